@@ -51,28 +51,28 @@ class Connection {
       return -1;
     }
     let position = start + 1;
-    const count = number(data, position);
+    const count = parseNumber(data, position);
     if (count < 0) return -1;
     position = lineEnd;
-    const words: Buffer[] = [];
+    const argv: Buffer[] = [];
     for (let i = 0; i < count; i++) {
-      const length = number(data, position + 1);
+      const length = parseNumber(data, position + 1);
       if (length < 0 || lineEnd + length + 2 > data.length) return -1;
-      words.push(data.subarray(lineEnd, lineEnd + length));
+      argv.push(data.subarray(lineEnd, lineEnd + length));
       position = lineEnd + length + 2;
     }
-    this.#execute(words);
+    this.#execute(argv);
     return position;
   }
 
-  #execute(words: readonly Buffer[]): void {
-    const name = words[0]?.toString('latin1').toUpperCase();
+  #execute(argv: readonly Buffer[]): void {
+    const name = argv[0]?.toString('latin1').toUpperCase();
     if (name === 'GET') {
-      const value = store.get(words[1]!.toString('latin1'));
+      const value = store.get(argv[1]!.toString('latin1'));
       if (value === undefined) this.#replies.push(ABSENT);
       else this.#replies.push(Buffer.from(`$${value.length}\r\n${value.toString('latin1')}\r\n`, 'latin1'));
     } else if (name === 'SET') {
-      store.set(words[1]!.toString('latin1'), Buffer.from(words[2]!));
+      store.set(argv[1]!.toString('latin1'), Buffer.from(argv[2]!));
       this.#replies.push(OK);
     } else if (name === 'PING') this.#replies.push(PONG);
     // redis-benchmark asks for the persistence settings before it starts.
@@ -81,11 +81,11 @@ class Connection {
   }
 }
 
-/** Position after the line that `number` has read. */
+/** Position after the line that `parseNumber` has read. */
 let lineEnd = 0;
 
 /** Reads the number between `position` and the end of the line. Returns -1 when the line is incomplete. */
-function number(data: Buffer, position: number): number {
+function parseNumber(data: Buffer, position: number): number {
   let value = 0;
   for (let i = position; i < data.length; i++) {
     const byte = data[i]!;

@@ -9,7 +9,7 @@
  */
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { tokenOf } from '../src/base/slots.js';
+import { computeKeyHash } from '../src/base/slots.js';
 import { MemoryEngine } from '../src/engine/memory/memory-engine.js';
 import { PersistentMemoryEngine } from '../src/engine/persistent-memory-engine.js';
 import type { DiskTable, Engine } from '../src/engine/types.js';
@@ -27,7 +27,7 @@ const EMPTY_TABLE: DiskTable = {
   scanSummaries: () => {},
 };
 
-function keyOf(number: number): Buffer {
+function formatKey(number: number): Buffer {
   return Buffer.from(`key:${String(number).padStart(KEY_BYTES - 4, '0')}`, 'latin1');
 }
 
@@ -44,7 +44,11 @@ async function residentBytes(): Promise<number> {
 function warmUp(keys: number): void {
   let made = 0;
   for (let i = 0; i < keys; i++) {
-    const pair = { key: keyOf(i), token: tokenOf(keyOf(i)), value: Buffer.alloc(VALUE_BYTES, i) };
+    const pair = {
+      key: formatKey(i),
+      token: computeKeyHash(formatKey(i)),
+      value: Buffer.alloc(VALUE_BYTES, i),
+    };
     made += pair.key.length + pair.value.length;
   }
   if (made === 0) throw new Error('there must be keys');
@@ -55,7 +59,7 @@ async function measureMap(keys: number): Promise<void> {
   const before = await residentBytes();
   const map = new Map<string, { value: Buffer; version: number; expiresAtMs: number }>();
   for (let i = 0; i < keys; i++) {
-    map.set(keyOf(i).toString('latin1'), {
+    map.set(formatKey(i).toString('latin1'), {
       value: Buffer.alloc(VALUE_BYTES, i),
       version: i + 1,
       expiresAtMs: 0,
@@ -75,20 +79,20 @@ function rate(name: string, operations: number, run: (i: number) => void): void 
 /** The engine to measure, with the way in which it is filled. `number` grows with each write. */
 interface Subject {
   readonly engine: Engine;
-  write(token: number, key: Buffer, value: Buffer, number: number): void;
+  write(keyHash: number, key: Buffer, value: Buffer, number: number): void;
 }
 
 function plainSubject(): Subject {
   const engine = new MemoryEngine();
-  return { engine, write: (token, key, value, number) => engine.put(token, key, value, number, 0) };
+  return { engine, write: (keyHash, key, value, number) => engine.put(keyHash, key, value, number, 0) };
 }
 
 function mergedSubject(): Subject {
   const engine = new PersistentMemoryEngine(EMPTY_TABLE, { mergesRecords: true, load: true });
   return {
     engine,
-    write: (token, key, value, number) => {
-      const result = engine.merge(token, key, value, FIRST_MERGED_VERSION + number, 0);
+    write: (keyHash, key, value, number) => {
+      const result = engine.merge(keyHash, key, value, FIRST_MERGED_VERSION + number, 0);
       if (result !== 'applied') throw new Error(`a newer record was not taken: ${result}`);
     },
   };
@@ -101,8 +105,8 @@ async function measureEngine(name: string, keys: number, create: () => Subject):
   const subject = create();
   const { engine } = subject;
   for (let i = 0; i < keys; i++) {
-    const key = keyOf(i);
-    subject.write(tokenOf(key), key, value, i + 1);
+    const key = formatKey(i);
+    subject.write(computeKeyHash(key), key, value, i + 1);
   }
   const after = await residentBytes();
   const held = engine.memoryBytes() / keys;
@@ -112,16 +116,16 @@ async function measureEngine(name: string, keys: number, create: () => Subject):
 
   // Keys and their hashes are created in advance, in random order, so that only the engine is measured.
   const order = Array.from({ length: Math.min(keys, 500_000) }, (_, i) => (i * 7_368_787) % keys);
-  const keyBuffers = order.map(keyOf);
-  const tokens = keyBuffers.map((key) => tokenOf(key));
+  const keyBuffers = order.map(formatKey);
+  const keyHashes = keyBuffers.map((key) => computeKeyHash(key));
   let writes = keys;
-  const writeAgain = (i: number): void => subject.write(tokens[i]!, keyBuffers[i]!, value, ++writes);
+  const writeAgain = (i: number): void => subject.write(keyHashes[i]!, keyBuffers[i]!, value, ++writes);
   for (let round = 0; round < 2; round++) {
     rate('get        ', order.length, (i) => {
-      if (engine.get(tokens[i]!, keyBuffers[i]!) === undefined) throw new Error('a key is missing');
+      if (engine.get(keyHashes[i]!, keyBuffers[i]!) === undefined) throw new Error('a key is missing');
     });
     rate('put (over) ', order.length, writeAgain);
-    rate('remove     ', order.length, (i) => engine.remove(tokens[i]!, keyBuffers[i]!));
+    rate('remove     ', order.length, (i) => engine.remove(keyHashes[i]!, keyBuffers[i]!));
     rate('put (new)  ', order.length, writeAgain);
   }
   const seen = { count: 0 };
@@ -147,12 +151,12 @@ function measureInChild(subject: string, keys: string): number {
   return Number(bytes);
 }
 
-const [asked, count] = [process.argv[2], Number(process.argv[3] ?? 1_000_000)];
-if (asked === 'map') await measureMap(count);
-else if (asked === 'engine') await measureEngine('engine:', count, plainSubject);
-else if (asked === 'merged') await measureEngine('merged:', count, mergedSubject);
+const [subjectName, count] = [process.argv[2], Number(process.argv[3] ?? 1_000_000)];
+if (subjectName === 'map') await measureMap(count);
+else if (subjectName === 'engine') await measureEngine('engine:', count, plainSubject);
+else if (subjectName === 'merged') await measureEngine('merged:', count, mergedSubject);
 else {
-  const keys = asked ?? '1000000';
+  const keys = subjectName ?? '1000000';
   measureInChild('map', keys);
   const plain = measureInChild('engine', keys);
   const merged = measureInChild('merged', keys);

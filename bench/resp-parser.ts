@@ -10,8 +10,8 @@ import { OK } from '../src/store/reply.js';
 const CHUNK_BYTES = 64 * 1024;
 const ROUND_MS = 1000;
 
-function encode(words: readonly string[]): string {
-  return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
+function encode(args: readonly string[]): string {
+  return `*${args.length}\r\n${args.map((arg) => `$${arg.length}\r\n${arg}\r\n`).join('')}`;
 }
 
 function measure(name: string, perCall: number, call: () => void): void {

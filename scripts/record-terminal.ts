@@ -9,7 +9,7 @@ import { delimiter, join } from 'node:path';
 import { QUOIN, ROOT } from '../bench/support/checkout.js';
 import { type ConsoleExample, ConsoleShell, consoleExamples } from '../test/support/console-examples.js';
 
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 const FOLDER = '.quoin-simple';
 
 const LINE = { widthInCharacters: 130, heightPx: 17, characterPx: 7.23 };
@@ -41,12 +41,12 @@ async function record(): Promise<Step[]> {
     const page = consoleExamples(readFileSync(join(ROOT, 'docs/shards.md'), 'utf8'));
     const examples = [example(`quoin up --preset simple --dir ${FOLDER} --detach`), ...page];
     for (const one of examples) {
-      const printed = await shell.runExample(one, PATIENCE_MS);
+      const printed = await shell.runExample(one, TIMEOUT_MS);
       steps.push({ command: one.command, printed: printed.filter((line) => line !== '') });
     }
     return steps;
   } finally {
-    await shell.run(`quoin stop --dir ${FOLDER}`, PATIENCE_MS);
+    await shell.run(`quoin stop --dir ${FOLDER}`, TIMEOUT_MS);
     await shell.stop();
     rmSync(directory, { recursive: true, force: true, maxRetries: 20 });
   }

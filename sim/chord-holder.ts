@@ -10,13 +10,13 @@ import type { RepairGroup } from '../src/protocol/anti-entropy/repair-groups.js'
 import type { OutgoingRepair } from '../src/protocol/anti-entropy/types.js';
 import type { NodeId } from '../src/protocol/log-core.js';
 import { ReplicaSets } from '../src/replication/quorum/replica-sets.js';
-import { Turnover } from '../src/replication/quorum/turnover.js';
+import { ReplicaTransition } from '../src/replication/quorum/turnover.js';
 import { QuorumStore } from '../src/store/quorum/quorum-store.js';
 
 /** Interval at which every node compares its records again, even without events. */
 const REPAIR_INTERVAL_MS = 10_000;
 
-export interface HolderOptions {
+export interface KeyHolderOptions {
   readonly id: NodeId;
   readonly map: ClusterMap;
   readonly random: () => number;
@@ -25,24 +25,24 @@ export interface HolderOptions {
   readonly reportFilled: (report: FilledReport) => void;
 }
 
-export class Holder {
+export class KeyHolder {
   readonly id: NodeId;
   readonly store: QuorumStore;
   readonly sets: ReplicaSets;
   isUp = true;
   map: ClusterMap;
   readonly #antiEntropy: AntiEntropy;
-  readonly #turnover: Turnover;
+  readonly #replicaHandoff: ReplicaTransition;
   /** Epoch of the newest map that a message has mentioned. */
   #newestEpoch = 0;
 
-  constructor({ id, map, random, later, reportFilled }: HolderOptions) {
+  constructor({ id, map, random, later, reportFilled }: KeyHolderOptions) {
     this.id = id;
     this.map = map;
     this.store = new QuorumStore({ engines: { open: () => new MemoryEngine(), drop: () => undefined } });
     for (const bucket of map.buckets) if (bucket.quorum !== undefined) this.store.openBucket(bucket);
     this.sets = new ReplicaSets(id);
-    this.#turnover = new Turnover({
+    this.#replicaHandoff = new ReplicaTransition({
       self: id,
       store: this.store,
       journal: { appendRenewal: () => undefined, writeBackSoon: () => undefined },
@@ -62,10 +62,10 @@ export class Holder {
       random,
       intervalMs: REPAIR_INTERVAL_MS,
       maxBytesPerSecond: 16 * 1024 * 1024,
-      answerTimeoutMs: 5000,
+      responseTimeoutMs: 5000,
       graceMs: 3_600_000,
       maxClockDriftMs: 10_000,
-      refill: this.#turnover.refill,
+      refill: this.#replicaHandoff.refill,
     });
   }
 
@@ -74,7 +74,7 @@ export class Holder {
     const formerRole = this.sets.roleTest();
     this.map = map;
     this.sets.take(map);
-    this.#turnover.follow(map, formerRole);
+    this.#replicaHandoff.follow(map, formerRole);
     this.#antiEntropy.setGroups(groups);
     for (const { members } of groups)
       for (const peer of members) if (peer !== this.id) this.setReachable(peer, isReachable(peer));
@@ -93,7 +93,7 @@ export class Holder {
 
   tick(nowMs: number): void {
     this.#antiEntropy.tick(nowMs, nowMs);
-    this.#turnover.tick(nowMs);
+    this.#replicaHandoff.tick(nowMs);
   }
 
   takeMessages(): readonly OutgoingRepair[] {
@@ -103,6 +103,6 @@ export class Holder {
   }
 
   has(key: Buffer): boolean {
-    return this.store.versionOf(0, key) > 0;
+    return this.store.readVersion(0, key) > 0;
   }
 }

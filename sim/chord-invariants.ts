@@ -10,11 +10,11 @@ import { isBetween } from '../src/protocol/chord/circle.js';
 import { ChordRing, type SimulatedNode } from './chord-ring.js';
 
 const TIMING = { periodMs: 20, timeoutMs: 25 };
-const MOST_LATENCY_MS = 10;
+const MAX_LATENCY_MS = 10;
 /** After this time the lists of all members reflect a death. */
 const MEMORY_MS = 20 * TIMING.periodMs;
-const MOST_NODES = 9;
-const MOST_CALM_MS = 60 * TIMING.periodMs;
+const MAX_NODES = 9;
+const MAX_CALM_MS = 60 * TIMING.periodMs;
 
 /** Thrown when the ring breaks its invariant or does not become ordered. */
 export class RingBroken extends Error {}
@@ -36,7 +36,7 @@ export function tryRing({ seed, successors, changes, virtualNodes }: RingTrial):
     seed,
     successors,
     timing: TIMING,
-    mostLatencyMs: MOST_LATENCY_MS,
+    mostLatencyMs: MAX_LATENCY_MS,
     tickMs: 5,
     virtualNodes: (random) => 1 + random.integer(virtualNodes),
     onStep: (node) => {
@@ -58,10 +58,10 @@ export function tryRing({ seed, successors, changes, virtualNodes }: RingTrial):
       for (const node of ring.nodes) check(node, ring, base);
     } else if (virtualNodes > 1 && ring.random.chance(0.2))
       ring.takePosition(ring.random.pick(ring.nodes), ring.anyPosition());
-    else if (ring.nodes.length < MOST_NODES) ring.join();
+    else if (ring.nodes.length < MAX_NODES) ring.join();
   }
-  if (ring.settle(MOST_CALM_MS) === undefined)
-    throw new RingBroken(`the ring is not in order ${MOST_CALM_MS} ms after the last change`);
+  if (ring.settle(MAX_CALM_MS) === undefined)
+    throw new RingBroken(`the ring is not in order ${MAX_CALM_MS} ms after the last change`);
   return steps;
 }
 
@@ -73,9 +73,9 @@ function loseSome(ring: ChordRing, node: SimulatedNode): void {
 }
 
 function check({ core }: SimulatedNode, ring: ChordRing, base: ReadonlySet<number>): void {
-  for (const { self, isMember, place } of core.members) {
+  for (const { self, isMember, neighbours } of core.members) {
     if (!isMember) continue;
-    const { successors } = place;
+    const { successors } = neighbours;
     if (!successors.some(({ position }) => ring.isUp(position)))
       throw new RingBroken(`${self.node} knows no living successor`);
     let previous = self.position;

@@ -9,7 +9,7 @@
  */
 import { fileURLToPath } from 'node:url';
 import { VERSION_EPOCH_MS } from '../src/base/eventual-version.js';
-import { slotOf } from '../src/base/slots.js';
+import { computeSlot } from '../src/base/slots.js';
 import { firstMap } from '../src/cluster/formation.js';
 import type { ClusterMap, NodeDescription } from '../src/cluster/map.js';
 import type { MapChange } from '../src/cluster/map-change.js';
@@ -17,20 +17,20 @@ import type { RepairGroup } from '../src/protocol/anti-entropy/repair-groups.js'
 import type { NodeId } from '../src/protocol/log-core.js';
 import { composeVersion } from '../src/protocol/time/hybrid-clock.js';
 import { ReplicaSets } from '../src/replication/quorum/replica-sets.js';
-import { changedBy, firstRingMap } from '../src/topology/chord/ring-history.js';
-import { Holder } from './chord-holder.js';
+import { applyToMap, firstRingMap } from '../src/topology/chord/ring-history.js';
+import { KeyHolder } from './chord-holder.js';
 import { SeededRandom } from './random.js';
 
 const REPLICAS = 3;
 const TICK_MS = 400;
-const MOST_LATENCY_MS = 20;
+const MAX_LATENCY_MS = 20;
 /** How often a node asks for a newer map. */
 const MAP_MS = 2000;
 /** Time from a death until other nodes notice it, and until the operator removes the node. */
 const NOTICED_MS = 3000;
 const REMOVED_MS = 15_000;
 const CHECK_MS = 2000;
-const MOST_SETTLING_MS = 1_200_000;
+const MAX_SETTLING_MS = 1_200_000;
 const VALUE = Buffer.from('value');
 
 /** Thrown when a key is missing although it should exist. */
@@ -95,15 +95,15 @@ function describeNode(id: NodeId, virtualNodes: number): NodeDescription {
 export class ChurningRing {
   readonly #options: ChurnOptions;
   readonly #random: SeededRandom;
-  readonly #holders = new Map<NodeId, Holder>();
+  readonly #holders = new Map<NodeId, KeyHolder>();
   /** The same nodes, ordered by the time at which each one ticks. */
-  #ticking: readonly Holder[] = [];
+  #ticking: readonly KeyHolder[] = [];
   /** Nodes that are dead or have left, as the others already know. */
   readonly #missed = new Set<NodeId>();
   /** Nodes that want to leave, with the time since when. */
   readonly #leaving = new Map<NodeId, number>();
   readonly #keys: Key[] = [];
-  readonly #due: Delivery[][] = Array.from({ length: MOST_LATENCY_MS + 1 }, () => []);
+  readonly #due: Delivery[][] = Array.from({ length: MAX_LATENCY_MS + 1 }, () => []);
   #events: { readonly atMs: number; readonly happen: () => void }[] = [];
   #map: ClusterMap;
   /** Members by group. */
@@ -148,7 +148,7 @@ export class ChurningRing {
     while (this.#nowMs < untilMs) this.#runFor(CHECK_MS);
     const beganMs = this.#nowMs;
     while (!this.#isSettled()) {
-      if (this.#nowMs - beganMs > MOST_SETTLING_MS)
+      if (this.#nowMs - beganMs > MAX_SETTLING_MS)
         throw new KeysLost(`the ring is not settled: ${this.#describe()}`);
       this.#runFor(CHECK_MS);
     }
@@ -168,7 +168,7 @@ export class ChurningRing {
   }
 
   /** The parts of a map that every node needs are computed only once. */
-  #follow(holder: Holder): void {
+  #follow(holder: KeyHolder): void {
     const map = this.#map;
     if (this.#groupsOf.map !== map) {
       const byNode = new Map<NodeId, RepairGroup[]>();
@@ -187,7 +187,7 @@ export class ChurningRing {
 
   #start(id: NodeId): void {
     const random = this.#random.fork(id);
-    const holder = new Holder({
+    const holder = new KeyHolder({
       id,
       map: this.#map,
       random: () => random.float(),
@@ -196,7 +196,7 @@ export class ChurningRing {
           if (holder.isUp) work();
         }),
       reportFilled: (report) =>
-        this.#later(MOST_LATENCY_MS, () => {
+        this.#later(MAX_LATENCY_MS, () => {
           // The node may have left in the meantime.
           if (this.#map.nodes.some((node) => node.id === id))
             this.#change({ change: 'replicas-filled', id, ...report });
@@ -208,8 +208,8 @@ export class ChurningRing {
   }
 
   #change(change: MapChange): void {
-    const { map, answer } = changedBy(this.#map, change);
-    if (!answer.ok) throw new Error(answer.message);
+    const { map, response } = applyToMap(this.#map, change);
+    if (!response.ok) throw new Error(response.message);
     const nodes = map.nodes.map((node) => (node.ordinal === 0 ? node : { ...node, ordinal: 0 }));
     this.take({ ...map, nodes });
   }
@@ -240,19 +240,19 @@ export class ChurningRing {
     this.#counts.joined++;
   }
 
-  #leave({ id }: Holder): void {
+  #leave({ id }: KeyHolder): void {
     this.#change({ change: 'remove-node', id });
     this.#leaving.set(id, this.#nowMs);
   }
 
-  #die(holder: Holder): void {
+  #die(holder: KeyHolder): void {
     this.#counts.died++;
     for (const key of this.#keys) if (holder.has(key.name)) key.deathsMs.push(this.#nowMs);
     this.#stop(holder);
     this.#later(REMOVED_MS, () => this.#change({ change: 'remove-node', id: holder.id }));
   }
 
-  #stop(holder: Holder): void {
+  #stop(holder: KeyHolder): void {
     holder.isUp = false;
     this.#holders.delete(holder.id);
     this.#ticking = this.#ticking.filter((other) => other !== holder);
@@ -265,7 +265,7 @@ export class ChurningRing {
   #write(name: Buffer): void {
     this.#keys.push({ name, deathsMs: [], thinSinceMs: undefined, isLost: false });
     const version = composeVersion(this.#nowMs, 0, 0);
-    for (const id of this.#members.get(this.#map.slotOwners[slotOf(name)]!) ?? [])
+    for (const id of this.#members.get(this.#map.slotOwners[computeSlot(name)]!) ?? [])
       this.#holders.get(id)?.store.merge(0, name, VALUE, version, 0, this.#nowMs);
   }
 
@@ -280,23 +280,23 @@ export class ChurningRing {
         const holder = this.#holders.get(to);
         if (holder === undefined) continue;
         holder.receive(from, body, epoch, this.#nowMs);
-        this.#carryOut(holder);
+        this.#flushMessages(holder);
       }
       const tick = Math.floor(this.#nowMs / TICK_MS);
       for (let index = this.#nowMs % TICK_MS; index < this.#ticking.length; index += TICK_MS) {
         const holder = this.#ticking[index]!;
         if (holder.map !== this.#map && (tick + index) % (MAP_MS / TICK_MS) === 0) this.#follow(holder);
         holder.tick(this.#nowMs);
-        this.#carryOut(holder);
+        this.#flushMessages(holder);
       }
     }
-    this.#letGo();
+    this.#stopDepartedNodes();
     for (const key of this.#keys) this.#check(key);
   }
 
-  #carryOut(holder: Holder): void {
+  #flushMessages(holder: KeyHolder): void {
     for (const { to, body } of holder.takeMessages()) {
-      const latencyMs = 1 + this.#random.integer(MOST_LATENCY_MS);
+      const latencyMs = 1 + this.#random.integer(MAX_LATENCY_MS);
       this.#due[(this.#nowMs + latencyMs) % this.#due.length]!.push({
         from: holder.id,
         to,
@@ -307,7 +307,7 @@ export class ChurningRing {
   }
 
   /** Stops leaving nodes whose keys others already have. */
-  #letGo(): void {
+  #stopDepartedNodes(): void {
     if (this.#leaving.size === 0) return;
     const known = new Set(this.#map.nodes.map(({ id }) => id));
     for (const [id, sinceMs] of this.#leaving) {
@@ -322,7 +322,7 @@ export class ChurningRing {
   #check(key: Key): void {
     if (key.isLost) return;
     const { repairedWithinMs } = this.#options;
-    const copies = this.#copiesOf(key.name);
+    const copies = this.#countCopies(key.name);
     if (copies >= REPLICAS) {
       key.thinSinceMs = undefined;
       return;
@@ -343,8 +343,8 @@ export class ChurningRing {
   }
 
   /** Counts the nodes that have the key. The expected ones are asked first, because they usually have it. */
-  #copiesOf(name: Buffer): number {
-    const group = this.#map.slotOwners[slotOf(name)]!;
+  #countCopies(name: Buffer): number {
+    const group = this.#map.slotOwners[computeSlot(name)]!;
     const members = new Set(this.#members.get(group));
     let copies = 0;
     for (const id of members) if (this.#holders.get(id)?.has(name) === true) copies++;

@@ -1,7 +1,7 @@
 /** Planted bugs in rings whose members leave, die and join (see `mutations.ts`). */
 import { Refill } from '../src/protocol/anti-entropy/refill.js';
 import type { RepairGroup } from '../src/protocol/anti-entropy/repair-groups.js';
-import { Place } from '../src/protocol/chord/place.js';
+import { MemberNeighbours } from '../src/protocol/chord/place.js';
 import type { Mutation } from './mutation.js';
 import { patchMethod } from './patch.js';
 import type { Focus } from './swarm.js';
@@ -70,6 +70,6 @@ export const MEMBER_MUTATIONS: readonly Mutation[] = [
     sentence: 'A ring member keeps a dead node as its successor.',
     focus: CHANGING_RING,
     steps: 15_000,
-    apply: () => patchMethod(Place.prototype, 'dropFirst', () => () => {}),
+    apply: () => patchMethod(MemberNeighbours.prototype, 'dropFirst', () => () => {}),
   },
 ];

@@ -8,18 +8,18 @@
  *   acknowledged a write is lost before it is replaced.
  */
 import type { ClusterMap } from '../src/cluster/map.js';
-import { ringPositionOf } from '../src/placement/ring.js';
+import { computeRingPosition } from '../src/placement/ring.js';
 import { hasLeft, type SimulatedCluster } from './cluster.js';
 import type { ClusterNode } from './cluster-node.js';
 import type { SeededRandom } from './random.js';
 
 /** The ring keeps at least this number of members, the number of a key's replicas. */
 const MIN_MEMBERS = 3;
-const LOOK_MS = 250;
+const POLL_MS = 250;
 /** A node that has left keeps responding for a while, until it is stopped. */
 const STOPPED_MEAN_MS = 300;
 
-type Way = 'leaving' | 'dead' | 'outside';
+type MemberState = 'leaving' | 'dead' | 'outside';
 
 interface MemberCounters {
   joins: number;
@@ -35,8 +35,8 @@ export class RingMembers {
   readonly #random: SeededRandom;
   readonly #everyMs: number;
   /** Machines whose nodes are leaving, or have left. */
-  readonly #ways = new Map<ClusterNode, Way>();
-  #isGoingHome = false;
+  readonly #states = new Map<ClusterNode, MemberState>();
+  #isHealing = false;
   #names: number;
 
   /** `everyMs` is the mean time between two changes; 0: there are none. */
@@ -50,17 +50,17 @@ export class RingMembers {
   start(): void {
     if (this.#everyMs === 0) return;
     this.#changeLater();
-    this.#lookLater();
+    this.#schedulePoll();
   }
 
   /** From now on nodes only join, except for those that were already told to leave. */
-  goHome(): void {
-    this.#isGoingHome = true;
+  beginHealing(): void {
+    this.#isHealing = true;
   }
 
   #changeLater(): void {
     this.#cluster.later(this.#random.exponential(this.#everyMs), () => {
-      if (this.#isGoingHome) return;
+      if (this.#isHealing) return;
       this.#change();
       this.#changeLater();
     });
@@ -68,72 +68,72 @@ export class RingMembers {
 
   #change(): void {
     const { nodes } = this.#cluster;
-    const members = nodes.filter((node) => !this.#ways.has(node));
-    const outside = nodes.filter((node) => this.#ways.get(node) === 'outside');
+    const members = nodes.filter((node) => !this.#states.has(node));
+    const outside = nodes.filter((node) => this.#states.get(node) === 'outside');
     if (outside.length > 0 && this.#random.chance(0.5)) this.#join(this.#random.pick(outside));
     else if (members.length > MIN_MEMBERS) {
       const node = this.#random.pick(members);
       // A node that has not joined yet has nothing to hand over.
-      if (!this.#maps.some((map) => isIn(map, node))) return;
+      if (!this.#maps.some((map) => isMember(map, node))) return;
       // A dead node stays in the map until others hold its data.
-      const isThin = [...this.#ways.values()].includes('dead');
+      const isThin = [...this.#states.values()].includes('dead');
       if (isThin || this.#random.chance(0.5)) this.#dismiss(node);
       else this.#die(node);
     }
   }
 
   #dismiss(node: ClusterNode): void {
-    this.#ways.set(node, 'leaving');
+    this.#states.set(node, 'leaving');
     node.isLeaving = true;
-    this.#askToRemove(node);
+    this.#requestRemoval(node);
   }
 
   #die(node: ClusterNode): void {
     this.counters.deaths++;
-    this.#ways.set(node, 'dead');
+    this.#states.set(node, 'dead');
     this.#cluster.lose(node);
   }
 
   #join(node: ClusterNode): void {
     this.counters.joins++;
-    this.#ways.delete(node);
+    this.#states.delete(node);
     this.#cluster.replace(node, `n${++this.#names}`);
   }
 
-  #askToRemove({ id }: ClusterNode): void {
-    const asked = this.#cluster.running().filter((node) => node.id !== id);
-    if (asked.length === 0) return;
-    const { id: by, server } = this.#random.pick(asked);
+  #requestRemoval({ id }: ClusterNode): void {
+    const candidates = this.#cluster.running().filter((node) => node.id !== id);
+    if (candidates.length === 0) return;
+    const { id: by, server } = this.#random.pick(candidates);
     this.#cluster.within(by, () => {
       server?.admin.nodes.remove(id).catch(() => {});
     });
   }
 
-  #lookLater(): void {
-    this.#cluster.later(LOOK_MS, () => {
+  #schedulePoll(): void {
+    this.#cluster.later(POLL_MS, () => {
       if (this.#maps.some(({ history }) => history?.hasForked === true)) this.counters.forks = 1;
-      for (const [node, way] of this.#ways) this.#look(node, way);
-      this.#lookLater();
+      for (const [node, state] of this.#states) this.#poll(node, state);
+      this.#schedulePoll();
     });
   }
 
-  #look(node: ClusterNode, way: Way): void {
-    if (way === 'outside') {
-      if (this.#isGoingHome) this.#join(node);
+  #poll(node: ClusterNode, state: MemberState): void {
+    if (state === 'outside') {
+      if (this.#isHealing) this.#join(node);
       return;
     }
     const maps = this.#maps;
-    const isRemoved = maps.length > 0 && !maps.some((map) => isIn(map, node));
-    if (way === 'dead' ? !isRemoved : !hasLeft(node)) {
+    const isRemoved = maps.length > 0 && !maps.some((map) => isMember(map, node));
+    if (state === 'dead' ? !isRemoved : !hasLeft(node)) {
       // The request may be lost together with the node that received it.
-      if (!maps.some((map) => isLeavingIn(map, node))) this.#askToRemove(node);
+      if (!maps.some((map) => isMarkedLeaving(map, node))) this.#requestRemoval(node);
       return;
     }
-    this.#ways.set(node, 'outside');
-    if (way === 'dead') return;
+    this.#states.set(node, 'outside');
+    if (state === 'dead') return;
     this.counters.departures++;
     this.#cluster.later(this.#random.exponential(STOPPED_MEAN_MS), () => {
-      if (this.#ways.get(node) === 'outside') this.#cluster.stop(node);
+      if (this.#states.get(node) === 'outside') this.#cluster.stop(node);
     });
   }
 
@@ -143,12 +143,12 @@ export class RingMembers {
   }
 
   /** Whether every machine has a member of the ring, all nodes know the same members, and each key has all its replicas. */
-  get isHome(): boolean {
+  get isHealed(): boolean {
     if (this.#everyMs === 0) return true;
     const { nodes } = this.#cluster;
     const epoch = nodes[0]?.server?.status.map()?.epoch;
     return (
-      this.#ways.size === 0 &&
+      this.#states.size === 0 &&
       nodes.every(({ server }) => {
         const map = server?.status.map();
         const isSettled = map?.epoch === epoch && (map?.replicas?.begun ?? 0) === 0;
@@ -160,34 +160,42 @@ export class RingMembers {
   /** Whether each node knows its successor and its predecessor on the ring. */
   get areInOrder(): boolean {
     const { nodes } = this.#cluster;
-    const inOrder = [...nodes].sort((left, right) => ringPositionOf(left.id) - ringPositionOf(right.id));
+    const inOrder = [...nodes].sort(
+      (left, right) => computeRingPosition(left.id) - computeRingPosition(right.id),
+    );
     return inOrder.every(({ server }, index) => {
-      const place = server?.status.ringPlace();
+      const neighbors = server?.status.ringPosition();
       const others = [...inOrder.slice(index + 1), ...inOrder.slice(0, index)].map(({ id }) => id);
       return (
-        place?.predecessor === others.at(-1) &&
-        place?.successors.every((id, position) => id === others[position]) === true &&
-        (place.successors.length > 0 || others.length === 0)
+        neighbors?.predecessor === others.at(-1) &&
+        neighbors?.successors.every((id, position) => id === others[position]) === true &&
+        (neighbors.successors.length > 0 || others.length === 0)
       );
     });
   }
 
   /** Lists the nodes in the wrong state, for the message of a run that fails. */
   describe(): string {
-    const ways = [...this.#ways].map(([{ id }, way]) => `${id} ${way}`);
+    const states = [...this.#states].map(([{ id }, state]) => `${id} ${state}`);
     const nodes = this.#cluster.nodes.map(({ id, server }) => {
       const { epoch, nodes: members, replicas } = server?.status.map() ?? {};
-      const place = server?.status.ringPlace();
-      return { id, epoch, members: members?.map((member) => member.id).join(' '), replicas, place };
+      const neighbors = server?.status.ringPosition();
+      return {
+        id,
+        epoch,
+        members: members?.map((member) => member.id).join(' '),
+        replicas,
+        place: neighbors,
+      };
     });
-    return `${ways.join(', ')} ${JSON.stringify(nodes)}`;
+    return `${states.join(', ')} ${JSON.stringify(nodes)}`;
   }
 }
 
-function isIn({ nodes }: ClusterMap, { id }: ClusterNode): boolean {
+function isMember({ nodes }: ClusterMap, { id }: ClusterNode): boolean {
   return nodes.some((node) => node.id === id);
 }
 
-function isLeavingIn({ nodes }: ClusterMap, { id }: ClusterNode): boolean {
+function isMarkedLeaving({ nodes }: ClusterMap, { id }: ClusterNode): boolean {
   return nodes.some((node) => node.id === id && node.leaving === true);
 }

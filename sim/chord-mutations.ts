@@ -2,7 +2,7 @@
 import { AntiEntropy } from '../src/protocol/anti-entropy/anti-entropy.js';
 import { Refill } from '../src/protocol/anti-entropy/refill.js';
 import { Lookup } from '../src/protocol/chord/lookup.js';
-import { Place } from '../src/protocol/chord/place.js';
+import { MemberNeighbours } from '../src/protocol/chord/place.js';
 import type { RingMember } from '../src/protocol/chord/types.js';
 import { ChurningRing } from './chord-keys.js';
 import { patchMethod, undoAll } from './patch.js';
@@ -23,20 +23,20 @@ export interface RingMutation {
 function changeLists(changed: (successors: readonly RingMember[]) => readonly RingMember[]): () => void {
   return undoAll([
     patchMethod(
-      Place.prototype,
+      MemberNeighbours.prototype,
       'enter',
       (original) =>
-        function (this: Place, before, successors) {
+        function (this: MemberNeighbours, before, successors) {
           const hasEntered = original.call(this, before, successors);
           if (hasEntered) this.successors = changed(this.successors);
           return hasEntered;
         },
     ),
     patchMethod(
-      Place.prototype,
+      MemberNeighbours.prototype,
       'follow',
       (original) =>
-        function (this: Place, successor, successors) {
+        function (this: MemberNeighbours, successor, successors) {
           original.call(this, successor, successors);
           this.successors = changed(this.successors);
         },
@@ -51,10 +51,10 @@ export const RING_MUTATIONS: readonly RingMutation[] = [
     seed: '50',
     apply: () =>
       patchMethod(
-        Place.prototype,
+        MemberNeighbours.prototype,
         'enter',
         (original) =>
-          function (this: Place, before, successors) {
+          function (this: MemberNeighbours, before, successors) {
             return original.call(this, before, successors.slice(0, 1));
           },
       ),
@@ -73,14 +73,14 @@ export const RING_MUTATIONS: readonly RingMutation[] = [
             function (this: Lookup) {
               const step = original.call(this);
               if (step === undefined || 'found' in step) return step;
-              return { found: { owner: step.ask, predecessor: undefined, successors: [], hops: 0 } };
+              return { found: { owner: step.next, predecessor: undefined, successors: [], hops: 0 } };
             },
         ),
         patchMethod(
-          Place.prototype,
+          MemberNeighbours.prototype,
           'enter',
           () =>
-            function (this: Place, before, successors) {
+            function (this: MemberNeighbours, before, successors) {
               this.successors = successors;
               this.predecessor = before;
               return true;
@@ -95,10 +95,10 @@ export const RING_MUTATIONS: readonly RingMutation[] = [
     seed: '0',
     apply: () =>
       patchMethod(
-        Place.prototype,
+        MemberNeighbours.prototype,
         'follow',
         (original) =>
-          function (this: Place, successor) {
+          function (this: MemberNeighbours, successor) {
             const others = this.successors.filter(({ position }) => position !== successor.position);
             original.call(this, successor, others);
           },
@@ -110,10 +110,10 @@ export const RING_MUTATIONS: readonly RingMutation[] = [
     seed: '0',
     apply: () =>
       patchMethod(
-        Place.prototype,
+        MemberNeighbours.prototype,
         'precede',
         (original) =>
-          function (this: Place, member) {
+          function (this: MemberNeighbours, member) {
             original.call(this, member);
             return true;
           },

@@ -3,7 +3,7 @@
  * cores (`src/protocol/chord`), and their weights and positions determine where they are on the ring (`src/placement/ring.ts`).
  */
 import type { PlacedNode } from '../src/placement/placement.js';
-import { RING_POSITIONS, ringPositionsOf } from '../src/placement/ring.js';
+import { listRingPositions, RING_POSITIONS } from '../src/placement/ring.js';
 import type { ChordCore } from '../src/protocol/chord/core.js';
 import { ChordNode } from '../src/protocol/chord/node.js';
 import type { ChordTiming, Located, RingMember, RingMessage } from '../src/protocol/chord/types.js';
@@ -63,7 +63,7 @@ export class ChordRing {
   /** Starts the ring with these nodes. */
   begin(count: number): void {
     this.#founders = Array.from({ length: count }, () => this.#add());
-    const members = this.#founders.flatMap(membersOf);
+    const members = this.#founders.flatMap(toMembers);
     for (const { core } of this.#founders) core.begin(members);
   }
 
@@ -80,14 +80,14 @@ export class ChordRing {
     this.#byPosition.set(position, node);
     node.positions.add(position);
     node.core.join([position], this.#contacts());
-    this.#carryOut(node);
+    this.#flushMessages(node);
   }
 
   /** Removes a position from a node, which keeps its others. */
   leavePosition(node: SimulatedNode, position: number): void {
     node.positions.delete(position);
     node.core.leave([position]);
-    this.#carryOut(node);
+    this.#flushMessages(node);
   }
 
   kill(node: SimulatedNode): void {
@@ -97,14 +97,14 @@ export class ChordRing {
 
   leave(node: SimulatedNode): void {
     node.core.leave();
-    this.#carryOut(node);
+    this.#flushMessages(node);
     this.kill(node);
   }
 
   /** Starts a search at a node. `done` is called in virtual time. */
   locate(from: SimulatedNode, target: number, done: (located: Located | undefined) => void): void {
     from.core.locate(target, done);
-    this.#carryOut(from);
+    this.#flushMessages(from);
   }
 
   anyPosition(): number {
@@ -123,13 +123,13 @@ export class ChordRing {
         const node = this.#byId.get(to.node)!;
         if (!node.isUp) continue;
         node.core.receive(from, to.position, message, this.nowMs);
-        this.#carryOut(node);
+        this.#flushMessages(node);
         onStep?.(node);
       }
       for (let index = this.nowMs % tickMs; index < this.#nodes.length; index += tickMs) {
         const node = this.#nodes[index]!;
         node.core.tick(this.nowMs);
-        this.#carryOut(node);
+        this.#flushMessages(node);
         onStep?.(node);
       }
     }
@@ -137,7 +137,7 @@ export class ChordRing {
 
   /** The positions of living nodes, in the order of the ring. */
   inOrder(): RingMember[] {
-    return this.#nodes.flatMap(membersOf).sort((left, right) => left.position - right.position);
+    return this.#nodes.flatMap(toMembers).sort((left, right) => left.position - right.position);
   }
 
   /** Returns whether every node knows exactly its neighbours. */
@@ -150,29 +150,29 @@ export class ChordRing {
     return inOrder.every((self, index) => {
       const core = cores.get(self.position);
       if (core?.isMember !== true) return false;
-      const { predecessor, successors } = core.place;
+      const { predecessor, successors } = core.neighbours;
       if (successors.some(({ position }, further) => position !== at(index + 1 + further).position))
         return false;
       const isAround = successors.length === inOrder.length - 1;
       return (
         predecessor?.position === at(index + inOrder.length - 1).position &&
-        (isAround || othersIn(successors, self) === this.#options.successors)
+        (isAround || countOtherNodes(successors, self) === this.#options.successors)
       );
     });
   }
 
   /** Runs until every node knows its neighbours. Returns the time that this took, or undefined if it took longer than allowed. */
-  settle(mostMs: number): number | undefined {
+  settle(maxMs: number): number | undefined {
     const beganMs = this.nowMs;
     while (!this.isIdeal()) {
-      if (this.nowMs - beganMs >= mostMs) return undefined;
+      if (this.nowMs - beganMs >= maxMs) return undefined;
       this.runFor(this.#options.timing.periodMs);
     }
     return this.nowMs - beganMs;
   }
 
   #contacts(): RingMember[] {
-    return this.#founders.filter(({ isUp }) => isUp).flatMap(membersOf);
+    return this.#founders.filter(({ isUp }) => isUp).flatMap(toMembers);
   }
 
   #add(): SimulatedNode {
@@ -194,7 +194,7 @@ export class ChordRing {
       random: () => chance.float(),
       nowMs: this.nowMs,
     });
-    const positions = ringPositionsOf(placed).filter((position) => !this.#byPosition.has(position));
+    const positions = listRingPositions(placed).filter((position) => !this.#byPosition.has(position));
     const node = { id, core, positions: new Set(positions), isUp: true };
     for (const position of positions) this.#byPosition.set(position, node);
     this.#byId.set(id, node);
@@ -202,7 +202,7 @@ export class ChordRing {
     return node;
   }
 
-  #carryOut({ core }: SimulatedNode): void {
+  #flushMessages({ core }: SimulatedNode): void {
     for (const message of core.takeMessages()) {
       const latencyMs = 1 + this.random.integer(this.#options.mostLatencyMs);
       this.#due[(this.nowMs + latencyMs) % this.#due.length]!.push(message);
@@ -210,11 +210,11 @@ export class ChordRing {
   }
 }
 
-function membersOf({ id, positions }: SimulatedNode): RingMember[] {
+function toMembers({ id, positions }: SimulatedNode): RingMember[] {
   return [...positions].map((position) => ({ position, node: id }));
 }
 
 /** Returns the number of different nodes in a list, without the owner of the list. */
-function othersIn(members: readonly RingMember[], self: RingMember): number {
+function countOtherNodes(members: readonly RingMember[], self: RingMember): number {
   return new Set(members.filter(({ node }) => node !== self.node).map(({ node }) => node)).size;
 }

@@ -7,7 +7,7 @@ import { ChordRing } from './chord-ring.js';
 
 const TIMING = { periodMs: 1000, timeoutMs: 500 };
 const SUCCESSORS = 8;
-const MOST_SETTLING_MS = 60_000;
+const MAX_SETTLING_MS = 60_000;
 /** Number of periods until each member has renewed all its fingers. */
 const FINGER_PERIODS = 24;
 
@@ -54,8 +54,8 @@ export function simulateChord(seed: string, members: number, searches: number): 
 }
 
 function settle(ring: ChordRing): number {
-  const tookMs = ring.settle(MOST_SETTLING_MS);
-  if (tookMs === undefined) throw new Error(`the ring is not in order after ${MOST_SETTLING_MS} ms`);
+  const tookMs = ring.settle(MAX_SETTLING_MS);
+  if (tookMs === undefined) throw new Error(`the ring is not in order after ${MAX_SETTLING_MS} ms`);
   return tookMs;
 }
 

@@ -9,14 +9,14 @@ import { ERRORS } from '../src/base/errors.js';
 import { composeVersion, MAX_ORDINALS } from '../src/protocol/time/hybrid-clock.js';
 import type { QuorumChoice, ReadConsistency } from '../src/replication/request.js';
 import { ErrorReply, type Reply } from '../src/store/reply.js';
-import type { SessionStamp } from '../src/store/types.js';
+import type { RequestId } from '../src/store/types.js';
 import type { SeededRandom } from './random.js';
 
 /**
  * The outcome of an operation. `failed`: the operation certainly had no effect. `maybe`: unknown. `version` is set for writes to
  * eventual buckets.
  */
-export type Answer =
+export type AttemptResult =
   | { readonly kind: 'reply'; readonly reply: Reply; readonly version?: number | undefined }
   | { readonly kind: 'failed'; readonly reply: ErrorReply | undefined }
   | { readonly kind: 'maybe'; readonly reply?: ErrorReply };
@@ -27,7 +27,7 @@ export interface Attempt {
   readonly bucket: string;
   readonly args: readonly Buffer[];
   readonly consistency: ReadConsistency;
-  readonly session: SessionStamp | undefined;
+  readonly session: RequestId | undefined;
   /** The preferred node, used if it is running; undefined: any node. */
   readonly home: number | undefined;
   /** For eventual buckets. */
@@ -35,13 +35,13 @@ export interface Attempt {
 }
 
 /** What a client needs of the simulated cluster. */
-export interface Gate {
+export interface ClusterGateway {
   /** Virtual time. */
   readonly nowMs: number;
   /** Whether clients must no longer repeat operations. */
   readonly closing: boolean;
   /** Sends an attempt to a running node. `done` is called once, and never before this method returns. */
-  attempt(random: SeededRandom, attempt: Attempt, done: (answer: Answer) => void): void;
+  attempt(random: SeededRandom, attempt: Attempt, done: (result: AttemptResult) => void): void;
   later(delayMs: number, callback: () => void): void;
   /** The cluster time that a running node reports; undefined: no node is running. */
   clusterTimeMs(random: SeededRandom): number | undefined;
@@ -60,27 +60,27 @@ export class SimulatedClient {
   readonly home: number | undefined;
   /** The bucket for operations that name none. */
   bucket = 'default';
-  readonly #gate: Gate;
+  readonly #gateway: ClusterGateway;
   readonly #session: string;
   #sequence = 0;
   readonly #versions: ClientVersions;
 
-  constructor(id: string, random: SeededRandom, gate: Gate, persistent: boolean, home?: number) {
+  constructor(id: string, random: SeededRandom, gateway: ClusterGateway, persistent: boolean, home?: number) {
     this.home = home;
     this.id = id;
     this.random = random;
     this.persistent = persistent;
-    this.#gate = gate;
+    this.#gateway = gateway;
     this.#session = random.hex(8);
     this.#versions = new ClientVersions(Number(id.slice(id.lastIndexOf('-') + 1)) || 0);
   }
 
   get nowMs(): number {
-    return this.#gate.nowMs;
+    return this.#gateway.nowMs;
   }
 
   later(delayMs: number, callback: () => void): void {
-    this.#gate.later(delayMs, callback);
+    this.#gateway.later(delayMs, callback);
   }
 
   /**
@@ -92,14 +92,14 @@ export class SimulatedClient {
     args: readonly string[],
     bucket: string,
     quorum: QuorumChoice,
-    done: (answer: Answer) => void,
+    done: (result: AttemptResult) => void,
   ): void {
-    this.#gate.attempt(
+    this.#gateway.attempt(
       this.random,
       {
         command,
         bucket,
-        args: args.map((word) => Buffer.from(word)),
+        args: args.map((arg) => Buffer.from(arg)),
         consistency: 'linearizable',
         session: undefined,
         home: this.home,
@@ -120,9 +120,9 @@ export class SimulatedClient {
     bucket: string,
     quorum: QuorumChoice,
     inDoubt: (version: number) => void,
-    done: (answer: Answer) => void,
+    done: (result: AttemptResult) => void,
   ): void {
-    const timeMs = this.#gate.clusterTimeMs(this.random);
+    const timeMs = this.#gateway.clusterTimeMs(this.random);
     if (timeMs === undefined) {
       done({ kind: 'failed', reply: undefined });
       return;
@@ -131,24 +131,24 @@ export class SimulatedClient {
     let isDoubtful = false;
     let isOvertaken = false;
     let attemptsLeft = MAX_ATTEMPTS;
-    const words = args.map((word) => Buffer.from(word));
+    const encodedArgs = args.map((arg) => Buffer.from(arg));
     const attemptOnce = (): void => {
       attemptsLeft--;
       const session = { session: this.#session, sequence: 1, acknowledgedBelow: 1, version };
-      this.#gate.attempt(
+      this.#gateway.attempt(
         this.random,
-        { command, bucket, args: words, consistency: 'linearizable', session, home: undefined, quorum },
-        (answer) => {
-          const newer = answer.kind === 'maybe' ? newerVersionIn(answer.reply) : undefined;
-          if (answer.kind === 'reply') done(answer);
+        { command, bucket, args: encodedArgs, consistency: 'linearizable', session, home: undefined, quorum },
+        (result) => {
+          const newer = result.kind === 'maybe' ? parseNewerVersion(result.reply) : undefined;
+          if (result.kind === 'reply') done(result);
           else if (newer !== undefined && isDoubtful) done({ kind: 'maybe' });
-          else if (this.#gate.closing || attemptsLeft === 0)
-            done(isDoubtful || isOvertaken || answer.kind === 'maybe' ? { kind: 'maybe' } : answer);
+          else if (this.#gateway.closing || attemptsLeft === 0)
+            done(isDoubtful || isOvertaken || result.kind === 'maybe' ? { kind: 'maybe' } : result);
           else {
             if (newer !== undefined) {
               version = this.#versions.next(timeMs, newer);
               isOvertaken = true;
-            } else if (answer.kind === 'maybe' && !isDoubtful) {
+            } else if (result.kind === 'maybe' && !isDoubtful) {
               isDoubtful = true;
               inDoubt(version);
             }
@@ -163,16 +163,16 @@ export class SimulatedClient {
   read(
     command: string,
     args: readonly string[],
-    done: (answer: Answer) => void,
+    done: (result: AttemptResult) => void,
     bucket = this.bucket,
     consistency?: ReadConsistency,
   ): void {
-    this.#gate.attempt(
+    this.#gateway.attempt(
       this.random,
       {
         command,
         bucket,
-        args: args.map((word) => Buffer.from(word)),
+        args: args.map((arg) => Buffer.from(arg)),
         consistency: consistency ?? (this.random.chance(0.25) ? 'follower' : 'linearizable'),
         session: undefined,
         home: this.home,
@@ -184,10 +184,10 @@ export class SimulatedClient {
   write(
     command: string,
     args: readonly (string | Buffer)[],
-    done: (answer: Answer) => void,
+    done: (result: AttemptResult) => void,
     bucket = this.bucket,
   ): void {
-    const words = args.map((word) => (typeof word === 'string' ? Buffer.from(word) : word));
+    const encodedArgs = args.map((arg) => (typeof arg === 'string' ? Buffer.from(arg) : arg));
     const sequence = this.#sequence++;
     const session = this.persistent
       ? { session: this.#session, sequence, acknowledgedBelow: sequence }
@@ -195,7 +195,7 @@ export class SimulatedClient {
     const attempt: Attempt = {
       command,
       bucket,
-      args: words,
+      args: encodedArgs,
       consistency: 'linearizable',
       session,
       // A repeated operation tries another node.
@@ -205,13 +205,13 @@ export class SimulatedClient {
     let attemptsLeft = MAX_ATTEMPTS;
     const attemptOnce = (): void => {
       attemptsLeft--;
-      this.#gate.attempt(this.random, attempt, (answer) => {
-        if (answer.kind === 'maybe') doubtful = true;
+      this.#gateway.attempt(this.random, attempt, (result) => {
+        if (result.kind === 'maybe') doubtful = true;
         const repeat =
           this.persistent &&
-          (answer.kind === 'maybe' || (answer.kind === 'failed' && (doubtful || isRetriable(answer.reply))));
-        if (!repeat) done(answer);
-        else if (this.#gate.closing || attemptsLeft === 0) done(doubtful ? { kind: 'maybe' } : answer);
+          (result.kind === 'maybe' || (result.kind === 'failed' && (doubtful || isRetriable(result.reply))));
+        if (!repeat) done(result);
+        else if (this.#gateway.closing || attemptsLeft === 0) done(doubtful ? { kind: 'maybe' } : result);
         else this.later(this.random.exponential(RETRY_MEAN_MS), attemptOnce);
       });
     };
@@ -237,7 +237,7 @@ class ClientVersions {
 }
 
 /** Returns the newer version that a write with its own version has met. */
-function newerVersionIn(reply: ErrorReply | undefined): number | undefined {
+function parseNewerVersion(reply: ErrorReply | undefined): number | undefined {
   return reply?.code === 'OVERTAKEN' ? Number(/\d+/.exec(reply.text)?.[0]) : undefined;
 }
 
@@ -246,19 +246,19 @@ function isRetriable(reply: ErrorReply | undefined): boolean {
 }
 
 /** Classifies a node's reply. An error becomes `failed` if it is definite, and `maybe` otherwise. */
-export function answerOf(reply: Reply): Answer {
+export function toAttemptResult(reply: Reply): AttemptResult {
   if (!(reply instanceof ErrorReply)) return { kind: 'reply', reply };
   return ERRORS[reply.code].definite ? { kind: 'failed', reply } : { kind: 'maybe', reply };
 }
 
 /** Returns the text of a bulk reply, or null for an absent value. */
-export function textOf(reply: Reply): string | null {
+export function expectText(reply: Reply): string | null {
   if (reply === null) return null;
   if (Buffer.isBuffer(reply)) return reply.toString('latin1');
   throw new TypeError(`expected a bulk string, got ${describeReply(reply)}`);
 }
 
-export function integerOf(reply: Reply): number {
+export function expectInteger(reply: Reply): number {
   if (typeof reply === 'number') return reply;
   throw new TypeError(`expected an integer, got ${describeReply(reply)}`);
 }

@@ -41,7 +41,7 @@ export class MachineClock {
 }
 
 /** The maximum duration of one event loop iteration. The actual duration is drawn for each iteration. */
-const TURN_MAX_MS = 0.08;
+const ITERATION_MAX_MS = 0.08;
 
 const ROUNDING_MS = 0.001;
 
@@ -103,6 +103,6 @@ export class SimulatedClock implements Clock {
   defer(callback: () => void): void {
     this.#deferred.push(callback);
     if (this.#deferred.length === 1)
-      this.#scheduler.schedule(this.#random.float() * TURN_MAX_MS, this.#process, this.#runDeferred);
+      this.#scheduler.schedule(this.#random.float() * ITERATION_MAX_MS, this.#process, this.#runDeferred);
   }
 }

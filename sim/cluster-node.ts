@@ -4,7 +4,7 @@ import type { NodeServer } from '../src/server/types.js';
 import type { SimulatedMachine } from './env.js';
 import type { MisplacedDisk } from './misplaced-disk.js';
 import type { NodeStorage } from './storage.js';
-import type { Underway } from './underway.js';
+import type { InFlightAttempt } from './underway.js';
 
 export interface ClusterNode {
   readonly index: number;
@@ -36,5 +36,5 @@ export interface ClusterNode {
   /** The disk was replaced by an empty one. */
   wiped: boolean;
   readonly misplaced: MisplacedDisk;
-  readonly underWay: Set<Underway>;
+  readonly underWay: Set<InFlightAttempt>;
 }

@@ -8,15 +8,15 @@
  */
 
 import { asError, InvariantViolation, QuoinError } from '../src/base/errors.js';
-import { placesOf } from '../src/base/key-places.js';
-import { levelOf } from '../src/base/levels.js';
-import { slotOf } from '../src/base/slots.js';
+import { getKeyMapping } from '../src/base/key-places.js';
+import { getLevel } from '../src/base/levels.js';
+import { computeSlot } from '../src/base/slots.js';
 import type { ClusterMap } from '../src/cluster/map.js';
 import type { NodeServer } from '../src/server/types.js';
 import { commandByName } from '../src/store/registry.js';
 import type { Checkers } from './checkers/checkers.js';
 import { SimulationViolation } from './checkers/violation.js';
-import type { Answer, Attempt, Gate, SimulatedClient } from './client.js';
+import type { Attempt, AttemptResult, ClusterGateway, SimulatedClient } from './client.js';
 import type { ClusterNode } from './cluster-node.js';
 import { type DiskImage, SimulatedDisk } from './disk.js';
 import { SimulatedMachine } from './env.js';
@@ -32,7 +32,7 @@ import { toScript } from './scripts.js';
 import { findShardNodeId } from './shards.js';
 import { NodeStorage } from './storage.js';
 import type { Swarm } from './swarm.js';
-import { Underway } from './underway.js';
+import { InFlightAttempt } from './underway.js';
 import { isTooOld, NEWER_RELEASE, OLDER_RELEASE } from './updates.js';
 import type { BucketAdministration } from './workloads/buckets.js';
 
@@ -82,7 +82,7 @@ export interface ClusterOptions {
   readonly checkers: Checkers;
 }
 
-export class SimulatedCluster implements Gate, BucketAdministration {
+export class SimulatedCluster implements ClusterGateway, BucketAdministration {
   readonly nodes: readonly ClusterNode[];
   readonly fabric: SimulatedFabric;
   readonly counters: ClusterCounters = {
@@ -206,15 +206,15 @@ export class SimulatedCluster implements Gate, BucketAdministration {
     node.excusedFailures = node.machine.disk.counters.syncFailures;
     this.counters.starts++;
     this.#scheduler.schedule(CLIENT_LATENCY_MS, process, () => {
-      const addressesOf = (nodes: readonly ClusterNode[]): string[] =>
+      const listAddresses = (nodes: readonly ClusterNode[]): string[] =>
         nodes.map(({ machine }) => machine.address);
       startNode({
         id: node.id,
         index: node.index,
         env,
         process,
-        addresses: addressesOf(this.nodes),
-        firstAddresses: addressesOf(this.#firstNodes),
+        addresses: listAddresses(this.nodes),
+        firstAddresses: listAddresses(this.#firstNodes),
         joins: node.joins,
         release: node.release,
         swarm: this.#swarm,
@@ -258,7 +258,7 @@ export class SimulatedCluster implements Gate, BucketAdministration {
     const isAlone = this.nodes.length === 1 || node.wiped;
     const damaged =
       isAlone && error instanceof QuoinError && DAMAGE.has(error.code) && node.undoFlip !== undefined;
-    const diskFailed = this.#diskFailedInThisLife(node) || isDiskFull(error);
+    const diskFailed = this.#diskFailedSinceStart(node) || isDiskFull(error);
     if (!damaged && this.#refusedMisplaced(node, error)) return;
     if (!damaged && !diskFailed) {
       this.report(new SimulationViolation('start', `${node.id} does not start: ${describeError(error)}`));
@@ -293,7 +293,7 @@ export class SimulatedCluster implements Gate, BucketAdministration {
       }
       if (!node.misplaced.isPending || node.server?.status.state().phase === 'serving') continue;
       this.kill(node, 'keep');
-      node.misplaced.putRight();
+      node.misplaced.restoreNewest();
     }
   }
 
@@ -303,7 +303,7 @@ export class SimulatedCluster implements Gate, BucketAdministration {
       return false;
     this.counters.refusedMisplacements++;
     this.kill(node, 'keep');
-    node.misplaced.putRight();
+    node.misplaced.restoreNewest();
     this.startLater(node, RESTART_MS);
     return true;
   }
@@ -320,7 +320,7 @@ export class SimulatedCluster implements Gate, BucketAdministration {
 
   kill(node: ClusterNode, mode: CrashMode): void {
     this.kills++;
-    this.#end(node, this.power.modeOf(node, mode, this.nowMs));
+    this.#end(node, this.power.chooseCrashMode(node, mode, this.nowMs));
   }
 
   /** Stops a node that has left and handed over its data. */
@@ -441,7 +441,7 @@ export class SimulatedCluster implements Gate, BucketAdministration {
   #excused(node: ClusterNode, error: unknown): boolean {
     if (!(error instanceof QuoinError)) return false;
     if (this.#hasLostPages(node, error) || isTooOld(node, error)) return true;
-    return (DAMAGE.has(error.code) && node.undoFlip !== undefined) || this.#diskFailedInThisLife(node);
+    return (DAMAGE.has(error.code) && node.undoFlip !== undefined) || this.#diskFailedSinceStart(node);
   }
 
   /** Returns whether the node ended because of damaged pages. It makes a new store from the readable data when it starts again. */
@@ -450,7 +450,7 @@ export class SimulatedCluster implements Gate, BucketAdministration {
     return hasDamage && error instanceof QuoinError && error.code === 'CHECKPOINT_DAMAGED';
   }
 
-  #diskFailedInThisLife(node: ClusterNode): boolean {
+  #diskFailedSinceStart(node: ClusterNode): boolean {
     return node.machine.disk.counters.syncFailures > node.excusedFailures;
   }
 
@@ -482,7 +482,7 @@ export class SimulatedCluster implements Gate, BucketAdministration {
       if (phase !== 'failed') continue;
       if (this.#refusedOlderRelease(node, node.failure) || this.#refusedMisplaced(node, node.failure))
         continue;
-      const isExcused = this.#diskFailedInThisLife(node) || this.#hasLostPages(node, node.failure);
+      const isExcused = this.#diskFailedSinceStart(node) || this.#hasLostPages(node, node.failure);
       if (!isExcused && node.undoFlip === undefined) {
         this.report(new SimulationViolation('node', `${node.id} has failed: ${reason}`));
         return;
@@ -535,8 +535,8 @@ export class SimulatedCluster implements Gate, BucketAdministration {
   }
 
   /** Nodes that hold a key of an eventual bucket with n replicas. */
-  replicasOf(key: string, n: number): readonly string[] {
-    return this.#membersAt(slotOf(Buffer.from(key))).slice(0, n);
+  getReplicas(key: string, n: number): readonly string[] {
+    return this.#membersAt(computeSlot(Buffer.from(key))).slice(0, n);
   }
 
   #membersAt(slot: number): readonly string[] {
@@ -546,7 +546,7 @@ export class SimulatedCluster implements Gate, BucketAdministration {
 
   /** The slot of a key of the bucket `default`. */
   slotOfKey(key: string): number {
-    return placesOf(this.layout.buckets.find(({ id }) => id === 0) ?? {}).slotOf(Buffer.from(key));
+    return getKeyMapping(this.layout.buckets.find(({ id }) => id === 0) ?? {}).computeSlot(Buffer.from(key));
   }
 
   /**
@@ -585,7 +585,7 @@ export class SimulatedCluster implements Gate, BucketAdministration {
     return this.nodes.filter((node) => node.state === 'running');
   }
 
-  attempt(random: SeededRandom, attempt: Attempt, done: (answer: Answer) => void): void {
+  attempt(random: SeededRandom, attempt: Attempt, done: (result: AttemptResult) => void): void {
     const candidates = this.running();
     if (candidates.length === 0) {
       this.later(CLIENT_LATENCY_MS, () => done({ kind: 'failed', reply: undefined }));
@@ -604,12 +604,12 @@ export class SimulatedCluster implements Gate, BucketAdministration {
   }
 
   /** Sends an attempt to one node. */
-  attemptAt(node: ClusterNode, attempt: Attempt, done: (answer: Answer) => void): void {
+  attemptAt(node: ClusterNode, attempt: Attempt, done: (result: AttemptResult) => void): void {
     const { server } = node;
     const process: SimulatedProcess | undefined = node.machine.process;
-    const underWay = new Underway(this, node, done);
+    const inFlight = new InFlightAttempt(this, node, done);
     if (server === undefined || process === undefined) {
-      underWay.end({ kind: 'failed', reply: undefined });
+      inFlight.end({ kind: 'failed', reply: undefined });
       return;
     }
     const definition = commandByName(attempt.command);
@@ -617,16 +617,16 @@ export class SimulatedCluster implements Gate, BucketAdministration {
     this.#scheduler.schedule(CLIENT_LATENCY_MS, process, () => {
       const bucket = server.data.bucketByName(attempt.bucket);
       // An older node does not know a command of a later level.
-      if (bucket === undefined || levelOf(definition) > node.release.highestLevel) {
-        underWay.end({ kind: 'failed', reply: undefined });
+      if (bucket === undefined || getLevel(definition) > node.release.highestLevel) {
+        inFlight.end({ kind: 'failed', reply: undefined });
         return;
       }
-      this.submitting = underWay;
+      this.submitting = inFlight;
       server.data.submit({
         definition,
         bucket,
         args: attempt.args,
-        completion: underWay,
+        completion: inFlight,
         consistency: attempt.consistency,
         ordered: false,
         session: attempt.session,

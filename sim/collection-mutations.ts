@@ -1,5 +1,5 @@
 /** Planted bugs in collections. */
-import { Dice } from '../src/store/collections/picks.js';
+import { SeededRandom } from '../src/store/collections/picks.js';
 import type { Mutation } from './mutation.js';
 import { patchMethod } from './patch.js';
 import type { Focus } from './swarm.js';
@@ -30,7 +30,7 @@ export const COLLECTION_MUTATIONS: readonly Mutation[] = [
     focus: COLLECTIONS,
     apply() {
       let draws = 0;
-      return patchMethod(Dice.prototype, 'below', () => (bound) => draws++ % bound);
+      return patchMethod(SeededRandom.prototype, 'below', () => (bound) => draws++ % bound);
     },
   },
 ];

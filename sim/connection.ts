@@ -250,7 +250,7 @@ export class Connection {
   /** Checks at intervals whether the two ends can still reach each other. */
   #watch(): void {
     let blockedSinceMs = -1;
-    const look = (): void => {
+    const check = (): void => {
       const a = this.dialled.process.node;
       const b = this.accepted.process.node;
       const { scheduler } = this.fabric;
@@ -260,9 +260,9 @@ export class Connection {
         this.reset();
         return;
       }
-      this.#keepalive = scheduler.schedule(KEEPALIVE_MS / 2, undefined, look);
+      this.#keepalive = scheduler.schedule(KEEPALIVE_MS / 2, undefined, check);
     };
-    this.#keepalive = this.fabric.scheduler.schedule(KEEPALIVE_MS / 2, undefined, look);
+    this.#keepalive = this.fabric.scheduler.schedule(KEEPALIVE_MS / 2, undefined, check);
   }
 
   /** Closes the connection from one side. The other side is informed once the path is free, or by its keepalive. */

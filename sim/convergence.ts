@@ -6,24 +6,24 @@
  * In one round every pair of replicas compares its records, or stored hints are offered. The check first waits for clocks to
  * catch up, because a record's version may be ahead of a slow clock by as much as clocks differ.
  */
-import { SLOT_COUNT, slotOf } from '../src/base/slots.js';
+import { computeSlot, SLOT_COUNT } from '../src/base/slots.js';
 import type { EventualKeys } from './checkers/eventual-keys.js';
 import { SimulationViolation } from './checkers/violation.js';
 import type { SimulatedCluster } from './cluster.js';
 import type { ClusterNode } from './cluster-node.js';
 import { clockAheadMs, type Swarm } from './swarm.js';
-import { recordOf } from './workloads/eventual.js';
+import { parseRecord } from './workloads/eventual.js';
 
 /** Rounds within which replicas must be equal. */
 const ROUNDS = 5;
 /** The longest duration of a round as a multiple of the interval: pairs wait for up to five quarters of it. */
 const ROUND_SHARE = 1.25;
 /** A comparison or hand-off that was interrupted by the last fault is given up after this time, and repeated soon afterwards. */
-const GIVEN_UP_MS = 7_000;
+const ABANDON_TIMEOUT_MS = 7_000;
 /** Hints that were refused are offered again after this time. */
 const HINTS_OFFERED_MS = 1_500;
 /** How often replicas are compared by this check. */
-const LOOK_EVERY_MS = 50;
+const CHECK_EVERY_MS = 50;
 /** Number of keys in each bucket that are read at every node. */
 const READ_EVERYWHERE = 40;
 const READS_AT_A_TIME = 32;
@@ -45,7 +45,7 @@ export class Convergence {
   readonly #options: ConvergenceOptions;
   /** The replicas of each slot with writes. */
   readonly #slots = new Map<number, readonly ClusterNode[]>();
-  #nextLookMs = 0;
+  #nextCheckMs = 0;
 
   constructor(options: ConvergenceOptions) {
     this.#options = options;
@@ -54,13 +54,13 @@ export class Convergence {
   }
 
   #watch(key: string): void {
-    const slot = slotOf(Buffer.from(key));
-    if (!this.#slots.has(slot)) this.#slots.set(slot, this.#membersOf(key));
+    const slot = computeSlot(Buffer.from(key));
+    if (!this.#slots.has(slot)) this.#slots.set(slot, this.#findReplicaNodes(key));
   }
 
   /** Virtual time within which the replicas must become equal. */
   get withinMs(): number {
-    return GIVEN_UP_MS + ROUNDS * ROUND_SHARE * this.#options.swarm.quorum.repairIntervalMs;
+    return ABANDON_TIMEOUT_MS + ROUNDS * ROUND_SHARE * this.#options.swarm.quorum.repairIntervalMs;
   }
 
   /**
@@ -77,25 +77,25 @@ export class Convergence {
     return Math.max(0, aheadMs - healedMs) + offeredMs;
   }
 
-  #membersOf(key: string): ClusterNode[] {
+  #findReplicaNodes(key: string): ClusterNode[] {
     const { cluster, n } = this.#options;
-    return cluster.replicasOf(key, n).map((id) => cluster.nodes.find((node) => node.id === id)!);
+    return cluster.getReplicas(key, n).map((id) => cluster.nodes.find((node) => node.id === id)!);
   }
 
   /** Describes a slot whose replicas differ, or a node that has lost its disk and is not refilled; undefined: there is none. */
-  #differing(): string | undefined {
+  #findDifference(): string | undefined {
     const empty = this.#options.cluster.nodes.find(
       ({ server }) => server?.status.eventual.statistics()?.filling === true,
     );
     if (empty !== undefined) return `${empty.id} is still being filled`;
     for (const [slot, members] of this.#slots) {
-      const difference = this.#differenceIn(slot, members);
+      const difference = this.#describeDifference(slot, members);
       if (difference !== undefined) return difference;
     }
     return undefined;
   }
 
-  #differenceIn(slot: number, members: readonly ClusterNode[]): string | undefined {
+  #describeDifference(slot: number, members: readonly ClusterNode[]): string | undefined {
     const all = members.map(({ server }) => server?.status.eventual.digestOfSlot(slot) ?? -1);
     if (all.every((digest) => digest === all[0])) return undefined;
     return `slot ${slot}: ${members.map(({ id }, i) => `${id} ${(all[i] ?? 0).toString(16)}`).join(', ')}`;
@@ -104,13 +104,13 @@ export class Convergence {
   /** Returns whether the replicas are equal. The comparison runs only at intervals. */
   isReached(): boolean {
     const { cluster } = this.#options;
-    if (cluster.nowMs < this.#nextLookMs) return false;
-    this.#nextLookMs = cluster.nowMs + LOOK_EVERY_MS;
-    return this.#differing() === undefined;
+    if (cluster.nowMs < this.#nextCheckMs) return false;
+    this.#nextCheckMs = cluster.nowMs + CHECK_EVERY_MS;
+    return this.#findDifference() === undefined;
   }
 
   fail(): never {
-    throw new SimulationViolation('convergence', `replicas do not become equal: ${this.#differing()}`);
+    throw new SimulationViolation('convergence', `replicas do not become equal: ${this.#findDifference()}`);
   }
 
   /** Compares all slots, including those without writes. */
@@ -124,7 +124,7 @@ export class Convergence {
       ]),
     );
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const difference = this.#differenceIn(slot, members.get(slotOwners[slot] ?? 0) ?? []);
+      const difference = this.#describeDifference(slot, members.get(slotOwners[slot] ?? 0) ?? []);
       if (difference !== undefined) throw new SimulationViolation('convergence', difference);
     }
   }
@@ -170,9 +170,9 @@ export class Convergence {
         home: undefined,
         quorum: { r: 1 },
       },
-      (answer) => {
-        if (answer.kind === 'reply') {
-          const { value, version } = recordOf(answer.reply);
+      (result) => {
+        if (result.kind === 'reply') {
+          const { value, version } = parseRecord(result.reply);
           keys.get(bucket)?.converged(key, value, version, node.id);
           done();
         } else if (tries === 0)

@@ -8,7 +8,7 @@
  *
  * So no record is damaged on every replica, and at the end all damage must have been found and repaired.
  */
-import { firstTokenOfSlot, SLOT_COUNT, slotOfToken } from '../src/base/slots.js';
+import { keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../src/base/slots.js';
 import { SimulationViolation } from './checkers/violation.js';
 import type { SimulatedCluster } from './cluster.js';
 import type { ClusterNode } from './cluster-node.js';
@@ -21,7 +21,7 @@ import type { Swarm } from './swarm.js';
 
 /** Slots that are damaged on the same node. */
 const BLOCK_SLOTS = 64;
-const LOOK_EVERY_MS = 250;
+const CHECK_EVERY_MS = 250;
 
 export class DamagedStores {
   readonly #cluster: SimulatedCluster;
@@ -33,7 +33,7 @@ export class DamagedStores {
   readonly #majorityLoss: MajorityLoss | undefined;
   #earlier: StorageImage | undefined;
   #isStopped = false;
-  #nextLookMs = 0;
+  #nextCheckMs = 0;
   records = 0;
   ranges = 0;
   stores = 0;
@@ -71,8 +71,9 @@ export class DamagedStores {
     if (victim === undefined) {
       const damaged = random.shuffle([...nodes]).slice(0, random.pick([1, 1, 2, nodes.length]));
       const isStopped = random.chance(0.5);
-      for (const node of damaged) this.#whileDown(node, isStopped, () => this.#spoilAll(node));
-    } else if (random.chance(0.5)) this.#whileDown(victim, random.chance(0.5), () => this.#spoilAll(victim));
+      for (const node of damaged) this.#whileDown(node, isStopped, () => this.#corruptAll(node));
+    } else if (random.chance(0.5))
+      this.#whileDown(victim, random.chance(0.5), () => this.#corruptAll(victim));
     else
       this.#whileDown(victim, true, () => {
         const earlier = this.#earlier;
@@ -104,54 +105,54 @@ export class DamagedStores {
     for (const name of [...contents.notes.keys()]) if (this.#random.chance(0.5)) contents.notes.delete(name);
   }
 
-  #spoilAll(node: ClusterNode): void {
+  #corruptAll(node: ClusterNode): void {
     for (const contents of node.storage.stores)
-      for (const table of contents.tables.keys()) if (isOfBucket(table)) this.#spoil(node, contents, table);
+      for (const table of contents.tables.keys()) if (isOfBucket(table)) this.#corrupt(node, contents, table);
   }
 
-  #spoil(node: ClusterNode, contents: SimulatedDiskContents, tableName: string): void {
+  #corrupt(node: ClusterNode, contents: SimulatedDiskContents, tableName: string): void {
     const random = this.#random;
     const found: { readonly token: number; readonly key: Buffer }[] = [];
     const table = contents.tables.get(tableName)!;
     for (const cursor = table.cursor(0); cursor.reference !== 0; cursor.next())
-      if (this.#falls(cursor.token, node) && table.record(cursor.reference).value.length > 0)
-        found.push({ token: cursor.token, key: table.key(cursor.reference) });
+      if (this.#mayDamage(cursor.keyHash, node) && table.record(cursor.reference).value.length > 0)
+        found.push({ token: cursor.keyHash, key: table.key(cursor.reference) });
     if (found.length === 0) return;
-    for (const { token, key } of random.shuffle(found).slice(0, 1 + random.integer(4))) {
+    for (const { token: keyHash, key } of random.shuffle(found).slice(0, 1 + random.integer(4))) {
       this.records++;
-      contents.damage(tableName, token, key);
-      if (random.chance(0.3)) contents.damageHead(tableName, token, key);
+      contents.damage(tableName, keyHash, key);
+      if (random.chance(0.3)) contents.damageHeader(tableName, keyHash, key);
     }
     if (!random.chance(0.15)) return;
     this.ranges++;
-    const first = slotOfToken(random.pick(found).token);
+    const first = keyHashToSlot(random.pick(found).token);
     const end = Math.min((Math.floor(first / BLOCK_SLOTS) + 1) * BLOCK_SLOTS, SLOT_COUNT);
     const toSlot = first + 1 + random.integer(end - first);
     contents.loseRange(tableName, {
-      fromToken: firstTokenOfSlot(first),
-      toToken: firstTokenOfSlot(toSlot),
+      fromKeyHash: slotToFirstKeyHash(first),
+      toKeyHash: slotToFirstKeyHash(toSlot),
     });
   }
 
   /** Returns whether this part of the key space may be damaged on this node. */
-  #falls(token: number, node: ClusterNode): boolean {
+  #mayDamage(keyHash: number, node: ClusterNode): boolean {
     if (this.#victim !== undefined) return node === this.#victim;
-    return Math.floor(slotOfToken(token) / BLOCK_SLOTS) % this.#cluster.nodes.length === node.index;
+    return Math.floor(keyHashToSlot(keyHash) / BLOCK_SLOTS) % this.#cluster.nodes.length === node.index;
   }
 
   /** Returns whether all damage has been found and repaired. */
   isOver(): boolean {
     if (this.#everyMs === 0) return true;
     const { nodes, nowMs } = this.#cluster;
-    if (nowMs < this.#nextLookMs) return false;
-    this.#nextLookMs = nowMs + LOOK_EVERY_MS;
+    if (nowMs < this.#nextCheckMs) return false;
+    this.#nextCheckMs = nowMs + CHECK_EVERY_MS;
     for (const { id, server } of nodes)
       if ((server?.status.counters().lostParts ?? 0) > 0)
         throw new SimulationViolation('damage', `${id} counts a record as lost that others have`);
-    return nodes.every((node) => this.#damageOf(node) === '');
+    return nodes.every((node) => this.#describeDamage(node) === '');
   }
 
-  #damageOf({ server, storage }: ClusterNode): string {
+  #describeDamage({ server, storage }: ClusterNode): string {
     if (server === undefined) return 'down';
     const { damagedParts, slotsMissing } = server.status.counters();
     const onDisk = storage.stores.reduce((sum, contents) => sum + countDamage(contents), 0);
@@ -161,6 +162,6 @@ export class DamagedStores {
   }
 
   describe(): string {
-    return this.#cluster.nodes.map((node) => `${node.id}: ${this.#damageOf(node)}`).join('; ');
+    return this.#cluster.nodes.map((node) => `${node.id}: ${this.#describeDamage(node)}`).join('; ');
   }
 }

@@ -8,9 +8,9 @@
  */
 import { invariant, QuoinError } from '../src/base/errors.js';
 import { recordChecksum } from '../src/engine/checksum.js';
-import { RecordDamaged, shownKey } from '../src/engine/damage.js';
+import { formatKey, RecordDamaged } from '../src/engine/damage.js';
 import { RecordTable } from '../src/engine/memory/record-table.js';
-import type { EngineRecord, TokenRange } from '../src/engine/record.js';
+import type { EngineRecord, KeyHashRange } from '../src/engine/record.js';
 import type {
   DamageVisitor,
   DiskBatch,
@@ -27,46 +27,46 @@ export class SimulatedDiskContents {
   readonly tables = new Map<string, RecordTable>();
   readonly notes = new Map<string, Buffer>();
   /** Ranges of unreadable pages, by table. */
-  readonly lostRanges = new Map<string, TokenRange[]>();
+  readonly lostRanges = new Map<string, KeyHashRange[]>();
   /** The notes and their copy are unreadable. */
   lacksNotes = false;
   /** Records whose headers are damaged too, so that not even their versions are known. */
-  readonly #headless = new Set<string>();
+  readonly #damagedHeaders = new Set<string>();
 
   /** Flips a bit in a stored value, which must not be empty, without informing the store. */
-  damage(tableName: string, token: number, key: Buffer): void {
+  damage(tableName: string, keyHash: number, key: Buffer): void {
     const table = this.tables.get(tableName);
-    const reference = table?.find(token, key) ?? 0;
+    const reference = table?.find(keyHash, key) ?? 0;
     invariant(table !== undefined && reference !== 0, 'a stored record is damaged');
     const { value, version, expiresAtMs } = table.record(reference);
     invariant(value.length > 0, 'a value with a bit to flip is damaged');
     const flipped = Buffer.from(value);
     flipped[0]! ^= 1;
-    table.put(token, key, flipped, version, expiresAtMs, table.checksum(reference));
+    table.put(keyHash, key, flipped, version, expiresAtMs, table.checksum(reference));
   }
 
-  damageHead(tableName: string, token: number, key: Buffer): void {
-    this.#headless.add(nameOf(tableName, token, key));
+  damageHeader(tableName: string, keyHash: number, key: Buffer): void {
+    this.#damagedHeaders.add(formatRecordId(tableName, keyHash, key));
   }
 
-  isHeadless(tableName: string, token: number, key: Buffer): boolean {
-    return this.#headless.size > 0 && this.#headless.has(nameOf(tableName, token, key));
+  hasDamagedHeader(tableName: string, keyHash: number, key: Buffer): boolean {
+    return this.#damagedHeaders.size > 0 && this.#damagedHeaders.has(formatRecordId(tableName, keyHash, key));
   }
 
   /** Forgets the damage of a record that was written again or removed. */
-  written(tableName: string, token: number, key: Buffer): void {
-    if (this.#headless.size > 0) this.#headless.delete(nameOf(tableName, token, key));
+  written(tableName: string, keyHash: number, key: Buffer): void {
+    if (this.#damagedHeaders.size > 0) this.#damagedHeaders.delete(formatRecordId(tableName, keyHash, key));
   }
 
-  loseRange(tableName: string, range: TokenRange): void {
+  loseRange(tableName: string, range: KeyHashRange): void {
     const ranges = this.lostRanges.get(tableName) ?? [];
     this.lostRanges.set(tableName, [...ranges, range]);
   }
 
   /** Every read or write in a damaged range fails, because pages refer to each other. */
-  requirePages(tableName: string, fromToken: number, toToken: number): void {
+  requirePages(tableName: string, fromKeyHash: number, toKeyHash: number): void {
     const lost = this.lostRanges.get(tableName);
-    if (lost?.some((range) => range.fromToken < toToken && range.toToken > fromToken) === true)
+    if (lost?.some((range) => range.fromKeyHash < toKeyHash && range.toKeyHash > fromKeyHash) === true)
       throw new QuoinError('CHECKPOINT_DAMAGED', `a page of table ${tableName} is damaged`);
   }
 
@@ -90,14 +90,14 @@ export class SimulatedDiskContents {
       for (const cursor = table.cursor(0); cursor.reference !== 0; cursor.next()) {
         const { value, version, expiresAtMs } = table.record(cursor.reference);
         const key = table.key(cursor.reference);
-        own.put(cursor.token, key, value, version, expiresAtMs, table.checksum(cursor.reference));
+        own.put(cursor.keyHash, key, value, version, expiresAtMs, table.checksum(cursor.reference));
       }
       this.tables.set(name, own);
     }
     for (const [name, bytes] of notes) this.notes.set(name, Buffer.from(bytes));
     for (const [name, ranges] of lostRanges) this.lostRanges.set(name, [...ranges]);
     this.lacksNotes = other.lacksNotes;
-    for (const name of other.#headless) this.#headless.add(name);
+    for (const name of other.#damagedHeaders) this.#damagedHeaders.add(name);
   }
 
   /** Loses everything, as a wiped disk does. */
@@ -106,12 +106,12 @@ export class SimulatedDiskContents {
     this.notes.clear();
     this.lostRanges.clear();
     this.lacksNotes = false;
-    this.#headless.clear();
+    this.#damagedHeaders.clear();
   }
 }
 
-function nameOf(table: string, token: number, key: Buffer): string {
-  return `${table}/${token}/${key.toString('latin1')}`;
+function formatRecordId(table: string, keyHash: number, key: Buffer): string {
+  return `${table}/${keyHash}/${key.toString('latin1')}`;
 }
 
 /** The fate of a commit that reports an error. With a real disk, such a commit may still be durable. */
@@ -131,7 +131,7 @@ export class SimulatedDiskStore implements DiskStore {
   readonly #contents: SimulatedDiskContents;
   readonly #options: SimulatedDiskStoreOptions;
   readonly #tables = new Map<string, SimulatedDiskTable>();
-  readonly #doomed = new Set<string>();
+  readonly #droppedTables = new Set<string>();
   #committing = false;
   #whenIdle: (() => void) | undefined;
   #failNext: { readonly error: Error; readonly outcome: FailedCommitOutcome } | undefined;
@@ -168,7 +168,7 @@ export class SimulatedDiskStore implements DiskStore {
   }
 
   dropTable(name: string): void {
-    this.#doomed.add(name);
+    this.#droppedTables.add(name);
   }
 
   noteNames(): string[] {
@@ -185,12 +185,12 @@ export class SimulatedDiskStore implements DiskStore {
     invariant(!this.#committing, 'a commit begins while another one is in flight');
     invariant(!this.#dead, 'a dead process commits nothing');
     this.#committing = true;
-    const doomed = [...this.#doomed];
-    this.#doomed.clear();
+    const droppedTables = [...this.#droppedTables];
+    this.#droppedTables.clear();
     const finish = (): void => {
       if (this.#dead) return;
       if (this.#options.isFull?.() === true && this.#failure === undefined) {
-        for (const name of doomed) this.#doomed.add(name);
+        for (const name of droppedTables) this.#droppedTables.add(name);
         this.#committing = false;
         this.#whenIdle?.();
         onDurable(new QuoinError('DISK_FULL', 'no room for a commit'));
@@ -201,7 +201,7 @@ export class SimulatedDiskStore implements DiskStore {
       if (error === undefined && this.#failNext !== undefined) ({ error, outcome } = this.#failNext);
       if (error === undefined || outcome === 'durable') {
         try {
-          this.#apply(batch, doomed);
+          this.#apply(batch, droppedTables);
         } catch (cause) {
           error ??= cause instanceof Error ? cause : new Error(String(cause));
         }
@@ -216,15 +216,16 @@ export class SimulatedDiskStore implements DiskStore {
     else this.#options.clock.defer(finish);
   }
 
-  #apply(batch: DiskBatch, doomed: readonly string[]): void {
+  #apply(batch: DiskBatch, droppedTables: readonly string[]): void {
     // All sources are read before anything changes, so that a source that throws leaves the disk unchanged.
     const writes = [...batch.tables].map(([name, source]) => ({ name, writes: [...source] }));
     const { tables, notes, lostRanges } = this.#contents;
     for (const part of writes)
-      for (const { token } of part.writes) this.#contents.requirePages(part.name, token, token + 1);
+      for (const { keyHash } of part.writes) this.#contents.requirePages(part.name, keyHash, keyHash + 1);
     for (const [name, ranges] of batch.cleared ?? [])
-      for (const { fromToken, toToken } of ranges) this.#contents.requirePages(name, fromToken, toToken);
-    for (const name of doomed) {
+      for (const { fromKeyHash, toKeyHash } of ranges)
+        this.#contents.requirePages(name, fromKeyHash, toKeyHash);
+    for (const name of droppedTables) {
       tables.delete(name);
       lostRanges.delete(name);
     }
@@ -238,10 +239,10 @@ export class SimulatedDiskStore implements DiskStore {
         table = new RecordTable();
         tables.set(part.name, table);
       }
-      for (const { token, key, value, version, expiresAtMs, checksum } of part.writes) {
-        this.#contents.written(part.name, token, key);
-        if (value === undefined) table.remove(token, key);
-        else table.put(token, key, value, version, expiresAtMs, checksum ?? recordChecksum(key, value));
+      for (const { keyHash, key, value, version, expiresAtMs, checksum } of part.writes) {
+        this.#contents.written(part.name, keyHash, key);
+        if (value === undefined) table.remove(keyHash, key);
+        else table.put(keyHash, key, value, version, expiresAtMs, checksum ?? recordChecksum(key, value));
       }
     }
     for (const [name, bytes] of batch.notes) {
@@ -269,78 +270,78 @@ export class SimulatedDiskTable implements DiskTable {
     this.#contents = contents;
   }
 
-  #summary(table: RecordTable, reference: number, token: number, key: Buffer): RecordSummary {
-    if (!this.#contents.isHeadless(this.#name, token, key)) return summaryOf(table, reference);
-    const message = `the head of key ${shownKey(key)} in table ${this.#name} fails its checksum`;
-    throw new RecordDamaged(message, { token, key, version: 0 });
+  #summary(table: RecordTable, reference: number, keyHash: number, key: Buffer): RecordSummary {
+    if (!this.#contents.hasDamagedHeader(this.#name, keyHash, key)) return readSummary(table, reference);
+    const message = `the head of key ${formatKey(key)} in table ${this.#name} fails its checksum`;
+    throw new RecordDamaged(message, { keyHash, key, version: 0 });
   }
 
-  #read(table: RecordTable, reference: number, token: number, key: Buffer): EngineRecord {
-    this.#summary(table, reference, token, key);
+  #read(table: RecordTable, reference: number, keyHash: number, key: Buffer): EngineRecord {
+    this.#summary(table, reference, keyHash, key);
     const record = table.record(reference);
     if (recordChecksum(key, record.value) === table.checksum(reference)) return record;
-    const message = `the value of key ${shownKey(key)} in table ${this.#name} fails its checksum`;
-    throw new RecordDamaged(message, { token, key, version: record.version });
+    const message = `the value of key ${formatKey(key)} in table ${this.#name} fails its checksum`;
+    throw new RecordDamaged(message, { keyHash, key, version: record.version });
   }
 
-  get(token: number, key: Buffer): EngineRecord | undefined {
-    this.#contents.requirePages(this.#name, token, token + 1);
+  get(keyHash: number, key: Buffer): EngineRecord | undefined {
+    this.#contents.requirePages(this.#name, keyHash, keyHash + 1);
     const table = this.#contents.tables.get(this.#name);
-    const reference = table?.find(token, key) ?? 0;
-    return table === undefined || reference === 0 ? undefined : this.#read(table, reference, token, key);
+    const reference = table?.find(keyHash, key) ?? 0;
+    return table === undefined || reference === 0 ? undefined : this.#read(table, reference, keyHash, key);
   }
 
-  summary(token: number, key: Buffer): RecordSummary | undefined {
-    this.#contents.requirePages(this.#name, token, token + 1);
+  summary(keyHash: number, key: Buffer): RecordSummary | undefined {
+    this.#contents.requirePages(this.#name, keyHash, keyHash + 1);
     const table = this.#contents.tables.get(this.#name);
-    const reference = table?.find(token, key) ?? 0;
-    return table === undefined || reference === 0 ? undefined : this.#summary(table, reference, token, key);
+    const reference = table?.find(keyHash, key) ?? 0;
+    return table === undefined || reference === 0 ? undefined : this.#summary(table, reference, keyHash, key);
   }
 
   scanSummaries(
-    fromToken: number,
-    toToken: number,
-    visitor: (token: number, key: Buffer, summary: RecordSummary) => boolean,
+    fromKeyHash: number,
+    toKeyHash: number,
+    visitor: (keyHash: number, key: Buffer, summary: RecordSummary) => boolean,
     onDamaged?: DamageVisitor,
   ): void {
-    this.#scan(fromToken, toToken, (...of) => this.#summary(...of), visitor, onDamaged);
+    this.#scan(fromKeyHash, toKeyHash, (...of) => this.#summary(...of), visitor, onDamaged);
   }
 
-  scan(fromToken: number, toToken: number, visitor: ScanVisitor, onDamaged?: DamageVisitor): void {
-    this.#scan(fromToken, toToken, (...of) => this.#read(...of), visitor, onDamaged);
+  scan(fromKeyHash: number, toKeyHash: number, visitor: ScanVisitor, onDamaged?: DamageVisitor): void {
+    this.#scan(fromKeyHash, toKeyHash, (...of) => this.#read(...of), visitor, onDamaged);
   }
 
   #scan<Entry>(
-    fromToken: number,
-    toToken: number,
-    read: (table: RecordTable, reference: number, token: number, key: Buffer) => Entry,
-    visitor: (token: number, key: Buffer, entry: Entry) => boolean,
+    fromKeyHash: number,
+    toKeyHash: number,
+    read: (table: RecordTable, reference: number, keyHash: number, key: Buffer) => Entry,
+    visitor: (keyHash: number, key: Buffer, entry: Entry) => boolean,
     onDamaged: DamageVisitor | undefined,
   ): void {
     const table = this.#contents.tables.get(this.#name);
     if (table === undefined) return;
-    let whole = fromToken;
-    const cursor = table.cursor(fromToken);
-    for (; cursor.reference !== 0 && cursor.token < toToken; cursor.next()) {
-      const { token } = cursor;
-      this.#contents.requirePages(this.#name, whole, token + 1);
-      whole = token + 1;
+    let whole = fromKeyHash;
+    const cursor = table.cursor(fromKeyHash);
+    for (; cursor.reference !== 0 && cursor.keyHash < toKeyHash; cursor.next()) {
+      const { keyHash } = cursor;
+      this.#contents.requirePages(this.#name, whole, keyHash + 1);
+      whole = keyHash + 1;
       const key = table.key(cursor.reference);
       let entry: Entry;
       try {
-        entry = read(table, cursor.reference, token, key);
+        entry = read(table, cursor.reference, keyHash, key);
       } catch (error) {
         if (onDamaged === undefined || !(error instanceof RecordDamaged)) throw error;
         onDamaged(error);
         continue;
       }
-      if (!visitor(token, key, entry)) return;
+      if (!visitor(keyHash, key, entry)) return;
     }
-    if (whole < toToken) this.#contents.requirePages(this.#name, whole, toToken);
+    if (whole < toKeyHash) this.#contents.requirePages(this.#name, whole, toKeyHash);
   }
 }
 
-function summaryOf(table: RecordTable, reference: number): RecordSummary {
+function readSummary(table: RecordTable, reference: number): RecordSummary {
   return {
     digest: table.digest(reference),
     dataBytes: table.dataBytes(reference),
@@ -350,10 +351,10 @@ function summaryOf(table: RecordTable, reference: number): RecordSummary {
   };
 }
 
-function clearRange(table: RecordTable, range: TokenRange): void {
+function clearRange(table: RecordTable, range: KeyHashRange): void {
   const found: { token: number; key: Buffer }[] = [];
-  const cursor = table.cursor(range.fromToken);
-  for (; cursor.reference !== 0 && cursor.token < range.toToken; cursor.next())
-    found.push({ token: cursor.token, key: table.key(cursor.reference) });
-  for (const { token, key } of found) table.remove(token, key);
+  const cursor = table.cursor(range.fromKeyHash);
+  for (; cursor.reference !== 0 && cursor.keyHash < range.toKeyHash; cursor.next())
+    found.push({ token: cursor.keyHash, key: table.key(cursor.reference) });
+  for (const { token: keyHash, key } of found) table.remove(keyHash, key);
 }

@@ -47,7 +47,7 @@ const SLOW_SYNC_FACTOR = 20;
 /** A large write into the cache takes this fraction of a sync's duration. */
 const CACHE_WRITE_SHARE = 0.1;
 
-function parentOf(path: string): string {
+function getParentPath(path: string): string {
   const cut = path.lastIndexOf('/');
   return cut <= 0 ? '/' : path.slice(0, cut);
 }
@@ -73,7 +73,7 @@ export class SimulatedDisk {
   /** Number of starts of the machine. */
   boots = 1;
   /** Number of bytes until the disk is full. */
-  roomBytes = SIZE_BYTES;
+  freeBytes = SIZE_BYTES;
   #stalledUntilMs = 0;
   /** Operations that have ended since the disk began to hang; undefined: it does not hang. */
   #held: (() => void)[] | undefined;
@@ -197,19 +197,19 @@ export class SimulatedDisk {
 
   /** Resets the free space to that of a new disk. */
   empty(): void {
-    this.roomBytes = SIZE_BYTES;
+    this.freeBytes = SIZE_BYTES;
   }
 
   /** Allocates space for these bytes, or as much as is free. Returns the number of bytes that fit. */
-  takeRoom(sizeBytes: number): number {
-    const takenBytes = Math.min(sizeBytes, this.roomBytes);
-    this.roomBytes -= takenBytes;
+  allocateSpace(sizeBytes: number): number {
+    const takenBytes = Math.min(sizeBytes, this.freeBytes);
+    this.freeBytes -= takenBytes;
     if (takenBytes < sizeBytes) this.counters.refusedWrites++;
     return takenBytes;
   }
 
   get space(): DiskSpace {
-    return { freeBytes: this.roomBytes, totalBytes: SIZE_BYTES };
+    return { freeBytes: this.freeBytes, totalBytes: SIZE_BYTES };
   }
 
   syncDelayMs(): number {
@@ -223,7 +223,7 @@ export class SimulatedDisk {
     let at = path;
     while (at !== '/' && !this.#directories.has(at)) {
       this.#directories.add(at);
-      at = parentOf(at);
+      at = getParentPath(at);
     }
   }
 
@@ -252,7 +252,7 @@ export class SimulatedDisk {
   change(entries: ReadonlyMap<string, Inode | undefined>): void {
     const change: NameChange = { names: entries };
     applyChange(this.#files, change);
-    for (const parent of new Set([...entries.keys()].map(parentOf))) {
+    for (const parent of new Set([...entries.keys()].map(getParentPath))) {
       const changes = this.#changes.get(parent);
       if (changes === undefined) this.#changes.set(parent, [change]);
       else changes.push(change);
@@ -324,7 +324,7 @@ export class DiskView implements Disk {
     this.guard();
     let inode = this.machine.lookup(path);
     if (inode === undefined) {
-      if (!options.create || !this.machine.hasDirectory(parentOf(path)))
+      if (!options.create || !this.machine.hasDirectory(getParentPath(path)))
         throw new QuoinError('DISK_FAILED', `no such file: ${path}`);
       inode = new Inode(this.machine.nextInode++);
       this.machine.change(new Map([[path, inode]]));
@@ -340,19 +340,19 @@ export class DiskView implements Disk {
 
   replace(path: string, bytes: Uint8Array): void {
     this.guard();
-    if (!this.machine.hasDirectory(parentOf(path)))
-      throw new QuoinError('DISK_FAILED', `no such directory: ${parentOf(path)}`);
-    const takenBytes = this.machine.takeRoom(bytes.length);
+    if (!this.machine.hasDirectory(getParentPath(path)))
+      throw new QuoinError('DISK_FAILED', `no such directory: ${getParentPath(path)}`);
+    const takenBytes = this.machine.allocateSpace(bytes.length);
     if (takenBytes < bytes.length) {
-      this.machine.roomBytes += takenBytes;
+      this.machine.freeBytes += takenBytes;
       throw new QuoinError('DISK_FULL', `no room for ${path}`);
     }
-    this.machine.roomBytes += this.machine.lookup(path)?.sizeBytes ?? 0;
+    this.machine.freeBytes += this.machine.lookup(path)?.sizeBytes ?? 0;
     const inode = new Inode(this.machine.nextInode++);
     inode.writeDurably(bytes);
     this.machine.scheduler.trace.addBytes(bytes);
     this.machine.change(new Map([[path, inode]]));
-    this.machine.syncDirectory(parentOf(path));
+    this.machine.syncDirectory(getParentPath(path));
   }
 
   replaceInBackground(path: string, bytes: Uint8Array, callback: (error: Error | undefined) => void): void {
@@ -379,7 +379,7 @@ export class DiskView implements Disk {
     this.remove(path);
     const { machine, process } = this;
     machine.finishLater(machine.syncDelayMs(), process, () => {
-      machine.syncDirectory(parentOf(path));
+      machine.syncDirectory(getParentPath(path));
       callback(undefined);
     });
   }
@@ -388,7 +388,7 @@ export class DiskView implements Disk {
     this.guard();
     const inode = this.machine.lookup(path);
     if (inode === undefined) throw new QuoinError('DISK_FAILED', `no such file: ${path}`);
-    this.machine.roomBytes += inode.sizeBytes;
+    this.machine.freeBytes += inode.sizeBytes;
     this.machine.change(new Map([[path, undefined]]));
   }
 
@@ -402,10 +402,10 @@ export class DiskView implements Disk {
         [to, inode],
       ]),
     );
-    this.machine.syncDirectory(parentOf(to));
+    this.machine.syncDirectory(getParentPath(to));
   }
 
-  marksOf(path: string): readonly string[] {
+  readFileIdentity(path: string): readonly string[] {
     const inode = this.machine.lookup(path);
     if (inode === undefined) throw new QuoinError('DISK_FAILED', `no such file: ${path}`);
     return [`inode ${inode.number}`];
@@ -460,7 +460,7 @@ class SimulatedFile implements DiskFile {
     const { machine } = this.#view;
     machine.scheduler.trace.addBytes(bytes);
     const growthBytes = Math.max(0, position + bytes.length - this.#inode.sizeBytes);
-    const missingBytes = growthBytes - machine.takeRoom(growthBytes);
+    const missingBytes = growthBytes - machine.allocateSpace(growthBytes);
     this.#inode.write(position, bytes.subarray(0, bytes.length - missingBytes));
     if (missingBytes > 0)
       throw new QuoinError('DISK_FULL', `no room for ${missingBytes} bytes of ${this.path}`);

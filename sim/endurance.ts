@@ -17,11 +17,11 @@ const WITHIN_ELECTION_TIMEOUTS = 12;
 const WITHIN_EXTRA_MS = 8_000;
 
 /** Returns the lasting fault of this run, if its nodes can have it. */
-export function lastingFaultOf({ lastingFault, syncStrategy }: Swarm): LastingFault {
+export function selectLastingFault({ lastingFault, syncStrategy }: Swarm): LastingFault {
   return lastingFault === 'hanging disk' && syncStrategy !== 'background' ? 'none' : lastingFault;
 }
 
-export class Endurance {
+export class LastingFaultTest {
   readonly withinMs: number;
   /** Nodes that count as replicas of eventual buckets. */
   readonly healthy: readonly ClusterNode[];

@@ -1,13 +1,13 @@
 /** Planted bugs in eventual buckets (see `mutations.ts`). */
 
-import { tokenOf } from '../src/base/slots.js';
+import { computeKeyHash } from '../src/base/slots.js';
 import { AntiEntropy } from '../src/protocol/anti-entropy/anti-entropy.js';
 import { Filling } from '../src/protocol/anti-entropy/filling.js';
 import { PurgeDriver } from '../src/protocol/anti-entropy/purge.js';
 import { QuorumCore } from '../src/protocol/quorum/core.js';
-import { Mending } from '../src/protocol/quorum/mending.js';
+import { ReadRepair } from '../src/protocol/quorum/mending.js';
 import { Participant } from '../src/protocol/quorum/participant.js';
-import { Reads } from '../src/protocol/quorum/reads.js';
+import { QuorumReads } from '../src/protocol/quorum/reads.js';
 import {
   isDead,
   type MutationPurpose,
@@ -15,7 +15,7 @@ import {
   type QuorumRecord,
   type QuorumWrite,
 } from '../src/protocol/quorum/types.js';
-import { Writes } from '../src/protocol/quorum/writes.js';
+import { QuorumWrites } from '../src/protocol/quorum/writes.js';
 import { QuorumStore } from '../src/store/quorum/quorum-store.js';
 import { RemovalBounds } from '../src/store/quorum/removal-bounds.js';
 import { StoredBucket } from '../src/store/quorum/stored-bucket.js';
@@ -231,7 +231,7 @@ function overwriteBy(purpose: MutationPurpose): () => void {
       'merge',
       (original) =>
         function (this: StoredBucket, key, value, version, expiresAtMs, nowMs) {
-          if (overwrites) this.engine.remove(tokenOf(key), key);
+          if (overwrites) this.engine.remove(computeKeyHash(key), key);
           return original.call(this, key, value, version, expiresAtMs, nowMs);
         },
     ),
@@ -240,12 +240,12 @@ function overwriteBy(purpose: MutationPurpose): () => void {
 
 /** Each repair of a key sends the record of the previous repair. */
 function repairWithOlder(): () => void {
-  const records = new WeakMap<Mending, Map<string, QuorumRecord>>();
+  const records = new WeakMap<ReadRepair, Map<string, QuorumRecord>>();
   return patchMethod(
-    Mending.prototype,
-    'mend',
+    ReadRepair.prototype,
+    'repair',
     (original) =>
-      function (this: Mending, peer, read, member, record) {
+      function (this: ReadRepair, peer, read, member, record) {
         const last = records.get(this) ?? new Map<string, QuorumRecord>();
         records.set(this, last);
         const name = `${read.read.bucketId}/${read.read.key.toString('latin1')}`;
@@ -274,14 +274,14 @@ export const EVENTUAL_MUTATIONS: readonly Mutation[] = [
     apply: () =>
       patchMethod(
         QuorumStore.prototype,
-        'encodeHead',
+        'encodeMetadata',
         (original) =>
           function (this: QuorumStore) {
             const { filled } = this;
             this.filled = true;
-            const head = original.call(this);
+            const metadata = original.call(this);
             this.filled = filled;
-            return head;
+            return metadata;
           },
       ),
   },
@@ -399,7 +399,7 @@ export const EVENTUAL_MUTATIONS: readonly Mutation[] = [
         (original) =>
           function (this: QuorumCore) {
             const effects = original.call(this);
-            if (effects.persistToken !== 0) this.persisted(effects.persistToken);
+            if (effects.persistId !== 0) this.persisted(effects.persistId);
             return effects;
           },
       ),
@@ -410,11 +410,11 @@ export const EVENTUAL_MUTATIONS: readonly Mutation[] = [
     focus: CUT_OFF,
     apply: () =>
       patchMethod(
-        Reads.prototype,
+        QuorumReads.prototype,
         'read',
         (original) =>
-          function (this: Reads, read, token) {
-            original.call(this, satisfiedWithOne(read), token);
+          function (this: QuorumReads, read, keyHash) {
+            original.call(this, satisfiedWithOne(read), keyHash);
           },
       ),
   },
@@ -424,16 +424,16 @@ export const EVENTUAL_MUTATIONS: readonly Mutation[] = [
     focus: { ...EVENTUAL, repeatsEventualWrites: true },
     apply: () =>
       patchMethod(
-        Writes.prototype,
+        QuorumWrites.prototype,
         'write',
         (original) =>
-          function (this: Writes, write, token) {
+          function (this: QuorumWrites, write, keyHash) {
             const unversioned: QuorumWrite = {
               ...write,
               version: undefined,
               written: (outcome) => write.written(outcome),
             };
-            original.call(this, unversioned, token);
+            original.call(this, unversioned, keyHash);
           },
       ),
   },
@@ -444,10 +444,10 @@ export const EVENTUAL_MUTATIONS: readonly Mutation[] = [
     firstSeed: 3,
     apply: () =>
       patchMethod(
-        Writes.prototype,
+        QuorumWrites.prototype,
         'acknowledged',
         (original) =>
-          function (this: Writes, peer, id, notes) {
+          function (this: QuorumWrites, peer, id, notes) {
             return original.call(
               this,
               peer,

@@ -1,6 +1,6 @@
 /** A planted bug in nodes whose disks fill up (see `mutations.ts`). */
-import { mayPass } from '../src/env/system-errors.js';
-import { PatientDisk } from '../src/server/disk-room/patient-disk.js';
+import { isTransientDiskError } from '../src/env/system-errors.js';
+import { RetryingDisk } from '../src/server/disk-room/patient-disk.js';
 import type { Mutation } from './mutation.js';
 import { patchMethod } from './patch.js';
 import type { Focus } from './swarm.js';
@@ -22,9 +22,9 @@ export const FULL_DISK_MUTATIONS: readonly Mutation[] = [
     steps: 30_000,
     apply: () =>
       patchMethod(
-        PatientDisk.prototype,
-        'patiently',
-        () => (work, callback) => work((error) => callback(mayPass(error) ? undefined : error)),
+        RetryingDisk.prototype,
+        'retryInBackground',
+        () => (work, callback) => work((error) => callback(isTransientDiskError(error) ? undefined : error)),
       ),
   },
 ];

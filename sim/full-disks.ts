@@ -15,9 +15,9 @@ export function fillDisks(
   random: SeededRandom,
   later: (delayMs: number, callback: () => void) => void,
 ): void {
-  for (const disk of disks) disk.roomBytes = LOW_BYTES;
+  for (const disk of disks) disk.freeBytes = LOW_BYTES;
   later(random.exponential(LOW_MEAN_MS), () => {
-    for (const disk of disks) if (disk.roomBytes <= LOW_BYTES) disk.roomBytes = random.pick(LEFT_BYTES);
+    for (const disk of disks) if (disk.freeBytes <= LOW_BYTES) disk.freeBytes = random.pick(LEFT_BYTES);
     later(random.exponential(FULL_MEAN_MS), () => {
       for (const disk of disks) disk.empty();
     });

@@ -71,7 +71,7 @@ export const LEVEL_MUTATIONS: readonly Mutation[] = [
     apply: () =>
       patchMethod(
         PeerReleases.prototype,
-        'askAll',
+        'queryAll',
         (original) =>
           async function (this: PeerReleases) {
             const reports = await original.call(this);

@@ -22,25 +22,24 @@ export const ROTTEN_LOGS: Focus = {
 export const LOG_MUTATIONS: readonly Mutation[] = [
   {
     name: 'votes-before-repair',
-    sentence:
-      'A node participates as if its log ended before the first damaged record.',
+    sentence: 'A node participates as if its log ended before the first damaged record.',
     focus: { ...ROTTEN_LOGS, eventualClients: 0, registerClients: 8 },
     firstSeed: 12,
     steps: 30_000,
     apply: () =>
       patchMethod(
         SalvagedGroup.prototype,
-        'outline',
+        'summarize',
         (original) =>
           function (this: SalvagedGroup, stateIndex) {
-            const outline = original.call(this, stateIndex);
-            let next = outline.baseIndex + 1;
-            const spans = outline.spans.filter(({ first, last }) => {
+            const summary = original.call(this, stateIndex);
+            let next = summary.baseIndex + 1;
+            const spans = summary.spans.filter(({ first, last }) => {
               if (first !== next) return false;
               next = last + 1;
               return true;
             });
-            return { ...outline, spans, isEndKnown: true };
+            return { ...summary, spans, isEndKnown: true };
           },
       ),
   },

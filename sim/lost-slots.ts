@@ -11,7 +11,7 @@
 import { DataReplica } from '../src/replication/log/data-replica.js';
 import type { SimulatedCluster } from './cluster.js';
 import type { ClusterNode } from './cluster-node.js';
-import { nodeOf } from './observe.js';
+import { getReplicaNode } from './observe.js';
 import { patchMethod } from './patch.js';
 import type { SeededRandom } from './random.js';
 
@@ -48,7 +48,7 @@ export class LostSlots {
       'tick',
       (original) =>
         function (this: DataReplica, nowMs) {
-          replicas.set(`${nodeOf(this)}/${this.logNumber}`, this);
+          replicas.set(`${getReplicaNode(this)}/${this.logNumber}`, this);
           original.call(this, nowMs);
         },
     );
@@ -115,7 +115,7 @@ export class LostSlots {
     for (const [name, { machine, isMember }] of this.#replicas)
       if (isMember && running.includes(name.split('/')[0]!) && machine.missingSlots.size > 0) return false;
     return [...this.#changed].every((slot) => {
-      const digests = this.#holders(slot).map(({ machine }) => machine.contents.digestOf(slot));
+      const digests = this.#holders(slot).map(({ machine }) => machine.contents.getDigest(slot));
       return new Set(digests).size === 1;
     });
   }

@@ -5,7 +5,7 @@
  * Invariant: each log keeps one member whose state reaches the start of all other members' logs, so every group must recover
  * without losing a write.
  */
-import { memberIdOf, votersOf } from '../src/cluster/map.js';
+import { getVoters, toMemberId } from '../src/cluster/map.js';
 import type { LogView } from '../src/replication/log/group-status.js';
 import type { SimulatedCluster } from './cluster.js';
 import type { ClusterNode } from './cluster-node.js';
@@ -74,9 +74,9 @@ export class MajorityLoss {
       const map = node.server?.status.map();
       if (map === undefined || node.server?.status.ready() !== true) return undefined;
       for (const { group, furtherLogs = [], ...first } of node.server.status.groupStatus()) {
-        const ids = votersOf(map.groups.find(({ id }) => id === group)!);
+        const ids = getVoters(map.groups.find(({ id }) => id === group)!);
         if (!ids.includes(node.id)) continue;
-        const wanted = map.nodes.filter(({ id }) => ids.includes(id)).map(memberIdOf);
+        const wanted = map.nodes.filter(({ id }) => ids.includes(id)).map(toMemberId);
         for (const [position, { local }] of [first, ...furtherLogs].entries()) {
           if (local?.voters.length !== wanted.length || !wanted.every((id) => local.voters.includes(id)))
             return undefined;

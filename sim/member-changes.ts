@@ -7,7 +7,7 @@
  * eventual buckets change together with the members.
  */
 import { withSubstitute } from '../src/cluster/arrangement.js';
-import { type ClusterMap, type GroupDescription, memberIdOf } from '../src/cluster/map.js';
+import { type ClusterMap, type GroupDescription, toMemberId } from '../src/cluster/map.js';
 import { encodeMap } from '../src/cluster/map-codec.js';
 import { MapState } from '../src/cluster/map-state.js';
 import { withReplicaChanges } from '../src/cluster/replica-changes.js';
@@ -18,7 +18,7 @@ import type { SeededRandom } from './random.js';
 
 const MARK = 'members:';
 /** How long the operator waits before repeating a request. */
-const AGAIN_MS = 500;
+const RETRY_MS = 500;
 
 interface Exchange {
   readonly group: number;
@@ -71,8 +71,8 @@ export class MemberChanges {
           if (change.id?.startsWith(MARK) !== true) return original.call(this, payload);
           const exchange = JSON.parse(change.id.slice(MARK.length)) as Exchange;
           const { map } = this;
-          const answer = { ok: true, node: map.nodes[0]! } as const;
-          if (exchange.epoch !== map.epoch) return { requestId, answer };
+          const result = { ok: true, node: map.nodes[0]! } as const;
+          if (exchange.epoch !== map.epoch) return { requestId, response: result };
           const groups = map.groups.map((group) =>
             group.id === exchange.group ? exchanged(group, exchange.members) : group,
           );
@@ -83,7 +83,7 @@ export class MemberChanges {
           );
           if (next.epoch > newestEpoch) noteExchange();
           newestEpoch = Math.max(newestEpoch, next.epoch);
-          return { requestId, answer };
+          return { requestId, response: result };
         },
     );
   }
@@ -99,12 +99,12 @@ export class MemberChanges {
       const outside = this.#cluster.nodes.map(({ id }) => id).filter((id) => !members.includes(id));
       const joining = this.#random.shuffle(outside).slice(0, 1 + this.#random.integer(members.length - 1));
       const staying = this.#random.shuffle([...members]).slice(joining.length);
-      this.#ask(group, this.#random.chance(0.5) ? members : [...staying, ...joining]);
+      this.#requestExchange(group, this.#random.chance(0.5) ? members : [...staying, ...joining]);
       this.#exchangeLater();
     });
   }
 
-  #ask(group: number, members: readonly NodeId[]): void {
+  #requestExchange(group: number, members: readonly NodeId[]): void {
     const { id, server } = this.#random.pick(this.#cluster.nodes);
     const epoch = server?.status.map()?.epoch;
     if (server === undefined || epoch === undefined) return;
@@ -115,19 +115,21 @@ export class MemberChanges {
   }
 
   /** From now on all groups return to their original members. */
-  goHome(): void {
+  restoreOriginalMembers(): void {
     this.#isStopped = true;
     if (this.#everyMs === 0) return;
     // The request is repeated, because an earlier exchange may be decided after it.
-    const ask = (): void => {
-      const away = this.#map.groups.find(({ id, members }) => !areSame(members, this.#homeOf(id)));
-      if (away !== undefined) this.#ask(away.id, this.#homeOf(away.id));
-      this.#cluster.later(AGAIN_MS, ask);
+    const retry = (): void => {
+      const away = this.#map.groups.find(
+        ({ id, members }) => !areSame(members, this.#getOriginalMembers(id)),
+      );
+      if (away !== undefined) this.#requestExchange(away.id, this.#getOriginalMembers(away.id));
+      this.#cluster.later(RETRY_MS, retry);
     };
-    ask();
+    retry();
   }
 
-  #homeOf(group: number): readonly NodeId[] {
+  #getOriginalMembers(group: number): readonly NodeId[] {
     return this.#cluster.layout.groups.find(({ id }) => id === group)?.members ?? [];
   }
 
@@ -140,13 +142,15 @@ export class MemberChanges {
   /** Groups whose members are not the original ones yet, including nodes that have lost their disks. */
   get unsettled(): readonly string[] {
     const { groups, nodes } = this.#map;
-    const memberIds = new Map(nodes.map((node) => [node.id, memberIdOf(node)]));
+    const memberIds = new Map(nodes.map((node) => [node.id, toMemberId(node)]));
     const statuses = this.#cluster.running().flatMap(({ server }) => server?.status.groupStatus() ?? []);
     return groups.flatMap(({ id, members, loggers = [], departing }) => {
-      const wanted = [...this.#homeOf(id), ...loggers].map((member) => memberIds.get(member) ?? member);
+      const wanted = [...this.#getOriginalMembers(id), ...loggers].map(
+        (member) => memberIds.get(member) ?? member,
+      );
       const leading = statuses.filter(({ group, local }) => group === id && local?.role === 'leader');
       const voters = leading.map(({ local }) => local?.voters ?? []);
-      const isSettled = departing === undefined && areSame(members, this.#homeOf(id));
+      const isSettled = departing === undefined && areSame(members, this.#getOriginalMembers(id));
       if (isSettled && voters.some((some) => areSame(some, wanted))) return [];
       return `group ${id}: ${members.join(' ')} (departing: ${departing?.join(' ') ?? ''}), voters ${JSON.stringify(voters)}`;
     });

@@ -1,10 +1,10 @@
 /** Planted bugs in Mencius. The clusters that must find them use it for the linearizable buckets and for the cluster map. */
 import { MenciusCore } from '../src/protocol/mencius/core.js';
 import { Instances } from '../src/protocol/mencius/instances.js';
-import { OwnTurns } from '../src/protocol/mencius/own-turns.js';
+import { OwnInstances } from '../src/protocol/mencius/own-turns.js';
 import { Promises } from '../src/protocol/mencius/promises.js';
 import { NO_OP, Proposer } from '../src/protocol/mencius/proposer.js';
-import { Order } from '../src/protocol/mencius/turns.js';
+import { MemberOrder } from '../src/protocol/mencius/turns.js';
 import type { MenciusEffects } from '../src/protocol/mencius/types.js';
 import type { Mutation } from './mutation.js';
 import { patchMethod } from './patch.js';
@@ -60,19 +60,20 @@ export const MENCIUS_MUTATIONS: readonly Mutation[] = [
     name: 'one-vote-decides',
     sentence: 'An instance is decided when one member has accepted it.',
     focus: RESTLESS,
-    apply: () => patchMethod(Order.prototype, 'isMajority', () => (votes) => votes > 0),
+    apply: () => patchMethod(MemberOrder.prototype, 'isMajority', () => (votes) => votes > 0),
   },
   {
     name: 'revokes-whatever-was-accepted',
-    sentence: 'A member that revokes instances proposes no-ops, although others have reported accepted values.',
+    sentence:
+      'A member that revokes instances proposes no-ops, although others have reported accepted values.',
     focus: RESTLESS,
     apply: () =>
       patchMethod(
         Proposer.prototype,
         'promised',
         (original) =>
-          function (this: Proposer, from, ballot, turns, _accepted, isPartial) {
-            original.call(this, from, ballot, turns, [], isPartial);
+          function (this: Proposer, from, ballot, instances, _accepted, isPartial) {
+            original.call(this, from, ballot, instances, [], isPartial);
           },
       ),
   },
@@ -80,7 +81,7 @@ export const MENCIUS_MUTATIONS: readonly Mutation[] = [
     name: 'promises-bind-nobody',
     sentence: 'An acceptor accepts in ballots that are lower than it has promised.',
     focus: RESTLESS,
-    apply: () => patchMethod(Promises.prototype, 'over', () => () => -1),
+    apply: () => patchMethod(Promises.prototype, 'highestPromised', () => () => -1),
   },
   {
     name: 'reads-do-not-wait',
@@ -119,10 +120,10 @@ export const MENCIUS_MUTATIONS: readonly Mutation[] = [
     focus: MENCIUS,
     apply: () =>
       patchMethod(
-        OwnTurns.prototype,
+        OwnInstances.prototype,
         'use',
         () =>
-          function (this: OwnTurns) {
+          function (this: OwnInstances) {
             return this.isReady ? this.next : undefined;
           },
       ),
@@ -151,7 +152,7 @@ export const MENCIUS_MUTATIONS: readonly Mutation[] = [
         'status',
         (original) =>
           function (this: Instances, index) {
-            const payload = this.contentOf(index);
+            const payload = this.getContent(index);
             const status = original.call(this, index);
             return status.kind === 'pending' && payload.length > 0 ? { kind: 'decided', payload } : status;
           },

@@ -47,7 +47,7 @@ export class MisplacedDisk {
     if (newest !== undefined) disk.halve(newest);
   }
 
-  putRight(): void {
+  restoreNewest(): void {
     if (this.#newest !== undefined) this.#putBack(this.#newest, false);
     this.#newest = undefined;
   }

@@ -9,13 +9,13 @@
 import { DiskStores } from '../src/engine/disk-stores.js';
 import { PartWriter } from '../src/engine/sequential/part.js';
 import type { Env } from '../src/env/env.js';
-import { EndNote } from '../src/log/end-note.js';
+import { EndMarker } from '../src/log/end-note.js';
 import { Relays } from '../src/peers/relays.js';
 import type { LogEntry } from '../src/protocol/log-core.js';
 import { RaftCore } from '../src/protocol/raft/core.js';
 import { Doubt } from '../src/protocol/raft/doubt.js';
 import { Election } from '../src/protocol/raft/election.js';
-import { Members } from '../src/protocol/raft/members.js';
+import { MembershipChanger } from '../src/protocol/raft/members.js';
 import { VoterSet } from '../src/protocol/raft/quorum.js';
 import { LeaderReads } from '../src/protocol/raft/reads.js';
 import { Replication } from '../src/protocol/raft/replication.js';
@@ -25,7 +25,7 @@ import { DataReplica } from '../src/replication/log/data-replica.js';
 import { MemberIds } from '../src/replication/log/member-ids.js';
 import { Replica } from '../src/replication/log/replica.js';
 import { StallWatch } from '../src/replication/stall-watch.js';
-import { Continuity } from '../src/server/continuity.js';
+import { RollbackCheck } from '../src/server/continuity.js';
 import { BatchBuilder } from '../src/store/batch.js';
 import type { GroupStateMachine } from '../src/store/group-state-machine.js';
 import { RecentReplies } from '../src/store/recent-replies.js';
@@ -47,7 +47,7 @@ import { MENCIUS_MUTATIONS } from './mencius-mutations.js';
 import type { Mutation } from './mutation.js';
 import type { AnyReplica } from './observe.js';
 import { patchHidden, patchMethod, undoAll } from './patch.js';
-import { PIECE_MUTATIONS } from './piece-mutations.js';
+import { CHUNK_MUTATIONS } from './piece-mutations.js';
 import { PRIMARY_MUTATIONS } from './primary-mutations.js';
 import { QUEUE_MUTATIONS } from './queue-mutations.js';
 import { REPLACEMENT_MUTATIONS } from './replacement-mutations.js';
@@ -240,7 +240,7 @@ function stateMachinePrototype(): GroupStateMachine {
 }
 
 /** Returns the entry with the replica's own wall time as its timestamp (bytes 1 to 8 of the payload). */
-function stampedByOwnClock(replica: object, entry: unknown): unknown {
+function withLocalTimestamp(replica: object, entry: unknown): unknown {
   if (!(replica instanceof DataReplica) || !isEntry(entry) || entry.payload.length < 9) return entry;
   const host: unknown = Reflect.get(replica, 'host');
   if (!isHost(host)) return entry;
@@ -253,10 +253,10 @@ function isHost(value: unknown): value is { readonly env: Env } {
   return typeof value === 'object' && value !== null && 'env' in value;
 }
 
-function stampByWallClocks(): () => void {
+function useWallClockTimestamps(): () => void {
   let wallMs: number | undefined;
   return undoAll([
-    patchHidden(DataReplica.prototype, 'proposeGathered', (receiver, args, next) => {
+    patchHidden(DataReplica.prototype, 'proposeBuffered', (receiver, args, next) => {
       const host: unknown = Reflect.get(receiver, 'host');
       wallMs = isHost(host) ? host.env.clock.wallMs() : undefined;
       next(args);
@@ -357,7 +357,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
     focus: EXCHANGES,
     firstSeed: 28,
     steps: 30_000,
-    apply: () => patchMethod(Members.prototype, 'outgoingOf', () => () => []),
+    apply: () => patchMethod(MembershipChanger.prototype, 'computeOutgoing', () => () => []),
   },
   {
     name: 'same-member-without-its-disk',
@@ -365,8 +365,8 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
     focus: { ...EXCHANGES, wipeWithinMs: 1500, wipeAgainMeanMs: 3000 },
     apply: () =>
       undoAll([
-        patchMethod(MemberIds.prototype, 'memberOf', () => (node) => node),
-        patchMethod(MemberIds.prototype, 'nodeOf', () => (member) => member),
+        patchMethod(MemberIds.prototype, 'getMemberId', () => (node) => node),
+        patchMethod(MemberIds.prototype, 'getNodeId', () => (member) => member),
       ]),
   },
   {
@@ -427,7 +427,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
     focus: {},
     apply: () =>
       patchHidden(DataReplica.prototype, 'applyEntry', (receiver, [entry], next) =>
-        next([stampedByOwnClock(receiver, entry)]),
+        next([withLocalTimestamp(receiver, entry)]),
       ),
   },
   {
@@ -435,7 +435,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
     sentence: 'Log time is the wall clock of the leader, and stands still when that is set back.',
     focus: STEPPING_CLOCKS,
     steps: 30_000,
-    apply: stampByWallClocks,
+    apply: useWallClockTimestamps,
   },
   {
     name: 'time-is-not-exchanged',
@@ -490,7 +490,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
     sentence:
       'A replica that is behind goes on writing slots which another group of its node has got meanwhile.',
     focus: MOVING_SLOTS,
-    apply: () => patchMethod(SlotTable.prototype, 'overtaken', () => () => {}),
+    apply: () => patchMethod(SlotTable.prototype, 'onTakenOver', () => () => {}),
   },
   {
     name: 'moved-slots-lack-changes',
@@ -547,7 +547,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
         'add',
         (original) =>
           function (this: PartWriter, write, isDamaged) {
-            return write.token % 16 === 0 ? 0 : original.call(this, write, isDamaged);
+            return write.keyHash % 16 === 0 ? 0 : original.call(this, write, isDamaged);
           },
       ),
   },
@@ -574,12 +574,12 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
     steps: 30_000,
     apply: () =>
       undoAll([
-        patchMethod(EndNote.prototype, 'check', () => () => {}),
+        patchMethod(EndMarker.prototype, 'check', () => () => {}),
         patchMethod(
-          Continuity.prototype,
+          RollbackCheck.prototype,
           'receive',
           (original) =>
-            function (this: Continuity, hello, speaks) {
+            function (this: RollbackCheck, hello, speaks) {
               const { testimony } = hello;
               const blind = testimony && { ...testimony, start: undefined, promises: [] };
               return original.call(this, { ...hello, testimony: blind }, speaks);
@@ -626,7 +626,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...COLLECTION_MUTATIONS,
   ...QUEUE_MUTATIONS,
   ...SCRIPT_MUTATIONS,
-  ...PIECE_MUTATIONS,
+  ...CHUNK_MUTATIONS,
 ];
 
 export function mutationByName(name: string): Mutation | undefined {

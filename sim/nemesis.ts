@@ -2,7 +2,7 @@
  * The nemesis kills, isolates, pauses and confuses nodes at random times, as the swarm specifies, until it is stopped. Each kind
  * of fault has its own timer and its own generator, so that one does not affect another.
  */
-import { votersOf } from '../src/cluster/map.js';
+import { getVoters } from '../src/cluster/map.js';
 import type { SimulatedCluster } from './cluster.js';
 import type { ClusterNode } from './cluster-node.js';
 import { fillDisks } from './full-disks.js';
@@ -21,7 +21,7 @@ const REPAIR_POLL_MS = 50;
 /** Returns whether the node takes part in every group again after its log was damaged. A node that has lost its disk is admitted later. */
 function isRepaired({ id, server, undoFlip, wiped }: ClusterNode): boolean {
   if (undoFlip !== undefined) return false;
-  const groups = server?.status.map()?.groups.filter((group) => votersOf(group).includes(id));
+  const groups = server?.status.map()?.groups.filter((group) => getVoters(group).includes(id));
   const held = new Set(
     server?.status.groupStatus().flatMap(({ group, local }) => (local === undefined ? [] : [group])),
   );

@@ -78,7 +78,7 @@ const RAISE_LEVEL_AFTER_MS = 200;
 /** Applies to runs in which engines lose slots. */
 const SCRUB_INTERVAL_MS = 3000;
 
-function configurationOf(start: NodeStart): NodeConfiguration {
+function buildConfiguration(start: NodeStart): NodeConfiguration {
   const { id, addresses, swarm } = start;
   const address = addresses[start.index] ?? '';
   const host = splitAddress(address).host;
@@ -134,7 +134,7 @@ function configurationOf(start: NodeStart): NodeConfiguration {
 }
 
 export async function startNode(start: NodeStart): Promise<NodeServer> {
-  return createNode(configurationOf(start), {
+  return createNode(buildConfiguration(start), {
     env: start.env,
     logger: SILENT_LOGGER,
     release: start.release,

@@ -24,7 +24,7 @@ export type AnyReplica = Replica<unknown>;
 const FAR_APART_MS = 5000;
 
 /** Returns the id of the node that a replica runs on. */
-export function nodeOf(replica: object): string {
+export function getReplicaNode(replica: object): string {
   const host: unknown = Reflect.get(replica, 'host');
   if (typeof host === 'object' && host !== null && 'self' in host && typeof host.self === 'string')
     return host.self;
@@ -43,7 +43,7 @@ export function observeReplicas(
   return undoAll([
     patchHidden(replicas, 'collect', (receiver, args, next) => {
       collecting = receiver instanceof Replica ? receiver : undefined;
-      node = nodeOf(receiver);
+      node = getReplicaNode(receiver);
       try {
         return next(args);
       } finally {
@@ -96,7 +96,7 @@ export function observeReplicas(
         try {
           Reflect.apply(work, undefined, []);
         } catch (error) {
-          onFatal(nodeOf(receiver), receiver.logNumber, error);
+          onFatal(getReplicaNode(receiver), receiver.logNumber, error);
           throw error;
         }
       };
@@ -105,7 +105,7 @@ export function observeReplicas(
   ]);
 }
 
-const MIGRATION_STEPS: readonly number[] = [SLOT_ENTRY.freeze, SLOT_ENTRY.adoptFetched];
+const MIGRATION_STEPS: readonly number[] = [SLOT_ENTRY.freeze, SLOT_ENTRY.importFetched];
 
 /** Reports imported slots to the checkers, and calls `onPrimaryStep` when a primary has frozen or imported slots. */
 export function observeMigrations(checkers: Checkers, onPrimaryStep: (node: string) => void): () => void {
@@ -114,16 +114,16 @@ export function observeMigrations(checkers: Checkers, onPrimaryStep: (node: stri
     if (!(replica instanceof DataReplica) || !isSlotEntry(payload)) return next(args);
     const { kind, slots } = readSlotEntry(payload);
     const { slotTable, missingSlots, contents } = replica.machine;
-    const adopted =
-      kind === SLOT_ENTRY.adoptFetched ? slots.filter((moved) => slotTable.mayAdopt(moved)) : [];
+    const imported =
+      kind === SLOT_ENTRY.importFetched ? slots.filter((moved) => slotTable.mayImport(moved)) : [];
     next(args);
-    for (const { slot } of adopted) {
+    for (const { slot } of imported) {
       if (!slotTable.isHeld(slot) || missingSlots.has(slot)) continue;
-      const adoption = `slot ${slot} at index ${index} in term ${term} of log ${replica.logNumber}`;
-      checkers.adoptions.adopted(nodeOf(replica), adoption, contents.fingerprintOf(slot));
+      const slotImport = `slot ${slot} at index ${index} in term ${term} of log ${replica.logNumber}`;
+      checkers.slotImports.imported(getReplicaNode(replica), slotImport, contents.getFingerprint(slot));
     }
     if (replica.leading && replica.mayDiverge && MIGRATION_STEPS.includes(kind))
-      onPrimaryStep(nodeOf(replica));
+      onPrimaryStep(getReplicaNode(replica));
     return undefined;
   });
 }

@@ -1,6 +1,6 @@
 /** Planted bugs in strings that are stored in chunks. */
-import { PiecedWrite } from '../src/server/large-requests/pieced-write.js';
-import { PiecedString } from '../src/store/pieces/pieced-string.js';
+import { ChunkedWrite } from '../src/server/large-requests/pieced-write.js';
+import { ChunkedString } from '../src/store/pieces/pieced-string.js';
 import type { Mutation } from './mutation.js';
 import { patchMethod } from './patch.js';
 import type { Focus } from './swarm.js';
@@ -9,7 +9,7 @@ import type { Focus } from './swarm.js';
  * Even short strings and transactions are split into chunks, while slots migrate, nodes lose slots, and nodes crash. The chunks
  * of a stalled write expire quickly.
  */
-export const PIECES: Focus = {
+export const CHUNKS: Focus = {
   largeStringClients: 8,
   counterClients: 0,
   registerClients: 1,
@@ -26,40 +26,40 @@ export const PIECES: Focus = {
   limits: {
     maxSmallRequestBytes: 48,
     maxWholeValueBytes: 64,
-    valuePieceBytes: 50,
+    valueChunkBytes: 50,
     maxLargeBytesInFlight: 400,
     unfinishedWriteMs: 50,
   },
 };
 
-export const PIECE_MUTATIONS: readonly Mutation[] = [
+export const CHUNK_MUTATIONS: readonly Mutation[] = [
   {
     name: 'head-without-all-pieces',
     sentence: 'The metadata of a string is accepted although some of its chunks have expired.',
-    focus: PIECES,
+    focus: CHUNKS,
     apply() {
-      return patchMethod(PiecedString.prototype, 'isReceived', () => () => true);
+      return patchMethod(ChunkedString.prototype, 'isReceived', () => () => true);
     },
   },
   {
     name: 'pieces-of-a-key-expire',
     sentence: 'Chunks still count as an unfinished write after a key refers to them.',
-    focus: PIECES,
+    focus: CHUNKS,
     apply() {
-      return patchMethod(PiecedString.prototype, 'keep', () => () => {});
+      return patchMethod(ChunkedString.prototype, 'keep', () => () => {});
     },
   },
   {
     name: 'large-write-without-session',
     sentence: 'The command that names the chunks lacks the session of its client.',
-    focus: PIECES,
+    focus: CHUNKS,
     steps: 30_000,
     apply() {
       return patchMethod(
-        PiecedWrite.prototype,
+        ChunkedWrite.prototype,
         'next',
         (next) =>
-          function (this: PiecedWrite) {
+          function (this: ChunkedWrite) {
             const request = next.call(this);
             return request && { ...request, session: undefined };
           },

@@ -29,7 +29,7 @@ export class Power {
   }
 
   /** Returns the crash mode that is allowed for a node now, given the intended one. */
-  modeOf(node: ClusterNode, wanted: CrashMode, nowMs: number): CrashMode {
+  chooseCrashMode(node: ClusterNode, wanted: CrashMode, nowMs: number): CrashMode {
     if (this.#swarm.sync === 'always' || wanted === 'keep') return wanted;
     for (const weak of this.#weak) if (hasCaughtUp(weak)) this.#weak.delete(weak);
     const isAlone = [...this.#weak].every((weak) => weak === node);

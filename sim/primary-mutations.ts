@@ -2,9 +2,9 @@
 import type { LogEntry } from '../src/protocol/log-core.js';
 import { PrimaryCore } from '../src/protocol/primary/core.js';
 import { PrimaryState } from '../src/protocol/primary/state.js';
-import { AnswerGate } from '../src/replication/log/answer-gate.js';
+import { ReplyGate } from '../src/replication/log/answer-gate.js';
 import { DataReplica } from '../src/replication/log/data-replica.js';
-import { readAdoption } from '../src/store/slots/slot-entries.js';
+import { readSlotImport } from '../src/store/slots/slot-entries.js';
 import type { Mutation } from './mutation.js';
 import { patchHidden, patchMethod } from './patch.js';
 import type { Focus } from './swarm.js';
@@ -56,11 +56,11 @@ export const PRIMARY_MUTATIONS: readonly Mutation[] = [
     firstSeed: 2,
     apply: () =>
       patchMethod(
-        AnswerGate.prototype,
-        'answer',
+        ReplyGate.prototype,
+        'respond',
         () =>
-          function (this: AnswerGate, request, reply) {
-            request.answer(reply);
+          function (this: ReplyGate, request, reply) {
+            request.respond(reply);
           },
       ),
   },
@@ -71,13 +71,13 @@ export const PRIMARY_MUTATIONS: readonly Mutation[] = [
     steps: 30_000,
     apply: () =>
       patchMethod(
-        AnswerGate.prototype,
-        'answer',
+        ReplyGate.prototype,
+        'respond',
         (original) =>
-          function (this: AnswerGate, request, reply, index) {
-            const { definition, bucketId, args, stamp, throughLog } = request;
-            const answer = (): void => request.answer(reply);
-            const held = { definition, bucketId, args, stamp, throughLog, answer, refuse: answer };
+          function (this: ReplyGate, request, reply, index) {
+            const { definition, bucketId, args, requestId, throughLog } = request;
+            const respond = (): void => request.respond(reply);
+            const held = { definition, bucketId, args, requestId, throughLog, respond, refuse: respond };
             original.call(this, held, reply, index);
           },
       ),
@@ -96,10 +96,10 @@ export const PRIMARY_MUTATIONS: readonly Mutation[] = [
     steps: 30_000,
     apply: () =>
       patchMethod(
-        AnswerGate.prototype,
-        'answer',
+        ReplyGate.prototype,
+        'respond',
         (original) =>
-          function (this: AnswerGate, request, reply, index) {
+          function (this: ReplyGate, request, reply, index) {
             original.call(this, request, reply, index - 1);
           },
       ),
@@ -129,8 +129,8 @@ export const PRIMARY_MUTATIONS: readonly Mutation[] = [
     apply: () =>
       patchHidden(DataReplica.prototype, 'mayApply', (replica, args, next) => {
         const { slotTable, incomingSlots } = (replica as DataReplica).machine;
-        for (const moved of readAdoption((args[0] as LogEntry).payload)?.slots ?? [])
-          if (slotTable.mayAdopt(moved) && slotTable.isFrozenOnNode(moved.slot, moved.move))
+        for (const moved of readSlotImport((args[0] as LogEntry).payload)?.slots ?? [])
+          if (slotTable.mayImport(moved) && slotTable.isFrozenOnNode(moved.slot, moved.move))
             incomingSlots.takeOver(moved);
         return next(args);
       }),

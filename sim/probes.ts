@@ -3,7 +3,7 @@
  * linearizable and in an eventual bucket. In a large cluster each node writes the keys of only some groups, such that all groups
  * are covered.
  */
-import { SLOT_COUNT, slotOf } from '../src/base/slots.js';
+import { computeSlot, SLOT_COUNT } from '../src/base/slots.js';
 import type { SimulatedCluster } from './cluster.js';
 import type { ClusterNode } from './cluster-node.js';
 import { EVENTUAL_BUCKET } from './node.js';
@@ -18,14 +18,14 @@ export function probeKeys(cluster: SimulatedCluster): readonly string[] {
   const keys = new Map<number, string>();
   for (let i = 0; i < SLOT_COUNT && keys.size < groups.filter(({ id }) => id !== 0).length; i++) {
     const key = `probe-${i}`;
-    const owner = slotOwners[slotOf(Buffer.from(key))] ?? 0;
+    const owner = slotOwners[computeSlot(Buffer.from(key))] ?? 0;
     if (!keys.has(owner)) keys.set(owner, key);
   }
   return [...keys.values()];
 }
 
 /** Returns all keys, or in a large cluster those of some groups, starting with the node's own. */
-function keysOf({ index }: ClusterNode, keys: readonly string[]): readonly string[] {
+function selectKeys({ index }: ClusterNode, keys: readonly string[]): readonly string[] {
   if (keys.length <= MAX_KEYS_OF_NODE) return keys;
   return Array.from({ length: MAX_KEYS_OF_NODE }, (_, next) => keys[(index + next) % keys.length]!);
 }
@@ -47,7 +47,7 @@ export class Probes {
     const keys = probeKeys(this.#cluster);
     const hasEventualBucket = this.#cluster.layout.buckets.some(({ name }) => name === EVENTUAL_BUCKET);
     for (const node of nodes)
-      for (const key of keysOf(node, keys)) {
+      for (const key of selectKeys(node, keys)) {
         for (const bucket of this.#buckets) this.#probe(node, bucket, key);
         if (hasEventualBucket && this.#hasQuorum(key, healthy)) this.#probe(node, EVENTUAL_BUCKET, key);
       }
@@ -55,7 +55,7 @@ export class Probes {
 
   #hasQuorum(key: string, healthy: readonly ClusterNode[]): boolean {
     const n = this.#cluster.eventualReplicas;
-    const members = this.#cluster.replicasOf(key, n);
+    const members = this.#cluster.getReplicas(key, n);
     const takers = healthy.filter(({ id, retired }) => members.includes(id) && !retired);
     return takers.length >= Math.min(2, n);
   }
@@ -74,8 +74,8 @@ export class Probes {
           session: undefined,
           home: undefined,
         },
-        (answer) => {
-          if (answer.kind === 'reply') this.waiting.delete(name);
+        (result) => {
+          if (result.kind === 'reply') this.waiting.delete(name);
           else this.#cluster.later(RETRY_MS, attempt);
         },
       );

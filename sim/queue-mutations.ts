@@ -1,5 +1,5 @@
 /** Planted bugs in queues and in blocking commands. */
-import { LineKeeper } from '../src/server/waits/line-keeper.js';
+import { WaitQueueOwner } from '../src/server/waits/line-keeper.js';
 import { Wait } from '../src/server/waits/wait.js';
 import { SortedSet } from '../src/store/collections/sorted-set.js';
 import { StreamGroup } from '../src/store/collections/stream-group.js';
@@ -53,7 +53,7 @@ export const QUEUE_MUTATIONS: readonly Mutation[] = [
     sentence: 'The leader does not notice that a key with blocked clients has changed.',
     focus: QUEUES,
     firstSeed: 1,
-    apply: () => patchMethod(LineKeeper.prototype, 'keyChanged', () => () => {}),
+    apply: () => patchMethod(WaitQueueOwner.prototype, 'keyChanged', () => () => {}),
   },
   {
     name: 'waits-stay-with-former-leader',

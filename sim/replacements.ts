@@ -10,7 +10,7 @@ import type { SimulatedCluster } from './cluster.js';
 import type { ClusterNode } from './cluster-node.js';
 import type { SeededRandom } from './random.js';
 
-const LOOK_MS = 100;
+const POLL_MS = 100;
 /** Mean time until the operator has emptied the disk of a node that has left. */
 const EMPTYING_MEAN_MS = 100;
 
@@ -71,8 +71,8 @@ export class Replacements {
       this.#cluster.later(this.#random.exponential(EMPTYING_MEAN_MS), () => this.#bringBack(node));
       return;
     }
-    if (known.leaving !== true) this.#askToReplace(node);
-    this.#cluster.later(LOOK_MS, () => this.#follow(node));
+    if (known.leaving !== true) this.#requestReplacement(node);
+    this.#cluster.later(POLL_MS, () => this.#follow(node));
   }
 
   #bringBack(node: ClusterNode): void {
@@ -84,7 +84,7 @@ export class Replacements {
     this.#replaceLater();
   }
 
-  #askToReplace(node: ClusterNode): void {
+  #requestReplacement(node: ClusterNode): void {
     const running = this.#cluster.running();
     if (running.length === 0) return;
     const { id, server } = this.#random.pick(running);

@@ -15,7 +15,7 @@ import type { SeededRandom } from './random.js';
 
 const MARK = 'slots:';
 /** How long the operator waits before repeating a request. */
-const AGAIN_MS = 500;
+const RETRY_MS = 500;
 
 interface Move {
   readonly first: number;
@@ -42,7 +42,7 @@ export class ReplicaChangesOperator {
   /** Makes group 0 understand these commands. Returns a function that ends this. */
   observe(): () => void {
     if (this.#everyMs === 0) return () => {};
-    const homeOwners = (): Uint16Array => this.#cluster.layout.slotOwners;
+    const originalOwners = (): Uint16Array => this.#cluster.layout.slotOwners;
     return patchMethod(
       MapState.prototype,
       'apply',
@@ -55,9 +55,9 @@ export class ReplicaChangesOperator {
           if (change.id?.startsWith(MARK) !== true) return original.call(this, payload);
           const move = JSON.parse(change.id.slice(MARK.length)) as Move;
           const { map } = this;
-          const answer = { ok: true, node: map.nodes[0]! } as const;
-          if (move.epoch !== map.epoch) return { requestId, answer };
-          const slotOwners = move.group < 0 ? homeOwners() : Uint16Array.from(map.slotOwners);
+          const result = { ok: true, node: map.nodes[0]! } as const;
+          if (move.epoch !== map.epoch) return { requestId, response: result };
+          const slotOwners = move.group < 0 ? originalOwners() : Uint16Array.from(map.slotOwners);
           if (move.group >= 0) slotOwners.fill(move.group, move.first, move.last + 1);
           // Logs begin with these slots, regardless of later owners in the map.
           const foundingSlots = map.foundingSlots ?? ownedRanges(map.slotOwners);
@@ -66,7 +66,7 @@ export class ReplicaChangesOperator {
           const state = JSON.parse(this.encode().toString('utf8')) as object;
           const restored = { ...state, map: encodeMap(next).toString('utf8') };
           this.restore(Buffer.from(JSON.stringify(restored), 'utf8'));
-          return { requestId, answer };
+          return { requestId, response: result };
         },
     );
   }
@@ -83,12 +83,12 @@ export class ReplicaChangesOperator {
       const first = this.#random.integer(SLOT_COUNT);
       const last = Math.min(SLOT_COUNT - 1, first + this.#random.integer(SLOT_COUNT / 2));
       this.moves++;
-      this.#ask({ first, last, group });
+      this.#requestMove({ first, last, group });
       this.#moveLater();
     });
   }
 
-  #ask(wanted: Omit<Move, 'epoch'>): void {
+  #requestMove(wanted: Omit<Move, 'epoch'>): void {
     const { id, server } = this.#random.pick(this.#cluster.nodes);
     const epoch = server?.status.map()?.epoch;
     if (server === undefined || epoch === undefined) return;
@@ -99,15 +99,15 @@ export class ReplicaChangesOperator {
   }
 
   /** From now on all keys return to their first replicas. */
-  goHome(): void {
+  restoreOriginalOwners(): void {
     this.#isStopped = true;
     if (this.#everyMs === 0) return;
     // The request is repeated, because an earlier change may be decided after it.
-    const ask = (): void => {
-      if (!this.isHome) this.#ask({ first: 0, last: 0, group: -1 });
-      this.#cluster.later(AGAIN_MS, ask);
+    const retry = (): void => {
+      if (!this.hasOriginalOwners) this.#requestMove({ first: 0, last: 0, group: -1 });
+      this.#cluster.later(RETRY_MS, retry);
     };
-    ask();
+    retry();
   }
 
   get #maps(): readonly ClusterMap[] {
@@ -115,7 +115,7 @@ export class ReplicaChangesOperator {
   }
 
   /** Whether all slots have their first owners. */
-  get isHome(): boolean {
+  get hasOriginalOwners(): boolean {
     if (this.#everyMs === 0) return true;
     const home = this.#cluster.layout.slotOwners;
     return this.#maps.every(({ slotOwners }) => slotOwners.every((group, slot) => group === home[slot]));
@@ -123,7 +123,7 @@ export class ReplicaChangesOperator {
 
   /** Whether all nodes know that the last change has ended. */
   get isOver(): boolean {
-    return this.isHome && this.#maps.every(({ replicas }) => (replicas?.begun ?? 0) === 0);
+    return this.hasOriginalOwners && this.#maps.every(({ replicas }) => (replicas?.begun ?? 0) === 0);
   }
 
   /** Describes unfinished changes for the message of a failed run. */

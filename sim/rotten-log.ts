@@ -33,11 +33,11 @@ export function rot(bytes: Buffer, node: number, nodes: number): number {
     for (const end = at + batch.lengthBytes; at < end; ) {
       const length = 8 + bytes.readUInt32LE(at);
       const [group, index] = [bytes.readUInt32LE(at + 8), readU64(bytes, at + 13)];
-      const falls = group === JOURNAL ? (index % nodes === 0 ? 0 : -1) : (group + index) % nodes;
-      if (bytes[at + 12] === RecordKind.entry && falls === node) {
+      const assignedNode = group === JOURNAL ? (index % nodes === 0 ? 0 : -1) : (group + index) % nodes;
+      if (bytes[at + 12] === RecordKind.entry && assignedNode === node) {
         // The byte is anywhere after the length of the record.
-        const place = at + 4 + ((changed * ENTRY_OVERHEAD_BYTES) % (length - 4));
-        bytes[place] = bytes[place]! ^ 0x41;
+        const offset = at + 4 + ((changed * ENTRY_OVERHEAD_BYTES) % (length - 4));
+        bytes[offset] = bytes[offset]! ^ 0x41;
         changed++;
       }
       at += length;

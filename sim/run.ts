@@ -14,7 +14,7 @@
  */
 
 import { SLOT_COUNT } from '../src/base/slots.js';
-import { isDecidedByHand } from '../src/cluster/map.js';
+import { hasManualFailover } from '../src/cluster/map.js';
 import { canSpareNode } from './absence.js';
 import { Checkers } from './checkers/checkers.js';
 import { EventualKeys } from './checkers/eventual-keys.js';
@@ -27,7 +27,7 @@ import { SimulatedCluster } from './cluster.js';
 import type { ClusterNode } from './cluster-node.js';
 import { Convergence } from './convergence.js';
 import { DamagedStores } from './damaged-stores.js';
-import { Endurance, lastingFaultOf } from './endurance.js';
+import { LastingFaultTest, selectLastingFault } from './endurance.js';
 import { changeLimits } from './limits.js';
 import { LostSlots } from './lost-slots.js';
 import { MemberChanges } from './member-changes.js';
@@ -42,7 +42,7 @@ import { SeededRandom } from './random.js';
 import { Replacements } from './replacements.js';
 import { ReplicaChangesOperator } from './replica-changes.js';
 import { Scheduler } from './scheduler.js';
-import { SlotMoves } from './slot-moves.js';
+import { SlotMigrationOperator } from './slot-moves.js';
 import {
   clockDifferenceMs,
   describeSwarm,
@@ -59,14 +59,14 @@ import { Updates } from './updates.js';
 import { BucketWorkload } from './workloads/buckets.js';
 import { ALL_INCREMENTS, COUNTER_KEYS, CounterWorkload, SCRIPTED_INCREMENT } from './workloads/counters.js';
 import { EventualWorkload } from './workloads/eventual.js';
-import { type ExpiryJudgement, ExpiryWorkload, STARTED_FOR_MS } from './workloads/expiry.js';
+import { type ExpiryRules, ExpiryWorkload, STARTED_FOR_MS } from './workloads/expiry.js';
 import { LARGE_KEYS, LargeStringWorkload } from './workloads/large-strings.js';
 import { LockWorkload } from './workloads/locks.js';
 import { QUEUE_KEYS, QueueWorkload } from './workloads/queues.js';
 import { RecentReadsWorkload } from './workloads/recent-reads.js';
 import { RegisterWorkload } from './workloads/registers.js';
 import { TICKET_KEYS, TicketWorkload } from './workloads/tickets.js';
-import { accountsOf, TransferWorkload } from './workloads/transfers.js';
+import { listAccounts, TransferWorkload } from './workloads/transfers.js';
 import { WatchWorkload } from './workloads/watches.js';
 import type { FinalRead, Workload } from './workloads/workload.js';
 import { WriteOnceWorkload } from './workloads/write-once.js';
@@ -103,12 +103,12 @@ const FORM_WITHIN_MS = 60_000;
 /** After healing, every group must accept a write at every node within this number of election time-outs plus this additional time. */
 const LIVENESS_ELECTION_TIMEOUTS = 20;
 const LIVENESS_EXTRA_MS = 20_000;
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 const FINAL_READ_TRIES = 50;
 const FINAL_READERS = 16;
 
 /** Returns the node's state in the logs of all groups. */
-function logsOf({ server }: Pick<ClusterNode, 'server'>) {
+function listLogs({ server }: Pick<ClusterNode, 'server'>) {
   return (server?.status.groupStatus() ?? []).flatMap(({ group, leader, local, furtherLogs = [] }) => [
     { group, name: String(group), leader, local },
     ...furtherLogs.map(({ replication, ...log }) => ({ group, name: `${group} ${replication}`, ...log })),
@@ -118,7 +118,7 @@ function logsOf({ server }: Pick<ClusterNode, 'server'>) {
 function knowsLeaders({ server }: ClusterNode): boolean {
   return (
     server?.status.state().phase === 'serving' &&
-    server.status.lifecycle.obstacles().every(({ isLeaderless }) => isLeaderless !== true)
+    server.status.lifecycle.readinessReasons().every(({ isLeaderless }) => isLeaderless !== true)
   );
 }
 
@@ -137,7 +137,7 @@ class Run {
   readonly #cluster: SimulatedCluster;
   readonly #nemesis: Nemesis;
   readonly #memberChanges: MemberChanges;
-  readonly #slotMoves: SlotMoves;
+  readonly #slotMoves: SlotMigrationOperator;
   readonly #lostSlots: LostSlots;
   readonly #damagedStores: DamagedStores;
   readonly #replicaChanges: ReplicaChangesOperator;
@@ -151,15 +151,15 @@ class Run {
   }[];
   /** Expected keys of the eventual buckets, by bucket. */
   readonly #eventualKeys = new Map<string, EventualKeys>();
-  readonly #patienceMs: number;
+  readonly #timeoutMs: number;
   #convergedMs = 0;
   /** When two nodes that could reach no others may have agreed on a wrong clock because it was the later one. */
-  #wentByLaterClockAtMs: number | undefined;
+  #adoptedLaterClockAtMs: number | undefined;
   #clientsBusy = 0;
 
   constructor(options: RunOptions) {
     this.#options = options;
-    this.#patienceMs = options.patienceMs ?? PATIENCE_MS;
+    this.#timeoutMs = options.patienceMs ?? TIMEOUT_MS;
     this.#random = new SeededRandom(`quoin/${options.nodes}/${options.seed}`);
     const drawn = drawSwarm(this.#random.fork('swarm'));
     const { focus = {} } = options;
@@ -203,12 +203,12 @@ class Run {
       ...registers.liveKeys,
       ...(this.#hasSecondBucket ? secondRegisters.liveKeys : []),
       ...COUNTER_KEYS,
-      ...accountsOf(swarm),
+      ...listAccounts(swarm),
       ...(swarm.ticketClients > 0 ? TICKET_KEYS : []),
       ...(swarm.queueClients > 0 ? QUEUE_KEYS : []),
       ...(swarm.largeStringClients > 0 ? LARGE_KEYS : []),
     ];
-    this.#slotMoves = new SlotMoves(
+    this.#slotMoves = new SlotMigrationOperator(
       this.#cluster,
       this.#random.fork('slot moves'),
       swarm.moveSlotsEveryMs,
@@ -232,10 +232,10 @@ class Run {
       { workload: counters, clients: swarm.counterClients },
       { workload: new WriteOnceWorkload(swarm.valueBytes, this.#cluster), clients: swarm.writeOnceClients },
       {
-        workload: new TransferWorkload(accountsOf(swarm), swarm.blackoutEveryMs === 0),
+        workload: new TransferWorkload(listAccounts(swarm), swarm.blackoutEveryMs === 0),
         clients: swarm.transferClients,
       },
-      { workload: new ExpiryWorkload(this.#expiryJudgement()), clients: swarm.expiryClients },
+      { workload: new ExpiryWorkload(this.#expiryRules()), clients: swarm.expiryClients },
       { workload: new BucketWorkload(this.#cluster), clients: swarm.bucketClients },
       { workload: new RecentReadsWorkload(), clients: swarm.recentReadClients },
       { workload: new WatchWorkload(this.#cluster, counters, swarm), clients: swarm.watchClients },
@@ -263,7 +263,7 @@ class Run {
 
   /** Whether all groups serve without any one of their members. A shard without elections needs its primary. */
   get #toleratesFailure(): boolean {
-    return this.#cluster.nodes.length > 2 && !this.#cluster.layout.groups.some(isDecidedByHand);
+    return this.#cluster.nodes.length > 2 && !this.#cluster.layout.groups.some(hasManualFailover);
   }
 
   get #hasSecondBucket(): boolean {
@@ -275,13 +275,13 @@ class Run {
     return new Probes(this.#cluster, this.#hasSecondBucket ? ['default', SECOND_BUCKET] : ['default']);
   }
 
-  #expiryJudgement(): ExpiryJudgement {
+  #expiryRules(): ExpiryRules {
     const swarm = this.#swarm;
     return {
       // Cluster time leaps when two nodes settle on the later of their clocks, which shortens the TTLs of all earlier keys.
       isTimeKept: (key, sinceMs) =>
         this.#cluster.isTimeKept(key, sinceMs) &&
-        (this.#wentByLaterClockAtMs ?? Number.NEGATIVE_INFINITY) < sinceMs,
+        (this.#adoptedLaterClockAtMs ?? Number.NEGATIVE_INFINITY) < sinceMs,
       toleranceMs: (lastingMs) => timeToleranceMs(swarm, lastingMs),
     };
   }
@@ -296,8 +296,8 @@ class Run {
       // A damaged log may have had the only copy.
       isDurable: this.#isRing && quorum === 1 && this.#swarm.bitFlipRate === 0,
       history: this.#cluster,
-      membersOf: (key) => this.#cluster.replicasOf(key, n),
-      lifeToleranceMs: (writtenMs) => this.#eventualLifeToleranceMs(writtenMs),
+      getMembers: (key) => this.#cluster.getReplicas(key, n),
+      ttlToleranceMs: (writtenMs) => this.#eventualTtlToleranceMs(writtenMs),
     });
     this.#eventualKeys.set(bucket, keys);
     return new EventualWorkload({
@@ -309,21 +309,21 @@ class Run {
       firstFound: this.#isRing && quorum === 1,
       pastReadRate: this.#swarm.pastReadRate,
       repeatsWrites: this.#swarm.repeatsEventualWrites,
-      judgeVersion: (version, w) => this.#judgeVersion(version, w),
+      checkVersion: (version, w) => this.#checkVersion(version, w),
     });
   }
 
   /** A node that has started and reaches no other node, or only ones that have just started, uses its wall clock. */
-  #eventualLifeToleranceMs(writtenMs: number): number {
+  #eventualTtlToleranceMs(writtenMs: number): number {
     const { nowMs } = this.#scheduler;
     const toleranceMs = timeToleranceMs(this.#swarm, nowMs - writtenMs);
     const areAllUp = this.#cluster.areAllUpSince(writtenMs - STARTED_FOR_MS);
     return areAllUp ? toleranceMs : toleranceMs + clockDifferenceMs(this.#swarm, nowMs);
   }
 
-  #judgeVersion(version: number, w: number): void {
+  #checkVersion(version: number, w: number): void {
     // After a jump it is unknown which times a clock has shown.
-    if (this.#swarm.clockJumpEveryMs > 0 || this.#wentByLaterClockAtMs !== undefined) return;
+    if (this.#swarm.clockJumpEveryMs > 0 || this.#adoptedLaterClockAtMs !== undefined) return;
     const { wrongClockMs, quorum } = this.#swarm;
     const toleranceMs = timeToleranceMs(this.#swarm, this.#scheduler.nowMs);
     const wallTimesMs = this.#cluster.wallTimesMs(wrongClockMs);
@@ -338,7 +338,7 @@ class Run {
       ),
       observeWrites(() => this.#cluster.submitting),
       observeTime(() => {
-        this.#wentByLaterClockAtMs = this.#scheduler.nowMs;
+        this.#adoptedLaterClockAtMs = this.#scheduler.nowMs;
       }),
       observeMigrations(this.#checkers, (node) => this.#nemesis.primaryMigrates(node)),
       this.#memberChanges.observe(),
@@ -352,7 +352,7 @@ class Run {
       await this.#form();
       await this.#safety();
       await this.#liveness();
-      await this.#endurance();
+      await this.#testLastingFault();
       await this.#until(() => this.#scheduler.steps >= this.#options.steps);
       steps = this.#scheduler.steps;
       await this.#verify();
@@ -410,9 +410,9 @@ class Run {
     this.#nemesis.stop();
     this.#lostSlots.stop();
     this.#damagedStores.stop();
-    this.#memberChanges.goHome();
-    this.#replicaChanges.goHome();
-    this.#ringMembers.goHome();
+    this.#memberChanges.restoreOriginalMembers();
+    this.#replicaChanges.restoreOriginalOwners();
+    this.#ringMembers.beginHealing();
     this.#replacements.stop();
     this.#updates.complete();
   }
@@ -437,12 +437,12 @@ class Run {
     }
     for (const node of nodes) node.awayUntilMs = 0;
     for (const node of nodes) if (node.state === 'down') this.#cluster.startLater(node, 100);
-    if (!(await this.#until(() => this.#ringMembers.isHome, this.#patienceMs)))
+    if (!(await this.#until(() => this.#ringMembers.isHealed, this.#timeoutMs)))
       throw new SimulationViolation('liveness', `members do not change: ${this.#ringMembers.describe()}`);
-    if (!(await this.#until(() => this.#replacements.isOver, this.#patienceMs)))
+    if (!(await this.#until(() => this.#replacements.isOver, this.#timeoutMs)))
       throw new SimulationViolation('liveness', `a node is not replaced: ${this.#replacements.describe()}`);
     const withinMs = Math.min(
-      this.#patienceMs,
+      this.#timeoutMs,
       LIVENESS_EXTRA_MS + LIVENESS_ELECTION_TIMEOUTS * this.#swarm.electionTimeoutMs,
     );
     const healed = nodes.filter((node) => !node.retired);
@@ -450,7 +450,7 @@ class Run {
     const serving = await this.#until(() => healed.every(knowsLeaders), withinMs);
     if (!serving)
       throw new SimulationViolation('liveness', `healed nodes do not serve: ${this.#describeNodes()}`);
-    if (!(await this.#until(() => this.#replicaChanges.isHome, withinMs)))
+    if (!(await this.#until(() => this.#replicaChanges.hasOriginalOwners, withinMs)))
       throw new SimulationViolation('liveness', `slots do not go home: ${this.#replicaChanges.describe()}`);
     const probes = this.#newProbes();
     probes.start(healed);
@@ -463,22 +463,22 @@ class Run {
       );
   }
 
-  async #endurance(): Promise<void> {
+  async #testLastingFault(): Promise<void> {
     const { nodes } = this.#cluster;
-    if (lastingFaultOf(this.#swarm) === 'none' || !this.#toleratesFailure) return;
+    if (selectLastingFault(this.#swarm) === 'none' || !this.#toleratesFailure) return;
     if (nodes.some(({ wiped, state }) => wiped || state !== 'running')) return;
-    const endurance = new Endurance(this.#cluster, this.#swarm, this.#random.fork('endurance'));
-    endurance.begin();
+    const testLastingFault = new LastingFaultTest(this.#cluster, this.#swarm, this.#random.fork('endurance'));
+    testLastingFault.begin();
     const probes = this.#newProbes();
-    probes.start(nodes, endurance.healthy);
+    probes.start(nodes, testLastingFault.healthy);
     const { waiting } = probes;
-    const withinMs = Math.min(this.#patienceMs, endurance.withinMs);
+    const withinMs = Math.min(this.#timeoutMs, testLastingFault.withinMs);
     if (!(await this.#until(() => waiting.size === 0, withinMs)))
       throw new SimulationViolation(
         'liveness',
-        `${endurance.describe()}: no write of ${[...waiting].join(', ')} in ${withinMs} ms: ${this.#describeNodes()}`,
+        `${testLastingFault.describe()}: no write of ${[...waiting].join(', ')} in ${withinMs} ms: ${this.#describeNodes()}`,
       );
-    endurance.end();
+    testLastingFault.end();
   }
 
   #startClients(): void {
@@ -505,33 +505,33 @@ class Run {
 
   async #verify(): Promise<void> {
     this.#cluster.closing = true;
-    if (!(await this.#until(() => this.#clientsBusy === 0, this.#patienceMs)))
+    if (!(await this.#until(() => this.#clientsBusy === 0, this.#timeoutMs)))
       throw new SimulationViolation('liveness', `${this.#clientsBusy} operations have not ended`);
     await this.#bringBackLast();
     this.#slotMoves.stop();
     const areSettled = (): boolean => this.#isRing || this.#memberChanges.unsettled.length === 0;
-    if (!(await this.#until(areSettled, this.#patienceMs)))
+    if (!(await this.#until(areSettled, this.#timeoutMs)))
       throw new SimulationViolation(
         'liveness',
         `members do not change: ${this.#memberChanges.unsettled.join('; ')}`,
       );
-    if (this.#isRing && !(await this.#until(() => this.#ringMembers.areInOrder, this.#patienceMs)))
+    if (this.#isRing && !(await this.#until(() => this.#ringMembers.areInOrder, this.#timeoutMs)))
       throw new SimulationViolation('ring', `the ring is not in order: ${this.#ringMembers.describe()}`);
-    if (!(await this.#until(() => this.#replicaChanges.isOver, this.#patienceMs)))
+    if (!(await this.#until(() => this.#replicaChanges.isOver, this.#timeoutMs)))
       throw new SimulationViolation(
         'liveness',
         `a change of replicas does not end: ${this.#replicaChanges.describe()}`,
       );
-    if (!(await this.#until(() => this.#damagedStores.isOver(), this.#patienceMs)))
+    if (!(await this.#until(() => this.#damagedStores.isOver(), this.#timeoutMs)))
       throw new SimulationViolation('liveness', `damage is not repaired: ${this.#damagedStores.describe()}`);
-    if (!(await this.#until(() => this.#updates.isOver, this.#patienceMs)))
+    if (!(await this.#until(() => this.#updates.isOver, this.#timeoutMs)))
       throw new SimulationViolation('liveness', `the level does not rise: ${this.#updates.describe()}`);
     await this.#repairSlots();
     await this.#readAll();
     await this.#converge();
-    if (!(await this.#until(() => this.#slotMoves.areAllThere, this.#patienceMs)))
+    if (!(await this.#until(() => this.#slotMoves.areAllMigrated, this.#timeoutMs)))
       throw new SimulationViolation('liveness', `slots do not arrive: ${this.#slotMoves.describe()}`);
-    if (!(await this.#until(() => this.#quiet(), this.#patienceMs)))
+    if (!(await this.#until(() => this.#quiet(), this.#timeoutMs)))
       throw new SimulationViolation('liveness', `replicas do not catch up: ${this.#describeNodes()}`);
     this.#compareDigests();
     for (const { workload } of this.#workloads) workload.check();
@@ -540,10 +540,10 @@ class Run {
   async #repairSlots(): Promise<void> {
     if (this.#swarm.loseSlotsEveryMs === 0) return;
     const areSettled = (): boolean =>
-      this.#slotMoves.areAllThere && this.#lostSlots.areWhole && this.#quiet();
-    const isReady = await this.#until(areSettled, this.#patienceMs);
+      this.#slotMoves.areAllMigrated && this.#lostSlots.areWhole && this.#quiet();
+    const isReady = await this.#until(areSettled, this.#timeoutMs);
     if (isReady) this.#lostSlots.change();
-    if (!isReady || !(await this.#until(() => this.#lostSlots.areWhole, this.#patienceMs)))
+    if (!isReady || !(await this.#until(() => this.#lostSlots.areWhole, this.#timeoutMs)))
       throw new SimulationViolation('liveness', `slots are not repaired: ${this.#lostSlots.describe()}`);
   }
 
@@ -557,7 +557,7 @@ class Run {
     }
     const serving = await this.#until(
       () => nodes.every((node) => node.server?.status.ready() === true),
-      this.#patienceMs,
+      this.#timeoutMs,
     );
     if (!serving)
       throw new SimulationViolation('liveness', `the last node does not serve: ${this.#describeNodes()}`);
@@ -601,7 +601,7 @@ class Run {
         return;
       }
       client.bucket = wanted.bucket;
-      this.#readUntilAnswered(client, wanted.read, FINAL_READ_TRIES, () => readNext(client));
+      this.#readWithRetries(client, wanted.read, FINAL_READ_TRIES, () => readNext(client));
     };
     for (let i = 0; i < Math.min(FINAL_READERS, reads.length); i++) {
       readers++;
@@ -610,12 +610,12 @@ class Run {
     await this.#until(() => readers === 0);
   }
 
-  #readUntilAnswered(client: SimulatedClient, read: FinalRead, tries: number, done: () => void): void {
-    read(client, (answered) => {
-      if (answered) return done();
+  #readWithRetries(client: SimulatedClient, read: FinalRead, tries: number, done: () => void): void {
+    read(client, (succeeded) => {
+      if (succeeded) return done();
       if (tries === 0)
         throw new SimulationViolation('liveness', `a final read gets no answer: ${this.#describeNodes()}`);
-      client.later(100, () => this.#readUntilAnswered(client, read, tries - 1, done));
+      client.later(100, () => this.#readWithRetries(client, read, tries - 1, done));
     });
   }
 
@@ -623,7 +623,7 @@ class Run {
   #quiet(): boolean {
     const applied = new Map<string, number>();
     for (const node of this.#cluster.running()) {
-      for (const { group, name, local } of logsOf(node)) {
+      for (const { group, name, local } of listLogs(node)) {
         if (local === undefined) continue;
         if (local.appliedIndex !== local.lastIndex) return false;
         // A node that only keeps logs must have handed over its leadership.
@@ -657,7 +657,7 @@ class Run {
   #describeNodes(): string {
     return this.#cluster.nodes
       .map(({ id, state, server, retired }) => {
-        const groups = logsOf({ server })
+        const groups = listLogs({ server })
           .map(({ name, leader, local }) =>
             local === undefined
               ? `${name}: leader ${leader ?? '?'}`

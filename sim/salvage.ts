@@ -1,9 +1,9 @@
 /** Reads the intact data of a simulated store with damaged pages, and makes a new store from it with the code for real ones. */
-import { TOKEN_END } from '../src/base/slots.js';
+import { KEY_HASH_END } from '../src/base/slots.js';
 import { rebuildSide } from '../src/engine/rebuild-side.js';
-import type { TokenRange } from '../src/engine/record.js';
+import type { KeyHashRange } from '../src/engine/record.js';
 import { copySalvaged, type RebuildReport, type SalvagedStore } from '../src/engine/salvaged-store.js';
-import { bucketOfTable } from '../src/engine/table-names.js';
+import { parseBucketId } from '../src/engine/table-names.js';
 import type { DiskWrite, EngineKind } from '../src/engine/types.js';
 import type { Clock } from '../src/env/env.js';
 import { SimulatedDiskContents, SimulatedDiskStore, SimulatedDiskTable } from './disk-store.js';
@@ -11,19 +11,19 @@ import { SimulatedSideStore } from './side-store.js';
 
 function salvage(contents: SimulatedDiskContents): SalvagedStore {
   return {
-    notes: () => ({ found: contents.notes, isWhole: !contents.lacksNotes }),
+    notes: () => ({ found: contents.notes, isIntact: !contents.lacksNotes }),
     tables: () => [...contents.tables.keys()],
     *records(name, damage): Generator<DiskWrite> {
-      const lost = [...(contents.lostRanges.get(name) ?? [])].sort((a, b) => a.fromToken - b.fromToken);
+      const lost = [...(contents.lostRanges.get(name) ?? [])].sort((a, b) => a.fromKeyHash - b.fromKeyHash);
       for (const range of lost) damage.onRange(range);
       const table = new SimulatedDiskTable(name, contents);
-      for (const { fromToken, toToken } of between(lost)) {
+      for (const { fromKeyHash, toKeyHash } of between(lost)) {
         const found: DiskWrite[] = [];
         table.scan(
-          fromToken,
-          toToken,
-          (token, key, record) => {
-            found.push({ token, key, ...record });
+          fromKeyHash,
+          toKeyHash,
+          (keyHash, key, record) => {
+            found.push({ keyHash, key, ...record });
             return true;
           },
           (damaged) => damage.onRecord(damaged),
@@ -35,14 +35,14 @@ function salvage(contents: SimulatedDiskContents): SalvagedStore {
 }
 
 /** Returns the gaps between these ranges, which are sorted. */
-function between(lost: readonly TokenRange[]): TokenRange[] {
-  const whole: TokenRange[] = [];
-  let fromToken = 0;
+function between(lost: readonly KeyHashRange[]): KeyHashRange[] {
+  const whole: KeyHashRange[] = [];
+  let fromKeyHash = 0;
   for (const range of lost) {
-    if (range.fromToken > fromToken) whole.push({ fromToken, toToken: range.fromToken });
-    fromToken = Math.max(fromToken, range.toToken);
+    if (range.fromKeyHash > fromKeyHash) whole.push({ fromKeyHash, toKeyHash: range.fromKeyHash });
+    fromKeyHash = Math.max(fromKeyHash, range.toKeyHash);
   }
-  if (fromToken < TOKEN_END) whole.push({ fromToken, toToken: TOKEN_END });
+  if (fromKeyHash < KEY_HASH_END) whole.push({ fromKeyHash, toKeyHash: KEY_HASH_END });
   return whole;
 }
 
@@ -80,7 +80,7 @@ export function countDamage(contents: SimulatedDiskContents): number {
     if (lost > 0) continue;
     new SimulatedDiskTable(name, contents).scan(
       0,
-      TOKEN_END,
+      KEY_HASH_END,
       () => true,
       () => {
         count++;
@@ -91,5 +91,5 @@ export function countDamage(contents: SimulatedDiskContents): number {
 }
 
 export function isOfBucket(table: string): boolean {
-  return bucketOfTable(table) !== undefined;
+  return parseBucketId(table) !== undefined;
 }

@@ -5,7 +5,7 @@
 import { commandById, registeredCommand } from '../src/store/registry.js';
 import { ErrorReply } from '../src/store/reply.js';
 import { encodeCall } from '../src/store/scripts/script-call.js';
-import { hashOf } from '../src/store/scripts/sources.js';
+import { computeScriptHash } from '../src/store/scripts/sources.js';
 import { encodeTransaction, parseTransaction } from '../src/store/transaction.js';
 import type { Attempt } from './client.js';
 import type { SeededRandom } from './random.js';
@@ -35,7 +35,13 @@ const SLOW_SHARE = 0.01;
 const ENDLESS_SHARE = 0.0005;
 
 function toScriptArguments(source: Buffer, name: string, args: readonly Buffer[]): Buffer[] {
-  const call = { routingKey: args[0]!, hash: hashOf(source), source, keys: [], rights: Buffer.alloc(0) };
+  const call = {
+    routingKey: args[0]!,
+    hash: computeScriptHash(source),
+    source,
+    keys: [],
+    rights: Buffer.alloc(0),
+  };
   return encodeCall({ ...call, args: [Buffer.from(name), ...args] });
 }
 
@@ -54,7 +60,7 @@ function scriptTransaction(attempt: Attempt, source: Buffer): Attempt {
   });
   return {
     ...attempt,
-    args: encodeTransaction(attempt.args[0]!, transaction.watched, commands, transaction.token),
+    args: encodeTransaction(attempt.args[0]!, transaction.watched, commands, transaction.fencingToken),
   };
 }
 

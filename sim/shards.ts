@@ -1,6 +1,6 @@
 /** The shards of a simulated static store. */
 import { splitAddress } from '../src/base/address.js';
-import { nodesOf, type ShardDescription } from '../src/topology/static/shards.js';
+import { listShardNodes, type ShardDescription } from '../src/topology/static/shards.js';
 import { addressOfNode } from './addresses.js';
 
 const SHARD_SIZE = 3;
@@ -25,5 +25,5 @@ export function listShards(machineCount: number): ShardDescription[] {
 
 /** Returns the id of the node on a machine, which follows from its shard. */
 export function findShardNodeId(machine: number, machineCount: number): string {
-  return nodesOf(listShards(machineCount))[machine]!.id;
+  return listShardNodes(listShards(machineCount))[machine]!.id;
 }

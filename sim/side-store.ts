@@ -68,9 +68,9 @@ export class SimulatedSideStore implements SideStore {
 function byTable(writes: readonly SideWrite[]): Map<string, DiskWrite[]> {
   const tables = new Map<string, DiskWrite[]>();
   for (const write of writes) {
-    const present = tables.get(write.table);
-    if (present === undefined) tables.set(write.table, [write]);
-    else present.push(write);
+    const existing = tables.get(write.table);
+    if (existing === undefined) tables.set(write.table, [write]);
+    else existing.push(write);
   }
   return tables;
 }

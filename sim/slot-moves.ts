@@ -4,7 +4,7 @@
  * paused while plans change.
  */
 import { LIMITS } from '../src/base/limits.js';
-import { SLOT_COUNT, slotOf } from '../src/base/slots.js';
+import { computeSlot, SLOT_COUNT } from '../src/base/slots.js';
 import type { ClusterMap } from '../src/cluster/map.js';
 import type { SimulatedCluster } from './cluster.js';
 import { probeKeys } from './probes.js';
@@ -15,7 +15,7 @@ const RESUME_RATE = 0.5;
 /** At the end, the operator repeats the request to resume migrations at this interval until it is accepted. */
 const RESUME_EVERY_MS = 500;
 
-export class SlotMoves {
+export class SlotMigrationOperator {
   readonly #cluster: SimulatedCluster;
   readonly #random: SeededRandom;
   readonly #pauses: SeededRandom;
@@ -78,7 +78,7 @@ export class SlotMoves {
     const last = Math.min(SLOT_COUNT - 1, slot + this.#random.integer(3));
     // These keys are also written in eventual buckets, whose replicas do not move.
     const isProbed = probeKeys(this.#cluster).some((key) => {
-      const probed = slotOf(Buffer.from(key));
+      const probed = computeSlot(Buffer.from(key));
       return probed >= first && probed <= last;
     });
     if (isProbed) return;
@@ -93,7 +93,7 @@ export class SlotMoves {
   }
 
   /** Whether all planned slots have arrived and every node knows it. A request for a move may be repeated until its time-out. */
-  get areAllThere(): boolean {
+  get areAllMigrated(): boolean {
     if (this.#everyMs > 0 && this.#cluster.nowMs < (this.#stoppedAtMs ?? 0) + LIMITS.requestTimeoutMs)
       return false;
     const { epoch, moves } = this.map;

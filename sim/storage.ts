@@ -7,8 +7,8 @@
 import { invariant } from '../src/base/errors.js';
 import { DiskStores } from '../src/engine/disk-stores.js';
 import { SIDE_ENGINES } from '../src/engine/engines.js';
-import { PatientSideStore } from '../src/engine/patient-side-store.js';
-import { PatientStore } from '../src/engine/patient-store.js';
+import { RetryingSideStore } from '../src/engine/patient-side-store.js';
+import { RetryingStore } from '../src/engine/patient-store.js';
 import { RedoFiles } from '../src/engine/redo-files.js';
 import type { RebuildReport } from '../src/engine/salvaged-store.js';
 import { SequentialStore } from '../src/engine/sequential/sequential-store.js';
@@ -35,7 +35,7 @@ export interface StorageImage {
 /** Small, so that files are rewritten within a run. */
 const SLACK_BYTES = 4096;
 /** Small, so that even checkpoints of a few records need a redo. */
-const PORTION = { writes: 2, bytes: 4096 };
+const REDO_BATCH_LIMITS = { writes: 2, bytes: 4096 };
 
 export class NodeStorage {
   readonly #contents = new SimulatedDiskContents();
@@ -62,23 +62,31 @@ export class NodeStorage {
   /** Opens the storage for a process, whose clock determines when commits end. */
   open(clock: Clock, process: SimulatedProcess): DiskStore {
     const latencyMs = (): number => 0.1 + this.#random.exponential(this.#meanLatencyMs);
-    const isFull = (): boolean => this.#disk.roomBytes < COMMIT_BYTES;
+    const isFull = (): boolean => this.#disk.freeBytes < COMMIT_BYTES;
     this.#store = new SimulatedDiskStore(this.#contents, { clock, commitLatencyMs: latencyMs, isFull });
     const store = new LateStore(this.#store, clock, latencyMs, () => {
       this.commits++;
     });
-    const home = new PatientStore({ store, clock });
-    const present = SIDE_ENGINES.filter((kind) => (this.#sideContents.get(kind)?.tables.size ?? 0) > 0);
-    const openSide = (kind: EngineKind): PatientSideStore => {
+    const home = new RetryingStore({ store, clock });
+    const existingEngines = SIDE_ENGINES.filter(
+      (kind) => (this.#sideContents.get(kind)?.tables.size ?? 0) > 0,
+    );
+    const openSide = (kind: EngineKind): RetryingSideStore => {
       const contents = this.#sideContents.get(kind);
       invariant(contents !== undefined, `${kind} has a store of its own`);
       const side = new SimulatedSideStore(contents, { clock, commitLatencyMs: latencyMs, kind, isFull });
       this.#sides.push(side);
-      return new PatientSideStore({ store: side, clock });
+      return new RetryingSideStore({ store: side, clock });
     };
     const disk = this.#files.view(process);
     const redoFiles = new RedoFiles({ directory: '/redo', disk, clock });
-    const stores = new DiskStores({ home, openSide, present, redoFiles, portion: PORTION });
+    const stores = new DiskStores({
+      home,
+      openSide,
+      existingSides: existingEngines,
+      redoFiles,
+      transactionSize: REDO_BATCH_LIMITS,
+    });
     return new SequentialStore(stores, { directory: '/memory', clock, disk, slackBytes: SLACK_BYTES });
   }
 

@@ -1,7 +1,7 @@
 /** Planted bugs of nodes whose disk stores are damaged, or lose slots: see `mutations.ts`. */
 import { UNREADABLE } from '../src/protocol/quorum/types.js';
 import { LogGroups } from '../src/replication/log/log-groups.js';
-import { SlotJudge } from '../src/replication/log/slot-judge.js';
+import { SlotMajorityChecker } from '../src/replication/log/slot-judge.js';
 import { DamagedRecords } from '../src/store/damaged-records.js';
 import { QuorumStore } from '../src/store/quorum/quorum-store.js';
 import { SlotRepairs } from '../src/store/slots/slot-repairs.js';
@@ -126,7 +126,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     apply: () =>
       patchMethod(
         DamagedRecords.prototype,
-        'encodeWanted',
+        'encodeRequest',
         (original) =>
           function (this: DamagedRecords, wanted) {
             const anyVersion = wanted.map(({ bucketId, part }) => ({
@@ -142,7 +142,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     sentence: 'A slot that differs between replicas is repaired from those that are fewer.',
     focus: LOST_SLOTS,
     apply: () =>
-      patchMethod(SlotJudge.prototype, 'majorityOf', () => (holders) => {
+      patchMethod(SlotMajorityChecker.prototype, 'findMajority', () => (holders) => {
         const [fewest] = [...holders].sort(([, left], [, right]) => left.length - right.length);
         return fewest?.[0];
       }),
@@ -158,7 +158,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
         'complete',
         (original) =>
           function (this: SlotRepairs, slot, index, history) {
-            return original.call(this, slot, this.sinceOf(slot) ?? index, history);
+            return original.call(this, slot, this.getSince(slot) ?? index, history);
           },
       ),
   },

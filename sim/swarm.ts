@@ -546,7 +546,7 @@ export function drawSwarm(random: SeededRandom): Swarm {
   };
   if (eventual.chance(0.06)) return withHintsAlone(swarm);
   const moving = random.fork('slot moves');
-  return withRoomForClocks(
+  return withClockDriftAllowance(
     moving.chance(0.12)
       ? withMovements(swarm, moving.pick([0, 50, 300, 1500]), moving.pick([0, 200, 1000]))
       : swarm,
@@ -566,7 +566,7 @@ function withMovements(swarm: Swarm, moveSlotsEveryMs: number, exchangeEveryMs: 
 }
 
 /** Nodes whose monotonic clocks run at very different rates always disagree by some time, which the configured drift must allow. */
-function withRoomForClocks(swarm: Swarm): Swarm {
+function withClockDriftAllowance(swarm: Swarm): Swarm {
   const apartMs = 2 * swarm.clockDriftMax * MEASURED_FOR_MS;
   const maxClockDriftMs = Math.max(swarm.quorum.maxClockDriftMs, 1.25 * apartMs);
   return { ...swarm, quorum: { ...swarm.quorum, maxClockDriftMs } };
@@ -588,14 +588,14 @@ export function describeSwarm(swarm: Swarm): Record<string, number | string | bo
 }
 
 /** Longer than any run, so that a node waits for the others for as long as necessary. */
-const POWER_LOSS_PATIENCE_MS = 3_600_000;
+const POWER_LOSS_TIMEOUT_MS = 3_600_000;
 
 /** Removes faults that would lose more than a power failure does (`power.ts`). */
 function withLaterSync(swarm: Swarm): Swarm {
   if (swarm.sync === 'always') return { ...swarm, blackoutEveryMs: 0 };
   const kept = {
     ...swarm,
-    limits: { ...swarm.limits, powerLossPatienceMs: POWER_LOSS_PATIENCE_MS },
+    limits: { ...swarm.limits, powerLossPatienceMs: POWER_LOSS_TIMEOUT_MS },
     // A lost disk or a failed sync loses more than unsynced writes.
     disk: { ...swarm.disk, syncFailureRate: 0 },
     wipeWithinMs: 0,

@@ -15,8 +15,8 @@ import type { NodeId, SwimMessage } from '../src/protocol/swim/types.js';
 import { SeededRandom } from './random.js';
 
 const TICK_MS = 20;
-const LEAST_LATENCY_MS = 1;
-const MOST_LATENCY_MS = 10;
+const MIN_LATENCY_MS = 1;
+const MAX_LATENCY_MS = 10;
 /** One of this number of messages is encoded to measure its size. */
 const SAMPLE_EVERY = 97;
 
@@ -86,7 +86,7 @@ class SwimSimulation {
   readonly #members: SimulatedMember[] = [];
   readonly #byId = new Map<NodeId, SimulatedMember>();
   /** Deliveries by the millisecond at which they arrive, in a circular buffer. */
-  readonly #due: Delivery[][] = Array.from({ length: MOST_LATENCY_MS + 1 }, () => []);
+  readonly #due: Delivery[][] = Array.from({ length: MAX_LATENCY_MS + 1 }, () => []);
   readonly #crashes: Crash[] = [];
   /** Times since when an observer has considered a healthy member dead. */
   readonly #wrongSince = new Map<string, number>();
@@ -122,7 +122,7 @@ class SwimSimulation {
   }
 
   run(): SwimReport {
-    const { nodes, warmUpMs, watchMs, crashes, crashPatienceMs } = this.#options;
+    const { nodes, warmUpMs, watchMs, crashes, crashPatienceMs: crashTimeoutMs } = this.#options;
     this.#runFor(warmUpMs);
     this.#wrongDeaths.clear();
     this.#messages = 0;
@@ -133,7 +133,7 @@ class SwimSimulation {
     const messages = this.#messages;
     for (let i = 0; i < crashes; i++) {
       const crash = this.#crash();
-      const untilMs = this.#nowMs + crashPatienceMs;
+      const untilMs = this.#nowMs + crashTimeoutMs;
       while (crash.lastMs < 0 && this.#nowMs < untilMs) this.#runFor(TICK_MS);
     }
     const known = this.#crashes.filter(({ lastMs }) => lastMs >= 0);
@@ -182,14 +182,14 @@ class SwimSimulation {
       for (const { from, to, message } of deliveries) {
         if (!to.up) continue;
         to.core.step(from, message, this.#nowMs);
-        this.#carryOut(to);
+        this.#flushMessages(to);
       }
       for (let i = this.#nowMs % TICK_MS; i < this.#members.length; i += TICK_MS) {
         const member = this.#members[i]!;
         if (!member.up) continue;
         this.#spreadLoad(member);
         member.core.tick(this.#nowMs);
-        this.#carryOut(member);
+        this.#flushMessages(member);
       }
     }
   }
@@ -210,7 +210,7 @@ class SwimSimulation {
     });
   }
 
-  #carryOut(member: SimulatedMember): void {
+  #flushMessages(member: SimulatedMember): void {
     if (!member.core.hasEffects()) return;
     const { messages, events } = member.core.takeEffects();
     for (const { to, message } of messages) this.#transmit(member, this.#byId.get(to)!, message);
@@ -255,7 +255,7 @@ class SwimSimulation {
       this.#writer.reset();
     }
     if (this.#network.chance(this.#options.lossRate)) return;
-    const latencyMs = LEAST_LATENCY_MS + this.#network.integer(MOST_LATENCY_MS - LEAST_LATENCY_MS + 1);
+    const latencyMs = MIN_LATENCY_MS + this.#network.integer(MAX_LATENCY_MS - MIN_LATENCY_MS + 1);
     this.#due[(this.#nowMs + latencyMs) % this.#due.length]!.push({ from: from.id, to, message });
   }
 }

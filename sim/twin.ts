@@ -3,7 +3,7 @@
  * so that any confusion between their logs has a visible effect.
  */
 
-import { groupOfLog, type LogProtocol } from '../src/replication/log/log-protocol.js';
+import { type LogProtocol, toGroupId } from '../src/replication/log/log-protocol.js';
 import { LOG_PROTOCOLS } from '../src/replication/log/protocols.js';
 import { RAFT } from '../src/replication/log/raft-protocol.js';
 import { ReplicatedLogs } from '../src/replication/log/replicated-logs.js';
@@ -65,8 +65,8 @@ export const MIXED_UP_LOGS: Mutation = {
       'receive',
       (original) =>
         function (this: ReplicatedLogs, from, kind, logNumber, body) {
-          const isMisled = ++messages % 50 === 0 && groupOfLog(logNumber) > 0;
-          original.call(this, from, kind, isMisled ? groupOfLog(logNumber) : logNumber, body);
+          const isMisled = ++messages % 50 === 0 && toGroupId(logNumber) > 0;
+          original.call(this, from, kind, isMisled ? toGroupId(logNumber) : logNumber, body);
         },
     );
   },

@@ -1,43 +1,47 @@
 /** One attempt of a client at one node. It ends with the reply or when the client times out. */
 import type { Completion } from '../src/replication/request.js';
 import type { Reply } from '../src/store/reply.js';
-import { type Answer, answerOf } from './client.js';
+import { type AttemptResult, toAttemptResult } from './client.js';
 import type { ScheduledEvent } from './scheduler.js';
 
 /** The parts of the cluster that an attempt needs. */
-interface Waiting {
+interface AttemptTimers {
   readonly clientTimeoutMs: number;
   later(delayMs: number, callback: () => void): ScheduledEvent;
 }
 
-export class Underway implements Completion {
-  readonly #gate: Waiting;
-  readonly #node: { readonly underWay: Set<Underway> };
-  readonly #done: (answer: Answer) => void;
+export class InFlightAttempt implements Completion {
+  readonly #timers: AttemptTimers;
+  readonly #node: { readonly underWay: Set<InFlightAttempt> };
+  readonly #done: (result: AttemptResult) => void;
   #timeout: ScheduledEvent | undefined;
   #over = false;
   /** The version of a write to an eventual bucket; see `observeWrites`. */
   version: number | undefined;
 
-  constructor(gate: Waiting, node: { readonly underWay: Set<Underway> }, done: (answer: Answer) => void) {
-    this.#gate = gate;
+  constructor(
+    timers: AttemptTimers,
+    node: { readonly underWay: Set<InFlightAttempt> },
+    done: (result: AttemptResult) => void,
+  ) {
+    this.#timers = timers;
     this.#node = node;
     this.#done = done;
-    this.#timeout = gate.later(gate.clientTimeoutMs, () => this.end({ kind: 'maybe' }));
+    this.#timeout = timers.later(timers.clientTimeoutMs, () => this.end({ kind: 'maybe' }));
     node.underWay.add(this);
   }
 
   complete(reply: Reply): void {
-    const answer = answerOf(reply);
-    this.end(answer.kind === 'reply' ? { ...answer, version: this.version } : answer);
+    const result = toAttemptResult(reply);
+    this.end(result.kind === 'reply' ? { ...result, version: this.version } : result);
   }
 
-  end(answer: Answer): void {
+  end(result: AttemptResult): void {
     if (this.#over) return;
     this.#over = true;
     this.#timeout?.cancel();
     this.#timeout = undefined;
     this.#node.underWay.delete(this);
-    this.#gate.later(0, () => this.#done(answer));
+    this.#timers.later(0, () => this.#done(result));
   }
 }

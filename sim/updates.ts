@@ -7,7 +7,7 @@
  * release, and the checks here stand in for an older node that does not know it.
  */
 import { QuoinError } from '../src/base/errors.js';
-import { HIGHEST_LEVEL, levelOf, type Release, THIS_RELEASE } from '../src/base/levels.js';
+import { getLevel, HIGHEST_LEVEL, type Release, THIS_RELEASE } from '../src/base/levels.js';
 import type { LogEntry } from '../src/protocol/log-core.js';
 import { DataReplica } from '../src/replication/log/data-replica.js';
 import { BatchCursor } from '../src/store/batch.js';
@@ -68,10 +68,10 @@ export class Updates {
   observe(): () => void {
     if (this.#everyMs === 0) return () => {};
     Reflect.set(decrby, 'level', NEWER_LEVEL);
-    const after = (name: string, look: (replica: DataReplica, args: unknown[]) => void): (() => void) =>
+    const after = (name: string, check: (replica: DataReplica, args: unknown[]) => void): (() => void) =>
       patchHidden(DataReplica.prototype, name, (replica, args, next) => {
         const result = next(args);
-        if (replica instanceof DataReplica) look(replica, args);
+        if (replica instanceof DataReplica) check(replica, args);
         return result;
       });
     return undoAll([
@@ -92,7 +92,7 @@ export class Updates {
     const cursor = new BatchCursor(payload);
     while (cursor.next()) {
       const definition = commandById(cursor.commandId);
-      if (definition !== undefined && levelOf(definition) > cursor.level)
+      if (definition !== undefined && getLevel(definition) > cursor.level)
         this.#report(
           `entry ${index} of log ${replica.logNumber} has ${definition.name} at level ${cursor.level}`,
         );
@@ -178,13 +178,15 @@ export class Updates {
   /** Whether all nodes, their maps and all logs are at the newer level. */
   get isOver(): boolean {
     if (this.#everyMs === 0) return true;
-    const maps = this.#cluster.nodes.map(({ server }) => levelOf(server?.status.map() ?? {}));
+    const maps = this.#cluster.nodes.map(({ server }) => getLevel(server?.status.map() ?? {}));
     return [...maps, ...this.#logLevels.values()].every((level) => level === NEWER_LEVEL);
   }
 
   /** Describes the state for the message of a failed run. */
   describe(): string {
-    const nodes = this.#cluster.nodes.map(({ id, server }) => `${id} ${levelOf(server?.status.map() ?? {})}`);
+    const nodes = this.#cluster.nodes.map(
+      ({ id, server }) => `${id} ${getLevel(server?.status.map() ?? {})}`,
+    );
     return `maps ${nodes.join(', ')}; logs ${JSON.stringify([...this.#logLevels])}`;
   }
 }

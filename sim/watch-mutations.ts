@@ -6,7 +6,7 @@ import { StoredHistory } from '../src/store/feed/stored-history.js';
 import type { Mutation } from './mutation.js';
 import { patchMethod } from './patch.js';
 import type { Focus } from './swarm.js';
-import { FAULTS_OF_HISTORIES } from './workloads/watches.js';
+import { HISTORY_LOSING_FAULTS } from './workloads/watches.js';
 
 export const WATCHED: Focus = {
   watchClients: 4,
@@ -29,7 +29,7 @@ export const WATCHED: Focus = {
 /** Slots move and the histories are tiny, but no member loses changes. So every reset is a violation. */
 const NEVER_RESET: Focus = {
   ...WATCHED,
-  ...Object.fromEntries(FAULTS_OF_HISTORIES.map((name) => [name, 0])),
+  ...Object.fromEntries(HISTORY_LOSING_FAULTS.map((name) => [name, 0])),
   replication: 'raft',
   crashEveryMs: 0,
   awayEveryMs: 0,
@@ -84,7 +84,7 @@ export const WATCH_MUTATIONS: readonly Mutation[] = [
     name: 'watch-ignores-moved-slots',
     sentence: 'The changes of a moved slot do not wait for those of its former group.',
     focus: { ...WATCHED, moveSlotsEveryMs: 100 },
-    apply: () => patchMethod(ChangeFeed.prototype, 'adopted', () => () => {}),
+    apply: () => patchMethod(ChangeFeed.prototype, 'slotsImported', () => () => {}),
   },
   {
     name: 'watch-trusts-old-leaders',
@@ -93,10 +93,10 @@ export const WATCH_MUTATIONS: readonly Mutation[] = [
     apply: () =>
       patchMethod(
         FeedSource.prototype,
-        'ask',
+        'handleRequest',
         (original) =>
-          function (this: FeedSource, from, logNumber, question, nowMs, answer) {
-            original.call(this, from, logNumber, { ...question, seeksPresent: false }, nowMs, answer);
+          function (this: FeedSource, from, logNumber, request, nowMs, respond) {
+            original.call(this, from, logNumber, { ...request, wantsSync: false }, nowMs, respond);
           },
       ),
   },

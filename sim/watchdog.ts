@@ -5,14 +5,14 @@ import type { Scheduler, SimulatedProcess } from './scheduler.js';
 /** A script reads the clock after each command, so a script with a few hundred commands counts as slow. */
 const WORK_MS = 0.2;
 /** A compute-only loop reads the clock a thousand times a second, and must reach its limit sooner than that. */
-const MAX_SHORT_LOOKS = 1000;
+const MAX_SHORT_READS = 1000;
 const LONG_WORK_MS = 20;
 
 export class SimulatedWatchdog implements Watchdog {
   readonly #scheduler: Scheduler;
   readonly #process: SimulatedProcess;
   readonly #clock: Clock;
-  #looks = 0;
+  #clockReads = 0;
 
   constructor(scheduler: Scheduler, process: SimulatedProcess, clock: Clock) {
     this.#scheduler = scheduler;
@@ -21,7 +21,7 @@ export class SimulatedWatchdog implements Watchdog {
   }
 
   nowMs(): number {
-    const workMs = ++this.#looks > MAX_SHORT_LOOKS ? LONG_WORK_MS : WORK_MS;
+    const workMs = ++this.#clockReads > MAX_SHORT_READS ? LONG_WORK_MS : WORK_MS;
     this.#process.busyUntilMs = Math.max(this.#scheduler.nowMs, this.#process.busyUntilMs) + workMs;
     return this.#clock.monotonicMs();
   }
@@ -32,7 +32,7 @@ export class SimulatedWatchdog implements Watchdog {
       work();
       return 'done';
     } finally {
-      this.#looks = 0;
+      this.#clockReads = 0;
     }
   }
 }

@@ -11,11 +11,11 @@ import { RealDisk } from '../../src/env/real/disk.js';
 import {
   asLogged,
   EntryTrial,
-  type LoggedCommand,
-  type QueuedCommand,
+  type QueuedLogCommand,
+  type TrialCommand,
 } from '../../src/replication/log/entry-trial.js';
 import { ScriptWatch } from '../../src/replication/script-watch.js';
-import { integerText } from '../../src/store/arguments.js';
+import { encodeInteger } from '../../src/store/arguments.js';
 import { BatchBuilder } from '../../src/store/batch.js';
 import { encodeBucket } from '../../src/store/bucket-codec.js';
 import { quoinGuard } from '../../src/store/commands/quoin-effects.js';
@@ -104,14 +104,15 @@ export class Replica {
     if (queue.length > 0) this.#apply(queue.map(asLogged), false);
   }
 
-  #apply(commands: readonly LoggedCommand[], isGuarded: boolean): void {
+  #apply(commands: readonly TrialCommand[], isGuarded: boolean): void {
     const builder = this.#builder;
-    if (isGuarded) builder.addControl(BUCKET.id, quoinGuard, [integerText(this.#machine.lastChange.version)]);
+    if (isGuarded)
+      builder.addControl(BUCKET.id, quoinGuard, [encodeInteger(this.#machine.lastChange.version)]);
     const acknowledgedBelow = this.#sequence + 1;
     for (const { definition, args } of commands) {
-      const stamp = { session: SESSION, sequence: ++this.#sequence, acknowledgedBelow };
+      const requestId = { session: SESSION, sequence: ++this.#sequence, acknowledgedBelow };
       if (definition.scope === 'all-groups') builder.addControl(BUCKET.id, definition, args);
-      else builder.add(stamp, BUCKET.id, definition, args);
+      else builder.add(requestId, BUCKET.id, definition, args);
     }
     const payload = builder.take(this.#nowMs, HIGHEST_LEVEL);
     const startUs = readProcessorUs();
@@ -140,7 +141,7 @@ export class Replica {
   }
 }
 
-function toQueued({ name, args }: Command): QueuedCommand {
+function toQueued({ name, args }: Command): QueuedLogCommand {
   const definition = commandByName(name);
   if (definition === undefined) throw new Error(`there is no command ${name}`);
   return {
@@ -148,7 +149,7 @@ function toQueued({ name, args }: Command): QueuedCommand {
     definition,
     args,
     request: undefined,
-    upkeep: undefined,
+    maintenance: undefined,
     sizeBytes: 0,
     hasScript: mayRunScript(definition, args),
     tier: 'quick',

@@ -10,7 +10,7 @@ import { thousands } from '../compare/table.js';
 import { freeBasePort } from '../support/ports.js';
 import { startProcess } from '../support/processes.js';
 import { QuoinCluster, SPREAD_KEYS } from '../support/quoin-cluster.js';
-import { answersPing } from '../support/redis-cli.js';
+import { respondsToPing } from '../support/redis-cli.js';
 import { summarize } from '../support/statistics.js';
 import { temporaryDirectory } from '../support/temporary-directory.js';
 import { waitFor } from '../support/wait.js';
@@ -21,11 +21,11 @@ const KEYS = 100_000;
 const VALUE = 'x'.repeat(64);
 const START_TIMEOUT_MS = 30_000;
 /** Length of the warm-up for connections and just-in-time compilation, as a multiple of one measurement's duration. */
-const WARM_UP_SHARE = 2;
+const WARM_UP_FACTOR = 2;
 
 type Operation = (typeof OPERATIONS)[number];
 
-interface Way {
+interface Variant {
   readonly name: string;
   readonly set: (key: string) => Promise<unknown>;
   readonly get: (key: string) => Promise<unknown>;
@@ -40,7 +40,7 @@ export interface ClientRates {
   readonly ratesPerSecond: number[];
 }
 
-async function overRedisProtocol(name: string, port: number): Promise<Way> {
+async function connectRedisClient(name: string, port: number): Promise<Variant> {
   const client = createClient({ url: `redis://127.0.0.1:${port}` });
   // The servers end before their clients here. Failed calls reject in any case.
   client.on('error', () => undefined);
@@ -53,7 +53,7 @@ async function overRedisProtocol(name: string, port: number): Promise<Way> {
   };
 }
 
-function overQuoinClient(cluster: QuoinCluster): Way {
+function connectQuoinClient(cluster: QuoinCluster): Variant {
   const client = connect({ nodes: cluster.nodes.map(({ http }) => `http://${http}`) });
   const bucket = client.bucket();
   return {
@@ -65,10 +65,14 @@ function overQuoinClient(cluster: QuoinCluster): Way {
 }
 
 /** `callers` is the number of concurrent callers. Each waits for its answer before the next call. */
-async function rateOf(call: (key: string) => Promise<unknown>, callers: number, ms: number): Promise<number> {
+async function measureRate(
+  call: (key: string) => Promise<unknown>,
+  callers: number,
+  ms: number,
+): Promise<number> {
   const startedAtMs = performance.now();
   let calls = 0;
-  const callInTurn = async (caller: number): Promise<void> => {
+  const runCaller = async (caller: number): Promise<void> => {
     let key = Math.floor((caller * KEYS) / callers);
     while (performance.now() - startedAtMs < ms) {
       key = (key + 1) % KEYS;
@@ -76,50 +80,51 @@ async function rateOf(call: (key: string) => Promise<unknown>, callers: number, 
       calls++;
     }
   };
-  await Promise.all(Array.from({ length: callers }, (_, caller) => callInTurn(caller)));
+  await Promise.all(Array.from({ length: callers }, (_, caller) => runCaller(caller)));
   return (calls * 1000) / (performance.now() - startedAtMs);
 }
 
-async function withWays(measure: (ways: readonly Way[]) => Promise<void>): Promise<void> {
+async function withVariants(measure: (variants: readonly Variant[]) => Promise<void>): Promise<void> {
   const directory = temporaryDirectory('quoin-bench-client-');
   const cluster = await QuoinCluster.start({ args: SPREAD_KEYS });
   const port = await freeBasePort([0]);
-  const place = ['--port', String(port), '--bind', '127.0.0.1', '--dir', directory.path];
-  const redis = await startProcess('redis-server', [...place, '--save', '', '--appendonly', 'no']);
-  const ways: Way[] = [];
+  const serverArgs = ['--port', String(port), '--bind', '127.0.0.1', '--dir', directory.path];
+  const redis = await startProcess('redis-server', [...serverArgs, '--save', '', '--appendonly', 'no']);
+  const variants: Variant[] = [];
   try {
     await waitFor(
       'redis-server answers',
       START_TIMEOUT_MS,
-      async () => (await answersPing(port)) || undefined,
+      async () => (await respondsToPing(port)) || undefined,
     );
-    ways.push(overQuoinClient(cluster));
-    ways.push(await overRedisProtocol('node-redis to Quoin', cluster.respPorts()[0]!));
-    ways.push(await overRedisProtocol('node-redis to one Redis in memory', port));
-    await measure(ways);
+    variants.push(connectQuoinClient(cluster));
+    variants.push(await connectRedisClient('node-redis to Quoin', cluster.respPorts()[0]!));
+    variants.push(await connectRedisClient('node-redis to one Redis in memory', port));
+    await measure(variants);
   } finally {
-    for (const way of ways) way.close();
+    for (const variant of variants) variant.close();
     await Promise.all([cluster.stop(), redis.stop()]);
     await directory.remove();
   }
 }
 
-/** `turnMs` is the duration of each measurement. */
+/** `durationMs` is the duration of each measurement. */
 export async function measureClientRates(
   rounds: number,
-  turnMs: number,
+  durationMs: number,
   say: (line: string) => void,
 ): Promise<readonly ClientRates[]> {
   const figures: ClientRates[] = [];
-  await withWays(async (ways) => {
-    for (const way of ways)
-      for (const operation of OPERATIONS) await rateOf(way[operation], 64, turnMs * WARM_UP_SHARE);
+  await withVariants(async (variants) => {
+    for (const variant of variants)
+      for (const operation of OPERATIONS)
+        await measureRate(variant[operation], 64, durationMs * WARM_UP_FACTOR);
     for (let round = 1; round <= rounds; round++)
       for (const inFlight of IN_FLIGHT)
         for (const operation of OPERATIONS)
-          for (const way of ways) {
-            const { name } = way;
-            const rate = await rateOf(way[operation], inFlight, turnMs);
+          for (const variant of variants) {
+            const { name } = variant;
+            const rate = await measureRate(variant[operation], inFlight, durationMs);
             say(
               `round ${round}/${rounds}  ${name.padEnd(34)}  ${operation}, ${inFlight} in flight  ${Math.round(rate)}/s`,
             );

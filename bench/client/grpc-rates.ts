@@ -18,7 +18,7 @@ const OPERATIONS_IN_REQUEST = 100;
 const KEYS = 100_000;
 const VALUE = Buffer.alloc(64, 'x');
 /** Number of uncounted runs before the first round, for just-in-time compilation. */
-const WARM_UP_TURNS = 6;
+const WARM_UP_RUNS = 6;
 
 type Operation = (typeof OPERATIONS)[number];
 
@@ -39,7 +39,7 @@ function encodedRequests(operation: Operation, encode: (message: object) => Buff
 }
 
 /** A stream with a session id. Each write is executed once, even if it is sent repeatedly. */
-class NumberedSession {
+class ExactlyOnceSession {
   readonly #stream: ClientDuplexStream<Buffer, SessionReply>;
   readonly #encode: (message: object) => Buffer;
   readonly #id = randomBytes(8).toString('hex');
@@ -53,12 +53,12 @@ class NumberedSession {
 
   /** In Protocol Buffers, two concatenated messages are one message with the fields of both. */
   #send(operations: Buffer): void {
-    const place = {
+    const sessionFields = {
       session: this.#id,
       firstSequence: this.#firstSequence,
       answeredBelow: this.#answeredBelow,
     };
-    this.#stream.write(Buffer.concat([this.#encode(place), operations]));
+    this.#stream.write(Buffer.concat([this.#encode(sessionFields), operations]));
     this.#firstSequence += OPERATIONS_IN_REQUEST;
   }
 
@@ -66,25 +66,25 @@ class NumberedSession {
    * Keeps the session busy for this time, and at least until each request was sent, so that every key has been written before it
    * is read.
    */
-  rateOf(requests: readonly Buffer[], turnMs: number): Promise<number> {
+  measureRate(requests: readonly Buffer[], durationMs: number): Promise<number> {
     const stream = this.#stream;
     return new Promise((resolve, reject) => {
       const startedAtMs = performance.now();
       let sent = 0;
-      let answered = 0;
+      let replied = 0;
       const send = (): void => this.#send(requests[sent++ % requests.length]!);
       stream.on('error', reject);
       stream.on('data', ({ results }: SessionReply) => {
         for (const result of results)
           if ('error' in result && result.error !== undefined) reject(new Error(result.error.message));
-        answered++;
+        replied++;
         this.#answeredBelow += OPERATIONS_IN_REQUEST;
         const tookMs = performance.now() - startedAtMs;
-        if (tookMs < turnMs || sent < requests.length) send();
-        else if (answered === sent) {
+        if (tookMs < durationMs || sent < requests.length) send();
+        else if (replied === sent) {
           stream.removeAllListeners('data');
           stream.off('error', reject);
-          resolve((answered * OPERATIONS_IN_REQUEST * 1000) / tookMs);
+          resolve((replied * OPERATIONS_IN_REQUEST * 1000) / tookMs);
         }
       });
       for (let request = 0; request < REQUESTS_IN_FLIGHT; request++) send();
@@ -92,10 +92,10 @@ class NumberedSession {
   }
 }
 
-/** `turnMs` is the duration of each measurement. */
+/** `durationMs` is the duration of each measurement. */
 export async function measureGrpcRates(
   rounds: number,
-  turnMs: number,
+  durationMs: number,
   say: (line: string) => void,
 ): Promise<readonly GrpcRates[]> {
   const method = serviceDefinition('quoin.v1.KV').Session!;
@@ -111,10 +111,10 @@ export async function measureGrpcRates(
       (request: Buffer) => request,
       (bytes) => method.responseDeserialize(bytes) as SessionReply,
     );
-    const session = new NumberedSession(stream, method.requestSerialize);
-    for (let round = 1 - WARM_UP_TURNS; round <= rounds; round++)
+    const session = new ExactlyOnceSession(stream, method.requestSerialize);
+    for (let round = 1 - WARM_UP_RUNS; round <= rounds; round++)
       for (const { operation, ratesPerSecond } of figures) {
-        const rate = await session.rateOf(requests.get(operation)!, turnMs);
+        const rate = await session.measureRate(requests.get(operation)!, durationMs);
         if (round < 1) continue;
         say(`round ${round}/${rounds}  gRPC session, ${operation}  ${Math.round(rate)}/s`);
         ratesPerSecond.push(rate);

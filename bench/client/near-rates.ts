@@ -22,10 +22,10 @@ export interface NearRates {
   readonly ratesPerSecond: number[];
 }
 
-async function rateOf(bucket: Bucket, method: NearRates['method'], turnMs: number): Promise<number> {
+async function measureRate(bucket: Bucket, method: NearRates['method'], durationMs: number): Promise<number> {
   const startedAtMs = performance.now();
   let reads = 0;
-  while (performance.now() - startedAtMs < turnMs) {
+  while (performance.now() - startedAtMs < durationMs) {
     for (let n = 0; n < 1000; n++) await bucket[method](KEYS[reads++ % KEYS.length]!);
     // Yields to the event loop, as a server with other work would.
     await new Promise((resolve) => setImmediate(resolve));
@@ -33,7 +33,7 @@ async function rateOf(bucket: Bucket, method: NearRates['method'], turnMs: numbe
   return (reads * 1000) / (performance.now() - startedAtMs);
 }
 
-async function measureWay(
+async function measureVariant(
   name: string,
   near: Bucket,
   far: Bucket,
@@ -53,19 +53,19 @@ async function measureWay(
   }
 }
 
-/** `turnMs` is the duration of each measurement. */
+/** `durationMs` is the duration of each measurement. */
 export async function measureNearRates(
   rounds: number,
-  turnMs: number,
+  durationMs: number,
   say: (line: string) => void,
 ): Promise<readonly NearRates[]> {
   const figures: NearRates[] = [];
   const measure = async (name: string, bucket: Bucket): Promise<void> => {
     for (const method of METHODS) {
-      await rateOf(bucket, method, turnMs);
+      await measureRate(bucket, method, durationMs);
       const ratesPerSecond: number[] = [];
       for (let round = 1; round <= rounds; round++) {
-        const rate = await rateOf(bucket, method, turnMs);
+        const rate = await measureRate(bucket, method, durationMs);
         say(`round ${round}/${rounds}  near cache, ${name}  ${method}  ${Math.round(rate)}/s`);
         ratesPerSecond.push(rate);
       }
@@ -76,7 +76,7 @@ export async function measureNearRates(
   const nodes = cluster.nodes.map(({ http }) => `http://${http}`);
   const [near, far] = [connect({ nodes }), connect({ nodes })];
   try {
-    await measureWay('quoin/client', near.bucket('default', NEAR), far.bucket(), measure);
+    await measureVariant('quoin/client', near.bucket('default', NEAR), far.bucket(), measure);
   } finally {
     near.close();
     far.close();
@@ -84,7 +84,7 @@ export async function measureNearRates(
   }
   const embedded = await startCluster({ nodes: 3 });
   try {
-    await measureWay('embedded', embedded.bucket('default', NEAR), embedded.bucket(), measure);
+    await measureVariant('embedded', embedded.bucket('default', NEAR), embedded.bucket(), measure);
   } finally {
     await embedded.stop();
   }

@@ -6,7 +6,7 @@ import { COMPARE_USAGE, parseCompareOptions } from './options.js';
 import { listMeasuredSystems, listPackages } from './packages.js';
 import type { Part, Run } from './part.js';
 import { PARTS } from './parts.js';
-import { renderResults, resultsOf, storeResults } from './results.js';
+import { createResults, renderResults, storeResults } from './results.js';
 import { measureThroughput } from './throughput.js';
 import type { CompareOptions } from './types.js';
 
@@ -63,7 +63,7 @@ class Comparison implements Run {
           this.say(`${part.name} ...`);
           this.#keep({ [part.name]: await part.measure(this) });
         });
-    const results = resultsOf(this.#args, this.#figures, [...this.#missing, ...this.#skipped]);
+    const results = createResults(this.#args, this.#figures, [...this.#missing, ...this.#skipped]);
     const { format } = this.options;
     process.stdout.write(`${format === 'json' ? JSON.stringify(results) : renderResults(results, format)}\n`);
     return this.#missing.length === 0 ? 0 : 1;
@@ -87,7 +87,7 @@ class Comparison implements Run {
   #keep(figures: Readonly<Record<string, unknown>>): void {
     Object.assign(this.#figures, figures);
     const { results } = this.options;
-    if (results !== undefined) storeResults(resultsOf(this.#args, figures, []), results);
+    if (results !== undefined) storeResults(createResults(this.#args, figures, []), results);
   }
 }
 

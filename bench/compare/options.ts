@@ -26,7 +26,7 @@ const MEASURE_SETS: Readonly<Record<string, readonly string[]>> = {
  * With several threads, as in cluster mode, redis-benchmark checks only every quarter of a second whether it has finished. A run
  * of two seconds would report a rate that is 5 % too low on average.
  */
-const LEAST_SECONDS = 10;
+const MIN_SECONDS = 10;
 
 const SYNC_MODES: readonly SyncMode[] = ['always', 'interval', 'never'];
 
@@ -162,7 +162,7 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
     sync,
     rounds: count('rounds', quick ? 1 : 5),
     requests,
-    leastSeconds: quick ? 0 : LEAST_SECONDS,
+    leastSeconds: quick ? 0 : MIN_SECONDS,
     warmUpRequests: values['warm-up'] === '0' ? 0 : count('warm-up', requests),
     clientTurnMs: quick ? 300 : 3000,
     kills: quick ? 3 : 30,

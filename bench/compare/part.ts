@@ -21,7 +21,7 @@ export interface Part<Figures = unknown> {
   packages?(options: CompareOptions): readonly string[];
   /** Returns why the part is left out on this machine, if it is. That is not a failure, and its stored results stay. */
   findReasonToSkip?(): string | undefined;
-  /** `Figures` are stored as JSON. */
+  /** `Stats` are stored as JSON. */
   measure(run: Run): Promise<Figures>;
   tables(figures: Figures): readonly Table[];
   /** Returns the plots, keyed by their file name in `docs/images`. */

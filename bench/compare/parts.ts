@@ -10,7 +10,7 @@ import { startQuoinFailover } from '../failover/quoin.js';
 import { footprint } from '../footprint/footprint.js';
 import { type GrowthFigures, growthTable, measureGrowth } from '../growth/growth.js';
 import { limitsTable, measureLimits } from '../limits/limits.js';
-import { measureMoving, movingTable } from '../moving/moving.js';
+import { measureSlotMigration, slotMigrationTable } from '../moving/moving.js';
 import { optimizations } from '../optimizations/optimizations.js';
 import { measureRingLoad, ringLoadTable, ringPlots } from '../placement/ring-load.js';
 import { measureRepair, REPAIR_MODES, type RepairFigures } from '../repair/repair.js';
@@ -26,7 +26,7 @@ import { valkey } from '../valkey/valkey.js';
 import type { Part } from './part.js';
 import { memoryEngine, simulator } from './programs.js';
 
-/** Type-checks each benchmark against its own `Figures`, while the list uses their common type. */
+/** Type-checks each benchmark against its own `Stats`, while the list uses their common type. */
 const part = <Figures>(each: Part<Figures>): Part<Figures> => each;
 
 export const limits = part({
@@ -95,17 +95,20 @@ export const PARTS = [
   part({
     name: 'client',
     packages: () => ['redis-server', 'redis-tools'],
-    measure: ({ options: { rounds, clientTurnMs }, say }) => measureClientRates(rounds, clientTurnMs, say),
+    measure: ({ options: { rounds, clientTurnMs: clientDurationMs }, say }) =>
+      measureClientRates(rounds, clientDurationMs, say),
     tables: clientRatesTable,
   }),
   part({
     name: 'near',
-    measure: ({ options: { rounds, clientTurnMs }, say }) => measureNearRates(rounds, clientTurnMs, say),
+    measure: ({ options: { rounds, clientTurnMs: clientDurationMs }, say }) =>
+      measureNearRates(rounds, clientDurationMs, say),
     tables: nearRatesTable,
   }),
   part({
     name: 'grpc',
-    measure: ({ options: { rounds, clientTurnMs }, say }) => measureGrpcRates(rounds, clientTurnMs, say),
+    measure: ({ options: { rounds, clientTurnMs: clientDurationMs }, say }) =>
+      measureGrpcRates(rounds, clientDurationMs, say),
     tables: grpcRatesTable,
   }),
   memoryEngine,
@@ -119,8 +122,8 @@ export const PARTS = [
   part({
     name: 'moving',
     systems: ['quoin', 'redis-cluster'],
-    measure: ({ options: { movingKeys, systems }, say }) => measureMoving(movingKeys, systems, say),
-    tables: movingTable,
+    measure: ({ options: { movingKeys, systems }, say }) => measureSlotMigration(movingKeys, systems, say),
+    tables: slotMigrationTable,
   }),
   part({
     name: 'engines',

@@ -20,7 +20,7 @@ export const memoryEngine: Part<readonly string[]> = {
           line
             .split(/:(.*)/)
             .slice(0, 2)
-            .map((word) => word.trim()),
+            .map((cell) => cell.trim()),
         ),
       ],
     },

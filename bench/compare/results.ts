@@ -24,7 +24,7 @@ export interface Results {
   readonly missing: readonly string[];
 }
 
-export function resultsOf(
+export function createResults(
   args: readonly string[],
   figures: Results['figures'],
   missing: readonly string[],
@@ -55,7 +55,7 @@ export function storedResult(name: string, directory = RESULTS_DIRECTORY): Store
   return existsSync(path) ? (JSON.parse(readFileSync(path, 'utf8')) as StoredResult) : undefined;
 }
 
-function tablesOf(figures: Results['figures']): Table[] {
+function buildTables(figures: Results['figures']): Table[] {
   const rates = Object.fromEntries(
     THROUGHPUT_MEASURES.flatMap(({ name }) => (name in figures ? [[name, figures[name]]] : [])),
   ) as Throughput;
@@ -75,7 +75,7 @@ export function renderResults(
   const sections = [
     `Machine: ${machine}`,
     `Command: ${isMarkdown ? `\`${command}\`` : command}`,
-    ...tablesOf(figures).map(isMarkdown ? renderMarkdownTable : renderTextTable),
+    ...buildTables(figures).map(isMarkdown ? renderMarkdownTable : renderTextTable),
   ];
   if (missing.length > 0)
     sections.push(`Not measured:\n${missing.map((reason) => `${bullet}${reason}`).join('\n')}`);

@@ -35,7 +35,7 @@ export interface Contender {
 export type Rates = Record<string, Record<string, number[]>>;
 
 /** Adapts a load generator that takes a number of operations: each run is sized by the rate of the previous one. */
-export function paceByCount(firstCount: number, run: (count: number) => Promise<number>): Load['run'] {
+export function sizeRunsByRate(firstCount: number, run: (count: number) => Promise<number>): Load['run'] {
   let rate: number | undefined;
   return async (seconds) => {
     rate = await run(Math.max(firstCount, Math.ceil((rate ?? 0) * seconds)));

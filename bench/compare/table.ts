@@ -31,6 +31,6 @@ export function renderMarkdownTable(table: Table): string {
   checkRows(table);
   const { title, rows } = table;
   const line = (cells: readonly string[]): string => `| ${cells.join(' | ')} |`;
-  const [head, ...body] = rows;
-  return `**${title}**\n\n${[line(head!), line(head!.map(() => '---')), ...body.map(line)].join('\n')}`;
+  const [header, ...body] = rows;
+  return `**${title}**\n\n${[line(header!), line(header!.map(() => '---')), ...body.map(line)].join('\n')}`;
 }

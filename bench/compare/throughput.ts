@@ -61,20 +61,20 @@ async function warmUp(
   running: RunningSystem,
   workload: Omit<Workload, 'requests'>,
 ): Promise<Workload> {
-  const { requests, leastSeconds, warmUpRequests } = options;
+  const { requests, leastSeconds: minSeconds, warmUpRequests } = options;
   const factor = workload.pipeline > 1 ? PIPELINED_FACTOR : 1;
   const warm =
     warmUpRequests > 0 ? await running.run({ ...workload, requests: warmUpRequests * factor }) : undefined;
-  const least = Math.ceil((warm?.ratePerSecond ?? 0) * leastSeconds);
+  const least = Math.ceil((warm?.ratePerSecond ?? 0) * minSeconds);
   return { ...workload, requests: Math.max(requests * factor, least) };
 }
 
 /** Rate and latency, each the median of the rounds. */
-function cellOf(samples: readonly Sample[] | undefined): string {
+function formatCell(samples: readonly Sample[] | undefined): string {
   if (samples === undefined || samples.length === 0) return '–';
-  const medianOf = (value: (sample: Sample) => number): number => median(samples.map(value));
-  const [p50, p99] = [medianOf(({ p50Ms }) => p50Ms), medianOf(({ p99Ms }) => p99Ms)];
-  return `${thousands(medianOf(({ ratePerSecond }) => ratePerSecond))}, ${p50.toFixed(1)} / ${p99.toFixed(1)}`;
+  const computeMedian = (value: (sample: Sample) => number): number => median(samples.map(value));
+  const [p50, p99] = [computeMedian(({ p50Ms }) => p50Ms), computeMedian(({ p99Ms }) => p99Ms)];
+  return `${thousands(computeMedian(({ ratePerSecond }) => ratePerSecond))}, ${p50.toFixed(1)} / ${p99.toFixed(1)}`;
 }
 
 type NamedMeasure = ThroughputMeasure & { readonly name: ThroughputName };
@@ -84,12 +84,12 @@ const isScript = ({ workload }: ThroughputMeasure): boolean => workload.operatio
 export function throughputTables(figures: Throughput): Table[] {
   const measures: readonly NamedMeasure[] = THROUGHPUT_MEASURES;
   return [
-    ...tableOf(
+    ...buildTable(
       'Requests a second, and latency p50 / p99 in ms: medians',
       measures.filter((measure) => !isScript(measure)),
       figures,
     ),
-    ...tableOf(
+    ...buildTable(
       'Scripts of a rate limiter a second for 64 clients, and latency p50 / p99 in ms: medians',
       measures.filter(isScript),
       figures,
@@ -98,7 +98,7 @@ export function throughputTables(figures: Throughput): Table[] {
 }
 
 /** Builds a table with a row for each system, or no table if none was measured. */
-function tableOf(title: string, measures: readonly NamedMeasure[], figures: Throughput): Table[] {
+function buildTable(title: string, measures: readonly NamedMeasure[], figures: Throughput): Table[] {
   const measured = measures.filter(({ name }) => figures[name] !== undefined);
   if (measured.length === 0) return [];
   const systems = SYSTEMS.filter(({ name }) => measured.some((measure) => figures[measure.name]?.[name]));
@@ -109,7 +109,7 @@ function tableOf(title: string, measures: readonly NamedMeasure[], figures: Thro
         ['', ...measured.map((measure) => measure.title), ''],
         ...systems.map(({ name, description }) => [
           name,
-          ...measured.map((measure) => cellOf(figures[measure.name]?.[name])),
+          ...measured.map((measure) => formatCell(figures[measure.name]?.[name])),
           description,
         ]),
       ],

@@ -24,7 +24,7 @@ const OPERATIONS = 1000;
 const VALUE_BYTES = 256;
 const FILLED_AT_ONCE = 256;
 const CHECKPOINT_INTERVAL_MS = 1000;
-const PATIENCE_MS = 120_000;
+const TIMEOUT_MS = 120_000;
 
 /** The node restarts when a workload needs another `storage.sync`. */
 const WORKLOADS = [
@@ -83,20 +83,20 @@ class EngineNode {
   async start(sync: Workload['sync']): Promise<number> {
     const storage = { sync, checkpointInterval: `${CHECKPOINT_INTERVAL_MS}ms` };
     writeFileSync(this.#configurationPath, stringify({ ...this.#configuration, storage }));
-    const begun = performance.now();
+    const startedAtMs = performance.now();
     this.#process = await startProcess(process.execPath, [
       QUOIN,
       'start',
       '--config',
       this.#configurationPath,
     ]);
-    await this.#process.line((line) => line.includes(' ready'), PATIENCE_MS);
-    await waitFor('the node to serve', PATIENCE_MS, async () => {
-      const answer = await fetch(`http://${this.#http}/readyz`);
-      await answer.arrayBuffer();
-      return answer.status === 200 ? true : undefined;
+    await this.#process.line((line) => line.includes(' ready'), TIMEOUT_MS);
+    await waitFor('the node to serve', TIMEOUT_MS, async () => {
+      const response = await fetch(`http://${this.#http}/readyz`);
+      await response.arrayBuffer();
+      return response.status === 200 ? true : undefined;
     });
-    return performance.now() - begun;
+    return performance.now() - startedAtMs;
   }
 
   async stop(): Promise<void> {
@@ -104,7 +104,7 @@ class EngineNode {
   }
 
   connect(): Promise<RespClient> {
-    return RespClient.connect({ host: '127.0.0.1', port: this.port, timeoutMs: PATIENCE_MS });
+    return RespClient.connect({ host: '127.0.0.1', port: this.port, timeoutMs: TIMEOUT_MS });
   }
 
   /** Returns the disk space of the engines' files, without sparse parts. */
@@ -116,7 +116,7 @@ class EngineNode {
   }
 }
 
-const keyOf = (number: number): string => `key:${String(number).padStart(12, '0')}`;
+const formatKey = (number: number): string => `key:${String(number).padStart(12, '0')}`;
 /** Half of the bits are random, as in text. */
 const newValue = (): string => randomBytes(VALUE_BYTES / 2).toString('hex');
 
@@ -124,7 +124,7 @@ async function fill(node: EngineNode, keys: number): Promise<void> {
   const client = await node.connect();
   for (let from = 0; from < keys; from += FILLED_AT_ONCE) {
     const numbers = Array.from({ length: Math.min(FILLED_AT_ONCE, keys - from) }, (_, i) => from + i);
-    await Promise.all(numbers.map((number) => client.command('SET', keyOf(number), newValue())));
+    await Promise.all(numbers.map((number) => client.command('SET', formatKey(number), newValue())));
   }
   client.close();
   // Everything has been written back when the files have not changed during several checkpoints.
@@ -132,7 +132,7 @@ async function fill(node: EngineNode, keys: number): Promise<void> {
   let same = 0;
   await waitFor(
     'the last checkpoint',
-    PATIENCE_MS,
+    TIMEOUT_MS,
     () => {
       const bytes = node.fileBytes();
       same = bytes === before ? same + 1 : 0;
@@ -151,18 +151,18 @@ async function measure(
 ): Promise<EngineSample> {
   const latencies: number[] = [];
   const connected = await Promise.all(Array.from({ length: clients }, () => node.connect()));
-  const begun = performance.now();
+  const startedAtMs = performance.now();
   await Promise.all(
     connected.map(async (client) => {
       for (let i = 0; i < OPERATIONS; i++) {
-        const key = keyOf(Math.floor(Math.random() * keys));
+        const key = formatKey(Math.floor(Math.random() * keys));
         const sent = performance.now();
         await (writes ? client.command('SET', key, newValue()) : client.command('GET', key));
         latencies.push(performance.now() - sent);
       }
     }),
   );
-  const seconds = (performance.now() - begun) / 1000;
+  const seconds = (performance.now() - startedAtMs) / 1000;
   for (const client of connected) client.close();
   return {
     title,

@@ -12,7 +12,7 @@ import {
   type PlannedNode,
   type Settings,
 } from '../load/machine-cluster.js';
-import { urlOf } from '../load/machines.js';
+import { formatUrls } from '../load/machines.js';
 import { withCluster } from '../support/local-machine.js';
 import { type LineLoads, linesPlot, linesTable, measureLines, type Point } from './lines.js';
 
@@ -40,7 +40,7 @@ const DISK_WRITES: Readonly<Record<string, Settings[string]>> = {
  * Groups of three members, and three nodes that decide the cluster map. Where there are several machines, the members of a group are on
  * different ones, and the last machine is for the map alone.
  */
-function groupsOn(machines: number, groups: number, storage: Settings[string]): readonly PlannedNode[] {
+function planGroups(machines: number, groups: number, storage: Settings[string]): readonly PlannedNode[] {
   const forData = Math.max(1, machines - 1);
   const members = Array.from({ length: groups * MEMBERS }, (_, index) => ({
     machine: index % forData,
@@ -50,14 +50,14 @@ function groupsOn(machines: number, groups: number, storage: Settings[string]): 
       buckets: BUCKETS,
     }),
   }));
-  const deciders = Array.from({ length: MAP_NODES }, () => ({
+  const mapNodes = Array.from({ length: MAP_NODES }, () => ({
     machine: machines - 1,
     settings: () => ({ node: { roles: ['map'] }, buckets: BUCKETS }),
   }));
-  return [...members, ...deciders];
+  return [...members, ...mapNodes];
 }
 
-function shardsOn(machines: number): readonly PlannedNode[] {
+function planShards(machines: number): readonly PlannedNode[] {
   return Array.from({ length: SHARDS }, (_, index) => ({
     machine: index % machines,
     settings: (nodes) => ({
@@ -70,29 +70,29 @@ function shardsOn(machines: number): readonly PlannedNode[] {
   }));
 }
 
-function loadOf(
+function createLoad(
   cluster: MachineCluster,
   clients: number,
   options: MachinesLoad['options'],
 ): LineLoads[string] {
-  return { clients, options: { url: urlOf(cluster.nodes), 'read-ratio': 0, ...options } };
+  return { clients, options: { url: formatUrls(cluster.nodes), 'read-ratio': 0, ...options } };
 }
 
 /** Returns write loads for both buckets. Writes to `mencius` go to every member of a group. */
-const writesOf = (cluster: MachineCluster, clients: number): LineLoads => ({
-  raft: loadOf(cluster, clients, { bucket: 'raft', route: 'leaders' }),
-  mencius: loadOf(cluster, clients, { bucket: 'mencius', route: 'members' }),
+const createWriteLoads = (cluster: MachineCluster, clients: number): LineLoads => ({
+  raft: createLoad(cluster, clients, { bucket: 'raft', route: 'leaders' }),
+  mencius: createLoad(cluster, clients, { bucket: 'mencius', route: 'members' }),
 });
 
-const readsAndWritesOf = (cluster: MachineCluster, clients: number): LineLoads =>
+const createReadWriteLoads = (cluster: MachineCluster, clients: number): LineLoads =>
   Object.fromEntries(
     SHARD_ENGINES.flatMap((bucket) => [
-      [`${bucket} writes`, loadOf(cluster, clients, { bucket })],
-      [`${bucket} reads`, loadOf(cluster, clients, { bucket, 'read-ratio': 1 })],
+      [`${bucket} writes`, createLoad(cluster, clients, { bucket })],
+      [`${bucket} reads`, createLoad(cluster, clients, { bucket, 'read-ratio': 1 })],
     ]),
   );
 
-const nameOf = (clients: number): string => (clients === 1 ? '1 client' : `${clients} clients`);
+const formatClientCount = (clients: number): string => (clients === 1 ? '1 client' : `${clients} clients`);
 
 /** Measures points on one cluster. */
 function measureOn(
@@ -126,8 +126,10 @@ export const groups: Part<Point[]> = {
       points.push(
         ...(await measureOn(
           run,
-          (machines) => groupsOn(machines, count, {}),
-          (cluster) => ({ [count === 1 ? '1 group' : `${count} groups`]: writesOf(cluster, MANY_CLIENTS) }),
+          (machines) => planGroups(machines, count, {}),
+          (cluster) => ({
+            [count === 1 ? '1 group' : `${count} groups`]: createWriteLoads(cluster, MANY_CLIENTS),
+          }),
         )),
       );
     return points;
@@ -146,8 +148,8 @@ export const disk: Part<Point[]> = {
       points.push(
         ...(await measureOn(
           run,
-          (machines) => groupsOn(machines, 1, storage),
-          (cluster) => ({ [title]: writesOf(cluster, MANY_CLIENTS) }),
+          (machines) => planGroups(machines, 1, storage),
+          (cluster) => ({ [title]: createWriteLoads(cluster, MANY_CLIENTS) }),
         )),
       );
     return points;
@@ -163,9 +165,11 @@ export const latency: Part<Point[]> = {
   measure: (run) =>
     measureOn(
       run,
-      (machines) => groupsOn(machines, 1, {}),
+      (machines) => planGroups(machines, 1, {}),
       (cluster) =>
-        Object.fromEntries(CLIENTS.map((clients) => [nameOf(clients), writesOf(cluster, clients)])),
+        Object.fromEntries(
+          CLIENTS.map((clients) => [formatClientCount(clients), createWriteLoads(cluster, clients)]),
+        ),
     ),
   tables: (points) => [
     linesTable('By the number of clients: mean latency of a write to one group of three', points, [
@@ -182,9 +186,11 @@ export const shards: Part<Point[]> = {
   measure: (run) =>
     measureOn(
       run,
-      (machines) => shardsOn(machines),
+      (machines) => planShards(machines),
       (cluster) =>
-        Object.fromEntries(CLIENTS.map((clients) => [nameOf(clients), readsAndWritesOf(cluster, clients)])),
+        Object.fromEntries(
+          CLIENTS.map((clients) => [formatClientCount(clients), createReadWriteLoads(cluster, clients)]),
+        ),
     ),
   tables: (points) => [
     linesTable(

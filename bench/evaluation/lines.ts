@@ -28,7 +28,7 @@ export interface Repetition {
   readonly durationMs: number;
 }
 
-export function sampleOf({ ratePerSecond, latencyMs, processorMicros = Number.NaN }: LoadResult): LineSample {
+export function toSample({ ratePerSecond, latencyMs, processorMicros = Number.NaN }: LoadResult): LineSample {
   return { ratePerSecond, meanMs: latencyMs.mean, processorMicros };
 }
 
@@ -40,7 +40,7 @@ const STEADY_SHARE = 0.9;
 async function sampleLine(cluster: MachineCluster, line: string, load: MachinesLoad): Promise<LineSample> {
   const figures = await cluster.load(load);
   if (figures.errors > 0) throw new Error(`${line}: ${figures.errors} requests were refused`);
-  return sampleOf(figures);
+  return toSample(figures);
 }
 
 /**
@@ -83,7 +83,7 @@ export const QUANTITIES = {
 } as const;
 export type Quantity = keyof typeof QUANTITIES;
 
-export function showEstimate({ mean, margin }: Estimate, quantity: Quantity): string {
+export function formatEstimate({ mean, margin }: Estimate, quantity: Quantity): string {
   const { digits } = QUANTITIES[quantity];
   const show = (value: number): string =>
     value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits });
@@ -101,7 +101,7 @@ export function linesTable(title: string, points: readonly Point[], quantities: 
       ...points.map((point) => [
         point.x,
         ...columns.map(({ line, quantity }) =>
-          showEstimate(estimate((point.lines[line] ?? []).map(QUANTITIES[quantity].of)), quantity),
+          formatEstimate(estimate((point.lines[line] ?? []).map(QUANTITIES[quantity].of)), quantity),
         ),
       ]),
     ],

@@ -8,7 +8,7 @@ export async function startEtcdFailover(): Promise<FailoverTarget> {
   const cluster = await EtcdCluster.start();
   return {
     prepare: async (onAcknowledged) => {
-      await cluster.waitUntilWhole();
+      await cluster.waitUntilHealthy();
       const victim = await cluster.leader();
       const survivors = cluster.endpoints.filter((_, index) => index !== victim);
       const probe = await startProcess(program, [

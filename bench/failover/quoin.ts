@@ -1,10 +1,10 @@
 /** Failover of Quoin. The leader of a random slot is killed, and `quoin up --restart` restarts it. */
 
 import { randomInt } from 'node:crypto';
-import { SLOT_COUNT, slotOf } from '../../src/base/slots.js';
+import { computeSlot, SLOT_COUNT } from '../../src/base/slots.js';
 import type { SyncMode } from '../../src/log/types.js';
 import { encodeRequest, LoadConnection } from '../load/connection.js';
-import { type ClusterNode, portOf, QuoinCluster, SPREAD_KEYS } from '../support/quoin-cluster.js';
+import { type ClusterNode, parsePort, QuoinCluster, SPREAD_KEYS } from '../support/quoin-cluster.js';
 import type { SlotRange } from '../support/redis-cli.js';
 import { waitFor } from '../support/wait.js';
 import { type FailoverTarget, PROBE_INTERVAL_MS } from './failover.js';
@@ -16,7 +16,7 @@ const MAX_PARTS = 16;
 function keyInRange({ first, last }: SlotRange): string {
   for (let number = 0; ; number++) {
     const key = `failover:${number}`;
-    const slot = slotOf(Buffer.from(key));
+    const slot = computeSlot(Buffer.from(key));
     if (slot >= first && slot <= last) return key;
   }
 }
@@ -39,7 +39,7 @@ class Probe {
     for (const node of survivors) {
       const lane: LoadConnection[] = [];
       for (const _ of keys) {
-        const connection = await LoadConnection.open('127.0.0.1', portOf(node.resp), {
+        const connection = await LoadConnection.open('127.0.0.1', parsePort(node.resp), {
           onReply: (tag, isError) => {
             const request = this.#sent.get(tag);
             this.#sent.delete(tag);
@@ -75,17 +75,17 @@ export async function startQuoinFailover(sync: SyncMode): Promise<FailoverTarget
   });
   return {
     prepare: async (onAcknowledged) => {
-      await cluster.waitUntilWhole(RECOVERY_LIMIT_MS);
+      await cluster.waitUntilHealthy(RECOVERY_LIMIT_MS);
       const victim = await waitFor('a leader to kill', RECOVERY_LIMIT_MS, () =>
         cluster.leaderOfSlot(randomInt(SLOT_COUNT)),
       );
       const survivors = cluster.nodes.filter((node) => node !== victim);
       const led = (await cluster.slots(survivors[0]!.id)).filter(
-        (range) => portOf(range.leader) === portOf(victim.resp),
+        (range) => parsePort(range.leader) === parsePort(victim.resp),
       );
       const keys = led.slice(0, MAX_PARTS).map(keyInRange);
       if (keys.length === 0) throw new Error('leadership moved while it was looked at');
-      const pid = await cluster.pidOf(victim);
+      const pid = await cluster.fetchPid(victim);
       const probe = new Probe();
       await probe.start(survivors, keys, (part, sentMs, acknowledgedMs) =>
         onAcknowledged({ part, sentMs, acknowledgedMs }),
@@ -98,8 +98,8 @@ export async function startQuoinFailover(sync: SyncMode): Promise<FailoverTarget
           probe.stop();
           // The next round must not mistake the dead process for its replacement.
           await waitFor('the killed node is back', RECOVERY_LIMIT_MS, async () => {
-            const present = await cluster.pidOf(victim);
-            return present === pid ? undefined : true;
+            const currentPid = await cluster.fetchPid(victim);
+            return currentPid === pid ? undefined : true;
           });
         },
       };

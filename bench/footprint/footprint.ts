@@ -8,7 +8,12 @@ import { DATA_TYPES, type DataType, fillTo } from '../support/elements.js';
 import { freeBasePort, quoinPortOffsets } from '../support/ports.js';
 import type { RunningProcess } from '../support/processes.js';
 import { waitUntilIdle } from '../support/resting.js';
-import { memoryOf, readResidentBytes, startSingleNode, untilAnswer } from '../support/single-node.js';
+import {
+  readPrivateBytes,
+  readResidentBytes,
+  startSingleNode,
+  waitUntilServing,
+} from '../support/single-node.js';
 import { temporaryDirectory } from '../support/temporary-directory.js';
 import { startSingleRedis } from '../systems/redis.js';
 
@@ -50,13 +55,13 @@ async function measureFootprint(
   const directory = temporaryDirectory('quoin-footprint-');
   const server = await start(directory.path, port);
   try {
-    await untilAnswer(port);
-    const [emptyPrivate, emptyResident] = [memoryOf(server.pid), readResidentBytes(server.pid)];
+    await waitUntilServing(port);
+    const [emptyPrivate, emptyResident] = [readPrivateBytes(server.pid), readResidentBytes(server.pid)];
     await fillTo(port, type, 'key', elements);
     onFilled();
     await waitUntilIdle(directory.path, server.pid, growth.restMs);
     return {
-      privateBytes: Math.round((memoryOf(server.pid) - emptyPrivate) / elements),
+      privateBytes: Math.round((readPrivateBytes(server.pid) - emptyPrivate) / elements),
       residentBytes: Math.round((readResidentBytes(server.pid) - emptyResident) / elements),
     };
   } finally {

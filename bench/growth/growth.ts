@@ -9,7 +9,12 @@ import { encodeRequest, LoadConnection } from '../load/connection.js';
 import { freeBasePort, quoinPortOffsets } from '../support/ports.js';
 import type { RunningProcess } from '../support/processes.js';
 import { sumFileBytes, waitUntilIdle } from '../support/resting.js';
-import { memoryOf, processorSeconds, startSingleNode, untilAnswer } from '../support/single-node.js';
+import {
+  processorSeconds,
+  readPrivateBytes,
+  startSingleNode,
+  waitUntilServing,
+} from '../support/single-node.js';
 import { temporaryDirectory } from '../support/temporary-directory.js';
 import { startSingleRedis } from '../systems/redis.js';
 
@@ -23,7 +28,7 @@ const SENT_AT_ONCE = 256;
  * as in long operation.
  */
 const UPDATES = 1_000_000;
-const PATIENCE_MS = 600_000;
+const TIMEOUT_MS = 600_000;
 const MAX_REFUSED_SHARE = 0.05;
 
 export interface GrowthFigures {
@@ -81,7 +86,7 @@ function quoinWith(engine: string, checkpointMs: number): GrowingSystem {
 
 const REDIS: GrowingSystem = { name: 'redis, append-only file', start: startSingleRedis };
 
-const keyOf = (number: number): string => `key:${String(number).padStart(KEY_BYTES - 4, '0')}`;
+const formatKey = (number: number): string => `key:${String(number).padStart(KEY_BYTES - 4, '0')}`;
 
 interface WriteCounts {
   readonly done: number;
@@ -93,18 +98,18 @@ async function write(
   port: number,
   writes: number,
   keyAt: (index: number) => string,
-  limitMs = PATIENCE_MS,
+  limitMs = TIMEOUT_MS,
 ): Promise<WriteCounts> {
   const endMs = performance.now() + limitMs;
   let wanted = writes;
   let sent = 0;
-  let answered = 0;
+  let completed = 0;
   let refused = 0;
   await new Promise<void>((resolve, reject) => {
     let connected: LoadConnection | undefined;
     const send = (connection: LoadConnection): void => {
       if (performance.now() > endMs) wanted = sent;
-      while (sent < wanted && sent - answered <= PIPELINE - SENT_AT_ONCE) {
+      while (sent < wanted && sent - completed <= PIPELINE - SENT_AT_ONCE) {
         const end = Math.min(wanted, sent + SENT_AT_ONCE);
         const requests: Buffer[] = [];
         const tags: number[] = [];
@@ -118,20 +123,20 @@ async function write(
     void LoadConnection.open('127.0.0.1', port, {
       onReply: (_tag, isError) => {
         if (isError) refused++;
-        answered++;
+        completed++;
         if (connected === undefined) return;
-        if (answered % SENT_AT_ONCE === 0) send(connected);
-        if (answered === wanted) connected.close();
+        if (completed % SENT_AT_ONCE === 0) send(connected);
+        if (completed === wanted) connected.close();
       },
-      onClose: (unanswered, reason) => (unanswered === 0 ? resolve() : reject(new Error(reason))),
+      onClose: (pending, reason) => (pending === 0 ? resolve() : reject(new Error(reason))),
     }).then((connection) => {
       connected = connection;
       send(connection);
     }, reject);
   });
-  if (refused > MAX_REFUSED_SHARE * answered)
-    throw new Error(`${refused} of ${answered} writes were refused`);
-  return { done: answered - refused, refused };
+  if (refused > MAX_REFUSED_SHARE * completed)
+    throw new Error(`${refused} of ${completed} writes were refused`);
+  return { done: completed - refused, refused };
 }
 
 async function measureWrites(
@@ -139,9 +144,9 @@ async function measureWrites(
   writeAll: () => Promise<WriteCounts>,
 ): Promise<{ readonly counts: WriteCounts; readonly figures: WriteFigures }> {
   const usedSeconds = processorSeconds(running.pid);
-  const begun = performance.now();
+  const startedAtMs = performance.now();
   const counts = await writeAll();
-  const seconds = (performance.now() - begun) / 1000;
+  const seconds = (performance.now() - startedAtMs) / 1000;
   const microseconds = ((processorSeconds(running.pid) - usedSeconds) * 1e6) / counts.done;
   return { counts, figures: { ratePerSecond: counts.done / seconds, microseconds } };
 }
@@ -159,21 +164,21 @@ async function measureSystem(
     let keys = 0;
     for (const size of sizes) {
       say(`${system.name}, up to ${thousands(size)} keys ...`);
-      await untilAnswer(port);
+      await waitUntilServing(port);
       const before = keys;
       const inserts = await measureWrites(running, () =>
-        write(port, size - before, (index) => keyOf(before + index), fillLimitMs),
+        write(port, size - before, (index) => formatKey(before + index), fillLimitMs),
       );
       keys += inserts.counts.done;
-      const scattered = (): string => keyOf(Math.floor(Math.random() * keys));
+      const scattered = (): string => formatKey(Math.floor(Math.random() * keys));
       const updates = await measureWrites(running, () => write(port, Math.min(keys, UPDATES), scattered));
       await waitUntilIdle(directory.path, running.pid, restMs);
-      const memoryBytes = memoryOf(running.pid);
+      const memoryBytes = readPrivateBytes(running.pid);
       const fileBytes = sumFileBytes(directory.path);
       await running.stop('SIGKILL');
       const killed = performance.now();
       running = await system.start(directory.path, port);
-      await untilAnswer(port);
+      await waitUntilServing(port);
       found.push({
         ...{ system: system.name, keys, inserts: inserts.figures, updates: updates.figures },
         ...{ memoryBytes, fileBytes, restartMs: performance.now() - killed },

@@ -62,9 +62,9 @@ async function measureEcho(durationMs: number): Promise<LimitFigures> {
     socket = client;
     const bytes = Buffer.alloc(BYTES, 'x');
     return await repeat(`echo of ${BYTES} bytes over loopback`, durationMs, async () => {
-      const answered = new Promise((resolve) => client.once('data', resolve));
+      const echoed = new Promise((resolve) => client.once('data', resolve));
       client.write(bytes);
-      await answered;
+      await echoed;
     });
   } finally {
     socket?.destroy();

@@ -7,7 +7,7 @@ export interface ConnectionEvents {
   /** Called for each reply, in request order. */
   onReply(tag: number, isError: boolean): void;
   /** Called when the connection has closed, with the number of requests that will get no reply. Called again for each later send. */
-  onClose(unanswered: number, reason: string): void;
+  onClose(pending: number, reason: string): void;
 }
 
 export class LoadConnection {
@@ -41,7 +41,7 @@ export class LoadConnection {
     socket.on('error', (error) => {
       reason = error.message;
     });
-    this.#onClose = () => events.onClose(this.unanswered, reason);
+    this.#onClose = () => events.onClose(this.pendingCount, reason);
     socket.on('close', () => {
       this.#closed = true;
       this.#onClose();
@@ -65,11 +65,11 @@ export class LoadConnection {
     return this.#closed;
   }
 
-  get unanswered(): number {
+  get pendingCount(): number {
     return this.#tags.length - this.#firstTag;
   }
 
-  unansweredTags(): readonly number[] {
+  pendingTags(): readonly number[] {
     return this.#tags.slice(this.#firstTag);
   }
 
@@ -86,10 +86,10 @@ export class LoadConnection {
 }
 
 /** A request as an array of bulk strings. */
-export function encodeRequest(words: readonly (string | Buffer)[]): Buffer {
-  const parts: Buffer[] = [Buffer.from(`*${words.length}\r\n`)];
-  for (const word of words) {
-    const bytes = typeof word === 'string' ? Buffer.from(word) : word;
+export function encodeRequest(args: readonly (string | Buffer)[]): Buffer {
+  const parts: Buffer[] = [Buffer.from(`*${args.length}\r\n`)];
+  for (const arg of args) {
+    const bytes = typeof arg === 'string' ? Buffer.from(arg) : arg;
     parts.push(Buffer.from(`$${bytes.length}\r\n`), bytes, Buffer.from('\r\n'));
   }
   return Buffer.concat(parts);

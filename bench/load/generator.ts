@@ -10,7 +10,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { QuoinError } from '../../src/base/errors.js';
 import { encodeRequest, LoadConnection } from './connection.js';
 import type { LoadOptions } from './options.js';
-import { type RoutedTarget, routedTargets } from './routes.js';
+import { fetchRoutedTargets, type RoutedTarget } from './routes.js';
 import { type Figures, LoadStatistics } from './statistics.js';
 import { type Operation, type OperationKind, Workload } from './workload.js';
 
@@ -40,7 +40,7 @@ export interface LoadObserver {
 }
 
 /** Computes the result of one load, or of several combined. */
-export function resultOf(
+export function computeLoadResult(
   statistics: LoadStatistics,
   seconds: number,
   perSecond: readonly SecondFigures[],
@@ -51,10 +51,10 @@ export function resultOf(
 }
 
 /** In an open loop, the run fails once this many operations are pending. */
-const MAX_UNANSWERED = 1_000_000;
+const MAX_PENDING = 1_000_000;
 const OPEN_LOOP_TICK_MS = 1;
 /** How long to wait for pending replies after the load has ended. */
-const LAST_ANSWERS_MS = 5000;
+const DRAIN_TIMEOUT_MS = 5000;
 const RECONNECT_EVERY_MS = 100;
 
 /** xorshift32: the same keys for the same seed, at no cost. */
@@ -82,7 +82,7 @@ class LoadRun {
   readonly #operations: (Operation | undefined)[] = [];
   readonly #due: Float64Array;
   #sent = 0;
-  #answered = 0;
+  #completed = 0;
   /** Set once no more requests may be sent. */
   #isOver = false;
   #finish: (error?: Error) => void = () => {};
@@ -101,13 +101,13 @@ class LoadRun {
       valueBytes,
       random: randomSource(seed + part.index),
     });
-    this.#due = new Float64Array(ratePerSecond > 0 ? MAX_UNANSWERED : clients * pipeline);
+    this.#due = new Float64Array(ratePerSecond > 0 ? MAX_PENDING : clients * pipeline);
   }
 
   async run(): Promise<LoadResult> {
     const { clients, ratePerSecond, durationMs, route } = this.#options;
     const timers: NodeJS.Timeout[] = [];
-    if (route !== undefined) this.#targets = await routedTargets(this.#targets[0]!, route);
+    if (route !== undefined) this.#targets = await fetchRoutedTargets(this.#targets[0]!, route);
     try {
       for (let client = 0; client < clients; client++)
         this.#connections[client] = await this.#connect(client, client);
@@ -115,14 +115,14 @@ class LoadRun {
       await new Promise<void>((resolve, reject) => {
         this.#finish = (error) => (error === undefined ? resolve() : reject(error));
         timers.push(setInterval(() => this.#endSecond(), 1000));
-        this.#observer.stop?.addEventListener('abort', () => this.#timeIsOver());
-        if (durationMs !== undefined) timers.push(setTimeout(() => this.#timeIsOver(), durationMs));
+        this.#observer.stop?.addEventListener('abort', () => this.#stopSending());
+        if (durationMs !== undefined) timers.push(setTimeout(() => this.#stopSending(), durationMs));
         if (ratePerSecond > 0) timers.push(this.#startOpenLoop());
         else for (const client of this.#connections.keys()) this.#fill(client);
       });
       const seconds = (performance.now() - started) / 1000;
       this.#observer.onMeasured?.(seconds, this.#statistics);
-      return resultOf(this.#statistics, seconds, this.#perSecond);
+      return computeLoadResult(this.#statistics, seconds, this.#perSecond);
     } finally {
       this.#isOver = true;
       this.#finish = () => {};
@@ -143,10 +143,10 @@ class LoadRun {
           selected?.(new QuoinError('UNKNOWN_BUCKET', `the server has no bucket '${bucket}'`));
         else selected?.();
       },
-      onClose: (unanswered, reason) => {
+      onClose: (pending, reason) => {
         const error = new QuoinError(
           'UNREACHABLE',
-          `${target.host}:${target.port}: ${reason}, ${unanswered} requests unanswered`,
+          `${target.host}:${target.port}: ${reason}, ${pending} requests unanswered`,
         );
         selected?.(error);
         this.#onClose(client, node, connection, error);
@@ -165,16 +165,16 @@ class LoadRun {
     if (this.#connections[client] !== connection) return;
     if (this.#options.durationMs === undefined) {
       const areAllClosed = this.#connections.every((each) => each === undefined || each.closed);
-      if (connection.unanswered > 0 || areAllClosed) this.#finish(error);
+      if (connection.pendingCount > 0 || areAllClosed) this.#finish(error);
       return;
     }
     this.#connections[client] = undefined;
-    for (const tag of connection.unansweredTags()) this.#record(tag, true);
-    void this.#connectAgain(client, node + 1);
+    for (const tag of connection.pendingTags()) this.#record(tag, true);
+    void this.#reconnect(client, node + 1);
   }
 
   /** Tries one node after the other, as long as the load lasts. */
-  async #connectAgain(client: number, firstNode: number): Promise<void> {
+  async #reconnect(client: number, firstNode: number): Promise<void> {
     for (let node = firstNode; !this.#isOver; node++) {
       try {
         const connection = await this.#connect(client, node);
@@ -221,16 +221,16 @@ class LoadRun {
       const now = performance.now();
       const dueByNow = Math.min(requests, Math.floor(((now - started) * ratePerSecond) / 1000));
       while (!this.#isOver && this.#sent < dueByNow) {
-        if (this.#sent - this.#answered >= MAX_UNANSWERED) {
+        if (this.#sent - this.#completed >= MAX_PENDING) {
           this.#finish(
-            new QuoinError('OVERLOADED', `${MAX_UNANSWERED} requests are unanswered`, {
+            new QuoinError('OVERLOADED', `${MAX_PENDING} requests are unanswered`, {
               remedy: 'Use a lower --rate: the store cannot keep up with this one.',
             }),
           );
           return;
         }
         const number = this.#sent;
-        const tag = number % MAX_UNANSWERED;
+        const tag = number % MAX_PENDING;
         const request = this.#begin(number % clients, tag, started + (number * 1000) / ratePerSecond);
         const connection = this.#connectionFor(number);
         if (connection === undefined) this.#record(tag, true);
@@ -255,7 +255,7 @@ class LoadRun {
     }
     this.#record(tag, isError);
     // The next batch is sent in one write, once the whole pipeline has its replies.
-    if (this.#options.ratePerSecond === 0 && connection.unanswered === 0) this.#fill(client);
+    if (this.#options.ratePerSecond === 0 && connection.pendingCount === 0) this.#fill(client);
   }
 
   /** Records a completed operation. */
@@ -265,18 +265,18 @@ class LoadRun {
     const latencyMs = performance.now() - this.#due[tag]!;
     this.#statistics.record(operation.kind, latencyMs, isError);
     this.#thisSecond.record(operation.kind, latencyMs, isError);
-    this.#answered++;
-    if (this.#answered >= (this.#isOver ? this.#sent : this.#options.requests)) this.#finish();
+    this.#completed++;
+    if (this.#completed >= (this.#isOver ? this.#sent : this.#options.requests)) this.#finish();
   }
 
-  #timeIsOver(): void {
+  #stopSending(): void {
     this.#isOver = true;
-    if (this.#answered >= this.#sent) this.#finish();
+    if (this.#completed >= this.#sent) this.#finish();
     else
       setTimeout(() => {
         for (const connection of this.#connections)
-          for (const tag of connection?.unansweredTags() ?? []) this.#record(tag, true);
-      }, LAST_ANSWERS_MS).unref();
+          for (const tag of connection?.pendingTags() ?? []) this.#record(tag, true);
+      }, DRAIN_TIMEOUT_MS).unref();
   }
 
   #endSecond(): void {

@@ -8,9 +8,9 @@ import { stringify } from 'yaml';
 import { formatAddress, type HostAndPort } from '../../src/base/address.js';
 import { asError, QuoinError } from '../../src/base/errors.js';
 import { SupervisorClient, type SupervisorReport } from '../../src/cli/supervisor/client.js';
-import { serves } from '../../src/cli/up/probe.js';
+import { isServing } from '../../src/cli/up/probe.js';
 import type { Login } from '../../src/client/transport/login.js';
-import { type LoadResult, resultOf, type SecondFigures } from './generator.js';
+import { computeLoadResult, type LoadResult, type SecondFigures } from './generator.js';
 import type { Target } from './routes.js';
 import { LoadStatistics } from './statistics.js';
 
@@ -105,12 +105,12 @@ export class MachineCluster {
         cluster: { name: this.#name, join, ...cluster },
         ...settings,
       };
-      return this.#supervisorOf(node).start(stringify(configuration));
+      return this.#getSupervisor(node).start(stringify(configuration));
     });
     const deadline = performance.now() + READY_TIMEOUT_MS;
     for (;;) {
       this.#checkStopped();
-      const ready = await this.#eachNode((node) => serves(node, PROBE_TIMEOUT_MS));
+      const ready = await this.#eachNode((node) => isServing(node, PROBE_TIMEOUT_MS));
       if (ready.every((isReady) => isReady)) return;
       await this.#eachNode((node) => this.#checkStarts(node));
       if (performance.now() > deadline)
@@ -122,44 +122,47 @@ export class MachineCluster {
   /** Loads the cluster from all machines. Measurement starts once every machine is sending. */
   async load({ clients, options, durationMs, onSecond }: MachinesLoad): Promise<LoadResult> {
     const loading = this.#supervisors.slice(0, clients);
-    const [servedBefore, usedBefore] = [servedIn(await this.#reports()), await this.processorSeconds()];
+    const [servedBefore, usedBefore] = [
+      sumServedCommands(await this.#reports()),
+      await this.processorSeconds(),
+    ];
     await Promise.all(
       loading.map((supervisor, index) => {
-        const words = Object.entries<string | number | true>({
+        const args = Object.entries<string | number | true>({
           ...options,
           clients: Math.floor((clients + index) / loading.length),
           part: `${index + 1}/${loading.length}`,
         });
         return supervisor.startLoad(
           this.#name,
-          words.map(([name, value]) => (value === true ? `--${name}` : `--${name}=${value}`)),
+          args.map(([name, value]) => (value === true ? `--${name}` : `--${name}=${value}`)),
         );
       }),
     );
-    const first = await this.#untilAllLoad();
+    const first = await this.#waitUntilAllLoadsRun();
     const started = performance.now();
     const perSecond: SecondFigures[] = [];
     let before = first;
     while (!this.#isStopped && performance.now() - started < durationMs) {
       await delay(Math.min(1000, durationMs - (performance.now() - started)));
-      const now = measuredBy(await this.#loads());
+      const now = mergeLoads(await this.#loads());
       const figures = { second: perSecond.length + 1, ...now.statistics.since(before.statistics).total() };
       before = now;
       perSecond.push(figures);
       onSecond?.(figures);
     }
-    const last = measuredBy(await Promise.all(loading.map((supervisor) => supervisor.stopLoad(this.#name))));
-    const served = servedIn(await this.#reports()) - servedBefore;
+    const last = mergeLoads(await Promise.all(loading.map((supervisor) => supervisor.stopLoad(this.#name))));
+    const served = sumServedCommands(await this.#reports()) - servedBefore;
     const used = (await this.processorSeconds()) - usedBefore;
     return {
-      ...resultOf(last.statistics.since(first.statistics), last.seconds - first.seconds, perSecond),
+      ...computeLoadResult(last.statistics.since(first.statistics), last.seconds - first.seconds, perSecond),
       served,
       processorMicros: (used * 1e6) / last.statistics.total().requests,
     };
   }
 
   /** Returns the node's process id on its machine. */
-  async pidOf({ id, machine }: ClusterNode): Promise<number | undefined> {
+  async fetchPid({ id, machine }: ClusterNode): Promise<number | undefined> {
     return (await this.#supervisors[machine]!.list()).find((one) => one.id === id)?.pid;
   }
 
@@ -167,10 +170,11 @@ export class MachineCluster {
   async processorSeconds(): Promise<number> {
     const used = await this.#eachNode(async ({ http }) => {
       try {
-        const answer = await fetch(`http://${http}/metrics`, {
+        const response = await fetch(`http://${http}/metrics`, {
           signal: AbortSignal.timeout(PROBE_TIMEOUT_MS),
         });
-        const [, seconds] = /^process_cpu_seconds_total(?:\{[^}]*\})? (\S+)/m.exec(await answer.text()) ?? [];
+        const [, seconds] =
+          /^process_cpu_seconds_total(?:\{[^}]*\})? (\S+)/m.exec(await response.text()) ?? [];
         return Number(seconds);
       } catch {
         return Number.NaN;
@@ -191,17 +195,17 @@ export class MachineCluster {
   }
 
   async #removeAll(): Promise<void> {
-    const remove = async (what: string, ask: () => Promise<unknown>): Promise<void> => {
+    const remove = async (what: string, call: () => Promise<unknown>): Promise<void> => {
       try {
-        await ask();
+        await call();
       } catch (error) {
         if (!(error instanceof QuoinError && error.code === 'NOT_FOUND'))
           this.#say(`${what} may still run: ${asError(error).message}`);
       }
     };
-    await this.#everywhere((supervisor) => remove('the load', () => supervisor.stopLoad(this.#name)));
+    await this.#forEachSupervisor((supervisor) => remove('the load', () => supervisor.stopLoad(this.#name)));
     await this.#eachNode((node) =>
-      remove(`node ${node.id}`, () => this.#supervisorOf(node).stop(node.id, true)),
+      remove(`node ${node.id}`, () => this.#getSupervisor(node).stop(node.id, true)),
     );
   }
 
@@ -215,12 +219,12 @@ export class MachineCluster {
   }
 
   /** Resolves with what was measured when each machine has reported its first second. */
-  async #untilAllLoad(): Promise<MeasuredLoads> {
+  async #waitUntilAllLoadsRun(): Promise<MeasuredLoads> {
     const deadline = performance.now() + LOAD_TIMEOUT_MS;
     for (;;) {
       this.#checkStopped();
       const loads = await this.#loads();
-      if (loads.every(({ seconds }) => seconds > 0)) return measuredBy(loads);
+      if (loads.every(({ seconds }) => seconds > 0)) return mergeLoads(loads);
       if (performance.now() > deadline)
         throw new QuoinError('TIMEOUT', `the load did not begin within ${LOAD_TIMEOUT_MS / 1000} s`);
       await delay(PROBE_EVERY_MS);
@@ -238,18 +242,18 @@ export class MachineCluster {
   }
 
   #reports(): Promise<SupervisorReport[]> {
-    return this.#everywhere((supervisor) => supervisor.report());
+    return this.#forEachSupervisor((supervisor) => supervisor.report());
   }
 
-  #everywhere<T>(ask: (supervisor: SupervisorClient, index: number) => Promise<T>): Promise<T[]> {
-    return Promise.all(this.#supervisors.map(ask));
+  #forEachSupervisor<T>(call: (supervisor: SupervisorClient, index: number) => Promise<T>): Promise<T[]> {
+    return Promise.all(this.#supervisors.map(call));
   }
 
-  #eachNode<T>(ask: (node: ClusterNode, index: number) => Promise<T>): Promise<T[]> {
-    return Promise.all(this.nodes.map(ask));
+  #eachNode<T>(call: (node: ClusterNode, index: number) => Promise<T>): Promise<T[]> {
+    return Promise.all(this.nodes.map(call));
   }
 
-  #supervisorOf({ machine }: ClusterNode): SupervisorClient {
+  #getSupervisor({ machine }: ClusterNode): SupervisorClient {
     return this.#supervisors[machine]!;
   }
 
@@ -264,12 +268,12 @@ interface MeasuredLoads {
   readonly seconds: number;
 }
 
-function measuredBy(loads: SupervisorReport['loads']): MeasuredLoads {
+function mergeLoads(loads: SupervisorReport['loads']): MeasuredLoads {
   const statistics = new LoadStatistics();
   for (const { measured } of loads) statistics.add(LoadStatistics.decode(measured));
   return { statistics, seconds: Math.max(...loads.map(({ seconds }) => seconds)) };
 }
 
-function servedIn(reports: readonly SupervisorReport[]): number {
+function sumServedCommands(reports: readonly SupervisorReport[]): number {
   return reports.reduce((sum, { served }) => sum + served, 0);
 }

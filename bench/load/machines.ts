@@ -25,7 +25,7 @@ export function supervisorLogin({ user: username = '', ca }: Pick<LoadCommand, '
 }
 
 /** Formats the `--url` value of `quoin bench` for these nodes. */
-export function urlOf(nodes: readonly ClusterNode[]): string {
+export function formatUrls(nodes: readonly ClusterNode[]): string {
   return nodes.map(({ resp: { host, port } }) => `redis://${formatAddress(host, port)}`).join(',');
 }
 
@@ -33,7 +33,7 @@ export function urlOf(nodes: readonly ClusterNode[]): string {
 function optionsFor(command: LoadCommand, nodes: readonly ClusterNode[]): MachinesLoad['options'] {
   const { bucket, route, ycsb, readRatio, mix, ratePerSecond } = command;
   return {
-    url: urlOf(nodes),
+    url: formatUrls(nodes),
     ...(bucket === undefined ? {} : { bucket }),
     ...(route === undefined ? {} : { route }),
     ...(ycsb === undefined ? { 'read-ratio': readRatio } : { ycsb, 'skip-fill': true as const }),

@@ -20,10 +20,10 @@ function describeLoad(command: LoadCommand): string {
   const { clients, on, ratePerSecond, pipeline, valueBytes, keys, ycsb, mix, readRatio } = command;
   const machines = on.length === 0 ? '' : ` on each of ${on.length} machines`;
   const shape = ratePerSecond > 0 ? `open loop at ${ratePerSecond}/s` : `pipeline ${pipeline}`;
-  const asked =
+  const workloadText =
     ycsb === undefined ? `${Math.round(readRatio * 100)} % reads` : `YCSB workload ${ycsb.toUpperCase()}`;
   const distribution = mix?.distribution === 'uniform' ? '' : `, ${mix?.distribution}`;
-  return `${clients} clients${machines}, ${shape}, ${asked}, ${valueBytes}-byte values, ${keys} keys${distribution}`;
+  return `${clients} clients${machines}, ${shape}, ${workloadText}, ${valueBytes}-byte values, ${keys} keys${distribution}`;
 }
 
 function report(command: LoadCommand, result: LoadResult): string {

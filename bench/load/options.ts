@@ -84,15 +84,19 @@ Loads a running cluster and prints rate and latency.
 
 Example: quoin bench --url redis://127.0.0.1:7001 --clients 256 --pipeline 16 --read-ratio 0.9`;
 
-function whole(name: string, text: string | undefined, fallback: number, least: number): number {
+function parseInteger(name: string, text: string | undefined, fallback: number, min: number): number {
   if (text === undefined) return fallback;
   const value = Number(text);
-  if (!/^\d+$/.test(text) || !Number.isSafeInteger(value) || value < least)
-    throw new UsageError(`--${name} must be a whole number of at least ${least}, not '${text}'`);
+  if (!/^\d+$/.test(text) || !Number.isSafeInteger(value) || value < min)
+    throw new UsageError(`--${name} must be a whole number of at least ${min}, not '${text}'`);
   return value;
 }
 
-function oneOf<T extends string>(name: string, text: string | undefined, known: readonly T[]): T | undefined {
+function parseChoice<T extends string>(
+  name: string,
+  text: string | undefined,
+  known: readonly T[],
+): T | undefined {
   const value = known.find((one) => one === text);
   if (text !== undefined && value === undefined)
     throw new UsageError(`--${name} must be one of ${known.join(', ')}, not '${text}'`);
@@ -115,10 +119,10 @@ function part(text: string | undefined): LoadOptions['part'] {
 }
 
 export function parseSupervisors(text: string): HostAndPort[] {
-  return text.split(',').map((word) => {
-    const address = parseAddress(word.trim());
+  return text.split(',').map((arg) => {
+    const address = parseAddress(arg.trim());
     if (address === undefined)
-      throw new UsageError(`--on must be addresses of supervisors, host:port, not '${word}'`);
+      throw new UsageError(`--on must be addresses of supervisors, host:port, not '${arg}'`);
     return address;
   });
 }
@@ -181,11 +185,11 @@ export function parseLoadOptions(
   };
   const ratio = Number(text('read-ratio') ?? '0.5');
   if (!(ratio >= 0 && ratio <= 1)) throw new UsageError('--read-ratio must be a number from 0 to 1');
-  const ycsb = oneOf('ycsb', text('ycsb')?.toLowerCase(), YCSB_LETTERS);
+  const ycsb = parseChoice('ycsb', text('ycsb')?.toLowerCase(), YCSB_LETTERS);
   if (ycsb !== undefined && text('read-ratio') !== undefined)
     throw new UsageError('--read-ratio: --ycsb says what is read and written');
   if (ycsb === undefined && values['skip-fill'] === true) throw new UsageError('--skip-fill: is for --ycsb');
-  const distribution = oneOf('distribution', text('distribution'), DISTRIBUTIONS);
+  const distribution = parseChoice('distribution', text('distribution'), DISTRIBUTIONS);
   const mix: Mix =
     ycsb === undefined
       ? { distribution: 'uniform', shares: { read: ratio, update: 1 - ratio } }
@@ -200,15 +204,22 @@ export function parseLoadOptions(
   const urls = text('url') ?? environment.QUOIN_URL ?? 'redis://127.0.0.1:7001';
   return {
     targets: urls.split(',').map(target),
-    route: oneOf('route', text('route'), ROUTES),
+    route: parseChoice('route', text('route'), ROUTES),
     bucket: text('bucket'),
-    clients: whole('clients', text('clients'), 50, 1),
-    pipeline: whole('pipeline', text('pipeline'), 1, 1),
+    clients: parseInteger('clients', text('clients'), 50, 1),
+    pipeline: parseInteger('pipeline', text('pipeline'), 1, 1),
     requests:
-      durationMs === undefined ? whole('requests', text('requests'), 100_000, 1) : Number.POSITIVE_INFINITY,
+      durationMs === undefined
+        ? parseInteger('requests', text('requests'), 100_000, 1)
+        : Number.POSITIVE_INFINITY,
     durationMs,
-    keys: whole('keys', text('keys'), 100_000, 1),
-    valueBytes: whole('value-bytes', text('value-bytes'), ycsb === undefined ? 64 : YCSB_VALUE_BYTES, 0),
+    keys: parseInteger('keys', text('keys'), 100_000, 1),
+    valueBytes: parseInteger(
+      'value-bytes',
+      text('value-bytes'),
+      ycsb === undefined ? 64 : YCSB_VALUE_BYTES,
+      0,
+    ),
     readRatio: ratio,
     mix: { ...mix, distribution: distribution ?? mix.distribution },
     ycsb,
@@ -216,11 +227,11 @@ export function parseLoadOptions(
     on: on === undefined ? [] : parseSupervisors(on),
     user: text('user'),
     ca: text('ca') ?? environment.QUOIN_CA,
-    basePort: whole('base-port', text('base-port'), 7001, 1024),
+    basePort: parseInteger('base-port', text('base-port'), 7001, 1024),
     isSupervised: values.supervised === true,
     fills: ycsb !== undefined && values['skip-fill'] !== true,
-    ratePerSecond: whole('rate', text('rate'), 0, 0),
-    seed: whole('seed', text('seed'), 1, 0),
+    ratePerSecond: parseInteger('rate', text('rate'), 0, 0),
+    seed: parseInteger('seed', text('seed'), 1, 0),
     json: values.json === true,
   };
 }

@@ -20,12 +20,12 @@ export interface RoutedTarget extends Target {
 const TIMEOUT_MS = 10_000;
 
 /** Fetches the slot map from one node and returns the targets for the route. */
-export async function routedTargets(asked: Target, route: Route): Promise<readonly RoutedTarget[]> {
-  const client = await RespClient.connect({ ...asked, timeoutMs: TIMEOUT_MS });
+export async function fetchRoutedTargets(seedNode: Target, route: Route): Promise<readonly RoutedTarget[]> {
+  const client = await RespClient.connect({ ...seedNode, timeoutMs: TIMEOUT_MS });
   try {
-    const answer = (await client.command('CLUSTER', 'SLOTS')) as readonly (readonly RespValue[])[];
+    const response = (await client.command('CLUSTER', 'SLOTS')) as readonly (readonly RespValue[])[];
     const targets = new Map<string, Required<RoutedTarget>>();
-    for (const [first, last, ...members] of answer)
+    for (const [first, last, ...members] of response)
       for (const member of route === 'leaders' ? members.slice(0, 1) : members) {
         const [host, port] = member as readonly RespValue[];
         const name = `${String(host)}:${String(port)}`;

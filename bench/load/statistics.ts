@@ -30,7 +30,7 @@ export interface Figures {
   readonly latencyMs: Latencies;
 }
 
-function figuresOf(latencies: Histogram, errors: number): Figures {
+function computeFigures(latencies: Histogram, errors: number): Figures {
   // The library gives the upper end of a range of values, which may lie above the greatest of them.
   const at = (share: number): number =>
     Math.min(latencies.getValueAtPercentile(share), latencies.maxValue) / 1000;
@@ -60,14 +60,14 @@ export class LoadStatistics {
   readonly #kinds = new Map<OperationKind, { errors: number; readonly latencies: Histogram }>();
 
   record(kind: OperationKind, latencyMs: number, isError: boolean): void {
-    const measured = this.#of(kind);
+    const measured = this.#getOrCreate(kind);
     measured.latencies.recordValue(Math.min(Math.max(Math.round(latencyMs * 1000), 1), MAX_MICROS));
     if (isError) measured.errors++;
   }
 
   add(other: LoadStatistics): void {
     for (const [kind, { errors, latencies }] of other.#kinds) {
-      const measured = this.#of(kind);
+      const measured = this.#getOrCreate(kind);
       measured.errors += errors;
       measured.latencies.add(latencies);
     }
@@ -78,7 +78,7 @@ export class LoadStatistics {
     const later = new LoadStatistics();
     later.add(this);
     for (const [kind, { errors, latencies }] of earlier.#kinds) {
-      const measured = later.#of(kind);
+      const measured = later.#getOrCreate(kind);
       measured.errors -= errors;
       measured.latencies.subtract(latencies);
     }
@@ -96,7 +96,7 @@ export class LoadStatistics {
   static decode(all: readonly Measured[]): LoadStatistics {
     const statistics = new LoadStatistics();
     for (const { kind, errors, latencies } of all) {
-      const measured = statistics.#of(kind as OperationKind);
+      const measured = statistics.#getOrCreate(kind as OperationKind);
       measured.errors = errors;
       measured.latencies.add(decodeFromCompressedBase64(Buffer.from(latencies).toString('base64')));
     }
@@ -111,18 +111,18 @@ export class LoadStatistics {
       all.add(measured.latencies);
       errors += measured.errors;
     }
-    return figuresOf(all, errors);
+    return computeFigures(all, errors);
   }
 
   byKind(): Partial<Record<OperationKind, Figures>> {
     const kinds = [...this.#kinds].map(([kind, { errors, latencies }]) => [
       kind,
-      figuresOf(latencies, errors),
+      computeFigures(latencies, errors),
     ]);
     return Object.fromEntries(kinds);
   }
 
-  #of(kind: OperationKind): { errors: number; readonly latencies: Histogram } {
+  #getOrCreate(kind: OperationKind): { errors: number; readonly latencies: Histogram } {
     let measured = this.#kinds.get(kind);
     if (measured === undefined) {
       measured = { errors: 0, latencies: buildLatencies() };

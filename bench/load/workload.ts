@@ -3,7 +3,7 @@
  * (https://github.com/brianfrankcooper/YCSB, folder `workloads`), with two differences: a record is one value instead of ten
  * fields, so an update writes all of it; and a scan gets keys without values, in the order of their hashes.
  */
-import { slotOf, tokenOf } from '../../src/base/slots.js';
+import { computeKeyHash, computeSlot } from '../../src/base/slots.js';
 import { encodeRequest } from './connection.js';
 import { Zipf } from './zipf.js';
 
@@ -72,7 +72,8 @@ export class Workload {
   next(slots?: Uint8Array): Operation {
     const { random } = this.#options;
     let key = keyName(this.#chooseKey());
-    while (slots !== undefined && slots[slotOf(Buffer.from(key))] === 0) key = keyName(this.#chooseKey());
+    while (slots !== undefined && slots[computeSlot(Buffer.from(key))] === 0)
+      key = keyName(this.#chooseKey());
     const kind = this.#chooseKind(random());
     switch (kind) {
       case 'read':
@@ -85,7 +86,7 @@ export class Workload {
         return { kind, insert, request: encodeRequest(['SET', name, this.#value]) };
       }
       case 'scan': {
-        const cursor = String(tokenOf(Buffer.from(key)) / 4);
+        const cursor = String(computeKeyHash(Buffer.from(key)) / 4);
         const count = String(1 + Math.floor(random() * MAX_SCAN_KEYS));
         return { kind, request: encodeRequest(['SCAN', cursor, 'COUNT', count]) };
       }

@@ -24,7 +24,7 @@ const MOVED_SLOTS = SLOT_COUNT / 4;
 const MOVE_TIMEOUT_MS = 600_000;
 const BUCKET_MS = 1000;
 
-export interface MovingFigures {
+export interface SlotMigrationFigures {
   readonly system: string;
   readonly movedBytes: number;
   readonly seconds: number;
@@ -36,7 +36,7 @@ export interface MovingFigures {
   readonly p99MeanwhileMs: number;
 }
 
-interface Movable {
+interface MigratableSystem {
   readonly name: 'quoin' | 'redis-cluster';
   start(): Promise<{ readonly port: number; stop(): Promise<void> }>;
   /** Starts the move of the first slots to the group that owns the last slots. Resolves when it is complete. */
@@ -45,7 +45,7 @@ interface Movable {
 
 const LAST_MOVED = MOVED_SLOTS - 1;
 
-const MOVABLE: readonly Movable[] = [
+const SYSTEMS: readonly MigratableSystem[] = [
   {
     name: 'quoin',
     start: async () => {
@@ -53,16 +53,8 @@ const MOVABLE: readonly Movable[] = [
       return { port: cluster.basePort, stop: () => cluster.stop() };
     },
     move: async (port) => {
-      const words = [
-        'cluster',
-        'slots',
-        `0-${LAST_MOVED}`,
-        '--to',
-        '3',
-        '--url',
-        `redis://127.0.0.1:${port}`,
-      ];
-      await runProcess(process.execPath, [QUOIN, ...words], { timeoutMs: MOVE_TIMEOUT_MS });
+      const args = ['cluster', 'slots', `0-${LAST_MOVED}`, '--to', '3', '--url', `redis://127.0.0.1:${port}`];
+      await runProcess(process.execPath, [QUOIN, ...args], { timeoutMs: MOVE_TIMEOUT_MS });
     },
   },
   {
@@ -70,7 +62,7 @@ const MOVABLE: readonly Movable[] = [
     start: startRedisCluster,
     move: async (port) => {
       const ranges = await clusterSlots(port);
-      const idOf = async (slot: number): Promise<string> => {
+      const fetchNodeId = async (slot: number): Promise<string> => {
         const range = ranges.find(({ first, last }) => first <= slot && slot <= last);
         return await redisCli(Number(range?.leader.split(':')[1]), 'CLUSTER', 'MYID');
       };
@@ -78,7 +70,7 @@ const MOVABLE: readonly Movable[] = [
         'redis-cli',
         [
           ...['--cluster', 'reshard', `127.0.0.1:${port}`, '--cluster-yes'],
-          ...['--cluster-from', await idOf(0), '--cluster-to', await idOf(SLOT_COUNT - 1)],
+          ...['--cluster-from', await fetchNodeId(0), '--cluster-to', await fetchNodeId(SLOT_COUNT - 1)],
           ...['--cluster-slots', String(MOVED_SLOTS)],
         ],
         { timeoutMs: MOVE_TIMEOUT_MS },
@@ -144,7 +136,7 @@ class Load {
   }
 }
 
-async function measure(movable: Movable, keys: number): Promise<MovingFigures> {
+async function measure(movable: MigratableSystem, keys: number): Promise<SlotMigrationFigures> {
   const { default: ioredis } = await import('ioredis');
   const running = await movable.start();
   const { port } = running;
@@ -193,20 +185,20 @@ async function measure(movable: Movable, keys: number): Promise<MovingFigures> {
 }
 
 /** `keys` is the number of keys with 1 KB each. A quarter of them moves. */
-export async function measureMoving(
+export async function measureSlotMigration(
   keys: number,
   systems: ReadonlySet<string>,
   say: (system: string) => void,
-): Promise<MovingFigures[]> {
-  const figures: MovingFigures[] = [];
-  for (const movable of MOVABLE.filter(({ name }) => systems.has(name))) {
+): Promise<SlotMigrationFigures[]> {
+  const figures: SlotMigrationFigures[] = [];
+  for (const movable of SYSTEMS.filter(({ name }) => systems.has(name))) {
     say(movable.name);
     figures.push(await measure(movable, keys));
   }
   return figures;
 }
 
-export function movingTable(figures: readonly MovingFigures[]): Table[] {
+export function slotMigrationTable(figures: readonly SlotMigrationFigures[]): Table[] {
   if (figures === undefined) return [];
   const rate = (value: number): string => String(Math.round(value));
   return [

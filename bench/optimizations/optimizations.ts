@@ -7,15 +7,15 @@ import { pathToFileURL } from 'node:url';
 import type { Part, Run } from '../compare/part.js';
 import type { Table } from '../compare/table.js';
 import {
+  formatEstimate,
   type LineSample,
   measureLines,
   QUANTITIES,
   type Quantity,
-  sampleOf,
-  showEstimate,
+  toSample,
 } from '../evaluation/lines.js';
 import { type MachineCluster, type MachinesLoad, NO_SLOTS, type Settings } from '../load/machine-cluster.js';
-import { urlOf } from '../load/machines.js';
+import { formatUrls } from '../load/machines.js';
 import { ROOT } from '../support/checkout.js';
 import { withCluster } from '../support/local-machine.js';
 import { estimate } from '../support/statistics.js';
@@ -132,11 +132,11 @@ async function measureHanging(
   load: MachinesLoad,
   rounds: number,
 ): Promise<readonly LineSample[]> {
-  const pid = (await cluster.pidOf(cluster.nodes.at(-1)!))!;
+  const pid = (await cluster.fetchPid(cluster.nodes.at(-1)!))!;
   const samples: LineSample[] = [];
   for (let round = 0; round < rounds; round++)
     try {
-      samples.push(sampleOf(await cluster.load({ ...load, onSecond: () => process.kill(pid, 'SIGSTOP') })));
+      samples.push(toSample(await cluster.load({ ...load, onSecond: () => process.kill(pid, 'SIGSTOP') })));
     } finally {
       process.kill(pid, 'SIGCONT');
     }
@@ -157,8 +157,8 @@ async function measureSetup(
   const plan = () => nodes.map((each) => ({ machine: 0, settings: each }));
   try {
     return await withCluster({ plan, environment, say }, async (cluster) => {
-      const asked = hangs ? cluster.nodes.slice(0, -1) : cluster.nodes;
-      const load = { url: urlOf(asked), ...options, ...more };
+      const targets = hangs ? cluster.nodes.slice(0, -1) : cluster.nodes;
+      const load = { url: formatUrls(targets), ...options, ...more };
       // Writes the keys first, so that the reads find them.
       if (options === READS)
         await cluster.load({ clients, options: { ...load, 'read-ratio': 0 }, durationMs });
@@ -197,7 +197,7 @@ function optimizationsTable(figures: readonly OptimizationFigures[]): Table {
         const { unit, of } = QUANTITIES[quantity];
         const [before, after] = [estimate(off.map(of)), estimate(on.map(of))];
         const ratio = (after.mean / before.mean).toFixed(2);
-        return [name, load, unit, showEstimate(before, quantity), showEstimate(after, quantity), ratio];
+        return [name, load, unit, formatEstimate(before, quantity), formatEstimate(after, quantity), ratio];
       }),
     ],
   };

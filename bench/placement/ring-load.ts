@@ -3,7 +3,7 @@
  * hashed to their slots, and no node is started. Other names of machines give other positions on the ring. The result is the ring
  * with the median deviation among many.
  */
-import { SLOT_COUNT, slotOf } from '../../src/base/slots.js';
+import { computeSlot, SLOT_COUNT } from '../../src/base/slots.js';
 import { ring } from '../../src/placement/ring.js';
 import type { Table } from '../compare/table.js';
 import type { Plot } from '../support/plot.js';
@@ -37,11 +37,11 @@ function fairShares(kind: keyof typeof WEIGHTS): number[] {
 
 export function measureRingLoad(): RingLoad[] {
   const keysOfSlots = new Uint32Array(SLOT_COUNT);
-  for (let key = 0; key < KEYS; key++) keysOfSlots[slotOf(Buffer.from(`key:${key}`, 'latin1'))]!++;
+  for (let key = 0; key < KEYS; key++) keysOfSlots[computeSlot(Buffer.from(`key:${key}`, 'latin1'))]!++;
   const median = (virtualNodes: number, kind: keyof typeof WEIGHTS): RingShares => {
     const loads = Array.from({ length: RINGS }, (_, number) => {
-      const shares = sharesOf(keysOfSlots, virtualNodes, number, WEIGHTS[kind]);
-      return { shares, deviation: deviationOf(shares, fairShares(kind)) };
+      const shares = computeShares(keysOfSlots, virtualNodes, number, WEIGHTS[kind]);
+      return { shares, deviation: computeDeviation(shares, fairShares(kind)) };
     });
     return loads.sort((left, right) => left.deviation - right.deviation)[RINGS >> 1]!;
   };
@@ -52,7 +52,7 @@ export function measureRingLoad(): RingLoad[] {
   }));
 }
 
-function sharesOf(
+function computeShares(
   keysOfSlots: Uint32Array,
   virtualNodes: number,
   number: number,
@@ -74,7 +74,7 @@ function sharesOf(
   return nodes.map(({ id }) => counts.get(id)! / KEYS);
 }
 
-function deviationOf(shares: readonly number[], fair: readonly number[]): number {
+function computeDeviation(shares: readonly number[], fair: readonly number[]): number {
   const squares = shares.reduce((sum, share, index) => sum + (share - fair[index]!) ** 2, 0);
   return Math.sqrt(squares / shares.length);
 }
@@ -105,7 +105,7 @@ export function ringLoadTable(loads: readonly RingLoad[]): Table[] {
 }
 
 export function ringPlots(loads: readonly RingLoad[]): Readonly<Record<string, Plot>> {
-  const plotOf = (title: string, sharesAt: (load: RingLoad) => readonly number[]): Plot => ({
+  const createPlot = (title: string, sharesAt: (load: RingLoad) => readonly number[]): Plot => ({
     title,
     x: 'virtual nodes for each unit of weight',
     ticks: loads.map(({ virtualNodes }) => String(virtualNodes)),
@@ -115,8 +115,8 @@ export function ringPlots(loads: readonly RingLoad[]): Readonly<Record<string, P
     })),
   });
   return {
-    'ring-load': plotOf('Share of the keys in %, three equal machines', ({ shares }) => shares),
-    'ring-load-weighted': plotOf(
+    'ring-load': createPlot('Share of the keys in %, three equal machines', ({ shares }) => shares),
+    'ring-load-weighted': createPlot(
       'Share of the keys in %, machines of weight 1, 2 and 4',
       ({ weighted }) => weighted.shares,
     ),

@@ -24,7 +24,7 @@ const COUNTER_NAMES: Readonly<Record<keyof RepairCounters, string>> = {
 };
 
 /** Returns one metric of Prometheus's text format, summed over its labels. Throws when there is none with that name. */
-export function metricOf(text: string, name: string): number {
+export function parseMetric(text: string, name: string): number {
   let sum: number | undefined;
   for (const line of text.split('\n')) {
     if (!line.startsWith(name)) continue;
@@ -36,8 +36,8 @@ export function metricOf(text: string, name: string): number {
 }
 
 /** The counters in one node's `/metrics`. */
-export function countersIn(metrics: string): RepairCounters {
-  const of = (name: keyof RepairCounters): number => metricOf(metrics, COUNTER_NAMES[name]);
+export function parseCounters(metrics: string): RepairCounters {
+  const of = (name: keyof RepairCounters): number => parseMetric(metrics, COUNTER_NAMES[name]);
   return {
     readRepairs: of('readRepairs'),
     hintsReplayed: of('hintsReplayed'),
@@ -59,22 +59,22 @@ export function addCounters(one: RepairCounters, other: RepairCounters, sign: 1 
 }
 
 async function get(node: ClusterNode, path: string): Promise<Response> {
-  const answer = await fetch(`http://${node.http}${path}`, { signal: AbortSignal.timeout(TIMEOUT_MS) });
-  if (!answer.ok) throw new Error(`${node.id} answers ${path} with ${answer.status}`);
-  return answer;
+  const response = await fetch(`http://${node.http}${path}`, { signal: AbortSignal.timeout(TIMEOUT_MS) });
+  if (!response.ok) throw new Error(`${node.id} answers ${path} with ${response.status}`);
+  return response;
 }
 
-export async function metricsOf(node: ClusterNode): Promise<string> {
+export async function fetchMetrics(node: ClusterNode): Promise<string> {
   return await (await get(node, '/metrics')).text();
 }
 
-export async function countersOf(nodes: readonly ClusterNode[]): Promise<RepairCounters> {
-  const all = await Promise.all(nodes.map(async (node) => countersIn(await metricsOf(node))));
+export async function fetchCounters(nodes: readonly ClusterNode[]): Promise<RepairCounters> {
+  const all = await Promise.all(nodes.map(async (node) => parseCounters(await fetchMetrics(node))));
   return all.reduce((sum, counters) => addCounters(sum, counters));
 }
 
 /** Returns how often another replica was asked because an answer was late, as a total of all reads that this node has coordinated. */
-export async function speculativeReadsOf(node: ClusterNode): Promise<number> {
+export async function fetchSpeculativeReads(node: ClusterNode): Promise<number> {
   const { eventual } = (await (await get(node, '/v1/nodes')).json()) as {
     readonly eventual: { readonly quorum: { readonly speculativeReads: number } } | null;
   };

@@ -4,10 +4,10 @@
  */
 import { RespClient } from '../../src/client/transport/resp-client.js';
 import { RespError, type RespValue } from '../../src/client/transport/resp-reader.js';
-import { portOf } from '../support/quoin-cluster.js';
+import { parsePort } from '../support/quoin-cluster.js';
 
 const WINDOW = 256;
-const ANSWER_TIMEOUT_MS = 15_000;
+const REPLY_TIMEOUT_MS = 15_000;
 const VALUE_BYTES = 64;
 
 /** Keys by number, from `from` up to but not including `to`. */
@@ -16,7 +16,7 @@ export interface KeyRange {
   readonly to: number;
 }
 
-export function keyOf(number: number): Buffer {
+export function formatKey(number: number): Buffer {
   return Buffer.from(`key:${String(number).padStart(12, '0')}`);
 }
 
@@ -26,7 +26,7 @@ export function valueOfKey(number: number, generation: number): Buffer {
 }
 
 /** Size of a key with its value, the smallest possible transfer that repairs one key. */
-export const KEY_AND_VALUE_BYTES = keyOf(0).length + VALUE_BYTES;
+export const KEY_AND_VALUE_BYTES = formatKey(0).length + VALUE_BYTES;
 
 export class KeyClient {
   readonly #client: RespClient;
@@ -42,12 +42,12 @@ export class KeyClient {
   ): Promise<KeyClient> {
     const client = await RespClient.connect({
       host: '127.0.0.1',
-      port: portOf(address),
-      timeoutMs: ANSWER_TIMEOUT_MS,
+      port: parsePort(address),
+      timeoutMs: REPLY_TIMEOUT_MS,
     });
-    const words = Object.entries(quorum).flatMap(([name, count]) => [name, String(count)]);
+    const args = Object.entries(quorum).flatMap(([name, count]) => [name, String(count)]);
     try {
-      if (words.length > 0) await client.command('CLIENT', 'QUORUM', ...words);
+      if (args.length > 0) await client.command('CLIENT', 'QUORUM', ...args);
     } catch (error) {
       client.close();
       throw error;
@@ -64,7 +64,7 @@ export class KeyClient {
     await this.#each(
       from,
       to,
-      (number) => ['SET', keyOf(number), valueOfKey(number, generation)],
+      (number) => ['SET', formatKey(number), valueOfKey(number, generation)],
       () => {},
     );
   }
@@ -75,7 +75,7 @@ export class KeyClient {
     await this.#each(
       from,
       to,
-      (number) => ['GET', keyOf(number)],
+      (number) => ['GET', formatKey(number)],
       (number, value) => {
         if (!(value instanceof Buffer) || !value.equals(valueOfKey(number, generation))) stale++;
       },

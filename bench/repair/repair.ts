@@ -13,12 +13,12 @@ import { waitFor } from '../support/wait.js';
 import {
   addCounters,
   areConverged,
-  countersOf,
-  metricOf,
-  metricsOf,
+  fetchCounters,
+  fetchMetrics,
+  parseMetric,
   type RepairCounters,
 } from './figures.js';
-import { KEY_AND_VALUE_BYTES, KeyClient, type KeyRange, keyOf, valueOfKey } from './key-client.js';
+import { formatKey, KEY_AND_VALUE_BYTES, KeyClient, type KeyRange, valueOfKey } from './key-client.js';
 
 /** The settings of a bucket about repair. */
 export interface RepairSwitches {
@@ -76,7 +76,7 @@ const BYTES_PER_RECORD = encodedRecordBytes();
 
 function encodedRecordBytes(): number {
   const encoder = new MutationEncoder();
-  encoder.add(0, keyOf(0), valueOfKey(0, 1), Number.MAX_SAFE_INTEGER, 0);
+  encoder.add(0, formatKey(0), valueOfKey(0, 1), Number.MAX_SAFE_INTEGER, 0);
   return encoder.take().bytes.length;
 }
 
@@ -111,7 +111,7 @@ async function withClient<T>(
 }
 
 /** Resolves when a node answers reads with `r` replicas. */
-async function waitUntilAnswers(address: string, r: number): Promise<void> {
+async function waitUntilReadable(address: string, r: number): Promise<void> {
   await waitFor(
     `${address} answers reads at r = ${r}`,
     RETURN_LIMIT_MS,
@@ -159,9 +159,9 @@ export async function measureRepair(
       withClient(first.resp, { w: 2 }, (client) => client.write({ from: 0, to: half }, 2)),
       withClient(second.resp, { w: 2 }, (client) => client.write({ from: half, to: keys }, 2)),
     ]);
-    const before = await countersOf([first, second]);
+    const before = await fetchCounters([first, second]);
     await cluster.revive(victim);
-    await waitUntilAnswers(victim.resp, 1);
+    await waitUntilReadable(victim.resp, 1);
     const converged = timeToConverge(cluster, limitMs);
 
     const staleShare = async (range: KeyRange): Promise<number> =>
@@ -169,7 +169,7 @@ export async function measureRepair(
       (range.to - range.from);
     const quarter = Math.floor(keys / 4);
     const staleAtOnce = await staleShare({ from: 0, to: quarter });
-    await waitUntilAnswers(first.resp, 3);
+    await waitUntilReadable(first.resp, 3);
     const staleAfter = async (r: number, range: KeyRange): Promise<number> => {
       await withClient(first.resp, { r }, (client) => client.countStale(range, 2));
       return await staleShare(range);
@@ -181,8 +181,8 @@ export async function measureRepair(
     // Hints count as delivered once they are acknowledged, slightly after the replicas are equal.
     if (convergedMs !== null)
       await waitFor('all hints are acknowledged', SETTLED_LIMIT_MS, async () => {
-        const kept = await Promise.all([first, second].map(metricsOf));
-        return kept.every((metrics) => metricOf(metrics, 'quoin_hint_bytes') === 0) ? true : undefined;
+        const kept = await Promise.all([first, second].map(fetchMetrics));
+        return kept.every((metrics) => parseMetric(metrics, 'quoin_hint_bytes') === 0) ? true : undefined;
       });
     return {
       mode: name,
@@ -194,7 +194,7 @@ export async function measureRepair(
       differingBytes: keys * KEY_AND_VALUE_BYTES,
       bytesPerRecord: BYTES_PER_RECORD,
       // The counters of the returned node begin with its restart.
-      counters: addCounters(await countersOf(cluster.nodes), before, -1),
+      counters: addCounters(await fetchCounters(cluster.nodes), before, -1),
     };
   });
 }

@@ -6,8 +6,8 @@
  */
 import { runLoad } from '../load/generator.js';
 import type { LoadOptions } from '../load/options.js';
-import { portOf, QuoinCluster } from '../support/quoin-cluster.js';
-import { speculativeReadsOf } from './figures.js';
+import { parsePort, QuoinCluster } from '../support/quoin-cluster.js';
+import { fetchSpeculativeReads } from './figures.js';
 
 const STOPPED_MS = 50;
 const PERIOD_MS = 200;
@@ -54,9 +54,9 @@ export async function measureSlowReplica(seconds: number): Promise<SlowReplicaFi
     const [first, second, slow] = cluster.nodes;
     if (first === undefined || second === undefined || slow === undefined)
       throw new Error('three nodes are needed');
-    const asked = [first, second];
+    const coordinators = [first, second];
     const load: LoadOptions = {
-      targets: asked.map(({ resp }) => ({ host: '127.0.0.1', port: portOf(resp) })),
+      targets: coordinators.map(({ resp }) => ({ host: '127.0.0.1', port: parsePort(resp) })),
       bucket: undefined,
       clients: CLIENTS,
       pipeline: 1,
@@ -74,7 +74,7 @@ export async function measureSlowReplica(seconds: number): Promise<SlowReplicaFi
     for (const { slowed, r } of RUNS) {
       await cluster.changeBucket('default', { r });
       const speculativeReads = async (): Promise<number> =>
-        (await Promise.all(asked.map(speculativeReadsOf))).reduce((sum, count) => sum + count);
+        (await Promise.all(coordinators.map(fetchSpeculativeReads))).reduce((sum, count) => sum + count);
       const before = await speculativeReads();
       const restore = slowed ? slowDown(slow.pid) : undefined;
       try {

@@ -4,7 +4,12 @@ import { encodeRequest, LoadConnection } from '../load/connection.js';
 import { QUOIN } from '../support/checkout.js';
 import { freeBasePort, quoinPortOffsets } from '../support/ports.js';
 import { startProcess } from '../support/processes.js';
-import { memoryOf, processorSeconds, startSingleNode, untilAnswer } from '../support/single-node.js';
+import {
+  processorSeconds,
+  readPrivateBytes,
+  startSingleNode,
+  waitUntilServing,
+} from '../support/single-node.js';
 import { temporaryDirectory } from '../support/temporary-directory.js';
 import { waitFor } from '../support/wait.js';
 
@@ -47,7 +52,7 @@ async function openConnections(port: number, count: number): Promise<LoadConnect
     await new Promise<void>((resolve, reject) => {
       LoadConnection.open('127.0.0.1', port, {
         onReply: (_tag, isError) => (isError ? reject(new Error('a connection was refused')) : resolve()),
-        onClose: (_unanswered, reason) => reject(new Error(reason)),
+        onClose: (_pending, reason) => reject(new Error(reason)),
       }).then((connection) => {
         connections.push(connection);
         connection.send(PING, [i]);
@@ -62,16 +67,16 @@ async function measureConnections({ connections: count, idleMs }: ScaleOptions):
   const node = await startSingleNode({ directory: directory.path, port, buckets: [DEFAULT_BUCKET] });
   let connections: LoadConnection[] = [];
   try {
-    await untilAnswer(port);
+    await waitUntilServing(port);
     const idleBefore = await idleShare(node.pid, idleMs);
-    const [bytes, seconds] = [memoryOf(node.pid), processorSeconds(node.pid)];
+    const [bytes, seconds] = [readPrivateBytes(node.pid), processorSeconds(node.pid)];
     connections = await openConnections(port, count);
     const usedSeconds = processorSeconds(node.pid) - seconds;
     const idleAfter = await idleShare(node.pid, idleMs);
     return {
       what: 'client connection',
       count,
-      bytesEach: (memoryOf(node.pid) - bytes) / count,
+      bytesEach: (readPrivateBytes(node.pid) - bytes) / count,
       microsecondsEach: (usedSeconds * 1e6) / count,
       idleShare: idleAfter - idleBefore,
     };
@@ -95,13 +100,13 @@ async function measureNodeWith(
     buckets: [DEFAULT_BUCKET, ...further],
   });
   try {
-    await untilAnswer(port);
+    await waitUntilServing(port);
     // The node becomes idle when all buckets have been opened.
     await waitFor('a node at rest', 120_000, async () =>
       (await idleShare(node.pid, 1000)) < 0.2 ? true : undefined,
     );
     const seconds = processorSeconds(node.pid);
-    return { idle: await idleShare(node.pid, idleMs), bytes: memoryOf(node.pid), seconds };
+    return { idle: await idleShare(node.pid, idleMs), bytes: readPrivateBytes(node.pid), seconds };
   } finally {
     await node.stop();
     await directory.remove();
@@ -135,7 +140,7 @@ async function simulate(nodes: number, steps: number): Promise<{ bytes: number; 
   while (isRunning) {
     try {
       seen.seconds = processorSeconds(simulator.pid);
-      const bytes = memoryOf(simulator.pid);
+      const bytes = readPrivateBytes(simulator.pid);
       // An ending process no longer reports any memory.
       if (bytes > seen.bytes) seen.bytes = bytes;
     } catch {

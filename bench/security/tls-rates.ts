@@ -12,7 +12,7 @@ import { summarize } from '../support/statistics.js';
 import { temporaryDirectory } from '../support/temporary-directory.js';
 
 const OPERATIONS = ['set', 'get'] as const;
-const WAYS = ['without TLS', 'with TLS'] as const;
+const VARIANTS = ['without TLS', 'with TLS'] as const;
 const WORKLOAD = { clients: 64, keys: 100_000, valueBytes: 64, mode: 'plain' } as const;
 /** With one request in each TLS record, and with many. */
 const PIPELINES = [1, 16] as const;
@@ -21,13 +21,13 @@ const READY_TIMEOUT_MS = 60_000;
 
 /** Requests per second, one value for each round. */
 export interface TlsRates {
-  readonly way: (typeof WAYS)[number];
+  readonly way: (typeof VARIANTS)[number];
   readonly operation: (typeof OPERATIONS)[number];
   readonly pipeline: number;
   readonly ratesPerSecond: number[];
 }
 
-interface Made {
+interface InitOutput {
   readonly ca: string;
   readonly url: string;
   readonly password: string;
@@ -42,32 +42,32 @@ export async function measureTlsRates(
 ): Promise<readonly TlsRates[]> {
   const directory = temporaryDirectory('quoin-bench-tls-');
   const port = await freeBasePort(quoinPortOffsets(1));
-  const quoin = (...words: string[]): string[] => [QUOIN, ...words];
+  const quoin = (...args: string[]): string[] => [QUOIN, ...args];
   const files = ['--dir', join(directory.path, 'cluster'), '--base-port', String(port)];
   const init = quoin('init', '--json', '--hosts', '127.0.0.1', ...files);
-  const { ca, url, password, nodes } = JSON.parse(await runProcess(process.execPath, init)) as Made;
+  const { ca, url, password, nodes } = JSON.parse(await runProcess(process.execPath, init)) as InitOutput;
   const start = quoin('start', '--config', nodes[0].configuration, '--set', 'security.tls.optional=true');
   const node = await startProcess(process.execPath, start);
   const figures = PIPELINES.flatMap((pipeline) =>
     OPERATIONS.flatMap((operation) =>
-      WAYS.map((way): TlsRates => ({ way, operation, pipeline, ratesPerSecond: [] })),
+      VARIANTS.map((way): TlsRates => ({ way, operation, pipeline, ratesPerSecond: [] })),
     ),
   );
-  const rateOf = async ({ way, operation, pipeline }: TlsRates): Promise<number> => {
+  const measureRate = async ({ way, operation, pipeline }: TlsRates): Promise<number> => {
     const tls = way === 'with TLS' ? ['--tls', '--cacert', ca] : [];
     const workload = { ...WORKLOAD, operation, pipeline, requests: requests * Math.ceil(pipeline / 4) };
-    const words = ['--user', 'admin', '-a', password, ...tls, ...redisBenchmarkArgs(port, workload)];
-    return parseRedisBenchmark(await runProcess('redis-benchmark', words)).ratePerSecond;
+    const args = ['--user', 'admin', '-a', password, ...tls, ...redisBenchmarkArgs(port, workload)];
+    return parseRedisBenchmark(await runProcess('redis-benchmark', args)).ratePerSecond;
   };
   try {
     await node.line((line) => line.includes(' ready: '), READY_TIMEOUT_MS);
     // The ports are open. This request waits until the node serves.
     const put = quoin('put', 'ready', 'yes', '--url', url, '--ca', ca, '--timeout', '60s');
     await runProcess(process.execPath, put, { environment: { QUOIN_PASSWORD: password } });
-    for (const figure of figures) await rateOf(figure);
+    for (const figure of figures) await measureRate(figure);
     for (let round = 1; round <= rounds; round++)
       for (const figure of figures) {
-        const rate = await rateOf(figure);
+        const rate = await measureRate(figure);
         const { way, operation, pipeline } = figure;
         say(
           `round ${round}/${rounds}  ${way.padEnd(11)}  ${operation} by ${pipeline}  ${Math.round(rate)}/s`,
@@ -101,7 +101,7 @@ export function tlsRatesTable(rates: readonly TlsRates[]): Table[] {
               `${operation.toUpperCase()}${pipeline === 1 ? '' : `, pipelined by ${pipeline}`}`,
           ),
         ],
-        ...WAYS.map((way) => [way, ...columns.map((column) => cell(way, column))]),
+        ...VARIANTS.map((way) => [way, ...columns.map((column) => cell(way, column))]),
       ],
     },
   ];

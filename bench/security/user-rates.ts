@@ -14,7 +14,7 @@ import type { Workload } from '../systems/system.js';
 const OPERATIONS = ['set', 'get'] as const;
 const WORKLOAD = { clients: 64, keys: 100_000, valueBytes: 64, mode: 'plain', pipeline: 16 } as const;
 /** Rules of the user with which clients log in; undefined: no login. */
-const WAYS = [
+const VARIANTS = [
   { name: 'no users', rules: undefined },
   { name: 'a user for all keys', rules: ['~*', '+@all'] },
   { name: 'a user for keys of three patterns', rules: ['~app:*', '~user:*', '~key:*', '+@all'] },
@@ -27,27 +27,27 @@ export interface UserRates {
   readonly ratesPerSecond: number[];
 }
 
-interface Place {
+interface Endpoint {
   readonly name: string;
   readonly port: number;
   readonly login: readonly string[];
 }
 
-async function placeIn(
+async function prepareEndpoint(
   cluster: QuoinCluster,
   name: string,
   rules: readonly string[] | undefined,
-): Promise<Place> {
+): Promise<Endpoint> {
   const port = cluster.respPorts()[0]!;
   if (rules === undefined) return { name, port, login: [] };
   const user = `user-${name.length}`;
   const password = randomBytes(16).toString('hex');
-  const words = ['acl', 'setuser', user, 'on', `>${password}`, ...rules];
-  await runProcess('redis-cli', ['-p', String(port), ...words]);
+  const args = ['acl', 'setuser', user, 'on', `>${password}`, ...rules];
+  await runProcess('redis-cli', ['-p', String(port), ...args]);
   return { name, port, login: ['--user', user, '-a', password] };
 }
 
-async function rateAt({ port, login }: Place, workload: Workload): Promise<number> {
+async function measureRate({ port, login }: Endpoint, workload: Workload): Promise<number> {
   const csv = await runProcess('redis-benchmark', [...login, ...redisBenchmarkArgs(port, workload)]);
   return parseRedisBenchmark(csv).ratePerSecond;
 }
@@ -62,17 +62,22 @@ export async function measureUserRates(
     await QuoinCluster.start({ nodes: 1, args: SPREAD_KEYS }),
   ];
   try {
-    const places: Place[] = [];
-    for (const { name, rules } of WAYS)
-      places.push(await placeIn(rules === undefined ? without : withUsers, name, rules));
-    for (const place of places)
-      for (const operation of OPERATIONS) await rateAt(place, { ...WORKLOAD, operation, requests });
-    const figures = places.flatMap((place) =>
-      OPERATIONS.map((operation) => ({ place, name: place.name, operation, ratesPerSecond: [] as number[] })),
+    const endpoints: Endpoint[] = [];
+    for (const { name, rules } of VARIANTS)
+      endpoints.push(await prepareEndpoint(rules === undefined ? without : withUsers, name, rules));
+    for (const endpoint of endpoints)
+      for (const operation of OPERATIONS) await measureRate(endpoint, { ...WORKLOAD, operation, requests });
+    const figures = endpoints.flatMap((endpoint) =>
+      OPERATIONS.map((operation) => ({
+        place: endpoint,
+        name: endpoint.name,
+        operation,
+        ratesPerSecond: [] as number[],
+      })),
     );
     for (let round = 1; round <= rounds; round++)
-      for (const { place, name, operation, ratesPerSecond } of figures) {
-        const rate = await rateAt(place, { ...WORKLOAD, operation, requests });
+      for (const { place: endpoint, name, operation, ratesPerSecond } of figures) {
+        const rate = await measureRate(endpoint, { ...WORKLOAD, operation, requests });
         say(`round ${round}/${rounds}  ${name.padEnd(34)}  ${operation}  ${Math.round(rate)}/s`);
         ratesPerSecond.push(rate);
       }
@@ -93,7 +98,7 @@ export function userRatesTable(rates: readonly UserRates[]): Table[] {
       title: 'Requests a second of one node, pipelined by 16, by who the clients are',
       rows: [
         ['', 'SET', 'GET'],
-        ...WAYS.map(({ name }) => [name, ...OPERATIONS.map((operation) => cell(name, operation))]),
+        ...VARIANTS.map(({ name }) => [name, ...OPERATIONS.map((operation) => cell(name, operation))]),
       ],
     },
   ];

@@ -6,7 +6,7 @@ import { loadNode, type NodeLoad, type NodeLoadSample } from './node-load.js';
 
 /** Returns whether the arguments are for this load, and not for the one over the Redis protocol. */
 export function isForOneNode(args: readonly string[]): boolean {
-  return args.some((word) => /^--address(=|$)/.test(word));
+  return args.some((arg) => /^--address(=|$)/.test(arg));
 }
 
 function usage(message: string, cause?: unknown): QuoinError {

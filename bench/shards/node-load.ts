@@ -26,15 +26,15 @@ export interface NodeLoadSample {
 const KEYS = 1_000_000;
 
 /** Resolves when the answer is complete. */
-function ask(agent: Agent, address: string, path: string): Promise<void> {
+function sendRequest(agent: Agent, address: string, path: string): Promise<void> {
   const { host, port } = splitAddress(address);
   return new Promise((resolve, reject) => {
-    const sent = request({ agent, host, port, path }, (answer) => {
-      answer.resume();
-      answer.once('error', reject);
-      answer.once('end', () => {
-        if (answer.statusCode === 200) resolve();
-        else reject(new Error(`${address} answers ${path} with status ${answer.statusCode}`));
+    const sent = request({ agent, host, port, path }, (response) => {
+      response.resume();
+      response.once('error', reject);
+      response.once('end', () => {
+        if (response.statusCode === 200) resolve();
+        else reject(new Error(`${address} answers ${path} with status ${response.statusCode}`));
       });
     });
     sent.once('error', reject);
@@ -52,22 +52,22 @@ async function measure(
   const work = async (): Promise<void> => {
     for (let done = 0; done < operations; done++) {
       const key = `key-${randomInt(KEYS)}`;
-      const begun = performance.now();
-      await ask(
+      const startedAtMs = performance.now();
+      await sendRequest(
         agent,
         address,
         operation === 'write' ? `/put?key=${key}&value=value-${key}` : `/get?key=${key}`,
       );
-      totalMs += performance.now() - begun;
+      totalMs += performance.now() - startedAtMs;
     }
   };
-  const begun = performance.now();
+  const startedAtMs = performance.now();
   try {
     await Promise.all(Array.from({ length: workers }, work));
   } finally {
     agent.destroy();
   }
-  const seconds = (performance.now() - begun) / 1000;
+  const seconds = (performance.now() - startedAtMs) / 1000;
   const all = workers * operations;
   return { operation, workers, operations, meanMs: totalMs / all, ratePerSecond: all / seconds };
 }

@@ -8,8 +8,8 @@ import {
   type Contender,
   type Load,
   measureInRounds,
-  paceByCount,
   type Rates,
+  sizeRunsByRate,
   tabulateRatios,
 } from '../compare/rounds.js';
 import type { CompareOptions } from '../compare/types.js';
@@ -40,9 +40,9 @@ function createLoads(running: RunningSystem, keys: number): Load[] {
         await send('set', FIRST_REQUESTS);
         await send('set', keys);
       },
-      run: paceByCount(FIRST_REQUESTS, (count) => send('set', count)),
+      run: sizeRunsByRate(FIRST_REQUESTS, (count) => send('set', count)),
     },
-    { name: 'GET', run: paceByCount(FIRST_REQUESTS, (count) => send('get', count)) },
+    { name: 'GET', run: sizeRunsByRate(FIRST_REQUESTS, (count) => send('get', count)) },
   ];
 }
 

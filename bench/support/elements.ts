@@ -59,7 +59,7 @@ export async function fillTo(port: number, type: DataType, key: string, size: nu
       while (next < size) {
         const length = Math.min(size - next, BATCH_ELEMENTS);
         const numbers = Array.from({ length }, () => formatNumber(next++));
-        await Promise.all(filling.add(key, numbers).map((words) => client.command(...words)));
+        await Promise.all(filling.add(key, numbers).map((args) => client.command(...args)));
       }
     };
     await Promise.all(Array.from({ length: BATCHES_IN_FLIGHT }, sendRest));

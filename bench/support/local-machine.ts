@@ -1,6 +1,6 @@
 /** Clusters of benchmarks: on machines with supervisors, or on this one, where a supervisor is started for them. */
 import { parseAddress } from '../../src/base/address.js';
-import { NOBODY } from '../../src/client/transport/login.js';
+import { ANONYMOUS_LOGIN } from '../../src/client/transport/login.js';
 import { MachineCluster, type Machines, type PlannedNode } from '../load/machine-cluster.js';
 import { QUOIN } from './checkout.js';
 import { freeBasePort, quoinPortOffsets } from './ports.js';
@@ -20,8 +20,8 @@ async function startLocalMachine(
 ): Promise<LocalMachine> {
   const basePort = await freeBasePort(quoinPortOffsets(nodes));
   const directory = temporaryDirectory('quoin-bench-machine-');
-  const words = [QUOIN, 'supervisor', '--listen', '127.0.0.1:0', '--dir', directory.path, '--json'];
-  const supervisor = await startProcess(process.execPath, words, { environment });
+  const args = [QUOIN, 'supervisor', '--listen', '127.0.0.1:0', '--dir', directory.path, '--json'];
+  const supervisor = await startProcess(process.execPath, args, { environment });
   const stop = async (): Promise<void> => {
     await supervisor.stop();
     await directory.remove();
@@ -29,7 +29,7 @@ async function startLocalMachine(
   try {
     const line = await supervisor.line((text) => text.startsWith('{"ready":true'), START_TIMEOUT_MS);
     const { grpc } = JSON.parse(line) as { readonly grpc: string };
-    return { supervisors: [parseAddress(grpc)!], login: NOBODY, basePort, stop };
+    return { supervisors: [parseAddress(grpc)!], login: ANONYMOUS_LOGIN, basePort, stop };
   } catch (error) {
     await stop();
     throw error;

@@ -35,39 +35,41 @@ export function plot({ title, x, ticks, lines }: Plot): string {
   const [least, most] = [xs[0]!, xs.at(-1)!];
   const top = roundedUp(Math.max(...points.map(([, value, margin = 0]) => value + margin)));
   // Bars are centered on their label's section of the axis.
-  const xOf = (at: number): number =>
+  const scaleX = (at: number): number =>
     LEFT +
     (ticks === undefined ? (at - least) / (most - least) : (at + 0.5) / ticks.length) *
       (WIDTH - LEFT - RIGHT);
-  const yOf = (value: number): number => HEIGHT - BOTTOM - (value / top) * (HEIGHT - TOP - BOTTOM);
-  const text = (left: number, down: number, words: string | number, more = ''): string =>
-    `<text x="${left.toFixed(1)}" y="${down.toFixed(1)}" ${more}>${words}</text>`;
+  const scaleY = (value: number): number => HEIGHT - BOTTOM - (value / top) * (HEIGHT - TOP - BOTTOM);
+  const text = (left: number, down: number, content: string | number, more = ''): string =>
+    `<text x="${left.toFixed(1)}" y="${down.toFixed(1)}" ${more}>${content}</text>`;
   const grid = Array.from({ length: STEPS_Y + 1 }, (_, step) => {
     const value = (top * step) / STEPS_Y;
-    const down = yOf(value).toFixed(1);
-    return `<path d="M${LEFT} ${down}H${WIDTH - RIGHT}" stroke="#8888" />${text(LEFT - 8, yOf(value) + 4, value, 'text-anchor="end"')}`;
+    const down = scaleY(value).toFixed(1);
+    return `<path d="M${LEFT} ${down}H${WIDTH - RIGHT}" stroke="#8888" />${text(LEFT - 8, scaleY(value) + 4, value, 'text-anchor="end"')}`;
   });
   const marks = xs.map((at) =>
-    text(xOf(at), HEIGHT - BOTTOM + 20, ticks?.[at] ?? at, 'text-anchor="middle"'),
+    text(scaleX(at), HEIGHT - BOTTOM + 20, ticks?.[at] ?? at, 'text-anchor="middle"'),
   );
   const barWidth = (WIDTH - LEFT - RIGHT) / xs.length / (lines.length + 1);
   const whisker = (middle: number, [, value, margin = 0]: Point): string =>
     margin > 0
-      ? `<path d="M${middle.toFixed(1)} ${yOf(value + margin).toFixed(1)}V${yOf(Math.max(0, value - margin)).toFixed(1)}" stroke="#888" />`
+      ? `<path d="M${middle.toFixed(1)} ${scaleY(value + margin).toFixed(1)}V${scaleY(Math.max(0, value - margin)).toFixed(1)}" stroke="#888" />`
       : '';
   const bar = (point: Point, rank: number, colour: string): string => {
     const [at, value] = point;
-    const left = xOf(at) + (rank - lines.length / 2) * barWidth;
-    return `<rect x="${left.toFixed(1)}" y="${yOf(value).toFixed(1)}" width="${(barWidth - 2).toFixed(1)}" height="${(yOf(0) - yOf(value)).toFixed(1)}" fill="${colour}" />${whisker(left + (barWidth - 2) / 2, point)}`;
+    const left = scaleX(at) + (rank - lines.length / 2) * barWidth;
+    return `<rect x="${left.toFixed(1)}" y="${scaleY(value).toFixed(1)}" width="${(barWidth - 2).toFixed(1)}" height="${(scaleY(0) - scaleY(value)).toFixed(1)}" fill="${colour}" />${whisker(left + (barWidth - 2) / 2, point)}`;
   };
   const curves = lines.map((line, rank) => {
     const colour = COLOURS[rank % COLOURS.length]!;
     const label = text(WIDTH - RIGHT + 16, TOP + 16 + rank * 20, line.name, `fill="${colour}"`);
     if (ticks !== undefined) return label + line.points.map((point) => bar(point, rank, colour)).join('');
-    const path = line.points.map(([at, value]) => `${xOf(at).toFixed(1)} ${yOf(value).toFixed(1)}`).join('L');
+    const path = line.points
+      .map(([at, value]) => `${scaleX(at).toFixed(1)} ${scaleY(value).toFixed(1)}`)
+      .join('L');
     const dots = line.points.map(
       (point) =>
-        `${whisker(xOf(point[0]), point)}<circle cx="${xOf(point[0]).toFixed(1)}" cy="${yOf(point[1]).toFixed(1)}" r="3" fill="${colour}" />`,
+        `${whisker(scaleX(point[0]), point)}<circle cx="${scaleX(point[0]).toFixed(1)}" cy="${scaleY(point[1]).toFixed(1)}" r="3" fill="${colour}" />`,
     );
     const dashes = line.isDashed === true ? 'stroke-dasharray="6 6"' : '';
     return `<path d="M${path}" fill="none" stroke="${colour}" stroke-width="2" ${dashes} />${dots.join('')}${label}`;

@@ -39,7 +39,7 @@ function listenToSignals(): void {
   }
 }
 
-function neverLeaveBehind(child: ChildProcess): void {
+function trackChild(child: ChildProcess): void {
   listenToSignals();
   running.add(child);
   child.once('exit', () => running.delete(child));
@@ -95,7 +95,7 @@ export async function startProcess(
   child.stderr.setEncoding('utf8').on('data', keep);
   // If the program ends during a write, its exit event reports that.
   child.stdin.on('error', () => {});
-  neverLeaveBehind(child);
+  trackChild(child);
   const exited = new Promise<number | null>((resolve) => {
     child.once('exit', resolve);
   });
@@ -166,6 +166,6 @@ export async function runProcess(
     maxBuffer: 256 * 1024 * 1024,
     env: { ...process.env, ...options.environment },
   });
-  neverLeaveBehind(execution.child);
+  trackChild(execution.child);
   return (await execution).stdout;
 }

@@ -7,7 +7,7 @@ import { QUOIN } from './checkout.js';
 import { freeBasePort, quoinPortOffsets } from './ports.js';
 import { type RunningProcess, startProcess } from './processes.js';
 import type { SlotRange } from './redis-cli.js';
-import { answersPing, clusterSlots, infoField } from './redis-cli.js';
+import { clusterSlots, infoField, respondsToPing } from './redis-cli.js';
 import { waitFor } from './wait.js';
 
 /** Options of `quoin up`: the keys of the bucket `default` are in all groups, and not together in one. */
@@ -40,7 +40,7 @@ export interface ClusterOptions {
   readonly readyTimeoutMs?: number;
 }
 
-export const portOf = (hostAndPort: string): number =>
+export const parsePort = (hostAndPort: string): number =>
   Number(hostAndPort.slice(hostAndPort.lastIndexOf(':') + 1));
 
 function parseReadyLine(line: string): ClusterNode[] {
@@ -97,7 +97,7 @@ export class QuoinCluster {
   }
 
   respPorts(): number[] {
-    return this.nodes.map((node) => portOf(node.resp));
+    return this.nodes.map((node) => parsePort(node.resp));
   }
 
   /** Sends a signal to the original process of a node (SIGKILL, SIGSTOP, SIGCONT, ...). */
@@ -133,12 +133,12 @@ export class QuoinCluster {
 
   /** Changes options of a bucket. Resolves when every node uses them. */
   async changeBucket(name: string, changes: Readonly<Record<string, unknown>>): Promise<void> {
-    const answer = await fetch(`http://${this.nodes[0]!.http}/v1/buckets/${name}`, {
+    const response = await fetch(`http://${this.nodes[0]!.http}/v1/buckets/${name}`, {
       method: 'PATCH',
       headers: { 'content-type': 'application/json' },
       body: JSON.stringify(changes),
     });
-    if (!answer.ok) throw new Error(`bucket ${name} could not be changed: ${await answer.text()}`);
+    if (!response.ok) throw new Error(`bucket ${name} could not be changed: ${await response.text()}`);
     await waitFor(`every node knows the changed bucket ${name}`, CHANGE_TIMEOUT_MS, async () => {
       for (const { http } of this.nodes) {
         const shown = (await (await fetch(`http://${http}/v1/buckets/${name}`)).json()) as Readonly<
@@ -155,7 +155,7 @@ export class QuoinCluster {
     let lastError: unknown;
     for (const node of viaId === undefined ? this.nodes : [this.node(viaId)]) {
       try {
-        return await clusterSlots(portOf(node.resp));
+        return await clusterSlots(parsePort(node.resp));
       } catch (error) {
         lastError = error;
       }
@@ -166,7 +166,7 @@ export class QuoinCluster {
   /** Returns the node that leads a slot, as reported by another node; undefined while there is none. */
   async leaderOfSlot(slot: number, viaId?: string): Promise<ClusterNode | undefined> {
     const range = (await this.slots(viaId)).find(({ first, last }) => first <= slot && slot <= last);
-    return range && this.nodes.find((node) => portOf(node.resp) === portOf(range.leader));
+    return range && this.nodes.find((node) => parsePort(node.resp) === parsePort(range.leader));
   }
 
   /** Returns the Redis port of the leader of `default`, if its keys live together: all slots then name that leader. */
@@ -174,30 +174,30 @@ export class QuoinCluster {
     const leader = await waitFor('a leader of the bucket default', CHANGE_TIMEOUT_MS, () =>
       this.leaderOfSlot(0),
     );
-    return portOf(leader.resp);
+    return parsePort(leader.resp);
   }
 
   /** Returns the process that serves a node's port at present, which differs from the first one after a restart. */
-  async pidOf(node: ClusterNode): Promise<number> {
-    const pid = Number(await infoField(portOf(node.resp), 'server', 'process_id'));
+  async fetchPid(node: ClusterNode): Promise<number> {
+    const pid = Number(await infoField(parsePort(node.resp), 'server', 'process_id'));
     if (!Number.isSafeInteger(pid) || pid <= 1)
       throw new Error(`node ${node.id} does not tell its process_id`);
     return pid;
   }
 
   /** Resolves when every node answers and reports leaders for all slots. */
-  async waitUntilWhole(timeoutMs = 60_000): Promise<void> {
+  async waitUntilHealthy(timeoutMs = 60_000): Promise<void> {
     await waitFor('every node answers and knows a leader for each slot', timeoutMs, async () => {
       for (const node of this.nodes) {
-        if (!(await answersPing(portOf(node.resp)))) return undefined;
+        if (!(await respondsToPing(parsePort(node.resp)))) return undefined;
         const covered = (await this.slots(node.id)).reduce(
           (sum, { first, last }) => sum + last - first + 1,
           0,
         );
         if (covered !== 16384) return undefined;
         // A known leader is not enough: a write through each node must succeed too.
-        const answer = await fetch(`http://${node.http}/readyz`, { signal: AbortSignal.timeout(5000) });
-        if (answer.status !== 200) return undefined;
+        const response = await fetch(`http://${node.http}/readyz`, { signal: AbortSignal.timeout(5000) });
+        if (response.status !== 200) return undefined;
       }
       return true;
     });

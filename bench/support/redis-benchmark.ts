@@ -24,7 +24,7 @@ export function redisBenchmarkArgs(
 }
 
 /** redis-benchmark puts a number and, in cluster mode, the hash tag of a slot into the key. */
-function keyOf({ keys, mode }: Workload): string {
+function formatKey({ keys, mode }: Workload): string {
   if (keys === 1) return HOT_KEY;
   return mode === 'routed' ? 'limit:{tag}:__rand_int__' : 'limit:__rand_int__';
 }
@@ -32,14 +32,14 @@ function keyOf({ keys, mode }: Workload): string {
 /** Parses the CSV output: a line with headings, and one line for each test. In cluster mode there is other text around them. */
 export function parseRedisBenchmark(csv: string): Sample {
   const lines = csv.split(/\r?\n/);
-  const head = lines.findIndex((line) => line.startsWith('"test","rps"'));
-  const names = lines[head]?.split(',').map((cell) => cell.replaceAll('"', ''));
+  const headerIndex = lines.findIndex((line) => line.startsWith('"test","rps"'));
+  const names = lines[headerIndex]?.split(',').map((cell) => cell.replaceAll('"', ''));
   const row = lines
-    .slice(head + 1)
+    .slice(headerIndex + 1)
     .find((line) => /^"[^"]+","[0-9.]+"/.test(line))
     ?.split(',')
     .map((cell) => Number(cell.replaceAll('"', '')));
-  if (head < 0 || names === undefined || row === undefined)
+  if (headerIndex < 0 || names === undefined || row === undefined)
     throw new Error(`redis-benchmark printed no figures:\n${csv}`);
   const column = (name: string): number => row[names.indexOf(name)] ?? Number.NaN;
   return {
@@ -50,7 +50,7 @@ export function parseRedisBenchmark(csv: string): Sample {
 }
 
 export async function redisBenchmark(port: number, workload: Workload): Promise<Sample> {
-  const command = workload.operation === 'script' ? (await loadLimiterScript(port))(keyOf(workload)) : [];
+  const command = workload.operation === 'script' ? (await loadLimiterScript(port))(formatKey(workload)) : [];
   const args = redisBenchmarkArgs(port, workload, command);
   return parseRedisBenchmark(await runProcess('redis-benchmark', args));
 }

@@ -11,12 +11,12 @@ export interface SlotRange {
 }
 
 export async function redisCli(port: number, ...args: string[]): Promise<string> {
-  const answer = await runProcess('redis-cli', ['-p', String(port), ...args], { timeoutMs: 10_000 });
-  return answer.trimEnd();
+  const response = await runProcess('redis-cli', ['-p', String(port), ...args], { timeoutMs: 10_000 });
+  return response.trimEnd();
 }
 
 /** Returns whether the server answers PING. */
-export async function answersPing(port: number): Promise<boolean> {
+export async function respondsToPing(port: number): Promise<boolean> {
   try {
     return (await redisCli(port, 'PING')) === 'PONG';
   } catch {
@@ -31,11 +31,11 @@ const address = (node: unknown): string => {
 
 /** Returns `CLUSTER SLOTS` as one server reports it. */
 export async function clusterSlots(port: number): Promise<SlotRange[]> {
-  const answer = await redisCli(port, '--json', 'CLUSTER', 'SLOTS');
-  const parsed: unknown = JSON.parse(answer);
-  if (!Array.isArray(parsed)) throw new Error(`CLUSTER SLOTS answered ${answer}`);
+  const response = await redisCli(port, '--json', 'CLUSTER', 'SLOTS');
+  const parsed: unknown = JSON.parse(response);
+  if (!Array.isArray(parsed)) throw new Error(`CLUSTER SLOTS answered ${response}`);
   return parsed.map((range: unknown) => {
-    if (!Array.isArray(range)) throw new Error(`CLUSTER SLOTS answered ${answer}`);
+    if (!Array.isArray(range)) throw new Error(`CLUSTER SLOTS answered ${response}`);
     const [first, last, leader, ...replicas] = range as unknown[];
     return {
       first: Number(first),
@@ -48,8 +48,8 @@ export async function clusterSlots(port: number): Promise<SlotRange[]> {
 
 /** Returns one field of `INFO`. */
 export async function infoField(port: number, section: string, field: string): Promise<string | undefined> {
-  const answer = await redisCli(port, 'INFO', section);
-  for (const line of answer.split(/\r?\n/))
+  const response = await redisCli(port, 'INFO', section);
+  for (const line of response.split(/\r?\n/))
     if (line.startsWith(`${field}:`)) return line.slice(field.length + 1);
   return undefined;
 }

@@ -1,12 +1,12 @@
 /** Waits for a server to finish its background work, and measures its files. */
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { memoryOf } from './single-node.js';
+import { readPrivateBytes } from './single-node.js';
 import { waitFor } from './wait.js';
 
 const TIMEOUT_MS = 600_000;
 /** An idle node returns memory in two steps, ten seconds apart. */
-const QUIET_LOOKS = 4;
+const IDLE_CHECKS = 4;
 
 /** Sparse parts of files do not count. */
 export function sumFileBytes(directory: string): number {
@@ -24,10 +24,10 @@ export async function waitUntilIdle(directory: string, pid: number, restMs: numb
     'a node that rests',
     TIMEOUT_MS,
     () => {
-      const now = `${sumFileBytes(directory)} ${Math.round(memoryOf(pid) / 2 ** 24)}`;
+      const now = `${sumFileBytes(directory)} ${Math.round(readPrivateBytes(pid) / 2 ** 24)}`;
       same = now === before ? same + 1 : 0;
       before = now;
-      return same >= QUIET_LOOKS ? true : undefined;
+      return same >= IDLE_CHECKS ? true : undefined;
     },
     restMs,
   );

@@ -2,14 +2,14 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { stringify } from 'yaml';
-import { environmentOfNode, NODE_FLAGS } from '../../src/cli/up/node-process.js';
+import { buildNodeEnvironment, NODE_FLAGS } from '../../src/cli/up/node-process.js';
 import { RespClient } from '../../src/client/transport/resp-client.js';
 import { QUOIN } from './checkout.js';
 import { type RunningProcess, startProcess } from './processes.js';
 import { waitFor } from './wait.js';
 
 const CLOCK_TICKS_A_SECOND = 100;
-const PATIENCE_MS = 600_000;
+const TIMEOUT_MS = 600_000;
 
 export interface SingleNodeOptions {
   /** Directory for the configuration, and also for the data unless `dataDirectory` is given. */
@@ -36,16 +36,16 @@ export function startSingleNode(options: SingleNodeOptions): Promise<RunningProc
       buckets,
     }),
   );
-  const environment = environmentOfNode() as Record<string, string>;
+  const environment = buildNodeEnvironment() as Record<string, string>;
   return startProcess(process.execPath, [...NODE_FLAGS, ...flags, QUOIN, 'start', '--config', path], {
     environment,
   });
 }
 
 /** Resolves when the node answers a read. */
-export async function untilAnswer(port: number): Promise<void> {
-  await waitFor(`an answer on port ${port}`, PATIENCE_MS, async () => {
-    const client = await RespClient.connect({ host: '127.0.0.1', port, timeoutMs: PATIENCE_MS });
+export async function waitUntilServing(port: number): Promise<void> {
+  await waitFor(`an answer on port ${port}`, TIMEOUT_MS, async () => {
+    const client = await RespClient.connect({ host: '127.0.0.1', port, timeoutMs: TIMEOUT_MS });
     try {
       await client.command('GET', 'key');
       return true;
@@ -67,7 +67,7 @@ function readStatusBytes(pid: number, field: string): number {
 }
 
 /** Returns the private memory of a process. */
-export const memoryOf = (pid: number): number => readStatusBytes(pid, 'RssAnon');
+export const readPrivateBytes = (pid: number): number => readStatusBytes(pid, 'RssAnon');
 
 /** Returns the private memory of a process together with the pages of files that it has mapped. */
 export const readResidentBytes = (pid: number): number => readStatusBytes(pid, 'VmRSS');

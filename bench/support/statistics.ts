@@ -36,7 +36,7 @@ export function summarize(samples: readonly number[]): Summary {
 const STUDENT = [12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262, 2.228];
 
 /** Returns the quantile from the table, or an approximation beyond it. */
-const studentOf = (freedom: number): number => STUDENT[freedom - 1] ?? 1.96 + 2.5 / freedom;
+const getStudentQuantile = (freedom: number): number => STUDENT[freedom - 1] ?? 1.96 + 2.5 / freedom;
 
 export interface Estimate {
   readonly mean: number;
@@ -48,5 +48,5 @@ export function estimate(samples: readonly number[]): Estimate {
   const count = samples.length;
   const mean = samples.reduce((sum, sample) => sum + sample, 0) / count;
   const variance = samples.reduce((sum, sample) => sum + (sample - mean) ** 2, 0) / (count - 1);
-  return { mean, margin: studentOf(count - 1) * Math.sqrt(variance / count) };
+  return { mean, margin: getStudentQuantile(count - 1) * Math.sqrt(variance / count) };
 }

@@ -4,9 +4,9 @@ import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-const present = new Set<string>();
+const directories = new Set<string>();
 process.on('exit', () => {
-  for (const path of present) rmSync(path, { recursive: true, force: true });
+  for (const path of directories) rmSync(path, { recursive: true, force: true });
 });
 
 export interface TemporaryDirectory {
@@ -17,12 +17,12 @@ export interface TemporaryDirectory {
 
 export function temporaryDirectory(prefix: string): TemporaryDirectory {
   const path = mkdtempSync(join(tmpdir(), prefix));
-  present.add(path);
+  directories.add(path);
   return {
     path,
     remove: async () => {
       await rm(path, { recursive: true, force: true });
-      present.delete(path);
+      directories.delete(path);
     },
   };
 }

@@ -9,7 +9,7 @@ const MAX_PAUSE_MS = 1000;
 export async function waitFor<T>(
   what: string,
   timeoutMs: number,
-  ask: () => Promise<T | undefined> | T | undefined,
+  poll: () => Promise<T | undefined> | T | undefined,
   pauseMs = 20,
 ): Promise<T> {
   const deadline = performance.now() + timeoutMs;
@@ -17,8 +17,8 @@ export async function waitFor<T>(
   for (;;) {
     const requestedAtMs = performance.now();
     try {
-      const answer = await ask();
-      if (answer !== undefined) return answer;
+      const result = await poll();
+      if (result !== undefined) return result;
     } catch (error) {
       lastError = error;
     }

@@ -31,7 +31,7 @@ export class EtcdCluster {
     const cluster = new EtcdCluster(temporaryDirectory('quoin-bench-etcd-'), basePort);
     try {
       for (let index = 0; index < NODES; index++) await cluster.startNode(index);
-      await cluster.waitUntilWhole();
+      await cluster.waitUntilHealthy();
     } catch (error) {
       await cluster.stop();
       throw error;
@@ -58,11 +58,11 @@ export class EtcdCluster {
   }
 
   /** Resolves when every member reports that it is healthy, which means that it knows a leader and can read. */
-  async waitUntilWhole(): Promise<void> {
+  async waitUntilHealthy(): Promise<void> {
     for (const endpoint of this.endpoints)
       await waitFor(`etcd on ${endpoint} is healthy`, START_TIMEOUT_MS, async () => {
-        const answer = await fetch(`http://${endpoint}/health`, { signal: AbortSignal.timeout(2000) });
-        return answer.ok && (await answer.text()).includes('true') ? true : undefined;
+        const response = await fetch(`http://${endpoint}/health`, { signal: AbortSignal.timeout(2000) });
+        return response.ok && (await response.text()).includes('true') ? true : undefined;
       });
   }
 
@@ -70,12 +70,12 @@ export class EtcdCluster {
   async leader(): Promise<number> {
     return await waitFor('an etcd leader', START_TIMEOUT_MS, async () => {
       for (let index = 0; index < NODES; index++) {
-        const answer = await fetch(`http://${this.endpoints[index]}/v3/maintenance/status`, {
+        const response = await fetch(`http://${this.endpoints[index]}/v3/maintenance/status`, {
           method: 'POST',
           body: '{}',
           signal: AbortSignal.timeout(2000),
         });
-        const status = (await answer.json()) as { header?: { member_id?: string }; leader?: string };
+        const status = (await response.json()) as { header?: { member_id?: string }; leader?: string };
         if (status.leader !== undefined && status.leader === status.header?.member_id) return index;
       }
       return undefined;

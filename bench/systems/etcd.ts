@@ -6,16 +6,16 @@ import { runProcess } from '../support/processes.js';
 import { buildEtcdLoad, EtcdCluster } from './etcd-cluster.js';
 import type { Sample, System, Workload } from './system.js';
 
-interface Way {
+interface ClientSetup {
   readonly endpoints: string;
   readonly connections: number;
 }
 
 const TRIAL_REQUESTS = 20_000;
 
-async function load(program: string, way: Way, workload: Workload): Promise<Sample> {
+async function load(program: string, setup: ClientSetup, workload: Workload): Promise<Sample> {
   const output = await runProcess(program, [
-    ...['-endpoints', way.endpoints, '-connections', String(way.connections)],
+    ...['-endpoints', setup.endpoints, '-connections', String(setup.connections)],
     ...['-operation', workload.operation === 'set' ? 'put' : 'get', '-clients', String(workload.clients)],
     ...['-requests', String(workload.requests), '-keys', String(workload.keys)],
     ...['-value-bytes', String(workload.valueBytes)],
@@ -34,27 +34,27 @@ export const etcd: System = {
     const program = await buildEtcdLoad();
     const cluster = await EtcdCluster.start();
     const leader = cluster.endpoints[await cluster.leader()]!;
-    const ways: Way[] = [leader, cluster.endpoints.join(',')].flatMap((endpoints) =>
+    const setups: ClientSetup[] = [leader, cluster.endpoints.join(',')].flatMap((endpoints) =>
       [6, 24, 96].map((connections) => ({ endpoints, connections })),
     );
-    const best = new Map<Workload['operation'], Way>();
+    const best = new Map<Workload['operation'], ClientSetup>();
     return {
       run: async (workload) => {
         // The API of etcd has no pipelines of single requests, and its clients always know all members.
         if (workload.pipeline > 1 || workload.mode === 'plain') return undefined;
-        let way = best.get(workload.operation);
-        if (way === undefined) {
+        let setup = best.get(workload.operation);
+        if (setup === undefined) {
           let bestRate = 0;
-          for (const candidate of ways) {
+          for (const candidate of setups) {
             const requests = Math.min(TRIAL_REQUESTS, workload.requests);
             const { ratePerSecond } = await load(program, candidate, { ...workload, requests });
             if (ratePerSecond <= bestRate) continue;
             bestRate = ratePerSecond;
-            way = candidate;
+            setup = candidate;
           }
-          best.set(workload.operation, way!);
+          best.set(workload.operation, setup!);
         }
-        return await load(program, way!, workload);
+        return await load(program, setup!, workload);
       },
       stop: () => cluster.stop(),
     };

@@ -5,15 +5,15 @@
 import { connect, type Socket } from 'node:net';
 
 /** Called with the payload, or with the status when the server rejects the request. */
-type Answer = (payload: Buffer, refusal: string | undefined) => void;
+type ReplyHandler = (payload: Buffer, rejection: string | undefined) => void;
 
-const ANSWER_TIMEOUT_MS = 2000;
+const REPLY_TIMEOUT_MS = 2000;
 const LINE_END = Buffer.from('\r\n');
 
 export class NatsClient {
   readonly #socket: Socket;
   readonly #inbox = `_INBOX.${process.hrtime.bigint()}`;
-  readonly #answers = new Map<number, Answer>();
+  readonly #handlers = new Map<number, ReplyHandler>();
   #requests = 0;
   #pending = Buffer.alloc(0);
 
@@ -46,9 +46,9 @@ export class NatsClient {
     });
   }
 
-  send(subject: string, payload: Buffer | string, answer: Answer): void {
+  send(subject: string, payload: Buffer | string, reply: ReplyHandler): void {
     const number = ++this.#requests;
-    this.#answers.set(number, answer);
+    this.#handlers.set(number, reply);
     const length = Buffer.byteLength(payload);
     // One write to the socket for the three parts.
     this.#socket.cork();
@@ -61,9 +61,9 @@ export class NatsClient {
   /** Resolves with the payload as JSON. Servers that have no leader yet do not answer. */
   request(subject: string, payload: object): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      setTimeout(() => reject(new Error(`no answer from ${subject}`)), ANSWER_TIMEOUT_MS).unref();
-      this.send(subject, JSON.stringify(payload), (answer, refusal) =>
-        refusal === undefined ? resolve(JSON.parse(answer.toString())) : reject(new Error(refusal)),
+      setTimeout(() => reject(new Error(`no answer from ${subject}`)), REPLY_TIMEOUT_MS).unref();
+      this.send(subject, JSON.stringify(payload), (reply, rejection) =>
+        rejection === undefined ? resolve(JSON.parse(reply.toString())) : reject(new Error(rejection)),
       );
     });
   }
@@ -73,9 +73,9 @@ export class NatsClient {
   }
 
   #fail(reason: string): void {
-    const answers = [...this.#answers.values()];
-    this.#answers.clear();
-    for (const answer of answers) answer(Buffer.alloc(0), reason);
+    const handlers = [...this.#handlers.values()];
+    this.#handlers.clear();
+    for (const reply of handlers) reply(Buffer.alloc(0), reason);
   }
 
   #receive(chunk: Buffer): void {
@@ -83,26 +83,26 @@ export class NatsClient {
     for (;;) {
       const lineEnd = rest.indexOf(LINE_END);
       if (lineEnd < 0) break;
-      const [operation, subject = '', ...words] = rest.toString('latin1', 0, lineEnd).split(' ');
+      const [operation, subject = '', ...args] = rest.toString('latin1', 0, lineEnd).split(' ');
       let next = lineEnd + LINE_END.length;
       if (operation === 'MSG' || operation === 'HMSG') {
-        const end = next + Number(words.at(-1));
+        const end = next + Number(args.at(-1));
         if (rest.length < end + LINE_END.length) break;
-        const headerEnd = operation === 'HMSG' ? next + Number(words.at(-2)) : next;
-        this.#answered(subject, rest.toString('latin1', next, headerEnd), rest.subarray(headerEnd, end));
+        const headerEnd = operation === 'HMSG' ? next + Number(args.at(-2)) : next;
+        this.#dispatchReply(subject, rest.toString('latin1', next, headerEnd), rest.subarray(headerEnd, end));
         next = end + LINE_END.length;
       } else if (operation === 'PING') this.#socket.write('PONG\r\n');
-      else if (operation === '-ERR') this.#fail(words.join(' '));
+      else if (operation === '-ERR') this.#fail(args.join(' '));
       rest = rest.subarray(next);
     }
     this.#pending = Buffer.from(rest);
   }
 
-  #answered(subject: string, header: string, payload: Buffer): void {
+  #dispatchReply(subject: string, header: string, payload: Buffer): void {
     const number = Number(subject.slice(subject.lastIndexOf('.') + 1));
-    const answer = this.#answers.get(number);
-    this.#answers.delete(number);
+    const reply = this.#handlers.get(number);
+    this.#handlers.delete(number);
     // A rejection is a header with a status, as in `NATS/1.0 503`.
-    answer?.(payload, /^NATS\/1\.0 (\d{3}.*)/.exec(header)?.[1]);
+    reply?.(payload, /^NATS\/1\.0 (\d{3}.*)/.exec(header)?.[1]);
   }
 }

@@ -39,22 +39,22 @@ async function load(clients: readonly NatsClient[], workload: Workload): Promise
   let sent = 0;
   const started = performance.now();
   await new Promise<void>((resolve, reject) => {
-    let answered = 0;
+    let completed = 0;
     const next = (client: NatsClient): void => {
       if (sent >= requests) return;
       sent++;
       const subject = `${SUBJECT}.key-${Math.floor(Math.random() * keys)}`;
-      const begun = performance.now();
-      const answer = (payload: Buffer, refusal: string | undefined): void => {
-        const isMissing = operation === 'get' && refusal?.startsWith('404') === true;
-        if (refusal !== undefined && !isMissing) reject(new Error(`NATS refuses: ${refusal}`));
+      const startedAtMs = performance.now();
+      const reply = (payload: Buffer, rejection: string | undefined): void => {
+        const isMissing = operation === 'get' && rejection?.startsWith('404') === true;
+        if (rejection !== undefined && !isMissing) reject(new Error(`NATS refuses: ${rejection}`));
         else if (operation === 'set' && payload.includes('"error"')) reject(new Error(payload.toString()));
-        statistics.record(operation === 'set' ? 'update' : 'read', performance.now() - begun, false);
-        if (++answered === requests) resolve();
+        statistics.record(operation === 'set' ? 'update' : 'read', performance.now() - startedAtMs, false);
+        if (++completed === requests) resolve();
         else next(client);
       };
-      if (operation === 'set') client.send(subject, value, answer);
-      else client.send(`$JS.API.DIRECT.GET.${STREAM}.${subject}`, '', answer);
+      if (operation === 'set') client.send(subject, value, reply);
+      else client.send(`$JS.API.DIRECT.GET.${STREAM}.${subject}`, '', reply);
     };
     for (let caller = 0; caller < callers; caller++) next(clients[caller % clients.length]!);
   });
@@ -78,22 +78,22 @@ export const nats: System = {
       await Promise.all(processes.map((each) => each.stop()));
       await directory.remove();
     };
-    const routeOf = (index: number): string => `nats://127.0.0.1:${basePort + ROUTE_OFFSET + index}`;
+    const formatRouteUrl = (index: number): string => `nats://127.0.0.1:${basePort + ROUTE_OFFSET + index}`;
     try {
       for (const index of indexes)
         processes.push(
           await startProcess('nats-server', [
             ...['--addr', '127.0.0.1', '--port', String(basePort + index), '--name', `n${index}`],
             ...['--jetstream', '--store_dir', join(directory.path, `n${index}`)],
-            ...['--cluster_name', 'bench', '--cluster', routeOf(index)],
-            ...['--routes', indexes.map(routeOf).join(',')],
+            ...['--cluster_name', 'bench', '--cluster', formatRouteUrl(index)],
+            ...['--routes', indexes.map(formatRouteUrl).join(',')],
           ]),
         );
       await waitFor('the NATS servers to take a stream', START_TIMEOUT_MS, async () => {
         const client = await NatsClient.connect(basePort);
         try {
-          const answer = await client.request(`$JS.API.STREAM.CREATE.${STREAM}`, STREAM_OPTIONS);
-          if (JSON.stringify(answer).includes('"error"')) throw new Error(JSON.stringify(answer));
+          const reply = await client.request(`$JS.API.STREAM.CREATE.${STREAM}`, STREAM_OPTIONS);
+          if (JSON.stringify(reply).includes('"error"')) throw new Error(JSON.stringify(reply));
           return true;
         } finally {
           client.close();

@@ -3,17 +3,17 @@
  * `--sync` says otherwise): its keys are spread over all groups, or live together as they do by default. Two have an eventual bucket in
  * memory with three copies, where either one or two replicas take part in each read and write.
  */
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import type { SyncMode } from '../../src/log/types.js';
 import { HOT_KEY } from '../support/limiter-script.js';
-import { portOf, QuoinCluster, SPREAD_KEYS } from '../support/quoin-cluster.js';
+import { parsePort, QuoinCluster, SPREAD_KEYS } from '../support/quoin-cluster.js';
 import { redisBenchmark } from '../support/redis-benchmark.js';
 import type { RunningSystem, System, Workload } from './system.js';
 
 /** The clients of a single key know which node leads it. */
 async function portFor(cluster: QuoinCluster, { keys }: Workload): Promise<number> {
-  const leader = keys === 1 ? await cluster.leaderOfSlot(slotOf(Buffer.from(HOT_KEY))) : undefined;
-  return leader === undefined ? cluster.basePort : portOf(leader.resp);
+  const leader = keys === 1 ? await cluster.leaderOfSlot(computeSlot(Buffer.from(HOT_KEY))) : undefined;
+  return leader === undefined ? cluster.basePort : parsePort(leader.resp);
 }
 
 function running(cluster: QuoinCluster): RunningSystem {

@@ -5,7 +5,7 @@
 import { freeBasePort } from '../support/ports.js';
 import { type RunningProcess, runProcess, startProcess } from '../support/processes.js';
 import { redisBenchmark } from '../support/redis-benchmark.js';
-import { answersPing, infoField, redisCli } from '../support/redis-cli.js';
+import { infoField, redisCli, respondsToPing } from '../support/redis-cli.js';
 import { temporaryDirectory } from '../support/temporary-directory.js';
 import { waitFor } from '../support/wait.js';
 import type { RunningSystem, System } from './system.js';
@@ -20,10 +20,10 @@ interface Servers {
   stop(): Promise<void>;
 }
 
-/** Starts three servers without data. `argsOf` returns the arguments that differ between them. */
+/** Starts three servers without data. `buildArgs` returns the arguments that differ between them. */
 async function startServers(
   program: string,
-  argsOf: (index: number, basePort: number) => readonly string[],
+  buildArgs: (index: number, basePort: number) => readonly string[],
 ): Promise<Servers> {
   const offsets = [0, 1, 2].flatMap((index) => [index, CLUSTER_BUS_OFFSET + index]);
   const basePort = await freeBasePort(offsets);
@@ -44,7 +44,7 @@ async function startServers(
           [
             ...['--port', String(port), '--bind', '127.0.0.1', '--dir', directory.path, '--save', ''],
             ...['--appenddirname', `aof-${index}`, '--dbfilename', `dump-${index}.rdb`],
-            ...argsOf(index, basePort),
+            ...buildArgs(index, basePort),
           ],
           { directory: directory.path },
         ),
@@ -52,7 +52,7 @@ async function startServers(
     }
     for (const port of ports)
       await waitFor(`${program} on port ${port} answers`, START_TIMEOUT_MS, async () =>
-        (await answersPing(port)) ? true : undefined,
+        (await respondsToPing(port)) ? true : undefined,
       );
   } catch (error) {
     await stop();

@@ -1,5 +1,5 @@
 /** Loads of commands, sent by redis-benchmark. */
-import { type Load, paceByCount } from '../compare/rounds.js';
+import { type Load, sizeRunsByRate } from '../compare/rounds.js';
 import { runProcess } from '../support/processes.js';
 import { parseRedisBenchmark } from '../support/redis-benchmark.js';
 
@@ -28,12 +28,15 @@ export async function sendCommands(
   const [clients, each] = [CLIENTS, requests].map((count) => Math.ceil(count / commands.length));
   const options = `-p ${port} -c ${clients} -n ${each} -r ${range} --csv`.split(' ');
   const outputs = await Promise.all(
-    commands.map((words) => runProcess('redis-benchmark', [...options, ...words])),
+    commands.map((args) => runProcess('redis-benchmark', [...options, ...args])),
   );
   // The slowest command ends the load.
   return commands.length * Math.min(...outputs.map((output) => parseRedisBenchmark(output).ratePerSecond));
 }
 
-export function paceCommands(findPort: FindPort, commands: Commands): Load['run'] {
-  return paceByCount(FIRST_REQUESTS, async (count) => await sendCommands(await findPort(), commands, count));
+export function createCommandRunner(findPort: FindPort, commands: Commands): Load['run'] {
+  return sizeRunsByRate(
+    FIRST_REQUESTS,
+    async (count) => await sendCommands(await findPort(), commands, count),
+  );
 }

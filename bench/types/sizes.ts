@@ -14,7 +14,7 @@ import {
   hasCheckpointInEachLoad,
   startCheckpointing,
 } from './checkpoints.js';
-import { CLIENTS, type Commands, paceCommands, RANDOM } from './commands.js';
+import { CLIENTS, type Commands, createCommandRunner, RANDOM } from './commands.js';
 
 const FEW_ELEMENTS = 100;
 
@@ -30,7 +30,7 @@ function createLoads(port: number, size: number): Load[] {
   const load = (type: DataType, commands: Commands['commands'], range = size): Load => ({
     name: type,
     prepare: () => fillTo(port, type, type, size),
-    run: paceCommands(() => Promise.resolve(port), { commands, range }),
+    run: createCommandRunner(() => Promise.resolve(port), { commands, range }),
   });
   const addAndRemove = ['SADD', 'SREM'].map((name) => [name, 'set', RANDOM]);
   return [

@@ -7,7 +7,7 @@ import {
   type Contender,
   type Load,
   measureInRounds,
-  paceByCount,
+  sizeRunsByRate,
   tabulateRatios,
 } from '../compare/rounds.js';
 import type { CompareOptions } from '../compare/types.js';
@@ -21,7 +21,14 @@ import {
   hasCheckpointInEachLoad,
   startCheckpointing,
 } from './checkpoints.js';
-import { CLIENTS, FIRST_REQUESTS, type FindPort, paceCommands, RANDOM, sendCommands } from './commands.js';
+import {
+  CLIENTS,
+  createCommandRunner,
+  FIRST_REQUESTS,
+  type FindPort,
+  RANDOM,
+  sendCommands,
+} from './commands.js';
 
 /** The keys of the limiter expire during later loads, so there are few of them. */
 const LIMITER_KEYS = 10_000;
@@ -31,28 +38,28 @@ const FIVE_FIELDS = ['a', 'b', 'c', 'd', 'e'].flatMap((field) => [field, VALUE])
 const FIRST_JOBS = 200;
 
 function createLoads(findPort: FindPort, keys: number): Load[] {
-  const load = (name: string, range: number, ...words: string[]): Load => ({
+  const load = (name: string, range: number, ...args: string[]): Load => ({
     name,
-    run: paceCommands(findPort, { commands: [words], range }),
+    run: createCommandRunner(findPort, { commands: [args], range }),
   });
   const filled = (type: DataType, key: string, overwriting: Load): Load => ({
     ...overwriting,
     prepare: async () => await fillTo(await findPort(), type, key, keys),
   });
-  const pop = paceByCount(FIRST_REQUESTS, async (count) => {
+  const pop = sizeRunsByRate(FIRST_REQUESTS, async (count) => {
     const port = await findPort();
     // Each pop must find an element. RPUSH has usually left enough.
     await fillTo(port, 'list', 'queue', count);
     return await sendCommands(port, { commands: [['LPOP', 'queue']], range: 1 }, count);
   });
-  const limit = paceByCount(FIRST_REQUESTS, async (count) => {
+  const limit = sizeRunsByRate(FIRST_REQUESTS, async (count) => {
     const port = await findPort();
     const call = (await loadLimiterScript(port))(`limit:${RANDOM}`);
     return await sendCommands(port, { commands: [call], range: LIMITER_KEYS }, count);
   });
   const jobs = (name: string, workers: number): Load => ({
     name,
-    run: paceByCount(FIRST_JOBS, async (count) => await measureJobRate(await findPort(), workers, count)),
+    run: sizeRunsByRate(FIRST_JOBS, async (count) => await measureJobRate(await findPort(), workers, count)),
   });
   return [
     filled('string', 'key', load('SET', keys, 'SET', `key:${RANDOM}`, VALUE)),

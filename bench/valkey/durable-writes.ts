@@ -8,7 +8,7 @@ import type { RespValue } from '../../src/client/transport/resp-reader.js';
 export const CLIENTS = 50;
 const REPLY_TIMEOUT_MS = 60_000;
 /** Waits without a time limit until the primary and one replica have synced the connection's writes. */
-const WAITAOF = ['WAITAOF', '1', '1', '0'].map((word) => Buffer.from(word));
+const WAITAOF = ['WAITAOF', '1', '1', '0'].map((arg) => Buffer.from(arg));
 
 export interface DurableWrites {
   readonly port: number;

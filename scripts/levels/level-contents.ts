@@ -9,7 +9,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import ts from 'typescript';
-import { FIRST_LEVEL, levelOf } from '../../src/base/levels.js';
+import { FIRST_LEVEL, getLevel } from '../../src/base/levels.js';
 import { MESSAGE, MESSAGE_LEVELS } from '../../src/peers/frame.js';
 import { ALL_COMMANDS } from '../../src/store/registry.js';
 
@@ -162,7 +162,7 @@ class FileContents {
 
 /** One line for each thing of this level and of earlier ones, sorted. Equal things have a line each. */
 export function contentsOf(level: number, sources = readSources()): string[] {
-  const commands = ALL_COMMANDS.filter((command) => levelOf(command) <= level);
+  const commands = ALL_COMMANDS.filter((command) => getLevel(command) <= level);
   const messages = Object.entries(MESSAGE).filter(
     ([, kind]) => (MESSAGE_LEVELS[kind] ?? FIRST_LEVEL) <= level,
   );

@@ -4,17 +4,17 @@
  */
 import { SimulationViolation } from './violation.js';
 
-export class AdoptedSlots {
+export class ImportedSlots {
   readonly #first = new Map<string, { readonly node: string; readonly fingerprint: number }>();
 
-  /** `adoption` identifies the slot and the log entry that imports it. */
-  adopted(node: string, adoption: string, fingerprint: number): void {
-    const first = this.#first.get(adoption);
-    if (first === undefined) this.#first.set(adoption, { node, fingerprint });
+  /** `slotImport` identifies the slot and the log entry that imports it. */
+  imported(node: string, slotImport: string, fingerprint: number): void {
+    const first = this.#first.get(slotImport);
+    if (first === undefined) this.#first.set(slotImport, { node, fingerprint });
     else if (first.fingerprint !== fingerprint)
       throw new SimulationViolation(
         'adopted slots',
-        `${adoption}: ${first.node} adopts ${first.fingerprint.toString(16)}, ${node} adopts ${fingerprint.toString(16)}`,
+        `${slotImport}: ${first.node} adopts ${first.fingerprint.toString(16)}, ${node} adopts ${fingerprint.toString(16)}`,
       );
   }
 }

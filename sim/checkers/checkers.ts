@@ -1,6 +1,6 @@
 /** The checkers that observe a whole run. */
 import { crc32 } from 'node:zlib';
-import { AdoptedSlots } from './adopted-slots.js';
+import { ImportedSlots } from './adopted-slots.js';
 import { LogAgreement } from './log-agreement.js';
 import { OneLeaderPerTerm } from './one-leader.js';
 import { SlotOwnership } from './slot-ownership.js';
@@ -9,5 +9,5 @@ export class Checkers {
   readonly logs = new LogAgreement((payload) => crc32(payload));
   readonly leaders = new OneLeaderPerTerm();
   readonly ownership = new SlotOwnership();
-  readonly adoptions = new AdoptedSlots();
+  readonly slotImports = new ImportedSlots();
 }

@@ -110,9 +110,9 @@ export interface EventualKeysOptions {
    */
   readonly evictsWithW?: number | undefined;
   readonly history: ReplicaHistory;
-  readonly membersOf: (key: string) => readonly string[];
+  readonly getMembers: (key: string) => readonly string[];
   /** Returns the tolerance for the TTL of a key that was written at this time. */
-  readonly lifeToleranceMs: (writtenMs: number) => number;
+  readonly ttlToleranceMs: (writtenMs: number) => number;
 }
 
 export class EventualKeys {
@@ -131,7 +131,7 @@ export class EventualKeys {
   #key(name: string): EventualKey {
     let key = this.#keys.get(name);
     if (key === undefined) {
-      key = new EventualKey(this.#options.membersOf(name));
+      key = new EventualKey(this.#options.getMembers(name));
       this.#keys.set(name, key);
     }
     return key;
@@ -238,7 +238,7 @@ export class EventualKeys {
    * Returns whether a read must find this write or a newer one. A replica without its disk answers no reads until it has its
    * acknowledged writes back.
    */
-  #mayNotMiss(key: EventualKey, write: EventualWrite, r: number): boolean {
+  #mustBeVisible(key: EventualKey, write: EventualWrite, r: number): boolean {
     return this.#copies(key, write) > 0 && write.w + r > key.members.length;
   }
 
@@ -258,7 +258,7 @@ export class EventualKeys {
   /** Checks an answer after convergence. It must be the newest record of all replicas, and equal to the answers of other nodes. */
   converged(name: string, value: string | null, version: number, node: string): void {
     const key = this.#key(name);
-    this.answered(this.callRead(name, key.members.length), value, version);
+    this.checkRead(this.callRead(name, key.members.length), value, version);
     // A value may expire between two answers.
     if (version === 0) return;
     key.converged ??= { version, node };
@@ -270,17 +270,17 @@ export class EventualKeys {
   }
 
   /** `version` is 0 when nothing was found. */
-  answered(read: EventualRead, value: string | null, version: number): void {
+  checkRead(read: EventualRead, value: string | null, version: number): void {
     const key = this.#key(read.key);
     const found = value === null ? undefined : this.#written(key, read, value, version);
     const floor = this.#floor(key, read);
-    if (found === undefined) this.#judgeAbsence(key, read, floor);
+    if (found === undefined) this.#checkAbsence(key, read, floor);
     else if (floor !== undefined && version < floor.version!)
       this.#fail(
         read.key,
         `a read of ${read.r} found ${describeWrite(found)}, version ${version}, and missed ${describeWrite(floor)}, version ${floor.version}, which was acknowledged before it began`,
       );
-    this.#judgeOrder(key, read, version);
+    this.#checkOrder(key, read, version);
     if (found === undefined) return;
     key.reads.push({ r: read.r, returnedAt: this.#counter++, killsBefore: read.killsBefore, version });
     if (key.reads.length > REMEMBERED_READS) key.reads = key.reads.slice(1);
@@ -304,7 +304,7 @@ export class EventualKeys {
   }
 
   #expiresByMs(write: EventualWrite): number {
-    return write.returnedMs + write.ttlMs + this.#options.lifeToleranceMs(write.calledMs) + ROUNDING_MS;
+    return write.returnedMs + write.ttlMs + this.#options.ttlToleranceMs(write.calledMs) + ROUNDING_MS;
   }
 
   /** Returns the newest write that the read must not miss. */
@@ -313,12 +313,12 @@ export class EventualKeys {
     for (const write of key.acknowledged) {
       if (write.returnedAt > read.calledAt) continue;
       if (floor !== undefined && write.version! < floor.version!) continue;
-      if (this.#mayNotMiss(key, write, read.r)) floor = write;
+      if (this.#mustBeVisible(key, write, read.r)) floor = write;
     }
     return floor;
   }
 
-  #judgeAbsence(key: EventualKey, read: EventualRead, floor: EventualWrite | undefined): void {
+  #checkAbsence(key: EventualKey, read: EventualRead, floor: EventualWrite | undefined): void {
     if (this.#options.evictsWithW !== undefined) return;
     if (floor === undefined || this.#mayBeAbsent(key, floor.version!)) return;
     this.#fail(
@@ -333,13 +333,13 @@ export class EventualKeys {
     return key.writes.some((write) => {
       if (write.failed || (write.version !== undefined && write.version < version)) return false;
       if (write.value === null) return true;
-      const toleranceMs = this.#options.lifeToleranceMs(write.calledMs) + ROUNDING_MS;
+      const toleranceMs = this.#options.ttlToleranceMs(write.calledMs) + ROUNDING_MS;
       return write.ttlMs > 0 && nowMs >= write.calledMs + write.ttlMs - toleranceMs;
     });
   }
 
   /** With read repair, a read leaves its result on r replicas. */
-  #judgeOrder(key: EventualKey, read: EventualRead, version: number): void {
+  #checkOrder(key: EventualKey, read: EventualRead, version: number): void {
     if (!this.#options.readRepair) return;
     const { kills } = this.#options.history;
     for (const earlier of key.reads) {

@@ -10,7 +10,7 @@
  * 'undecided', never 'ok'.
  */
 import type { Operation } from '../history.js';
-import { answerFits, nextState, type RegisterState } from './register-model.js';
+import { isResultValid, nextState, type RegisterState } from './register-model.js';
 
 export type LinearizabilityResult =
   | { readonly ok: true }
@@ -126,7 +126,7 @@ function unlift(call: ListNode): void {
  */
 function search(operations: readonly Operation[], maxStates: number): Verdict {
   const traced = operations.filter(
-    (operation) => operation.outcome === 'ok' || leftTrace(operation, operations),
+    (operation) => operation.outcome === 'ok' || mayBeObserved(operation, operations),
   );
   if (traced.length < operations.length && searchAll(traced, maxStates) === 'ok') return 'ok';
   return searchAll(operations, maxStates);
@@ -135,7 +135,7 @@ function search(operations: readonly Operation[], maxStates: number): Verdict {
 type Verdict = 'ok' | 'violation' | 'undecided';
 
 /** Returns whether an answer may show the effect of a doubtful operation. */
-function leftTrace(doubtful: Operation, operations: readonly Operation[]): boolean {
+function mayBeObserved(doubtful: Operation, operations: readonly Operation[]): boolean {
   switch (doubtful.kind) {
     case 'get':
       return false;
@@ -159,9 +159,9 @@ function findTwins(operations: readonly Operation[]): Int32Array {
   for (const position of inOrder) {
     const { outcome, kind, argument, expected } = operations[position]!;
     if (outcome === 'ok') continue;
-    const deed = `${kind} ${argument} ${expected === null ? '' : `=${expected}`}`;
-    twins[position] = last.get(deed) ?? -1;
-    last.set(deed, position);
+    const effect = `${kind} ${argument} ${expected === null ? '' : `=${expected}`}`;
+    twins[position] = last.get(effect) ?? -1;
+    last.set(effect, position);
   }
   return twins;
 }
@@ -192,7 +192,7 @@ function searchAll(operations: readonly Operation[], maxStates: number): Verdict
       const position = node.position;
       // A 'maybe' that changes nothing need not be placed. Of equal ones, the first called is placed first.
       const fits = known
-        ? answerFits(state, operation)
+        ? isResultValid(state, operation)
         : next !== state && isPlaced(linearized, twins[position]!);
       if (known !== guessing && fits) {
         linearized[position >> 4]! |= 1 << (position & 15);
@@ -264,8 +264,8 @@ function firstUnexplained(operations: readonly Operation[], maxStates: number): 
 function describeOperation(operation: Operation): string {
   const expected = operation.kind === 'compare-and-set' ? `${operation.expected} -> ` : '';
   const until = operation.outcome === 'ok' ? String(operation.returnedAt) : '?';
-  const answer = operation.outcome === 'ok' ? JSON.stringify(operation.result ?? null) : operation.outcome;
-  return `[${operation.calledAt}, ${until}] ${operation.client}: ${operation.kind}(${expected}${operation.argument}) = ${answer}`;
+  const result = operation.outcome === 'ok' ? JSON.stringify(operation.result ?? null) : operation.outcome;
+  return `[${operation.calledAt}, ${until}] ${operation.client}: ${operation.kind}(${expected}${operation.argument}) = ${result}`;
 }
 
 function explain(key: string, operations: readonly Operation[], culprit: Operation | undefined): string {

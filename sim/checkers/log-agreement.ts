@@ -40,22 +40,22 @@ export class LogAgreement {
   /** A node has replaced a damaged entry. That is correct only if no second node has committed it. */
   replaced(group: number, index: number): void {
     const entries = this.#groups.get(group);
-    for (const [place, known] of entries ?? [])
-      if (known.index === index && !known.isReplicated) entries?.delete(place);
+    for (const [position, known] of entries ?? [])
+      if (known.index === index && !known.isReplicated) entries?.delete(position);
   }
 
   /** Records an entry that a replica has committed. `isAlone`: its primary committed it without waiting for other members. */
   committed(node: string, group: number, entry: LogEntry, isAlone = false): void {
-    const place = isAlone ? `${entry.index}/${entry.term}` : entry.index;
+    const position = isAlone ? `${entry.index}/${entry.term}` : entry.index;
     let entries = this.#groups.get(group);
     if (entries === undefined) {
       entries = new Map();
       this.#groups.set(group, entries);
     }
     const fingerprint = this.#fingerprint(entry.payload);
-    const known = entries.get(place);
+    const known = entries.get(position);
     if (known === undefined) {
-      entries.set(place, {
+      entries.set(position, {
         index: entry.index,
         term: entry.term,
         fingerprint,

@@ -32,7 +32,7 @@ export function nextState(state: RegisterState, operation: Operation): RegisterS
 }
 
 /** Returns whether the operation's answer is correct for this state. */
-export function answerFits(state: RegisterState, operation: Operation): boolean {
+export function isResultValid(state: RegisterState, operation: Operation): boolean {
   const { result } = operation;
   switch (operation.kind) {
     case 'get':

@@ -17,15 +17,15 @@ export class SlotOwnership {
   readonly #epochs = new Map<string, number>();
   readonly #seen = new WeakSet<ClusterMap>();
 
-  /** `life` identifies a node between two restarts. */
-  holds(life: string, map: ClusterMap): void {
-    const known = this.#epochs.get(life);
+  /** `incarnation` identifies a node between two restarts. */
+  holds(incarnation: string, map: ClusterMap): void {
+    const known = this.#epochs.get(incarnation);
     if (known !== undefined && map.epoch < known)
       throw new SimulationViolation(
         'slot ownership',
-        `${life} went from epoch ${known} back to ${map.epoch}`,
+        `${incarnation} went from epoch ${known} back to ${map.epoch}`,
       );
-    this.#epochs.set(life, map.epoch);
+    this.#epochs.set(incarnation, map.epoch);
     if (this.#seen.has(map)) return;
     this.#seen.add(map);
     const { epoch, slotOwners } = map;
@@ -33,11 +33,11 @@ export class SlotOwnership {
     const first = this.#maps.get(epoch);
     if (first === undefined) {
       this.#checkOwners(map);
-      this.#maps.set(epoch, { text, slotOwners: slotOwners.slice(), by: life });
+      this.#maps.set(epoch, { text, slotOwners: slotOwners.slice(), by: incarnation });
     } else if (first.text !== text || first.slotOwners.some((owner, slot) => owner !== slotOwners[slot]))
       throw new SimulationViolation(
         'slot ownership',
-        `epoch ${epoch}: ${first.by} and ${life} hold different maps`,
+        `epoch ${epoch}: ${first.by} and ${incarnation} hold different maps`,
       );
   }
 

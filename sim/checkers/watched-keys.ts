@@ -17,7 +17,7 @@ export class WatchedKeys {
   readonly #keys = new Map<string, KnownKey>();
   readonly #isCounter: (key: string) => boolean;
   /** Whether the watcher has all keys of the bucket, not only those that have changed. */
-  isWhole = false;
+  isComplete = false;
   changes = 0;
   resets = 0;
 
@@ -25,10 +25,10 @@ export class WatchedKeys {
     this.#isCounter = isCounter;
   }
 
-  take({ kind, changes }: WatchEvent): void {
+  apply({ kind, changes }: WatchEvent): void {
     if (kind === 'reset') {
       this.#keys.clear();
-      this.isWhole = true;
+      this.isComplete = true;
       this.resets++;
     }
     for (const { type, key: bytes, value: content, version } of changes) {
@@ -49,12 +49,12 @@ export class WatchedKeys {
   }
 
   /** Returns undefined when the key is absent, or when the watcher has no event for it. */
-  valueOf(key: string): string | undefined {
+  getValue(key: string): string | undefined {
     return this.#keys.get(key)?.value;
   }
 
   /** Returns the keys that the watcher should know, including `others` if it has received a full snapshot. */
   names(others: readonly string[]): string[] {
-    return [...new Set([...this.#keys.keys(), ...(this.isWhole ? others : [])])];
+    return [...new Set([...this.#keys.keys(), ...(this.isComplete ? others : [])])];
   }
 }

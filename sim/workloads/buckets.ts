@@ -6,7 +6,7 @@
  * name.
  */
 import { SimulationViolation } from '../checkers/violation.js';
-import { type SimulatedClient, textOf } from '../client.js';
+import { expectText, type SimulatedClient } from '../client.js';
 import type { FinalRead, Workload } from './workload.js';
 
 /** How buckets are created and dropped: through the nodes' administrative calls. */
@@ -19,7 +19,7 @@ export interface BucketAdministration {
 const FAMILIES = ['alpha', 'beta'];
 const KEYS = ['one', 'two', 'three'];
 
-interface Living {
+interface TrackedBucket {
   readonly family: string;
   name: string;
   names: number;
@@ -37,7 +37,7 @@ export class BucketWorkload implements Workload {
   created = 0;
   dropped = 0;
   readonly #administration: BucketAdministration;
-  readonly #buckets: readonly Living[] = FAMILIES.map((family) => ({
+  readonly #buckets: readonly TrackedBucket[] = FAMILIES.map((family) => ({
     family,
     name: `${family}-0`,
     names: 1,
@@ -62,7 +62,7 @@ export class BucketWorkload implements Workload {
     else this.#read(client, bucket, client.random.pick(KEYS), () => done());
   }
 
-  #create(client: SimulatedClient, bucket: Living, done: () => void): void {
+  #create(client: SimulatedClient, bucket: TrackedBucket, done: () => void): void {
     bucket.busy = true;
     this.#administration.create(client, bucket.name, (created) => {
       bucket.busy = false;
@@ -77,7 +77,7 @@ export class BucketWorkload implements Workload {
     });
   }
 
-  #drop(client: SimulatedClient, bucket: Living, done: () => void): void {
+  #drop(client: SimulatedClient, bucket: TrackedBucket, done: () => void): void {
     bucket.busy = true;
     // Regardless of the outcome, nothing more is expected of this generation.
     bucket.generation++;
@@ -90,11 +90,11 @@ export class BucketWorkload implements Workload {
     });
   }
 
-  #rename(bucket: Living): void {
+  #rename(bucket: TrackedBucket): void {
     bucket.name = `${bucket.family}-${bucket.names++}`;
   }
 
-  #write(client: SimulatedClient, bucket: Living, done: () => void): void {
+  #write(client: SimulatedClient, bucket: TrackedBucket, done: () => void): void {
     const key = client.random.pick(KEYS);
     const { generation } = bucket;
     const value = `${bucket.name}-${generation}-${this.operations}`;
@@ -104,30 +104,35 @@ export class BucketWorkload implements Workload {
     client.write(
       'set',
       [key, value],
-      (answer) => {
-        if (answer.kind === 'reply' && bucket.generation === generation) bucket.acknowledged.set(key, value);
+      (result) => {
+        if (result.kind === 'reply' && bucket.generation === generation) bucket.acknowledged.set(key, value);
         done();
       },
       bucket.name,
     );
   }
 
-  #read(client: SimulatedClient, bucket: Living, key: string, done: (answered: boolean) => void): void {
+  #read(
+    client: SimulatedClient,
+    bucket: TrackedBucket,
+    key: string,
+    done: (succeeded: boolean) => void,
+  ): void {
     const { generation } = bucket;
     const mustExist = bucket.acknowledged.has(key);
     client.read(
       'get',
       [key],
-      (answer) => {
-        if (answer.kind === 'reply' && bucket.generation === generation)
-          this.#judge(bucket, key, textOf(answer.reply), mustExist);
-        done(answer.kind === 'reply');
+      (result) => {
+        if (result.kind === 'reply' && bucket.generation === generation)
+          this.#verifyRead(bucket, key, expectText(result.reply), mustExist);
+        done(result.kind === 'reply');
       },
       bucket.name,
     );
   }
 
-  #judge(bucket: Living, key: string, value: string | null, mustExist: boolean): void {
+  #verifyRead(bucket: TrackedBucket, key: string, value: string | null, mustExist: boolean): void {
     const where = `bucket ${bucket.name}, generation ${bucket.generation}: ${key}`;
     if (value === null && mustExist)
       throw new SimulationViolation('buckets', `${where} was acknowledged and is not there`);

@@ -6,9 +6,9 @@
  * different digests.
  */
 import { encodeCall } from '../../src/store/scripts/script-call.js';
-import { hashOf } from '../../src/store/scripts/sources.js';
+import { computeScriptHash } from '../../src/store/scripts/sources.js';
 import { SimulationViolation } from '../checkers/violation.js';
-import { integerOf, type SimulatedClient, textOf } from '../client.js';
+import { expectInteger, expectText, type SimulatedClient } from '../client.js';
 import type { FinalRead, Workload } from './workload.js';
 
 const NOTHING = Buffer.alloc(0);
@@ -21,7 +21,7 @@ function scripted(call: string): Increment {
   const source = Buffer.from(`local number = redis.call(${call})
   redis.call("PEXPIRE", KEYS[1], 1e10 + math.random(1e6))
   return number`);
-  const hash = hashOf(source);
+  const hash = computeScriptHash(source);
   return (key) => {
     const routingKey = Buffer.from(key);
     return [
@@ -80,10 +80,10 @@ export class CounterWorkload implements Workload {
     // The increment is doubtful until it is answered, because the run may end first.
     counter.doubtful++;
     const [command, args] = this.#increments[this.operations % this.#increments.length]!(counter.key);
-    client.write(command, args, (answer) => {
-      if (answer.kind !== 'maybe') counter.doubtful--;
-      if (answer.kind === 'reply') {
-        const number = integerOf(answer.reply);
+    client.write(command, args, (result) => {
+      if (result.kind !== 'maybe') counter.doubtful--;
+      if (result.kind === 'reply') {
+        const number = expectInteger(result.reply);
         if (counter.numbers.has(number))
           throw new SimulationViolation(
             'exactly once',
@@ -101,14 +101,14 @@ export class CounterWorkload implements Workload {
     return this.#counters.map(
       (counter): FinalRead =>
         (client, done) =>
-          client.read('get', [counter.key], (answer) => {
-            if (answer.kind === 'reply') this.#judge(counter, Number(textOf(answer.reply) ?? '0'));
-            done(answer.kind === 'reply');
+          client.read('get', [counter.key], (result) => {
+            if (result.kind === 'reply') this.#verifyRead(counter, Number(expectText(result.reply) ?? '0'));
+            done(result.kind === 'reply');
           }),
     );
   }
 
-  #judge(counter: Counter, value: number): void {
+  #verifyRead(counter: Counter, value: number): void {
     const { key, acknowledged, doubtful } = counter;
     if (value < acknowledged || value > acknowledged + doubtful)
       throw new SimulationViolation(

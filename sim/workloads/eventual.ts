@@ -8,7 +8,7 @@
 import type { Reply } from '../../src/store/reply.js';
 import type { EventualKeys, EventualRead, EventualWrite } from '../checkers/eventual-keys.js';
 import { SimulationViolation } from '../checkers/violation.js';
-import { type Answer, integerOf, type SimulatedClient, textOf } from '../client.js';
+import { type AttemptResult, expectInteger, expectText, type SimulatedClient } from '../client.js';
 import type { SeededRandom } from '../random.js';
 import type { FinalRead, Workload } from './workload.js';
 
@@ -37,11 +37,11 @@ export interface EventualWorkloadOptions {
   /** Persistent clients repeat their writes. */
   readonly repeatsWrites: boolean;
   /** Checks the version of an acknowledged write. */
-  readonly judgeVersion: (version: number, w: number) => void;
+  readonly checkVersion: (version: number, w: number) => void;
 }
 
 /** A short-lived key. */
-interface ShortLife {
+interface ShortLivedKey {
   readonly key: string;
   writes: number;
   busy: boolean;
@@ -52,7 +52,7 @@ export class EventualWorkload implements Workload {
   operations = 0;
   readonly #options: EventualWorkloadOptions;
   readonly #hot: { key: string; uses: number }[] = [];
-  readonly #living: ShortLife[] = [];
+  readonly #living: ShortLivedKey[] = [];
   readonly #past: string[] = [];
   #names = 0;
   #values = 0;
@@ -61,14 +61,14 @@ export class EventualWorkload implements Workload {
     this.#options = options;
     this.name = options.bucket;
     for (let i = 0; i < HOT_KEYS; i++) this.#hot.push(this.#newHot());
-    for (let i = 0; i < LIVING_KEYS; i++) this.#living.push(this.#newLife());
+    for (let i = 0; i < LIVING_KEYS; i++) this.#living.push(this.#newShortLivedKey());
   }
 
   #newHot(): { key: string; uses: number } {
     return { key: `hot-${this.#names++}`, uses: 0 };
   }
 
-  #newLife(): ShortLife {
+  #newShortLivedKey(): ShortLivedKey {
     return { key: `life-${this.#names++}`, writes: 0, busy: false };
   }
 
@@ -97,24 +97,24 @@ export class EventualWorkload implements Workload {
 
   #onLiving(client: SimulatedClient, done: () => void): void {
     const at = client.random.integer(this.#living.length);
-    const life = this.#living[at]!;
-    const ends = life.writes > 0 && client.random.chance(0.35);
-    if (life.busy || (!ends && client.random.chance(0.3))) {
-      this.#read(client, life.key, done);
+    const shortLived = this.#living[at]!;
+    const ends = shortLived.writes > 0 && client.random.chance(0.35);
+    if (shortLived.busy || (!ends && client.random.chance(0.3))) {
+      this.#read(client, shortLived.key, done);
       return;
     }
     if (ends) {
       // From now on the key is only read, regardless of the deletion's outcome.
-      this.#living[at] = this.#newLife();
-      this.#past.push(life.key);
-      this.#delete(client, life.key, done);
+      this.#living[at] = this.#newShortLivedKey();
+      this.#past.push(shortLived.key);
+      this.#delete(client, shortLived.key, done);
       return;
     }
-    life.writes++;
-    life.busy = true;
+    shortLived.writes++;
+    shortLived.busy = true;
     const ttlMs = client.random.chance(0.2) ? client.random.pick([50, 500, 5000]) : 0;
-    this.#put(client, life.key, ttlMs, () => {
-      life.busy = false;
+    this.#put(client, shortLived.key, ttlMs, () => {
+      shortLived.busy = false;
       done();
     });
   }
@@ -129,8 +129,8 @@ export class EventualWorkload implements Workload {
     const w = this.#choice(client.random, ofBucket);
     const value = `${key}-${++this.#values}`;
     const write = keys.callWrite(key, value, ttlMs, w);
-    this.#send(client, 'quoin.put', [key, value, String(ttlMs), 'any'], write, (answer) => {
-      this.#settle(write, answer, (reply) => integerOf(reply));
+    this.#send(client, 'quoin.put', [key, value, String(ttlMs), 'any'], write, (result) => {
+      this.#settle(write, result, (reply) => expectInteger(reply));
       done();
     });
   }
@@ -139,8 +139,8 @@ export class EventualWorkload implements Workload {
     const { keys, w: ofBucket } = this.#options;
     const w = this.#choice(client.random, ofBucket);
     const write = keys.callWrite(key, null, 0, w);
-    this.#send(client, 'quoin.delete', [key, 'any'], write, (answer) => {
-      this.#settle(write, answer, () => undefined);
+    this.#send(client, 'quoin.delete', [key, 'any'], write, (result) => {
+      this.#settle(write, result, () => undefined);
       done();
     });
   }
@@ -150,7 +150,7 @@ export class EventualWorkload implements Workload {
     command: string,
     args: readonly string[],
     write: EventualWrite,
-    done: (answer: Answer) => void,
+    done: (result: AttemptResult) => void,
   ): void {
     const { bucket, keys, repeatsWrites } = this.#options;
     const quorum = { w: write.w };
@@ -158,30 +158,34 @@ export class EventualWorkload implements Workload {
     else client.repeated(command, args, bucket, quorum, (version) => keys.inDoubt(write, version), done);
   }
 
-  #settle(write: EventualWrite, answer: Answer, told: (reply: Reply) => number | undefined): void {
-    const { keys, judgeVersion } = this.#options;
-    if (answer.kind === 'failed') keys.failed(write);
-    if (answer.kind !== 'reply') return;
-    const version = answer.version;
-    if (version === undefined || (told(answer.reply) ?? version) !== version)
+  #settle(
+    write: EventualWrite,
+    result: AttemptResult,
+    parseVersion: (reply: Reply) => number | undefined,
+  ): void {
+    const { keys, checkVersion } = this.#options;
+    if (result.kind === 'failed') keys.failed(write);
+    if (result.kind !== 'reply') return;
+    const version = result.version;
+    if (version === undefined || (parseVersion(result.reply) ?? version) !== version)
       throw new SimulationViolation(
         'eventual',
         `a write of ${write.key} answers another version than it has`,
       );
-    judgeVersion(version, write.w);
+    checkVersion(version, write.w);
     keys.acknowledged(write, version);
   }
 
-  #read(client: SimulatedClient, key: string, done: (answered: boolean) => void): void {
+  #read(client: SimulatedClient, key: string, done: (succeeded: boolean) => void): void {
     const { bucket, keys, r: ofBucket, firstFound } = this.#options;
     const r = this.#choice(client.random, ofBucket);
     const read: EventualRead = keys.callRead(key, r);
-    client.once('quoin.get', [key], bucket, firstFound && r === ofBucket ? {} : { r }, (answer) => {
-      if (answer.kind === 'reply') {
-        const { value, version } = recordOf(answer.reply);
-        keys.answered(read, value, version);
+    client.once('quoin.get', [key], bucket, firstFound && r === ofBucket ? {} : { r }, (result) => {
+      if (result.kind === 'reply') {
+        const { value, version } = parseRecord(result.reply);
+        keys.checkRead(read, value, version);
       }
-      done(answer.kind === 'reply');
+      done(result.kind === 'reply');
     });
   }
 
@@ -196,9 +200,9 @@ export class EventualWorkload implements Workload {
 }
 
 /** Parses a reply of `quoin.get`. Version 0 means that there is no record. */
-export function recordOf(reply: Reply): { readonly value: string | null; readonly version: number } {
+export function parseRecord(reply: Reply): { readonly value: string | null; readonly version: number } {
   if (reply === null) return { value: null, version: 0 };
   if (!Array.isArray(reply)) throw new TypeError('expected value and version');
   const parts: readonly Reply[] = reply;
-  return { value: textOf(parts[0] ?? null), version: integerOf(parts[1] ?? null) };
+  return { value: expectText(parts[0] ?? null), version: expectInteger(parts[1] ?? null) };
 }

@@ -3,7 +3,7 @@
  * clocks. Once a read has not found it, no later read may find it.
  */
 import { SimulationViolation } from '../checkers/violation.js';
-import { type SimulatedClient, textOf } from '../client.js';
+import { expectText, type SimulatedClient } from '../client.js';
 import type { FinalRead, Workload } from './workload.js';
 
 interface Expiring {
@@ -20,7 +20,7 @@ const REMEMBERED = 12;
 /** A node that started more recently may not know the time of the others yet. */
 export const STARTED_FOR_MS = 2000;
 
-export interface ExpiryJudgement {
+export interface ExpiryRules {
   /** Returns whether the time of the key's group has continued since then. Otherwise it is unknown how long the group was down. */
   readonly isTimeKept: (key: string, sinceMs: number) => boolean;
   /** Returns the tolerance for a time to live of this length. */
@@ -30,11 +30,11 @@ export interface ExpiryJudgement {
 export class ExpiryWorkload implements Workload {
   readonly name = 'expiry';
   operations = 0;
-  readonly #judgement: ExpiryJudgement;
+  readonly #rules: ExpiryRules;
   readonly #keys: Expiring[] = [];
 
-  constructor(judgement: ExpiryJudgement) {
-    this.#judgement = judgement;
+  constructor(rules: ExpiryRules) {
+    this.#rules = rules;
   }
 
   operate(client: SimulatedClient, done: () => void): void {
@@ -54,8 +54,8 @@ export class ExpiryWorkload implements Workload {
       goneByMs: Number.POSITIVE_INFINITY,
     };
     this.#keys.push(expiring);
-    client.write('set', [key, key, 'PX', String(ttlMs)], (answer) => {
-      if (answer.kind === 'reply') {
+    client.write('set', [key, key, 'PX', String(ttlMs)], (result) => {
+      if (result.kind === 'reply') {
         expiring.acknowledged = true;
         expiring.writtenByMs = client.nowMs;
       }
@@ -63,17 +63,17 @@ export class ExpiryWorkload implements Workload {
     });
   }
 
-  #read(client: SimulatedClient, expiring: Expiring, done: (answered: boolean) => void): void {
+  #read(client: SimulatedClient, expiring: Expiring, done: (succeeded: boolean) => void): void {
     const calledMs = client.nowMs;
     const acknowledged = expiring.acknowledged;
-    client.read('get', [expiring.key], (answer) => {
-      if (answer.kind === 'reply')
-        this.#judge(expiring, calledMs, client.nowMs, acknowledged, textOf(answer.reply));
-      done(answer.kind === 'reply');
+    client.read('get', [expiring.key], (result) => {
+      if (result.kind === 'reply')
+        this.#verifyRead(expiring, calledMs, client.nowMs, acknowledged, expectText(result.reply));
+      done(result.kind === 'reply');
     });
   }
 
-  #judge(
+  #verifyRead(
     expiring: Expiring,
     calledMs: number,
     returnedMs: number,
@@ -81,9 +81,9 @@ export class ExpiryWorkload implements Workload {
     value: string | null,
   ): void {
     const { key, ttlMs, writtenFromMs, writtenByMs, goneByMs } = expiring;
-    const isTimeKept = this.#judgement.isTimeKept(key, writtenFromMs - STARTED_FOR_MS);
+    const isTimeKept = this.#rules.isTimeKept(key, writtenFromMs - STARTED_FOR_MS);
     const toleranceMs = isTimeKept
-      ? this.#judgement.toleranceMs(returnedMs - writtenFromMs)
+      ? this.#rules.toleranceMs(returnedMs - writtenFromMs)
       : Number.POSITIVE_INFINITY;
     const fail = (what: string): never => {
       throw new SimulationViolation('expiry', `${key} with ${ttlMs} ms to live ${what}`);

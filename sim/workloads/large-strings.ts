@@ -3,13 +3,13 @@
  * only whole blocks, none of them twice, and none of a write that has failed.
  */
 import { SimulationViolation } from '../checkers/violation.js';
-import { type Answer, type SimulatedClient, textOf } from '../client.js';
+import { type AttemptResult, expectText, type SimulatedClient } from '../client.js';
 import type { FinalRead, Workload } from './workload.js';
 
 export const LARGE_KEYS = ['large-0', 'large-1', 'large-2'];
 
 /** Blocks have different lengths, so that they begin anywhere in a chunk. */
-function blockOf(number: number): string {
+function createBlock(number: number): string {
   return `${`${number},`.repeat(60 + (number % 41))};`;
 }
 
@@ -28,34 +28,34 @@ export class LargeStringWorkload implements Workload {
       this.#read(client, key, () => done());
       return;
     }
-    client.write(client.random.chance(0.5) ? 'set' : 'append', [key, blockOf(number)], (answer) => {
-      this.#requireWhole(key, answer);
-      if (answer.kind === 'failed') this.#failed.add(number);
-      if (answer.kind === 'reply') this.#written.add(key);
+    client.write(client.random.chance(0.5) ? 'set' : 'append', [key, createBlock(number)], (result) => {
+      this.#requireWhole(key, result);
+      if (result.kind === 'failed') this.#failed.add(number);
+      if (result.kind === 'reply') this.#written.add(key);
       done();
     });
   }
 
-  #read(client: SimulatedClient, key: string, done: (answered: boolean) => void): void {
+  #read(client: SimulatedClient, key: string, done: (succeeded: boolean) => void): void {
     const isWritten = this.#written.has(key);
-    client.read('get', [key], (answer) => {
-      this.#requireWhole(key, answer);
-      if (answer.kind === 'reply') this.#judge(key, textOf(answer.reply) ?? '', isWritten);
-      done(answer.kind === 'reply');
+    client.read('get', [key], (result) => {
+      this.#requireWhole(key, result);
+      if (result.kind === 'reply') this.#verifyRead(key, expectText(result.reply) ?? '', isWritten);
+      done(result.kind === 'reply');
     });
   }
 
-  #requireWhole(key: string, answer: Answer): void {
-    if (answer.kind === 'failed' && answer.reply?.code === 'VALUE_DAMAGED')
-      throw new SimulationViolation(this.name, `${key}: ${answer.reply.text}`);
+  #requireWhole(key: string, result: AttemptResult): void {
+    if (result.kind === 'failed' && result.reply?.code === 'VALUE_DAMAGED')
+      throw new SimulationViolation(this.name, `${key}: ${result.reply.text}`);
   }
 
-  #judge(key: string, value: string, isWritten: boolean): void {
+  #verifyRead(key: string, value: string, isWritten: boolean): void {
     const numbers = value
       .split(';')
       .slice(0, -1)
       .map((block) => Number.parseInt(block, 10));
-    if (numbers.map(blockOf).join('') !== value || (isWritten && value === ''))
+    if (numbers.map(createBlock).join('') !== value || (isWritten && value === ''))
       throw new SimulationViolation(this.name, `${key} has a value that was not written`);
     if (new Set(numbers).size < numbers.length)
       throw new SimulationViolation(this.name, `${key} has a block twice: ${numbers.join(' ')}`);

@@ -9,10 +9,10 @@ import type { RunningWait } from '../../src/server/waits/wait.js';
 import { registeredCommand } from '../../src/store/registry.js';
 import { NULL_ARRAY, NullArray, SetReply } from '../../src/store/reply.js';
 import { SimulationViolation } from '../checkers/violation.js';
-import type { Answer, SimulatedClient } from '../client.js';
+import type { AttemptResult, SimulatedClient } from '../client.js';
 import type { SimulatedCluster } from '../cluster.js';
-import { Underway } from '../underway.js';
-import { itemsOf, QUEUE_KINDS, type QueueKind, type Words, wordOf } from './queue-kinds.js';
+import { InFlightAttempt } from '../underway.js';
+import { type Argv, listItems, QUEUE_KINDS, type QueueKind, toText } from './queue-kinds.js';
 import type { FinalRead, Workload } from './workload.js';
 
 const RECEIPTS = 'queue-receipts';
@@ -20,7 +20,7 @@ const ORDERS = 'queue-orders';
 const SLEEPERS = 'queue-sleepers';
 export const QUEUE_KEYS = [...QUEUE_KINDS.map(({ key }) => key), RECEIPTS, ORDERS, SLEEPERS];
 
-const MOST_SLEEPERS = 4;
+const MAX_SLEEPERS = 4;
 /** Less than the interval at which waits are renewed, which would hide a lost wake-up. */
 const WOKEN_WITHIN_MS = 4000;
 /** Effectively no client timeout: a blocking command must end by itself or with its process. */
@@ -59,7 +59,7 @@ export class QueueWorkload implements Workload {
 
   operate(client: SimulatedClient, done: () => void): void {
     this.operations++;
-    if (this.#sleepers < MOST_SLEEPERS) {
+    if (this.#sleepers < MAX_SLEEPERS) {
       this.#sleepers++;
       this.#wait(client, ['blpop', SLEEPERS, '0'], undefined, () => this.#sleepers--);
     }
@@ -72,9 +72,9 @@ export class QueueWorkload implements Workload {
     const element = `element-${this.operations}`;
     const [command, ...args] = kind.put(element, this.operations);
     doubtful.add(element);
-    client.write(command, args, (answer) => {
-      if (answer.kind === 'maybe') return done();
-      if (doubtful.delete(element) && answer.kind === 'reply') inside.add(element);
+    client.write(command, args, (result) => {
+      if (result.kind === 'maybe') return done();
+      if (doubtful.delete(element) && result.kind === 'reply') inside.add(element);
       client.write('sadd', [ORDERS, element], (noted) => {
         if (noted.kind === 'reply') this.#orders.add(element);
         done();
@@ -87,11 +87,11 @@ export class QueueWorkload implements Workload {
     const timeoutMs = client.random.pick([0, 0, 1, 30, 200]);
     const endAfterMs = timeoutMs === 0 ? client.random.exponential(client.random.pick([3, 100])) : undefined;
     queue.unknownTakings++;
-    this.#wait(client, kind.take(timeoutMs, client.id), endAfterMs, (answer) => {
-      if (answer.kind !== 'maybe') queue.unknownTakings--;
-      if (answer.kind === 'reply' && !(answer.reply instanceof NullArray))
-        this.#taken(client, queue, kind.elementIn(answer.reply), done);
-      else if (answer.kind === 'failed' && kind.creation !== undefined)
+    this.#wait(client, kind.take(timeoutMs, client.id), endAfterMs, (result) => {
+      if (result.kind !== 'maybe') queue.unknownTakings--;
+      if (result.kind === 'reply' && !(result.reply instanceof NullArray))
+        this.#taken(client, queue, kind.parseElement(result.reply), done);
+      else if (result.kind === 'failed' && kind.creation !== undefined)
         client.write(kind.creation[0], kind.creation.slice(1), done);
       else done();
     });
@@ -101,8 +101,8 @@ export class QueueWorkload implements Workload {
     const isKnown = queue.inside.delete(element) || queue.doubtful.delete(element);
     if (!isKnown) this.#fail(`${element} was taken from ${queue.kind.key}, where it could not be`);
     queue.taken.add(element);
-    client.write('hincrby', [RECEIPTS, element, '1'], (answer) => {
-      if (answer.kind === 'reply') this.#receipts.add(element);
+    client.write('hincrby', [RECEIPTS, element, '1'], (result) => {
+      if (result.kind === 'reply') this.#receipts.add(element);
       done();
     });
   }
@@ -110,9 +110,9 @@ export class QueueWorkload implements Workload {
   /** Runs a blocking command at any node. After `endAfterMs` it is cancelled, as if its connection had closed. */
   #wait(
     client: SimulatedClient,
-    [name, ...args]: Words,
+    [name, ...args]: Argv,
     endAfterMs: number | undefined,
-    done: (answer: Answer) => void,
+    done: (result: AttemptResult) => void,
   ): void {
     const cluster = this.#cluster;
     const nodes = cluster.running();
@@ -123,14 +123,14 @@ export class QueueWorkload implements Workload {
       client.later(0, () => done({ kind: 'failed', reply: undefined }));
       return;
     }
-    const patience = { clientTimeoutMs: NEVER_MS, later: cluster.later.bind(cluster) };
-    const completion = new Underway(patience, node, done);
+    const timers = { clientTimeoutMs: NEVER_MS, later: cluster.later.bind(cluster) };
+    const completion = new InFlightAttempt(timers, node, done);
     let wait: RunningWait | undefined;
     cluster.within(node.id, () => {
       wait = server.data.wait({
         definition: registeredCommand(name),
         bucket,
-        args: args.map((word) => Buffer.from(word)),
+        args: args.map((arg) => Buffer.from(arg)),
         completion,
         consistency: 'linearizable',
         ordered: false,
@@ -149,7 +149,7 @@ export class QueueWorkload implements Workload {
       (queue): FinalRead =>
         (client, done) =>
           queue.kind.readRest(client, (rest) => {
-            if (rest !== undefined) this.#judge(queue, new Set(rest));
+            if (rest !== undefined) this.#verifyRead(queue, new Set(rest));
             done(rest !== undefined);
           }),
     );
@@ -161,46 +161,46 @@ export class QueueWorkload implements Workload {
     ];
   }
 
-  #judge({ kind, inside, taken, unknownTakings }: Queue, rest: ReadonlySet<string>): void {
+  #verifyRead({ kind, inside, taken, unknownTakings: unknownPops }: Queue, rest: ReadonlySet<string>): void {
     const lost = [...inside].filter((element) => !rest.has(element));
     const back = [...taken].filter((element) => rest.has(element));
-    if (lost.length > unknownTakings || back.length > 0)
+    if (lost.length > unknownPops || back.length > 0)
       this.#fail(
-        `${kind.key} lacks ${lost.length} elements after ${unknownTakings} doubtful takings, and has ${back.length} that were taken`,
+        `${kind.key} lacks ${lost.length} elements after ${unknownPops} doubtful takings, and has ${back.length} that were taken`,
       );
   }
 
-  #readReceipts(client: SimulatedClient, done: (answered: boolean) => void): void {
+  #readReceipts(client: SimulatedClient, done: (succeeded: boolean) => void): void {
     const elements = [...this.#receipts];
-    client.read('hmget', [RECEIPTS, ...elements, 'none'], (answer) => {
-      if (answer.kind !== 'reply') return done(false);
-      const counts = itemsOf(answer.reply).map(wordOf);
+    client.read('hmget', [RECEIPTS, ...elements, 'none'], (result) => {
+      if (result.kind !== 'reply') return done(false);
+      const counts = listItems(result.reply).map(toText);
       const wrong = elements.filter((_, index) => counts[index] !== '1');
       if (wrong.length > 0) this.#fail(`the receipts of ${wrong.join(', ')} are lost, or counted twice`);
       done(true);
     });
   }
 
-  #readOrders(client: SimulatedClient, done: (answered: boolean) => void): void {
-    client.read('smembers', [ORDERS], (answer) => {
-      if (answer.kind !== 'reply') return done(false);
-      const members = new Set(answer.reply instanceof SetReply ? answer.reply.members.map(wordOf) : []);
+  #readOrders(client: SimulatedClient, done: (succeeded: boolean) => void): void {
+    client.read('smembers', [ORDERS], (result) => {
+      if (result.kind !== 'reply') return done(false);
+      const members = new Set(result.reply instanceof SetReply ? result.reply.members.map(toText) : []);
       const lost = [...this.#orders].filter((element) => !members.has(element));
       if (lost.length > 0) this.#fail(`the orders of ${lost.join(', ')} are lost`);
       done(true);
     });
   }
 
-  #wakeSleepers(client: SimulatedClient, done: (answered: boolean) => void): void {
-    client.write('rpush', [SLEEPERS, ...Array<string>(MOST_SLEEPERS).fill('wake')], (answer) => {
-      if (answer.kind !== 'reply') return done(false);
+  #wakeSleepers(client: SimulatedClient, done: (succeeded: boolean) => void): void {
+    client.write('rpush', [SLEEPERS, ...Array<string>(MAX_SLEEPERS).fill('wake')], (result) => {
+      if (result.kind !== 'reply') return done(false);
       const deadlineMs = client.nowMs + WOKEN_WITHIN_MS;
-      const look = (): void => {
+      const check = (): void => {
         if (this.#sleepers === 0) done(true);
-        else if (client.nowMs < deadlineMs) client.later(20, look);
+        else if (client.nowMs < deadlineMs) client.later(20, check);
         else this.#fail(`${this.#sleepers} clients still wait ${WOKEN_WITHIN_MS} ms after a push`);
       };
-      look();
+      check();
     });
   }
 

@@ -3,7 +3,7 @@
  * at least that long before it began.
  */
 import { SimulationViolation } from '../checkers/violation.js';
-import { integerOf, type SimulatedClient, textOf } from '../client.js';
+import { expectInteger, expectText, type SimulatedClient } from '../client.js';
 import type { FinalRead, Workload } from './workload.js';
 
 const KEYS = ['recent-1', 'recent-2', 'recent-3'];
@@ -27,9 +27,9 @@ export class RecentReadsWorkload implements Workload {
     const key = client.random.pick(KEYS);
     const known = this.#acknowledged.get(key)!;
     if (client.random.chance(0.3)) {
-      client.write('incr', [key], (answer) => {
-        if (answer.kind === 'reply') {
-          const count = integerOf(answer.reply);
+      client.write('incr', [key], (result) => {
+        if (result.kind === 'reply') {
+          const count = expectInteger(result.reply);
           if (count > (known.at(-1)?.count ?? 0)) known.push({ count, atMs: client.nowMs });
         }
         done();
@@ -38,13 +38,13 @@ export class RecentReadsWorkload implements Workload {
     }
     const maxStalenessMs = client.random.pick(BOUNDS_MS);
     const sinceMs = client.nowMs - maxStalenessMs * CLOCK_TOLERANCE;
-    const least = known.findLast(({ atMs }) => atMs < sinceMs)?.count ?? 0;
+    const min = known.findLast(({ atMs }) => atMs < sinceMs)?.count ?? 0;
     client.read(
       'get',
       [key],
-      (answer) => {
-        if (answer.kind === 'reply')
-          this.#judge(key, Number(textOf(answer.reply) ?? 0), least, maxStalenessMs);
+      (result) => {
+        if (result.kind === 'reply')
+          this.#verifyRead(key, Number(expectText(result.reply) ?? 0), min, maxStalenessMs);
         done();
       },
       undefined,
@@ -52,11 +52,11 @@ export class RecentReadsWorkload implements Workload {
     );
   }
 
-  #judge(key: string, count: number, least: number, maxStalenessMs: number): void {
-    if (count < least)
+  #verifyRead(key: string, count: number, min: number, maxStalenessMs: number): void {
+    if (count < min)
       throw new SimulationViolation(
         'recent reads',
-        `${key} is ${count} in a read that may be ${maxStalenessMs} ms old, and was ${least} before`,
+        `${key} is ${count} in a read that may be ${maxStalenessMs} ms old, and was ${min} before`,
       );
   }
 

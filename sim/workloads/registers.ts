@@ -5,7 +5,7 @@
 
 import { ErrorReply, type Reply } from '../../src/store/reply.js';
 import { requireLinearizable } from '../checkers/require-linearizable.js';
-import { type Answer, integerOf, type SimulatedClient, textOf } from '../client.js';
+import { type AttemptResult, expectInteger, expectText, type SimulatedClient } from '../client.js';
 import { History, type OpenOperation, type OperationKind, type OperationResult } from '../history.js';
 import type { SeededRandom } from '../random.js';
 import type { FinalRead, Workload } from './workload.js';
@@ -73,7 +73,7 @@ export class RegisterWorkload implements Workload {
   #number(client: SimulatedClient, key: string, draw: number, done: () => void): void {
     if (draw < 0.85) {
       const by = String(1 + client.random.integer(5));
-      this.#write(client, key, 'increment', by, 'incrby', [key, by], integerOf, done);
+      this.#write(client, key, 'increment', by, 'incrby', [key, by], expectInteger, done);
     } else if (draw < 0.95) {
       const value = String(++this.#values * 1000);
       this.#write(client, key, 'set', value, 'set', [key, value], () => undefined, done);
@@ -85,7 +85,7 @@ export class RegisterWorkload implements Workload {
     if (draw < 0.65) this.#write(client, key, 'set', value, 'set', [key, value], () => undefined, done);
     else if (draw < 0.7) this.#delete(client, key, done);
     else if (draw < 0.76)
-      this.#write(client, key, 'append', `${value}.`, 'append', [key, `${value}.`], integerOf, done);
+      this.#write(client, key, 'append', `${value}.`, 'append', [key, `${value}.`], expectInteger, done);
     else if (draw < 0.82)
       this.#write(
         client,
@@ -94,21 +94,22 @@ export class RegisterWorkload implements Workload {
         value,
         'setnx',
         [key, value],
-        (r) => integerOf(r) === 1,
+        (r) => expectInteger(r) === 1,
         done,
       );
-    else if (draw < 0.9) this.#write(client, key, 'get-and-set', value, 'getset', [key, value], textOf, done);
+    else if (draw < 0.9)
+      this.#write(client, key, 'get-and-set', value, 'getset', [key, value], expectText, done);
     else this.#compareAndSet(client, key, value, done);
   }
 
   #delete(client: SimulatedClient, key: string, done: () => void): void {
-    this.#write(client, key, 'delete', '', 'del', [key], (r) => integerOf(r) === 1, done);
+    this.#write(client, key, 'delete', '', 'del', [key], (r) => expectInteger(r) === 1, done);
   }
 
-  #get(client: SimulatedClient, key: string, done: (answered: boolean) => void): void {
+  #get(client: SimulatedClient, key: string, done: (succeeded: boolean) => void): void {
     const operation = this.history.call(client.id, key, 'get');
-    client.read('get', [key], (answer) => {
-      done(this.#settle(operation, answer, textOf));
+    client.read('get', [key], (result) => {
+      done(this.#settle(operation, result, expectText));
     });
   }
 
@@ -119,12 +120,12 @@ export class RegisterWorkload implements Workload {
     argument: string,
     command: string,
     args: readonly string[],
-    resultOf: (reply: Reply) => OperationResult,
+    parseResult: (reply: Reply) => OperationResult,
     done: () => void,
   ): void {
     const operation = this.history.call(client.id, key, kind, argument);
-    client.write(command, args, (answer) => {
-      this.#settle(operation, answer, resultOf);
+    client.write(command, args, (result) => {
+      this.#settle(operation, result, parseResult);
       done();
     });
   }
@@ -132,14 +133,14 @@ export class RegisterWorkload implements Workload {
   /** Reads value and version, and then writes on the condition that the version is unchanged. */
   #compareAndSet(client: SimulatedClient, key: string, value: string, done: () => void): void {
     const read = this.history.call(client.id, key, 'get');
-    client.read('quoin.get', [key], (answer) => {
+    client.read('quoin.get', [key], (result) => {
       let expected: string | null = null;
       let version = '';
-      this.#settle(read, answer, (reply) => {
+      this.#settle(read, result, (reply) => {
         if (!Array.isArray(reply)) return null;
         const parts: readonly Reply[] = reply;
-        expected = textOf(parts[0] ?? null);
-        version = String(integerOf(parts[1] ?? null));
+        expected = expectText(parts[0] ?? null);
+        version = String(expectInteger(parts[1] ?? null));
         return expected;
       });
       if (version === '') return done();
@@ -153,19 +154,23 @@ export class RegisterWorkload implements Workload {
     });
   }
 
-  #settle(operation: OpenOperation, answer: Answer, resultOf: (reply: Reply) => OperationResult): boolean {
-    if (answer.kind === 'maybe' && operation.kind !== 'get') this.#doubt(operation.key);
-    if (answer.kind === 'reply') this.history.ok(operation, resultOf(answer.reply));
-    else if (answer.kind === 'failed') {
+  #settle(
+    operation: OpenOperation,
+    result: AttemptResult,
+    parseResult: (reply: Reply) => OperationResult,
+  ): boolean {
+    if (result.kind === 'maybe' && operation.kind !== 'get') this.#doubt(operation.key);
+    if (result.kind === 'reply') this.history.ok(operation, parseResult(result.reply));
+    else if (result.kind === 'failed') {
       if (
-        answer.reply instanceof ErrorReply &&
+        result.reply instanceof ErrorReply &&
         operation.kind === 'increment' &&
-        answer.reply.code === 'WRONG_ARGUMENTS'
+        result.reply.code === 'WRONG_ARGUMENTS'
       )
         this.history.ok(operation, 'error');
       else this.history.failed(operation);
     }
-    return answer.kind === 'reply';
+    return result.kind === 'reply';
   }
 
   finalReads(): readonly FinalRead[] {

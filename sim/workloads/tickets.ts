@@ -4,7 +4,7 @@
  */
 import { type Reply, SetReply } from '../../src/store/reply.js';
 import { SimulationViolation } from '../checkers/violation.js';
-import { type Answer, type SimulatedClient, textOf } from '../client.js';
+import { type AttemptResult, expectText, type SimulatedClient } from '../client.js';
 import type { FinalRead, Workload } from './workload.js';
 
 const TICKETS_TOGETHER = 20;
@@ -21,9 +21,9 @@ interface Box {
   unknownTakings: number;
 }
 
-function membersOf(reply: Reply): Set<string> {
+function parseMembers(reply: Reply): Set<string> {
   const members = reply instanceof SetReply ? reply.members : [];
-  return new Set(members.map((member) => textOf(member) ?? ''));
+  return new Set(members.map((member) => expectText(member) ?? ''));
 }
 
 export class TicketWorkload implements Workload {
@@ -48,19 +48,19 @@ export class TicketWorkload implements Workload {
     const count = client.random.pick([1, TICKETS_TOGETHER]);
     const tickets = Array.from({ length: count }, (_, number) => `${this.operations}/${number}`);
     for (const ticket of tickets) doubtful.add(ticket);
-    client.write('sadd', [key, ...tickets], (answer: Answer) => {
-      if (answer.kind === 'maybe') return done();
+    client.write('sadd', [key, ...tickets], (result: AttemptResult) => {
+      if (result.kind === 'maybe') return done();
       for (const ticket of tickets)
-        if (doubtful.delete(ticket) && answer.kind === 'reply') inside.add(ticket);
+        if (doubtful.delete(ticket) && result.kind === 'reply') inside.add(ticket);
       done();
     });
   }
 
   #take(client: SimulatedClient, box: Box, done: () => void): void {
     box.unknownTakings++;
-    client.write('spop', [box.key], (answer) => {
-      if (answer.kind !== 'maybe') box.unknownTakings--;
-      const ticket = answer.kind === 'reply' ? textOf(answer.reply) : null;
+    client.write('spop', [box.key], (result) => {
+      if (result.kind !== 'maybe') box.unknownTakings--;
+      const ticket = result.kind === 'reply' ? expectText(result.reply) : null;
       if (ticket !== null) this.#taken(box, ticket);
       done();
     });
@@ -77,20 +77,20 @@ export class TicketWorkload implements Workload {
     return this.#boxes.map(
       (box): FinalRead =>
         (client, done) =>
-          client.read('smembers', [box.key], (answer) => {
-            if (answer.kind === 'reply') this.#judge(box, membersOf(answer.reply));
-            done(answer.kind === 'reply');
+          client.read('smembers', [box.key], (result) => {
+            if (result.kind === 'reply') this.#verifyRead(box, parseMembers(result.reply));
+            done(result.kind === 'reply');
           }),
     );
   }
 
-  #judge({ key, inside, taken, unknownTakings }: Box, members: ReadonlySet<string>): void {
+  #verifyRead({ key, inside, taken, unknownTakings: unknownPops }: Box, members: ReadonlySet<string>): void {
     const lost = [...inside].filter((ticket) => !members.has(ticket));
     const back = [...taken].filter((ticket) => members.has(ticket));
-    if (lost.length > unknownTakings || back.length > 0)
+    if (lost.length > unknownPops || back.length > 0)
       throw new SimulationViolation(
         'tickets',
-        `${key} lacks ${lost.length} tickets after ${unknownTakings} doubtful takings, and has ${back.length} that were taken`,
+        `${key} lacks ${lost.length} tickets after ${unknownPops} doubtful takings, and has ${back.length} that were taken`,
       );
   }
 

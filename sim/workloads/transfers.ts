@@ -7,18 +7,18 @@ import { commandByName } from '../../src/store/registry.js';
 import type { Reply } from '../../src/store/reply.js';
 import { encodeTransaction, type WatchedKey } from '../../src/store/transaction.js';
 import { SimulationViolation } from '../checkers/violation.js';
-import { type SimulatedClient, textOf } from '../client.js';
+import { expectText, type SimulatedClient } from '../client.js';
 import type { Swarm } from '../swarm.js';
 import type { FinalRead, Workload } from './workload.js';
 
 /** Returns the account keys. A hash tag puts them in one slot, unless the keys of the bucket live together anyway. */
-export function accountsOf({ keysTogether }: Pick<Swarm, 'keysTogether'>): readonly string[] {
+export function listAccounts({ keysTogether }: Pick<Swarm, 'keysTogether'>): readonly string[] {
   return ['a', 'b', 'c', 'd'].map((name) => `${keysTogether ? 'bank' : '{bank}'}:${name}`);
 }
 /** The bucket `default`. */
 const BUCKET_ID = 0;
 
-function definitionOf(name: string): CommandDefinition {
+function getDefinition(name: string): CommandDefinition {
   const definition = commandByName(name);
   if (definition === undefined) throw new Error(`command ${name} is not registered`);
   return definition;
@@ -94,11 +94,11 @@ export class TransferWorkload implements Workload {
     key: string,
     done: (balance: number, watched: WatchedKey | undefined) => void,
   ): void {
-    client.read('quoin.get', [key], (answer) => {
-      if (answer.kind !== 'reply') return done(0, undefined);
-      const parts = isList(answer.reply) ? answer.reply : [null, 0];
+    client.read('quoin.get', [key], (result) => {
+      if (result.kind !== 'reply') return done(0, undefined);
+      const parts = isList(result.reply) ? result.reply : [null, 0];
       const version = Number(parts[1]);
-      done(Number(textOf(parts[0] ?? null) ?? '0'), {
+      done(Number(expectText(parts[0] ?? null) ?? '0'), {
         bucketId: BUCKET_ID,
         key: Buffer.from(key),
         version,
@@ -113,31 +113,31 @@ export class TransferWorkload implements Workload {
     steps: readonly (readonly string[])[],
     done: () => void,
   ): void {
-    const definition = definitionOf(command);
-    const commands = steps.map((words) => ({
+    const definition = getDefinition(command);
+    const commands = steps.map((args) => ({
       bucketId: BUCKET_ID,
       definition,
-      args: words.map((word) => Buffer.from(word)),
+      args: args.map((arg) => Buffer.from(arg)),
     }));
     client.write(
       'quoin.exec',
       encodeTransaction(Buffer.from(this.#accounts[0]!), watched, commands),
-      (answer) => {
-        if (answer.kind === 'reply' && isList(answer.reply)) this.transferred++;
+      (result) => {
+        if (result.kind === 'reply' && isList(result.reply)) this.transferred++;
         done();
       },
     );
   }
 
-  #audit(client: SimulatedClient, done: (answered: boolean) => void): void {
-    client.read('mget', this.#accounts, (answer) => {
-      if (answer.kind === 'reply' && isList(answer.reply)) {
-        const balances = answer.reply.map((balance) => Number(textOf(balance) ?? '0'));
+  #audit(client: SimulatedClient, done: (succeeded: boolean) => void): void {
+    client.read('mget', this.#accounts, (result) => {
+      if (result.kind === 'reply' && isList(result.reply)) {
+        const balances = result.reply.map((balance) => Number(expectText(balance) ?? '0'));
         const sum = balances.reduce((total, balance) => total + balance, 0);
         if (sum !== 0)
           throw new SimulationViolation('transfers', `balances ${balances.join(', ')} add up to ${sum}`);
       }
-      done(answer.kind === 'reply');
+      done(result.kind === 'reply');
     });
   }
 

@@ -4,11 +4,11 @@
  * cache, each watcher repeatedly asks to catch up with all writes acknowledged so far, and must have them when the node confirms
  * it. No watcher may be reset, unless the faults of the run can cost every member its history.
  */
-import { PositionTexts, type WatchPosition } from '../../src/server/watches/position.js';
+import { PositionCodec, type WatchPosition } from '../../src/server/watches/position.js';
 import type { Watch, WatchEvent } from '../../src/server/watches/watch.js';
 import { SimulationViolation } from '../checkers/violation.js';
 import { WatchedKeys } from '../checkers/watched-keys.js';
-import { type SimulatedClient, textOf } from '../client.js';
+import { expectText, type SimulatedClient } from '../client.js';
 import type { ClusterNode } from '../cluster-node.js';
 import type { Swarm } from '../swarm.js';
 import { COUNTER_KEYS, type CounterWorkload } from './counters.js';
@@ -24,7 +24,7 @@ const FINAL_SESSION_MS = 2000;
 const FINAL_TRIES = 20;
 
 /** Faults by which a member loses changes, or is out of reach for longer than a watcher waits for it. */
-export const FAULTS_OF_HISTORIES = [
+export const HISTORY_LOSING_FAULTS = [
   'partitionEveryMs',
   'brokenLinkEveryMs',
   'pauseEveryMs',
@@ -74,7 +74,7 @@ class Watcher {
     const server = node?.server;
     const bucket = server?.data.bucketByName('default');
     if (server === undefined || bucket === undefined) return;
-    const texts = new PositionTexts(server.status.map()!.clusterId, bucket.id);
+    const texts = new PositionCodec(server.status.map()!.clusterId, bucket.id);
     /** The acknowledged counter values when the watcher asked to catch up. */
     let sought: ReturnType<CounterWorkload['latest']> | undefined;
     const seek = (): void => {
@@ -82,12 +82,12 @@ class Watcher {
       const latest = this.#counters.latest();
       atNode(() => {
         sought = latest;
-        watch?.seekPresent();
+        watch?.startSync();
       });
     };
     const take = (): void => {
       try {
-        const isFound = watch?.isPresent === true;
+        const isFound = watch?.isSynced === true;
         const events = watch?.take() ?? [];
         const due = isFound ? sought : undefined;
         if (isFound) sought = undefined;
@@ -118,7 +118,7 @@ class Watcher {
   /** Checks a watcher that was told that it has every write acknowledged before its request. */
   #compare(due: ReturnType<CounterWorkload['latest']>): void {
     for (const { key, latest } of due) {
-      const known = this.keys.valueOf(key);
+      const known = this.keys.getValue(key);
       // A watcher need not know keys that have not changed since it started.
       if (known !== undefined && Number(known) < latest)
         throw new SimulationViolation(
@@ -133,7 +133,7 @@ class Watcher {
     const swarm = this.#swarm;
     // A new primary may lack changes that the watcher has seen.
     return (
-      kills > 0 || swarm.replication === 'primary' || FAULTS_OF_HISTORIES.some((name) => swarm[name] > 0)
+      kills > 0 || swarm.replication === 'primary' || HISTORY_LOSING_FAULTS.some((name) => swarm[name] > 0)
     );
   }
 
@@ -143,7 +143,7 @@ class Watcher {
         'watches',
         'a watcher was reset although no member can have lost its changes',
       );
-    this.keys.take(event);
+    this.keys.apply(event);
     this.#after = textOfPosition(event.position);
   }
 }
@@ -196,10 +196,10 @@ export class WatchWorkload implements Workload {
         done(undefined);
         return;
       }
-      client.read('get', [key], (answer) => {
-        const value = answer.kind === 'reply' ? (textOf(answer.reply) ?? undefined) : undefined;
-        const known = watcher.keys.valueOf(key);
-        if (answer.kind === 'reply' && value === known) next();
+      client.read('get', [key], (result) => {
+        const value = result.kind === 'reply' ? (expectText(result.reply) ?? undefined) : undefined;
+        const known = watcher.keys.getValue(key);
+        if (result.kind === 'reply' && value === known) next();
         else done(`a watcher has ${key}=${known ?? 'absent'}, and the bucket ${value ?? 'absent'}`);
       });
     };

@@ -16,4 +16,4 @@ export interface Workload {
   check(): void;
 }
 
-export type FinalRead = (client: SimulatedClient, done: (answered: boolean) => void) => void;
+export type FinalRead = (client: SimulatedClient, done: (succeeded: boolean) => void) => void;

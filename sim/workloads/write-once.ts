@@ -1,6 +1,6 @@
 /** Keys that are written once. Every acknowledged one must exist at the end. */
 import { AcknowledgedWrites } from '../checkers/acknowledged-writes.js';
-import { type SimulatedClient, textOf } from '../client.js';
+import { expectText, type SimulatedClient } from '../client.js';
 import type { FinalRead, Workload } from './workload.js';
 
 /** Events that affected the machines. */
@@ -31,8 +31,8 @@ export class WriteOnceWorkload implements Workload {
     const key = `once-${this.operations++}`;
     const value = `${key}-by-${client.id}`.padEnd(client.random.integer(this.#maxValueBytes + 1), '.');
     this.#writes.attempt(key, value);
-    client.write('set', [key, value], (answer) => {
-      if (answer.kind === 'reply') this.#writes.acknowledge(key, this.#history.nowMs);
+    client.write('set', [key, value], (result) => {
+      if (result.kind === 'reply') this.#writes.acknowledge(key, this.#history.nowMs);
       done();
     });
   }
@@ -41,9 +41,9 @@ export class WriteOnceWorkload implements Workload {
     return [...this.#writes.keys()].map(
       (key): FinalRead =>
         (client, done) =>
-          client.read('get', [key], (answer) => {
-            if (answer.kind === 'reply') this.#writes.read(key, textOf(answer.reply));
-            done(answer.kind === 'reply');
+          client.read('get', [key], (result) => {
+            if (result.kind === 'reply') this.#writes.read(key, expectText(result.reply));
+            done(result.kind === 'reply');
           }),
     );
   }

@@ -6,7 +6,7 @@
  */
 import type { CommandDefinition } from '../store/command.js';
 import type { KeyShape } from '../store/command-keys.js';
-import { useOfKey as useOfCommandKey } from '../store/key-use.js';
+import { getKeyAccessBits as useOfCommandKey } from '../store/key-use.js';
 import { ALL_COMMANDS } from '../store/registry.js';
 import { ALL_KEYS, ONE_KEY } from '../store/shapes.js';
 
@@ -21,7 +21,7 @@ export const CATEGORIES = [
  * Quoin's own subcommands that affect only the connection itself. Every user has them, whatever its rules say, because clients
  * send them when they connect. `quoin.call` is checked against the command that it wraps instead.
  */
-const OF_EVERY_USER: ReadonlySet<string> = new Set([
+const ALWAYS_ALLOWED: ReadonlySet<string> = new Set([
   'client|errors',
   'client|node',
   'client|quorum',
@@ -32,7 +32,7 @@ const OF_EVERY_USER: ReadonlySet<string> = new Set([
  * What clients send before their first command on a key, to choose a bucket and to find the nodes. Users have these rights unless a rule removes them
  * (`-select`).
  */
-const OF_NEW_USERS =
+const ALLOWED_BY_DEFAULT =
   /^(select|asking|readonly|readwrite|command(\|.*)?|client\|set(info|name)|cluster\|(info|keyslot|myid|nodes|shards|slots))$/;
 
 /** These reveal the values of all keys. */
@@ -77,9 +77,9 @@ export interface CommandRight {
   /** The position of this right's bit in a command bitset. */
   readonly index: number;
   readonly categories: readonly string[];
-  readonly isOfEveryUser: boolean;
+  readonly isAlwaysAllowed: boolean;
   /** Whether a user has this right before any rule is applied. */
-  readonly isOfNewUsers: boolean;
+  readonly isAllowedByDefault: boolean;
   /**
    * Whether the command removes all keys of a bucket, which no key pattern can restrict. A category therefore includes it only
    * for users who may write all keys.
@@ -162,7 +162,7 @@ const CATEGORY_OF_GROUP: Readonly<Record<string, string>> = {
 };
 
 /** Derives the ACL categories of a command as Redis does. */
-function categoriesOf({
+function deriveCategories({
   category,
   rightsCategories = [],
   flags,
@@ -170,9 +170,9 @@ function categoriesOf({
 }: CommandDefinition): readonly string[] {
   const own = CATEGORY_OF_GROUP[category] ?? category;
   // A generic command that lists the types it works on, such as SORT, is not in the `keyspace` category.
-  const isOfTypes = category === 'generic' && rightsCategories.includes('list');
+  const listsTypes = category === 'generic' && rightsCategories.includes('list');
   return [
-    ...(isCategory(own) && !isOfTypes ? [own] : []),
+    ...(isCategory(own) && !listsTypes ? [own] : []),
     ...rightsCategories,
     isWrite ? 'write' : 'read',
     flags.includes('fast') ? 'fast' : 'slow',
@@ -197,8 +197,8 @@ function add(
       name,
       index: BY_NAME.size,
       categories,
-      isOfEveryUser: OF_EVERY_USER.has(name),
-      isOfNewUsers: OF_NEW_USERS.test(name),
+      isAlwaysAllowed: ALWAYS_ALLOWED.has(name),
+      isAllowedByDefault: ALLOWED_BY_DEFAULT.test(name),
       isFlush,
       readsAllKeys: READS_ALL_KEYS.has(name),
       isAudited: isFlush || AUDITED.test(name),
@@ -212,8 +212,8 @@ for (const definition of ALL_COMMANDS) {
   const { name, subcommands = [], inEventualBuckets, keyAccess, readsAnyKey, internal } = definition;
   if (internal) continue;
   const traits = { isFlush: inEventualBuckets === 'flush', keyAccess, readsAnyKey };
-  add(name, subcommands.length === 0 ? categoriesOf(definition) : ['slow'], traits);
-  for (const subcommand of subcommands) add(`${name}|${subcommand}`, categoriesOf(definition), traits);
+  add(name, subcommands.length === 0 ? deriveCategories(definition) : ['slow'], traits);
+  for (const subcommand of subcommands) add(`${name}|${subcommand}`, deriveCategories(definition), traits);
 }
 
 for (const [categories, commands] of TABLE) {
@@ -231,13 +231,13 @@ for (const [categories, commands] of TABLE) {
 export const COMMAND_RIGHTS: readonly CommandRight[] = [...BY_NAME.values()];
 
 /** The right that a command needs; `name` is in lower case. */
-export function rightTo(name: string): CommandRight | undefined {
+export function findRight(name: string): CommandRight | undefined {
   return BY_NAME.get(SAME_RIGHT[name] ?? name);
 }
 
 /** Returns the rights that a name in a rule refers to: a category (`@read`), a command with all its subcommands, or one subcommand. */
-export function rightsNamed(word: string): readonly CommandRight[] {
-  const text = word.toLowerCase();
+export function findRightsByName(ruleName: string): readonly CommandRight[] {
+  const text = ruleName.toLowerCase();
   if (text === '@all') return COMMAND_RIGHTS;
   if (text.startsWith('@'))
     return COMMAND_RIGHTS.filter(({ categories }) => categories.includes(text.slice(1)));
@@ -252,7 +252,7 @@ export function isCategory(name: string): boolean {
  * Returns the access bits that a key pattern must grant for the nth key of a command. `args` are the arguments after the command
  * name.
  */
-export function useOfKey(
+export function requiredKeyAccess(
   { categories, keyAccess }: CommandRight,
   args: readonly Buffer[],
   n: number,

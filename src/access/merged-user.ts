@@ -13,11 +13,11 @@ import type { Permissions, UserDescription } from './user.js';
 const PERMISSIONS = ['commands', 'keys', 'channels', 'buckets', 'selectors'] as const;
 
 /** `before` is the common ancestor of `users`, or undefined if every part created the user independently. */
-export function mergedUser(
+export function mergeUser(
   before: UserDescription | undefined,
   users: readonly UserDescription[],
 ): UserDescription {
-  const remains = (has: (user: UserDescription) => boolean): boolean =>
+  const isKept = (has: (user: UserDescription) => boolean): boolean =>
     before !== undefined && !has(before) ? users.some(has) : users.every(has);
   const former = before?.passwords ?? [];
   // `nopass` also removes the passwords, but it gives access instead of revoking it.
@@ -25,46 +25,49 @@ export function mergedUser(
     ({ withoutPassword, passwords }) =>
       !withoutPassword && former.some((password) => !passwords.includes(password)),
   );
-  const withoutPassword = !isRevoked && remains((user) => user.withoutPassword);
+  const withoutPassword = !isRevoked && isKept((user) => user.withoutPassword);
   const passwords = distinct(users.flatMap((user) => user.passwords)).filter(
     (password) => !former.includes(password) || users.every((user) => user.passwords.includes(password)),
   );
   return {
     name: users[0]!.name,
-    enabled: remains(({ enabled }) => enabled),
+    enabled: isKept(({ enabled }) => enabled),
     withoutPassword,
     passwords: withoutPassword ? [] : passwords,
-    ...mergedPermissions(before, users),
+    ...mergePermissions(before, users),
     revision: Math.max(...users.map(({ revision }) => revision)) + users.length - 1,
   };
 }
 
-function mergedPermissions(
+function mergePermissions(
   before: UserDescription | undefined,
   users: readonly UserDescription[],
 ): Permissions & Pick<UserDescription, 'selectors'> {
   const isSame = (user: UserDescription): boolean =>
-    before !== undefined && PERMISSIONS.every((part) => textOf(user[part]) === textOf(before[part]));
+    before !== undefined && PERMISSIONS.every((part) => toJson(user[part]) === toJson(before[part]));
   const changed = users.filter((user) => !isSame(user));
-  if (changed.length <= 1) return permissionsOf(changed[0] ?? users[0]!);
-  const merged = (partOf: (user: UserDescription) => readonly string[], all: string): readonly string[] =>
-    mergedPatterns(before === undefined ? undefined : partOf(before), changed.map(partOf), all);
+  if (changed.length <= 1) return pickPermissions(changed[0] ?? users[0]!);
+  const merged = (
+    getPatterns: (user: UserDescription) => readonly string[],
+    all: string,
+  ): readonly string[] =>
+    mergePatterns(before === undefined ? undefined : getPatterns(before), changed.map(getPatterns), all);
   const buckets = merged((user) => user.buckets ?? ['*'], '*');
   const keys = merged((user) => user.keys, '~*');
-  const selectors = distinct(changed.flatMap((user) => user.selectors.map(textOf)));
+  const selectors = distinct(changed.flatMap((user) => user.selectors.map(toJson)));
   return {
-    commands: mergedCommands(before, changed, keys),
+    commands: mergeCommands(before, changed, keys),
     keys,
     channels: merged(({ channels }) => channels, '&*'),
     ...(buckets.includes('*') ? {} : { buckets }),
     // A selector that only some parts have could restore what another part has removed from the user's own permissions.
     selectors: selectors
-      .filter((text) => changed.every((user) => user.selectors.some((own) => textOf(own) === text)))
+      .filter((text) => changed.every((user) => user.selectors.some((own) => toJson(own) === text)))
       .map((text) => JSON.parse(text) as Permissions),
   };
 }
 
-function permissionsOf({
+function pickPermissions({
   commands,
   keys,
   channels,
@@ -75,14 +78,14 @@ function permissionsOf({
 }
 
 /** `all` is the pattern that matches every name. */
-function mergedPatterns(
+function mergePatterns(
   before: readonly string[] | undefined,
   lists: readonly (readonly string[])[],
   all: string,
 ): readonly string[] {
-  const changed = lists.filter((list) => textOf(list) !== textOf(before));
+  const changed = lists.filter((list) => toJson(list) !== toJson(before));
   if (changed.length === 0) return before ?? [];
-  if (distinct(changed.map(textOf)).length === 1) return changed[0]!;
+  if (distinct(changed.map(toJson)).length === 1) return changed[0]!;
   // `~app:*` includes `%R~app:*`.
   const allows = (list: readonly string[], pattern: string): boolean =>
     [all, pattern, pattern.replace(/^%[RW]+~/i, '~')].some((known) => list.includes(known));
@@ -94,7 +97,7 @@ function mergedPatterns(
 }
 
 /** `keys` are the merged key patterns, which decide whether a category includes flushes. */
-function mergedCommands(
+function mergeCommands(
   before: Permissions | undefined,
   users: readonly Permissions[],
   keys: readonly string[],
@@ -120,7 +123,7 @@ function mergedCommands(
   return rules;
 }
 
-function textOf(value: unknown): string {
+function toJson(value: unknown): string {
   return JSON.stringify(value) ?? '';
 }
 

@@ -14,9 +14,9 @@ import {
   type ChannelArguments,
   COMMAND_RIGHTS,
   type CommandRight,
-  rightsNamed,
-  rightTo,
-  useOfKey,
+  findRight,
+  findRightsByName,
+  requiredKeyAccess,
 } from './commands.js';
 import type { Permissions, UserDescription } from './user.js';
 
@@ -45,7 +45,7 @@ export interface RightsRequest {
 }
 
 interface KeyPattern {
-  /** The access that the pattern grants, as the bits that `useOfKey` returns. */
+  /** The access that the pattern grants, as the bits that `requiredKeyAccess` returns. */
   readonly uses: number;
   readonly glob: GlobPattern;
 }
@@ -68,7 +68,7 @@ export function parseKeyPattern(
   return { uses: (letters.includes('R') ? READS : 0) | (letters.includes('W') ? WRITES : 0), pattern };
 }
 
-function compiled(patterns: readonly string[]): readonly KeyPattern[] {
+function compilePatterns(patterns: readonly string[]): readonly KeyPattern[] {
   return patterns.flatMap((text) => {
     const parsed = parseKeyPattern(text);
     return parsed === undefined
@@ -85,18 +85,18 @@ function coverAll(patterns: readonly KeyPattern[], use: number): boolean {
 /** Returns the commands that a set of permissions allows, as a bitset indexed by `CommandRight.index`. */
 export function commandsAllowed({ commands, keys }: Pick<Permissions, 'commands' | 'keys'>): Uint32Array {
   const bits = new Uint32Array(Math.ceil(COMMAND_RIGHTS.length / 32));
-  const give = (index: number): void => {
+  const grant = (index: number): void => {
     bits[index >>> 5]! |= 1 << (index & 31);
   };
-  const writesAll = coverAll(compiled(keys), WRITES);
-  for (const { index, isOfNewUsers } of COMMAND_RIGHTS) if (isOfNewUsers) give(index);
+  const writesAll = coverAll(compilePatterns(keys), WRITES);
+  for (const { index, isAllowedByDefault } of COMMAND_RIGHTS) if (isAllowedByDefault) grant(index);
   for (const rule of commands) {
     const isCategory = rule.startsWith('+@');
-    for (const { index, isFlush } of rightsNamed(rule.slice(1)))
+    for (const { index, isFlush } of findRightsByName(rule.slice(1)))
       if (!rule.startsWith('+')) bits[index >>> 5]! &= ~(1 << (index & 31));
-      else if (!isCategory || !isFlush || writesAll) give(index);
+      else if (!isCategory || !isFlush || writesAll) grant(index);
   }
-  for (const { index, isOfEveryUser } of COMMAND_RIGHTS) if (isOfEveryUser) give(index);
+  for (const { index, isAlwaysAllowed } of COMMAND_RIGHTS) if (isAlwaysAllowed) grant(index);
   return bits;
 }
 
@@ -122,7 +122,7 @@ class PermissionSet {
     const { keys, channels, buckets } = permissions;
     this.#commands = commandsAllowed(permissions);
     this.#keyTexts = keys;
-    this.#keys = compiled(keys);
+    this.#keys = compilePatterns(keys);
     this.allKeys = coverAll(this.#keys, READS | WRITES);
     this.#channels = channels.map((rule) => {
       const text = Buffer.from(rule.slice(1), 'utf8');
@@ -156,7 +156,7 @@ class PermissionSet {
     );
   }
 
-  #denialOfChannel({ shape, arePatterns }: ChannelArguments, args: readonly Buffer[]): Denial | undefined {
+  #checkChannels({ shape, arePatterns }: ChannelArguments, args: readonly Buffer[]): Denial | undefined {
     for (let n = 0; n < keyCount(shape, args.length); n++) {
       const channel = args[keyIndex(shape, n)]!;
       if (!this.hasChannel(channel, arePatterns))
@@ -180,7 +180,7 @@ class PermissionSet {
 
   denial({ right, bucket, shape, args, prefix }: RightsRequest): Denial | undefined {
     if (!this.has(right.index)) return { reason: 'command', object: right.name };
-    if (right.channels !== undefined) return this.#denialOfChannel(right.channels, args);
+    if (right.channels !== undefined) return this.#checkChannels(right.channels, args);
     if (bucket !== undefined && !this.hasBucket(bucket))
       return { reason: 'bucket', object: bucket, isForAll: bucket === EVERY_BUCKET };
     if (this.allKeys) return undefined;
@@ -190,7 +190,8 @@ class PermissionSet {
       return { reason: 'key', object: `${prefix.toString('utf8')}*` };
     for (let n = 0; n < keyCount(shape, args.length); n++) {
       const key = args[keyIndex(shape, n)]!;
-      if (!this.hasKey(key, useOfKey(right, args, n))) return { reason: 'key', object: key.toString('utf8') };
+      if (!this.hasKey(key, requiredKeyAccess(right, args, n)))
+        return { reason: 'key', object: key.toString('utf8') };
     }
     const message = right.readsAnyKey?.(args);
     if (message === undefined || coverAll(this.#keys, READS)) return undefined;
@@ -199,14 +200,14 @@ class PermissionSet {
 }
 
 /** Denial reasons, most specific first: an error that names a key explains more than one that names only the command. */
-const FARTHEST_FIRST: readonly Denial['reason'][] = ['key', 'channel', 'bucket', 'command'];
+const MOST_SPECIFIC_FIRST: readonly Denial['reason'][] = ['key', 'channel', 'bucket', 'command'];
 
 export class Rights {
   readonly #own: PermissionSet;
   readonly #sets: readonly PermissionSet[];
   /** Whether the user's own permissions cover all keys and buckets, so that only the command and its channels must be checked. */
   readonly #isForAllData: boolean;
-  readonly #ofScripts = new Map<string, Buffer>();
+  readonly #encodedForScripts = new Map<string, Buffer>();
   /** The only bucket that the user may use, or undefined if there may be several. */
   readonly onlyBucket: string | undefined;
 
@@ -239,7 +240,7 @@ export class Rights {
 
   /** Returns the user's rights in a bucket, encoded for the log entries of the user's scripts. */
   forScripts(bucket: string): Buffer {
-    let encoded = this.#ofScripts.get(bucket);
+    let encoded = this.#encodedForScripts.get(bucket);
     if (encoded === undefined) {
       const sets = this.#sets.filter((set) => set.hasBucket(bucket)).map((set) => set.forScripts());
       const mayAll = this.#isForAllData && this.#own.allChannels && sets[0]?.commands === undefined;
@@ -248,7 +249,7 @@ export class Rights {
       encoded = encodeRights(
         mayAll ? [] : sets.length > 0 ? separated : [{ commands: [], keys: [], channels: [] }],
       );
-      this.#ofScripts.set(bucket, encoded);
+      this.#encodedForScripts.set(bucket, encoded);
     }
     return encoded;
   }
@@ -266,7 +267,7 @@ export class Rights {
       if (denial === undefined) return undefined;
       denials = [...denials, denial];
     }
-    return FARTHEST_FIRST.map((wanted) => denials.find(({ reason }) => reason === wanted)).find(
+    return MOST_SPECIFIC_FIRST.map((wanted) => denials.find(({ reason }) => reason === wanted)).find(
       (denial) => denial !== undefined,
     );
   }
@@ -275,6 +276,6 @@ export class Rights {
 /** Returns whether a client can log in as this user and change users. Such a user can grant itself every right. */
 export function mayChangeUsers(user: UserDescription): boolean {
   const canLogIn = user.enabled && (user.withoutPassword || user.passwords.length > 0);
-  const right = rightTo('acl|setuser');
+  const right = findRight('acl|setuser');
   return canLogIn && right !== undefined && new Rights(user).mayAtAll(right);
 }

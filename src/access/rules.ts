@@ -4,7 +4,7 @@
  * Quoin adds the rules `bucket:PATTERN`, `allbuckets` and `resetbuckets`, which Redis does not have. A user may use all buckets until
  * the first `bucket:`, as a user of Redis may use all databases.
  */
-import { CATEGORIES, rightsNamed } from './commands.js';
+import { CATEGORIES, findRightsByName } from './commands.js';
 import { isRedisName } from './redis-names.js';
 import { parseKeyPattern } from './rights.js';
 import { NO_PERMISSIONS, newUser, type Permissions, type UserDescription } from './user.js';
@@ -35,14 +35,14 @@ function commandRule(permissions: Permissions, rule: string): Outcome<Permission
   const name = rule.slice(1).toLowerCase();
   const isKnown = name.startsWith('@')
     ? name === '@all' || (CATEGORIES as readonly string[]).includes(name.slice(1))
-    : rightsNamed(name).length > 0;
+    : findRightsByName(name).length > 0;
   if (/^\+select\|\d+$/i.test(rule))
     return 'SELECT cannot be limited to an argument; name the buckets instead, as in bucket:db1';
   if (!isKnown && !isRedisName(name)) return UNKNOWN_COMMAND;
   return { ...permissions, commands: withCommand(permissions.commands, rule.charAt(0) + name) };
 }
 
-const PERMISSION_WORDS: Readonly<Record<string, (permissions: Permissions) => Permissions>> = {
+const PERMISSION_KEYWORDS: Readonly<Record<string, (permissions: Permissions) => Permissions>> = {
   allcommands: (permissions) => ({ ...permissions, commands: ['+@all'] }),
   nocommands: (permissions) => ({ ...permissions, commands: [] }),
   allkeys: (permissions) => ({ ...permissions, keys: ['~*'] }),
@@ -76,8 +76,8 @@ function bucketRule(permissions: Permissions, pattern: string): Outcome<Permissi
 
 /** One rule about commands, keys, channels or buckets. */
 function permissionRule(permissions: Permissions, rule: string): Outcome<Permissions> {
-  const word = rule.toLowerCase();
-  if (Object.hasOwn(PERMISSION_WORDS, word)) return PERMISSION_WORDS[word]!(permissions);
+  const keyword = rule.toLowerCase();
+  if (Object.hasOwn(PERMISSION_KEYWORDS, keyword)) return PERMISSION_KEYWORDS[keyword]!(permissions);
   if (/\s/.test(rule)) return SYNTAX;
   if (/^[+-]/.test(rule)) return commandRule(permissions, rule);
   if (/^[~%]/.test(rule)) return keyRule(permissions, rule);
@@ -86,9 +86,9 @@ function permissionRule(permissions: Permissions, rule: string): Outcome<Permiss
   return SYNTAX;
 }
 
-function selectorOf(text: string): Outcome<Permissions> {
+function parseSelector(text: string): Outcome<Permissions> {
   let permissions: Permissions = NO_PERMISSIONS;
-  for (const rule of text.split(/\s+/).filter((word) => word !== '')) {
+  for (const rule of text.split(/\s+/).filter((keyword) => keyword !== '')) {
     const outcome = permissionRule(permissions, rule);
     if (typeof outcome === 'string') return outcome;
     permissions = outcome;
@@ -98,14 +98,14 @@ function selectorOf(text: string): Outcome<Permissions> {
 
 /** Applies one rule, or returns a text that says what is wrong with it. Rules about passwords are handled in `src/api/access/user-editor.ts`. */
 export function applyRule(user: UserDescription, rule: string): Outcome<UserDescription> {
-  const word = rule.toLowerCase();
-  if (word === 'on') return { ...user, enabled: true };
-  if (word === 'off') return { ...user, enabled: false };
-  if (word === 'clearselectors') return { ...user, selectors: [] };
+  const keyword = rule.toLowerCase();
+  if (keyword === 'on') return { ...user, enabled: true };
+  if (keyword === 'off') return { ...user, enabled: false };
+  if (keyword === 'clearselectors') return { ...user, selectors: [] };
   // Quoin always checks the payloads of RESTORE.
-  if (word === 'sanitize-payload' || word === 'skip-sanitize-payload') return user;
+  if (keyword === 'sanitize-payload' || keyword === 'skip-sanitize-payload') return user;
   if (rule.startsWith('(')) {
-    const selector = selectorOf(rule.slice(1, -1));
+    const selector = parseSelector(rule.slice(1, -1));
     return typeof selector === 'string' ? selector : { ...user, selectors: [...user.selectors, selector] };
   }
   const permissions = permissionRule(user, rule);
@@ -122,14 +122,14 @@ function withPermissions(user: UserDescription, permissions: Permissions): UserD
  * Joins the arguments that make up each parenthesized selector into one rule. Returns an error message if a parenthesis is not
  * closed.
  */
-export function joinSelectors(words: readonly string[]): Outcome<readonly string[]> {
+export function joinSelectors(args: readonly string[]): Outcome<readonly string[]> {
   const rules: string[] = [];
   let open: string | undefined;
-  for (const word of words) {
-    if (open === undefined && !word.startsWith('(')) rules.push(word);
+  for (const arg of args) {
+    if (open === undefined && !arg.startsWith('(')) rules.push(arg);
     else {
-      open = open === undefined ? word : `${open} ${word}`;
-      if (word.endsWith(')')) {
+      open = open === undefined ? arg : `${open} ${arg}`;
+      if (arg.endsWith(')')) {
         rules.push(open);
         open = undefined;
       }
@@ -141,8 +141,8 @@ export function joinSelectors(words: readonly string[]): Outcome<readonly string
 }
 
 /** Makes a user from rules without passwords, or returns a text that says what is wrong with them. */
-export function userFrom(name: string, text: string): Outcome<UserDescription> {
-  const rules = joinSelectors(text.split(/\s+/).filter((word) => word !== ''));
+export function parseUser(name: string, text: string): Outcome<UserDescription> {
+  const rules = joinSelectors(text.split(/\s+/).filter((keyword) => keyword !== ''));
   if (typeof rules === 'string') return rules;
   let user: UserDescription = { ...newUser(name), enabled: true };
   for (const rule of rules) {
@@ -154,43 +154,44 @@ export function userFrom(name: string, text: string): Outcome<UserDescription> {
 }
 
 /** The rules for commands as Redis writes them: `-@all +get`. */
-export function commandText({ commands }: Permissions): string {
+export function formatCommandRules({ commands }: Permissions): string {
   return commands[0] === '+@all' ? commands.join(' ') : ['-@all', ...commands].join(' ');
 }
 
 /** Formats the bucket patterns as rules. Returns an empty string if all buckets are allowed. */
-export function bucketText({ buckets }: Permissions): string {
+export function formatBucketRules({ buckets }: Permissions): string {
   if (buckets === undefined) return '';
   return buckets.length === 0 ? 'resetbuckets' : buckets.map((pattern) => `bucket:${pattern}`).join(' ');
 }
 
-function permissionText(permissions: Permissions): string {
+function formatPermissions(permissions: Permissions): string {
   const { keys, channels } = permissions;
-  const words = [
+  const parts = [
     ...keys,
     ...(channels.includes('&*') ? ['&*'] : ['resetchannels', ...channels]),
-    bucketText(permissions),
-    commandText(permissions),
+    formatBucketRules(permissions),
+    formatCommandRules(permissions),
   ];
-  return words.filter((word) => word !== '').join(' ');
+  return parts.filter((keyword) => keyword !== '').join(' ');
 }
 
 /** All permissions of a user as rules. */
-function rulesText(user: UserDescription): string {
-  return [permissionText(user), ...user.selectors.map((selector) => `(${permissionText(selector)})`)].join(
-    ' ',
-  );
+function formatRules(user: UserDescription): string {
+  return [
+    formatPermissions(user),
+    ...user.selectors.map((selector) => `(${formatPermissions(selector)})`),
+  ].join(' ');
 }
 
 /** A line of `ACL LIST`: `user`, the name, and rules that recreate the user. */
 export function describeUser(user: UserDescription): string {
   const { name, enabled, withoutPassword, passwords } = user;
-  const words = [
+  const parts = [
     ...['user', name, enabled ? 'on' : 'off'],
     ...(withoutPassword ? ['nopass'] : []),
     'sanitize-payload',
     ...passwords.map((hash) => `#${hash}`),
-    rulesText(user),
+    formatRules(user),
   ];
-  return words.join(' ');
+  return parts.join(' ');
 }

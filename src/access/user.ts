@@ -32,10 +32,10 @@ export const DEFAULT_USER = 'default';
 export const NO_PERMISSIONS: Permissions = { commands: [], keys: [], channels: [] };
 
 /** Default commands of a user without rules of its own: all that a program needs to store data and send messages, with any client. */
-export const USUAL_COMMANDS = [
+export const DEFAULT_COMMANDS = [
   ...['+@read', '+@write', '+@pubsub', '+@connection', '+@transaction', '+cluster', '-@dangerous', '+info'],
 ];
-export const USUAL_RULES = ['~*', '&*', ...USUAL_COMMANDS];
+export const DEFAULT_RULES = ['~*', '&*', ...DEFAULT_COMMANDS];
 
 /** A user as `ACL SETUSER name` creates it: without any right. */
 export function newUser(name: string): UserDescription {

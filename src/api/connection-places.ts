@@ -7,7 +7,7 @@
 import type { Socket } from 'node:net';
 import { formatAddress } from '../base/address.js';
 import { QuoinError } from '../base/errors.js';
-import { placeOf } from './access/login-pace.js';
+import { toOrigin } from './access/login-pace.js';
 
 /** Both ends of a connection, as sockets and gRPC calls have them. */
 export interface ConnectionEnds {
@@ -18,24 +18,24 @@ export interface ConnectionEnds {
 }
 
 /** Connection limits. An absent limit means unlimited. */
-export interface PlaceLimits {
+export interface ConnectionLimits {
   readonly maxConnectionsPerAddress?: number | undefined;
   readonly maxConnectionsPerUser?: number | undefined;
 }
 
 /** Counts by name; a count of 0 is removed. */
 class Counts<Key> {
-  readonly #most: number;
+  readonly #limit: number;
   readonly #counts = new Map<Key, number>();
 
-  constructor(most = Number.POSITIVE_INFINITY) {
-    this.#most = most;
+  constructor(limit = Number.POSITIVE_INFINITY) {
+    this.#limit = limit;
   }
 
   /** Increments the count. Returns false instead if the limit is reached. */
   add(key: Key): boolean {
     const count = this.#counts.get(key) ?? 0;
-    if (count >= this.#most) return false;
+    if (count >= this.#limit) return false;
     this.#counts.set(key, count + 1);
     return true;
   }
@@ -47,32 +47,32 @@ class Counts<Key> {
   }
 }
 
-const nameOf = ({ remoteAddress, remotePort, localAddress, localPort }: ConnectionEnds): string =>
+const toConnectionKey = ({ remoteAddress, remotePort, localAddress, localPort }: ConnectionEnds): string =>
   `${remoteAddress} ${remotePort} ${localAddress} ${localPort}`;
 
-export class ConnectionPlaces {
-  readonly #ofAddresses: Counts<string>;
-  readonly #ofUsers: Counts<object>;
+export class ConnectionLimiter {
+  readonly #byAddress: Counts<string>;
+  readonly #byUser: Counts<object>;
   /** Open connections with the user that is logged in on each. */
   readonly #users = new Map<string, object | undefined>();
 
-  constructor({ maxConnectionsPerAddress, maxConnectionsPerUser }: PlaceLimits) {
-    this.#ofAddresses = new Counts(maxConnectionsPerAddress);
-    this.#ofUsers = new Counts(maxConnectionsPerUser);
+  constructor({ maxConnectionsPerAddress, maxConnectionsPerUser }: ConnectionLimits) {
+    this.#byAddress = new Counts(maxConnectionsPerAddress);
+    this.#byUser = new Counts(maxConnectionsPerUser);
   }
 
   /** Counts a connection until it closes. Returns false if its address already has too many connections. */
-  enter(socket: Socket): boolean {
+  admit(socket: Socket): boolean {
     const { remoteAddress } = socket;
     // The connection has closed already.
     if (remoteAddress === undefined) return true;
-    const place = placeOf(formatAddress(remoteAddress, 0));
-    if (!this.#ofAddresses.add(place)) return false;
-    const name = nameOf(socket);
+    const origin = toOrigin(formatAddress(remoteAddress, 0));
+    if (!this.#byAddress.add(origin)) return false;
+    const name = toConnectionKey(socket);
     this.#users.set(name, undefined);
     socket.once('close', () => {
-      this.#ofAddresses.remove(place);
-      this.#leaveUser(name);
+      this.#byAddress.remove(origin);
+      this.#releaseUser(name);
       this.#users.delete(name);
     });
     return true;
@@ -83,16 +83,16 @@ export class ConnectionPlaces {
    * user has too many connections.
    */
   logIn(connection: ConnectionEnds, account: object | undefined): void {
-    const name = nameOf(connection);
+    const name = toConnectionKey(connection);
     if (!this.#users.has(name) || this.#users.get(name) === account) return;
-    if (account !== undefined && !this.#ofUsers.add(account))
+    if (account !== undefined && !this.#byUser.add(account))
       throw new QuoinError('OVERLOADED', 'max number of clients of this user reached');
-    this.#leaveUser(name);
+    this.#releaseUser(name);
     this.#users.set(name, account);
   }
 
-  #leaveUser(name: string): void {
+  #releaseUser(name: string): void {
     const account = this.#users.get(name);
-    if (account !== undefined) this.#ofUsers.remove(account);
+    if (account !== undefined) this.#byUser.remove(account);
   }
 }

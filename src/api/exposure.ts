@@ -14,7 +14,12 @@ const ADD_USERS = 'quoin user add admin --admin, then quoin user remove default'
 const LIST_USERS =
   'list users in security.users of the configuration of all nodes, which then has the shards in cluster.shards';
 
-export function exposureOf({ listen, hasTls, hasUsersInFile, access }: ExposureOptions): readonly string[] {
+export function listExposureWarnings({
+  listen,
+  hasTls,
+  hasUsersInFile,
+  access,
+}: ExposureOptions): readonly string[] {
   const reached = Object.values(listen).filter((address) => !isLoopbackHost(splitAddress(address).host));
   if (reached.length === 0) return [];
   const where = `other machines can reach ${reached.join(', ')}`;

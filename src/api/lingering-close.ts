@@ -12,9 +12,9 @@ import type { Socket } from 'node:net';
 /** How long the client has to close its side after all output has been handed to the kernel. */
 const LINGER_MS = 1_000;
 
-export function closeLingering(socket: Socket, lastAnswer = ''): void {
+export function closeLingering(socket: Socket, lastResponse = ''): void {
   if (socket.writableEnded) return;
-  socket.end(lastAnswer, () => {
+  socket.end(lastResponse, () => {
     const timer = setTimeout(() => socket.destroy(), LINGER_MS);
     timer.unref();
     socket.once('close', () => clearTimeout(timer));

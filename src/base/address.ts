@@ -17,7 +17,7 @@ const HOST_NAME = /^[A-Za-z0-9_]([A-Za-z0-9_.-]{0,252})$/;
 const IPV6 = /^(?=[^:]*:[^:]*:)([0-9A-Fa-f:.]+)(%[A-Za-z0-9_.-]+)?$/;
 
 /** Returns the canonical form of a host, without brackets (`[::1]` becomes `::1`), or undefined if the text is not a host. */
-export function normalHost(text: string): string | undefined {
+export function normalizeHost(text: string): string | undefined {
   const host = withoutBrackets(text);
   if (host === text && HOST_NAME.test(host)) return host.toLowerCase();
   const [, address, zone = ''] = IPV6.exec(host) ?? [];
@@ -36,7 +36,7 @@ function withoutBrackets(host: string): string {
 /** The parts of an address that a person has written; undefined when the text is not a valid address. */
 export function parseAddress(text: string): HostAndPort | undefined {
   const match = /^(\[[^\]]+\]|[^:[\]]+):(\d{1,5})$/.exec(text);
-  const host = normalHost(match?.[1] ?? '');
+  const host = normalizeHost(match?.[1] ?? '');
   const port = Number(match?.[2]);
   return host === undefined || port > 65535 ? undefined : { host, port };
 }
@@ -55,7 +55,7 @@ export function formatAddress(host: string, port: number): string {
 }
 
 /** An address as Redis writes it in MOVED and CLUSTER NODES: IPv6 without brackets (`::1:7001`). */
-export function redisAddress(address: string): string {
+export function formatRedisAddress(address: string): string {
   const { host, port } = splitAddress(address);
   return `${host}:${port}`;
 }

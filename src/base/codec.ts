@@ -24,21 +24,21 @@ import { FIRST_LEVEL } from './levels.js';
 
 export interface Codec<Value> {
   /** The minimum encoded size of a value. */
-  readonly leastBytes: number;
+  readonly minBytes: number;
   /** Whether the value extends to the end of the input (`rest`, `restOf`, `fromLevel`), so that nothing may follow it. */
   readonly isOpenEnded?: boolean;
   readonly write: (writer: ByteWriter, value: Value) => void;
   readonly read: (reader: ByteReader) => Value;
 }
 
-type CodecTraits = Pick<Codec<never>, 'leastBytes' | 'isOpenEnded'>;
+type CodecTraits = Pick<Codec<never>, 'minBytes' | 'isOpenEnded'>;
 
 /** The codecs that `fromLevel` and `always` have made. */
 const FIELD_LEVELS = new WeakMap<CodecTraits, number>();
 const CONSTANT_FIELDS = new WeakSet<CodecTraits>();
 
 /** A codec for each field, in wire order. */
-export type Fields<Message> = { readonly [Name in keyof Message]-?: Codec<Message[Name]> };
+export type FieldCodecs<Message> = { readonly [Name in keyof Message]-?: Codec<Message[Name]> };
 
 /** `level` is the current cluster level. It matters for tables that have `fromLevel` fields. */
 export function encode<Value>(codec: Codec<Value>, value: NoInfer<Value>, level = FIRST_LEVEL): Buffer {
@@ -57,53 +57,53 @@ export function decode<Value>(codec: Codec<Value>, bytes: Buffer): Value {
 }
 
 export const u8: Codec<number> = {
-  leastBytes: 1,
+  minBytes: 1,
   write: (writer, value) => writer.u8(value),
   read: (reader) => reader.u8(),
 };
 
 export const u16: Codec<number> = {
-  leastBytes: 2,
+  minBytes: 2,
   write: (writer, value) => writer.u16(value),
   read: (reader) => reader.u16(),
 };
 
 export const u32: Codec<number> = {
-  leastBytes: 4,
+  minBytes: 4,
   write: (writer, value) => writer.u32(value),
   read: (reader) => reader.u32(),
 };
 
 export const f64: Codec<number> = {
-  leastBytes: 8,
+  minBytes: 8,
   write: (writer, value) => writer.f64(value),
   read: (reader) => reader.f64(),
 };
 
 /** A whole number from 0 to 2^53 - 1, in one to eight bytes. */
 export const varint: Codec<number> = {
-  leastBytes: 1,
+  minBytes: 1,
   write: (writer, value) => writer.varint(value),
   read: (reader) => reader.varint(),
 };
 
 /** A length-prefixed UTF-8 string. */
 export const text: Codec<string> = {
-  leastBytes: 1,
+  minBytes: 1,
   write: (writer, value) => writer.string(value),
   read: (reader) => reader.string(),
 };
 
 /** Length-prefixed bytes. Reading returns a view of the input. */
 export const buffer: Codec<Buffer> = {
-  leastBytes: 1,
+  minBytes: 1,
   write: (writer, value) => writer.bytes(value),
   read: (reader) => reader.bytes(),
 };
 
 /** All bytes that are left, without a length; a view of the input when read. */
 export const rest: Codec<Buffer> = {
-  leastBytes: 0,
+  minBytes: 0,
   isOpenEnded: true,
   write: (writer, value) => writer.raw(value),
   read: (reader) => reader.raw(reader.remainingBytes),
@@ -111,7 +111,7 @@ export const rest: Codec<Buffer> = {
 
 /** One byte: 1 or 0. */
 export const flag: Codec<boolean> = {
-  leastBytes: 1,
+  minBytes: 1,
   write: (writer, value) => writer.u8(value ? 1 : 0),
   read(reader) {
     const value = reader.u8();
@@ -122,22 +122,22 @@ export const flag: Codec<boolean> = {
 
 /** A field that has the same value in every message of its kind, and takes no bytes. */
 export function always<Value>(value: Value): Codec<Value> {
-  const field: Codec<Value> = { leastBytes: 0, write: () => undefined, read: () => value };
+  const field: Codec<Value> = { minBytes: 0, write: () => undefined, read: () => value };
   CONSTANT_FIELDS.add(field);
   return field;
 }
 
-/** Wraps a codec so that reading throws a `DecodeError` with the message `refusal` for an invalid value. */
+/** Wraps a codec so that reading throws a `DecodeError` with the message `errorMessage` for an invalid value. */
 export function checked<Value>(
   codec: Codec<Value>,
   isValid: (value: Value) => boolean,
-  refusal: string,
+  errorMessage: string,
 ): Codec<Value> {
   return {
     ...codec,
     read(reader) {
       const value = codec.read(reader);
-      if (!isValid(value)) throw new DecodeError(refusal);
+      if (!isValid(value)) throw new DecodeError(errorMessage);
       return value;
     },
   };
@@ -173,7 +173,7 @@ export function oneOf<Name extends string>(names: readonly Name[]): Codec<Name> 
 export function optional<Value>(codec: Codec<Value>): Codec<Value | undefined> {
   return {
     ...codec,
-    leastBytes: 1,
+    minBytes: 1,
     write(writer, value) {
       flag.write(writer, value !== undefined);
       if (value !== undefined) codec.write(writer, value);
@@ -189,7 +189,7 @@ export function optional<Value>(codec: Codec<Value>): Codec<Value | undefined> {
  */
 export function fromLevel<Value>(level: number, codec: Codec<Value>): Codec<Value | undefined> {
   const field: Codec<Value | undefined> = {
-    leastBytes: 0,
+    minBytes: 0,
     isOpenEnded: true,
     write(writer, value) {
       if (writer.level >= level && value !== undefined) codec.write(writer, value);
@@ -222,24 +222,24 @@ function checkSequence(codecs: readonly CodecTraits[]): boolean {
   return previous?.isOpenEnded === true;
 }
 
-function checkListItem({ leastBytes, isOpenEnded }: CodecTraits): void {
-  invariant(leastBytes > 0, 'the items of a list take no bytes');
+function checkListItem({ minBytes, isOpenEnded }: CodecTraits): void {
+  invariant(minBytes > 0, 'the items of a list take no bytes');
   invariant(isOpenEnded !== true, 'the items of a list are not open-ended');
 }
 
 /** A count, then the items. */
 export function listOf<Item>(item: Codec<Item>): Codec<readonly Item[]> {
-  const { leastBytes } = item;
+  const { minBytes } = item;
   checkListItem(item);
   return {
-    leastBytes: 1,
+    minBytes: 1,
     write(writer, items) {
       writer.varint(items.length);
       for (const each of items) item.write(writer, each);
     },
     read(reader) {
       const count = reader.varint();
-      if (count * leastBytes > reader.remainingBytes)
+      if (count * minBytes > reader.remainingBytes)
         throw new DecodeError(`${count} items do not fit into ${reader.remainingBytes} bytes`);
       const items: Item[] = [];
       for (let i = 0; i < count; i++) items.push(item.read(reader));
@@ -252,7 +252,7 @@ export function listOf<Item>(item: Codec<Item>): Codec<readonly Item[]> {
 export function restOf<Item>(item: Codec<Item>): Codec<readonly Item[]> {
   checkListItem(item);
   return {
-    leastBytes: 0,
+    minBytes: 0,
     isOpenEnded: true,
     write(writer, items) {
       for (const each of items) item.write(writer, each);
@@ -270,7 +270,7 @@ export function pair<First, Second>(
   second: Codec<Second>,
 ): Codec<readonly [First, Second]> {
   return {
-    leastBytes: first.leastBytes + second.leastBytes,
+    minBytes: first.minBytes + second.minBytes,
     isOpenEnded: checkSequence([first, second]),
     write(writer, [one, other]) {
       first.write(writer, one);
@@ -280,11 +280,11 @@ export function pair<First, Second>(
   };
 }
 
-export function record<Message extends object>(fields: NoInfer<Fields<Message>>): Codec<Message> {
+export function record<Message extends object>(fields: NoInfer<FieldCodecs<Message>>): Codec<Message> {
   const names = Object.keys(fields) as (keyof Message)[];
   const codecs = names.map((name) => fields[name]);
   return {
-    leastBytes: codecs.reduce((sum, { leastBytes }) => sum + leastBytes, 0),
+    minBytes: codecs.reduce((sum, { minBytes }) => sum + minBytes, 0),
     isOpenEnded: checkSequence(codecs),
     write(writer, message) {
       for (let i = 0; i < names.length; i++) codecs[i]!.write(writer, message[names[i]!]);
@@ -299,7 +299,7 @@ export function record<Message extends object>(fields: NoInfer<Fields<Message>>)
 
 type FieldsOfKind<Message, Tag extends keyof Message, Kind> = Message extends unknown
   ? Kind extends Message[Tag]
-    ? Fields<Omit<Message, Tag>>
+    ? FieldCodecs<Omit<Message, Tag>>
     : never
   : never;
 
@@ -315,16 +315,18 @@ export function variants<Message extends object, Tag extends keyof Message>(
 ): Codec<Message> {
   const byKind = new Map<unknown, readonly [number, Codec<Message>]>();
   const byNumber: Codec<Message>[] = [];
-  let leastBytes = Number.POSITIVE_INFINITY;
-  for (const [kind, [number, fields]] of Object.entries<readonly [number, Partial<Fields<Message>>]>(kinds)) {
+  let minBytes = Number.POSITIVE_INFINITY;
+  for (const [kind, [number, fields]] of Object.entries<readonly [number, Partial<FieldCodecs<Message>>]>(
+    kinds,
+  )) {
     invariant(byNumber[number] === undefined, `number ${number} stands for two variants`);
-    const codec = record<Message>({ ...(fields as Fields<Message>), [tag]: always(kind) });
+    const codec = record<Message>({ ...(fields as FieldCodecs<Message>), [tag]: always(kind) });
     byKind.set(kind, [number, codec]);
     byNumber[number] = codec;
-    leastBytes = Math.min(leastBytes, 1 + codec.leastBytes);
+    minBytes = Math.min(minBytes, 1 + codec.minBytes);
   }
   return {
-    leastBytes,
+    minBytes,
     isOpenEnded: byNumber.some(({ isOpenEnded }) => isOpenEnded === true),
     write(writer, message) {
       const [number, codec] = byKind.get(message[tag])!;

@@ -7,7 +7,7 @@
  */
 
 /** The descriptor of a socket; undefined where Node.js does not show it. */
-function descriptorOf(socket: object): number | undefined {
+function getDescriptor(socket: object): number | undefined {
   const handle: unknown = Reflect.get(socket, '_handle');
   if (typeof handle !== 'object' || handle === null) return undefined;
   const descriptor: unknown = Reflect.get(handle, 'fd');
@@ -16,5 +16,5 @@ function descriptorOf(socket: object): number | undefined {
 
 /** True when a connection took one of the descriptors from `bound` on, which are reserved for other uses. */
 export function isBeyond(socket: object, bound: number | undefined): boolean {
-  return bound !== undefined && (descriptorOf(socket) ?? 0) >= bound;
+  return bound !== undefined && (getDescriptor(socket) ?? 0) >= bound;
 }

@@ -111,7 +111,8 @@ export const ERRORS = {
     http: 409,
     definite: true,
     retriable: false,
-    remedy: 'Stop the work that needed the lock: another client may hold it. Acquire the lock again to continue.',
+    remedy:
+      'Stop the work that needed the lock: another client may hold it. Acquire the lock again to continue.',
   },
   PROTOCOL_ERROR: {
     resp: 'ERR',

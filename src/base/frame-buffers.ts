@@ -7,15 +7,15 @@ import { LIMITS } from './limits.js';
 /** The size of one chunk plus its headers. */
 const BUFFER_BYTES = LIMITS.maxFrameBytes + 1024;
 /** Below this size, allocating is cheaper than using the pool. */
-const LEAST_BYTES = 64 * 1024;
-const KEPT_BUFFERS = 16;
+const MIN_POOLED_BYTES = 64 * 1024;
+const MAX_POOLED_BUFFERS = 16;
 
 const free: Buffer[] = [];
 const borrowed = new WeakSet<ArrayBufferLike>();
 
 /** Returns an uninitialized buffer of this size. The caller may keep it instead of returning it to the pool. */
 export function borrowFrameBuffer(sizeBytes: number): Buffer {
-  if (sizeBytes > BUFFER_BYTES || sizeBytes < LEAST_BYTES) return Buffer.allocUnsafeSlow(sizeBytes);
+  if (sizeBytes > BUFFER_BYTES || sizeBytes < MIN_POOLED_BYTES) return Buffer.allocUnsafeSlow(sizeBytes);
   const whole = free.pop() ?? Buffer.allocUnsafeSlow(BUFFER_BYTES);
   borrowed.add(whole.buffer);
   return whole.subarray(0, sizeBytes);
@@ -23,5 +23,5 @@ export function borrowFrameBuffer(sizeBytes: number): Buffer {
 
 /** Puts a frame that is no longer read back into the pool. Does nothing when the frame was not borrowed. */
 export function returnFrameBuffer(frame: Uint8Array): void {
-  if (borrowed.delete(frame.buffer) && free.length < KEPT_BUFFERS) free.push(Buffer.from(frame.buffer));
+  if (borrowed.delete(frame.buffer) && free.length < MAX_POOLED_BUFFERS) free.push(Buffer.from(frame.buffer));
 }

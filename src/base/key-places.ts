@@ -1,5 +1,5 @@
 /**
- * Maps the keys of a bucket to slots. The mapping follows from the bucket's description (`placesOf`), so no other code needs to
+ * Maps the keys of a bucket to slots. The mapping follows from the bucket's description (`getKeyMapping`), so no other code needs to
  * check the kind of bucket:
  *
  * - spread: each key has the slot that Redis Cluster gives it;
@@ -13,7 +13,7 @@
  *
  * Eventual buckets are always spread, so their code uses the functions of `slots.ts` directly.
  */
-import { firstTokenOfSlot, hash32, SLOT_COUNT, slotOf, tokenOf } from './slots.js';
+import { computeKeyHash, computeSlot, hash32, SLOT_COUNT, slotToFirstKeyHash } from './slots.js';
 
 const NO_SLOT = -1;
 const SLOT_IN_KEY = -2;
@@ -23,20 +23,20 @@ const SLOT_BYTES = 2;
 const ELEMENTS_ID = 2 ** 31;
 
 /** The id of the hidden bucket with the elements of a bucket's collections. */
-export function elementsIdOf(bucketId: number): number {
+export function toElementsBucketId(bucketId: number): number {
   return bucketId + ELEMENTS_ID;
 }
 
-export function isOfElements(bucketId: number): boolean {
+export function isElementsBucket(bucketId: number): boolean {
   return bucketId >= ELEMENTS_ID;
 }
 
 /** Returns the id of the user-visible bucket: for a hidden elements bucket, the bucket that it belongs to. */
-export function ownerIdOf(bucketId: number): number {
-  return isOfElements(bucketId) ? bucketId - ELEMENTS_ID : bucketId;
+export function toOwnerBucketId(bucketId: number): number {
+  return isElementsBucket(bucketId) ? bucketId - ELEMENTS_ID : bucketId;
 }
 
-export class KeyPlaces {
+export class KeyMapping {
   readonly #slot: number;
 
   /** `slot` is the slot of all keys. If it is omitted, the keys are spread. */
@@ -50,26 +50,26 @@ export class KeyPlaces {
   }
 
   /** The slot of the key in bytes [start, end). */
-  slotOf(bytes: Uint8Array, start = 0, end = bytes.length): number {
-    if (this.#slot === NO_SLOT) return slotOf(bytes, start, end);
-    return this.areTogether ? this.#slot : slotInKey(bytes, start);
+  computeSlot(bytes: Uint8Array, start = 0, end = bytes.length): number {
+    if (this.#slot === NO_SLOT) return computeSlot(bytes, start, end);
+    return this.areTogether ? this.#slot : readSlotPrefix(bytes, start);
   }
 
   /** Returns the key hash of the key in bytes [start, end). */
-  tokenOf(bytes: Uint8Array, start = 0, end = bytes.length): number {
-    if (this.#slot === NO_SLOT) return tokenOf(bytes, start, end);
+  computeKeyHash(bytes: Uint8Array, start = 0, end = bytes.length): number {
+    if (this.#slot === NO_SLOT) return computeKeyHash(bytes, start, end);
     const hash = this.areTogether ? hash32(bytes, start, end) : hashElementKey(bytes, start, end);
-    return firstTokenOfSlot(this.slotOf(bytes, start, end)) + hash * 4;
+    return slotToFirstKeyHash(this.computeSlot(bytes, start, end)) + hash * 4;
   }
 
   /** The lowest key hash that a key of the bucket can have. */
-  get firstToken(): number {
-    return this.areTogether ? firstTokenOfSlot(this.#slot) : 0;
+  get firstKeyHash(): number {
+    return this.areTogether ? slotToFirstKeyHash(this.#slot) : 0;
   }
 }
 
 /** Reads the slot from the key's prefix. The modulo keeps it in range if the key is corrupt. */
-function slotInKey(bytes: Uint8Array, start: number): number {
+function readSlotPrefix(bytes: Uint8Array, start: number): number {
   return ((bytes[start]! << 8) | bytes[start + 1]!) % SLOT_COUNT;
 }
 
@@ -103,22 +103,28 @@ export function slotPrefix(slot: number): Buffer {
 }
 
 /** The user-facing names of the ways to map a bucket's keys to slots. */
-export const KEY_PLACES = ['spread', 'together'] as const;
+export const KEY_MAPPINGS = ['spread', 'together'] as const;
 
-export const SPREAD = new KeyPlaces();
-const BY_PREFIX = new KeyPlaces(SLOT_IN_KEY);
+export const SPREAD = new KeyMapping();
+const BY_PREFIX = new KeyMapping(SLOT_IN_KEY);
 
 /** A shared instance for each slot that has been assigned to a `together` bucket. */
-const TOGETHER = new Map<number, KeyPlaces>();
+const TOGETHER = new Map<number, KeyMapping>();
 
 /** Returns the key-to-slot mapping of a bucket. `id` and `slot` come from its description. */
-export function placesOf({ id = 0, slot }: { readonly id?: number; readonly slot?: number }): KeyPlaces {
-  if (isOfElements(id)) return BY_PREFIX;
+export function getKeyMapping({
+  id = 0,
+  slot,
+}: {
+  readonly id?: number;
+  readonly slot?: number;
+}): KeyMapping {
+  if (isElementsBucket(id)) return BY_PREFIX;
   if (slot === undefined) return SPREAD;
-  let places = TOGETHER.get(slot);
-  if (places === undefined) {
-    places = new KeyPlaces(slot);
-    TOGETHER.set(slot, places);
+  let mapping = TOGETHER.get(slot);
+  if (mapping === undefined) {
+    mapping = new KeyMapping(slot);
+    TOGETHER.set(slot, mapping);
   }
-  return places;
+  return mapping;
 }

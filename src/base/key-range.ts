@@ -9,7 +9,7 @@ export interface KeyRange {
 }
 
 /** A range as the caller specifies it. An empty `to` means no upper bound. */
-export interface RangeChoice {
+export interface KeyRangeOptions {
   readonly from?: Buffer | undefined;
   readonly to?: Buffer | undefined;
   /** Only keys that begin with this. */
@@ -38,7 +38,7 @@ export function endOfPrefix(prefix: Buffer): Buffer | undefined {
   return end;
 }
 
-export function rangeOf({ from = NOTHING, to = NOTHING, prefix = NOTHING }: RangeChoice): KeyRange {
+export function toKeyRange({ from = NOTHING, to = NOTHING, prefix = NOTHING }: KeyRangeOptions): KeyRange {
   return {
     from: later(from, prefix),
     to: earlierEnd(to.length === 0 ? undefined : to, endOfPrefix(prefix)),

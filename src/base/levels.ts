@@ -26,11 +26,11 @@ export const THIS_RELEASE: Release = {
 };
 
 /** The level of a command, a map or a frame. */
-export function levelOf({ level = FIRST_LEVEL }: { readonly level?: number | undefined }): number {
+export function getLevel({ level = FIRST_LEVEL }: { readonly level?: number | undefined }): number {
   return level;
 }
 
-export function speaksLevel({ lowestLevel, highestLevel }: Release, level: number): boolean {
+export function supportsLevel({ lowestLevel, highestLevel }: Release, level: number): boolean {
   return level >= lowestLevel && level <= highestLevel;
 }
 
@@ -53,7 +53,7 @@ export interface LevelSource {
 }
 
 /** Returns the error for a release that does not support the level of `source`. */
-export function wrongVersion(release: Release, source: LevelSource): QuoinError {
+export function wrongVersionError(release: Release, source: LevelSource): QuoinError {
   const { name, level, version, isStored = false } = source;
   const isNewer = level > release.highestLevel;
   const other = version === undefined ? `a version that speaks level ${level}` : `Quoin ${version}`;
@@ -73,14 +73,14 @@ export function wrongVersion(release: Release, source: LevelSource): QuoinError 
  * From level 2 on, log entries and snapshot metadata begin with a byte that encodes their level. Earlier formats begin with
  * smaller bytes, and placeholders in damaged logs begin with 0xfe.
  */
-const FIRST_MARK = 0x80;
-const LAST_MARK = 0xfd;
+const FIRST_MARKER = 0x80;
+const LAST_MARKER = 0xfd;
 
-export function markOfLevel(level: number): number {
-  return FIRST_MARK + level;
+export function encodeLevelMarker(level: number): number {
+  return FIRST_MARKER + level;
 }
 
 /** Returns undefined if the byte is not a level marker. */
-export function levelOfMark(byte: number): number | undefined {
-  return byte > markOfLevel(FIRST_LEVEL) && byte <= LAST_MARK ? byte - FIRST_MARK : undefined;
+export function decodeLevelMarker(byte: number): number | undefined {
+  return byte > encodeLevelMarker(FIRST_LEVEL) && byte <= LAST_MARKER ? byte - FIRST_MARKER : undefined;
 }

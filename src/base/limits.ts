@@ -50,7 +50,7 @@ export const LIMITS = {
    * Slots that migrate between groups at one time: requests for them wait until they have arrived. Group 0 computes the
    * active slots of the map from it, so another value needs a new level.
    */
-  maxMovingSlots: 64,
+  maxMigratingSlots: 64,
   /** Slots of eventual buckets whose replicas change at a time; further slots wait to move until fewer are changing. */
   maxChangingSlots: 1024,
   /**
@@ -68,7 +68,7 @@ export const LIMITS = {
    */
   maxInflightAppendBytes: 128 * MIB,
   /** Committed entries delivered in one loop iteration, so that a long backlog after a restart is applied in batches. */
-  maxCommittedBytesPerTurn: 16 * MIB,
+  maxCommittedBytesPerIteration: 16 * MIB,
   /** Read batches of one group that wait for the leader to confirm its leadership. Each loop iteration forms one batch. */
   maxPendingReads: 16_384,
   /** Payload proposed and not yet committed, per group; past it a write is refused with OVERLOADED. */
@@ -88,7 +88,7 @@ export const LIMITS = {
   /** A longer value is written to its group's log in chunks, and is stored in chunks. */
   maxWholeValueBytes: 1 * MIB,
   /** The size of such a chunk. Together with its request it fits into one frame between nodes. */
-  valuePieceBytes: 252 * KIB,
+  valueChunkBytes: 252 * KIB,
   /** Chunked strings per bucket whose reassembled copy is shared between readers: as many as the queue to a peer can hold. */
   maxJoinedStrings: 512,
   /** How long the chunks of an abandoned write are kept, in addition to their transfer time. */
@@ -115,11 +115,11 @@ export const LIMITS = {
    */
   maxPeerQueueBytes: 512 * MIB,
   /** Bytes queued to one peer; past it its reads get an error instead of their response, which leaves capacity for log replication. */
-  maxPeerAnswerBytes: 192 * MIB,
+  maxPeerResponseBytes: 192 * MIB,
   /** Responses up to this size are never rejected: all such responses that a group can owe a peer fit into the queue. */
-  maxShortAnswerBytes: 4 * KIB,
+  maxShortResponseBytes: 4 * KIB,
   /** One response to a request that a peer has forwarded: twice the largest value. The peer holds the whole response in memory. */
-  maxForwardedAnswerBytes: 256 * MIB,
+  maxForwardedResponseBytes: 256 * MIB,
   /**
    * Bytes queued to one peer; past it frames that are relayed to it for other nodes are dropped. Large enough for the largest
    * message.
@@ -131,13 +131,13 @@ export const LIMITS = {
    * A slot fetched from another member is buffered in memory until it is complete. A slot larger than this is installed chunk by
    * chunk.
    */
-  maxGatheredSlotBytes: 16 * MIB,
+  maxBufferedSlotBytes: 16 * MIB,
   /** Average number of keys in a section of a large slot. Replicas compare such slots section by section. */
   sectionKeys: 1024,
   /** Records of one group that writes have replaced before a backup has read them; past it the backup fails. */
   maxCopyBacklogBytes: 64 * MIB,
   /** Keys of one slot that commands have changed while it is copied to another node; past it the copy starts again. */
-  maxNotedChangeBytes: 64 * MIB,
+  maxTrackedChangeBytes: 64 * MIB,
   /**
    * Recent changes of watched buckets that a node keeps for each log of a group. Watchers that are further behind restart from a
    * snapshot of the current state.
@@ -189,9 +189,9 @@ export const LIMITS = {
   /** Names of the channels and patterns that the clients of one node subscribe to, plus the overhead of each; past it OVERLOADED. */
   maxSubscriptionBytes: 256 * MIB,
   /** Published messages and subscription queries that await a response from other nodes; past it OVERLOADED. */
-  maxChannelQuestions: 65_536,
+  maxChannelRequests: 65_536,
   /** Concurrent requests of one node for the reports of other nodes; past it OVERLOADED. Each completes within seconds. */
-  maxReportQuestions: 64,
+  maxReportRequests: 64,
   /** Bytes queued to one peer; past it pub/sub messages for its subscribers are dropped, which leaves capacity for log replication. */
   maxPeerChannelBytes: 128 * MIB,
   /** Pending requests of one connection before the node stops reading from it. */
@@ -286,7 +286,7 @@ export const LIMITS = {
    * or answers from its own data. A machine that only restarts is back by then, and one that is permanently lost must not block
    * the others.
    */
-  powerLossPatienceMs: 30_000,
+  powerLossTimeoutMs: 30_000,
   /** A group whose whole retained log is smaller than this is copied forward rather than pinning old segments. */
   logRelocationBytes: 1 * MIB,
   /**
@@ -433,12 +433,12 @@ export const LIMITS = {
    * Reads per second on one node that are followed by a read-repair check of the replicas that were not asked: a tenth of ten
    * thousand reads.
    */
-  maxReadRepairLooksPerSecond: 1000,
+  maxReadRepairChecksPerSecond: 1000,
   /**
    * Records in one response to a peer's reads; past it the response has only versions, and the peer requests the records that it
    * needs again.
    */
-  maxQuorumAnswerBytes: 16 * MIB,
+  maxQuorumResponseBytes: 16 * MIB,
   /** Journal of eventual buckets that waits to be synced; past it mutations are refused, so that a slow disk does not fill the memory. */
   maxUnsyncedJournalBytes: 64 * MIB,
   /** Messages of peers with a newer map that wait until this node has that map; past it they are handled without it. */
@@ -447,7 +447,7 @@ export const LIMITS = {
    * Key uses or removals in one size- or idle-limited bucket that a node reports to the other replicas per loop iteration.
    * Further ones are not reported.
    */
-  maxRetentionNews: 65_536,
+  maxRetentionUpdates: 65_536,
   /** How long a request may wait for a leader and a response before it fails. */
   requestTimeoutMs: 10_000,
   /**
@@ -482,11 +482,11 @@ invariant(
   'a client that reads its responses in time can be rejected',
 );
 invariant(
-  LIMITS.maxPeerAnswerBytes + LIMITS.maxForwardedAnswerBytes < LIMITS.maxPeerQueueBytes,
+  LIMITS.maxPeerResponseBytes + LIMITS.maxForwardedResponseBytes < LIMITS.maxPeerQueueBytes,
   'messages are dropped before responses are rejected',
 );
 invariant(
-  LIMITS.maxPeerAnswerBytes + LIMITS.maxInflightRequestsPerGroup * LIMITS.maxShortAnswerBytes <=
+  LIMITS.maxPeerResponseBytes + LIMITS.maxInflightRequestsPerGroup * LIMITS.maxShortResponseBytes <=
     LIMITS.maxPeerQueueBytes,
   'short responses do not fit into the queue to a peer',
 );
@@ -495,11 +495,11 @@ invariant(
   'the largest message of a channel does not fit into the queue to a peer',
 );
 invariant(
-  LIMITS.maxRelayedBytes > LIMITS.maxForwardedAnswerBytes,
+  LIMITS.maxRelayedBytes > LIMITS.maxForwardedResponseBytes,
   'the largest message cannot be relayed around a broken link',
 );
 invariant(
-  LIMITS.maxForwardedAnswerBytes > LIMITS.maxRequestBytes,
+  LIMITS.maxForwardedResponseBytes > LIMITS.maxRequestBytes,
   'a value that one request can store cannot be read by another',
 );
 invariant(

@@ -7,7 +7,7 @@ import type { AddressInfo, ListenOptions, Server } from 'node:net';
 import { formatAddress, type HostAndPort } from './address.js';
 
 /** True when this machine does not have the address. The system's tables list ::1 on machines without IPv6 too. */
-function isNotHere(error: unknown): boolean {
+function isAddressUnavailable(error: unknown): boolean {
   return (
     error instanceof Error &&
     'code' in error &&
@@ -16,7 +16,7 @@ function isNotHere(error: unknown): boolean {
 }
 
 /** The addresses at which a configured host is served, IPv4 first. */
-export async function hostsOf(host: string): Promise<readonly string[]> {
+export async function resolveHosts(host: string): Promise<readonly string[]> {
   if (host !== 'localhost') return [host];
   const found = await lookup(host, { all: true }).catch(() => []);
   const addresses = found.toSorted((a, b) => a.family - b.family).map(({ address }) => address);
@@ -47,11 +47,11 @@ export interface Listening {
  * Listens with one server for each address of the host. Rejects with the system's error; then no server listens. `hosts` finds
  * the addresses of a host.
  */
-export async function listenAt(
+export async function listenOnHost(
   { host, port }: HostAndPort,
   createServer: () => Server,
   options: Pick<ListenOptions, 'backlog' | 'exclusive'> = {},
-  hosts = hostsOf,
+  hosts = resolveHosts,
 ): Promise<Listening> {
   const servers: Server[] = [];
   let boundPort = port;
@@ -63,7 +63,7 @@ export async function listenAt(
         boundPort = (await listen(server, { ...options, host: one, port: boundPort })).port;
         servers.push(server);
       } catch (error) {
-        if (!isNotHere(error)) throw error;
+        if (!isAddressUnavailable(error)) throw error;
         missing = error;
       }
     }
@@ -79,17 +79,17 @@ export async function listenAt(
  * Listens on the remaining addresses of a host, for a server that already listens on the first one and that receives their
  * connections. Used for servers that a framework creates.
  */
-export async function listenBeside(
+export async function listenOnOtherAddresses(
   { host, port }: HostAndPort,
   createServer: () => Server,
-  hosts = hostsOf,
+  hosts = resolveHosts,
 ): Promise<readonly Server[]> {
   const others = (await hosts(host)).slice(1);
   if (others.length === 0) return [];
   try {
-    return (await listenAt({ host, port }, createServer, {}, async () => others)).servers;
+    return (await listenOnHost({ host, port }, createServer, {}, async () => others)).servers;
   } catch (error) {
-    if (isNotHere(error)) return [];
+    if (isAddressUnavailable(error)) return [];
     throw error;
   }
 }
@@ -98,7 +98,7 @@ export async function listenBeside(
  * Returns a suffix for error messages, such as ' (::1)', that names the address of `localhost` that another process uses. Returns
  * '' if the configured address already identifies it.
  */
-export function takenHost(address: string, error: unknown): string {
+export function formatTakenHost(address: string, error: unknown): string {
   if (!(error instanceof Error && 'address' in error && typeof error.address === 'string')) return '';
   return address.startsWith('localhost:') ? ` (${error.address})` : '';
 }

@@ -7,16 +7,16 @@
  * - a node reaches a level before it stores, applies or sends anything of that level. So the level in its data directory and in
  *   its frames covers all that they contain.
  */
-import { type LevelSource, type Release, THIS_RELEASE, wrongVersion } from './levels.js';
+import { type LevelSource, type Release, THIS_RELEASE, wrongVersionError } from './levels.js';
 
-export interface LevelFollower {
+export interface LevelListener {
   /** Called before the node uses a higher level. If it throws, the level is not raised. */
-  levelRises(level: number): void;
+  onLevelRaise(level: number): void;
 }
 
 export class NodeLevel {
   readonly release: Release;
-  readonly #followers: LevelFollower[] = [];
+  readonly #listeners: LevelListener[] = [];
   #inUse: number;
 
   constructor(release: Release = THIS_RELEASE, inUse = release.lowestLevel) {
@@ -34,16 +34,16 @@ export class NodeLevel {
   }
 
   /** Listeners are called in the order in which they were added. */
-  addFollower(follower: LevelFollower): void {
-    this.#followers.push(follower);
+  addListener(listener: LevelListener): void {
+    this.#listeners.push(listener);
   }
 
   /** Rises to the level of `source`, if that is higher. Throws `QuoinError` when this release does not speak it. */
   reach(source: LevelSource): void {
     const { level } = source;
     if (level <= this.#inUse) return;
-    if (level > this.release.highestLevel) throw wrongVersion(this.release, source);
-    for (const follower of this.#followers) follower.levelRises(level);
+    if (level > this.release.highestLevel) throw wrongVersionError(this.release, source);
+    for (const listener of this.#listeners) listener.onLevelRaise(level);
     this.#inUse = level;
   }
 }

@@ -2,7 +2,7 @@
 import { ByteWriter } from './bytes.js';
 
 /** Shorter runs are copied into the buffer. */
-const LEAST_PART_BYTES = 64 * 1024;
+const MIN_PART_BYTES = 64 * 1024;
 
 interface LargeRun {
   /** The number of bytes written before this run, not counting other large runs. */
@@ -20,7 +20,7 @@ export class PartsWriter extends ByteWriter {
 
   /** A large buffer is not copied, so it must not change any more. */
   override bytes(bytes: Buffer): void {
-    if (bytes.length < LEAST_PART_BYTES) {
+    if (bytes.length < MIN_PART_BYTES) {
       super.bytes(bytes);
       return;
     }

@@ -6,20 +6,20 @@
  */
 
 /** Headroom as a fraction of the content's size. A group's batch of small commands fits in front of a value of the maximum size. */
-const ROOM_SHARE = 1 / 16;
-const LEAST_ROOM_BYTES = 256;
+const HEADROOM_FRACTION = 1 / 16;
+const MIN_HEADROOM_BYTES = 256;
 
 const offered = new WeakSet<ArrayBufferLike>();
 
 /** Allocates a buffer of this size with headroom on both sides. The headroom takes no memory until it is written to. */
-export function allocateWithRoom(sizeBytes: number): Buffer {
-  const roomBytes = Math.max(LEAST_ROOM_BYTES, Math.floor(sizeBytes * ROOM_SHARE));
-  const whole = Buffer.allocUnsafeSlow(roomBytes + sizeBytes + LEAST_ROOM_BYTES);
-  return whole.subarray(roomBytes, roomBytes + sizeBytes);
+export function allocateWithHeadroom(sizeBytes: number): Buffer {
+  const headroomBytes = Math.max(MIN_HEADROOM_BYTES, Math.floor(sizeBytes * HEADROOM_FRACTION));
+  const whole = Buffer.allocUnsafeSlow(headroomBytes + sizeBytes + MIN_HEADROOM_BYTES);
+  return whole.subarray(headroomBytes, headroomBytes + sizeBytes);
 }
 
-/** Allows `surround` to overwrite everything around `bytes` in their buffer: nothing else there is read any more. */
-export function offerRoom(bytes: Buffer): void {
+/** Allows `wrapInPlace` to overwrite everything around `bytes` in their buffer: nothing else there is read any more. */
+export function offerHeadroom(bytes: Buffer): void {
   offered.add(bytes.buffer);
 }
 
@@ -27,7 +27,7 @@ export function offerRoom(bytes: Buffer): void {
  * Writes `before` and `after` around `bytes` in place and returns all three as one buffer. Returns undefined if the headroom is
  * too small, was not offered, or was already used.
  */
-export function surround(bytes: Buffer, before: Uint8Array, after: Uint8Array): Buffer | undefined {
+export function wrapInPlace(bytes: Buffer, before: Uint8Array, after: Uint8Array): Buffer | undefined {
   const start = bytes.byteOffset - before.length;
   const lengthBytes = before.length + bytes.length + after.length;
   if (start < 0 || start + lengthBytes > bytes.buffer.byteLength || !offered.delete(bytes.buffer))

@@ -15,7 +15,7 @@ export interface Unsealed {
   readonly isSealed: boolean;
 }
 
-function checksumOf(value: object): string {
+function computeJsonChecksum(value: object): string {
   return crc32(Buffer.from(JSON.stringify(value), 'utf8'))
     .toString(16)
     .padStart(8, '0');
@@ -23,7 +23,7 @@ function checksumOf(value: object): string {
 
 /** The object as text with its checksum. The object must not have a member `checksum` itself. */
 export function sealJson(value: object): Buffer {
-  return Buffer.from(`${JSON.stringify({ ...value, checksum: checksumOf(value) })}\n`, 'utf8');
+  return Buffer.from(`${JSON.stringify({ ...value, checksum: computeJsonChecksum(value) })}\n`, 'utf8');
 }
 
 /**
@@ -45,6 +45,6 @@ export function unsealJson(path: string, bytes: Buffer, remedy: string): Unseale
   if (typeof parsed !== 'object' || parsed === null) return undefined;
   const { checksum, ...value } = parsed as Record<string, unknown>;
   if (checksum === undefined) return { value, isSealed: false };
-  if (checksum !== checksumOf(value)) throw damaged();
+  if (checksum !== computeJsonChecksum(value)) throw damaged();
   return { value, isSealed: true };
 }

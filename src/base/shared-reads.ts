@@ -32,7 +32,7 @@ interface HandleOptions extends SocketConstructorOpts {
 }
 
 /** Returns the socket's native handle, if it supports reading into a given buffer. */
-function handleOf(socket: Socket): object | undefined {
+function getNativeHandle(socket: Socket): object | undefined {
   if (socket instanceof TLSSocket) return undefined;
   const handle: unknown = Reflect.get(socket, '_handle');
   if (typeof handle !== 'object' || handle === null) return undefined;
@@ -44,13 +44,13 @@ export class SharedReads {
 
   /** Dials, with TLS when `tls` is given. Data goes to `onData`; the socket emits no `data` events. */
   connect(to: TcpNetConnectOpts, onData: (chunk: Buffer) => void, tls?: ConnectionOptions): Socket {
-    const options = { ...to, onread: this.#handOn(onData) };
+    const options = { ...to, onread: this.#createOnRead(onData) };
     return tls === undefined ? createConnection(options) : connect({ ...tls, ...options });
   }
 
   /** Begins to read a connection that was accepted paused (`pauseOnConnect`); returns the socket to use from now on. */
-  adopt(accepted: Socket, onData: (chunk: Buffer) => void): Socket {
-    const handle = handleOf(accepted);
+  attach(accepted: Socket, onData: (chunk: Buffer) => void): Socket {
+    const handle = getNativeHandle(accepted);
     if (handle === undefined) {
       accepted.on('data', onData);
       accepted.resume();
@@ -62,14 +62,14 @@ export class SharedReads {
     const options: HandleOptions = {
       handle,
       allowHalfOpen: accepted.allowHalfOpen,
-      onread: this.#handOn(onData),
+      onread: this.#createOnRead(onData),
     };
     const socket = new Socket(options);
     socket.once('close', () => accepted.destroy());
     return socket;
   }
 
-  #handOn(onData: (chunk: Buffer) => void): OnReadOpts {
+  #createOnRead(onData: (chunk: Buffer) => void): OnReadOpts {
     const buffer = this.#buffer;
     return {
       buffer,

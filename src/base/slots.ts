@@ -8,9 +8,9 @@
 
 export const SLOT_COUNT = 16384;
 /** Key hashes per slot: 2^34. */
-export const TOKENS_PER_SLOT = 2 ** 34;
+export const KEY_HASHES_PER_SLOT = 2 ** 34;
 /** One past the highest key hash. */
-export const TOKEN_END = SLOT_COUNT * TOKENS_PER_SLOT;
+export const KEY_HASH_END = SLOT_COUNT * KEY_HASHES_PER_SLOT;
 
 /** `CRC16_TABLES[k][byte]`: what a byte adds to the checksum when k more bytes follow it. */
 const CRC16_TABLES = [0, 1, 2, 3].map(() => new Uint16Array(256)) as [
@@ -45,7 +45,7 @@ const CLOSE_BRACE = 0x7d;
  * The slot of the key in bytes [start, end), 0 to 16383. Only the part in the first non-empty `{...}` counts, when there is
  * one.
  */
-export function slotOf(bytes: Uint8Array, start = 0, end = bytes.length): number {
+export function computeSlot(bytes: Uint8Array, start = 0, end = bytes.length): number {
   let crc = 0;
   let i = start;
   // Four bytes a step (slicing by four), as long as there is no brace among them.
@@ -108,14 +108,14 @@ export function mix32(value: number): number {
 }
 
 /** Returns the key hash of the key in bytes [start, end). */
-export function tokenOf(bytes: Uint8Array, start = 0, end = bytes.length): number {
-  return slotOf(bytes, start, end) * TOKENS_PER_SLOT + hash32(bytes, start, end) * 4;
+export function computeKeyHash(bytes: Uint8Array, start = 0, end = bytes.length): number {
+  return computeSlot(bytes, start, end) * KEY_HASHES_PER_SLOT + hash32(bytes, start, end) * 4;
 }
 
-export function slotOfToken(token: number): number {
-  return Math.floor(token / TOKENS_PER_SLOT);
+export function keyHashToSlot(keyHash: number): number {
+  return Math.floor(keyHash / KEY_HASHES_PER_SLOT);
 }
 
-export function firstTokenOfSlot(slot: number): number {
-  return slot * TOKENS_PER_SLOT;
+export function slotToFirstKeyHash(slot: number): number {
+  return slot * KEY_HASHES_PER_SLOT;
 }

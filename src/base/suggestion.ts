@@ -23,7 +23,7 @@ function distance(left: string, right: string): number {
 }
 
 /** The known word nearest to `word`, or undefined when none is near. Ignores case and punctuation. */
-export function nearest(word: string, known: readonly string[]): string | undefined {
+export function findNearestWord(word: string, known: readonly string[]): string | undefined {
   const plain = (text: string): string => text.toLowerCase().replace(/[^a-z0-9]/g, '');
   const wanted = plain(word).slice(0, 64);
   let best: string | undefined;

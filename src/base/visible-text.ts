@@ -3,8 +3,8 @@
  * instead of showing (ANSI sequences begin with one), and characters that change the direction of a line are written as `\u001b`.
  */
 
-const UNSEEN = /[\p{Cc}\p{Zl}\p{Zp}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu;
-const UNSEEN_WITHIN_LINES = /(?![\n\t])[\p{Cc}\p{Zl}\p{Zp}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu;
+const INVISIBLE = /[\p{Cc}\p{Zl}\p{Zp}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu;
+const INVISIBLE_WITHIN_LINES = /(?![\n\t])[\p{Cc}\p{Zl}\p{Zp}\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu;
 /** Characters that could begin an element or an entity of HTML. */
 const MARKUP = /[<>&]/g;
 
@@ -14,16 +14,16 @@ function escaped(character: string): string {
 
 /** Escapes text for one line of a log, a table or a message. Escaped JSON still parses to the same value. */
 export function visibleLine(text: string): string {
-  return text.replace(UNSEEN, escaped);
+  return text.replace(INVISIBLE, escaped);
 }
 
 /** Like `visibleLine`, but keeps line feeds and tabs. */
 export function visibleLines(text: string): string {
-  return text.replace(UNSEEN_WITHIN_LINES, escaped);
+  return text.replace(INVISIBLE_WITHIN_LINES, escaped);
 }
 
 export function isVisibleLine(text: string): boolean {
-  return text.search(UNSEEN) < 0;
+  return text.search(INVISIBLE) < 0;
 }
 
 /** JSON for clients that may show it as a web page. */

@@ -5,10 +5,10 @@
 import { isUtf8 } from 'node:buffer';
 import {
   COLLECTION_TYPES,
-  type CollectionType,
   type Element,
   type ElementPage,
-  isCollectionType,
+  isPagedCollectionType,
+  type PagedCollectionType,
   type Pair,
   readElementPage,
 } from '../api/operations/element-pages.js';
@@ -16,7 +16,7 @@ import { asError, type ErrorCode, QuoinError } from '../base/errors.js';
 import { visibleLine } from '../base/visible-text.js';
 import type { Output } from './io.js';
 import type { KeyStore } from './key-store.js';
-import { jsonValue, keyLine } from './keys.js';
+import { formatKeyLine, jsonValue } from './keys.js';
 
 const PAGE_ELEMENTS = 1000;
 /** What a listing shows in place of a collection's value. */
@@ -24,7 +24,7 @@ const SUMMARY = /^\{"type":"([a-z]+)","size":\d+\}$/;
 const MAX_SUMMARY_BYTES = 64;
 
 export interface OpenCollection {
-  readonly type: CollectionType;
+  readonly type: PagedCollectionType;
   readonly pages: AsyncIterable<readonly Element[]>;
 }
 
@@ -32,7 +32,7 @@ export const hasCode = (error: unknown, ...codes: readonly ErrorCode[]): boolean
   error instanceof QuoinError && codes.includes(error.code);
 
 /** Reads the first page, so it rejects with WRONG_TYPE before anything is printed. */
-async function openAs(store: KeyStore, key: Buffer, type: CollectionType): Promise<OpenCollection> {
+async function openAs(store: KeyStore, key: Buffer, type: PagedCollectionType): Promise<OpenCollection> {
   let limit = PAGE_ELEMENTS;
   const read = async (cursor: string | undefined): Promise<ElementPage> => {
     try {
@@ -60,7 +60,7 @@ async function openAs(store: KeyStore, key: Buffer, type: CollectionType): Promi
 }
 
 /** Tries each type instead of sending TYPE, so the user needs permission only for the command that reads this collection. */
-export async function openCollection(store: KeyStore, key: Buffer): Promise<OpenCollection> {
+export async function openCollectionPages(store: KeyStore, key: Buffer): Promise<OpenCollection> {
   const denials: Error[] = [];
   for (const type of COLLECTION_TYPES) {
     try {
@@ -83,7 +83,7 @@ export async function openListedCollection(
   listed: Buffer,
 ): Promise<OpenCollection | undefined> {
   const type = SUMMARY.exec(listed.toString('latin1', 0, MAX_SUMMARY_BYTES))?.[1];
-  if (!isCollectionType(type)) return undefined;
+  if (!isPagedCollectionType(type)) return undefined;
   try {
     return await openAs(store, key, type);
   } catch (error) {
@@ -97,7 +97,10 @@ export async function writeCollectionLines(output: Output, { type, pages }: Open
   const [tab, lineFeed] = [Buffer.from('\t'), Buffer.from('\n')];
   const toLine = ({ name, value, fields = [] }: Element): Buffer[] =>
     [...(type === 'list' ? [] : [name]), ...(value === undefined ? [] : [value]), ...fields.flat()].flatMap(
-      (part, index, { length }) => [Buffer.from(keyLine(part, {})), index === length - 1 ? lineFeed : tab],
+      (part, index, { length }) => [
+        Buffer.from(formatKeyLine(part, {})),
+        index === length - 1 ? lineFeed : tab,
+      ],
     );
   for await (const page of pages) output.write(Buffer.concat(page.flatMap(toLine)));
 }
@@ -122,7 +125,7 @@ function toEntry(id: Buffer, pairs: readonly Pair[]): object {
   };
 }
 
-function formatElement(type: CollectionType, { name, value = name, fields = [] }: Element): string {
+function formatElement(type: PagedCollectionType, { name, value = name, fields = [] }: Element): string {
   if (type === 'hash') return `${stringify(name.toString())}:${stringify(jsonValue(value))}`;
   if (type === 'stream') return stringify(toEntry(name, fields));
   if (type !== 'zset') return stringify(jsonValue(value));

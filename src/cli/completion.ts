@@ -26,7 +26,7 @@ const VALUES: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** Returns the values of an option, from the table above or from its flags, as in `--acks <0|1|all>`. */
-function valuesOf({ long, flags }: Option): readonly string[] {
+function listOptionValues({ long, flags }: Option): readonly string[] {
   const [, listed] = /<([^>]*\|[^>]*)>/.exec(flags) ?? [];
   return VALUES[long ?? ''] ?? listed?.split('|') ?? [];
 }
@@ -41,7 +41,7 @@ function brief(text: string): string {
   return text.replace(/[;(].*$/s, '').trim();
 }
 
-function choicesOf(command: Command, words = '', found = new Map<string, readonly Choice[]>()): Choices {
+function collectChoices(command: Command, words = '', found = new Map<string, readonly Choice[]>()): Choices {
   const help = command.createHelp();
   const argumentChoices = command.registeredArguments.flatMap(({ argChoices = [], description }) =>
     argChoices.map((word) => ({ ...NO_OPTION, word, description: brief(description) })),
@@ -58,10 +58,10 @@ function choicesOf(command: Command, words = '', found = new Map<string, readonl
       description: brief(option.description),
       isOption: true,
       takesValue: option.required || option.optional,
-      values: valuesOf(option),
+      values: listOptionValues(option),
     })),
   ]);
-  for (const child of command.commands) choicesOf(child, `${words} ${child.name()}`.trim(), found);
+  for (const child of command.commands) collectChoices(child, `${words} ${child.name()}`.trim(), found);
   return found;
 }
 
@@ -70,12 +70,12 @@ function quote(text: string): string {
   return `'${text.replaceAll("'", "'\\''")}'`;
 }
 
-function namesIn(choices: Choices): string[] {
+function listCommandNames(choices: Choices): string[] {
   return [...choices.keys()].filter((words) => words !== '').map(quote);
 }
 
 /** Returns the options that have a list of values, each once, since an option means the same for every command. */
-function valuesIn(choices: Choices): [string, readonly string[]][] {
+function listOptionsWithValues(choices: Choices): [string, readonly string[]][] {
   const options = [...choices.values()].flat().filter(({ values }) => values.length > 0);
   return [...new Map(options.map(({ word, values }) => [word, values]))];
 }
@@ -85,7 +85,7 @@ function bashScript(choices: Choices): string {
     const values = list.filter(({ takesValue }) => takesValue).map(({ word }) => word);
     return `    ${quote(words)}) words=${quote(list.map(({ word }) => word).join(' '))} values=${quote(` ${values.join(' ')} `)} ;;`;
   });
-  const listed = valuesIn(choices).map(
+  const listed = listOptionsWithValues(choices).map(
     ([option, values]) => `    ${option}) words=${quote(values.join(' '))} ;;`,
   );
   return `# bash completion for quoin
@@ -94,7 +94,7 @@ _quoin() {
   for ((index = 1; index < COMP_CWORD; index++)); do
     next="\${command:+$command }\${COMP_WORDS[index]}"
     case "$next" in
-      ${namesIn(choices).join(' | ')}) command=$next ;;
+      ${listCommandNames(choices).join(' | ')}) command=$next ;;
     esac
   done
   case "$command" in
@@ -120,13 +120,13 @@ complete -p npx &> /dev/null || complete -o default -F _npx_quoin npx
 }
 
 function zshScript(choices: Choices): string {
-  const listOf = (list: readonly Choice[]): string =>
+  const formatChoices = (list: readonly Choice[]): string =>
     list.map(({ word, description }) => quote(`${word}:${description.replaceAll(':', '\\:')}`)).join(' ');
   const cases = [...choices].map(
     ([words, list]) =>
-      `    ${quote(words)}) commands=(${listOf(list.filter(({ isOption }) => !isOption))}) options=(${listOf(list.filter(({ isOption }) => isOption))}) ;;`,
+      `    ${quote(words)}) commands=(${formatChoices(list.filter(({ isOption }) => !isOption))}) options=(${formatChoices(list.filter(({ isOption }) => isOption))}) ;;`,
   );
-  const listed = valuesIn(choices).map(
+  const listed = listOptionsWithValues(choices).map(
     ([option, values]) => `    ${option}) compadd -- ${values.join(' ')}; return ;;`,
   );
   return `#compdef quoin npx
@@ -145,7 +145,7 @@ ${listed.join('\n')}
   for word in "\${(@)words[2,CURRENT-1]}"; do
     next="\${command:+$command }$word"
     case "$next" in
-      ${namesIn(choices).join(' | ')}) command=$next ;;
+      ${listCommandNames(choices).join(' | ')}) command=$next ;;
     esac
   done
   case "$command" in
@@ -177,7 +177,7 @@ function __quoin_command
     set -l command ''
     for word in (commandline -opc)[2..-1]
         set -l next (string trim -- "$command $word")
-        if contains -- "$next" ${namesIn(choices).join(' ')}
+        if contains -- "$next" ${listCommandNames(choices).join(' ')}
             set command $next
         end
     end
@@ -191,5 +191,5 @@ complete -c npx -f -n 'test (count (commandline -opc)) -gt 1; and test (commandl
 export const SHELLS = { bash: bashScript, zsh: zshScript, fish: fishScript };
 
 export function completionScript(shell: keyof typeof SHELLS, program: Command): string {
-  return SHELLS[shell](choicesOf(program));
+  return SHELLS[shell](collectChoices(program));
 }

@@ -4,8 +4,8 @@ import { dirname, resolve } from 'node:path';
 import { QuoinError } from '../base/errors.js';
 import {
   decodeText,
-  type NodeChoice,
   type NodeConfiguration,
+  type NodeSelection,
   parseConfiguration,
 } from '../server/configuration/index.js';
 import { ConfiguredPaths } from './paths.js';
@@ -39,31 +39,31 @@ function readConfigurationFile(path: string): string {
  * Certificates usually are in the directory of the configuration file. Relative paths start there, so that they do not depend on
  * the working directory.
  */
-function withFilesBeside(
+function resolveSecurityPaths(
   file: string,
   security: NonNullable<NodeConfiguration['security']>,
   paths: ConfiguredPaths,
 ): NonNullable<NodeConfiguration['security']> {
   const { tls, audit } = security;
   const directory = dirname(file);
-  const pathOf = (key: string, path: string): string =>
+  const resolvePath = (key: string, path: string): string =>
     resolve(directory, paths.read(`security.${key}`, path, directory));
   const withAudit =
-    audit === undefined || audit === 'log' ? security : { ...security, audit: pathOf('audit', audit) };
+    audit === undefined || audit === 'log' ? security : { ...security, audit: resolvePath('audit', audit) };
   if (tls === undefined) return withAudit;
   const { cert, key, ca, authority } = tls;
-  const certFile = pathOf('tls.cert', cert);
+  const certFile = resolvePath('tls.cert', cert);
   const files = {
     cert: certFile,
-    key: key === cert ? certFile : pathOf('tls.key', key),
-    ...(ca === undefined ? {} : { ca: pathOf('tls.ca', ca) }),
-    ...(authority === undefined ? {} : { authority: pathOf('tls.authority', authority) }),
+    key: key === cert ? certFile : resolvePath('tls.key', key),
+    ...(ca === undefined ? {} : { ca: resolvePath('tls.ca', ca) }),
+    ...(authority === undefined ? {} : { authority: resolvePath('tls.authority', authority) }),
   };
   return { ...withAudit, tls: { ...tls, ...files } };
 }
 
 /** Warns about `node.zone` in a sharded store, because only the list of shards decides where copies of the data are. */
-function withoutEffect({ node, cluster }: NodeConfiguration): readonly string[] {
+function findIneffectiveSettings({ node, cluster }: NodeConfiguration): readonly string[] {
   return cluster.topology === 'static' && node.zone !== ''
     ? ['node.zone has no effect in a sharded store: cluster.shards says which nodes hold the same keys']
     : [];
@@ -73,7 +73,7 @@ function withoutEffect({ node, cluster }: NodeConfiguration): readonly string[] 
 export function loadConfiguration(
   file: string | undefined,
   overrides: readonly string[],
-  choice?: NodeChoice,
+  choice?: NodeSelection,
 ): LoadedConfiguration {
   const text = file === undefined ? '' : readConfigurationFile(file);
   const configuration = parseConfiguration(text, file ?? 'defaults', overrides, choice);
@@ -87,8 +87,8 @@ export function loadConfiguration(
       ...(mirrorDir === undefined
         ? {}
         : { storage: { ...storage, mirrorDir: paths.read('storage.mirrorDir', mirrorDir) } }),
-      ...(security === undefined ? {} : { security: withFilesBeside(file ?? '', security, paths) }),
+      ...(security === undefined ? {} : { security: resolveSecurityPaths(file ?? '', security, paths) }),
     },
-    warnings: [...paths.warnings, ...withoutEffect(configuration)],
+    warnings: [...paths.warnings, ...findIneffectiveSettings(configuration)],
   };
 }

@@ -13,10 +13,10 @@ import { asError, QuoinError } from '../base/errors.js';
 import { asList, asObject } from '../base/json-values.js';
 import { readNodeUrls, type TypedNode } from '../client/discovery/node-urls.js';
 import {
-  askSeeds,
-  httpAddressesOf,
+  listHttpAddresses,
+  querySeeds,
   type Seed,
-  type SeedAnswer,
+  type SeedResponse,
   type TypedSeed,
 } from '../client/discovery/seeds.js';
 import type { TlsOptions } from '../client/transport/tls.js';
@@ -90,7 +90,7 @@ export function withConnection(command: Command): Command {
       '--user <name>',
       'user to log in as, with the password in QUOIN_PASSWORD (default: the one of the URL)',
     )
-    .option('--ca <file>', "CA certificate of the nodes, for rediss:// (or QUOIN_CA)")
+    .option('--ca <file>', 'CA certificate of the nodes, for rediss:// (or QUOIN_CA)')
     .option('--cert <file>', "the client's certificate, for nodes that require one (or QUOIN_CERT)")
     .option('--key <file>', 'its private key (or QUOIN_KEY; default: in the file of --cert)')
     .addOption(durationWithDefault('--timeout <duration>', 'how long to wait for a response', 15_000));
@@ -112,7 +112,7 @@ interface Target extends TypedSeed {
 }
 
 /** Reads the files of `--ca`, `--cert` and `--key`, or of the environment. Returns undefined when none is given. */
-export function tlsFilesOf(
+export function readTlsFiles(
   options: Pick<NodeOptions, 'ca' | 'cert' | 'key'>,
   { environment }: CliIo,
   optionPrefix = '--',
@@ -136,7 +136,7 @@ export function tlsFilesOf(
   );
 }
 
-function typedNodes(text: string, isSecure: boolean): readonly TypedNode[] {
+function parseNodeUrlsOption(text: string, isSecure: boolean): readonly TypedNode[] {
   try {
     return readNodeUrls(text, isSecure);
   } catch (cause) {
@@ -144,9 +144,12 @@ function typedNodes(text: string, isSecure: boolean): readonly TypedNode[] {
   }
 }
 
-function targetsOf(options: NodeOptions, io: CliIo): readonly Target[] {
-  const files = tlsFilesOf(options, io);
-  const nodes = typedNodes(options.url ?? io.environment.QUOIN_URL ?? DEFAULT_ADDRESSES, files !== undefined);
+function parseTargets(options: NodeOptions, io: CliIo): readonly Target[] {
+  const files = readTlsFiles(options, io);
+  const nodes = parseNodeUrlsOption(
+    options.url ?? io.environment.QUOIN_URL ?? DEFAULT_ADDRESSES,
+    files !== undefined,
+  );
   if (nodes.length === 0 || nodes.length > MAX_SEEDS)
     throw new QuoinError('USAGE', `give 1 to ${MAX_SEEDS} addresses such as ${DEFAULT_URL}`);
   const { QUOIN_PASSWORD: known = '' } = io.environment;
@@ -160,14 +163,14 @@ function targetsOf(options: NodeOptions, io: CliIo): readonly Target[] {
 }
 
 /** Returns the Redis addresses: that of the node that has responded, followed by those that the user typed. */
-function redisSeeds({ seed }: SeedAnswer, targets: readonly Target[]): readonly [Seed, ...Seed[]] {
+function redisSeeds({ seed }: SeedResponse, targets: readonly Target[]): readonly [Seed, ...Seed[]] {
   return [seed, ...targets.filter(({ isHttp }) => isHttp !== true)];
 }
 
 /** Returns the address and the login for `--http`. A scheme in its value takes precedence over that of the Redis addresses. */
-function typedPlace(http: string, target: Target, options: NodeOptions, io: CliIo) {
+function parseHttpTarget(http: string, target: Target, options: NodeOptions, io: CliIo) {
   const { address, scheme } = readHttpAddress('--http', http);
-  const tls = scheme === 'https' ? (tlsFilesOf(options, io) ?? {}) : undefined;
+  const tls = scheme === 'https' ? (readTlsFiles(options, io) ?? {}) : undefined;
   return { addresses: [address], login: scheme === undefined ? target : { ...target, tls } };
 }
 
@@ -193,10 +196,10 @@ export async function withCommands<Result>(
   action: (commands: Commands) => Promise<Result>,
 ): Promise<Result> {
   const { timeout: timeoutMs } = options;
-  const targets = targetsOf(options, io);
-  const answer = await askSeeds(targets, timeoutMs);
-  const { clusterId } = answer;
-  return await useCommands({ seeds: redisSeeds(answer, targets), clusterId, timeoutMs }, action);
+  const targets = parseTargets(options, io);
+  const response = await querySeeds(targets, timeoutMs);
+  const { clusterId } = response;
+  return await useCommands({ seeds: redisSeeds(response, targets), clusterId, timeoutMs }, action);
 }
 
 /** Returns the addresses of the Redis protocol, for commands that open connections of their own, and the bucket of the URL. */
@@ -204,26 +207,26 @@ export async function findSeeds(
   options: NodeOptions,
   io: CliIo,
 ): Promise<Pick<CommandsOptions, 'seeds' | 'clusterId'> & { readonly bucket: string | undefined }> {
-  const targets = targetsOf(options, io);
-  const answer = await askSeeds(targets, options.timeout);
+  const targets = parseTargets(options, io);
+  const response = await querySeeds(targets, options.timeout);
   const bucket = targets.find((target) => target.bucket !== undefined)?.bucket;
-  return { seeds: redisSeeds(answer, targets), clusterId: answer.clusterId, bucket };
+  return { seeds: redisSeeds(response, targets), clusterId: response.clusterId, bucket };
 }
 
 /** Runs `action` with a connected client, and always closes the client afterwards. */
 export async function withCluster<Result>(
   options: NodeOptions,
   io: CliIo,
-  action: (cluster: ClusterClient, seed?: SeedAnswer) => Promise<Result>,
+  action: (cluster: ClusterClient, seed?: SeedResponse) => Promise<Result>,
 ): Promise<Result> {
   const { http, timeout: timeoutMs } = options;
-  const targets = targetsOf(options, io);
-  const seed = http === undefined ? await askSeeds(targets, timeoutMs) : undefined;
-  const place =
+  const targets = parseTargets(options, io);
+  const seed = http === undefined ? await querySeeds(targets, timeoutMs) : undefined;
+  const endpoint =
     seed === undefined
-      ? typedPlace(http ?? '', targets[0]!, options, io)
-      : { addresses: httpAddressesOf(seed), clusterId: seed.clusterId, login: seed.seed };
-  const location = { ...place, timeoutMs, searchMs: timeoutMs };
+      ? parseHttpTarget(http ?? '', targets[0]!, options, io)
+      : { addresses: listHttpAddresses(seed), clusterId: seed.clusterId, login: seed.seed };
+  const location = { ...endpoint, timeoutMs, searchMs: timeoutMs };
   const { ClusterClient: Cluster } = await import('./clients/cluster-client.js');
   const cluster = await Cluster.open(location).catch((error: unknown) => {
     if (seed === undefined || !(error instanceof QuoinError) || error.code !== 'UNREACHABLE') throw error;
@@ -239,14 +242,14 @@ export async function withCluster<Result>(
 const isNumber = (text: string): boolean => /^\d+$/.test(text);
 
 /** Resolves `text`, which is a bucket name or the number that SELECT takes, to a bucket name. */
-async function bucketNameOf(text: string, cluster: ClusterClient): Promise<string> {
+async function resolveBucketName(text: string, cluster: ClusterClient): Promise<string> {
   if (!isNumber(text)) return text;
   const buckets = asList((await cluster.request('GET', '/v1/buckets')).buckets).map(asObject);
   const name = buckets.find(({ id }) => id === Number(text))?.name;
   return typeof name === 'string' ? name : text;
 }
 
-function bucketIn({ bucket }: ConnectionOptions, targets: readonly Target[]): string | undefined {
+function findBucketOption({ bucket }: ConnectionOptions, targets: readonly Target[]): string | undefined {
   return bucket ?? targets.find((target) => target.bucket !== undefined)?.bucket;
 }
 
@@ -257,12 +260,12 @@ export async function withKeyStore<Result>(
   action: (keys: KeyStore) => Promise<Result>,
 ): Promise<Result> {
   const timeoutMs = options.timeout;
-  const targets = targetsOf(options, io);
-  const bucket = bucketIn(options, targets);
-  const seed = await askSeeds(targets, timeoutMs);
+  const targets = parseTargets(options, io);
+  const bucket = findBucketOption(options, targets);
+  const seed = await querySeeds(targets, timeoutMs);
   const { clusterId } = seed;
-  const addresses = httpAddressesOf(seed);
-  const [{ ClusterClient: Cluster }, { keyStoreOver }] = await Promise.all([
+  const addresses = listHttpAddresses(seed);
+  const [{ ClusterClient: Cluster }, { createKeyStore }] = await Promise.all([
     import('./clients/cluster-client.js'),
     import('./key-store.js'),
   ]);
@@ -275,7 +278,9 @@ export async function withKeyStore<Result>(
   }).catch(() => undefined);
   if (overHttp !== undefined)
     try {
-      return await action(keyStoreOver(overHttp.bucket(await bucketNameOf(bucket ?? 'default', overHttp))));
+      return await action(
+        createKeyStore(overHttp.bucket(await resolveBucketName(bucket ?? 'default', overHttp))),
+      );
     } finally {
       overHttp.close();
     }
@@ -289,17 +294,17 @@ export async function withKeyStore<Result>(
  * Returns the value of a key, or undefined when the key does not exist. Long values, buckets that are given by number, and reads
  * that fail are left to `withKeyStore`, as for all other commands on keys.
  */
-export async function readValue(
+export async function fetchValue(
   options: ConnectionOptions,
   io: CliIo,
   key: Buffer,
 ): Promise<Buffer | undefined> {
-  const targets = targetsOf(options, io);
-  const bucket = bucketIn(options, targets) ?? 'default';
+  const targets = parseTargets(options, io);
+  const bucket = findBucketOption(options, targets) ?? 'default';
   // The Redis shortcut is skipped if the user typed an HTTP address: from this machine, the Redis address that the node reports
   // may lead to another cluster.
   if (!isNumber(bucket) && targets.every(({ isHttp }) => isHttp !== true)) {
-    const { reply } = await askSeeds(targets, options.timeout, ['QUOIN.READ', bucket, key]);
+    const { reply } = await querySeeds(targets, options.timeout, ['QUOIN.READ', bucket, key]);
     if (reply === null) return undefined;
     if (Buffer.isBuffer(reply)) return reply;
   }

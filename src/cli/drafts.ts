@@ -8,7 +8,7 @@ import { asError, QuoinError } from '../base/errors.js';
 import { RealDisk } from '../env/real/disk.js';
 import { diskError } from '../env/real/disk-errors.js';
 
-const draftOf = (path: string): string => `${path}.new`;
+const toDraftPath = (path: string): string => `${path}.new`;
 
 export class Drafts {
   readonly #disk = new RealDisk();
@@ -19,11 +19,11 @@ export class Drafts {
   add(path: string, text: string, mode?: number): void {
     // A symbolic link is kept, and the file that it points to is replaced.
     const target = existsSync(path) ? realpathSync(path) : path;
-    const draft = draftOf(target);
+    const draft = toDraftPath(target);
     try {
       rmSync(draft, { force: true });
-      const present = statSync(target, { throwIfNoEntry: false });
-      writeFileSync(draft, text, { mode: mode ?? present?.mode, flush: true });
+      const existing = statSync(target, { throwIfNoEntry: false });
+      writeFileSync(draft, text, { mode: mode ?? existing?.mode, flush: true });
       this.#disk.syncDirectory(dirname(draft));
     } catch (error) {
       this.#paths.push(target);
@@ -35,19 +35,19 @@ export class Drafts {
 
   discard(): void {
     for (const path of this.#paths.splice(0)) {
-      const draft = draftOf(path);
+      const draft = toDraftPath(path);
       if (statSync(draft, { throwIfNoEntry: false })?.isFile() === true) rmSync(draft);
     }
   }
 
-  place(): void {
+  commit(): void {
     for (const path of this.#paths.splice(0)) {
       try {
-        renameSync(draftOf(path), path);
+        renameSync(toDraftPath(path), path);
       } catch (error) {
         throw new QuoinError('DISK_FAILED', `cannot replace ${path}: ${asError(error).message}`, {
           cause: error,
-          remedy: `The new file is ${draftOf(path)}. Move it over the old one.`,
+          remedy: `The new file is ${toDraftPath(path)}. Move it over the old one.`,
         });
       }
       this.#disk.syncDirectory(dirname(path));
@@ -55,13 +55,13 @@ export class Drafts {
   }
 
   /** Replaces the files when `change` succeeds, and discards the drafts when it fails. */
-  async placeAfter(change: () => Promise<unknown>): Promise<void> {
+  async commitAfter(change: () => Promise<unknown>): Promise<void> {
     try {
       await change();
     } catch (error) {
       this.discard();
       throw error;
     }
-    this.place();
+    this.commit();
   }
 }

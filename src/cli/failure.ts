@@ -10,7 +10,7 @@ const REMEDIES: Partial<Record<ErrorCode, string>> = {
     'Log in: give user and password in the URL, as in redis://user:password@host:7001, or with --user and QUOIN_PASSWORD.',
 };
 
-function remedyOf({ code, remedy }: QuoinError): string {
+function getRemedy({ code, remedy }: QuoinError): string {
   return remedy === ERRORS[code].remedy ? (REMEDIES[code] ?? remedy) : remedy;
 }
 
@@ -22,16 +22,16 @@ function sentence(text: string): string {
   return /[.!?]$/.test(text) ? text : `${text}.`;
 }
 
-export function failureLine(error: unknown, json = false): string {
+export function formatFailure(error: unknown, json = false): string {
   const failure = unexpectedError(error);
   const { code, definite, retriable } = failure;
-  const remedy = remedyOf(failure);
+  const remedy = getRemedy(failure);
   const message = oneLine(failure.message);
   if (json) return JSON.stringify({ error: code, message, definite, retriable, remedy });
   return `quoin: ${code}: ${sentence(message)} ${remedy}`;
 }
 
 /** Returns 2 when the command was used incorrectly, else 1. */
-export function exitCodeOf(error: unknown): number {
+export function toExitCode(error: unknown): number {
   return error instanceof QuoinError && error.code === 'USAGE' ? 2 : 1;
 }

@@ -7,15 +7,15 @@ import { counted } from '../api/status/progress.js';
 import { QuoinError } from '../base/errors.js';
 import {
   differenceBetween,
-  nodesOf,
+  listShardNodes,
   type ShardDescription,
   type ShardNode,
 } from '../topology/static/shards.js';
 import { Drafts } from './drafts.js';
 import { type CliIo, printJson, printLine, shortPath } from './io.js';
-import type { PresentShards, ShardedStore } from './sharded-store.js';
-import { StoreFile } from './store-file.js';
-import { layoutIn } from './up/layout.js';
+import type { CurrentShards, ShardedStore } from './sharded-store.js';
+import { ShardedStoreFile } from './store-file.js';
+import { readLocalLayout } from './up/layout.js';
 import { shortenLayout } from './up/shard-changes.js';
 
 /** The file or layout that lists the shards of a store. */
@@ -26,7 +26,7 @@ export interface ShardList {
   /** Removes all but the first `count` shards from the list. */
   shorten(count: number): Promise<void>;
   /** Returns the lines that tell the operator what to do about the nodes of the removed shards. */
-  farewell(nodes: readonly ShardNode[]): readonly string[];
+  describeRemovedNodes(nodes: readonly ShardNode[]): readonly string[];
 }
 
 /** The shards of a store that `quoin up` runs. */
@@ -38,14 +38,14 @@ export class LocalShards implements ShardList {
   constructor(dir: string) {
     this.#dir = dir;
     this.path = shortPath(`${dir}/shards.yaml`);
-    this.shards = layoutIn(dir).shards ?? [];
+    this.shards = readLocalLayout(dir).shards ?? [];
   }
 
   shorten(count: number): Promise<void> {
     return shortenLayout(this.#dir, count);
   }
 
-  farewell(nodes: readonly ShardNode[]): readonly string[] {
+  describeRemovedNodes(nodes: readonly ShardNode[]): readonly string[] {
     return [`${nodes.map(({ id }) => id).join(', ')}: stopped and removed.`];
   }
 }
@@ -54,25 +54,25 @@ export class LocalShards implements ShardList {
 export class NamedShards implements ShardList {
   readonly path: string;
   readonly shards: readonly ShardDescription[];
-  readonly #file: StoreFile | undefined;
+  readonly #file: ShardedStoreFile | undefined;
 
   constructor(path: string) {
     this.path = path;
-    this.#file = existsSync(path) ? new StoreFile(path) : undefined;
+    this.#file = existsSync(path) ? new ShardedStoreFile(path) : undefined;
     this.shards = this.#file?.shards ?? [];
   }
 
   shorten(count: number): Promise<void> {
     const drafts = new Drafts();
-    const staying = new Set(nodesOf(this.shards.slice(0, count)).map(({ id }) => id));
+    const staying = new Set(listShardNodes(this.shards.slice(0, count)).map(({ id }) => id));
     for (const file of this.#file === undefined ? [] : [this.#file, ...this.#file.others])
       if (file.shards.length > count && (file.node === undefined || staying.has(file.node)))
         drafts.add(file.path, file.textOfFirst(count));
-    drafts.place();
+    drafts.commit();
     return Promise.resolve();
   }
 
-  farewell(nodes: readonly ShardNode[]): readonly string[] {
+  describeRemovedNodes(nodes: readonly ShardNode[]): readonly string[] {
     return [
       'These nodes hold nothing any more. Their processes exit by themselves, and can be stopped:',
       ...nodes.map(({ id, http }) => `  ${id} at ${http}`),
@@ -84,9 +84,9 @@ export class NamedShards implements ShardList {
  * Keeps the first `count` shards: half of the current ones, or all of them when the command is repeated. Returns whether the keys
  * have finished moving.
  */
-export async function keepShards(
+export async function shrinkShards(
   store: ShardedStore,
-  { shards, leaving }: PresentShards,
+  { shards, leaving }: CurrentShards,
   count: number,
   list: ShardList,
   { io, wait, json }: { readonly io: CliIo; readonly wait: boolean; readonly json: boolean },
@@ -98,19 +98,19 @@ export async function keepShards(
       remedy: 'Name the file of this store with --config.',
     });
   const known = list.shards.length > all.length ? list.shards : all;
-  const gone = nodesOf(known).filter(({ shard }) => shard >= count);
+  const gone = listShardNodes(known).filter(({ shard }) => shard >= count);
   const kept = shards.slice(0, count);
   if (shards.length > count) await store.reshard(kept);
-  const isOver = wait && (await store.untilResharded(io, json, count));
-  if (isOver && list.shards.length > count) await list.shorten(count);
-  if (json) printJson(io, { shards: kept, file: list.path, done: isOver, removed: gone.map(({ id }) => id) });
-  else if (isOver) {
+  const isDone = wait && (await store.waitUntilResharded(io, json, count));
+  if (isDone && list.shards.length > count) await list.shorten(count);
+  if (json) printJson(io, { shards: kept, file: list.path, done: isDone, removed: gone.map(({ id }) => id) });
+  else if (isDone) {
     printLine(io.stdout, `The store has ${counted(count, 'shard')}, as ${list.path} says.`);
-    if (gone.length > 0) for (const line of list.farewell(gone)) printLine(io.stdout, line);
+    if (gone.length > 0) for (const line of list.describeRemovedNodes(gone)) printLine(io.stdout, line);
   } else
     printLine(
       io.stdout,
       `Keys are moving to the first ${count} shards in the background. Repeat this command later to remove the other shards from ${list.path}.`,
     );
-  return isOver;
+  return isDone;
 }

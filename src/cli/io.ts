@@ -41,8 +41,8 @@ export interface CliContext {
 }
 
 /** Quotes a word for a shell if necessary. */
-export function shellWord(word: string): string {
-  return /^[\w./,:=@-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
+export function quoteForShell(text: string): string {
+  return /^[\w./,:=@-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }
 
 /** Writes one line. */

@@ -9,48 +9,48 @@ import { dirname, join, resolve } from 'node:path';
 import { splitAddress } from '../base/address.js';
 import { QuoinError } from '../base/errors.js';
 import { writeSecret } from '../security/authority.js';
-import { enrolWithToken } from '../security/enrolment.js';
+import { enrolWithJoinToken } from '../security/enrolment.js';
 import { keyPem, newKey, publicKeyPem } from '../security/issue.js';
 import { parseJoinToken } from '../security/join-token.js';
 import type { NodeConfiguration } from '../server/configuration/index.js';
 import { loadConfiguration } from './configuration.js';
-import { writtenPath } from './paths.js';
+import { escapePath } from './paths.js';
 import {
   CERTIFICATE_FILE,
   CONFIGURATION_FILE,
   certificateText,
+  computeListenAddresses,
   configurationText,
   DEFAULT_RESP_PORT,
   GRPC_OFFSET,
-  listenAt,
   writeNodeFiles,
 } from './secure-node.js';
 
-export interface Joining {
+export interface JoinOptions {
   readonly file: string | undefined;
   /** Addresses at which nodes of the cluster listen for other nodes. */
   readonly contacts: readonly string[];
-  readonly token: string;
+  readonly joinToken: string;
   /** The values of `--set`. */
   readonly overrides: readonly string[];
 }
 
 /** Returns the path of the configuration file to start with. */
-export async function joinCluster(joining: Joining): Promise<string> {
-  const { file = CONFIGURATION_FILE, overrides } = joining;
+export async function joinCluster(options: JoinOptions): Promise<string> {
+  const { file = CONFIGURATION_FILE, overrides } = options;
   if (existsSync(file)) {
     const { configuration } = loadConfiguration(file, overrides);
-    await completeCertificate(file, configuration, joining);
-  } else await makeNode(file, joining);
+    await completeCertificate(file, configuration, options);
+  } else await makeNode(file, options);
   return file;
 }
 
 /** The file that holds the private key until the certificate arrives. */
-const draftOf = (certificate: string): string => `${certificate}.key`;
+const toPendingKeyPath = (certificate: string): string => `${certificate}.key`;
 
 /** A join token is valid for one private key, and the cluster's response may be lost. A repeated command therefore reuses the key. */
-function keyFor(certificate: string): KeyObject {
-  const draft = draftOf(certificate);
+function loadOrCreateKey(certificate: string): KeyObject {
+  const draft = toPendingKeyPath(certificate);
   if (existsSync(draft)) return createPrivateKey(readFileSync(draft));
   const key = newKey();
   writeSecret(draft, keyPem(key));
@@ -61,7 +61,7 @@ function keyFor(certificate: string): KeyObject {
 async function completeCertificate(
   file: string,
   { node, advertise, security }: NodeConfiguration,
-  { contacts, token }: Joining,
+  { contacts, joinToken }: JoinOptions,
 ): Promise<void> {
   const tls = security?.tls;
   if (tls?.ca === undefined)
@@ -69,10 +69,10 @@ async function completeCertificate(
       remedy: `Add security: { tls: { cert: ${CERTIFICATE_FILE}, ca: ca.crt } }, or name a file with --config that is not there yet.`,
     });
   if (existsSync(tls.cert)) return;
-  const key = keyFor(tls.cert);
-  const { certificate, ca } = await enrolWithToken({
+  const key = loadOrCreateKey(tls.cert);
+  const { certificate, ca } = await enrolWithJoinToken({
     contacts,
-    token: parseJoinToken(token),
+    joinToken: parseJoinToken(joinToken),
     publicKey: publicKeyPem(createPublicKey(key)),
     node: node.id,
     host: advertise,
@@ -81,14 +81,14 @@ async function completeCertificate(
   const text = certificateText(key, certificate);
   if (tls.key !== tls.cert) writeSecret(tls.key, text);
   writeSecret(tls.cert, text);
-  rmSync(draftOf(tls.cert));
+  rmSync(toPendingKeyPath(tls.cert));
 }
 
 /**
  * Returns the port after those of the cluster's other nodes on this host. `nodes` are the addresses at which nodes listen for
  * each other.
  */
-function respPortOn(host: string, nodes: readonly string[]): number {
+function findNextRespPort(host: string, nodes: readonly string[]): number {
   const taken = nodes
     .map(splitAddress)
     .filter((node) => node.host === host)
@@ -97,29 +97,29 @@ function respPortOn(host: string, nodes: readonly string[]): number {
 }
 
 /** Makes the configuration and the certificate of a machine that has no files yet. */
-async function makeNode(file: string, { contacts, token, overrides }: Joining): Promise<void> {
+async function makeNode(file: string, { contacts, joinToken, overrides }: JoinOptions): Promise<void> {
   const typed = (key: string): string | undefined =>
     overrides.findLast((text) => text.startsWith(`${key}=`))?.slice(key.length + 1);
   const directory = dirname(resolve(file));
   mkdirSync(directory, { recursive: true });
   const certificateFile = join(directory, CERTIFICATE_FILE);
-  const key = keyFor(certificateFile);
-  const enrolled = await enrolWithToken({
+  const key = loadOrCreateKey(certificateFile);
+  const enrolled = await enrolWithJoinToken({
     contacts,
-    token: parseJoinToken(token),
+    joinToken: parseJoinToken(joinToken),
     publicKey: publicKeyPem(createPublicKey(key)),
     node: typed('node.id'),
     host: typed('advertise'),
   });
   const { node: id, host, clusterName, nodes, certificate, ca } = enrolled;
-  const free = listenAt(host, respPortOn(host, nodes));
+  const free = computeListenAddresses(host, findNextRespPort(host, nodes));
   const listen = {
     resp: typed('listen.resp') ?? free.resp,
     http: typed('listen.http') ?? free.http,
     grpc: typed('listen.grpc') ?? free.grpc,
   };
-  const dataDir = typed('node.dataDir') ?? writtenPath(join(directory, 'data'));
+  const dataDir = typed('node.dataDir') ?? escapePath(join(directory, 'data'));
   const made = { id, host, listen, dataDir, clusterName, join: nodes, hasAuthority: false };
   writeNodeFiles(file, configurationText(made), certificateText(key, certificate), ca);
-  rmSync(draftOf(certificateFile));
+  rmSync(toPendingKeyPath(certificateFile));
 }

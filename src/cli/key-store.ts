@@ -20,7 +20,7 @@ export interface KeyStore {
   readCollection(name: string, args: readonly Buffer[]): Promise<PlainReply>;
 }
 
-export function keyStoreOver(bucket: BucketHandle): KeyStore {
+export function createKeyStore(bucket: BucketHandle): KeyStore {
   return {
     get: (key) => bucket.get(key),
     delete: (key) => bucket.delete(key),

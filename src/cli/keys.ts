@@ -20,7 +20,7 @@ export function withKeys(command: Command): Command {
  * Returns the typed key. Node.js replaces bytes that are not valid UTF-8, and the result would be another key, so such keys are
  * refused.
  */
-export function keyOf(text: string, { base64 }: KeyOptions): Buffer {
+export function parseKeyArgument(text: string, { base64 }: KeyOptions): Buffer {
   if (base64 === true) {
     const key = Buffer.from(text, 'base64');
     const isWhole = key.toString('base64').replace(/(?<!=)=+$/, '') === text.replace(/(?<!=)=+$/, '');
@@ -38,7 +38,7 @@ export function jsonValue(bytes: Buffer): string | { readonly base64: string } {
 }
 
 /** Returns a key for a line of its own: unchanged, or quoted when it would break the line. */
-export function keyLine(key: Buffer, { base64 }: KeyOptions): string | Buffer {
+export function formatKeyLine(key: Buffer, { base64 }: KeyOptions): string | Buffer {
   if (base64 === true) return key.toString('base64');
   return isVisibleLine(key.toString('utf8')) ? key : quoteBytes(key);
 }

@@ -12,7 +12,7 @@ const parentId = process.ppid;
 /** Number of running commands that end only when they are asked to. */
 let servers = 0;
 
-const [{ QuoinError }, { failureLine }, { run }] = await Promise.all([
+const [{ QuoinError }, { formatFailure }, { run }] = await Promise.all([
   import('../base/errors.js'),
   import('./failure.js'),
   import('./run.js'),
@@ -24,7 +24,7 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   // `quoin scan | head` closes the pipe early, which is not a failure.
   if (error.code === 'EPIPE') process.exit(0);
   process.stderr.write(
-    `${failureLine(new QuoinError('DISK_FAILED', `cannot write the output: ${error.message}`))}\n`,
+    `${formatFailure(new QuoinError('DISK_FAILED', `cannot write the output: ${error.message}`))}\n`,
   );
   process.exit(1);
 });

@@ -6,43 +6,47 @@
 import { asList, asObject, type JsonObject } from '../base/json-values.js';
 import type { Logger } from '../base/logger.js';
 import { parseNodeUrl } from '../client/discovery/node-choice.js';
-import { jsonObjectOf } from '../client/transport/http-errors.js';
-import { type Login, NOBODY } from '../client/transport/login.js';
-import { askNode, getOnce } from '../client/transport/single-request.js';
+import { parseJsonObject } from '../client/transport/http-errors.js';
+import { ANONYMOUS_LOGIN, type Login } from '../client/transport/login.js';
+import { getOnce, queryNode } from '../client/transport/single-request.js';
 import { httpScheme } from '../client/transport/tls.js';
-import type { ClusterView, ProxyNetwork } from '../proxy/heartbeats.js';
+import type { CoordinatorList, ProxyNetwork } from '../proxy/heartbeats.js';
 import type { Coordinator, HeartbeatOutcome } from '../proxy/rotation.js';
 import type { RunningProxy } from '../proxy/server.js';
 import type { NodeTls } from '../security/node-tls.js';
 
-async function beat(address: string, timeoutMs: number, { tls }: Login): Promise<HeartbeatOutcome> {
+async function sendHeartbeat(address: string, timeoutMs: number, { tls }: Login): Promise<HeartbeatOutcome> {
   const signal = AbortSignal.timeout(timeoutMs);
   const node = parseNodeUrl(`${httpScheme(tls)}://${address}`);
   try {
-    const { status, body } = await getOnce(node, '/readyz', { ...NOBODY, tls }, timeoutMs, signal);
+    const { status, body } = await getOnce(node, '/readyz', { ...ANONYMOUS_LOGIN, tls }, timeoutMs, signal);
     if (status === 200) return 'ready';
-    return jsonObjectOf(body)?.phase === 'serving' ? 'waiting' : 'unfit';
+    return parseJsonObject(body)?.phase === 'serving' ? 'waiting' : 'unfit';
   } catch {
     return signal.aborted ? 'silent' : 'refused';
   }
 }
 
-function coordinatorFrom(node: JsonObject): Coordinator | undefined {
+function parseCoordinator(node: JsonObject): Coordinator | undefined {
   const { id, resp, http, grpc } = node;
   if (typeof id !== 'string' || typeof http !== 'string') return undefined;
   if (typeof resp !== 'string' || typeof grpc !== 'string') return undefined;
   return asList(node.roles).includes('coordinator') ? { id, resp, http, grpc } : undefined;
 }
 
-async function look(address: string, timeoutMs: number, login: Login): Promise<ClusterView | undefined> {
-  const map = await askNode(address, '/v1/cluster', timeoutMs, { login }).catch(() => undefined);
+async function fetchClusterView(
+  address: string,
+  timeoutMs: number,
+  login: Login,
+): Promise<CoordinatorList | undefined> {
+  const map = await queryNode(address, '/v1/cluster', timeoutMs, { login }).catch(() => undefined);
   const { id: clusterId, epoch, nodes } = asObject(map);
   if (typeof clusterId !== 'string' || typeof epoch !== 'number') return undefined;
-  const coordinators = asList(nodes).map((node) => coordinatorFrom(asObject(node)));
+  const coordinators = asList(nodes).map((node) => parseCoordinator(asObject(node)));
   return { clusterId, epoch, coordinators: coordinators.filter((one) => one !== undefined) };
 }
 
-export interface ProxyPlan {
+export interface OpenProxyOptions {
   readonly listen: { readonly host: string; readonly port: number };
   /** HTTP addresses of nodes. */
   readonly seeds: readonly string[];
@@ -60,7 +64,7 @@ export interface ProxyCertificate {
   readonly logger: Logger;
 }
 
-async function securityOf({ cert, key, isOptional, logger }: ProxyCertificate): Promise<NodeTls> {
+async function createProxyTls({ cert, key, isOptional, logger }: ProxyCertificate): Promise<NodeTls> {
   const { NodeTls } = await import('../security/node-tls.js');
   return new NodeTls({
     configuration: { cert, key, optional: isOptional, requireClientCertificate: false },
@@ -76,34 +80,34 @@ async function securityOf({ cert, key, isOptional, logger }: ProxyCertificate): 
 export async function openProxy({
   listen,
   seeds,
-  login = NOBODY,
+  login = ANONYMOUS_LOGIN,
   certificate,
-}: ProxyPlan): Promise<RunningProxy> {
-  const [{ startProxy }, { RequestCarrier }, { realEnv }, security] = await Promise.all([
+}: OpenProxyOptions): Promise<RunningProxy> {
+  const [{ startProxy }, { RequestForwarder }, { realEnv }, security] = await Promise.all([
     import('../proxy/server.js'),
     import('./request-carrier.js'),
     import('../env/real/index.js'),
-    certificate === undefined ? undefined : securityOf(certificate),
+    certificate === undefined ? undefined : createProxyTls(certificate),
   ]);
   const network: ProxyNetwork = {
-    beat: (address, timeoutMs) => beat(address, timeoutMs, login),
-    look: (address, timeoutMs) => look(address, timeoutMs, login),
+    sendHeartbeat: (address, timeoutMs) => sendHeartbeat(address, timeoutMs, login),
+    fetchClusterView: (address, timeoutMs) => fetchClusterView(address, timeoutMs, login),
   };
   const scheme = httpScheme(login.tls);
   const { clock } = realEnv();
   // Forwarded requests would carry the proxy's own certificate, and so admit clients that have none.
-  const carrier = login.tls?.cert === undefined ? new RequestCarrier(login.tls) : undefined;
+  const forwarder = login.tls?.cert === undefined ? new RequestForwarder(login.tls) : undefined;
   try {
-    const proxy = await startProxy({ listen, seeds, network, scheme, security, clock, carrier });
+    const proxy = await startProxy({ listen, seeds, network, scheme, security, clock, forwarder });
     const close = async (): Promise<void> => {
       security?.close();
       await proxy.close();
-      carrier?.close();
+      forwarder?.close();
     };
     return { ...proxy, close };
   } catch (error) {
     security?.close();
-    carrier?.close();
+    forwarder?.close();
     throw error;
   }
 }

@@ -9,20 +9,20 @@ import { decodeText } from '../server/configuration/index.js';
 const SET_AGAIN =
   'A user whose password came from this file needs it set again: quoin user add NAME --replace.';
 
-/** `place` is the origin of the bytes, for messages. Throws USAGE with a message that contains no part of the password. */
-export function passwordIn(bytes: Buffer, place: string): string {
+/** `source` is the origin of the bytes, for messages. Throws USAGE with a message that contains no part of the password. */
+export function parsePassword(bytes: Buffer, source: string): string {
   const refuse = (problem: string, remedy: string): never => {
-    throw new QuoinError('USAGE', `${place}: ${problem}`, { remedy: `${remedy} ${SET_AGAIN}` });
+    throw new QuoinError('USAGE', `${source}: ${problem}`, { remedy: `${remedy} ${SET_AGAIN}` });
   };
   let text: string;
   try {
-    text = decodeText(bytes, place);
+    text = decodeText(bytes, source);
   } catch (cause) {
     if (!(cause instanceof QuoinError)) throw cause;
     throw new QuoinError('USAGE', cause.message, { cause, remedy: `${cause.remedy} ${SET_AGAIN}` });
   }
   const password = text.replace(/^\uFEFF/, '').replace(/(?<![\r\n])[\r\n]+$/, '');
-  if (password === '') throw new QuoinError('USAGE', `${place}: the password is empty`);
+  if (password === '') throw new QuoinError('USAGE', `${source}: the password is empty`);
   if (/[\r\n]/.test(password))
     return refuse('a password is one line, and there are several', 'Remove the others.');
   if (/^[\s\p{Cf}]|[\s\p{Cf}]$/u.test(password))

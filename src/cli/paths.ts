@@ -14,7 +14,7 @@ const VARIABLE = /\$(?:\$|\{([^}]*)\}|([A-Za-z_]\w*))/g;
 const VARIABLE_NAME = /^[A-Za-z_]\w*$/;
 
 /** Returns the home directory. Throws CONFIG_INVALID if there is none. */
-function homeFor(key: string): string {
+function getHomeDirectory(key: string): string {
   let home = '';
   try {
     home = homedir();
@@ -27,7 +27,7 @@ function homeFor(key: string): string {
   });
 }
 
-function variable(name: string, key: string): string {
+function readVariable(name: string, key: string): string {
   if (!VARIABLE_NAME.test(name))
     throw new QuoinError(
       'CONFIG_INVALID',
@@ -43,7 +43,7 @@ function variable(name: string, key: string): string {
   });
 }
 
-function expanded(path: string, key: string): string {
+function expandPath(path: string, key: string): string {
   const [user = ''] = /^~[^/]*/.exec(path) ?? [];
   if (user.length > 1)
     throw new QuoinError(
@@ -54,13 +54,13 @@ function expanded(path: string, key: string): string {
       },
     );
   const named = path.replace(VARIABLE, (text, braced?: string, bare?: string) =>
-    text === '$$' ? '$' : variable(braced ?? bare ?? '', key),
+    text === '$$' ? '$' : readVariable(braced ?? bare ?? '', key),
   );
-  return user === '' ? named : join(homeFor(key), named.slice(1));
+  return user === '' ? named : join(getHomeDirectory(key), named.slice(1));
 }
 
 /** Escapes a path for a configuration file. */
-export function writtenPath(path: string): string {
+export function escapePath(path: string): string {
   return path.replaceAll('$', '$$$$');
 }
 
@@ -71,8 +71,8 @@ export class ConfiguredPaths {
   /** Resolves the path that is the value of `key`. Relative paths start at `directory`. */
   read(key: string, path: string, directory = '.'): string {
     if (!/^~|\$/.test(path)) return path;
-    if (!existsSync(resolve(directory, path))) return expanded(path, key);
-    const kept = writtenPath(path.startsWith('~') ? `./${path}` : path);
+    if (!existsSync(resolve(directory, path))) return expandPath(path, key);
+    const kept = escapePath(path.startsWith('~') ? `./${path}` : path);
     const kind = statSync(resolve(directory, path)).isDirectory() ? 'directory' : 'file';
     this.warnings.push(
       `${key}: ${path} is the existing ${kind} ${path.startsWith('/') ? path : `./${path}`}, and nothing in it is replaced; write ${kept} to keep it, or move it where it belongs`,

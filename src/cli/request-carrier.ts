@@ -10,28 +10,28 @@ import {
 } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { isIP } from 'node:net';
-import { askForBody } from '../api/http/listener.js';
+import { sendContinue } from '../api/http/listener.js';
 import { splitAddress } from '../base/address.js';
 import { QuoinError } from '../base/errors.js';
 import { createAgent } from '../client/transport/http-exchange.js';
 import type { TlsOptions } from '../client/transport/tls.js';
-import type { CarriedAnswer, Carrier } from '../proxy/server.js';
+import type { ForwardedResponse, Forwarder } from '../proxy/server.js';
 
 /** A node that sends nothing for this long is considered gone. */
-const SILENCE_MS = 60_000;
+const IDLE_TIMEOUT_MS = 60_000;
 /** These headers concern a single connection (RFC 9110, 7.6.1), so they are not forwarded. */
-const OF_ONE_CONNECTION: ReadonlySet<string> = new Set([
+const HOP_BY_HOP_HEADERS: ReadonlySet<string> = new Set([
   'connection',
   'keep-alive',
   'proxy-connection',
   'upgrade',
 ]);
 
-function endToEnd(headers: IncomingHttpHeaders): IncomingHttpHeaders {
-  return Object.fromEntries(Object.entries(headers).filter(([name]) => !OF_ONE_CONNECTION.has(name)));
+function stripHopByHopHeaders(headers: IncomingHttpHeaders): IncomingHttpHeaders {
+  return Object.fromEntries(Object.entries(headers).filter(([name]) => !HOP_BY_HOP_HEADERS.has(name)));
 }
 
-export class RequestCarrier implements Carrier {
+export class RequestForwarder implements Forwarder {
   readonly #agent: Agent | undefined;
   readonly #isSecure: boolean;
 
@@ -41,33 +41,37 @@ export class RequestCarrier implements Carrier {
     this.#isSecure = tls !== undefined;
   }
 
-  carry(address: string, path: string, request: IncomingMessage): Promise<CarriedAnswer> {
+  forward(address: string, path: string, request: IncomingMessage): Promise<ForwardedResponse> {
     const { method = 'GET', headers } = request;
     const send = this.#isSecure ? httpsRequest : httpRequest;
     const { host, port } = splitAddress(address);
     // Without this name, the node's certificate would be compared with the Host header, which names the proxy. An IP address is
     // not allowed as a server name (RFC 6066, 3).
     const servername = isIP(host) === 0 ? host : '';
-    const place = { host, port, servername, agent: this.#agent, timeout: SILENCE_MS };
+    const target = { host, port, servername, agent: this.#agent, timeout: IDLE_TIMEOUT_MS };
     return new Promise((resolve, reject) => {
-      const outgoing = send({ ...place, method, path, headers: endToEnd(headers) });
+      const outgoing = send({ ...target, method, path, headers: stripHopByHopHeaders(headers) });
       let isConnected = false;
       outgoing.on('socket', (socket) => {
         if (!socket.connecting) isConnected = true;
         else socket.once(this.#isSecure ? 'secureConnect' : 'connect', () => (isConnected = true));
       });
-      outgoing.on('continue', () => askForBody(request));
+      outgoing.on('continue', () => sendContinue(request));
       // A node may refuse a request before it has read the body. The rest of the body is then discarded.
       outgoing.once('close', () => request.resume());
-      outgoing.on('timeout', () => outgoing.destroy(new Error(`silent for ${SILENCE_MS} ms`)));
+      outgoing.on('timeout', () => outgoing.destroy(new Error(`silent for ${IDLE_TIMEOUT_MS} ms`)));
       outgoing.on('error', (cause) => {
         // Some GET requests outside of /v1 write.
         const isRead = method === 'HEAD' || (method === 'GET' && path.startsWith('/v1/'));
         const code = isConnected && !isRead ? 'OUTCOME_UNKNOWN' : 'UNREACHABLE';
         reject(new QuoinError(code, `${address}: ${cause.message}`, { cause }));
       });
-      outgoing.on('response', (answer) =>
-        resolve({ status: answer.statusCode ?? 502, headers: endToEnd(answer.headers), body: answer }),
+      outgoing.on('response', (response) =>
+        resolve({
+          status: response.statusCode ?? 502,
+          headers: stripHopByHopHeaders(response.headers),
+          body: response,
+        }),
       );
       request.once('close', () => {
         if (!request.complete) outgoing.destroy();

@@ -4,7 +4,7 @@
  */
 import { Command, CommanderError } from 'commander';
 import { QuoinError } from '../base/errors.js';
-import { exitCodeOf, failureLine } from './failure.js';
+import { formatFailure, toExitCode } from './failure.js';
 import { type CliContext, type CliIo, printLine } from './io.js';
 import { packageVersion } from './version.js';
 
@@ -119,9 +119,9 @@ async function createProgram(context: CliContext, argv: readonly string[]): Prom
  */
 function upToUnknownCommand(program: Command, argv: readonly string[]): readonly string[] {
   let command = program;
-  for (const [index, word] of argv.entries()) {
-    if (word.startsWith('-') || word === 'help' || command.commands.length === 0) return argv;
-    const next = command.commands.find((known) => known.name() === word);
+  for (const [index, arg] of argv.entries()) {
+    if (arg.startsWith('-') || arg === 'help' || command.commands.length === 0) return argv;
+    const next = command.commands.find((known) => known.name() === arg);
     if (next === undefined) return argv.slice(0, index + 1);
     command = next;
   }
@@ -134,11 +134,11 @@ function wantsJson(argv: readonly string[]): boolean {
   return argv.slice(0, end < 0 ? undefined : end).includes('--json');
 }
 
-function commanderOutcome(error: CommanderError, argv: readonly string[], io: CliIo): number {
+function handleCommanderError(error: CommanderError, argv: readonly string[], io: CliIo): number {
   if (error.exitCode === 0) return 0;
   const message =
     error.code === 'commander.help' ? 'a command is missing' : error.message.replace(/^error: /, '');
-  printLine(io.stderr, failureLine(new QuoinError('USAGE', message), wantsJson(argv)));
+  printLine(io.stderr, formatFailure(new QuoinError('USAGE', message), wantsJson(argv)));
   return 2;
 }
 
@@ -156,22 +156,22 @@ const ONE_DASH_COMMANDS: ReadonlySet<string> = new Set(['start', 'bench']);
 function withTwoDashes(argv: readonly string[]): readonly string[] {
   const [command = ''] = argv;
   if (!ONE_DASH_COMMANDS.has(command)) return argv;
-  return argv.map((word) => (/^-[a-z][a-z-]+(=|$)/.test(word) ? `-${word}` : word));
+  return argv.map((arg) => (/^-[a-z][a-z-]+(=|$)/.test(arg) ? `-${arg}` : arg));
 }
 
 /** Runs one command line, given without `node` and the script. */
-export async function run(words: readonly string[], io: CliIo): Promise<number> {
-  const argv = withTwoDashes(withoutHelpCommand(words));
+export async function run(args: readonly string[], io: CliIo): Promise<number> {
+  const argv = withTwoDashes(withoutHelpCommand(args));
   const context: CliContext = { io, exitCode: 0, wholeProgram: () => createProgram(context, []) };
   try {
     const program = await createProgram(context, argv);
     await program.parseAsync([...upToUnknownCommand(program, argv)], { from: 'user' });
     return context.exitCode;
   } catch (error) {
-    if (error instanceof CommanderError) return commanderOutcome(error, argv, io);
-    printLine(io.stderr, failureLine(error, wantsJson(argv)));
+    if (error instanceof CommanderError) return handleCommanderError(error, argv, io);
+    printLine(io.stderr, formatFailure(error, wantsJson(argv)));
     if (io.environment.QUOIN_DEBUG !== undefined && error instanceof Error)
       printLine(io.stderr, error.stack ?? '');
-    return exitCodeOf(error);
+    return toExitCode(error);
   }
 }

@@ -10,7 +10,7 @@ import { formatAddress, isLoopbackHost } from '../base/address.js';
 import { type Authority, writeSecret } from '../security/authority.js';
 import { keyPem, newKey } from '../security/issue.js';
 import type { ShardDescription } from '../topology/static/shards.js';
-import { writtenPath } from './paths.js';
+import { escapePath } from './paths.js';
 
 export const CONFIGURATION_FILE = 'quoin.yaml';
 export const CERTIFICATE_FILE = 'node.pem';
@@ -39,7 +39,7 @@ const HTTP_OFFSET = 1000;
 export const GRPC_OFFSET = 2000;
 
 /** Returns the addresses to listen on: only loopback if the node is reached there, else all interfaces. */
-export function listenAt(host: string, respPort: number): SecureNode['listen'] {
+export function computeListenAddresses(host: string, respPort: number): SecureNode['listen'] {
   const everywhere = host.includes(':') ? '::' : '0.0.0.0';
   const at = (port: number): string => formatAddress(isLoopbackHost(host) ? host : everywhere, port);
   return { resp: at(respPort), http: at(respPort + HTTP_OFFSET), grpc: at(respPort + GRPC_OFFSET) };
@@ -61,20 +61,20 @@ export function configurationText(node: SecureNode): string {
     ca: AUTHORITY_FILE,
     ...(hasAuthority ? { authority: AUTHORITY_DIRECTORY } : {}),
   };
-  const place =
+  const network =
     shards === undefined
       ? { listen, advertise: host, cluster: { name: clusterName, join } }
       : { cluster: { name: clusterName, topology: 'static', shards } };
   return stringify({
     node: { id, dataDir },
-    ...place,
+    ...network,
     security: { tls, ...(passwordHash === undefined ? {} : { users: [administrator(passwordHash)] }) },
   });
 }
 
 /** Nodes on this machine keep their data in `directory`, which belongs to the node. */
-export function dataDirectoryOf(id: string, host: string, directory: string): string {
-  return isLoopbackHost(host) ? writtenPath(resolve(directory, 'data')) : `~/.quoin/${id}`;
+export function chooseDataDirectory(id: string, host: string, directory: string): string {
+  return isLoopbackHost(host) ? escapePath(resolve(directory, 'data')) : `~/.quoin/${id}`;
 }
 
 /** Makes a new certificate for a node, with its key. */

@@ -5,9 +5,9 @@ import { asList, asObject } from '../base/json-values.js';
 import type { ShardDescription } from '../topology/static/shards.js';
 import type { ClusterClient } from './clients/cluster-client.js';
 import type { CliIo } from './io.js';
-import { watchUntilOver } from './watching.js';
+import { pollUntilDone } from './watching.js';
 
-export interface PresentShards {
+export interface CurrentShards {
   /** The shards that the store will have once its keys have moved. */
   readonly shards: readonly ShardDescription[];
   /** The shards that are being removed and still hold data. */
@@ -22,7 +22,7 @@ export class ShardedStore {
     this.client = client;
   }
 
-  async present(): Promise<PresentShards> {
+  async fetchShards(): Promise<CurrentShards> {
     const { shards, leaving, isResharding } = asObject(
       await this.client.request('GET', '/v1/cluster/shards'),
     );
@@ -39,12 +39,12 @@ export class ShardedStore {
   }
 
   /** Resolves to true when the store has this number of shards and all keys have moved, and to false when the command is stopped. */
-  async untilResharded(io: CliIo, isQuiet: boolean, shardCount: number): Promise<boolean> {
-    return await watchUntilOver(io, isQuiet, () => this.#whatIsLeft(shardCount));
+  async waitUntilResharded(io: CliIo, isQuiet: boolean, shardCount: number): Promise<boolean> {
+    return await pollUntilDone(io, isQuiet, () => this.#describeRemaining(shardCount));
   }
 
-  async #whatIsLeft(shardCount: number): Promise<string | undefined> {
-    const { shards, leaving } = await this.present();
+  async #describeRemaining(shardCount: number): Promise<string | undefined> {
+    const { shards, leaving } = await this.fetchShards();
     // The node that answers may still have an old map.
     if (shards.length !== shardCount) return 'waiting for the nodes to learn of the new shards';
     const { moves } = asObject(await this.client.request('GET', '/v1/cluster/slots'));

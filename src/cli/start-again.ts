@@ -10,19 +10,25 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DAMAGED_STORE_FILE } from '../server/damaged-store.js';
 import type { CliIo } from './io.js';
-import { environmentOfNode, NODE_FLAGS } from './up/node-process.js';
+import { buildNodeEnvironment, NODE_FLAGS } from './up/node-process.js';
 
 /**
  * Signals of a process that aborted or accessed invalid memory. SIGKILL is not among them: it comes from users, or from Linux
  * when memory runs out.
  */
-const CRASHES: ReadonlySet<string | null> = new Set(['SIGABRT', 'SIGBUS', 'SIGSEGV', 'SIGILL', 'SIGTRAP']);
+const CRASH_SIGNALS: ReadonlySet<string | null> = new Set([
+  'SIGABRT',
+  'SIGBUS',
+  'SIGSEGV',
+  'SIGILL',
+  'SIGTRAP',
+]);
 /** A crash within this time after a start counts as a repetition of the previous one. */
-const SOON_MS = 10 * 60_000;
+const CRASH_WINDOW_MS = 10 * 60_000;
 /** After this many repeated crashes the node is not started again. */
-const MOST_CRASHES = 5;
+const MAX_CRASHES = 5;
 
-export interface Supervised {
+export interface SuperviseOptions {
   readonly io: Pick<CliIo, 'onStop' | 'onHangUp'>;
   readonly dataDirectory: string;
   readonly args: readonly string[];
@@ -30,7 +36,7 @@ export interface Supervised {
 }
 
 /** Resolves with the exit code of the last process. */
-export async function superviseNode({ io, dataDirectory, args, warn }: Supervised): Promise<number> {
+export async function superviseNode({ io, dataDirectory, args, warn }: SuperviseOptions): Promise<number> {
   let child: ChildProcess | undefined;
   let isStopped = false;
   const forget = io.onStop(() => {
@@ -42,10 +48,10 @@ export async function superviseNode({ io, dataDirectory, args, warn }: Supervise
     for (let crashes = 0; ; ) {
       const startedAtMs = performance.now();
       child = spawnNode(args);
-      const { code, signal } = await endOf(child);
-      if (isStopped || !CRASHES.has(signal)) return code ?? 1;
-      crashes = performance.now() - startedAtMs < SOON_MS ? crashes + 1 : 1;
-      if (crashes >= MOST_CRASHES) {
+      const { code, signal } = await waitForExit(child);
+      if (isStopped || !CRASH_SIGNALS.has(signal)) return code ?? 1;
+      crashes = performance.now() - startedAtMs < CRASH_WINDOW_MS ? crashes + 1 : 1;
+      if (crashes >= MAX_CRASHES) {
         warn(
           `the node's process has ended with ${signal} ${crashes} times in a row, and is not started again`,
         );
@@ -68,16 +74,16 @@ function spawnNode(args: readonly string[]): ChildProcess {
   const script = process.argv[1] ?? '';
   return spawn(process.execPath, [...NODE_FLAGS, ...process.execArgv, script, ...args], {
     stdio: ['inherit', 'inherit', 'inherit', 'ipc'],
-    env: environmentOfNode(),
+    env: buildNodeEnvironment(),
   });
 }
 
-interface End {
+interface ProcessExit {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
 }
 
-function endOf(child: ChildProcess): Promise<End> {
+function waitForExit(child: ChildProcess): Promise<ProcessExit> {
   return new Promise((resolve, reject) => {
     child.once('error', reject);
     child.once('exit', (code, signal) => resolve({ code, signal }));

@@ -86,14 +86,14 @@ export function onStop(
   environment: Environment,
   callback: (again: boolean) => void,
 ): () => void {
-  let asked = 0;
+  let stopRequests = 0;
   const stop = (): void => {
-    asked++;
-    callback(asked > 1);
+    stopRequests++;
+    callback(stopRequests > 1);
   };
   // Events that follow from a signal, such as the end of a parent that received it too, do not count as a second request to stop.
-  const stopUnlessAsked = (): void => {
-    if (asked === 0) stop();
+  const stopOnce = (): void => {
+    if (stopRequests === 0) stop();
   };
   const staysWithoutTerminal = isDetachedFromTerminal(environment);
   // Determined now, because a closing terminal is already gone when its signal arrives.
@@ -103,24 +103,24 @@ export function onStop(
     for (const listener of hangUpListeners) listener();
     if (isService && hangUpListeners.size > 0) return;
     terminalClosed = true;
-    if (!staysWithoutTerminal) stopUnlessAsked();
+    if (!staysWithoutTerminal) stopOnce();
   };
   process.on('SIGINT', stop);
   process.on('SIGTERM', stop);
   process.on('SIGHUP', hangUp);
-  process.on('disconnect', stopUnlessAsked);
+  process.on('disconnect', stopOnce);
   process.channel?.unref();
   // The parent may have closed the channel before this listener existed.
-  if (process.connected === false) setImmediate(stopUnlessAsked);
-  const isNpms = environment.npm_lifecycle_event !== undefined && !leadsSession();
-  const forgetParent = isNpms
-    ? watchParent(parentId, () => terminalClosed && staysWithoutTerminal, stopUnlessAsked)
+  if (process.connected === false) setImmediate(stopOnce);
+  const isStartedByNpm = environment.npm_lifecycle_event !== undefined && !leadsSession();
+  const forgetParent = isStartedByNpm
+    ? watchParent(parentId, () => terminalClosed && staysWithoutTerminal, stopOnce)
     : undefined;
   return () => {
     process.off('SIGINT', stop);
     process.off('SIGTERM', stop);
     process.off('SIGHUP', hangUp);
-    process.off('disconnect', stopUnlessAsked);
+    process.off('disconnect', stopOnce);
     forgetParent?.();
   };
 }

@@ -12,24 +12,24 @@ import { asObject } from '../base/json-values.js';
 import { Authority } from '../security/authority.js';
 import {
   decodeText,
+  formatShardFile,
   isShardFile,
   parseConfiguration,
   readShardFile,
-  shardFileText,
-  textOfFirstShards,
+  truncateShardFile,
 } from '../server/configuration/index.js';
-import { nodesOf, type ShardDescription } from '../topology/static/shards.js';
+import { listShardNodes, type ShardDescription } from '../topology/static/shards.js';
 import { loadConfiguration } from './configuration.js';
 import {
   AUTHORITY_FILE,
   CERTIFICATE_FILE,
   CONFIGURATION_FILE,
-  dataDirectoryOf,
+  chooseDataDirectory,
   newCertificate,
   writeNodeFiles,
 } from './secure-node.js';
 
-function textOf(path: string): string {
+function readText(path: string): string {
   try {
     return decodeText(readFileSync(path), path);
   } catch (cause) {
@@ -41,7 +41,7 @@ function textOf(path: string): string {
   }
 }
 
-export class StoreFile {
+export class ShardedStoreFile {
   readonly path: string;
   readonly shards: readonly ShardDescription[];
   readonly #text: string;
@@ -49,7 +49,7 @@ export class StoreFile {
   /** Throws CONFIG_INVALID when the file cannot be read or describes no shards. */
   constructor(path: string) {
     this.path = path;
-    this.#text = textOf(path);
+    this.#text = readText(path);
     const shards = isShardFile(this.#text)
       ? readShardFile(this.#text, path)
       : parseConfiguration(this.#text, path).cluster.shards;
@@ -61,14 +61,14 @@ export class StoreFile {
   }
 
   /** True for the configuration of one node. False for a file that contains only the shards, and is the same for all nodes. */
-  get isOfOneNode(): boolean {
+  get isNodeConfiguration(): boolean {
     return !isShardFile(this.#text);
   }
 
   /** Returns the text with additional shards. The existing ones keep their formatting. */
   textWith(added: readonly ShardDescription[]): string {
-    if (!this.isOfOneNode)
-      return `${this.#text.replace(/(\s|---)*$/, '')}\n---\n${shardFileText(added, this.shards.length)}`;
+    if (!this.isNodeConfiguration)
+      return `${this.#text.replace(/(\s|---)*$/, '')}\n---\n${formatShardFile(added, this.shards.length)}`;
     const document = parseDocument(this.#text);
     for (const shard of added) document.addIn(['cluster', 'shards'], document.createNode(shard));
     return document.toString();
@@ -76,12 +76,12 @@ export class StoreFile {
 
   /** The node whose configuration this is, or undefined if the file is the same for all nodes. */
   get node(): string | undefined {
-    return this.isOfOneNode ? parseConfiguration(this.#text, this.path).node.id : undefined;
+    return this.isNodeConfiguration ? parseConfiguration(this.#text, this.path).node.id : undefined;
   }
 
   /** Returns the text with only the first `count` shards, which keep their formatting. */
   textOfFirst(count: number): string {
-    if (!this.isOfOneNode) return textOfFirstShards(this.#text, this.path, count);
+    if (!this.isNodeConfiguration) return truncateShardFile(this.#text, this.path, count);
     const document = parseDocument(this.#text);
     for (let index = this.shards.length - 1; index >= count; index--)
       document.deleteIn(['cluster', 'shards', index]);
@@ -95,13 +95,13 @@ export class StoreFile {
   }
 
   /** The configurations of the other nodes, in the folders beside this one. */
-  get others(): readonly StoreFile[] {
+  get others(): readonly ShardedStoreFile[] {
     const folder = this.#folder;
     if (folder === undefined) return [];
-    return nodesOf(this.shards)
+    return listShardNodes(this.shards)
       .map(({ id }) => join(folder, id, CONFIGURATION_FILE))
       .filter((path) => path !== resolve(this.path) && existsSync(path))
-      .map((path) => new StoreFile(path));
+      .map((path) => new ShardedStoreFile(path));
   }
 
   /**
@@ -117,14 +117,14 @@ export class StoreFile {
     const shared = asObject(parse(this.#text));
     const { tls, ...security } = asObject(shared.security);
     const { authority: _, key: __, ...common } = asObject(tls);
-    const made = nodesOf(shards).filter(({ id }) => ids.includes(id));
+    const made = listShardNodes(shards).filter(({ id }) => ids.includes(id));
     return new Map(
       made.map(({ id, http }) => {
         const { host } = splitAddress(http);
         const file = join(folder, id, CONFIGURATION_FILE);
         const configuration = stringify({
           ...shared,
-          node: { id, dataDir: dataDirectoryOf(id, host, dirname(file)) },
+          node: { id, dataDir: chooseDataDirectory(id, host, dirname(file)) },
           cluster: { ...asObject(shared.cluster), shards },
           security: { tls: { ...common, cert: CERTIFICATE_FILE, ca: AUTHORITY_FILE }, ...security },
         });

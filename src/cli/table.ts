@@ -21,11 +21,11 @@ const NO_FRAME = {
 };
 
 export function formatTable(
-  head: readonly string[],
+  header: readonly string[],
   rows: readonly (readonly (string | number)[])[],
 ): string {
   const table = new Table({
-    head: [...head],
+    head: [...header],
     chars: NO_FRAME,
     style: { head: [], border: [], 'padding-left': 0, 'padding-right': 0 },
   });

@@ -3,8 +3,8 @@ import { existsSync, readFileSync } from 'node:fs';
 import { sourceUrl } from '../base/source-folder.js';
 
 export function packageVersion(): string {
-  for (const place of ['../package.json', '../../package.json']) {
-    const url = sourceUrl(place);
+  for (const path of ['../package.json', '../../package.json']) {
+    const url = sourceUrl(path);
     if (!existsSync(url)) continue;
     const { version }: { readonly version?: unknown } = JSON.parse(readFileSync(url, 'utf8')) as object;
     if (typeof version === 'string') return version;

@@ -5,31 +5,31 @@ import { startProgress } from './up/progress.js';
 const POLL_MS = 300;
 
 /**
- * Polls until the operation is over. `look` returns the text to show, or undefined when the operation is over. Resolves to true
+ * Polls until the operation is over. `poll` returns the text to show, or undefined when the operation is over. Resolves to true
  * in that case, and to false when the command is asked to stop first.
  */
-export async function watchUntilOver(
+export async function pollUntilDone(
   io: CliIo,
   isQuiet: boolean,
-  look: () => Promise<string | undefined>,
+  poll: () => Promise<string | undefined>,
 ): Promise<boolean> {
-  let askedToStop = (): void => undefined;
-  const stopAsked = new Promise<'stop'>((resolve) => {
-    askedToStop = () => resolve('stop');
+  let requestStop = (): void => undefined;
+  const stopRequested = new Promise<'stop'>((resolve) => {
+    requestStop = () => resolve('stop');
   });
-  const forgetSignals = io.onStop(() => askedToStop());
+  const forgetSignals = io.onStop(() => requestStop());
   const progress = startProgress(io, isQuiet);
   try {
     for (;;) {
-      const looked = look().then((text) => ({ text }));
-      const seen = await Promise.race([looked, stopAsked]);
+      const polled = poll().then((text) => ({ text }));
+      const seen = await Promise.race([polled, stopRequested]);
       if (seen === 'stop') {
-        looked.catch(() => undefined);
+        polled.catch(() => undefined);
         return false;
       }
       if (seen.text === undefined) return true;
       progress.update(seen.text);
-      await Promise.race([stopAsked, new Promise((resolve) => setTimeout(resolve, POLL_MS))]);
+      await Promise.race([stopRequested, new Promise((resolve) => setTimeout(resolve, POLL_MS))]);
     }
   } finally {
     progress.end();

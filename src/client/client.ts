@@ -17,16 +17,16 @@ import type { Bucket } from './bucket/bucket.js';
 import { BucketHandle } from './bucket/bucket-handle.js';
 import { Computations } from './bucket/computations.js';
 import { type BucketCreator, requestBucket } from './bucket/create-bucket.js';
-import { Channels, type Messaging } from './channels/channels.js';
-import { ClusterPlaces } from './channels/connector.js';
+import { ClientChannels, type Messaging } from './channels/channels.js';
+import { ClusterChannelConnector } from './channels/connector.js';
 import { isRedisAddress } from './discovery/node-choice.js';
 import { readNodeUrls, type TypedNode } from './discovery/node-urls.js';
 import { KnownOptions } from './known-options.js';
 import { NearCaches } from './near-cache/near-caches.js';
 import type { HandleOptions } from './near-cache/options.js';
 import { builtinModule } from './platform.js';
-import { Caller, MAX_INFLIGHT } from './transport/caller.js';
-import { type Login, NOBODY } from './transport/login.js';
+import { CallDispatcher, MAX_INFLIGHT } from './transport/caller.js';
+import { ANONYMOUS_LOGIN, type Login } from './transport/login.js';
 import { NetworkTransport } from './transport/network-transport.js';
 import type { TlsOptions } from './transport/tls.js';
 
@@ -93,7 +93,7 @@ function wholeNumber(name: string, value: number | undefined, max: number): numb
 }
 
 /** Returns undefined if connections are not encrypted. */
-function tlsOf(nodes: readonly TypedNode[], { tls }: ConnectOptions): TlsOptions | undefined {
+function resolveTls(nodes: readonly TypedNode[], { tls }: ConnectOptions): TlsOptions | undefined {
   const secure = nodes.filter(({ isSecure }) => isSecure);
   if (secure.length === nodes.length) return tls ?? {};
   if (secure.length === 0 && tls === undefined) return undefined;
@@ -103,17 +103,17 @@ function tlsOf(nodes: readonly TypedNode[], { tls }: ConnectOptions): TlsOptions
   );
 }
 
-function loginOf(nodes: readonly TypedNode[], { username, password }: ConnectOptions): Login {
+function resolveLogin(nodes: readonly TypedNode[], { username, password }: ConnectOptions): Login {
   if (username !== undefined || password !== undefined) {
     const named = nodes.find((node) => node.username !== '' && node.password === '');
     return { username: username ?? named?.username ?? '', password: password ?? '' };
   }
-  const { username: name, password: secret } = nodes.find((node) => node.password !== '') ?? NOBODY;
+  const { username: name, password: secret } = nodes.find((node) => node.password !== '') ?? ANONYMOUS_LOGIN;
   return { username: name, password: secret };
 }
 
 /** Parses the configured addresses and removes duplicates. */
-function nodesIn({ nodes, tls }: ConnectOptions): readonly TypedNode[] {
+function parseNodes({ nodes, tls }: ConnectOptions): readonly TypedNode[] {
   const texts: readonly unknown[] = Array.isArray(nodes) ? nodes : [];
   const typed = texts.flatMap((text) => {
     if (typeof text === 'string') return readNodeUrls(text, tls !== undefined);
@@ -134,7 +134,7 @@ function nodesIn({ nodes, tls }: ConnectOptions): readonly TypedNode[] {
 }
 
 /** Returns the bucket named in the path of an address, interpreted as the command line does. */
-function defaultBucketOf(nodes: readonly TypedNode[]): string {
+function resolveDefaultBucket(nodes: readonly TypedNode[]): string {
   const { bucket = 'default' } = nodes.find((node) => node.bucket !== undefined) ?? {};
   if (bucket === '0') return 'default';
   if (!/^\d+$/.test(bucket)) return checkBucketName(bucket);
@@ -148,12 +148,12 @@ function defaultBucketOf(nodes: readonly TypedNode[]): string {
 export function connect(options: ConnectOptions): Client {
   OPTIONS.check(options);
   TLS_OPTIONS.check(options.tls);
-  const nodes = nodesIn(options);
-  const defaultBucket = defaultBucketOf(nodes);
-  const login = { ...loginOf(nodes, options), tls: tlsOf(nodes, options) };
+  const nodes = parseNodes(options);
+  const defaultBucket = resolveDefaultBucket(nodes);
+  const login = { ...resolveLogin(nodes, options), tls: resolveTls(nodes, options) };
   const timeoutMs = wholeNumber('timeoutMs', options.timeoutMs, MAX_TIMEOUT_MS) ?? DEFAULT_TIMEOUT_MS;
   const attemptTimeoutMs = wholeNumber('attemptTimeoutMs', options.attemptTimeoutMs, MAX_TIMEOUT_MS);
-  const caller = new Caller({
+  const caller = new CallDispatcher({
     nodes,
     login,
     timeoutMs,
@@ -161,14 +161,14 @@ export function connect(options: ConnectOptions): Client {
     maxInflight: wholeNumber('maxInflight', options.maxInflight, MAX_INFLIGHT),
     exactlyOnce: options.session !== false,
   });
-  const places = new ClusterPlaces(caller.nodes, login, caller.attemptTimeoutMs);
-  const channels = new Channels(places, timeoutMs);
+  const connector = new ClusterChannelConnector(caller.nodes, login, caller.attemptTimeoutMs);
+  const channels = new ClientChannels(connector, timeoutMs);
   const nearCaches = new NearCaches();
   const computations = new Computations();
   const openBucket = (name: string) => new BucketHandle(new NetworkTransport(name, caller), computations);
   return {
     bucket: (name = defaultBucket, handling) =>
-      nearCaches.handleOf(openBucket(checkBucketName(name)), handling),
+      nearCaches.getHandle(openBucket(checkBucketName(name)), handling),
     createBucket: async (policy, { signal } = {}) => {
       await requestBucket(caller, policy, signal);
       return openBucket(policy.name);

@@ -2,15 +2,15 @@
  * Warns about unknown options. JavaScript has no compiler to catch a misspelled name, and `{ ttl: 5000 }` instead of `{ ttlMs:
  * 5000 }` would write a key that never expires. This is not an error, because working programs must keep working.
  */
-import { nearest } from '../base/suggestion.js';
+import { findNearestWord } from '../base/suggestion.js';
 
 /** Each warning is emitted once per process, up to this many distinct warnings. */
-const MOST_WARNINGS = 100;
+const MAX_WARNINGS = 100;
 const warned = new Set<string>();
 
 /** Emits a process warning, once for each message. */
 export function warn(message: string): void {
-  if (warned.has(message) || warned.size === MOST_WARNINGS) return;
+  if (warned.has(message) || warned.size === MAX_WARNINGS) return;
   warned.add(message);
   const runtime: { readonly process?: Partial<NodeJS.Process> } = globalThis;
   if (runtime.process?.emitWarning === undefined) console.warn(message);
@@ -37,7 +37,7 @@ export class KnownOptions<Options extends object> {
       if (this.#names.has(name)) continue;
       const known = [...this.#names];
       // The names of durations end in their unit, which is easy to forget.
-      const near = this.#names.has(`${name}Ms`) ? `${name}Ms` : nearest(name, known);
+      const near = this.#names.has(`${name}Ms`) ? `${name}Ms` : findNearestWord(name, known);
       const hint = near === undefined ? `known are ${known.join(', ')}` : `did you mean ${near}?`;
       warn(`${this.#owner}: the option ${name} is unknown and has no effect; ${hint}`);
     }

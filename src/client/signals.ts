@@ -2,10 +2,10 @@
 import { startRealTimer } from './timers.js';
 
 /** The abort callbacks of each signal. */
-const ENDED_BY = new WeakMap<AbortSignal, Set<() => void>>();
+const ABORT_CALLBACKS = new WeakMap<AbortSignal, Set<() => void>>();
 
 function endAll(this: AbortSignal): void {
-  for (const end of [...(ENDED_BY.get(this) ?? [])]) end();
+  for (const end of [...(ABORT_CALLBACKS.get(this) ?? [])]) end();
 }
 
 /**
@@ -13,16 +13,16 @@ function endAll(this: AbortSignal): void {
  * thousands of calls, and Node.js warns about more than ten listeners, so all callbacks share one listener.
  */
 export function onAbort(signal: AbortSignal, callback: () => void): () => void {
-  const known = ENDED_BY.get(signal);
+  const known = ABORT_CALLBACKS.get(signal);
   const callbacks = known ?? new Set();
   callbacks.add(callback);
   if (known === undefined) {
-    ENDED_BY.set(signal, callbacks);
+    ABORT_CALLBACKS.set(signal, callbacks);
     signal.addEventListener('abort', endAll);
   }
   return () => {
     if (!callbacks.delete(callback) || callbacks.size > 0) return;
-    ENDED_BY.delete(signal);
+    ABORT_CALLBACKS.delete(signal);
     signal.removeEventListener('abort', endAll);
   };
 }
@@ -65,7 +65,11 @@ export function linkSignals(
 }
 
 /** Resolves after the pause, or when the signal is aborted. */
-export function pause(pauseMs: number, signal: AbortSignal, startTimer = startRealTimer): Promise<void> {
+export function abortableDelay(
+  pauseMs: number,
+  signal: AbortSignal,
+  startTimer = startRealTimer,
+): Promise<void> {
   return new Promise((resolve) => {
     const done = (): void => {
       cancel();

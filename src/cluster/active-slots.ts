@@ -6,10 +6,10 @@
  * - a slot stays active until its migration ends, so a group with an older map begins nothing that has been cancelled;
  * - a map without the list, as at level 1, makes all slots active.
  */
-import { levelOf } from '../base/levels.js';
+import { getLevel } from '../base/levels.js';
 import { LIMITS } from '../base/limits.js';
 import { SLOT_COUNT } from '../base/slots.js';
-import type { ClusterMap, SlotMovement } from './map.js';
+import type { ClusterMap, SlotMigration } from './map.js';
 
 /** One batch is in flight while the members of the target copy the next one. */
 const ACTIVE_BATCHES = 2;
@@ -31,8 +31,8 @@ function encodeActive(active: Uint8Array): [first: number, last: number][] {
 }
 
 /** Returns the next migration of each slot that has one. A second migration starts at a group that lacks the slot so far. */
-function findNextMoves({ moves = [], slotOwners }: ClusterMap): Map<number, SlotMovement> {
-  const next = new Map<number, SlotMovement>();
+function findNextMoves({ moves = [], slotOwners }: ClusterMap): Map<number, SlotMigration> {
+  const next = new Map<number, SlotMigration>();
   for (const move of moves)
     for (let slot = move.first; slot <= move.last; slot++)
       if (slotOwners[slot] === move.from) next.set(slot, move);
@@ -40,7 +40,7 @@ function findNextMoves({ moves = [], slotOwners }: ClusterMap): Map<number, Slot
 }
 
 /** Returns the migration of each active slot. */
-export function findActiveMoves(map: ClusterMap): Map<number, SlotMovement> {
+export function findActiveMoves(map: ClusterMap): Map<number, SlotMigration> {
   const active = decodeActive(map);
   const moves = findNextMoves(map);
   for (const slot of moves.keys()) if (active[slot] === 0) moves.delete(slot);
@@ -48,7 +48,7 @@ export function findActiveMoves(map: ClusterMap): Map<number, SlotMovement> {
 }
 
 /** Returns the migrations that may have begun, by slot. No group requests slots that were planned during the current pause. */
-export function findBegunMoves(map: ClusterMap): Map<number, SlotMovement> {
+export function findStartedMoves(map: ClusterMap): Map<number, SlotMigration> {
   const { epoch, movesPausedSince = epoch } = map;
   const moves = findActiveMoves(map);
   for (const [slot, { movement }] of moves) if (movement > movesPausedSince) moves.delete(slot);
@@ -57,7 +57,7 @@ export function findBegunMoves(map: ClusterMap): Map<number, SlotMovement> {
 
 /** Completes the map after a change: keeps the slots active that are still migrating, and activates queued ones up to the limit. */
 export function withActiveSlots(before: ClusterMap, after: ClusterMap): ClusterMap {
-  if (levelOf(after) < 2 || after.moves === before.moves) return after;
+  if (getLevel(after) < 2 || after.moves === before.moves) return after;
   const { activeSlots: _, ...rest } = after;
   if (after.moves === undefined) return rest;
   const previous = findActiveMoves(before);
@@ -73,7 +73,7 @@ export function withActiveSlots(before: ClusterMap, after: ClusterMap): ClusterM
     if (previous.get(slot)?.movement === movement) activate(slot, to);
     else if (queued.get(from)?.push([slot, to]) === undefined) queued.set(from, [[slot, to]]);
   }
-  const limit = ACTIVE_BATCHES * LIMITS.maxMovingSlots;
+  const limit = ACTIVE_BATCHES * LIMITS.maxMigratingSlots;
   for (const slots of queued.values())
     for (const [slot, target] of slots) if ((counts.get(target) ?? 0) < limit) activate(slot, target);
   return { ...rest, activeSlots: encodeActive(active) };

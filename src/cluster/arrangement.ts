@@ -6,23 +6,23 @@
  * - a group that owns slots is in the map, and so are all nodes that may belong to a group;
  * - the founders of a group never change: only they begin without a state.
  */
-import { levelOf } from '../base/levels.js';
+import { getLevel } from '../base/levels.js';
 import { PLACEMENTS } from '../placement/index.js';
 import type { Placed } from '../placement/placement.js';
 import type { NodeId } from '../protocol/log-core.js';
-import { findBegunMoves } from './active-slots.js';
+import { findStartedMoves } from './active-slots.js';
 import { keepsLogs, withLogReplicas } from './log-replicas.js';
 import {
   type Arrangement,
   type ClusterMap,
-  foundersOf,
   type GroupDescription,
-  groupSizeOf,
-  memberIdOf,
+  getFounders,
+  getGroupSize,
+  getOrdinals,
+  getVoters,
   type NodeDescription,
-  ordinalsOf,
   plannedOwners,
-  votersOf,
+  toMemberId,
 } from './map.js';
 import { ownedRanges } from './map-codec.js';
 
@@ -54,9 +54,9 @@ export function votesWithoutData(node: NodeDescription): boolean {
   return keepsLogs(node) || decidesMap(node);
 }
 
-export function arrangementOf({ arrangement, groups, nodes }: ClusterMap): Arrangement {
+export function getArrangement({ arrangement, groups, nodes }: ClusterMap): Arrangement {
   if (arrangement !== undefined) return arrangement;
-  const size = groupSizeOf(groups);
+  const size = getGroupSize(groups);
   const replicas = size < nodes.filter(storesData).length ? size : Math.max(size, DEFAULT_REPLICAS);
   const nextGroup = Math.max(...groups.map(({ id }) => id)) + 1;
   return { placement: 'balanced', replicas, nextGroup };
@@ -67,19 +67,19 @@ export function arrangementOf({ arrangement, groups, nodes }: ClusterMap): Arran
  * so that the placement leaves a slot where it is if it can.
  */
 function findBaseOwners(map: ClusterMap): Uint16Array {
-  if (levelOf(map) < 2 || map.moves === undefined) return plannedOwners(map);
+  if (getLevel(map) < 2 || map.moves === undefined) return plannedOwners(map);
   const owners = map.slotOwners.slice();
-  for (const [slot, { to }] of findBegunMoves(map)) owners[slot] = to;
+  for (const [slot, { to }] of findStartedMoves(map)) owners[slot] = to;
   return owners;
 }
 
 /** Runs the map's placement for the given nodes, starting from the given slot owners. */
-export function placedFor(
+export function runPlacement(
   map: ClusterMap,
   nodes: readonly NodeDescription[],
   slotOwners = findBaseOwners(map),
 ): Placed {
-  const { placement, replicas, nextGroup } = arrangementOf(map);
+  const { placement, replicas, nextGroup } = getArrangement(map);
   return PLACEMENTS[placement](nodes.filter(storesData), replicas, {
     groups: map.groups,
     slotOwners,
@@ -96,9 +96,9 @@ interface Arranged {
  * Returns the map with the given nodes and with groups updated to match, and the desired slot owners. The slots still have to be
  * migrated.
  */
-export function arranged(map: ClusterMap, nodes: readonly NodeDescription[]): Arranged {
-  const { placement, replicas } = arrangementOf(map);
-  const placed = placedFor(map, nodes);
+export function arrangeGroups(map: ClusterMap, nodes: readonly NodeDescription[]): Arranged {
+  const { placement, replicas } = getArrangement(map);
+  const placed = runPlacement(map, nodes);
   const known = new Map(map.groups.map((group) => [group.id, group]));
   const wanted = new Map(placed.groups.map(({ id, members }) => [id, members]));
   const future = [...map.groups, ...placed.groups.filter(({ id }) => !known.has(id))].map((group) => ({
@@ -106,13 +106,13 @@ export function arranged(map: ClusterMap, nodes: readonly NodeDescription[]): Ar
     members: wanted.get(group.id) ?? group.members,
   }));
   const loggers = withLogReplicas(future, nodes, replicas);
-  const memberIds = new Map(nodes.map((node) => [node.id, memberIdOf(node)]));
+  const memberIds = new Map(nodes.map((node) => [node.id, toMemberId(node)]));
   const groups = future.map(({ id, members }): GroupDescription => {
     const group = known.get(id);
     if (id === 0) return withMembers(group!, mapVoters(group!.members, nodes), []);
     if (group !== undefined) return withMembers(group, members, loggers.get(id)!);
-    const made = described(id, members, loggers.get(id)!);
-    return { ...made, founders: votersOf(made).map((member) => memberIds.get(member)!) };
+    const made = toGroupDescription(id, members, loggers.get(id)!);
+    return { ...made, founders: getVoters(made).map((member) => memberIds.get(member)!) };
   });
   return {
     map: { ...map, nodes, groups, arrangement: { placement, replicas, nextGroup: placed.nextGroup } },
@@ -121,11 +121,11 @@ export function arranged(map: ClusterMap, nodes: readonly NodeDescription[]): Ar
 }
 
 /** Returns the groups after a change of nodes with the role `log` or `map`. No data moves. */
-export function withVotersOf(
+export function withUpdatedVoters(
   map: ClusterMap,
   nodes: readonly NodeDescription[],
 ): readonly GroupDescription[] {
-  const loggers = withLogReplicas(map.groups, nodes, arrangementOf(map).replicas);
+  const loggers = withLogReplicas(map.groups, nodes, getArrangement(map).replicas);
   return map.groups.map((group) =>
     group.id === 0
       ? withMembers(group, mapVoters(group.members, nodes), [])
@@ -138,10 +138,10 @@ export function withVotersOf(
  * remain, then other storage nodes. If their number is even, it adds a node with only the role `log`, which has the map like
  * every other node.
  */
-export function mapVoters(present: readonly NodeId[], nodes: readonly NodeDescription[]): readonly NodeId[] {
+export function mapVoters(current: readonly NodeId[], nodes: readonly NodeDescription[]): readonly NodeId[] {
   const inOrder = (able: (node: NodeDescription) => boolean): NodeId[] => {
     const ids = nodes.filter(able).map(({ id }) => id);
-    const staying = present.filter((member) => ids.includes(member));
+    const staying = current.filter((member) => ids.includes(member));
     return [...staying, ...ids.filter((id) => !staying.includes(id))];
   };
   const chosen = inOrder(decidesMap);
@@ -151,7 +151,7 @@ export function mapVoters(present: readonly NodeId[], nodes: readonly NodeDescri
   return voters.length % 2 === 1 ? voters : [...voters, ...inOrder(keepsLogs).slice(0, 1)];
 }
 
-export function described(
+export function toGroupDescription(
   id: number,
   members: readonly NodeId[],
   loggers: readonly NodeId[],
@@ -164,9 +164,9 @@ function withMembers(
   members: readonly NodeId[],
   loggers: readonly NodeId[],
 ): GroupDescription {
-  const next = described(group.id, members, loggers);
-  const staying = votersOf(next);
-  const before = votersOf(group);
+  const next = toGroupDescription(group.id, members, loggers);
+  const staying = getVoters(next);
+  const before = getVoters(group);
   const departing = [...new Set([...before, ...(group.departing ?? [])])].filter(
     (member) => !staying.includes(member),
   );
@@ -175,7 +175,7 @@ function withMembers(
     staying.length === before.length &&
     staying.every((member, position) => member === before[position]);
   if (isSame && departing.length === 0) return group;
-  const founders = foundersOf(group);
+  const founders = getFounders(group);
   return departing.length > 0 ? { ...next, founders, departing } : { ...next, founders };
 }
 
@@ -189,20 +189,20 @@ export function withSubstitute(group: GroupDescription, id: NodeId, by: NodeId):
 }
 
 /** Removes groups that hold nothing and whose node has left, and nodes that have left and hold nothing. */
-export function tidied(map: ClusterMap): Partial<ClusterMap> {
+export function pruneMap(map: ClusterMap): Partial<ClusterMap> {
   const owners = new Set(ownedRanges(map.slotOwners).map(({ group }) => group));
   const awaiting = new Set(map.moves?.map(({ to }) => to));
   const staying = new Set(map.nodes.filter(storesData).map(({ id }) => id));
   const groups = map.groups.filter(
     ({ id, members }) => id === 0 || owners.has(id) || awaiting.has(id) || staying.has(members[0]!),
   );
-  const holding = new Set(groups.flatMap((group) => [...votersOf(group), ...(group.departing ?? [])]));
+  const holding = new Set(groups.flatMap((group) => [...getVoters(group), ...(group.departing ?? [])]));
   // Replicas of eventual buckets stay until others have their records.
   for (const { before } of map.replicas?.slots ?? []) for (const id of before) holding.add(id);
   const nodes = map.nodes.filter(({ id, leaving }) => leaving !== true || holding.has(id));
   if (nodes.length === map.nodes.length) return { ...map, groups, nodes: map.nodes };
   // The remaining nodes keep their ordinals, and the next node to join does not immediately reuse the ordinal of a removed one.
-  const ordinals = ordinalsOf(map);
+  const ordinals = getOrdinals(map);
   return {
     ...map,
     groups,

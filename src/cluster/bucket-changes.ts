@@ -1,56 +1,56 @@
 /** Changes of the cluster map's buckets. */
 import { LIMITS } from '../base/limits.js';
-import type { PolicyRefusal } from '../store/replication/kind.js';
-import { type BucketDescription, FIRST_RANDOM_ID, FIRST_STANDING_ID } from '../store/types.js';
-import { bucketFrom, changedBucket, flushedBucket, isRefusal } from './bucket-policy.js';
-import { withPlaces } from './bucket-slots.js';
+import type { PolicyRejection } from '../store/replication/kind.js';
+import { type BucketDescription, FIRST_BUILT_IN_ID, FIRST_RANDOM_ID } from '../store/types.js';
+import { applyBucketChanges, buildBucket, flushedBucket, isRejection } from './bucket-policy.js';
+import { withAssignedSlot } from './bucket-slots.js';
 import { withLogsFor } from './logs.js';
-import { type BucketChanges, type BucketSpecification, type ClusterMap, groupSizeOf } from './map.js';
+import { type BucketChanges, type BucketSpecification, type ClusterMap, getGroupSize } from './map.js';
 import { type ChangeResult, refused, refusedBy } from './map-change.js';
 
-export function createBucket(map: ClusterMap, bucket: BucketSpecification): ChangeResult {
+export function applyCreateBucket(map: ClusterMap, bucket: BucketSpecification): ChangeResult {
   const { buckets, groups, nextBucketId } = map;
   if (buckets.some(({ name }) => name === bucket.name))
     return refused('BUCKET_EXISTS', `bucket '${bucket.name}' exists`);
-  if (buckets.filter(({ id }) => !isStanding(id)).length >= LIMITS.maxBuckets)
+  if (buckets.filter(({ id }) => !isBuiltInBucket(id)).length >= LIMITS.maxBuckets)
     return refused('OVERLOADED', `there are ${LIMITS.maxBuckets} buckets already`);
-  const described = bucketFrom(nextBucketId, bucket, groupSizeOf(groups));
-  if (isRefusal(described)) return refusedBy(described);
-  const created = withPlaces(map, described, bucket);
+  const described = buildBucket(nextBucketId, bucket, getGroupSize(groups));
+  if (isRejection(described)) return refusedBy(described);
+  const created = withAssignedSlot(map, described, bucket);
   return {
     answer: { ok: true, bucket: created },
     changed: { buckets: [...buckets, created], nextBucketId: nextBucketId + 1, ...withLogsFor(map, created) },
   };
 }
 
-function isStanding(id: number): boolean {
-  return id >= FIRST_STANDING_ID && id < FIRST_RANDOM_ID;
+function isBuiltInBucket(id: number): boolean {
+  return id >= FIRST_BUILT_IN_ID && id < FIRST_RANDOM_ID;
 }
 
-export function updateBucket(map: ClusterMap, name: string, changes: BucketChanges): ChangeResult {
-  const bucket = bucketNamed(map, name);
+export function applyUpdateBucket(map: ClusterMap, name: string, changes: BucketChanges): ChangeResult {
+  const bucket = findBucket(map, name);
   if (bucket === undefined) return unknownBucket(name);
-  const { answer, changed } = replaceBucket(
+  const { answer: response, changed } = replaceBucket(
     map,
     bucket,
-    changedBucket(bucket, changes, groupSizeOf(map.groups)),
+    applyBucketChanges(bucket, changes, getGroupSize(map.groups)),
   );
   return changed === undefined
-    ? { answer }
-    : { answer, changed: { ...changed, ...withLogsFor(map, bucket) } };
+    ? { answer: response }
+    : { answer: response, changed: { ...changed, ...withLogsFor(map, bucket) } };
 }
 
-export function flushBucket(map: ClusterMap, name: string, version: number): ChangeResult {
-  const bucket = bucketNamed(map, name);
+export function applyFlushBucket(map: ClusterMap, name: string, version: number): ChangeResult {
+  const bucket = findBucket(map, name);
   if (bucket === undefined) return unknownBucket(name);
   const flushed = flushedBucket(bucket, version);
-  if (!isRefusal(flushed) && flushed.quorum?.flushedThrough === bucket.quorum?.flushedThrough)
+  if (!isRejection(flushed) && flushed.quorum?.flushedThrough === bucket.quorum?.flushedThrough)
     return { answer: { ok: true, bucket } };
   return replaceBucket(map, bucket, flushed);
 }
 
-export function dropBucket(map: ClusterMap, name: string): ChangeResult {
-  const bucket = bucketNamed(map, name);
+export function applyDropBucket(map: ClusterMap, name: string): ChangeResult {
+  const bucket = findBucket(map, name);
   if (bucket === undefined) return unknownBucket(name);
   if (bucket.id === 0)
     return refused(
@@ -63,7 +63,7 @@ export function dropBucket(map: ClusterMap, name: string): ChangeResult {
   };
 }
 
-function bucketNamed({ buckets }: ClusterMap, name: string): BucketDescription | undefined {
+function findBucket({ buckets }: ClusterMap, name: string): BucketDescription | undefined {
   return buckets.find((candidate) => candidate.name === name);
 }
 
@@ -74,9 +74,9 @@ function unknownBucket(name: string): ChangeResult {
 function replaceBucket(
   map: ClusterMap,
   before: BucketDescription,
-  after: BucketDescription | PolicyRefusal,
+  after: BucketDescription | PolicyRejection,
 ): ChangeResult {
-  if (isRefusal(after)) return refusedBy(after);
+  if (isRejection(after)) return refusedBy(after);
   return {
     answer: { ok: true, bucket: after },
     changed: { buckets: map.buckets.map((candidate) => (candidate === before ? after : candidate)) },

@@ -14,15 +14,15 @@ import { type BucketSpecification, type ClusterMap, plannedOwners } from './map.
 type Slots = Pick<ClusterMap, 'slotOwners' | 'moves' | 'buckets'>;
 
 /** Assigns a slot to a new bucket if its specification asks for `keys: 'together'`. */
-export function withPlaces(
+export function withAssignedSlot(
   map: Slots,
   bucket: BucketDescription,
   { keys }: Pick<BucketSpecification, 'keys'>,
 ): BucketDescription {
-  return keys === 'together' ? { ...bucket, slot: slotFor(map, bucket) } : bucket;
+  return keys === 'together' ? { ...bucket, slot: chooseSlot(map, bucket) } : bucket;
 }
 
-function slotFor(map: Slots, { id }: BucketDescription): number {
+function chooseSlot(map: Slots, { id }: BucketDescription): number {
   const taken = new Set(map.buckets.flatMap(({ slot }) => slot ?? []));
   const groups = new Map<number, { readonly group: number; buckets: number; readonly free: number[] }>();
   for (const [slot, group] of plannedOwners(map).entries()) {

@@ -8,13 +8,13 @@ import type { UserDescription } from '../access/user.js';
 import { QuoinError } from '../base/errors.js';
 import { PLACEMENTS, type PlacementName } from '../placement/index.js';
 import type { BucketDescription } from '../store/types.js';
-import { described, mapVoters, storesData } from './arrangement.js';
-import { bucketFrom, isRefusal } from './bucket-policy.js';
-import { withPlaces } from './bucket-slots.js';
+import { mapVoters, storesData, toGroupDescription } from './arrangement.js';
+import { buildBucket, isRejection } from './bucket-policy.js';
+import { withAssignedSlot } from './bucket-slots.js';
 import { firstLevel, withoutRelease } from './level-changes.js';
 import { keepsLogs, withLogReplicas } from './log-replicas.js';
 import { firstLogs, firstMapReplication } from './logs.js';
-import { type BucketSpecification, type ClusterMap, groupSizeOf, type NodeDescription } from './map.js';
+import { type BucketSpecification, type ClusterMap, getGroupSize, type NodeDescription } from './map.js';
 
 /** Throws CONFIG_INVALID when these nodes cannot form a cluster or hold these buckets; all nodes come to the same result. */
 export function firstMap(options: {
@@ -34,20 +34,20 @@ export function firstMap(options: {
   checkRoles(nodes);
   const { groups: placed, slotOwners, nextGroup } = PLACEMENTS[options.placement](storage, options.replicas);
   const loggers = withLogReplicas(placed, nodes, options.replicas);
-  const groups = placed.map(({ id, members }) => described(id, members, loggers.get(id)!));
+  const groups = placed.map(({ id, members }) => toGroupDescription(id, members, loggers.get(id)!));
   const { missing = 0 } = options;
   const groupSize =
-    missing === 0 ? groupSizeOf(groups) : Math.min(options.replicas, storage.length + missing);
+    missing === 0 ? getGroupSize(groups) : Math.min(options.replicas, storage.length + missing);
   const numbered = options.buckets.filter(({ id }) => id === undefined);
   const buckets: BucketDescription[] = [];
   for (const bucket of options.buckets) {
     const described = firstBucket(bucket.id ?? numbered.indexOf(bucket), bucket, groupSize);
-    buckets.push(withPlaces({ slotOwners, buckets }, described, bucket));
+    buckets.push(withAssignedSlot({ slotOwners, buckets }, described, bucket));
   }
   return {
     epoch: 1,
     clusterName: options.clusterName,
-    clusterId: clusterIdOf(nodes),
+    clusterId: computeClusterId(nodes),
     ...firstLevel(options.nodes),
     nodes,
     groups: [{ id: 0, members: mapVoters([], nodes) }, ...groups],
@@ -64,7 +64,7 @@ export function firstMap(options: {
 }
 
 /** Derives the cluster id from the ids and incarnations of the nodes, so each newly formed cluster gets a different one. */
-export function clusterIdOf(nodes: readonly NodeDescription[]): string {
+export function computeClusterId(nodes: readonly NodeDescription[]): string {
   return createHash('sha256')
     .update(nodes.map((node) => `${node.id}=${node.incarnation}`).join(','))
     .digest('hex')
@@ -88,7 +88,7 @@ function checkRoles(nodes: readonly NodeDescription[]): void {
 }
 
 function firstBucket(id: number, bucket: BucketSpecification, groupSize: number): BucketDescription {
-  const outcome = bucketFrom(id, bucket, groupSize);
-  if (!isRefusal(outcome)) return outcome;
+  const outcome = buildBucket(id, bucket, groupSize);
+  if (!isRejection(outcome)) return outcome;
   throw new QuoinError('CONFIG_INVALID', `bucket '${bucket.name}': ${outcome.message}`);
 }

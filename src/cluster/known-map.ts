@@ -69,7 +69,7 @@ export class KnownMap {
   /** Buckets by id, including the ids of buckets that were merged into them. */
   bucketsById: ReadonlyMap<number, BucketDescription> = new Map();
   bucketsByName: ReadonlyMap<string, BucketDescription> = new Map();
-  #bucketsOf = new Map<ReplicationName, Map<number, BucketDescription>>();
+  #bucketsByReplication = new Map<ReplicationName, Map<number, BucketDescription>>();
   /** Buckets that newer maps no longer have, and whose engines still exist. */
   readonly droppedBuckets = new Set<number>();
 
@@ -84,8 +84,8 @@ export class KnownMap {
   }
 
   /** Buckets of one replication, by id. */
-  bucketsOf(replication: ReplicationName): ReadonlyMap<number, BucketDescription> {
-    return this.#bucketsOf.get(replication) ?? NO_BUCKETS;
+  bucketsByReplication(replication: ReplicationName): ReadonlyMap<number, BucketDescription> {
+    return this.#bucketsByReplication.get(replication) ?? NO_BUCKETS;
   }
 
   /** Lower ids were assigned by this map or an earlier one. A bucket with this id or a higher one is newer than this map. */
@@ -142,7 +142,7 @@ export class KnownMap {
   }
 
   /** Makes `map` the current map. Returns false, and changes nothing, if the current map is at least as new. */
-  adopt(map: ClusterMap): boolean {
+  update(map: ClusterMap): boolean {
     if (this.#map !== undefined && map.epoch <= this.#map.epoch) return false;
     const buckets = bucketsByNumber(map);
     const before = this.bucketsById.keys();
@@ -153,10 +153,11 @@ export class KnownMap {
     this.bucketsById = buckets;
     this.#noteDropped(before);
     this.bucketsByName = new Map(map.buckets.map((bucket) => [bucket.name, bucket]));
-    this.#bucketsOf = new Map();
+    this.#bucketsByReplication = new Map();
     for (const bucket of map.buckets) {
-      const others = this.#bucketsOf.get(bucket.replication);
-      if (others === undefined) this.#bucketsOf.set(bucket.replication, new Map([[bucket.id, bucket]]));
+      const others = this.#bucketsByReplication.get(bucket.replication);
+      if (others === undefined)
+        this.#bucketsByReplication.set(bucket.replication, new Map([[bucket.id, bucket]]));
       else others.set(bucket.id, bucket);
     }
     return true;
@@ -166,7 +167,7 @@ export class KnownMap {
    * Call this after startup with the buckets found on disk: a bucket may have been dropped without a later checkpoint that
    * removed its data.
    */
-  foundStored(buckets: readonly number[]): void {
+  noteStoredBuckets(buckets: readonly number[]): void {
     this.#noteDropped(buckets);
   }
 
@@ -181,7 +182,7 @@ export class KnownMap {
     return this.#map?.nodes.some((known) => known.id === node && known.incarnation === incarnation) ?? false;
   }
 
-  incarnationOf(node: NodeId): string {
+  getIncarnation(node: NodeId): string {
     return this.#map?.nodes.find((known) => known.id === node)?.incarnation ?? '';
   }
 }

@@ -1,6 +1,6 @@
 /** Chooses the initial level of the cluster map, and raises it. */
 import { QuoinError } from '../base/errors.js';
-import { describeRelease, FIRST_LEVEL, levelOf, speaksLevel } from '../base/levels.js';
+import { describeRelease, FIRST_LEVEL, getLevel, supportsLevel } from '../base/levels.js';
 import type { ClusterMap, NodeDescription } from './map.js';
 import type { ChangeResult } from './map-change.js';
 
@@ -12,7 +12,7 @@ export function atLevel(level: number): Pick<ClusterMap, 'level'> {
 /** Returns the level of a new cluster: the highest that all initial nodes support. Throws WRONG_VERSION if they have none in common. */
 export function firstLevel(nodes: readonly NodeDescription[]): Pick<ClusterMap, 'level'> {
   const level = Math.min(...nodes.map(({ release }) => release?.highestLevel ?? FIRST_LEVEL));
-  if (nodes.every(({ release }) => release === undefined || speaksLevel(release, level)))
+  if (nodes.every(({ release }) => release === undefined || supportsLevel(release, level)))
     return atLevel(level);
   const releases = nodes.flatMap(({ id, release }) =>
     release ? `${id} runs ${describeRelease(release)}` : [],
@@ -29,7 +29,7 @@ export function withoutRelease({ release: _, ...node }: NodeDescription): NodeDe
  * Raises the level. The change has no precondition, because the `chord` topology may replay it at any position in its history of
  * changes.
  */
-export function raiseLevel(map: ClusterMap, level: number): ChangeResult {
-  if (level <= levelOf(map)) return { answer: { ok: true, level: levelOf(map) } };
+export function applyRaiseLevel(map: ClusterMap, level: number): ChangeResult {
+  if (level <= getLevel(map)) return { answer: { ok: true, level: getLevel(map) } };
   return { answer: { ok: true, level }, changed: { level } };
 }

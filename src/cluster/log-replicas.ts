@@ -47,7 +47,7 @@ export function withLogReplicas(
     const memberZones = new Set(members.map((member) => zones.get(member)));
     // The lowest rank comes first: current log replicas, then nodes that fail independently of the data nodes and keep the fewest
     // logs.
-    const rankOf = ({ id, zone }: NodeDescription): readonly number[] => [
+    const computeRank = ({ id, zone }: NodeDescription): readonly number[] => [
       loads.get(id)! < share ? 0 : 1,
       loggers.includes(id) ? 0 : 1,
       memberZones.has(zone) ? 1 : 0,
@@ -55,7 +55,7 @@ export function withLogReplicas(
     ];
     while (taken.length < counts[position]!) {
       const free = available.filter(({ id }) => !taken.includes(id));
-      const [{ id }] = free.toSorted((left, right) => compare(rankOf(left), rankOf(right))) as [
+      const [{ id }] = free.toSorted((left, right) => compare(computeRank(left), computeRank(right))) as [
         NodeDescription,
       ];
       taken.push(id);

@@ -6,18 +6,18 @@
  * Invariant: the logs of a replication begin once. They stay when its last bucket is dropped.
  */
 
-import { replicationOf } from '../store/replication/index.js';
+import { getReplication } from '../store/replication/index.js';
 import { mencius } from '../store/replication/mencius.js';
 import { raft } from '../store/replication/raft.js';
-import { type SlotRange, slotRangesOf } from '../store/slot-ranges.js';
-import { type BucketDescription, FIRST_STANDING_ID } from '../store/types.js';
+import { listSlotRanges, type SlotRange } from '../store/slot-ranges.js';
+import { type BucketDescription, FIRST_BUILT_IN_ID } from '../store/types.js';
 import {
   type ClusterMap,
   type FoundedLogs,
-  foundersOf,
   type GroupDescription,
-  memberIdOf,
-  votersOf,
+  getFounders,
+  getVoters,
+  toMemberId,
 } from './map.js';
 import { ownedRanges } from './map-codec.js';
 
@@ -30,12 +30,12 @@ export function keepsLogsFor(map: Pick<ClusterMap, 'logs' | 'withoutRaft'>, repl
 }
 
 /** Returns the replication whose log represents a group as a whole. */
-export function firstReplicationOf(map: Pick<ClusterMap, 'logs' | 'withoutRaft'> | undefined): string {
+export function getFirstReplication(map: Pick<ClusterMap, 'logs' | 'withoutRaft'> | undefined): string {
   return (map && loggedReplications(map)[0]) ?? raft.name;
 }
 
 /** The replication of the log that decides the map. */
-export function mapReplicationOf(map: Pick<ClusterMap, 'decidedBy'> | undefined): string {
+export function getMapReplication(map: Pick<ClusterMap, 'decidedBy'> | undefined): string {
   return map?.decidedBy ?? raft.name;
 }
 
@@ -53,26 +53,26 @@ export function loggedReplications({
   return [...(withoutRaft ? [] : [raft.name]), ...logs.map(({ replication }) => replication)];
 }
 
-/** Returns the members (as `memberIdOf` names them) that start this log with an empty state. */
-export function logFoundersOf(
+/** Returns the members (as `toMemberId` names them) that start this log with an empty state. */
+export function getLogFounders(
   map: Pick<ClusterMap, 'logs'>,
   replication: string,
   group: GroupDescription,
 ): readonly string[] {
   const began = foundedFor(map, replication)?.began;
-  return began?.founders.find(([id]) => id === group.id)?.[1] ?? foundersOf(group);
+  return began?.founders.find(([id]) => id === group.id)?.[1] ?? getFounders(group);
 }
 
 /** The slots with which this log begins. */
-export function foundingSlotsOf(map: ClusterMap, replication: string, group: number): SlotRange[] {
+export function getFoundingSlots(map: ClusterMap, replication: string, group: number): SlotRange[] {
   const owned = foundedFor(map, replication)?.began?.slots ?? map.foundingSlots;
-  if (owned === undefined) return slotRangesOf(map.slotOwners, group);
+  if (owned === undefined) return listSlotRanges(map.slotOwners, group);
   return owned.filter((range) => range.group === group).map(({ first, last }) => ({ first, last }));
 }
 
 /** The replications of these buckets whose logs are missing in the map. */
 function missingLogs(map: Pick<ClusterMap, 'logs'>, buckets: readonly BucketDescription[]): string[] {
-  const needed = buckets.filter((bucket) => !replicationOf(bucket).mergesRecords);
+  const needed = buckets.filter((bucket) => !getReplication(bucket).mergesRecords);
   return [...new Set(needed.map(({ replication }) => replication))].filter(
     (replication) => !keepsLogsFor(map, replication),
   );
@@ -80,7 +80,7 @@ function missingLogs(map: Pick<ClusterMap, 'logs'>, buckets: readonly BucketDesc
 
 /** The logs of a new cluster with these buckets. Built-in buckets may never be used: their logs begin with the first request. */
 export function firstLogs(buckets: readonly BucketDescription[]): Pick<ClusterMap, 'logs'> {
-  const own = buckets.filter(({ id }) => id < FIRST_STANDING_ID);
+  const own = buckets.filter(({ id }) => id < FIRST_BUILT_IN_ID);
   const logs = missingLogs({}, own).map((replication) => ({ replication }));
   return logs.length === 0 ? {} : { logs };
 }
@@ -89,10 +89,10 @@ export function firstLogs(buckets: readonly BucketDescription[]): Pick<ClusterMa
 export function withLogsFor(map: ClusterMap, bucket: BucketDescription): Pick<ClusterMap, 'logs'> {
   const [replication] = missingLogs(map, [bucket]);
   if (replication === undefined) return {};
-  const memberIds = new Map(map.nodes.map((node) => [node.id, memberIdOf(node)]));
+  const memberIds = new Map(map.nodes.map((node) => [node.id, toMemberId(node)]));
   const founders = map.groups
     .filter(({ id }) => id !== 0)
-    .map((group) => [group.id, votersOf(group).map((node) => memberIds.get(node)!)] as const);
+    .map((group) => [group.id, getVoters(group).map((node) => memberIds.get(node)!)] as const);
   const began = { slots: ownedRanges(map.slotOwners), founders };
   return { logs: [...(map.logs ?? []), { replication, began }] };
 }

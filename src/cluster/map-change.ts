@@ -2,7 +2,7 @@
 import type { UserDescription } from '../access/user.js';
 import { ERRORS, type ErrorCode, QuoinError } from '../base/errors.js';
 import type { NodeId } from '../protocol/log-core.js';
-import type { PolicyRefusal } from '../store/replication/kind.js';
+import type { PolicyRejection } from '../store/replication/kind.js';
 import type { BucketDescription } from '../store/types.js';
 import type {
   BucketChanges,
@@ -11,7 +11,7 @@ import type {
   GroupDescription,
   NodeDescription,
   OwnedSlots,
-  SlotMovement,
+  SlotMigration,
 } from './map.js';
 
 /** A range of slots whose migration has finished. `movement` identifies the migration. */
@@ -88,18 +88,18 @@ export type MapChange =
   | { readonly change: 'raise-level'; readonly level: number }
   | ({ readonly change: 'replicas-filled'; readonly id: NodeId } & FilledReport);
 
-export type MapAnswer =
+export type MapResponse =
   | { readonly ok: true; readonly bucket: BucketDescription }
   | { readonly ok: true; readonly node: NodeDescription }
   | { readonly ok: true; readonly group: GroupDescription }
-  | { readonly ok: true; readonly moves: readonly SlotMovement[] }
+  | { readonly ok: true; readonly moves: readonly SlotMigration[] }
   | { readonly ok: true; readonly user: UserDescription }
   | { readonly ok: true; readonly level: number }
   | { readonly ok: false; readonly code: ErrorCode; readonly message: string };
 
 /** The result of a change: the response, and the changed fields of the map. `changed` is absent if the map stays as it is. */
 export interface ChangeResult {
-  readonly answer: MapAnswer;
+  readonly answer: MapResponse;
   readonly changed?: Partial<ClusterMap>;
 }
 
@@ -107,47 +107,47 @@ export function refused(code: ErrorCode, message: string): ChangeResult {
   return { answer: { ok: false, code, message } };
 }
 
-export function refusedBy({ code, message }: PolicyRefusal): ChangeResult {
+export function refusedBy({ code, message }: PolicyRejection): ChangeResult {
   return refused(code, message);
 }
 
 /** Returns the bucket in a response, or throws the response's error. */
-export function unwrapAnswer(answer: MapAnswer): BucketDescription {
-  if (answer.ok && 'bucket' in answer) return answer.bucket;
-  throw errorOf(answer);
+export function unwrapBucket(response: MapResponse): BucketDescription {
+  if (response.ok && 'bucket' in response) return response.bucket;
+  throw toError(response);
 }
 
 /** Returns the node in a response, or throws the response's error. */
-export function unwrapNode(answer: MapAnswer): NodeDescription {
-  if (answer.ok && 'node' in answer) return answer.node;
-  throw errorOf(answer);
+export function unwrapNode(response: MapResponse): NodeDescription {
+  if (response.ok && 'node' in response) return response.node;
+  throw toError(response);
 }
 
-export function unwrapGroup(answer: MapAnswer): GroupDescription {
-  if (answer.ok && 'group' in answer) return answer.group;
-  throw errorOf(answer);
+export function unwrapGroup(response: MapResponse): GroupDescription {
+  if (response.ok && 'group' in response) return response.group;
+  throw toError(response);
 }
 
 /** Returns the user in a response, or throws the response's error. */
-export function unwrapUser(answer: MapAnswer): UserDescription {
-  if (answer.ok && 'user' in answer) return answer.user;
-  throw errorOf(answer);
+export function unwrapUser(response: MapResponse): UserDescription {
+  if (response.ok && 'user' in response) return response.user;
+  throw toError(response);
 }
 
 /** Returns the planned slot migrations in a response, or throws the response's error. */
-export function unwrapMoves(answer: MapAnswer): readonly SlotMovement[] {
-  if (answer.ok && 'moves' in answer) return answer.moves;
-  throw errorOf(answer);
+export function unwrapMoves(response: MapResponse): readonly SlotMigration[] {
+  if (response.ok && 'moves' in response) return response.moves;
+  throw toError(response);
 }
 
 /** Returns the level in a response, or throws the response's error. */
-export function unwrapLevel(answer: MapAnswer): number {
-  if (answer.ok && 'level' in answer) return answer.level;
-  throw errorOf(answer);
+export function unwrapLevel(response: MapResponse): number {
+  if (response.ok && 'level' in response) return response.level;
+  throw toError(response);
 }
 
-function errorOf(answer: MapAnswer): QuoinError {
-  if (answer.ok)
+function toError(response: MapResponse): QuoinError {
+  if (response.ok)
     return new QuoinError('INTERNAL', 'the answer belongs to another kind of change of the cluster map');
-  return new QuoinError(answer.code in ERRORS ? answer.code : 'INTERNAL', answer.message);
+  return new QuoinError(response.code in ERRORS ? response.code : 'INTERNAL', response.message);
 }

@@ -108,7 +108,7 @@ function tooNew(what: string): QuoinError {
 }
 
 /** Returns the cluster id from the JSON of a map of any version, or undefined if the text is not a map. */
-export function clusterIdIn(text: string): unknown {
+export function parseClusterId(text: string): unknown {
   try {
     const parsed: unknown = JSON.parse(text);
     return isRecord(parsed) ? parsed.clusterId : undefined;

@@ -5,22 +5,22 @@
 
 import { QuoinError } from '../base/errors.js';
 import { withActiveSlots } from './active-slots.js';
-import { createBucket, dropBucket, flushBucket, updateBucket } from './bucket-changes.js';
-import { raiseLevel } from './level-changes.js';
+import { applyCreateBucket, applyDropBucket, applyFlushBucket, applyUpdateBucket } from './bucket-changes.js';
+import { applyRaiseLevel } from './level-changes.js';
 import type { ClusterMap } from './map.js';
-import { type ChangeResult, type MapAnswer, type MapChange, refused } from './map-change.js';
+import { type ChangeResult, type MapChange, type MapResponse, refused } from './map-change.js';
 import { decodeMap, encodeMap } from './map-codec.js';
 import {
-  addNode,
-  configureNode,
-  giveUpNode,
-  moveNode,
-  removeNode,
-  renewNode,
-  replaceNode,
-  settleGroup,
+  applyAddNode,
+  applyConfigureNode,
+  applyGiveUpNode,
+  applyMoveNode,
+  applyRemoveNode,
+  applyRenewNode,
+  applyReplaceNode,
+  applySettleGroup,
 } from './node-changes.js';
-import { RememberedAnswers } from './remembered-answers.js';
+import { ResponseCache } from './remembered-answers.js';
 import { replicasFilled, withReplicaChanges } from './replica-changes.js';
 import { pauseSlots, planSlots, slotsMoved } from './slot-changes.js';
 import { changeUsers, removeUsers, setUser } from './user-changes.js';
@@ -37,7 +37,7 @@ export function encodeChange(requestId: string, change: MapChange): Buffer {
 
 export class MapState {
   #map: ClusterMap;
-  #answers = new RememberedAnswers();
+  #responses = new ResponseCache();
 
   constructor(map: ClusterMap) {
     this.#map = map;
@@ -48,81 +48,81 @@ export class MapState {
   }
 
   /** Returns the remembered response to a change that was already applied, if there is one. */
-  answerTo(requestId: string): MapAnswer | undefined {
-    return this.#answers.to(requestId);
+  findResponse(requestId: string): MapResponse | undefined {
+    return this.#responses.get(requestId);
   }
 
-  apply(payload: Buffer): { readonly requestId: string; readonly answer: MapAnswer } {
+  apply(payload: Buffer): { readonly requestId: string; readonly response: MapResponse } {
     const { requestId, change } = JSON.parse(payload.toString('utf8')) as ProposedChange;
-    const remembered = this.#answers.to(requestId);
-    if (remembered !== undefined) return { requestId, answer: remembered };
-    const { answer, changed } = resultOrRefusal(this.#map, change);
+    const remembered = this.#responses.get(requestId);
+    if (remembered !== undefined) return { requestId, response: remembered };
+    const { answer: response, changed } = tryApplyChange(this.#map, change);
     if (changed !== undefined) {
       const next = withActiveSlots(this.#map, { ...this.#map, ...changed, epoch: this.#map.epoch + 1 });
       this.#map = withReplicaChanges(this.#map, next);
     }
-    this.#answers.remember(requestId, answer);
-    return { requestId, answer };
+    this.#responses.remember(requestId, response);
+    return { requestId, response };
   }
 
   encode(): Buffer {
     return Buffer.from(
-      JSON.stringify({ map: encodeMap(this.#map).toString('utf8'), answers: this.#answers.entries() }),
+      JSON.stringify({ map: encodeMap(this.#map).toString('utf8'), answers: this.#responses.entries() }),
       'utf8',
     );
   }
 
   restore(bytes: Buffer): void {
-    const { map, answers } = JSON.parse(bytes.toString('utf8')) as {
+    const { map, answers: responses } = JSON.parse(bytes.toString('utf8')) as {
       map: string;
-      answers: [string, MapAnswer][];
+      answers: [string, MapResponse][];
     };
     this.#map = decodeMap(Buffer.from(map, 'utf8'));
-    this.#answers = new RememberedAnswers(answers);
+    this.#responses = new ResponseCache(responses);
   }
 }
 
 /** Extracts the map's JSON, as `encodeMap` writes it, from an encoded state. */
-export function mapTextOf(state: Buffer): string {
+export function extractMapJson(state: Buffer): string {
   return (JSON.parse(state.toString('utf8')) as { readonly map: string }).map;
 }
 
 /** Computes the result of a change. An error thrown by the placement becomes an error response instead of failing the state machine. */
-export function resultOrRefusal(map: ClusterMap, change: MapChange): ChangeResult {
+export function tryApplyChange(map: ClusterMap, change: MapChange): ChangeResult {
   try {
-    return resultOf(map, change);
+    return applyChange(map, change);
   } catch (error) {
     if (error instanceof QuoinError) return refused(error.code, error.message);
     throw error;
   }
 }
 
-function resultOf(map: ClusterMap, change: MapChange): ChangeResult {
+function applyChange(map: ClusterMap, change: MapChange): ChangeResult {
   switch (change.change) {
     case 'create-bucket':
-      return createBucket(map, change.bucket);
+      return applyCreateBucket(map, change.bucket);
     case 'update-bucket':
-      return updateBucket(map, change.name, change.changes);
+      return applyUpdateBucket(map, change.name, change.changes);
     case 'drop-bucket':
-      return dropBucket(map, change.name);
+      return applyDropBucket(map, change.name);
     case 'flush-bucket':
-      return flushBucket(map, change.name, change.version);
+      return applyFlushBucket(map, change.name, change.version);
     case 'renew-node':
-      return renewNode(map, change.node, change.replaces);
+      return applyRenewNode(map, change.node, change.replaces);
     case 'move-node':
-      return moveNode(map, change.node);
+      return applyMoveNode(map, change.node);
     case 'configure-node':
-      return configureNode(map, change.node);
+      return applyConfigureNode(map, change.node);
     case 'add-node':
-      return addNode(map, change.node);
+      return applyAddNode(map, change.node);
     case 'remove-node':
-      return removeNode(map, change.id);
+      return applyRemoveNode(map, change.id);
     case 'give-up-node':
-      return giveUpNode(map, change.id);
+      return applyGiveUpNode(map, change.id);
     case 'replace-node':
-      return replaceNode(map, change.id, change.by);
+      return applyReplaceNode(map, change.id, change.by);
     case 'settle-group':
-      return settleGroup(map, change.group, change.epoch);
+      return applySettleGroup(map, change.group, change.epoch);
     case 'plan-slots':
       return planSlots(map, change.owners, change.epoch);
     case 'pause-slots':
@@ -138,14 +138,14 @@ function resultOf(map: ClusterMap, change: MapChange): ChangeResult {
     case 'replicas-filled':
       return replicasFilled(map, change.id, change);
     case 'raise-level':
-      return raiseLevel(map, change.level);
+      return applyRaiseLevel(map, change.level);
     default:
-      return refusedAsUnknown(change);
+      return rejectUnknownChange(change);
   }
 }
 
 /** Rejects an unknown change. Newer nodes also reject it until the level has risen, so all replicas keep the same map. */
-function refusedAsUnknown(change: never): ChangeResult {
+function rejectUnknownChange(change: never): ChangeResult {
   const { change: name } = change as MapChange;
   return refused('LEVEL_TOO_LOW', `the change '${name}' needs a higher level than the cluster uses`);
 }

@@ -25,7 +25,7 @@ export interface NodeDescription {
   /** Random id of the data directory: the same node with a new incarnation has lost its disk. */
   readonly incarnation: string;
   /**
-   * Whether the node has ever lost its disk, and with it its votes and acknowledged entries. `memberIdOf` then gives it a new
+   * Whether the node has ever lost its disk, and with it its votes and acknowledged entries. `toMemberId` then gives it a new
    * member id.
    */
   readonly forgot?: boolean;
@@ -69,7 +69,7 @@ export interface GroupDescription {
   readonly members: readonly NodeId[];
   /** Nodes that vote and keep the group's log, but hold no data. Absent: none. */
   readonly loggers?: readonly NodeId[];
-  /** The members with which the group began, by `memberIdOf`: they start without a state. Absent: its members have never changed. */
+  /** The members with which the group began, by `toMemberId`: they start without a state. Absent: its members have never changed. */
   readonly founders?: readonly string[];
   /** Nodes that may still belong to the group, while its members change: its leader has not confirmed yet that they are removed. */
   readonly departing?: readonly NodeId[];
@@ -94,7 +94,7 @@ export interface OwnedSlots {
 }
 
 /** A range of slots that is migrating from one group to another, both ends inclusive. */
-export interface SlotMovement {
+export interface SlotMigration {
   readonly first: number;
   readonly last: number;
   readonly from: number;
@@ -144,7 +144,7 @@ export interface FoundedLogs {
   /** Absent: the logs are as old as the cluster, and began like Raft's. */
   readonly began?: {
     readonly slots: readonly OwnedSlots[];
-    /** The initial members of each group, as `memberIdOf` names them. */
+    /** The initial members of each group, as `toMemberId` names them. */
     readonly founders: readonly (readonly [group: number, founders: readonly string[]])[];
   };
 }
@@ -166,7 +166,7 @@ export interface ClusterMap {
   /** The id of the owning group for each of the 16384 slots. */
   readonly slotOwners: Uint16Array;
   /** Planned and active slot migrations. A slot may have a second migration, whose source is the target of the first. Absent: none. */
-  readonly moves?: readonly SlotMovement[] | undefined;
+  readonly moves?: readonly SlotMigration[] | undefined;
   /** The epoch at which slot migration was paused. Migrations with a greater `movement` have not begun. Absent: not paused. */
   readonly movesPausedSince?: number | undefined;
   /** The slots whose next migration may begin, as inclusive ranges (`active-slots.ts`). Absent: all. @level 2 */
@@ -212,7 +212,7 @@ export interface ClusterMap {
  * entries, so a new data directory under an earlier node id gets a member id of its own. This applies to a node that has lost its
  * disk, and to a node that joins, since its id may have belonged to a node which has left.
  */
-export function memberIdOf({
+export function toMemberId({
   id,
   incarnation,
   forgot = false,
@@ -230,21 +230,21 @@ export function plannedOwners({ slotOwners, moves }: Pick<ClusterMap, 'slotOwner
   return owners;
 }
 
-/** The members that begin without a state, by `memberIdOf`. */
-export function foundersOf(group: GroupDescription): readonly string[] {
-  return group.founders ?? votersOf(group);
+/** The members that begin without a state, by `toMemberId`. */
+export function getFounders(group: GroupDescription): readonly string[] {
+  return group.founders ?? getVoters(group);
 }
 
 /**
  * Returns whether only an operator can name the group's primary. Shards configure this with `elects`; all other groups hold
  * elections.
  */
-export function isDecidedByHand({ name, elects = name === undefined }: GroupDescription): boolean {
+export function hasManualFailover({ name, elects = name === undefined }: GroupDescription): boolean {
   return !elects;
 }
 
 /** Returns `ClusterMap.shardCounts`, or the number of groups if the map lacks that field. */
-export function shardCountsOf({
+export function getShardCounts({
   shardCounts,
   groups,
 }: Pick<ClusterMap, 'shardCounts' | 'groups'>): readonly number[] {
@@ -252,38 +252,41 @@ export function shardCountsOf({
 }
 
 /** All members of the group when no change is in progress: those with data first. */
-export function votersOf({
+export function getVoters({
   members,
   loggers,
 }: Pick<GroupDescription, 'members' | 'loggers'>): readonly NodeId[] {
   return loggers === undefined ? members : [...members, ...loggers];
 }
 
-/** Returns the node id in a member id (see `memberIdOf`). */
-export function nodeIdOf(member: string): NodeId {
+/** Returns the node id in a member id (see `toMemberId`). */
+export function toNodeId(member: string): NodeId {
   const end = member.indexOf('@');
   return end < 0 ? member : member.slice(0, end);
 }
 
 /** Returns all ids that refer to this bucket: its own first, then those of buckets that were merged into it. */
-export function numbersOf({ joined = [] }: Pick<ClusterMap, 'joined'>, { id }: BucketDescription): number[] {
+export function listBucketIds(
+  { joined = [] }: Pick<ClusterMap, 'joined'>,
+  { id }: BucketDescription,
+): number[] {
   return [id, ...joined.filter(({ into }) => into === id).map(({ bucket }) => bucket.id)];
 }
 
-/** Indexes the buckets by every id that refers to them (see `numbersOf`). */
+/** Indexes the buckets by every id that refers to them (see `listBucketIds`). */
 export function bucketsByNumber(map: Pick<ClusterMap, 'buckets' | 'joined'>): Map<number, BucketDescription> {
   return new Map(
-    map.buckets.flatMap((bucket) => numbersOf(map, bucket).map((number) => [number, bucket] as const)),
+    map.buckets.flatMap((bucket) => listBucketIds(map, bucket).map((number) => [number, bucket] as const)),
   );
 }
 
 /** Ordinals by node. */
-export function ordinalsOf({ nodes }: Pick<ClusterMap, 'nodes'>): Map<NodeId, number> {
+export function getOrdinals({ nodes }: Pick<ClusterMap, 'nodes'>): Map<NodeId, number> {
   return new Map(nodes.map(({ id, ordinal }, position) => [id, ordinal ?? position]));
 }
 
 /** Number of members in the groups that hold data: the storage nodes, at most `cluster.replicas`. */
-export function groupSizeOf(groups: readonly GroupDescription[]): number {
+export function getGroupSize(groups: readonly GroupDescription[]): number {
   let size = 0;
   for (const group of groups) if (group.id !== 0) size = Math.max(size, group.members.length);
   return size;

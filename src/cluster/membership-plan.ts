@@ -2,10 +2,10 @@
 import { QuoinError } from '../base/errors.js';
 import { describeMoves, type PlacementMoves } from '../placement/moves.js';
 import type { PreviousPlacement } from '../placement/placement.js';
-import { placedFor, storesData } from './arrangement.js';
+import { runPlacement, storesData } from './arrangement.js';
 import type { ClusterMap, NodeRole } from './map.js';
 import type { ChangeResult } from './map-change.js';
-import { addNode, removeNode } from './node-changes.js';
+import { applyAddNode, applyRemoveNode } from './node-changes.js';
 
 export interface PlannedNode {
   readonly id: string;
@@ -26,8 +26,8 @@ export interface MembershipPlan extends PlacementMoves {
 }
 
 /** Returns the map after a change, or throws the error with which the cluster would reject it. */
-function after(map: ClusterMap, { answer, changed }: ChangeResult): ClusterMap {
-  if (!answer.ok) throw new QuoinError(answer.code, answer.message);
+function after(map: ClusterMap, { answer: response, changed }: ChangeResult): ClusterMap {
+  if (!response.ok) throw new QuoinError(response.code, response.message);
   return { ...map, ...changed };
 }
 
@@ -37,21 +37,21 @@ export function planMembership(map: ClusterMap, { add, addLog, remove }: Planned
   const join = (nodes: readonly PlannedNode[], roles: readonly NodeRole[]): void => {
     for (const { id, zone, weight } of nodes) {
       const addresses = { resp: `${id}:0`, http: `${id}:0`, grpc: `${id}:0` };
-      next = after(next, addNode(next, { id, zone, weight, roles, incarnation: '', ...addresses }));
+      next = after(next, applyAddNode(next, { id, zone, weight, roles, incarnation: '', ...addresses }));
     }
   };
   join(add, ['storage', 'coordinator']);
   join(addLog, ['log']);
-  for (const id of remove) next = after(next, removeNode(next, id));
+  for (const id of remove) next = after(next, applyRemoveNode(next, id));
   const dataNodes = ({ nodes }: ClusterMap): string =>
     nodes
       .filter(storesData)
       .map(({ id }) => id)
       .join();
-  const moves = describeMoves(map, dataNodes(map) === dataNodes(next) ? map : placedFor(map, next.nodes));
-  const logsOf = ({ groups }: ClusterMap): PreviousPlacement => ({
+  const moves = describeMoves(map, dataNodes(map) === dataNodes(next) ? map : runPlacement(map, next.nodes));
+  const toLogPlacement = ({ groups }: ClusterMap): PreviousPlacement => ({
     groups: groups.map(({ id, loggers = [] }) => ({ id, members: loggers })),
     slotOwners: map.slotOwners,
   });
-  return { ...moves, loggers: describeMoves(logsOf(map), logsOf(next)).members };
+  return { ...moves, loggers: describeMoves(toLogPlacement(map), toLogPlacement(next)).members };
 }

@@ -1,25 +1,25 @@
 /** Changes of the cluster map's nodes. */
 
 import { isEphemeralId } from '../base/ephemeral-ids.js';
-import { levelOf } from '../base/levels.js';
+import { getLevel } from '../base/levels.js';
 import type { NodeId } from '../protocol/log-core.js';
 import { MAX_ORDINALS } from '../protocol/time/hybrid-clock.js';
 import {
-  arranged,
+  arrangeGroups,
+  pruneMap,
   storesData,
-  tidied,
   votesWithoutData,
   withSubstitute,
-  withVotersOf,
+  withUpdatedVoters,
 } from './arrangement.js';
 import { isLogNode, keepsLogs } from './log-replicas.js';
-import { type ClusterMap, type NodeDescription, ordinalsOf } from './map.js';
+import { type ClusterMap, getOrdinals, type NodeDescription } from './map.js';
 import { type ChangeResult, refused } from './map-change.js';
 import { ownedRanges } from './map-codec.js';
 import { asAgreed, asConfigured, isConfiguredAs } from './node-settings.js';
 import { planSlots } from './slot-changes.js';
 
-export function renewNode(
+export function applyRenewNode(
   map: ClusterMap,
   node: NodeDescription,
   replaces: string | undefined,
@@ -35,7 +35,7 @@ export function renewNode(
   return withNode(map, known, { ...known, resp, http, grpc, incarnation, forgot: true });
 }
 
-export function moveNode(map: ClusterMap, node: NodeDescription): ChangeResult {
+export function applyMoveNode(map: ClusterMap, node: NodeDescription): ChangeResult {
   const { id, incarnation, resp, http, grpc } = node;
   const known = map.nodes.find((candidate) => candidate.id === id);
   if (known === undefined) return refused('NOT_FOUND', `there is no node '${id}'`);
@@ -47,7 +47,7 @@ export function moveNode(map: ClusterMap, node: NodeDescription): ChangeResult {
 }
 
 /** Applies a node's new configuration. Data is rebalanced in the same way as when nodes join or leave. */
-export function configureNode(map: ClusterMap, own: NodeDescription): ChangeResult {
+export function applyConfigureNode(map: ClusterMap, own: NodeDescription): ChangeResult {
   const { id, incarnation } = own;
   const known = map.nodes.find((candidate) => candidate.id === id);
   if (known === undefined) return refused('NOT_FOUND', `there is no node '${id}'`);
@@ -61,7 +61,9 @@ export function configureNode(map: ClusterMap, own: NodeDescription): ChangeResu
   if (isConfiguredAs(map, known, own)) return { answer: { ok: true, node: known } };
   const node = asConfigured(known, own);
   const nodes = map.nodes.map((candidate) => (candidate === known ? node : candidate));
-  return refusedAsLast(map, nodes, id) ?? { answer: { ok: true, node }, changed: rearranged(map, nodes) };
+  return (
+    checkNotLastNode(map, nodes, id) ?? { answer: { ok: true, node }, changed: rearrangeGroups(map, nodes) }
+  );
 }
 
 function withNode(map: ClusterMap, before: NodeDescription, after: NodeDescription): ChangeResult {
@@ -83,7 +85,7 @@ function freeOrdinal(taken: ReadonlySet<number>, from: number): number {
   return -1;
 }
 
-export function addNode(map: ClusterMap, node: NodeDescription): ChangeResult {
+export function applyAddNode(map: ClusterMap, node: NodeDescription): ChangeResult {
   const known = map.nodes.find(({ id }) => id === node.id);
   if (known !== undefined) {
     if (known.incarnation === node.incarnation) return { answer: { ok: true, node: known } };
@@ -92,7 +94,7 @@ export function addNode(map: ClusterMap, node: NodeDescription): ChangeResult {
   const neighbour = map.nodes.find(({ grpc }) => grpc === node.grpc);
   if (neighbour !== undefined)
     return refused('NODE_EXISTS', `${node.grpc} is the address of node '${neighbour.id}'`);
-  const ordinals = ordinalsOf(map);
+  const ordinals = getOrdinals(map);
   const wanted = node.ordinal ?? map.nextOrdinal ?? map.nodes.length;
   const ordinal = freeOrdinal(new Set(ordinals.values()), wanted);
   if (ordinal < 0) return refused('OVERLOADED', `a cluster has at most ${MAX_ORDINALS} nodes`);
@@ -100,7 +102,7 @@ export function addNode(map: ClusterMap, node: NodeDescription): ChangeResult {
   const nodes = [...map.nodes.map((other) => ({ ...other, ordinal: ordinals.get(other.id)! })), added];
   return {
     answer: { ok: true, node: added },
-    changed: { ...rearranged(map, nodes), nextOrdinal: (ordinal + 1) % MAX_ORDINALS },
+    changed: { ...rearrangeGroups(map, nodes), nextOrdinal: (ordinal + 1) % MAX_ORDINALS },
   };
 }
 
@@ -108,34 +110,34 @@ export function addNode(map: ClusterMap, node: NodeDescription): ChangeResult {
  * Updates groups and slots for a new node list. Coordinators and spares change no group, and nodes with only the role `log` or
  * `map` move no data.
  */
-function rearranged(before: ClusterMap, nodes: readonly NodeDescription[]): Partial<ClusterMap> {
+function rearrangeGroups(before: ClusterMap, nodes: readonly NodeDescription[]): Partial<ClusterMap> {
   const map = asAgreed(before, nodes);
   const isSame = (takesPart: (node: NodeDescription) => boolean): boolean => {
-    const [known, next] = [before.nodes, nodes].map((all) => all.filter(takesPart).map(placedText));
+    const [known, next] = [before.nodes, nodes].map((all) => all.filter(takesPart).map(placementKey));
     return map === before && known!.join() === next!.join();
   };
   if (isSame(storesData))
-    return tidied(
-      isSame(votesWithoutData) ? { ...map, nodes } : { ...map, nodes, groups: withVotersOf(map, nodes) },
+    return pruneMap(
+      isSame(votesWithoutData) ? { ...map, nodes } : { ...map, nodes, groups: withUpdatedVoters(map, nodes) },
     );
-  const { map: changed, wantedOwners } = arranged(map, nodes);
-  return tidied({ ...changed, ...planSlots(changed, ownedRanges(wantedOwners)).changed });
+  const { map: changed, wantedOwners } = arrangeGroups(map, nodes);
+  return pruneMap({ ...changed, ...planSlots(changed, ownedRanges(wantedOwners)).changed });
 }
 
 /** Serializes all node properties that a placement uses, so that they can be compared. */
-function placedText({ id, zone, weight, virtualNodes, positions }: NodeDescription): string {
+function placementKey({ id, zone, weight, virtualNodes, positions }: NodeDescription): string {
   return JSON.stringify([id, zone, weight, virtualNodes, positions]);
 }
 
 /** Rejects a change that would leave the cluster without a storage node or without a coordinator. */
-function refusedAsLast(
+function checkNotLastNode(
   map: ClusterMap,
   all: readonly NodeDescription[],
   id: NodeId,
 ): ChangeResult | undefined {
   // Ephemeral nodes can vanish at any time, so from level 2 on they do not count.
-  const nodes = levelOf(map) < 2 ? all : all.filter((node) => !isEphemeralId(node.id));
-  if (levelOf(map) >= 2 && isEphemeralId(id)) return undefined;
+  const nodes = getLevel(map) < 2 ? all : all.filter((node) => !isEphemeralId(node.id));
+  if (getLevel(map) >= 2 && isEphemeralId(id)) return undefined;
   if (!nodes.some(storesData)) {
     const others = nodes.some(keepsLogs) ? '; nodes with the role log hold no data' : '';
     return refused('LAST_NODE', `node '${id}' is the last one that stores data${others}`);
@@ -145,25 +147,28 @@ function refusedAsLast(
   return undefined;
 }
 
-export function removeNode(map: ClusterMap, id: NodeId): ChangeResult {
+export function applyRemoveNode(map: ClusterMap, id: NodeId): ChangeResult {
   const node = map.nodes.find((candidate) => candidate.id === id);
   if (node === undefined) return refused('NOT_FOUND', `there is no node '${id}'`);
   if (node.leaving === true) return { answer: { ok: true, node } };
   const left = { ...node, leaving: true };
   const nodes = map.nodes.map((candidate) => (candidate === node ? left : candidate));
   return (
-    refusedAsLast(map, nodes, id) ?? { answer: { ok: true, node: left }, changed: rearranged(map, nodes) }
+    checkNotLastNode(map, nodes, id) ?? {
+      answer: { ok: true, node: left },
+      changed: rearrangeGroups(map, nodes),
+    }
   );
 }
 
-export function giveUpNode(map: ClusterMap, id: NodeId): ChangeResult {
+export function applyGiveUpNode(map: ClusterMap, id: NodeId): ChangeResult {
   const node = map.nodes.find((candidate) => candidate.id === id);
   if (node === undefined) return refused('NOT_FOUND', `there is no node '${id}'`);
   if (node.leaving !== true) return refused('WRONG_ARGUMENTS', `node '${id}' is not leaving`);
   return withNode(map, node, { ...node, givenUp: true });
 }
 
-export function replaceNode(map: ClusterMap, id: NodeId, by: NodeId): ChangeResult {
+export function applyReplaceNode(map: ClusterMap, id: NodeId, by: NodeId): ChangeResult {
   const [node, spare] = [id, by].map((wanted) => map.nodes.find((candidate) => candidate.id === wanted));
   if (node === undefined || spare === undefined)
     return refused('NOT_FOUND', `there is no node '${node === undefined ? id : by}'`);
@@ -187,11 +192,11 @@ export function replaceNode(map: ClusterMap, id: NodeId, by: NodeId): ChangeResu
   );
   return {
     answer: { ok: true, node: taking },
-    changed: tidied({ ...map, nodes, groups: map.groups.map((group) => withSubstitute(group, id, by)) }),
+    changed: pruneMap({ ...map, nodes, groups: map.groups.map((group) => withSubstitute(group, id, by)) }),
   };
 }
 
-export function settleGroup(map: ClusterMap, group: number, epoch: number): ChangeResult {
+export function applySettleGroup(map: ClusterMap, group: number, epoch: number): ChangeResult {
   const known = map.groups.find(({ id }) => id === group);
   if (known === undefined) return refused('NOT_FOUND', `there is no group ${group}`);
   const { departing, ...settled } = known;
@@ -199,5 +204,5 @@ export function settleGroup(map: ClusterMap, group: number, epoch: number): Chan
   // still vote.
   if (departing === undefined || epoch !== map.epoch) return { answer: { ok: true, group: known } };
   const groups = map.groups.map((candidate) => (candidate === known ? settled : candidate));
-  return { answer: { ok: true, group: settled }, changed: tidied({ ...map, groups }) };
+  return { answer: { ok: true, group: settled }, changed: pruneMap({ ...map, groups }) };
 }

@@ -4,7 +4,7 @@
  * Most of it concerns only the node itself and applies as soon as the map has it. The number of replicas and the placement
  * concern all nodes: the map notes the configuration of each of them, and changes when they agree.
  */
-import { arrangementOf } from './arrangement.js';
+import { getArrangement } from './arrangement.js';
 import type { ClusterMap, ConfiguredArrangement, NodeDescription } from './map.js';
 
 /**
@@ -25,28 +25,28 @@ export function asConfigured(known: NodeDescription, own: NodeDescription): Node
 
 /** A node's configuration for the whole cluster. */
 export function configuredBy(map: ClusterMap, { configured }: NodeDescription): ConfiguredArrangement {
-  return configured ?? arrangementOf(map);
+  return configured ?? getArrangement(map);
 }
 
 /** Returns whether the map has the node's current configuration. */
 export function isConfiguredAs(map: ClusterMap, known: NodeDescription, own: NodeDescription): boolean {
-  const textOf = (node: NodeDescription): string => {
+  const serialize = (node: NodeDescription): string => {
     const { roles, zone, weight, virtualNodes, positions, spare } = node;
     const { replicas, placement } = configuredBy(map, node);
     return JSON.stringify([roles, zone, weight, virtualNodes, positions, spare, replicas, placement]);
   };
-  return textOf(known) === textOf(asConfigured(known, own));
+  return serialize(known) === serialize(asConfigured(known, own));
 }
 
 /** The map with the settings on which all these nodes agree; the same map when they agree on nothing new. */
 export function asAgreed(map: ClusterMap, nodes: readonly NodeDescription[]): ClusterMap {
-  const present = arrangementOf(map);
+  const current = getArrangement(map);
   const staying = nodes.filter(({ leaving }) => leaving !== true);
   const agreed = <Key extends keyof ConfiguredArrangement>(key: Key): ConfiguredArrangement[Key] => {
     const [first, ...others] = new Set(staying.map((node) => configuredBy(map, node)[key]));
-    return first === undefined || others.length > 0 ? present[key] : first;
+    return first === undefined || others.length > 0 ? current[key] : first;
   };
   const [replicas, placement] = [agreed('replicas'), agreed('placement')];
-  if (replicas === present.replicas && placement === present.placement) return map;
-  return { ...map, arrangement: { ...present, replicas, placement } };
+  if (replicas === current.replicas && placement === current.placement) return map;
+  return { ...map, arrangement: { ...current, replicas, placement } };
 }

@@ -24,16 +24,16 @@
  */
 import { SLOT_COUNT } from '../base/slots.js';
 import type { NodeId } from '../protocol/log-core.js';
-import { replicationOf } from '../store/replication/index.js';
+import { getReplication } from '../store/replication/index.js';
 import type { BucketDescription } from '../store/types.js';
-import { tidied } from './arrangement.js';
+import { pruneMap } from './arrangement.js';
 import {
   type ChangingSlots,
   type ClusterMap,
   type FormerCounts,
   type GroupDescription,
-  groupSizeOf,
-  ordinalsOf,
+  getGroupSize,
+  getOrdinals,
   type ReplicaChanges,
 } from './map.js';
 import { type ChangeResult, type FilledReport, refused } from './map-change.js';
@@ -89,14 +89,14 @@ export class ReplicaRegions {
 /** A list of slots that is still being extended. */
 type Growing<Slots> = Omit<Slots, 'ranges'> & { readonly ranges: [first: number, last: number][] };
 
-/** Cache for `regionsOf`. Maps are immutable, and several components of a node need their regions. */
+/** Cache for `getRegions`. Maps are immutable, and several components of a node need their regions. */
 const knownRegions = new WeakMap<ClusterMap, ReplicaRegions>();
 
 /**
  * Returns the map's regions: one for each group, and one for each part of a group whose replicas are changing. All nodes with the
  * same map compute the same regions.
  */
-export function regionsOf(map: ClusterMap): ReplicaRegions {
+export function getRegions(map: ClusterMap): ReplicaRegions {
   let regions = knownRegions.get(map);
   if (regions === undefined) {
     regions = new ReplicaRegions(findRegions(map));
@@ -144,7 +144,7 @@ function changingBySlot(slots: readonly ChangingSlots[]): Uint16Array {
   return positions;
 }
 
-export function replicasIn(
+export function getRegionReplicas(
   region: Pick<ReplicaRegion, 'members' | 'before'>,
   { id, quorum }: BucketDescription,
   counts: readonly FormerCounts[] = [],
@@ -158,7 +158,7 @@ export function replicasIn(
   };
 }
 
-export function areSame(some: readonly NodeId[], others: readonly NodeId[]): boolean {
+export function areSameNodeSets(some: readonly NodeId[], others: readonly NodeId[]): boolean {
   return some.length === others.length && some.every((id) => others.includes(id));
 }
 
@@ -166,8 +166,8 @@ export function areSame(some: readonly NodeId[], others: readonly NodeId[]): boo
  * Returns the replicas of a bucket that must have all records before the change can end. If nodes are merely swapped, these are
  * only the new ones, because the remaining ones together hold enough. Otherwise they are all replicas.
  */
-export function mustFill({ now, before, former }: RegionReplicas): readonly NodeId[] {
-  if (areSame(now, before)) return [];
+export function listNodesToFill({ now, before, former }: RegionReplicas): readonly NodeId[] {
+  if (areSameNodeSets(now, before)) return [];
   const isExchange = former === undefined && now.length === before.length;
   return isExchange ? now.filter((id) => !before.includes(id)) : now;
 }
@@ -198,10 +198,10 @@ function findAwaited(map: ClusterMap): Awaited {
   const { replicas = NO_REPLICA_CHANGES } = map;
   if (replicas.begun === 0) return awaited;
   const buckets = eventualBuckets(map);
-  for (const region of regionsOf(map).all) {
+  for (const region of getRegions(map).all) {
     if (region.ranges.length === 0) continue;
     for (const bucket of buckets)
-      for (const id of mustFill(replicasIn(region, bucket, replicas.counts))) {
+      for (const id of listNodesToFill(getRegionReplicas(region, bucket, replicas.counts))) {
         if (region.filled.includes(id)) continue;
         const nodes = awaited.get(region.change);
         if (nodes === undefined) awaited.set(region.change, new Set([id]));
@@ -226,8 +226,8 @@ export function slotsHandedOverBy({ replicas = NO_REPLICA_CHANGES }: ClusterMap,
  * Returns the nodes that held this group's slots before the change in progress, in replica order, as one list for each changing
  * region. Requests need a quorum of these nodes as well.
  */
-export function formerReplicasIn(map: ClusterMap, group: number): (readonly NodeId[])[] {
-  return regionsOf(map).all.flatMap(({ group: owner, ranges, change }) =>
+export function listFormerReplicas(map: ClusterMap, group: number): (readonly NodeId[])[] {
+  return getRegions(map).all.flatMap(({ group: owner, ranges, change }) =>
     owner === group && ranges.length > 0 && change !== undefined ? [change.before] : [],
   );
 }
@@ -244,7 +244,7 @@ export function withReplicaChanges(former: ClusterMap, changed: ClusterMap): Clu
     return replicas.begun === 0 ? next : withChanging(next, slots);
   const isSameStep =
     replicas.begun !== 0 &&
-    countsOf(former) === countsOf(next) &&
+    serializeReplicaCounts(former) === serializeReplicaCounts(next) &&
     JSON.stringify([replicas.slots, replicas.counts]) === JSON.stringify([slots, counts]);
   if (isSameStep) return withoutFilled(withoutRenewed(former, next));
   const begun = replicas.begun === 0 ? next.epoch : replicas.begun;
@@ -265,10 +265,10 @@ function withoutFilled(map: ClusterMap): ClusterMap {
 /** Returns the map with the change ended for all slots except `slots`. Nodes that were kept only for the ended part are removed. */
 function withChanging(map: ClusterMap, slots: readonly ChangingSlots[]): ClusterMap {
   const before = slots.length === 0 ? NO_REPLICA_CHANGES : (map.replicas ?? NO_REPLICA_CHANGES);
-  return { ...map, ...tidied({ ...map, replicas: { ...before, since: map.epoch, slots } }) };
+  return { ...map, ...pruneMap({ ...map, replicas: { ...before, since: map.epoch, slots } }) };
 }
 
-function countsOf(map: ClusterMap): string {
+function serializeReplicaCounts(map: ClusterMap): string {
   return JSON.stringify(eventualBuckets(map).map(({ id, quorum }) => [id, quorum?.n]));
 }
 
@@ -281,7 +281,7 @@ function withHolders(
   const holders = new Set(slots.flatMap(({ before }) => before));
   const known = new Set(nodes.map(({ id }) => id));
   const missing = former.nodes.filter(({ id }) => holders.has(id) && !known.has(id));
-  const ordinals = ordinalsOf(former);
+  const ordinals = getOrdinals(former);
   return missing.length === 0
     ? nodes
     : [...nodes, ...missing.map((node) => ({ ...node, leaving: true, ordinal: ordinals.get(node.id)! }))];
@@ -303,11 +303,11 @@ function withoutRenewed(former: ClusterMap, next: ClusterMap): ClusterMap {
 
 /** Buckets without a configured n follow the size of the groups. */
 function withFollowingCounts(former: ClusterMap, next: ClusterMap): ClusterMap {
-  const before = groupSizeOf(former.groups);
-  const size = groupSizeOf(next.groups);
+  const before = getGroupSize(former.groups);
+  const size = getGroupSize(next.groups);
   if (size === before) return next;
   const buckets = next.buckets.map((bucket) => {
-    const part = replicationOf(bucket).policy?.resize?.(bucket, before, size);
+    const part = getReplication(bucket).policy?.resize?.(bucket, before, size);
     return part === undefined ? bucket : { ...bucket, ...part };
   });
   return { ...next, buckets };
@@ -343,14 +343,14 @@ function changedSlots(
   const buckets = eventualBuckets(next);
   if (buckets.length === 0) return [];
   const { epoch } = next;
-  const areSameBuckets = countsOf(former) === countsOf(next);
+  const areSameBuckets = serializeReplicaCounts(former) === serializeReplicaCounts(next);
   const changing = changingBySlot(inProgress.slots);
   const membersBefore = membersByGroup(former.groups);
   const members = membersByGroup(next.groups);
   const changes = (before: readonly NodeId[], now: readonly NodeId[]): boolean =>
     buckets.some((bucket) => {
-      const replicas = replicasIn({ members: now, before }, bucket, counts);
-      return !areSame(replicas.now, replicas.before);
+      const replicas = getRegionReplicas({ members: now, before }, bucket, counts);
+      return !areSameNodeSets(replicas.now, replicas.before);
     });
   const found = new Map<string, Growing<ChangingSlots>>();
   const add = (first: number, last: number): void => {
@@ -417,14 +417,17 @@ export function replicasFilled(map: ClusterMap, id: NodeId, report: FilledReport
   const { replicas = NO_REPLICA_CHANGES } = map;
   const node = map.nodes.find((candidate) => candidate.id === id);
   if (node === undefined) return refused('NOT_FOUND', `there is no node '${id}'`);
-  const answer = { ok: true, node } as const;
+  const response = { ok: true, node } as const;
   const reported = filledSlots(map, id, report);
   // The change has moved on since the report, or this is a delayed retry.
-  if (reported.size === 0) return { answer };
+  if (reported.size === 0) return { answer: response };
   const slots = replicas.slots.map((some) =>
     reported.has(some) ? { ...some, filled: [...(some.filled ?? replicas.filled), id] } : some,
   );
   const filled = reported.has(undefined) ? [...replicas.filled, id] : replicas.filled;
   const epoch = map.epoch + 1;
-  return { answer, changed: withoutFilled({ ...map, epoch, replicas: { ...replicas, slots, filled } }) };
+  return {
+    answer: response,
+    changed: withoutFilled({ ...map, epoch, replicas: { ...replicas, slots, filled } }),
+  };
 }

@@ -11,10 +11,10 @@
  */
 import { SLOT_COUNT } from '../base/slots.js';
 import { raft } from '../store/replication/raft.js';
-import { findBegunMoves } from './active-slots.js';
-import { storesData, tidied } from './arrangement.js';
+import { findStartedMoves } from './active-slots.js';
+import { pruneMap, storesData } from './arrangement.js';
 import { loggedReplications } from './logs.js';
-import type { ClusterMap, OwnedSlots, SlotMovement } from './map.js';
+import type { ClusterMap, OwnedSlots, SlotMigration } from './map.js';
 import { type ArrivedSlots, type ChangeResult, refused } from './map-change.js';
 import { ownedRanges } from './map-codec.js';
 
@@ -31,20 +31,20 @@ function isRange({ first, last }: { readonly first: number; readonly last: numbe
 }
 
 /** Returns the migrations of each slot, in order. */
-function legsOf(moves: readonly SlotMovement[]): Map<number, Leg[]> {
+function groupLegsBySlot(moves: readonly SlotMigration[]): Map<number, Leg[]> {
   const legs = new Map<number, Leg[]>();
   for (const { first, last, from, to, movement } of moves)
     for (let slot = first; slot <= last; slot++) {
-      const present = legs.get(slot);
-      if (present === undefined) legs.set(slot, [{ from, to, movement }]);
-      else present.push({ from, to, movement });
+      const current = legs.get(slot);
+      if (current === undefined) legs.set(slot, [{ from, to, movement }]);
+      else current.push({ from, to, movement });
     }
   for (const ofSlot of legs.values()) ofSlot.sort((left, right) => left.movement - right.movement);
   return legs;
 }
 
-function movesOf(legs: ReadonlyMap<number, readonly Leg[]>): SlotMovement[] {
-  const moves: SlotMovement[] = [];
+function toMigrations(legs: ReadonlyMap<number, readonly Leg[]>): SlotMigration[] {
+  const moves: SlotMigration[] = [];
   const open = new Map<string, { first: number; last: number } & Leg>();
   for (const slot of [...legs.keys()].sort((left, right) => left - right))
     for (const leg of legs.get(slot)!) {
@@ -87,22 +87,24 @@ export function planSlots(
         `group ${group.id} must give its slots away, because node '${first}' is leaving or no longer stores data`,
       );
   }
-  const legs = legsOf(moves);
-  const begunMoves = findBegunMoves(map);
+  const legs = groupLegsBySlot(moves);
+  const startedMoves = findStartedMoves(map);
   let hasChanged = false;
   for (const { first, last, group } of wanted)
     for (let slot = first; slot <= last; slot++) {
-      const present = legs.get(slot) ?? [];
+      const current = legs.get(slot) ?? [];
       const owner = slotOwners[slot]!;
-      if ((present.at(-1)?.to ?? owner) === group) continue;
-      const begun = present.slice(0, 1).filter(({ movement }) => movement === begunMoves.get(slot)?.movement);
+      if ((current.at(-1)?.to ?? owner) === group) continue;
+      const begun = current
+        .slice(0, 1)
+        .filter(({ movement }) => movement === startedMoves.get(slot)?.movement);
       const from = begun[0]?.to ?? owner;
       const next = from === group ? begun : [...begun, { from, to: group, movement: epoch + 1 }];
       legs.set(slot, next);
       hasChanged = true;
     }
   if (!hasChanged) return { answer: { ok: true, moves } };
-  const planned = movesOf(legs);
+  const planned = toMigrations(legs);
   return {
     answer: { ok: true, moves: planned },
     changed: { moves: planned.length === 0 ? undefined : planned },
@@ -113,9 +115,9 @@ export function pauseSlots(
   { moves = [], movesPausedSince, epoch }: ClusterMap,
   paused: boolean,
 ): ChangeResult {
-  const answer = { ok: true, moves } as const;
-  if ((movesPausedSince !== undefined) === paused) return { answer };
-  return { answer, changed: { movesPausedSince: paused ? epoch + 1 : undefined } };
+  const response = { ok: true, moves } as const;
+  if ((movesPausedSince !== undefined) === paused) return { answer: response };
+  return { answer: response, changed: { movesPausedSince: paused ? epoch + 1 : undefined } };
 }
 
 export function slotsMoved(
@@ -128,7 +130,7 @@ export function slotsMoved(
   // The groups have since begun further logs, in which the slots have not moved yet.
   if (loggedReplications(map).some((replication) => !replications.includes(replication)))
     return { answer: { ok: true, moves: [] } };
-  const legs = legsOf(moves);
+  const legs = groupLegsBySlot(moves);
   const slotOwners = map.slotOwners.slice();
   let hasChanged = false;
   for (const { first, last, movement } of arrived)
@@ -141,9 +143,9 @@ export function slotsMoved(
       hasChanged = true;
     }
   // Responses are remembered for retries and these reports are frequent, so the response lists no migrations.
-  const answer = { ok: true, moves: [] } as const;
-  if (!hasChanged) return { answer };
-  const planned = movesOf(legs);
+  const response = { ok: true, moves: [] } as const;
+  if (!hasChanged) return { answer: response };
+  const planned = toMigrations(legs);
   const { moves: _, ...rest } = map;
   const changed: ClusterMap = {
     ...rest,
@@ -152,11 +154,11 @@ export function slotsMoved(
     ...(planned.length === 0 ? {} : { moves: planned }),
   };
   // A group or node that has given its last slot away may no longer be needed.
-  return { answer, changed: { moves: undefined, ...tidied(changed) } };
+  return { answer: response, changed: { moves: undefined, ...pruneMap(changed) } };
 }
 
 /** Number of slots that are moving to another group, or will be. */
-export function movingSlotsOf(map: ClusterMap | undefined): number {
+export function countMigratingSlots(map: ClusterMap | undefined): number {
   const moving = new Set<number>();
   for (const { first, last } of map?.moves ?? [])
     for (let slot = first; slot <= last; slot++) moving.add(slot);

@@ -1,6 +1,6 @@
 /** The frame of the page: the cluster's name and health, and the navigation between views. */
 import type { ComponentChildren } from 'preact';
-import { leave, overview, trouble } from './cluster.js';
+import { logOutAndClear, overview, statusFailure } from './cluster.js';
 import { isLoginNeeded, userName } from './http.js';
 import { Notice } from './parts/notice.js';
 import { linkTo, route, VIEWS, type ViewName } from './route.js';
@@ -32,7 +32,7 @@ const CONTENTS: Readonly<Record<ViewName, () => ComponentChildren>> = {
 
 function Health() {
   const healthy = overview.value?.verdict.healthy;
-  if (trouble.value !== undefined) return <span class="health unknown">Not reachable</span>;
+  if (statusFailure.value !== undefined) return <span class="health unknown">Not reachable</span>;
   if (healthy === undefined) return <span class="health unknown">Connecting</span>;
   return healthy ? <span class="health good">Healthy</span> : <span class="health bad">Needs attention</span>;
 }
@@ -43,7 +43,7 @@ function NotReachable() {
   return (
     <Notice kind="bad" title={`${overview.value?.self ?? 'The node'} does not answer`}>
       <p>
-        {trouble.value?.status !== 0 && `${trouble.value?.message}. `}
+        {statusFailure.value?.status !== 0 && `${statusFailure.value?.message}. `}
         {overview.value === undefined
           ? 'The page tries again every few seconds.'
           : 'The page tries again every few seconds, and shows the last known state.'}
@@ -65,7 +65,7 @@ function NotReachable() {
 function Content() {
   const { view } = route.value;
   if (isLoginNeeded.value) return <LoginView />;
-  if (overview.value === undefined && trouble.value === undefined)
+  if (overview.value === undefined && statusFailure.value === undefined)
     return (
       <p class="loading" role="status">
         Loading …
@@ -74,7 +74,7 @@ function Content() {
   const View = CONTENTS[view];
   return (
     <>
-      {trouble.value !== undefined && <NotReachable />}
+      {statusFailure.value !== undefined && <NotReachable />}
       {overview.value !== undefined && <View />}
     </>
   );
@@ -96,7 +96,7 @@ function Navigation() {
         ))}
       </nav>
       {user !== undefined && (
-        <button type="button" class="quiet" onClick={leave}>
+        <button type="button" class="quiet" onClick={logOutAndClear}>
           Log out {user}
         </button>
       )}
@@ -121,7 +121,7 @@ export function App() {
         </div>
         {!isLoginNeeded.value && <Navigation />}
       </header>
-      <main tabIndex={-1} class={trouble.value === undefined ? '' : 'stale'}>
+      <main tabIndex={-1} class={statusFailure.value === undefined ? '' : 'stale'}>
         <Content />
       </main>
       <footer>{version !== undefined && `Quoin ${version}, as seen by ${self}`}</footer>

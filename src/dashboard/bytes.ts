@@ -1,7 +1,7 @@
 /** Keys and values are bytes. Text is shown and edited as text, and all else as hexadecimal digits. */
 import type { JsonBytes } from '../api/status/key-details.js';
 
-export function bytesOf(json: JsonBytes): Uint8Array<ArrayBuffer> {
+export function jsonToBytes(json: JsonBytes): Uint8Array<ArrayBuffer> {
   if (typeof json === 'string') return new TextEncoder().encode(json);
   return decodeLatin1(atob(json.base64));
 }
@@ -22,19 +22,19 @@ function encodeLatin1(bytes: Uint8Array): string {
 
 /** Returns a string with one character for each byte, which compares and sorts as the bytes do. */
 export function toLatin1(json: JsonBytes): string {
-  return typeof json === 'string' ? encodeLatin1(bytesOf(json)) : atob(json.base64);
+  return typeof json === 'string' ? encodeLatin1(jsonToBytes(json)) : atob(json.base64);
 }
 
 export function fromLatin1(text: string): JsonBytes {
-  return jsonOf(decodeLatin1(text));
+  return toJsonBytes(decodeLatin1(text));
 }
 
-export function jsonOf(bytes: Uint8Array): JsonBytes {
-  return textIn(bytes) ?? { base64: btoa(encodeLatin1(bytes)) };
+export function toJsonBytes(bytes: Uint8Array): JsonBytes {
+  return decodeUtf8(bytes) ?? { base64: btoa(encodeLatin1(bytes)) };
 }
 
 /** Decodes the bytes, or returns undefined if they are not UTF-8. */
-function textIn(bytes: Uint8Array): string | undefined {
+function decodeUtf8(bytes: Uint8Array): string | undefined {
   try {
     return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
   } catch {
@@ -44,19 +44,19 @@ function textIn(bytes: Uint8Array): string | undefined {
 
 /** Returns the bytes as text, or undefined if a text field would change them or hide some of them. */
 export function editableText(bytes: Uint8Array): string | undefined {
-  const text = textIn(bytes);
+  const text = decodeUtf8(bytes);
   // A text field has no other ends of lines than \n.
   // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for
   return text === undefined || /[\0-\x08\x0b-\x1f\x7f]/.test(text) ? undefined : text;
 }
 
-const hexOf = (byte: number): string => byte.toString(16).padStart(2, '0');
+const formatHexByte = (byte: number): string => byte.toString(16).padStart(2, '0');
 
 /** Formats bytes as hexadecimal digits, in groups of four bytes and with sixteen bytes per line. */
 export function formatHex(bytes: Uint8Array): string {
   const lines: string[] = [];
   for (let start = 0; start < bytes.length; start += 16) {
-    const line = Array.from(bytes.subarray(start, start + 16), hexOf).join('');
+    const line = Array.from(bytes.subarray(start, start + 16), formatHexByte).join('');
     lines.push(line.replace(/.{8}(?=.)/g, '$& '));
   }
   return lines.join('\n');
@@ -72,13 +72,13 @@ export function parseHex(text: string): Uint8Array<ArrayBuffer> | undefined {
 /** Formats a key on one line, with unprintable bytes escaped as `\x00`. */
 export function visibleKey(json: JsonBytes): string {
   if (typeof json !== 'string')
-    return Array.from(bytesOf(json), (byte) =>
-      byte > 0x20 && byte < 0x7f && byte !== 0x5c ? String.fromCharCode(byte) : `\\x${hexOf(byte)}`,
+    return Array.from(jsonToBytes(json), (byte) =>
+      byte > 0x20 && byte < 0x7f && byte !== 0x5c ? String.fromCharCode(byte) : `\\x${formatHexByte(byte)}`,
     ).join('');
   return json.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\\]/gu, (character) =>
     character === '\\'
       ? '\\\\'
-      : Array.from(new TextEncoder().encode(character), (byte) => `\\x${hexOf(byte)}`).join(''),
+      : Array.from(new TextEncoder().encode(character), (byte) => `\\x${formatHexByte(byte)}`).join(''),
   );
 }
 
@@ -103,7 +103,7 @@ export function visibleValue(json: JsonBytes): string {
 }
 
 /** Percent-encodes a key for use in a URL. */
-export function pathOf(json: JsonBytes): string {
+export function encodeKeyForUrl(json: JsonBytes): string {
   if (typeof json === 'string') return encodeURIComponent(json);
-  return Array.from(bytesOf(json), (byte) => `%${hexOf(byte)}`).join('');
+  return Array.from(jsonToBytes(json), (byte) => `%${formatHexByte(byte)}`).join('');
 }

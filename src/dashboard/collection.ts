@@ -1,9 +1,9 @@
 /** Reads and changes one collection over the node's HTTP API. */
 import type { ElementJson, ElementPageJson, JsonBytes } from '../api/status/key-details.js';
-import type { Bucket } from '../api/status/overview.js';
+import type { BucketOverview } from '../api/status/overview.js';
 import { CONFLICT } from './action.js';
-import { pathOf, toLatin1 } from './bytes.js';
-import { ask, postJson } from './http.js';
+import { encodeKeyForUrl, toLatin1 } from './bytes.js';
+import { fetchFromNode, postJson } from './http.js';
 import { bucketPath } from './keys.js';
 
 export const PAGE_ELEMENTS = 50;
@@ -17,17 +17,17 @@ export const COLLECTIONS = {
   stream: { title: 'stream', one: 'entry', many: 'entries' },
 } as const;
 
-export type CollectionType = keyof typeof COLLECTIONS;
+export type CollectionKind = keyof typeof COLLECTIONS;
 
-export const isCollectionType = (type: string | undefined): type is CollectionType =>
+export const isCollectionKind = (type: string | undefined): type is CollectionKind =>
   type !== undefined && Object.hasOwn(COLLECTIONS, type);
 
-export type Reply = null | number | JsonBytes | readonly Reply[];
+export type JsonReply = null | number | JsonBytes | readonly JsonReply[];
 
-export const toList = (reply: Reply | undefined): readonly Reply[] =>
-  Array.isArray(reply) ? (reply as readonly Reply[]) : [];
+export const toList = (reply: JsonReply | undefined): readonly JsonReply[] =>
+  Array.isArray(reply) ? (reply as readonly JsonReply[]) : [];
 
-export function toBytes(reply: Reply | undefined): JsonBytes {
+export function toBytes(reply: JsonReply | undefined): JsonBytes {
   if (typeof reply === 'number') return String(reply);
   return typeof reply === 'string' || (reply !== null && reply !== undefined && 'base64' in reply)
     ? reply
@@ -35,7 +35,7 @@ export function toBytes(reply: Reply | undefined): JsonBytes {
 }
 
 /** Reads a flat list of names and values. */
-export function toPairs(reply: Reply | undefined): (readonly [JsonBytes, Reply | undefined])[] {
+export function toPairs(reply: JsonReply | undefined): (readonly [JsonBytes, JsonReply | undefined])[] {
   const items = toList(reply);
   return Array.from({ length: items.length / 2 }, (_, index) => [
     toBytes(items[2 * index]),
@@ -43,23 +43,25 @@ export function toPairs(reply: Reply | undefined): (readonly [JsonBytes, Reply |
   ]);
 }
 
-export const areEqual = (left: JsonBytes, right: JsonBytes): boolean => toLatin1(left) === toLatin1(right);
+export const areBytesEqual = (left: JsonBytes, right: JsonBytes): boolean =>
+  toLatin1(left) === toLatin1(right);
 
-export class Collection {
-  readonly #bucket: Bucket;
+export class RemoteCollection {
+  readonly #bucket: BucketOverview;
   readonly #key: JsonBytes;
-  readonly type: CollectionType;
+  readonly type: CollectionKind;
 
-  constructor(bucket: Bucket, key: JsonBytes, type: CollectionType) {
+  constructor(bucket: BucketOverview, key: JsonBytes, type: CollectionKind) {
     this.#bucket = bucket;
     this.#key = key;
     this.type = type;
   }
 
   /** The key is inserted after the command's name, which may have a subcommand: `XINFO GROUPS`. */
-  async run(name: string, ...args: readonly JsonBytes[]): Promise<Reply> {
+  async run(name: string, ...args: readonly JsonBytes[]): Promise<JsonReply> {
     const command = [...name.split(' '), this.#key, ...args];
-    return (await postJson<{ readonly reply: Reply }>(bucketPath('commands', this.#bucket), command)).reply;
+    return (await postJson<{ readonly reply: JsonReply }>(bucketPath('commands', this.#bucket), command))
+      .reply;
   }
 
   async readPage(
@@ -73,7 +75,9 @@ export class Collection {
       reverse: String(isReverse),
       ...(cursor !== undefined && { cursor }),
     });
-    const response = await ask(`${bucketPath('elements', this.#bucket)}?key=${pathOf(this.#key)}&${query}`);
+    const response = await fetchFromNode(
+      `${bucketPath('elements', this.#bucket)}?key=${encodeKeyForUrl(this.#key)}&${query}`,
+    );
     return (await response.json()) as ElementPageJson;
   }
 
@@ -102,7 +106,7 @@ export class Collection {
     const { name: index } = seen;
     const { elements, version } = await this.readPage(toLatin1(index), false, 1);
     if (JSON.stringify(elements[0]) !== JSON.stringify(seen)) throw new Error(CONFLICT);
-    if (whole !== undefined && !areEqual(toBytes(await this.run('LINDEX', index)), whole))
+    if (whole !== undefined && !areBytesEqual(toBytes(await this.run('LINDEX', index)), whole))
       throw new Error(CONFLICT);
     // Redis has no command that removes by index, so the element is first replaced by a unique marker.
     const marker = `removed-${crypto.getRandomValues(new Uint32Array(4)).join('-')}`;
@@ -110,7 +114,7 @@ export class Collection {
       ['LSET', this.#key, index, value ?? marker],
       ...(value === undefined ? [['LREM', this.#key, '1', marker]] : []),
     ];
-    await ask(`${bucketPath('elements', this.#bucket)}?version=${version}`, {
+    await fetchFromNode(`${bucketPath('elements', this.#bucket)}?version=${version}`, {
       method: 'POST',
       body: JSON.stringify(commands),
     });

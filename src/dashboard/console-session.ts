@@ -1,10 +1,10 @@
 /** The console's history. It outlives a visit to another view, but not the login: replies belong to the user who asked. */
 import { effect, signal } from '@preact/signals';
 import type { JsonBytes } from '../api/status/key-details.js';
-import type { Bucket } from '../api/status/overview.js';
+import type { BucketOverview } from '../api/status/overview.js';
 import { overview } from './cluster.js';
 import { splitArguments } from './command-line.js';
-import { Failure, messageOf, postJson, userName } from './http.js';
+import { getErrorMessage, postJson, RequestFailure, userName } from './http.js';
 import { bucketPath } from './keys.js';
 import { linkTo } from './route.js';
 
@@ -46,7 +46,7 @@ function selectBucket(name: JsonBytes | undefined): ConsoleReply {
   return { text: 'OK' };
 }
 
-async function execute(bucket: Bucket, args: readonly JsonBytes[]): Promise<ConsoleReply> {
+async function execute(bucket: BucketOverview, args: readonly JsonBytes[]): Promise<ConsoleReply> {
   const name = typeof args[0] === 'string' ? args[0].toLowerCase() : '';
   const queued = transaction.value;
   if (queued === undefined && name === 'select') return selectBucket(args[1]);
@@ -64,16 +64,16 @@ async function execute(bucket: Bucket, args: readonly JsonBytes[]): Promise<Cons
   return { ...shown[0], text: shown.map(({ text }) => text).join('\n') };
 }
 
-export async function send(bucket: Bucket, line: string): Promise<void> {
+export async function send(bucket: BucketOverview, line: string): Promise<void> {
   const user = userName();
   isSending.value = true;
   let reply: ConsoleReply;
   try {
     reply = await execute(bucket, splitArguments(line));
   } catch (error) {
-    const isUnknown = error instanceof Failure && error.status === 0;
+    const isUnknown = error instanceof RequestFailure && error.status === 0;
     reply = {
-      text: `(error) ${messageOf(error)}${isUnknown ? '; the command may have run' : ''}`,
+      text: `(error) ${getErrorMessage(error)}${isUnknown ? '; the command may have run' : ''}`,
       error: 'failed',
     };
   }

@@ -3,9 +3,9 @@
  * of 100 MB, as fast as clients write them.
  */
 import type { JsonBytes } from '../api/status/key-details.js';
-import type { Bucket } from '../api/status/overview.js';
-import { pathOf } from './bytes.js';
-import { ask, Failure, messageOf, pause } from './http.js';
+import type { BucketOverview } from '../api/status/overview.js';
+import { encodeKeyForUrl } from './bytes.js';
+import { fetchFromNode, getErrorMessage, RequestFailure, sleepMs } from './http.js';
 import { bucketPath } from './keys.js';
 
 const POLL_MS = 1000;
@@ -18,7 +18,7 @@ interface ChangedKeys {
   readonly reset: boolean;
 }
 
-export interface Follower {
+export interface KeyChangeListener {
   /** `keys` is undefined when any key may have changed. */
   onChange(keys: readonly JsonBytes[] | undefined): Promise<void>;
   /** Called after each poll, with an empty message when it has succeeded. */
@@ -27,29 +27,29 @@ export interface Follower {
 
 /** Runs until the signal is aborted, or the user turns out to lack the permission. */
 export async function followKeys(
-  bucket: Bucket,
+  bucket: BucketOverview,
   prefix: JsonBytes,
-  follower: Follower,
+  listener: KeyChangeListener,
   signal: AbortSignal,
 ): Promise<void> {
   let after: string | undefined;
   const poll = async (): Promise<void> => {
-    const query = `prefix=${pathOf(prefix)}${after === undefined ? '' : `&after=${encodeURIComponent(after)}`}`;
-    const response = await ask(`${bucketPath('changed', bucket)}?${query}`, { signal });
+    const query = `prefix=${encodeKeyForUrl(prefix)}${after === undefined ? '' : `&after=${encodeURIComponent(after)}`}`;
+    const response = await fetchFromNode(`${bucketPath('changed', bucket)}?${query}`, { signal });
     const { keys, position, reset } = (await response.json()) as ChangedKeys;
-    if (after === undefined) await follower.onChange(undefined);
-    else if (keys.length > 0) await follower.onChange(keys.map(({ key }) => key));
+    if (after === undefined) await listener.onChange(undefined);
+    else if (keys.length > 0) await listener.onChange(keys.map(({ key }) => key));
     after = reset ? undefined : position;
   };
-  for (; !signal.aborted; await pause(bucket.linearizable ? POLL_MS : RELOAD_MS)) {
+  for (; !signal.aborted; await sleepMs(bucket.linearizable ? POLL_MS : RELOAD_MS)) {
     if (document.hidden) continue;
     try {
-      await (bucket.linearizable ? poll() : follower.onChange(undefined));
-      follower.onStatus('');
+      await (bucket.linearizable ? poll() : listener.onChange(undefined));
+      listener.onStatus('');
     } catch (error) {
       if (signal.aborted) return;
-      follower.onStatus(messageOf(error));
-      if (error instanceof Failure && error.status === 403) return;
+      listener.onStatus(getErrorMessage(error));
+      if (error instanceof RequestFailure && error.status === 403) return;
       after = undefined;
     }
   }

@@ -15,7 +15,7 @@ export const isLoginNeeded = signal(false);
 export const userName = (): string | undefined => login.value?.user;
 
 /** A request that was rejected or failed. `status` is 0 if there was no response. */
-export class Failure extends Error {
+export class RequestFailure extends Error {
   readonly status: number;
   readonly remedy: string;
 
@@ -26,66 +26,72 @@ export class Failure extends Error {
   }
 }
 
-export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
+export const getErrorMessage = (error: unknown): string =>
+  error instanceof Error ? error.message : String(error);
 
-function authorizationOf({ user, password }: Login): string {
+function formatAuthorization({ user, password }: Login): string {
   const bytes = new TextEncoder().encode(`${user}:${password}`);
   return `Basic ${btoa(String.fromCharCode(...bytes))}`;
 }
 
-async function failureIn(response: Response): Promise<Failure> {
+async function parseFailure(response: Response): Promise<RequestFailure> {
   const problem = (await response.json().catch(() => ({}))) as Readonly<Record<string, unknown>>;
   const text = (value: unknown): string => (typeof value === 'string' ? value : '');
-  return new Failure(
+  return new RequestFailure(
     response.status,
     text(problem.detail) || `the node answered with status ${response.status}`,
     text(problem.remedy),
   );
 }
 
-async function send(path: string, init: RequestInit, who: Login | undefined): Promise<Response> {
+async function send(path: string, init: RequestInit, credentials: Login | undefined): Promise<Response> {
   const headers = new Headers(init.headers);
-  if (who !== undefined) headers.set('authorization', authorizationOf(who));
+  if (credentials !== undefined) headers.set('authorization', formatAuthorization(credentials));
   const response = await fetch(path, { cache: 'no-store', ...init, headers }).catch((error: unknown) => {
     if (init.signal?.aborted === true && !(error instanceof DOMException && error.name === 'TimeoutError'))
       throw error;
-    throw new Failure(0, 'the node does not answer');
+    throw new RequestFailure(0, 'the node does not answer');
   });
-  if (!response.ok) throw await failureIn(response);
+  if (!response.ok) throw await parseFailure(response);
   return response;
 }
 
-/** Sends a request, and rejects with a `Failure` unless it succeeds. */
-export async function ask(path: string, init: RequestInit = {}): Promise<Response> {
-  const who = login.value;
+/** Sends a request, and rejects with a `RequestFailure` unless it succeeds. */
+export async function fetchFromNode(path: string, init: RequestInit = {}): Promise<Response> {
+  const credentials = login.value;
   try {
-    return await send(path, init, who);
+    return await send(path, init, credentials);
   } catch (error) {
     // A 401 for an earlier login says nothing about the current one.
-    if (error instanceof Failure && error.status === 401 && who === login.value) isLoginNeeded.value = true;
+    if (error instanceof RequestFailure && error.status === 401 && credentials === login.value)
+      isLoginNeeded.value = true;
     throw error;
   }
 }
 
 const JSON_TIMEOUT_MS = 10_000;
 
-export async function askJson<Answer>(path: string): Promise<Answer> {
-  const response = await ask(path, { signal: AbortSignal.timeout(JSON_TIMEOUT_MS) });
-  return (await response.json()) as Answer;
+export async function getJson<Result>(path: string): Promise<Result> {
+  const response = await fetchFromNode(path, { signal: AbortSignal.timeout(JSON_TIMEOUT_MS) });
+  return (await response.json()) as Result;
 }
 
-export async function postJson<Answer>(path: string, body: unknown, ending?: AbortSignal): Promise<Answer> {
-  const response = await ask(path, { method: 'POST', body: JSON.stringify(body), signal: ending ?? null });
-  return (await response.json()) as Answer;
+export async function postJson<Result>(path: string, body: unknown, ending?: AbortSignal): Promise<Result> {
+  const response = await fetchFromNode(path, {
+    method: 'POST',
+    body: JSON.stringify(body),
+    signal: ending ?? null,
+  });
+  return (await response.json()) as Result;
 }
 
-export const pause = (durationMs: number): Promise<void> =>
+export const sleepMs = (durationMs: number): Promise<void> =>
   new Promise((resolve) => {
     setTimeout(resolve, durationMs);
   });
 
 /** Rejects when the node does not know this user with this password. */
-export async function logIn(user: string, password: string): Promise<void> {
+export async function logInUser(user: string, password: string): Promise<void> {
   const wanted: Login = { user, password };
   await send('/v1/buckets', {}, wanted);
   login.value = wanted;

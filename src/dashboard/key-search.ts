@@ -4,11 +4,17 @@
  */
 import { signal } from '@preact/signals';
 import type { JsonBytes } from '../api/status/key-details.js';
-import type { Bucket } from '../api/status/overview.js';
+import type { BucketOverview } from '../api/status/overview.js';
 import { fromLatin1, toLatin1 } from './bytes.js';
-import { messageOf } from './http.js';
+import { getErrorMessage } from './http.js';
 import { findFolder, foldKeys, type KeyRow, listFlat, skipFolder } from './key-folders.js';
-import { describeKeys, isOrdered, type KeyFacts, type ListPosition, listKeys } from './keys.js';
+import {
+  fetchKeyMetadata,
+  fetchKeyPage,
+  isOrdered,
+  type KeyMetadataView,
+  type ListPosition,
+} from './keys.js';
 
 const ROWS_PER_STEP = 200;
 const KEYS_PER_STEP = 20_000;
@@ -22,7 +28,7 @@ const KEPT_CHANGES = 30;
 export interface KeyChange {
   readonly key: JsonBytes;
   readonly atMs: number;
-  readonly facts: KeyFacts;
+  readonly metadata: KeyMetadataView;
 }
 
 class Listing {
@@ -36,13 +42,13 @@ class Listing {
 }
 
 export class KeySearch {
-  readonly #bucket: Bucket;
+  readonly #bucket: BucketOverview;
   readonly #isFolded: boolean;
   readonly #ending = new AbortController();
   /** The prefix, encoded by `toLatin1`. */
   readonly prefix: string;
   readonly rows = signal<readonly KeyRow[]>([]);
-  readonly facts = signal<ReadonlyMap<string, KeyFacts>>(new Map());
+  readonly metadata = signal<ReadonlyMap<string, KeyMetadataView>>(new Map());
   /** The latest changes while the prefix is followed, newest first. */
   readonly changes = signal<readonly KeyChange[]>([]);
   readonly hasMore = signal(false);
@@ -53,7 +59,7 @@ export class KeySearch {
   /** Steps run one after the other, since each continues where the last one ended. */
   #queue = Promise.resolve();
 
-  constructor(bucket: Bucket, prefix: JsonBytes, isFolded: boolean) {
+  constructor(bucket: BucketOverview, prefix: JsonBytes, isFolded: boolean) {
     this.#bucket = bucket;
     this.prefix = toLatin1(prefix);
     this.#isFolded = isFolded;
@@ -91,7 +97,7 @@ export class KeySearch {
         await this.#describeRows();
         this.failure.value = '';
       } catch (error) {
-        this.failure.value = messageOf(error);
+        this.failure.value = getErrorMessage(error);
       }
       this.isBusy.value = false;
     });
@@ -110,7 +116,12 @@ export class KeySearch {
     let [keysRead, bytesRead] = [0, 0];
     while (listing.position !== undefined && keysRead < KEYS_PER_STEP && bytesRead < BYTES_PER_STEP) {
       if (this.#fold().length > this.#maxRows) break;
-      const { keys, cursor } = await listKeys(this.#bucket, prefix, listing.position, this.#ending.signal);
+      const { keys, cursor } = await fetchKeyPage(
+        this.#bucket,
+        prefix,
+        listing.position,
+        this.#ending.signal,
+      );
       const names = keys.map(toLatin1);
       for (const name of names) {
         listing.keys.add(name);
@@ -149,30 +160,30 @@ export class KeySearch {
   }
 
   /** Fetches the metadata of the shown keys that `known` lacks, and drops that of keys that are not shown. */
-  async #describeRows(known = this.facts.value): Promise<void> {
+  async #describeRows(known = this.metadata.value): Promise<void> {
     const names = this.rows.value.filter(({ count }) => count === undefined).map(({ name }) => name);
     const missing = names.filter((name) => !known.has(name));
-    const described = await describeKeys(this.#bucket, missing.map(fromLatin1), this.#ending.signal);
-    const facts = new Map(missing.map((name, index) => [name, described[index]!]));
-    this.facts.value = new Map(names.map((name) => [name, known.get(name) ?? facts.get(name)!]));
+    const described = await fetchKeyMetadata(this.#bucket, missing.map(fromLatin1), this.#ending.signal);
+    const metadata = new Map(missing.map((name, index) => [name, described[index]!]));
+    this.metadata.value = new Map(names.map((name) => [name, known.get(name) ?? metadata.get(name)!]));
   }
 
   async #patch(keys: readonly JsonBytes[]): Promise<void> {
     const listing = this.#listing;
-    const described = await describeKeys(this.#bucket, keys, this.#ending.signal);
-    const changes = keys.map((key, index) => ({ key, atMs: Date.now(), facts: described[index]! }));
-    const facts = new Map(this.facts.value);
+    const described = await fetchKeyMetadata(this.#bucket, keys, this.#ending.signal);
+    const changes = keys.map((key, index) => ({ key, atMs: Date.now(), metadata: described[index]! }));
+    const metadata = new Map(this.metadata.value);
     for (const change of changes) {
       const name = toLatin1(change.key);
       if (!name.startsWith(this.prefix)) continue;
-      facts.set(name, change.facts);
-      if (change.facts.type === 'none') listing.keys.delete(name);
+      metadata.set(name, change.metadata);
+      if (change.metadata.type === 'none') listing.keys.delete(name);
       else if (!listing.keys.has(name)) {
         listing.keys.add(name);
         listing.addedKeys++;
       }
     }
-    this.facts.value = facts;
+    this.metadata.value = metadata;
     this.changes.value = [...changes.reverse(), ...this.changes.value].slice(0, KEPT_CHANGES);
     this.#publish();
   }

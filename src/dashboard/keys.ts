@@ -1,8 +1,8 @@
 /** Finds, reads and writes keys over the node's HTTP API. */
 import type { JsonBytes, KeyDetails } from '../api/status/key-details.js';
-import type { Bucket } from '../api/status/overview.js';
-import { bytesOf, jsonOf, pathOf } from './bytes.js';
-import { ask, Failure, postJson } from './http.js';
+import type { BucketOverview } from '../api/status/overview.js';
+import { encodeKeyForUrl, jsonToBytes, toJsonBytes } from './bytes.js';
+import { fetchFromNode, postJson, RequestFailure } from './http.js';
 
 /** Longer values are fetched only when they are asked for. */
 export const LONG_VALUE_BYTES = 256 * 1024;
@@ -11,13 +11,13 @@ const DESCRIBED_KEYS = 500;
 /** Long keys are described in several requests, whose bodies stay below the node's limit. */
 const DESCRIBED_CHARACTERS = 1024 * 1024;
 
-export interface KeyPage {
+export interface KeyListPage {
   readonly keys: readonly JsonBytes[];
   /** Undefined if there are no more keys. */
   readonly cursor: string | undefined;
 }
 
-export interface StoredValue {
+export interface FetchedValue {
   readonly sizeBytes: number;
   /** Undefined if the value is long and has not been fetched. */
   readonly bytes: Uint8Array<ArrayBuffer> | undefined;
@@ -29,7 +29,7 @@ export interface StoredValue {
   readonly expiresAtMs: number | undefined;
 }
 
-export interface KeyFacts extends Omit<KeyDetails, 'ttlMs'> {
+export interface KeyMetadataView extends Omit<KeyDetails, 'ttlMs'> {
   /** The expiry time by the browser's clock, or null if the key does not expire. */
   readonly expiresAtMs: number | null | undefined;
 }
@@ -40,11 +40,11 @@ interface Listing {
   readonly cursor: string | null;
 }
 
-export const bucketPath = (route: string, { name }: Bucket): string =>
+export const bucketPath = (route: string, { name }: BucketOverview): string =>
   `/v1/${route}/${encodeURIComponent(name)}`;
 
 /** Only a bucket whose keys are kept together in one slot can list them in order at the cost of one page. */
-export const isOrdered = (bucket: Bucket): boolean => bucket.keys === 'together';
+export const isOrdered = (bucket: BucketOverview): boolean => bucket.keys === 'together';
 
 export interface ListPosition {
   /** The first key, in an ordered bucket. */
@@ -52,31 +52,31 @@ export interface ListPosition {
   readonly cursor?: string | undefined;
 }
 
-export async function listKeys(
-  bucket: Bucket,
+export async function fetchKeyPage(
+  bucket: BucketOverview,
   prefix: JsonBytes,
   { from, cursor }: ListPosition,
   signal: AbortSignal,
-): Promise<KeyPage> {
+): Promise<KeyListPage> {
   const query = [
-    `prefix=${pathOf(prefix)}`,
+    `prefix=${encodeKeyForUrl(prefix)}`,
     isOrdered(bucket) ? 'keysOnly=true&limit=1000' : 'limit=2000',
-    ...(from === undefined ? [] : [`from=${pathOf(from)}`]),
+    ...(from === undefined ? [] : [`from=${encodeKeyForUrl(from)}`]),
     ...(cursor === undefined ? [] : [`cursor=${cursor}`]),
   ];
   const path = bucketPath(isOrdered(bucket) ? 'entries' : 'kv', bucket);
-  const listing = (await (await ask(`${path}?${query.join('&')}`, { signal })).json()) as Listing;
+  const listing = (await (await fetchFromNode(`${path}?${query.join('&')}`, { signal })).json()) as Listing;
   const keys = listing.keys ?? listing.entries?.map(({ key }) => key) ?? [];
   return { keys, cursor: listing.cursor ?? undefined };
 }
 
 /** Returns the metadata (type, size and expiry) of each key, in order. */
-export async function describeKeys(
-  bucket: Bucket,
+export async function fetchKeyMetadata(
+  bucket: BucketOverview,
   keys: readonly JsonBytes[],
   signal: AbortSignal,
-): Promise<readonly KeyFacts[]> {
-  const facts: KeyFacts[] = [];
+): Promise<readonly KeyMetadataView[]> {
+  const metadata: KeyMetadataView[] = [];
   let batch: JsonBytes[] = [];
   let characters = 0;
   for (const [index, key] of keys.entries()) {
@@ -84,23 +84,24 @@ export async function describeKeys(
     characters += JSON.stringify(key).length;
     if (index < keys.length - 1 && batch.length < DESCRIBED_KEYS && characters < DESCRIBED_CHARACTERS)
       continue;
-    const answer = await postJson<{ readonly keys: readonly KeyDetails[] }>(
+    const response = await postJson<{ readonly keys: readonly KeyDetails[] }>(
       bucketPath('describe', bucket),
       batch,
       signal,
     );
-    for (const { ttlMs, ...details } of answer.keys)
-      facts.push({ ...details, expiresAtMs: typeof ttlMs === 'number' ? Date.now() + ttlMs : ttlMs });
+    for (const { ttlMs, ...details } of response.keys)
+      metadata.push({ ...details, expiresAtMs: typeof ttlMs === 'number' ? Date.now() + ttlMs : ttlMs });
     batch = [];
     characters = 0;
   }
-  return facts;
+  return metadata;
 }
 
 /** Browsers treat these keys as dot segments of the URL path, however they are encoded. */
-const isStep = (key: JsonBytes): boolean => key === '.' || key === '..';
+const isDotSegment = (key: JsonBytes): boolean => key === '.' || key === '..';
 
-const placeOf = (bucket: Bucket, key: JsonBytes): string => `${bucketPath('kv', bucket)}/${pathOf(key)}`;
+const toKeyPath = (bucket: BucketOverview, key: JsonBytes): string =>
+  `${bucketPath('kv', bucket)}/${encodeKeyForUrl(key)}`;
 
 type Operation = Readonly<Record<string, unknown>>;
 
@@ -110,7 +111,7 @@ interface OperationResult {
   readonly version?: string;
 }
 
-async function carryOut(bucket: Bucket, operation: Operation): Promise<OperationResult> {
+async function runOperation(bucket: BucketOverview, operation: Operation): Promise<OperationResult> {
   const { results } = await postJson<{ readonly results: readonly OperationResult[] }>(
     bucketPath('kv', bucket),
     [operation],
@@ -120,22 +121,22 @@ async function carryOut(bucket: Bucket, operation: Operation): Promise<Operation
 
 /** Resolves to undefined when the key does not exist. `expectedBytes` is its size as far as that is known. */
 export async function readKey(
-  bucket: Bucket,
+  bucket: BucketOverview,
   key: JsonBytes,
   signal: AbortSignal,
   { isWhole = false, expectedBytes = 0 } = {},
-): Promise<StoredValue | undefined> {
-  if (isStep(key)) {
+): Promise<FetchedValue | undefined> {
+  if (isDotSegment(key)) {
     // This key is read with a JSON operation, which cannot be cancelled after the first bytes, so a long value is not fetched at
     // all.
     if (!isWhole && expectedBytes > LONG_VALUE_BYTES)
       return { sizeBytes: expectedBytes, bytes: undefined, version: '', expiresAtMs: undefined };
-    const { found, value = '', version = '' } = await carryOut(bucket, { op: 'get', key });
-    const bytes = bytesOf(value);
+    const { found, value = '', version = '' } = await runOperation(bucket, { op: 'get', key });
+    const bytes = jsonToBytes(value);
     return found === true ? { sizeBytes: bytes.length, bytes, version, expiresAtMs: undefined } : undefined;
   }
   try {
-    const response = await ask(placeOf(bucket, key), { signal });
+    const response = await fetchFromNode(toKeyPath(bucket, key), { signal });
     const { headers } = response;
     const expiresAt = headers.get('quoin-expires-at');
     const common = {
@@ -152,7 +153,7 @@ export async function readKey(
     const bytes = new Uint8Array(await response.arrayBuffer());
     return { ...common, sizeBytes: bytes.length, bytes };
   } catch (error) {
-    if (error instanceof Failure && error.status === 404) return undefined;
+    if (error instanceof RequestFailure && error.status === 404) return undefined;
     throw error;
   }
 }
@@ -162,16 +163,16 @@ export async function readKey(
  * the key has changed since. `ttl` is a duration such as `30m`, `0` for no TTL, or undefined for the bucket's default.
  */
 export async function writeKey(
-  bucket: Bucket,
+  bucket: BucketOverview,
   key: JsonBytes,
   bytes: Uint8Array<ArrayBuffer>,
-  known: StoredValue | undefined,
+  known: FetchedValue | undefined,
   ttl: string | undefined,
 ): Promise<void> {
-  if (isStep(key)) {
+  if (isDotSegment(key)) {
     const condition = known === undefined ? { ifAbsent: true } : { ifVersion: known.version };
-    await carryOut(bucket, {
-      ...{ op: 'put', key, value: jsonOf(bytes) },
+    await runOperation(bucket, {
+      ...{ op: 'put', key, value: toJsonBytes(bytes) },
       ...(ttl === undefined ? {} : { ttl: ttl === '0' ? '0ms' : ttl }),
       ...(bucket.linearizable ? condition : {}),
     });
@@ -179,7 +180,7 @@ export async function writeKey(
   }
   const headers = known === undefined ? { 'if-none-match': '*' } : { 'if-match': `"${known.version}"` };
   const query = ttl === undefined ? '' : `?ttl=${encodeURIComponent(ttl)}`;
-  await ask(`${placeOf(bucket, key)}${query}`, {
+  await fetchFromNode(`${toKeyPath(bucket, key)}${query}`, {
     method: 'PUT',
     body: bytes,
     headers: bucket.linearizable ? headers : {},
@@ -187,12 +188,12 @@ export async function writeKey(
 }
 
 /** If a version is given and the bucket is linearizable, the deletion fails when the key has changed since that version. */
-export async function deleteKey(bucket: Bucket, key: JsonBytes, version = ''): Promise<void> {
+export async function deleteRemoteKey(bucket: BucketOverview, key: JsonBytes, version = ''): Promise<void> {
   const isConditional = bucket.linearizable && version !== '';
-  await carryOut(bucket, { op: 'delete', key, ...(isConditional && { ifVersion: version }) });
+  await runOperation(bucket, { op: 'delete', key, ...(isConditional && { ifVersion: version }) });
 }
 
 /** `ttl` is a duration such as `30m`, or `0` for none. */
-export async function expireKey(bucket: Bucket, key: JsonBytes, ttl: string): Promise<void> {
-  await carryOut(bucket, { op: 'touch', key, ttl: ttl === '0' ? '0ms' : ttl });
+export async function expireKey(bucket: BucketOverview, key: JsonBytes, ttl: string): Promise<void> {
+  await runOperation(bucket, { op: 'touch', key, ttl: ttl === '0' ? '0ms' : ttl });
 }

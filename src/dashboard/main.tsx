@@ -2,12 +2,12 @@
 import { effect } from '@preact/signals';
 import { render } from 'preact';
 import { App } from './app.js';
-import { followCluster, overview } from './cluster.js';
+import { overview, pollCluster } from './cluster.js';
 import './style.css';
 import './data.css';
 
 render(<App />, document.body);
-void followCluster();
+void pollCluster();
 
 /** Shows the cluster's name and health in the title, which is visible while another tab is active. */
 effect(() => {

@@ -2,21 +2,21 @@
 import { signal } from '@preact/signals';
 import type { ElementJson, ElementPageJson } from '../api/status/key-details.js';
 import { toLatin1 } from './bytes.js';
-import { type Collection, PAGE_ELEMENTS, type Reply, toList, toPairs } from './collection.js';
-import { messageOf } from './http.js';
+import { type JsonReply, PAGE_ELEMENTS, type RemoteCollection, toList, toPairs } from './collection.js';
+import { getErrorMessage } from './http.js';
 import type { OpenedElement } from './opened-element.js';
 
 /** The properties of a consumer group or a consumer, as XINFO names them. */
-export type StreamInfo = ReadonlyMap<unknown, Reply | undefined>;
+export type StreamInfo = ReadonlyMap<unknown, JsonReply | undefined>;
 
-export const parseStreamInfo = (reply: Reply): StreamInfo[] =>
+export const parseStreamInfo = (reply: JsonReply): StreamInfo[] =>
   toList(reply).map((item) => new Map(toPairs(item)));
 
 const byName = (left: ElementJson, right: ElementJson): number =>
   toLatin1(left.name) < toLatin1(right.name) ? -1 : 1;
 
 export class OpenedCollection {
-  readonly collection: Collection;
+  readonly collection: RemoteCollection;
   readonly page = signal<ElementPageJson | undefined>(undefined);
   /** The cursors of the pages that lead to the shown one, whose own cursor is the last. It is empty on the first page. */
   readonly cursors = signal<readonly string[]>([]);
@@ -27,7 +27,7 @@ export class OpenedCollection {
   readonly groups = signal<readonly StreamInfo[] | string | undefined>(undefined);
   #lastRequest = 0;
 
-  constructor(collection: Collection) {
+  constructor(collection: RemoteCollection) {
     this.collection = collection;
     this.isReverse.value = collection.type === 'stream';
   }
@@ -89,11 +89,11 @@ export class OpenedCollection {
     } catch (error) {
       if (request !== this.#lastRequest) return;
       this.page.value = undefined;
-      this.failure.value = messageOf(error);
+      this.failure.value = getErrorMessage(error);
     }
   }
 
   async #readGroups(): Promise<void> {
-    this.groups.value = await this.collection.run('XINFO GROUPS').then(parseStreamInfo, messageOf);
+    this.groups.value = await this.collection.run('XINFO GROUPS').then(parseStreamInfo, getErrorMessage);
   }
 }

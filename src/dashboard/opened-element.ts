@@ -2,8 +2,8 @@
 import { signal } from '@preact/signals';
 import type { ElementJson, JsonBytes, Preview } from '../api/status/key-details.js';
 import { CONFLICT } from './action.js';
-import { bytesOf, jsonOf, parseKey, toLatin1, visibleKey } from './bytes.js';
-import { areEqual, type Collection, toBytes, toList, toPairs } from './collection.js';
+import { jsonToBytes, parseKey, toJsonBytes, toLatin1, visibleKey } from './bytes.js';
+import { areBytesEqual, type RemoteCollection, toBytes, toList, toPairs } from './collection.js';
 import { splitArguments } from './command-line.js';
 import { Draft } from './draft.js';
 import { LONG_VALUE_BYTES } from './keys.js';
@@ -11,19 +11,20 @@ import { LONG_VALUE_BYTES } from './keys.js';
 const REMOVE_COMMANDS = { hash: 'HDEL', set: 'SREM', zset: 'ZREM', stream: 'XDEL' } as const;
 const MAX_FETCHED_FIELDS = 32;
 
-export const isWhole = ({ start, sizeBytes }: Preview): boolean => bytesOf(start).length === sizeBytes;
+export const isCompletePreview = ({ start, sizeBytes }: Preview): boolean =>
+  jsonToBytes(start).length === sizeBytes;
 
-const toPreview = (whole: JsonBytes): Preview => ({ start: whole, sizeBytes: bytesOf(whole).length });
+const toPreview = (whole: JsonBytes): Preview => ({ start: whole, sizeBytes: jsonToBytes(whole).length });
 
 /** Returns the bytes that the user edits: a member, or a value. It is undefined for a stream entry, and for a value that is too long. */
 async function readContent(
-  collection: Collection,
+  collection: RemoteCollection,
   { name, value }: ElementJson,
 ): Promise<JsonBytes | undefined> {
   const { type } = collection;
   if (type === 'set' || type === 'zset') return name;
   if (value === undefined || value.sizeBytes > LONG_VALUE_BYTES) return undefined;
-  if (isWhole(value)) return value.start;
+  if (isCompletePreview(value)) return value.start;
   // The page may be old, and its index or field may stand for a much longer value by now.
   const current =
     type === 'hash'
@@ -34,11 +35,12 @@ async function readContent(
 }
 
 /** Replaces the truncated fields of a stream entry by whole ones, unless the entry is too large. */
-async function completeEntry(collection: Collection, entry: ElementJson): Promise<ElementJson> {
+async function completeEntry(collection: RemoteCollection, entry: ElementJson): Promise<ElementJson> {
   const { name, fields, fieldCount = 0 } = entry;
   const parts = fields?.flat() ?? [];
   const sizeBytes = parts.reduce((sum, part) => sum + part.sizeBytes, 0);
-  if (parts.every(isWhole) || fieldCount > MAX_FETCHED_FIELDS || sizeBytes > LONG_VALUE_BYTES) return entry;
+  if (parts.every(isCompletePreview) || fieldCount > MAX_FETCHED_FIELDS || sizeBytes > LONG_VALUE_BYTES)
+    return entry;
   const [found] = toList(await collection.run('XRANGE', name, name));
   if (found === undefined) return entry;
   return {
@@ -48,7 +50,7 @@ async function completeEntry(collection: Collection, entry: ElementJson): Promis
 }
 
 export class OpenedElement {
-  readonly #collection: Collection;
+  readonly #collection: RemoteCollection;
   readonly #content: JsonBytes | undefined;
   /** A new element has no stored form yet. */
   readonly element: ElementJson | undefined;
@@ -57,16 +59,16 @@ export class OpenedElement {
   /** The additional input: the name of a new field, a score, or the fields of a new stream entry. */
   readonly extra = signal('');
 
-  constructor(collection: Collection, element?: ElementJson, content?: JsonBytes) {
+  constructor(collection: RemoteCollection, element?: ElementJson, content?: JsonBytes) {
     this.#collection = collection;
     this.#content = content;
     this.element = element;
     const isEditable = element === undefined ? collection.type !== 'stream' : content !== undefined;
-    this.draft = isEditable ? new Draft(bytesOf(content ?? '')) : undefined;
+    this.draft = isEditable ? new Draft(jsonToBytes(content ?? '')) : undefined;
     if (collection.type === 'zset') this.extra.value = visibleKey(element?.value?.start ?? '0');
   }
 
-  static async open(collection: Collection, element: ElementJson): Promise<OpenedElement> {
+  static async open(collection: RemoteCollection, element: ElementJson): Promise<OpenedElement> {
     return new OpenedElement(
       collection,
       await completeEntry(collection, element),
@@ -84,7 +86,7 @@ export class OpenedElement {
     }
     const bytes = this.draft?.bytes.value;
     if (bytes === undefined) return;
-    const content = jsonOf(bytes);
+    const content = toJsonBytes(bytes);
     if (collection.type === 'hash') await this.#saveField(content);
     else if (collection.type !== 'list') await this.#saveMember(content);
     else if (element === undefined) await collection.run(isFirst ? 'LPUSH' : 'RPUSH', content);
@@ -109,7 +111,7 @@ export class OpenedElement {
     const { name } = this.element;
     const current = await collection.find(name);
     const stored = current === undefined ? undefined : await readContent(collection, current);
-    if (stored === undefined || !areEqual(stored, this.#content ?? '')) throw new Error(CONFLICT);
+    if (stored === undefined || !areBytesEqual(stored, this.#content ?? '')) throw new Error(CONFLICT);
     await collection.run('HSET', name, value);
   }
 
@@ -121,6 +123,6 @@ export class OpenedElement {
     if (old !== undefined && (await collection.find(old)) === undefined) throw new Error(CONFLICT);
     if (collection.type === 'set') await collection.run('SADD', member);
     else await collection.run('ZADD', this.extra.value.trim(), member);
-    if (old !== undefined && !areEqual(old, member)) await this.remove();
+    if (old !== undefined && !areBytesEqual(old, member)) await this.remove();
   }
 }

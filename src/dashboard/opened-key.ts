@@ -1,19 +1,19 @@
 /** The key that is open: what is known of it, and the value as the user is changing it. */
 import { signal } from '@preact/signals';
 import type { JsonBytes } from '../api/status/key-details.js';
-import type { Bucket } from '../api/status/overview.js';
+import type { BucketOverview } from '../api/status/overview.js';
 import { Action } from './action.js';
 import { visibleKey } from './bytes.js';
-import { Collection, type CollectionType, isCollectionType } from './collection.js';
+import { type CollectionKind, isCollectionKind, RemoteCollection } from './collection.js';
 import { Draft } from './draft.js';
-import { messageOf } from './http.js';
+import { getErrorMessage } from './http.js';
 import {
-  deleteKey,
-  describeKeys,
+  deleteRemoteKey,
   expireKey,
-  type KeyFacts,
+  type FetchedValue,
+  fetchKeyMetadata,
+  type KeyMetadataView,
   readKey,
-  type StoredValue,
   writeKey,
 } from './keys.js';
 import { OpenedCollection } from './opened-collection.js';
@@ -21,7 +21,7 @@ import { OpenedCollection } from './opened-collection.js';
 export interface StringContent {
   readonly is: 'string';
   /** A key that does not exist yet has no stored value. */
-  readonly stored: StoredValue | undefined;
+  readonly stored: FetchedValue | undefined;
   readonly draft: Draft;
 }
 
@@ -49,10 +49,10 @@ function keepTtl(expiresAtMs: number | undefined): string {
 }
 
 export class OpenedKey {
-  readonly bucket: Bucket;
+  readonly bucket: BucketOverview;
   readonly name: JsonBytes;
   readonly title: string;
-  readonly facts = signal<KeyFacts | undefined>(undefined);
+  readonly metadata = signal<KeyMetadataView | undefined>(undefined);
   readonly content = signal<Content>({ is: 'loading' });
   /** The TTL as the user has typed it. While it is empty, the key's TTL stays unchanged. */
   readonly ttl = signal('');
@@ -62,7 +62,7 @@ export class OpenedKey {
   readonly #ending = new AbortController();
   #lastRead = 0;
 
-  constructor(bucket: Bucket, name: JsonBytes) {
+  constructor(bucket: BucketOverview, name: JsonBytes) {
     this.bucket = bucket;
     this.name = name;
     this.title = visibleKey(name);
@@ -70,7 +70,7 @@ export class OpenedKey {
 
   get exists(): boolean {
     const { value: content } = this.content;
-    return content.is === 'string' ? content.stored !== undefined : this.facts.value?.type !== 'none';
+    return content.is === 'string' ? content.stored !== undefined : this.metadata.value?.type !== 'none';
   }
 
   close(): void {
@@ -83,21 +83,21 @@ export class OpenedKey {
     const read = ++this.#lastRead;
     const before = this.content.value;
     try {
-      const [facts] = await describeKeys(this.bucket, [this.name], ending);
-      const type = facts?.type;
+      const [metadata] = await fetchKeyMetadata(this.bucket, [this.name], ending);
+      const type = metadata?.type;
       // The key of a queue disappears whenever it is empty. The page keeps showing it as a collection meanwhile.
       const isSame =
         before.is === 'collection' && (type === 'none' || type === before.opened.collection.type);
       let content: Content = before;
-      if (!isSame && isCollectionType(type)) content = this.#openCollection(type);
-      else if (!isSame) content = await this.#readString(isWhole, facts?.size);
+      if (!isSame && isCollectionKind(type)) content = this.#openCollection(type);
+      else if (!isSame) content = await this.#readString(isWhole, metadata?.size);
       if (content.is === 'collection') await content.opened.reload(type !== 'none');
       if (read !== this.#lastRead || (keepsEdits && before.is === 'string' && before.draft.isChanged)) return;
-      this.facts.value = facts;
+      this.metadata.value = metadata;
       this.content.value = content;
     } catch (error) {
       if (read === this.#lastRead && !ending.aborted)
-        this.content.value = { is: 'failed', message: messageOf(error) };
+        this.content.value = { is: 'failed', message: getErrorMessage(error) };
     }
   }
 
@@ -108,7 +108,7 @@ export class OpenedKey {
 
   /** Chooses the type of a key that does not exist yet. */
   chooseType(type: string): void {
-    this.content.value = isCollectionType(type)
+    this.content.value = isCollectionKind(type)
       ? this.#openCollection(type)
       : { is: 'string', stored: undefined, draft: new Draft() };
   }
@@ -127,7 +127,7 @@ export class OpenedKey {
     const { value: bytes } = draft.bytes;
     if (bytes === undefined) return;
     const write = async (): Promise<void> => {
-      const kept = stored && keepTtl(stored.expiresAtMs ?? this.facts.value?.expiresAtMs ?? undefined);
+      const kept = stored && keepTtl(stored.expiresAtMs ?? this.metadata.value?.expiresAtMs ?? undefined);
       await writeKey(this.bucket, this.name, bytes, stored, this.ttl.value.trim() || kept);
       this.ttl.value = '';
     };
@@ -144,7 +144,7 @@ export class OpenedKey {
   remove(): Promise<void> {
     const { value: content } = this.content;
     return this.change('Deleted.', () =>
-      deleteKey(this.bucket, this.name, content.is === 'string' ? content.stored?.version : undefined),
+      deleteRemoteKey(this.bucket, this.name, content.is === 'string' ? content.stored?.version : undefined),
     );
   }
 
@@ -164,8 +164,11 @@ export class OpenedKey {
     });
   }
 
-  #openCollection(type: CollectionType): Content {
-    return { is: 'collection', opened: new OpenedCollection(new Collection(this.bucket, this.name, type)) };
+  #openCollection(type: CollectionKind): Content {
+    return {
+      is: 'collection',
+      opened: new OpenedCollection(new RemoteCollection(this.bucket, this.name, type)),
+    };
   }
 
   async #readString(isWhole: boolean, expectedBytes = 0): Promise<StringContent> {

@@ -12,13 +12,13 @@ export interface KeySelection {
   readonly key: string | undefined;
 }
 
-export interface Route extends KeySelection {
+export interface PageRoute extends KeySelection {
   readonly view: ViewName;
   /** The bucket of the keys, or of the console. */
   readonly bucket: string | undefined;
 }
 
-function parseRoute(fragment: string): Route {
+function parseRoute(fragment: string): PageRoute {
   const [path = '', ...query] = fragment.split('?');
   const [, name = '', bucket] = path.split('/');
   const view = VIEWS.find((known) => known === name) ?? 'overview';
@@ -48,7 +48,7 @@ export function linkTo(view: ViewName, bucket?: string): string {
 }
 
 /** Changes the prefix or the open key. With `replace`, as for each typed letter, the browser's history gets no new entry. */
-export function select(change: Partial<KeySelection>, history: 'push' | 'replace' = 'push'): void {
+export function updateSelection(change: Partial<KeySelection>, history: 'push' | 'replace' = 'push'): void {
   const next = { ...route.value, ...change };
   const { bucket = 'default', prefix, key } = next;
   const query = new URLSearchParams({

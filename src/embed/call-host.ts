@@ -11,8 +11,8 @@ import { encodeCommit } from '../api/operations/commit.js';
 import { chooseQuorum } from '../api/operations/consistency.js';
 import { encodeExpiringIncrement, unwrapSum } from '../api/operations/counters.js';
 import {
-  checkKey,
-  checkValue,
+  checkKeySize,
+  checkValueSize,
   type EntryLimits,
   type PreparedCommand,
   requireBucket,
@@ -29,25 +29,25 @@ import { registeredCommand } from '../store/registry.js';
 import { ErrorReply, type Reply } from '../store/reply.js';
 import type { BucketDescription } from '../store/types.js';
 import {
-  type Answered,
-  AnswerWriter,
-  AWAIT_TURN,
-  type Call,
+  type CallResult,
   CHANGED,
   type CommandName,
+  type EmbeddedCall,
   FENCED,
   INCREMENT_WITH_TTL,
-  LEAVE_PLACE,
+  JOIN_LOCK_QUEUE,
+  LEAVE_LOCK_QUEUE,
   type Packet,
   READ_COLLECTION,
+  ResponseWriter,
   readCalls,
-  TAKE_PLACE,
+  WAIT_UNTIL_READY,
   WATCH,
   WRITE_COLLECTION,
 } from './packet.js';
 import { decodeSteps } from './transaction-steps.js';
 
-function answeredOf(reply: Reply): Answered | ErrorReply {
+function toCallResult(reply: Reply): CallResult | ErrorReply {
   try {
     return reply instanceof ErrorReply ? reply : toPlainReply(reply);
   } catch (error) {
@@ -59,12 +59,12 @@ const RESET = Buffer.from('reset');
 const NOTHING = Buffer.alloc(0);
 
 /** Decodes a watch position. An empty argument becomes undefined, which means from now on. */
-function positionIn(argument: Buffer): string | undefined {
+function parsePosition(argument: Buffer): string | undefined {
   return argument.length === 0 ? undefined : argument.toString('latin1');
 }
 
 /** Encodes the changes of an event in the form that `WorkerTransport` decodes. */
-function answeredChanges({ kind, changes }: WatchEvent, position: Buffer): readonly Answered[] {
+function encodeChanges({ kind, changes }: WatchEvent, position: Buffer): readonly CallResult[] {
   if (kind === 'reset') return [[RESET, NOTHING, null, 0, position]];
   return changes.map(({ type, key, value, version }) => [
     Buffer.from(type),
@@ -76,34 +76,34 @@ function answeredChanges({ kind, changes }: WatchEvent, position: Buffer): reado
 }
 
 /** Unwraps a `FENCED` call into the inner call and its fencing token. */
-function fencedCall({ args, ...call }: Call): [call: Call, token: number] {
-  const [token, command, ...rest] = args;
-  return [{ ...call, command: command!.toString('latin1') as CommandName, args: rest }, Number(token)];
+function unwrapFencedCall({ args, ...call }: EmbeddedCall): [call: EmbeddedCall, token: number] {
+  const [fencingToken, command, ...rest] = args;
+  return [{ ...call, command: command!.toString('latin1') as CommandName, args: rest }, Number(fencingToken)];
 }
 
 /** Returns the store command for a call. Throws `QuoinError` if the call is invalid. */
 function decodeCommand(
-  { command, args }: Call,
-  token: number | undefined,
+  { command, args }: EmbeddedCall,
+  fencingToken: number | undefined,
   bucket: BucketDescription,
   limits: EntryLimits,
 ): PreparedCommand {
   switch (command) {
     case READ_COLLECTION:
     case WRITE_COLLECTION:
-      return parseCollectionCall(args, { bucket, token, limits });
+      return parseCollectionCall(args, { bucket, fencingToken, limits });
     case INCREMENT_WITH_TTL: {
       const [key, by, ttlMs] = args as [Buffer, Buffer, Buffer];
       return prepareCommand(
         'quoin.exec',
-        encodeExpiringIncrement(bucket, [checkKey(limits, key), by], ttlMs, token),
+        encodeExpiringIncrement(bucket, [checkKeySize(limits, key), by], ttlMs, fencingToken),
       );
     }
     case 'quoin.exec':
-      return prepareCommand('quoin.exec', encodeCommit(bucket, decodeSteps(args, limits), { token }));
+      return prepareCommand('quoin.exec', encodeCommit(bucket, decodeSteps(args, limits), { fencingToken }));
     default:
-      if (command !== 'quoin.list' && command !== 'quoin.range') checkKey(limits, args[0]!);
-      if (command === 'quoin.put') checkValue(limits, args[1]!);
+      if (command !== 'quoin.list' && command !== 'quoin.range') checkKeySize(limits, args[0]!);
+      if (command === 'quoin.put') checkValueSize(limits, args[1]!);
       return prepareCommand(command, args);
   }
 }
@@ -120,7 +120,7 @@ export class CallHost {
   readonly #locks: LockQueue;
   readonly #limits: EntryLimits;
   readonly #send: (packet: Packet) => void;
-  readonly #answers = new AnswerWriter();
+  readonly #responses = new ResponseWriter();
   /** One for each call that waits for a lock, an element or a change. */
   readonly #waits = new Set<AbortController>();
 
@@ -129,16 +129,16 @@ export class CallHost {
     this.#locks = new LockQueue(node);
     this.#limits = limits;
     this.#send = send;
-    node.data.loop.invite({ beginTurn: () => {}, endTurn: () => this.flush() });
+    node.data.loop.addParticipant({ beginIteration: () => {}, endIteration: () => this.flush() });
   }
 
   receive(packet: Packet): void {
-    readCalls(packet, (call) => this.#carryOut(call));
+    readCalls(packet, (call) => this.#dispatch(call));
   }
 
   /** Sends the buffered responses without waiting for the end of the loop iteration. */
   flush(): void {
-    if (!this.#answers.empty) this.#send(this.#answers.take());
+    if (!this.#responses.empty) this.#send(this.#responses.take());
   }
 
   /** Completes all waiting calls as if they had timed out. The handles resend those that they still need. */
@@ -156,7 +156,7 @@ export class CallHost {
     }
   }
 
-  #carryOut(call: Call): void {
+  #dispatch(call: EmbeddedCall): void {
     let bucket: BucketDescription;
     try {
       bucket = requireBucket({ node: this.#node }, call.bucket);
@@ -164,99 +164,105 @@ export class CallHost {
       this.#fail(call.id, error);
       return;
     }
-    const answering = this.#answerLater(call, bucket);
-    if (answering !== undefined)
-      answering.then(
-        (answered) => this.#complete(call.id, answered),
+    const pending = this.#startAsyncCall(call, bucket);
+    if (pending !== undefined)
+      pending.then(
+        (result) => this.#complete(call.id, result),
         (error: unknown) => this.#fail(call.id, error),
       );
-    else if (call.command === FENCED) this.#submit(...fencedCall(call), bucket);
+    else if (call.command === FENCED) this.#submit(...unwrapFencedCall(call), bucket);
     else this.#submit(call, undefined, bucket);
   }
 
   /** Starts a call that completes asynchronously. Returns undefined if the call is a command of the store. */
-  #answerLater(call: Call, bucket: BucketDescription): Promise<Answered> | undefined {
+  #startAsyncCall(call: EmbeddedCall, bucket: BucketDescription): Promise<CallResult> | undefined {
     switch (call.command) {
       case WATCH:
         return this.#watch(call, bucket);
       case CHANGED:
         return this.#changedKeys(call, bucket);
-      case TAKE_PLACE:
-        return this.#takePlace(call, bucket);
-      case LEAVE_PLACE:
-        return this.#leavePlace(call, bucket);
-      case AWAIT_TURN:
-        return this.#awaitTurn(call, bucket);
+      case JOIN_LOCK_QUEUE:
+        return this.#joinLockQueue(call, bucket);
+      case LEAVE_LOCK_QUEUE:
+        return this.#leaveLockQueue(call, bucket);
+      case WAIT_UNTIL_READY:
+        return this.#waitUntilReady(call, bucket);
       default:
         return undefined;
     }
   }
 
-  async #awaitTurn({ args }: Call, bucket: BucketDescription): Promise<Answered> {
-    const call = parseCollectionCall(args.slice(1), { bucket, token: undefined, limits: this.#limits });
+  async #waitUntilReady({ args }: EmbeddedCall, bucket: BucketDescription): Promise<CallResult> {
+    const call = parseCollectionCall(args.slice(1), {
+      bucket,
+      fencingToken: undefined,
+      limits: this.#limits,
+    });
     const waitMs = Number(args[0]);
     return Number(
       await this.#waiting((signal) => waitUntilReady(this.#node, { bucket, call, waitMs, signal })),
     );
   }
 
-  async #takePlace({ args }: Call, bucket: BucketDescription): Promise<Answered> {
-    const [token = 0, leaseMs = 0, waitMs = 0] = args.slice(1).map(Number);
-    const wish = { bucket, name: Buffer.from(args[0]!), token, leaseMs, waitMs };
-    const place = await this.#waiting((signal) => this.#locks.take(wish, signal));
-    return [place.token, place.isHeld ? 1 : 0];
+  async #joinLockQueue({ args }: EmbeddedCall, bucket: BucketDescription): Promise<CallResult> {
+    const [fencingToken = 0, leaseMs = 0, waitMs = 0] = args.slice(1).map(Number);
+    const queueRequest = { bucket, name: Buffer.from(args[0]!), fencingToken, leaseMs, waitMs };
+    const entry = await this.#waiting((signal) => this.#locks.take(queueRequest, signal));
+    return [entry.fencingToken, entry.isHeld ? 1 : 0];
   }
 
-  async #leavePlace({ args }: Call, bucket: BucketDescription): Promise<Answered> {
+  async #leaveLockQueue({ args }: EmbeddedCall, bucket: BucketDescription): Promise<CallResult> {
     return (await this.#locks.leave(bucket, Buffer.from(args[0]!), Number(args[1]))) ? 1 : 0;
   }
 
   /** Submits without a promise, so that the response leaves at the end of the loop iteration that completes it. */
-  #submit(call: Call, token: number | undefined, bucket: BucketDescription): void {
+  #submit(call: EmbeddedCall, fencingToken: number | undefined, bucket: BucketDescription): void {
     let command: PreparedCommand;
-    let quorum: Call['quorum'];
+    let quorum: EmbeddedCall['quorum'];
     try {
-      command = decodeCommand(call, token, bucket, this.#limits);
+      command = decodeCommand(call, fencingToken, bucket, this.#limits);
       quorum = chooseQuorum(bucket, call.quorum?.r, call.quorum?.w);
     } catch (error) {
       this.#fail(call.id, error);
       return;
     }
     // A transaction has the token in its arguments.
-    const options = { quorum, token: command.definition === quoinExec ? undefined : token };
+    const options = { quorum, fencingToken: command.definition === quoinExec ? undefined : fencingToken };
     startCommand(this.#node, bucket, command, options, {
       complete: (reply) =>
         this.#complete(call.id, call.command === INCREMENT_WITH_TTL ? unwrapSum(reply) : reply),
     });
   }
 
-  async #watch({ args }: Call, bucket: BucketDescription): Promise<Answered> {
+  async #watch({ args }: EmbeddedCall, bucket: BucketDescription): Promise<CallResult> {
     const [prefix, after, waitMs] = args;
-    const position = positionIn(after!);
+    const position = parsePosition(after!);
     const stream = new EventStream(this.#node, { bucket, prefix: prefix!, after: position });
     const { events, position: reached } = await this.#waiting((signal) => {
       // A watch that has not begun has no position to return, so it is not aborted.
       if (position !== undefined) signal.addEventListener('abort', () => stream.close());
       return pollEvents(stream, Number(waitMs), position === undefined);
     });
-    const changes = events.flatMap((event) => answeredChanges(event, Buffer.from(stream.textOf(event))));
+    const changes = events.flatMap((event) =>
+      encodeChanges(event, Buffer.from(stream.formatPosition(event))),
+    );
     return [Buffer.from(reached), changes];
   }
 
-  async #changedKeys({ args }: Call, bucket: BucketDescription): Promise<Answered> {
-    const after = positionIn(args[0]!);
+  async #changedKeys({ args }: EmbeddedCall, bucket: BucketDescription): Promise<CallResult> {
+    const after = parsePosition(args[0]!);
     const stream = new EventStream(this.#node, { bucket, prefix: NOTHING, after });
     const { keys, position, isComplete, isReset } = await pollChangedKeys(stream, after, Number(args[1]));
-    const answered = keys.map(({ key, version }) => [key, version]);
-    return [answered, Buffer.from(position), Number(isComplete), Number(isReset)];
+    const result = keys.map(({ key, version }) => [key, version]);
+    return [result, Buffer.from(position), Number(isComplete), Number(isReset)];
   }
 
   #complete(id: number, reply: Reply): void {
     // Most responses are flushed at the end of the node's loop iteration, before this callback runs.
-    if (this.#answers.empty) setImmediate(() => this.flush());
-    const answered = answeredOf(reply);
-    if (answered instanceof ErrorReply) this.#answers.error(id, toQuoinError(answered));
-    else this.#answers.value(id, answered);
+    if (this.#responses.empty) setImmediate(() => this.flush());
+    const result = toCallResult(reply);
+    if (result instanceof ErrorReply) this.#responses.error(id, toQuoinError(result));
+    else this.#responses.value(id, result);
   }
 
   #fail(id: number, error: unknown): void {

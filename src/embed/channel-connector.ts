@@ -6,8 +6,8 @@ import { readFileSync } from 'node:fs';
 import { LOCAL_ADMINISTRATOR, readLocalAccess } from '../api/access/local-login.js';
 import { splitAddress } from '../base/address.js';
 import { QuoinError } from '../base/errors.js';
-import type { ChannelPlaces } from '../client/channels/connector.js';
-import { logIn } from '../client/transport/login.js';
+import type { ChannelConnector } from '../client/channels/connector.js';
+import { authenticateConnection } from '../client/transport/login.js';
 import { type MessageListener, RespClient } from '../client/transport/resp-client.js';
 import type { NodeConfiguration } from '../server/configuration/types.js';
 
@@ -17,9 +17,9 @@ interface LocalNode {
 }
 
 /** The timeout for connecting, and for each reply. */
-const SILENCE_MS = 4000;
+const TIMEOUT_MS = 4000;
 
-export class EmbeddedPlaces implements ChannelPlaces {
+export class EmbeddedChannelConnector implements ChannelConnector {
   readonly #nodes: readonly LocalNode[];
   readonly #security: NodeConfiguration['security'];
 
@@ -36,12 +36,12 @@ export class EmbeddedPlaces implements ChannelPlaces {
     const client = await RespClient.connect({
       ...splitAddress(address),
       tls: isEncrypted ? this.#tls() : undefined,
-      timeoutMs: SILENCE_MS,
+      timeoutMs: TIMEOUT_MS,
       holdsProcess: false,
       listener,
     });
     try {
-      await logIn(client, { username: LOCAL_ADMINISTRATOR, password });
+      await authenticateConnection(client, { username: LOCAL_ADMINISTRATOR, password });
       await client.command('CLIENT', 'ERRORS', 'CODES');
       await client.command('HELLO', '3');
       return client;

@@ -13,13 +13,13 @@ import type { Bucket, Bytes, CallOptions } from '../client/bucket/bucket.js';
 import { BucketHandle } from '../client/bucket/bucket-handle.js';
 import { Computations } from '../client/bucket/computations.js';
 import type { BucketCreator, BucketOptions } from '../client/bucket/create-bucket.js';
-import { Channels, type Messaging } from '../client/channels/channels.js';
+import { ClientChannels, type Messaging } from '../client/channels/channels.js';
 import type { SubscribeOptions, Subscription } from '../client/channels/subscription.js';
 import { NearCaches } from '../client/near-cache/near-caches.js';
 import type { HandleOptions } from '../client/near-cache/options.js';
-import { nearest } from '../server/configuration/index.js';
+import { findNearestWord } from '../server/configuration/index.js';
 import type { NodeConfiguration } from '../server/configuration/types.js';
-import { EmbeddedPlaces } from './channel-connector.js';
+import { EmbeddedChannelConnector } from './channel-connector.js';
 import {
   type ClusterLayout,
   hasFormed,
@@ -30,9 +30,9 @@ import {
 } from './cluster-layout.js';
 import { EmbeddedNode } from './embedded-node.js';
 import { addressesFrom, freeAddresses } from './ports.js';
-import { configurationOf, type StartNodeOptions } from './start.js';
+import { type StartNodeOptions, toNodeConfiguration } from './start.js';
 import { TemporaryDirectory } from './temporary-directory.js';
-import { type Caller, WorkerTransport } from './worker-transport.js';
+import { type CallSender, WorkerTransport } from './worker-transport.js';
 
 const MAX_NODES = 32;
 const DEFAULT_NODES = 3;
@@ -79,7 +79,7 @@ export class EmbeddedCluster implements Messaging, BucketCreator {
   readonly #temporary: TemporaryDirectory | undefined;
   readonly #computations = new Computations();
   readonly #nearCaches = new NearCaches();
-  readonly #channels: Channels;
+  readonly #channels: ClientChannels;
 
   /** Applications call `startCluster`. */
   constructor(
@@ -89,18 +89,21 @@ export class EmbeddedCluster implements Messaging, BucketCreator {
   ) {
     this.nodes = nodes;
     this.#temporary = temporary;
-    this.#channels = new Channels(new EmbeddedPlaces(nodes, security), LIMITS.requestTimeoutMs);
+    this.#channels = new ClientChannels(
+      new EmbeddedChannelConnector(nodes, security),
+      LIMITS.requestTimeoutMs,
+    );
   }
 
   /** A handle on a bucket, through the first running node. Throws WRONG_ARGUMENTS for an invalid name or options. */
   bucket(name = 'default', options?: HandleOptions): Bucket {
-    const caller: Caller = (bucket, command, args, quorum) => {
+    const caller: CallSender = (bucket, command, args, quorum) => {
       const node = this.nodes.find(({ running }) => running);
       if (node === undefined) return Promise.reject(new QuoinError('CLOSED', 'no node of the cluster runs'));
       return node.call(bucket, command, args, quorum);
     };
     const bucket = new BucketHandle(new WorkerTransport(checkBucketName(name), caller), this.#computations);
-    return this.#nearCaches.handleOf(bucket, options);
+    return this.#nearCaches.getHandle(bucket, options);
   }
 
   async createBucket(policy: BucketOptions, options?: CallOptions): Promise<Bucket> {
@@ -172,7 +175,7 @@ function checkNames(options: StartClusterOptions): void {
   const known = Object.keys(OPTION_NAMES);
   for (const name of Object.keys(options)) {
     if (known.includes(name)) continue;
-    const near = name === 'dataDir' ? 'dir' : nearest(name, known);
+    const near = name === 'dataDir' ? 'dir' : findNearestWord(name, known);
     const hint = near === undefined ? `known are ${known.join(', ')}` : `did you mean ${near}?`;
     throw new QuoinError('CONFIG_INVALID', `startCluster: ${name}: unknown option; ${hint}`);
   }
@@ -220,7 +223,7 @@ async function startOnce(options: StartClusterOptions, layout: ClusterLayout): P
   // Checked before any file is created.
   const configurations = (directory: string) =>
     layout.nodes.map((listen, index) =>
-      configurationOf(
+      toNodeConfiguration(
         {
           node: { id: `n${index + 1}`, dataDir: nodeDirectory(directory, index) },
           listen,

@@ -20,7 +20,7 @@ import type { Bucket, Bytes, CallOptions } from '../client/bucket/bucket.js';
 import { BucketHandle } from '../client/bucket/bucket-handle.js';
 import { Computations } from '../client/bucket/computations.js';
 import { type BucketCreator, type BucketOptions, toPolicyJson } from '../client/bucket/create-bucket.js';
-import { Channels, type Messaging } from '../client/channels/channels.js';
+import { ClientChannels, type Messaging } from '../client/channels/channels.js';
 import type { SubscribeOptions, Subscription } from '../client/channels/subscription.js';
 import { warn } from '../client/known-options.js';
 import { NearCaches } from '../client/near-cache/near-caches.js';
@@ -31,22 +31,22 @@ import { RealClock } from '../env/real/clock.js';
 import { freeLockOfDeadThread } from '../env/real/directory-lock.js';
 import type { QuorumChoice } from '../replication/request.js';
 import type { NodeConfiguration } from '../server/configuration/types.js';
-import { EmbeddedPlaces } from './channel-connector.js';
+import { EmbeddedChannelConnector } from './channel-connector.js';
 import {
-  type Answered,
-  type AnswerVisitor,
-  buffersOf,
+  type CallResult,
   CallWriter,
   type CommandName,
-  type Failure,
   isWrite,
-  readAnswers,
+  listTransferables,
+  type ResponseVisitor,
+  readResponses,
+  type WorkerFailure,
 } from './packet.js';
-import type { FromWorker, NodeRequest, ToWorker, WorkerStart } from './protocol.js';
+import type { EmbeddedNodeRequest, FromWorker, ToWorker, WorkerStart } from './protocol.js';
 import type { NodeAddresses } from './serve.js';
 import { startWorker } from './start-worker.js';
 import type { TemporaryDirectory } from './temporary-directory.js';
-import { type Caller, WorkerTransport } from './worker-transport.js';
+import { type CallSender, WorkerTransport } from './worker-transport.js';
 
 /** A node that is told to stop hands leadership over and closes its files, which takes far less time than this. */
 const STOP_TIMEOUT_MS = 30_000;
@@ -75,15 +75,16 @@ export interface EmbeddedNodeOptions {
 const startNodeThread = (start: WorkerStart): NodeThread =>
   startWorker('embed/worker.js', `quoin ${start.configuration.node.id}`, start);
 
-interface Waiting {
-  readonly resolve: (answered: Answered) => void;
+interface PendingCall {
+  readonly resolve: (result: CallResult) => void;
   readonly reject: (error: QuoinError) => void;
   readonly isWrite: boolean;
   readonly sizeBytes: number;
   sent: boolean;
 }
 
-const errorOf = ({ code, message, remedy }: Failure): QuoinError => new QuoinError(code, message, { remedy });
+const toQuoinError = ({ code, message, remedy }: WorkerFailure): QuoinError =>
+  new QuoinError(code, message, { remedy });
 
 export class EmbeddedNode implements Messaging, BucketCreator {
   readonly id: string;
@@ -92,13 +93,13 @@ export class EmbeddedNode implements Messaging, BucketCreator {
   readonly ended: Promise<QuoinError | undefined>;
   readonly #thread: NodeThread;
   readonly #logger: Logger;
-  readonly #channels: Channels;
+  readonly #channels: ClientChannels;
   readonly #stopTimeoutMs: number;
-  readonly #waiting = new Map<number, Waiting>();
+  readonly #waiting = new Map<number, PendingCall>();
   readonly #calls = new CallWriter();
   readonly #computations = new Computations();
   readonly #nearCaches = new NearCaches();
-  #unsent: Waiting[] = [];
+  #unsent: PendingCall[] = [];
   #waitingBytes = 0;
   #nextId = 1;
   #addresses: NodeAddresses | undefined;
@@ -114,7 +115,7 @@ export class EmbeddedNode implements Messaging, BucketCreator {
   /** Why the node will not respond any more. */
   #failure: QuoinError | undefined;
   /** The thread has reported its end, so it has released its directory. */
-  #saidGoodbye = false;
+  #hasReportedExit = false;
   #exited = false;
   readonly #listeners = new Set<() => void>();
 
@@ -123,8 +124,8 @@ export class EmbeddedNode implements Messaging, BucketCreator {
     this.id = configuration.node.id;
     this.dataDir = configuration.node.dataDir;
     this.#logger = options.logger ?? SILENT_LOGGER;
-    this.#channels = new Channels(
-      new EmbeddedPlaces([this], configuration.security),
+    this.#channels = new ClientChannels(
+      new EmbeddedChannelConnector([this], configuration.security),
       LIMITS.requestTimeoutMs,
     );
     this.#stopTimeoutMs = options.stopTimeoutMs ?? STOP_TIMEOUT_MS;
@@ -133,8 +134,8 @@ export class EmbeddedNode implements Messaging, BucketCreator {
     const thread = (options.startThread ?? startNodeThread)({ configuration, logLevel, wantedBuckets });
     this.#thread = thread;
     thread.on('message', (message) => this.#receive(message));
-    thread.on('messageerror', (error) => this.#fail(crash(error)));
-    thread.on('error', (error) => this.#fail(crash(error)));
+    thread.on('messageerror', (error) => this.#fail(toCrashError(error)));
+    thread.on('error', (error) => this.#fail(toCrashError(error)));
     this.ended = new Promise((resolve) => {
       thread.on('exit', () => {
         const reason = this.#exit();
@@ -205,9 +206,9 @@ export class EmbeddedNode implements Messaging, BucketCreator {
 
   /** A handle on a bucket. The first call shows whether the bucket exists. Throws WRONG_ARGUMENTS for an invalid name or options. */
   bucket(name = 'default', options?: HandleOptions): Bucket {
-    const caller: Caller = (bucket, command, args, quorum) => this.call(bucket, command, args, quorum);
+    const caller: CallSender = (bucket, command, args, quorum) => this.call(bucket, command, args, quorum);
     const bucket = new BucketHandle(new WorkerTransport(checkBucketName(name), caller), this.#computations);
-    return this.#nearCaches.handleOf(bucket, options);
+    return this.#nearCaches.getHandle(bucket, options);
   }
 
   publish(channel: string, message: Bytes, options?: CallOptions): Promise<number> {
@@ -241,7 +242,7 @@ export class EmbeddedNode implements Messaging, BucketCreator {
     command: CommandName,
     args: readonly Buffer[],
     quorum?: QuorumChoice,
-  ): Promise<Answered> {
+  ): Promise<CallResult> {
     if (!this.running) return Promise.reject(this.#closed());
     let sizeBytes = 0;
     for (const bytes of args) sizeBytes += bytes.length;
@@ -252,7 +253,7 @@ export class EmbeddedNode implements Messaging, BucketCreator {
       return Promise.reject(new QuoinError('OVERLOADED', 'too many calls are in flight'));
     return new Promise((resolve, reject) => {
       const id = this.#nextId++;
-      const waiting: Waiting = { resolve, reject, isWrite: isWrite(command), sizeBytes, sent: false };
+      const waiting: PendingCall = { resolve, reject, isWrite: isWrite(command), sizeBytes, sent: false };
       if (this.#calls.empty) defer(() => this.#flush());
       this.#calls.add({ id, bucket, command, args, quorum });
       this.#waiting.set(id, waiting);
@@ -261,13 +262,13 @@ export class EmbeddedNode implements Messaging, BucketCreator {
     });
   }
 
-  async #request(request: NodeRequest, signal: AbortSignal | undefined): Promise<void> {
+  async #request(request: EmbeddedNodeRequest, signal: AbortSignal | undefined): Promise<void> {
     signal?.throwIfAborted();
     if (!this.running) throw this.#closed();
     if (this.#waiting.size >= LIMITS.maxInflightRequestsPerGroup)
       throw new QuoinError('OVERLOADED', 'too many calls are in flight');
     const id = this.#nextId++;
-    const reply = new Promise<Answered>((resolve, reject) => {
+    const reply = new Promise<CallResult>((resolve, reject) => {
       this.#waiting.set(id, { resolve, reject, isWrite: true, sizeBytes: 0, sent: true });
     });
     this.#post({ kind: 'request', id, request });
@@ -300,7 +301,7 @@ export class EmbeddedNode implements Messaging, BucketCreator {
     const packet = this.#calls.take();
     for (const waiting of this.#unsent) waiting.sent = true;
     this.#unsent = [];
-    this.#post({ kind: 'calls', packet }, buffersOf(packet));
+    this.#post({ kind: 'calls', packet }, listTransferables(packet));
   }
 
   #post(message: ToWorker, transfer: readonly ArrayBuffer[] = []): void {
@@ -323,8 +324,8 @@ export class EmbeddedNode implements Messaging, BucketCreator {
         this.#warnOfWait();
         return;
       case 'reply':
-        if (message.error === undefined) this.#answers.value(message.id, null);
-        else this.#answers.error(message.id, message.error);
+        if (message.error === undefined) this.#responses.value(message.id, null);
+        else this.#responses.error(message.id, message.error);
         return;
       case 'warning':
         warn(message.message);
@@ -334,27 +335,27 @@ export class EmbeddedNode implements Messaging, BucketCreator {
         this.#channels.close();
         return;
       case 'answers':
-        readAnswers(message.packet, this.#answers);
+        readResponses(message.packet, this.#responses);
         return;
       case 'log':
         this.#logger[message.level](message.fields, message.message);
         return;
       case 'failed':
-        this.#saidGoodbye = true;
-        this.#fail(errorOf(message.error));
+        this.#hasReportedExit = true;
+        this.#fail(toQuoinError(message.error));
         return;
       case 'stopped':
-        this.#saidGoodbye = true;
+        this.#hasReportedExit = true;
         return;
     }
   }
 
-  readonly #answers: AnswerVisitor = {
+  readonly #responses: ResponseVisitor = {
     value: (id, value) => this.#settle(id)?.resolve(value),
-    error: (id, failure) => this.#settle(id)?.reject(errorOf(failure)),
+    error: (id, failure) => this.#settle(id)?.reject(toQuoinError(failure)),
   };
 
-  #settle(id: number): Waiting | undefined {
+  #settle(id: number): PendingCall | undefined {
     const waiting = this.#waiting.get(id);
     if (waiting === undefined) return undefined;
     this.#waiting.delete(id);
@@ -365,8 +366,8 @@ export class EmbeddedNode implements Messaging, BucketCreator {
   /** The thread has ended. Returns the result of `ended`. */
   #exit(): QuoinError | undefined {
     this.#exited = true;
-    if (!this.#saidGoodbye) freeLockOfDeadThread(this.dataDir);
-    const unexpected = this.#saidGoodbye || this.#stopping ? undefined : crash(undefined);
+    if (!this.#hasReportedExit) freeLockOfDeadThread(this.dataDir);
+    const unexpected = this.#hasReportedExit || this.#stopping ? undefined : toCrashError(undefined);
     const reason = this.#failure ?? unexpected;
     this.#fail(reason ?? new QuoinError('CLOSED', 'the node has stopped'));
     return reason;
@@ -408,11 +409,11 @@ export class EmbeddedNode implements Messaging, BucketCreator {
     return new Promise((resolve, reject) => {
       const settle = (outcome: QuoinError | undefined): void => {
         timer.cancel();
-        this.#listeners.delete(look);
+        this.#listeners.delete(check);
         if (outcome === undefined) resolve();
         else reject(outcome);
       };
-      const look = (): void => {
+      const check = (): void => {
         if (condition() && this.running) settle(undefined);
         else if (this.#failure !== undefined) settle(this.#failure);
         else if (this.#stopping) settle(this.#closed());
@@ -421,14 +422,14 @@ export class EmbeddedNode implements Messaging, BucketCreator {
         const reason = this.#wait.reason === undefined ? '' : `: ${this.#wait.reason}`;
         settle(new QuoinError('TIMEOUT', `node ${this.id} was not ready within ${timeoutMs} ms${reason}`));
       });
-      this.#listeners.add(look);
-      look();
+      this.#listeners.add(check);
+      check();
     });
   }
 }
 
 /** Without an error the thread exited by itself: some code in it called `process.exit`. */
-function crash(error: Error | undefined): QuoinError {
+function toCrashError(error: Error | undefined): QuoinError {
   if (error === undefined) return new QuoinError('INTERNAL', "the node's worker thread exited unexpectedly");
   const isHeapFull = 'code' in error && error.code === 'ERR_WORKER_OUT_OF_MEMORY';
   const doing = "the node's worker thread died: ";

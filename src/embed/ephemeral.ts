@@ -5,7 +5,7 @@ import { KnownMap } from '../cluster/known-map.js';
 import type { NodeRole } from '../cluster/map.js';
 import { RealDisk } from '../env/real/disk.js';
 import { readCredentials } from '../security/credentials.js';
-import { nodesNamedBy } from '../security/node-names.js';
+import { listCertifiedNodes } from '../security/node-names.js';
 import type { NodeConfiguration } from '../server/configuration/types.js';
 import { toPeerAddress } from './rejoin.js';
 
@@ -38,7 +38,7 @@ export function isEphemeral(
 /** Throws CONFIG_INVALID when the certificate cannot be read. */
 export function newEphemeralId({ security, cluster }: NodeConfiguration): string {
   const certificate = security?.tls && readCredentials(security.tls, Date.now()).certificate;
-  const names = certificate === undefined ? [] : [...nodesNamedBy(certificate, cluster.name)];
+  const names = certificate === undefined ? [] : [...listCertifiedNodes(certificate, cluster.name)];
   const name = names.find((one) => NAME.test(one)) ?? DEFAULT_NAME;
   return toEphemeralId(name, randomBytes(RANDOM_BYTES).toString('hex'));
 }

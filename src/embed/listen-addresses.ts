@@ -7,25 +7,27 @@
 import { createServer, type Server } from 'node:net';
 import { parseAddress } from '../base/address.js';
 import { QuoinError } from '../base/errors.js';
-import { closeAll, listenAt, takenHost } from '../base/listening.js';
+import { closeAll, formatTakenHost, listenOnHost } from '../base/listening.js';
 import type { NodeConfiguration } from '../server/configuration/types.js';
 
 /** A server that only holds the port. A client that connects meanwhile is disconnected and retries. */
-const createDeafServer = (): Server => createServer((socket) => socket.destroy());
+const createPlaceholderServer = (): Server => createServer((socket) => socket.destroy());
 
-function refusal(key: string, address: string, cause: unknown): QuoinError {
+function toListenError(key: string, address: string, cause: unknown): QuoinError {
   const { code, message } = cause as NodeJS.ErrnoException;
   return code === 'EADDRINUSE'
-    ? new QuoinError('ADDRESS_IN_USE', `${key}: ${address} is in use${takenHost(address, cause)}`, { cause })
+    ? new QuoinError('ADDRESS_IN_USE', `${key}: ${address} is in use${formatTakenHost(address, cause)}`, {
+        cause,
+      })
     : new QuoinError('CONFIG_INVALID', `${key}: cannot listen on ${address}: ${message}`, { cause });
 }
 
 /** Rejects with ADDRESS_IN_USE, or CONFIG_INVALID, for the first address that cannot be used. */
-export async function checkDoorAddresses({ listen: doors, slack }: NodeConfiguration): Promise<void> {
+export async function checkListenAddresses({ listen, slack }: NodeConfiguration): Promise<void> {
   const addresses: [key: string, address: string][] = [
-    ['listen.resp', doors.resp],
-    ['listen.http', doors.http],
-    ['listen.grpc', doors.grpc],
+    ['listen.resp', listen.resp],
+    ['listen.http', listen.http],
+    ['listen.grpc', listen.grpc],
   ];
   if (slack !== undefined) addresses.push(['slack.listen', slack.listen]);
   const held: Server[] = [];
@@ -36,9 +38,9 @@ export async function checkDoorAddresses({ listen: doors, slack }: NodeConfigura
       if (parsed === undefined)
         throw new QuoinError('CONFIG_INVALID', `${key}: ${address} is not a valid address (host:port)`);
       try {
-        held.push(...(await listenAt(parsed, createDeafServer, { exclusive: true })).servers);
+        held.push(...(await listenOnHost(parsed, createPlaceholderServer, { exclusive: true })).servers);
       } catch (error) {
-        throw refusal(key, address, error);
+        throw toListenError(key, address, error);
       }
     }
   } finally {

@@ -19,8 +19,8 @@ import type { NodeConfiguration } from '../server/configuration/types.js';
 import { ensureBucket } from '../server/ensure-bucket.js';
 import type { Node } from '../server/node.js';
 import { CallHost } from './call-host.js';
-import { buffersOf, type Failure } from './packet.js';
-import type { FromWorker, NodeRequest, ToWorker, WorkerStart } from './protocol.js';
+import { listTransferables, type WorkerFailure } from './packet.js';
+import type { EmbeddedNodeRequest, FromWorker, ToWorker, WorkerStart } from './protocol.js';
 import { isRemoval, prepareRejoin } from './rejoin.js';
 import { type ServedNode, serveNode } from './serve.js';
 import { explainNotLeft, explainNotReady } from './wait-reasons.js';
@@ -42,7 +42,7 @@ const UNDECIDED: ReadonlySet<ErrorCode> = new Set([
 
 export type Post = (message: FromWorker, transfer?: readonly ArrayBuffer[]) => void;
 
-function toFailure(error: unknown): Failure {
+function toFailure(error: unknown): WorkerFailure {
   if (error instanceof QuoinError) return { code: error.code, message: error.message, remedy: error.remedy };
   return { code: 'INTERNAL', message: error instanceof Error ? error.message : String(error) };
 }
@@ -109,7 +109,7 @@ export class NodeRunner {
       this.#requestStop();
     } else if (message.kind === 'calls' && this.#host !== undefined) this.#host.receive(message.packet);
     else if (message.kind === 'calls' || this.#node === undefined) this.#early.push(message);
-    else if (message.kind === 'request') void this.#answer(message.id, message.request, this.#node);
+    else if (message.kind === 'request') void this.#handleRequest(message.id, message.request, this.#node);
     else this.#requests.get(message.id)?.abort();
   }
 
@@ -134,7 +134,7 @@ export class NodeRunner {
     const served = await serveNode(configuration, this.#logger, { createdBuckets });
     const { node, addresses } = served;
     const host = new CallHost(node, configuration.limits, (packet) =>
-      this.#post({ kind: 'answers', packet }, buffersOf(packet)),
+      this.#post({ kind: 'answers', packet }, listTransferables(packet)),
     );
     this.#node = node;
     this.#host = host;
@@ -152,7 +152,7 @@ export class NodeRunner {
     if (failure !== undefined) throw failure;
   }
 
-  async #answer(id: number, request: NodeRequest, node: Node): Promise<void> {
+  async #handleRequest(id: number, request: EmbeddedNodeRequest, node: Node): Promise<void> {
     const ending = new AbortController();
     this.#requests.set(id, ending);
     try {

@@ -21,7 +21,7 @@ import type { QuorumChoice } from '../replication/request.js';
 const ATTACHED_BYTES = 32 * 1024;
 
 /** The value of r or w that selects the bucket's default. */
-const AS_THE_BUCKET = 0;
+const BUCKET_DEFAULT = 0;
 
 const NULL = 0;
 const NUMBER = 1;
@@ -38,9 +38,9 @@ export const CHANGED = 'changed';
  * Pseudo-command that joins the wait queue of a lock or renews an entry. Arguments: name, token or 0, lease in milliseconds,
  * milliseconds to wait.
  */
-export const TAKE_PLACE = 'take-place';
+export const JOIN_LOCK_QUEUE = 'take-place';
 /** Pseudo-command that leaves the wait queue of a lock. Arguments: name, token. */
-export const LEAVE_PLACE = 'leave-place';
+export const LEAVE_LOCK_QUEUE = 'leave-place';
 /**
  * Pseudo-command that runs another command only while a fencing token holds its lock. Arguments: token, command name, the
  * command's arguments.
@@ -53,18 +53,18 @@ export const WRITE_COLLECTION = 'write-collection';
  * Pseudo-command that waits until a blocking command would get something. Arguments: milliseconds to wait, command name, the
  * command's arguments.
  */
-export const AWAIT_TURN = 'await-turn';
+export const WAIT_UNTIL_READY = 'await-turn';
 /** Pseudo-command for an increment that gives a new key a time to live. Arguments: key, increment, milliseconds. */
 export const INCREMENT_WITH_TTL = 'increment-with-ttl';
 
 /** The store commands and pseudo-commands that a bucket handle sends. A call encodes its command as the index in this list. */
-export const COMMANDS = [
+export const CALL_COMMANDS = [
   ...(['quoin.get', 'quoin.put', 'quoin.delete', 'quoin.list', 'quoin.range', 'quoin.exec'] as const),
   ...(['exists', 'getdel', 'incrby', 'persist', 'pexpire'] as const),
-  ...([WATCH, TAKE_PLACE, LEAVE_PLACE, FENCED, CHANGED] as const),
-  ...([READ_COLLECTION, WRITE_COLLECTION, AWAIT_TURN, INCREMENT_WITH_TTL] as const),
+  ...([WATCH, JOIN_LOCK_QUEUE, LEAVE_LOCK_QUEUE, FENCED, CHANGED] as const),
+  ...([READ_COLLECTION, WRITE_COLLECTION, WAIT_UNTIL_READY, INCREMENT_WITH_TTL] as const),
 ];
-export type CommandName = (typeof COMMANDS)[number];
+export type CommandName = (typeof CALL_COMMANDS)[number];
 
 /**
  * Commands whose loss leaves no unknown outcome. The lock commands count as reads, because a queue entry that its client does not
@@ -72,14 +72,14 @@ export type CommandName = (typeof COMMANDS)[number];
  */
 const READS: ReadonlySet<CommandName> = new Set([
   ...(['quoin.get', 'quoin.list', 'quoin.range', 'exists'] as const),
-  ...([WATCH, TAKE_PLACE, LEAVE_PLACE, CHANGED, READ_COLLECTION, AWAIT_TURN] as const),
+  ...([WATCH, JOIN_LOCK_QUEUE, LEAVE_LOCK_QUEUE, CHANGED, READ_COLLECTION, WAIT_UNTIL_READY] as const),
 ]);
 
 export function isWrite(command: CommandName): boolean {
   return !READS.has(command);
 }
 
-export interface Failure {
+export interface WorkerFailure {
   readonly code: ErrorCode;
   readonly message: string;
   readonly remedy?: string | undefined;
@@ -90,7 +90,7 @@ export interface Packet {
   readonly attachments: readonly Uint8Array<ArrayBuffer>[];
 }
 
-export interface Call {
+export interface EmbeddedCall {
   readonly id: number;
   readonly bucket: string;
   readonly command: CommandName;
@@ -100,14 +100,14 @@ export interface Call {
 }
 
 /** A reply between the threads: bytes, numbers, null and lists of these. */
-export type Answered = PlainReply;
+export type CallResult = PlainReply;
 
 /** The buffers of a packet, to be transferred with it. */
-export function buffersOf(packet: Packet): ArrayBuffer[] {
+export function listTransferables(packet: Packet): ArrayBuffer[] {
   return [packet.frame.buffer, ...packet.attachments.map((attachment) => attachment.buffer)];
 }
 
-function copyOf(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
+function copyBytes(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   const copy = new Uint8Array(bytes.byteLength);
   copy.set(bytes);
   return copy;
@@ -128,12 +128,12 @@ class PacketWriter {
       this.writer.raw(bytes);
     } else {
       this.writer.varint(size * 2 + 1);
-      this.#attachments.push(copyOf(bytes));
+      this.#attachments.push(copyBytes(bytes));
     }
   }
 
   take(): Packet {
-    const packet = { frame: copyOf(this.writer.view()), attachments: this.#attachments };
+    const packet = { frame: copyBytes(this.writer.view()), attachments: this.#attachments };
     this.writer.reset();
     this.#attachments = [];
     return packet;
@@ -152,9 +152,9 @@ class PacketReader {
 
   /** A view into the packet. */
   part(): Buffer {
-    const word = this.reader.varint();
-    const sizeBytes = Math.floor(word / 2);
-    if (word % 2 === 0) return this.reader.raw(sizeBytes);
+    const header = this.reader.varint();
+    const sizeBytes = Math.floor(header / 2);
+    if (header % 2 === 0) return this.reader.raw(sizeBytes);
     const attachment = this.#attachments[this.#next++];
     if (attachment?.byteLength !== sizeBytes) throw new DecodeError('an attachment is missing');
     return Buffer.from(attachment.buffer, attachment.byteOffset, attachment.byteLength);
@@ -174,13 +174,13 @@ export class CallWriter {
     return this.#packet.empty;
   }
 
-  add(call: Call): void {
+  add(call: EmbeddedCall): void {
     const { writer } = this.#packet;
     writer.varint(call.id);
-    writer.u8(COMMANDS.indexOf(call.command));
+    writer.u8(CALL_COMMANDS.indexOf(call.command));
     writer.string(call.bucket);
-    writer.varint(call.quorum?.r ?? AS_THE_BUCKET);
-    writer.varint(call.quorum?.w ?? AS_THE_BUCKET);
+    writer.varint(call.quorum?.r ?? BUCKET_DEFAULT);
+    writer.varint(call.quorum?.w ?? BUCKET_DEFAULT);
     writer.varint(call.args.length);
     for (const bytes of call.args) this.#packet.part(bytes);
   }
@@ -191,17 +191,17 @@ export class CallWriter {
 }
 
 function quorumFrom(r: number, w: number): QuorumChoice | undefined {
-  if (r === AS_THE_BUCKET && w === AS_THE_BUCKET) return undefined;
-  return { r: r === AS_THE_BUCKET ? undefined : r, w: w === AS_THE_BUCKET ? undefined : w };
+  if (r === BUCKET_DEFAULT && w === BUCKET_DEFAULT) return undefined;
+  return { r: r === BUCKET_DEFAULT ? undefined : r, w: w === BUCKET_DEFAULT ? undefined : w };
 }
 
 /** Visits the calls of a packet. The arguments are views into it. */
-export function readCalls(packet: Packet, visit: (call: Call) => void): void {
+export function readCalls(packet: Packet, visit: (call: EmbeddedCall) => void): void {
   const source = new PacketReader(packet);
   const { reader } = source;
   while (reader.remainingBytes > 0) {
     const id = reader.varint();
-    const command = COMMANDS[reader.u8()];
+    const command = CALL_COMMANDS[reader.u8()];
     if (command === undefined) throw new DecodeError('a call of an unknown command');
     const bucket = reader.string();
     const quorum = quorumFrom(reader.varint(), reader.varint());
@@ -211,19 +211,19 @@ export function readCalls(packet: Packet, visit: (call: Call) => void): void {
   }
 }
 
-export class AnswerWriter {
+export class ResponseWriter {
   readonly #packet = new PacketWriter();
 
   get empty(): boolean {
     return this.#packet.empty;
   }
 
-  value(id: number, value: Answered): void {
+  value(id: number, value: CallResult): void {
     this.#packet.writer.varint(id);
-    this.#answered(value);
+    this.#writeResult(value);
   }
 
-  error(id: number, failure: Failure): void {
+  error(id: number, failure: WorkerFailure): void {
     const { writer } = this.#packet;
     writer.varint(id);
     writer.u8(ERROR);
@@ -231,7 +231,7 @@ export class AnswerWriter {
     writer.string(failure.message);
   }
 
-  #answered(value: Answered): void {
+  #writeResult(value: CallResult): void {
     const { writer } = this.#packet;
     if (value === null) writer.u8(NULL);
     else if (typeof value === 'number') {
@@ -243,7 +243,7 @@ export class AnswerWriter {
     } else {
       writer.u8(LIST);
       writer.varint(value.length);
-      for (const member of value) this.#answered(member);
+      for (const member of value) this.#writeResult(member);
     }
   }
 
@@ -252,20 +252,20 @@ export class AnswerWriter {
   }
 }
 
-export interface AnswerVisitor {
-  value(id: number, value: Answered): void;
-  error(id: number, failure: Failure): void;
+export interface ResponseVisitor {
+  value(id: number, value: CallResult): void;
+  error(id: number, failure: WorkerFailure): void;
 }
 
 /** Visits the responses of a packet. */
-export function readAnswers(packet: Packet, visitor: AnswerVisitor): void {
+export function readResponses(packet: Packet, visitor: ResponseVisitor): void {
   const source = new PacketReader(packet);
   const { reader } = source;
   while (reader.remainingBytes > 0) {
     const id = reader.varint();
     const kind = reader.u8();
     if (kind === ERROR) visitor.error(id, { code: readCode(reader), message: reader.string() });
-    else visitor.value(id, readAnswered(source, kind));
+    else visitor.value(id, readResult(source, kind));
   }
 }
 
@@ -275,7 +275,7 @@ function readCode(reader: ByteReader): ErrorCode {
   return code as ErrorCode;
 }
 
-function readAnswered(source: PacketReader, kind: number): Answered {
+function readResult(source: PacketReader, kind: number): CallResult {
   const { reader } = source;
   switch (kind) {
     case NULL:
@@ -285,8 +285,8 @@ function readAnswered(source: PacketReader, kind: number): Answered {
     case PART:
       return source.keptPart();
     case LIST: {
-      const members: Answered[] = [];
-      for (let left = reader.varint(); left > 0; left--) members.push(readAnswered(source, reader.u8()));
+      const members: CallResult[] = [];
+      for (let left = reader.varint(); left > 0; left--) members.push(readResult(source, reader.u8()));
       return members;
     }
     default:

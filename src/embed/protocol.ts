@@ -4,7 +4,7 @@
  */
 import type { LogFields } from '../base/logger.js';
 import type { LogLevel, NodeConfiguration } from '../server/configuration/types.js';
-import type { Failure, Packet } from './packet.js';
+import type { Packet, WorkerFailure } from './packet.js';
 import type { NodeAddresses } from './serve.js';
 
 /** The settings with which the node's thread starts. */
@@ -17,13 +17,13 @@ export interface WorkerStart {
 }
 
 /** A request about the cluster. The reply to `leave` comes when the removal is decided. */
-export type NodeRequest =
+export type EmbeddedNodeRequest =
   | { readonly kind: 'create-bucket'; readonly policy: unknown }
   | { readonly kind: 'leave' };
 
 export type ToWorker =
   | { readonly kind: 'calls'; readonly packet: Packet }
-  | { readonly kind: 'request'; readonly id: number; readonly request: NodeRequest }
+  | { readonly kind: 'request'; readonly id: number; readonly request: EmbeddedNodeRequest }
   | { readonly kind: 'cancel'; readonly id: number }
   | { readonly kind: 'stop' };
 
@@ -33,7 +33,7 @@ export type FromWorker =
   | { readonly kind: 'ready' }
   /** Why the node is not ready, or has not left. `isLasting`: the reason has not changed for an unusually long time. */
   | { readonly kind: 'waiting'; readonly reason: string | undefined; readonly isLasting: boolean }
-  | { readonly kind: 'reply'; readonly id: number; readonly error?: Failure }
+  | { readonly kind: 'reply'; readonly id: number; readonly error?: WorkerFailure }
   /** A mistake in the options, which must be seen even without a logger. */
   | { readonly kind: 'warning'; readonly message: string }
   /** The node has left the cluster as requested, and stops. */
@@ -41,7 +41,7 @@ export type FromWorker =
   | { readonly kind: 'answers'; readonly packet: Packet }
   | { readonly kind: 'log'; readonly level: LogMethod; readonly fields: LogFields; readonly message: string }
   /** The last message of a node that could not start or had to stop. */
-  | { readonly kind: 'failed'; readonly error: Failure }
+  | { readonly kind: 'failed'; readonly error: WorkerFailure }
   /** The last message of a node that has stopped. */
   | { readonly kind: 'stopped' };
 

@@ -7,10 +7,10 @@ import { AccessControl } from '../api/access/access-control.js';
 import { AuditLog } from '../api/access/audit.js';
 import { configuredUsers, ignoredUsers } from '../api/access/configured-users.js';
 import { LocalLogin } from '../api/access/local-login.js';
-import { ConnectionPlaces } from '../api/connection-places.js';
-import { exposureOf } from '../api/exposure.js';
+import { ConnectionLimiter } from '../api/connection-places.js';
+import { listExposureWarnings } from '../api/exposure.js';
 import { startHttpServer } from '../api/http/index.js';
-import { NO_FOREIGN_PAGES } from '../api/http/origins.js';
+import { SAME_ORIGIN_ONLY } from '../api/http/origins.js';
 import { startRespServer } from '../api/resp/server.js';
 import { WaitingClients } from '../api/resp/waiting-clients.js';
 import { checkSlackServer, startSlackServer } from '../api/slack/index.js';
@@ -19,9 +19,9 @@ import { type Logger, SILENT_LOGGER } from '../base/logger.js';
 import type { ClusterMap } from '../cluster/map.js';
 import { checkEngine, openStores } from '../engine/open-stores.js';
 import { rebuildStores } from '../engine/rebuild-stores.js';
-import type { ClientOffer } from '../env/real/grpc-network.js';
+import type { ClientServices } from '../env/real/grpc-network.js';
 import { realEnv } from '../env/real/index.js';
-import { descriptorBounds, roomForClients } from '../env/real/open-files.js';
+import { countFreeClientDescriptors, descriptorBounds } from '../env/real/open-files.js';
 import { collectWhenQuiet } from '../env/real/quiet-collection.js';
 import { isDiskFull } from '../env/system-errors.js';
 import { NodeTls } from '../security/node-tls.js';
@@ -30,7 +30,7 @@ import { createNode } from '../server/create-node.js';
 import type { NodeDependencies } from '../server/life.js';
 import type { Node } from '../server/node.js';
 import { ClientTraffic } from '../server/traffic/client-traffic.js';
-import { checkDoorAddresses } from './listen-addresses.js';
+import { checkListenAddresses } from './listen-addresses.js';
 
 /** `host:port` of each of a node's servers. */
 export interface NodeAddresses {
@@ -41,7 +41,7 @@ export interface NodeAddresses {
 
 /** First and longest wait between two attempts to start on a full disk. */
 const FIRST_WAIT_MS = 500;
-const LONGEST_WAIT_MS = 8000;
+const MAX_WAIT_MS = 8000;
 const USERS_IGNORED =
   'security.users is ignored: it is for new clusters, and the users of this one differ; quoin user add NAME --admin --data-dir DIR makes an administrator';
 
@@ -57,18 +57,21 @@ export interface ServedNode {
 }
 
 /** Limits client connections to the number that the process can open, less the descriptors for its log, its store and other nodes. */
-function withinOpenFiles(limits: NodeConfiguration['limits'], logger: Logger): NodeConfiguration['limits'] {
-  const room = roomForClients();
-  if (room >= limits.maxConnections) return limits;
+function capToOpenFileLimit(
+  limits: NodeConfiguration['limits'],
+  logger: Logger,
+): NodeConfiguration['limits'] {
+  const maxClients = countFreeClientDescriptors();
+  if (maxClients >= limits.maxConnections) return limits;
   logger.warn(
-    { configured: limits.maxConnections, maxConnections: room },
+    { configured: limits.maxConnections, maxConnections: maxClients },
     'limits.maxConnections is lowered: the process may open too few files (ulimit -n)',
   );
-  return { ...limits, maxConnections: room };
+  return { ...limits, maxConnections: maxClients };
 }
 
 /** Returns undefined if the node's connections are not encrypted. */
-function tlsOf({ security, cluster, node }: NodeConfiguration, logger: Logger): NodeTls | undefined {
+function createNodeTls({ security, cluster, node }: NodeConfiguration, logger: Logger): NodeTls | undefined {
   if (security?.tls === undefined) return undefined;
   const hasPeers = cluster.join.length > 0;
   return new NodeTls({
@@ -91,11 +94,11 @@ function onceMapIsKnown(node: Node, report: (users: ClusterMap['users']) => void
 }
 
 /** Waits while the disk has no space for the files that a start must write, as a running node does. */
-async function createNodeWithRoom(
+async function createNodeWhenSpaceIsFree(
   configuration: NodeConfiguration,
   dependencies: NodeDependencies,
 ): Promise<Node> {
-  for (let waitMs = FIRST_WAIT_MS; ; waitMs = Math.min(2 * waitMs, LONGEST_WAIT_MS)) {
+  for (let waitMs = FIRST_WAIT_MS; ; waitMs = Math.min(2 * waitMs, MAX_WAIT_MS)) {
     try {
       return await createNode(configuration, dependencies);
     } catch (error) {
@@ -114,13 +117,13 @@ async function createNodeWithRoom(
 export interface ServeOptions
   extends Pick<NodeDependencies, 'acceptsCopy' | 'skippedCommands' | 'createdBuckets'> {
   /** Whether to wait on a full disk instead of rejecting with DISK_FULL. Meant for programs that only run the node. */
-  readonly waitsForRoom?: boolean;
+  readonly waitsForFreeSpace?: boolean;
 }
 
 export async function serveNode(
   configuration: NodeConfiguration,
   logger: Logger = SILENT_LOGGER,
-  { acceptsCopy = false, waitsForRoom = false, skippedCommands, createdBuckets }: ServeOptions = {},
+  { acceptsCopy = false, waitsForFreeSpace = false, skippedCommands, createdBuckets }: ServeOptions = {},
 ): Promise<ServedNode> {
   let end: (error: Error | undefined) => void = () => {};
   const ended = new Promise<Error | undefined>((resolve) => {
@@ -128,18 +131,18 @@ export async function serveNode(
   });
   // The node's gRPC port opens before the node exists.
   const created: { node?: Node; access?: AccessControl } = {};
-  const limits = withinOpenFiles(configuration.limits, logger);
+  const limits = capToOpenFileLimit(configuration.limits, logger);
   const auditTarget = configuration.security?.audit;
   const audit = auditTarget === undefined ? undefined : new AuditLog(auditTarget, logger);
-  const security = tlsOf(configuration, logger);
+  const security = createNodeTls(configuration, logger);
   const isCounted = (limits.maxConnectionsPerAddress ?? limits.maxConnectionsPerUser) !== undefined;
-  const places = isCounted ? new ConnectionPlaces(limits) : undefined;
+  const connectionLimits = isCounted ? new ConnectionLimiter(limits) : undefined;
   const traffic = new ClientTraffic();
-  const offer: ClientOffer = {
+  const offer: ClientServices = {
     maxConnections: limits.maxConnections,
     idleTimeoutMs: limits.idleTimeoutMs,
     enter: (socket) => {
-      if (places?.enter(socket) === false) {
+      if (connectionLimits?.admit(socket) === false) {
         traffic.grpc.refuse();
         return false;
       }
@@ -154,7 +157,7 @@ export async function serveNode(
             node: () => created.node,
             limits,
             access: () => created.access,
-            places,
+            connectionLimiter: connectionLimits,
           });
       } catch (error) {
         logger.error({ reason: asError(error).message }, 'gRPC clients cannot be served');
@@ -165,7 +168,7 @@ export async function serveNode(
   const env = realEnv(offer, security);
   let waiting: WaitingClients | undefined;
   const users = await configuredUsers(configuration);
-  const create = waitsForRoom ? createNodeWithRoom : createNode;
+  const create = waitsForFreeSpace ? createNodeWhenSpaceIsFree : createNode;
   const node = await create(configuration, {
     env,
     logger,
@@ -179,7 +182,7 @@ export async function serveNode(
     skippedCommands,
     createdBuckets,
     beforeWriting: async () => {
-      await checkDoorAddresses(configuration);
+      await checkListenAddresses(configuration);
       if (configuration.slack !== undefined) await checkSlackServer(configuration.slack);
     },
     beforeLoading: async (isAlone) => {
@@ -196,7 +199,7 @@ export async function serveNode(
   if (security !== undefined) security.nodes = () => node.status.map()?.nodes;
   created.access = access;
   const warnings = (): readonly string[] => [
-    ...exposureOf({
+    ...listExposureWarnings({
       listen: configuration.listen,
       hasTls: security !== undefined,
       hasUsersInFile: node.topology === 'static',
@@ -205,14 +208,14 @@ export async function serveNode(
     ...(security?.warnings() ?? []),
   ];
   const stopCollecting = collectWhenQuiet(() => node.status.counters().memoryBytes);
-  const doors: { close(): Promise<void> }[] = [];
+  const servers: { close(): Promise<void> }[] = [];
   const early = waiting?.take() ?? [];
   const close = async (): Promise<void> => {
     stopCollecting();
     localLogin.close();
     security?.close();
     try {
-      await Promise.all([...doors.map((door) => door.close()), env.network.drainClients()]);
+      await Promise.all([...servers.map((server) => server.close()), env.network.drainClients()]);
     } finally {
       await node.stop();
     }
@@ -227,12 +230,12 @@ export async function serveNode(
       access,
       sync: configuration.storage.sync,
       descriptorBound,
-      places,
+      connectionLimiter: connectionLimits,
       security,
       logger,
       onShutdown: () => end(undefined),
     });
-    doors.push(resp);
+    servers.push(resp);
     localLogin.open(resp.address, security !== undefined, logger);
     for (const socket of early) resp.admit(socket);
     const http = await startHttpServer({
@@ -241,13 +244,13 @@ export async function serveNode(
       limits,
       access,
       descriptorBound,
-      places,
+      connectionLimiter: connectionLimits,
       security,
       warnings,
       resp,
-      origins: { ...NO_FOREIGN_PAGES, ...configuration.security },
+      origins: { ...SAME_ORIGIN_ONLY, ...configuration.security },
     });
-    doors.push(http);
+    servers.push(http);
     onceMapIsKnown(node, (known) => {
       for (const warning of warnings()) logger.warn({}, warning);
       ignoredUsers(configuration, users, known).then(
@@ -260,7 +263,7 @@ export async function serveNode(
     });
     const { slack } = configuration;
     if (slack !== undefined)
-      doors.push(await startSlackServer({ node, configuration: slack, limits, access, logger }));
+      servers.push(await startSlackServer({ node, configuration: slack, limits, access, logger }));
     return {
       node,
       addresses: { resp: resp.address, http: http.address, grpc: listen.grpc },

@@ -17,7 +17,7 @@ export interface StartNodeOptions extends NodeSettings {
 }
 
 /** Checks options by the rules of the configuration file. Throws CONFIG_INVALID, naming each wrong key. */
-export function configurationOf(options: StartNodeOptions, origin: string): NodeConfiguration {
+export function toNodeConfiguration(options: StartNodeOptions, origin: string): NodeConfiguration {
   const { logger: _, ...keys } = options;
   let plain: unknown;
   try {
@@ -48,7 +48,7 @@ async function withPorts(configuration: NodeConfiguration): Promise<NodeConfigur
 const ANY_PORT = '127.0.0.1:0';
 
 async function createEmbeddedNode(options: StartNodeOptions): Promise<EmbeddedNode> {
-  const given = configurationOf(options, 'startNode');
+  const given = toNodeConfiguration(options, 'startNode');
   const embedding = { logger: options.logger, wantedBuckets: options.buckets?.map(({ name }) => name) };
   const choose = (server: keyof NodeConfiguration['listen']): string =>
     options.listen?.[server] === undefined ? ANY_PORT : given.listen[server];

@@ -13,11 +13,11 @@ const ENDING_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 /** Nodes may still be writing: removing a directory is repeated when it is not empty. */
 const REMOVAL = { recursive: true, force: true, maxRetries: 10, retryDelay: 20 } as const;
 
-const present = new Set<string>();
+const livePaths = new Set<string>();
 
 function removeAll(): void {
-  for (const path of present) rmSync(path, REMOVAL);
-  present.clear();
+  for (const path of livePaths) rmSync(path, REMOVAL);
+  livePaths.clear();
 }
 
 function endBySignal(signal: NodeJS.Signals): void {
@@ -43,12 +43,12 @@ export class TemporaryDirectory {
 
   constructor(prefix: string) {
     this.path = mkdtempSync(join(tmpdir(), prefix));
-    if (present.size === 0) watchProcess();
-    present.add(this.path);
+    if (livePaths.size === 0) watchProcess();
+    livePaths.add(this.path);
   }
 
   async remove(): Promise<void> {
     await rm(this.path, REMOVAL);
-    if (present.delete(this.path) && present.size === 0) forgetProcess();
+    if (livePaths.delete(this.path) && livePaths.size === 0) forgetProcess();
   }
 }

@@ -4,7 +4,7 @@
  *   key | expected version, `absent` or nothing | `put TTL`, `put`, `delete` or nothing | value
  */
 import type { CommitStep } from '../api/operations/commit.js';
-import { checkKey, type EntryLimits, type PreparedCommand } from '../api/operations/gateway.js';
+import { checkKeySize, type EntryLimits, type PreparedCommand } from '../api/operations/gateway.js';
 import { buildDelete, buildPut } from '../api/operations/keys.js';
 
 const PARTS = 4;
@@ -23,7 +23,7 @@ export function decodeSteps(args: readonly Buffer[], limits: EntryLimits): Commi
     const [key, condition, write, value] = args.slice(at, at + PARTS) as [Buffer, Buffer, Buffer, Buffer];
     const expected = condition.toString('latin1');
     steps.push({
-      key: checkKey(limits, key),
+      key: checkKeySize(limits, key),
       version: expected === '' ? undefined : expected === 'absent' ? 0 : Number(expected),
       commands: decodeWrite(write.toString('latin1'), key, value, limits),
     });

@@ -1,6 +1,6 @@
 /** Explains to an application why `ready()` or `leave()` has not resolved yet. */
 import { isEphemeralId } from '../base/ephemeral-ids.js';
-import { describeObstacles } from '../replication/obstacle.js';
+import { describeReadinessReasons } from '../replication/obstacle.js';
 import type { NodeServer } from '../server/types.js';
 
 type Observed = Pick<NodeServer, 'status'>;
@@ -18,9 +18,11 @@ function describeUnreachable(node: Observed): string[] {
 export function explainNotReady(node: Observed): string | undefined {
   const { phase, reason } = node.status.state();
   if (phase !== 'serving') return reason;
-  const obstacles = node.status.lifecycle.obstacles().filter(({ isCovered }) => isCovered !== true);
-  if (obstacles.length === 0) return undefined;
-  return [...describeObstacles(obstacles), ...describeUnreachable(node)].join('; ');
+  const readinessReasons = node.status.lifecycle
+    .readinessReasons()
+    .filter(({ isCovered }) => isCovered !== true);
+  if (readinessReasons.length === 0) return undefined;
+  return [...describeReadinessReasons(readinessReasons), ...describeUnreachable(node)].join('; ');
 }
 
 /** Returns undefined while nothing holds up the transfer of the node's data. */

@@ -15,7 +15,7 @@ export function workerLogger(lowest: LogLevel, sink: LogSink): Logger {
     return (fields: LogFields, message: string): void => {
       const plain = Object.entries(fields).map(([name, value]) => [
         name,
-        typeof value === 'object' || typeof value === 'function' ? textOf(value) : value,
+        typeof value === 'object' || typeof value === 'function' ? formatField(value) : value,
       ]);
       sink(level, Object.fromEntries(plain) as LogFields, message);
     };
@@ -29,7 +29,7 @@ export function workerLogger(lowest: LogLevel, sink: LogSink): Logger {
   };
 }
 
-function textOf(value: object | null): string | null {
+function formatField(value: object | null): string | null {
   if (value === null) return null;
   return value instanceof Error ? value.message : (JSON.stringify(value) ?? typeof value);
 }

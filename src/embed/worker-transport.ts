@@ -1,8 +1,8 @@
 /** The transport of a bucket over an embedded node: each call is one command in a packet to the node's thread (`packet.ts`). */
 import { invariant, QuoinError } from '../base/errors.js';
 import { toExpiryDate } from '../base/expiry-date.js';
-import { rangeOf, restOfRange } from '../base/key-range.js';
-import type { EntriesQuestion } from '../client/bucket/arguments.js';
+import { restOfRange, toKeyRange } from '../base/key-range.js';
+import type { EntriesRequest } from '../client/bucket/arguments.js';
 import { type Bytes, type Entry, type KeyedEntry, toBuffer } from '../client/bucket/bucket.js';
 import type {
   BucketTransport,
@@ -12,80 +12,80 @@ import type {
   KeyCallResult,
   Page,
 } from '../client/bucket/bucket-transport.js';
-import { type Change, type ChangesRead, changeOf } from '../client/bucket/changes.js';
+import { type Change, type ChangesPage, createChange } from '../client/bucket/changes.js';
 import type { TransactionStep } from '../client/bucket/transaction.js';
-import type { CollectionCommand, CommandWords } from '../client/collections/command.js';
-import type { LockPlace, PlaceWish } from '../client/locks/lock-queue.js';
-import type { ChangedKeys } from '../client/near-cache/changed-keys.js';
+import type { CollectionCommand, EncodedCommand } from '../client/collections/command.js';
+import type { LockQueueRequest, LockTicket } from '../client/locks/lock-queue.js';
+import type { InvalidationBatch } from '../client/near-cache/changed-keys.js';
 import { unlessAborted } from '../client/signals.js';
 import { type ApplicationClock, SYSTEM_CLOCK } from '../client/timers.js';
 import type { QuorumChoice } from '../replication/request.js';
 import { encodeDeleteArguments } from '../store/commands/quoin-delete.js';
 import { encodePutArguments } from '../store/commands/quoin-put.js';
 import { encodeCondition } from '../store/condition.js';
-import { rangeAnswerOf, rangeArguments } from '../store/range-query.js';
+import { parseRangeResponse, rangeArguments } from '../store/range-query.js';
 import {
-  type Answered,
-  AWAIT_TURN,
+  type CallResult,
   CHANGED,
   type CommandName,
   FENCED,
   INCREMENT_WITH_TTL,
-  LEAVE_PLACE,
+  JOIN_LOCK_QUEUE,
+  LEAVE_LOCK_QUEUE,
   READ_COLLECTION,
-  TAKE_PLACE,
+  WAIT_UNTIL_READY,
   WATCH,
   WRITE_COLLECTION,
 } from './packet.js';
 
 /** Sends a command to the node; rejects with `QuoinError`. */
-export type Caller = (
+export type CallSender = (
   bucket: string,
   command: CommandName,
   args: readonly Buffer[],
   quorum?: QuorumChoice,
-) => Promise<Answered>;
+) => Promise<CallResult>;
 
 const FIRST_CURSOR = '0';
 const NOTHING = Buffer.alloc(0);
 const NEVER = new AbortController().signal;
 
-function bytesOf(answered: Answered | undefined): Buffer {
-  invariant(Buffer.isBuffer(answered), 'the node did not answer with bytes');
-  return answered;
+function expectBytes(result: CallResult | undefined): Buffer {
+  invariant(Buffer.isBuffer(result), 'the node did not answer with bytes');
+  return result;
 }
 
-function numberOf(answered: Answered | undefined): number {
-  invariant(typeof answered === 'number', 'the node did not answer with a number');
-  return answered;
+function expectNumber(result: CallResult | undefined): number {
+  invariant(typeof result === 'number', 'the node did not answer with a number');
+  return result;
 }
 
-function listOf(answered: Answered | undefined): readonly Answered[] {
-  invariant(Array.isArray(answered), 'the node did not answer with a list');
-  return answered as readonly Answered[];
+function expectList(result: CallResult | undefined): readonly CallResult[] {
+  invariant(Array.isArray(result), 'the node did not answer with a list');
+  return result as readonly CallResult[];
 }
 
-function textIn(answered: Answered | undefined): string {
-  return bytesOf(answered).toString('latin1');
+function expectText(result: CallResult | undefined): string {
+  return expectBytes(result).toString('latin1');
 }
 
 /** Decodes a change from its type, key, value or null, version and position. */
-function changeIn(answered: Answered): Change {
-  const [type, key, value, version, position] = listOf(answered);
-  const bytes = value === null ? undefined : bytesOf(value);
-  return changeOf(textIn(type), bytesOf(key), bytes, numberOf(version), textIn(position));
+function decodeChange(result: CallResult): Change {
+  const [type, key, value, version, position] = expectList(result);
+  const bytes = value === null ? undefined : expectBytes(value);
+  return createChange(expectText(type), expectBytes(key), bytes, expectNumber(version), expectText(position));
 }
 
 /** How long the node waits for a change or an element before it answers without one. */
-const LONGEST_WAIT_MS = 10_000;
-const WATCH_MS = Buffer.from(String(LONGEST_WAIT_MS));
+const MAX_WAIT_MS = 10_000;
+const WATCH_MS = Buffer.from(String(MAX_WAIT_MS));
 
 function encodeText(value: string | number): Buffer {
   return Buffer.from(String(value));
 }
 
 /** `transaction-steps.ts` describes the format. */
-function argumentsOfStep({ key, expected, write }: TransactionStep): Buffer[] {
+function encodeStep({ key, expected, write }: TransactionStep): Buffer[] {
   const condition = Buffer.from(String(expected ?? ''));
   if (write === undefined) return [key, condition, NOTHING, NOTHING];
   if (write === 'delete') return [key, condition, Buffer.from(write), NOTHING];
@@ -93,20 +93,20 @@ function argumentsOfStep({ key, expected, write }: TransactionStep): Buffer[] {
   return [key, condition, Buffer.from(ttlMs === undefined ? 'put' : `put ${ttlMs}`), value];
 }
 
-function decodeEntry(reply: Answered): Entry | undefined {
+function decodeEntry(reply: CallResult): Entry | undefined {
   if (reply === null) return undefined;
-  const [value, version, expiresAtMs] = listOf(reply);
+  const [value, version, expiresAtMs] = expectList(reply);
   return {
-    value: bytesOf(value),
-    version: numberOf(version),
-    expiresAt: toExpiryDate(numberOf(expiresAtMs)),
+    value: expectBytes(value),
+    version: expectNumber(version),
+    expiresAt: toExpiryDate(expectNumber(expiresAtMs)),
   };
 }
 
 interface KeyCommand<Name extends KeyCallName> {
   readonly encode: (key: Buffer, args: KeyCallArguments<Name>) => readonly [CommandName, readonly Buffer[]];
   /** Left out if the reply is the result already, which saves a promise. */
-  readonly decode?: (reply: Answered) => KeyCallResult<Name>;
+  readonly decode?: (reply: CallResult) => KeyCallResult<Name>;
 }
 
 const KEY_COMMANDS: { readonly [Name in KeyCallName]: KeyCommand<Name> } = {
@@ -137,7 +137,7 @@ const KEY_COMMANDS: { readonly [Name in KeyCallName]: KeyCommand<Name> } = {
   },
   getAndDelete: {
     encode: (key) => ['getdel', [key]],
-    decode: (reply) => (reply === null ? undefined : bytesOf(reply)),
+    decode: (reply) => (reply === null ? undefined : expectBytes(reply)),
   },
 };
 
@@ -146,9 +146,9 @@ export class WorkerTransport implements BucketTransport {
   readonly clock: ApplicationClock;
   /** If it is undefined, a lock holder notices that the node has stopped when it next renews its lease. */
   readonly closing: AbortSignal | undefined;
-  readonly #caller: Caller;
+  readonly #caller: CallSender;
 
-  constructor(name: string, caller: Caller, clock = SYSTEM_CLOCK, closing?: AbortSignal) {
+  constructor(name: string, caller: CallSender, clock = SYSTEM_CLOCK, closing?: AbortSignal) {
     this.name = name;
     this.clock = clock;
     this.closing = closing;
@@ -172,22 +172,32 @@ export class WorkerTransport implements BucketTransport {
     return decode === undefined ? (reply as Promise<KeyCallResult<Name>>) : reply.then(decode);
   }
 
-  runCommand(command: CollectionCommand, token?: number, signal?: AbortSignal): Promise<Answered> {
+  runCommand(command: CollectionCommand, fencingToken?: number, signal?: AbortSignal): Promise<CallResult> {
     const args = [encodeText(command.name), ...command.args];
-    if (command.isWrite) return this.#send(WRITE_COLLECTION, args, signal, { token });
+    if (command.isWrite) return this.#send(WRITE_COLLECTION, args, signal, { token: fencingToken });
     if (command.isBulky !== true) return this.#send(READ_COLLECTION, args, signal);
     // Use `#wait`, so that an iteration continues when a node of the cluster stops.
     signal?.throwIfAborted();
     return this.#wait(READ_COLLECTION, args, signal ?? NEVER);
   }
 
-  async awaitTurn({ name, args }: CommandWords, waitMs: number, signal: AbortSignal): Promise<boolean> {
-    const wait = encodeText(Math.min(waitMs, LONGEST_WAIT_MS));
-    return (await this.#wait(AWAIT_TURN, [wait, encodeText(name), ...args], signal)) === 1;
+  async waitUntilReady(
+    { name, args }: EncodedCommand,
+    waitMs: number,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    const wait = encodeText(Math.min(waitMs, MAX_WAIT_MS));
+    return (await this.#wait(WAIT_UNTIL_READY, [wait, encodeText(name), ...args], signal)) === 1;
   }
 
-  async commit(steps: readonly TransactionStep[], token?: number, signal?: AbortSignal): Promise<true> {
-    const replies = await this.#send('quoin.exec', steps.flatMap(argumentsOfStep), signal, { token });
+  async commit(
+    steps: readonly TransactionStep[],
+    fencingToken?: number,
+    signal?: AbortSignal,
+  ): Promise<true> {
+    const replies = await this.#send('quoin.exec', steps.flatMap(encodeStep), signal, {
+      token: fencingToken,
+    });
     if (replies === null) throw new QuoinError('CONDITION_FAILED', 'a key of the transaction has changed');
     return true;
   }
@@ -199,22 +209,25 @@ export class WorkerTransport implements BucketTransport {
     signal?: AbortSignal,
   ): Promise<Page<Buffer>> {
     const args = [encodeText(cursor), prefix, encodeText(limit)];
-    const [next, keys] = listOf(await this.#send('quoin.list', args, signal));
-    return { items: listOf(keys).map(bytesOf), cursor: textIn(next) === FIRST_CURSOR ? null : textIn(next) };
+    const [next, keys] = expectList(await this.#send('quoin.list', args, signal));
+    return {
+      items: expectList(keys).map(expectBytes),
+      cursor: expectText(next) === FIRST_CURSOR ? null : expectText(next),
+    };
   }
 
   /** The cursor is the next key to read, as latin-1 text. */
   async listEntries(
-    query: EntriesQuestion,
+    query: EntriesRequest,
     limit: number,
     cursor?: string,
     signal?: AbortSignal,
   ): Promise<Page<KeyedEntry>> {
     const { isReverse, keysOnly } = query;
-    const whole = rangeOf(query);
+    const whole = toKeyRange(query);
     const range = cursor === undefined ? whole : restOfRange(whole, Buffer.from(cursor, 'latin1'), isReverse);
-    const args = rangeArguments({ token: 0, range, isReverse, limit, withValues: !keysOnly });
-    const page = rangeAnswerOf(await this.#send('quoin.range', args, signal));
+    const args = rangeArguments({ keyHash: 0, range, isReverse, limit, withValues: !keysOnly });
+    const page = parseRangeResponse(await this.#send('quoin.range', args, signal));
     invariant(page !== undefined, 'the node did not answer with entries');
     const items = page.entries.map(({ key, value = NOTHING, version }) => ({
       key: key.toString('utf8'),
@@ -225,35 +238,39 @@ export class WorkerTransport implements BucketTransport {
     return { items, cursor: page.next?.toString('latin1') ?? null };
   }
 
-  async readChanges(prefix: Buffer, after = '', signal: AbortSignal): Promise<ChangesRead> {
-    const [position, changes] = listOf(
+  async readChanges(prefix: Buffer, after = '', signal: AbortSignal): Promise<ChangesPage> {
+    const [position, changes] = expectList(
       await this.#wait(WATCH, [prefix, encodeText(after), WATCH_MS], signal),
     );
-    return { position: textIn(position), changes: listOf(changes).map(changeIn) };
+    return { position: expectText(position), changes: expectList(changes).map(decodeChange) };
   }
 
-  async changedKeys(after = '', waitMs: number): Promise<ChangedKeys> {
-    const answered = await this.#wait(CHANGED, [encodeText(after), encodeText(waitMs)], NEVER);
-    const [keys, position, isComplete, isReset] = listOf(answered);
+  async changedKeys(after = '', waitMs: number): Promise<InvalidationBatch> {
+    const result = await this.#wait(CHANGED, [encodeText(after), encodeText(waitMs)], NEVER);
+    const [keys, position, isComplete, isReset] = expectList(result);
     return {
-      keys: listOf(keys).map((changed) => {
-        const [key, version] = listOf(changed);
-        return { key: bytesOf(key), version: numberOf(version) };
+      keys: expectList(keys).map((changed) => {
+        const [key, version] = expectList(changed);
+        return { key: expectBytes(key), version: expectNumber(version) };
       }),
-      position: textIn(position),
+      position: expectText(position),
       isComplete: isComplete === 1,
       isReset: isReset === 1,
     };
   }
 
-  async takePlace(name: Buffer, wish: PlaceWish, signal: AbortSignal): Promise<LockPlace> {
-    const numbers = [wish.token, wish.ttlMs, wish.waitMs].map(encodeText);
-    const [token, isHeld] = listOf(await this.#wait(TAKE_PLACE, [name, ...numbers], signal));
-    return { token: numberOf(token), isHeld: isHeld === 1 };
+  async joinLockQueue(
+    name: Buffer,
+    queueRequest: LockQueueRequest,
+    signal: AbortSignal,
+  ): Promise<LockTicket> {
+    const numbers = [queueRequest.token, queueRequest.ttlMs, queueRequest.waitMs].map(encodeText);
+    const [fencingToken, isHeld] = expectList(await this.#wait(JOIN_LOCK_QUEUE, [name, ...numbers], signal));
+    return { token: expectNumber(fencingToken), isHeld: isHeld === 1 };
   }
 
-  async leavePlace(name: Buffer, token: number): Promise<void> {
-    await this.#caller(this.name, LEAVE_PLACE, [name, encodeText(token)]);
+  async leaveLockQueue(name: Buffer, fencingToken: number): Promise<void> {
+    await this.#caller(this.name, LEAVE_LOCK_QUEUE, [name, encodeText(fencingToken)]);
   }
 
   /** Sends a command, wrapped in `FENCED` if it has a fencing token. */
@@ -261,25 +278,25 @@ export class WorkerTransport implements BucketTransport {
     command: CommandName,
     args: readonly Buffer[],
     signal: AbortSignal | undefined,
-    { r, w, token }: KeyCallOptions = {},
-  ): Promise<Answered> {
+    { r, w, token: fencingToken }: KeyCallOptions = {},
+  ): Promise<CallResult> {
     signal?.throwIfAborted();
     const quorum = r === undefined && w === undefined ? undefined : { r, w };
     const reply =
-      token === undefined
+      fencingToken === undefined
         ? this.#caller(this.name, command, args, quorum)
-        : this.#caller(this.name, FENCED, [encodeText(token), encodeText(command), ...args], quorum);
+        : this.#caller(this.name, FENCED, [encodeText(fencingToken), encodeText(command), ...args], quorum);
     return signal === undefined ? reply : unlessAborted(reply, signal);
   }
 
   /** Sends a call that may take long and is safe to retry. */
-  #wait(command: CommandName, args: readonly Buffer[], signal: AbortSignal): Promise<Answered> {
-    const answered = this.#caller(this.name, command, args).catch((error: unknown) => {
+  #wait(command: CommandName, args: readonly Buffer[], signal: AbortSignal): Promise<CallResult> {
+    const result = this.#caller(this.name, command, args).catch((error: unknown) => {
       // In an embedded cluster, the retry goes to another node.
       if (error instanceof QuoinError && error.code === 'CLOSED' && !signal.aborted)
         return this.#caller(this.name, command, args);
       throw error;
     });
-    return unlessAborted(answered, signal);
+    return unlessAborted(result, signal);
   }
 }

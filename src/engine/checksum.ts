@@ -34,7 +34,7 @@ for (let table = 1; table < 4; table++) {
 const [TABLE_0, TABLE_1, TABLE_2, TABLE_3] = TABLES;
 
 /** CRC-32 of `bytes`, continuing from `seed` (the checksum of the bytes before). Four bytes a step (slicing by four). */
-export function checksumOf(bytes: Uint8Array, seed = 0): number {
+export function computeCrc32(bytes: Uint8Array, seed = 0): number {
   const length = bytes.length;
   if (length >= NATIVE_FROM_BYTES) return crc32(bytes, seed);
   let crc = ~seed;
@@ -54,7 +54,7 @@ export function checksumOf(bytes: Uint8Array, seed = 0): number {
 
 /** The checksum of a record: over its key, then its value. */
 export function recordChecksum(key: Uint8Array, value: Uint8Array): number {
-  return checksumOf(value, checksumOf(key));
+  return computeCrc32(value, computeCrc32(key));
 }
 
 const HIGH_WORD = 2 ** -32;

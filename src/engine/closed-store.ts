@@ -1,10 +1,10 @@
 /** Reads the last checkpoint of an undamaged store that is not open, wherever its engines keep their tables. Nothing is changed. */
-import { TOKEN_END } from '../base/slots.js';
+import { KEY_HASH_END } from '../base/slots.js';
 import type { Disk } from '../env/env.js';
 import { noteName } from './engine-host.js';
 import { DAMAGE_NOTE } from './ledger-engine.js';
 import { NOTES } from './lmdb/lmdb-disk-store.js';
-import { databaseOfTable } from './lmdb/lmdb-table.js';
+import { toDatabaseName } from './lmdb/lmdb-table.js';
 import { SalvagedFile } from './lmdb/salvage.js';
 import { decodeRedoNote, REDO } from './redo-codec.js';
 import { REDO_FILES_NOTE } from './redo-files.js';
@@ -14,33 +14,33 @@ import type { SideStore } from './side-store.js';
 import type { DiskTable } from './types.js';
 
 /** Size of the records that are read in one step. */
-const PORTION_BYTES = 16 << 20;
+const BATCH_BYTES = 16 << 20;
 /** What a record takes in memory besides its key and value. */
 const RECORD_OVERHEAD_BYTES = 128;
 
-export interface StoredRecord {
-  readonly token: number;
+export interface ClosedStoreRecord {
+  readonly keyHash: number;
   readonly key: Buffer;
   readonly value: Buffer;
 }
 
-function* readInPortions(table: DiskTable): Generator<StoredRecord, void> {
-  for (let fromToken = 0; fromToken < TOKEN_END; ) {
-    const records: StoredRecord[] = [];
-    let leftBytes = PORTION_BYTES;
-    let nextToken = TOKEN_END;
-    table.scan(fromToken, TOKEN_END, (token, key, { value }) => {
+function* readInBatches(table: DiskTable): Generator<ClosedStoreRecord, void> {
+  for (let fromKeyHash = 0; fromKeyHash < KEY_HASH_END; ) {
+    const records: ClosedStoreRecord[] = [];
+    let leftBytes = BATCH_BYTES;
+    let nextKeyHash = KEY_HASH_END;
+    table.scan(fromKeyHash, KEY_HASH_END, (keyHash, key, { value }) => {
       // Keys with the same key hash are read together, because the next batch starts at a key hash.
-      if (leftBytes <= 0 && token !== records.at(-1)?.token) {
-        nextToken = token;
+      if (leftBytes <= 0 && keyHash !== records.at(-1)?.keyHash) {
+        nextKeyHash = keyHash;
         return false;
       }
       leftBytes -= RECORD_OVERHEAD_BYTES + key.length + value.length;
-      records.push({ token, key: Buffer.from(key), value: Buffer.from(value) });
+      records.push({ keyHash, key: Buffer.from(key), value: Buffer.from(value) });
       return true;
     });
     yield* records;
-    fromToken = nextToken;
+    fromKeyHash = nextKeyHash;
   }
 }
 
@@ -67,24 +67,24 @@ export class ClosedStore {
   }
 
   /** Returns whether records of the table are known to be lost, or still to be fetched from other replicas. */
-  lacksRecords(table: string): boolean {
+  hasMissingRecords(table: string): boolean {
     return this.notes.has(noteName(table, DAMAGE_NOTE));
   }
 
   /** Yields the records of a table in key hash order. */
-  *records(name: string): Generator<StoredRecord, void> {
+  *records(name: string): Generator<ClosedStoreRecord, void> {
     const note = this.notes.get(FILES_NOTE);
     const parts = note && decodeFilesNote(note, this.#disk, `${this.#directory}/memory`).tables.get(name);
     const side = this.#sides.find((store) => store.tables().includes(name));
     if (parts !== undefined) {
       const table = new SequentialTable(name);
       table.parts = parts;
-      yield* readInPortions(table);
-    } else if (side !== undefined) yield* readInPortions(side.openTable(name));
+      yield* readInBatches(table);
+    } else if (side !== undefined) yield* readInBatches(side.openTable(name));
     else if (this.#home.tables().includes(name)) {
       const ignored = { onRecord: () => {}, onRange: () => {} };
-      for (const { token, key, value } of this.#home.records(name, databaseOfTable(name), ignored))
-        if (value !== undefined) yield { token, key, value };
+      for (const { keyHash, key, value } of this.#home.records(name, toDatabaseName(name), ignored))
+        if (value !== undefined) yield { keyHash, key, value };
     }
   }
 

@@ -10,9 +10,9 @@
  */
 import { ByteReader, ByteWriter } from '../base/bytes.js';
 import { QuoinError } from '../base/errors.js';
-import type { EngineRecord, TokenRange } from './record.js';
+import type { EngineRecord, KeyHashRange } from './record.js';
 
-export interface DamagedPart extends TokenRange {
+export interface DamagedPart extends KeyHashRange {
   /** Key of the damaged record; undefined: it is unknown which keys were there. */
   readonly key: Buffer | undefined;
   /** Version of the damaged record; 0: unknown. */
@@ -28,17 +28,17 @@ const NO_KEY = Buffer.alloc(0);
 /** Marks a record that no replica can read any more, when it is sent to other replicas. */
 export const LOST_VERSION = 0;
 
-export function shownKey(key: Uint8Array): string {
+export function formatKey(key: Uint8Array): string {
   return JSON.stringify(Buffer.from(key.subarray(0, SHOWN_BYTES)).toString('latin1'));
 }
 
 /** Returns a human-readable description of the damaged part. */
-export function describePart({ key, fromToken, toToken }: DamagedPart): string {
-  return key === undefined ? `from token ${fromToken} to ${toToken}` : shownKey(key);
+export function describePart({ key, fromKeyHash, toKeyHash }: DamagedPart): string {
+  return key === undefined ? `from token ${fromKeyHash} to ${toKeyHash}` : formatKey(key);
 }
 
 /**
- * If the record is a placeholder for a lost range (`Damage.describe`), returns the range's first key hash. Returns undefined for an
+ * If the record is a placeholder for a lost range (`DamageTracker.describe`), returns the range's first key hash. Returns undefined for an
  * ordinary record.
  */
 export function startOfLostRange({
@@ -50,7 +50,7 @@ export function startOfLostRange({
 
 /** Thrown for a record that fails its checksum, or may be among unreadable ones. */
 export class RecordDamaged extends QuoinError {
-  readonly token: number;
+  readonly keyHash: number;
   readonly key: Buffer;
   readonly version: number;
   /** No replica has the record. */
@@ -59,24 +59,24 @@ export class RecordDamaged extends QuoinError {
   constructor(
     message: string,
     damaged: {
-      readonly token: number;
+      readonly keyHash: number;
       readonly key: Buffer;
       readonly version: number;
       readonly isLost?: boolean;
     },
   ) {
     super('VALUE_DAMAGED', message);
-    this.token = damaged.token;
+    this.keyHash = damaged.keyHash;
     this.key = damaged.key;
     this.version = damaged.version;
     this.isLost = damaged.isLost ?? false;
   }
 }
 
-function unreadable({ fromToken, key, version, isLost }: DamagedPart): RecordDamaged {
-  const what = key === undefined ? 'records' : `the record of key ${shownKey(key)}`;
+function unreadableError({ fromKeyHash, key, version, isLost }: DamagedPart): RecordDamaged {
+  const what = key === undefined ? 'records' : `the record of key ${formatKey(key)}`;
   return new RecordDamaged(`${what} cannot be read from this node's disk, and is not repaired yet`, {
-    token: fromToken,
+    keyHash: fromKeyHash,
     key: key ?? NO_KEY,
     version,
     isLost,
@@ -94,15 +94,19 @@ export function unlessDamaged<Result>(read: () => Result): Result | undefined {
 }
 
 interface RecordSource {
-  get(token: number, key: Buffer): EngineRecord | undefined;
+  get(keyHash: number, key: Buffer): EngineRecord | undefined;
 }
 
 /** Returns the key's record, or undefined if it is absent or damaged. */
-export function wholeRecord(engine: RecordSource, token: number, key: Buffer): EngineRecord | undefined {
-  return unlessDamaged(() => engine.get(token, key));
+export function getIntactRecord(
+  engine: RecordSource,
+  keyHash: number,
+  key: Buffer,
+): EngineRecord | undefined {
+  return unlessDamaged(() => engine.get(keyHash, key));
 }
 
-export class Damage {
+export class DamageTracker {
   /** Damaged records by key hash. Two damaged records with the same key hash become a range. */
   readonly #records = new Map<number, DamagedPart>();
   #ranges: DamagedPart[] = [];
@@ -111,30 +115,36 @@ export class Damage {
   size = 0;
 
   /** Adds a damaged record. Returns false if it was already known. */
-  add(token: number, key: Buffer, version: number): boolean {
-    const present = this.#records.get(token);
-    if (present?.key?.equals(key) === true) return false;
-    if (present === undefined)
-      this.#records.set(token, {
-        fromToken: token,
-        toToken: token + 1,
+  add(keyHash: number, key: Buffer, version: number): boolean {
+    const existing = this.#records.get(keyHash);
+    if (existing?.key?.equals(key) === true) return false;
+    if (existing === undefined)
+      this.#records.set(keyHash, {
+        fromKeyHash: keyHash,
+        toKeyHash: keyHash + 1,
         key: Buffer.from(key),
         version,
         isLost: false,
       });
     else {
-      this.#records.delete(token);
-      this.#ranges.push({ fromToken: token, toToken: token + 1, key: undefined, version: 0, isLost: false });
+      this.#records.delete(keyHash);
+      this.#ranges.push({
+        fromKeyHash: keyHash,
+        toKeyHash: keyHash + 1,
+        key: undefined,
+        version: 0,
+        isLost: false,
+      });
     }
     this.#changed();
     return true;
   }
 
   /** Notes that no replica has the key's record any more. */
-  addLost(token: number, key: Buffer): void {
-    this.add(token, key, 0);
-    const part = this.find(token, key);
-    if (part !== undefined) this.lose(part);
+  addLost(keyHash: number, key: Buffer): void {
+    this.add(keyHash, key, 0);
+    const part = this.find(keyHash, key);
+    if (part !== undefined) this.markLost(part);
   }
 
   /**
@@ -142,21 +152,21 @@ export class Damage {
    * range with its bounds in the value.
    */
   *describe(from: number, to: number): Generator<{ readonly key: Buffer; readonly value: Buffer }> {
-    for (const { key, fromToken, toToken } of this.partsIn(from, to)) {
+    for (const { key, fromKeyHash, toKeyHash } of this.listParts(from, to)) {
       if (key !== undefined) yield { key, value: NO_KEY };
       else {
         const writer = new ByteWriter(16);
-        writer.varint(Math.max(from, fromToken));
-        writer.varint(Math.min(to, toToken));
+        writer.varint(Math.max(from, fromKeyHash));
+        writer.varint(Math.min(to, toKeyHash));
         yield { key: NO_KEY, value: writer.take() };
       }
     }
   }
 
   /** Imports a placeholder that `describe` produced on another node, and marks that record or range as lost on all replicas. */
-  addDescribed(token: number, key: Buffer, value: Buffer): void {
+  addDescribed(keyHash: number, key: Buffer, value: Buffer): void {
     if (value.length === 0) {
-      this.addLost(token, key);
+      this.addLost(keyHash, key);
       return;
     }
     const reader = new ByteReader(value);
@@ -164,15 +174,15 @@ export class Damage {
   }
 
   /** Keeps the damaged ranges between these key hashes only where `other` is damaged too. */
-  restrictTo(other: Damage, from: number, to: number): void {
-    for (const part of [...this.partsIn(from, to)]) {
+  restrictTo(other: DamageTracker, from: number, to: number): void {
+    for (const part of [...this.listParts(from, to)]) {
       if (part.key !== undefined) continue;
-      let next = Math.max(from, part.fromToken);
-      const end = Math.min(to, part.toToken);
-      const others = [...other.partsIn(next, end)].sort((a, b) => a.fromToken - b.fromToken);
-      for (const { fromToken, toToken } of others) {
-        if (fromToken > next) this.clearRange(next, fromToken);
-        next = Math.max(next, toToken);
+      let next = Math.max(from, part.fromKeyHash);
+      const end = Math.min(to, part.toKeyHash);
+      const others = [...other.listParts(next, end)].sort((a, b) => a.fromKeyHash - b.fromKeyHash);
+      for (const { fromKeyHash, toKeyHash } of others) {
+        if (fromKeyHash > next) this.clearRange(next, fromKeyHash);
+        next = Math.max(next, toKeyHash);
       }
       if (next < end) this.clearRange(next, end);
     }
@@ -182,19 +192,19 @@ export class Damage {
    * Adds a range with unknown content. `isLost` means that no replica knows its content. Adjacent ranges are merged, because
    * there may be thousands of slots.
    */
-  addRange(fromToken: number, toToken: number, isLost = false): void {
-    this.clearRange(fromToken, toToken);
+  addRange(fromKeyHash: number, toKeyHash: number, isLost = false): void {
+    this.clearRange(fromKeyHash, toKeyHash);
     // The range between the first page and the beginning may be empty.
-    if (fromToken >= toToken) return;
-    let [from, to] = [fromToken, toToken];
+    if (fromKeyHash >= toKeyHash) return;
+    let [from, to] = [fromKeyHash, toKeyHash];
     this.#ranges = this.#ranges.filter((range) => {
-      if (range.isLost !== isLost || (range.toToken !== fromToken && range.fromToken !== toToken))
+      if (range.isLost !== isLost || (range.toKeyHash !== fromKeyHash && range.fromKeyHash !== toKeyHash))
         return true;
-      from = Math.min(from, range.fromToken);
-      to = Math.max(to, range.toToken);
+      from = Math.min(from, range.fromKeyHash);
+      to = Math.max(to, range.toKeyHash);
       return false;
     });
-    this.#ranges.push({ fromToken: from, toToken: to, key: undefined, version: 0, isLost });
+    this.#ranges.push({ fromKeyHash: from, toKeyHash: to, key: undefined, version: 0, isLost });
     this.#changed();
   }
 
@@ -204,56 +214,58 @@ export class Damage {
   }
 
   /** Returns the damaged part that may have held the key's record, or undefined if the key is readable or certainly absent. */
-  find(token: number, key: Buffer): DamagedPart | undefined {
-    const record = this.#records.get(token);
+  find(keyHash: number, key: Buffer): DamagedPart | undefined {
+    const record = this.#records.get(keyHash);
     if (record?.key?.equals(key) === true) return record;
-    return this.#ranges.find(({ fromToken, toToken }) => token >= fromToken && token < toToken);
+    return this.#ranges.find(({ fromKeyHash, toKeyHash }) => keyHash >= fromKeyHash && keyHash < toKeyHash);
   }
 
   /** Throws `RecordDamaged` when the key's record may be damaged. */
-  check(token: number, key: Buffer): void {
-    const part = this.find(token, key);
+  check(keyHash: number, key: Buffer): void {
+    const part = this.find(keyHash, key);
     if (part === undefined) return;
     const { version, isLost } = part;
     throw new RecordDamaged(
       isLost
-        ? `the record of key ${shownKey(key)} is damaged on every replica`
-        : `the record of key ${shownKey(key)} is damaged on this node's disk, and not repaired yet`,
-      { token, key: Buffer.from(key), version, isLost },
+        ? `the record of key ${formatKey(key)} is damaged on every replica`
+        : `the record of key ${formatKey(key)} is damaged on this node's disk, and not repaired yet`,
+      { keyHash, key: Buffer.from(key), version, isLost },
     );
   }
 
   /** Yields all parts that overlap a range of key hashes. */
-  *partsIn(from: number, to: number): Generator<DamagedPart> {
-    for (const part of this.#records.values()) if (part.fromToken < to && part.toToken > from) yield part;
-    for (const part of this.#ranges) if (part.fromToken < to && part.toToken > from) yield part;
+  *listParts(from: number, to: number): Generator<DamagedPart> {
+    for (const part of this.#records.values()) if (part.fromKeyHash < to && part.toKeyHash > from) yield part;
+    for (const part of this.#ranges) if (part.fromKeyHash < to && part.toKeyHash > from) yield part;
   }
 
   /** Throws `RecordDamaged` when a scan of these key hashes has skipped a part that may still be repaired. */
-  requireWhole(from: number, to: number): void {
+  requireIntact(from: number, to: number): void {
     if (this.size === 0) return;
-    for (const part of this.partsIn(from, to)) if (!part.isLost) throw unreadable(part);
+    for (const part of this.listParts(from, to)) if (!part.isLost) throw unreadableError(part);
   }
 
   /** Called when the key was written or removed, which makes the damage irrelevant. */
-  heal(token: number, key: Buffer): void {
-    if (this.#records.get(token)?.key?.equals(key) === true) {
-      this.#records.delete(token);
+  heal(keyHash: number, key: Buffer): void {
+    if (this.#records.get(keyHash)?.key?.equals(key) === true) {
+      this.#records.delete(keyHash);
       this.#changed();
     }
-    const at = this.#ranges.findIndex(({ fromToken, toToken }) => token >= fromToken && token < toToken);
+    const at = this.#ranges.findIndex(
+      ({ fromKeyHash, toKeyHash }) => keyHash >= fromKeyHash && keyHash < toKeyHash,
+    );
     if (at < 0) return;
     const part = this.#ranges[at]!;
     const rest = [
-      { ...part, toToken: token },
-      { ...part, fromToken: token + 1 },
-    ].filter(({ fromToken, toToken }) => fromToken < toToken);
+      { ...part, toKeyHash: keyHash },
+      { ...part, fromKeyHash: keyHash + 1 },
+    ].filter(({ fromKeyHash, toKeyHash }) => fromKeyHash < toKeyHash);
     this.#ranges.splice(at, 1, ...rest);
     this.#changed();
   }
 
   /** Notes that no replica has this part. */
-  lose(part: DamagedPart): void {
+  markLost(part: DamagedPart): void {
     part.isLost = true;
     this.#changed();
   }
@@ -261,12 +273,12 @@ export class Damage {
   /** Called when the content of the whole range is known again. */
   clearRange(from: number, to: number): void {
     if (this.size === 0) return;
-    for (const [token, part] of this.#records)
-      if (part.fromToken >= from && part.toToken <= to) this.#records.delete(token);
+    for (const [keyHash, part] of this.#records)
+      if (part.fromKeyHash >= from && part.toKeyHash <= to) this.#records.delete(keyHash);
     this.#ranges = this.#ranges.flatMap((part) => {
-      if (part.fromToken >= to || part.toToken <= from) return [part];
-      const left = part.fromToken < from ? [{ ...part, toToken: from }] : [];
-      const right = part.toToken > to ? [{ ...part, fromToken: to }] : [];
+      if (part.fromKeyHash >= to || part.toKeyHash <= from) return [part];
+      const left = part.fromKeyHash < from ? [{ ...part, toKeyHash: from }] : [];
+      const right = part.toKeyHash > to ? [{ ...part, fromKeyHash: to }] : [];
       return [...left, ...right];
     });
     this.#changed();
@@ -294,10 +306,13 @@ export class Damage {
     const writer = new ByteWriter(256);
     writer.u8(FORMAT);
     writer.varint(this.size);
-    for (const { fromToken, toToken, key, version, isLost } of this.partsIn(0, Number.POSITIVE_INFINITY)) {
+    for (const { fromKeyHash, toKeyHash, key, version, isLost } of this.listParts(
+      0,
+      Number.POSITIVE_INFINITY,
+    )) {
       writer.u8((key === undefined ? 0 : 1) + (isLost ? 2 : 0));
-      writer.varint(fromToken);
-      writer.varint(toToken);
+      writer.varint(fromKeyHash);
+      writer.varint(toKeyHash);
       writer.bytes(key ?? NO_KEY);
       writer.varint(version);
     }
@@ -312,13 +327,13 @@ export class Damage {
     // Earlier versions counted empty ranges without writing them.
     for (let left = reader.varint(); left > 0 && reader.remainingBytes > 0; left--) {
       const flags = reader.u8();
-      const fromToken = reader.varint();
-      const toToken = reader.varint();
+      const fromKeyHash = reader.varint();
+      const toKeyHash = reader.varint();
       const key = Buffer.from(reader.bytes());
       const version = reader.varint();
       const isLost = (flags & 2) !== 0;
-      if ((flags & 1) === 0) this.#ranges.push({ fromToken, toToken, key: undefined, version, isLost });
-      else this.#records.set(fromToken, { fromToken, toToken, key, version, isLost });
+      if ((flags & 1) === 0) this.#ranges.push({ fromKeyHash, toKeyHash, key: undefined, version, isLost });
+      else this.#records.set(fromKeyHash, { fromKeyHash, toKeyHash, key, version, isLost });
     }
     this.size = this.#records.size + this.#ranges.length;
   }

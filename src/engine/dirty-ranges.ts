@@ -6,8 +6,8 @@
  * changed records. Keys that crowd in one slot share ranges; then their neighbours are written too, which costs time but does no
  * harm. The number of ranges is chosen when the bitmap is created: a growing bucket gets more with the next checkpoint.
  */
-import { TOKEN_END } from '../base/slots.js';
-import type { TokenRange } from './record.js';
+import { KEY_HASH_END } from '../base/slots.js';
+import type { KeyHashRange } from './record.js';
 
 const MIN_RANGES = 2 ** 17;
 /** 8 MiB of bits. */
@@ -25,7 +25,7 @@ export class DirtyRanges {
     let ranges = MIN_RANGES;
     while (ranges < MAX_RANGES && ranges < keys * RANGES_PER_KEY) ranges *= 2;
     this.#words = new Uint32Array(ranges / WORD_BITS);
-    this.#scale = ranges / TOKEN_END;
+    this.#scale = ranges / KEY_HASH_END;
   }
 
   get memoryBytes(): number {
@@ -36,15 +36,15 @@ export class DirtyRanges {
     return this.#words.every((word) => word === 0);
   }
 
-  mark(token: number): void {
-    const range = (token * this.#scale) | 0;
+  mark(keyHash: number): void {
+    const range = (keyHash * this.#scale) | 0;
     this.#words[range >>> 5]! |= 1 << (range & 31);
   }
 
   /** The marked parts in key hash order; adjacent ranges are one part. Marks set during the walk may be missed. */
-  *parts(): Generator<TokenRange> {
+  *parts(): Generator<KeyHashRange> {
     const words = this.#words;
-    const tokensPerRange = 1 / this.#scale;
+    const keyHashesPerRange = 1 / this.#scale;
     let first = -1;
     let end = -1;
     for (let at = 0; at < words.length; at++) {
@@ -57,11 +57,11 @@ export class DirtyRanges {
           end++;
           continue;
         }
-        if (first >= 0) yield { fromToken: first * tokensPerRange, toToken: end * tokensPerRange };
+        if (first >= 0) yield { fromKeyHash: first * keyHashesPerRange, toKeyHash: end * keyHashesPerRange };
         first = range;
         end = range + 1;
       }
     }
-    if (first >= 0) yield { fromToken: first * tokensPerRange, toToken: end * tokensPerRange };
+    if (first >= 0) yield { fromKeyHash: first * keyHashesPerRange, toKeyHash: end * keyHashesPerRange };
   }
 }

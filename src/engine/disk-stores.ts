@@ -16,24 +16,24 @@
  * While a commit is in flight, reads may show a part of it.
  */
 import { asError, QuoinError } from '../base/errors.js';
-import { TOKEN_END } from '../base/slots.js';
-import { mayPass } from '../env/system-errors.js';
-import type { Damage, RecordDamaged } from './damage.js';
+import { KEY_HASH_END } from '../base/slots.js';
+import { isTransientDiskError } from '../env/system-errors.js';
+import type { DamageTracker, RecordDamaged } from './damage.js';
 import { noteName } from './engine-host.js';
 import { isSideEngine } from './engines.js';
 import { DAMAGE_NOTE, RECOUNT_NOTE } from './ledger-engine.js';
 import { readRedoTable } from './legacy/redo-table.js';
-import type { TokenRange } from './record.js';
+import type { KeyHashRange } from './record.js';
 import { decodeRedoNote, encodeRedoNote, REDO, type RedoNote, type StoreRedo } from './redo-codec.js';
 import { REDO_FILES_NOTE, type RedoFiles, type TableRedo } from './redo-files.js';
 import { commitTo } from './salvaged-store.js';
 import type { SideStore, SideWrite } from './side-store.js';
-import type { BatchPace, DiskBatch, DiskStore, DiskTable, EngineKind } from './types.js';
-import { type PortionSize, WritePortions } from './write-portions.js';
-import { restOfPace } from './write-slices.js';
+import type { BatchThrottle, DiskBatch, DiskStore, DiskTable, EngineKind } from './types.js';
+import { type TransactionSize, WriteSplitter } from './write-portions.js';
+import { throttleForRemainder } from './write-slices.js';
 
 /** Size of one transaction of the home store. A smaller batch needs no redo. */
-const PORTION: PortionSize = { writes: 8192, bytes: 16 << 20 };
+const TRANSACTION_SIZE: TransactionSize = { writes: 8192, bytes: 16 << 20 };
 /** Share of a commit's time for writing the redo. */
 const REDO_SHARE = 1 / 4;
 const NO_REDO: RedoNote = { isApplied: true, stores: [] };
@@ -43,23 +43,23 @@ export interface DiskStoresOptions {
   /** Begins to open a store for another engine than the home store's, or throws. */
   readonly openSide: (kind: EngineKind) => SideStore;
   /** Side stores that have files on disk. */
-  readonly present?: readonly EngineKind[];
+  readonly existingSides?: readonly EngineKind[];
   readonly redoFiles: RedoFiles;
-  readonly portion?: PortionSize;
+  readonly transactionSize?: TransactionSize;
 }
 
 export class DiskStores implements DiskStore {
   readonly kind: EngineKind;
   readonly #home: DiskStore;
   readonly #openSide: (kind: EngineKind) => SideStore;
-  readonly #present: readonly EngineKind[];
+  readonly #existingSides: readonly EngineKind[];
   readonly #redoFiles: RedoFiles;
-  readonly #portion: PortionSize;
+  readonly #transactionSize: TransactionSize;
   readonly #sides = new Map<EngineKind, SideStore>();
   /** The side stores of the tables that are not in the home store. */
   readonly #sideOfTable = new Map<string, SideStore>();
   /** Tables of side stores that the next commit removes. */
-  #doomed = new Set<string>();
+  #pendingDrops = new Set<string>();
   /** The part of the last commit for side stores; undefined: there is none. */
   #redo: RedoNote | undefined;
   /** The commit in flight, if it needs redo. */
@@ -67,13 +67,19 @@ export class DiskStores implements DiskStore {
   #failure: Error | undefined;
   #closed = false;
 
-  constructor({ home, openSide, present = [], redoFiles, portion = PORTION }: DiskStoresOptions) {
+  constructor({
+    home,
+    openSide,
+    existingSides = [],
+    redoFiles,
+    transactionSize = TRANSACTION_SIZE,
+  }: DiskStoresOptions) {
     this.kind = home.kind;
     this.#home = home;
     this.#openSide = openSide;
-    this.#present = present;
+    this.#existingSides = existingSides;
     this.#redoFiles = redoFiles;
-    this.#portion = portion;
+    this.#transactionSize = transactionSize;
   }
 
   get failure(): Error | undefined {
@@ -82,9 +88,9 @@ export class DiskStores implements DiskStore {
     return this.#home.failure;
   }
 
-  get refusal(): Error | undefined {
-    for (const side of this.#sides.values()) if (side.refusal !== undefined) return side.refusal;
-    return this.#home.refusal;
+  get blockingError(): Error | undefined {
+    for (const side of this.#sides.values()) if (side.blockingError !== undefined) return side.blockingError;
+    return this.#home.blockingError;
   }
 
   stopWaiting(): void {
@@ -109,15 +115,15 @@ export class DiskStores implements DiskStore {
 
   /** Rejects side stores that the home store does not know: they were written together with a different home store. */
   async #requireKnown(): Promise<void> {
-    for (const kind of this.#present) {
+    for (const kind of this.#existingSides) {
       if (this.#redo?.stores.some((one) => one.kind === kind) === true) continue;
       const side = this.#side(kind);
       await side.opened;
-      if (side.applied !== 0) throw this.#notOfOneTime(side, 0);
+      if (side.applied !== 0) throw this.#checkpointMismatchError(side, 0);
     }
   }
 
-  #notOfOneTime({ kind, applied }: SideStore, number: number): QuoinError {
+  #checkpointMismatchError({ kind, applied }: SideStore, number: number): QuoinError {
     return new QuoinError(
       'CHECKPOINT_DAMAGED',
       `the ${kind} store has checkpoint ${applied}, and the ${this.kind} store beside it ${number}: they are from different points in time`,
@@ -130,10 +136,10 @@ export class DiskStores implements DiskStore {
    */
   async #clearDamaged(redone: ReadonlyMap<string, TableRedo>): Promise<Map<string, Buffer | undefined>> {
     const notes = new Map<string, Buffer | undefined>();
-    const cleared = new Map<string, readonly TokenRange[]>();
+    const cleared = new Map<string, readonly KeyHashRange[]>();
     for (const [table, { damage }] of redone) {
       if (damage.size === 0) continue;
-      cleared.set(table, rangesOf(damage));
+      cleared.set(table, listDamagedRanges(damage));
       const known = this.#home.note(noteName(table, DAMAGE_NOTE));
       if (known !== undefined) damage.restore(known);
       notes.set(noteName(table, DAMAGE_NOTE), damage.encode());
@@ -192,7 +198,7 @@ export class DiskStores implements DiskStore {
   }
 
   dropTable(name: string): void {
-    if (this.#sideOfTable.has(name)) this.#doomed.add(name);
+    if (this.#sideOfTable.has(name)) this.#pendingDrops.add(name);
     else this.#home.dropTable(name);
   }
 
@@ -201,13 +207,13 @@ export class DiskStores implements DiskStore {
   }
 
   commit(batch: DiskBatch, onDurable: (error: Error | undefined) => void): void {
-    const dropped = this.#doomed;
-    this.#doomed = new Set();
-    const concernsSides =
+    const dropped = this.#pendingDrops;
+    this.#pendingDrops = new Set();
+    const affectsSides =
       dropped.size > 0 ||
       [...batch.tables.keys(), ...(batch.cleared?.keys() ?? [])].some((name) => this.#sideOfTable.has(name));
-    const isLarge = batch.tables.size > 0 && (batch.pace?.writeCount ?? 0) > this.#portion.writes;
-    if (concernsSides || isLarge || this.#failure !== undefined)
+    const isLarge = batch.tables.size > 0 && (batch.throttle?.writeCount ?? 0) > this.#transactionSize.writes;
+    if (affectsSides || isLarge || this.#failure !== undefined)
       this.#committing = this.#commitWithRedo(batch, dropped).then(() => onDurable(undefined), onDurable);
     else this.#home.commit(batch, onDurable);
   }
@@ -216,15 +222,18 @@ export class DiskStores implements DiskStore {
     if (this.#failure !== undefined) throw this.#failure;
     let isDecided = false;
     try {
-      const files = await this.#redoFiles.write(batch.tables, this.#partOf(batch.pace, 0, REDO_SHARE));
+      const files = await this.#redoFiles.write(
+        batch.tables,
+        this.#throttleForPhase(batch.throttle, 0, REDO_SHARE),
+      );
       await this.#decide(batch, dropped, files.note);
       isDecided = true;
-      await this.#apply(batch.tables, this.#partOf(batch.pace, REDO_SHARE, 1));
+      await this.#apply(batch.tables, this.#throttleForPhase(batch.throttle, REDO_SHARE, 1));
       await this.#noteApplied();
       files.remove();
     } catch (error) {
       // A commit rejected for lack of space has changed nothing, and can be retried.
-      if (!isDecided && mayPass(error)) for (const name of dropped) this.#doomed.add(name);
+      if (!isDecided && isTransientDiskError(error)) for (const name of dropped) this.#pendingDrops.add(name);
       else this.#failure = asError(error);
       throw error;
     }
@@ -232,7 +241,7 @@ export class DiskStores implements DiskStore {
 
   /** Commits the notes to the home store. This is the commit point: from here on the checkpoint survives a crash. */
   async #decide(batch: DiskBatch, dropped: ReadonlySet<string>, filesNote: Buffer): Promise<void> {
-    const redo = { isApplied: false, stores: this.#redoOf(batch, dropped) };
+    const redo = { isApplied: false, stores: this.#buildRedo(batch, dropped) };
     const notes = new Map(batch.notes).set(REDO_FILES_NOTE, filesNote);
     if (redo.stores.length > 0) notes.set(REDO, encodeRedoNote(redo));
     const cleared = [...(batch.cleared ?? [])].filter(([table]) => !this.#sideOfTable.has(table));
@@ -240,36 +249,36 @@ export class DiskStores implements DiskStore {
     this.#redo = redo;
   }
 
-  #redoOf(batch: DiskBatch, dropped: ReadonlySet<string>): StoreRedo[] {
+  #buildRedo(batch: DiskBatch, dropped: ReadonlySet<string>): StoreRedo[] {
     return [...this.#sides.values()].map((side): StoreRedo => {
-      const isOfSide = (table: string): boolean => this.#sideOfTable.get(table) === side;
+      const belongsToSide = (table: string): boolean => this.#sideOfTable.get(table) === side;
       const own = {
-        dropped: [...dropped].filter(isOfSide),
-        cleared: new Map([...(batch.cleared ?? [])].filter(([table]) => isOfSide(table))),
-        tables: [...batch.tables.keys()].filter(isOfSide),
+        dropped: [...dropped].filter(belongsToSide),
+        cleared: new Map([...(batch.cleared ?? [])].filter(([table]) => belongsToSide(table))),
+        tables: [...batch.tables.keys()].filter(belongsToSide),
       };
-      const isConcerned = own.dropped.length + own.cleared.size + own.tables.length > 0;
+      const isAffected = own.dropped.length + own.cleared.size + own.tables.length > 0;
       const last = this.#redo?.stores.find(({ kind }) => kind === side.kind)?.number ?? 0;
-      return { kind: side.kind, number: isConcerned ? last + 1 : last, ...own };
+      return { kind: side.kind, number: isAffected ? last + 1 : last, ...own };
     });
   }
 
   /** Applies the committed checkpoint to every store. */
-  async #apply(tables: DiskBatch['tables'], pace?: BatchPace): Promise<void> {
+  async #apply(tables: DiskBatch['tables'], throttle?: BatchThrottle): Promise<void> {
     const { isApplied, stores } = this.#redo ?? NO_REDO;
     const ofSides = new Set(stores.flatMap((store) => store.tables ?? []));
     const own = new Map([...tables].filter(([table]) => !ofSides.has(table)));
-    const portions = new WritePortions(own, this.#portion);
+    const batches = new WriteSplitter(own, this.#transactionSize);
     for (const table of own.keys()) this.#home.openTable(table);
-    const rest = (): { readonly pace?: BatchPace } =>
-      pace ? { pace: restOfPace(pace, portions.written) } : {};
-    while (portions.isMore)
-      await commitTo(this.#home, { tables: portions.next(), notes: new Map(), ...rest() });
+    const rest = (): { readonly throttle?: BatchThrottle } =>
+      throttle ? { throttle: throttleForRemainder(throttle, batches.written) } : {};
+    while (batches.hasMore)
+      await commitTo(this.#home, { tables: batches.next(), notes: new Map(), ...rest() });
     for (const { kind, number, dropped, cleared, tables: names } of stores) {
       const side = this.#side(kind);
       await side.opened;
       if (side.applied === number) continue;
-      if (isApplied || side.applied !== number - 1) throw this.#notOfOneTime(side, number);
+      if (isApplied || side.applied !== number - 1) throw this.#checkpointMismatchError(side, number);
       const read = (): Iterator<SideWrite> =>
         names === undefined ? readRedoTable(this.#home, kind, refuseDamaged) : sideWrites(names, tables);
       await side.apply({ number, dropped, cleared, writes: { [Symbol.iterator]: read }, ...rest() });
@@ -293,11 +302,15 @@ export class DiskStores implements DiskStore {
    * Returns the rate limit for the phase between the fractions `from` and `to` of a commit's time. Closing the stores lifts the
    * limit, because it waits for the whole commit.
    */
-  #partOf(pace: BatchPace | undefined, from: number, to: number): BatchPace | undefined {
-    if (pace === undefined) return undefined;
+  #throttleForPhase(
+    throttle: BatchThrottle | undefined,
+    from: number,
+    to: number,
+  ): BatchThrottle | undefined {
+    if (throttle === undefined) return undefined;
     const dueShare = (doneShare = 0): number =>
-      this.#closed ? 1 : (pace.dueShare(from + doneShare * (to - from)) - from) / (to - from);
-    return { writeCount: pace.writeCount, dueShare };
+      this.#closed ? 1 : (throttle.dueShare(from + doneShare * (to - from)) - from) / (to - from);
+    return { writeCount: throttle.writeCount, dueShare };
   }
 
   async close(): Promise<void> {
@@ -313,8 +326,8 @@ function* sideWrites(names: readonly string[], tables: DiskBatch['tables']): Gen
   for (const table of names) for (const write of tables.get(table) ?? []) yield { table, ...write };
 }
 
-function rangesOf(damage: Damage): TokenRange[] {
-  return [...damage.partsIn(0, TOKEN_END)].filter(({ key }) => key === undefined);
+function listDamagedRanges(damage: DamageTracker): KeyHashRange[] {
+  return [...damage.listParts(0, KEY_HASH_END)].filter(({ key }) => key === undefined);
 }
 
 /** A side store cannot continue without its whole redo. */

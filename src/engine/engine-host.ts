@@ -11,7 +11,7 @@
  * Invariant: after a failed checkpoint there is no other; the frozen ledgers stay, so that reads stay right.
  */
 import { asError, invariant, QuoinError } from '../base/errors.js';
-import { elementsIdOf, isOfElements, ownerIdOf, placesOf } from '../base/key-places.js';
+import { getKeyMapping, isElementsBucket, toElementsBucketId, toOwnerBucketId } from '../base/key-places.js';
 import { SLOT_COUNT } from '../base/slots.js';
 import type { Clock } from '../env/env.js';
 import { ENGINES, isEngine } from './engines.js';
@@ -22,8 +22,8 @@ import type { LedgeredEngine } from './ledger.js';
 import { DAMAGE_NOTE, LedgerEngine, type LedgerEngineOptions, ledgerEngineNotes } from './ledger-engine.js';
 import { MemoryEngine } from './memory/memory-engine.js';
 import { type LoadingPause, PersistentMemoryEngine } from './persistent-memory-engine.js';
-import type { TokenRange } from './record.js';
-import { bucketOfTable, orderTableOf, tableOfBucket } from './table-names.js';
+import type { KeyHashRange } from './record.js';
+import { formatOrderTableName, formatTableName, parseBucketId } from './table-names.js';
 import type {
   DiskStore,
   DiskTable,
@@ -31,7 +31,7 @@ import type {
   Engine,
   EngineKind,
   StoredCounts,
-  WritePace,
+  WriteThrottle,
 } from './types.js';
 
 /** The properties of a bucket that the host needs. */
@@ -44,7 +44,7 @@ export interface HostedBucket {
   /** Records merge by version, and writes since the last checkpoint are merged again after a crash. */
   readonly mergesRecords?: boolean;
   /** Key hashes are not derived from the keys, so a damaged key hash cannot be detected. */
-  readonly hasFreeTokens?: boolean;
+  readonly hasArbitraryKeyHashes?: boolean;
 }
 
 export interface CheckpointOptions {
@@ -54,11 +54,11 @@ export interface CheckpointOptions {
    */
   readonly includesMerged?: boolean;
   /** See `DiskBatch`. */
-  readonly pace?: WritePace;
+  readonly throttle?: WriteThrottle;
 }
 
 /** A table that can be scanned in full. */
-export interface StoredTable {
+export interface HostedTable {
   readonly engine: Engine;
   /** The table on disk, if the engine serves reads from memory. */
   readonly disk: DiskTable | undefined;
@@ -104,12 +104,12 @@ export class EngineHost {
   /** Loads the records of a memory bucket before it is opened, over many event loop iterations. */
   async load(bucket: HostedBucket, pause: LoadingPause): Promise<void> {
     const { mergesRecords = false } = bucket;
-    const name = tableOfBucket(bucket);
+    const name = formatTableName(bucket);
     const disk = this.#store().openTable(name, 'memory');
-    const places = placesOf(bucket);
-    const engine = await PersistentMemoryEngine.load(disk, { mergesRecords, places }, pause);
+    const keyMapping = getKeyMapping(bucket);
+    const engine = await PersistentMemoryEngine.load(disk, { mergesRecords, keyMapping }, pause);
     this.#loaded.set(name, engine);
-    if (!isOfElements(bucket.id)) return;
+    if (!isElementsBucket(bucket.id)) return;
     const order = new ElementOrder(engine, this.#openOrder(bucket), this.#orderPages);
     engine.keyOrder = order;
     while (order.advance()) await pause(1);
@@ -128,14 +128,14 @@ export class EngineHost {
 
   /** Opens a bucket's engine; returns the same one when it is already open. */
   open(bucket: HostedBucket): Engine {
-    const name = tableOfBucket(bucket);
-    const present = this.#engines.get(name);
-    if (present !== undefined) return present;
-    const isDropped = this.#takeBack(name);
+    const name = formatTableName(bucket);
+    const existing = this.#engines.get(name);
+    if (existing !== undefined) return existing;
+    const isDropped = this.#cancelDrop(name);
     const engine = this.#make(bucket, name, isDropped);
     this.#restoreDamage(name, engine);
     this.#add(name, engine, isDropped);
-    if (isOfElements(bucket.id))
+    if (isElementsBucket(bucket.id))
       engine.keyOrder ??= new ElementOrder(engine, this.#openOrder(bucket), this.#orderPages);
     else if (bucket.slot !== undefined)
       engine.keyOrder = new KeyOrder(engine, this.#openOrder(bucket), this.#orderPages);
@@ -144,13 +144,13 @@ export class EngineHost {
 
   /** Returns whether the bucket has a table on this node, and so may have records here. */
   has(bucket: HostedBucket): boolean {
-    const name = tableOfBucket(bucket);
+    const name = formatTableName(bucket);
     if (this.#engines.has(name) || this.#loaded.has(name)) return true;
     return !this.#dropped.has(name) && !this.#dropping.has(name) && this.#store().tables().includes(name);
   }
 
   /** Cancels a pending drop of the table. Returns whether the table was dropped and may still be on disk. */
-  #takeBack(name: string): boolean {
+  #cancelDrop(name: string): boolean {
     return this.#dropped.delete(name) || this.#dropping.has(name);
   }
 
@@ -165,7 +165,7 @@ export class EngineHost {
 
   /** Opens the engine for a bucket's key order. The order is stored like the records: on disk, or only in memory. */
   #openOrder({ id, engine }: HostedBucket): Engine {
-    return engine === 'memory' ? new MemoryEngine() : this.openInternal(orderTableOf(id));
+    return engine === 'memory' ? new MemoryEngine() : this.openInternal(formatOrderTableName(id));
   }
 
   /**
@@ -175,9 +175,9 @@ export class EngineHost {
    */
   openInternal(name: string, options: LedgerEngineOptions = { isExpendable: true }): Engine {
     invariant(/^[a-z-]+(-\d+)?$/.test(name), 'a table of the node itself has an invalid name');
-    const present = this.#engines.get(name);
-    if (present !== undefined) return present;
-    const isDropped = this.#takeBack(name);
+    const existing = this.#engines.get(name);
+    if (existing !== undefined) return existing;
+    const isDropped = this.#cancelDrop(name);
     const engine = this.#makeLedgerEngine(this.#store().kind, name, options);
     if (options.isExpendable !== true) this.#restoreDamage(name, engine);
     this.#add(name, engine, isDropped);
@@ -192,7 +192,7 @@ export class EngineHost {
 
   /** Opens the staging table for a slot that arrives in chunks through the log with this number. */
   openStage(logNumber: number): Engine {
-    return this.openInternal(`arriving-${logNumber}`, { hasFreeTokens: true });
+    return this.openInternal(`arriving-${logNumber}`, { hasArbitraryKeyHashes: true });
   }
 
   #makeLedgerEngine(kind: EngineKind, name: string, options: LedgerEngineOptions): LedgerEngine {
@@ -202,24 +202,30 @@ export class EngineHost {
   }
 
   #make(bucket: HostedBucket, name: string, isDropped: boolean): LedgerEngine | PersistentMemoryEngine {
-    const { engine, mergesRecords = false, hasFreeTokens = false } = bucket;
+    const { engine, mergesRecords = false, hasArbitraryKeyHashes = false } = bucket;
     if (!isEngine(engine))
       throw new QuoinError(
         'NOT_SUPPORTED',
         `bucket ${JSON.stringify(bucket.name)} asks for the engine ${JSON.stringify(engine)}; there are ${ENGINES.join(', ')}`,
       );
-    const places = placesOf(bucket);
-    if (engine !== 'memory') return this.#makeLedgerEngine(engine, name, { hasFreeTokens, places });
+    const keyMapping = getKeyMapping(bucket);
+    if (engine !== 'memory')
+      return this.#makeLedgerEngine(engine, name, { hasArbitraryKeyHashes, keyMapping });
     const disk = this.#store().openTable(name, engine);
     this.#disksBelowMemory.set(name, disk);
     const loaded = this.#loaded.get(name);
     this.#loaded.delete(name);
-    if (loaded?.isMerged === mergesRecords && !isDropped && !hasFreeTokens) return loaded;
-    return new PersistentMemoryEngine(disk, { mergesRecords, load: !isDropped, hasFreeTokens, places });
+    if (loaded?.isMerged === mergesRecords && !isDropped && !hasArbitraryKeyHashes) return loaded;
+    return new PersistentMemoryEngine(disk, {
+      mergesRecords,
+      load: !isDropped,
+      hasArbitraryKeyHashes,
+      keyMapping,
+    });
   }
 
   /** All tables by name (`table-names.ts`). */
-  storedTables(): Map<string, StoredTable> {
+  storedTables(): Map<string, HostedTable> {
     return new Map(
       [...this.#engines].map(([name, engine]) => [name, { engine, disk: this.#disksBelowMemory.get(name) }]),
     );
@@ -235,11 +241,11 @@ export class EngineHost {
 
   /** Drops the engines of a bucket and of its collections' elements. The next checkpoint removes their tables. */
   drop({ id }: { readonly id: number }): void {
-    const orders = [id, elementsIdOf(id)].map(orderTableOf);
+    const orders = [id, toElementsBucketId(id)].map(formatOrderTableName);
     for (const name of [...this.#engines.keys(), ...this.#store().tables()]) {
-      const bucketId = bucketOfTable(name);
-      const isOfBucket = bucketId !== undefined && ownerIdOf(bucketId) === id;
-      if (!isOfBucket && !orders.includes(name)) continue;
+      const bucketId = parseBucketId(name);
+      const belongsToBucket = bucketId !== undefined && toOwnerBucketId(bucketId) === id;
+      if (!belongsToBucket && !orders.includes(name)) continue;
       this.#engines.delete(name);
       this.#disksBelowMemory.delete(name);
       this.#dropped.add(name);
@@ -250,8 +256,8 @@ export class EngineHost {
   storedBuckets(): number[] {
     return this.#store()
       .tables()
-      .flatMap((name) => bucketOfTable(name) ?? [])
-      .filter((id) => !isOfElements(id));
+      .flatMap((name) => parseBucketId(name) ?? [])
+      .filter((id) => !isElementsBucket(id));
   }
 
   /** Memory taken by writes that are not written back yet, of both generations and all buckets. */
@@ -269,8 +275,8 @@ export class EngineHost {
   }
 
   /** Advances the recount of the statistics of damaged slots by a few records. Must be called regularly. */
-  countOn(): void {
-    for (const engine of this.#engines.values()) engine.countOn?.();
+  advanceRecount(): void {
+    for (const engine of this.#engines.values()) engine.advanceRecount?.();
   }
 
   /** The error of a failed checkpoint, or one that the store has found by itself. */
@@ -279,8 +285,8 @@ export class EngineHost {
   }
 
   /** The out-of-space error that is blocking the checkpoint in flight, if any. */
-  get refusal(): Error | undefined {
-    return this.#opened?.refusal;
+  get blockingError(): Error | undefined {
+    return this.#opened?.blockingError;
   }
 
   get checkpointing(): boolean {
@@ -309,7 +315,7 @@ export class EngineHost {
     }
     const store = this.#store();
     const tables = new Map<string, Iterable<DiskWrite>>();
-    const cleared = new Map<string, readonly TokenRange[]>();
+    const cleared = new Map<string, readonly KeyHashRange[]>();
     const allNotes = new Map<string, Buffer | undefined>();
     for (const [name, bytes] of notes) {
       invariant(!name.startsWith(ENGINE_NOTES), `notes named ${ENGINE_NOTES}... are the engines' own`);
@@ -335,10 +341,10 @@ export class EngineHost {
       if (writeBack.cleared.length > 0) cleared.set(name, writeBack.cleared);
       for (const [note, bytes] of writeBack.notes) allNotes.set(noteName(name, note), bytes);
     }
-    const { pace } = options;
-    const dueShare = (doneShare?: number): number => pace?.dueShare(doneShare) ?? 1;
-    const batchPace = pace === undefined ? {} : { pace: { writeCount, dueShare } };
-    const batch = { tables, cleared, counts, notes: allNotes, ...batchPace };
+    const { throttle } = options;
+    const dueShare = (doneShare?: number): number => throttle?.dueShare(doneShare) ?? 1;
+    const batchThrottle = throttle === undefined ? {} : { throttle: { writeCount, dueShare } };
+    const batch = { tables, cleared, counts, notes: allNotes, ...batchThrottle };
     store.commit(batch, (error) => {
       this.#checkpointing = false;
       this.#dropping = new Set();
@@ -393,9 +399,9 @@ export class EngineHost {
   bucketBytes(): ReadonlyMap<number, number> {
     const sizes = new Map<number, number>();
     for (const [name, engine] of this.#engines) {
-      const tableId = bucketOfTable(name);
+      const tableId = parseBucketId(name);
       if (tableId === undefined) continue;
-      const bucketId = ownerIdOf(tableId);
+      const bucketId = toOwnerBucketId(tableId);
       sizes.set(bucketId, (sizes.get(bucketId) ?? 0) + engine.dataBytes());
     }
     return sizes;
@@ -405,8 +411,8 @@ export class EngineHost {
   slotBytes(isCounted: (bucketId: number) => boolean): Float64Array {
     const sizes = new Float64Array(SLOT_COUNT);
     for (const [name, engine] of this.#engines) {
-      const bucketId = bucketOfTable(name);
-      if (bucketId !== undefined && isCounted(ownerIdOf(bucketId))) engine.addSlotBytes(sizes);
+      const bucketId = parseBucketId(name);
+      if (bucketId !== undefined && isCounted(toOwnerBucketId(bucketId))) engine.addSlotBytes(sizes);
     }
     return sizes;
   }

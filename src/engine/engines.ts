@@ -22,10 +22,10 @@ export const SIDE_ENGINES = ENGINES.filter(isSideEngine);
 /** The engine names for use in messages: `memory, lmdb or rocksdb`. */
 export const ENGINE_CHOICE = `${ENGINES.slice(0, -1).join(', ')} or ${ENGINES.at(-1)}`;
 
-export function isEngine(word: string): word is BucketEngine {
-  return (ENGINES as readonly string[]).includes(word);
+export function isEngine(name: string): name is BucketEngine {
+  return (ENGINES as readonly string[]).includes(name);
 }
 
-export function isSideEngine(word: string): word is SideEngine {
-  return isEngine(word) && word !== 'memory' && word !== DEFAULT_ENGINE;
+export function isSideEngine(name: string): name is SideEngine {
+  return isEngine(name) && name !== 'memory' && name !== DEFAULT_ENGINE;
 }

@@ -12,17 +12,17 @@
  */
 import { DecodeError } from '../base/bytes.js';
 import { QuoinError } from '../base/errors.js';
-import { type KeyPlaces, SPREAD } from '../base/key-places.js';
+import { type KeyMapping, SPREAD } from '../base/key-places.js';
 import { compareBytes, sliceBytes } from '../base/short-bytes.js';
-import { firstTokenOfSlot, SLOT_COUNT, slotOfToken, TOKEN_END } from '../base/slots.js';
+import { KEY_HASH_END, keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../base/slots.js';
 import { recordChecksum, recordDigest } from './checksum.js';
-import { Damage, RecordDamaged, unlessDamaged } from './damage.js';
+import { DamageTracker, RecordDamaged, unlessDamaged } from './damage.js';
 import type { KeyOrder } from './key-order/key-order.js';
 import { Ledger, type LedgeredEngine, type LedgerGeneration, type WriteBack } from './ledger.js';
 import { mergeOrder } from './merge-order.js';
 import { MergedCursor } from './merged-cursor.js';
 import type { EngineRecord } from './record.js';
-import { isKeyWhole } from './record-codec.js';
+import { isKeyIntact } from './record-codec.js';
 import { type CountedRecords, type CountVisitor, SlotRecount } from './slot-recount.js';
 import { SlotStatistics, STATISTICS_PAGES } from './slot-statistics.js';
 import type {
@@ -44,7 +44,7 @@ const MAX_SUMMARIZED_BYTES = 256;
 
 /** The last large value that came from disk. */
 interface LastRead {
-  readonly token: number;
+  readonly keyHash: number;
   readonly key: Buffer;
   readonly value: WeakRef<Buffer>;
   readonly version: number;
@@ -53,7 +53,7 @@ interface LastRead {
 
 /** The result of looking up a key on disk. */
 interface Lookup {
-  readonly token: number;
+  readonly keyHash: number;
   readonly key: Buffer;
   readonly summary: RecordSummary | undefined;
 }
@@ -62,19 +62,19 @@ export interface LedgerEngineOptions {
   /** A damaged record counts as absent, and is not repaired. */
   readonly isExpendable?: boolean;
   /** Key hashes are not derived from the keys. */
-  readonly hasFreeTokens?: boolean;
+  readonly hasArbitraryKeyHashes?: boolean;
   /** How keys map to slots. Default: they are spread over all slots. */
-  readonly places?: KeyPlaces;
+  readonly keyMapping?: KeyMapping;
 }
 
 export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
   readonly kind: EngineKind;
-  readonly damage = new Damage();
+  readonly damage = new DamageTracker();
   readonly #disk: DiskTable;
   readonly #isExpendable: boolean;
   /** Key hashes are not derived from the keys. */
-  readonly #hasFreeTokens: boolean;
-  readonly #places: KeyPlaces;
+  readonly #hasArbitraryKeyHashes: boolean;
+  readonly #keyMapping: KeyMapping;
   readonly #ledger = new Ledger({ keepsWritten: true });
   readonly #statistics = new SlotStatistics();
   readonly #recount = new SlotRecount(this.#statistics, this);
@@ -85,11 +85,11 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
   /** Caches the last lookup: a command looks a key up before writing it, and the write would otherwise read the disk again. */
   #lastLookup: Lookup | undefined;
   // Digest and bytes of the existing record of the key being written, as `put` or `findPresent` found it.
-  #presentDigest = 0;
-  #presentBytes = 0;
-  #presentVersion = 0;
-  #presentExpiresAtMs = 0;
-  #presentChecksum = 0;
+  #existingDigest = 0;
+  #existingBytes = 0;
+  #existingVersion = 0;
+  #existingExpiresAtMs = 0;
+  #existingChecksum = 0;
   /** Set once, before any write, by the host of a bucket whose keys are kept in order. */
   keyOrder: KeyOrder | undefined;
   // The record that the last merge found.
@@ -101,13 +101,17 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
     kind: EngineKind,
     disk: DiskTable,
     note: (name: string) => Buffer | undefined,
-    { isExpendable = false, hasFreeTokens = isExpendable, places = SPREAD }: LedgerEngineOptions = {},
+    {
+      isExpendable = false,
+      hasArbitraryKeyHashes = isExpendable,
+      keyMapping = SPREAD,
+    }: LedgerEngineOptions = {},
   ) {
     this.kind = kind;
     this.#disk = disk;
     this.#isExpendable = isExpendable;
-    this.#hasFreeTokens = hasFreeTokens;
-    this.#places = places;
+    this.#hasArbitraryKeyHashes = hasArbitraryKeyHashes;
+    this.#keyMapping = keyMapping;
     if (note(RECOUNT_NOTE) !== undefined || !this.#loadStatistics(note)) this.#countAll();
   }
 
@@ -130,9 +134,9 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
     this.#statistics.clear();
     this.#disk.scanSummaries(
       0,
-      TOKEN_END,
-      (token, _key, { digest, dataBytes }) => {
-        this.#statistics.add(slotOfToken(token), 1, digest, dataBytes);
+      KEY_HASH_END,
+      (keyHash, _key, { digest, dataBytes }) => {
+        this.#statistics.add(keyHashToSlot(keyHash), 1, digest, dataBytes);
         return true;
       },
       this.#noteDamaged,
@@ -141,47 +145,48 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
     this.#isRecounted = true;
   }
 
-  prefetch(tokens: Float64Array, from: number, to: number): void {
+  prefetch(keyHashes: Float64Array, from: number, to: number): void {
     const { active, below } = this.#ledger;
-    active.table.prefetch(tokens, from, to);
+    active.table.prefetch(keyHashes, from, to);
     // After a checkpoint most keys are found in the generation below, until the new one has grown.
-    if (below !== undefined && below.table.count > active.table.count) below.table.prefetch(tokens, from, to);
+    if (below !== undefined && below.table.count > active.table.count)
+      below.table.prefetch(keyHashes, from, to);
   }
 
-  get(token: number, key: Buffer): EngineRecord | undefined {
-    if (this.damage.size > 0) this.damage.check(token, key);
-    const slot = slotOfToken(token);
+  get(keyHash: number, key: Buffer): EngineRecord | undefined {
+    if (this.damage.size > 0) this.damage.check(keyHash, key);
+    const slot = keyHashToSlot(keyHash);
     const { active, below } = this.#ledger;
-    const inActive = active.table.find(token, key);
-    if (inActive !== 0) return recordOf(active, inActive);
+    const inActive = active.table.find(keyHash, key);
+    if (inActive !== 0) return readLedgerRecord(active, inActive);
     if (active.hidesSlot(slot)) return undefined;
     if (below !== undefined) {
-      const found = below.table.find(token, key);
-      if (found !== 0) return recordOf(below, found);
+      const found = below.table.find(keyHash, key);
+      if (found !== 0) return readLedgerRecord(below, found);
       if (below.hidesSlot(slot)) return undefined;
     }
-    return this.#getFromDisk(token, key);
+    return this.#getFromDisk(keyHash, key);
   }
 
-  #getFromDisk(token: number, key: Buffer): EngineRecord | undefined {
+  #getFromDisk(keyHash: number, key: Buffer): EngineRecord | undefined {
     const last = this.#lastRead;
-    if (last?.token === token && last.key.equals(key)) {
+    if (last?.keyHash === keyHash && last.key.equals(key)) {
       const value = last.value.deref();
       if (value !== undefined) return { value, version: last.version, expiresAtMs: last.expiresAtMs };
     }
-    const record = this.#readRecord(token, key);
+    const record = this.#readRecord(keyHash, key);
     if (record === undefined || record.value.length < SHARED_VALUE_BYTES) return record;
     const { value, version, expiresAtMs } = record;
-    this.#lastRead = { token, key: Buffer.from(key), value: new WeakRef(value), version, expiresAtMs };
+    this.#lastRead = { keyHash, key: Buffer.from(key), value: new WeakRef(value), version, expiresAtMs };
     return record;
   }
 
-  #readRecord(token: number, key: Buffer): EngineRecord | undefined {
+  #readRecord(keyHash: number, key: Buffer): EngineRecord | undefined {
     try {
-      const record = this.#disk.get(token, key);
-      if (record === undefined && this.#mayBeHidden(token, key)) this.#disk.checkAbsence?.(token, key);
+      const record = this.#disk.get(keyHash, key);
+      if (record === undefined && this.#mayBeHidden(keyHash, key)) this.#disk.checkAbsence?.(keyHash, key);
       if (record === undefined || key.length + record.value.length <= MAX_SUMMARIZED_BYTES)
-        this.#lastLookup = { token, key: sliceBytes(key), summary: record && summarize(key, record) };
+        this.#lastLookup = { keyHash, key: sliceBytes(key), summary: record && summarize(key, record) };
       return record;
     } catch (error) {
       if (!(error instanceof RecordDamaged)) throw error;
@@ -192,58 +197,58 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
   }
 
   /** Returns whether damage may hide this key, which the disk has not found. */
-  #mayBeHidden(token: number, key: Buffer): boolean {
-    if (this.#hasFreeTokens || this.#disk.checkAbsence === undefined) return false;
+  #mayBeHidden(keyHash: number, key: Buffer): boolean {
+    if (this.#hasArbitraryKeyHashes || this.#disk.checkAbsence === undefined) return false;
     // The key order is an independent check: it is stored in another table, with its own checksums.
-    return this.#statistics.keysInSlot(slotOfToken(token)) > 0 && this.keyOrder?.excludes(key) !== true;
+    return this.#statistics.keysInSlot(keyHashToSlot(keyHash)) > 0 && this.keyOrder?.excludes(key) !== true;
   }
 
   /**
    * Returns the summary of a record on disk, or undefined if it is absent or its header is damaged, since nothing is known about
    * it then.
    */
-  #readSummary(token: number, key: Buffer): RecordSummary | undefined {
+  #readSummary(keyHash: number, key: Buffer): RecordSummary | undefined {
     const last = this.#lastLookup;
-    if (last?.token === token && compareBytes(key, last.key) === 0) return last.summary;
+    if (last?.keyHash === keyHash && compareBytes(key, last.key) === 0) return last.summary;
     try {
-      const summary = this.#disk.summary(token, key);
-      this.#lastLookup = { token, key: sliceBytes(key), summary };
+      const summary = this.#disk.summary(keyHash, key);
+      this.#lastLookup = { keyHash, key: sliceBytes(key), summary };
       return summary;
     } catch (error) {
       if (!(error instanceof RecordDamaged)) throw error;
       this.#noteDamaged(error);
-      this.#recount.exclude(token);
+      this.#recount.exclude(keyHash);
       return undefined;
     }
   }
 
   readonly #noteDamaged = (damaged: RecordDamaged): void => {
-    const { token, key, version } = damaged;
+    const { keyHash, key, version } = damaged;
     this.#lastLookup = undefined;
     if (!this.#isExpendable) {
-      if (!this.#hasFreeTokens && !isKeyWhole(damaged, this.#places))
+      if (!this.#hasArbitraryKeyHashes && !isKeyIntact(damaged, this.#keyMapping))
         throw new QuoinError('CHECKPOINT_DAMAGED', `a key is damaged on the disk: ${damaged.message}`);
       // A record that is already known to have a damaged value may later get a damaged header too.
-      if (!this.damage.add(token, key, version) && version !== 0) return;
+      if (!this.damage.add(keyHash, key, version) && version !== 0) return;
     }
-    if (version === 0) this.#recount.exclude(token);
+    if (version === 0) this.#recount.exclude(keyHash);
   };
 
   /** Records damage found by a scan, unless the key has been rewritten or cleared since. */
   readonly #noteScanned = (damaged: RecordDamaged): void => {
-    const { token, key } = damaged;
+    const { keyHash, key } = damaged;
     const { active, frozen } = this.#ledger;
-    if (active.table.find(token, key) !== 0 || (frozen?.table.find(token, key) ?? 0) !== 0) return;
-    if (!this.#hidesDisk(slotOfToken(token))) this.#noteDamaged(damaged);
+    if (active.table.find(keyHash, key) !== 0 || (frozen?.table.find(keyHash, key) ?? 0) !== 0) return;
+    if (!this.#hidesDisk(keyHashToSlot(keyHash))) this.#noteDamaged(damaged);
   };
 
-  visitCounted(fromToken: number, toToken: number, visitor: CountVisitor): void {
+  visitCounted(fromKeyHash: number, toKeyHash: number, visitor: CountVisitor): void {
     this.#walk<RecordSummary>(
-      fromToken,
-      toToken,
+      fromKeyHash,
+      toKeyHash,
       (from, to, visit) => this.#disk.scanSummaries(from, to, visit, this.#noteScanned),
-      (ledger) => ledger.isTombstone() || visitor(ledger.token, ledger.digest(), ledger.dataBytes()),
-      (token, _key, { digest, dataBytes }) => visitor(token, digest, dataBytes),
+      (ledger) => ledger.isTombstone() || visitor(ledger.keyHash, ledger.digest(), ledger.dataBytes()),
+      (keyHash, _key, { digest, dataBytes }) => visitor(keyHash, digest, dataBytes),
     );
   }
 
@@ -251,7 +256,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
     return this.#recount.has(slot);
   }
 
-  countOn(): void {
+  advanceRecount(): void {
     if (!this.#recount.isEmpty) this.#recount.advance();
   }
 
@@ -259,165 +264,171 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
    * Looks up the key in the ledger and on disk, and returns whether it exists. Stores what merges and statistics need in the
    * `#existing…` fields.
    */
-  #findPresent(token: number, key: Buffer): boolean {
+  #findExisting(keyHash: number, key: Buffer): boolean {
     const { active } = this.#ledger;
-    const inActive = active.table.find(token, key);
-    return inActive === 0 ? this.#findBelow(token, key) : this.#notePresent(active, inActive);
+    const inActive = active.table.find(keyHash, key);
+    return inActive === 0 ? this.#findBelow(keyHash, key) : this.#noteExisting(active, inActive);
   }
 
   /** Looks for the record below the active generation. */
-  #findBelow(token: number, key: Buffer): boolean {
-    const slot = slotOfToken(token);
+  #findBelow(keyHash: number, key: Buffer): boolean {
+    const slot = keyHashToSlot(keyHash);
     const { active, below } = this.#ledger;
     // A slot without keys needs no further look-up.
     if (active.hidesSlot(slot) || this.#statistics.keysInSlot(slot) === 0) return false;
     if (below !== undefined) {
-      const found = below.table.find(token, key);
-      if (found !== 0) return this.#notePresent(below, found);
+      const found = below.table.find(keyHash, key);
+      if (found !== 0) return this.#noteExisting(below, found);
       if (below.hidesSlot(slot)) return false;
     }
-    const summary = this.#readSummary(token, key);
+    const summary = this.#readSummary(keyHash, key);
     if (summary === undefined) return false;
-    this.#presentDigest = summary.digest;
-    this.#presentBytes = summary.dataBytes;
-    this.#presentVersion = summary.version;
-    this.#presentExpiresAtMs = summary.expiresAtMs;
-    this.#presentChecksum = summary.checksum;
+    this.#existingDigest = summary.digest;
+    this.#existingBytes = summary.dataBytes;
+    this.#existingVersion = summary.version;
+    this.#existingExpiresAtMs = summary.expiresAtMs;
+    this.#existingChecksum = summary.checksum;
     return true;
   }
 
-  #notePresent(generation: LedgerGeneration, reference: number): boolean {
+  #noteExisting(generation: LedgerGeneration, reference: number): boolean {
     const table = generation.table;
     if (table.isTombstone(reference)) return false;
-    this.#presentDigest = table.digest(reference);
-    this.#presentBytes = table.dataBytes(reference);
-    this.#presentVersion = table.version(reference);
-    this.#presentExpiresAtMs = table.expiresAtMs(reference);
-    this.#presentChecksum = table.checksum(reference);
+    this.#existingDigest = table.digest(reference);
+    this.#existingBytes = table.dataBytes(reference);
+    this.#existingVersion = table.version(reference);
+    this.#existingExpiresAtMs = table.expiresAtMs(reference);
+    this.#existingChecksum = table.checksum(reference);
     return true;
   }
 
-  put(token: number, key: Buffer, value: Buffer, version: number, expiresAtMs: number): void {
+  put(keyHash: number, key: Buffer, value: Buffer, version: number, expiresAtMs: number): void {
     const { table } = this.#ledger.active;
     const checksum = recordChecksum(key, value);
-    let present: boolean;
-    if (table.put(token, key, value, version, expiresAtMs, checksum)) {
-      present = !table.replacedTombstone;
-      this.#presentDigest = table.replacedDigest;
-      this.#presentBytes = table.replacedBytes;
+    let exists: boolean;
+    if (table.put(keyHash, key, value, version, expiresAtMs, checksum)) {
+      exists = !table.replacedTombstone;
+      this.#existingDigest = table.replacedDigest;
+      this.#existingBytes = table.replacedBytes;
     } else {
-      present = this.#findBelow(token, key);
+      exists = this.#findBelow(keyHash, key);
     }
-    if (this.damage.size > 0) this.damage.heal(token, key);
-    this.#account(present, token, key, value, recordDigest(checksum, key.length, version, expiresAtMs));
+    if (this.damage.size > 0) this.damage.heal(keyHash, key);
+    this.#account(exists, keyHash, key, value, recordDigest(checksum, key.length, version, expiresAtMs));
   }
 
-  merge(token: number, key: Buffer, value: Buffer, version: number, expiresAtMs: number): EngineMergeResult {
-    const present = this.#findPresent(token, key);
-    const damaged = this.damage.size === 0 ? undefined : this.damage.find(token, key);
-    this.previousVersion = present ? this.#presentVersion : 0;
-    this.previousExpiresAtMs = present ? this.#presentExpiresAtMs : 0;
-    if (present && version < this.#presentVersion) return 'older';
+  merge(
+    keyHash: number,
+    key: Buffer,
+    value: Buffer,
+    version: number,
+    expiresAtMs: number,
+  ): EngineMergeResult {
+    const exists = this.#findExisting(keyHash, key);
+    const damaged = this.damage.size === 0 ? undefined : this.damage.find(keyHash, key);
+    this.previousVersion = exists ? this.#existingVersion : 0;
+    this.previousExpiresAtMs = exists ? this.#existingExpiresAtMs : 0;
+    if (exists && version < this.#existingVersion) return 'older';
     const checksum = recordChecksum(key, value);
-    if (present && version === this.#presentVersion) {
-      const order = mergeOrder(expiresAtMs, checksum, this.#presentExpiresAtMs, this.#presentChecksum);
+    if (exists && version === this.#existingVersion) {
+      const order = mergeOrder(expiresAtMs, checksum, this.#existingExpiresAtMs, this.#existingChecksum);
       // Writing the same record again repairs a damaged one.
       if (order < 0 || (order === 0 && damaged === undefined)) return order === 0 ? 'equal' : 'older';
     }
-    if (present && damaged?.key !== undefined && damaged.version !== 0) this.damage.heal(token, key);
-    this.#ledger.active.table.put(token, key, value, version, expiresAtMs, checksum);
-    this.#account(present, token, key, value, recordDigest(checksum, key.length, version, expiresAtMs));
+    if (exists && damaged?.key !== undefined && damaged.version !== 0) this.damage.heal(keyHash, key);
+    this.#ledger.active.table.put(keyHash, key, value, version, expiresAtMs, checksum);
+    this.#account(exists, keyHash, key, value, recordDigest(checksum, key.length, version, expiresAtMs));
     return 'applied';
   }
 
-  versionOf(token: number, key: Buffer): number {
-    return this.#findPresent(token, key) ? this.#presentVersion : 0;
+  getVersion(keyHash: number, key: Buffer): number {
+    return this.#findExisting(keyHash, key) ? this.#existingVersion : 0;
   }
 
-  /** Updates the statistics for a written record. `present` means that it replaces the record described by the `#existing…` fields. */
-  #account(present: boolean, token: number, key: Buffer, value: Buffer, digest: number): void {
+  /** Updates the statistics for a written record. `exists` means that it replaces the record described by the `#existing…` fields. */
+  #account(exists: boolean, keyHash: number, key: Buffer, value: Buffer, digest: number): void {
     const bytes = key.length + value.length;
-    if (present) this.#count(token, 0, digest - this.#presentDigest, bytes - this.#presentBytes);
+    if (exists) this.#count(keyHash, 0, digest - this.#existingDigest, bytes - this.#existingBytes);
     else {
-      this.#count(token, 1, digest, bytes);
+      this.#count(keyHash, 1, digest, bytes);
       this.keyOrder?.add(key);
     }
   }
 
   /** Adds the difference that a record makes to the statistics. */
-  #count(token: number, keys: number, digest: number, bytes: number): void {
-    this.#statistics.add(slotOfToken(token), keys, digest, bytes);
+  #count(keyHash: number, keys: number, digest: number, bytes: number): void {
+    this.#statistics.add(keyHashToSlot(keyHash), keys, digest, bytes);
     if (!this.#recount.followsChanges) return;
-    this.#recount.changed(token, keys, digest, bytes);
+    this.#recount.changed(keyHash, keys, digest, bytes);
     this.#recount.countSmall();
   }
 
-  remove(token: number, key: Buffer): boolean {
-    const isPresent = this.#findPresent(token, key);
-    if (!isPresent && (this.damage.size === 0 || this.damage.find(token, key) === undefined)) return false;
-    this.#discard(token, key, isPresent);
+  remove(keyHash: number, key: Buffer): boolean {
+    const exists = this.#findExisting(keyHash, key);
+    if (!exists && (this.damage.size === 0 || this.damage.find(keyHash, key) === undefined)) return false;
+    this.#discard(keyHash, key, exists);
     return true;
   }
 
-  discardDamaged(token: number, key: Buffer): void {
-    this.#discard(token, key, this.#findPresent(token, key));
+  discardDamaged(keyHash: number, key: Buffer): void {
+    this.#discard(keyHash, key, this.#findExisting(keyHash, key));
   }
 
-  /** Removes a key. `isPresent` means that the statistics count its record, which the `#existing…` fields describe. */
-  #discard(token: number, key: Buffer, isPresent: boolean): void {
+  /** Removes a key. `exists` means that the statistics count its record, which the `#existing…` fields describe. */
+  #discard(keyHash: number, key: Buffer, exists: boolean): void {
     const { active } = this.#ledger;
     // A record that was written and removed between two checkpoints never reaches the disk.
-    if (this.damage.size === 0 && this.#isOnlyInActive(token, key)) active.table.remove(token, key);
-    else active.putTombstone(token, key);
-    if (this.damage.size > 0) this.damage.heal(token, key);
-    if (isPresent) this.#count(token, -1, -this.#presentDigest, -this.#presentBytes);
+    if (this.damage.size === 0 && this.#isOnlyInActive(keyHash, key)) active.table.remove(keyHash, key);
+    else active.putTombstone(keyHash, key);
+    if (this.damage.size > 0) this.damage.heal(keyHash, key);
+    if (exists) this.#count(keyHash, -1, -this.#existingDigest, -this.#existingBytes);
     else if (!this.#recount.isEmpty) this.#recount.countSmall();
     this.keyOrder?.remove(key);
   }
 
   /** Returns whether the active generation has an entry for the key that hides no record, not even a damaged one. */
-  #isOnlyInActive(token: number, key: Buffer): boolean {
-    const slot = slotOfToken(token);
+  #isOnlyInActive(keyHash: number, key: Buffer): boolean {
+    const slot = keyHashToSlot(keyHash);
     const { active, below } = this.#ledger;
-    if (active.table.find(token, key) === 0) return false;
+    if (active.table.find(keyHash, key) === 0) return false;
     if (active.hidesSlot(slot)) return true;
     if (below !== undefined) {
-      const found = below.table.find(token, key);
+      const found = below.table.find(keyHash, key);
       if (found !== 0) return below.table.isTombstone(found);
       if (below.hidesSlot(slot)) return true;
     }
-    return unlessDamaged(() => this.#disk.summary(token, key) === undefined) === true;
+    return unlessDamaged(() => this.#disk.summary(keyHash, key) === undefined) === true;
   }
 
-  scan(fromToken: number, toToken: number, visitor: ScanVisitor): void {
+  scan(fromKeyHash: number, toKeyHash: number, visitor: ScanVisitor): void {
     this.#walk(
-      fromToken,
-      toToken,
+      fromKeyHash,
+      toKeyHash,
       (from, to, visit) => this.#disk.scan(from, to, visit, this.#noteScanned),
       (ledger) => {
         const record = ledger.record();
-        return record === undefined || visitor(ledger.token, ledger.key(), record);
+        return record === undefined || visitor(ledger.keyHash, ledger.key(), record);
       },
       visitor,
     );
   }
 
-  scanVersions(fromToken: number, toToken: number, visitor: VersionVisitor): void {
+  scanVersions(fromKeyHash: number, toKeyHash: number, visitor: VersionVisitor): void {
     this.#walk<RecordSummary>(
-      fromToken,
-      toToken,
+      fromKeyHash,
+      toKeyHash,
       (from, to, visit) => this.#disk.scanSummaries(from, to, visit, this.#noteScanned),
       (ledger) =>
         ledger.isTombstone() ||
-        visitor(ledger.token, ledger.key(), ledger.version(), ledger.expiresAtMs(), ledger.digest()),
-      (token, key, summary) => visitor(token, key, summary.version, summary.expiresAtMs, summary.digest),
+        visitor(ledger.keyHash, ledger.key(), ledger.version(), ledger.expiresAtMs(), ledger.digest()),
+      (keyHash, key, summary) => visitor(keyHash, key, summary.version, summary.expiresAtMs, summary.digest),
     );
   }
 
-  digestOfRange(fromToken: number, toToken: number): RangeDigest {
+  digestOfRange(fromKeyHash: number, toKeyHash: number): RangeDigest {
     let sum = 0;
     let count = 0;
-    this.scanVersions(fromToken, toToken, (_token, _key, _version, _expiresAtMs, digest) => {
+    this.scanVersions(fromKeyHash, toKeyHash, (_keyHash, _key, _version, _expiresAtMs, digest) => {
       sum = (sum + digest) >>> 0;
       count++;
       return true;
@@ -427,48 +438,48 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
 
   /** Walks ledger and disk as one, in order. Both visitors return false to stop. */
   #walk<Stored>(
-    fromToken: number,
-    toToken: number,
+    fromKeyHash: number,
+    toKeyHash: number,
     scanDisk: (
-      fromToken: number,
-      toToken: number,
-      visit: (token: number, key: Buffer, stored: Stored) => boolean,
+      fromKeyHash: number,
+      toKeyHash: number,
+      visit: (keyHash: number, key: Buffer, stored: Stored) => boolean,
     ) => void,
     visitLedger: (ledger: MergedCursor) => boolean,
-    visitDisk: (token: number, key: Buffer, stored: Stored) => boolean,
+    visitDisk: (keyHash: number, key: Buffer, stored: Stored) => boolean,
   ): void {
-    const ledger = new MergedCursor(this.#ledger.active, this.#ledger.frozen, fromToken);
+    const ledger = new MergedCursor(this.#ledger.active, this.#ledger.frozen, fromKeyHash);
     let stopped = false;
     const stepLedger = (): void => {
       if (!visitLedger(ledger)) stopped = true;
       ledger.next();
     };
-    let from = fromToken;
-    while (from < toToken && !stopped) {
-      let goOnFrom = toToken;
-      scanDisk(from, toToken, (token, key, stored) => {
-        while (!stopped && ledger.isBefore(token, key)) stepLedger();
+    let from = fromKeyHash;
+    while (from < toKeyHash && !stopped) {
+      let resumeFrom = toKeyHash;
+      scanDisk(from, toKeyHash, (keyHash, key, stored) => {
+        while (!stopped && ledger.isBefore(keyHash, key)) stepLedger();
         if (stopped) return false;
-        if (ledger.isAt(token, key)) {
+        if (ledger.isAt(keyHash, key)) {
           stepLedger();
           return !stopped;
         }
-        const slot = slotOfToken(token);
+        const slot = keyHashToSlot(keyHash);
         if (this.#hidesDisk(slot)) {
           // Records on disk are ignored in a cleared slot. A flush clears all slots, and starting a disk scan is costly, so
           // consecutive cleared slots are skipped together.
           let next = slot + 1;
           while (next < SLOT_COUNT && this.#hidesDisk(next)) next++;
-          goOnFrom = firstTokenOfSlot(next);
+          resumeFrom = slotToFirstKeyHash(next);
           return false;
         }
-        if (visitDisk(token, key, stored)) return true;
+        if (visitDisk(keyHash, key, stored)) return true;
         stopped = true;
         return false;
       });
-      from = goOnFrom;
+      from = resumeFrom;
     }
-    while (!stopped && ledger.token < toToken) stepLedger();
+    while (!stopped && ledger.keyHash < toKeyHash) stepLedger();
     if (!this.#recount.isEmpty) this.#recount.countSmall();
   }
 
@@ -494,7 +505,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
   }
 
   clearSlot(slot: number): void {
-    this.damage.clearRange(firstTokenOfSlot(slot), firstTokenOfSlot(slot + 1));
+    this.damage.clearRange(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
     this.#ledger.active.clearSlot(slot);
     const hadKeys = this.#statistics.keysInSlot(slot) > 0;
     this.#statistics.clearSlot(slot);
@@ -543,7 +554,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
   }
 }
 
-function recordOf(generation: LedgerGeneration, reference: number): EngineRecord | undefined {
+function readLedgerRecord(generation: LedgerGeneration, reference: number): EngineRecord | undefined {
   return generation.table.isTombstone(reference) ? undefined : generation.table.record(reference);
 }
 

@@ -14,9 +14,9 @@
  * - the generation below never changes.
  */
 import { invariant } from '../base/errors.js';
-import { firstTokenOfSlot, SLOT_COUNT, slotOfToken, TOKEN_END } from '../base/slots.js';
+import { KEY_HASH_END, keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../base/slots.js';
 import { RecordTable } from './memory/record-table.js';
-import type { TokenRange } from './record.js';
+import type { KeyHashRange } from './record.js';
 import type { DiskWrite } from './types.js';
 
 const NO_BYTES = Buffer.alloc(0);
@@ -41,8 +41,8 @@ export class LedgerGeneration {
     return this.#everythingCleared || (this.#clearedSlots !== undefined && this.#clearedSlots[slot] === 1);
   }
 
-  putTombstone(token: number, key: Buffer): void {
-    this.table.put(token, key, NO_BYTES, 0, 0, 0, true);
+  putTombstone(keyHash: number, key: Buffer): void {
+    this.table.put(keyHash, key, NO_BYTES, 0, 0, 0, true);
   }
 
   clearSlot(slot: number): void {
@@ -66,15 +66,15 @@ export class LedgerGeneration {
   }
 
   /** The cleared parts of the key space; adjacent slots are one range. */
-  clearedRanges(): TokenRange[] {
-    if (this.#everythingCleared) return [{ fromToken: 0, toToken: TOKEN_END }];
-    const ranges: TokenRange[] = [];
+  clearedRanges(): KeyHashRange[] {
+    if (this.#everythingCleared) return [{ fromKeyHash: 0, toKeyHash: KEY_HASH_END }];
+    const ranges: KeyHashRange[] = [];
     if (this.#clearedSlots === undefined) return ranges;
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (this.#clearedSlots[slot] === 0) continue;
       const first = slot;
       while (slot + 1 < SLOT_COUNT && this.#clearedSlots[slot + 1] === 1) slot++;
-      ranges.push({ fromToken: firstTokenOfSlot(first), toToken: firstTokenOfSlot(slot + 1) });
+      ranges.push({ fromKeyHash: slotToFirstKeyHash(first), toKeyHash: slotToFirstKeyHash(slot + 1) });
     }
     return ranges;
   }
@@ -94,15 +94,15 @@ export class LedgerGeneration {
     const table = this.table;
     for (const cursor = table.cursor(0); cursor.reference !== 0; cursor.next()) {
       const reference = cursor.reference;
-      const token = cursor.token;
+      const keyHash = cursor.keyHash;
       const key = table.key(reference);
       if (table.isTombstone(reference)) {
         // In a cleared slot there is nothing left to remove.
-        if (this.hidesSlot(slotOfToken(token))) continue;
-        yield { token, key, value: undefined, version: 0, expiresAtMs: 0 };
+        if (this.hidesSlot(keyHashToSlot(keyHash))) continue;
+        yield { keyHash, key, value: undefined, version: 0, expiresAtMs: 0 };
       } else {
         const { value, version, expiresAtMs } = table.record(reference);
-        yield { token, key, value, version, expiresAtMs, checksum: table.checksum(reference) };
+        yield { keyHash, key, value, version, expiresAtMs, checksum: table.checksum(reference) };
       }
     }
   }
@@ -159,7 +159,7 @@ export class Ledger {
 
 /** The changes that an engine contributes to a checkpoint; they must not change until `writtenBack`. */
 export interface WriteBack {
-  readonly cleared: readonly TokenRange[];
+  readonly cleared: readonly KeyHashRange[];
   readonly writes: Iterable<DiskWrite>;
   /** The number of writes, or a little more. */
   readonly writeCount: number;
@@ -176,7 +176,7 @@ export interface LedgeredEngine {
   readonly isMerged?: boolean;
   ledgerBytes(): number;
   /** Counts the next records of a large slot with damage (`slot-recount.ts`). */
-  countOn?(): void;
+  advanceRecount?(): void;
   /** Freezes the ledger; undefined when there is nothing to write back. */
   freeze(): WriteBack | undefined;
   /** Called when the result of `freeze` is durable. */

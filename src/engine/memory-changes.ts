@@ -18,7 +18,7 @@
  * - a key on the disk and not in memory is among the removed ones, or in a cleared slot, of either generation.
  */
 import { invariant } from '../base/errors.js';
-import { slotOfToken, TOKEN_END } from '../base/slots.js';
+import { KEY_HASH_END, keyHashToSlot } from '../base/slots.js';
 import { recordChecksum } from './checksum.js';
 import { DirtyRanges } from './dirty-ranges.js';
 import { Ledger, LedgerGeneration, type WriteBack } from './ledger.js';
@@ -27,24 +27,24 @@ import type { RecordTable } from './memory/record-table.js';
 import type { DiskWrite } from './types.js';
 
 /** Records copied for a checkpoint in one step; no cursor stays open while other code writes. */
-const GATHERED_RECORDS = 64;
-const GATHERED_BYTES = 256 * 1024;
+const BUFFERED_RECORDS = 64;
+const BUFFERED_BYTES = 256 * 1024;
 const NO_NOTES: ReadonlyMap<string, Buffer | undefined> = new Map();
 
 export interface MemoryChanges {
   /** Called for each written record. The engine passes `checksum` if it has already computed it. */
   written(
-    token: number,
+    keyHash: number,
     key: Buffer,
     value: Buffer,
     version: number,
     expiresAtMs: number,
     checksum?: number,
   ): void;
-  removed(token: number, key: Buffer): void;
+  removed(keyHash: number, key: Buffer): void;
   clearedSlot(slot: number): void;
   cleared(): void;
-  prefetch(tokens: Float64Array, from: number, to: number): void;
+  prefetch(keyHashes: Float64Array, from: number, to: number): void;
   readonly memoryBytes: number;
   /** The part of the memory that is not on the disk yet. */
   readonly unwrittenBytes: number;
@@ -56,18 +56,18 @@ export class CopiedChanges implements MemoryChanges {
   readonly #ledger = new Ledger({ keepsWritten: false });
 
   written(
-    token: number,
+    keyHash: number,
     key: Buffer,
     value: Buffer,
     version: number,
     expiresAtMs: number,
     checksum = recordChecksum(key, value),
   ): void {
-    this.#ledger.active.table.put(token, key, value, version, expiresAtMs, checksum);
+    this.#ledger.active.table.put(keyHash, key, value, version, expiresAtMs, checksum);
   }
 
-  removed(token: number, key: Buffer): void {
-    this.#ledger.active.putTombstone(token, key);
+  removed(keyHash: number, key: Buffer): void {
+    this.#ledger.active.putTombstone(keyHash, key);
   }
 
   clearedSlot(slot: number): void {
@@ -78,8 +78,8 @@ export class CopiedChanges implements MemoryChanges {
     this.#ledger.active.clear();
   }
 
-  prefetch(tokens: Float64Array, from: number, to: number): void {
-    this.#ledger.active.table.prefetch(tokens, from, to);
+  prefetch(keyHashes: Float64Array, from: number, to: number): void {
+    this.#ledger.active.table.prefetch(keyHashes, from, to);
   }
 
   get memoryBytes(): number {
@@ -103,7 +103,7 @@ export class CopiedChanges implements MemoryChanges {
 interface Generation {
   readonly marked: DirtyRanges;
   /** Tombstones of removed keys, and marks of cleared slots; no records. */
-  readonly gone: LedgerGeneration;
+  readonly removals: LedgerGeneration;
 }
 
 export class MarkedChanges implements MemoryChanges {
@@ -120,50 +120,50 @@ export class MarkedChanges implements MemoryChanges {
   }
 
   #newGeneration(): Generation {
-    return { marked: new DirtyRanges(this.#memory.keyCount()), gone: new LedgerGeneration() };
+    return { marked: new DirtyRanges(this.#memory.keyCount()), removals: new LedgerGeneration() };
   }
 
-  written(token: number): void {
-    this.#active.marked.mark(token);
+  written(keyHash: number): void {
+    this.#active.marked.mark(keyHash);
   }
 
-  removed(token: number, key: Buffer): void {
-    const { gone } = this.#active;
+  removed(keyHash: number, key: Buffer): void {
+    const { removals } = this.#active;
     // In a slot cleared since the last checkpoint nothing is left on the disk.
-    if (this.#isOnDisk && !gone.hidesSlot(slotOfToken(token))) gone.putTombstone(token, key);
+    if (this.#isOnDisk && !removals.hidesSlot(keyHashToSlot(keyHash))) removals.putTombstone(keyHash, key);
   }
 
   clearedSlot(slot: number): void {
-    if (this.#isOnDisk) this.#active.gone.clearSlot(slot);
+    if (this.#isOnDisk) this.#active.removals.clearSlot(slot);
   }
 
   cleared(): void {
-    if (this.#isOnDisk) this.#active.gone.clear();
+    if (this.#isOnDisk) this.#active.removals.clear();
   }
 
   prefetch(): void {}
 
   get memoryBytes(): number {
-    return bytesOf(this.#active) + bytesOf(this.#frozen);
+    return countMemoryBytes(this.#active) + countMemoryBytes(this.#frozen);
   }
 
   /** Counts only removed keys: written records are not held twice. */
   get unwrittenBytes(): number {
-    return this.#active.gone.memoryBytes + (this.#frozen?.gone.memoryBytes ?? 0);
+    return this.#active.removals.memoryBytes + (this.#frozen?.removals.memoryBytes ?? 0);
   }
 
   freeze(): WriteBack | undefined {
     invariant(this.#frozen === undefined, 'changes are frozen while others are written back');
     const frozen = this.#active;
-    if (frozen.gone.isEmpty && frozen.marked.isEmpty) return undefined;
+    if (frozen.removals.isEmpty && frozen.marked.isEmpty) return undefined;
     this.#frozen = frozen;
     this.#active = this.#newGeneration();
     this.#isOnDisk = true;
     return {
-      cleared: frozen.gone.clearedRanges(),
+      cleared: frozen.removals.clearedRanges(),
       writes: { [Symbol.iterator]: () => this.#writes(frozen) },
       // An upper bound: when only some of the keys were written to, the checkpoint ends earlier than it might.
-      writeCount: this.#memory.keyCount() + frozen.gone.table.count,
+      writeCount: this.#memory.keyCount() + frozen.removals.table.count,
       notes: NO_NOTES,
     };
   }
@@ -174,12 +174,12 @@ export class MarkedChanges implements MemoryChanges {
 
   /** Yields the changes to write, each in its state at the time it is requested. */
   *#writes(generation: Generation): Generator<DiskWrite> {
-    for (const { fromToken, toToken } of generation.marked.parts()) {
-      let next = fromToken;
-      while (next < toToken) {
-        const gathered: DiskWrite[] = [];
-        next = this.#memory.gatherWrites(next, toToken, GATHERED_RECORDS, GATHERED_BYTES, gathered);
-        yield* gathered;
+    for (const { fromKeyHash, toKeyHash } of generation.marked.parts()) {
+      let next = fromKeyHash;
+      while (next < toKeyHash) {
+        const buffered: DiskWrite[] = [];
+        next = this.#memory.collectWrites(next, toKeyHash, BUFFERED_RECORDS, BUFFERED_BYTES, buffered);
+        yield* buffered;
       }
     }
     yield* this.#removals(generation);
@@ -188,32 +188,36 @@ export class MarkedChanges implements MemoryChanges {
   }
 
   /** Yields the current state of each removed key. More keys may be removed meanwhile. */
-  *#removals({ gone }: Generation): Generator<DiskWrite> {
+  *#removals({ removals }: Generation): Generator<DiskWrite> {
     let next = 0;
-    while (next < TOKEN_END) {
-      const gathered: { readonly token: number; readonly key: Buffer }[] = [];
-      next = gatherKeys(gone.table, next, gathered);
-      for (const { token, key } of gathered) {
-        const present = this.#memory.stored(token, key);
-        if (present === undefined) yield { token, key, value: undefined, version: 0, expiresAtMs: 0 };
-        else yield { token, key, ...present };
+    while (next < KEY_HASH_END) {
+      const buffered: { readonly keyHash: number; readonly key: Buffer }[] = [];
+      next = collectKeys(removals.table, next, buffered);
+      for (const { keyHash, key } of buffered) {
+        const existing = this.#memory.stored(keyHash, key);
+        if (existing === undefined) yield { keyHash, key, value: undefined, version: 0, expiresAtMs: 0 };
+        else yield { keyHash, key, ...existing };
       }
     }
   }
 }
 
-/** Copies keys from `fromToken` on, either all keys with one key hash or none. Returns the key hash to continue with. */
-function gatherKeys(table: RecordTable, fromToken: number, into: { token: number; key: Buffer }[]): number {
-  let lastToken = -1;
-  for (const cursor = table.cursor(fromToken); cursor.reference !== 0; cursor.next()) {
-    const { token, reference } = cursor;
-    if (into.length >= GATHERED_RECORDS && token !== lastToken) return token;
-    lastToken = token;
-    into.push({ token, key: table.key(reference) });
+/** Copies keys from `fromKeyHash` on, either all keys with one key hash or none. Returns the key hash to continue with. */
+function collectKeys(
+  table: RecordTable,
+  fromKeyHash: number,
+  into: { keyHash: number; key: Buffer }[],
+): number {
+  let lastKeyHash = -1;
+  for (const cursor = table.cursor(fromKeyHash); cursor.reference !== 0; cursor.next()) {
+    const { keyHash, reference } = cursor;
+    if (into.length >= BUFFERED_RECORDS && keyHash !== lastKeyHash) return keyHash;
+    lastKeyHash = keyHash;
+    into.push({ keyHash, key: table.key(reference) });
   }
-  return TOKEN_END;
+  return KEY_HASH_END;
 }
 
-function bytesOf(generation: Generation | undefined): number {
-  return generation === undefined ? 0 : generation.marked.memoryBytes + generation.gone.memoryBytes;
+function countMemoryBytes(generation: Generation | undefined): number {
+  return generation === undefined ? 0 : generation.marked.memoryBytes + generation.removals.memoryBytes;
 }

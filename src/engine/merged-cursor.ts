@@ -2,7 +2,7 @@
  * Walks both generations of a ledger as one, in the order of (key hash, key): an entry of the active generation hides its equal in
  * the frozen one, and so do the slots cleared in the active one.
  */
-import { slotOfToken } from '../base/slots.js';
+import { keyHashToSlot } from '../base/slots.js';
 import type { LedgerGeneration } from './ledger.js';
 import type { IndexCursor } from './memory/index-cursor.js';
 import type { EngineRecord } from './record.js';
@@ -15,13 +15,13 @@ export class MergedCursor {
   /** Whether the current entry is in the active generation. */
   #atActive = true;
   /** The current entry's key hash; infinite past the end. */
-  token = 0;
+  keyHash = 0;
 
-  constructor(active: LedgerGeneration, frozen: LedgerGeneration | undefined, fromToken: number) {
+  constructor(active: LedgerGeneration, frozen: LedgerGeneration | undefined, fromKeyHash: number) {
     this.#active = active;
     this.#frozen = frozen;
-    this.#activeCursor = active.table.cursor(fromToken);
-    this.#frozenCursor = frozen?.table.cursor(fromToken);
+    this.#activeCursor = active.table.cursor(fromKeyHash);
+    this.#frozenCursor = frozen?.table.cursor(fromKeyHash);
     this.#settle();
   }
 
@@ -32,18 +32,18 @@ export class MergedCursor {
     while (
       frozen !== undefined &&
       frozen.reference !== 0 &&
-      this.#active.hidesSlot(slotOfToken(frozen.token))
+      this.#active.hidesSlot(keyHashToSlot(frozen.keyHash))
     ) {
       frozen.next();
     }
     if (frozen === undefined || frozen.reference === 0) {
       this.#atActive = true;
-    } else if (active.reference === 0 || frozen.token !== active.token) {
-      this.#atActive = active.token < frozen.token;
+    } else if (active.reference === 0 || frozen.keyHash !== active.keyHash) {
+      this.#atActive = active.keyHash < frozen.keyHash;
     } else {
       const order = this.#active.table.compare(
         active.reference,
-        frozen.token,
+        frozen.keyHash,
         this.#frozen!.table.key(frozen.reference),
       );
       this.#atActive = order <= 0;
@@ -52,7 +52,7 @@ export class MergedCursor {
         frozen.next();
       }
     }
-    this.token = this.#atActive ? active.token : frozen!.token;
+    this.keyHash = this.#atActive ? active.keyHash : frozen!.keyHash;
   }
 
   next(): void {
@@ -93,13 +93,13 @@ export class MergedCursor {
   }
 
   /** Returns whether the current entry sorts before this key hash and key. */
-  isBefore(token: number, key: Buffer): boolean {
-    if (this.token !== token) return this.token < token;
-    return this.#table().compare(this.#reference(), token, key) < 0;
+  isBefore(keyHash: number, key: Buffer): boolean {
+    if (this.keyHash !== keyHash) return this.keyHash < keyHash;
+    return this.#table().compare(this.#reference(), keyHash, key) < 0;
   }
 
-  isAt(token: number, key: Buffer): boolean {
-    return this.token === token && this.#table().compare(this.#reference(), token, key) === 0;
+  isAt(keyHash: number, key: Buffer): boolean {
+    return this.keyHash === keyHash && this.#table().compare(this.#reference(), keyHash, key) === 0;
   }
 
   #table(): LedgerGeneration['table'] {

@@ -4,8 +4,8 @@ import type { Clock, Disk } from '../env/env.js';
 import { DiskStores } from './disk-stores.js';
 import { isSideEngine, SIDE_ENGINES, type SideEngine } from './engines.js';
 import { LmdbDiskStore } from './lmdb/lmdb-disk-store.js';
-import { PatientSideStore } from './patient-side-store.js';
-import { PatientStore } from './patient-store.js';
+import { RetryingSideStore } from './patient-side-store.js';
+import { RetryingStore } from './patient-store.js';
 import { RedoFiles } from './redo-files.js';
 import { loadRocksDb } from './rocksdb/library.js';
 import { RocksDbStore } from './rocksdb/rocksdb-store.js';
@@ -38,16 +38,16 @@ export function openSideStore(kind: SideEngine, options: StoreOptions): SideStor
 export function openStores(options: StoreOptions): DiskStore {
   const store = new LmdbDiskStore(options);
   const { clock } = options;
-  const home = new PatientStore({ store, clock, hasRoom: () => store.hasRoom() });
-  const present = SIDE_ENGINES.filter((kind) => options.disk.exists(`${options.directory}/${kind}`));
+  const home = new RetryingStore({ store, clock, hasFreeSpace: () => store.hasFreeSpace() });
+  const existing = SIDE_ENGINES.filter((kind) => options.disk.exists(`${options.directory}/${kind}`));
   const openSide = (kind: EngineKind): SideStore => {
     invariant(isSideEngine(kind), `${kind} has a store of its own`);
-    return new PatientSideStore({ store: openSideStore(kind, options), clock });
+    return new RetryingSideStore({ store: openSideStore(kind, options), clock });
   };
   const redoFiles = new RedoFiles({ ...options, directory: `${options.directory}/redo` });
-  const stores = new DiskStores({ home, openSide, present, redoFiles });
+  const stores = new DiskStores({ home, openSide, existingSides: existing, redoFiles });
   const all = new SequentialStore(stores, { ...options, directory: `${options.directory}/memory` });
-  return new PatientStore({ store: all, clock });
+  return new RetryingStore({ store: all, clock });
 }
 
 /** Throws when this installation cannot run the engine. */

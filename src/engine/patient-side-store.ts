@@ -3,7 +3,7 @@
  * that finds the disk full is applied again, from its beginning, until it is complete.
  */
 import type { Clock } from '../env/env.js';
-import { mayPass } from '../env/system-errors.js';
+import { isTransientDiskError } from '../env/system-errors.js';
 import type { SideBatch, SideStore } from './side-store.js';
 import type { DiskTable, EngineKind } from './types.js';
 
@@ -11,21 +11,21 @@ import type { DiskTable, EngineKind } from './types.js';
 const FIRST_WAIT_MS = 250;
 const LONGEST_WAIT_MS = 8000;
 
-export interface PatientSideStoreOptions {
+export interface RetryingSideStoreOptions {
   readonly store: SideStore;
   readonly clock: Pick<Clock, 'setTimer'>;
 }
 
-export class PatientSideStore implements SideStore {
+export class RetryingSideStore implements SideStore {
   readonly kind: EngineKind;
   readonly opened: Promise<void>;
   readonly #store: SideStore;
-  readonly #clock: PatientSideStoreOptions['clock'];
+  readonly #clock: RetryingSideStoreOptions['clock'];
   #isStopped = false;
   #endWait: (() => void) | undefined;
-  refusal: Error | undefined;
+  blockingError: Error | undefined;
 
-  constructor({ store, clock }: PatientSideStoreOptions) {
+  constructor({ store, clock }: RetryingSideStoreOptions) {
     this.kind = store.kind;
     this.opened = store.opened;
     this.#store = store;
@@ -52,12 +52,12 @@ export class PatientSideStore implements SideStore {
     for (let waitMs = FIRST_WAIT_MS; ; waitMs = Math.min(2 * waitMs, LONGEST_WAIT_MS)) {
       try {
         await this.#store.apply(batch);
-        this.refusal = undefined;
+        this.blockingError = undefined;
         return;
       } catch (error) {
         // Some errors leave a store unusable until it is reopened, so a retry would not help.
-        if (!mayPass(error) || this.#isStopped || this.#store.failure !== undefined) throw error;
-        this.refusal = error;
+        if (!isTransientDiskError(error) || this.#isStopped || this.#store.failure !== undefined) throw error;
+        this.blockingError = error;
       }
       await this.#wait(waitMs);
     }

@@ -2,48 +2,48 @@
  * A disk store that waits for disk space: a commit that fails for lack of space or permissions is retried, as a whole, until it
  * is durable. Meanwhile its data stays in memory and in the log.
  *
- * The underlying store must be able to commit again after such an error (`mayPass`). Every other error is final, and is passed to
+ * The underlying store must be able to commit again after such an error (`isTransientDiskError`). Every other error is final, and is passed to
  * the caller.
  */
 import { QuoinError } from '../base/errors.js';
 import type { Clock, Timer } from '../env/env.js';
-import { mayPass } from '../env/system-errors.js';
+import { isTransientDiskError } from '../env/system-errors.js';
 import type { DiskBatch, DiskStore, DiskTable, EngineKind } from './types.js';
 
 /** Initial and maximum backoff before a commit is retried. Each retry writes the whole batch. */
 const FIRST_WAIT_MS = 250;
 const LONGEST_WAIT_MS = 8000;
 
-export interface PatientStoreOptions {
+export interface RetryingStoreOptions {
   readonly store: DiskStore;
   readonly clock: Pick<Clock, 'setTimer'>;
   /** A cheap check whether another attempt can succeed. */
-  readonly hasRoom?: () => boolean;
+  readonly hasFreeSpace?: () => boolean;
 }
 
-export class PatientStore implements DiskStore {
+export class RetryingStore implements DiskStore {
   readonly kind: EngineKind;
   readonly #store: DiskStore;
-  readonly #clock: PatientStoreOptions['clock'];
-  readonly #hasRoom: () => boolean;
-  #refusal: QuoinError | undefined;
+  readonly #clock: RetryingStoreOptions['clock'];
+  readonly #hasFreeSpace: () => boolean;
+  #blockingError: QuoinError | undefined;
   /** The commit that waits for space. */
   #waiting: { readonly timer: Timer; readonly giveUp: () => void } | undefined;
   #isStopped = false;
 
-  constructor({ store, clock, hasRoom = () => true }: PatientStoreOptions) {
+  constructor({ store, clock, hasFreeSpace = () => true }: RetryingStoreOptions) {
     this.kind = store.kind;
     this.#store = store;
     this.#clock = clock;
-    this.#hasRoom = hasRoom;
+    this.#hasFreeSpace = hasFreeSpace;
   }
 
   get failure(): Error | undefined {
     return this.#store.failure;
   }
 
-  get refusal(): Error | undefined {
-    return this.#refusal ?? this.#store.refusal;
+  get blockingError(): Error | undefined {
+    return this.#blockingError ?? this.#store.blockingError;
   }
 
   async recover(): Promise<void> {
@@ -78,8 +78,8 @@ export class PatientStore implements DiskStore {
 
   #commit(batch: DiskBatch, waitMs: number, onDurable: (error: Error | undefined) => void): void {
     this.#store.commit(batch, (error) => {
-      const isRefused = mayPass(error);
-      this.#refusal = isRefused ? error : undefined;
+      const isRefused = isTransientDiskError(error);
+      this.#blockingError = isRefused ? error : undefined;
       if (!isRefused || this.#isStopped) onDurable(error);
       else this.#wait(batch, waitMs, error, onDurable);
     });
@@ -93,7 +93,7 @@ export class PatientStore implements DiskStore {
   ): void {
     const timer = this.#clock.setTimer(waitMs, () => {
       this.#waiting = undefined;
-      if (this.#hasRoom()) this.#commit(batch, Math.min(2 * waitMs, LONGEST_WAIT_MS), onDurable);
+      if (this.#hasFreeSpace()) this.#commit(batch, Math.min(2 * waitMs, LONGEST_WAIT_MS), onDurable);
       else this.#wait(batch, waitMs, error, onDurable);
     });
     this.#waiting = { timer, giveUp: () => onDurable(error) };

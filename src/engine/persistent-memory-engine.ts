@@ -6,15 +6,15 @@
  * Invariant: memory = disk table as of the last checkpoint + changes.
  */
 import { QuoinError } from '../base/errors.js';
-import type { KeyPlaces } from '../base/key-places.js';
-import { firstTokenOfSlot, TOKEN_END } from '../base/slots.js';
+import type { KeyMapping } from '../base/key-places.js';
+import { KEY_HASH_END, slotToFirstKeyHash } from '../base/slots.js';
 import { recordChecksum } from './checksum.js';
-import { shownKey } from './damage.js';
+import { formatKey } from './damage.js';
 import type { LedgeredEngine, WriteBack } from './ledger.js';
-import { Loading } from './memory/loading.js';
+import { EngineLoader } from './memory/loading.js';
 import { MemoryEngine } from './memory/memory-engine.js';
 import { CopiedChanges, MarkedChanges, type MemoryChanges } from './memory-changes.js';
-import { isKeyWhole } from './record-codec.js';
+import { isKeyIntact } from './record-codec.js';
 import type { DiskTable, EngineMergeResult } from './types.js';
 
 export interface PersistentMemoryOptions {
@@ -23,9 +23,9 @@ export interface PersistentMemoryOptions {
   /** False if the table's content on disk is obsolete and must not be loaded. */
   readonly load: boolean;
   /** Key hashes are not derived from the keys. */
-  readonly hasFreeTokens?: boolean | undefined;
+  readonly hasArbitraryKeyHashes?: boolean | undefined;
   /** How keys map to slots. Default: they are spread over all slots. */
-  readonly places?: KeyPlaces;
+  readonly keyMapping?: KeyMapping;
 }
 
 /** Called with the fraction loaded so far. Loading continues when the returned promise resolves, or immediately if there is none. */
@@ -37,14 +37,14 @@ export class PersistentMemoryEngine extends MemoryEngine implements LedgeredEngi
 
   constructor(
     disk: DiskTable,
-    { mergesRecords, load, hasFreeTokens = false, places }: PersistentMemoryOptions,
+    { mergesRecords, load, hasArbitraryKeyHashes = false, keyMapping }: PersistentMemoryOptions,
   ) {
-    super(places);
+    super(keyMapping);
     this.isMerged = mergesRecords;
-    const loading = new Loading(this);
-    if (load) for (const _share of this.#load(disk, loading, hasFreeTokens));
+    const loading = new EngineLoader(this);
+    if (load) for (const _share of this.#load(disk, loading, hasArbitraryKeyHashes));
     this.#changes = this.#beginChanges(load);
-    for (const slot of loading.damagedSlots) this.writeAnew(slot);
+    for (const slot of loading.damagedSlots) this.rewriteSlot(slot);
   }
 
   /** Creates an engine and loads the table in steps, with pauses. */
@@ -54,13 +54,13 @@ export class PersistentMemoryEngine extends MemoryEngine implements LedgeredEngi
     pause: LoadingPause,
   ): Promise<PersistentMemoryEngine> {
     const engine = new PersistentMemoryEngine(disk, { ...options, load: false });
-    const loading = new Loading(engine);
-    for (const share of engine.#load(disk, loading, options.hasFreeTokens ?? false)) {
+    const loading = new EngineLoader(engine);
+    for (const share of engine.#load(disk, loading, options.hasArbitraryKeyHashes ?? false)) {
       const pausing = pause(share);
       if (pausing !== undefined) await pausing;
     }
     engine.#changes = engine.#beginChanges(true);
-    for (const slot of loading.damagedSlots) engine.writeAnew(slot);
+    for (const slot of loading.damagedSlots) engine.rewriteSlot(slot);
     return engine;
   }
 
@@ -71,7 +71,7 @@ export class PersistentMemoryEngine extends MemoryEngine implements LedgeredEngi
   }
 
   /** `loading` collects the slots whose records on the disk are partly damaged. */
-  *#load(disk: DiskTable, loading: Loading, hasFreeTokens: boolean): Generator<number, void> {
+  *#load(disk: DiskTable, loading: EngineLoader, hasArbitraryKeyHashes: boolean): Generator<number, void> {
     const steps = disk.load?.(loading);
     if (steps !== undefined) {
       yield* steps;
@@ -79,59 +79,59 @@ export class PersistentMemoryEngine extends MemoryEngine implements LedgeredEngi
     }
     disk.scan(
       0,
-      TOKEN_END,
-      (token, key, { value, version, expiresAtMs }) => {
+      KEY_HASH_END,
+      (keyHash, key, { value, version, expiresAtMs }) => {
         // No checksum protects the key hash.
-        if (!hasFreeTokens && this.places.tokenOf(key) !== token)
+        if (!hasArbitraryKeyHashes && this.keyMapping.computeKeyHash(key) !== keyHash)
           throw new QuoinError(
             'CHECKPOINT_DAMAGED',
-            `the key hash of key${shownKey(key)} is damaged on the disk`,
+            `the key hash of key${formatKey(key)} is damaged on the disk`,
           );
-        super.put(token, key, value, version, expiresAtMs);
+        super.put(keyHash, key, value, version, expiresAtMs);
         return true;
       },
       (damaged) => {
-        if (!isKeyWhole(damaged, this.places))
+        if (!isKeyIntact(damaged, this.keyMapping))
           throw new QuoinError('CHECKPOINT_DAMAGED', `a key is damaged on the disk: ${damaged.message}`);
-        this.damage.add(damaged.token, damaged.key, damaged.version);
+        this.damage.add(damaged.keyHash, damaged.key, damaged.version);
       },
     );
   }
 
-  writeAnew(slot: number): void {
+  rewriteSlot(slot: number): void {
     this.#changes.clearedSlot(slot);
-    this.scan(firstTokenOfSlot(slot), firstTokenOfSlot(slot + 1), (token, key, record) => {
-      this.#changes.written(token, key, record.value, record.version, record.expiresAtMs);
+    this.scan(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1), (keyHash, key, record) => {
+      this.#changes.written(keyHash, key, record.value, record.version, record.expiresAtMs);
       return true;
     });
   }
 
-  override prefetch(tokens: Float64Array, from: number, to: number): void {
-    super.prefetch(tokens, from, to);
-    this.#changes.prefetch(tokens, from, to);
+  override prefetch(keyHashes: Float64Array, from: number, to: number): void {
+    super.prefetch(keyHashes, from, to);
+    this.#changes.prefetch(keyHashes, from, to);
   }
 
-  override put(token: number, key: Buffer, value: Buffer, version: number, expiresAtMs: number): void {
+  override put(keyHash: number, key: Buffer, value: Buffer, version: number, expiresAtMs: number): void {
     const checksum = recordChecksum(key, value);
-    this.putChecked(token, key, value, version, expiresAtMs, checksum);
-    this.#changes.written(token, key, value, version, expiresAtMs, checksum);
+    this.putChecked(keyHash, key, value, version, expiresAtMs, checksum);
+    this.#changes.written(keyHash, key, value, version, expiresAtMs, checksum);
   }
 
   override merge(
-    token: number,
+    keyHash: number,
     key: Buffer,
     value: Buffer,
     version: number,
     expiresAtMs: number,
   ): EngineMergeResult {
-    const result = super.merge(token, key, value, version, expiresAtMs);
-    if (result === 'applied') this.#changes.written(token, key, value, version, expiresAtMs);
+    const result = super.merge(keyHash, key, value, version, expiresAtMs);
+    if (result === 'applied') this.#changes.written(keyHash, key, value, version, expiresAtMs);
     return result;
   }
 
-  override remove(token: number, key: Buffer): boolean {
-    if (!super.remove(token, key)) return false;
-    this.#changes.removed(token, key);
+  override remove(keyHash: number, key: Buffer): boolean {
+    if (!super.remove(keyHash, key)) return false;
+    this.#changes.removed(keyHash, key);
     return true;
   }
 

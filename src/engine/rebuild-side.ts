@@ -5,21 +5,21 @@
  * A side store that does not match the home store's checkpoint has other records than were written: nothing of it is used.
  */
 import { QuoinError } from '../base/errors.js';
-import { firstTokenOfSlot, SLOT_COUNT, slotOfToken, TOKEN_END } from '../base/slots.js';
-import { Damage, shownKey } from './damage.js';
+import { KEY_HASH_END, keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../base/slots.js';
+import { DamageTracker, formatKey } from './damage.js';
 import { noteName } from './engine-host.js';
 import { DAMAGE_NOTE, RECOUNT_NOTE } from './ledger-engine.js';
-import { isKeyWhole } from './record-codec.js';
+import { isKeyIntact } from './record-codec.js';
 import { decodeRedoNote, REDO } from './redo-codec.js';
 import { commitTo } from './salvaged-store.js';
 import type { SideStore, SideWrite } from './side-store.js';
-import { bucketOfTable, placesOfTable } from './table-names.js';
+import { getTableKeyMapping, parseBucketId } from './table-names.js';
 import type { DiskStore, DiskTable, EngineKind } from './types.js';
 
 /** Slots read in one step, as long as they are readable. */
-const SLOTS_TOGETHER = 256;
+const SLOTS_PER_STEP = 256;
 /** Bytes read in one step: a slot may be of any size. */
-const PORTION_BYTES = 16 << 20;
+const BATCH_BYTES = 16 << 20;
 
 type Notes = Pick<DiskStore, 'note'>;
 
@@ -43,12 +43,12 @@ export interface SideRebuild {
  */
 export async function rebuildSide({ home, kind, old, openFresh }: SideRebuild): Promise<number> {
   const number = expectedNumber(home, kind);
-  const source = old !== undefined && isOfHomesTime(home, kind, old) ? old : undefined;
+  const source = old !== undefined && matchesHomeCheckpoint(home, kind, old) ? old : undefined;
   const tables = new Set([...notedTables(home), ...(old === undefined ? [] : readableTables(old))]);
   // The engines' statistics may have been lost with the home store's notes.
   const notes = new Map<string, Buffer>();
   for (const table of tables) notes.set(noteName(table, RECOUNT_NOTE), Buffer.from('1'));
-  if (source !== undefined && [...tables].every((table) => isWhole(source.openTable(table)))) {
+  if (source !== undefined && [...tables].every((table) => isIntact(source.openTable(table)))) {
     await commitTo(home, { tables: new Map(), notes });
     return 0;
   }
@@ -56,7 +56,7 @@ export async function rebuildSide({ home, kind, old, openFresh }: SideRebuild): 
   const fresh = openFresh();
   try {
     await fresh.opened;
-    const writes = source === undefined ? loseAll(damages) : readableWrites(source, damages);
+    const writes = source === undefined ? markAllDamaged(damages) : readableWrites(source, damages);
     const applied = source?.applied ?? number;
     if (applied === 0) for (const _write of writes);
     else await fresh.apply({ number: applied, dropped: [], cleared: new Map(), writes });
@@ -78,7 +78,7 @@ function expectedNumber(home: Notes, kind: EngineKind): number {
   return note === undefined ? 0 : (decodeRedoNote(note).stores.find((one) => one.kind === kind)?.number ?? 0);
 }
 
-function isOfHomesTime(home: Notes, kind: EngineKind, { applied }: SideStore): boolean {
+function matchesHomeCheckpoint(home: Notes, kind: EngineKind, { applied }: SideStore): boolean {
   const number = expectedNumber(home, kind);
   if (applied === number) return true;
   const note = home.note(REDO);
@@ -91,11 +91,11 @@ function isOfHomesTime(home: Notes, kind: EngineKind, { applied }: SideStore): b
 function notedTables(home: NotedStore): string[] {
   const own = new Set(home.tables());
   const noted = new Set(home.noteNames().flatMap((name) => /^engine\/([^/]+)\//.exec(name)?.[1] ?? []));
-  return [...noted].filter((table) => bucketOfTable(table) !== undefined && !own.has(table));
+  return [...noted].filter((table) => parseBucketId(table) !== undefined && !own.has(table));
 }
 
-function knownDamage(home: DiskStore, table: string): Damage {
-  const damage = new Damage();
+function knownDamage(home: DiskStore, table: string): DamageTracker {
+  const damage = new DamageTracker();
   const known = home.note(noteName(table, DAMAGE_NOTE));
   if (known !== undefined) damage.restore(known);
   return damage;
@@ -119,11 +119,11 @@ function unlessUnreadable<Result>(read: () => Result): Result | undefined {
  * Returns whether the whole table can be read. The engine verifies its blocks; the checksums of single records are left to their
  * readers.
  */
-function isWhole(table: DiskTable): boolean {
+function isIntact(table: DiskTable): boolean {
   const scanned = unlessUnreadable(() => {
     table.scanSummaries(
       0,
-      TOKEN_END,
+      KEY_HASH_END,
       () => true,
       () => {},
     );
@@ -132,102 +132,103 @@ function isWhole(table: DiskTable): boolean {
   return scanned === true;
 }
 
-function* readableWrites(side: SideStore, damages: ReadonlyMap<string, Damage>): Generator<SideWrite> {
+function* readableWrites(side: SideStore, damages: ReadonlyMap<string, DamageTracker>): Generator<SideWrite> {
   for (const [table, damage] of damages)
-    for (let slot = 0; slot < SLOT_COUNT; slot += SLOTS_TOGETHER)
-      yield* readableWritesOf(
+    for (let slot = 0; slot < SLOT_COUNT; slot += SLOTS_PER_STEP)
+      yield* readRangeWrites(
         side,
         table,
         damage,
-        firstTokenOfSlot(slot),
-        firstTokenOfSlot(slot + SLOTS_TOGETHER),
+        slotToFirstKeyHash(slot),
+        slotToFirstKeyHash(slot + SLOTS_PER_STEP),
       );
 }
 
 /** Reads the writes of a range. A range that cannot be read is halved, down to single slots or what remains of them. */
-function* readableWritesOf(
+function* readRangeWrites(
   side: SideStore,
   table: string,
-  damage: Damage,
-  fromToken: number,
-  toToken: number,
+  damage: DamageTracker,
+  fromKeyHash: number,
+  toKeyHash: number,
 ): Generator<SideWrite> {
-  let from = fromToken;
-  while (from < toToken) {
-    const portion = writesOf(side, table, damage, from, toToken);
-    if (portion === undefined) break;
-    yield* portion.writes;
-    from = portion.nextToken;
+  let from = fromKeyHash;
+  while (from < toKeyHash) {
+    const batch = readBatch(side, table, damage, from, toKeyHash);
+    if (batch === undefined) break;
+    yield* batch.writes;
+    from = batch.nextKeyHash;
   }
-  if (from >= toToken) return;
-  const middle = (slotOfToken(from) + slotOfToken(toToken)) >>> 1;
-  if (middle === slotOfToken(from)) damage.addRange(from, toToken);
+  if (from >= toKeyHash) return;
+  const middle = (keyHashToSlot(from) + keyHashToSlot(toKeyHash)) >>> 1;
+  if (middle === keyHashToSlot(from)) damage.addRange(from, toKeyHash);
   else {
-    yield* readableWritesOf(side, table, damage, from, firstTokenOfSlot(middle));
-    yield* readableWritesOf(side, table, damage, firstTokenOfSlot(middle), toToken);
+    yield* readRangeWrites(side, table, damage, from, slotToFirstKeyHash(middle));
+    yield* readRangeWrites(side, table, damage, slotToFirstKeyHash(middle), toKeyHash);
   }
 }
 
-interface Portion {
+interface RecordBatch {
   readonly writes: readonly SideWrite[];
   /** Where the next batch begins. */
-  readonly nextToken: number;
+  readonly nextKeyHash: number;
 }
 
 /** Reads the first batch of records in a range. Returns undefined if part of it cannot be read. */
-function writesOf(
+function readBatch(
   side: SideStore,
   table: string,
-  damage: Damage,
-  fromToken: number,
-  toToken: number,
-): Portion | undefined {
+  damage: DamageTracker,
+  fromKeyHash: number,
+  toKeyHash: number,
+): RecordBatch | undefined {
   const writes: SideWrite[] = [];
-  let leftBytes = PORTION_BYTES;
-  let nextToken = toToken;
+  let leftBytes = BATCH_BYTES;
+  let nextKeyHash = toKeyHash;
   return unlessUnreadable(() => {
     side.openTable(table).scan(
-      fromToken,
-      toToken,
-      (token, key, { value, version, expiresAtMs }) => {
+      fromKeyHash,
+      toKeyHash,
+      (keyHash, key, { value, version, expiresAtMs }) => {
         // Keys with the same key hash are read together, because the next batch starts at a key hash.
-        if (leftBytes <= 0 && token !== writes.at(-1)?.token) {
-          nextToken = token;
+        if (leftBytes <= 0 && keyHash !== writes.at(-1)?.keyHash) {
+          nextKeyHash = keyHash;
           return false;
         }
         leftBytes -= key.length + value.length;
-        writes.push({ table, token, key, value, version, expiresAtMs });
+        writes.push({ table, keyHash, key, value, version, expiresAtMs });
         return true;
       },
       (damaged) => {
-        const slot = slotOfToken(damaged.token);
-        if (isKeyWhole(damaged, placesOfTable(table)))
-          damage.add(damaged.token, damaged.key, damaged.version);
-        else damage.addRange(firstTokenOfSlot(slot), firstTokenOfSlot(slot + 1));
+        const slot = keyHashToSlot(damaged.keyHash);
+        if (isKeyIntact(damaged, getTableKeyMapping(table)))
+          damage.add(damaged.keyHash, damaged.key, damaged.version);
+        else damage.addRange(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
       },
     );
-    return { writes, nextToken };
+    return { writes, nextKeyHash };
   });
 }
 
-function loseAll(damages: ReadonlyMap<string, Damage>): SideWrite[] {
-  for (const damage of damages.values()) damage.addRange(0, TOKEN_END);
+function markAllDamaged(damages: ReadonlyMap<string, DamageTracker>): SideWrite[] {
+  for (const damage of damages.values()) damage.addRange(0, KEY_HASH_END);
   return [];
 }
 
 /** Returns one description for each damaged part of a side store, given the notes of the home store. */
 export function findSideDamage(home: Notes, kind: EngineKind, side: SideStore | undefined): string[] {
   if (side === undefined) return ['the store cannot be opened'];
-  if (!isOfHomesTime(home, kind, side)) return ['the store does not match the checkpoint of the home store'];
+  if (!matchesHomeCheckpoint(home, kind, side))
+    return ['the store does not match the checkpoint of the home store'];
   const tables = unlessUnreadable(() => side.tables());
   if (tables === undefined) return ['the list of tables'];
-  const damages = new Map(tables.map((table) => [table, new Damage()]));
+  const damages = new Map(tables.map((table) => [table, new DamageTracker()]));
   const writes = readableWrites(side, damages);
   while (writes.next().done !== true);
   return [...damages].flatMap(([table, damage]) =>
-    [...damage.partsIn(0, TOKEN_END)].map(({ key, fromToken, toToken }) => {
-      if (key !== undefined) return `table ${table}: the record of key ${shownKey(key)}`;
-      const [from, to] = [slotOfToken(fromToken), slotOfToken(toToken - 1)];
+    [...damage.listParts(0, KEY_HASH_END)].map(({ key, fromKeyHash, toKeyHash }) => {
+      if (key !== undefined) return `table ${table}: the record of key ${formatKey(key)}`;
+      const [from, to] = [keyHashToSlot(fromKeyHash), keyHashToSlot(toKeyHash - 1)];
       return `table ${table}: records of slots ${from} to ${to}`;
     }),
   );

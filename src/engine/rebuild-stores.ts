@@ -14,11 +14,11 @@ import type { SideStore } from './side-store.js';
 export async function rebuildStores(options: StoreOptions): Promise<RebuildReport> {
   const report = await rebuildLmdb(options);
   let { damagedParts } = report;
-  for (const kind of SIDE_ENGINES) damagedParts += await rebuildSideOf(options, kind);
+  for (const kind of SIDE_ENGINES) damagedParts += await rebuildSideEngine(options, kind);
   return { ...report, damagedParts };
 }
 
-async function rebuildSideOf(options: StoreOptions, kind: SideEngine): Promise<number> {
+async function rebuildSideEngine(options: StoreOptions, kind: SideEngine): Promise<number> {
   const { directory, disk } = options;
   const path = `${directory}/${kind}`;
   const aside = `${path}.damaged`;

@@ -22,50 +22,50 @@
  */
 import { createHash } from 'node:crypto';
 import { QuoinError } from '../base/errors.js';
-import { type KeyPlaces, SPREAD } from '../base/key-places.js';
+import { type KeyMapping, SPREAD } from '../base/key-places.js';
 import { copyBytes } from '../base/short-bytes.js';
-import { checksumOf, recordChecksum, recordDigest } from './checksum.js';
-import { RecordDamaged, shownKey } from './damage.js';
+import { computeCrc32, recordChecksum, recordDigest } from './checksum.js';
+import { formatKey, RecordDamaged } from './damage.js';
 import { isTruncatedKey, KEY_LENGTH_END } from './legacy/truncated-keys.js';
 import type { EngineRecord } from './record.js';
-import { bucketOfTable } from './table-names.js';
+import { parseBucketId } from './table-names.js';
 import type { DiskWrite, RecordSummary } from './types.js';
 
-const TOKEN_BYTES = 6;
+const KEY_HASH_BYTES = 6;
 const MAX_PLAIN_KEY_BYTES = 1900;
 const FORMAT = 2;
 const LONG_VERSION = 16;
 const EXPIRES = 32;
 const LONG_KEY = 64;
 /** The first byte of records of earlier versions, which have all fields. */
-const EARLIER_FORMAT = 1;
+const LEGACY_FORMAT = 1;
 const VERSION_AT = 9;
 const TWO_TO_48 = 2 ** 48;
-const LEAST_HEAD_BYTES = 15;
+const MIN_HEADER_BYTES = 15;
 /** Size of a record header with all fields. */
-export const MAX_HEAD_BYTES = 28;
-const NOTE_HEAD_BYTES = 4;
+export const MAX_RECORD_HEADER_BYTES = 28;
+const NOTE_HEADER_BYTES = 4;
 
 /** The first LMDB key of a key hash: no key sorts before it. */
-export function tokenKey(token: number): Buffer {
-  const bytes = Buffer.allocUnsafe(TOKEN_BYTES);
-  bytes.writeUIntBE(token, 0, TOKEN_BYTES);
+export function encodeKeyHash(keyHash: number): Buffer {
+  const bytes = Buffer.allocUnsafe(KEY_HASH_BYTES);
+  bytes.writeUIntBE(keyHash, 0, KEY_HASH_BYTES);
   return bytes;
 }
 
-export function diskKey(token: number, key: Uint8Array): Buffer {
+export function diskKey(keyHash: number, key: Uint8Array): Buffer {
   if (key.length > MAX_PLAIN_KEY_BYTES) {
     const prefix = key.subarray(0, MAX_PLAIN_KEY_BYTES);
-    return Buffer.concat([tokenKey(token), prefix, createHash('sha256').update(key).digest()]);
+    return Buffer.concat([encodeKeyHash(keyHash), prefix, createHash('sha256').update(key).digest()]);
   }
-  const bytes = Buffer.allocUnsafe(TOKEN_BYTES + key.length);
-  bytes.writeUIntBE(token, 0, TOKEN_BYTES);
-  copyBytes(key, 0, key.length, bytes, TOKEN_BYTES);
+  const bytes = Buffer.allocUnsafe(KEY_HASH_BYTES + key.length);
+  bytes.writeUIntBE(keyHash, 0, KEY_HASH_BYTES);
+  copyBytes(key, 0, key.length, bytes, KEY_HASH_BYTES);
   return bytes;
 }
 
-export function tokenOfDiskKey(bytes: Buffer): number {
-  return bytes.readUIntBE(0, TOKEN_BYTES);
+export function decodeKeyHash(bytes: Buffer): number {
+  return bytes.readUIntBE(0, KEY_HASH_BYTES);
 }
 
 /** Encodes a record into the start of `target` if that is given, otherwise into a new buffer. */
@@ -77,7 +77,7 @@ export function encodeRecord(write: DiskWrite, value: Buffer, target?: Buffer): 
     (version < TWO_TO_48 ? 0 : LONG_VERSION) +
     (expiresAtMs > 0 ? EXPIRES : 0) +
     (longKeyBytes > 0 ? LONG_KEY : 0);
-  const sizeBytes = headBytesOf(flags) + longKeyBytes + value.length;
+  const sizeBytes = computeHeaderBytes(flags) + longKeyBytes + value.length;
   const bytes = target?.subarray(0, sizeBytes) ?? Buffer.allocUnsafe(sizeBytes);
   bytes[0] = FORMAT + flags;
   bytes.writeUInt32LE(checksum, 1);
@@ -99,16 +99,16 @@ export function encodeRecord(write: DiskWrite, value: Buffer, target?: Buffer): 
   return bytes;
 }
 
-function headBytesOf(flags: number): number {
+function computeHeaderBytes(flags: number): number {
   return (
-    LEAST_HEAD_BYTES +
+    MIN_HEADER_BYTES +
     ((flags & LONG_VERSION) === 0 ? 0 : 2) +
     ((flags & EXPIRES) === 0 ? 0 : 8) +
     ((flags & LONG_KEY) === 0 ? 0 : 3)
   );
 }
 
-export interface StoredRecord {
+export interface DecodedRecord {
   readonly key: Buffer;
   readonly record: EngineRecord;
   /** The token and the checksum are those of a longer key (`legacy/truncated-keys.ts`). */
@@ -117,9 +117,9 @@ export interface StoredRecord {
 
 /** Creates the error for a damaged record. `version` is known only if the header is intact. */
 function damaged(table: string, storedKey: Buffer, what: string, version = 0): RecordDamaged {
-  const key = storedKey.subarray(TOKEN_BYTES);
-  return new RecordDamaged(`the value of key ${shownKey(key)} in table ${table} ${what}`, {
-    token: tokenOfDiskKey(storedKey),
+  const key = storedKey.subarray(KEY_HASH_BYTES);
+  return new RecordDamaged(`the value of key ${formatKey(key)} in table ${table} ${what}`, {
+    keyHash: decodeKeyHash(storedKey),
     key,
     version,
   });
@@ -127,44 +127,49 @@ function damaged(table: string, storedKey: Buffer, what: string, version = 0): R
 
 /**
  * Returns whether the key of a record that fails its checksum is intact, by checking it against its key hash. Returns false for a
- * long key, since the database key has only its prefix. `places` maps the table's keys to their key hashes.
+ * long key, since the database key has only its prefix. `keyMapping` maps the table's keys to their key hashes.
  */
-export function isKeyWhole(
-  { token, key }: Pick<RecordDamaged, 'token' | 'key'>,
-  places: KeyPlaces = SPREAD,
+export function isKeyIntact(
+  { keyHash, key }: Pick<RecordDamaged, 'keyHash' | 'key'>,
+  keyMapping: KeyMapping = SPREAD,
 ): boolean {
-  return key.length <= MAX_PLAIN_KEY_BYTES && places.tokenOf(key) === token;
+  return key.length <= MAX_PLAIN_KEY_BYTES && keyMapping.computeKeyHash(key) === keyHash;
 }
 
 /** Decodes and verifies a record. The result takes ownership of `bytes`: its value is a view of them. */
-export function decodeRecord(table: string, storedKey: Buffer, bytes: Buffer): StoredRecord {
-  const { version, expiresAtMs, headBytes, longKeyBytes } = decodeHead(table, storedKey, bytes, bytes.length);
-  const key = keyOf(storedKey, bytes, headBytes, longKeyBytes);
-  const value = bytes.subarray(headBytes + longKeyBytes);
+export function decodeRecord(table: string, storedKey: Buffer, bytes: Buffer): DecodedRecord {
+  const { version, expiresAtMs, headerBytes, longKeyBytes } = decodeHeader(
+    table,
+    storedKey,
+    bytes,
+    bytes.length,
+  );
+  const key = extractKey(storedKey, bytes, headerBytes, longKeyBytes);
+  const value = bytes.subarray(headerBytes + longKeyBytes);
   const record = { value, version, expiresAtMs };
   if (recordChecksum(key, value) === bytes.readUInt32LE(1)) return { key, record };
   // The hash in the database key proves that the disk has not changed the key.
-  const token = tokenOfDiskKey(storedKey);
+  const keyHash = decodeKeyHash(storedKey);
   if (
-    bucketOfTable(table) !== undefined &&
-    isTruncatedKey(token, key) &&
-    diskKey(token, key).equals(storedKey)
+    parseBucketId(table) !== undefined &&
+    isTruncatedKey(keyHash, key) &&
+    diskKey(keyHash, key).equals(storedKey)
   )
     return { key, record, isTruncated: true };
   throw damaged(table, storedKey, 'fails its checksum', version);
 }
 
-function keyOf(storedKey: Buffer, bytes: Buffer, headBytes: number, longKeyBytes: number): Buffer {
+function extractKey(storedKey: Buffer, bytes: Buffer, headerBytes: number, longKeyBytes: number): Buffer {
   return longKeyBytes === 0
-    ? storedKey.subarray(TOKEN_BYTES)
-    : bytes.subarray(headBytes, headBytes + longKeyBytes);
+    ? storedKey.subarray(KEY_HASH_BYTES)
+    : bytes.subarray(headerBytes, headerBytes + longKeyBytes);
 }
 
 /** Returns whether the key hash matches the key. This is assumed for a long key, which is not stored in full. */
-export function isStoredKeyWhole(storedKey: Buffer, places: KeyPlaces): boolean {
-  if (storedKey.length > TOKEN_BYTES + MAX_PLAIN_KEY_BYTES) return true;
-  if (storedKey.length < TOKEN_BYTES) return false;
-  return places.tokenOf(storedKey, TOKEN_BYTES) === tokenOfDiskKey(storedKey);
+export function isStoredKeyIntact(storedKey: Buffer, keyMapping: KeyMapping): boolean {
+  if (storedKey.length > KEY_HASH_BYTES + MAX_PLAIN_KEY_BYTES) return true;
+  if (storedKey.length < KEY_HASH_BYTES) return false;
+  return keyMapping.computeKeyHash(storedKey, KEY_HASH_BYTES) === decodeKeyHash(storedKey);
 }
 
 /**
@@ -177,25 +182,25 @@ export function decodeSummary(
   bytes: Buffer,
   sizeBytes: number,
 ): RecordSummary {
-  return summaryOf(storedKey, bytes, sizeBytes, decodeHead(table, storedKey, bytes, sizeBytes));
+  return toSummary(storedKey, bytes, sizeBytes, decodeHeader(table, storedKey, bytes, sizeBytes));
 }
 
-function summaryOf(
+function toSummary(
   storedKey: Buffer,
   bytes: Buffer,
   sizeBytes: number,
-  { version, expiresAtMs, headBytes, longKeyBytes }: Head,
+  { version, expiresAtMs, headerBytes, longKeyBytes }: RecordHeader,
 ): RecordSummary {
-  const plainKeyBytes = longKeyBytes > 0 ? 0 : storedKey.length - TOKEN_BYTES;
-  const dataBytes = plainKeyBytes + sizeBytes - headBytes;
+  const plainKeyBytes = longKeyBytes > 0 ? 0 : storedKey.length - KEY_HASH_BYTES;
+  const dataBytes = plainKeyBytes + sizeBytes - headerBytes;
   return { digest: bytes.readUInt32LE(5), dataBytes, version, expiresAtMs, checksum: bytes.readUInt32LE(1) };
 }
 
 /** Greatest number of bytes before the value in a stored record. */
-export function leadingBytesOf(storedKey: Buffer): number {
-  return storedKey.length > TOKEN_BYTES + MAX_PLAIN_KEY_BYTES
-    ? MAX_HEAD_BYTES + KEY_LENGTH_END
-    : MAX_HEAD_BYTES;
+export function getMaxLeadingBytes(storedKey: Buffer): number {
+  return storedKey.length > KEY_HASH_BYTES + MAX_PLAIN_KEY_BYTES
+    ? MAX_RECORD_HEADER_BYTES + KEY_LENGTH_END
+    : MAX_RECORD_HEADER_BYTES;
 }
 
 /** Key and summary of a stored record of `sizeBytes`. `bytes` may end where its value begins. */
@@ -205,41 +210,41 @@ export function decodeKeyAndSummary(
   bytes: Buffer,
   sizeBytes = bytes.length,
 ): { readonly key: Buffer; readonly summary: RecordSummary } {
-  const head = decodeHead(table, storedKey, bytes, sizeBytes);
-  const key = keyOf(storedKey, bytes, head.headBytes, head.longKeyBytes);
-  return { key, summary: summaryOf(storedKey, bytes, sizeBytes, head) };
+  const header = decodeHeader(table, storedKey, bytes, sizeBytes);
+  const key = extractKey(storedKey, bytes, header.headerBytes, header.longKeyBytes);
+  return { key, summary: toSummary(storedKey, bytes, sizeBytes, header) };
 }
 
-interface Head {
+interface RecordHeader {
   readonly version: number;
   readonly expiresAtMs: number;
-  readonly headBytes: number;
+  readonly headerBytes: number;
   /** Length of the long key, or 0 if the key is not a long one. */
   readonly longKeyBytes: number;
 }
 
 /** Decodes and verifies the record header. */
-function decodeHead(table: string, storedKey: Buffer, bytes: Buffer, sizeBytes: number): Head {
-  const head = readHead(storedKey, bytes, sizeBytes);
-  if (typeof head !== 'string') return head;
-  const version = sizeBytes === bytes.length ? versionOfChangedHead(storedKey, bytes) : 0;
-  throw damaged(table, storedKey, head, version);
+function decodeHeader(table: string, storedKey: Buffer, bytes: Buffer, sizeBytes: number): RecordHeader {
+  const header = readRecordHeader(storedKey, bytes, sizeBytes);
+  if (typeof header !== 'string') return header;
+  const version = sizeBytes === bytes.length ? recoverVersion(storedKey, bytes) : 0;
+  throw damaged(table, storedKey, header, version);
 }
 
 /**
  * Recovers the version of a record whose header has one corrupted byte, because another replica may have the same record. The two
  * checksums together identify the byte. Returns 0 if more than one byte is corrupted.
  */
-function versionOfChangedHead(storedKey: Buffer, bytes: Buffer): number {
+function recoverVersion(storedKey: Buffer, bytes: Buffer): number {
   const tried = Buffer.from(bytes);
-  for (let at = 0; at < Math.min(MAX_HEAD_BYTES, bytes.length); at++) {
+  for (let at = 0; at < Math.min(MAX_RECORD_HEADER_BYTES, bytes.length); at++) {
     for (let change = 1; change < 256; change++) {
       tried[at] = bytes[at]! ^ change;
-      const head = readHead(storedKey, tried, tried.length);
-      if (typeof head === 'string') continue;
-      const { version, headBytes, longKeyBytes } = head;
-      const key = keyOf(storedKey, tried, headBytes, longKeyBytes);
-      const value = tried.subarray(headBytes + longKeyBytes);
+      const header = readRecordHeader(storedKey, tried, tried.length);
+      if (typeof header === 'string') continue;
+      const { version, headerBytes, longKeyBytes } = header;
+      const key = extractKey(storedKey, tried, headerBytes, longKeyBytes);
+      const value = tried.subarray(headerBytes + longKeyBytes);
       if (recordChecksum(key, value) === tried.readUInt32LE(1)) return version;
     }
     tried[at] = bytes[at]!;
@@ -248,24 +253,28 @@ function versionOfChangedHead(storedKey: Buffer, bytes: Buffer): number {
 }
 
 /** Returns the record header, or a message that says what is wrong with it. */
-function readHead(storedKey: Buffer, bytes: Buffer, sizeBytes: number): Head | string {
-  if (sizeBytes < LEAST_HEAD_BYTES) return 'is cut short';
-  const isEarlier = bytes[0] === EARLIER_FORMAT;
-  const flags = isEarlier ? LONG_VERSION + EXPIRES + LONG_KEY : bytes[0]! - FORMAT;
+function readRecordHeader(storedKey: Buffer, bytes: Buffer, sizeBytes: number): RecordHeader | string {
+  if (sizeBytes < MIN_HEADER_BYTES) return 'is cut short';
+  const isLegacy = bytes[0] === LEGACY_FORMAT;
+  const flags = isLegacy ? LONG_VERSION + EXPIRES + LONG_KEY : bytes[0]! - FORMAT;
   if ((flags & ~(LONG_VERSION + EXPIRES + LONG_KEY)) !== 0) return 'has an unknown format';
-  const headBytes = headBytesOf(flags);
-  if (sizeBytes < headBytes) return 'is cut short';
+  const headerBytes = computeHeaderBytes(flags);
+  if (sizeBytes < headerBytes) return 'is cut short';
   const hasLongVersion = (flags & LONG_VERSION) !== 0;
   const highBits = hasLongVersion ? bytes.readUInt32LE(VERSION_AT + 4) : bytes.readUInt16LE(VERSION_AT + 4);
   const version = highBits * 2 ** 32 + bytes.readUInt32LE(VERSION_AT);
   const expiresAtMs = (flags & EXPIRES) === 0 ? 0 : readInteger(bytes, VERSION_AT + (hasLongVersion ? 8 : 6));
-  const longKeyBytes = (flags & LONG_KEY) === 0 ? 0 : bytes.readUIntLE(headBytes - 3, 3);
-  const keyBytes = longKeyBytes > 0 ? longKeyBytes : storedKey.length - TOKEN_BYTES;
-  const isLong = storedKey.length > TOKEN_BYTES + MAX_PLAIN_KEY_BYTES;
+  const longKeyBytes = (flags & LONG_KEY) === 0 ? 0 : bytes.readUIntLE(headerBytes - 3, 3);
+  const keyBytes = longKeyBytes > 0 ? longKeyBytes : storedKey.length - KEY_HASH_BYTES;
+  const isLong = storedKey.length > KEY_HASH_BYTES + MAX_PLAIN_KEY_BYTES;
   const digest = recordDigest(bytes.readUInt32LE(1), keyBytes, version, expiresAtMs);
-  if (isLong !== longKeyBytes > 0 || longKeyBytes > sizeBytes - headBytes || digest !== bytes.readUInt32LE(5))
+  if (
+    isLong !== longKeyBytes > 0 ||
+    longKeyBytes > sizeBytes - headerBytes ||
+    digest !== bytes.readUInt32LE(5)
+  )
     return 'fails the checksum of its header';
-  return { version, expiresAtMs, headBytes, longKeyBytes };
+  return { version, expiresAtMs, headerBytes, longKeyBytes };
 }
 
 /** A non-negative safe integer as 64 bits. */
@@ -279,17 +288,17 @@ function readInteger(bytes: Buffer, at: number): number {
 }
 
 export function encodeNote(bytes: Buffer): Buffer {
-  const stored = Buffer.allocUnsafe(NOTE_HEAD_BYTES + bytes.length);
-  stored.writeUInt32LE(checksumOf(bytes), 0);
-  stored.set(bytes, NOTE_HEAD_BYTES);
+  const stored = Buffer.allocUnsafe(NOTE_HEADER_BYTES + bytes.length);
+  stored.writeUInt32LE(computeCrc32(bytes), 0);
+  stored.set(bytes, NOTE_HEADER_BYTES);
   return stored;
 }
 
 export function decodeNote(name: string, stored: Buffer): Buffer {
   if (
-    stored.length < NOTE_HEAD_BYTES ||
-    checksumOf(stored.subarray(NOTE_HEAD_BYTES)) !== stored.readUInt32LE(0)
+    stored.length < NOTE_HEADER_BYTES ||
+    computeCrc32(stored.subarray(NOTE_HEADER_BYTES)) !== stored.readUInt32LE(0)
   )
     throw new QuoinError('CHECKPOINT_DAMAGED', `the durable note ${JSON.stringify(name)} fails its checksum`);
-  return stored.subarray(NOTE_HEAD_BYTES);
+  return stored.subarray(NOTE_HEADER_BYTES);
 }

@@ -9,8 +9,8 @@ export interface EngineRecord {
   readonly expiresAtMs: number;
 }
 
-/** Key hashes from `fromToken` (inclusive) to `toToken` (exclusive). */
-export interface TokenRange {
-  readonly fromToken: number;
-  readonly toToken: number;
+/** Key hashes from `fromKeyHash` (inclusive) to `toKeyHash` (exclusive). */
+export interface KeyHashRange {
+  readonly fromKeyHash: number;
+  readonly toKeyHash: number;
 }

@@ -8,7 +8,7 @@
  * Earlier versions, whose notes lack `tables`, stored these writes in a table (`legacy/redo-table.ts`).
  */
 
-import type { TokenRange } from './record.js';
+import type { KeyHashRange } from './record.js';
 import type { EngineKind } from './types.js';
 
 /** Name of the note, and of the table of earlier versions. Neither buckets nor the node's own tables and notes have this name. */
@@ -18,7 +18,7 @@ export interface StoreRedo {
   readonly kind: EngineKind;
   readonly number: number;
   readonly dropped: readonly string[];
-  readonly cleared: ReadonlyMap<string, readonly TokenRange[]>;
+  readonly cleared: ReadonlyMap<string, readonly KeyHashRange[]>;
   readonly tables?: readonly string[];
 }
 
@@ -41,7 +41,7 @@ export function encodeRedoNote({ isApplied, stores }: RedoNote): Buffer {
       ...rest,
       cleared: [...cleared].map(([table, ranges]) => [
         table,
-        ranges.map(({ fromToken, toToken }) => [fromToken, toToken]),
+        ranges.map(({ fromKeyHash, toKeyHash }) => [fromKeyHash, toKeyHash]),
       ]),
     }),
   );
@@ -60,7 +60,7 @@ export function decodeRedoNote(bytes: Buffer): RedoNote {
       cleared: new Map(
         cleared.map(([table, ranges]) => [
           table,
-          ranges.map(([fromToken, toToken]) => ({ fromToken, toToken })),
+          ranges.map(([fromKeyHash, toKeyHash]) => ({ fromKeyHash, toKeyHash })),
         ]),
       ),
     })),

@@ -5,15 +5,15 @@
  * A note of the home store says which files are valid, in the same form as the note of memory engines (`sequential/files-note.ts`);
  * it exists until all engines have applied the files.
  */
-import { SLOT_COUNT, TOKEN_END } from '../base/slots.js';
+import { KEY_HASH_END, SLOT_COUNT } from '../base/slots.js';
 import type { Clock, Disk } from '../env/env.js';
 import { copyFiles } from './copy-files.js';
-import { Damage } from './damage.js';
-import { decodeFilesNote, encodeFilesNote, partOf } from './sequential/files-note.js';
+import { DamageTracker } from './damage.js';
+import { createPart, decodeFilesNote, encodeFilesNote } from './sequential/files-note.js';
 import { type Part, PartWriter } from './sequential/part.js';
-import { PacedWrites } from './sequential/table-change.js';
+import { ThrottledWrites } from './sequential/table-change.js';
 import { UnsyncedFiles } from './sequential/unsynced-files.js';
-import type { BatchPace, DiskBatch, DiskWrite, RecordSink } from './types.js';
+import type { BatchThrottle, DiskBatch, DiskWrite, RecordSink } from './types.js';
 import { SLICE_BYTES, WriteSlices } from './write-slices.js';
 
 export const REDO_FILES_NOTE = 'stores/redo-files';
@@ -30,7 +30,7 @@ export interface TableRedo {
   /** Can be iterated several times. */
   readonly writes: Iterable<DiskWrite>;
   /** The parts of the redo that cannot be read. */
-  readonly damage: Damage;
+  readonly damage: DamageTracker;
 }
 
 export class RedoFiles {
@@ -47,25 +47,25 @@ export class RedoFiles {
   /** Makes all writes durable. Returns the note whose commit makes the files valid, and a function that removes the files. */
   async write(
     tables: DiskBatch['tables'],
-    pace: BatchPace | undefined,
+    throttle: BatchThrottle | undefined,
   ): Promise<{ readonly note: Buffer; readonly remove: () => void }> {
     const { directory, disk, clock } = this.#options;
     if (!disk.exists(directory)) disk.makeDirectory(directory);
-    const paced = new PacedWrites(new WriteSlices(clock, pace));
+    const throttled = new ThrottledWrites(new WriteSlices(clock, throttle));
     const writers = new Map<string, PartWriter>();
     const unsynced = new UnsyncedFiles();
     const remove = (): void => this.#remove([...writers.values()].map(({ part }) => part.path));
     try {
       for (const [table, writes] of tables) {
         const slots = { fromSlot: 0, toSlot: SLOT_COUNT };
-        const writer = new PartWriter(disk, partOf(disk, directory, table, this.#next++, slots, 0));
+        const writer = new PartWriter(disk, createPart(disk, directory, table, this.#next++, slots, 0));
         writers.set(table, writer);
         for (const write of writes) {
           // A large value gets an event loop iteration to itself.
-          if (write.value !== undefined && write.value.length >= SLICE_BYTES) await paced.pause();
-          if (paced.isOver(writer.add(write))) await paced.pause();
+          if (write.value !== undefined && write.value.length >= SLICE_BYTES) await throttled.pause();
+          if (throttled.isOver(writer.add(write))) await throttled.pause();
         }
-        writer.rest();
+        writer.flushBuffer();
         await unsynced.add(writer, 1);
       }
       await unsynced.sync();
@@ -90,7 +90,10 @@ export class RedoFiles {
       for (const [table, [part]] of tables) {
         if (part === undefined) continue;
         named.add(part.path);
-        redo.set(table, { writes: { [Symbol.iterator]: () => writesOf(part) }, damage: damageOf(part) });
+        redo.set(table, {
+          writes: { [Symbol.iterator]: () => readWrites(part) },
+          damage: findPartDamage(part),
+        });
       }
     }
     for (const name of disk.list(directory)) {
@@ -129,34 +132,34 @@ export class RedoFiles {
   }
 }
 
-function damageOf(part: Part): Damage {
-  const damage = new Damage();
-  part.read(0, TOKEN_END, {
+function findPartDamage(part: Part): DamageTracker {
+  const damage = new DamageTracker();
+  part.read(0, KEY_HASH_END, {
     put: () => {},
     remove: () => {},
     clear: () => {},
-    damaged: (token, key, version) => damage.add(token, key, version),
-    unreadable: (fromToken, toToken) => damage.addRange(fromToken, toToken),
+    damaged: (keyHash, key, version) => damage.add(keyHash, key, version),
+    unreadable: (fromKeyHash, toKeyHash) => damage.addRange(fromKeyHash, toKeyHash),
   });
   return damage;
 }
 
-function* writesOf(part: Part): Generator<DiskWrite> {
+function* readWrites(part: Part): Generator<DiskWrite> {
   let found: DiskWrite[] = [];
-  const removal = (token: number, key: Buffer): void => {
-    found.push({ token, key: Buffer.from(key), value: undefined, version: 0, expiresAtMs: 0 });
+  const removal = (keyHash: number, key: Buffer): void => {
+    found.push({ keyHash, key: Buffer.from(key), value: undefined, version: 0, expiresAtMs: 0 });
   };
   const sink: RecordSink = {
-    put: (token, key, value, version, expiresAtMs, checksum) => {
+    put: (keyHash, key, value, version, expiresAtMs, checksum) => {
       const copied = { key: Buffer.from(key), value: Buffer.from(value) };
-      found.push({ token, ...copied, version, expiresAtMs, checksum });
+      found.push({ keyHash, ...copied, version, expiresAtMs, checksum });
     },
     remove: removal,
     damaged: removal,
     clear: () => {},
     unreadable: () => {},
   };
-  for (const _blockBytes of part.blocks(0, TOKEN_END, sink)) {
+  for (const _blockBytes of part.blocks(0, KEY_HASH_END, sink)) {
     yield* found;
     found = [];
   }

@@ -2,10 +2,10 @@
  * Copies the readable content of a damaged store into a new one. The missing parts are listed in the engines' notes of damage:
  * they never count as absent, and other replicas restore them.
  */
-import { Damage } from './damage.js';
+import { DamageTracker } from './damage.js';
 import { LOST_NOTES_NOTE, noteName } from './engine-host.js';
 import { DAMAGE_NOTE, RECOUNT_NOTE } from './ledger-engine.js';
-import type { TokenRange } from './record.js';
+import type { KeyHashRange } from './record.js';
 import { REDO } from './redo-codec.js';
 import type { DamageVisitor, DiskBatch, DiskStore, DiskWrite } from './types.js';
 
@@ -13,13 +13,13 @@ export interface TableDamage {
   /** Called for a damaged record whose key is intact. */
   readonly onRecord: DamageVisitor;
   /** Called for a range whose keys are unknown. */
-  readonly onRange: (range: TokenRange) => void;
+  readonly onRange: (range: KeyHashRange) => void;
 }
 
 /** A store that cannot be used as it is. */
 export interface SalvagedStore {
   /** The notes that can be read, and whether these are all. */
-  notes(): { readonly found: ReadonlyMap<string, Buffer>; readonly isWhole: boolean };
+  notes(): { readonly found: ReadonlyMap<string, Buffer>; readonly isIntact: boolean };
   /** Names of all tables that existed. */
   tables(): readonly string[];
   /** Yields the intact records of a table, in key hash order. */
@@ -30,22 +30,22 @@ export interface RebuildReport {
   readonly records: number;
   /** Number of damaged records, and of ranges with unknown content. */
   readonly damagedParts: number;
-  readonly lacksNotes: boolean;
+  readonly hasMissingNotes: boolean;
 }
 
 /** `store` is new and empty. */
 export async function copySalvaged(old: SalvagedStore, store: DiskStore): Promise<RebuildReport> {
-  const { found, isWhole } = old.notes();
+  const { found, isIntact } = old.notes();
   const notes = new Map<string, Buffer | undefined>(found);
   let records = 0;
   let damagedParts = 0;
   for (const table of old.tables()) {
-    const damage = new Damage();
+    const damage = new DamageTracker();
     const known = notes.get(noteName(table, DAMAGE_NOTE));
     if (known !== undefined && table !== REDO) damage.restore(known);
     const writes = old.records(table, {
-      onRecord: ({ token, key, version }) => damage.add(token, key, version),
-      onRange: ({ fromToken, toToken }) => damage.addRange(fromToken, toToken),
+      onRecord: ({ keyHash, key, version }) => damage.add(keyHash, key, version),
+      onRange: ({ fromKeyHash, toKeyHash }) => damage.addRange(fromKeyHash, toKeyHash),
     });
     store.openTable(table);
     await commitTo(store, {
@@ -57,9 +57,9 @@ export async function copySalvaged(old: SalvagedStore, store: DiskStore): Promis
     else notes.delete(noteName(table, DAMAGE_NOTE));
     notes.set(noteName(table, RECOUNT_NOTE), Buffer.from('1'));
   }
-  if (!isWhole) notes.set(LOST_NOTES_NOTE, Buffer.from('1'));
+  if (!isIntact) notes.set(LOST_NOTES_NOTE, Buffer.from('1'));
   await commitTo(store, { tables: new Map(), notes });
-  return { records, damagedParts, lacksNotes: !isWhole };
+  return { records, damagedParts, hasMissingNotes: !isIntact };
 }
 
 function* counted(writes: Iterable<DiskWrite>, count: () => void): Generator<DiskWrite> {

@@ -6,24 +6,24 @@
 import type { EngineRecord } from './record.js';
 import type { Engine } from './types.js';
 
-/** Returns the key hash to continue with, or `toToken` when all records have been visited. */
+/** Returns the key hash to continue with, or `toKeyHash` when all records have been visited. */
 export function scanPart(
   engine: Pick<Engine, 'scan'>,
-  fromToken: number,
-  toToken: number,
+  fromKeyHash: number,
+  toKeyHash: number,
   isFull: () => boolean,
   visit: (key: Buffer, record: EngineRecord) => void,
 ): number {
-  let lastToken = -1;
-  let nextToken = toToken;
-  engine.scan(fromToken, toToken, (token, key, record) => {
-    if (lastToken !== -1 && token !== lastToken && isFull()) {
-      nextToken = token;
+  let lastKeyHash = -1;
+  let nextKeyHash = toKeyHash;
+  engine.scan(fromKeyHash, toKeyHash, (keyHash, key, record) => {
+    if (lastKeyHash !== -1 && keyHash !== lastKeyHash && isFull()) {
+      nextKeyHash = keyHash;
       return false;
     }
-    lastToken = token;
+    lastKeyHash = keyHash;
     visit(key, record);
     return true;
   });
-  return nextToken;
+  return nextKeyHash;
 }

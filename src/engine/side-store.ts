@@ -1,7 +1,7 @@
 /** The contract of disk engines beside the home store: see `disk-stores.ts`. */
 
-import type { TokenRange } from './record.js';
-import type { BatchPace, DiskTable, DiskWrite, EngineKind } from './types.js';
+import type { KeyHashRange } from './record.js';
+import type { BatchThrottle, DiskTable, DiskWrite, EngineKind } from './types.js';
 
 export interface SideWrite extends DiskWrite {
   readonly table: string;
@@ -14,11 +14,11 @@ export interface SideBatch {
   /** Tables to remove first. */
   readonly dropped: readonly string[];
   /** Ranges to remove before the writes. */
-  readonly cleared: ReadonlyMap<string, readonly TokenRange[]>;
+  readonly cleared: ReadonlyMap<string, readonly KeyHashRange[]>;
   /** Read in slices; a store that waits for disk space reads them again for each attempt. */
   readonly writes: Iterable<SideWrite>;
   /** Rate limit for the writes. Absent: they are written as fast as possible. */
-  readonly pace?: BatchPace;
+  readonly throttle?: BatchThrottle;
 }
 
 /**
@@ -32,7 +32,7 @@ export interface SideStore {
   /** Why the store cannot be used, once that is known. */
   readonly failure: Error | undefined;
   /** The out-of-space error that is blocking the batch in flight, if any. */
-  readonly refusal?: Error | undefined;
+  readonly blockingError?: Error | undefined;
   /** Makes a batch without disk space fail instead of waiting from now on. */
   stopWaiting?(): void;
   /** The number of the last batch that is completely durable; 0: none. */

@@ -5,25 +5,25 @@
  * A small slot is counted at once. A large one is counted incrementally while its records change: changes to records that have
  * already been counted are also added to the new statistics.
  */
-import { firstTokenOfSlot, slotOfToken } from '../base/slots.js';
+import { keyHashToSlot, slotToFirstKeyHash } from '../base/slots.js';
 import type { SlotStatistics } from './slot-statistics.js';
 
 /** Records that are counted without a pause. */
 const RECORDS_AT_ONCE = 4096;
 
 /** Returns false to stop. */
-export type CountVisitor = (token: number, digest: number, dataBytes: number) => boolean;
+export type CountVisitor = (keyHash: number, digest: number, dataBytes: number) => boolean;
 
 /** An engine whose records are counted. */
 export interface CountedRecords {
   /** Visits the readable records in key hash order. */
-  visitCounted(fromToken: number, toToken: number, visitor: CountVisitor): void;
+  visitCounted(fromKeyHash: number, toKeyHash: number, visitor: CountVisitor): void;
 }
 
-/** What the records of a slot before `nextToken` contribute to its statistics. */
+/** What the records of a slot before `nextKeyHash` contribute to its statistics. */
 interface Count {
   readonly slot: number;
-  nextToken: number;
+  nextKeyHash: number;
   keys: number;
   digest: number;
   bytes: number;
@@ -59,26 +59,27 @@ export class SlotRecount {
   }
 
   /** Excludes the record with this key hash, whose header is damaged, and schedules a recount of its slot. */
-  exclude(token: number): void {
-    if (this.#excluded.has(token)) return;
-    const slot = slotOfToken(token);
-    this.#excluded.add(token);
+  exclude(keyHash: number): void {
+    if (this.#excluded.has(keyHash)) return;
+    const slot = keyHashToSlot(keyHash);
+    this.#excluded.add(keyHash);
     this.#slots.add(slot);
     // The count in progress has already included the record, which was still readable then, so it must restart.
-    if (this.#count?.slot === slot && token < this.#count.nextToken) this.#count = undefined;
+    if (this.#count?.slot === slot && keyHash < this.#count.nextKeyHash) this.#count = undefined;
   }
 
   /** Called when a record was written or removed, with the resulting differences in its slot's statistics. */
-  changed(token: number, keys: number, digest: number, bytes: number): void {
-    this.#excluded.delete(token);
+  changed(keyHash: number, keys: number, digest: number, bytes: number): void {
+    this.#excluded.delete(keyHash);
     const count = this.#count;
-    if (count?.slot === slotOfToken(token) && token < count.nextToken) add(count, keys, digest, bytes);
+    if (count?.slot === keyHashToSlot(keyHash) && keyHash < count.nextKeyHash)
+      add(count, keys, digest, bytes);
   }
 
   clearedSlot(slot: number): void {
     this.#slots.delete(slot);
     if (this.#count?.slot === slot) this.#count = undefined;
-    for (const token of this.#excluded) if (slotOfToken(token) === slot) this.#excluded.delete(token);
+    for (const keyHash of this.#excluded) if (keyHashToSlot(keyHash) === slot) this.#excluded.delete(keyHash);
   }
 
   clear(): void {
@@ -92,7 +93,7 @@ export class SlotRecount {
     if (this.#isCounting) return;
     for (const slot of this.#slots)
       if (this.#statistics.keysInSlot(slot) <= RECORDS_AT_ONCE)
-        this.#countOn(beginCount(slot), Number.POSITIVE_INFINITY);
+        this.#advanceRecount(beginCount(slot), Number.POSITIVE_INFINITY);
   }
 
   /** Counts the next part of a large slot. To be called regularly. */
@@ -101,23 +102,23 @@ export class SlotRecount {
     const [slot] = this.#slots;
     if (slot === undefined || this.#isCounting) return;
     this.#count ??= beginCount(slot);
-    this.#countOn(this.#count, RECORDS_AT_ONCE);
+    this.#advanceRecount(this.#count, RECORDS_AT_ONCE);
   }
 
-  #countOn(count: Count, maxRecords: number): void {
+  #advanceRecount(count: Count, maxRecords: number): void {
     const { slot } = count;
-    const end = firstTokenOfSlot(slot + 1);
+    const end = slotToFirstKeyHash(slot + 1);
     let leftRecords = maxRecords;
-    let lastToken = -1;
-    let nextToken = end;
+    let lastKeyHash = -1;
+    let nextKeyHash = end;
     this.#isCounting = true;
     try {
-      this.#records.visitCounted(count.nextToken, end, (token, digest, dataBytes) => {
-        if (leftRecords <= 0 && token !== lastToken) {
-          nextToken = token;
+      this.#records.visitCounted(count.nextKeyHash, end, (keyHash, digest, dataBytes) => {
+        if (leftRecords <= 0 && keyHash !== lastKeyHash) {
+          nextKeyHash = keyHash;
           return false;
         }
-        lastToken = token;
+        lastKeyHash = keyHash;
         leftRecords--;
         add(count, 1, digest, dataBytes);
         return true;
@@ -125,8 +126,8 @@ export class SlotRecount {
     } finally {
       this.#isCounting = false;
     }
-    count.nextToken = nextToken;
-    if (nextToken < end) return;
+    count.nextKeyHash = nextKeyHash;
+    if (nextKeyHash < end) return;
     this.#statistics.clearSlot(slot);
     this.#statistics.add(slot, count.keys, count.digest, count.bytes);
     this.#slots.delete(slot);
@@ -135,7 +136,7 @@ export class SlotRecount {
 }
 
 function beginCount(slot: number): Count {
-  return { slot, nextToken: firstTokenOfSlot(slot), keys: 0, digest: 0, bytes: 0 };
+  return { slot, nextKeyHash: slotToFirstKeyHash(slot), keys: 0, digest: 0, bytes: 0 };
 }
 
 function add(count: Count, keys: number, digest: number, bytes: number): void {

@@ -4,18 +4,18 @@
  */
 import { invariant } from '../base/errors.js';
 import { compareBytes } from '../base/short-bytes.js';
-import { TOKEN_END } from '../base/slots.js';
+import { KEY_HASH_END } from '../base/slots.js';
 import { RecordDamaged } from './damage.js';
 import type { EngineRecord } from './record.js';
 import {
+  type DecodedRecord,
   decodeKeyAndSummary,
+  decodeKeyHash,
   decodeRecord,
   decodeSummary,
   diskKey,
-  MAX_HEAD_BYTES,
-  type StoredRecord,
-  tokenKey,
-  tokenOfDiskKey,
+  encodeKeyHash,
+  MAX_RECORD_HEADER_BYTES,
 } from './record-codec.js';
 import type { DamageVisitor, DiskTable, RecordSummary, ScanVisitor } from './types.js';
 
@@ -23,7 +23,7 @@ import type { DamageVisitor, DiskTable, RecordSummary, ScanVisitor } from './typ
 export type StoredVisitor = (storedKey: Buffer, bytes: Buffer) => boolean;
 
 /** Like `StoredVisitor`, but `bytes` may end where the value begins. `sizeBytes` is the size of the whole record. */
-export type HeadVisitor = (storedKey: Buffer, bytes: Buffer, sizeBytes: number) => boolean;
+export type HeaderVisitor = (storedKey: Buffer, bytes: Buffer, sizeBytes: number) => boolean;
 
 export abstract class StoredTable implements DiskTable {
   readonly name: string;
@@ -36,7 +36,7 @@ export abstract class StoredTable implements DiskTable {
   protected abstract read(storedKey: Buffer): Buffer | undefined;
 
   /** `read` for bytes that are used only until the next read: large ones need not be copied. */
-  protected look(storedKey: Buffer): Uint8Array | undefined {
+  protected peek(storedKey: Buffer): Uint8Array | undefined {
     return this.read(storedKey);
   }
 
@@ -44,12 +44,12 @@ export abstract class StoredTable implements DiskTable {
   protected abstract walk(start: Buffer, end: Buffer | undefined, visit: StoredVisitor): void;
 
   /** `walk` for callers that need no values: large ones need not be copied. */
-  protected walkHeads(start: Buffer, end: Buffer | undefined, visit: HeadVisitor): void {
+  protected walkHeaders(start: Buffer, end: Buffer | undefined, visit: HeaderVisitor): void {
     this.walk(start, end, (storedKey, bytes) => visit(storedKey, bytes, bytes.length));
   }
 
-  get(token: number, key: Buffer): EngineRecord | undefined {
-    const storedKey = diskKey(token, key);
+  get(keyHash: number, key: Buffer): EngineRecord | undefined {
+    const storedKey = diskKey(keyHash, key);
     const bytes = this.read(storedKey);
     if (bytes === undefined) return undefined;
     try {
@@ -61,77 +61,81 @@ export abstract class StoredTable implements DiskTable {
     }
   }
 
-  summary(token: number, key: Buffer): RecordSummary | undefined {
-    const storedKey = diskKey(token, key);
-    const bytes = this.look(storedKey);
+  summary(keyHash: number, key: Buffer): RecordSummary | undefined {
+    const storedKey = diskKey(keyHash, key);
+    const bytes = this.peek(storedKey);
     if (bytes === undefined) return undefined;
-    const head = Buffer.from(bytes.buffer, bytes.byteOffset, Math.min(bytes.length, MAX_HEAD_BYTES));
+    const header = Buffer.from(
+      bytes.buffer,
+      bytes.byteOffset,
+      Math.min(bytes.length, MAX_RECORD_HEADER_BYTES),
+    );
     try {
-      return decodeSummary(this.name, storedKey, head, bytes.length);
+      return decodeSummary(this.name, storedKey, header, bytes.length);
     } catch (error) {
       throw withKey(error, key);
     }
   }
 
-  scan(fromToken: number, toToken: number, visitor: ScanVisitor, onDamaged?: DamageVisitor): void {
-    this.#scan<StoredRecord>(
-      fromToken,
-      toToken,
+  scan(fromKeyHash: number, toKeyHash: number, visitor: ScanVisitor, onDamaged?: DamageVisitor): void {
+    this.#scan<DecodedRecord>(
+      fromKeyHash,
+      toKeyHash,
       (start, end, visit) =>
         this.walk(start, end, (storedKey, bytes) => visit(storedKey, bytes, bytes.length)),
       (storedKey, value) => decodeRecord(this.name, storedKey, value),
-      (token, { key, record }) => visitor(token, key, record),
+      (keyHash, { key, record }) => visitor(keyHash, key, record),
       onDamaged,
     );
   }
 
   scanSummaries(
-    fromToken: number,
-    toToken: number,
-    visitor: (token: number, key: Buffer, summary: RecordSummary) => boolean,
+    fromKeyHash: number,
+    toKeyHash: number,
+    visitor: (keyHash: number, key: Buffer, summary: RecordSummary) => boolean,
     onDamaged?: DamageVisitor,
   ): void {
     this.#scan(
-      fromToken,
-      toToken,
-      (start, end, visit) => this.walkHeads(start, end, visit),
+      fromKeyHash,
+      toKeyHash,
+      (start, end, visit) => this.walkHeaders(start, end, visit),
       (storedKey, bytes, sizeBytes) => decodeKeyAndSummary(this.name, storedKey, bytes, sizeBytes),
-      (token, { key, summary }) => visitor(token, key, summary),
+      (keyHash, { key, summary }) => visitor(keyHash, key, summary),
       onDamaged,
     );
   }
 
   #scan<Entry extends { readonly key: Buffer }>(
-    fromToken: number,
-    toToken: number,
-    walk: (start: Buffer, end: Buffer | undefined, visit: HeadVisitor) => void,
+    fromKeyHash: number,
+    toKeyHash: number,
+    walk: (start: Buffer, end: Buffer | undefined, visit: HeaderVisitor) => void,
     decode: (storedKey: Buffer, bytes: Buffer, sizeBytes: number) => Entry,
-    visit: (token: number, entry: Entry) => boolean,
+    visit: (keyHash: number, entry: Entry) => boolean,
     onDamaged: DamageVisitor | undefined,
   ): void {
-    if (fromToken >= toToken || fromToken >= TOKEN_END) return;
+    if (fromKeyHash >= toKeyHash || fromKeyHash >= KEY_HASH_END) return;
     // The records with one key hash are collected and sorted: long keys are stored only in the order of their beginnings and
     // hashes.
     let group: Entry[] = [];
-    let groupToken = -1;
+    let groupKeyHash = -1;
     const visitGroup = (): boolean => {
       if (group.length > 1) group.sort((a, b) => a.key.compare(b.key));
-      for (const entry of group) if (!visit(groupToken, entry)) return false;
+      for (const entry of group) if (!visit(groupKeyHash, entry)) return false;
       group = [];
       return true;
     };
     let stopped = false;
     walk(
-      tokenKey(Math.max(0, Math.ceil(fromToken))),
-      toToken >= TOKEN_END ? undefined : tokenKey(Math.max(0, Math.ceil(toToken))),
+      encodeKeyHash(Math.max(0, Math.ceil(fromKeyHash))),
+      toKeyHash >= KEY_HASH_END ? undefined : encodeKeyHash(Math.max(0, Math.ceil(toKeyHash))),
       (storedKey, bytes, sizeBytes) => {
-        const token = tokenOfDiskKey(storedKey);
-        if (token !== groupToken) {
+        const keyHash = decodeKeyHash(storedKey);
+        if (keyHash !== groupKeyHash) {
           if (!visitGroup()) {
             stopped = true;
             return false;
           }
-          groupToken = token;
+          groupKeyHash = keyHash;
         }
         try {
           group.push(decode(storedKey, bytes, sizeBytes));
@@ -149,5 +153,5 @@ export abstract class StoredTable implements DiskTable {
 /** Returns the error with the full requested key, because the database has only the prefix of a long key. */
 function withKey(error: unknown, key: Buffer): unknown {
   if (!(error instanceof RecordDamaged) || error.key.equals(key)) return error;
-  return new RecordDamaged(error.message, { token: error.token, key, version: error.version });
+  return new RecordDamaged(error.message, { keyHash: error.keyHash, key, version: error.version });
 }

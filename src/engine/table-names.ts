@@ -1,24 +1,24 @@
 /**
  * Names of tables. A bucket's table is named by the bucket's id and, when its keys live together, their slot: `5-1234`. So a store
  * that is rebuilt without a cluster map knows which key hash each key must have. The elements of its collections are in a table
- * named by their own id (`elementsIdOf`). Tables of the node itself have words as names.
+ * named by their own id (`toElementsBucketId`). Tables of the node itself have words as names.
  */
-import { type KeyPlaces, placesOf } from '../base/key-places.js';
+import { getKeyMapping, type KeyMapping } from '../base/key-places.js';
 
-const OF_BUCKET = /^(\d+)(?:-(\d+))?$/;
+const BUCKET_TABLE_NAME = /^(\d+)(?:-(\d+))?$/;
 
-export function tableOfBucket({ id, slot }: { readonly id: number; readonly slot?: number }): string {
+export function formatTableName({ id, slot }: { readonly id: number; readonly slot?: number }): string {
   return slot === undefined ? String(id) : `${id}-${slot}`;
 }
 
 /** The node's own table with the order of a bucket's keys (`key-order/`). */
-export function orderTableOf(bucketId: number): string {
+export function formatOrderTableName(bucketId: number): string {
   return `order-${bucketId}`;
 }
 
 /** Returns the id of the table's bucket, or undefined if the table belongs to the node itself. */
-export function bucketOfTable(name: string): number | undefined {
-  const id = OF_BUCKET.exec(name)?.[1];
+export function parseBucketId(name: string): number | undefined {
+  const id = BUCKET_TABLE_NAME.exec(name)?.[1];
   return id === undefined ? undefined : Number(id);
 }
 
@@ -26,8 +26,8 @@ export function bucketOfTable(name: string): number | undefined {
  * Returns the mapping from the table's keys to key hashes, or undefined for a table of the node itself, whose key hashes are not
  * derived from its keys.
  */
-export function placesOfTable(name: string): KeyPlaces | undefined {
-  const [isOfBucket, id, slot] = OF_BUCKET.exec(name) ?? [];
+export function getTableKeyMapping(name: string): KeyMapping | undefined {
+  const [isOfBucket, id, slot] = BUCKET_TABLE_NAME.exec(name) ?? [];
   if (isOfBucket === undefined) return undefined;
-  return placesOf({ id: Number(id), ...(slot === undefined ? {} : { slot: Number(slot) }) });
+  return getKeyMapping({ id: Number(id), ...(slot === undefined ? {} : { slot: Number(slot) }) });
 }

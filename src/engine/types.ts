@@ -9,9 +9,9 @@
  * - returned buffers belong to the caller: later writes do not change them. Buffers passed in are copied before return.
  */
 import type { KeyRange } from '../base/key-range.js';
-import type { Damage, RecordDamaged } from './damage.js';
+import type { DamageTracker, RecordDamaged } from './damage.js';
 import type { EngineKind } from './engines.js';
-import type { EngineRecord, TokenRange } from './record.js';
+import type { EngineRecord, KeyHashRange } from './record.js';
 
 export type { EngineKind } from './engines.js';
 
@@ -40,11 +40,11 @@ export interface RangeDigest {
 }
 
 /** Return false to stop the scan; the key hash at which it stopped is not consumed. */
-export type ScanVisitor = (token: number, key: Buffer, record: EngineRecord) => boolean;
+export type ScanVisitor = (keyHash: number, key: Buffer, record: EngineRecord) => boolean;
 
 /** `ScanVisitor` for a scan without values; `digest` is the record's contribution to its slot's digest. */
 export type VersionVisitor = (
-  token: number,
+  keyHash: number,
   key: Buffer,
   version: number,
   expiresAtMs: number,
@@ -57,44 +57,44 @@ export interface Engine {
    * The data that cannot be read from the disk. `get` throws `RecordDamaged` for it, scans skip it, `put` and `remove` repair it;
    * `merge` repairs it when the damaged record is known not to be newer.
    */
-  readonly damage: Damage;
+  readonly damage: DamageTracker;
   /**
-   * Prefetches the records of `tokens[from]` up to but excluding `tokens[to]` into the CPU cache, so that the following calls do
+   * Prefetches the records of `keyHashes[from]` up to but excluding `keyHashes[to]` into the CPU cache, so that the following calls do
    * not each wait for main memory. Changes nothing. Worthwhile for some tens to hundreds of keys.
    */
-  prefetch(tokens: Float64Array, from: number, to: number): void;
-  get(token: number, key: Buffer): EngineRecord | undefined;
+  prefetch(keyHashes: Float64Array, from: number, to: number): void;
+  get(keyHash: number, key: Buffer): EngineRecord | undefined;
   /**
    * Inserts or replaces a record. Here and in `merge` a value of more than a mebibyte may be kept without a copy: it must not
    * change afterwards.
    */
-  put(token: number, key: Buffer, value: Buffer, version: number, expiresAtMs: number): void;
+  put(keyHash: number, key: Buffer, value: Buffer, version: number, expiresAtMs: number): void;
   /**
    * Puts the record when it is newer than the stored one. So engines that have seen the same records are equal, in whatever order
    * and however often they have seen them. Of two records with equal version one with `DELETED_EXPIRY_MS` wins over one without;
    * then the greater checksum wins (of key and value), then the later expiry. All versions are above 0. After the call
    * `previousVersion` and `previousExpiresAtMs` describe the record that was stored before.
    */
-  merge(token: number, key: Buffer, value: Buffer, version: number, expiresAtMs: number): EngineMergeResult;
+  merge(keyHash: number, key: Buffer, value: Buffer, version: number, expiresAtMs: number): EngineMergeResult;
   /** The version that was stored before the last merge, 0 when there was none. */
   readonly previousVersion: number;
   /** The expiry that was stored before the last merge, 0 when there was none. */
   readonly previousExpiresAtMs: number;
   /** The stored version of a key, without reading its value; 0 when the key is absent or damaged. */
-  versionOf(token: number, key: Buffer): number;
+  getVersion(keyHash: number, key: Buffer): number;
   /** Removes a record. Returns whether it existed. */
-  remove(token: number, key: Buffer): boolean;
+  remove(keyHash: number, key: Buffer): boolean;
   /** Discards what is left of a damaged record, when no other replica has the key. */
-  discardDamaged(token: number, key: Buffer): void;
+  discardDamaged(keyHash: number, key: Buffer): void;
   /**
-   * Visits entries in key hash order from `fromToken` (inclusive) to `toToken` (exclusive); keys with the same key hash are visited
+   * Visits entries in key hash order from `fromKeyHash` (inclusive) to `toKeyHash` (exclusive); keys with the same key hash are visited
    * in the order of their bytes. The visitor must not write to the engine.
    */
-  scan(fromToken: number, toToken: number, visitor: ScanVisitor): void;
+  scan(fromKeyHash: number, toKeyHash: number, visitor: ScanVisitor): void;
   /** `scan` without values. */
-  scanVersions(fromToken: number, toToken: number, visitor: VersionVisitor): void;
-  /** Digest and number of the records from `fromToken` (inclusive) to `toToken` (exclusive), by a walk without values. */
-  digestOfRange(fromToken: number, toToken: number): RangeDigest;
+  scanVersions(fromKeyHash: number, toKeyHash: number, visitor: VersionVisitor): void;
+  /** Digest and number of the records from `fromKeyHash` (inclusive) to `toKeyHash` (exclusive), by a walk without values. */
+  digestOfRange(fromKeyHash: number, toKeyHash: number): RangeDigest;
   /** Number of stored keys, including expired ones that are not removed yet. */
   keyCount(): number;
   keyCountInSlot(slot: number): number;
@@ -113,7 +113,7 @@ export interface Engine {
    * Makes the next checkpoint write all records of the slot, because the records on the disk are damaged. Only in engines that
    * have them in memory.
    */
-  writeAnew?(slot: number): void;
+  rewriteSlot?(slot: number): void;
   /** Bytes of memory this engine holds (slabs, index, ledger). */
   memoryBytes(): number;
   /** Bytes of keys and values stored. */
@@ -144,7 +144,7 @@ export interface OrderedKeys {
 export interface KeyRanks {
   walk(range: KeyRange, isReverse: boolean, visitor: OrderVisitor): void;
   /** Returns the number of keys before `key`, which need not exist. */
-  rankOf(key: Buffer): number;
+  findRank(key: Buffer): number;
   /** Returns the key with this zero-based rank. */
   keyAt(rank: number): Buffer | undefined;
 }
@@ -181,20 +181,20 @@ export interface AccessTracker {
   /** Adds these slots to an order. Their keys count as used now. */
   join(order: number, slots: Iterable<number>): void;
   /** Number of keys in one order. */
-  countOf(order: number): number;
+  countInOrder(order: number): number;
   readonly count: number;
   /**
    * Records a read of this key; writes are recorded automatically. Returns false if the key is absent. The key's access counter
-   * is raised to at least `leastFrequency`, with which another replica that has seen more accesses reports its own counter.
+   * is raised to at least `minFrequency`, with which another replica that has seen more accesses reports its own counter.
    */
-  touch(token: number, key: Buffer, leastFrequency?: number): boolean;
+  touch(keyHash: number, key: Buffer, minFrequency?: number): boolean;
   /** Time since the key was last used; undefined when it is absent. */
-  idleMsOf(token: number, key: Buffer): number | undefined;
+  getIdleMs(keyHash: number, key: Buffer): number | undefined;
   /** Logarithmic count of uses, 0 to 255, which decays with time; undefined when the key is absent. */
-  frequencyOf(token: number, key: Buffer): number | undefined;
+  getFrequency(keyHash: number, key: Buffer): number | undefined;
   /** `touch` for the record that the engine's last `get` has found, without another look-up; to be called before any write. */
-  touchFound(token: number): void;
-  idleMsOfFound(): number;
+  touchFound(keyHash: number): void;
+  getFoundIdleMs(): number;
   /** Keys that have not been used for `maxIdleMs`, the least recently used first. */
   findIdle(order: number, maxIdleMs: number, maxKeys: number, visitor: AccessVisitor): void;
   /**
@@ -228,7 +228,7 @@ export interface AccessTracker {
 
 /** One write of a write-back batch to a disk engine; `value` undefined removes the key. */
 export interface DiskWrite {
-  readonly token: number;
+  readonly keyHash: number;
   readonly key: Buffer;
   readonly value: Buffer | undefined;
   readonly version: number;
@@ -246,7 +246,7 @@ export interface DiskStore {
   /** Damage that the store has found by itself. Its writers check this from time to time. */
   readonly failure?: Error | undefined;
   /** The out-of-space error that is blocking the commit in flight, if any. */
-  readonly refusal?: Error | undefined;
+  readonly blockingError?: Error | undefined;
   /** Makes a commit without disk space fail instead of waiting from now on. */
   stopWaiting?(): void;
   /** Completes work that a crash has interrupted. If present, it is called once, before the first read. */
@@ -271,7 +271,7 @@ export type StoredCounts = Pick<Engine, 'keyCountInSlot' | 'addSlotBytes'>;
 
 export interface DiskBatch {
   /** Ranges to remove before the tables' writes: whole slots, or everything. */
-  readonly cleared?: ReadonlyMap<string, readonly TokenRange[]>;
+  readonly cleared?: ReadonlyMap<string, readonly KeyHashRange[]>;
   /**
    * The writes of each table; read in slices while the commit is in flight, and possibly several times from the beginning.
    * Whenever they are read, they must be consistent with the notes.
@@ -282,11 +282,11 @@ export interface DiskBatch {
   /** Approximate keys and bytes of some tables after this batch, from which the store estimates how much of their files is dead. */
   readonly counts?: ReadonlyMap<string, StoredCounts>;
   /** Rate limit for the writes. Absent: they are written as fast as possible. */
-  readonly pace?: BatchPace;
+  readonly throttle?: BatchThrottle;
 }
 
 /** The rate limit of a commit that yields to other work. */
-export interface WritePace {
+export interface WriteThrottle {
   /**
    * The share of the writes that should be done by now; 1 or more: all of them, because a caller is waiting. Called repeatedly,
    * with the share that is done if the caller knows it.
@@ -294,7 +294,7 @@ export interface WritePace {
   dueShare(doneShare?: number): number;
 }
 
-export interface BatchPace extends WritePace {
+export interface BatchThrottle extends WriteThrottle {
   /** The number of writes in the tables, or slightly more. It is used to compute the fraction that is done. */
   readonly writeCount: number;
 }
@@ -308,38 +308,38 @@ export type DamageVisitor = (damaged: RecordDamaged) => void;
  */
 export interface RecordSink {
   put(
-    token: number,
+    keyHash: number,
     key: Buffer,
     value: Buffer,
     version: number,
     expiresAtMs: number,
     checksum: number,
   ): void;
-  remove(token: number, key: Buffer): void;
+  remove(keyHash: number, key: Buffer): void;
   /** Clears whole slots. */
-  clear(fromToken: number, toToken: number): void;
+  clear(fromKeyHash: number, toKeyHash: number): void;
   /** The record under this key is unknown. `version`: 0 when it is unknown too. */
-  damaged(token: number, key: Buffer, version: number): void;
+  damaged(keyHash: number, key: Buffer, version: number): void;
   /** The content of this range is unknown. */
-  unreadable(fromToken: number, toToken: number): void;
+  unreadable(fromKeyHash: number, toKeyHash: number): void;
 }
 
 /** Checksums are verified on every read; a mismatch throws `RecordDamaged`, unless the caller of a scan gives a visitor for it. */
 export interface DiskTable {
-  get(token: number, key: Buffer): EngineRecord | undefined;
+  get(keyHash: number, key: Buffer): EngineRecord | undefined;
   /**
    * Throws when `get` may have missed a key because it or an adjacent key is damaged. For tables whose key hashes are derived from
    * their keys. Absent: the store protects its keys itself.
    */
-  checkAbsence?(token: number, key: Buffer): void;
+  checkAbsence?(keyHash: number, key: Buffer): void;
   /** The summary of a record without reading its value; checks the record's header only. */
-  summary(token: number, key: Buffer): RecordSummary | undefined;
-  scan(fromToken: number, toToken: number, visitor: ScanVisitor, onDamaged?: DamageVisitor): void;
+  summary(keyHash: number, key: Buffer): RecordSummary | undefined;
+  scan(fromKeyHash: number, toKeyHash: number, visitor: ScanVisitor, onDamaged?: DamageVisitor): void;
   /** `scan` without values; checks only the records' headers. */
   scanSummaries(
-    fromToken: number,
-    toToken: number,
-    visitor: (token: number, key: Buffer, summary: RecordSummary) => boolean,
+    fromKeyHash: number,
+    toKeyHash: number,
+    visitor: (keyHash: number, key: Buffer, summary: RecordSummary) => boolean,
     onDamaged?: DamageVisitor,
   ): void;
   /**

@@ -1,7 +1,7 @@
 /** Splits the writes of a batch into smaller batches, each for a commit of its own. */
 import type { DiskBatch, DiskWrite } from './types.js';
 
-export interface PortionSize {
+export interface TransactionSize {
   readonly writes: number;
   readonly bytes: number;
 }
@@ -13,13 +13,13 @@ interface Source {
   isOver: boolean;
 }
 
-export class WritePortions {
+export class WriteSplitter {
   readonly #sources: readonly Source[];
-  readonly #size: PortionSize;
+  readonly #size: TransactionSize;
   /** The number of writes in all batches so far. */
   written = 0;
 
-  constructor(tables: DiskBatch['tables'], size: PortionSize) {
+  constructor(tables: DiskBatch['tables'], size: TransactionSize) {
     this.#sources = [...tables].map(([table, writes]) => ({
       table,
       writes: writes[Symbol.iterator](),
@@ -29,7 +29,7 @@ export class WritePortions {
   }
 
   /** Whether writes remain that no batch has included yet. */
-  get isMore(): boolean {
+  get hasMore(): boolean {
     return this.#sources.some(({ isOver }) => !isOver);
   }
 

@@ -2,11 +2,11 @@
  * Splits a long run of writes into slices, yielding to the event loop between them, so that requests are served while a
  * checkpoint is written. A slice ends by count, by size or by time, whichever comes first.
  *
- * Writes may be rate-limited (`pace`), like PostgreSQL's checkpoints: while they are ahead of schedule the writer sleeps between
+ * Writes may be rate-limited (`throttle`), like PostgreSQL's checkpoints: while they are ahead of schedule the writer sleeps between
  * slices, and the work hardly affects throughput and latency. Without a rate limit it took half of the node's time.
  */
 import type { Clock, Timer } from '../env/env.js';
-import type { BatchPace } from './types.js';
+import type { BatchThrottle } from './types.js';
 
 const MAX_WRITES = 2000;
 /** A slice ends when it has written this much. */
@@ -19,17 +19,17 @@ const REST_MS = 20;
 
 export class WriteSlices {
   readonly #clock: Clock;
-  readonly #pace: BatchPace | undefined;
+  readonly #throttle: BatchThrottle | undefined;
   #startedMs: number;
   #writes = 0;
   #bytes = 0;
-  #hurries = false;
+  #isUnthrottled = false;
   #resting: { readonly timer: Timer; readonly end: () => void } | undefined;
 
-  /** Without `pace` the writer never sleeps between slices. */
-  constructor(clock: Clock, pace?: BatchPace) {
+  /** Without `throttle` the writer never sleeps between slices. */
+  constructor(clock: Clock, throttle?: BatchThrottle) {
     this.#clock = clock;
-    this.#pace = pace;
+    this.#throttle = throttle;
     this.#startedMs = clock.monotonicMs();
   }
 
@@ -58,9 +58,9 @@ export class WriteSlices {
   }
 
   #isDue(written: number): boolean {
-    if (this.#pace === undefined || this.#hurries) return true;
-    const { writeCount } = this.#pace;
-    const dueShare = this.#pace.dueShare(Math.min(1, written / Math.max(1, writeCount)));
+    if (this.#throttle === undefined || this.#isUnthrottled) return true;
+    const { writeCount } = this.#throttle;
+    const dueShare = this.#throttle.dueShare(Math.min(1, written / Math.max(1, writeCount)));
     return dueShare >= 1 || written <= dueShare * writeCount;
   }
 
@@ -74,8 +74,8 @@ export class WriteSlices {
   }
 
   /** Ends the current sleep and disables all later ones. */
-  hurry(): void {
-    this.#hurries = true;
+  disableThrottle(): void {
+    this.#isUnthrottled = true;
     const resting = this.#resting;
     if (resting === undefined) return;
     this.#resting = undefined;
@@ -85,15 +85,15 @@ export class WriteSlices {
 }
 
 /** Returns the rate limit for the rest of a batch after `written` writes. */
-export function restOfPace(pace: BatchPace, written: number): BatchPace {
-  const writeCount = Math.max(1, pace.writeCount - written);
+export function throttleForRemainder(throttle: BatchThrottle, written: number): BatchThrottle {
+  const writeCount = Math.max(1, throttle.writeCount - written);
   return {
     writeCount,
     dueShare: (doneShare = 0) => {
-      const dueShare = pace.dueShare(
-        Math.min(1, (written + doneShare * writeCount) / Math.max(1, pace.writeCount)),
+      const dueShare = throttle.dueShare(
+        Math.min(1, (written + doneShare * writeCount) / Math.max(1, throttle.writeCount)),
       );
-      return dueShare >= 1 ? 1 : Math.max(0, (dueShare * pace.writeCount - written) / writeCount);
+      return dueShare >= 1 ? 1 : Math.max(0, (dueShare * throttle.writeCount - written) / writeCount);
     },
   };
 }

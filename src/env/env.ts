@@ -117,7 +117,7 @@ export interface Disk {
    * Returns identifiers that an existing file keeps for its lifetime, even when it is renamed or moved within its file system. A
    * copy has different ones, except that an inode number may be reused once the original is removed: only `born ...` is reliable.
    */
-  marksOf(path: string): readonly string[];
+  readFileIdentity(path: string): readonly string[];
   /** Returns an id that changes when the machine restarts (which loses all unsynced writes), or '' if the system provides none. */
   bootId(): string;
   /** Makes creations and removals in a directory durable. */
@@ -170,7 +170,7 @@ export interface Link {
    * Returns whether the link's certificate allows it to carry messages from this node. Absent if there are no certificates to
    * check.
    */
-  readonly speaksFor?: (node: string) => boolean;
+  readonly isAuthorizedFor?: (node: string) => boolean;
   /**
    * Queues one frame. Returns false when the sender should wait for `onDrain` (the frame is queued all the same).
    * The bytes must not change afterwards.

@@ -16,7 +16,7 @@ export interface SystemError {
   /** The system's own message, for libraries that pass on nothing else. */
   readonly text?: RegExp;
   /** The operation may succeed later, once an operator has freed space or restored permissions. */
-  readonly mayPass?: true;
+  readonly isTransient?: true;
 }
 
 const SYSTEM_ERRORS: readonly SystemError[] = [
@@ -26,7 +26,7 @@ const SYSTEM_ERRORS: readonly SystemError[] = [
     code: 'DISK_FULL',
     reason: 'no space left',
     text: /no space left/i,
-    mayPass: true,
+    isTransient: true,
   },
   {
     name: 'EDQUOT',
@@ -34,7 +34,7 @@ const SYSTEM_ERRORS: readonly SystemError[] = [
     code: 'DISK_FULL',
     reason: 'the disk quota is used up',
     text: /dis[ck] quota exceeded/i,
-    mayPass: true,
+    isTransient: true,
   },
   {
     name: 'EFBIG',
@@ -42,17 +42,17 @@ const SYSTEM_ERRORS: readonly SystemError[] = [
     code: 'DISK_FULL',
     reason: 'the file has reached the greatest size that the system allows',
     text: /file too large/i,
-    mayPass: true,
+    isTransient: true,
   },
   {
     name: 'EROFS',
     numbers: [30],
     code: 'DISK_FAILED',
     reason: 'the file system is read-only',
-    mayPass: true,
+    isTransient: true,
   },
-  { name: 'EACCES', numbers: [13], code: 'DISK_FAILED', reason: 'permission denied', mayPass: true },
-  { name: 'EPERM', numbers: [1], code: 'DISK_FAILED', reason: 'permission denied', mayPass: true },
+  { name: 'EACCES', numbers: [13], code: 'DISK_FAILED', reason: 'permission denied', isTransient: true },
+  { name: 'EPERM', numbers: [1], code: 'DISK_FAILED', reason: 'permission denied', isTransient: true },
   {
     name: 'EIO',
     numbers: [5],
@@ -68,7 +68,7 @@ const SYSTEM_ERRORS: readonly SystemError[] = [
 ];
 
 /** The entry for an error of Node.js's file functions or of LMDB; undefined when the table has none. */
-export function systemErrorOf(error: unknown): SystemError | undefined {
+export function findSystemError(error: unknown): SystemError | undefined {
   if (!(error instanceof Error)) return undefined;
   const code = 'code' in error ? error.code : undefined;
   // Node.js negates the number.
@@ -79,7 +79,7 @@ export function systemErrorOf(error: unknown): SystemError | undefined {
 }
 
 /** The entry for the message of a library that passes on neither name nor number. */
-export function systemErrorIn(message: string): SystemError | undefined {
+export function findSystemErrorByText(message: string): SystemError | undefined {
   return SYSTEM_ERRORS.find(({ text }) => text?.test(message));
 }
 
@@ -87,11 +87,11 @@ export function systemErrorIn(message: string): SystemError | undefined {
  * Returns whether the failed write may be retried later. Does not apply to reads, nor to a sync: it is unknown which data a
  * failed sync has dropped.
  */
-export function mayPass(error: unknown): error is QuoinError {
+export function isTransientDiskError(error: unknown): error is QuoinError {
   if (!(error instanceof QuoinError)) return false;
   return (
     error.code === 'DISK_FULL' ||
-    (error.code === 'DISK_FAILED' && systemErrorOf(error.cause)?.mayPass === true)
+    (error.code === 'DISK_FAILED' && findSystemError(error.cause)?.isTransient === true)
   );
 }
 

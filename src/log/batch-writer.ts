@@ -145,8 +145,9 @@ export class BatchWriter {
   /** Writes the record's checksum; returns its offset from the start of the batch. */
   #finish(start: number, payload?: Buffer): number {
     const buffer = this.#buffer;
-    const head = checksum(buffer, start + RECORD_PREFIX_BYTES, this.#length);
-    const whole = payload === undefined ? head : checksum(payload, 0, payload.length, head);
+    const headerChecksum = checksum(buffer, start + RECORD_PREFIX_BYTES, this.#length);
+    const whole =
+      payload === undefined ? headerChecksum : checksum(payload, 0, payload.length, headerChecksum);
     buffer.writeUInt32LE(whole, start + 4);
     return start + this.#largeBytes;
   }

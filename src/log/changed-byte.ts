@@ -48,7 +48,11 @@ export interface ChangedEntry {
  * Identifies a record with one corrupted byte. Returns undefined if more than one byte has changed, or if the record was neither
  * an entry nor a vote.
  */
-export function recordBehindChange(bytes: Buffer, start: number, limit: number): ChangedRecord | undefined {
+export function identifyCorruptedRecord(
+  bytes: Buffer,
+  start: number,
+  limit: number,
+): ChangedRecord | undefined {
   if (start + RECORD_HEADER_BYTES > limit) return undefined;
   const length = bytes.readUInt32LE(start);
   const from = start + RECORD_PREFIX_BYTES;

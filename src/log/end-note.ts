@@ -46,14 +46,14 @@ export interface KnownEnd extends LogEnd {
   readonly syncsLater: boolean;
 }
 
-export interface EndNoteOptions {
+export interface EndMarkerOptions {
   /** The log is new, or was written by a version that kept no such file. */
   readonly mayBeMissing: boolean;
   /** From now on batches are acknowledged before they are synced. */
   readonly syncsLater: boolean;
 }
 
-export class EndNote {
+export class EndMarker {
   readonly #disk: Disk;
   readonly #path: string;
   readonly #known: KnownEnd | undefined;
@@ -61,13 +61,13 @@ export class EndNote {
   readonly #slot = Buffer.alloc(SLOT_BYTES);
   #file: DiskFile | undefined;
 
-  constructor(disk: Disk, path: string, { mayBeMissing, syncsLater }: EndNoteOptions) {
+  constructor(disk: Disk, path: string, { mayBeMissing, syncsLater }: EndMarkerOptions) {
     this.#disk = disk;
     this.#path = path;
     this.#syncsLater = syncsLater;
     if (disk.exists(path)) {
-      this.#known = newestNote(path, disk.read(path));
-      if (this.#known === undefined) throw damagedNote(path);
+      this.#known = readNewestMarker(path, disk.read(path));
+      if (this.#known === undefined) throw damagedMarkerError(path);
     } else if (!mayBeMissing)
       throw new QuoinError('LOG_DAMAGED', `${path} is missing`, { remedy: FILE_REMEDY });
   }
@@ -141,7 +141,7 @@ function encodeSlot(slot: Buffer, { segment, salt, sequence }: LogEnd, syncsLate
 }
 
 /** Writes a damaged or missing file again, in place. */
-export function writeEndNote(disk: Disk, path: string, end: LogEnd, syncsLater: boolean): void {
+export function writeEndMarker(disk: Disk, path: string, end: LogEnd, syncsLater: boolean): void {
   const file = disk.open(path, { create: true });
   const slot = encodeSlot(Buffer.alloc(SLOT_BYTES), end, syncsLater);
   for (const at of [0, SLOT_DISTANCE_BYTES]) file.writeAt(at, slot);
@@ -150,7 +150,7 @@ export function writeEndNote(disk: Disk, path: string, end: LogEnd, syncsLater: 
 }
 
 /** Returns the newest valid slot of the file, or undefined if there is none. */
-export function newestNote(path: string, bytes: Buffer): KnownEnd | undefined {
+export function readNewestMarker(path: string, bytes: Buffer): KnownEnd | undefined {
   let newest: KnownEnd | undefined;
   for (const at of [0, SLOT_DISTANCE_BYTES]) {
     const slot = bytes.subarray(at, at + SLOT_BYTES);
@@ -167,6 +167,6 @@ export function newestNote(path: string, bytes: Buffer): KnownEnd | undefined {
   return newest;
 }
 
-function damagedNote(path: string): QuoinError {
+function damagedMarkerError(path: string): QuoinError {
   return new QuoinError('LOG_DAMAGED', `${path} does not say where the log ends`, { remedy: FILE_REMEDY });
 }

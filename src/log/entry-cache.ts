@@ -4,7 +4,7 @@
  * stay as long as the cache has space.
  */
 import { LIMITS } from '../base/limits.js';
-import type { CacheUse, LogPosition } from './entry-table.js';
+import type { CacheUse, SegmentPosition } from './entry-table.js';
 import type { GroupState } from './group-state.js';
 
 /** The fraction of a limit that is freed at a time. */
@@ -25,7 +25,7 @@ export class EntryCache {
   }
 
   /** To be called when entries have been added. Entries that are not `written` yet stay. */
-  keepInBounds(groups: Iterable<GroupState>, written: LogPosition): void {
+  keepInBounds(groups: Iterable<GroupState>, written: SegmentPosition): void {
     if (this.use.bytes <= this.#dueBytes) return;
     const states = [...groups].sort((left, right) => right.table.cachedBytes - left.table.cachedBytes);
     const freedBytes = this.#readLimitBytes * FREED_SHARE;
@@ -34,7 +34,7 @@ export class EntryCache {
     this.#dueBytes = Math.min(this.#limitBytes, Math.max(this.#readLimitBytes, this.use.bytes + freedBytes));
   }
 
-  #evictRead(states: readonly GroupState[], written: LogPosition, goalBytes: number): void {
+  #evictRead(states: readonly GroupState[], written: SegmentPosition, goalBytes: number): void {
     for (const { table, neededAfter } of states) {
       if (this.use.bytes <= goalBytes) return;
       table.evict(this.use.bytes - goalBytes, written, { lastIndex: Math.min(neededAfter, table.last) });
@@ -42,7 +42,7 @@ export class EntryCache {
   }
 
   /** Evicts entries that are still to be read, small ones first: reading them back costs little. */
-  #evictNeeded(states: readonly GroupState[], written: LogPosition): void {
+  #evictNeeded(states: readonly GroupState[], written: SegmentPosition): void {
     const goalBytes = this.#limitBytes * (1 - FREED_SHARE);
     for (const { table, neededAfter } of states) {
       if (this.use.bytes <= goalBytes) return;

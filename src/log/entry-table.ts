@@ -36,7 +36,7 @@ export interface CacheUse {
 }
 
 /** A position in the log: everything before it has been written. */
-export interface LogPosition {
+export interface SegmentPosition {
   readonly segment: number;
   readonly offset: number;
 }
@@ -202,7 +202,7 @@ export class EntryTable {
    */
   evict(
     bytes: number,
-    written: LogPosition,
+    written: SegmentPosition,
     { lastIndex = this.#last, neededAfter = this.#last }: EvictionBounds = {},
   ): number {
     let freed = 0;

@@ -139,6 +139,6 @@ export function segmentName(segment: number): string {
 }
 
 /** The segment number in a file's name, or undefined when it is not a segment's name. */
-export function segmentOfName(name: string): number | undefined {
+export function parseSegmentName(name: string): number | undefined {
   return SEGMENT_NAME.test(name) ? Number(name.slice(0, 10)) : undefined;
 }

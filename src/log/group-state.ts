@@ -9,7 +9,7 @@ import { invariant, QuoinError } from '../base/errors.js';
 import type { HardState, LogEntry } from '../protocol/log-core.js';
 import { type CacheUse, EntryTable } from './entry-table.js';
 import { ENTRY_OVERHEAD_BYTES, RECORD_HEADER_BYTES, RecordKind, readU64, recordEnd } from './format.js';
-import { nameOfLog } from './log-name.js';
+import { formatLogName } from './log-name.js';
 import type { LogSegment } from './segment.js';
 import type { GroupLog, RecoveredGroup } from './types.js';
 
@@ -140,7 +140,7 @@ export class GroupState implements GroupLog {
       if (!whole)
         throw new QuoinError(
           'LOG_DAMAGED',
-          `${segment.path}: damaged at offset ${table.offset(index)}: entry ${index} of ${nameOfLog(this.number)} cannot be read back`,
+          `${segment.path}: damaged at offset ${table.offset(index)}: entry ${index} of ${formatLogName(this.number)} cannot be read back`,
         );
       found.push({ index, term, payload: bytes.subarray(at + ENTRY_OVERHEAD_BYTES, at + recordBytes) });
     }

@@ -8,7 +8,7 @@
 import { LIMITS } from '../base/limits.js';
 import type { Clock } from '../env/env.js';
 
-export class LargeTurns {
+export class LargeEntryQueue {
   readonly #clock: Pick<Clock, 'defer'>;
   /** Returns the number of bytes in the log that are waiting to be written to disk. */
   readonly #waitingBytes: () => number;

@@ -15,7 +15,7 @@ import { LIMITS } from '../base/limits.js';
 import type { Clock, DiskFile, Timer } from '../env/env.js';
 import type { SyncMode } from './types.js';
 
-export interface LaterSyncOptions {
+export interface DeferredSyncOptions {
   readonly clock: Clock;
   readonly mode: Exclude<SyncMode, 'always'>;
   /** The file that batches are written to. It changes only when nothing is left to sync (`whenSettled`). */
@@ -26,16 +26,16 @@ export interface LaterSyncOptions {
 }
 
 /** The callback that acknowledges or fails a commit. */
-type Answer = (error?: Error) => void;
+type CommitCallback = (error?: Error) => void;
 
 interface WaitingCommit {
   /** The batch that must be synced before the acknowledgement; 0 if the commit only waits for earlier ones. */
   readonly needs: number;
-  readonly answer: Answer;
+  readonly callback: CommitCallback;
 }
 
-export class LaterSync {
-  readonly #options: LaterSyncOptions;
+export class DeferredSync {
+  readonly #options: DeferredSyncOptions;
   #waiting: WaitingCommit[] = [];
   #onSettled: (() => void) | undefined;
   /** The newest batch that was written, and the newest that was synced. */
@@ -46,7 +46,7 @@ export class LaterSync {
   #timer: Timer | undefined;
   #failed = false;
 
-  constructor(options: LaterSyncOptions, sequence: number) {
+  constructor(options: DeferredSyncOptions, sequence: number) {
     this.#options = options;
     this.#written = sequence;
     this.#synced = sequence;
@@ -58,11 +58,11 @@ export class LaterSync {
   }
 
   /** Called when all batches up to this one are written. With `isDemanded`, the commit is acknowledged only once they are durable. */
-  written(sequence: number, isDemanded: boolean, answer: Answer): void {
+  written(sequence: number, isDemanded: boolean, acknowledgeReady: CommitCallback): void {
     this.#written = sequence;
-    this.#waiting.push({ needs: isDemanded || this.#lags() ? sequence : 0, answer });
-    this.#answer();
-    this.#goOn();
+    this.#waiting.push({ needs: isDemanded || this.#lags() ? sequence : 0, callback: acknowledgeReady });
+    this.#acknowledgeReady();
+    this.#advance();
   }
 
   /** Makes everything written so far durable, and blocks the event loop meanwhile. Throws the disk's errors. */
@@ -77,22 +77,22 @@ export class LaterSync {
   /** Syncs the rest at once and calls back, never from within the call. Nothing may be written meanwhile. */
   whenSettled(callback: () => void): void {
     this.#onSettled = callback;
-    if (this.isSettled) this.#options.clock.defer(() => this.#goOn());
-    else this.#goOn();
+    if (this.isSettled) this.#options.clock.defer(() => this.#advance());
+    else this.#advance();
   }
 
   /** Removes and returns the unacknowledged commits, for when the log has failed or was closed. */
-  takeWaiting(): Answer[] {
+  takeWaiting(): CommitCallback[] {
     const waiting = this.#waiting;
     this.#waiting = [];
-    return waiting.map(({ answer }) => answer);
+    return waiting.map(({ callback }) => callback);
   }
 
   /** Stops syncing after a failure. */
   fail(): void {
     this.#failed = true;
     this.#timer?.cancel();
-    this.#goOn();
+    this.#advance();
   }
 
   #lags(): boolean {
@@ -103,16 +103,16 @@ export class LaterSync {
     );
   }
 
-  #answer(): void {
+  #acknowledgeReady(): void {
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
       if (next.needs > this.#synced) return;
       this.#waiting.shift();
-      next.answer();
+      next.callback();
     }
   }
 
   /** Syncs now when a commit is waiting, otherwise when the interval has passed. */
-  #goOn(): void {
+  #advance(): void {
     if (this.isSettled) {
       const callback = this.#onSettled;
       this.#onSettled = undefined;
@@ -144,7 +144,7 @@ export class LaterSync {
     // A blocking sync may have advanced `#synced` further in the meantime.
     this.#synced = Math.max(this.#synced, sequence);
     this.#options.synced(this.#synced, tookMs);
-    this.#answer();
-    this.#goOn();
+    this.#acknowledgeReady();
+    this.#advance();
   }
 }

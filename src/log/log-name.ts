@@ -5,7 +5,7 @@
 const GROUPS = 0x10000;
 const JOURNAL = 0xffff;
 
-export function nameOfLog(number: number): string {
+export function formatLogName(number: number): string {
   if (number === JOURNAL) return 'the journal of eventual buckets';
   const name = `group ${number % GROUPS}`;
   return number < GROUPS ? name : `${name} (log ${number})`;

@@ -9,33 +9,33 @@ import {
   recordEnd,
   SEGMENT_HEADER_BYTES,
 } from './format.js';
-import { saltOfDamaged } from './scan.js';
+import { recoverSalt } from './scan.js';
 
-const saltOf = (bytes: Buffer): number | undefined => decodeSegmentHeader(bytes)?.salt;
+const readSalt = (bytes: Buffer): number | undefined => decodeSegmentHeader(bytes)?.salt;
 
 export interface MergedSegment {
   readonly bytes: Buffer;
   /** Batches and file headers that are damaged in one copy. After a crash the ends of two copies may differ: that is not damage. */
-  readonly damagedPlaces: number;
+  readonly damagedRegions: number;
 }
 
 /** Returns undefined if the two are not copies of the same segment. */
 export function mergeSegments(one: Buffer, other: Buffer): MergedSegment | undefined {
-  if (one.equals(other)) return { bytes: one, damagedPlaces: 0 };
-  const salt = saltOf(one) ?? saltOf(other) ?? saltOfDamaged(one) ?? saltOfDamaged(other);
-  if (salt === undefined || (saltOf(one) ?? salt) !== (saltOf(other) ?? salt)) return undefined;
+  if (one.equals(other)) return { bytes: one, damagedRegions: 0 };
+  const salt = readSalt(one) ?? readSalt(other) ?? recoverSalt(one) ?? recoverSalt(other);
+  if (salt === undefined || (readSalt(one) ?? salt) !== (readSalt(other) ?? salt)) return undefined;
   const merged = Buffer.alloc(Math.max(one.length, other.length));
   one.copy(merged);
-  const header = saltOf(one) === undefined ? other : one;
+  const header = readSalt(one) === undefined ? other : one;
   header.copy(merged, 0, 0, SEGMENT_HEADER_BYTES);
   const copies = [one, other].map((bytes) => ({
     bytes,
     tail: bytes.findLastIndex((byte) => byte !== 0) + 1,
   }));
-  let damagedPlaces = 0;
+  let damagedRegions = 0;
   const compare = (start: number, end: number): void => {
     for (const { bytes, tail } of copies)
-      if (end < tail && bytes.compare(merged, start, end, start, end) !== 0) damagedPlaces++;
+      if (end < tail && bytes.compare(merged, start, end, start, end) !== 0) damagedRegions++;
   };
   compare(0, SEGMENT_HEADER_BYTES);
   let at = SEGMENT_HEADER_BYTES;
@@ -53,7 +53,7 @@ export function mergeSegments(one: Buffer, other: Buffer): MergedSegment | undef
   // After the last batch, one copy may have the beginning of another.
   merged.fill(0, at);
   one.copy(merged, at, at);
-  return { bytes: merged, damagedPlaces };
+  return { bytes: merged, damagedRegions };
 }
 
 function mergeRecords(merged: Buffer, one: Buffer, other: Buffer, start: number, end: number): void {

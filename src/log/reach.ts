@@ -22,7 +22,7 @@ const REMEDY = `Put the missing files back. ${LOST_DATA_REMEDY}`;
 const FILE_REMEDY =
   'Undo the change, or put back log.json from any copy of this directory, however old: it names a segment that the log has reached.';
 
-export class LogReach {
+export class LogManifest {
   readonly #disk: Disk;
   readonly #path: string;
   /** The newest segment according to the file; 0: there is no file. */
@@ -34,7 +34,7 @@ export class LogReach {
   constructor(disk: Disk, path: string) {
     this.#disk = disk;
     this.#path = path;
-    const stored = disk.exists(path) ? readReach(disk, path) : { newestSegment: 0, isSealed: false };
+    const stored = disk.exists(path) ? readManifest(disk, path) : { newestSegment: 0, isSealed: false };
     this.#newestSegment = stored.newestSegment;
     this.isOld = !stored.isSealed;
   }
@@ -53,30 +53,30 @@ export class LogReach {
   /** Records, durably, that this segment exists. */
   extend(newestSegment: number): void {
     if (newestSegment <= this.#newestSegment && !this.isOld) return;
-    this.#disk.replace(this.#path, encodeReach(newestSegment));
+    this.#disk.replace(this.#path, encodeManifest(newestSegment));
     this.#newestSegment = newestSegment;
   }
 
   /** Like `extend`, but without blocking the event loop. The callback is called once, asynchronously. */
   extendInBackground(newestSegment: number, onDurable: (error: Error | undefined) => void): void {
-    this.#disk.replaceInBackground(this.#path, encodeReach(newestSegment), (error) => {
+    this.#disk.replaceInBackground(this.#path, encodeManifest(newestSegment), (error) => {
       if (error === undefined) this.#newestSegment = newestSegment;
       onDurable(error);
     });
   }
 }
 
-function encodeReach(newestSegment: number): Buffer {
+function encodeManifest(newestSegment: number): Buffer {
   return sealJson({ format: FORMAT, newestSegment });
 }
 
-interface StoredReach {
+interface StoredManifest {
   readonly newestSegment: number;
   /** False if the file was written by a version that kept neither a checksum nor an end marker. */
   readonly isSealed: boolean;
 }
 
-function readReach(disk: Disk, path: string): StoredReach {
+function readManifest(disk: Disk, path: string): StoredManifest {
   const unsealed = unsealJson(path, disk.read(path), FILE_REMEDY);
   const { format, newestSegment } = unsealed?.value ?? {};
   if (typeof format === 'number' && format > FORMAT)

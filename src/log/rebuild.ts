@@ -10,7 +10,13 @@ import type { Clock, Disk } from '../env/env.js';
 import type { HardState, LastEntry, LogEntry } from '../protocol/log-core.js';
 import { BatchWriter } from './batch-writer.js';
 import type { LogEnd } from './end-note.js';
-import { checksum, encodeSegmentHeader, SEGMENT_HEADER_BYTES, segmentName, segmentOfName } from './format.js';
+import {
+  checksum,
+  encodeSegmentHeader,
+  parseSegmentName,
+  SEGMENT_HEADER_BYTES,
+  segmentName,
+} from './format.js';
 
 /** The new content of a group's log. */
 export interface RebuiltGroup {
@@ -21,7 +27,7 @@ export interface RebuiltGroup {
   readonly entries: readonly LogEntry[];
 }
 
-export interface RebuildOptions {
+export interface LogRebuildOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly directory: string;
@@ -34,7 +40,7 @@ export interface RebuildOptions {
 const BATCH_BYTES = 16 * 1024 * 1024;
 
 /** Returns where the new log ends. */
-export function rebuildLog(options: RebuildOptions, groups: readonly RebuiltGroup[]): LogEnd {
+export function rebuildLog(options: LogRebuildOptions, groups: readonly RebuiltGroup[]): LogEnd {
   const { disk, clock, directory, owner, reached } = options;
   const segment = reached.segment + 1;
   let sequence = reached.sequence + 1;
@@ -60,7 +66,7 @@ export function rebuildLog(options: RebuildOptions, groups: readonly RebuiltGrou
   seal();
   disk.replace(`${directory}/${segmentName(segment)}`, Buffer.concat(parts));
   for (const name of disk.list(directory)) {
-    const number = segmentOfName(name);
+    const number = parseSegmentName(name);
     if (number === undefined || number >= segment) continue;
     disk.remove(`${directory}/${name}`);
     disk.syncDirectory(directory);

@@ -26,23 +26,23 @@
  */
 import { LOST_DATA_REMEDY, QuoinError } from '../base/errors.js';
 import type { Disk } from '../env/env.js';
-import type { EndNote } from './end-note.js';
+import type { EndMarker } from './end-note.js';
 import type { CacheUse } from './entry-table.js';
 import {
   BATCH_HEADER_BYTES,
   decodeSegmentHeader,
   FORMAT_VERSION,
+  parseSegmentName,
   readBatchHeader,
   SEGMENT_HEADER_BYTES,
   SEGMENT_MAGIC,
   type SegmentHeader,
   segmentName,
-  segmentOfName,
 } from './format.js';
 import type { FindSegment, GroupState } from './group-state.js';
-import type { LogReach } from './reach.js';
+import type { LogManifest } from './reach.js';
 import { Replay } from './replay.js';
-import { batchEnd, firstNonZero, laterBatch } from './scan.js';
+import { batchEnd, findLaterBatch, firstNonZero } from './scan.js';
 import { LogSegment } from './segment.js';
 
 export interface Recovered {
@@ -78,7 +78,7 @@ function findSegments(
   owner: number,
 ): { found: FoundSegment[]; unfinished: string | undefined } {
   const names = disk.list(directory);
-  const numbers = names.map(segmentOfName).filter((number) => number !== undefined);
+  const numbers = names.map(parseSegmentName).filter((number) => number !== undefined);
   if (numbers.length === 0) {
     const foreign = names.find((name) => !HARMLESS_NAMES.has(name));
     if (foreign === undefined) return { found: [], unfinished: undefined };
@@ -198,7 +198,7 @@ function scanSegment(
     // Where the batch's end is known, anything after it was written later; otherwise a later batch must be searched for.
     const later =
       header === undefined
-        ? (laterBatch(bytes, position + 1, sequence, salt)?.at ?? -1)
+        ? (findLaterBatch(bytes, position + 1, sequence, salt)?.at ?? -1)
         : firstNonZero(bytes, position + BATCH_HEADER_BYTES + header.lengthBytes);
     if (later !== -1)
       throw damaged(path, position, `batch ${sequence} is bad, and a later one follows at offset ${later}`);
@@ -214,15 +214,15 @@ export interface RecoveryOptions {
   readonly find: FindSegment;
   /** Identifies the node's data directory (`ownerTag`). */
   readonly owner: number;
-  readonly reach: LogReach | undefined;
-  readonly endNote: EndNote | undefined;
+  readonly manifest: LogManifest | undefined;
+  readonly endMarker: EndMarker | undefined;
 }
 
 /** Reads the log in `directory`, cuts off a torn tail, and makes the content that it returns durable. */
 export function recover(options: RecoveryOptions): Recovered {
-  const { disk, directory, use, find, reach, endNote } = options;
+  const { disk, directory, use, find, manifest, endMarker } = options;
   const { found, unfinished } = findSegments(disk, directory, options.owner);
-  reach?.check(directory, found[found.length - 1]?.number ?? 0);
+  manifest?.check(directory, found[found.length - 1]?.number ?? 0);
   const replay = new Replay(use, find);
   const segments: LogSegment[] = [];
   let nextSequence = found[0]?.header.firstSequence ?? 1;
@@ -244,7 +244,7 @@ export function recover(options: RecoveryOptions): Recovered {
       replay,
       endSequence,
       isLast && unfinished === undefined,
-      endNote?.syncedUpTo,
+      endMarker?.syncedUpTo,
     );
     nextSequence = scan.nextSequence;
     const segment = new LogSegment(disk, directory, one.number, one.header.salt, scan.tail, bytes.length);
@@ -253,7 +253,7 @@ export function recover(options: RecoveryOptions): Recovered {
   }
   const groups = replay.finish();
   if (typeof groups === 'string') throw damaged(found[0]?.path ?? directory, SEGMENT_HEADER_BYTES, groups);
-  endNote?.check(directory, segments, nextSequence);
+  endMarker?.check(directory, segments, nextSequence);
 
   // Nothing on disk has been changed up to here.
   if (unfinished !== undefined) {

@@ -11,7 +11,7 @@ import { QuoinError } from '../base/errors.js';
 import type { CacheUse } from './entry-table.js';
 import { ENTRY_OVERHEAD_BYTES, RECORD_HEADER_BYTES, RecordKind, readU64 } from './format.js';
 import { type FindSegment, GroupState } from './group-state.js';
-import { nameOfLog } from './log-name.js';
+import { formatLogName } from './log-name.js';
 
 /** What is wrong with a record whose checksum is valid; undefined if nothing is. */
 export type ReplayProblem = string | undefined;
@@ -44,7 +44,7 @@ export class Replay {
       this.#groups.delete(number);
       return end === body ? undefined : WRONG_LENGTH;
     }
-    const group = this.#groupOf(number);
+    const group = this.#getOrCreateGroup(number);
     switch (kind) {
       case RecordKind.entry:
         if (end < start + ENTRY_OVERHEAD_BYTES) return WRONG_LENGTH;
@@ -81,7 +81,7 @@ export class Replay {
     for (const { state, markIndex, markTerm } of this.#groups.values()) {
       const { table } = state;
       if (table.base !== markIndex)
-        return `${nameOfLog(state.number)} begins at entry ${table.base + 1}, but there is no mark that entries after ${markIndex} were dropped`;
+        return `${formatLogName(state.number)} begins at entry ${table.base + 1}, but there is no mark that entries after ${markIndex} were dropped`;
       table.setBaseTerm(markTerm);
       state.settle();
       states.set(state.number, state);
@@ -89,7 +89,7 @@ export class Replay {
     return states;
   }
 
-  #groupOf(number: number): ReplayedGroup {
+  #getOrCreateGroup(number: number): ReplayedGroup {
     let group = this.#groups.get(number);
     if (group === undefined) {
       group = { state: new GroupState(number, this.#use, this.#find), markIndex: 0, markTerm: 0 };
@@ -103,7 +103,7 @@ export class Replay {
     const index = readU64(bytes, start + RECORD_HEADER_BYTES);
     const term = readU64(bytes, start + RECORD_HEADER_BYTES + 8);
     if (index <= group.markIndex)
-      return `entry ${index} of ${nameOfLog(group.state.number)} comes after ${group.markIndex} was dropped`;
+      return `entry ${index} of ${formatLogName(group.state.number)} comes after ${group.markIndex} was dropped`;
     if (index > table.base && index <= table.last) table.cutFrom(index);
     else if (index !== table.last + 1) table.reset(index - 1, 0);
     table.push(term, end - start - ENTRY_OVERHEAD_BYTES, segment, start);
@@ -114,10 +114,10 @@ export class Replay {
     const { state } = group;
     const { table } = state;
     if (index < group.markIndex)
-      return `${nameOfLog(state.number)} is compacted to ${index} after it was to ${group.markIndex}`;
+      return `${formatLogName(state.number)} is compacted to ${index} after it was to ${group.markIndex}`;
     if (index > table.base && index <= table.last) {
       if (table.term(index) !== term)
-        return `${nameOfLog(state.number)} is compacted to entry ${index} of term ${term}, and has it of term ${table.term(index)}`;
+        return `${formatLogName(state.number)} is compacted to entry ${index} of term ${term}, and has it of term ${table.term(index)}`;
       table.dropThrough(index);
     } else if (index > table.last) {
       // The entries up to the mark were in deleted segments; the group's remaining records here are even older.

@@ -12,13 +12,14 @@
 import { QuoinError } from '../base/errors.js';
 import type { Disk, DiskFile } from '../env/env.js';
 import type { LogEntry } from '../protocol/log-core.js';
-import { type ChangedRecord, recordBehindChange } from './changed-byte.js';
-import { type KnownEnd, newestNote } from './end-note.js';
+import { type ChangedRecord, identifyCorruptedRecord } from './changed-byte.js';
+import { type KnownEnd, readNewestMarker } from './end-note.js';
 import {
   BATCH_HEADER_BYTES,
   decodeSegmentHeader,
   ENTRY_OVERHEAD_BYTES,
   FORMAT_VERSION,
+  parseSegmentName,
   RECORD_HEADER_BYTES,
   RecordKind,
   readBatchHeader,
@@ -26,24 +27,23 @@ import {
   recordEnd,
   SEGMENT_HEADER_BYTES,
   segmentName,
-  segmentOfName,
 } from './format.js';
-import { nameOfLog } from './log-name.js';
+import { formatLogName } from './log-name.js';
 import {
-  type DamagedPlace,
+  type DamagedRegion,
   type Loss,
   type SalvagedEntry,
   SalvagedGroup,
   UNKNOWN_RECORDS,
 } from './salvaged-group.js';
 import {
-  afterDamage,
   batchEnd,
   describeRecord,
   entryAt,
+  findLaterBatch,
   firstNonZero,
-  laterBatch,
-  saltOfDamaged,
+  recoverSalt,
+  skipDamage,
 } from './scan.js';
 
 const NOTHING = Buffer.alloc(0);
@@ -61,7 +61,7 @@ export class Salvage {
   readonly groups = new Map<number, SalvagedGroup>();
   readonly losses: Loss[] = [];
   /** All damaged regions, including the losses. */
-  readonly places: DamagedPlace[] = [];
+  readonly regions: DamagedRegion[] = [];
   readonly #options: SalvageOptions;
   readonly #end: KnownEnd | undefined;
   /** The expected sequence of the next batch; 0 accepts any. */
@@ -72,7 +72,7 @@ export class Salvage {
     this.#options = options;
     this.#end = this.#readEnd();
     const { disk, directory } = options;
-    const numbers = disk.list(directory).flatMap((name) => segmentOfName(name) ?? []);
+    const numbers = disk.list(directory).flatMap((name) => parseSegmentName(name) ?? []);
     for (const number of numbers) this.#scanSegment(number, number === numbers.at(-1));
     for (let isNew = true; isNew; ) {
       isNew = false;
@@ -90,7 +90,7 @@ export class Salvage {
   }
 
   /** Whether a valid end marker says how far the log was durable. */
-  get hasEndNote(): boolean {
+  get hasEndMarker(): boolean {
     return this.#end !== undefined;
   }
 
@@ -106,7 +106,7 @@ export class Salvage {
   read(group: number, found: readonly SalvagedEntry[]): LogEntry[] {
     const { disk, directory } = this.#options;
     const files = new Map<number, DiskFile>();
-    const fileOf = (segment: number): DiskFile => {
+    const openSegmentFile = (segment: number): DiskFile => {
       const file = files.get(segment) ?? disk.open(`${directory}/${segmentName(segment)}`, { create: false });
       files.set(segment, file);
       return file;
@@ -115,12 +115,12 @@ export class Salvage {
       return found.map(({ index, term, segment, offset, payloadBytes }) => {
         // The record may be damaged, but an empty payload does not have to be read.
         if (payloadBytes === 0) return { index, term, payload: NOTHING };
-        const file = fileOf(segment);
+        const file = openSegmentFile(segment);
         const bytes = file.readAt(offset, ENTRY_OVERHEAD_BYTES + payloadBytes);
         if (recordEnd(bytes, 0, bytes.length) !== ENTRY_OVERHEAD_BYTES + payloadBytes)
           throw new QuoinError(
             'LOG_DAMAGED',
-            `${file.path}: damaged at offset ${offset}: entry ${index} of ${nameOfLog(group)} cannot be read back`,
+            `${file.path}: damaged at offset ${offset}: entry ${index} of ${formatLogName(group)} cannot be read back`,
           );
         return { index, term, payload: bytes.subarray(ENTRY_OVERHEAD_BYTES) };
       });
@@ -131,7 +131,7 @@ export class Salvage {
 
   #readEnd(): KnownEnd | undefined {
     const { disk, endPath } = this.#options;
-    return disk.exists(endPath) ? newestNote(endPath, disk.read(endPath)) : undefined;
+    return disk.exists(endPath) ? readNewestMarker(endPath, disk.read(endPath)) : undefined;
   }
 
   #lose(path: string, offset: number, lengthBytes: number, records: number, held: string): void {
@@ -140,7 +140,7 @@ export class Salvage {
 
   #add(loss: Loss): void {
     this.losses.push(loss);
-    this.places.push(loss);
+    this.regions.push(loss);
   }
 
   #scanSegment(number: number, isLast: boolean): void {
@@ -158,7 +158,7 @@ export class Salvage {
     const isOther =
       header !== undefined &&
       (header.segment !== number || (header.owner !== owner && header.owner !== 0 && owner !== 0));
-    const salt = isOther ? undefined : (header?.salt ?? saltOfDamaged(bytes));
+    const salt = isOther ? undefined : (header?.salt ?? recoverSalt(bytes));
     if (salt === undefined) {
       this.#lose(path, 0, bytes.length, UNKNOWN_RECORDS, isOther ? 'another log' : 'a whole segment');
       return;
@@ -208,7 +208,7 @@ export class Salvage {
   #withoutHeader(segment: ScannedSegment, at: number): number | undefined {
     const { path, bytes, salt, isLast } = segment;
     const sequence = this.#next;
-    const later = laterBatch(bytes, at + 1, sequence, salt);
+    const later = findLaterBatch(bytes, at + 1, sequence, salt);
     const known = this.#end;
     const mayBeTorn = isLast && known !== undefined && (sequence > known.sequence || sequence === 0);
     if (mayBeTorn && (later === undefined || known.syncsLater)) return undefined;
@@ -235,13 +235,13 @@ export class Salvage {
       }
       // A batch whose header is lost may be followed by the end of the file.
       if (firstNonZero(bytes.subarray(0, end), at) === -1) return;
-      const changed = recordBehindChange(bytes, at, end);
+      const changed = identifyCorruptedRecord(bytes, at, end);
       if (changed !== undefined) {
         this.#loseKnown(segment, at, changed);
         at = changed.end;
         continue;
       }
-      const { resumesAt, records } = afterDamage(bytes, at, end);
+      const { resumesAt, records } = skipDamage(bytes, at, end);
       const held = describeRecord(bytes, at, end);
       const entry = records === 1 ? entryAt(bytes, at, end) : undefined;
       this.#add({
@@ -266,17 +266,17 @@ export class Salvage {
     offset: number,
     { end, group, entry }: ChangedRecord,
   ): void {
-    const where = nameOfLog(group);
+    const where = formatLogName(group);
     const held = entry === undefined ? `term and vote of ${where}` : `entry ${entry.index} of ${where}`;
-    const place = { path, offset, lengthBytes: end - offset, held };
+    const region = { path, offset, lengthBytes: end - offset, held };
     if (entry === undefined) {
-      this.#add({ ...place, records: 1, isHardState: true, explainedBy: group });
+      this.#add({ ...region, records: 1, isHardState: true, explainedBy: group });
       return;
     }
-    this.places.push(place);
-    const payloadBytes = place.lengthBytes - ENTRY_OVERHEAD_BYTES;
+    this.regions.push(region);
+    const payloadBytes = region.lengthBytes - ENTRY_OVERHEAD_BYTES;
     const isReadable = payloadBytes === 0;
-    this.#groupOf(group).entry({ ...entry, segment, offset, payloadBytes, isReadable });
+    this.#getOrCreateGroup(group).entry({ ...entry, segment, offset, payloadBytes, isReadable });
   }
 
   #apply({ bytes, number: segment }: ScannedSegment, start: number, end: number): void {
@@ -287,7 +287,7 @@ export class Salvage {
       this.groups.delete(group);
       return;
     }
-    const state = this.#groupOf(group);
+    const state = this.#getOrCreateGroup(group);
     if (kind === RecordKind.hardState)
       state.saveHardState({ term: readU64(bytes, body), votedFor: bytes.toString('utf8', body + 8, end) });
     else {
@@ -312,7 +312,7 @@ export class Salvage {
     }
   }
 
-  #groupOf(number: number): SalvagedGroup {
+  #getOrCreateGroup(number: number): SalvagedGroup {
     let group = this.groups.get(number);
     if (group === undefined) {
       group = new SalvagedGroup(number, this.losses);

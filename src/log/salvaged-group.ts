@@ -10,13 +10,13 @@
  * - with n records lost before entry i, the log was cut at i - n at the earliest: all entries below are certain.
  */
 import type { HardState } from '../protocol/log-core.js';
-import type { LogOutline, TermSpan } from '../protocol/raft/log-outline.js';
+import type { RaftLogSummary, TermSpan } from '../protocol/raft/log-outline.js';
 
 /** Stands for an unknown number of lost records. */
 export const UNKNOWN_RECORDS = 2 ** 40;
 
 /** A damaged region in the log's files. */
-export interface DamagedPlace {
+export interface DamagedRegion {
   readonly path: string;
   readonly offset: number;
   readonly lengthBytes: number;
@@ -25,7 +25,7 @@ export interface DamagedPlace {
 }
 
 /** A damaged region in which records were lost. */
-export interface Loss extends DamagedPlace {
+export interface Loss extends DamagedRegion {
   /** The greatest possible number of lost records. */
   readonly records: number;
   /** The entry that was probably lost. */
@@ -67,7 +67,7 @@ interface Run {
   readonly doubtful: Set<number>;
 }
 
-const lastOf = (run: Run): number => run.first + run.terms.length - 1;
+const getLastIndex = (run: Run): number => run.first + run.terms.length - 1;
 
 export class SalvagedGroup {
   readonly number: number;
@@ -91,7 +91,7 @@ export class SalvagedGroup {
     let run = this.#runs.at(-1);
     const lossesFrom = this.#seen;
     this.#seen = losses.length;
-    const expected = run === undefined ? this.markIndex + 1 : lastOf(run) + 1;
+    const expected = run === undefined ? this.markIndex + 1 : getLastIndex(run) + 1;
     const lost = losses.slice(lossesFrom);
     const missing = index - expected;
     const isUnbroken = run !== undefined && lost.length === 0 && missing === 0;
@@ -126,12 +126,12 @@ export class SalvagedGroup {
       if (missing <= 0 || lossesFrom === lossesTo) continue;
       const lost = this.#losses.slice(lossesFrom, lossesTo);
       const open = lost.filter(({ explainedBy }) => explainedBy === undefined);
-      const wanted = missing - countOf(lost.filter((loss) => this.#wasEntryHere(loss)));
+      const wanted = missing - countRecords(lost.filter((loss) => this.#wasEntryHere(loss)));
       if (wanted <= 0 || open.length === 0) continue;
       const alike = open.filter(
         ({ entry }) => entry?.group === this.number && entry.index < first && entry.index >= first - missing,
       );
-      const found = countOf(open) === wanted ? open : alike;
+      const found = countRecords(open) === wanted ? open : alike;
       for (const loss of found) loss.explainedBy = this.number;
       isNew ||= found.length > 0;
     }
@@ -201,21 +201,21 @@ export class SalvagedGroup {
    * The entries that this log certainly has. `stateIndex`: the node's state reflects all entries up to there. At or below it, a
    * log that was reset cannot be told from one that continued.
    */
-  outline(stateIndex: number): LogOutline {
+  summarize(stateIndex: number): RaftLogSummary {
     const certain: TermSpan[] = [];
     let limit = Number.POSITIVE_INFINITY;
     let from = this.markIndex + 1;
     for (let i = this.#runs.length - 1; i >= 0; i--) {
       const run = this.#runs[i]!;
       addSpans(certain, run, from, limit);
-      const lost = countOf(
+      const lost = countRecords(
         this.#losses.slice(run.lossesFrom, run.lossesTo).filter((loss) => this.#mayBeEntryHere(loss)),
       );
       if (run.isApart) break;
       // The leader of a term never replaces its own entries: a log with a later entry of that term has the same entries before it.
       const before = this.#runs[i - 1];
       const leadsOn =
-        before !== undefined && lastOf(before) < run.first && before.terms.at(-1) === run.terms[0];
+        before !== undefined && getLastIndex(before) < run.first && before.terms.at(-1) === run.terms[0];
       limit = Math.min(limit, leadsOn ? run.first : run.first - lost);
       if (lost > 0) from = Math.max(from, stateIndex + 1);
       if (limit <= from) break;
@@ -244,7 +244,7 @@ export class SalvagedGroup {
         const earlier = held.get(index);
         const hasValue = earlier?.isReadable === true && earlier.payloadBytes > 0;
         if (index > from && (run.areReadable[at] === true || !hasValue))
-          held.set(index, entryOf(run, index, term));
+          held.set(index, toSalvagedEntry(run, index, term));
       }
     return [...held.values()].sort((a, b) => a.index - b.index);
   }
@@ -272,13 +272,13 @@ export class SalvagedGroup {
     for (const run of [...this.#runs].reverse()) {
       const found = run.terms[index - run.first];
       if (found === undefined || found < leastTerm || found > term) continue;
-      if (run.areReadable[index - run.first] === true) return entryOf(run, index, found);
+      if (run.areReadable[index - run.first] === true) return toSalvagedEntry(run, index, found);
     }
     return undefined;
   }
 }
 
-function entryOf(run: Run, index: number, term: number): SalvagedEntry {
+function toSalvagedEntry(run: Run, index: number, term: number): SalvagedEntry {
   const at = index - run.first;
   const { segments, offsets, payloadBytes } = run;
   return {
@@ -292,13 +292,13 @@ function entryOf(run: Run, index: number, term: number): SalvagedEntry {
   };
 }
 
-function countOf(losses: readonly Loss[]): number {
+function countRecords(losses: readonly Loss[]): number {
   return losses.reduce((sum, { records }) => sum + records, 0);
 }
 
 /** The run's entries in [from, limit), as spans of one term each. */
 function addSpans(spans: TermSpan[], run: Run, from: number, limit: number): void {
-  const end = Math.min(lastOf(run), limit - 1);
+  const end = Math.min(getLastIndex(run), limit - 1);
   let span: { first: number; last: number; term: number } | undefined;
   for (let index = Math.max(run.first, from); index <= end; index++) {
     const term = run.terms[index - run.first]!;

@@ -13,7 +13,7 @@ import {
   recordEnd,
   SEGMENT_HEADER_BYTES,
 } from './format.js';
-import { nameOfLog } from './log-name.js';
+import { formatLogName } from './log-name.js';
 
 const ZEROS = Buffer.alloc(64 * 1024);
 
@@ -39,7 +39,7 @@ export function batchEnd(bytes: Buffer, position: number, lengthBytes: number): 
 }
 
 /** The first batch later than `sequence` at or after `start`. */
-export function laterBatch(
+export function findLaterBatch(
   bytes: Buffer,
   start: number,
   sequence: number,
@@ -56,10 +56,10 @@ export function laterBatch(
  * Recovers the salt of a segment whose header is damaged. It is either the stored checksum or the checksum computed over the
  * header, whichever validates a batch.
  */
-export function saltOfDamaged(bytes: Buffer): number | undefined {
+export function recoverSalt(bytes: Buffer): number | undefined {
   if (bytes.length < SEGMENT_HEADER_BYTES) return undefined;
   return [bytes.readUInt32LE(36), checksum(bytes, 0, 36)].find(
-    (salt) => laterBatch(bytes, SEGMENT_HEADER_BYTES, -1, salt) !== undefined,
+    (salt) => findLaterBatch(bytes, SEGMENT_HEADER_BYTES, -1, salt) !== undefined,
   );
 }
 
@@ -68,7 +68,7 @@ export function saltOfDamaged(bytes: Buffer): number | undefined {
  * leads to a whole record or exactly to the end. Otherwise everything up to `end` is lost, and as many records as could fit
  * there.
  */
-export function afterDamage(
+export function skipDamage(
   bytes: Buffer,
   start: number,
   end: number,
@@ -99,7 +99,7 @@ export function describeRecord(bytes: Buffer, start: number, end: number): strin
   if (start + ENTRY_OVERHEAD_BYTES > end) return 'a record';
   const group = bytes.readUInt32LE(start + 8);
   const kind = bytes[start + 12];
-  const where = nameOfLog(group);
+  const where = formatLogName(group);
   if (kind === RecordKind.entry) return `entry ${readU64(bytes, start + RECORD_HEADER_BYTES)} of ${where}`;
   return kind === RecordKind.hardState ? `term and vote of ${where}` : `a mark of ${where}`;
 }

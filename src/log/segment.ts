@@ -6,13 +6,13 @@
  */
 import { LIMITS } from '../base/limits.js';
 import type { Clock, Disk, DiskFile } from '../env/env.js';
-import { mayPass } from '../env/system-errors.js';
+import { isTransientDiskError } from '../env/system-errors.js';
 import { checksum, encodeSegmentHeader, SEGMENT_HEADER_BYTES, segmentName } from './format.js';
 
 const ZEROS = Buffer.alloc(LIMITS.logFillBytes);
 
 /** Where segments are created, and for which owner. */
-export interface SegmentPlace {
+export interface SegmentLocation {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly directory: string;
@@ -41,9 +41,9 @@ export class LogSegment {
   }
 
   /** Creates the file with a durable header. Overwrites any file left by an interrupted creation under the same name. */
-  static create(place: SegmentPlace, number: number, firstSequence: number): LogSegment {
-    const { disk, directory } = place;
-    const { segment, header } = LogSegment.#new(place, number, firstSequence);
+  static create(advanceTail: SegmentLocation, number: number, firstSequence: number): LogSegment {
+    const { disk, directory } = advanceTail;
+    const { segment, header } = LogSegment.#new(advanceTail, number, firstSequence);
     const file = disk.open(segment.path, { create: true });
     segment.#file = file;
     file.truncate(0);
@@ -55,17 +55,17 @@ export class LogSegment {
 
   /** Like `create`, but without blocking the event loop. The callback is called once, asynchronously. */
   static createInBackground(
-    place: SegmentPlace,
+    advanceTail: SegmentLocation,
     number: number,
     firstSequence: number,
     created: (outcome: LogSegment | Error) => void,
   ): void {
-    const { segment, header } = LogSegment.#new(place, number, firstSequence);
-    place.disk.replaceInBackground(segment.path, header, (error) => created(error ?? segment));
+    const { segment, header } = LogSegment.#new(advanceTail, number, firstSequence);
+    advanceTail.disk.replaceInBackground(segment.path, header, (error) => created(error ?? segment));
   }
 
   static #new(
-    { disk, clock, directory, owner }: SegmentPlace,
+    { disk, clock, directory, owner }: SegmentLocation,
     number: number,
     firstSequence: number,
   ): { readonly segment: LogSegment; readonly header: Buffer } {
@@ -92,7 +92,7 @@ export class LogSegment {
     isLarge: boolean,
   ): ((written: (error: Error | undefined) => void) => void) | undefined {
     const start = this.tail;
-    let placed = this.#place(parts, fillBytes);
+    let placed = this.#advanceTail(parts, fillBytes);
     if (!isLarge) {
       try {
         let at = start;
@@ -102,7 +102,7 @@ export class LogSegment {
         }
         return undefined;
       } catch (error) {
-        if (!mayPass(error)) throw error;
+        if (!isTransientDiskError(error)) throw error;
         // The next batch is gathered in the same buffer, so this one is copied.
         placed = placed.map((part) => Buffer.from(part));
       }
@@ -111,7 +111,7 @@ export class LogSegment {
   }
 
   /** Advances the tail past a batch. Returns the parts to write, zeros included. */
-  #place(parts: readonly Buffer[], fillBytes: number): readonly Buffer[] {
+  #advanceTail(parts: readonly Buffer[], fillBytes: number): readonly Buffer[] {
     for (const part of parts) this.tail += part.length;
     if (this.tail <= this.filled) return parts;
     this.filled = this.tail + fillBytes;

@@ -8,11 +8,11 @@
  * - a segment is recorded as the newest (`reach.ts`) before anything is written to it.
  */
 import { invariant } from '../base/errors.js';
-import type { LogReach } from './reach.js';
-import { LogSegment, type SegmentPlace } from './segment.js';
+import type { LogManifest } from './reach.js';
+import { LogSegment, type SegmentLocation } from './segment.js';
 
-export interface SegmentsOptions extends SegmentPlace {
-  readonly reach: LogReach | undefined;
+export interface SegmentsOptions extends SegmentLocation {
+  readonly manifest: LogManifest | undefined;
   /** A segment could not be deleted. */
   readonly onFailure: (error: Error) => void;
   /** The deletion of segments has stopped. */
@@ -36,7 +36,7 @@ export class Segments {
   /** Takes the segments that recovery has found; a new log gets its first segment. */
   open(found: readonly LogSegment[], nextSequence: number): void {
     this.#all = found.length > 0 ? [...found] : [LogSegment.create(this.#options, 1, nextSequence)];
-    this.#options.reach?.extend(this.active.number);
+    this.#options.manifest?.extend(this.active.number);
   }
 
   /** The segment that is written to. */
@@ -69,7 +69,7 @@ export class Segments {
 
   /** Creates the next segment, whose first batch has this sequence. The callback is called once, asynchronously. */
   makeNext(firstSequence: number, made: (error: Error | undefined) => void): void {
-    const { reach } = this.#options;
+    const { manifest } = this.#options;
     LogSegment.createInBackground(this.#options, this.active.number + 1, firstSequence, (outcome) => {
       if (outcome instanceof Error) {
         made(outcome);
@@ -79,8 +79,8 @@ export class Segments {
         if (error === undefined) this.#all.push(outcome);
         made(error);
       };
-      if (reach === undefined) take(undefined);
-      else reach.extendInBackground(outcome.number, take);
+      if (manifest === undefined) take(undefined);
+      else manifest.extendInBackground(outcome.number, take);
     });
   }
 

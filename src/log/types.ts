@@ -71,7 +71,7 @@ export interface WriteAheadLog {
    * Calls back, in a later loop iteration, when a large entry may be appended (`large-turns.ts`). The caller need not append one.
    * Never calls back after the log has failed or was closed.
    */
-  awaitTurn(begin: () => void): void;
+  admitLargeEntry(begin: () => void): void;
   /**
    * Writes everything queued so far with one write, makes it durable with one sync, then calls back, never from within the call.
    * Calls during a sync are gathered into the next one. After an error the log stays failed: data that it could not sync is never

@@ -31,14 +31,14 @@ import type { Clock, Disk } from '../env/env.js';
 import type { HardState, LogEntry } from '../protocol/log-core.js';
 import { BatchWriter } from './batch-writer.js';
 import { compactPayloads } from './compact-payloads.js';
-import { EndNote } from './end-note.js';
+import { EndMarker } from './end-note.js';
 import { EntryCache } from './entry-cache.js';
-import type { LogPosition } from './entry-table.js';
+import type { SegmentPosition } from './entry-table.js';
 import { ownerTag, SEGMENT_HEADER_BYTES } from './format.js';
 import { GroupState } from './group-state.js';
-import { LargeTurns } from './large-turns.js';
-import { LaterSync } from './later-sync.js';
-import { LogReach } from './reach.js';
+import { LargeEntryQueue } from './large-turns.js';
+import { DeferredSync } from './later-sync.js';
+import { LogManifest } from './reach.js';
 import { recover } from './recovery.js';
 import { type Retirement, relocate, retire } from './retirement.js';
 import { Segments } from './segments.js';
@@ -59,7 +59,7 @@ export interface LogOptions {
   /** A group with fewer bytes is copied forward rather than pinning old segments. */
   readonly relocationBytes?: number;
   /** A file outside the log's directory that records the newest segment (`reach.ts`), so that missing files are noticed. */
-  readonly reachPath?: string;
+  readonly manifestPath?: string;
   /** A file outside the log's directory that records the exact end (`end-note.ts`). */
   readonly endPath?: string;
   /** Identifies the log's owner: a random text that no other node has. */
@@ -94,10 +94,10 @@ class SegmentedLog implements WriteAheadLog {
   /** Groups that recovery found and that have not been removed. */
   readonly #recovered: Set<number>;
   readonly #segments: Segments;
-  readonly #endNote: EndNote | undefined;
-  readonly #largeTurns: LargeTurns;
+  readonly #endMarker: EndMarker | undefined;
+  readonly #largeEntryQueue: LargeEntryQueue;
   /** Set if commits are acknowledged before they are synced. */
-  readonly #later: LaterSync | undefined;
+  readonly #deferredSync: DeferredSync | undefined;
   /** The batch being gathered has a record that must be synced before its commit is acknowledged. */
   #demandsSync = false;
 
@@ -106,11 +106,11 @@ class SegmentedLog implements WriteAheadLog {
   #batchSegment = 0;
   #batchStart = 0;
   /** Everything before this position has been written to its segment. */
-  #written: LogPosition;
+  #written: SegmentPosition;
 
   #phase: Phase = 'idle';
   /** Size of the batch that is being written or synced. */
-  #bytesUnderWay = 0;
+  #bytesInFlight = 0;
   #waiting: OnDurable[] = [];
   #failure: Error | undefined;
   #closed = false;
@@ -129,9 +129,9 @@ class SegmentedLog implements WriteAheadLog {
 
   constructor(disk: Disk, clock: Clock, directory: string, options: LogOptions) {
     this.#clock = clock;
-    this.#largeTurns = new LargeTurns(
+    this.#largeEntryQueue = new LargeEntryQueue(
       clock,
-      () => this.#bytesUnderWay + (this.#writer.isEmpty ? 0 : this.#writer.lengthBytes),
+      () => this.#bytesInFlight + (this.#writer.isEmpty ? 0 : this.#writer.lengthBytes),
     );
     this.#directory = directory;
     this.#segmentBytes = options.segmentBytes ?? LIMITS.logSegmentBytes;
@@ -140,20 +140,21 @@ class SegmentedLog implements WriteAheadLog {
     this.#relocationBytes =
       options.relocationBytes ?? Math.min(LIMITS.logRelocationBytes, this.#segmentBytes / 8);
     this.#chooser = new SyncChooser(options.syncStrategy ?? 'auto');
-    const reach = options.reachPath === undefined ? undefined : new LogReach(disk, options.reachPath);
+    const manifest =
+      options.manifestPath === undefined ? undefined : new LogManifest(disk, options.manifestPath);
     const { endPath, sync = 'always' } = options;
-    const mayBeMissing = reach?.isOld ?? true;
-    this.#endNote =
+    const mayBeMissing = manifest?.isOld ?? true;
+    this.#endMarker =
       endPath === undefined
         ? undefined
-        : new EndNote(disk, endPath, { mayBeMissing, syncsLater: sync !== 'always' });
+        : new EndMarker(disk, endPath, { mayBeMissing, syncsLater: sync !== 'always' });
     const owner = ownerTag(options.owner ?? '');
     const segments = new Segments({
       disk,
       clock,
       directory,
       owner,
-      reach,
+      manifest,
       onFailure: (error) => this.#fail(error, 'write', []),
       onDeleted: () => this.#endIfClosed(),
     });
@@ -165,12 +166,12 @@ class SegmentedLog implements WriteAheadLog {
       use: this.#cache.use,
       find: (number) => segments.find(number),
       owner,
-      reach,
-      endNote: this.#endNote,
+      manifest,
+      endMarker: this.#endMarker,
     });
     const last = recovered.segments[recovered.segments.length - 1];
     // The end marker must exist before `reach.ts` records that there is one.
-    this.#endNote?.begin({
+    this.#endMarker?.begin({
       segment: last?.number ?? 0,
       salt: last?.salt ?? 0,
       sequence: recovered.nextSequence - 1,
@@ -181,10 +182,10 @@ class SegmentedLog implements WriteAheadLog {
     this.#sequence = recovered.nextSequence;
     this.#written = this.#end;
     this.#locate();
-    this.#later = sync === 'always' ? undefined : this.#syncLater(sync);
+    this.#deferredSync = sync === 'always' ? undefined : this.#createDeferredSync(sync);
   }
 
-  #syncLater(mode: Exclude<SyncMode, 'always'>): LaterSync {
+  #createDeferredSync(mode: Exclude<SyncMode, 'always'>): DeferredSync {
     const options = {
       clock: this.#clock,
       mode,
@@ -203,11 +204,11 @@ class SegmentedLog implements WriteAheadLog {
         this.#endIfClosed();
       },
     };
-    return new LaterSync(options, this.#sequence - 1);
+    return new DeferredSync(options, this.#sequence - 1);
   }
 
   get syncsLater(): boolean {
-    return this.#later !== undefined;
+    return this.#deferredSync !== undefined;
   }
 
   get failure(): Error | undefined {
@@ -295,17 +296,17 @@ class SegmentedLog implements WriteAheadLog {
   }
 
   syncNow(): void {
-    if (this.#later === undefined || this.#failure !== undefined || this.#closed) return;
+    if (this.#deferredSync === undefined || this.#failure !== undefined || this.#closed) return;
     try {
-      this.#later.syncNow();
+      this.#deferredSync.syncNow();
     } catch (error) {
       this.#fail(error, 'sync', []);
       throw this.#failure ?? error;
     }
   }
 
-  awaitTurn(begin: () => void): void {
-    if (this.#failure === undefined && !this.#closed) this.#largeTurns.add(begin);
+  admitLargeEntry(begin: () => void): void {
+    if (this.#failure === undefined && !this.#closed) this.#largeEntryQueue.add(begin);
   }
 
   commit(onDurable: OnDurable): void {
@@ -332,12 +333,12 @@ class SegmentedLog implements WriteAheadLog {
 
   close(): Promise<void> {
     this.#closed = true;
-    this.#largeTurns.end();
+    this.#largeEntryQueue.end();
     this.#segments.stopDeleting();
     const error = closedError(this.#directory);
     this.#release(this.#waiting, error);
     this.#waiting = [];
-    for (const answer of this.#later?.takeWaiting() ?? []) this.#clock.defer(() => answer(error));
+    for (const callback of this.#deferredSync?.takeWaiting() ?? []) this.#clock.defer(() => callback(error));
     this.#ending ??= new Promise((resolve) => {
       this.#onEnd = resolve;
     });
@@ -348,12 +349,12 @@ class SegmentedLog implements WriteAheadLog {
   /** Releases a closed log's files once no work is in flight. */
   #endIfClosed(): void {
     if (!this.#closed || this.#phase === 'working' || this.#segments.isDeleting) return;
-    if (this.#later?.isSettled === false) {
-      this.#later.whenSettled(() => this.#endIfClosed());
+    if (this.#deferredSync?.isSettled === false) {
+      this.#deferredSync.whenSettled(() => this.#endIfClosed());
       return;
     }
     this.#segments.close();
-    this.#endNote?.close();
+    this.#endMarker?.close();
     this.#onEnd();
   }
 
@@ -367,7 +368,7 @@ class SegmentedLog implements WriteAheadLog {
   }
 
   /** The end of the last written batch. */
-  get #end(): LogPosition {
+  get #end(): SegmentPosition {
     const { number, tail } = this.#segments.active;
     return { segment: number, offset: tail };
   }
@@ -384,7 +385,7 @@ class SegmentedLog implements WriteAheadLog {
     // If commits are acknowledged as soon as they are written, the flush is deferred so that the callback does not run within
     // `commit`.
     if (
-      this.#later === undefined &&
+      this.#deferredSync === undefined &&
       !this.#writer.isEmpty &&
       this.#chooser.choose(this.#writer.lengthBytes) === 'background'
     ) {
@@ -400,14 +401,15 @@ class SegmentedLog implements WriteAheadLog {
     this.#phase = 'idle';
     if (!this.#writer.isEmpty && this.#batchSegment !== this.#segments.active.number) {
       this.#phase = 'working';
-      if (this.#later === undefined) this.#makeSegment();
-      else this.#later.whenSettled(() => this.#makeSegment());
+      if (this.#deferredSync === undefined) this.#makeSegment();
+      else this.#deferredSync.whenSettled(() => this.#makeSegment());
       return;
     }
     const callbacks = this.#waiting;
     this.#waiting = [];
     if (this.#writer.isEmpty) {
-      if (this.#later !== undefined) this.#answerLater(this.#later, this.#takeDemand(), callbacks);
+      if (this.#deferredSync !== undefined)
+        this.#acknowledgeBeforeSync(this.#deferredSync, this.#takeDemand(), callbacks);
       // Otherwise everything before has already been synced.
       else this.#release(callbacks, undefined, false);
       return;
@@ -469,7 +471,7 @@ class SegmentedLog implements WriteAheadLog {
     const { active } = this.#segments;
     const { isInParts, lengthBytes } = this.#writer;
     const batch = this.#writer.seal(this.#sequence, active.salt);
-    this.#bytesUnderWay = lengthBytes;
+    this.#bytesInFlight = lengthBytes;
     const demandsSync = this.#takeDemand() || (retirement?.keepFrom ?? 0) > this.#segments.oldest;
     const writeLater = active.write(batch, this.#fillBytes, isInParts);
     if (writeLater !== undefined) {
@@ -506,17 +508,17 @@ class SegmentedLog implements WriteAheadLog {
       this.#deleteBelow = retirement.keepFrom;
       for (const copy of retirement.copied) relocate(copy, this.#written.segment);
     }
-    if (this.#later === undefined) this.#sync(sizeBytes, callbacks);
-    else this.#answerLater(this.#later, demandsSync, callbacks);
+    if (this.#deferredSync === undefined) this.#sync(sizeBytes, callbacks);
+    else this.#acknowledgeBeforeSync(this.#deferredSync, demandsSync, callbacks);
   }
 
-  /** Hands the commits of the batch just written to `later`. The next batch may be written before a sync. */
-  #answerLater(later: LaterSync, demandsSync: boolean, callbacks: OnDurable[]): void {
+  /** Hands the commits of the batch just written to `deferredSync`. The next batch may be written before a sync. */
+  #acknowledgeBeforeSync(deferredSync: DeferredSync, demandsSync: boolean, callbacks: OnDurable[]): void {
     const deleteBelow = this.#deleteBelow;
-    this.#bytesUnderWay = 0;
-    this.#largeTurns.next();
+    this.#bytesInFlight = 0;
+    this.#largeEntryQueue.next();
     if (this.#waiting.length > 0 && !this.#closed) this.#start();
-    later.written(this.#sequence - 1, demandsSync, (error) => {
+    deferredSync.written(this.#sequence - 1, demandsSync, (error) => {
       if (error === undefined) this.#segments.deleteBelow(deleteBelow);
       this.#release(callbacks, error, false);
     });
@@ -525,7 +527,7 @@ class SegmentedLog implements WriteAheadLog {
   /** Notes that the log is durable up to this batch. */
   #noteEnd(sequence: number): void {
     const { number, salt } = this.#segments.active;
-    this.#endNote?.write({ segment: number, salt, sequence });
+    this.#endMarker?.write({ segment: number, salt, sequence });
   }
 
   #noteSync(strategy: SyncStrategy, tookMs: number, sizeBytes: number): void {
@@ -542,8 +544,8 @@ class SegmentedLog implements WriteAheadLog {
     }
     this.#syncs++;
     this.#segments.deleteBelow(deleteBelow);
-    this.#bytesUnderWay = 0;
-    this.#largeTurns.next();
+    this.#bytesInFlight = 0;
+    this.#largeEntryQueue.next();
     if (this.#waiting.length > 0 && !this.#closed) this.#start();
     this.#release(callbacks, undefined, false);
   }
@@ -556,16 +558,17 @@ class SegmentedLog implements WriteAheadLog {
   }
 
   #fail(cause: unknown, action: 'write' | 'sync', callbacks: OnDurable[]): void {
-    this.#failure = failureOf(cause, action, this.#segments.active.path);
-    this.#largeTurns.end();
+    this.#failure = toLogFailure(cause, action, this.#segments.active.path);
+    this.#largeEntryQueue.end();
     this.#segments.stopDeleting();
     const all = callbacks.concat(this.#waiting);
     this.#waiting = [];
     this.#phase = 'idle';
     this.#writer.begin();
     this.#release(all, this.#failure);
-    for (const answer of this.#later?.takeWaiting() ?? []) this.#clock.defer(() => answer(this.#failure));
-    this.#later?.fail();
+    for (const callback of this.#deferredSync?.takeWaiting() ?? [])
+      this.#clock.defer(() => callback(this.#failure));
+    this.#deferredSync?.fail();
   }
 
   /** A failed log writes nothing more, so it must not gather any further records. */
@@ -596,7 +599,7 @@ function closedError(directory: string): QuoinError {
   return new QuoinError('SHUTTING_DOWN', `the log in ${directory} was closed before the commit was durable`);
 }
 
-function failureOf(cause: unknown, action: 'write' | 'sync', path: string): Error {
+function toLogFailure(cause: unknown, action: 'write' | 'sync', path: string): Error {
   if (!(cause instanceof Error)) return new QuoinError('DISK_FAILED', `cannot write ${path}`, { cause });
   if (cause instanceof QuoinError && (cause.code === 'DISK_FULL' || action === 'write')) return cause;
   if (action === 'write')

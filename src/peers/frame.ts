@@ -7,7 +7,7 @@
  */
 
 import { ByteReader, type ByteWriter, DecodeError } from '../base/bytes.js';
-import { FIRST_LEVEL, levelOf } from '../base/levels.js';
+import { FIRST_LEVEL, getLevel } from '../base/levels.js';
 
 /** Versions 1 and 2 belong to Quoin 0.1 and 0.2, which know no levels: their nodes must not share a cluster with later ones. */
 const FRAME_VERSION = 3;
@@ -42,11 +42,11 @@ export const MESSAGE = {
   leaders: 8,
   snapshot: 9,
   snapshotAcknowledgement: 10,
-  snapshotWanted: 11,
+  snapshotRequest: 11,
   administration: 12,
   administrationReply: 13,
   /** A chunk of a message that is too large for one frame. */
-  piece: 14,
+  chunk: 14,
   /** Reads and writes of eventual buckets, and their responses. */
   quorum: 15,
   /** Comparison of replicas of eventual buckets. */
@@ -63,29 +63,29 @@ export const MESSAGE = {
   /** A frame to be relayed to a node that its sender cannot reach directly. */
   relay: 22,
   /** A group's leader requests slots that are planned to migrate from another group's leader. The response has their content. */
-  slotsWanted: 23,
-  slotsGiven: 24,
+  slotsRequest: 23,
+  slotsReply: 24,
   /** A member of a group requests slots from another member. The response comes in chunks. */
-  slotQuestion: 25,
+  slotRequest: 25,
   slotChunk: 26,
   /** A node that plans slot migrations requests the size and load of a group's slots from its leader, and the response. */
-  slotReportWanted: 27,
+  slotReportRequest: 27,
   slotReport: 28,
   /** The index up to which a data member's state is durable, sent to members that only keep the group's log. */
   stateDurable: 29,
   /** A node that has lost log records requests the entries in another member's log, and the response. */
-  logWanted: 30,
-  logGiven: 31,
+  logRequest: 30,
+  logReply: 31,
   /** A node that makes a backup requests another node's part of it, and the response. */
   backup: 32,
   backupReply: 33,
   /** Digests of a member's slots as of a log entry, sent to all other members. */
   slotDigests: 34,
   /** A member of a group requests records that are damaged on its disk from another member, and the response. */
-  recordsWanted: 35,
-  recordsGiven: 36,
+  recordsRequest: 35,
+  recordsReply: 36,
   /** The sender's disk is full, or has free space again. */
-  diskRoom: 37,
+  diskSpace: 37,
   /** Names the new primary of a group, with the information that it needs. */
   failover: 38,
   /** Messages by which the members of a masterless ring find their positions on it. */
@@ -94,30 +94,30 @@ export const MESSAGE = {
   mapChanges: 40,
   /** Reads that may return slightly stale data, sent to a member of their group, and the responses. */
   replicaReads: 41,
-  replicaAnswers: 42,
+  replicaReplies: 42,
   /** The source group of a slot migration asks the target group's leader which slots it may remove, and the response. */
-  keptSlotsWanted: 43,
+  keptSlotsRequest: 43,
   keptSlots: 44,
   /** A member that has lost its state requests the membership of its group, and the response. */
-  membersWanted: 45,
-  membersGiven: 46,
+  membersRequest: 45,
+  membersReply: 46,
   /** Progress of a slot transfer, exchanged between source and target. */
   slotProgress: 47,
   /** A group's leader tells its members which slots to fetch from other groups, and their progress reports. */
-  slotsComing: 48,
+  incomingSlots: 48,
   slotsHeld: 49,
   /** A message for the receiver's subscribers, or a query about them, and the response. */
-  channelQuestion: 50,
-  channelAnswer: 51,
+  channelRequest: 50,
+  channelReply: 51,
   /** A node with watchers requests a bucket's changes from a member of a group, and the response. */
-  changesWanted: 52,
-  changesGiven: 53,
+  changesRequest: 52,
+  changesReply: 53,
   /** A request for the receiver's report about itself, and the response. */
-  reportWanted: 54,
-  reportGiven: 55,
+  reportRequest: 54,
+  reportReply: 55,
   /** A node that may raise the level asks which release the receiver runs, and the response. */
-  releaseWanted: 56,
-  releaseGiven: 57,
+  releaseRequest: 56,
+  releaseReply: 57,
   /** A node with a blocked client asks the leader to add it to the wait queue, and the leader's notifications. */
   waitRequest: 58,
   waitNotice: 59,
@@ -150,7 +150,7 @@ export interface FrameHeader {
 }
 
 export function encodeFrameHeader(writer: ByteWriter, header: FrameHeader): void {
-  const level = levelOf(header);
+  const level = getLevel(header);
   writer.u8(level === FIRST_LEVEL ? FRAME_VERSION : FRAME_VERSION_WITH_LEVEL);
   writer.u32(header.clusterTag);
   writer.string(header.from);
@@ -174,7 +174,7 @@ export function decodeFrameHeader(reader: ByteReader): FrameHeader {
 }
 
 /** The header of a frame; undefined when it cannot be read. */
-export function headerOf(frame: Buffer): FrameHeader | undefined {
+export function tryDecodeHeader(frame: Buffer): FrameHeader | undefined {
   try {
     return decodeFrameHeader(new ByteReader(frame));
   } catch (error) {

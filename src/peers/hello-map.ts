@@ -32,8 +32,8 @@ export class HelloMap {
 
   /** Returns a received hello with its map filled in, or undefined if the digest does not match this node's map. */
   completed(hello: Hello): Hello | undefined {
-    const { mapDigest, ...said } = hello;
+    const { mapDigest, ...received } = hello;
     if (mapDigest === undefined) return hello;
-    return mapDigest === this.#ownDigest() ? { ...said, map: this.#own() } : undefined;
+    return mapDigest === this.#ownDigest() ? { ...received, map: this.#own() } : undefined;
   }
 }

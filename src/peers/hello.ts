@@ -12,7 +12,7 @@ export interface StartId {
 }
 
 /** The number of a node's current start, and the ids of its latest starts, newest last. */
-export interface StartLine {
+export interface StartHistory {
   readonly number: number;
   readonly ids: string;
 }
@@ -37,7 +37,7 @@ export interface GroupLogEnd {
 }
 
 /** What the sender remembers about the receiver's past. */
-export interface Testimony {
+export interface PeerHistory {
   /**
    * The incarnation of the receiver's data directory. If the receiver has another one now, it has lost its disk and this record
    * does not apply.
@@ -57,7 +57,7 @@ export interface Testimony {
 }
 
 /** Why a node is not admitted to the cluster. */
-export interface EntryRefusal {
+export interface EntryRejection {
   /** The incarnation of the rejected node, since another node may have the same id. */
   readonly incarnation: string;
   /** The rejected node's peer address. The rejection does not apply to a node that was started with another address. */
@@ -102,13 +102,13 @@ export interface Hello {
   readonly to?: string | undefined;
   /** Why the receiver may not take part: another process has its id and its data. */
   readonly refusal?: string | undefined;
-  readonly entryRefusal?: EntryRefusal | undefined;
+  readonly entryRefusal?: EntryRejection | undefined;
   /** Absent if the sender has not voted. */
   readonly vote?: FoundingVote | undefined;
   /** Absent if the sender's release keeps no record of its starts. */
-  readonly starts?: StartLine | undefined;
+  readonly starts?: StartHistory | undefined;
   /** Absent if the sender does not know the receiver yet, or its release does not record this. */
-  readonly testimony?: Testimony | undefined;
+  readonly testimony?: PeerHistory | undefined;
 }
 
 export function encodeHello(hello: Hello): Buffer {
@@ -147,11 +147,11 @@ const isCount = (value: unknown): value is number => Number.isSafeInteger(value)
 
 const HEX = /^(?:[0-9a-f]{8})+$/;
 
-function isStartLine(value: unknown): value is StartLine {
+function isStartHistory(value: unknown): value is StartHistory {
   return isRecord(value) && isCount(value.number) && typeof value.ids === 'string' && HEX.test(value.ids);
 }
 
-function isTestimony(value: unknown): value is Testimony {
+function isPeerHistory(value: unknown): value is PeerHistory {
   if (!isRecord(value) || typeof value.incarnation !== 'string' || !Array.isArray(value.promises))
     return false;
   const { start, promises, logs = [], highestVersion = 0 } = value;
@@ -178,7 +178,7 @@ export function isFoundingVote(value: unknown): value is FoundingVote {
   );
 }
 
-const isEntryRefusal = (value: unknown): value is EntryRefusal =>
+const isEntryRejection = (value: unknown): value is EntryRejection =>
   isRecord(value) &&
   typeof value.incarnation === 'string' &&
   typeof value.address === 'string' &&
@@ -194,14 +194,24 @@ export function decodeHello(bytes: Buffer): Hello | undefined {
   }
   if (!isRecord(parsed)) return undefined;
   const { clusterName, map, node, join, settings, wantsAnswer, knownIncarnation } = parsed;
-  const { mapDigest, wantsMap, to, refusal, entryRefusal, vote, starts, testimony, level } = parsed;
+  const {
+    mapDigest,
+    wantsMap,
+    to,
+    refusal: rejection,
+    entryRefusal: entryRejection,
+    vote,
+    starts,
+    testimony: peerHistory,
+    level,
+  } = parsed;
   if (typeof clusterName !== 'string' || typeof map !== 'string' || typeof wantsAnswer !== 'boolean')
     return undefined;
   if (typeof settings !== 'string') return undefined;
   if (typeof knownIncarnation !== 'string' || !isTexts(join) || !isNodeDescription(node)) return undefined;
   if (vote !== undefined && !isFoundingVote(vote)) return undefined;
-  if (starts !== undefined && !isStartLine(starts)) return undefined;
-  if (testimony !== undefined && !isTestimony(testimony)) return undefined;
+  if (starts !== undefined && !isStartHistory(starts)) return undefined;
+  if (peerHistory !== undefined && !isPeerHistory(peerHistory)) return undefined;
   return {
     clusterName,
     map,
@@ -214,10 +224,10 @@ export function decodeHello(bytes: Buffer): Hello | undefined {
     ...(typeof mapDigest === 'string' ? { mapDigest } : {}),
     ...(wantsMap === true ? { wantsMap } : {}),
     ...(typeof to === 'string' ? { to } : {}),
-    ...(typeof refusal === 'string' ? { refusal } : {}),
-    ...(isEntryRefusal(entryRefusal) ? { entryRefusal } : {}),
+    ...(typeof rejection === 'string' ? { refusal: rejection } : {}),
+    ...(isEntryRejection(entryRejection) ? { entryRefusal: entryRejection } : {}),
     ...(vote === undefined ? {} : { vote }),
     ...(starts === undefined ? {} : { starts }),
-    ...(testimony === undefined ? {} : { testimony }),
+    ...(peerHistory === undefined ? {} : { testimony: peerHistory }),
   };
 }

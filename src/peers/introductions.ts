@@ -18,7 +18,7 @@ export interface IntroductionsHost {
   /** A link to this address has ended, or did not open. */
   ended(address: string, reason: LinkCloseReason): void;
   /** The header of a frame; undefined when it cannot be read. */
-  headerOf(frame: Buffer): FrameHeader | undefined;
+  tryDecodeHeader(frame: Buffer): FrameHeader | undefined;
 }
 
 interface Introduction {
@@ -32,7 +32,7 @@ export class Introductions {
   readonly #host: IntroductionsHost;
   readonly #introductions = new Map<string, Introduction>();
   /** Functions that cancel the pending probes. */
-  readonly #questions = new Set<() => void>();
+  readonly #pendingProbes = new Set<() => void>();
   /** Addresses given to `keep` that have been greeted at least once. */
   readonly #reached = new Set<string>();
 
@@ -70,30 +70,30 @@ export class Introductions {
    * Asks which node listens at an address. `done` gets the header of the response, or undefined if none arrives within the
    * timeout. It is not called after `stop`.
    */
-  ask(address: string, timeoutMs: number, done: (answer: FrameHeader | undefined) => void): void {
+  probe(address: string, timeoutMs: number, done: (response: FrameHeader | undefined) => void): void {
     const { env } = this.#host;
     const end = (): boolean => {
       timer.cancel();
       link.close();
-      return this.#questions.delete(end);
+      return this.#pendingProbes.delete(end);
     };
-    const finish = (answer: FrameHeader | undefined): void => {
-      if (end()) done(answer);
+    const finish = (response: FrameHeader | undefined): void => {
+      if (end()) done(response);
     };
     const outbox = new PeerOutbox(() => this.#host.header());
     const link = env.network.dial(address, {
       onOpen: () => this.#greet(outbox, link),
-      onFrame: (frame) => finish(this.#host.headerOf(frame)),
+      onFrame: (frame) => finish(this.#host.tryDecodeHeader(frame)),
       onDrain: () => outbox.onDrain(),
       onClose: () => finish(undefined),
     });
     const timer = env.clock.setTimer(timeoutMs, () => finish(undefined));
-    this.#questions.add(end);
+    this.#pendingProbes.add(end);
   }
 
   stop(): void {
     this.keep([]);
-    for (const end of [...this.#questions]) end();
+    for (const end of [...this.#pendingProbes]) end();
   }
 
   #greet(outbox: PeerOutbox, link: Link): void {

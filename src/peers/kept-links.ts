@@ -3,28 +3,28 @@
  * sleep: a message to one of them opens a link, which is closed after it has been idle for a while.
  *
  * A node sends on the link that it has dialled itself, so two communicating nodes each have one, and both see whether it is used.
- * Routine broadcasts to all linked nodes (`NEWS`) do not count as use, or no link would ever close.
+ * Routine broadcasts to all linked nodes (`BROADCAST_KINDS`) do not count as use, or no link would ever close.
  */
 import type { NodeId } from '../protocol/log-core.js';
 import { MESSAGE, type MessageKind } from './frame.js';
 import type { Peer } from './peer.js';
 
 /** The interval between checks for idle links. A link is closed after one to two intervals without use. */
-const LOOK_MS = 15_000;
+const IDLE_CHECK_MS = 15_000;
 
-const NEWS: ReadonlySet<MessageKind> = new Set([
+const BROADCAST_KINDS: ReadonlySet<MessageKind> = new Set([
   MESSAGE.leaders,
   MESSAGE.mapRequest,
   MESSAGE.mapReply,
   MESSAGE.mapChanges,
-  MESSAGE.diskRoom,
+  MESSAGE.diskSpace,
   MESSAGE.chord,
 ]);
 
 export class KeptLinks {
   /** The nodes whose links stay open, or undefined for all nodes. */
   #kept: ReadonlySet<NodeId> | undefined;
-  #nextLookMs = 0;
+  #nextCheckMs = 0;
 
   keep(nodes: readonly NodeId[] | undefined): void {
     this.#kept = nodes === undefined ? undefined : new Set(nodes);
@@ -41,7 +41,7 @@ export class KeptLinks {
   /** Records that a message was sent to or received from this peer. Returns whether this kind of message justifies a link. */
   use(peer: Peer, kind: MessageKind): boolean {
     if (this.#kept === undefined) return true;
-    if (NEWS.has(kind)) return false;
+    if (BROADCAST_KINDS.has(kind)) return false;
     peer.isUsed = true;
     return true;
   }
@@ -53,11 +53,11 @@ export class KeptLinks {
 
   /** Returns the peers whose idle links should be closed now. */
   unused(peers: Iterable<Peer>, nowMs: number): readonly Peer[] {
-    if (this.#kept === undefined || nowMs < this.#nextLookMs) return [];
-    this.#nextLookMs = nowMs + LOOK_MS;
+    if (this.#kept === undefined || nowMs < this.#nextCheckMs) return [];
+    this.#nextCheckMs = nowMs + IDLE_CHECK_MS;
     const unused: Peer[] = [];
     for (const peer of peers) {
-      if (!peer.isAsleep && !this.needs(peer) && !peer.outbox.isHeldUp) unused.push(peer);
+      if (!peer.isAsleep && !this.needs(peer) && !peer.outbox.isBackpressured) unused.push(peer);
       peer.isUsed = false;
     }
     return unused;

@@ -50,11 +50,11 @@ export interface MembershipOptions {
   readonly self: NodeId;
   readonly peers: Pick<
     PeerHub,
-    'beginMessage' | 'endMessage' | 'connected' | 'bootOf' | 'silentMs' | 'keepsLinkTo'
+    'beginMessage' | 'endMessage' | 'connected' | 'getBootId' | 'silentMs' | 'keepsLinkTo'
   >;
   readonly timing?: Partial<SwimTiming>;
   /** Returns whether this node is idle. */
-  readonly isAtRest?: () => boolean;
+  readonly isIdle?: () => boolean;
 }
 
 export class Membership {
@@ -64,12 +64,12 @@ export class Membership {
   readonly #core: SwimCore;
   readonly #listeners: MemberListener[] = [];
   /** The last reported state of the other members. */
-  #told = new Map<NodeId, LivenessChange>();
+  #reported = new Map<NodeId, LivenessChange>();
   readonly #reached = new Set<NodeId>();
   /** The boot id of the process from which each member's messages came. */
   #boots = new Map<NodeId, string>();
 
-  constructor({ env, self, peers, timing, isAtRest }: MembershipOptions) {
+  constructor({ env, self, peers, timing, isIdle }: MembershipOptions) {
     this.#env = env;
     this.#self = self;
     this.#peers = peers;
@@ -81,26 +81,26 @@ export class Membership {
       timing: { ...SWIM_TIMING, ...timing },
       isHeard: (member) => peers.silentMs(member) < HEARD_MS,
       isNear: (member) => peers.keepsLinkTo(member),
-      ...(isAtRest === undefined ? {} : { isAtRest }),
+      ...(isIdle === undefined ? {} : { isIdle }),
     });
   }
 
   /** The nodes of the newest cluster map. */
   setMembers(nodes: readonly { readonly id: NodeId }[]): void {
     this.#core.setMembers(nodes.map(({ id }) => id));
-    const told = new Map<NodeId, LivenessChange>();
+    const reported = new Map<NodeId, LivenessChange>();
     const boots = new Map<NodeId, string>();
     for (const { id } of nodes) {
-      const state = this.#core.stateOf(id);
+      const state = this.#core.getState(id);
       if (id === this.#self || state === undefined) continue;
       // Listeners have heard nothing of a new member, and so consider it unreachable.
-      told.set(id, this.#told.get(id) ?? { node: id, state, reachable: false });
+      reported.set(id, this.#reported.get(id) ?? { node: id, state, reachable: false });
       const boot = this.#boots.get(id);
       if (boot !== undefined) boots.set(id, boot);
     }
-    this.#told = told;
+    this.#reported = reported;
     this.#boots = boots;
-    this.#tell();
+    this.#notifyListeners();
   }
 
   planTick(dueMs: number): void {
@@ -110,7 +110,7 @@ export class Membership {
   tick(nowMs: number): void {
     this.#core.tick(nowMs);
     this.#send();
-    this.#tell();
+    this.#notifyListeners();
   }
 
   /** Returns when `tick` is next due. While no response is expected, the tick is delayed to coincide with a heartbeat. */
@@ -122,36 +122,36 @@ export class Membership {
   /** Throws `DecodeError` when the message is not valid. */
   receive(from: NodeId, body: Buffer): void {
     const message = decode(swimMessage, body);
-    const boot = this.#peers.bootOf(from);
-    if (boot !== '' && this.#core.stateOf(from) !== undefined) this.#boots.set(from, boot);
+    const boot = this.#peers.getBootId(from);
+    if (boot !== '' && this.#core.getState(from) !== undefined) this.#boots.set(from, boot);
     this.#core.step(from, message, this.#env.clock.monotonicMs());
-    if (this.#send()) this.#tell();
+    if (this.#send()) this.#notifyListeners();
   }
 
   /** Probes a peer to which a link has opened, so that it can report its state, whatever was known before. */
   peerUp(peer: NodeId): void {
     this.#core.probe(peer, this.#env.clock.monotonicMs());
     this.#send();
-    this.#tell();
+    this.#notifyListeners();
   }
 
   /** Handles proof that this peer's process is gone. If a new process has already replaced it, that one is pinged. */
   peerDead(peer: NodeId): void {
     const nowMs = this.#env.clock.monotonicMs();
     const lastBoot = this.#boots.get(peer);
-    const boot = this.#peers.bootOf(peer);
+    const boot = this.#peers.getBootId(peer);
     if (lastBoot !== undefined && boot !== lastBoot) {
       this.#boots.set(peer, boot);
       this.#core.probe(peer, nowMs);
     } else this.#core.confirmDead(peer, nowMs);
     this.#send();
-    this.#tell();
+    this.#notifyListeners();
   }
 
   /** Returns whether a node can be expected to respond to requests: true for this node itself, false for unknown nodes. */
   reachable(node: NodeId): boolean {
     if (node === this.#self) return true;
-    const state = this.#core.stateOf(node);
+    const state = this.#core.getState(node);
     return state !== undefined && state !== 'dead' && this.#peers.connected(node);
   }
 
@@ -163,7 +163,7 @@ export class Membership {
 
   /** Whether every other member has either been reached since this node started or turned out to be unreachable. */
   get hasTriedAll(): boolean {
-    for (const { node, state } of this.#told.values())
+    for (const { node, state } of this.#reported.values())
       if (state === 'alive' && !this.#reached.has(node)) return false;
     return true;
   }
@@ -182,8 +182,8 @@ export class Membership {
   }
 
   /** The latest load that a member has reported; undefined when there was none since it was last seen dead. */
-  loadOf(node: NodeId): LoadDigest | undefined {
-    return this.#core.loadOf(node);
+  getLoad(node: NodeId): LoadDigest | undefined {
+    return this.#core.getLoad(node);
   }
 
   /** Sets this node's load, which is spread to all members. Once a second is sufficient. */
@@ -217,14 +217,14 @@ export class Membership {
     return events.length > 0;
   }
 
-  #tell(): void {
-    for (const { node, state, reachable } of this.#told.values()) {
-      const stateNow = this.#core.stateOf(node) ?? 'dead';
+  #notifyListeners(): void {
+    for (const { node, state, reachable } of this.#reported.values()) {
+      const stateNow = this.#core.getState(node) ?? 'dead';
       const reachableNow = this.reachable(node);
       if (state === stateNow && reachable === reachableNow) continue;
       const change = { node, state: stateNow, reachable: reachableNow };
       if (reachableNow) this.#reached.add(node);
-      this.#told.set(node, change);
+      this.#reported.set(node, change);
       for (const listener of this.#listeners) listener(change);
     }
   }

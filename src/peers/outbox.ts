@@ -11,7 +11,7 @@
 import { ByteReader, ByteWriter } from '../base/bytes.js';
 import { borrowFrameBuffer } from '../base/frame-buffers.js';
 import { LIMITS } from '../base/limits.js';
-import { allocateWithRoom, offerRoom } from '../base/room-around.js';
+import { allocateWithHeadroom, offerHeadroom } from '../base/room-around.js';
 import type { Link } from '../env/env.js';
 import {
   beginMessage,
@@ -39,12 +39,12 @@ interface LargeMessage {
 const FRAME_FULL_BYTES = 4 * LIMITS.maxFrameBytes;
 
 /** Bytes reserved for the headers in a chunk's frame. */
-const PIECE_HEAD_BYTES = 512;
+const CHUNK_HEADER_BYTES = 512;
 
 const NO_BYTES = Buffer.alloc(0);
 
 /** A placeholder for a link that is being opened. Nothing is written to it. */
-const LINK_TO_COME: Link = {
+const PENDING_LINK: Link = {
   remoteAddress: '',
   send: () => false,
   close: () => {},
@@ -52,8 +52,8 @@ const LINK_TO_COME: Link = {
 
 /** The number of possible message kinds, since a kind is encoded as one byte. */
 const KINDS = 256;
-const laneOf = (kind: MessageKind, group: number): number => group * KINDS + kind;
-const unorderedLaneOf = (kind: MessageKind, group: number): number => -1 - laneOf(kind, group);
+const toLane = (kind: MessageKind, group: number): number => group * KINDS + kind;
+const toUnorderedLane = (kind: MessageKind, group: number): number => -1 - toLane(kind, group);
 
 export class PeerOutbox {
   readonly #currentHeader: () => FrameHeader;
@@ -96,7 +96,7 @@ export class PeerOutbox {
 
   /** Queues messages until the link that is being opened is ready. */
   awaitLink(): void {
-    this.attach(LINK_TO_COME);
+    this.attach(PENDING_LINK);
     this.#blocked = true;
   }
 
@@ -122,7 +122,7 @@ export class PeerOutbox {
   }
 
   /** Whether messages from earlier loop iterations are held back by backpressure. */
-  get isHeldUp(): boolean {
+  get isBackpressured(): boolean {
     return this.#largeBytes + this.#waitingBytes > 0;
   }
 
@@ -163,8 +163,8 @@ export class PeerOutbox {
       return false;
     }
     const lane = ordered
-      ? laneOf(this.#openKind, this.#openGroup)
-      : unorderedLaneOf(this.#openKind, this.#openGroup);
+      ? toLane(this.#openKind, this.#openGroup)
+      : toUnorderedLane(this.#openKind, this.#openGroup);
     // A node that does not know this one yet accepts its hello, but no chunks. The map in a hello is always far smaller than
     // `maxPeerMessageBytes`.
     const isWhole = this.#openKind === MESSAGE.hello;
@@ -182,12 +182,12 @@ export class PeerOutbox {
    * only once, and must not change afterwards. `ordered` and the return value are as for `end`.
    */
   sendLarge(kind: MessageKind, group: number, parts: readonly Buffer[], ordered = true): boolean {
-    const lengthBytes = lengthOf(parts);
+    const lengthBytes = sumLengths(parts);
     if (this.#link === undefined || this.queuedBytes + lengthBytes > LIMITS.maxPeerQueueBytes) {
       this.messagesDropped++;
       return false;
     }
-    const lane = ordered ? laneOf(kind, group) : unorderedLaneOf(kind, group);
+    const lane = ordered ? toLane(kind, group) : toUnorderedLane(kind, group);
     this.#queue(lane, kind, group, parts, lengthBytes);
     return true;
   }
@@ -254,14 +254,14 @@ export class PeerOutbox {
   }
 
   /** Whether `flush` has anything to send. */
-  get isGathering(): boolean {
+  get hasBufferedData(): boolean {
     return this.#frame.lengthBytes > this.#headerBytes || (this.#large.size > 0 && !this.#blocked);
   }
 
   /** Sends everything accumulated in this loop iteration, then chunks of large messages while the link accepts them. */
   flush(): void {
     this.#closeFrame();
-    while (!this.#blocked && this.#large.size > 0) this.#sendPiece();
+    while (!this.#blocked && this.#large.size > 0) this.#sendChunk();
   }
 
   onDrain(): void {
@@ -274,13 +274,13 @@ export class PeerOutbox {
     this.flush();
   }
 
-  #sendPiece(): void {
+  #sendChunk(): void {
     const [lane, waiting] = this.#large.entries().next().value!;
     const message = waiting[0]!;
     const size = Math.min(LIMITS.maxFrameBytes, message.lengthBytes - message.sentBytes);
-    const writer = new ByteWriter(borrowFrameBuffer(size + PIECE_HEAD_BYTES));
+    const writer = new ByteWriter(borrowFrameBuffer(size + CHUNK_HEADER_BYTES));
     this.#writeHeader(writer);
-    const position = beginMessage(writer, MESSAGE.piece, message.group);
+    const position = beginMessage(writer, MESSAGE.chunk, message.group);
     writer.varint(message.id);
     writer.u8(message.kind);
     writer.varint(message.lengthBytes);
@@ -298,7 +298,7 @@ export class PeerOutbox {
   }
 }
 
-function lengthOf(parts: readonly Buffer[]): number {
+function sumLengths(parts: readonly Buffer[]): number {
   let lengthBytes = 0;
   for (const part of parts) lengthBytes += part.length;
   return lengthBytes;
@@ -328,14 +328,14 @@ interface Assembly {
 }
 
 /** Reassembles large messages from one peer's chunks. A missing or mismatched chunk drops the message. */
-export class PieceAssembler {
+export class ChunkAssembler {
   /** Incomplete messages by id, oldest first. */
   readonly #assemblies = new Map<number, Assembly>();
   #reservedBytes = 0;
 
   /** Adds a chunk. Returns the whole message if this was its last chunk. */
-  add(piece: Buffer): { readonly kind: MessageKind; readonly body: Buffer } | undefined {
-    const reader = new ByteReader(piece);
+  add(chunk: Buffer): { readonly kind: MessageKind; readonly body: Buffer } | undefined {
+    const reader = new ByteReader(chunk);
     const id = reader.varint();
     const kind = reader.u8() as MessageKind;
     const totalBytes = reader.varint();
@@ -354,7 +354,7 @@ export class PieceAssembler {
     if (assembly.receivedBytes < body.length) return undefined;
     this.#drop(id);
     // The arguments of a forwarded request become part of a log entry.
-    if (kind === MESSAGE.forwardRequests) offerRoom(body);
+    if (kind === MESSAGE.forwardRequests) offerHeadroom(body);
     return { kind, body };
   }
 
@@ -366,7 +366,7 @@ export class PieceAssembler {
       if (this.#reservedBytes + totalBytes <= LIMITS.maxPeerQueueBytes) break;
       this.#drop(oldest);
     }
-    this.#assemblies.set(id, { body: allocateWithRoom(totalBytes), receivedBytes: 0 });
+    this.#assemblies.set(id, { body: allocateWithHeadroom(totalBytes), receivedBytes: 0 });
     this.#reservedBytes += totalBytes;
   }
 

@@ -17,7 +17,7 @@
 import { parseAddress } from '../base/address.js';
 import { ByteReader, type ByteWriter, DecodeError } from '../base/bytes.js';
 import { returnFrameBuffer } from '../base/frame-buffers.js';
-import { FIRST_LEVEL, levelOf } from '../base/levels.js';
+import { FIRST_LEVEL, getLevel } from '../base/levels.js';
 import { hash32 } from '../base/slots.js';
 import type { Env, Link, LinkCloseReason, LinkEvents, Listener } from '../env/env.js';
 import type { NodeId } from '../protocol/log-core.js';
@@ -25,21 +25,21 @@ import {
   decodeFrameHeader,
   decodeMessages,
   type FrameHeader,
-  headerOf,
   MESSAGE,
   MESSAGE_LEVELS,
   type MessageKind,
   OtherFrameVersion,
+  tryDecodeHeader,
 } from './frame.js';
 import { HeaderCache } from './header-cache.js';
 import { decodeHello, encodeHello, type Hello } from './hello.js';
 import { HelloMap } from './hello-map.js';
 import { Introductions } from './introductions.js';
 import { KeptLinks } from './kept-links.js';
-import { PeerOutbox, PieceAssembler } from './outbox.js';
+import { ChunkAssembler, PeerOutbox } from './outbox.js';
 import { OUTCOMES, Peer } from './peer.js';
 import { Relays } from './relays.js';
-import { ANSWER_TIMEOUT_MS, type Rival, Speaker } from './speaker.js';
+import { ProcessArbiter, RESPONSE_TIMEOUT_MS, type Rival } from './speaker.js';
 
 /** Outcomes of a dial that mean that no node can be reached there. */
 const UNREACHABLE: ReadonlySet<LinkCloseReason> = new Set(['refused', 'unreachable', 'unresolved']);
@@ -98,9 +98,9 @@ export interface PeerHandlers {
   onRefused?(by: NodeId, reason: string): void;
 }
 
-interface Known {
+interface PeerEntry {
   readonly peer: Peer;
-  readonly speaker: Speaker;
+  readonly arbiter: ProcessArbiter;
   /** The newest epoch in the peer's frames. */
   epoch: number;
   /** When a frame last came on a link that the peer opened, or through a relay. */
@@ -122,7 +122,7 @@ interface Source {
   /** The dialled address, when the node there was not known. */
   readonly address?: string;
   /** Present for accepted links. */
-  readonly assembler?: PieceAssembler;
+  readonly assembler?: ChunkAssembler;
   /** Present for accepted links, which carry nearly all frames. */
   readonly headers?: HeaderCache;
   /** Another node has relayed the frame. */
@@ -135,13 +135,13 @@ export class PeerHub {
   readonly #env: Env;
   readonly #handlers: PeerHandlers;
   readonly #self: NodeId;
-  readonly #peers = new Map<NodeId, Known>();
+  readonly #peers = new Map<NodeId, PeerEntry>();
   readonly #introductions: Introductions;
   readonly #relays: Relays;
   readonly #links = new KeptLinks();
   readonly #helloMap: HelloMap;
   /** Fallback addresses for peers that do not respond at their addresses in the map. */
-  #elsewhere: readonly string[] = [];
+  #fallbackAddresses: readonly string[] = [];
   readonly #accepted = new Set<Link>();
   #header: FrameHeader;
   #listener: Listener | undefined;
@@ -160,12 +160,12 @@ export class PeerHub {
     this.#introductions = new Introductions({
       env,
       header: () => this.#header,
-      greet: (outbox) => this.#sayHello(outbox, undefined, true),
+      greet: (outbox) => this.#sendHello(outbox, undefined, true),
       receive: (link, frame, address) => this.#receive(frame, { link, address }),
       ended: (address, reason) => {
         if (UNREACHABLE.has(reason)) this.#handlers.onUnreachable?.(address);
       },
-      headerOf,
+      tryDecodeHeader,
     });
     this.#relays = new Relays({
       self,
@@ -195,7 +195,7 @@ export class PeerHub {
   }
 
   /** Sets the level for all further messages. Frames already begun carry the previous level, so they are sent first. */
-  levelRises(level: number): void {
+  onLevelRaise(level: number): void {
     this.flush();
     this.#header = { ...this.#header, level };
   }
@@ -206,8 +206,8 @@ export class PeerHub {
   }
 
   /** Asks which node listens at an address. `done` gets undefined if none responds within a few seconds. */
-  ask(address: string, done: (answer: FrameHeader | undefined) => void): void {
-    this.#introductions.ask(address, ANSWER_TIMEOUT_MS, done);
+  probe(address: string, done: (replyWithHello: FrameHeader | undefined) => void): void {
+    this.#introductions.probe(address, RESPONSE_TIMEOUT_MS, done);
   }
 
   /** Keeps links open only to these peers, and opens others on demand. With undefined, keeps links to all peers. */
@@ -222,28 +222,28 @@ export class PeerHub {
     return this.#links.has(node);
   }
 
-  /** Sets the peers. `elsewhere` lists fallback addresses to try when a peer does not respond at its own. */
+  /** Sets the peers. `fallbackAddresses` lists fallback addresses to try when a peer does not respond at its own. */
   setPeers(
     nodes: readonly { readonly id: NodeId; readonly grpc: string }[],
-    elsewhere: readonly string[] = [],
+    fallbackAddresses: readonly string[] = [],
   ): void {
     const wanted = new Map(
       nodes.filter((node) => node.id !== this.#self).map((node) => [node.id, node.grpc]),
     );
     const addresses = new Set(wanted.values());
-    this.#elsewhere = elsewhere.filter((address) => !addresses.has(address));
+    this.#fallbackAddresses = fallbackAddresses.filter((address) => !addresses.has(address));
     this.#introductions.keep([]);
-    for (const [id, { peer, speaker }] of [...this.#peers]) {
+    for (const [id, { peer, arbiter }] of [...this.#peers]) {
       if (wanted.has(id)) continue;
       this.#peers.delete(id);
       this.#relays.remove(id);
-      speaker.stop();
+      arbiter.stop();
       peer.forget();
     }
     for (const [id, address] of wanted) {
       const known = this.#peers.get(id);
       if (known === undefined) this.#add(id, address);
-      else known.peer.move(address, known.speaker.provenSinceMs);
+      else known.peer.move(address, known.arbiter.provenSinceMs);
     }
   }
 
@@ -267,8 +267,8 @@ export class PeerHub {
     const known = this.#peers.get(peer.id);
     // The time asleep does not count as silence, since the peer had nothing to send.
     if (isThere && known !== undefined) {
-      known.speaker.heardAtMs = this.#env.clock.monotonicMs();
-      known.deliveredAtMs = known.speaker.heardAtMs;
+      known.arbiter.heardAtMs = this.#env.clock.monotonicMs();
+      known.deliveredAtMs = known.arbiter.heardAtMs;
     }
     peer.wake(isAwaited && isThere);
     this.#handlers.onLinksChanged?.();
@@ -289,12 +289,12 @@ export class PeerHub {
   }
 
   /** Random id of a peer's process; '' before any message from it. */
-  bootOf(node: NodeId): string {
-    return this.#peers.get(node)?.speaker.boot ?? '';
+  getBootId(node: NodeId): string {
+    return this.#peers.get(node)?.arbiter.boot ?? '';
   }
 
   /** Returns the newest epoch seen in a peer's frames. */
-  epochOf(node: NodeId): number {
+  getEpoch(node: NodeId): number {
     return this.#peers.get(node)?.epoch ?? 0;
   }
 
@@ -302,7 +302,7 @@ export class PeerHub {
   silentMs(node: NodeId): number {
     const known = this.#peers.get(node);
     if (!this.#links.has(node)) return this.#missingMs(node);
-    return known === undefined ? 0 : this.#env.clock.monotonicMs() - known.speaker.heardAtMs;
+    return known === undefined ? 0 : this.#env.clock.monotonicMs() - known.arbiter.heardAtMs;
   }
 
   /**
@@ -343,34 +343,35 @@ export class PeerHub {
   }
 
   /** Why a peer cannot be reached; undefined when it can. */
-  problemOf(node: NodeId): string | undefined {
+  getProblem(node: NodeId): string | undefined {
     const problem = this.#peers.get(node)?.peer.problem;
     if (problem === undefined) return undefined;
     // The node may also answer at one of the other addresses.
-    const elsewhere = this.#elsewhere.flatMap((address) => {
+    const fallbackAddresses = this.#fallbackAddresses.flatMap((address) => {
       const outcome = this.problemAt(address);
       return outcome === undefined ? [] : [`; ${address} (cluster.join): ${outcome}`];
     });
-    return `${problem}${elsewhere.join('')}`;
+    return `${problem}${fallbackAddresses.join('')}`;
   }
 
   /** Sends a hello to a peer, which may no longer know this node, and requests a response. */
   greet(peer: NodeId): void {
     const outbox = this.#outboxTo(peer, MESSAGE.hello);
-    if (outbox !== undefined) this.#sayHello(outbox, peer, true);
+    if (outbox !== undefined) this.#sendHello(outbox, peer, true);
   }
 
   /** Starts a message to a peer: write its body, then call `endMessage`. Returns undefined if the peer cannot be reached now. */
   beginMessage(to: NodeId, kind: MessageKind, group: number): ByteWriter | undefined {
     const writer = this.#outboxTo(to, kind)?.begin(kind, group);
-    if (writer !== undefined) writer.level = levelOf(this.#header);
+    if (writer !== undefined) writer.level = getLevel(this.#header);
     return writer;
   }
 
   /** Returns undefined if the peer cannot be reached now, or the cluster has not reached the level of this message kind. */
   #outboxTo(to: NodeId, kind: MessageKind): PeerOutbox | undefined {
     const peer = this.#peers.get(to)?.peer;
-    if (peer === undefined || (MESSAGE_LEVELS[kind] ?? FIRST_LEVEL) > levelOf(this.#header)) return undefined;
+    if (peer === undefined || (MESSAGE_LEVELS[kind] ?? FIRST_LEVEL) > getLevel(this.#header))
+      return undefined;
     this.#links.use(peer, kind);
     if (peer.isAsleep) this.#wake(peer, true);
     return peer.outbox.connected ? peer.outbox : undefined;
@@ -408,8 +409,8 @@ export class PeerHub {
   }
 
   /** Whether `flush` has anything to send. */
-  get isGathering(): boolean {
-    for (const { peer } of this.#peers.values()) if (peer.outbox.isGathering) return true;
+  get hasBufferedData(): boolean {
+    for (const { peer } of this.#peers.values()) if (peer.outbox.hasBufferedData) return true;
     return false;
   }
 
@@ -445,29 +446,29 @@ export class PeerHub {
     const peer = new Peer(id, address, new PeerOutbox(() => this.#header), this.#env, {
       opened: ({ outbox }) => {
         if (this.#relays.endDetour(id)) this.#handlers.onDetour?.(id, undefined);
-        this.#sayHello(outbox, id, false);
+        this.#sendHello(outbox, id, false);
         outbox.flush();
         this.#handlers.onPeerUp(id);
         outbox.flush();
-        this.#lookElsewhere();
+        this.#dialFallbacks();
       },
       frame: (dialled, link, frame) => this.#receive(frame, { link, dialled }),
       down: () => this.#handlers.onPeerDown?.(id),
-      failed: () => this.#lookElsewhere(),
+      failed: () => this.#dialFallbacks(),
       dead: () => this.#handlers.onPeerDead(id),
-      unreached: () => this.#handlers.onPeerUnreached?.(id, this.problemOf(id) ?? ''),
+      unreached: () => this.#handlers.onPeerUnreached?.(id, this.getProblem(id) ?? ''),
     });
-    const speaker = new Speaker(clock, {
-      ask: (done) => this.ask(peer.address, done),
+    const arbiter = new ProcessArbiter(clock, {
+      probe: (done) => this.probe(peer.address, done),
       changed: (restarted, claimed) => {
         if (restarted) this.#handlers.onPeerDead(id);
         if (claimed !== undefined) this.#found(id, claimed);
         const early = this.#peers.get(id)?.earlyHello;
-        if (early !== undefined && early.boot === speaker.boot) this.#handlers.onHello(early.hello, true);
+        if (early !== undefined && early.boot === arbiter.boot) this.#handlers.onHello(early.hello, true);
       },
       refused: (rival, isNew) => this.#refuse(id, rival, isNew),
     });
-    this.#peers.set(id, { peer, speaker, epoch: 0, deliveredAtMs: speaker.heardAtMs, earlyHello: undefined });
+    this.#peers.set(id, { peer, arbiter, epoch: 0, deliveredAtMs: arbiter.heardAtMs, earlyHello: undefined });
     this.#relays.add(peer);
     if (this.#links.has(id)) peer.wake();
   }
@@ -476,41 +477,43 @@ export class PeerHub {
    * Looks for missing peers at the configured addresses. Several peers may have moved at once, so that the map could not be
    * updated.
    */
-  #lookElsewhere(): void {
-    if (this.#elsewhere.length === 0 || this.#closed) return;
+  #dialFallbacks(): void {
+    if (this.#fallbackAddresses.length === 0 || this.#closed) return;
     const isMissing = [...this.#peers.values()].some(({ peer }) => peer.problem !== undefined);
-    this.#introductions.keep(isMissing ? this.#elsewhere : []);
+    this.#introductions.keep(isMissing ? this.#fallbackAddresses : []);
   }
 
   /** Records that the process that represents a peer listens at this address. */
   #found(id: NodeId, address: string): void {
     const known = this.#peers.get(id);
     if (known === undefined || address === known.peer.address || parseAddress(address) === undefined) return;
-    if (!known.peer.foundAt(address, known.speaker.sinceMs)) return;
+    if (!known.peer.foundAt(address, known.arbiter.sinceMs)) return;
     this.#handlers.onPeerMoved?.(id, address, known.peer.mapAddress);
   }
 
   #refuse(id: NodeId, { links, address }: Rival, isNew: boolean): void {
     const at = this.#peers.get(id)?.peer.address ?? '';
     for (const link of links) {
-      const answer = new PeerOutbox(() => this.#header);
-      answer.attach(link);
-      this.#sayHello(answer, id, false, { refusal: `a process with its data runs already, at ${at}` });
-      answer.flush();
+      const replyWithHello = new PeerOutbox(() => this.#header);
+      replyWithHello.attach(link);
+      this.#sendHello(replyWithHello, id, false, {
+        refusal: `a process with its data runs already, at ${at}`,
+      });
+      replyWithHello.flush();
       this.#end(link);
     }
     if (isNew) this.#handlers.onRivalRefused?.(id, address);
   }
 
-  #sayHello(
+  #sendHello(
     outbox: PeerOutbox,
     to: NodeId | undefined,
     wantsAnswer: boolean,
     { map = 'digest', ...about }: HelloDetails = {},
   ): void {
     const hello = this.#handlers.hello(to, wantsAnswer);
-    const said = map === 'whole' ? hello : this.#helloMap.shortened(hello);
-    outbox.begin(MESSAGE.hello, 0).raw(encodeHello({ ...said, ...about, to }));
+    const outgoing = map === 'whole' ? hello : this.#helloMap.shortened(hello);
+    outbox.begin(MESSAGE.hello, 0).raw(encodeHello({ ...outgoing, ...about, to }));
     outbox.end();
   }
 
@@ -519,7 +522,7 @@ export class PeerHub {
     let source: Source | undefined;
     return {
       onFrame: (frame) => {
-        source ??= { link, assembler: new PieceAssembler(), headers: new HeaderCache() };
+        source ??= { link, assembler: new ChunkAssembler(), headers: new HeaderCache() };
         this.#receive(frame, source);
       },
       onDrain: () => {},
@@ -529,7 +532,7 @@ export class PeerHub {
 
   #forgetLink(link: Link): void {
     if (!this.#accepted.delete(link)) return;
-    for (const { speaker } of this.#peers.values()) speaker.linkEnded(link);
+    for (const { arbiter } of this.#peers.values()) arbiter.linkEnded(link);
   }
 
   /** Closes a link that this node does not want. */
@@ -558,7 +561,7 @@ export class PeerHub {
       const reader = new ByteReader(frame);
       const header = source.headers?.decode(frame, reader) ?? decodeFrameHeader(reader);
       // A member may relay the frames of others; otherwise the certificate must match the sender.
-      if (source.isRelayed !== true && link.speaksFor?.(header.from) === false) {
+      if (source.isRelayed !== true && link.isAuthorizedFor?.(header.from) === false) {
         this.framesRefused++;
         this.#handlers.onImpostor?.(header.from, link.remoteAddress);
         this.#endSource(source);
@@ -572,20 +575,20 @@ export class PeerHub {
         return;
       }
       let isOver = false;
-      let hasPiecesOnly = source.isRelayed !== true;
+      let hasChunksOnly = source.isRelayed !== true;
       decodeMessages(reader, (kind, group, body) => {
-        if (kind !== MESSAGE.piece) hasPiecesOnly = false;
+        if (kind !== MESSAGE.chunk) hasChunksOnly = false;
         if (isOver) return;
         if (kind === MESSAGE.hello) isOver = !this.#receiveHello(body, header, belongs, source);
         else if (!belongs || !this.#followsLevel(header)) this.framesRefused++;
-        else if (kind !== MESSAGE.piece) this.#take(header.from, kind, group, body, source);
+        else if (kind !== MESSAGE.chunk) this.#take(header.from, kind, group, body, source);
         else {
           const whole = assembler?.add(body);
           if (whole !== undefined) this.#take(header.from, whole.kind, group, whole.body, source);
         }
       });
       // The assembler has copied the chunks, so the buffer can be reused.
-      if (hasPiecesOnly) returnFrameBuffer(frame);
+      if (hasChunksOnly) returnFrameBuffer(frame);
       if (belongs && header.epoch > this.#header.epoch)
         this.#handlers.onNewerEpoch(header.from, header.epoch);
     } catch (error) {
@@ -599,7 +602,7 @@ export class PeerHub {
   }
 
   #followsLevel({ from, level }: FrameHeader): boolean {
-    if (level === undefined || level <= levelOf(this.#header)) return true;
+    if (level === undefined || level <= getLevel(this.#header)) return true;
     return this.#handlers.onHigherLevel?.(from, level) ?? true;
   }
 
@@ -627,14 +630,14 @@ export class PeerHub {
       return false;
     if (!this.#handlers.knows(header.from, header.incarnation)) return false;
     // The boot id is also the session of forwarded requests, and so is written to logs.
-    if (header.boot !== known.speaker.boot && !BOOT.test(header.boot))
+    if (header.boot !== known.arbiter.boot && !BOOT.test(header.boot))
       throw new DecodeError('a boot number is 16 lower-case hex digits');
-    if (!known.speaker.accepts(header, assembler === undefined || isRelayed === true ? undefined : link))
+    if (!known.arbiter.accepts(header, assembler === undefined || isRelayed === true ? undefined : link))
       return false;
     // This does not clear a suspicion: the frame may have been sent before the process died.
     if (header.epoch > known.epoch) known.epoch = header.epoch;
     if (header.epoch > this.newestEpoch) this.newestEpoch = header.epoch;
-    if (assembler !== undefined) known.deliveredAtMs = known.speaker.heardAtMs;
+    if (assembler !== undefined) known.deliveredAtMs = known.arbiter.heardAtMs;
     if (isRelayed === true) return true;
     this.#relays.heard(header.from);
     known.peer.heard();
@@ -644,41 +647,41 @@ export class PeerHub {
   /** Handles a hello. Closes the link and returns false if the sender is not a member or meant to reach another node. */
   #receiveHello(body: Buffer, header: FrameHeader, belongs: boolean, source: Source): boolean {
     const { link, address } = source;
-    const said = decodeHello(body);
-    if (said !== undefined) this.#handlers.onIntroduced?.(said.node, belongs);
-    if (said?.refusal !== undefined && header.clusterTag === this.#header.clusterTag)
-      this.#handlers.onRefused?.(header.from, said.refusal);
-    const isForOther = said?.to !== undefined && said.to !== this.#self;
-    const hello = isForOther || said === undefined ? said : this.#helloMap.completed(said);
-    if (said !== undefined && hello === undefined) {
-      this.#answer(link, said.node.id, { map: 'whole', wantsMap: true });
+    const outgoing = decodeHello(body);
+    if (outgoing !== undefined) this.#handlers.onIntroduced?.(outgoing.node, belongs);
+    if (outgoing?.refusal !== undefined && header.clusterTag === this.#header.clusterTag)
+      this.#handlers.onRefused?.(header.from, outgoing.refusal);
+    const isForOther = outgoing?.to !== undefined && outgoing.to !== this.#self;
+    const hello = isForOther || outgoing === undefined ? outgoing : this.#helloMap.completed(outgoing);
+    if (outgoing !== undefined && hello === undefined) {
+      this.#replyWithHello(link, outgoing.node.id, { map: 'whole', wantsMap: true });
       return true;
     }
     if (hello === undefined || isForOther || !this.#handlers.onHello(hello, belongs)) {
       // A peer that has dialled the former address of another node learns which node is there now.
-      if (hello !== undefined && isForOther && belongs) this.#answer(link, header.from);
+      if (hello !== undefined && isForOther && belongs) this.#replyWithHello(link, header.from);
       this.#endSource(source);
       return false;
     }
     if (belongs) this.#found(header.from, address ?? hello.node.grpc);
     else this.#noteRival(header, hello);
-    if (hello.wantsMap === true) this.#answer(link, hello.node.id, { map: 'whole' });
-    else if (hello.wantsAnswer) this.#answer(link, hello.node.id);
+    if (hello.wantsMap === true) this.#replyWithHello(link, hello.node.id, { map: 'whole' });
+    else if (hello.wantsAnswer) this.#replyWithHello(link, hello.node.id);
     return true;
   }
 
   #noteRival({ from, boot, clusterTag }: FrameHeader, hello: Hello): void {
     const known = this.#peers.get(from);
     if (known === undefined) return;
-    known.speaker.noteRivalAddress(boot, hello.node.grpc);
+    known.arbiter.noteRivalAddress(boot, hello.node.grpc);
     // A sender that is only probing does not take part yet, and sends no cluster tag.
     if (clusterTag === this.#header.clusterTag) known.earlyHello = { boot, hello };
   }
 
-  #answer(link: Link, to: NodeId, about: HelloDetails = {}): void {
-    const answer = new PeerOutbox(() => this.#header);
-    answer.attach(link);
-    this.#sayHello(answer, to, false, about);
-    answer.flush();
+  #replyWithHello(link: Link, to: NodeId, about: HelloDetails = {}): void {
+    const replyWithHello = new PeerOutbox(() => this.#header);
+    replyWithHello.attach(link);
+    this.#sendHello(replyWithHello, to, false, about);
+    replyWithHello.flush();
   }
 }

@@ -102,9 +102,9 @@ export class Peer {
   detour(link: Link | undefined): void {
     this.#isAwaited = false;
     this.#detour = link;
-    const present = link ?? (this.#open ? this.#link : undefined);
-    if (present === undefined) this.outbox.detach();
-    else this.outbox.attach(present);
+    const current = link ?? (this.#open ? this.#link : undefined);
+    if (current === undefined) this.outbox.detach();
+    else this.outbox.attach(current);
   }
 
   /** The address of the current link, or of the latest dial. */
@@ -134,7 +134,7 @@ export class Peer {
     this.#outcomes.clear();
     const leadsToIt = this.#open && provenSinceMs !== undefined && this.#openedAtMs >= provenSinceMs;
     if (this.#isAsleep) this.#address = address;
-    else if (address !== this.#address && !leadsToIt) this.#dialAnew(address);
+    else if (address !== this.#address && !leadsToIt) this.#dialAgain(address);
   }
 
   /**
@@ -148,7 +148,7 @@ export class Peer {
     }
     if (address === this.#address || (this.#open && this.#openedAtMs >= sinceMs)) return false;
     if (this.#isAsleep) this.#address = address;
-    else this.#dialAnew(address);
+    else this.#dialAgain(address);
     return true;
   }
 
@@ -235,7 +235,7 @@ export class Peer {
     if (link !== undefined) this.#closed(link, 'closed');
   }
 
-  #dialAnew(address: string): void {
+  #dialAgain(address: string): void {
     this.#link?.close();
     this.#link = undefined;
     this.#address = address;

@@ -14,13 +14,13 @@ import { type Codec, decode, encode, flag, listOf, record, text } from '../base/
 import { LIMITS } from '../base/limits.js';
 import type { Link } from '../env/env.js';
 import type { NodeId } from '../protocol/log-core.js';
-import { type FrameHeader, headerOf, MESSAGE } from './frame.js';
-import { PeerOutbox, PieceAssembler } from './outbox.js';
+import { type FrameHeader, MESSAGE, tryDecodeHeader } from './frame.js';
+import { ChunkAssembler, PeerOutbox } from './outbox.js';
 import type { Peer } from './peer.js';
 
-const TELL_INTERVAL_MS = 500;
+const REPORT_INTERVAL_MS = 500;
 /** A link is healthy for this time after the other side has reported that it hears this node. */
-const SOUND_MS = 2000;
+const HEALTHY_MS = 2000;
 /** A detour is taken only after this much silence, by which time no node still reports a dead process as reachable. */
 const DETOUR_AFTER_MS = 3000;
 
@@ -28,43 +28,43 @@ const DETOUR_AFTER_MS = 3000;
 type LinkedPeer = Pick<Peer, 'id' | 'address' | 'open' | 'link' | 'outbox' | 'detour' | 'isUsed'>;
 
 /** A peer's latest report about its links. */
-interface Reach {
+interface ReachReport {
   readonly encoded: Buffer;
   /** The nodes that the peer reaches in both directions. */
   readonly nodes: ReadonlySet<NodeId>;
   readonly hearsUs: boolean;
 }
 
-const NO_REACH: Reach = { encoded: Buffer.alloc(0), nodes: new Set(), hearsUs: false };
+const NO_REACH: ReachReport = { encoded: Buffer.alloc(0), nodes: new Set(), hearsUs: false };
 
-/** The nodes that the sender of a `reach` message hears. `isSound` is true if that node hears the sender too. */
-const heardNodes: Codec<readonly { readonly node: NodeId; readonly isSound: boolean }[]> = listOf(
-  record({ node: text, isSound: flag }),
+/** The nodes that the sender of a `reach` message hears. `isHealthy` is true if that node hears the sender too. */
+const heardNodes: Codec<readonly { readonly node: NodeId; readonly isHealthy: boolean }[]> = listOf(
+  record({ node: text, isHealthy: flag }),
 );
 
-function decodeReach(body: Buffer, self: NodeId): Reach {
+function decodeReach(body: Buffer, self: NodeId): ReachReport {
   const nodes = new Set<NodeId>();
   let hearsUs = false;
-  for (const { node, isSound } of decode(heardNodes, body)) {
+  for (const { node, isHealthy } of decode(heardNodes, body)) {
     if (node === self) hearsUs = true;
-    else if (isSound) nodes.add(node);
+    else if (isHealthy) nodes.add(node);
   }
   // The frame's buffer will be reused.
   return { encoded: Buffer.from(body), nodes, hearsUs };
 }
 
 /** The known state of the link to one peer. */
-interface Sight {
+interface LinkState {
   readonly peer: LinkedPeer;
-  readonly assembler: PieceAssembler;
+  readonly assembler: ChunkAssembler;
   heardAtMs: number;
-  soundAtMs: number;
+  healthyAtMs: number;
   /** Bytes sent to it so far, and when the link last accepted data from a long queue. */
   sentBytes: number;
   movedAtMs: number;
-  reach: Reach;
+  reach: ReachReport;
   /** When the `reach` report arrived. */
-  toldAtMs: number;
+  reportedAtMs: number;
   /** When the link was last seen to work, noted at the moment when it looked broken. */
   doubtedSinceMs: number | undefined;
   detour: Detour | undefined;
@@ -77,7 +77,7 @@ export interface RelaysHost {
   /** Returns whether a link to this peer is needed. */
   needs(peer: LinkedPeer): boolean;
   /** A frame has arrived by a detour, over this link. */
-  receive(frame: Buffer, link: Link, assembler: PieceAssembler): void;
+  receive(frame: Buffer, link: Link, assembler: ChunkAssembler): void;
   /**
    * The route to this peer has changed, so messages sent to it may be lost. `relay` is the node in between, or undefined for a
    * direct link.
@@ -120,8 +120,8 @@ function sendRelayed(outbox: PeerOutbox, parts: readonly Buffer[]): void {
 
 export class Relays {
   readonly #host: RelaysHost;
-  readonly #sights = new Map<NodeId, Sight>();
-  #nextTellMs = 0;
+  readonly #linkStates = new Map<NodeId, LinkState>();
+  #nextReportMs = 0;
 
   constructor(host: RelaysHost) {
     this.#host = host;
@@ -129,47 +129,47 @@ export class Relays {
 
   add(peer: LinkedPeer): void {
     const nowMs = this.#host.monotonicMs();
-    this.#sights.set(peer.id, {
+    this.#linkStates.set(peer.id, {
       peer,
-      assembler: new PieceAssembler(),
+      assembler: new ChunkAssembler(),
       heardAtMs: nowMs,
-      soundAtMs: nowMs,
+      healthyAtMs: nowMs,
       sentBytes: 0,
       movedAtMs: Number.NEGATIVE_INFINITY,
       reach: NO_REACH,
-      toldAtMs: Number.NEGATIVE_INFINITY,
+      reportedAtMs: Number.NEGATIVE_INFINITY,
       doubtedSinceMs: undefined,
       detour: undefined,
     });
   }
 
   remove(id: NodeId): void {
-    this.#sights.delete(id);
+    this.#linkStates.delete(id);
   }
 
   /** Ends the detour to a peer whose link has opened or is no longer needed. Returns whether there was a detour. */
   endDetour(id: NodeId): boolean {
-    const sight = this.#sights.get(id);
-    if (sight === undefined) return false;
-    sight.soundAtMs = this.#host.monotonicMs();
-    const hadDetour = sight.detour !== undefined;
-    sight.detour = undefined;
+    const state = this.#linkStates.get(id);
+    if (state === undefined) return false;
+    state.healthyAtMs = this.#host.monotonicMs();
+    const hadDetour = state.detour !== undefined;
+    state.detour = undefined;
     return hadDetour;
   }
 
   /** A frame has arrived directly from this peer. */
   heard(id: NodeId): void {
-    const sight = this.#sights.get(id);
-    if (sight !== undefined) sight.heardAtMs = this.#host.monotonicMs();
+    const state = this.#linkStates.get(id);
+    if (state !== undefined) state.heardAtMs = this.#host.monotonicMs();
   }
 
   receiveReach(from: NodeId, body: Buffer): void {
-    const sight = this.#sights.get(from);
-    if (sight === undefined) return;
+    const state = this.#linkStates.get(from);
+    if (state === undefined) return;
     // Each node gets reports from all others about all others, and they are mostly unchanged.
-    if (!sight.reach.encoded.equals(body)) sight.reach = decodeReach(body, this.#host.self);
-    sight.toldAtMs = this.#host.monotonicMs();
-    if (sight.reach.hearsUs) sight.soundAtMs = sight.toldAtMs;
+    if (!state.reach.encoded.equals(body)) state.reach = decodeReach(body, this.#host.self);
+    state.reportedAtMs = this.#host.monotonicMs();
+    if (state.reach.hearsUs) state.healthyAtMs = state.reportedAtMs;
   }
 
   /** Handles a frame for which this node is the target or the relay. */
@@ -180,40 +180,40 @@ export class Relays {
       this.#deliver(reader.raw(reader.remainingBytes), link);
       return;
     }
-    const sight = this.#sights.get(target);
-    if (sight === undefined || target === from || !sight.peer.open || sight.detour !== undefined) return;
-    const { outbox } = sight.peer;
-    sight.peer.isUsed = true;
+    const state = this.#linkStates.get(target);
+    if (state === undefined || target === from || !state.peer.open || state.detour !== undefined) return;
+    const { outbox } = state.peer;
+    state.peer.isUsed = true;
     if (outbox.queuedBytes + body.length <= LIMITS.maxRelayedBytes) sendRelayed(outbox, [body]);
   }
 
   #deliver(frame: Buffer, link: Link): void {
-    const sender = this.#sights.get(headerOf(frame)?.from ?? '');
+    const sender = this.#linkStates.get(tryDecodeHeader(frame)?.from ?? '');
     if (sender !== undefined) this.#host.receive(frame, link, sender.assembler);
   }
 
   tick(nowMs: number): void {
-    for (const { peer, detour } of this.#sights.values()) {
+    for (const { peer, detour } of this.#linkStates.values()) {
       if (detour?.isFull !== true || detour.relay.outbox.queuedBytes > LIMITS.peerHighWaterBytes / 2)
         continue;
       detour.isFull = false;
       peer.outbox.onDrain();
     }
-    if (nowMs < this.#nextTellMs) return;
-    this.#nextTellMs = nowMs + TELL_INTERVAL_MS;
-    this.#tell(nowMs);
-    for (const sight of this.#sights.values()) this.#choose(sight, nowMs);
+    if (nowMs < this.#nextReportMs) return;
+    this.#nextReportMs = nowMs + REPORT_INTERVAL_MS;
+    this.#sendReports(nowMs);
+    for (const state of this.#linkStates.values()) this.#choose(state, nowMs);
   }
 
-  #isSound({ peer, soundAtMs }: Sight, nowMs: number): boolean {
-    return peer.open && nowMs - soundAtMs < SOUND_MS;
+  #isHealthy({ peer, healthyAtMs }: LinkState, nowMs: number): boolean {
+    return peer.open && nowMs - healthyAtMs < HEALTHY_MS;
   }
 
   #encodeReach(nowMs: number): Buffer {
-    const heard = [...this.#sights.values()].filter(({ heardAtMs }) => nowMs - heardAtMs < SOUND_MS);
+    const heard = [...this.#linkStates.values()].filter(({ heardAtMs }) => nowMs - heardAtMs < HEALTHY_MS);
     return encode(
       heardNodes,
-      heard.map((sight) => ({ node: sight.peer.id, isSound: this.#isSound(sight, nowMs) })),
+      heard.map((state) => ({ node: state.peer.id, isHealthy: this.#isHealthy(state, nowMs) })),
     );
   }
 
@@ -221,18 +221,18 @@ export class Relays {
    * Sends the `reach` report to all peers. It goes over the direct link even during a detour, so that both sides notice when that
    * link works again.
    */
-  #tell(nowMs: number): void {
+  #sendReports(nowMs: number): void {
     const reach = this.#encodeReach(nowMs);
-    for (const { peer, detour } of this.#sights.values()) {
+    for (const { peer, detour } of this.#linkStates.values()) {
       const { link } = peer;
       if (!peer.open || link === undefined) continue;
-      const isStraight = detour === undefined && peer.outbox.connected;
-      const outbox = isStraight ? peer.outbox : new PeerOutbox(() => this.#host.header());
-      if (!isStraight) outbox.attach(link);
+      const isDirect = detour === undefined && peer.outbox.connected;
+      const outbox = isDirect ? peer.outbox : new PeerOutbox(() => this.#host.header());
+      if (!isDirect) outbox.attach(link);
       outbox.begin(MESSAGE.reach, 0).raw(reach);
       outbox.end();
       // On a direct link, the report goes out with this loop iteration's other messages for the peer.
-      if (!isStraight) outbox.flush();
+      if (!isDirect) outbox.flush();
     }
   }
 
@@ -240,30 +240,30 @@ export class Relays {
    * Counts a link as working while it keeps accepting chunks of a large message, however late the other side's report is: TCP
    * would stop sending without acknowledgements. A detour would lose all queued messages, and large ones would start over.
    */
-  #noteMoving(sight: Sight, nowMs: number): void {
-    const { bytesSent, queuedBytes } = sight.peer.outbox;
+  #noteMoving(state: LinkState, nowMs: number): void {
+    const { bytesSent, queuedBytes } = state.peer.outbox;
     const isLong = queuedBytes > LIMITS.maxFrameBytes;
-    if (sight.detour === undefined && isLong && bytesSent > sight.sentBytes) sight.movedAtMs = nowMs;
-    sight.sentBytes = bytesSent;
+    if (state.detour === undefined && isLong && bytesSent > state.sentBytes) state.movedAtMs = nowMs;
+    state.sentBytes = bytesSent;
   }
 
-  #choose(sight: Sight, nowMs: number): void {
-    const { peer, detour } = sight;
-    this.#noteMoving(sight, nowMs);
+  #choose(state: LinkState, nowMs: number): void {
+    const { peer, detour } = state;
+    this.#noteMoving(state, nowMs);
     // The other side may already have closed its own link.
-    if (!this.#host.needs(peer)) sight.soundAtMs = nowMs;
+    if (!this.#host.needs(peer)) state.healthyAtMs = nowMs;
     // While frames arrive from a peer that hears this node its next report may be late: it is queued behind everything that the
     // peer has sent.
-    const heardAtMs = sight.reach.hearsUs ? sight.heardAtMs : Number.NEGATIVE_INFINITY;
-    const workedAtMs = Math.max(sight.soundAtMs, sight.movedAtMs, heardAtMs);
+    const heardAtMs = state.reach.hearsUs ? state.heardAtMs : Number.NEGATIVE_INFINITY;
+    const workedAtMs = Math.max(state.healthyAtMs, state.movedAtMs, heardAtMs);
     const isSilent = nowMs - workedAtMs >= DETOUR_AFTER_MS;
     // Two observations are needed: when this node itself was blocked, messages from the others are still unread.
-    const isBroken = isSilent && sight.doubtedSinceMs === workedAtMs;
-    sight.doubtedSinceMs = isSilent ? workedAtMs : undefined;
-    const relay = isBroken ? this.#relayTo(sight, nowMs) : undefined;
+    const isBroken = isSilent && state.doubtedSinceMs === workedAtMs;
+    state.doubtedSinceMs = isSilent ? workedAtMs : undefined;
+    const relay = isBroken ? this.#relayTo(state, nowMs) : undefined;
     if (relay === detour?.relay) return;
-    sight.detour = relay === undefined ? undefined : new Detour(peer.id, relay);
-    peer.detour(sight.detour);
+    state.detour = relay === undefined ? undefined : new Detour(peer.id, relay);
+    peer.detour(state.detour);
     this.#host.rerouted(peer.id, relay?.id);
   }
 
@@ -271,14 +271,14 @@ export class Relays {
    * Picks a relay that reaches the target, keeping the current one for as long as it does. Reports from before the link fell
    * silent prove nothing: a node that is blocked for a moment is silent to all peers.
    */
-  #relayTo({ peer: target, detour, soundAtMs }: Sight, nowMs: number): LinkedPeer | undefined {
+  #relayTo({ peer: target, detour, healthyAtMs }: LinkState, nowMs: number): LinkedPeer | undefined {
     let found: LinkedPeer | undefined;
-    for (const sight of this.#sights.values()) {
-      if (sight.peer === target || !this.#isSound(sight, nowMs) || !sight.reach.nodes.has(target.id))
+    for (const state of this.#linkStates.values()) {
+      if (state.peer === target || !this.#isHealthy(state, nowMs) || !state.reach.nodes.has(target.id))
         continue;
-      if (sight.toldAtMs - soundAtMs < DETOUR_AFTER_MS) continue;
-      if (sight.peer === detour?.relay) return sight.peer;
-      found ??= sight.peer;
+      if (state.reportedAtMs - healthyAtMs < DETOUR_AFTER_MS) continue;
+      if (state.peer === detour?.relay) return state.peer;
+      found ??= state.peer;
     }
     return found;
   }

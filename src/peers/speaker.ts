@@ -12,7 +12,7 @@ import type { Clock, Link, Timer } from '../env/env.js';
 import type { FrameHeader } from './frame.js';
 
 /** How long the first process may take to answer. */
-export const ANSWER_TIMEOUT_MS = 5000;
+export const RESPONSE_TIMEOUT_MS = 5000;
 /** A process that does not answer at its address is gone when it has been silent for this time. */
 const SILENCE_MS = 2000;
 
@@ -24,18 +24,18 @@ export interface Rival {
   address: string | undefined;
 }
 
-export interface SpeakerEvents {
+export interface ProcessArbiterEvents {
   /** Asks which process responds at the address where the current one was reached. */
-  ask(done: (answer: FrameHeader | undefined) => void): void;
+  probe(done: (response: FrameHeader | undefined) => void): void;
   /** Another process represents the node from now on. `restarted` is true if it replaces an earlier one. */
   changed(restarted: boolean, address: string | undefined): void;
   /** The rival is rejected, because the first process is alive. `isNew` is true on the rival's first attempt. */
   refused(rival: Rival, isNew: boolean): void;
 }
 
-export class Speaker {
+export class ProcessArbiter {
   readonly #clock: Clock;
-  readonly #events: SpeakerEvents;
+  readonly #events: ProcessArbiterEvents;
   /** Random id of the process; '' before any message. */
   boot = '';
   /** The time since which this process has represented the node. */
@@ -51,7 +51,7 @@ export class Speaker {
   /** The boot id of the last rejected process. */
   #refusedBoot = '';
 
-  constructor(clock: Clock, events: SpeakerEvents) {
+  constructor(clock: Clock, events: ProcessArbiterEvents) {
     this.#clock = clock;
     this.#events = events;
     this.heardAtMs = clock.monotonicMs();
@@ -74,7 +74,7 @@ export class Speaker {
         this.#contest(header, link);
         return false;
       }
-      this.#give(header, new Set(), undefined);
+      this.#switchTo(header, new Set(), undefined);
     }
     this.heardAtMs = this.#clock.monotonicMs();
     if (link !== undefined && link !== this.#latestLink) {
@@ -92,7 +92,8 @@ export class Speaker {
   linkEnded(link: Link): void {
     if (link === this.#latestLink) this.#latestLink = undefined;
     this.#rival?.links.delete(link);
-    if (this.#links.delete(link) && this.#links.size === 0 && this.#rival !== undefined) this.#yield();
+    if (this.#links.delete(link) && this.#links.size === 0 && this.#rival !== undefined)
+      this.#switchToRival();
   }
 
   stop(): void {
@@ -100,7 +101,7 @@ export class Speaker {
     this.#rival = undefined;
   }
 
-  #give(header: FrameHeader, links: Set<Link>, address: string | undefined): void {
+  #switchTo(header: FrameHeader, links: Set<Link>, address: string | undefined): void {
     const restarted = this.boot !== '';
     this.boot = header.boot;
     this.#incarnation = header.incarnation;
@@ -120,11 +121,11 @@ export class Speaker {
     const links = new Set(link === undefined ? [] : [link]);
     const rival: Rival = { header, links, address: undefined };
     this.#rival = rival;
-    this.#events.ask((answer) => {
+    this.#events.probe((response) => {
       if (this.#rival !== rival) return;
-      const isNode = answer?.from === header.from && answer.incarnation === header.incarnation;
-      if (isNode && answer.boot === this.boot) this.#refuse();
-      else if (isNode && answer.boot === header.boot) this.#yield();
+      const isNode = response?.from === header.from && response.incarnation === header.incarnation;
+      if (isNode && response.boot === this.boot) this.#refuse();
+      else if (isNode && response.boot === header.boot) this.#switchToRival();
       else this.#waitForSilence(rival);
     });
   }
@@ -138,13 +139,13 @@ export class Speaker {
     this.#rivalTimer = this.#clock.setTimer(SILENCE_MS, () => {
       if (this.#rival !== rival) return;
       if (this.heardAtMs > fromMs) this.#refuse();
-      else this.#yield();
+      else this.#switchToRival();
     });
   }
 
-  #yield(): void {
+  #switchToRival(): void {
     const rival = this.#rival;
-    if (rival !== undefined) this.#give(rival.header, rival.links, rival.address);
+    if (rival !== undefined) this.#switchTo(rival.header, rival.links, rival.address);
   }
 
   #refuse(): void {

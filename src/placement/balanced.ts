@@ -6,18 +6,18 @@ import { LIMITS } from '../base/limits.js';
 import { SLOT_COUNT } from '../base/slots.js';
 import { steadyMembers } from './members.js';
 import type { Placement } from './placement.js';
-import { equalRuns, groupsOf, type Seat, seatNodes, standingOwners, VACANT } from './seats.js';
-import { handOver } from './slot-transfer.js';
+import { buildGroups, equalRuns, type Seat, seatNodes, survivingOwners, VACANT } from './seats.js';
+import { reassignSlots } from './slot-transfer.js';
 
 /** Slots are moved only when the numbers of slots for each unit of weight differ by more than this. */
 const TOLERANCE = 0.01;
 
 export const balanced: Placement = (nodes, replicas, previous) => {
   const { seats, nextGroup } = seatNodes(nodes, previous);
-  const groups = groupsOf(seats, steadyMembers(seats, replicas));
+  const groups = buildGroups(seats, steadyMembers(seats, replicas));
   if (previous === undefined) return { groups, slotOwners: equalRuns(seats), nextGroup };
-  const slotOwners = standingOwners(previous, seats);
-  handOver(slotOwners, changesOf(seats, slotOwners));
+  const slotOwners = survivingOwners(previous, seats);
+  reassignSlots(slotOwners, computeSlotDeltas(seats, slotOwners));
   return { groups, slotOwners, nextGroup };
 };
 
@@ -26,7 +26,7 @@ export const balanced: Placement = (nodes, replicas, previous) => {
  * direction, so no slot moves needlessly. Vacant slots go one by one to the node with the fewest for its weight. Then slots move
  * from the node with the most to the one with the fewest, only until all are within the tolerance.
  */
-function changesOf(seats: readonly Seat[], owners: Uint16Array): Map<number, number> {
+function computeSlotDeltas(seats: readonly Seat[], owners: Uint16Array): Map<number, number> {
   const before = new Int32Array(LIMITS.maxGroupId + 1);
   for (const owner of owners) before[owner]!++;
   const totalWeight = seats.reduce((sum, { node }) => sum + node.weight, 0);
@@ -35,11 +35,11 @@ function changesOf(seats: readonly Seat[], owners: Uint16Array): Map<number, num
   const goals = wholeShares(shares, counts);
   for (let vacant = before[VACANT]!; vacant > 0; vacant--) counts[neediest(counts, goals, shares)]!++;
   while (!isBalanced(counts, shares)) {
-    const giver = richest(counts, goals, shares);
-    if (giver === NOBODY) break;
-    const taker = neediest(counts, goals, shares);
-    counts[giver]!--;
-    counts[taker]!++;
+    const source = richest(counts, goals, shares);
+    if (source === NO_SEAT) break;
+    const target = neediest(counts, goals, shares);
+    counts[source]!--;
+    counts[target]!++;
   }
   return new Map(seats.map(({ group }, seat) => [group, counts[seat]! - before[group]!]));
 }
@@ -48,20 +48,20 @@ function changesOf(seats: readonly Seat[], owners: Uint16Array): Map<number, num
 function wholeShares(shares: readonly number[], counts: readonly number[]): number[] {
   const goals = shares.map(Math.floor);
   const missing = SLOT_COUNT - goals.reduce((sum, goal) => sum + goal, 0);
-  const fractionOf = (seat: number): number => shares[seat]! - goals[seat]!;
-  const hasMore = (seat: number): number => (counts[seat]! > goals[seat]! && fractionOf(seat) > 0 ? 1 : 0);
+  const getFraction = (seat: number): number => shares[seat]! - goals[seat]!;
+  const hasMore = (seat: number): number => (counts[seat]! > goals[seat]! && getFraction(seat) > 0 ? 1 : 0);
   const order = [...goals.keys()].sort(
-    (left, right) => hasMore(right) - hasMore(left) || fractionOf(right) - fractionOf(left),
+    (left, right) => hasMore(right) - hasMore(left) || getFraction(right) - getFraction(left),
   );
   for (const seat of order.slice(0, missing)) goals[seat]!++;
   return goals;
 }
 
-const NOBODY = -1;
+const NO_SEAT = -1;
 
 /** The node below its goal with the fewest slots for its share. */
 function neediest(counts: readonly number[], goals: readonly number[], shares: readonly number[]): number {
-  let chosen = NOBODY;
+  let chosen = NO_SEAT;
   let least = Number.POSITIVE_INFINITY;
   for (let seat = 0; seat < counts.length; seat++) {
     const filled = counts[seat]! / shares[seat]!;
@@ -74,7 +74,7 @@ function neediest(counts: readonly number[], goals: readonly number[], shares: r
 
 /** The node above its goal with the most slots for its share. */
 function richest(counts: readonly number[], goals: readonly number[], shares: readonly number[]): number {
-  let chosen = NOBODY;
+  let chosen = NO_SEAT;
   let most = 0;
   for (let seat = 0; seat < counts.length; seat++) {
     const filled = counts[seat]! / shares[seat]!;

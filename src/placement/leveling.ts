@@ -49,7 +49,7 @@ const LEAST_GAIN_OF_ALL = 0.5;
 /** Each group needs only a few steps; this bound makes sure that the loop ends. */
 const MAX_STEPS_PER_GROUP = 64;
 
-export function level(options: LevelingOptions): Leveling {
+export function levelGroups(options: LevelingOptions): Leveling {
   return new Leveler(options).run();
 }
 
@@ -82,8 +82,8 @@ class Leveler {
   }
 
   #add(group: number, amount: number): void {
-    const present = this.#amounts.get(group);
-    if (present !== undefined) this.#amounts.set(group, present + amount);
+    const current = this.#amounts.get(group);
+    if (current !== undefined) this.#amounts.set(group, current + amount);
   }
 
   run(): Leveling {
@@ -91,19 +91,19 @@ class Leveler {
     const hotSlots = this.#hotSlots();
     const unchanged = { owners, hotSlots };
     const busiest = this.#busiest(new Set());
-    const before = this.#levelOf(busiest);
+    const before = this.#relativeLoad(busiest);
     if (busiest === undefined || this.#largestShare === 0 || before <= 1 + tolerance) return unchanged;
     if (this.#amounts.get(busiest)! - this.#shares.get(busiest)! < leastExcess) return unchanged;
     const stuck = new Set<number>();
     for (let step = 0; step < MAX_STEPS_PER_GROUP * groups.length; step++) {
-      const giver = this.#busiest(stuck);
-      if (giver === undefined || this.#levelOf(giver) <= 1 + tolerance * SETTLED) break;
-      const taker = this.#idlest();
-      const choice = this.#choose(giver, taker);
-      if (choice === undefined) stuck.add(giver);
-      else this.#move(choice, giver, taker);
+      const source = this.#busiest(stuck);
+      if (source === undefined || this.#relativeLoad(source) <= 1 + tolerance * SETTLED) break;
+      const target = this.#idlest();
+      const choice = this.#choose(source, target);
+      if (choice === undefined) stuck.add(source);
+      else this.#move(choice, source, target);
     }
-    const after = this.#levelOf(this.#busiest(new Set()));
+    const after = this.#relativeLoad(this.#busiest(new Set()));
     return before - after < tolerance * LEAST_GAIN_OF_ALL ? unchanged : { owners: this.#owners, hotSlots };
   }
 
@@ -120,54 +120,56 @@ class Leveler {
   }
 
   /** The amount of a group relative to its fair share, which is 1. */
-  #levelOf(group: number | undefined, more = 0): number {
+  #relativeLoad(group: number | undefined, more = 0): number {
     return group === undefined ? 0 : (this.#amounts.get(group)! + more) / this.#shares.get(group)!;
   }
 
   #busiest(except: ReadonlySet<number>): number | undefined {
     let chosen: number | undefined;
     for (const { id } of this.#options.groups)
-      if (!except.has(id) && (chosen === undefined || this.#levelOf(id) > this.#levelOf(chosen))) chosen = id;
+      if (!except.has(id) && (chosen === undefined || this.#relativeLoad(id) > this.#relativeLoad(chosen)))
+        chosen = id;
     return chosen;
   }
 
   #idlest(): number {
     let chosen = this.#options.groups[0]!.id;
-    for (const { id } of this.#options.groups) if (this.#levelOf(id) < this.#levelOf(chosen)) chosen = id;
+    for (const { id } of this.#options.groups)
+      if (this.#relativeLoad(id) < this.#relativeLoad(chosen)) chosen = id;
     return chosen;
   }
 
-  #move({ slots, amount }: Choice, giver: number, taker: number): void {
-    for (const slot of slots) this.#owners[slot] = taker;
-    this.#add(giver, -amount);
-    this.#add(taker, amount);
+  #move({ slots, amount }: Choice, source: number, target: number): void {
+    for (const slot of slots) this.#owners[slot] = target;
+    this.#add(source, -amount);
+    this.#add(target, amount);
   }
 
   /**
    * Chooses the slots to move from source to target: those that lower the busier of the two groups most, and on a tie the fewest
    * slots.
    */
-  #choose(giver: number, taker: number): Choice | undefined {
+  #choose(source: number, target: number): Choice | undefined {
     const { tolerance } = this.#options;
     const wanted = Math.min(
-      this.#amounts.get(giver)! - this.#shares.get(giver)!,
-      this.#shares.get(taker)! - this.#amounts.get(taker)!,
+      this.#amounts.get(source)! - this.#shares.get(source)!,
+      this.#shares.get(target)! - this.#amounts.get(target)!,
     );
     if (!(wanted > 0)) return undefined;
-    const runs = this.#movableRuns(giver);
+    const runs = this.#movableRuns(source);
     const choices = [
       this.#singleSlots(runs, wanted),
-      this.#adjacentSlots(runs, wanted, giver, taker),
+      this.#adjacentSlots(runs, wanted, source, target),
       this.#smallestAbove(runs, wanted),
     ];
     const levelAfter = ({ amount }: Choice): number =>
-      Math.max(this.#levelOf(giver, -amount), this.#levelOf(taker, amount));
-    const present = this.#levelOf(giver);
+      Math.max(this.#relativeLoad(source, -amount), this.#relativeLoad(target, amount));
+    const current = this.#relativeLoad(source);
     let best: Choice | undefined;
     let bestGain = 1;
     for (const choice of choices) {
       if (choice === undefined) continue;
-      const gain = Math.floor((present - levelAfter(choice)) / (tolerance * LEAST_GAIN));
+      const gain = Math.floor((current - levelAfter(choice)) / (tolerance * LEAST_GAIN));
       if (gain < bestGain) continue;
       if (best !== undefined && gain === bestGain && choice.slots.length >= best.slots.length) continue;
       best = choice;
@@ -177,11 +179,11 @@ class Leveler {
   }
 
   /** Returns the source group's movable slots, as runs of adjacent ones. */
-  #movableRuns(giver: number): { readonly first: number; readonly last: number }[] {
+  #movableRuns(source: number): { readonly first: number; readonly last: number }[] {
     const { amounts } = this.#options;
     const runs: { first: number; last: number }[] = [];
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (this.#owners[slot] !== giver || this.#isHot(amounts[slot]!)) continue;
+      if (this.#owners[slot] !== source || this.#isHot(amounts[slot]!)) continue;
       const run = runs.at(-1);
       if (run?.last === slot - 1) run.last = slot;
       else runs.push({ first: slot, last: slot });
@@ -215,8 +217,8 @@ class Leveler {
   #adjacentSlots(
     runs: readonly { first: number; last: number }[],
     wanted: number,
-    giver: number,
-    taker: number,
+    source: number,
+    target: number,
   ): Choice | undefined {
     const { amounts } = this.#options;
     let best: { readonly first: number; readonly last: number; readonly amount: number } | undefined;
@@ -233,7 +235,7 @@ class Leveler {
         const length = last - first + 1;
         // A run with too small an amount costs more than any that has enough.
         const cost = isEnough
-          ? length * (1 + this.#addedRuns(first, last, giver, taker) / 20)
+          ? length * (1 + this.#addedRuns(first, last, source, target) / 20)
           : SLOT_COUNT * (3 - amount / wanted);
         if (cost >= bestCost) continue;
         best = { first, last, amount };
@@ -246,9 +248,9 @@ class Leveler {
   }
 
   /** Number of additional runs of one owner after these slots have moved. */
-  #addedRuns(first: number, last: number, giver: number, taker: number): number {
+  #addedRuns(first: number, last: number, source: number, target: number): number {
     const added = (neighbor: number | undefined): number =>
-      (neighbor === taker ? 0 : 1) - (neighbor === giver ? 0 : 1);
+      (neighbor === target ? 0 : 1) - (neighbor === source ? 0 : 1);
     return added(this.#owners[first - 1]) + added(this.#owners[last + 1]);
   }
 

@@ -7,7 +7,8 @@
 import type { PlacedNode } from './placement.js';
 import type { Seat } from './seats.js';
 
-const zonesOf = (members: readonly PlacedNode[]): Set<string> => new Set(members.map(({ zone }) => zone));
+const collectZones = (members: readonly PlacedNode[]): Set<string> =>
+  new Set(members.map(({ zone }) => zone));
 
 /**
  * For each node: the node itself and its successors, in the given order, which is a ring. A successor in a zone that the group
@@ -15,7 +16,7 @@ const zonesOf = (members: readonly PlacedNode[]): Set<string> => new Set(members
  */
 export function successors(nodes: readonly PlacedNode[], replicas: number): PlacedNode[][] {
   const size = Math.min(replicas, nodes.length);
-  const zones = zonesOf(nodes).size;
+  const zones = collectZones(nodes).size;
   return nodes.map((first, position) => {
     const members = [first];
     const seen = new Set([first.zone]);
@@ -40,10 +41,10 @@ export function successors(nodes: readonly PlacedNode[], replicas: number): Plac
 export function steadyMembers(seats: readonly Seat[], replicas: number): PlacedNode[][] {
   const nodes = seats.map(({ node }) => node);
   const size = Math.min(replicas, nodes.length);
-  const spread = Math.min(size, zonesOf(nodes).size);
+  const spread = Math.min(size, collectZones(nodes).size);
   const isFirst = seats.every(({ members }) => members === undefined);
   const groups = isFirst ? successors(nodes, replicas) : remaining(seats, size, spread);
-  return new Membership(nodes, groups).complete(size, spread);
+  return new MemberAssigner(nodes, groups).complete(size, spread);
 }
 
 /** Returns the members that each group keeps: all that still exist, except those that must make way for a node of another zone. */
@@ -51,7 +52,7 @@ function remaining(seats: readonly Seat[], size: number, spread: number): Placed
   const nodes = new Map(seats.map(({ node }) => [node.id, node]));
   return seats.map(({ node, members = [node.id] }) => {
     const kept = members.flatMap((id) => nodes.get(id) ?? []);
-    while (kept.length > size || spread - zonesOf(kept).size > size - kept.length) {
+    while (kept.length > size || spread - collectZones(kept).size > size - kept.length) {
       const zones = kept.map(({ zone }) => zone);
       const repeated = zones.findLastIndex((zone, position) => zones.indexOf(zone) !== position);
       kept.splice(repeated > 0 ? repeated : kept.length - 1, 1);
@@ -61,61 +62,61 @@ function remaining(seats: readonly Seat[], size: number, spread: number): Placed
 }
 
 /** Fills groups and keeps the number of groups even between nodes. Nodes and groups are numbers here: the index in the list of nodes. */
-class Membership {
+class MemberAssigner {
   readonly #nodes: readonly PlacedNode[];
   /** The zone of each node, as a number. */
   readonly #zones: readonly number[];
   /** Members of each node's group, itself first. */
   readonly #groups: readonly number[][];
   /** The groups that each node is in, its own included. */
-  readonly #groupsOf: readonly Set<number>[];
+  readonly #groupsByNode: readonly Set<number>[];
 
   constructor(nodes: readonly PlacedNode[], groups: readonly (readonly PlacedNode[])[]) {
     this.#nodes = nodes;
-    const zones = [...zonesOf(nodes)];
+    const zones = [...collectZones(nodes)];
     const zoneNumbers = new Map(zones.map((zone, number) => [zone, number]));
     this.#zones = nodes.map(({ zone }) => zoneNumbers.get(zone)!);
     const numbers = new Map(nodes.map((node, number) => [node, number]));
     this.#groups = groups.map((members) => members.map((member) => numbers.get(member)!));
-    this.#groupsOf = nodes.map(() => new Set());
+    this.#groupsByNode = nodes.map(() => new Set());
     for (const [group, members] of this.#groups.entries())
-      for (const member of members) this.#groupsOf[member]!.add(group);
+      for (const member of members) this.#groupsByNode[member]!.add(group);
   }
 
   complete(size: number, spread: number): PlacedNode[][] {
     for (const [group, members] of this.#groups.entries())
-      while (members.length < size) this.#join(group, this.#zonesIn(members).size < spread);
-    this.#level();
+      while (members.length < size) this.#join(group, this.#collectZoneNumbers(members).size < spread);
+    this.#rebalance();
     return this.#groups.map((members) => members.map((member) => this.#nodes[member]!));
   }
 
-  #zonesIn(members: readonly number[]): Set<number> {
+  #collectZoneNumbers(members: readonly number[]): Set<number> {
     return new Set(members.map((member) => this.#zones[member]!));
   }
 
   /** Adds the node that is in the fewest groups; among equals the next in order. `fresh`: only nodes in a zone that the group lacks. */
   #join(group: number, fresh: boolean): void {
     const members = this.#groups[group]!;
-    const zones = this.#zonesIn(members);
+    const zones = this.#collectZoneNumbers(members);
     let chosen = -1;
     let fewest = Number.POSITIVE_INFINITY;
     for (let step = 1; step < this.#nodes.length; step++) {
       const candidate = (group + step) % this.#nodes.length;
-      const count = this.#groupsOf[candidate]!.size;
+      const count = this.#groupsByNode[candidate]!.size;
       if (count >= fewest) continue;
       if (fresh ? zones.has(this.#zones[candidate]!) : members.includes(candidate)) continue;
       chosen = candidate;
       fewest = count;
     }
     members.push(chosen);
-    this.#groupsOf[chosen]!.add(group);
+    this.#groupsByNode[chosen]!.add(group);
   }
 
   /**
    * Replaces members by nodes that are in at least two groups fewer, until there are none. This ends, because the numbers get
    * closer each time.
    */
-  #level(): void {
+  #rebalance(): void {
     for (let changed = true; changed; ) {
       changed = false;
       const byCount = [...this.#nodes.keys()].sort((left, right) => this.#compareCounts(left, right));
@@ -130,10 +131,10 @@ class Membership {
           const key = `${member}/${this.#zones[node]!}`;
           if (stuck.has(key)) continue;
           while (this.#excess(member, node) >= 2) {
-            const place = this.#placeFor(member, node);
-            if (place === 'stuck') stuck.add(key);
-            if (typeof place === 'string') break;
-            this.#replace(place, member, node);
+            const group = this.#findGroupFor(member, node);
+            if (group === 'stuck') stuck.add(key);
+            if (typeof group === 'string') break;
+            this.#replace(group, member, node);
             changed = true;
           }
         }
@@ -142,7 +143,7 @@ class Membership {
 
   /** Returns how many more groups `member` is in than `node`. */
   #excess(member: number, node: number): number {
-    return this.#groupsOf[member]!.size - this.#groupsOf[node]!.size;
+    return this.#groupsByNode[member]!.size - this.#groupsByNode[node]!.size;
   }
 
   /** Sorts nodes in the most groups first. */
@@ -151,11 +152,11 @@ class Membership {
   }
 
   /** A group where the node may replace the member; `stuck` when zones forbid it everywhere, to any node of this zone. */
-  #placeFor(member: number, node: number): number | 'stuck' | 'none' {
+  #findGroupFor(member: number, node: number): number | 'stuck' | 'none' {
     let isStuck = true;
-    for (const group of this.#groupsOf[member]!) {
+    for (const group of this.#groupsByNode[member]!) {
       if (group === member || !this.#isAsSpread(this.#groups[group]!, member, node)) continue;
-      if (!this.#groupsOf[node]!.has(group)) return group;
+      if (!this.#groupsByNode[node]!.has(group)) return group;
       isStuck = false;
     }
     return isStuck ? 'stuck' : 'none';
@@ -164,8 +165,8 @@ class Membership {
   #replace(group: number, member: number, node: number): void {
     const members = this.#groups[group]!;
     members[members.indexOf(member)] = node;
-    this.#groupsOf[member]!.delete(group);
-    this.#groupsOf[node]!.add(group);
+    this.#groupsByNode[member]!.delete(group);
+    this.#groupsByNode[node]!.add(group);
   }
 
   /** Returns whether the group spans at least as many zones after `node` has replaced `member`. */

@@ -9,30 +9,30 @@
 import { SLOT_COUNT } from '../base/slots.js';
 import { successors } from './members.js';
 import type { PlacedNode, Placement, PreviousPlacement } from './placement.js';
-import { type Run, runsOf } from './runs.js';
-import { equalRuns, groupsOf, type Seat, seatNodes, standingOwners, VACANT } from './seats.js';
+import { findRuns, type Run } from './runs.js';
+import { buildGroups, equalRuns, type Seat, seatNodes, survivingOwners, VACANT } from './seats.js';
 
 export const midpoint: Placement = (nodes, replicas, previous) => {
   const { seats, nextGroup } = seatNodes(nodes, previous);
-  const slotOwners = ownersOf(seats, previous);
+  const slotOwners = computeOwners(seats, previous);
   const byFirst = new Map(successors(aroundRing(seats, slotOwners), replicas).map((all) => [all[0]!, all]));
-  const groups = groupsOf(
+  const groups = buildGroups(
     seats,
     seats.map(({ node }) => byFirst.get(node)!),
   );
   return { groups, slotOwners, nextGroup };
 };
 
-function ownersOf(seats: readonly Seat[], previous: PreviousPlacement | undefined): Uint16Array {
-  const owners = previous === undefined ? undefined : standingOwners(previous, seats);
+function computeOwners(seats: readonly Seat[], previous: PreviousPlacement | undefined): Uint16Array {
+  const owners = previous === undefined ? undefined : survivingOwners(previous, seats);
   if (owners === undefined || owners.every((owner) => owner === VACANT)) return equalRuns(seats);
   closeGaps(owners);
   const weights = new Map(seats.map(({ node, group }) => [group, node.weight]));
-  const ranges = ringRunsOf(owners);
+  const ranges = findRingRuns(owners);
   const seated = new Set(owners);
   for (const { node, group } of seats) {
     if (seated.has(group)) continue;
-    const widest = widestOf(ranges, weights);
+    const widest = findWidest(ranges, weights);
     const { first, length, owner } = ranges[widest]!;
     if (length < 2) break;
     const share = node.weight / (node.weight + weights.get(owner)!);
@@ -59,15 +59,15 @@ function closeGaps(owners: Uint16Array): void {
 }
 
 /** The runs of the ring: one of them may continue from the last slot to the first. */
-function ringRunsOf(owners: Uint16Array): Run[] {
-  const runs = runsOf(owners);
-  const [head, last] = [runs[0]!, runs.at(-1)!];
-  if (runs.length === 1 || head.owner !== last.owner) return runs;
-  return [...runs.slice(1, -1), { ...last, length: last.length + head.length }];
+function findRingRuns(owners: Uint16Array): Run[] {
+  const runs = findRuns(owners);
+  const [firstRun, last] = [runs[0]!, runs.at(-1)!];
+  if (runs.length === 1 || firstRun.owner !== last.owner) return runs;
+  return [...runs.slice(1, -1), { ...last, length: last.length + firstRun.length }];
 }
 
 /** The index of the widest range; the first of several. */
-function widestOf(ranges: readonly Run[], weights: ReadonlyMap<number, number>): number {
+function findWidest(ranges: readonly Run[], weights: ReadonlyMap<number, number>): number {
   let widest = 0;
   let width = 0;
   for (const [index, { length, owner }] of ranges.entries()) {
@@ -83,10 +83,12 @@ function widestOf(ranges: readonly Run[], weights: ReadonlyMap<number, number>):
 /** The nodes in the order of their first slots, followed by nodes without slots. */
 function aroundRing(seats: readonly Seat[], owners: Uint16Array): PlacedNode[] {
   const order = [...new Set(owners)];
-  const placeOf = new Map(order.map((group, place) => [group, place]));
+  const positionByGroup = new Map(order.map((group, position) => [group, position]));
   return [...seats]
     .sort(
-      (left, right) => (placeOf.get(left.group) ?? order.length) - (placeOf.get(right.group) ?? order.length),
+      (left, right) =>
+        (positionByGroup.get(left.group) ?? order.length) -
+        (positionByGroup.get(right.group) ?? order.length),
     )
     .map(({ node }) => node);
 }

@@ -1,6 +1,6 @@
 /**
  * `modulo` placement: each of the N groups owns one range of slots, all of the same length. Every client can compute the range's
- * number from a slot and N, and from it the group (`shardOf`). When N doubles, each range is cut in two, and one half moves to a
+ * number from a slot and N, and from it the group (`computeShard`). When N doubles, each range is cut in two, and one half moves to a
  * fixed new group: exactly half of the slots move. Any other change moves about half of them too. All nodes have the same share.
  *
  * `slot % N` would do the same, but with neighbouring slots in different groups (docs/decisions/modulo-by-ranges.md).
@@ -8,20 +8,20 @@
 import { SLOT_COUNT } from '../base/slots.js';
 import { steadyMembers } from './members.js';
 import type { Placement } from './placement.js';
-import { groupsOf, refusal, seatNodes } from './seats.js';
+import { buildGroups, placementError, seatNodes } from './seats.js';
 
 export const modulo: Placement = (nodes, replicas, previous) => {
   const { seats, nextGroup } = seatNodes(nodes, previous);
   const [first] = seats;
   const other = seats.find(({ node }) => node.weight !== first!.node.weight);
   if (other !== undefined)
-    throw refusal(
+    throw placementError(
       `nodes '${first!.node.id}' and '${other.node.id}' have different weights, and modulo placement gives all nodes the same share; use balanced or ring`,
     );
-  const groups = groupsOf(seats, steadyMembers(seats, replicas));
+  const groups = buildGroups(seats, steadyMembers(seats, replicas));
   const slotOwners = Uint16Array.from(
     { length: SLOT_COUNT },
-    (_, slot) => groups[shardOf(slot, groups.length)]!.id,
+    (_, slot) => groups[computeShard(slot, groups.length)]!.id,
   );
   return { groups, slotOwners, nextGroup };
 };
@@ -32,7 +32,7 @@ export const modulo: Placement = (nodes, replicas, previous) => {
  * Ranges are numbered so that the ranges of twice as many groups are within them: range q of N consists of ranges 2q and 2q + 1
  * of 2N. The first half keeps the group, the second goes to the group N positions later, as with a remainder modulo 2N.
  */
-export function shardOf(slot: number, count: number): number {
+export function computeShard(slot: number, count: number): number {
   let range = Math.floor((slot * count) / SLOT_COUNT);
   let groups = count;
   let shard = 0;
@@ -44,7 +44,7 @@ export function shardOf(slot: number, count: number): number {
   return shard + range;
 }
 
-/** The move of a slot to another group when the number of groups changes. Groups are positions as in `shardOf`. */
+/** The move of a slot to another group when the number of groups changes. Groups are positions as in `computeShard`. */
 export interface ShardMove {
   /** The number of this movement, which is greater than those of all earlier ones. */
   readonly movement: number;
@@ -64,10 +64,10 @@ export function movementTo(counts: readonly number[]): number {
  * Returns the moves that brought a slot to its current group, latest first. `counts` lists the successive numbers of groups; the
  * first was reached by doubling.
  */
-export function shardMovesOf(slot: number, counts: readonly number[]): ShardMove[] {
+export function listShardMoves(slot: number, counts: readonly number[]): ShardMove[] {
   const moves: ShardMove[] = [];
   const add = (before: number, after: number, movement: number): void => {
-    const [from, to] = [shardOf(slot, before), shardOf(slot, after)];
+    const [from, to] = [computeShard(slot, before), computeShard(slot, after)];
     if (from !== to) moves.push({ movement, from, to });
   };
   for (let last = counts.length - 1; last > 0; last--)

@@ -64,9 +64,9 @@ function memberChanges(
   previous: Pick<PreviousPlacement, 'groups'>,
   next: Pick<PreviousPlacement, 'groups'>,
 ): MembershipMove[] {
-  const membersOf = ({ groups }: Pick<PreviousPlacement, 'groups'>): Map<number, readonly string[]> =>
+  const indexMembers = ({ groups }: Pick<PreviousPlacement, 'groups'>): Map<number, readonly string[]> =>
     new Map(groups.filter(({ id }) => id !== 0).map(({ id, members }) => [id, members]));
-  const [before, after] = [membersOf(previous), membersOf(next)];
+  const [before, after] = [indexMembers(previous), indexMembers(next)];
   return [...new Set([...before.keys(), ...after.keys()])]
     .sort((left, right) => left - right)
     .map((group) => {

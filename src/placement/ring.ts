@@ -13,7 +13,7 @@ import { LIMITS } from '../base/limits.js';
 import { hash32, mix32, SLOT_COUNT } from '../base/slots.js';
 import { successors } from './members.js';
 import type { PlacedNode, Placement } from './placement.js';
-import { groupsOf, refusal, type Seat, seatNodes } from './seats.js';
+import { buildGroups, placementError, type Seat, seatNodes } from './seats.js';
 
 /**
  * With this number the shares of equal nodes differ by some 10 % (standard deviation), and three nodes have a table of some 130
@@ -30,39 +30,39 @@ const PINNED = POSITIONS_PER_SLOT;
 
 export const ring: Placement = (nodes, replicas, previous) => {
   const { seats, nextGroup } = seatNodes(nodes, previous);
-  const positions = new Map(seats.map(({ node }) => [node, positionsOf(node.id)]));
+  const positions = new Map(seats.map(({ node }) => [node, createPositionHasher(node.id)]));
   const inOrder = seats
     .map(({ node }) => node)
     .sort((left, right) => positions.get(left)!(0) - positions.get(right)!(0));
   const byFirst = new Map(successors(inOrder, replicas).map((members) => [members[0]!, members]));
-  const groups = groupsOf(
+  const groups = buildGroups(
     seats,
     seats.map(({ node }) => byFirst.get(node)!),
   );
-  return { groups, slotOwners: ownersOf(seats, positions), nextGroup };
+  return { groups, slotOwners: computeOwners(seats, positions), nextGroup };
 };
 
 /** The position of a node's first virtual node, which decides its predecessor and successors. */
-export function ringPositionOf(id: string): number {
-  return positionsOf(id)(0);
+export function computeRingPosition(id: string): number {
+  return createPositionHasher(id)(0);
 }
 
 /** All positions of a node: its virtual nodes, and the beginnings of its pinned slots. */
-export function ringPositionsOf(node: PlacedNode): number[] {
-  const positionOf = positionsOf(node.id);
-  const hashed = Array.from({ length: virtualNodesOf(node) }, (_, number) => positionOf(number));
+export function listRingPositions(node: PlacedNode): number[] {
+  const positionAt = createPositionHasher(node.id);
+  const hashed = Array.from({ length: countVirtualNodes(node) }, (_, number) => positionAt(number));
   const pinned = (node.positions ?? []).map((slot) => slot * POSITIONS_PER_SLOT);
   return [...new Set([...hashed, ...pinned])];
 }
 
 /** The hashed positions of a node, by number. */
-function positionsOf(id: string): (number: number) => number {
+function createPositionHasher(id: string): (number: number) => number {
   const start = hash32(Buffer.from(id, 'utf8'));
   const step = hash32(Buffer.from(`${id}/`, 'utf8')) | 1;
   return (number) => mix32((start + Math.imul(number, step)) | 0);
 }
 
-function ownersOf(
+function computeOwners(
   seats: readonly Seat[],
   positions: ReadonlyMap<PlacedNode, (number: number) => number>,
 ): Uint16Array {
@@ -71,10 +71,10 @@ function ownersOf(
   const last = new Int32Array(SLOT_COUNT).fill(-1);
   const owners = new Uint16Array(SLOT_COUNT);
   for (const { node, group } of seats) {
-    const positionOf = positions.get(node)!;
-    const count = virtualNodesOf(node);
+    const positionAt = positions.get(node)!;
+    const count = countVirtualNodes(node);
     for (let number = 0; number < count; number++) {
-      const position = positionOf(number);
+      const position = positionAt(number);
       const slot = Math.floor(position / POSITIONS_PER_SLOT);
       const within = position % POSITIONS_PER_SLOT;
       if (within <= last[slot]!) continue;
@@ -95,7 +95,7 @@ function ownersOf(
   return owners;
 }
 
-function virtualNodesOf({ weight, virtualNodes = DEFAULT_VIRTUAL_NODES }: PlacedNode): number {
+function countVirtualNodes({ weight, virtualNodes = DEFAULT_VIRTUAL_NODES }: PlacedNode): number {
   return Math.max(1, Math.round(weight * virtualNodes));
 }
 
@@ -105,24 +105,26 @@ function checkPositions(seats: readonly Seat[]): void {
   for (const { node } of seats) {
     const { id, virtualNodes = DEFAULT_VIRTUAL_NODES } = node;
     if (!Number.isInteger(virtualNodes) || virtualNodes < 1 || virtualNodes > LIMITS.maxVirtualNodes)
-      throw refusal(
+      throw placementError(
         `node '${id}' has ${virtualNodes} virtual nodes; it must be a whole number from 1 to ${LIMITS.maxVirtualNodes}`,
       );
-    total += virtualNodesOf(node);
+    total += countVirtualNodes(node);
     for (const slot of node.positions ?? []) {
       if (!Number.isInteger(slot) || slot < 0 || slot >= SLOT_COUNT)
-        throw refusal(
+        throw placementError(
           `node '${id}' has the position ${slot}; it must be a slot, a whole number from 0 to ${SLOT_COUNT - 1}`,
         );
       const other = pinned.get(slot);
-      if (other === id) throw refusal(`node '${id}' has the position ${slot} twice`);
+      if (other === id) throw placementError(`node '${id}' has the position ${slot} twice`);
       if (other !== undefined)
-        throw refusal(`nodes '${other}' and '${id}' both have the position ${slot}; a range has one owner`);
+        throw placementError(
+          `nodes '${other}' and '${id}' both have the position ${slot}; a range has one owner`,
+        );
       pinned.set(slot, id);
     }
   }
   if (total > LIMITS.maxRingPositions)
-    throw refusal(
+    throw placementError(
       `weights and virtual nodes make ${total} positions on the ring, more than ${LIMITS.maxRingPositions}; divide all weights by the same number`,
     );
 }

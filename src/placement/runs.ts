@@ -7,7 +7,7 @@ export interface Run {
   readonly owner: number;
 }
 
-export function runsOf(owners: Uint16Array): Run[] {
+export function findRuns(owners: Uint16Array): Run[] {
   const runs: Run[] = [];
   let first = 0;
   for (let slot = 1; slot <= SLOT_COUNT; slot++) {

@@ -23,7 +23,7 @@ export interface Seats {
 /** Owner of slots whose group has been removed. */
 export const VACANT = 0;
 
-export function refusal(message: string): QuoinError {
+export function placementError(message: string): QuoinError {
   return new QuoinError('PLACEMENT_INVALID', message);
 }
 
@@ -41,7 +41,9 @@ export function seatNodes(nodes: readonly PlacedNode[], previous: PreviousPlacem
     return { node, group: group?.id ?? nextGroup++, members: group?.members };
   });
   if (nextGroup - 1 > LIMITS.maxGroupId)
-    throw refusal(`all group ids up to ${LIMITS.maxGroupId} have been used; no further node can store data`);
+    throw placementError(
+      `all group ids up to ${LIMITS.maxGroupId} have been used; no further node can store data`,
+    );
   return { seats, nextGroup };
 }
 
@@ -50,7 +52,7 @@ function byGroupId(groups: readonly PlacedGroup[]): PlacedGroup[] {
 }
 
 /** The groups of all seats; `members` are in the same order. */
-export function groupsOf(
+export function buildGroups(
   seats: readonly Seat[],
   members: readonly (readonly PlacedNode[])[],
 ): readonly PlacedGroup[] {
@@ -60,21 +62,21 @@ export function groupsOf(
 }
 
 /** The previous owners, with `VACANT` where the group has been removed. */
-export function standingOwners(previous: PreviousPlacement, seats: readonly Seat[]): Uint16Array {
+export function survivingOwners(previous: PreviousPlacement, seats: readonly Seat[]): Uint16Array {
   const standing = new Set(seats.filter(({ members }) => members !== undefined).map(({ group }) => group));
   return previous.slotOwners.map((owner) => (standing.has(owner) ? owner : VACANT));
 }
 
 function checkedNodes(nodes: readonly PlacedNode[]): PlacedNode[] {
-  if (nodes.length === 0) throw refusal('there is no node that stores data');
+  if (nodes.length === 0) throw placementError('there is no node that stores data');
   if (nodes.length > LIMITS.maxStorageNodes)
-    throw refusal(`${nodes.length} nodes would store data; at most ${LIMITS.maxStorageNodes} can`);
+    throw placementError(`${nodes.length} nodes would store data; at most ${LIMITS.maxStorageNodes} can`);
   const ids = new Set<string>();
   for (const { id, weight } of nodes) {
-    if (ids.has(id)) throw refusal(`two nodes have the id '${id}'`);
+    if (ids.has(id)) throw placementError(`two nodes have the id '${id}'`);
     ids.add(id);
     if (!(weight > 0 && weight <= LIMITS.maxNodeWeight))
-      throw refusal(
+      throw placementError(
         `node '${id}' has weight ${weight}; it must be greater than 0 and at most ${LIMITS.maxNodeWeight}`,
       );
   }

@@ -12,7 +12,7 @@ import { LIMITS } from '../base/limits.js';
 import type { Configuration, NodeId } from './log-core.js';
 
 /** The configuration of a node that is not a member of its group yet: it follows any leader, and waits for the log or a snapshot. */
-export const NO_MEMBERS: Configuration = { voters: [], outgoing: [], learners: [] };
+export const EMPTY_CONFIGURATION: Configuration = { voters: [], outgoing: [], learners: [] };
 
 const MARK = 0xff;
 const VERSION = 1;
@@ -45,6 +45,6 @@ export function decodeConfiguration(payload: Buffer): Configuration {
   return decode(configuration, payload.subarray(2));
 }
 
-export function areEqual(a: Configuration, b: Configuration): boolean {
+export function areConfigurationsEqual(a: Configuration, b: Configuration): boolean {
   return a === b || encodeConfiguration(a).equals(encodeConfiguration(b));
 }

@@ -7,7 +7,7 @@
  *   kind 1: the value that was proposed for this index, which is unknown
  *
  * No other entry begins with 0xfe. Placeholders occur only in logs where a single value is ever proposed for each index
- * (`LogProtocol.ownedPlaces`), up to the index that the node's state reflects.
+ * (`LogProtocol.ownedIndexes`), up to the index that the node's state reflects.
  */
 const MARK = 0xfe;
 const KIND = { doubtful: 0, unreadable: 1 } as const;

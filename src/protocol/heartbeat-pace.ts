@@ -8,14 +8,14 @@
  */
 
 /** Greatest heartbeat interval of an idle node, in multiples of the usual one. */
-export const REST_FACTOR = 2;
+export const IDLE_FACTOR = 2;
 
-export class HeartbeatPace {
+export class HeartbeatSchedule {
   readonly #intervalMs: number;
   readonly #sharedTime: { readonly offsetMs: number };
   #beatMs = Number.NEGATIVE_INFINITY;
   /** Whether the node is idle. */
-  isAtRest = false;
+  isIdle = false;
   /** Time of the node's next tick, unless its event loop is blocked. */
   nextTickMs = Number.POSITIVE_INFINITY;
 
@@ -32,9 +32,9 @@ export class HeartbeatPace {
   }
 
   get nextMs(): number {
-    if (!this.isAtRest) return this.#beatMs + this.#intervalMs;
-    const restMs = REST_FACTOR * this.#intervalMs;
+    if (!this.isIdle) return this.#beatMs + this.#intervalMs;
+    const idleMs = IDLE_FACTOR * this.#intervalMs;
     const { offsetMs } = this.#sharedTime;
-    return (Math.floor((this.#beatMs + offsetMs) / restMs) + 1) * restMs - offsetMs;
+    return (Math.floor((this.#beatMs + offsetMs) / idleMs) + 1) * idleMs - offsetMs;
   }
 }

@@ -1,5 +1,5 @@
 /** Options for the core of a replicated log. */
-import type { HeartbeatPace } from './heartbeat-pace.js';
+import type { HeartbeatSchedule } from './heartbeat-pace.js';
 import type { ConfigurationAt, HardState, LogReader, NodeId } from './log-core.js';
 
 export interface LogCoreOptions {
@@ -27,7 +27,7 @@ export interface LogCoreOptions {
   readonly firstElectionWaitMs?: number;
   readonly heartbeatIntervalMs: number;
   /** Shared by all groups of a node. */
-  readonly pace?: HeartbeatPace;
+  readonly schedule?: HeartbeatSchedule;
   /** The maximum entry payload in one append. */
   readonly maxAppendBytes: number;
   /** The maximum number of appends in flight to one follower. */
@@ -67,12 +67,12 @@ export interface LogCoreOptions {
    * Set if this member may have lost entries when it stopped (`raft/doubt.ts`): the maximum time that it waits to hear from all
    * others.
    */
-  readonly doubtPatienceMs?: number | undefined;
+  readonly doubtTimeoutMs?: number | undefined;
   /**
    * There are no elections: the first voter leads, alone if necessary, until an operator names another member. Only for logs with
    * a primary.
    */
-  readonly isDecidedByHand?: boolean;
+  readonly hasManualFailover?: boolean;
   /** A float in [0, 1). */
   readonly random: () => number;
   /** Monotonic time of the start. */

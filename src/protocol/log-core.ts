@@ -91,7 +91,7 @@ export interface LogEffects<Message = LogMessage> {
   readonly committed: readonly LogEntry[];
   readonly readsReady: readonly ReadReady[];
   /** Peers that need state older than the log: send them a snapshot, then call `snapshotFinished`. */
-  readonly snapshotsWanted: readonly NodeId[];
+  readonly snapshotsNeeded: readonly NodeId[];
   /** True when role, term or known leader changed since the last effects. */
   readonly leadershipChanged: boolean;
   /** True when the active configuration has changed since the last effects; `status` has it. */
@@ -121,7 +121,7 @@ export type ProposeOutcome =
   | { readonly accepted: false; readonly reason: 'not-leader' | 'overloaded' | 'transferring' };
 
 /** Why members cannot be changed now. */
-export type ChangeRefusal =
+export type ChangeRejection =
   | 'not-leader'
   | 'transferring'
   /** The previous change has not ended. */
@@ -136,7 +136,7 @@ export type ChangeRefusal =
 
 export type ChangeOutcome =
   | { readonly accepted: true; readonly index: number; readonly term: number }
-  | { readonly accepted: false; readonly reason: ChangeRefusal };
+  | { readonly accepted: false; readonly reason: ChangeRejection };
 
 export interface LogStatus {
   readonly role: Role;

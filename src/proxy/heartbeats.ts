@@ -17,11 +17,11 @@ const BEAT_TIMEOUT_MS = 400;
  * How often the cluster is asked for its coordinators while one of them is healthy. Without a healthy one it is asked at each
  * heartbeat.
  */
-const LOOK_MS = 1000;
-const LOOK_TIMEOUT_MS = 1000;
+const REFRESH_MS = 1000;
+const REFRESH_TIMEOUT_MS = 1000;
 
 /** What a node reports about its cluster. */
-export interface ClusterView {
+export interface CoordinatorList {
   readonly clusterId: string;
   readonly epoch: number;
   readonly coordinators: readonly Coordinator[];
@@ -30,9 +30,9 @@ export interface ClusterView {
 /** The requests that the proxy sends on its own behalf. `address` is the `host:port` of a node's HTTP server. Neither method rejects. */
 export interface ProxyNetwork {
   /** Asks a coordinator's `/readyz`. */
-  beat(address: string, timeoutMs: number): Promise<HeartbeatOutcome>;
+  sendHeartbeat(address: string, timeoutMs: number): Promise<HeartbeatOutcome>;
   /** Asks a node's `/v1/cluster`. The result is undefined when the node does not answer or has no cluster map yet. */
-  look(address: string, timeoutMs: number): Promise<ClusterView | undefined>;
+  fetchClusterView(address: string, timeoutMs: number): Promise<CoordinatorList | undefined>;
 }
 
 export interface HeartbeatOptions {
@@ -49,8 +49,8 @@ export class Heartbeats {
   readonly #options: HeartbeatOptions;
   #timer: Timer | undefined;
   #beat = 0;
-  #lookedMs = Number.NEGATIVE_INFINITY;
-  #looking = false;
+  #refreshedAtMs = Number.NEGATIVE_INFINITY;
+  #isRefreshing = false;
   #known: { readonly clusterId: string; readonly epoch: number } | undefined;
   #stopped = false;
 
@@ -73,50 +73,52 @@ export class Heartbeats {
     const nowMs = clock.monotonicMs();
     this.#timer = clock.setTimer(BEAT_MS, () => this.#tick());
     const beat = this.#beat++;
-    for (const coordinator of rotation.coordinators) void this.#ask(coordinator, beat);
-    const due = !rotation.healthy || nowMs - this.#lookedMs >= LOOK_MS;
-    if (due && !this.#looking) {
-      this.#lookedMs = nowMs;
-      void this.#look();
+    for (const coordinator of rotation.coordinators) void this.#sendHeartbeat(coordinator, beat);
+    const due = !rotation.healthy || nowMs - this.#refreshedAtMs >= REFRESH_MS;
+    if (due && !this.#isRefreshing) {
+      this.#refreshedAtMs = nowMs;
+      void this.#refreshCoordinators();
     }
   }
 
-  async #ask(coordinator: Coordinator, beat: number): Promise<void> {
+  async #sendHeartbeat(coordinator: Coordinator, beat: number): Promise<void> {
     const { rotation, network, clock, onChange } = this.#options;
-    const outcome = await network.beat(coordinator.http, BEAT_TIMEOUT_MS);
-    if (!this.#stopped && rotation.note(coordinator.id, beat, outcome, clock.wallMs())) onChange();
+    const outcome = await network.sendHeartbeat(coordinator.http, BEAT_TIMEOUT_MS);
+    if (!this.#stopped && rotation.recordHeartbeat(coordinator.id, beat, outcome, clock.wallMs())) onChange();
   }
 
   /** Asks one healthy coordinator. Without a healthy one, all known addresses are asked, and the newest map counts. */
-  async #look(): Promise<void> {
+  async #refreshCoordinators(): Promise<void> {
     const { rotation, seeds, network, clock, onChange } = this.#options;
-    this.#looking = true;
+    this.#isRefreshing = true;
     const healthy = rotation.entries().filter(({ state }) => state === 'ready' || state === 'waiting');
-    const asked = healthy[this.#beat % healthy.length];
+    const chosen = healthy[this.#beat % healthy.length];
     const addresses =
-      asked === undefined
+      chosen === undefined
         ? new Set([...seeds, ...rotation.coordinators.map(({ http }) => http)])
-        : [asked.http];
-    const views = await Promise.all([...addresses].map((one) => network.look(one, LOOK_TIMEOUT_MS)));
-    this.#looking = false;
+        : [chosen.http];
+    const views = await Promise.all(
+      [...addresses].map((one) => network.fetchClusterView(one, REFRESH_TIMEOUT_MS)),
+    );
+    this.#isRefreshing = false;
     if (this.#stopped) return;
     const newest = views
       .filter((view) => view !== undefined)
       .sort((left, right) => right.epoch - left.epoch)[0];
-    if (newest === undefined || !this.#isNews(newest)) return;
+    if (newest === undefined || !this.#isNewer(newest)) return;
     this.#known = { clusterId: newest.clusterId, epoch: newest.epoch };
     rotation.setCoordinators(newest.coordinators, clock.wallMs());
     onChange();
     // The new coordinators are asked now and not at the next heartbeat, because callers wait for the first healthy one.
     const beat = this.#beat++;
-    for (const coordinator of rotation.coordinators) void this.#ask(coordinator, beat);
+    for (const coordinator of rotation.coordinators) void this.#sendHeartbeat(coordinator, beat);
   }
 
   /**
    * A node with an old map must not bring removed coordinators back. The epochs of a newly created cluster start at 1 again, so
    * its id is compared too.
    */
-  #isNews({ clusterId, epoch }: ClusterView): boolean {
+  #isNewer({ clusterId, epoch }: CoordinatorList): boolean {
     return this.#known === undefined || this.#known.clusterId !== clusterId || epoch > this.#known.epoch;
   }
 }

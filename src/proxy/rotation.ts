@@ -38,17 +38,17 @@ interface Member {
   coordinator: Coordinator;
   state: CoordinatorState;
   sinceMs: number;
-  silences: number;
+  timeouts: number;
   /** Number of the newest heartbeat that got a response. Responses to older ones are ignored. */
-  answeredBeat: number;
+  lastResponseBeat: number;
 }
 
-const SILENCES_TO_LEAVE = 2;
+const MAX_TIMEOUTS = 2;
 
 export class Rotation {
   /** By id, in the order of the map. */
   #members = new Map<string, Member>();
-  #turn = 0;
+  #nextIndex = 0;
 
   /** Replaces the coordinators by those of a new map. A coordinator keeps its state unless its HTTP address has changed. */
   setCoordinators(coordinators: readonly Coordinator[], nowMs: number): void {
@@ -59,7 +59,7 @@ export class Rotation {
       if (kept) known.coordinator = coordinator;
       members.set(
         coordinator.id,
-        kept ? known : { coordinator, state: 'unknown', sinceMs: nowMs, silences: 0, answeredBeat: -1 },
+        kept ? known : { coordinator, state: 'unknown', sinceMs: nowMs, timeouts: 0, lastResponseBeat: -1 },
       );
     }
     this.#members = members;
@@ -73,16 +73,16 @@ export class Rotation {
    * Records how a heartbeat to a coordinator ended. `beat` is the heartbeat's number, which grows. Returns whether the
    * coordinator's state has changed.
    */
-  note(id: string, beat: number, outcome: HeartbeatOutcome, nowMs: number): boolean {
+  recordHeartbeat(id: string, beat: number, outcome: HeartbeatOutcome, nowMs: number): boolean {
     const member = this.#members.get(id);
-    if (member === undefined || beat <= member.answeredBeat) return false;
+    if (member === undefined || beat <= member.lastResponseBeat) return false;
     if (outcome === 'silent') {
-      member.silences++;
-      return member.silences >= SILENCES_TO_LEAVE && become(member, 'down', nowMs);
+      member.timeouts++;
+      return member.timeouts >= MAX_TIMEOUTS && setState(member, 'down', nowMs);
     }
-    member.answeredBeat = beat;
-    member.silences = 0;
-    return become(member, outcome === 'ready' || outcome === 'waiting' ? outcome : 'down', nowMs);
+    member.lastResponseBeat = beat;
+    member.timeouts = 0;
+    return setState(member, outcome === 'ready' || outcome === 'waiting' ? outcome : 'down', nowMs);
   }
 
   /** Returns the next coordinator in round-robin order, or undefined when none is healthy. */
@@ -90,7 +90,7 @@ export class Rotation {
     const members = [...this.#members.values()];
     const best = members.some(({ state }) => state === 'ready') ? 'ready' : 'waiting';
     const healthy = members.filter(({ state }) => state === best);
-    return healthy[this.#turn++ % healthy.length]?.coordinator;
+    return healthy[this.#nextIndex++ % healthy.length]?.coordinator;
   }
 
   /** Whether `next` has a coordinator to hand out. */
@@ -107,7 +107,7 @@ export class Rotation {
   }
 }
 
-function become(member: Member, state: CoordinatorState, nowMs: number): boolean {
+function setState(member: Member, state: CoordinatorState, nowMs: number): boolean {
   if (member.state === state) return false;
   member.state = state;
   member.sinceMs = nowMs;

@@ -11,10 +11,10 @@
  */
 import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
 import { Counter, Gauge, Registry } from 'prom-client';
-import { refuseGarbage } from '../api/http/garbage.js';
+import { refuseMalformed } from '../api/http/garbage.js';
 import { checkHostHeader } from '../api/http/host-header.js';
-import { createHttpListener, isHoldingBody } from '../api/http/listener.js';
-import { problemOf, problemOfError, sendProblem } from '../api/http/problem.js';
+import { createHttpListener, isAwaitingContinue } from '../api/http/listener.js';
+import { createProblem, errorToProblem, sendProblem } from '../api/http/problem.js';
 import { originForm } from '../api/http/url.js';
 import { WITHOUT_SCHEMAS } from '../api/http/without-schemas.js';
 import type { ConnectionSecurity } from '../base/connection-security.js';
@@ -27,18 +27,18 @@ import { Rotation } from './rotation.js';
 type RawRequest = FastifyRequest['raw'];
 
 /** The response to a forwarded request, whose body is still being received. */
-export interface CarriedAnswer {
+export interface ForwardedResponse {
   readonly status: number;
   readonly headers: RawRequest['headers'];
   readonly body: RawRequest;
 }
 
-export interface Carrier {
+export interface Forwarder {
   /**
    * Forwards a client's request to the node whose HTTP server has this address. `path` is as the client sent it. Rejects with
    * UNREACHABLE when the request had no effect, and with OUTCOME_UNKNOWN when it may have changed data.
    */
-  carry(address: string, path: string, request: RawRequest): Promise<CarriedAnswer>;
+  forward(address: string, path: string, request: RawRequest): Promise<ForwardedResponse>;
 }
 
 export interface ProxyOptions {
@@ -52,7 +52,7 @@ export interface ProxyOptions {
   readonly security?: ConnectionSecurity | undefined;
   readonly clock: Clock;
   /** Forwards requests with a password. When absent, these requests are redirected like all others. */
-  readonly carrier?: Carrier | undefined;
+  readonly forwarder?: Forwarder | undefined;
 }
 
 export interface RunningProxy {
@@ -89,7 +89,7 @@ export async function startProxy(options: ProxyOptions): Promise<RunningProxy> {
     ...options,
     rotation,
     onChange: () => {
-      for (const look of [...waiting]) look();
+      for (const check of [...waiting]) check();
     },
   });
   const server = build(rotation, options);
@@ -106,13 +106,13 @@ export async function startProxy(options: ProxyOptions): Promise<RunningProxy> {
     port: bound === null || typeof bound === 'string' ? listen.port : bound.port,
     until: (satisfied) =>
       new Promise((resolve) => {
-        const look = (): void => {
+        const check = (): void => {
           if (!satisfied(rotation)) return;
-          waiting.delete(look);
+          waiting.delete(check);
           resolve();
         };
-        waiting.add(look);
-        look();
+        waiting.add(check);
+        check();
       }),
     close: async () => {
       heartbeats.stop();
@@ -128,7 +128,7 @@ export async function startProxy(options: ProxyOptions): Promise<RunningProxy> {
 
 function build(
   rotation: Rotation,
-  { scheme = 'http', security, carrier }: Pick<ProxyOptions, 'scheme' | 'security' | 'carrier'>,
+  { scheme = 'http', security, forwarder }: Pick<ProxyOptions, 'scheme' | 'security' | 'forwarder'>,
 ): FastifyInstance {
   const server = fastify({
     ...WITHOUT_SCHEMAS,
@@ -152,37 +152,37 @@ function build(
       return isOwn(method, path) ? path : REDIRECT_PATH;
     },
     frameworkErrors: (error, _request, reply) => {
-      void sendProblem(reply, problemOfError(error));
+      void sendProblem(reply, errorToProblem(error));
     },
-    clientErrorHandler: refuseGarbage,
+    clientErrorHandler: refuseMalformed,
   });
   server.server.maxConnections = LIMITS.maxConnections;
-  const { registry, handedOut, redirected, carried, refused } = createMetrics(rotation);
+  const { registry, handedOut, redirected, forwarded, refused } = createMetrics(rotation);
 
   const noneHealthy = (reply: FastifyReply): FastifyReply => {
     refused.inc();
-    return sendProblem(reply, problemOf('UNREACHABLE', 'no coordinator is healthy', 503));
+    return sendProblem(reply, createProblem('UNREACHABLE', 'no coordinator is healthy', 503));
   };
 
   // This hook runs before a body is read, and also for methods that have no route.
   server.addHook('onRequest', async (request, reply) => {
     reply.header('x-content-type-options', 'nosniff');
-    if (isHoldingBody(request.raw)) reply.header('connection', 'close');
+    if (isAwaitingContinue(request.raw)) reply.header('connection', 'close');
     checkHostHeader(request.raw);
     if (request.url !== REDIRECT_PATH) return undefined;
     if (request.originalUrl === '*') return reply.code(204).send();
     const coordinator = rotation.next();
     if (coordinator === undefined) return noneHealthy(reply);
     const path = originForm(request.originalUrl);
-    if (carrier !== undefined && request.headers.authorization !== undefined) {
-      carried.inc({ coordinator: coordinator.id });
-      const answer = await carrier.carry(coordinator.http, path, request.raw);
-      return reply.code(answer.status).headers(answer.headers).send(answer.body);
+    if (forwarder !== undefined && request.headers.authorization !== undefined) {
+      forwarded.inc({ coordinator: coordinator.id });
+      const response = await forwarder.forward(coordinator.http, path, request.raw);
+      return reply.code(response.status).headers(response.headers).send(response.body);
     }
     redirected.inc({ coordinator: coordinator.id });
     return reply.code(307).header('location', `${scheme}://${coordinator.http}${path}`).send();
   });
-  server.setErrorHandler((error, _request, reply) => sendProblem(reply, problemOfError(error)));
+  server.setErrorHandler((error, _request, reply) => sendProblem(reply, errorToProblem(error)));
 
   server.get('/v1/coordinator', async (_request, reply) => {
     const coordinator = rotation.next();
@@ -226,7 +226,7 @@ function createMetrics(rotation: Rotation) {
     registry,
     handedOut: counter('quoin_proxy_handed_out_total', 'Addresses handed out'),
     redirected: counter('quoin_proxy_redirects_total', 'Requests redirected'),
-    carried: counter('quoin_proxy_carried_total', 'Requests with a password, carried to a coordinator'),
+    forwarded: counter('quoin_proxy_carried_total', 'Requests with a password, carried to a coordinator'),
     refused: new Counter({
       name: 'quoin_proxy_refused_total',
       help: 'Requests that found no healthy coordinator',

@@ -14,7 +14,7 @@ import type { Clock, Timer } from '../env/env.js';
 import { MESSAGE, type MessageKind } from '../peers/frame.js';
 import type { PeerHub } from '../peers/peer-hub.js';
 import type { NodeId } from '../protocol/log-core.js';
-import type { Pump, Pumped, TurnParticipant } from './pump.js';
+import type { Driven, Driver, IterationParticipant } from './pump.js';
 import type { MessageReceiver } from './runtime.js';
 
 /** A peer that has not acknowledged by then is busy itself, and finds the notice when it reads its socket again. */
@@ -38,10 +38,10 @@ export interface BusyNoticesHost {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly peers: Pick<PeerHub, 'linkedIds' | 'beginMessage' | 'endMessage'>;
-  readonly pump: Pick<Pump, 'invite' | 'markDirty' | 'schedule'>;
+  readonly driver: Pick<Driver, 'addParticipant' | 'markDirty' | 'schedule'>;
 }
 
-export class BusyNotices implements MessageReceiver, TurnParticipant {
+export class BusyNotices implements MessageReceiver, IterationParticipant {
   readonly messageKinds: readonly MessageKind[] = [MESSAGE.busy];
   readonly #host: BusyNoticesHost;
   readonly #busy = new Map<NodeId, { readonly sinceMs: number; readonly untilMs: number }>();
@@ -50,18 +50,18 @@ export class BusyNotices implements MessageReceiver, TurnParticipant {
   #announcedMs = 0;
   readonly #awaitedPeers = new Set<NodeId>();
   #timer: Timer | undefined;
-  readonly #waiting = new Set<Pumped>();
+  readonly #waiting = new Set<Driven>();
 
   constructor(host: BusyNoticesHost) {
     this.#host = host;
-    host.pump.invite(this);
+    host.driver.addParticipant(this);
   }
 
   /**
    * Returns whether the caller may now block the event loop for up to `durationMs`. If not, `replica` is scheduled for a later
    * iteration and must call again. One notice covers one task.
    */
-  announce(replica: Pumped, durationMs: number): boolean {
+  announce(replica: Driven, durationMs: number): boolean {
     if (this.#state === 'idle') this.#sendNotice(Math.ceil(durationMs));
     if (this.#state !== 'ready' || durationMs > this.#announcedMs) {
       this.#waiting.add(replica);
@@ -82,11 +82,11 @@ export class BusyNotices implements MessageReceiver, TurnParticipant {
   }
 
   #send(to: NodeId, notice: Notice): boolean {
-    const { peers, pump } = this.#host;
+    const { peers, driver } = this.#host;
     const writer = peers.beginMessage(to, MESSAGE.busy, 0);
     if (writer === undefined) return false;
     writer.raw(encode(NOTICE, notice));
-    pump.schedule();
+    driver.schedule();
     // A notice must not wait behind a large entry.
     return peers.endMessage(to, false);
   }
@@ -99,15 +99,15 @@ export class BusyNotices implements MessageReceiver, TurnParticipant {
   }
 
   #wake(): void {
-    for (const replica of this.#waiting) this.#host.pump.markDirty(replica);
+    for (const replica of this.#waiting) this.#host.driver.markDirty(replica);
     this.#waiting.clear();
   }
 
-  beginTurn(): void {
+  beginIteration(): void {
     if (this.#state === 'acknowledged') this.#state = 'ready';
   }
 
-  endTurn(): void {
+  endIteration(): void {
     if (this.#state !== 'ready' && this.#state !== 'working') return;
     const { self, peers } = this.#host;
     this.#state = 'idle';

@@ -47,7 +47,7 @@ export interface Checkpointed {
 export interface CheckpointParticipant {
   checkpointed(): Iterable<Checkpointed>;
   /** Called when memory is available again, so that waiting replicas can continue. */
-  roomMade?(): void;
+  onMemoryFreed?(): void;
   /** Called after each checkpoint. */
   checkpointDone?(): void;
 }
@@ -126,8 +126,8 @@ export class Checkpointer {
     if (!this.#running || this.#doneShare === 0) return maxLedgerBytes;
     // Writes during this checkpoint belong to the next one, and must leave as much memory for the writes that arrive during that
     // one.
-    const roomBytes = Math.max(0, Math.min(maxLedgerBytes - this.#lastLedgerBytes, maxLedgerBytes / 2));
-    return this.#lastLedgerBytes + roomBytes * (FREE_SHARE + (1 - FREE_SHARE) * this.#doneShare);
+    const headroomBytes = Math.max(0, Math.min(maxLedgerBytes - this.#lastLedgerBytes, maxLedgerBytes / 2));
+    return this.#lastLedgerBytes + headroomBytes * (FREE_SHARE + (1 - FREE_SHARE) * this.#doneShare);
   }
 
   get isRunning(): boolean {
@@ -142,10 +142,10 @@ export class Checkpointer {
   tick(nowMs: number): void {
     const mayApply = this.mayApplyNext();
     this.#stall.tick(nowMs, this.#running && !mayApply);
-    if (mayApply) this.#letWritesIn();
+    if (mayApply) this.#admitWrites();
     const { failure } = this.#engines;
     if (failure !== undefined) this.#fail(failure);
-    this.#engines.countOn();
+    this.#engines.advanceRecount();
     if (this.#running || this.#failed || this.#stopped) return;
     const isDue =
       this.#waiting.length > 0 ||
@@ -155,10 +155,10 @@ export class Checkpointer {
     if (isDue) this.#start();
   }
 
-  #letWritesIn(): void {
+  #admitWrites(): void {
     if (!this.#isHoldingWrites) return;
     this.#isHoldingWrites = false;
-    for (const participant of this.#participants) participant.roomMade?.();
+    for (const participant of this.#participants) participant.onMemoryFreed?.();
   }
 
   /** Calls back when a checkpoint that began after this call is durable. */
@@ -238,13 +238,13 @@ export class Checkpointer {
         // Unneeded files are removed with the next commit, which an idle node would not make by itself.
         if (this.#log.statistics().segments > 1) this.#log.commit(() => {});
         for (const callback of waiting) callback();
-        this.#letWritesIn();
+        this.#admitWrites();
         for (const participant of this.#participants) participant.checkpointDone?.();
       },
       {
         includesMerged,
         // The first checkpoint is small and soon complete.
-        pace: {
+        throttle: {
           dueShare: (doneShare = 0) => {
             this.#noteDone(doneShare);
             return isFirst || waiting.length > 0 ? 1 : this.#dueShare();
@@ -269,8 +269,8 @@ export class Checkpointer {
     if (this.#waiting.length > 0 || this.#isHoldingWrites) return 1;
     const timeShare = (this.#clock.monotonicMs() - this.#lastMs) / this.#intervalMs;
     const logShare = this.#logGrowth() / LIMITS.checkpointLogBytes;
-    const roomBytes = Math.max(1, LIMITS.maxLedgerBytes - this.#lastLedgerBytes);
-    const ledgerShare = (this.#engines.ledgerBytes() - this.#lastLedgerBytes) / roomBytes;
+    const headroomBytes = Math.max(1, LIMITS.maxLedgerBytes - this.#lastLedgerBytes);
+    const ledgerShare = (this.#engines.ledgerBytes() - this.#lastLedgerBytes) / headroomBytes;
     return Math.max(timeShare, logShare, ledgerShare) / SPREAD;
   }
 

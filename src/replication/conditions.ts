@@ -7,7 +7,7 @@ interface Waiter {
   readonly resolve: (held: boolean) => void;
 }
 
-export class Conditions {
+export class ConditionWaiter {
   readonly #clock: Clock;
   readonly #onWaiting: () => void;
   #waiters: Waiter[] = [];

@@ -3,27 +3,27 @@
 import type { NodeId } from '../protocol/log-core.js';
 import type { CommandDefinition } from '../store/command.js';
 
-export interface DiskRoom {
+export interface DiskSpaceStatus {
   /** Whether any node is short of disk space. Usually none is, and the other members of this interface need not be consulted. */
-  readonly isScarceAnywhere: boolean;
+  readonly isLowAnywhere: boolean;
   /** Whether this node is short of disk space, so that it should free as much as possible. */
-  readonly isScarceHere: boolean;
+  readonly isLowHere: boolean;
   /** Returns false when the disk of that node is full. */
-  hasRoom(node: NodeId): boolean;
+  hasFreeSpace(node: NodeId): boolean;
   /** Returns whether this node's disk has space for a write of this size. */
-  hasRoomFor(sizeBytes: number): boolean;
+  hasSpaceFor(sizeBytes: number): boolean;
 }
 
 /** For nodes whose disks never fill up. */
-export const AMPLE_ROOM: DiskRoom = {
-  isScarceAnywhere: false,
-  isScarceHere: false,
-  hasRoom: () => true,
-  hasRoomFor: () => true,
+export const UNLIMITED_DISK_SPACE: DiskSpaceStatus = {
+  isLowAnywhere: false,
+  isLowHere: false,
+  hasFreeSpace: () => true,
+  hasSpaceFor: () => true,
 };
 
 /** Returns whether the command can make stored data grow. Redis makes the same distinction for its memory. */
-export function needsRoom(definition: CommandDefinition): boolean {
+export function needsDiskSpace(definition: CommandDefinition): boolean {
   return definition.flags.includes('denyoom');
 }
 

@@ -1,7 +1,7 @@
 /** Detects that this node's disk hangs. Other nodes then lead its groups until the disk works again. */
 import type { Logger } from '../base/logger.js';
 import type { Checkpointer } from './checkpointer.js';
-import type { Pump } from './pump.js';
+import type { Driver } from './pump.js';
 
 /** A disk hangs when a write to the log takes longer than this number of election time-outs. */
 const HANG_ELECTION_TIMEOUTS = 4;
@@ -10,18 +10,18 @@ const CHECKPOINT_HANG_ELECTION_TIMEOUTS = 15;
 
 export class DiskWatch {
   hangs = false;
-  readonly #pump: Pick<Pump, 'stalledMs'>;
+  readonly #driver: Pick<Driver, 'stalledMs'>;
   readonly #checkpointer: Pick<Checkpointer, 'stalledMs'>;
   readonly #electionTimeoutMs: number;
   readonly #logger: Logger;
 
   constructor(
-    pump: Pick<Pump, 'stalledMs'>,
+    driver: Pick<Driver, 'stalledMs'>,
     checkpointer: Pick<Checkpointer, 'stalledMs'>,
     electionTimeoutMs: number,
     logger: Logger,
   ) {
-    this.#pump = pump;
+    this.#driver = driver;
     this.#checkpointer = checkpointer;
     this.#electionTimeoutMs = electionTimeoutMs;
     this.#logger = logger;
@@ -29,7 +29,7 @@ export class DiskWatch {
 
   tick(): void {
     const hangs =
-      this.#pump.stalledMs > HANG_ELECTION_TIMEOUTS * this.#electionTimeoutMs ||
+      this.#driver.stalledMs > HANG_ELECTION_TIMEOUTS * this.#electionTimeoutMs ||
       this.#checkpointer.stalledMs > CHECKPOINT_HANG_ELECTION_TIMEOUTS * this.#electionTimeoutMs;
     if (hangs === this.hangs) return;
     this.hangs = hangs;

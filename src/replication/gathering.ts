@@ -5,7 +5,7 @@ import { ErrorReply, type Reply } from '../store/reply.js';
 import type { Completion } from './request.js';
 
 /** Collects the replies to a request's parts. */
-export class Gathering {
+export class ReplyCollector {
   readonly #replies: Reply[];
   #missing: number;
   readonly #finish: (replies: readonly Reply[]) => void;
@@ -30,7 +30,7 @@ export class Gathering {
  * Returns one reply for a request with several parts. An error of one part describes only that part. If the request is a write
  * and other parts may have succeeded, the reply says that it was partly executed.
  */
-export function oneOf(
+export function combineReplies(
   definition: CommandDefinition,
   replies: readonly Reply[],
   merge: (replies: readonly Reply[]) => Reply,

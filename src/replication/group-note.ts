@@ -12,7 +12,7 @@ export interface GroupNote {
   readonly appliedTerm: number;
   /** A snapshot was replacing the data, so the data is unusable. The log is intact. */
   readonly stateMissing: boolean;
-  readonly head: Buffer;
+  readonly metadata: Buffer;
   /**
    * The members of the group as of `appliedIndex`. Undefined in notes of versions that could not change members, where the
    * members in the cluster map count, and for logs without Raft groups.
@@ -34,13 +34,13 @@ export const groupNoteName = (group: number): string => `group/${group}`;
 
 export function encodeGroupNote(note: GroupNote): Buffer {
   const { configuration, snapshotIndex } = note;
-  const writer = new ByteWriter(note.head.length + 256);
+  const writer = new ByteWriter(note.metadata.length + 256);
   const lastVersion = snapshotIndex === undefined ? SECOND_NOTE_VERSION : NOTE_VERSION;
   writer.u8(configuration === undefined ? FIRST_NOTE_VERSION : lastVersion);
   writer.varint(note.appliedIndex);
   writer.varint(note.appliedTerm);
   writer.u8(note.stateMissing ? 1 : 0);
-  writer.bytes(note.head);
+  writer.bytes(note.metadata);
   if (configuration !== undefined) {
     writer.bytes(encodeConfiguration(configuration));
     if (snapshotIndex !== undefined) writer.varint(snapshotIndex);
@@ -61,11 +61,11 @@ export function decodeGroupNote(group: number, bytes: Buffer): GroupNote {
     const appliedIndex = reader.varint();
     const appliedTerm = reader.varint();
     const stateMissing = reader.u8() === 1;
-    const head = reader.bytes();
+    const metadata = reader.bytes();
     const configuration = version === FIRST_NOTE_VERSION ? undefined : decodeConfiguration(reader.bytes());
     const snapshotIndex = version < NOTE_VERSION ? undefined : reader.varint();
     reader.end();
-    return { appliedIndex, appliedTerm, stateMissing, head, configuration, snapshotIndex };
+    return { appliedIndex, appliedTerm, stateMissing, metadata, configuration, snapshotIndex };
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
     throw new QuoinError(

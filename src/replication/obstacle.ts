@@ -4,7 +4,7 @@
  */
 import type { ReplicationName } from '../store/replication/index.js';
 
-export interface Obstacle {
+export interface ReadinessReason {
   /** The reason in words, such as `no leader known`, or what the node `waits for`. With a group, "of group 1" is appended. */
   readonly text: string;
   /** Absent if the reason concerns the node as a whole. */
@@ -19,12 +19,12 @@ export interface Obstacle {
 }
 
 /** Returns one phrase for each kind of reason, for users. */
-export function describeObstacles(obstacles: readonly Obstacle[]): string[] {
-  const kinds = new Map<string, { readonly first: Obstacle; readonly groups: number[] }>();
-  for (const obstacle of obstacles) {
-    const { text, group, replication, advice = '' } = obstacle;
+export function describeReadinessReasons(readinessReasons: readonly ReadinessReason[]): string[] {
+  const kinds = new Map<string, { readonly first: ReadinessReason; readonly groups: number[] }>();
+  for (const readinessReason of readinessReasons) {
+    const { text, group, replication, advice = '' } = readinessReason;
     const name = `${text}/${replication}/${advice}`;
-    const kind = kinds.get(name) ?? { first: obstacle, groups: [] };
+    const kind = kinds.get(name) ?? { first: readinessReason, groups: [] };
     if (group !== undefined) kind.groups.push(group);
     kinds.set(name, kind);
   }

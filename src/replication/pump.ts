@@ -31,14 +31,14 @@ import { StallWatch } from './stall-watch.js';
 const MAX_APPLY_DELAY_MS = 20;
 
 /** The parts of a replica that the driver uses. */
-export interface Pumped {
+export interface Driven {
   /** Proposes the collected commands and registers the reads. */
   gather(nowMs: number): void;
   /**
    * Executes the effects of the core: sends messages and appends to the log. The replica adds itself to `awaiting` if an effect
    * must wait for the sync.
    */
-  collect(awaiting: Pumped[]): void;
+  collect(awaiting: Driven[]): void;
   /** Whether the replica has committed entries for which no request on this node waits. */
   readonly canApplyLater?: boolean;
   /** Applies committed entries. */
@@ -51,28 +51,28 @@ export interface Pumped {
 }
 
 /** A component other than a replica that takes part in the node's loop iterations. */
-export interface TurnParticipant {
+export interface IterationParticipant {
   /** Called at the beginning of an iteration, to submit the requests that were read. */
-  beginTurn(): void;
+  beginIteration(): void;
   /** Called when all replies of the iteration have been produced, to send them. */
-  endTurn(): void;
+  endIteration(): void;
 }
 
-export class Pump {
+export class Driver {
   readonly #clock: Clock;
   readonly #log: WriteAheadLog;
   readonly #peers: PeerHub;
   readonly #onFailure: (error: Error) => void;
-  #dirty = new Set<Pumped>();
-  #working = new Set<Pumped>();
-  readonly #participants: TurnParticipant[] = [];
+  #dirty = new Set<Driven>();
+  #working = new Set<Driven>();
+  readonly #participants: IterationParticipant[] = [];
   #scheduled = false;
   #stopped = false;
   /** Number of commits of the log that are not durable yet. */
   #commits = 0;
   readonly #stall = new StallWatch();
   /** Replicas that apply their committed entries after the next sync. */
-  readonly #postponed = new Set<Pumped>();
+  readonly #postponed = new Set<Driven>();
   /** Whether the next iteration applies postponed entries. It postpones nothing, so that constant writes cannot starve a follower. */
   #isApplyDue = false;
   /** One timer serves all syncs of its period, so it may end a delay early. */
@@ -85,22 +85,22 @@ export class Pump {
     this.#onFailure = onFailure;
   }
 
-  readonly #turn = (): void => {
+  readonly #runIteration = (): void => {
     this.#guard(() => {
       // Requests that the participants submit belong to this iteration, and do not need another one.
-      this.#beginTurn();
+      this.#beginIteration();
       this.#scheduled = false;
       this.#run();
     });
   };
 
   /** Includes the participant in all iterations from now on. */
-  invite(participant: TurnParticipant): void {
+  addParticipant(participant: IterationParticipant): void {
     this.#participants.push(participant);
   }
 
   /** Includes this replica, which has work to do, in the next iteration. */
-  markDirty(replica: Pumped): void {
+  markDirty(replica: Driven): void {
     this.#dirty.add(replica);
     this.schedule();
   }
@@ -109,14 +109,14 @@ export class Pump {
   schedule(): void {
     if (this.#scheduled || this.#stopped) return;
     this.#scheduled = true;
-    this.#clock.defer(this.#turn);
+    this.#clock.defer(this.#runIteration);
   }
 
   /** Runs a scheduled iteration now. It still runs at the scheduled time too, and handles work that arrives later. */
   runScheduled(): void {
     if (!this.#scheduled) return;
     this.#guard(() => {
-      this.#beginTurn();
+      this.#beginIteration();
       this.#run();
     });
   }
@@ -162,8 +162,8 @@ export class Pump {
     }
   }
 
-  #beginTurn(): void {
-    for (const participant of this.#participants) participant.beginTurn();
+  #beginIteration(): void {
+    for (const participant of this.#participants) participant.beginIteration();
   }
 
   #run(): void {
@@ -172,7 +172,7 @@ export class Pump {
     this.#working = replicas;
     const nowMs = this.#clock.monotonicMs();
     for (const replica of replicas) replica.gather(nowMs);
-    const awaiting: Pumped[] = [];
+    const awaiting: Driven[] = [];
     for (const replica of replicas) replica.collect(awaiting);
     const syncs = awaiting.length > 0;
     const mayPostpone = !this.#isApplyDue && (syncs || this.#commits > 0);
@@ -183,16 +183,16 @@ export class Pump {
       else replica.applyCommitted();
     }
     if (!syncs) this.#peers.flush();
-    for (const participant of this.#participants) participant.endTurn();
+    for (const participant of this.#participants) participant.endIteration();
     replicas.clear();
     if (!syncs) return;
     this.#commits++;
     this.#log.commit((error) => this.#guard(() => this.#synced(awaiting, error)));
     // Messages must not wait for the sync, which may take long, and nothing else may trigger an iteration before it ends.
-    if (this.#peers.isGathering) this.schedule();
+    if (this.#peers.hasBufferedData) this.schedule();
   }
 
-  #postpone(replica: Pumped): void {
+  #postpone(replica: Driven): void {
     this.#postponed.add(replica);
     this.#applyTimer ??= this.#clock.setTimer(MAX_APPLY_DELAY_MS, () => {
       this.#applyTimer = undefined;
@@ -207,7 +207,7 @@ export class Pump {
     this.#postponed.clear();
   }
 
-  #synced(awaiting: readonly Pumped[], error: Error | undefined): void {
+  #synced(awaiting: readonly Driven[], error: Error | undefined): void {
     if (error !== undefined) throw error;
     this.#commits--;
     this.#stall.progressed();

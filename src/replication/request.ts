@@ -1,7 +1,7 @@
 /** A request to a bucket, as the servers for clients pass it to the group that answers it. */
 import type { CommandDefinition } from '../store/command.js';
 import type { Reply } from '../store/reply.js';
-import type { BucketDescription, SessionStamp } from '../store/types.js';
+import type { BucketDescription, RequestId } from '../store/types.js';
 
 /** Receives the reply to a request. */
 export interface Completion {
@@ -49,7 +49,7 @@ export interface Request {
    */
   readonly client?: object | undefined;
   /** The client's own session. Without one, the node's session is used, which makes the node's own retries exactly-once. */
-  readonly session: SessionStamp | undefined;
+  readonly session: RequestId | undefined;
   /** Number of replicas that must answer or have the write, instead of the bucket's own. Only for buckets with quorum replication. */
   readonly quorum?: QuorumChoice | undefined;
   /** For a part of a command on all groups, the slots that the group must own, as returned by `tagOfSlots`. */

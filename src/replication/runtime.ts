@@ -38,7 +38,7 @@ export interface ReplicationRuntime {
   /** Runs the periodic work that remains on an idle node, if there is any. */
   beat?(nowMs: number): void;
   /** Returns whether no work depends on the next ticks. Work that messages and requests start ends within their time-outs. */
-  isAtRest(): boolean;
+  isIdle(): boolean;
   /** Fails every request in flight. */
   stop(): void;
   /** Called after `stop`. Makes durable what was acknowledged before it was synced. */

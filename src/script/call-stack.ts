@@ -36,17 +36,17 @@ const MAX_RESULTS = 7_999;
 const MAX_ARGUMENTS = 32_000;
 /** The site number of calls that the library makes, which have no position in a script. */
 export const IN_LIBRARY = -1;
-const PLACES_OF_CHUNK = 2 ** 20;
+const SITES_OF_CHUNK = 2 ** 20;
 
 /** A site: the source position of an operation and the names of its operands, for error messages. */
-export interface Place {
+export interface SourceSite {
   readonly line: number;
   readonly names: readonly (string | undefined)[];
 }
 
 export interface Chunk {
   readonly name: string;
-  readonly places: readonly Place[];
+  readonly sites: readonly SourceSite[];
 }
 
 /** The limits and the language of one run. */
@@ -68,7 +68,7 @@ const NO_LEVEL = -1;
 
 interface PendingCall {
   readonly called: LuaFunction;
-  readonly place: number;
+  readonly site: number;
   readonly args: readonly LuaValue[];
 }
 
@@ -79,7 +79,7 @@ export class CallStack extends Meter {
   level = 0;
   strings: LuaTable | undefined;
   /** For each call depth, the site number of the latest call. Operations that have no site of their own use it. */
-  readonly #places: number[] = [];
+  readonly #sites: number[] = [];
   readonly #chunks: Chunk[] = [];
 
   #initialWords = 0;
@@ -98,14 +98,14 @@ export class CallStack extends Meter {
     this.level = 0;
     this.#tailLevel = NO_LEVEL;
     this.#pending = undefined;
-    this.#places.length = 0;
+    this.#sites.length = 0;
     this.#chunks.length = 0;
     this.#chunks.push(chunk);
   }
 
   /** Adds a chunk for `load`. `compile` gets the number of the chunk's first site. */
-  addChunk<Compiled extends { readonly chunk: Chunk }>(compile: (firstPlace: number) => Compiled): Compiled {
-    const compiled = compile(this.#chunks.length * PLACES_OF_CHUNK);
+  addChunk<Compiled extends { readonly chunk: Chunk }>(compile: (firstSite: number) => Compiled): Compiled {
+    const compiled = compile(this.#chunks.length * SITES_OF_CHUNK);
     this.#chunks.push(compiled.chunk);
     return compiled;
   }
@@ -142,28 +142,28 @@ export class CallStack extends Meter {
 
   // Errors
 
-  #placeOf(number: number): { readonly chunk: Chunk; readonly place: Place } | undefined {
-    const chunk = this.#chunks[Math.floor(number / PLACES_OF_CHUNK)];
-    const place = chunk?.places[number % PLACES_OF_CHUNK];
-    return chunk === undefined || place === undefined ? undefined : { chunk, place };
+  #findSite(number: number): { readonly chunk: Chunk; readonly site: SourceSite } | undefined {
+    const chunk = this.#chunks[Math.floor(number / SITES_OF_CHUNK)];
+    const site = chunk?.sites[number % SITES_OF_CHUNK];
+    return chunk === undefined || site === undefined ? undefined : { chunk, site };
   }
 
   /** Returns a position such as `user_script:12: `, of the function that called the library (level 1) or of one of its callers. */
   where(level: number): string {
     // As in Lua, a function that has made a tail call has no position any more.
     if (level === 2 && this.level === this.#tailLevel) return '';
-    const number = this.#places[this.level - level + 1] ?? IN_LIBRARY;
+    const number = this.#sites[this.level - level + 1] ?? IN_LIBRARY;
     return number === IN_LIBRARY ? '' : this.#position(number);
   }
 
   #position(number: number): string {
-    const found = this.#placeOf(number);
-    return found === undefined ? '' : `${found.chunk.name}:${found.place.line}: `;
+    const found = this.#findSite(number);
+    return found === undefined ? '' : `${found.chunk.name}:${found.site.line}: `;
   }
 
   /** The line that was running when an error was raised. */
   get line(): number {
-    return this.#placeOf(this.#places[this.level] ?? IN_LIBRARY)?.place.line ?? 1;
+    return this.#findSite(this.#sites[this.level] ?? IN_LIBRARY)?.site.line ?? 1;
   }
 
   /** Creates an error for a library function, prefixed with the position of its caller. */
@@ -173,7 +173,7 @@ export class CallStack extends Meter {
 
   /** Creates the error for a bad argument of the running library function. `position` counts from 1. */
   argumentError(position: number, problem: string): LuaError {
-    const name = this.#placeOf(this.#places[this.level] ?? IN_LIBRARY)?.place.names[0];
+    const name = this.#findSite(this.#sites[this.level] ?? IN_LIBRARY)?.site.names[0];
     const [, kind, callee = '?'] = /^(\w+) '([\s\S]*)'$/.exec(name ?? '') ?? [];
     // A method counts its arguments without the object.
     const shown = kind === 'method' ? position - 1 : position;
@@ -184,52 +184,52 @@ export class CallStack extends Meter {
     );
   }
 
-  protected errorAt(place: number, message: string): LuaError {
-    this.#places[this.level] = place;
-    return new LuaError(`${this.#position(place)}${message}`);
+  protected errorAt(site: number, message: string): LuaError {
+    this.#sites[this.level] = site;
+    return new LuaError(`${this.#position(site)}${message}`);
   }
 
-  protected wrongType(place: number, doing: string, value: LuaValue, operand: number): LuaError {
-    const name = this.#placeOf(place)?.place.names[operand];
+  protected wrongType(site: number, doing: string, value: LuaValue, operand: number): LuaError {
+    const name = this.#findSite(site)?.site.names[operand];
     const subject =
       name === undefined ? `a ${typeName(value)} value` : `${name} (a ${typeName(value)} value)`;
-    return this.errorAt(place, `attempt to ${doing} ${subject}`);
+    return this.errorAt(site, `attempt to ${doing} ${subject}`);
   }
 
   // Calls
 
-  metatableOf(value: LuaValue): LuaTable | undefined {
+  getMetatable(value: LuaValue): LuaTable | undefined {
     if (value instanceof LuaTable) return value.metatable;
     return typeof value === 'string' ? this.strings : undefined;
   }
 
   protected metamethod(value: LuaValue, event: string): LuaValue {
-    return this.metatableOf(value)?.get(event);
+    return this.getMetatable(value)?.get(event);
   }
 
   /**
    * Resolves the function that compiled code calls. If the value is not callable, the error is raised by the call itself, after
    * the arguments are evaluated.
    */
-  callee(value: LuaValue, place: number): LuaFunction {
-    this.#places[this.level] = place;
+  callee(value: LuaValue, site: number): LuaFunction {
+    this.#sites[this.level] = site;
     if (typeof value === 'function') return value;
     const handler = this.metamethod(value, '__call');
     if (typeof handler === 'function') return (...args) => handler(value, ...args);
     return () => {
-      throw this.wrongType(place, 'call', value, 0);
+      throw this.wrongType(site, 'call', value, 0);
     };
   }
 
   /** Records the site of a call again, after an argument that contains calls. */
-  at<Value>(place: number, value: Value): Value {
-    this.#places[this.level] = place;
+  at<Value>(site: number, value: Value): Value {
+    this.#sites[this.level] = site;
     return value;
   }
 
   /** Calls a function with an argument list whose length is known only at run time. */
-  spread(called: LuaFunction, place: number, args: readonly LuaValue[]): LuaResult {
-    this.#places[this.level] = place;
+  spread(called: LuaFunction, site: number, args: readonly LuaValue[]): LuaResult {
+    this.#sites[this.level] = site;
     const maxArguments = this.clusterLevel >= 2 ? MAX_ARGUMENTS : MAX_VALUES_AT_LEVEL_1;
     if (args.length > maxArguments || this.words < args.length) this.overflow();
     this.spend(args.length >> 2);
@@ -243,17 +243,17 @@ export class CallStack extends Meter {
    * Makes the call of `return f(...)`. The first tail call of a chain runs a loop, and the functions that this loop calls hand
    * their own tail calls back to it, so that the stack does not grow.
    */
-  tailCall(called: LuaFunction, place: number, args: readonly LuaValue[]): LuaResult {
+  tailCall(called: LuaFunction, site: number, args: readonly LuaValue[]): LuaResult {
     const outer = this.#tailLevel;
     if (outer === this.level) {
-      this.#pending = { called, place, args };
+      this.#pending = { called, site, args };
       return TAIL_CALL;
     }
     this.#tailLevel = this.level + 1;
-    let result = this.spread(called, place, args);
+    let result = this.spread(called, site, args);
     while (result === TAIL_CALL) {
       const next = this.#pending!;
-      result = this.spread(next.called, next.place, next.args);
+      result = this.spread(next.called, next.site, next.args);
     }
     this.#tailLevel = outer;
     return result;
@@ -265,15 +265,15 @@ export class CallStack extends Meter {
   }
 
   /** Calls the metamethod that replaces an operation. */
-  protected handle(place: number, handler: LuaValue, ...args: LuaValue[]): LuaValue {
-    return first(this.#callFrom(place, handler, args));
+  protected handle(site: number, handler: LuaValue, ...args: LuaValue[]): LuaValue {
+    return first(this.#callFrom(site, handler, args));
   }
 
-  #callFrom(place: number, called: LuaValue, args: readonly LuaValue[]): LuaResult {
+  #callFrom(site: number, called: LuaValue, args: readonly LuaValue[]): LuaResult {
     const { level } = this;
     const tailLevel = this.#tailLevel;
-    const before = this.#places[level] ?? IN_LIBRARY;
-    const callable = this.callee(called, place);
+    const before = this.#sites[level] ?? IN_LIBRARY;
+    const callable = this.callee(called, site);
     if (this.words < LIBRARY_WORDS) this.overflow();
     this.words -= LIBRARY_WORDS;
     this.spend(STEPS_OF_CALLBACK);
@@ -285,14 +285,14 @@ export class CallStack extends Meter {
     this.#tailLevel = tailLevel;
     this.#callbackArguments -= args.length;
     this.words += LIBRARY_WORDS;
-    this.#places[level] = before;
+    this.#sites[level] = before;
     return result;
   }
 
   /** Runs `call`, and passes a Lua error that it raises to `caught`. */
   protect(call: () => LuaResult, caught: (error: LuaValue) => LuaResult): LuaResult {
     const { words, level } = this;
-    const place = this.#places[level] ?? IN_LIBRARY;
+    const site = this.#sites[level] ?? IN_LIBRARY;
     const tailLevel = this.#tailLevel;
     const callbackArguments = this.#callbackArguments;
     try {
@@ -305,7 +305,7 @@ export class CallStack extends Meter {
         error instanceof LuaError ? error.value : `${this.where(1) || this.where(2)}stack overflow`;
       this.words = words;
       this.level = level;
-      this.#places[level] = place;
+      this.#sites[level] = site;
       this.#tailLevel = tailLevel;
       this.#callbackArguments = callbackArguments;
       this.spend(STEPS_OF_ERROR);

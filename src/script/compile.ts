@@ -33,7 +33,7 @@ class Compiler extends ExpressionCompiler {
   }
 
   main({ body }: SyntaxTree): string {
-    return this.#functionOf(this.scope, [], '', body);
+    return this.#compileFunctionBody(this.scope, [], '', body);
   }
 
   protected functionCode(node: FunctionDeclaration): string {
@@ -43,12 +43,17 @@ class Compiler extends ExpressionCompiler {
     const names = node.parameters.flatMap((one) => (one.type === 'Identifier' ? [one.name] : []));
     const isMethod = node.identifier?.type === 'MemberExpression' && node.identifier.indexer === ':';
     this.scope = scope;
-    const code = this.#functionOf(scope, isMethod ? ['self', ...names] : names, '', node.body);
+    const code = this.#compileFunctionBody(scope, isMethod ? ['self', ...names] : names, '', node.body);
     this.scope = outer;
     return code;
   }
 
-  #functionOf(scope: FunctionScope, parameters: readonly string[], start: string, body: Statement[]): string {
+  #compileFunctionBody(
+    scope: FunctionScope,
+    parameters: readonly string[],
+    start: string,
+    body: Statement[],
+  ): string {
     scope.open();
     const names = parameters.map((name) => scope.declare(name, this.nextName()));
     if (scope.isVariadic) names.push('...v');
@@ -181,14 +186,16 @@ class Compiler extends ExpressionCompiler {
     if (target.type === 'Identifier') {
       const variable = this.scope.find(target.name);
       if (variable !== undefined) return `${variable.id}=${value};`;
-      return `m.setIndex(m.globals,${JSON.stringify(target.name)},${value},${this.place(target)});`;
+      return `m.setIndex(m.globals,${JSON.stringify(target.name)},${value},${this.site(target)});`;
     }
     this.scope.price += 4;
-    const [base, key] = names ?? this.#partsOf(target);
-    return `m.setIndex(${base},${key},${value},${this.place(target, target.base)});`;
+    const [base, key] = names ?? this.#compileTargetParts(target);
+    return `m.setIndex(${base},${key},${value},${this.site(target, target.base)});`;
   }
 
-  #partsOf(target: Exclude<AssignmentStatement['variables'][number], Identifier>): [string, string] {
+  #compileTargetParts(
+    target: Exclude<AssignmentStatement['variables'][number], Identifier>,
+  ): [string, string] {
     const key =
       target.type === 'IndexExpression' ? this.value(target.index) : JSON.stringify(target.identifier.name);
     return [this.value(target.base), key];
@@ -199,7 +206,7 @@ class Compiler extends ExpressionCompiler {
       const target = variables[0]!;
       if (target.type === 'Identifier') return this.#assign(target, this.value(init[0]!));
       // The target is compiled first, in evaluation order, so that calls on both sides run as written.
-      const parts = this.#partsOf(target);
+      const parts = this.#compileTargetParts(target);
       return this.#assign(target, this.value(init[0]!), parts);
     }
     let before = '';
@@ -207,7 +214,7 @@ class Compiler extends ExpressionCompiler {
       this.scope.size++;
       if (target.type === 'Identifier') return undefined;
       const names = [this.scope.scratch(), this.scope.scratch()];
-      const [base, key] = this.#partsOf(target);
+      const [base, key] = this.#compileTargetParts(target);
       before += `${names[0]}=${base},${names[1]}=${key};`;
       return names;
     });
@@ -241,7 +248,7 @@ class Compiler extends ExpressionCompiler {
   #forNumbers(node: ForNumericStatement): string {
     const [at, to, by] = [this.scope.scratch(), this.scope.scratch(), this.scope.scratch()];
     const bound = (value: Expression, role: string): string =>
-      `m.bound(${this.value(value)},'${role}',${this.place(value)})`;
+      `m.bound(${this.value(value)},'${role}',${this.site(value)})`;
     const start = bound(node.start, 'initial value');
     const limit = bound(node.end, 'limit');
     const step = node.step === null ? '1' : bound(node.step, 'step');
@@ -259,7 +266,7 @@ class Compiler extends ExpressionCompiler {
   #forEach(node: ForGenericStatement): string {
     const { code, values } = this.#spreadOver(3, node.iterators);
     const [iterate, state, control, result] = [1, 2, 3, 4].map(() => this.scope.scratch());
-    const place = this.place(node);
+    const site = this.site(node);
     const body = this.#round(() => {
       this.scope.price += 6;
       this.scope.open();
@@ -268,7 +275,7 @@ class Compiler extends ExpressionCompiler {
       );
       const inner = this.#block(node.body);
       this.scope.close();
-      const next = `${result}=A(m.callee(${iterate},${place})(${state},${control}));`;
+      const next = `${result}=A(m.callee(${iterate},${site})(${state},${control}));`;
       return `${next}if(${result}[0]===undefined)break;${control}=${result}[0];let ${declared.join(',')};${inner}`;
     });
     return `${code}${iterate}=${values[0]};${state}=${values[1]};${control}=${values[2]};while(true){${body}}`;
@@ -309,5 +316,5 @@ export function compile(source: string, machine: Machine, options: CompilerOptio
   const code = `'use strict';return ${compiler.main(tree)}`;
   const instantiate = compileFunction(code, ['m', 'F', 'A', 'T', 'L', 'N']) as Instantiate;
   const main = instantiate(machine, first, all, isTruthy, LuaTable, NOTHING);
-  return { chunk: { name, places: compiler.places }, main };
+  return { chunk: { name, sites: compiler.sites }, main };
 }

@@ -12,7 +12,7 @@ import { addBit } from './library/bit.js';
 import { createJson, DEFAULT_JSON } from './library/json.js';
 import { addMath, RandomNumbers } from './library/math.js';
 import { addMessagePack } from './library/message-pack.js';
-import { addRedis, type HostCommand, type Present, type ScriptHost } from './library/redis.js';
+import { addRedis, type HostCommand, type RunState, type ScriptHost } from './library/redis.js';
 import { addString } from './library/string.js';
 import { addStruct } from './library/struct.js';
 import { addTable } from './library/table.js';
@@ -27,7 +27,7 @@ const MAX_COMPILED = 500;
 
 const CHUNK_NAME = 'user_script';
 
-export interface ScriptCall extends RunOptions {
+export interface ScriptInvocation extends RunOptions {
   /** The SHA-1 of the source, in hex digits. */
   readonly hash: string;
   readonly source: Buffer;
@@ -83,7 +83,7 @@ export class ScriptEngine {
   readonly #json = { ...DEFAULT_JSON };
   readonly #oldJsonLibrary: LuaTable;
   readonly #jsonLibrary: LuaTable;
-  readonly #present: Present = { host: undefined, protocol: 2 };
+  readonly #runState: RunState = { host: undefined, protocol: 2 };
   readonly #compiled = new Map<string, CompiledChunk>();
   /** The newest entry of `#compiled`. Calls of one script mostly come in a row. */
   #latest: { readonly hash: string; readonly level: number; readonly compiled: CompiledChunk } | undefined;
@@ -101,7 +101,7 @@ export class ScriptEngine {
     machine.globals.set('cjson', this.#oldJsonLibrary);
     addMessagePack(machine);
     addStruct(machine);
-    addRedis(machine, this.#present);
+    addRedis(machine, this.#runState);
     machine.globals.lock();
   }
 
@@ -143,7 +143,7 @@ export class ScriptEngine {
       // The store reads the flags of a shebang line. Its newline is kept, so that line numbers do not shift.
       return compile(level >= 2 ? text.replace(/^#![^\n]*/, '') : text, this.#machine, {
         name: CHUNK_NAME,
-        firstPlace: 0,
+        firstSite: 0,
         level,
       });
     } catch (error) {
@@ -157,7 +157,7 @@ export class ScriptEngine {
    * Runs a script, and returns what `convert` makes of its first result within the script's limits. Throws `ScriptFailure`,
    * `LuaSyntaxError`, `ScriptEnded`, or what the host has thrown.
    */
-  run<Result>(call: ScriptCall, convert: (value: LuaValue, protocol: 2 | 3) => Result): Result {
+  run<Result>(call: ScriptInvocation, convert: (value: LuaValue, protocol: 2 | 3) => Result): Result {
     const { chunk, main } = this.prepare(call.hash, call.source, call.level);
     const machine = this.#machine;
     const { globals } = machine;
@@ -166,19 +166,19 @@ export class ScriptEngine {
     resetParser();
     this.#random.seed(call.seed);
     Object.assign(this.#json, DEFAULT_JSON);
-    this.#present.host = new GuardedHost(call.host, machine);
-    this.#present.protocol = 2;
+    this.#runState.host = new GuardedHost(call.host, machine);
+    this.#runState.protocol = 2;
     try {
       globals.set('cjson', call.level >= 2 ? this.#jsonLibrary : this.#oldJsonLibrary);
-      globals.set('KEYS', tableOf(call.keys));
-      globals.set('ARGV', tableOf(call.args));
-      return convert(this.#callMain(main, call.hash), this.#present.protocol);
+      globals.set('KEYS', toLuaTable(call.keys));
+      globals.set('ARGV', toLuaTable(call.args));
+      return convert(this.#callMain(main, call.hash), this.#runState.protocol);
     } catch (error) {
       if (error instanceof HostError) throw error.cause;
       if (error instanceof ScriptFailure || error instanceof ScriptEnded) throw error;
       return machine.end(describeCrash(error));
     } finally {
-      this.#present.host = undefined;
+      this.#runState.host = undefined;
       // Release the arguments, which may be large.
       globals.set('KEYS', false);
       globals.set('ARGV', false);
@@ -215,6 +215,6 @@ function describeCrash(error: unknown): string {
   return isTooLarge ? TOO_MUCH_MEMORY : 'the Lua runtime has failed';
 }
 
-function tableOf(values: readonly Buffer[]): LuaTable {
+function toLuaTable(values: readonly Buffer[]): LuaTable {
   return new LuaTable(values.map((value) => value.toString('latin1')));
 }

@@ -16,8 +16,8 @@ import type {
   TableConstructorExpression,
   UnaryExpression,
 } from 'luaparse';
-import type { Place } from './call-stack.js';
-import { LONG_STRING_BYTES } from './meter.js';
+import type { SourceSite } from './call-stack.js';
+import { METERED_STRING_BYTES } from './meter.js';
 import { LuaSyntaxError } from './parse.js';
 import type { FunctionScope } from './scope.js';
 
@@ -36,7 +36,7 @@ export interface CompilerOptions {
   /** The name of the chunk in errors. */
   readonly name: string;
   /** The number of the chunk's first site. */
-  readonly firstPlace: number;
+  readonly firstSite: number;
   /** The cluster level whose language is compiled. */
   readonly level: number;
 }
@@ -68,7 +68,7 @@ export function isCall(node: Expression | StringCallExpression): node is Call {
   );
 }
 
-function argumentsOf(call: Call): readonly Expression[] {
+function getArguments(call: Call): readonly Expression[] {
   if (call.type === 'CallExpression') return call.arguments;
   return [call.type === 'TableCallExpression' ? call.arguments : call.argument];
 }
@@ -97,7 +97,7 @@ function collectChain(node: Expression, most: number): Operation[] {
 }
 
 function isLongString(node: Expression): boolean {
-  return node.type === 'StringLiteral' && node.value.length > LONG_STRING_BYTES;
+  return node.type === 'StringLiteral' && node.value.length > METERED_STRING_BYTES;
 }
 
 function toArray(members: readonly string[], isOpen: boolean): string {
@@ -110,23 +110,23 @@ function text(value: string): string {
 }
 
 export abstract class ExpressionCompiler {
-  readonly places: Place[] = [];
+  readonly sites: SourceSite[] = [];
   protected scope: FunctionScope;
   protected readonly level: number;
   readonly #name: string;
-  readonly #firstPlace: number;
+  readonly #firstSite: number;
   readonly #parenthesesBefore: ReadonlyMap<number, number>;
   #depth = 0;
   #names = 0;
 
   constructor(
-    { name, firstPlace, level }: CompilerOptions,
+    { name, firstSite, level }: CompilerOptions,
     parenthesesBefore: ReadonlyMap<number, number>,
     scope: FunctionScope,
   ) {
     this.level = level;
     this.#name = name;
-    this.#firstPlace = firstPlace;
+    this.#firstSite = firstSite;
     this.#parenthesesBefore = parenthesesBefore;
     this.scope = scope;
   }
@@ -146,10 +146,10 @@ export abstract class ExpressionCompiler {
   }
 
   /** Records the source position and operand names of an operation, and returns its site number. */
-  protected place(node: { readonly loc?: Expression['loc'] }, ...operands: Expression[]): number {
+  protected site(node: { readonly loc?: Expression['loc'] }, ...operands: Expression[]): number {
     const line = node.loc?.end.line ?? 1;
-    this.places.push({ line, names: operands.map((operand) => this.#describe(operand)) });
-    return this.#firstPlace + this.places.length - 1;
+    this.sites.push({ line, names: operands.map((operand) => this.#describe(operand)) });
+    return this.#firstSite + this.sites.length - 1;
   }
 
   /** Returns the name by which error messages refer to the value of this expression. */
@@ -280,7 +280,7 @@ export abstract class ExpressionCompiler {
           'm.index',
           this.value(node.base),
           text(node.identifier.name),
-          this.place(node, node.base),
+          this.site(node, node.base),
         );
       case 'IndexExpression':
         scope.price += 2;
@@ -288,7 +288,7 @@ export abstract class ExpressionCompiler {
           'm.index',
           this.value(node.base),
           this.value(node.index),
-          this.place(node, node.base),
+          this.site(node, node.base),
         );
       default:
         return this.#invoke('F', this.call(node));
@@ -306,7 +306,7 @@ export abstract class ExpressionCompiler {
     const variable = this.scope.find(node.name);
     if (variable !== undefined) return variable.id;
     this.scope.price += 1;
-    return `m.global(${text(node.name)},${this.place(node)})`;
+    return `m.global(${text(node.name)},${this.site(node)})`;
   }
 
   /** Compiles a call or `...` to code that yields all of its values. */
@@ -345,7 +345,7 @@ export abstract class ExpressionCompiler {
     if (operator === 'not') return `!${this.condition(argument)}`;
     if (operator === '-' && argument.type === 'NumericLiteral') return `(-${this.value(argument)})`;
     const method = operator === '#' ? 'length' : 'negate';
-    return this.#invoke(`m.${method}`, this.value(argument), this.place(node, argument));
+    return this.#invoke(`m.${method}`, this.value(argument), this.site(node, argument));
   }
 
   #binary(node: BinaryExpression, left: string): string {
@@ -362,8 +362,8 @@ export abstract class ExpressionCompiler {
       return negation + this.#operation([left, right], ([a, b]) => `(${a}===${b})`);
     }
     const comparison = COMPARISONS[operator];
-    if (comparison !== undefined) return this.#invoke(`m.${comparison}`, left, right, this.place(node));
-    return this.#invoke(`m.${ARITHMETIC[operator]}`, left, right, this.place(node, node.left, node.right));
+    if (comparison !== undefined) return this.#invoke(`m.${comparison}`, left, right, this.site(node));
+    return this.#invoke(`m.${ARITHMETIC[operator]}`, left, right, this.site(node, node.left, node.right));
   }
 
   /** Code for a table. Values are put into it in the order in which they are written. */
@@ -418,7 +418,7 @@ export abstract class ExpressionCompiler {
   protected call(node: Call, isTail = false): string {
     return this.#nested(node, () => {
       this.scope.price += 3;
-      const args = argumentsOf(node);
+      const args = getArguments(node);
       let callee: string;
       let receiver: readonly string[] = [];
       if (node.base.type === 'MemberExpression' && node.base.indexer === ':') {
@@ -426,10 +426,10 @@ export abstract class ExpressionCompiler {
         const name = this.#temporary();
         receiver = [name];
         this.scope.price += 2;
-        callee = `(${name}=${this.value(base)},m.index(${name},${text(identifier.name)},${this.place(node.base, base)}))`;
+        callee = `(${name}=${this.value(base)},m.index(${name},${text(identifier.name)},${this.site(node.base, base)}))`;
       } else callee = this.value(node.base);
-      const place = this.place(node.base, node.base);
-      callee = this.#invoke('m.callee', callee, place);
+      const site = this.site(node.base, node.base);
+      callee = this.#invoke('m.callee', callee, site);
       const isOpen = this.isOpen(args.at(-1), node.type === 'CallExpression' && args.length === 1);
       const codes = this.#members(args, isOpen);
       // A library function converts each argument.
@@ -438,11 +438,11 @@ export abstract class ExpressionCompiler {
         return this.#operation(
           [callee, ...receiver, ...codes],
           ([called, ...rest]) =>
-            `m.${isTail ? 'tailCall' : 'spread'}(${called},${place},${toArray(rest, isOpen)})`,
+            `m.${isTail ? 'tailCall' : 'spread'}(${called},${site},${toArray(rest, isOpen)})`,
         );
       // Calls in the arguments overwrite the current site, so restore that of this call after them.
       if (codes.some((code) => code.includes('m.callee(')))
-        codes.push(this.#invoke('m.at', place, codes.pop()!));
+        codes.push(this.#invoke('m.at', site, codes.pop()!));
       this.scope.words = Math.max(this.scope.words, 24 + 2 * codes.length);
       return this.#operation(
         [callee, ...receiver, ...codes],

@@ -1,7 +1,7 @@
 /** The operators of Lua 5.1, on which compiled scripts run. */
 import { CallStack, type Chunk, IN_LIBRARY, type RunOptions } from './call-stack.js';
 import { STEP_BYTES } from './meter.js';
-import { numberText, parseNumber } from './number-text.js';
+import { formatNumber, parseNumber } from './number-text.js';
 import { LuaTable } from './table.js';
 import { all, isTruthy, type LuaResult, type LuaValue, typeName } from './values.js';
 
@@ -30,16 +30,16 @@ export class Machine extends CallStack {
     if (typeof key === 'string' && key.length > STEP_BYTES) this.spendBytes(key.length);
   }
 
-  index(table: LuaValue, key: LuaValue, place: number): LuaValue {
+  index(table: LuaValue, key: LuaValue, site: number): LuaValue {
     if (typeof key === 'string' && key.length > STEP_BYTES) this.#payFor(key);
     if (table instanceof LuaTable) {
       const value = table.get(key);
       if (value !== undefined || table.metatable === undefined) return value;
     }
-    return this.#indexThrough(table, key, place);
+    return this.#indexThrough(table, key, site);
   }
 
-  #indexThrough(table: LuaValue, key: LuaValue, place: number): LuaValue {
+  #indexThrough(table: LuaValue, key: LuaValue, site: number): LuaValue {
     let subject = table;
     for (let hops = 0; hops < 100; hops++) {
       this.spend(1);
@@ -48,19 +48,19 @@ export class Machine extends CallStack {
         if (value !== undefined) return value;
         const handler = subject.metatable?.get('__index');
         if (handler === undefined) return undefined;
-        if (typeof handler === 'function') return this.handle(place, handler, subject, key);
+        if (typeof handler === 'function') return this.handle(site, handler, subject, key);
         subject = handler;
       } else {
         const handler = this.metamethod(subject, '__index');
-        if (handler === undefined) throw this.wrongType(place, 'index', subject, hops === 0 ? 0 : -1);
-        if (typeof handler === 'function') return this.handle(place, handler, subject, key);
+        if (handler === undefined) throw this.wrongType(site, 'index', subject, hops === 0 ? 0 : -1);
+        if (typeof handler === 'function') return this.handle(site, handler, subject, key);
         subject = handler;
       }
     }
-    throw this.errorAt(place, 'loop in gettable');
+    throw this.errorAt(site, 'loop in gettable');
   }
 
-  setIndex(table: LuaValue, key: LuaValue, value: LuaValue, place: number): void {
+  setIndex(table: LuaValue, key: LuaValue, value: LuaValue, site: number): void {
     this.#payFor(key);
     let subject = table;
     for (let hops = 0; hops < 100; hops++) {
@@ -68,22 +68,22 @@ export class Machine extends CallStack {
       if (subject instanceof LuaTable) {
         handler = subject.metatable === undefined ? undefined : subject.metatable.get('__newindex');
         if (handler === undefined || subject.get(key) !== undefined) {
-          this.at(place, undefined);
+          this.at(site, undefined);
           this.rawSet(subject, key, value);
           return;
         }
       } else {
         handler = this.metamethod(subject, '__newindex');
-        if (handler === undefined) throw this.wrongType(place, 'index', subject, hops === 0 ? 0 : -1);
+        if (handler === undefined) throw this.wrongType(site, 'index', subject, hops === 0 ? 0 : -1);
       }
       if (typeof handler === 'function') {
-        this.handle(place, handler, subject, key, value);
+        this.handle(site, handler, subject, key, value);
         return;
       }
       this.spend(1);
       subject = handler;
     }
-    throw this.errorAt(place, 'loop in settable');
+    throw this.errorAt(site, 'loop in settable');
   }
 
   rawSet(table: LuaTable, key: LuaValue, value: LuaValue): void {
@@ -95,11 +95,11 @@ export class Machine extends CallStack {
     if (table.keyedCount > keyedCount) this.spend(STEPS_OF_KEY);
   }
 
-  global(name: string, place: number): LuaValue {
+  global(name: string, site: number): LuaValue {
     const value = this.globals.get(name);
     if (value !== undefined) return value;
-    this.at(place, undefined);
-    return this.index(this.globals, name, place);
+    this.at(site, undefined);
+    return this.index(this.globals, name, site);
   }
 
   /** Creates the table of a constructor whose last expression yields several values (`rest`). */
@@ -129,77 +129,77 @@ export class Machine extends CallStack {
     if (typeof value === 'string') return value;
     if (typeof value !== 'number') return undefined;
     if (!Number.isInteger(value)) this.spend(STEPS_OF_FRACTION);
-    return numberText(value, DIGITS);
+    return formatNumber(value, DIGITS);
   }
 
   #arithmetic(
     left: LuaValue,
     right: LuaValue,
-    place: number,
+    site: number,
     event: string,
     apply: (left: number, right: number) => number,
   ): LuaValue {
     const [leftNumber, rightNumber] = [this.toNumber(left), this.toNumber(right)];
     if (leftNumber !== undefined && rightNumber !== undefined) return apply(leftNumber, rightNumber);
     const handler = this.metamethod(left, event) ?? this.metamethod(right, event);
-    if (handler !== undefined) return this.handle(place, handler, left, right);
+    if (handler !== undefined) return this.handle(site, handler, left, right);
     const operand = leftNumber === undefined ? 0 : 1;
-    throw this.wrongType(place, 'perform arithmetic on', operand === 0 ? left : right, operand);
+    throw this.wrongType(site, 'perform arithmetic on', operand === 0 ? left : right, operand);
   }
 
-  add(left: LuaValue, right: LuaValue, place: number): LuaValue {
+  add(left: LuaValue, right: LuaValue, site: number): LuaValue {
     if (typeof left === 'number' && typeof right === 'number') return left + right;
-    return this.#arithmetic(left, right, place, '__add', (a, b) => a + b);
+    return this.#arithmetic(left, right, site, '__add', (a, b) => a + b);
   }
 
-  subtract(left: LuaValue, right: LuaValue, place: number): LuaValue {
+  subtract(left: LuaValue, right: LuaValue, site: number): LuaValue {
     if (typeof left === 'number' && typeof right === 'number') return left - right;
-    return this.#arithmetic(left, right, place, '__sub', (a, b) => a - b);
+    return this.#arithmetic(left, right, site, '__sub', (a, b) => a - b);
   }
 
-  multiply(left: LuaValue, right: LuaValue, place: number): LuaValue {
+  multiply(left: LuaValue, right: LuaValue, site: number): LuaValue {
     if (typeof left === 'number' && typeof right === 'number') return left * right;
-    return this.#arithmetic(left, right, place, '__mul', (a, b) => a * b);
+    return this.#arithmetic(left, right, site, '__mul', (a, b) => a * b);
   }
 
-  divide(left: LuaValue, right: LuaValue, place: number): LuaValue {
+  divide(left: LuaValue, right: LuaValue, site: number): LuaValue {
     if (typeof left === 'number' && typeof right === 'number') return left / right;
-    return this.#arithmetic(left, right, place, '__div', (a, b) => a / b);
+    return this.#arithmetic(left, right, site, '__div', (a, b) => a / b);
   }
 
-  modulo(left: LuaValue, right: LuaValue, place: number): LuaValue {
-    return this.#arithmetic(left, right, place, '__mod', modulo);
+  modulo(left: LuaValue, right: LuaValue, site: number): LuaValue {
+    return this.#arithmetic(left, right, site, '__mod', modulo);
   }
 
-  power(left: LuaValue, right: LuaValue, place: number): LuaValue {
+  power(left: LuaValue, right: LuaValue, site: number): LuaValue {
     this.spend(1);
-    return this.#arithmetic(left, right, place, '__pow', (a, b) => this.raise(a, b));
+    return this.#arithmetic(left, right, site, '__pow', (a, b) => this.raise(a, b));
   }
 
   /** Computes a power. The `math` library sets this function. */
   raise: (base: number, exponent: number) => number = () => Number.NaN;
 
-  negate(value: LuaValue, place: number): LuaValue {
+  negate(value: LuaValue, site: number): LuaValue {
     if (typeof value === 'number') return -value;
-    return this.#arithmetic(value, value, place, '__unm', (a) => -a);
+    return this.#arithmetic(value, value, site, '__unm', (a) => -a);
   }
 
-  length(value: LuaValue, place: number): LuaValue {
+  length(value: LuaValue, site: number): LuaValue {
     if (typeof value === 'string') return value.length;
     if (value instanceof LuaTable) return value.length();
-    throw this.wrongType(place, 'get length of', value, 0);
+    throw this.wrongType(site, 'get length of', value, 0);
   }
 
-  concatenate(left: LuaValue, right: LuaValue, place: number): LuaValue {
+  concatenate(left: LuaValue, right: LuaValue, site: number): LuaValue {
     const [leftText, rightText] = [this.toText(left), this.toText(right)];
     if (leftText !== undefined && rightText !== undefined) {
       this.checkLength(leftText.length + rightText.length);
       return this.noteRope(leftText + rightText);
     }
     const handler = this.metamethod(left, '__concat') ?? this.metamethod(right, '__concat');
-    if (handler !== undefined) return this.handle(place, handler, left, right);
+    if (handler !== undefined) return this.handle(site, handler, left, right);
     const operand = leftText === undefined ? 0 : 1;
-    throw this.wrongType(place, 'concatenate', operand === 0 ? left : right, operand);
+    throw this.wrongType(site, 'concatenate', operand === 0 ? left : right, operand);
   }
 
   /** Compares without metamethods. */
@@ -221,7 +221,7 @@ export class Machine extends CallStack {
     return isTruthy(this.handle(IN_LIBRARY, handler, left, right));
   }
 
-  #compare(left: LuaValue, right: LuaValue, place: number, event: string, compare: Comparison): boolean {
+  #compare(left: LuaValue, right: LuaValue, site: number, event: string, compare: Comparison): boolean {
     if (typeof left === 'number' && typeof right === 'number') return compare(left, right);
     if (typeof left === 'string' && typeof right === 'string') {
       if (left.length > STEP_BYTES && right.length > STEP_BYTES)
@@ -234,7 +234,7 @@ export class Machine extends CallStack {
     if (outcome !== undefined) return outcome;
     const [leftType, rightType] = [typeName(left), typeName(right)];
     throw this.errorAt(
-      place,
+      site,
       leftType === rightType
         ? `attempt to compare two ${leftType} values`
         : `attempt to compare ${leftType} with ${rightType}`,
@@ -252,29 +252,29 @@ export class Machine extends CallStack {
     return isLess === undefined ? undefined : !isLess;
   }
 
-  isLess(left: LuaValue, right: LuaValue, place: number): boolean {
+  isLess(left: LuaValue, right: LuaValue, site: number): boolean {
     if (typeof left === 'number' && typeof right === 'number') return left < right;
-    return this.#compare(left, right, place, '__lt', (a, b) => a < b);
+    return this.#compare(left, right, site, '__lt', (a, b) => a < b);
   }
 
-  isAtMost(left: LuaValue, right: LuaValue, place: number): boolean {
+  isAtMost(left: LuaValue, right: LuaValue, site: number): boolean {
     if (typeof left === 'number' && typeof right === 'number') return left <= right;
-    return this.#compare(left, right, place, '__le', (a, b) => a <= b);
+    return this.#compare(left, right, site, '__le', (a, b) => a <= b);
   }
 
   /** `a > b` is `b < a`, also for metatables and errors. */
-  isMore(left: LuaValue, right: LuaValue, place: number): boolean {
-    return this.isLess(right, left, place);
+  isMore(left: LuaValue, right: LuaValue, site: number): boolean {
+    return this.isLess(right, left, site);
   }
 
-  isAtLeast(left: LuaValue, right: LuaValue, place: number): boolean {
-    return this.isAtMost(right, left, place);
+  isAtLeast(left: LuaValue, right: LuaValue, site: number): boolean {
+    return this.isAtMost(right, left, site);
   }
 
   /** Converts the initial value, limit or step of a numeric `for` to a number. */
-  bound(value: LuaValue, role: string, place: number): number {
+  bound(value: LuaValue, role: string, site: number): number {
     const number = this.toNumber(value);
-    if (number === undefined) throw this.errorAt(place, `'for' ${role} must be a number`);
+    if (number === undefined) throw this.errorAt(site, `'for' ${role} must be a number`);
     return number;
   }
 
@@ -290,12 +290,12 @@ export class Machine extends CallStack {
     if (text !== undefined) return text;
     if (typeof value === 'boolean') return String(value);
     if (value instanceof LuaTable || typeof value === 'function')
-      return `${typeName(value)}: 0x${this.#addressOf(value).toString(16).padStart(12, '0')}`;
+      return `${typeName(value)}: 0x${this.#getAddress(value).toString(16).padStart(12, '0')}`;
     return value === undefined ? 'nil' : 'userdata: (nil)';
   }
 
   /** Returns a fake address that tells objects apart and is the same on every replica. */
-  #addressOf(value: object): number {
+  #getAddress(value: object): number {
     let address = this.#addresses.get(value);
     if (address === undefined) {
       address = 0x7f0000000000 + 64 * (this.#addresses.size + 1);

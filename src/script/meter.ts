@@ -19,7 +19,7 @@ const MAX_WORK = 100_000_000;
 /** Bytes that are handled in one step. */
 export const STEP_BYTES = 32;
 /** Reading or comparing a shorter string is not metered. */
-export const LONG_STRING_BYTES = 1024;
+export const METERED_STRING_BYTES = 1024;
 
 /** A timed run checks its limits after this many steps: a millisecond at most. */
 const STEPS_PER_CHECK = 10_000;
@@ -133,7 +133,7 @@ export class Meter {
 
   /** Accounts for bytes that native code copies, compares or searches. */
   scan(bytes: number): void {
-    if (bytes > LONG_STRING_BYTES) this.work(Math.ceil(bytes / STEP_BYTES));
+    if (bytes > METERED_STRING_BYTES) this.work(Math.ceil(bytes / STEP_BYTES));
   }
 
   /** Ends the script rather than let it build a string that is too long. */
@@ -146,14 +146,14 @@ export class Meter {
   /** Notes the result of a concatenation. V8 keeps it as a rope, and copies the bytes when they are first read. */
   noteRope(text: string): string {
     const { length } = text;
-    if (length > LONG_STRING_BYTES && this.#timeLimit === undefined)
+    if (length > METERED_STRING_BYTES && this.#timeLimit === undefined)
       this.#ropes.set(length, (this.#ropes.get(length) ?? 0) + 1);
     return text;
   }
 
   /** Accounts for flattening a rope. Call it before a string is read. */
   flatten({ length }: string): void {
-    if (length <= LONG_STRING_BYTES) return;
+    if (length <= METERED_STRING_BYTES) return;
     if (this.#timeLimit !== undefined) {
       // Any long string may be a rope. Assuming so costs a timed run no more than an earlier check.
       this.work(length >> 7, length);

@@ -4,7 +4,7 @@
  */
 
 /** Returns the first `count` digits, rounded, of a finite positive number, and the exponent of the first digit. */
-function digitsOf(value: number, count: number): { readonly digits: string; readonly exponent: number } {
+function computeDigits(value: number, count: number): { readonly digits: string; readonly exponent: number } {
   const [mantissa = '', exponent = '0'] = value.toExponential(Math.min(count, 101) - 1).split('e');
   let digits = mantissa.replace('.', '');
   // JavaScript rounds halves up, C to even. At a tie, the exact number has just one more digit, a 5.
@@ -25,15 +25,15 @@ function exponentText(exponent: number): string {
 }
 
 /** `%.{precision}e` of a number that is finite and not negative. */
-export function scientific(value: number, precision: number, keepsPoint = false): string {
+export function formatScientific(value: number, precision: number, keepsPoint = false): string {
   const { digits, exponent } =
-    value === 0 ? { digits: '0'.repeat(precision + 1), exponent: 0 } : digitsOf(value, precision + 1);
+    value === 0 ? { digits: '0'.repeat(precision + 1), exponent: 0 } : computeDigits(value, precision + 1);
   const point = precision > 0 || keepsPoint ? '.' : '';
   return `${digits.slice(0, 1)}${point}${digits.slice(1)}${exponentText(exponent)}`;
 }
 
 /** `%.{precision}f` of a number that is finite and not negative. */
-export function decimal(value: number, precision: number, keepsPoint = false): string {
+export function formatDecimal(value: number, precision: number, keepsPoint = false): string {
   const point = precision > 0 || keepsPoint ? '.' : '';
   if (value >= 1e21) return `${BigInt(value)}${point}${'0'.repeat(precision)}`;
   const exact = exactDecimal(value);
@@ -61,10 +61,10 @@ function exactDecimal(value: number): string {
 }
 
 /** `%.{precision}g` of a number that is finite and not negative. `keepsZeros` stands for the flag `#`. */
-export function general(value: number, precision: number, keepsZeros = false): string {
+export function formatGeneral(value: number, precision: number, keepsZeros = false): string {
   const count = precision === 0 ? 1 : precision;
   const { digits, exponent } =
-    value === 0 ? { digits: '0'.repeat(count), exponent: 0 } : digitsOf(value, count);
+    value === 0 ? { digits: '0'.repeat(count), exponent: 0 } : computeDigits(value, count);
   const kept = keepsZeros ? digits : digits.replace(/0+$/, '');
   if (exponent < -4 || exponent >= count) {
     const fraction = kept.slice(1);
@@ -78,7 +78,7 @@ export function general(value: number, precision: number, keepsZeros = false): s
 }
 
 /** What C prints for numbers that are not finite. */
-export function unusualText(value: number): string | undefined {
+export function formatNonFinite(value: number): string | undefined {
   if (Number.isFinite(value)) return undefined;
   // An invalid operation gives a negative NaN on today's processors.
   if (Number.isNaN(value)) return '-nan';
@@ -86,15 +86,15 @@ export function unusualText(value: number): string | undefined {
 }
 
 /** `%.{precision}g` of any number. */
-export function numberText(value: number, precision: number): string {
+export function formatNumber(value: number, precision: number): string {
   if (Object.is(value, -0)) return '-0';
   if (Number.isSafeInteger(value)) {
     const digits = String(value);
     if (digits.length <= precision) return digits;
   }
-  const unusual = unusualText(value);
+  const unusual = formatNonFinite(value);
   if (unusual !== undefined) return unusual;
-  return value < 0 ? `-${general(-value, precision)}` : general(value, precision);
+  return value < 0 ? `-${formatGeneral(-value, precision)}` : formatGeneral(value, precision);
 }
 
 const DECIMAL = /^[ \t-\r]*([+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?)[ \t-\r]*$/;

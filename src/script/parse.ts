@@ -55,11 +55,11 @@ export function parse(source: string, name: string, level: number): Parsed {
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
     const [, line = '1', , text = ''] = /^\[(\d+):(\d+)\] ([\s\S]*)$/.exec(error.message) ?? [];
-    throw new LuaSyntaxError(`${name}:${line}: ${inWordsOfRedis(text)}`);
+    throw new LuaSyntaxError(`${name}:${line}: ${toRedisMessage(text)}`);
   }
 }
 
-function inWordsOfRedis(message: string): string {
+function toRedisMessage(message: string): string {
   return message
     .replace('<expression> expected', 'unexpected symbol')
     .replace('<name>', "'<name>'")

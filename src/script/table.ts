@@ -7,7 +7,7 @@
  * Invariants: a key keeps its position until the table grows, even without a value, so that a traversal can remove the entries
  * that it visits; the traversal order depends only on the operations done on the table.
  */
-import { LONG_STRING_BYTES, Meter } from './meter.js';
+import { METERED_STRING_BYTES, Meter } from './meter.js';
 import type { LuaPointer } from './pointer.js';
 
 // A table holds values and is itself one, so the types of values (`values.ts`) are declared beside it.
@@ -32,7 +32,7 @@ function isIndex(key: LuaValue): key is number {
 }
 
 /** The exponent of the smallest power of two that is not below `count`. */
-function exponentOf(count: number): number {
+function ceilLog2(count: number): number {
   return 32 - Math.clz32(count - 1);
 }
 
@@ -50,14 +50,14 @@ export class LuaTable {
   #keys: LuaValue[] = [];
   #values: LuaValue[] = [];
   /** How many keys the hash part holds before the table must grow. */
-  #room = 0;
+  #hashCapacity = 0;
   /** Keys that are longer than `MAX_HASHED_BYTES`. */
   #unhashedKeys = 0;
 
   /** `list` becomes the array part. `keyed` is the number of other keys to reserve capacity for. */
   constructor(list: LuaValue[] = [], keyed = 0) {
     this.#list = list;
-    if (keyed > 0) this.#room = 2 ** exponentOf(keyed);
+    if (keyed > 0) this.#hashCapacity = 2 ** ceilLog2(keyed);
   }
 
   /** Keys in the hash part. */
@@ -75,7 +75,7 @@ export class LuaTable {
   }
 
   #find(key: LuaValue): number | undefined {
-    if (typeof key === 'string' && key.length > LONG_STRING_BYTES) {
+    if (typeof key === 'string' && key.length > METERED_STRING_BYTES) {
       LuaTable.meter.flatten(key);
       LuaTable.meter.scan(key.length * (key.length > MAX_HASHED_BYTES ? 1 + this.#unhashedKeys / 16 : 1));
     }
@@ -97,7 +97,7 @@ export class LuaTable {
   }
 
   #add(key: LuaValue, value: LuaValue): void {
-    if (this.#keys.length >= this.#room) {
+    if (this.#keys.length >= this.#hashCapacity) {
       this.#grow(key);
       if (isIndex(key) && key <= this.#list.length) {
         this.#list[key - 1] = value;
@@ -129,7 +129,7 @@ export class LuaTable {
     let keyed = 1;
     const count = (key: LuaValue): void => {
       if (!isIndex(key)) return;
-      counts[exponentOf(key)]!++;
+      counts[ceilLog2(key)]!++;
       indices++;
     };
     count(added);
@@ -151,7 +151,8 @@ export class LuaTable {
     }
     const hashed = listed + keyed - inList;
     // No rehash is needed if nothing moves between the parts and no key has lost its value.
-    if (listSize === list.length && hashed === this.#keys.length + 1) this.#room = 2 ** exponentOf(hashed);
+    if (listSize === list.length && hashed === this.#keys.length + 1)
+      this.#hashCapacity = 2 ** ceilLog2(hashed);
     else this.#resize(listSize, hashed);
   }
 
@@ -159,7 +160,7 @@ export class LuaTable {
     const [list, keys, values] = [this.#list, this.#keys, this.#values];
     const left = list.splice(listSize);
     while (list.length < listSize) list.push(undefined);
-    this.#room = hashed === 0 ? 0 : 2 ** exponentOf(hashed);
+    this.#hashCapacity = hashed === 0 ? 0 : 2 ** ceilLog2(hashed);
     this.#positions = undefined;
     this.#unhashedKeys = 0;
     this.#keys = [];
@@ -174,13 +175,13 @@ export class LuaTable {
     const list = this.#list;
     const size = list.length;
     if (size > 0 && list[size - 1] === undefined) {
-      let [present, absent] = [0, size];
-      while (absent - present > 1) {
-        const middle = (present + absent) >>> 1;
+      let [filled, absent] = [0, size];
+      while (absent - filled > 1) {
+        const middle = (filled + absent) >>> 1;
         if (list[middle - 1] === undefined) absent = middle;
-        else present = middle;
+        else filled = middle;
       }
-      return present;
+      return filled;
     }
     if (this.#positions === undefined) return size;
     return this.#lengthBeyond(size);
@@ -190,22 +191,22 @@ export class LuaTable {
     const { meter } = LuaTable;
     // Level 1 goes on doubling as long as numbers allow it.
     const limit = meter.clusterLevel >= 2 ? MAX_INT : Number.MAX_VALUE;
-    let present = size;
+    let filled = size;
     let absent = size + 1;
     while (this.get(absent) !== undefined) {
-      present = absent;
+      filled = absent;
       absent *= 2;
       if (absent > limit) return this.#firstBorder();
       meter.work(8);
     }
-    while (absent - present > 1) {
-      const middle = Math.floor((present + absent) / 2);
+    while (absent - filled > 1) {
+      const middle = Math.floor((filled + absent) / 2);
       // Above 2^53 there may be no number between the two.
-      if (!(present < middle && middle < absent)) return this.#firstBorder();
+      if (!(filled < middle && middle < absent)) return this.#firstBorder();
       if (this.get(middle) === undefined) absent = middle;
-      else present = middle;
+      else filled = middle;
     }
-    return present;
+    return filled;
   }
 
   /** Lua falls back to this linear search for a table that defeats the binary one. */

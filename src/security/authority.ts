@@ -12,7 +12,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFile
 import { join } from 'node:path';
 import { QuoinError } from '../base/errors.js';
 import { type Issuer, issueCertificate, keyPem, newKey } from './issue.js';
-import { joinTokenText, newJoinToken } from './join-token.js';
+import { formatJoinToken, newJoinToken } from './join-token.js';
 import { checkNameForCertificates, nodeUri } from './node-names.js';
 
 const AUTHORITY_DAYS = 3650;
@@ -22,7 +22,7 @@ const NODE_DAYS = 365;
 const AUTHORITY_NAME = 'Quoin cluster ';
 const LOOPBACK: readonly string[] = ['localhost', '127.0.0.1', '::1'];
 
-interface StoredToken {
+interface StoredJoinToken {
   readonly expiresAtMs: number;
   /** The only node that may use the token. If absent, any new node may. */
   readonly node?: string | undefined;
@@ -30,7 +30,7 @@ interface StoredToken {
   readonly usedBy?: { readonly node: string; readonly key: string } | undefined;
 }
 
-export interface NodeRequest {
+export interface NodeCertificateRequest {
   /** The requested node id. If undefined, the authority chooses one. */
   readonly node: string | undefined;
   /** Names and addresses by which clients reach the node. */
@@ -38,7 +38,7 @@ export interface NodeRequest {
   readonly publicKey: KeyObject;
 }
 
-const hashOf = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
+const sha256Hex = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
 
 /** Writes a file that only its owner can read. After a crash, also of the machine, the old file or the new one is there. */
 export function writeSecret(path: string, text: string): void {
@@ -47,7 +47,7 @@ export function writeSecret(path: string, text: string): void {
   renameSync(draft, path);
 }
 
-function refusal(message: string): QuoinError {
+function joinTokenError(message: string): QuoinError {
   return new QuoinError('WRONG_ARGUMENTS', message, {
     remedy: 'Make a new token with `quoin init token` where the authority of the cluster is.',
   });
@@ -55,13 +55,13 @@ function refusal(message: string): QuoinError {
 
 export class Authority {
   readonly certificate: string;
-  readonly #tokens: string;
+  readonly #joinTokensDirectory: string;
   readonly #clusterName: string;
   readonly #issuer: Issuer;
 
   /** Throws CONFIG_INVALID when the directory is not an authority's. */
   constructor(directory: string) {
-    this.#tokens = join(directory, 'tokens');
+    this.#joinTokensDirectory = join(directory, 'tokens');
     try {
       this.certificate = readFileSync(join(directory, 'ca.crt'), 'utf8');
       const key = createPrivateKey(readFileSync(join(directory, 'ca.key')));
@@ -96,33 +96,33 @@ export class Authority {
   }
 
   /** Creates a join token. If `node` is given, only that node may use the token, and it may be one that the cluster already knows. */
-  newToken(validMs: number, node?: string): string {
-    const token = newJoinToken(this.certificate);
-    this.#store(hashOf(token.secret), { expiresAtMs: Date.now() + validMs, node });
-    return joinTokenText(token);
+  createJoinToken(validMs: number, node?: string): string {
+    const joinToken = newJoinToken(this.certificate);
+    this.#store(sha256Hex(joinToken.secret), { expiresAtMs: Date.now() + validMs, node });
+    return formatJoinToken(joinToken);
   }
 
   /** Admits a new node, or throws an error with the reason for rejecting it. `known` lists the ids of the cluster's nodes. */
   admit(
     secret: Buffer,
-    request: NodeRequest,
+    request: NodeCertificateRequest,
     known: readonly string[],
   ): { node: string; certificate: string } {
-    const id = hashOf(secret);
-    const token = this.#read(id);
-    if (token === undefined) throw refusal('this cluster does not know the token');
-    if (token.expiresAtMs <= Date.now())
-      throw refusal(`the token has expired, at ${new Date(token.expiresAtMs).toISOString()}`);
-    const key = hashOf(request.publicKey.export({ type: 'spki', format: 'der' }));
-    if (token.usedBy !== undefined && token.usedBy.key !== key)
-      throw refusal(`the token has been used, by node '${token.usedBy.node}'`);
-    const node = token.usedBy?.node ?? token.node ?? request.node ?? this.#freeId(known);
+    const id = sha256Hex(secret);
+    const joinToken = this.#read(id);
+    if (joinToken === undefined) throw joinTokenError('this cluster does not know the token');
+    if (joinToken.expiresAtMs <= Date.now())
+      throw joinTokenError(`the token has expired, at ${new Date(joinToken.expiresAtMs).toISOString()}`);
+    const key = sha256Hex(request.publicKey.export({ type: 'spki', format: 'der' }));
+    if (joinToken.usedBy !== undefined && joinToken.usedBy.key !== key)
+      throw joinTokenError(`the token has been used, by node '${joinToken.usedBy.node}'`);
+    const node = joinToken.usedBy?.node ?? joinToken.node ?? request.node ?? this.#freeId(known);
     if (request.node !== undefined && request.node !== node)
-      throw refusal(`the token is for node '${node}', not for '${request.node}'`);
-    if (token.node === undefined && token.usedBy === undefined && known.includes(node))
-      throw refusal(`there is a node '${node}' already, and the token is for a new one`);
+      throw joinTokenError(`the token is for node '${node}', not for '${request.node}'`);
+    if (joinToken.node === undefined && joinToken.usedBy === undefined && known.includes(node))
+      throw joinTokenError(`there is a node '${node}' already, and the token is for a new one`);
     const certificate = this.issue(node, request.hosts, request.publicKey);
-    this.#store(id, { ...token, usedBy: { node, key } });
+    this.#store(id, { ...joinToken, usedBy: { node, key } });
     return { node, certificate };
   }
 
@@ -133,18 +133,18 @@ export class Authority {
     return `n${Math.max(0, ...numbers) + 1}`;
   }
 
-  #all(): readonly StoredToken[] {
-    return readdirSync(this.#tokens)
+  #all(): readonly StoredJoinToken[] {
+    return readdirSync(this.#joinTokensDirectory)
       .filter((name) => name.endsWith('.json'))
       .flatMap((name) => this.#read(name.slice(0, -'.json'.length)) ?? []);
   }
 
-  #read(id: string): StoredToken | undefined {
-    const path = join(this.#tokens, `${id}.json`);
-    return existsSync(path) ? (JSON.parse(readFileSync(path, 'utf8')) as StoredToken) : undefined;
+  #read(id: string): StoredJoinToken | undefined {
+    const path = join(this.#joinTokensDirectory, `${id}.json`);
+    return existsSync(path) ? (JSON.parse(readFileSync(path, 'utf8')) as StoredJoinToken) : undefined;
   }
 
-  #store(id: string, token: StoredToken): void {
-    writeSecret(join(this.#tokens, `${id}.json`), JSON.stringify(token));
+  #store(id: string, joinToken: StoredJoinToken): void {
+    writeSecret(join(this.#joinTokensDirectory, `${id}.json`), JSON.stringify(joinToken));
   }
 }

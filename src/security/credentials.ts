@@ -3,7 +3,7 @@
  * Mismatches are rejected here, with file and cause: otherwise clients and other nodes would only see closed connections.
  */
 import type { X509Certificate } from 'node:crypto';
-import { complaint, type NamedFile, readCertificates, readPrivateKey } from './pem.js';
+import { invalidFileError, type NamedFile, readCertificates, readPrivateKey } from './pem.js';
 
 export interface TlsFiles {
   readonly cert: string;
@@ -26,7 +26,7 @@ const isSelfIssued = (certificate: X509Certificate): boolean =>
   certificate.checkIssued(certificate) && certificate.verify(certificate.publicKey);
 
 /** The certificate and its issuers, as far as they are known. */
-function chainOf(certificate: X509Certificate, known: readonly X509Certificate[]): X509Certificate[] {
+function buildChain(certificate: X509Certificate, known: readonly X509Certificate[]): X509Certificate[] {
   const chain = [certificate];
   for (let last = certificate; !isSelfIssued(last); ) {
     const issuer = known.find(
@@ -40,27 +40,27 @@ function chainOf(certificate: X509Certificate, known: readonly X509Certificate[]
 }
 
 /** `CN=n1, O=Example`, on one line. */
-function subjectOf({ subject }: X509Certificate): string {
+function formatSubject({ subject }: X509Certificate): string {
   return subject.split('\n').join(', ') || 'a certificate without a name';
 }
 
-const dayOf = (date: string): string => new Date(date).toISOString().slice(0, 19).replace('T', ' ');
+const formatTimestamp = (date: string): string => new Date(date).toISOString().slice(0, 19).replace('T', ' ');
 
 function checkValidity(file: NamedFile, chain: readonly X509Certificate[], nowMs: number): void {
   for (const certificate of chain) {
     const { validFrom, validTo } = certificate;
-    const whose = certificate === chain[0] ? '' : `, which rests on ${subjectOf(certificate)}`;
-    const now = `; here it is ${dayOf(new Date(nowMs).toISOString())} UTC`;
+    const whose = certificate === chain[0] ? '' : `, which rests on ${formatSubject(certificate)}`;
+    const now = `; here it is ${formatTimestamp(new Date(nowMs).toISOString())} UTC`;
     if (Date.parse(validTo) <= nowMs)
-      throw complaint(
+      throw invalidFileError(
         file,
-        `has expired${whose}: it was valid until ${dayOf(validTo)} UTC${now}`,
+        `has expired${whose}: it was valid until ${formatTimestamp(validTo)} UTC${now}`,
         'Have a new certificate issued, or correct the clock of this machine.',
       );
     if (Date.parse(validFrom) > nowMs)
-      throw complaint(
+      throw invalidFileError(
         file,
-        `is not valid yet${whose}: it is from ${dayOf(validFrom)} UTC on${now}`,
+        `is not valid yet${whose}: it is from ${formatTimestamp(validFrom)} UTC on${now}`,
         'Correct the clock of this machine, or wait.',
       );
   }
@@ -77,27 +77,27 @@ export function readCredentials(files: TlsFiles, nowMs: number, prefix = 'securi
   const { key, pem } = readPrivateKey(keyFile);
   const certificate = certificates.find((one) => one.checkPrivateKey(key));
   if (certificate === undefined)
-    throw complaint(
+    throw invalidFileError(
       keyFile,
-      `does not belong to the certificate in ${files.cert} (${subjectOf(certificates[0]!)})`,
+      `does not belong to the certificate in ${files.cert} (${formatSubject(certificates[0]!)})`,
       'Name the key that the certificate was requested with.',
     );
   const caFile: NamedFile | undefined =
     files.ca === undefined ? undefined : { setting: `${prefix}ca`, path: files.ca };
   const authorities = caFile === undefined ? [] : readCertificates(caFile);
-  const chain = chainOf(certificate, [...certificates, ...authorities]);
+  const chain = buildChain(certificate, [...certificates, ...authorities]);
   checkValidity(certFile, chain, nowMs);
   const root = chain.at(-1)!;
   if (caFile !== undefined && !authorities.some((one) => one.fingerprint256 === root.fingerprint256))
-    throw complaint(
+    throw invalidFileError(
       caFile,
       `is not the authority of the certificate in ${files.cert}, which was issued by ${root.issuer.split('\n').join(', ')}`,
       'Name the file with the root certificate of the authority that issued the certificates of all nodes.',
     );
   if (caFile !== undefined && !isSelfIssued(root))
-    throw complaint(
+    throw invalidFileError(
       caFile,
-      `has no root certificate: ${subjectOf(root)} was issued by another authority`,
+      `has no root certificate: ${formatSubject(root)} was issued by another authority`,
       'Add the certificate of that authority to the file.',
     );
   const shown = chain.filter((one) => one === certificate || !isSelfIssued(one));

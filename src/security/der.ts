@@ -16,7 +16,7 @@ const TAG = {
 const CONTEXT = 0x80;
 const CONSTRUCTED = 0x20;
 
-function lengthOf(size: number): Buffer {
+function encodeLength(size: number): Buffer {
   if (size < 0x80) return Buffer.from([size]);
   const hex = size.toString(16);
   const bytes = Buffer.from(hex.length % 2 === 0 ? hex : `0${hex}`, 'hex');
@@ -25,17 +25,17 @@ function lengthOf(size: number): Buffer {
 
 function element(tag: number, ...contents: readonly Uint8Array[]): Buffer {
   const content = Buffer.concat(contents);
-  return Buffer.concat([Buffer.from([tag]), lengthOf(content.length), content]);
+  return Buffer.concat([Buffer.from([tag]), encodeLength(content.length), content]);
 }
 
-export const sequence = (...items: readonly Uint8Array[]): Buffer => element(TAG.sequence, ...items);
-export const set = (...items: readonly Uint8Array[]): Buffer => element(TAG.set, ...items);
+export const derSequence = (...items: readonly Uint8Array[]): Buffer => element(TAG.sequence, ...items);
+export const derSet = (...items: readonly Uint8Array[]): Buffer => element(TAG.set, ...items);
 export const octetString = (bytes: Uint8Array): Buffer => element(TAG.octetString, bytes);
 export const utf8String = (text: string): Buffer => element(TAG.utf8String, Buffer.from(text));
-export const boolean = (value: boolean): Buffer => element(TAG.boolean, Buffer.from([value ? 0xff : 0]));
+export const derBoolean = (value: boolean): Buffer => element(TAG.boolean, Buffer.from([value ? 0xff : 0]));
 
 /** A non-negative number, given by its bytes. */
-export function integer(bytes: Uint8Array): Buffer {
+export function derInteger(bytes: Uint8Array): Buffer {
   const isNegative = (bytes[0] ?? 0) >= 0x80;
   return element(TAG.integer, isNegative ? Buffer.concat([Buffer.from([0]), bytes]) : bytes);
 }
@@ -63,7 +63,7 @@ export function objectIdentifier(dotted: string): Buffer {
 }
 
 /** A time as in certificates (RFC 5280, 4.1.2.5): with a two-digit year before 2050. */
-export function time(atMs: number): Buffer {
+export function derTime(atMs: number): Buffer {
   const digits = `${new Date(atMs).toISOString().replace(/\.\d+Z$|\D/g, '')}Z`;
   return atMs < Date.UTC(2050, 0)
     ? element(TAG.utcTime, Buffer.from(digits.slice(2)))

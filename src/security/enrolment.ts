@@ -17,17 +17,17 @@ import {
   type SecureContextOptions,
   type TLSSocket,
 } from 'node:tls';
-import { isLoopbackHost, normalHost, parseAddress, splitAddress } from '../base/address.js';
+import { isLoopbackHost, normalizeHost, parseAddress, splitAddress } from '../base/address.js';
 import { toCertifiedName } from '../base/ephemeral-ids.js';
 import { asError, ERRORS, type ErrorCode, QuoinError } from '../base/errors.js';
 import type { Authority } from './authority.js';
-import { fingerprintOf, type JoinToken } from './join-token.js';
-import { hostsNamedBy, nodesNamedBy } from './node-names.js';
-import { provenCertificate } from './tls-port.js';
+import { computeCertificateFingerprint, type JoinToken } from './join-token.js';
+import { listCertifiedHosts, listCertifiedNodes } from './node-names.js';
+import { getVerifiedCertificate } from './tls-port.js';
 
 /** The protocol's name in the handshake (ALPN). */
 export const ENROLMENT = 'quoin-enrolment/1';
-const PATIENCE_MS = 10_000;
+const TIMEOUT_MS = 10_000;
 const MAX_LINE_BYTES = 64 * 1024;
 
 interface Request {
@@ -47,7 +47,7 @@ export interface Enrolled {
   readonly nodes: readonly string[];
 }
 
-interface Refusal {
+interface Rejection {
   readonly error: { readonly code: ErrorCode; readonly message: string; readonly remedy: string };
 }
 
@@ -56,7 +56,7 @@ interface Referral {
   readonly elsewhere: readonly string[];
 }
 
-type Answer = Enrolled | Refusal | Referral;
+type EnrolmentResponse = Enrolled | Rejection | Referral;
 
 export interface ClusterNode {
   readonly id: string;
@@ -71,11 +71,11 @@ export interface EnrolmentHost {
 }
 
 /** The first line from the socket; rejects when it is too long or too late. Any further data is dropped. */
-function lineFrom(socket: Socket): Promise<string> {
+function readLine(socket: Socket): Promise<string> {
   return new Promise((resolve, reject) => {
     let text = '';
     // This is a deadline for the whole line: with only an idle timeout, a line sent byte by byte could take days.
-    const deadline = setTimeout(() => socket.destroy(new Error('no answer')), PATIENCE_MS).unref();
+    const deadline = setTimeout(() => socket.destroy(new Error('no answer')), TIMEOUT_MS).unref();
     const take = (chunk: Buffer): void => {
       text += String(chunk);
       const end = text.indexOf('\n');
@@ -94,7 +94,7 @@ function lineFrom(socket: Socket): Promise<string> {
   });
 }
 
-function publicKeyIn({ publicKey }: Request): KeyObject {
+function parsePublicKey({ publicKey }: Request): KeyObject {
   const key = createPublicKey(String(publicKey));
   if (key.asymmetricKeyDetails?.namedCurve !== 'prime256v1')
     throw new QuoinError('WRONG_ARGUMENTS', 'the key must be on the curve P-256');
@@ -102,8 +102,8 @@ function publicKeyIn({ publicKey }: Request): KeyObject {
 }
 
 /** Validates a host name or address. Any other text could be a URI that names another node in the certificate. */
-function hostIn(text: string): string {
-  const host = normalHost(text);
+function parseHost(text: string): string {
+  const host = normalizeHost(text);
   if (host !== undefined) return host;
   throw new QuoinError('WRONG_ARGUMENTS', `'${text}' is not a valid host name or address`);
 }
@@ -128,23 +128,23 @@ function checkHosts(
   }
 }
 
-function answerTo(request: Request, socket: TLSSocket, host: EnrolmentHost): Answer {
+function handleRequest(request: Request, socket: TLSSocket, host: EnrolmentHost): EnrolmentResponse {
   const { authority, clusterName } = host;
   const known = host.nodes();
   if (known === undefined) throw new QuoinError('STARTING', 'the node does not know its cluster yet');
   const nodes = known.map(({ grpc }) => grpc);
   if (authority === undefined) return { elsewhere: nodes };
-  const publicKey = publicKeyIn(request);
-  const present = provenCertificate(socket);
-  const [renewing] = present === undefined ? [] : nodesNamedBy(present, clusterName);
-  if (present !== undefined && renewing !== undefined) {
+  const publicKey = parsePublicKey(request);
+  const presented = getVerifiedCertificate(socket);
+  const [renewing] = presented === undefined ? [] : listCertifiedNodes(presented, clusterName);
+  if (presented !== undefined && renewing !== undefined) {
     if (!known.some(({ id }) => toCertifiedName(id) === renewing))
       throw new QuoinError('NODE_REMOVED', `node '${renewing}' is no longer a member of the cluster`);
-    const certificate = authority.issue(renewing, hostsNamedBy(present), publicKey);
+    const certificate = authority.issue(renewing, listCertifiedHosts(presented), publicKey);
     return { node: renewing, certificate, clusterName, nodes };
   }
   const secret = Buffer.from(String(request.secret), 'base64url');
-  const hosts = (request.hosts ?? []).map((text) => hostIn(String(text)));
+  const hosts = (request.hosts ?? []).map((text) => parseHost(String(text)));
   checkHosts(hosts, known, request.node, socket.remoteAddress ?? '');
   const ids = known.map(({ id }) => id);
   return { ...authority.admit(secret, { node: request.node, hosts, publicKey }, ids), clusterName, nodes };
@@ -154,18 +154,18 @@ function answerTo(request: Request, socket: TLSSocket, host: EnrolmentHost): Ans
 export async function serveEnrolment(socket: TLSSocket, host: EnrolmentHost): Promise<void> {
   socket.on('error', () => undefined);
   try {
-    const line = await lineFrom(socket);
-    let answer: Answer;
+    const line = await readLine(socket);
+    let response: EnrolmentResponse;
     try {
-      answer = answerTo(JSON.parse(line) as Request, socket, host);
+      response = handleRequest(JSON.parse(line) as Request, socket, host);
     } catch (error) {
       const { code, message, remedy } =
         error instanceof QuoinError ? error : new QuoinError('WRONG_ARGUMENTS', asError(error).message);
-      answer = { error: { code, message, remedy } };
+      response = { error: { code, message, remedy } };
     }
-    socket.end(`${JSON.stringify(answer)}\n`);
+    socket.end(`${JSON.stringify(response)}\n`);
     // The client may continue to send.
-    setTimeout(() => socket.destroy(), PATIENCE_MS).unref();
+    setTimeout(() => socket.destroy(), TIMEOUT_MS).unref();
   } catch {
     socket.destroy();
   }
@@ -188,13 +188,13 @@ function open(address: string, options: ConnectionOptions): Promise<TLSSocket> {
       socket.off('error', fail);
       resolve(socket);
     });
-    socket.setTimeout(PATIENCE_MS, () => socket.destroy(new Error('no answer')));
+    socket.setTimeout(TIMEOUT_MS, () => socket.destroy(new Error('no answer')));
     socket.once('error', fail);
   });
 }
 
 /** The certificate of the authority that a token names, as presented by a node. */
-async function authorityAt(address: string, { fingerprint }: JoinToken): Promise<string> {
+async function fetchAuthorityCertificate(address: string, { fingerprint }: JoinToken): Promise<string> {
   // Nothing is sent on this connection: the other side is not trusted yet.
   const socket = await open(address, { rejectUnauthorized: false });
   let shown: DetailedPeerCertificate | undefined = socket.getPeerCertificate(true);
@@ -205,7 +205,7 @@ async function authorityAt(address: string, { fingerprint }: JoinToken): Promise
     shown = shown.issuerCertificate
   ) {
     seen.add(shown);
-    if (shown.raw !== undefined && fingerprintOf(shown.raw).equals(fingerprint))
+    if (shown.raw !== undefined && computeCertificateFingerprint(shown.raw).equals(fingerprint))
       return new X509Certificate(shown.raw).toString();
   }
   throw new QuoinError(
@@ -217,12 +217,16 @@ async function authorityAt(address: string, { fingerprint }: JoinToken): Promise
   );
 }
 
-async function ask(address: string, options: ConnectionOptions, request: Request): Promise<Answer> {
+async function sendRequest(
+  address: string,
+  options: ConnectionOptions,
+  request: Request,
+): Promise<EnrolmentResponse> {
   // The authority's signature is sufficient; neither the node's name nor its host matters.
   const socket = await open(address, { ...options, checkServerIdentity: () => undefined });
   try {
     socket.write(`${JSON.stringify(request)}\n`);
-    return JSON.parse(await lineFrom(socket)) as Answer;
+    return JSON.parse(await readLine(socket)) as EnrolmentResponse;
   } catch (cause) {
     throw new QuoinError('UNREACHABLE', `${address}: ${asError(cause).message}`, { cause });
   } finally {
@@ -240,17 +244,17 @@ async function enrol(
   let failure: QuoinError | undefined;
   // The list grows by the nodes that earlier responses name.
   for (const address of addresses) {
-    const answer = await ask(address, options, request).catch((error: unknown) => {
+    const response = await sendRequest(address, options, request).catch((error: unknown) => {
       if (!(error instanceof QuoinError)) throw error;
       failure ??= error;
       return { elsewhere: [] };
     });
-    if ('certificate' in answer) return answer;
-    if ('error' in answer) {
-      const { code, message, remedy } = answer.error;
+    if ('certificate' in response) return response;
+    if ('error' in response) {
+      const { code, message, remedy } = response.error;
       throw new QuoinError(code in ERRORS ? code : 'WRONG_ARGUMENTS', message, { remedy });
     }
-    addresses.push(...answer.elsewhere.filter((other) => !addresses.includes(other)));
+    addresses.push(...response.elsewhere.filter((other) => !addresses.includes(other)));
   }
   throw new QuoinError('UNREACHABLE', 'no node that answers signs certificates', {
     cause: failure,
@@ -258,9 +262,9 @@ async function enrol(
   });
 }
 
-export interface TokenEnrolment {
+export interface JoinTokenEnrolment {
   readonly contacts: readonly string[];
-  readonly token: JoinToken;
+  readonly joinToken: JoinToken;
   readonly publicKey: string;
   /** The requested node id. If undefined, the cluster chooses one. */
   readonly node: string | undefined;
@@ -269,17 +273,17 @@ export interface TokenEnrolment {
 }
 
 /** Gets the certificate of a new node, and the authority's certificate. */
-export async function enrolWithToken({
+export async function enrolWithJoinToken({
   contacts,
-  token,
+  joinToken,
   publicKey,
   node,
   host,
-}: TokenEnrolment): Promise<Enrolled & { readonly ca: string; readonly host: string }> {
+}: JoinTokenEnrolment): Promise<Enrolled & { readonly ca: string; readonly host: string }> {
   const [first = ''] = contacts;
-  const ca = await authorityAt(first, token);
+  const ca = await fetchAuthorityCertificate(first, joinToken);
   const own = host ?? (await localAddress(first, ca));
-  const secret = token.secret.toString('base64url');
+  const secret = joinToken.secret.toString('base64url');
   return { ...(await enrol(contacts, { ca }, { publicKey, node, hosts: [own], secret })), ca, host: own };
 }
 
@@ -292,7 +296,7 @@ async function localAddress(address: string, ca: string): Promise<string> {
 }
 
 /** Gets a new certificate for a node that authenticates with its current one (`identity`). */
-export function enrolAgain(
+export function renewCertificate(
   contacts: readonly string[],
   identity: SecureContextOptions,
   publicKey: string,

@@ -13,14 +13,14 @@ import {
 import { isIP } from 'node:net';
 import {
   bitString,
-  boolean,
   context,
-  integer,
+  derBoolean,
+  derInteger,
+  derSequence,
+  derSet,
+  derTime,
   objectIdentifier,
   octetString,
-  sequence,
-  set,
-  time,
   utf8String,
 } from './der.js';
 
@@ -77,8 +77,8 @@ export function publicKeyPem(key: KeyObject): string {
   return key.export({ type: 'spki', format: 'pem' }).toString();
 }
 
-const nameOf = (commonName: string): Buffer =>
-  sequence(set(sequence(objectIdentifier(OID.commonName), utf8String(commonName))));
+const encodeName = (commonName: string): Buffer =>
+  derSequence(derSet(derSequence(objectIdentifier(OID.commonName), utf8String(commonName))));
 
 const encodedKey = (key: KeyObject): Buffer => key.export({ type: 'spki', format: 'der' });
 
@@ -87,8 +87,8 @@ function keyId(publicKey: KeyObject): Buffer {
 }
 
 function extension(id: string, value: Buffer, isCritical = false): Buffer {
-  const flag = isCritical ? [boolean(true)] : [];
-  return sequence(objectIdentifier(id), ...flag, octetString(value));
+  const flag = isCritical ? [derBoolean(true)] : [];
+  return derSequence(objectIdentifier(id), ...flag, octetString(value));
 }
 
 /** The bytes of an address, in network order. */
@@ -96,11 +96,11 @@ function addressBytes(address: string): Buffer {
   if (isIP(address) === 4) return Buffer.from(address.split('.').map(Number));
   // This spelling of an IPv6 address has only hexadecimal groups.
   const [head = '', tail] = new URL(`http://[${address}]`).hostname.slice(1, -1).split('::');
-  const words = (part = ''): number[] =>
-    part === '' ? [] : part.split(':').map((word) => Number.parseInt(word, 16));
-  const [before, after] = [words(head), words(tail)];
+  const parseGroups = (part = ''): number[] =>
+    part === '' ? [] : part.split(':').map((group) => Number.parseInt(group, 16));
+  const [before, after] = [parseGroups(head), parseGroups(tail)];
   const zeros = new Array<number>(8 - before.length - after.length).fill(0);
-  return Buffer.from([...before, ...zeros, ...after].flatMap((word) => [word >> 8, word & 0xff]));
+  return Buffer.from([...before, ...zeros, ...after].flatMap((group) => [group >> 8, group & 0xff]));
 }
 
 function alternativeName(name: string): Buffer {
@@ -118,33 +118,33 @@ export function issueCertificate(request: CertificateRequest, issuer: Issuer): s
   ];
   const extensions = [
     extension(OID.subjectKeyIdentifier, octetString(keyId(publicKey))),
-    extension(OID.authorityKeyIdentifier, sequence(context(0, keyId(createPublicKey(issuer.key)), false))),
+    extension(OID.authorityKeyIdentifier, derSequence(context(0, keyId(createPublicKey(issuer.key)), false))),
     ...(names === undefined
       ? [
-          extension(OID.basicConstraints, sequence(boolean(true)), true),
+          extension(OID.basicConstraints, derSequence(derBoolean(true)), true),
           extension(OID.keyUsage, SIGNS_CERTIFICATES, true),
         ]
       : [
-          extension(OID.basicConstraints, sequence(), true),
+          extension(OID.basicConstraints, derSequence(), true),
           extension(OID.keyUsage, SIGNS_HANDSHAKES, true),
-          extension(OID.extendedKeyUsage, sequence(...purposes)),
+          extension(OID.extendedKeyUsage, derSequence(...purposes)),
           ...(names.length === 0
             ? []
-            : [extension(OID.subjectAltName, sequence(...names.map(alternativeName)))]),
+            : [extension(OID.subjectAltName, derSequence(...names.map(alternativeName)))]),
         ]),
   ];
-  const algorithm = sequence(objectIdentifier(OID.ecdsaWithSha256));
-  const content = sequence(
-    context(0, integer(VERSION_3), true),
-    integer(randomBytes(SERIAL_BYTES).fill(1, 0, 1)),
+  const algorithm = derSequence(objectIdentifier(OID.ecdsaWithSha256));
+  const content = derSequence(
+    context(0, derInteger(VERSION_3), true),
+    derInteger(randomBytes(SERIAL_BYTES).fill(1, 0, 1)),
     algorithm,
-    nameOf(issuer.name),
-    sequence(time(fromMs - BACKDATED_MS), time(fromMs + validDays * DAY_MS)),
-    nameOf(name),
+    encodeName(issuer.name),
+    derSequence(derTime(fromMs - BACKDATED_MS), derTime(fromMs + validDays * DAY_MS)),
+    encodeName(name),
     encodedKey(publicKey),
-    context(3, sequence(...extensions), true),
+    context(3, derSequence(...extensions), true),
   );
-  const certificate = sequence(content, algorithm, bitString(sign('sha256', content, issuer.key)));
+  const certificate = derSequence(content, algorithm, bitString(sign('sha256', content, issuer.key)));
   const lines = certificate.toString('base64').match(/.{1,64}/g) ?? [];
   return `-----BEGIN CERTIFICATE-----\n${lines.join('\n')}\n-----END CERTIFICATE-----\n`;
 }

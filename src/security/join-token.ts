@@ -14,15 +14,15 @@ export interface JoinToken {
   readonly secret: Buffer;
 }
 
-export function fingerprintOf(certificate: string | Uint8Array): Buffer {
+export function computeCertificateFingerprint(certificate: string | Uint8Array): Buffer {
   return createHash('sha256').update(new X509Certificate(certificate).raw).digest();
 }
 
 export function newJoinToken(authority: string): JoinToken {
-  return { fingerprint: fingerprintOf(authority), secret: randomBytes(SECRET_BYTES) };
+  return { fingerprint: computeCertificateFingerprint(authority), secret: randomBytes(SECRET_BYTES) };
 }
 
-export function joinTokenText({ fingerprint, secret }: JoinToken): string {
+export function formatJoinToken({ fingerprint, secret }: JoinToken): string {
   return Buffer.concat([fingerprint, secret]).toString('base64url');
 }
 

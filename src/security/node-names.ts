@@ -46,17 +46,17 @@ export function checkNameForCertificates(clusterName: string): void {
 }
 
 /** Returns whether Quoin's own certificate authority issued this certificate to a node. */
-export function isMadeHere(certificate: X509Certificate): boolean {
+export function isIssuedByQuoin(certificate: X509Certificate): boolean {
   return alternativeNames(certificate).some((name) => name.startsWith(NODE_URI));
 }
 
 /** Host names and addresses of a certificate. */
-export function hostsNamedBy(certificate: X509Certificate): readonly string[] {
+export function listCertifiedHosts(certificate: X509Certificate): readonly string[] {
   return alternativeNames(certificate).flatMap((name) => /^(?:DNS|IP Address):(.*)$/.exec(name)?.[1] ?? []);
 }
 
 /** Returns the ids of the nodes of this cluster that the certificate names. The set is empty if it is not a node's certificate. */
-export function nodesNamedBy(certificate: X509Certificate, clusterName: string): ReadonlySet<string> {
+export function listCertifiedNodes(certificate: X509Certificate, clusterName: string): ReadonlySet<string> {
   if (!isFor(SERVER_AUTHENTICATION, certificate)) return new Set();
   const names = alternativeNames(certificate);
   const uris = names.filter((name) => name.startsWith(NODE_URI));
@@ -70,14 +70,14 @@ export function nodesNamedBy(certificate: X509Certificate, clusterName: string):
 }
 
 /** Returns why other nodes would reject this certificate for this node, or undefined if they would accept it. */
-export function unfitnessFor(
+export function checkNodeCertificate(
   node: string,
   clusterName: string,
   certificate: X509Certificate,
 ): string | undefined {
   if (!isFor(SERVER_AUTHENTICATION, certificate) || !isFor(CLIENT_AUTHENTICATION, certificate))
     return 'is for clients or for servers alone, and a node is both';
-  const names = nodesNamedBy(certificate, clusterName);
+  const names = listCertifiedNodes(certificate, clusterName);
   if (names.has(node)) return undefined;
   return `does not name this node, '${node}', but ${[...names].join(', ') || 'no node of this cluster'}`;
 }

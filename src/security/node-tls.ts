@@ -23,13 +23,18 @@ import { asError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { Authority, writeSecret } from './authority.js';
 import { type Credentials, readCredentials, type TlsFiles } from './credentials.js';
-import { type ClusterNode, ENROLMENT, enrolAgain, serveEnrolment } from './enrolment.js';
+import { type ClusterNode, ENROLMENT, renewCertificate, serveEnrolment } from './enrolment.js';
 import { keyPem, newKey, publicKeyPem } from './issue.js';
-import { hostsNamedBy, isMadeHere, nodesNamedBy, unfitnessFor } from './node-names.js';
-import { complaint } from './pem.js';
-import { Remarks } from './remarks.js';
-import { certificateProblem, provenCertificate, TlsPort, type TlsPortOptions } from './tls-port.js';
-import { Upkeep } from './upkeep.js';
+import {
+  checkNodeCertificate,
+  isIssuedByQuoin,
+  listCertifiedHosts,
+  listCertifiedNodes,
+} from './node-names.js';
+import { invalidFileError } from './pem.js';
+import { ThrottledLogger } from './remarks.js';
+import { certificateProblem, getVerifiedCertificate, TlsPort, type TlsPortOptions } from './tls-port.js';
+import { CertificateMaintenance } from './upkeep.js';
 
 export interface TlsConfiguration extends TlsFiles {
   /** Connections without TLS are accepted too, on the same ports. */
@@ -49,7 +54,7 @@ export interface NodeTlsOptions {
   /** Prefix of the settings that name the files. Default: `security.tls.` */
   readonly settingPrefix?: string;
   /** Interval between checks of the files; for tests. */
-  readonly lookMs?: number;
+  readonly pollMs?: number;
 }
 
 /**
@@ -59,13 +64,13 @@ export interface NodeTlsOptions {
 const PLAIN_MS = 2000;
 const RENEWED_AT_SHARE = 2 / 3;
 /** Expiry warnings begin this long before the expiry, or in the last `NOTICE_SHARE` of the lifetime if that is shorter. */
-const MOST_NOTICE_MS = 30 * 24 * 3_600_000;
+const MAX_NOTICE_MS = 30 * 24 * 3_600_000;
 const NOTICE_SHARE = 1 / 6;
 /** The protocol of gRPC clients and of nodes in the handshake (ALPN). */
 const HTTP2 = 'h2';
 /** An error code in the style of OpenSSL's codes for rejected certificates. */
 const FOREIGN = 'CERT_OF_NO_NODE';
-const NOBODY: ReadonlySet<string> = new Set();
+const NO_NODES: ReadonlySet<string> = new Set();
 
 /** True for an error of the connection below TLS: ECONNREFUSED, EPIPE, ... */
 function isSystemError(error: NodeJS.ErrnoException): boolean {
@@ -74,10 +79,10 @@ function isSystemError(error: NodeJS.ErrnoException): boolean {
 
 export class NodeTls implements ConnectionSecurity, PeerSecurity {
   readonly #options: NodeTlsOptions;
-  readonly #remarks: Remarks;
+  readonly #throttledLogger: ThrottledLogger;
   readonly #ports = new Set<TlsPort>();
   readonly #authority: Authority | undefined;
-  readonly #upkeep: Upkeep;
+  readonly #maintenance: CertificateMaintenance;
   #credentials: Credentials;
   /** The nodes of the cluster, for joining machines; undefined while they are not known. */
   nodes: () => readonly ClusterNode[] | undefined = () => undefined;
@@ -92,18 +97,18 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
   /** Throws CONFIG_INVALID when the files cannot be used. */
   constructor(options: NodeTlsOptions) {
     this.#options = options;
-    this.#remarks = new Remarks(options.logger);
+    this.#throttledLogger = new ThrottledLogger(options.logger);
     this.#credentials = this.#read();
     const { authority } = options.configuration;
     this.#authority = authority === undefined ? undefined : new Authority(authority);
     const { cert, key, ca } = options.configuration;
-    this.#upkeep = new Upkeep({
+    this.#maintenance = new CertificateMaintenance({
       files: [cert, key, ...(ca === undefined ? [] : [ca])],
       reload: () => this.reload(),
       renew: () => this.#renew(),
       warnings: () => [...this.#expiryWarnings(), ...this.#renewalWarnings()],
       logger: options.logger,
-      ...(options.lookMs === undefined ? {} : { lookMs: options.lookMs }),
+      ...(options.pollMs === undefined ? {} : { pollMs: options.pollMs }),
     });
   }
 
@@ -143,15 +148,15 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
   #findRenewedName(): string | undefined {
     const { configuration, clusterName } = this.#options;
     const { certificate } = this.#credentials;
-    const isOwn = isMadeHere(certificate) && configuration.key === configuration.cert;
-    return isOwn ? [...nodesNamedBy(certificate, clusterName)][0] : undefined;
+    const isOwn = isIssuedByQuoin(certificate) && configuration.key === configuration.cert;
+    return isOwn ? [...listCertifiedNodes(certificate, clusterName)][0] : undefined;
   }
 
   #expiryWarnings(): readonly string[] {
     const { certificate, expiresAtMs } = this.#credentials;
     const lifetimeMs = expiresAtMs - Date.parse(certificate.validFrom);
     const leftMs = expiresAtMs - Date.now();
-    if (leftMs > Math.min(MOST_NOTICE_MS, lifetimeMs * NOTICE_SHARE)) return [];
+    if (leftMs > Math.min(MAX_NOTICE_MS, lifetimeMs * NOTICE_SHARE)) return [];
     const when = new Date(expiresAtMs).toISOString().slice(0, 16).replace('T', ' ');
     return [`the certificate in ${this.#options.configuration.cert} expires at ${when} UTC`];
   }
@@ -167,8 +172,8 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
     const key = newKey();
     const publicKey = createPublicKey(key);
     const renewed =
-      this.#authority?.issue(own, hostsNamedBy(certificate), publicKey) ??
-      (await enrolAgain(this.#contacts(node), this.#context(), publicKeyPem(publicKey))).certificate;
+      this.#authority?.issue(own, listCertifiedHosts(certificate), publicKey) ??
+      (await renewCertificate(this.#contacts(node), this.#context(), publicKeyPem(publicKey))).certificate;
     writeSecret(configuration.cert, keyPem(key) + renewed);
     logger.info({ node: own }, 'the certificate has been renewed');
     this.reload();
@@ -203,7 +208,7 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
 
   /** Called when the node stops: no new connections are accepted. */
   close(): void {
-    this.#upkeep.stop();
+    this.#maintenance.stop();
     for (const port of this.#ports) port.close();
   }
 
@@ -222,7 +227,7 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
     const admit = (socket: Socket): void => {
       if (!(socket instanceof TLSSocket)) serve(socket);
       else if (socket.alpnProtocol === ENROLMENT) void serveEnrolment(socket, enrolment);
-      else if (!configuration.requireClientCertificate || provenCertificate(socket) !== undefined)
+      else if (!configuration.requireClientCertificate || getVerifiedCertificate(socket) !== undefined)
         serve(socket);
       else {
         this.#refused(socket, `this port needs a valid certificate, and ${certificateProblem(socket)}`);
@@ -239,7 +244,7 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
       ALPNProtocols: [HTTP2],
       // Nodes are identified by their names, whatever their host.
       checkServerIdentity: (_host, { raw }) =>
-        nodesNamedBy(new X509Certificate(raw), this.#options.clusterName).size > 0
+        listCertifiedNodes(new X509Certificate(raw), this.#options.clusterName).size > 0
           ? undefined
           : Object.assign(new Error('its certificate names no node of this cluster'), { code: FOREIGN }),
     };
@@ -250,12 +255,12 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
       this.#plainUntilMs.set(address, performance.now() + PLAIN_MS);
     // The dialling side already reports that the address does not answer or that the connection has closed.
     else if (!isSystemError(error))
-      this.#remarks.warn({ address, reason: error.message }, 'no encrypted connection to this node');
+      this.#throttledLogger.warn({ address, reason: error.message }, 'no encrypted connection to this node');
   }
 
   isNode(socket: Socket): boolean {
-    if (!(socket instanceof TLSSocket) || this.#namesOf(socket).size > 0) return true;
-    const reason = provenCertificate(socket)
+    if (!(socket instanceof TLSSocket) || this.#getCertifiedNodes(socket).size > 0) return true;
+    const reason = getVerifiedCertificate(socket)
       ? 'its certificate names no node of this cluster'
       : `a node needs a valid certificate of this cluster, and ${certificateProblem(socket)}`;
     this.#refused(socket, reason);
@@ -263,28 +268,29 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
   }
 
   speaksFor(socket: Socket, node: string): boolean {
-    return !(socket instanceof TLSSocket) || this.#namesOf(socket).has(toCertifiedName(node));
+    return !(socket instanceof TLSSocket) || this.#getCertifiedNodes(socket).has(toCertifiedName(node));
   }
 
   #read(): Credentials {
     const { configuration, node, clusterName, settingPrefix } = this.#options;
     const credentials = readCredentials(configuration, Date.now(), settingPrefix);
     const { certificate } = credentials;
-    const unfitness =
-      node === undefined ? undefined : unfitnessFor(toCertifiedName(node), clusterName, certificate);
-    if (unfitness === undefined) return credentials;
-    throw complaint(
+    const problem =
+      node === undefined ? undefined : checkNodeCertificate(toCertifiedName(node), clusterName, certificate);
+    if (problem === undefined) return credentials;
+    throw invalidFileError(
       { setting: 'security.tls.cert', path: configuration.cert },
-      unfitness,
+      problem,
       "Have it issued for clients and servers, with the node's id (node.id) among its DNS names.",
     );
   }
 
-  #namesOf(socket: TLSSocket): ReadonlySet<string> {
+  #getCertifiedNodes(socket: TLSSocket): ReadonlySet<string> {
     let names = this.#named.get(socket);
     if (names === undefined) {
-      const certificate = provenCertificate(socket);
-      names = certificate === undefined ? NOBODY : nodesNamedBy(certificate, this.#options.clusterName);
+      const certificate = getVerifiedCertificate(socket);
+      names =
+        certificate === undefined ? NO_NODES : listCertifiedNodes(certificate, this.#options.clusterName);
       this.#named.set(socket, names);
     }
     return names;
@@ -308,6 +314,6 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
   }
 
   #refused({ remoteAddress: from }: Socket, reason: string): void {
-    this.#remarks.warn({ from, reason }, 'a connection was refused');
+    this.#throttledLogger.warn({ from, reason }, 'a connection was refused');
   }
 }

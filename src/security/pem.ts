@@ -23,30 +23,34 @@ interface Block {
 const BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----[\s\S]*?-----END \1-----/g;
 const CERTIFICATE = /^(X509 |TRUSTED )?CERTIFICATE$/;
 
-export function complaint({ setting, path }: NamedFile, problem: string, remedy?: string): QuoinError {
+export function invalidFileError({ setting, path }: NamedFile, problem: string, remedy?: string): QuoinError {
   return new QuoinError('CONFIG_INVALID', `${setting}: ${path} ${problem}`, { remedy });
 }
 
-function reasonOf(error: unknown): string {
+function getErrorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-function blocksIn(file: NamedFile): readonly Block[] {
+function readPemBlocks(file: NamedFile): readonly Block[] {
   let bytes: Buffer;
   try {
     bytes = readFileSync(file.path);
   } catch (error) {
-    throw new QuoinError('CONFIG_INVALID', `${file.setting}: cannot read ${file.path}: ${reasonOf(error)}`, {
-      cause: error,
-      remedy: 'Check the path, and that the user that runs Quoin may read the file.',
-    });
+    throw new QuoinError(
+      'CONFIG_INVALID',
+      `${file.setting}: cannot read ${file.path}: ${getErrorMessage(error)}`,
+      {
+        cause: error,
+        remedy: 'Check the path, and that the user that runs Quoin may read the file.',
+      },
+    );
   }
   // PEM is ASCII, so UTF-16 becomes readable without its zero bytes.
   const text = bytes.toString('latin1').replaceAll('\0', '');
   const blocks = [...text.matchAll(BLOCK)].map(([block, label = '']) => ({ label, text: block }));
   if (blocks.length > 0) return blocks;
-  if (text.trim() === '') throw complaint(file, 'is empty');
-  throw complaint(
+  if (text.trim() === '') throw invalidFileError(file, 'is empty');
+  throw invalidFileError(
     file,
     'is not a PEM file',
     'Convert it with openssl, which reads the forms DER and PKCS#12 too: it must have a line -----BEGIN ...-----.',
@@ -55,18 +59,21 @@ function blocksIn(file: NamedFile): readonly Block[] {
 
 /** All certificates of a file, in its order; at least one. */
 export function readCertificates(file: NamedFile): readonly X509Certificate[] {
-  const blocks = blocksIn(file);
+  const blocks = readPemBlocks(file);
   const certificates = blocks.filter(({ label }) => CERTIFICATE.test(label));
   if (certificates.length === 0) {
     const [first] = blocks;
     const held = first?.label === 'CERTIFICATE REQUEST' ? 'a request for a certificate' : first?.label;
-    throw complaint(file, `has no certificate, only ${held?.toLowerCase() ?? 'nothing'}`);
+    throw invalidFileError(file, `has no certificate, only ${held?.toLowerCase() ?? 'nothing'}`);
   }
   return certificates.map(({ text }, index) => {
     try {
       return new X509Certificate(text);
     } catch (error) {
-      throw complaint(file, `cannot be read: certificate ${index + 1} is damaged: ${reasonOf(error)}`);
+      throw invalidFileError(
+        file,
+        `cannot be read: certificate ${index + 1} is damaged: ${getErrorMessage(error)}`,
+      );
     }
   });
 }
@@ -78,12 +85,13 @@ export interface PrivateKey {
 
 /** The one private key of a file. */
 export function readPrivateKey(file: NamedFile): PrivateKey {
-  const keys = blocksIn(file).filter(({ label }) => label.endsWith('PRIVATE KEY'));
+  const keys = readPemBlocks(file).filter(({ label }) => label.endsWith('PRIVATE KEY'));
   const [only] = keys;
-  if (only === undefined) throw complaint(file, 'has no private key');
-  if (keys.length > 1) throw complaint(file, `holds ${keys.length} private keys; keep the one that is meant`);
+  if (only === undefined) throw invalidFileError(file, 'has no private key');
+  if (keys.length > 1)
+    throw invalidFileError(file, `holds ${keys.length} private keys; keep the one that is meant`);
   if (only.label === 'ENCRYPTED PRIVATE KEY' || only.text.includes('ENCRYPTED'))
-    throw complaint(
+    throw invalidFileError(
       file,
       'is encrypted, and a node cannot ask for the password',
       'Write the key without a password (openssl pkey -in KEY -out FILE), in a file that only the user that runs Quoin can read.',
@@ -91,6 +99,6 @@ export function readPrivateKey(file: NamedFile): PrivateKey {
   try {
     return { key: createPrivateKey(only.text), pem: only.text };
   } catch (error) {
-    throw complaint(file, `has a private key that cannot be read: ${reasonOf(error)}`);
+    throw invalidFileError(file, `has a private key that cannot be read: ${getErrorMessage(error)}`);
   }
 }

@@ -6,11 +6,11 @@ const PAUSE_MS = 60_000;
  * Maximum number of distinct lines logged in one period, so that a client cannot flood the log by being rejected in many
  * different ways.
  */
-const MOST_REMEMBERED = 100;
+const MAX_DISTINCT_LINES = 100;
 
-export class Remarks {
+export class ThrottledLogger {
   readonly #logger: Logger;
-  readonly #saidAtMs = new Map<string, number>();
+  readonly #loggedAtMs = new Map<string, number>();
 
   constructor(logger: Logger) {
     this.#logger = logger;
@@ -19,11 +19,11 @@ export class Remarks {
   warn(fields: LogFields, message: string): void {
     const text = `${message} ${JSON.stringify(fields)}`;
     const nowMs = performance.now();
-    if (nowMs - (this.#saidAtMs.get(text) ?? Number.NEGATIVE_INFINITY) < PAUSE_MS) return;
-    for (const [old, saidAtMs] of this.#saidAtMs)
-      if (nowMs - saidAtMs >= PAUSE_MS) this.#saidAtMs.delete(old);
-    if (this.#saidAtMs.size >= MOST_REMEMBERED) return;
-    this.#saidAtMs.set(text, nowMs);
+    if (nowMs - (this.#loggedAtMs.get(text) ?? Number.NEGATIVE_INFINITY) < PAUSE_MS) return;
+    for (const [old, loggedAtMs] of this.#loggedAtMs)
+      if (nowMs - loggedAtMs >= PAUSE_MS) this.#loggedAtMs.delete(old);
+    if (this.#loggedAtMs.size >= MAX_DISTINCT_LINES) return;
+    this.#loggedAtMs.set(text, nowMs);
     this.#logger.warn(fields, message);
   }
 }

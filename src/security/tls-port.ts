@@ -16,10 +16,10 @@ import type { PortOptions } from '../base/connection-security.js';
 
 /** The first byte of a TLS record with a handshake (RFC 8446, 5.1). */
 const HANDSHAKE = 0x16;
-const PATIENCE_MS = 10_000;
+const TIMEOUT_MS = 10_000;
 
 /** Returns a key that is the same for an accepted connection and for the TLS connection on top of it. */
-const nameOf = ({ remoteAddress, remotePort }: Socket): string => `${remoteAddress} ${remotePort}`;
+const toConnectionKey = ({ remoteAddress, remotePort }: Socket): string => `${remoteAddress} ${remotePort}`;
 
 export interface TlsPortOptions extends PortOptions {
   readonly context: SecureContextOptions;
@@ -35,7 +35,7 @@ export interface TlsPortOptions extends PortOptions {
  * The certificate at the other end, if the authority has issued it. `authorized` alone does not prove that there is one: Node.js
  * sets it for each resumed session of TLS 1.3, also when the client has never shown a certificate.
  */
-export function provenCertificate(socket: TLSSocket): X509Certificate | undefined {
+export function getVerifiedCertificate(socket: TLSSocket): X509Certificate | undefined {
   return socket.authorized ? socket.getPeerX509Certificate() : undefined;
 }
 
@@ -64,14 +64,15 @@ export class TlsPort {
       requestCert: clientCertificates !== 'ignored',
       // The connection is accepted first, so that a rejected client can be told the reason.
       rejectUnauthorized: false,
-      handshakeTimeout: PATIENCE_MS,
+      handshakeTimeout: TIMEOUT_MS,
       ...(protocols === undefined ? {} : { ALPNProtocols: [...protocols] }),
     });
     this.#server.on('secureConnection', (socket) => {
-      const name = nameOf(socket);
+      const name = toConnectionKey(socket);
       this.#arriving.delete(name);
       socket.allowHalfOpen = this.#halfOpen.delete(name);
-      if (clientCertificates !== 'required' || provenCertificate(socket) !== undefined) options.serve(socket);
+      if (clientCertificates !== 'required' || getVerifiedCertificate(socket) !== undefined)
+        options.serve(socket);
       else
         this.#refuse(
           socket,
@@ -100,7 +101,7 @@ export class TlsPort {
       return;
     }
     const { isOptional, serve } = this.#options;
-    const name = nameOf(accepted);
+    const name = toConnectionKey(accepted);
     const leave = (): void => {
       if (this.#arriving.get(name) !== accepted) return;
       this.#arriving.delete(name);
@@ -108,7 +109,7 @@ export class TlsPort {
     };
     // A client that connects and closes without sending, like the health check of a load balancer.
     const gone = (): void => void accepted.destroy();
-    const look = (first: Buffer): void => {
+    const onFirstBytes = (first: Buffer): void => {
       clearTimeout(timer);
       accepted.off('end', gone);
       accepted.pause();
@@ -125,13 +126,13 @@ export class TlsPort {
       else this.#refuse(accepted, 'this port needs TLS: connect with rediss:// or https://');
     };
     const timer = setTimeout(() => {
-      accepted.off('data', look);
+      accepted.off('data', onFirstBytes);
       accepted.off('end', gone);
       leave();
       accepted.pause();
       if (isOptional) serve(accepted);
       else accepted.destroy();
-    }, PATIENCE_MS).unref();
+    }, TIMEOUT_MS).unref();
     this.#arriving.set(name, accepted);
     accepted.on('close', () => {
       clearTimeout(timer);
@@ -140,7 +141,7 @@ export class TlsPort {
     // The `close` event follows.
     accepted.on('error', () => undefined);
     accepted.once('end', gone);
-    accepted.once('data', look);
+    accepted.once('data', onFirstBytes);
     accepted.resume();
   }
 

@@ -9,11 +9,11 @@ import { stat } from 'node:fs/promises';
 import { asError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 
-const LOOK_MS = 5_000;
-const CARE_MS = 3_600_000;
-const DAY_MS = 24 * CARE_MS;
+const POLL_MS = 5_000;
+const RENEWAL_CHECK_MS = 3_600_000;
+const DAY_MS = 24 * RENEWAL_CHECK_MS;
 
-export interface UpkeepOptions {
+export interface CertificateMaintenanceOptions {
   readonly files: readonly string[];
   /** Reads the files again; it reports problems itself. */
   readonly reload: () => void;
@@ -23,40 +23,40 @@ export interface UpkeepOptions {
   readonly warnings: () => readonly string[];
   readonly logger: Logger;
   /** Shorter interval for tests. */
-  readonly lookMs?: number;
+  readonly pollMs?: number;
 }
 
 /** Returns a string that changes when the file is modified or replaced. It is empty for a missing file. */
-async function stateOf(path: string): Promise<string> {
+async function readFileSignature(path: string): Promise<string> {
   const found = await stat(path).catch(() => undefined);
   return found === undefined ? '' : `${found.dev}:${found.ino}:${found.mtimeMs}:${found.size}`;
 }
 
-export class Upkeep {
-  readonly #options: UpkeepOptions;
+export class CertificateMaintenance {
+  readonly #options: CertificateMaintenanceOptions;
   readonly #timers: NodeJS.Timeout[];
   #loaded: string | undefined;
   #latest = '';
-  #saidAtMs = 0;
+  #loggedAtMs = 0;
 
-  constructor(options: UpkeepOptions) {
+  constructor(options: CertificateMaintenanceOptions) {
     this.#options = options;
-    const { lookMs = LOOK_MS } = options;
+    const { pollMs = POLL_MS } = options;
     this.#timers = [
-      setInterval(() => void this.#look(), lookMs).unref(),
-      setInterval(() => void this.#care(), CARE_MS).unref(),
+      setInterval(() => void this.#pollFiles(), pollMs).unref(),
+      setInterval(() => void this.#renewAndWarn(), RENEWAL_CHECK_MS).unref(),
       // The first renewal check is delayed until the other nodes are likely to be running.
-      setTimeout(() => void this.#care(), 12 * lookMs).unref(),
+      setTimeout(() => void this.#renewAndWarn(), 12 * pollMs).unref(),
     ];
-    void this.#look();
+    void this.#pollFiles();
   }
 
   stop(): void {
     for (const timer of this.#timers) clearInterval(timer);
   }
 
-  async #look(): Promise<void> {
-    const states = await Promise.all(this.#options.files.map(stateOf));
+  async #pollFiles(): Promise<void> {
+    const states = await Promise.all(this.#options.files.map(readFileSignature));
     const state = states.join();
     this.#loaded ??= state;
     const hasSettled = state === this.#latest;
@@ -66,15 +66,15 @@ export class Upkeep {
     this.#options.reload();
   }
 
-  async #care(): Promise<void> {
+  async #renewAndWarn(): Promise<void> {
     const { renew, warnings, logger } = this.#options;
     try {
       await renew();
     } catch (error) {
       logger.warn({ reason: asError(error).message }, 'the certificate could not be renewed yet');
     }
-    if (Date.now() - this.#saidAtMs < DAY_MS) return;
-    this.#saidAtMs = Date.now();
+    if (Date.now() - this.#loggedAtMs < DAY_MS) return;
+    this.#loggedAtMs = Date.now();
     for (const warning of warnings()) logger.warn({}, warning);
   }
 }

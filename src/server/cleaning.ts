@@ -4,8 +4,8 @@ import { LIMITS } from '../base/limits.js';
 import type { KnownMap } from '../cluster/known-map.js';
 import type { PeerHub } from '../peers/peer-hub.js';
 import type { NodeId } from '../protocol/log-core.js';
-import type { Conditions } from '../replication/conditions.js';
-import { logNumberOf } from '../replication/log/log-protocol.js';
+import type { ConditionWaiter } from '../replication/conditions.js';
+import { toLogNumber } from '../replication/log/log-protocol.js';
 import { PRIMARY } from '../replication/log/primary-protocol.js';
 import type { ReplicatedLogs } from '../replication/log/replicated-logs.js';
 
@@ -13,7 +13,7 @@ import type { ReplicatedLogs } from '../replication/log/replicated-logs.js';
 const DOWN_MS = 2000;
 
 export interface CleaningParts {
-  readonly conditions: Conditions;
+  readonly conditions: ConditionWaiter;
   readonly known: KnownMap;
   readonly logs: ReplicatedLogs;
   readonly peers: PeerHub;
@@ -29,18 +29,18 @@ interface Leftovers {
 }
 
 /** Returns undefined when the node has only its own slots. */
-function leftoversIn({ known, logs, peers }: CleaningParts): Leftovers | undefined {
+function findLeftovers({ known, logs, peers }: CleaningParts): Leftovers | undefined {
   const { groups = [], moves = [], slotOwners } = known.current ?? {};
   const own = [...logs.allData()];
   const outgoing = moves.filter(({ from }) => own.some(({ group }) => group === from));
   const leaving = new Set(own.flatMap(({ machine }) => machine.slotTable.leaving().map(({ slot }) => slot)));
   if (outgoing.length === 0 && leaving.size === 0) return undefined;
   for (const { first, last } of outgoing) for (let slot = first; slot <= last; slot++) leaving.delete(slot);
-  const receivers = new Set([
+  const targets = new Set([
     ...outgoing.map(({ to }) => to),
     ...[...leaving].map((slot) => slotOwners?.[slot]),
   ]);
-  const members = new Set(groups.flatMap((group) => (receivers.has(group.id) ? group.members : [])));
+  const members = new Set(groups.flatMap((group) => (targets.has(group.id) ? group.members : [])));
   return {
     moving: outgoing.reduce((sum, { first, last }) => sum + last - first + 1, 0),
     kept: leaving.size,
@@ -49,18 +49,18 @@ function leftoversIn({ known, logs, peers }: CleaningParts): Leftovers | undefin
 }
 
 /** Returns whether this node leads the group's log and has dropped all its slots, because other nodes have them on disk. */
-export function hasGivenAll(logs: ReplicatedLogs, group: number): boolean {
-  const replica = logs.data(logNumberOf(PRIMARY, group));
+export function hasHandedOverAll(logs: ReplicatedLogs, group: number): boolean {
+  const replica = logs.data(toLogNumber(PRIMARY, group));
   if (replica?.leading !== true) return false;
   const { slotTable } = replica.machine;
   return slotTable.slots.ranges.length === 0 && !slotTable.hasLeaving;
 }
 
 /** Rejects with TIMEOUT while keys are still being moved, and soon with UNREACHABLE when they wait for a node that is down. */
-export async function untilClean(parts: CleaningParts): Promise<void> {
-  const isDecided = (): boolean => (leftoversIn(parts)?.missing.length ?? 1) > 0;
+export async function waitUntilHandedOver(parts: CleaningParts): Promise<void> {
+  const isDecided = (): boolean => (findLeftovers(parts)?.missing.length ?? 1) > 0;
   await parts.conditions.until(isDecided, LIMITS.requestTimeoutMs);
-  const leftovers = leftoversIn(parts);
+  const leftovers = findLeftovers(parts);
   if (leftovers === undefined) return;
   const { moving, kept, missing } = leftovers;
   const state =

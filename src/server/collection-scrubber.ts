@@ -4,12 +4,12 @@
  * Every replica checks its own copy. QUOIN.RECOUNT checks again when it is applied, so a stale or repeated finding does no harm.
  */
 
-import { placesOf } from '../base/key-places.js';
-import { levelOf } from '../base/levels.js';
+import { getKeyMapping } from '../base/key-places.js';
+import { getLevel } from '../base/levels.js';
 import type { Logger } from '../base/logger.js';
 import type { NodeLevel } from '../base/node-level.js';
 import { RESTORE_MARK_KEY } from '../base/restore-mark.js';
-import { shownKey } from '../engine/damage.js';
+import { formatKey } from '../engine/damage.js';
 import type { Route } from '../replication/request.js';
 import { findMiscount, type Miscount } from '../store/collections/recount.js';
 import type { CommandDefinition } from '../store/command.js';
@@ -45,7 +45,7 @@ export class CollectionScrubber {
   check(bucketId: number, key: Buffer): void {
     for (const { machine } of this.#parts.logs.allData()) {
       const bucket = machine.buckets.get(bucketId);
-      if (bucket === undefined || !machine.slots.has(placesOf(bucket).slotOf(key))) continue;
+      if (bucket === undefined || !machine.slots.has(getKeyMapping(bucket).computeSlot(key))) continue;
       const miscount = readMiscount(machine, bucketId, key);
       if (miscount !== undefined) this.#correct(bucket, key, miscount);
     }
@@ -53,8 +53,8 @@ export class CollectionScrubber {
 
   #correct(bucket: BucketDescription, key: Buffer, miscount: Miscount): void {
     const { level, logger } = this.#parts;
-    const fields = { bucket: bucket.name, key: shownKey(key), ...miscount };
-    if (level.inUse < levelOf(RECOUNT)) {
+    const fields = { bucket: bucket.name, key: formatKey(key), ...miscount };
+    if (level.inUse < getLevel(RECOUNT)) {
       logger.warn(
         fields,
         'a collection disagrees with its elements; it is corrected once the cluster uses level 2',

@@ -23,17 +23,17 @@
 import { isEphemeralId } from '../base/ephemeral-ids.js';
 import { QuoinError } from '../base/errors.js';
 import type { KnownMap } from '../cluster/known-map.js';
-import { type ClusterMap, memberIdOf, type NodeDescription } from '../cluster/map.js';
+import { type ClusterMap, type NodeDescription, toMemberId } from '../cluster/map.js';
 import { decodeMap } from '../cluster/map-codec.js';
-import type { Hello, SeenPromise, Testimony } from '../peers/hello.js';
+import type { Hello, PeerHistory, SeenPromise } from '../peers/hello.js';
 import type { PeerHub } from '../peers/peer-hub.js';
 import type { LastEntry, NodeId, OtherLog } from '../protocol/log-core.js';
-import { groupOfLog } from '../replication/log/log-protocol.js';
+import { toGroupId } from '../replication/log/log-protocol.js';
 import type { MemberId } from '../replication/log/member-ids.js';
-import { isInLine, type Starts } from './starts.js';
+import { isKnownStart, type Starts } from './starts.js';
 
 /** How long a node waits for peers that neither respond nor refuse the connection, in election timeouts. */
-const PATIENCE_ELECTION_TIMEOUTS = 2;
+const WAIT_ELECTION_TIMEOUTS = 2;
 
 /** The log of a member that has come back without its disk, and no longer takes part in the group. */
 const NO_LOG: OtherLog = { term: 0, index: 0, isInDoubt: true };
@@ -61,7 +61,7 @@ export interface VersionedContents {
   observe(version: number): void;
 }
 
-export interface ContinuityOptions {
+export interface RollbackCheckOptions {
   readonly self: NodeDescription;
   readonly starts: Starts;
   readonly electionTimeoutMs: number;
@@ -73,18 +73,18 @@ export interface ContinuityOptions {
 
 interface Hold {
   readonly others: ReadonlyMap<NodeId, string>;
-  readonly asked: ReadonlySet<string>;
-  readonly answered: Set<NodeId>;
+  readonly queried: ReadonlySet<string>;
+  readonly responded: Set<NodeId>;
   readonly unreachable: Set<string>;
   readonly untilMs: number;
-  readonly goOn: () => void;
+  readonly proceed: () => void;
 }
 
-export class Continuity {
-  readonly #options: ContinuityOptions;
+export class RollbackCheck {
+  readonly #options: RollbackCheckOptions;
   #hold: Hold | undefined;
 
-  constructor(options: ContinuityOptions) {
+  constructor(options: RollbackCheckOptions) {
     this.#options = options;
   }
 
@@ -101,23 +101,23 @@ export class Continuity {
       : `asking ${missing} what this node has promised`;
   }
 
-  /** Queries the other nodes of the map, at the map's addresses and at those of `join`, and calls `goOn` when the check has passed. */
-  hold(map: ClusterMap, join: readonly string[], nowMs: number, goOn: () => void): void {
+  /** Queries the other nodes of the map, at the map's addresses and at those of `join`, and calls `proceed` when the check has passed. */
+  hold(map: ClusterMap, join: readonly string[], nowMs: number, proceed: () => void): void {
     const { self, electionTimeoutMs, peers } = this.#options;
     // An ephemeral node has seen no promises, and may never come back.
     const witnesses = map.nodes.filter(({ id }) => id !== self.id && !isEphemeralId(id));
     const others = new Map(witnesses.map(({ id, grpc }) => [id, grpc]));
-    const asked = new Set([...others.values(), ...join]);
-    asked.delete(self.grpc);
+    const queried = new Set([...others.values(), ...join]);
+    queried.delete(self.grpc);
     this.#hold = {
       others,
-      asked,
-      answered: new Set(),
+      queried,
+      responded: new Set(),
       unreachable: new Set(),
-      untilMs: nowMs + PATIENCE_ELECTION_TIMEOUTS * electionTimeoutMs,
-      goOn,
+      untilMs: nowMs + WAIT_ELECTION_TIMEOUTS * electionTimeoutMs,
+      proceed,
     };
-    peers.introduce([...asked]);
+    peers.introduce([...queried]);
     this.tick(nowMs);
   }
 
@@ -134,7 +134,7 @@ export class Continuity {
     if (this.#missing().length > 0 && (starts.isCopy || nowMs < hold.untilMs)) return;
     starts.confirm();
     this.#hold = undefined;
-    hold.goOn();
+    hold.proceed();
   }
 
   /** Records when a node that was in doubt has caught up. Call it regularly. */
@@ -150,15 +150,15 @@ export class Continuity {
     if (hold === undefined) return [];
     const { isCopy } = this.#options.starts;
     return [...hold.others].flatMap(([id, address]) =>
-      hold.answered.has(id) || (!isCopy && hold.unreachable.has(address)) ? [] : [id],
+      hold.responded.has(id) || (!isCopy && hold.unreachable.has(address)) ? [] : [id],
     );
   }
 
   /** Returns what this node has seen of another one. */
-  testimony(node: NodeId): Testimony | undefined {
+  buildObservations(node: NodeId): PeerHistory | undefined {
     const known = this.#options.known.current?.nodes.find(({ id }) => id === node);
     if (known === undefined) return undefined;
-    const member = memberIdOf(known);
+    const member = toMemberId(known);
     const replicas = [...this.#options.logs.replicas()];
     const promises = replicas.flatMap(({ logNumber, seenPromises }) => {
       const seen = seenPromises.of(member);
@@ -176,28 +176,29 @@ export class Continuity {
   }
 
   /**
-   * Handles the hello of another node. `speaks` means that the sender takes part in the cluster. A sender that is only running
+   * Handles the hello of another node. `isParticipating` means that the sender takes part in the cluster. A sender that is only running
    * its own check may be an old copy, whose start must not be recorded. Returns the reason why this node must stop, if there is
    * one.
    */
-  receive(hello: Hello, speaks: boolean): QuoinError | undefined {
-    const { node, starts, testimony } = hello;
+  receive(hello: Hello, isParticipating: boolean): QuoinError | undefined {
+    const { node, starts, testimony: buildObservations } = hello;
     const hold = this.#hold;
     // Copies of this cluster that run elsewhere have another history, which must not affect this node.
-    if (hold === undefined ? !speaks : !hold.asked.has(node.grpc)) return undefined;
-    const loss = this.#renewedSince(hello) ?? (testimony && this.#loss(testimony));
+    if (hold === undefined ? !isParticipating : !hold.queried.has(node.grpc)) return undefined;
+    const loss = this.#renewedSince(hello) ?? (buildObservations && this.#loss(buildObservations));
     if (loss !== undefined) return new QuoinError('LOST_DISK', `${node.id} says: ${loss}`);
-    if (testimony !== undefined) this.#compare(node.id, testimony);
-    if (speaks && starts !== undefined && !isEphemeralId(node.id))
+    if (buildObservations !== undefined) this.#compare(node.id, buildObservations);
+    if (isParticipating && starts !== undefined && !isEphemeralId(node.id))
       this.#options.starts.see(node.id, node.incarnation, starts);
     // A node without a map knows nothing, and earlier versions remember nothing, so waiting for their observations is pointless:
     // the hello alone counts as their response.
-    if (testimony !== undefined || starts === undefined || hello.map === '') hold?.answered.add(node.id);
+    if (buildObservations !== undefined || starts === undefined || hello.map === '')
+      hold?.responded.add(node.id);
     return undefined;
   }
 
   /** Compares the records that another node reports with this node's. A node in doubt uses the result. */
-  #compare(node: NodeId, { logs = [], highestVersion = 0 }: Testimony): void {
+  #compare(node: NodeId, { logs = [], highestVersion = 0 }: PeerHistory): void {
     const { starts, eventual } = this.#options;
     if (!starts.isInDoubt && !starts.lacksRecords) return;
     for (const replica of this.#options.logs.replicas()) {
@@ -214,10 +215,10 @@ export class Continuity {
     return 'this node has come back with another data directory since it ran in this one';
   }
 
-  #loss({ incarnation, start, promises }: Testimony): string | undefined {
+  #loss({ incarnation, start, promises }: PeerHistory): string | undefined {
     const { self, starts, logs } = this.#options;
     if (incarnation !== self.incarnation) return undefined;
-    if (start !== undefined && !isInLine(start, starts.line))
+    if (start !== undefined && !isKnownStart(start, starts.line))
       return `this node has started in a newer copy of its data directory (start ${start.number}, which is not known here)`;
     for (const replica of logs.replicas()) {
       const promised = promises.find(({ group }) => group === replica.logNumber);
@@ -227,7 +228,7 @@ export class Continuity {
       // A leader may consider entries committed that are not on its own disk yet. For a copy this cannot be distinguished from a loss.
       const index = starts.isCopy ? Math.max(promised.index, promised.committedIndex) : promised.index;
       if (promised.term > term || (promised.term === term && index > lastIndex && !mayLackEntries))
-        return `in group ${groupOfLog(replica.logNumber)} this node has acknowledged entry ${index} of term ${promised.term}; its data directory ends with entry ${lastIndex} of term ${term}`;
+        return `in group ${toGroupId(replica.logNumber)} this node has acknowledged entry ${index} of term ${promised.term}; its data directory ends with entry ${lastIndex} of term ${term}`;
     }
     return undefined;
   }

@@ -6,7 +6,7 @@
 import { QuoinError } from '../base/errors.js';
 import type { Env } from '../env/env.js';
 import { emptyDirectory } from './empty-directory.js';
-import { ownerOf } from './identity.js';
+import { readOwner } from './identity.js';
 import { Starts } from './starts.js';
 
 /**
@@ -17,7 +17,7 @@ export function takeCopy(
   { disk, random }: Pick<Env, 'disk' | 'random'>,
   { id, dataDir: directory }: { readonly id: string; readonly dataDir: string },
 ): string | undefined {
-  const owner = ownerOf(disk, directory);
+  const owner = readOwner(disk, directory);
   if (owner === undefined || owner === id) return undefined;
   const { isCopy } = new Starts({ disk, random, directory, mayBeMissing: false });
   if (!isCopy)

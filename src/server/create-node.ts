@@ -15,14 +15,14 @@ import { holdsReplication } from '../topology/names.js';
 import type { NodeConfiguration } from './configuration/types.js';
 import { takeCopy } from './copied-directory.js';
 import { DAMAGED_STORE_FILE, isStoreDamage } from './damaged-store.js';
-import { RoomWatch } from './disk-room/room-watch.js';
+import { DiskSpaceMonitor } from './disk-room/room-watch.js';
 import { emptyDirectory } from './empty-directory.js';
 import { type Identity, openIdentity, openLevel, requireReadable } from './identity.js';
 import type { NodeDependencies } from './life.js';
 import { loadMemoryBuckets } from './memory-loading.js';
-import { Mirror } from './mirror/mirror.js';
+import { DirectoryMirror } from './mirror/mirror.js';
 import { Node } from './node.js';
-import { LogGivenUp, repairLog } from './repair/log-repair.js';
+import { LogAbandonedError, repairLog } from './repair/log-repair.js';
 import { lacksRecords } from './repair/lost-records.js';
 import { repairSmallFiles } from './repair/small-files.js';
 import { Starts } from './starts.js';
@@ -92,8 +92,8 @@ async function openNode(
   let log: WriteAheadLog | undefined;
   let engines: EngineHost | undefined;
   let node: Node | undefined;
-  let mirror: Mirror | undefined;
-  const roomWatch = new RoomWatch({
+  let mirror: DirectoryMirror | undefined;
+  const diskSpaceMonitor = new DiskSpaceMonitor({
     disk: dependencies.env.disk,
     clock: dependencies.env.clock,
     logger: dependencies.logger,
@@ -115,7 +115,7 @@ async function openNode(
       );
     }
     if (mirrorDir !== undefined)
-      mirror = new Mirror({
+      mirror = new DirectoryMirror({
         env: dependencies.env,
         logger: dependencies.logger,
         dataDir: directory,
@@ -123,7 +123,7 @@ async function openNode(
       });
     const env: Env = {
       ...dependencies.env,
-      disk: roomWatch.guard(mirror?.disk ?? dependencies.env.disk),
+      disk: diskSpaceMonitor.guard(mirror?.disk ?? dependencies.env.disk),
     };
     for (const { engine } of configuration.buckets) dependencies.checkEngine?.(engine);
     const logProtocols = (dependencies.logProtocols ?? LOG_PROTOCOLS).filter(({ replication }) =>
@@ -159,7 +159,7 @@ async function openNode(
         sync: configuration.storage.sync,
         // Both directories are synced at the same time, which is not possible with a blocking sync.
         syncStrategy: mirror === undefined ? configuration.storage.syncStrategy : 'background',
-        reachPath: `${directory}/log.json`,
+        manifestPath: `${directory}/log.json`,
         endPath: `${directory}/log.end`,
         owner: identity.incarnation,
       });
@@ -171,12 +171,12 @@ async function openNode(
         mayBeMissing: identity.isOld === true || !env.disk.exists(`${directory}/${FIRST_MAP_FILE}`),
       });
     env.disk.makeDirectory(storeDirectory);
-    let repairedPlaces = mirror?.repairedPlaces ?? 0;
+    let repairedLocations = mirror?.repairedLocations ?? 0;
     try {
       log = open();
     } catch (error) {
       if (!(error instanceof QuoinError) || error.code !== 'LOG_DAMAGED') throw error;
-      repairedPlaces += await repairLog({
+      repairedLocations += await repairLog({
         env,
         logger: dependencies.logger,
         self,
@@ -224,8 +224,8 @@ async function openNode(
         level,
         log,
         mirror,
-        roomWatch,
-        repairedPlaces,
+        diskSpaceMonitor,
+        repairedLocations,
         starts,
         engines,
         users: dependencies.users ?? [],
@@ -239,10 +239,10 @@ async function openNode(
     return node;
   } catch (error) {
     if (node === undefined) {
-      roomWatch.stop();
+      diskSpaceMonitor.stop();
       await log?.close();
       await engines?.close();
-      if (error instanceof LogGivenUp) {
+      if (error instanceof LogAbandonedError) {
         const { disk } = dependencies.env;
         dependencies.removeDiskStore?.();
         for (const one of [directory, ...(mirrorDir === undefined ? [] : [mirrorDir])])
@@ -250,7 +250,7 @@ async function openNode(
       }
       release();
     } else await node.stop();
-    if (!(error instanceof LogGivenUp)) throw error;
+    if (!(error instanceof LogAbandonedError)) throw error;
     dependencies.logger.warn(
       { directory },
       'the log cannot be repaired while members of its groups are away: the node starts without data, and the others give it everything back',

@@ -1,5 +1,5 @@
 /** Writes the results of comparisons and repairs of replicas to the node's log. */
-import { ownerIdOf } from '../base/key-places.js';
+import { toOwnerBucketId } from '../base/key-places.js';
 import type { Logger } from '../base/logger.js';
 import type { KnownMap } from '../cluster/known-map.js';
 import type { NodeId } from '../protocol/log-core.js';
@@ -17,14 +17,14 @@ export class DamageLog implements DivergenceListener {
     this.#known = known;
   }
 
-  #nameOf(bucketId: number): string | number {
-    return this.#known.bucketsById.get(ownerIdOf(bucketId))?.name ?? bucketId;
+  #getBucketName(bucketId: number): string | number {
+    return this.#known.bucketsById.get(toOwnerBucketId(bucketId))?.name ?? bucketId;
   }
 
   /** Logs that a record is damaged on every replica. */
   recordLost(bucketId: number, key: string): void {
     this.#logger.error(
-      { bucket: this.#nameOf(bucketId), key },
+      { bucket: this.#getBucketName(bucketId), key },
       'a record is damaged on every replica: reads of it fail until it is written again or deleted',
     );
   }
@@ -45,7 +45,7 @@ export class DamageLog implements DivergenceListener {
 
   differingKey(bucketId: number, key: Buffer, version: number, other: NodeId, otherVersion: number): void {
     this.#logger.error(
-      { bucket: this.#nameOf(bucketId), key: key.toString('latin1'), version, other, otherVersion },
+      { bucket: this.#getBucketName(bucketId), key: key.toString('latin1'), version, other, otherVersion },
       'a key differs between two replicas (version 0: it is absent): write or delete it, which makes them equal',
     );
   }

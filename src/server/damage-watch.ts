@@ -6,7 +6,7 @@ import type { Logger } from '../base/logger.js';
 import type { ReplicatedLogs } from '../replication/log/replicated-logs.js';
 import type { EventualBuckets } from '../replication/quorum/eventual-buckets.js';
 
-const LOOK_MS = 1000;
+const CHECK_MS = 1000;
 /** A failing disk damages many records, so one line reports all repairs since the previous one. */
 const REPORT_MS = 10_000;
 
@@ -26,7 +26,7 @@ export interface DamageCounters {
   readonly slotsUndecided: number;
 }
 
-export interface DamageWatchOptions {
+export interface DamageMonitorOptions {
   readonly logs: ReplicatedLogs;
   readonly eventual: EventualBuckets;
   readonly logger: Logger;
@@ -34,13 +34,13 @@ export interface DamageWatchOptions {
   readonly directory: string;
 }
 
-export class DamageWatch {
-  readonly #options: DamageWatchOptions;
+export class DamageMonitor {
+  readonly #options: DamageMonitorOptions;
   #reportedRecords = 0;
   #reportedSlots = 0;
-  #nextLookMs = 0;
+  #nextCheckMs = 0;
 
-  constructor(options: DamageWatchOptions) {
+  constructor(options: DamageMonitorOptions) {
     this.#options = options;
   }
 
@@ -69,15 +69,15 @@ export class DamageWatch {
   }
 
   tick(nowMs: number): void {
-    if (nowMs < this.#nextLookMs) return;
-    this.#nextLookMs = nowMs + LOOK_MS;
+    if (nowMs < this.#nextCheckMs) return;
+    this.#nextCheckMs = nowMs + CHECK_MS;
     const { recordsRepaired, slotsRepaired } = this.counters();
     const records = recordsRepaired - this.#reportedRecords;
     const slots = slotsRepaired - this.#reportedSlots;
     this.#reportedRecords = recordsRepaired;
     this.#reportedSlots = slotsRepaired;
     if (records <= 0 && slots <= 0) return;
-    this.#nextLookMs = nowMs + REPORT_MS;
+    this.#nextCheckMs = nowMs + REPORT_MS;
     this.#options.logger.warn(
       { directory: this.#options.directory, records: Math.max(0, records), slots: Math.max(0, slots) },
       'damaged data on this disk has been repaired: the disk may be failing',

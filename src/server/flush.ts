@@ -6,10 +6,10 @@
  */
 import { QuoinError } from '../base/errors.js';
 import type { KnownMap } from '../cluster/known-map.js';
-import { oneOf } from '../replication/gathering.js';
+import { combineReplies } from '../replication/gathering.js';
 import type { EventualBuckets } from '../replication/quorum/eventual-buckets.js';
 import type { Request, Route } from '../replication/request.js';
-import { replicationOf } from '../store/replication/index.js';
+import { getReplication } from '../store/replication/index.js';
 import { ErrorReply, OK, type Reply } from '../store/reply.js';
 import type { BucketDescription } from '../store/types.js';
 
@@ -25,12 +25,12 @@ export interface FlushParts {
 }
 
 interface FlushRouter {
-  routesOf(bucket: BucketDescription): ReadonlyMap<number, Route>;
+  getRoutes(bucket: BucketDescription): ReadonlyMap<number, Route>;
   toAll(request: Request): void;
 }
 
 /** Handles a flush that concerns more than the logs of its bucket's replication. Returns false for all other requests. */
-export function flushElsewhere(
+export function flushAcrossReplications(
   request: Request,
   { eventual, known, topology }: FlushParts,
   router: FlushRouter,
@@ -39,13 +39,13 @@ export function flushElsewhere(
   if (definition.name !== 'flushdb' && definition.name !== 'flushall') return false;
   const isAll = definition.name === 'flushall';
   const flushed = [...known.bucketsByName.values()].filter(
-    (candidate) => replicationOf(candidate).mergesRecords && (isAll || candidate.id === bucket.id),
+    (candidate) => getReplication(candidate).mergesRecords && (isAll || candidate.id === bucket.id),
   );
   // One command in the logs of a replication flushes all its buckets, so one bucket of each replication is enough.
   const logged = new Map<string, BucketDescription>();
   if (isAll)
     for (const candidate of known.bucketsByName.values())
-      if (!replicationOf(candidate).mergesRecords && router.routesOf(candidate).size > 0)
+      if (!getReplication(candidate).mergesRecords && router.getRoutes(candidate).size > 0)
         logged.set(candidate.replication, candidate);
   if (flushed.length === 0 && logged.size < 2) return false;
   const version = flushed.length === 0 ? 0 : eventual.fence();
@@ -53,7 +53,7 @@ export function flushElsewhere(
     completion.complete(CLOCK_BEHIND);
     return true;
   }
-  const parts: Promise<Reply>[] = flushed.map(({ name }) => answerOf(topology.buckets.flush(name, version)));
+  const parts: Promise<Reply>[] = flushed.map(({ name }) => toReply(topology.buckets.flush(name, version)));
   for (const linearizable of logged.values())
     parts.push(
       new Promise((resolve) => {
@@ -61,12 +61,12 @@ export function flushElsewhere(
       }),
     );
   void Promise.all(parts).then((replies) => {
-    completion.complete(oneOf(definition, replies, () => OK));
+    completion.complete(combineReplies(definition, replies, () => OK));
   });
   return true;
 }
 
-function answerOf(flushing: Promise<unknown>): Promise<Reply> {
+function toReply(flushing: Promise<unknown>): Promise<Reply> {
   return flushing.then(
     () => OK,
     (error: unknown) =>

@@ -12,9 +12,9 @@ import {
   FIRST_LEVEL,
   type LevelSource,
   type Release,
-  speaksLevel,
+  supportsLevel,
   THIS_RELEASE,
-  wrongVersion,
+  wrongVersionError,
 } from '../base/levels.js';
 import type { Logger } from '../base/logger.js';
 import { NodeLevel } from '../base/node-level.js';
@@ -38,7 +38,7 @@ const REMEDY = 'Undo the change, or put back node.json from any copy of this dir
 
 type Contents = Readonly<Record<string, unknown>>;
 
-function levelIn(directory: string, { level, version }: Contents): LevelSource {
+function parseLevel(directory: string, { level, version }: Contents): LevelSource {
   return {
     name: `the data directory ${directory}`,
     level: typeof level === 'number' ? level : FIRST_LEVEL,
@@ -53,7 +53,7 @@ function isInCluster(disk: Disk, directory: string): boolean {
 }
 
 /** The contents of the file; empty when it is missing or damaged. */
-function contentsIn(disk: Disk, directory: string): Contents {
+function readContents(disk: Disk, directory: string): Contents {
   const path = `${directory}/${IDENTITY_FILE}`;
   if (!disk.exists(path)) return {};
   const bytes = disk.read(path);
@@ -66,12 +66,12 @@ function contentsIn(disk: Disk, directory: string): Contents {
 
 /** Throws `QuoinError` when this release cannot use the directory. Writes nothing. */
 export function requireReadable(disk: Disk, directory: string, release: Release = THIS_RELEASE): void {
-  const contents = contentsIn(disk, directory);
+  const contents = readContents(disk, directory);
   const { format } = contents;
   if (typeof format !== 'number') return;
-  const stored = levelIn(directory, contents);
-  if (!speaksLevel(release, stored.level) && isInCluster(disk, directory))
-    throw wrongVersion(release, stored);
+  const stored = parseLevel(directory, contents);
+  if (!supportsLevel(release, stored.level) && isInCluster(disk, directory))
+    throw wrongVersionError(release, stored);
   if (format > IDENTITY_FORMAT)
     throw new QuoinError(
       'LOG_TOO_NEW',
@@ -87,9 +87,9 @@ export function openLevel(
   release: Release,
   logger: Logger,
 ): NodeLevel {
-  const nodeLevel = new NodeLevel(release, levelIn(directory, contentsIn(disk, directory)).level);
-  nodeLevel.addFollower({
-    levelRises(level) {
+  const nodeLevel = new NodeLevel(release, parseLevel(directory, readContents(disk, directory)).level);
+  nodeLevel.addListener({
+    onLevelRaise(level) {
       disk.replace(`${directory}/${IDENTITY_FILE}`, encodeIdentity(identity, level, release));
       logger.info(
         { clusterLevel: level },
@@ -113,13 +113,13 @@ export function openIdentity(
   disk.makeDirectory(directory);
   const path = `${directory}/${IDENTITY_FILE}`;
   if (!disk.exists(path)) {
-    const strangers = disk
+    const foreignFiles = disk
       .list(directory)
       .filter((name) => !name.startsWith('LOCK') && !name.startsWith(`${IDENTITY_FILE}.`));
-    if (strangers.length > 0) {
+    if (foreignFiles.length > 0) {
       throw new QuoinError(
         'FOREIGN_DIRECTORY',
-        `${directory} holds files (${strangers.slice(0, 3).join(', ')}) but no ${IDENTITY_FILE}`,
+        `${directory} holds files (${foreignFiles.slice(0, 3).join(', ')}) but no ${IDENTITY_FILE}`,
       );
     }
     const identity: Identity = { nodeId, incarnation: env.random.hex(16), clusterName };
@@ -144,7 +144,7 @@ export function openIdentity(
     );
   }
   const identity: Identity = { nodeId, incarnation, clusterName };
-  const stored = levelIn(directory, value).level;
+  const stored = parseLevel(directory, value).level;
   // A level left over from an earlier attempt to join must not be carried into the cluster.
   const level = isInCluster(disk, directory) ? stored : release.lowestLevel;
   if (!isSealed || format !== IDENTITY_FORMAT || level !== stored)
@@ -153,7 +153,7 @@ export function openIdentity(
 }
 
 /** Returns the node to which a directory belongs, or undefined when it has no owner yet. */
-export function ownerOf(disk: Disk, directory: string): string | undefined {
+export function readOwner(disk: Disk, directory: string): string | undefined {
   const path = `${directory}/${IDENTITY_FILE}`;
   const nodeId = disk.exists(path) ? unsealJson(path, disk.read(path), REMEDY)?.value.nodeId : undefined;
   return typeof nodeId === 'string' ? nodeId : undefined;

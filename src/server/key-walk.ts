@@ -7,8 +7,8 @@
  * - one request queries at most `MAX_GROUPS` groups, and each examines at most as many keys as the client's COUNT;
  * - when a group fails, the results of the earlier ones are not lost: the client's reply ends before that group.
  */
-import { placesOf } from '../base/key-places.js';
-import { firstTokenOfSlot, SLOT_COUNT, slotOfToken, TOKEN_END } from '../base/slots.js';
+import { getKeyMapping } from '../base/key-places.js';
+import { KEY_HASH_END, keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../base/slots.js';
 import type { Completion, Request } from '../replication/request.js';
 import { formatCursor } from '../store/cursor.js';
 import { isArrayReply, type Reply } from '../store/reply.js';
@@ -20,8 +20,8 @@ export class KeyWalk implements Completion {
   readonly #slotOwners: Uint16Array;
   readonly #toSlot: (request: Request, slot: number) => void;
   readonly #keys: Reply[] = [];
-  #token = 0;
-  #asked = 0;
+  #keyHash = 0;
+  #queriedGroups = 0;
 
   constructor(request: Request, slotOwners: Uint16Array, toSlot: (request: Request, slot: number) => void) {
     this.#request = request;
@@ -31,19 +31,19 @@ export class KeyWalk implements Completion {
 
   start(): void {
     const { definition, args, bucket } = this.#request;
-    const token = definition.cursorToken?.(args) ?? 0;
-    const isStart = token === placesOf(bucket).firstToken || this.#isStartOfRun(token);
+    const keyHash = definition.cursorKeyHash?.(args) ?? 0;
+    const isStart = keyHash === getKeyMapping(bucket).firstKeyHash || this.#isStartOfRun(keyHash);
     // A cursor within a range of slots continues there, although another group may own them by now. Otherwise the range's
     // remaining keys would be missed.
-    this.#token = isStart ? this.#skipOthers(token) : token;
-    if (this.#token === token) this.#ask(args);
-    else if (this.#token >= TOKEN_END) this.#finish();
-    else this.#ask([formatCursor(this.#token), ...args.slice(1)]);
+    this.#keyHash = isStart ? this.#skipOthers(keyHash) : keyHash;
+    if (this.#keyHash === keyHash) this.#queryGroup(args);
+    else if (this.#keyHash >= KEY_HASH_END) this.#finish();
+    else this.#queryGroup([formatCursor(this.#keyHash), ...args.slice(1)]);
   }
 
-  #ask(args: readonly Buffer[]): void {
-    this.#asked++;
-    const slot = Math.min(SLOT_COUNT - 1, slotOfToken(this.#token));
+  #queryGroup(args: readonly Buffer[]): void {
+    this.#queriedGroups++;
+    const slot = Math.min(SLOT_COUNT - 1, keyHashToSlot(this.#keyHash));
     this.#toSlot({ ...this.#request, args, completion: this, session: undefined }, slot);
   }
 
@@ -51,44 +51,44 @@ export class KeyWalk implements Completion {
     const { definition, args, completion } = this.#request;
     const [cursor, keys] = isArrayReply(reply) ? reply : [];
     if (!Buffer.isBuffer(cursor) || keys === undefined || !isArrayReply(keys)) {
-      if (this.#asked === 1) completion.complete(reply);
+      if (this.#queriedGroups === 1) completion.complete(reply);
       else this.#finish();
       return;
     }
     for (const key of keys) this.#keys.push(key);
-    const next = cursor.equals(formatCursor(TOKEN_END))
-      ? TOKEN_END
-      : (definition.cursorToken?.([cursor]) ?? 0);
-    const hasEndedRun = next >= TOKEN_END || this.#isStartOfRun(next);
-    this.#token = hasEndedRun ? this.#skipOthers(next) : next;
+    const next = cursor.equals(formatCursor(KEY_HASH_END))
+      ? KEY_HASH_END
+      : (definition.cursorKeyHash?.([cursor]) ?? 0);
+    const hasEndedRun = next >= KEY_HASH_END || this.#isStartOfRun(next);
+    this.#keyHash = hasEndedRun ? this.#skipOthers(next) : next;
     if (
       !hasEndedRun ||
-      this.#token >= TOKEN_END ||
-      this.#asked >= MAX_GROUPS ||
+      this.#keyHash >= KEY_HASH_END ||
+      this.#queriedGroups >= MAX_GROUPS ||
       definition.resume === undefined
     )
       this.#finish();
-    else this.#ask(definition.resume(args, formatCursor(this.#token), this.#keys.length));
+    else this.#queryGroup(definition.resume(args, formatCursor(this.#keyHash), this.#keys.length));
   }
 
   #finish(): void {
-    this.#request.completion.complete([formatCursor(this.#token), this.#keys]);
+    this.#request.completion.complete([formatCursor(this.#keyHash), this.#keys]);
   }
 
-  #isStartOfRun(token: number): boolean {
-    const slot = slotOfToken(token);
+  #isStartOfRun(keyHash: number): boolean {
+    const slot = keyHashToSlot(keyHash);
     return (
-      token === firstTokenOfSlot(slot) &&
+      keyHash === slotToFirstKeyHash(slot) &&
       (slot === 0 || this.#slotOwners[slot] !== this.#slotOwners[slot - 1])
     );
   }
 
   /** Returns the start of the next range that the request concerns. */
-  #skipOthers(token: number): number {
+  #skipOthers(keyHash: number): number {
     const { groups } = this.#request;
-    if (groups === undefined) return token;
-    let slot = slotOfToken(token);
+    if (groups === undefined) return keyHash;
+    let slot = keyHashToSlot(keyHash);
     while (slot < SLOT_COUNT && !groups.has(this.#slotOwners[slot]!)) slot++;
-    return firstTokenOfSlot(slot);
+    return slotToFirstKeyHash(slot);
   }
 }

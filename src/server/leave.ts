@@ -8,19 +8,19 @@
  */
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import { type ClusterMap, votersOf } from '../cluster/map.js';
-import { resultOrRefusal } from '../cluster/map-state.js';
-import type { NodeLife } from './life.js';
+import { type ClusterMap, getVoters } from '../cluster/map.js';
+import { tryApplyChange } from '../cluster/map-state.js';
+import type { NodeLifecycle } from './life.js';
 import type { NodeParts } from './parts.js';
 
 const RETRY_MS = 250;
 
 function keepsMajorities({ self, membership }: NodeParts, map: ClusterMap): boolean {
   if (map.nodes.every(({ id }) => membership.reachable(id))) return true;
-  const before = new Map(map.groups.map((group) => [group.id, votersOf(group).join()]));
-  const { groups = [] } = resultOrRefusal(map, { change: 'remove-node', id: self }).changed ?? {};
+  const before = new Map(map.groups.map((group) => [group.id, getVoters(group).join()]));
+  const { groups = [] } = tryApplyChange(map, { change: 'remove-node', id: self }).changed ?? {};
   return groups.every((group) => {
-    const voters = votersOf(group);
+    const voters = getVoters(group);
     const reachable = voters.filter((id) => membership.reachable(id));
     return voters.join() === before.get(group.id) || 2 * reachable.length > voters.length;
   });
@@ -56,16 +56,16 @@ async function tryRemoval(parts: NodeParts): Promise<boolean> {
  * Resolves when the cluster has decided the removal; the node stops with NODE_REMOVED once it holds no data. Rejects with
  * LAST_NODE, with NOT_SUPPORTED in a static store, and with the reason of the signal.
  */
-export async function requestRemoval(life: NodeLife, signal: AbortSignal): Promise<void> {
-  const { parts } = life;
-  while (!life.isLeaving) {
+export async function requestRemoval(lifecycle: NodeLifecycle, signal: AbortSignal): Promise<void> {
+  const { parts } = lifecycle;
+  while (!lifecycle.isLeaving) {
     signal.throwIfAborted();
-    if (life.failure !== undefined) throw life.failure;
-    if (life.phase === 'stopping') throw new QuoinError('SHUTTING_DOWN', 'the node is stopping');
-    const map = life.phase === 'serving' ? parts.known.current : undefined;
+    if (lifecycle.failure !== undefined) throw lifecycle.failure;
+    if (lifecycle.phase === 'stopping') throw new QuoinError('SHUTTING_DOWN', 'the node is stopping');
+    const map = lifecycle.phase === 'serving' ? parts.known.current : undefined;
     if (map !== undefined && keepsMajorities(parts, map) && (await tryRemoval(parts))) return;
     // A node that has stopped or failed no longer checks its conditions.
-    if (life.phase === 'starting' || life.phase === 'serving')
+    if (lifecycle.phase === 'starting' || lifecycle.phase === 'serving')
       await parts.conditions.until(() => signal.aborted, RETRY_MS);
   }
 }

@@ -1,20 +1,20 @@
 /** What the parts of a node may ask of its lifecycle (`life.ts`), which creates them. */
 import type { ClusterMap } from '../cluster/map.js';
-import type { Obstacle } from '../replication/obstacle.js';
+import type { ReadinessReason } from '../replication/obstacle.js';
 
-export interface LifeControl {
+export interface LifecycleControl {
   /** The map found on disk at startup. */
   readonly storedMap: ClusterMap | undefined;
   /** The reason for which the node does not serve, or undefined when it serves. */
   readonly notServing: string | undefined;
   /** Returns the reasons why a serving node is not ready. */
-  obstacles(): readonly Obstacle[];
+  readinessReasons(): readonly ReadinessReason[];
   /** Records an activity that later ticks may have to continue. */
   noteActivity(): void;
   /** Records that an activity may have ended, so that the next tick may not be needed. */
-  noteAnswer(): void;
+  noteResponse(): void;
   /** Adopts a map unless the node has a newer one. */
-  adoptMap(map: ClusterMap): void;
+  applyMap(map: ClusterMap): void;
   /** Puts the node into the failed phase, in which it acknowledges nothing. */
   fail(error: Error): void;
 }

@@ -7,7 +7,7 @@
 
 import type { UserDescription } from '../access/user.js';
 import { asError, invariant, QuoinError } from '../base/errors.js';
-import { levelOf, type Release } from '../base/levels.js';
+import { getLevel, type Release } from '../base/levels.js';
 import type { Logger } from '../base/logger.js';
 import type { StoredMaps } from '../cluster/known-map.js';
 import type { ClusterMap } from '../cluster/map.js';
@@ -15,13 +15,13 @@ import type { DiskStore, EngineKind } from '../engine/types.js';
 import type { Env } from '../env/env.js';
 import type { NodeId } from '../protocol/log-core.js';
 import type { LogProtocol } from '../replication/log/log-protocol.js';
-import { describeObstacles, type Obstacle } from '../replication/obstacle.js';
+import { describeReadinessReasons, type ReadinessReason } from '../replication/obstacle.js';
 import { hasLeft, hasNode } from '../topology/managed/departure.js';
 import { missingBuckets } from './configuration/buckets.js';
 import type { NodeConfiguration } from './configuration/types.js';
-import type { LifeControl } from './life-control.js';
+import type { LifecycleControl } from './life-control.js';
 import { NodeParts, type NodeResources } from './parts.js';
-import { type Ticked, TickPace } from './tick-pace.js';
+import { type Ticked, TickScheduler } from './tick-pace.js';
 import type { ClientTraffic } from './traffic/client-traffic.js';
 import type { NodeState } from './types.js';
 
@@ -67,7 +67,7 @@ const WAITING_REPORTED_AFTER_MS = 5000;
 /** Requests may wait slightly longer than the longest time-out of a quorum. */
 const ACTIVE_MARGIN_MS = 1000;
 
-export class NodeLife implements Ticked, LifeControl {
+export class NodeLifecycle implements Ticked, LifecycleControl {
   readonly parts: NodeParts;
   readonly startedAtMs: number;
   phase: NodeState['phase'] = 'starting';
@@ -84,7 +84,7 @@ export class NodeLife implements Ticked, LifeControl {
   readonly #logger: Logger;
   readonly #resources: NodeResources;
   readonly #onFailed: (error: Error) => void;
-  readonly #pace: TickPace;
+  readonly #tickScheduler: TickScheduler;
   readonly #createdBuckets: readonly string[];
   #reason = 'recovering';
   #hasLeft = false;
@@ -105,7 +105,11 @@ export class NodeLife implements Ticked, LifeControl {
     this.#createdBuckets = dependencies.createdBuckets ?? [];
     this.startedAtMs = env.clock.wallMs();
     this.#reportWaitingAtMs = env.clock.monotonicMs() + WAITING_REPORTED_AFTER_MS;
-    this.#pace = new TickPace(env.clock, configuration.quorum.timeoutMs + ACTIVE_MARGIN_MS, this);
+    this.#tickScheduler = new TickScheduler(
+      env.clock,
+      configuration.quorum.timeoutMs + ACTIVE_MARGIN_MS,
+      this,
+    );
     this.parts = new NodeParts(configuration, env, logger, resources, this);
   }
 
@@ -124,7 +128,7 @@ export class NodeLife implements Ticked, LifeControl {
       this.storedMap = stored.newest;
     }
     await peers.listen(this.#configuration.listen.grpc);
-    this.#pace.start();
+    this.#tickScheduler.start();
     if (stored !== undefined) {
       this.#resume(stored);
     } else {
@@ -138,8 +142,8 @@ export class NodeLife implements Ticked, LifeControl {
   /** The reason for the node's phase. */
   get reason(): string {
     if (this.phase !== 'starting') return this.#reason;
-    const { continuity, topology } = this.parts;
-    return continuity.isHeld ? continuity.reason : (topology.awaited() ?? this.#reason);
+    const { rollbackCheck, topology } = this.parts;
+    return rollbackCheck.isHeld ? rollbackCheck.reason : (topology.awaited() ?? this.#reason);
   }
 
   /** The reason for which the node does not serve, or undefined when it serves. */
@@ -148,12 +152,12 @@ export class NodeLife implements Ticked, LifeControl {
   }
 
   /** Returns the reasons why a serving node is not ready, or an empty list when it is. */
-  obstacles(): readonly Obstacle[] {
+  readinessReasons(): readonly ReadinessReason[] {
     const { known, logs, membership, eventual } = this.parts;
     const map = known.current;
     if (map === undefined) return [];
-    const found = eventual.obstacles();
-    if (logs.runtimes.length > 0) return [...logs.obstacles(map), ...found];
+    const found = eventual.readinessReasons();
+    if (logs.runtimes.length > 0) return [...logs.readinessReasons(map), ...found];
     // This topology elects no leader, but the other nodes have to be found.
     return membership.hasTriedAll
       ? found
@@ -166,12 +170,12 @@ export class NodeLife implements Ticked, LifeControl {
 
   /** Records an activity that later ticks may have to continue. */
   noteActivity(): void {
-    this.#pace.noteActivity();
+    this.#tickScheduler.noteActivity();
   }
 
   /** Records that an activity may have ended, so that the next tick may not be needed. */
-  noteAnswer(): void {
-    this.#pace.noteAnswer();
+  noteResponse(): void {
+    this.#tickScheduler.noteResponse();
   }
 
   // Ticks
@@ -203,7 +207,7 @@ export class NodeLife implements Ticked, LifeControl {
     if (this.#env.clock.monotonicMs() < this.#reportWaitingAtMs) return;
     this.#reportWaitingAtMs = this.#env.clock.monotonicMs() + WAITING_REPORTED_AFTER_MS;
     const isServing = this.phase === 'serving';
-    const reason = isServing ? describeObstacles(this.obstacles()).join('; ') : this.reason;
+    const reason = isServing ? describeReadinessReasons(this.readinessReasons()).join('; ') : this.reason;
     // An election usually takes only a moment, so its reason is logged only if it is still there at the next check.
     const isLasting = !isServing || (reason !== '') === this.#wasWaiting;
     this.#wasWaiting = reason !== '';
@@ -217,15 +221,15 @@ export class NodeLife implements Ticked, LifeControl {
 
   /** Recovers a node that belongs to a cluster. It serves once the other nodes have reported what they know about it. */
   #resume({ first, newest }: StoredMaps): void {
-    const { known, continuity, topology, peers } = this.parts;
-    known.adopt(newest);
-    this.isLeaving = isLeavingIn(newest, this.#resources.self.id);
+    const { known, rollbackCheck, topology, peers } = this.parts;
+    known.update(newest);
+    this.isLeaving = isNodeLeaving(newest, this.#resources.self.id);
     this.#guarded(() => {
-      this.#reachLevelOf(newest);
+      this.#raiseToMapLevel(newest);
       this.#recover(newest, first);
       if (this.failure !== undefined) return;
       const nowMs = this.#env.clock.monotonicMs();
-      continuity.hold(known.current ?? newest, topology.contacts, nowMs, () => {
+      rollbackCheck.hold(known.current ?? newest, topology.contacts, nowMs, () => {
         peers.endAccepted();
         this.#serve();
       });
@@ -233,7 +237,7 @@ export class NodeLife implements Ticked, LifeControl {
   }
 
   /** Applies a map from a peer, or one that was decided here. Maps that are not newer are ignored. */
-  adoptMap(map: ClusterMap): void {
+  applyMap(map: ClusterMap): void {
     if (this.phase === 'failed') return;
     const { known } = this.parts;
     const begins = known.current === undefined;
@@ -241,10 +245,10 @@ export class NodeLife implements Ticked, LifeControl {
       this.#leave(map);
       return;
     }
-    if (levelOf(map) > this.parts.level.inUse) this.#guarded(() => this.#reachLevelOf(map));
-    if (this.failure !== undefined || !known.adopt(map)) return;
+    if (getLevel(map) > this.parts.level.inUse) this.#guarded(() => this.#raiseToMapLevel(map));
+    if (this.failure !== undefined || !known.update(map)) return;
     this.noteActivity();
-    this.isLeaving = isLeavingIn(map, this.#resources.self.id);
+    this.isLeaving = isNodeLeaving(map, this.#resources.self.id);
     this.#guarded(() => {
       if (begins) {
         this.#recover(map, map);
@@ -257,8 +261,8 @@ export class NodeLife implements Ticked, LifeControl {
     });
   }
 
-  #reachLevelOf(map: ClusterMap): void {
-    this.parts.level.reach({ name: 'the cluster map', level: levelOf(map) });
+  #raiseToMapLevel(map: ClusterMap): void {
+    this.parts.level.reach({ name: 'the cluster map', level: getLevel(map) });
   }
 
   /**
@@ -293,7 +297,7 @@ export class NodeLife implements Ticked, LifeControl {
       // The newer map could not be stored.
       if (this.failure !== undefined) return;
     }
-    known.foundStored(this.#resources.engines.storedBuckets());
+    known.noteStoredBuckets(this.#resources.engines.storedBuckets());
   }
 
   /** Starts to take part in the cluster. */
@@ -325,14 +329,14 @@ export class NodeLife implements Ticked, LifeControl {
     const clean = this.phase === 'serving';
     this.phase = 'stopping';
     this.#reason = 'stopping';
-    const { logs, runtimes, pump, checkpointer, histories, peers } = this.parts;
-    const { roomWatch, mirror, log, engines, releaseDirectory } = this.#resources;
+    const { logs, runtimes, driver, checkpointer, histories, peers } = this.parts;
+    const { diskSpaceMonitor, mirror, log, engines, releaseDirectory } = this.#resources;
     if (clean) await logs.handOver(this.#configuration.cluster.electionTimeoutMs);
-    this.#pace.stop();
-    roomWatch.stop();
+    this.#tickScheduler.stop();
+    diskSpaceMonitor.stop();
     this.parts.endRequests();
     if (clean) for (const runtime of runtimes) await runtime.finish();
-    pump.stop();
+    driver.stop();
     checkpointer.stop();
     await peers.close();
     await mirror?.stop();
@@ -354,8 +358,8 @@ export class NodeLife implements Ticked, LifeControl {
         'the node has failed and acknowledges nothing any more',
       );
     }
-    this.parts.pump.stop();
-    this.#pace.stop();
+    this.parts.driver.stop();
+    this.#tickScheduler.stop();
     this.parts.endRequests();
     // Close the links, so that peers notice at once that this node is gone.
     void this.parts.peers.close();
@@ -363,6 +367,6 @@ export class NodeLife implements Ticked, LifeControl {
   }
 }
 
-function isLeavingIn({ nodes }: ClusterMap, node: NodeId): boolean {
+function isNodeLeaving({ nodes }: ClusterMap, node: NodeId): boolean {
   return nodes.some(({ id, leaving }) => id === node && leaving === true);
 }

@@ -26,7 +26,7 @@ export class LoadMeter {
   #reportedAtMs: number;
   #reportedCommands = 0;
   #worstLagMs = 0;
-  #told: LoadDigest | undefined;
+  #lastSent: LoadDigest | undefined;
   #repeatAtMs = 0;
 
   constructor(sources: LoadSources, nowMs: number) {
@@ -51,22 +51,22 @@ export class LoadMeter {
     this.#reportedAtMs = nowMs;
     this.#reportedCommands = commands;
     this.#worstLagMs = 0;
-    if (nowMs < this.#repeatAtMs && !isNews(digest, this.#told)) return;
-    this.#told = digest;
+    if (nowMs < this.#repeatAtMs && !hasChangedEnough(digest, this.#lastSent)) return;
+    this.#lastSent = digest;
     this.#repeatAtMs = nowMs + REPEAT_MS;
     membership.setLoad(digest);
   }
 }
 
 /** Returns whether the difference is large enough to change where other nodes send reads. */
-function isNews(digest: LoadDigest, told: LoadDigest | undefined): boolean {
-  if (told === undefined || digest.epoch !== told.epoch) return true;
-  const differs = (present: number, before: number, least: number): boolean =>
-    Math.abs(present - before) > Math.max(least, before / 10);
+function hasChangedEnough(digest: LoadDigest, lastSent: LoadDigest | undefined): boolean {
+  if (lastSent === undefined || digest.epoch !== lastSent.epoch) return true;
+  const differs = (current: number, before: number, minimum: number): boolean =>
+    Math.abs(current - before) > Math.max(minimum, before / 10);
   return (
-    differs(digest.loopLagMs, told.loopLagMs, 20) ||
-    differs(digest.requestsPerSecond, told.requestsPerSecond, 10) ||
-    differs(digest.memoryBytes, told.memoryBytes, 2 ** 20) ||
-    differs(digest.readP99Ms, told.readP99Ms, 2)
+    differs(digest.loopLagMs, lastSent.loopLagMs, 20) ||
+    differs(digest.requestsPerSecond, lastSent.requestsPerSecond, 10) ||
+    differs(digest.memoryBytes, lastSent.memoryBytes, 2 ** 20) ||
+    differs(digest.readP99Ms, lastSent.readP99Ms, 2)
   );
 }

@@ -7,24 +7,24 @@
 import { asError, QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { BucketChanges } from '../cluster/map.js';
-import type { Conditions } from '../replication/conditions.js';
+import type { ConditionWaiter } from '../replication/conditions.js';
 import type { Request, Route } from '../replication/request.js';
-import { replicationOf } from '../store/replication/index.js';
+import { getReplication } from '../store/replication/index.js';
 import { ErrorReply } from '../store/reply.js';
 import type { BucketDescription } from '../store/types.js';
 
 export interface LogsWaitParts {
-  readonly conditions: Pick<Conditions, 'until'>;
+  readonly conditions: Pick<ConditionWaiter, 'until'>;
   readonly topology: { readonly buckets: { update(name: string, changes: BucketChanges): Promise<unknown> } };
 }
 
 interface RouteSource {
-  routesOf(bucket: BucketDescription): ReadonlyMap<number, Route>;
+  getRoutes(bucket: BucketDescription): ReadonlyMap<number, Route>;
 }
 
 interface HeldRequest {
   readonly request: Request;
-  readonly goOn: () => void;
+  readonly proceed: () => void;
 }
 
 export class LogsWait {
@@ -43,12 +43,12 @@ export class LogsWait {
     return routes.size === 0 || (this.#held.size > 0 && this.#held.has(replication));
   }
 
-  /** `goOn` is called once the logs have started. If they cannot start, the request is rejected. */
-  hold(request: Request, goOn: () => void): void {
+  /** `proceed` is called once the logs have started. If they cannot start, the request is rejected. */
+  hold(request: Request, proceed: () => void): void {
     const { bucket } = request;
     const held = this.#held.get(bucket.replication);
-    if (held === undefined) void this.#begin(bucket, [{ request, goOn }]);
-    else held.push({ request, goOn });
+    if (held === undefined) void this.#begin(bucket, [{ request, proceed }]);
+    else held.push({ request, proceed });
   }
 
   async #begin(bucket: BucketDescription, held: HeldRequest[]): Promise<void> {
@@ -61,20 +61,20 @@ export class LogsWait {
       return;
     }
     this.#held.delete(bucket.replication);
-    for (const { goOn } of held) goOn();
+    for (const { proceed } of held) proceed();
   }
 
   /** Any change of a bucket starts the missing logs of its replication. */
   async #beginLogs(bucket: BucketDescription): Promise<void> {
     const { name } = bucket;
-    if (replicationOf(bucket).mergesRecords)
+    if (getReplication(bucket).mergesRecords)
       throw new QuoinError('STARTING', 'the node does not know its cluster yet');
     try {
       await this.#parts.topology.buckets.update(name, {});
     } catch (error) {
       throw new QuoinError('NO_LEADER', `bucket '${name}' cannot be used yet: ${asError(error).message}`);
     }
-    const routes = this.#router.routesOf(bucket);
+    const routes = this.#router.getRoutes(bucket);
     if (await this.#parts.conditions.until(() => routes.size > 0, LIMITS.requestTimeoutMs)) return;
     throw new QuoinError('NO_LEADER', `this node does not know yet who keeps bucket '${name}'`);
   }

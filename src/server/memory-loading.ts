@@ -2,14 +2,14 @@
  * Loads the buckets of the engine `memory` from the disk when a node starts, before it takes part in anything. The event loop
  * runs in the meantime, so that the node can be asked to stop and can log its progress.
  */
-import { elementsIdOf } from '../base/key-places.js';
+import { toElementsBucketId } from '../base/key-places.js';
 import type { Logger } from '../base/logger.js';
 import type { ClusterMap } from '../cluster/map.js';
 import type { EngineHost } from '../engine/engine-host.js';
 import type { Clock } from '../env/env.js';
-import { replicationOf } from '../store/replication/index.js';
+import { getReplication } from '../store/replication/index.js';
 
-const TURN_MS = 50;
+const YIELD_INTERVAL_MS = 50;
 /** The delay before the first progress report. Most nodes finish earlier, without one. */
 const FIRST_REPORT_MS = 1000;
 const REPORT_INTERVAL_MS = 5000;
@@ -32,12 +32,12 @@ export async function loadMemoryBuckets(options: MemoryLoadingOptions): Promise<
   await begins();
   for (const bucket of buckets) {
     const startedMs = clock.monotonicMs();
-    let turnMs = startedMs;
+    let lastYieldMs = startedMs;
     let reportMs = startedMs + FIRST_REPORT_MS;
     const pause = (doneShare: number): Promise<void> | undefined => {
       const nowMs = clock.monotonicMs();
-      if (nowMs - turnMs < TURN_MS) return undefined;
-      turnMs = nowMs;
+      if (nowMs - lastYieldMs < YIELD_INTERVAL_MS) return undefined;
+      lastYieldMs = nowMs;
       if (nowMs >= reportMs) {
         reportMs = nowMs + REPORT_INTERVAL_MS;
         const leftShare = 1 / Math.max(doneShare, 0.001) - 1;
@@ -49,9 +49,14 @@ export async function loadMemoryBuckets(options: MemoryLoadingOptions): Promise<
         clock.defer(resolve);
       });
     };
-    const { mergesRecords } = replicationOf(bucket);
+    const { mergesRecords } = getReplication(bucket);
     await engines.load({ ...bucket, mergesRecords }, pause);
-    const elements = { id: elementsIdOf(bucket.id), name: bucket.name, engine: bucket.engine, mergesRecords };
+    const elements = {
+      id: toElementsBucketId(bucket.id),
+      name: bucket.name,
+      engine: bucket.engine,
+      mergesRecords,
+    };
     if (engines.has(elements)) await engines.load(elements, pause);
   }
 }

@@ -2,7 +2,7 @@
 
 import { QuoinError } from '../base/errors.js';
 import type { ShardAdministration } from '../topology/topology.js';
-import { untilClean } from './cleaning.js';
+import { waitUntilHandedOver } from './cleaning.js';
 import type { NodeDependencies } from './life.js';
 import type { NodeParts } from './parts.js';
 import type { AdminApi } from './types.js';
@@ -41,6 +41,6 @@ export function createAdminApi(parts: NodeParts, { checkEngine }: NodeDependenci
     failovers,
     backups,
     level: clusterLevel,
-    clean: () => untilClean(parts),
+    clean: () => waitUntilHandedOver(parts),
   };
 }

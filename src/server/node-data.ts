@@ -1,38 +1,38 @@
 /** The entry point for clients' requests. It counts them, rejects those that the node cannot serve, and routes the others. */
 
 import { asError, QuoinError } from '../base/errors.js';
-import { placesOf } from '../base/key-places.js';
-import { levelOf } from '../base/levels.js';
+import { getKeyMapping } from '../base/key-places.js';
+import { getLevel } from '../base/levels.js';
 import type { NodeDescription } from '../cluster/map.js';
 import type { Request, Route } from '../replication/request.js';
-import { refusalAtLevel } from '../store/command-levels.js';
+import { checkCommandLevel } from '../store/command-levels.js';
 import { replicasAwaited } from '../store/replication/primary.js';
 import type { BucketDescription } from '../store/types.js';
-import type { NodeLife } from './life.js';
+import type { NodeLifecycle } from './life.js';
 import type { NodeParts } from './parts.js';
 import { notCoordinator, unavailable } from './refusals.js';
 import type { ClientTraffic } from './traffic/client-traffic.js';
 import type { DataApi } from './types.js';
 import type { RunningWait } from './waits/wait.js';
 import type { Watch } from './watches/watch.js';
-import { keysWrittenSince, type LogPositions, positionsNow, type WrittenKeys } from './written-keys.js';
+import { getLogEnds, keysWrittenSince, type LogPositions, type WrittenKeys } from './written-keys.js';
 
 export class DataService implements DataApi {
   readonly channels: DataApi['channels'];
   readonly scriptNode: DataApi['scriptNode'];
   readonly loop: DataApi['loop'];
-  readonly #life: NodeLife;
+  readonly #lifecycle: NodeLifecycle;
   readonly #parts: NodeParts;
   readonly #self: NodeDescription;
   readonly #traffic: ClientTraffic;
   readonly #coordinates: boolean;
 
-  constructor(life: NodeLife, self: NodeDescription, traffic: ClientTraffic) {
-    const { parts } = life;
+  constructor(lifecycle: NodeLifecycle, self: NodeDescription, traffic: ClientTraffic) {
+    const { parts } = lifecycle;
     this.channels = parts.channels;
     this.scriptNode = parts.scriptNode;
-    this.loop = parts.pump;
-    this.#life = life;
+    this.loop = parts.driver;
+    this.#lifecycle = lifecycle;
     this.#parts = parts;
     this.#self = self;
     this.#traffic = traffic;
@@ -41,7 +41,7 @@ export class DataService implements DataApi {
 
   submit(request: Request): void {
     const { router, level, waits } = this.#parts;
-    this.#life.noteActivity();
+    this.#lifecycle.noteActivity();
     const ofBucket = this.#traffic.ofBucket(request.bucket.id);
     if (request.definition.isWrite) {
       router.writes++;
@@ -50,17 +50,17 @@ export class DataService implements DataApi {
       router.reads++;
       ofBucket.reads++;
     }
-    if (this.#life.phase !== 'serving') request.completion.complete(unavailable(this.#life));
-    else if (!this.#coordinates) request.completion.complete(notCoordinator(this.#self, this.#life));
+    if (this.#lifecycle.phase !== 'serving') request.completion.complete(unavailable(this.#lifecycle));
+    else if (!this.#coordinates) request.completion.complete(notCoordinator(this.#self, this.#lifecycle));
     else {
       try {
         const { definition, args, completion } = request;
-        const refusal = level.isBelowRelease ? refusalAtLevel(definition, args, level.inUse) : undefined;
-        if (refusal === undefined)
+        const rejection = level.isBelowRelease ? checkCommandLevel(definition, args, level.inUse) : undefined;
+        if (rejection === undefined)
           router.submit(waits.comesBefore(request) ? { ...request, ordered: true } : request);
-        else completion.complete(refusal);
+        else completion.complete(rejection);
       } catch (error) {
-        this.#life.fail(asError(error));
+        this.#lifecycle.fail(asError(error));
       }
     }
   }
@@ -68,16 +68,20 @@ export class DataService implements DataApi {
   wait(request: Request, route: Route = this): RunningWait | undefined {
     const { waits, level } = this.#parts;
     // `submit` rejects the request in these cases.
-    if (this.#life.phase !== 'serving' || !this.#coordinates || levelOf(request.definition) > level.inUse) {
+    if (
+      this.#lifecycle.phase !== 'serving' ||
+      !this.#coordinates ||
+      getLevel(request.definition) > level.inUse
+    ) {
       this.submit(request);
       return undefined;
     }
-    this.#life.noteActivity();
+    this.#lifecycle.noteActivity();
     return waits.open(request, route);
   }
 
   watch(bucket: BucketDescription, prefix: Buffer, after: string | undefined, onEvents: () => void): Watch {
-    const { phase, reason, failure } = this.#life;
+    const { phase, reason, failure } = this.#lifecycle;
     if (phase !== 'serving')
       throw failure ?? new QuoinError(phase === 'stopping' ? 'SHUTTING_DOWN' : 'STARTING', reason);
     return this.#parts.watches.open(bucket, prefix, after, onEvents);
@@ -93,18 +97,18 @@ export class DataService implements DataApi {
 
   locate(slot: number, bucket?: BucketDescription): ReturnType<DataApi['locate']> {
     const group = this.#parts.known.current?.slotOwners[slot] ?? 0;
-    return { group, leader: this.#parts.logs.leaderOf(group, bucket) };
+    return { group, leader: this.#parts.logs.getLeader(group, bucket) };
   }
 
   keysWritten(bucket: BucketDescription, since?: LogPositions): WrittenKeys | undefined {
     const led = this.#parts.logs.ledFor(bucket.replication);
     return since === undefined
-      ? { keys: [], positions: positionsNow(led) }
+      ? { keys: [], positions: getLogEnds(led) }
       : keysWrittenSince(led, bucket.id, since);
   }
 
   leadsKey(bucket: BucketDescription, key: Buffer): boolean {
-    const slot = placesOf(bucket).slotOf(key);
+    const slot = getKeyMapping(bucket).computeSlot(key);
     return this.#parts.logs.ledFor(bucket.replication).some(({ machine }) => machine.slotTable.isHeld(slot));
   }
 
@@ -123,7 +127,9 @@ export class DataService implements DataApi {
       bucket?.primary === undefined
         ? Math.floor((members.length + loggers.length) / 2) - loggers.length
         : Math.min(replicasAwaited(bucket), members.length - 1);
-    const copies = this.#parts.logs.copiesOfCommitted(this.#parts.logs.logOf(group, bucket?.replication));
+    const copies = this.#parts.logs.copiesOfCommitted(
+      this.#parts.logs.getLogNumber(group, bucket?.replication),
+    );
     if (copies === undefined) return guaranteed;
     await this.#parts.conditions.until(() => (copies() ?? replicas) >= replicas, timeoutMs);
     return copies() ?? guaranteed;

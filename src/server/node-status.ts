@@ -4,9 +4,9 @@ import type { KnownUsers } from '../access/user.js';
 import type { ClusterMap, NodeDescription } from '../cluster/map.js';
 import type { NodeId } from '../protocol/log-core.js';
 import type { GroupStatus } from '../replication/log/group-status.js';
-import type { RingPlace } from '../topology/topology.js';
+import type { RingPosition } from '../topology/topology.js';
 import type { NodeConfiguration } from './configuration/types.js';
-import type { NodeLife } from './life.js';
+import type { NodeLifecycle } from './life.js';
 import type { NodeParts, NodeResources } from './parts.js';
 import { RateHistory } from './rates/rate-history.js';
 import type { ClientTraffic } from './traffic/client-traffic.js';
@@ -23,23 +23,23 @@ export class StatusService implements StatusApi {
   readonly reports: StatusApi['reports'];
   readonly traffic: ClientTraffic;
   readonly rates: RateHistory;
-  readonly #life: NodeLife;
+  readonly #lifecycle: NodeLifecycle;
   readonly #parts: NodeParts;
   readonly #configuration: NodeConfiguration;
   readonly #resources: NodeResources;
 
   constructor(
-    life: NodeLife,
+    lifecycle: NodeLifecycle,
     configuration: NodeConfiguration,
     resources: NodeResources,
     traffic: ClientTraffic,
   ) {
-    const { parts } = life;
-    this.#life = life;
+    const { parts } = lifecycle;
+    this.#lifecycle = lifecycle;
     this.#parts = parts;
     this.#configuration = configuration;
     this.#resources = resources;
-    this.lifecycle = life;
+    this.lifecycle = lifecycle;
     this.level = parts.clusterLevel;
     this.membership = parts.membership;
     this.peers = parts.peers;
@@ -49,16 +49,16 @@ export class StatusService implements StatusApi {
     this.reports = parts.reports;
     this.traffic = traffic;
     this.rates = new RateHistory(this);
-    life.watchTicks(() => this.rates.tick());
+    lifecycle.watchTicks(() => this.rates.tick());
   }
 
   state(): NodeState {
-    const { phase, reason } = this.#life;
+    const { phase, reason } = this.#lifecycle;
     return { phase, reason };
   }
 
   ready(): boolean {
-    return this.#life.phase === 'serving' && this.#life.obstacles().length === 0;
+    return this.#lifecycle.phase === 'serving' && this.#lifecycle.readinessReasons().length === 0;
   }
 
   self(): NodeDescription {
@@ -72,7 +72,7 @@ export class StatusService implements StatusApi {
 
   users(): KnownUsers {
     const { known, topology } = this.#parts;
-    const map = known.current ?? this.#life.storedMap;
+    const map = known.current ?? this.#lifecycle.storedMap;
     if (map !== undefined) return map.users;
     if (!topology.isFirst) return 'unknown';
     const { users } = this.#resources;
@@ -86,12 +86,12 @@ export class StatusService implements StatusApi {
   }
 
   disk(): DiskStatus {
-    const { state, space } = this.#resources.roomWatch;
+    const { state, space } = this.#resources.diskSpaceMonitor;
     return { state, ...space };
   }
 
-  ringPlace(): RingPlace | undefined {
-    return this.#parts.topology.ringPlace;
+  ringPosition(): RingPosition | undefined {
+    return this.#parts.topology.ringPosition;
   }
 
   groupStatus(): GroupStatus[] {
@@ -99,7 +99,7 @@ export class StatusService implements StatusApi {
     if (map === undefined) return [];
     const groups = this.#parts.logs.status(map);
     if (this.#parts.logs.runtimes.length > 0) return groups;
-    return groups.map((status) => ({ ...status, leader: this.#parts.logs.leaderOf(status.group) }));
+    return groups.map((status) => ({ ...status, leader: this.#parts.logs.getLeader(status.group) }));
   }
 
   counters(): NodeCounters {
@@ -115,7 +115,7 @@ export class StatusService implements StatusApi {
       evictedKeys += replica.machine.feed.evictedKeys;
     }
     return {
-      startedAtMs: this.#life.startedAtMs,
+      startedAtMs: this.#lifecycle.startedAtMs,
       commandsProcessed: this.#parts.router.requests,
       commandsForwarded: this.#parts.logs.requestsForwarded,
       reads: this.#parts.router.reads,
@@ -136,7 +136,7 @@ export class StatusService implements StatusApi {
       logSyncMs: log.syncMs,
       logTotalSyncMs: log.totalSyncMs,
       logCopies: this.#resources.mirror?.copies ?? 1,
-      logRepairedPlaces: this.#resources.repairedPlaces,
+      logRepairedPlaces: this.#resources.repairedLocations,
       memoryBytes: this.#resources.engines.memoryBytes(),
       dataBytes: this.#resources.engines.dataBytes(),
     };
@@ -148,6 +148,6 @@ export class StatusService implements StatusApi {
 
   digestOfSlot(slot: number): number {
     const { logs, known } = this.#parts;
-    return logs.digestOf(slot, known.current?.slotOwners[slot] ?? 0);
+    return logs.computeDigest(slot, known.current?.slotOwners[slot] ?? 0);
   }
 }

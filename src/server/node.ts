@@ -4,7 +4,7 @@ import type { NodeId } from '../protocol/log-core.js';
 import type { TopologyName } from '../topology/names.js';
 import type { NodeConfiguration } from './configuration/types.js';
 import { requestRemoval } from './leave.js';
-import { type NodeDependencies, NodeLife } from './life.js';
+import { type NodeDependencies, NodeLifecycle } from './life.js';
 import { createAdminApi } from './node-admin.js';
 import { DataService } from './node-data.js';
 import { StatusService } from './node-status.js';
@@ -19,30 +19,30 @@ export class Node implements NodeServer {
   readonly data: DataApi;
   readonly admin: AdminApi;
   readonly status: StatusApi;
-  readonly #life: NodeLife;
+  readonly #lifecycle: NodeLifecycle;
 
   constructor(configuration: NodeConfiguration, dependencies: NodeDependencies, resources: NodeResources) {
     const traffic = dependencies.traffic ?? new ClientTraffic();
     this.id = configuration.node.id;
     this.version = resources.level.release.version;
     this.topology = configuration.cluster.topology;
-    this.#life = new NodeLife(configuration, dependencies, resources);
-    this.data = new DataService(this.#life, resources.self, traffic);
-    this.admin = createAdminApi(this.#life.parts, dependencies);
-    this.status = new StatusService(this.#life, configuration, resources, traffic);
+    this.#lifecycle = new NodeLifecycle(configuration, dependencies, resources);
+    this.data = new DataService(this.#lifecycle, resources.self, traffic);
+    this.admin = createAdminApi(this.#lifecycle.parts, dependencies);
+    this.status = new StatusService(this.#lifecycle, configuration, resources, traffic);
   }
 
-  /** See `NodeLife.open`. */
+  /** See `NodeLifecycle.open`. */
   open(): Promise<void> {
-    return this.#life.open();
+    return this.#lifecycle.open();
   }
 
   /** See `requestRemoval`. */
   leave(signal: AbortSignal): Promise<void> {
-    return requestRemoval(this.#life, signal);
+    return requestRemoval(this.#lifecycle, signal);
   }
 
   stop(): Promise<void> {
-    return this.#life.stop();
+    return this.#lifecycle.stop();
   }
 }

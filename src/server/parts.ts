@@ -11,27 +11,27 @@ import type { NodeLevel } from '../base/node-level.js';
 import { KnownMap } from '../cluster/known-map.js';
 import type { ClusterMap, NodeDescription } from '../cluster/map.js';
 import type { EngineHost } from '../engine/engine-host.js';
-import { bucketOfTable } from '../engine/table-names.js';
+import { parseBucketId } from '../engine/table-names.js';
 import type { Clock, Env } from '../env/env.js';
 import type { WriteAheadLog } from '../log/types.js';
 import { Membership } from '../peers/membership.js';
 import { PeerHub } from '../peers/peer-hub.js';
-import { HeartbeatPace, REST_FACTOR } from '../protocol/heartbeat-pace.js';
+import { HeartbeatSchedule, IDLE_FACTOR } from '../protocol/heartbeat-pace.js';
 import type { NodeId } from '../protocol/log-core.js';
 import { ClusterTime } from '../protocol/time/cluster-time.js';
 import { BusyNotices } from '../replication/busy-notices.js';
 import { Checkpointer } from '../replication/checkpointer.js';
 import { ClientClock } from '../replication/client-clock.js';
-import { Conditions } from '../replication/conditions.js';
+import { ConditionWaiter } from '../replication/conditions.js';
 import { DiskWatch } from '../replication/disk-watch.js';
 import { Failovers } from '../replication/log/failovers.js';
 import { Leaders } from '../replication/log/leaders.js';
-import { groupOfLog, type LogProtocol } from '../replication/log/log-protocol.js';
+import { type LogProtocol, toGroupId } from '../replication/log/log-protocol.js';
 import type { LogTiming } from '../replication/log/replica-host.js';
 import { ReplicatedLogs } from '../replication/log/replicated-logs.js';
-import { MovePace } from '../replication/log/slot-moves/move-pace.js';
-import { MoveRounds } from '../replication/log/slot-moves/move-rounds.js';
-import { Pump } from '../replication/pump.js';
+import { MigrationThrottle } from '../replication/log/slot-moves/move-pace.js';
+import { MigrationRounds } from '../replication/log/slot-moves/move-rounds.js';
+import { Driver } from '../replication/pump.js';
 import { EventualBuckets } from '../replication/quorum/eventual-buckets.js';
 import type { ReplicationRuntime } from '../replication/runtime.js';
 import { ScriptWatch } from '../replication/script-watch.js';
@@ -43,19 +43,19 @@ import { createTopology } from '../topology/index.js';
 import type { Topology } from '../topology/topology.js';
 import { Backups } from './backup/index.js';
 import { Channels } from './channels/channels.js';
-import { hasGivenAll } from './cleaning.js';
+import { hasHandedOverAll } from './cleaning.js';
 import { CollectionScrubber } from './collection-scrubber.js';
 import type { NodeConfiguration } from './configuration/types.js';
-import { Continuity } from './continuity.js';
+import { RollbackCheck } from './continuity.js';
 import { DamageLog } from './damage-log.js';
-import { DamageWatch } from './damage-watch.js';
-import { ClusterRoom } from './disk-room/cluster-room.js';
-import type { RoomWatch } from './disk-room/room-watch.js';
+import { DamageMonitor } from './damage-watch.js';
+import { ClusterDiskSpace } from './disk-room/cluster-room.js';
+import type { DiskSpaceMonitor } from './disk-room/room-watch.js';
 import { ClusterLevel } from './levels/cluster-level.js';
-import type { LifeControl } from './life-control.js';
+import type { LifecycleControl } from './life-control.js';
 import { Links } from './links.js';
 import { LoadMeter } from './load-meter.js';
-import type { Mirror } from './mirror/mirror.js';
+import type { DirectoryMirror } from './mirror/mirror.js';
 import { PeerListener } from './peer-listener.js';
 import { PeerMessages } from './peer-messages.js';
 import { PeriodicBalance } from './rebalancing/periodic-balance.js';
@@ -68,16 +68,16 @@ import { Waits } from './waits/waits.js';
 import { Watches } from './watches/index.js';
 
 /** How often an idle node ticks the parts that store and replicate data. */
-const UPKEEP_MS = 1000;
+const MAINTENANCE_MS = 1000;
 
 /** Resources that were opened before the node was created. The node closes them. */
 export interface NodeResources {
   readonly self: NodeDescription;
   readonly log: WriteAheadLog;
-  readonly mirror: Mirror | undefined;
-  readonly roomWatch: RoomWatch;
+  readonly mirror: DirectoryMirror | undefined;
+  readonly diskSpaceMonitor: DiskSpaceMonitor;
   /** Number of damaged regions of the log that were repaired at startup. */
-  readonly repairedPlaces: number;
+  readonly repairedLocations: number;
   readonly starts: Starts;
   readonly level: NodeLevel;
   readonly engines: EngineHost;
@@ -108,11 +108,11 @@ export class NodeParts {
   readonly histories: StoredHistories;
   readonly known: KnownMap;
   readonly level: NodeLevel;
-  readonly conditions: Conditions;
+  readonly conditions: ConditionWaiter;
   readonly peers: PeerHub;
-  readonly room: ClusterRoom;
+  readonly diskSpace: ClusterDiskSpace;
   readonly time: ClusterTime;
-  readonly pump: Pump;
+  readonly driver: Driver;
   readonly busy: BusyNotices;
   readonly membership: Membership;
   readonly checkpointer: Checkpointer;
@@ -125,7 +125,7 @@ export class NodeParts {
   readonly failovers: Failovers;
   readonly router: Router;
   readonly scrubber: Scrubber;
-  readonly damage: DamageWatch;
+  readonly damage: DamageMonitor;
   readonly rebalancer: Rebalancer;
   readonly backups: Backups;
   readonly channels: Channels;
@@ -134,19 +134,19 @@ export class NodeParts {
   readonly clusterLevel: ClusterLevel;
   readonly watches: Watches;
   readonly waits: Waits;
-  readonly continuity: Continuity;
+  readonly rollbackCheck: RollbackCheck;
   readonly messages: PeerMessages;
   readonly #timing: LogTiming;
-  readonly #heartbeats: HeartbeatPace;
+  readonly #heartbeats: HeartbeatSchedule;
   /** The parts, in the order in which they are ticked. */
   readonly #ticked: readonly TickedPart[];
   /** The parts among them that an idle node ticks only once a second. */
-  readonly #upkeep: ReadonlySet<TickedPart>;
+  readonly #maintenance: ReadonlySet<TickedPart>;
   /** The parts in the order in which they receive a newer map. */
   readonly #following: readonly { follow(map: ClusterMap): void }[];
   /** Parts with requests in flight, in the order in which the requests fail when the node stops. */
   readonly #requested: readonly { stop(): void }[];
-  #nextUpkeepMs = 0;
+  #nextMaintenanceMs = 0;
 
   constructor(
     configuration: NodeConfiguration,
@@ -159,12 +159,12 @@ export class NodeParts {
       level,
       engines,
       mirror,
-      roomWatch,
+      diskSpaceMonitor,
       logProtocols,
       users,
       skippedCommands,
     }: NodeResources,
-    life: LifeControl,
+    lifecycle: LifecycleControl,
   ) {
     const { clock } = env;
     const { cluster, storage } = configuration;
@@ -193,24 +193,29 @@ export class NodeParts {
       maxUncommittedBytes: LIMITS.maxUncommittedBytes,
     };
     this.known = new KnownMap(env.disk, this.directory);
-    this.conditions = new Conditions(clock, () => life.noteActivity());
+    this.conditions = new ConditionWaiter(clock, () => lifecycle.noteActivity());
     // Link events concern parts that are created later, so the listener looks them up on this object.
-    const listener = new PeerListener(this, life, { self, clusterName: cluster.name, starts, logger });
+    const listener = new PeerListener(this, lifecycle, { self, clusterName: cluster.name, starts, logger });
     this.peers = new PeerHub(env, self.id, self.incarnation, listener);
     this.level = level;
-    this.peers.levelRises(level.inUse);
-    level.addFollower(this.peers);
-    this.room = new ClusterRoom({ self: self.id, clock, peers: this.peers, watch: roomWatch });
+    this.peers.onLevelRaise(level.inUse);
+    level.addListener(this.peers);
+    this.diskSpace = new ClusterDiskSpace({
+      self: self.id,
+      clock,
+      peers: this.peers,
+      watch: diskSpaceMonitor,
+    });
     this.time = new ClusterTime(self.id, this.peers.boot, clock.wallMs(), clock.monotonicMs());
-    this.#heartbeats = new HeartbeatPace(cluster.heartbeatIntervalMs, this.time);
-    this.pump = new Pump(clock, log, this.peers, (error) => life.fail(error));
-    this.pump.invite({ beginTurn: () => starts.record(), endTurn: () => {} });
-    this.busy = new BusyNotices({ self: self.id, clock, peers: this.peers, pump: this.pump });
+    this.#heartbeats = new HeartbeatSchedule(cluster.heartbeatIntervalMs, this.time);
+    this.driver = new Driver(clock, log, this.peers, (error) => lifecycle.fail(error));
+    this.driver.addParticipant({ beginIteration: () => starts.record(), endIteration: () => {} });
+    this.busy = new BusyNotices({ self: self.id, clock, peers: this.peers, driver: this.driver });
     this.membership = new Membership({
       env,
       self: self.id,
       peers: this.peers,
-      isAtRest: () => this.#heartbeats.isAtRest,
+      isIdle: () => this.#heartbeats.isIdle,
     });
     this.checkpointer = new Checkpointer({
       clock,
@@ -218,17 +223,17 @@ export class NodeParts {
       log,
       mirror,
       intervalMs: storage.checkpointIntervalMs,
-      onFailure: (error) => life.fail(error),
+      onFailure: (error) => lifecycle.fail(error),
     });
-    roomWatch.serve({ engines, checkpointer: this.checkpointer });
-    const disk = new DiskWatch(this.pump, this.checkpointer, cluster.electionTimeoutMs, logger);
+    diskSpaceMonitor.serve({ engines, checkpointer: this.checkpointer });
+    const disk = new DiskWatch(this.driver, this.checkpointer, cluster.electionTimeoutMs, logger);
     const damageLog = new DamageLog(logger, this.known);
     const shared = {
       env,
       logger,
       self: self.id,
       peers: this.peers,
-      pump: this.pump,
+      driver: this.driver,
       time: this.time,
       known: this.known,
       conditions: this.conditions,
@@ -245,11 +250,11 @@ export class NodeParts {
       buckets: configuration.buckets,
       users,
       // The map is decided by a log whose replica belongs to the topology, so the logs are created after it.
-      mapLeader: () => this.logs.leaderOf(0),
-      hasGivenAll: (group) => hasGivenAll(this.logs, group),
-      notServing: () => life.notServing,
-      onMap: (map) => life.adoptMap(map),
-      onFailure: (error) => life.fail(error),
+      mapLeader: () => this.logs.getLeader(0),
+      hasMigratedAll: (group) => hasHandedOverAll(this.logs, group),
+      notServing: () => lifecycle.notServing,
+      onMap: (map) => lifecycle.applyMap(map),
+      onFailure: (error) => lifecycle.fail(error),
     });
     this.links = new Links({ ...shared, clock, self, topology: this.topology });
     this.scriptNode = {
@@ -265,7 +270,7 @@ export class NodeParts {
       loads: this.loads,
       scriptNode: this.scriptNode,
       clientClock: new ClientClock(clock, this.time),
-      room: this.room,
+      diskSpace: this.diskSpace,
       topology: this.topology,
       leaders: this.leaders,
       isInDoubt: starts.isInDoubt,
@@ -282,12 +287,12 @@ export class NodeParts {
         skippedCommands,
         heartbeats: this.#heartbeats,
         timing: this.#timing,
-        pace: new MovePace(cluster.moveBytesPerSecond),
-        rounds: new MoveRounds(() => this.#reachesAll()),
+        throttle: new MigrationThrottle(cluster.moveBytesPerSecond),
+        rounds: new MigrationRounds(() => this.#canReachAllNodes()),
         compareIntervalMs: storage.scrubIntervalMs,
         divergence: damageLog,
-        noteActivity: () => life.noteActivity(),
-        onFatal: (logNumber, error) => life.fail(failureOfGroup(groupOfLog(logNumber), error)),
+        noteActivity: () => lifecycle.noteActivity(),
+        onFatal: (logNumber, error) => lifecycle.fail(failureOfGroup(toGroupId(logNumber), error)),
       },
       logProtocols,
     );
@@ -307,7 +312,7 @@ export class NodeParts {
     this.backups = new Backups(this);
     this.channels = new Channels(this);
     this.reports = new Reports(this);
-    this.clusterLevel = new ClusterLevel(this, life, cluster);
+    this.clusterLevel = new ClusterLevel(this, lifecycle, cluster);
     this.watches = new Watches(this);
     this.waits = new Waits(this);
     this.scrubber = new Scrubber({
@@ -317,21 +322,21 @@ export class NodeParts {
       collections: new CollectionScrubber(this),
       onDamaged: (table, slot, error, isLost) => {
         logger.error({ table, slot, error: error.message }, 'a slot is damaged on the disk');
-        const bucketId = bucketOfTable(table);
+        const bucketId = parseBucketId(table);
         if (isLost && bucketId !== undefined) this.logs.repairSlot(bucketId, slot);
       },
     });
-    this.damage = new DamageWatch(this);
-    this.continuity = new Continuity({
+    this.damage = new DamageMonitor(this);
+    this.rollbackCheck = new RollbackCheck({
       ...this,
       self,
       starts,
       electionTimeoutMs: cluster.electionTimeoutMs,
     });
-    this.messages = new PeerMessages(this, life);
+    this.messages = new PeerMessages(this, lifecycle);
     const loadMeter = new LoadMeter(this, clock.monotonicMs());
 
-    const replicating = [this.pump, disk, this.room, ...this.runtimes];
+    const replicating = [this.driver, disk, this.diskSpace, ...this.runtimes];
     const storing = [
       this.checkpointer,
       this.scrubber,
@@ -356,7 +361,7 @@ export class NodeParts {
       this.leaders,
       this.conditions,
     ];
-    this.#upkeep = new Set<TickedPart>([...replicating, ...storing]);
+    this.#maintenance = new Set<TickedPart>([...replicating, ...storing]);
     this.#following = [this.links, this.histories, ...this.runtimes, this.leaders, this.channels, this.waits];
     this.#requested = [
       this.waits,
@@ -371,19 +376,19 @@ export class NodeParts {
   }
 
   /** Returns whether this node can reach all other nodes of the map. */
-  #reachesAll(): boolean {
+  #canReachAllNodes(): boolean {
     return this.known.current?.nodes.every(({ id }) => this.membership.reachable(id)) === true;
   }
 
   /** Returns whether no operation is in flight that needs every tick. */
   isAtRest(): boolean {
     return (
-      !this.continuity.isHeld &&
-      !this.pump.isSyncing &&
+      !this.rollbackCheck.isHeld &&
+      !this.driver.isSyncing &&
       !this.checkpointer.isRunning &&
       this.conditions.isEmpty &&
       this.watches.isAtRest &&
-      this.runtimes.every((runtime) => runtime.isAtRest())
+      this.runtimes.every((runtime) => runtime.isIdle())
     );
   }
 
@@ -391,7 +396,7 @@ export class NodeParts {
   nextDueMs(isAtRest: boolean): number {
     const { heartbeatIntervalMs, leaderSilenceMs = Number.POSITIVE_INFINITY } = this.#timing;
     // The heartbeat interval is lengthened only if one heartbeat may then be late without triggering an election.
-    this.#heartbeats.isAtRest = isAtRest && 2 * REST_FACTOR * heartbeatIntervalMs <= leaderSilenceMs;
+    this.#heartbeats.isIdle = isAtRest && 2 * IDLE_FACTOR * heartbeatIntervalMs <= leaderSilenceMs;
     return Math.min(
       this.#heartbeats.nextMs,
       this.logs.nextDueMs(),
@@ -408,28 +413,28 @@ export class NodeParts {
   /** `lateMs` is the delay of this tick. `isResting` means that nothing has happened since the previous one. */
   tick(lateMs: number, isResting: boolean): void {
     const nowMs = this.clock.monotonicMs();
-    if (this.continuity.isHeld) {
-      this.continuity.tick(nowMs);
+    if (this.rollbackCheck.isHeld) {
+      this.rollbackCheck.tick(nowMs);
       return;
     }
-    this.continuity.settle();
-    const isUpkeepDue = !isResting || nowMs >= this.#upkeepDueMs;
-    if (isUpkeepDue) this.#nextUpkeepMs = nowMs + UPKEEP_MS;
+    this.rollbackCheck.settle();
+    const isMaintenanceDue = !isResting || nowMs >= this.#maintenanceDueMs;
+    if (isMaintenanceDue) this.#nextMaintenanceMs = nowMs + MAINTENANCE_MS;
     for (const part of this.#ticked)
-      if (isUpkeepDue || !this.#upkeep.has(part)) part.tick(nowMs, lateMs);
+      if (isMaintenanceDue || !this.#maintenance.has(part)) part.tick(nowMs, lateMs);
       else part.beat?.(nowMs);
-    this.pump.schedule();
+    this.driver.schedule();
   }
 
   /** When an idle node next has to do more than send heartbeats. */
-  get #upkeepDueMs(): number {
-    return Math.min(this.#nextUpkeepMs, this.logs.nextDueMs(), this.scrubber.nextDueMs);
+  get #maintenanceDueMs(): number {
+    return Math.min(this.#nextMaintenanceMs, this.logs.nextDueMs(), this.scrubber.nextDueMs);
   }
 
   /** Passes a newer map to all parts. Also called when the node starts to serve. */
   follow(map: ClusterMap): void {
     for (const part of this.#following) part.follow(map);
-    this.pump.schedule();
+    this.driver.schedule();
   }
 
   /** Fails all requests in flight. No new ones may follow. */

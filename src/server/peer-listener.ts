@@ -12,30 +12,30 @@ import type { Membership } from '../peers/membership.js';
 import type { PeerHandlers } from '../peers/peer-hub.js';
 import type { NodeId } from '../protocol/log-core.js';
 import type { Leaders } from '../replication/log/leaders.js';
-import type { Pump } from '../replication/pump.js';
+import type { Driver } from '../replication/pump.js';
 import type { ReplicationRuntime } from '../replication/runtime.js';
 import { secondProcess } from '../topology/managed/own-entry.js';
 import type { Topology } from '../topology/topology.js';
 import type { Backups } from './backup/index.js';
 import type { Channels } from './channels/channels.js';
-import type { Continuity } from './continuity.js';
+import type { RollbackCheck } from './continuity.js';
 import { agreesWithHello, followFrame, isAtItsAddress, type LevelGateParts } from './levels/level-gate.js';
-import type { LifeControl } from './life-control.js';
+import type { LifecycleControl } from './life-control.js';
 import type { Links } from './links.js';
 import type { PeerMessages } from './peer-messages.js';
 import type { Starts } from './starts.js';
 
 /** Maximum number of impostors that are logged. */
-const MOST_IMPOSTORS = 100;
+const MAX_LOGGED_IMPOSTORS = 100;
 
 interface PeerListenerParts extends LevelGateParts {
   readonly topology: Topology;
-  readonly continuity: Continuity;
+  readonly rollbackCheck: RollbackCheck;
   readonly messages: PeerMessages;
   readonly runtimes: readonly ReplicationRuntime[];
   readonly membership: Membership;
   readonly leaders: Leaders;
-  readonly pump: Pump;
+  readonly driver: Driver;
   readonly backups: Backups;
   readonly channels: Channels;
   readonly links: Links;
@@ -51,21 +51,21 @@ export interface PeerListenerOptions {
 export class PeerListener implements PeerHandlers {
   /** The parts are looked up when an event occurs, because the links are created before most of them. */
   readonly #parts: PeerListenerParts;
-  readonly #life: LifeControl;
+  readonly #lifecycle: LifecycleControl;
   readonly #options: PeerListenerOptions;
   /** Impostors that were already logged. */
   readonly #impostors = new Set<string>();
   /** The encoded map, which every new link starts with. It is kept because encoding a large map takes long. */
   #encoded: { readonly map: ClusterMap; readonly text: string } | undefined;
 
-  constructor(parts: PeerListenerParts, life: LifeControl, options: PeerListenerOptions) {
+  constructor(parts: PeerListenerParts, lifecycle: LifecycleControl, options: PeerListenerOptions) {
     this.#parts = parts;
-    this.#life = life;
+    this.#lifecycle = lifecycle;
     this.#options = options;
   }
 
-  hello(peer: NodeId | undefined, wantsAnswer: boolean): Hello {
-    const { known, topology, continuity, level } = this.#parts;
+  hello(peer: NodeId | undefined, wantsResponse: boolean): Hello {
+    const { known, topology, rollbackCheck, level } = this.#parts;
     const { self, clusterName, starts } = this.#options;
     return {
       clusterName,
@@ -74,47 +74,50 @@ export class PeerListener implements PeerHandlers {
       level: level.inUse,
       join: topology.contacts,
       settings: topology.settings,
-      wantsAnswer,
-      knownIncarnation: peer === undefined ? '' : known.incarnationOf(peer),
-      entryRefusal: peer === undefined ? undefined : topology.entryRefusalOf(peer),
+      wantsAnswer: wantsResponse,
+      knownIncarnation: peer === undefined ? '' : known.getIncarnation(peer),
+      entryRefusal: peer === undefined ? undefined : topology.getEntryRejection(peer),
       vote: topology.foundingVote,
       starts: starts.line,
-      testimony: peer === undefined ? undefined : continuity.testimony(peer),
+      testimony: peer === undefined ? undefined : rollbackCheck.buildObservations(peer),
     };
   }
 
   helloMap(): string {
-    const map = this.#parts.known.current ?? this.#life.storedMap;
+    const map = this.#parts.known.current ?? this.#lifecycle.storedMap;
     if (map === undefined) return '';
     if (this.#encoded?.map !== map) this.#encoded = { map, text: encodeMap(map).toString('utf8') };
     return this.#encoded.text;
   }
 
-  onIntroduced(node: NodeDescription, speaks: boolean): void {
-    if (speaks || isAtItsAddress(this.#parts.known.current, node))
+  onIntroduced(node: NodeDescription, isParticipating: boolean): void {
+    if (isParticipating || isAtItsAddress(this.#parts.known.current, node))
       this.#parts.clusterLevel.releases.note(node);
   }
 
-  onHello(hello: Hello, speaks: boolean): boolean {
+  onHello(hello: Hello, isParticipating: boolean): boolean {
     const { clusterName } = this.#options;
-    if (hello.clusterName === clusterName && !agreesWithHello(this.#parts, this.#life, hello, speaks))
+    if (
+      hello.clusterName === clusterName &&
+      !agreesWithHello(this.#parts, this.#lifecycle, hello, isParticipating)
+    )
       return hello.wantsAnswer || hello.wantsMap === true;
     try {
-      return this.#receiveHello(hello, speaks);
+      return this.#receiveHello(hello, isParticipating);
     } catch (error) {
       if (!(error instanceof QuoinError) || error.code !== 'LOG_TOO_NEW') throw error;
-      this.#life.fail(error);
+      this.#lifecycle.fail(error);
       return false;
     }
   }
 
-  #receiveHello(hello: Hello, speaks: boolean): boolean {
-    const { known, topology, continuity } = this.#parts;
+  #receiveHello(hello: Hello, isParticipating: boolean): boolean {
+    const { known, topology, rollbackCheck } = this.#parts;
     const { self, clusterName, logger } = this.#options;
     if (known.current !== undefined && hello.clusterName === clusterName) {
-      const loss = continuity.receive(hello, speaks);
+      const loss = rollbackCheck.receive(hello, isParticipating);
       if (loss !== undefined) {
-        this.#life.fail(loss);
+        this.#lifecycle.fail(loss);
         return false;
       }
       if (hello.node.id === self.id && hello.node.incarnation === self.incarnation) {
@@ -128,7 +131,7 @@ export class PeerListener implements PeerHandlers {
   }
 
   onUnreachable(address: string): void {
-    this.#parts.continuity.unreachable(address);
+    this.#parts.rollbackCheck.unreachable(address);
   }
 
   knows(node: NodeId, incarnation: string): boolean {
@@ -149,12 +152,12 @@ export class PeerListener implements PeerHandlers {
   }
 
   onHigherLevel(from: NodeId, level: number): boolean {
-    return followFrame(this.#parts, this.#life, from, level);
+    return followFrame(this.#parts, this.#lifecycle, from, level);
   }
 
   onPeerUp(peer: NodeId): void {
-    this.#life.noteActivity();
-    const { runtimes, membership, leaders, pump, backups, channels } = this.#parts;
+    this.#lifecycle.noteActivity();
+    const { runtimes, membership, leaders, driver, backups, channels } = this.#parts;
     this.#guard(() => {
       this.#options.logger.debug({ peer }, 'peer connected');
       membership.peerUp(peer);
@@ -165,12 +168,12 @@ export class PeerListener implements PeerHandlers {
       backups.peerReset(peer);
       leaders.announce([peer]);
       channels.peerUp(peer);
-      pump.schedule();
+      driver.schedule();
     });
   }
 
   onPeerDown(peer: NodeId): void {
-    this.#life.noteActivity();
+    this.#lifecycle.noteActivity();
     this.#guard(() => {
       for (const runtime of this.#parts.runtimes) runtime.peerDown(peer);
       this.#parts.backups.peerReset(peer);
@@ -179,7 +182,7 @@ export class PeerListener implements PeerHandlers {
   }
 
   onPeerDead(peer: NodeId): void {
-    this.#life.noteActivity();
+    this.#lifecycle.noteActivity();
     this.#guard(() => {
       this.#options.logger.warn({ peer }, 'peer is gone');
       this.#parts.membership.peerDead(peer);
@@ -223,7 +226,7 @@ export class PeerListener implements PeerHandlers {
   onImpostor(node: NodeId, address: string): void {
     const { host } = splitAddress(address);
     const impostor = `${node} ${host}`;
-    if (this.#impostors.has(impostor) || this.#impostors.size >= MOST_IMPOSTORS) return;
+    if (this.#impostors.has(impostor) || this.#impostors.size >= MAX_LOGGED_IMPOSTORS) return;
     this.#impostors.add(impostor);
     this.#options.logger.error(
       { node, host },
@@ -236,7 +239,7 @@ export class PeerListener implements PeerHandlers {
   }
 
   onRefused(by: NodeId, reason: string): void {
-    this.#life.fail(secondProcess(`${by} refuses node '${this.#options.self.id}': ${reason}`));
+    this.#lifecycle.fail(secondProcess(`${by} refuses node '${this.#options.self.id}': ${reason}`));
   }
 
   #guard(work: () => void): void {
@@ -251,6 +254,6 @@ export class PeerListener implements PeerHandlers {
   #failUnlessUnreadable(error: unknown): void {
     // Unreadable bytes from a peer are an error of the link, not of the node.
     if (error instanceof DecodeError) throw error;
-    this.#life.fail(asError(error));
+    this.#lifecycle.fail(asError(error));
   }
 }

@@ -3,13 +3,13 @@ import { MESSAGE, type MessageKind } from '../peers/frame.js';
 import type { Membership } from '../peers/membership.js';
 import type { NodeId } from '../protocol/log-core.js';
 import type { Leaders } from '../replication/log/leaders.js';
-import type { Pump } from '../replication/pump.js';
+import type { Driver } from '../replication/pump.js';
 import type { MessageReceiver } from '../replication/runtime.js';
-import type { ClusterRoom } from './disk-room/cluster-room.js';
-import type { LifeControl } from './life-control.js';
+import type { ClusterDiskSpace } from './disk-room/cluster-room.js';
+import type { LifecycleControl } from './life-control.js';
 
 /** Messages that idle nodes exchange. */
-const UPKEEP: ReadonlySet<MessageKind> = new Set([
+const IDLE_MESSAGE_KINDS: ReadonlySet<MessageKind> = new Set([
   MESSAGE.heartbeat,
   MESSAGE.leaders,
   MESSAGE.swim,
@@ -32,19 +32,19 @@ interface ReceivingParts {
   readonly busy: MessageReceiver;
   readonly clusterLevel: { readonly releases: MessageReceiver };
   readonly leaders: Leaders;
-  readonly room: ClusterRoom;
+  readonly diskSpace: ClusterDiskSpace;
   readonly membership: Membership;
-  readonly pump: Pump;
+  readonly driver: Driver;
 }
 
 export class PeerMessages {
   readonly #parts: ReceivingParts;
-  readonly #life: LifeControl;
+  readonly #lifecycle: LifecycleControl;
   readonly #receivers = new Map<MessageKind, MessageReceiver>();
 
-  constructor(parts: ReceivingParts, life: LifeControl) {
+  constructor(parts: ReceivingParts, lifecycle: LifecycleControl) {
     this.#parts = parts;
-    this.#life = life;
+    this.#lifecycle = lifecycle;
     const { logs, eventual, failovers, topology, backups, rebalancer, channels, watches, reports } = parts;
     const receivers = [logs, eventual, failovers, topology, backups, rebalancer, channels, watches, reports];
     for (const receiver of [...receivers, parts.clusterLevel.releases, parts.waits, parts.busy])
@@ -52,7 +52,7 @@ export class PeerMessages {
   }
 
   dispatch(from: NodeId, kind: MessageKind, group: number, body: Buffer): void {
-    if (!UPKEEP.has(kind)) this.#life.noteActivity();
+    if (!IDLE_MESSAGE_KINDS.has(kind)) this.#lifecycle.noteActivity();
     const receiver = this.#receivers.get(kind);
     if (receiver !== undefined) receiver.receive(from, kind, group, body);
     else this.#receive(from, kind, body);
@@ -60,13 +60,13 @@ export class PeerMessages {
 
   /** Handles the kinds that have no registered receiver. Any other kind was already handled by the hub. */
   #receive(from: NodeId, kind: MessageKind, body: Buffer): void {
-    const { leaders, room, membership, pump } = this.#parts;
+    const { leaders, diskSpace, membership, driver } = this.#parts;
     if (kind === MESSAGE.leaders) leaders.receive(from, body);
-    else if (kind === MESSAGE.diskRoom) room.receive(from, body);
+    else if (kind === MESSAGE.diskSpace) diskSpace.receive(from, body);
     else if (kind === MESSAGE.swim) {
       membership.receive(from, body);
-      pump.schedule();
-      this.#life.noteAnswer();
+      driver.schedule();
+      this.#lifecycle.noteResponse();
     }
   }
 }

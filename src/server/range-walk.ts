@@ -8,17 +8,17 @@
  * - each request is a separate read, as recent as any other: a page is not a point-in-time snapshot.
  */
 
-import { placesOf } from '../base/key-places.js';
+import { getKeyMapping } from '../base/key-places.js';
 import { isEmptyRange, rangeBefore } from '../base/key-range.js';
 import { LIMITS } from '../base/limits.js';
-import { firstTokenOfSlot, slotOfToken, TOKEN_END } from '../base/slots.js';
+import { KEY_HASH_END, keyHashToSlot, slotToFirstKeyHash } from '../base/slots.js';
 import type { Clock } from '../env/env.js';
 import type { Completion, Request } from '../replication/request.js';
 import { RangePage } from '../store/range-page.js';
 import {
+  parseRangeResponse,
   type RangeEntry,
   type RangeQuery,
-  rangeAnswerOf,
   rangeArguments,
   rangeReply,
 } from '../store/range-query.js';
@@ -48,38 +48,38 @@ export class RangeWalk implements Completion {
 
   start(): void {
     const { slot } = this.#request.bucket;
-    this.#walkFrom(slot === undefined ? this.#query.token : firstTokenOfSlot(slot));
+    this.#walkFrom(slot === undefined ? this.#query.keyHash : slotToFirstKeyHash(slot));
   }
 
   /** Returns whether no key of the bucket has this key hash or a higher one. */
-  #isBehindAll(token: number): boolean {
+  #isPastLastKey(keyHash: number): boolean {
     const { slot } = this.#request.bucket;
-    return token >= (slot === undefined ? TOKEN_END : firstTokenOfSlot(slot + 1));
+    return keyHash >= (slot === undefined ? KEY_HASH_END : slotToFirstKeyHash(slot + 1));
   }
 
-  #walkFrom(token: number): void {
+  #walkFrom(keyHash: number): void {
     const { next } = this.#page;
     const { isReverse, range } = this.#query;
     const left = next === undefined ? range : rangeBefore(range, next, isReverse);
-    if (this.#isBehindAll(token) || isEmptyRange(left)) {
-      const answer = { token: TOKEN_END, next, entries: this.#page.entries() };
-      this.#request.completion.complete(rangeReply(answer));
+    if (this.#isPastLastKey(keyHash) || isEmptyRange(left)) {
+      const result = { keyHash: KEY_HASH_END, next, entries: this.#page.entries() };
+      this.#request.completion.complete(rangeReply(result));
       return;
     }
-    const from = Math.max(token, placesOf(this.#request.bucket).firstToken);
-    const args = rangeArguments({ ...this.#query, token: from, range: left });
-    this.#host.toSlot({ ...this.#request, args, completion: this, session: undefined }, slotOfToken(from));
+    const from = Math.max(keyHash, getKeyMapping(this.#request.bucket).firstKeyHash);
+    const args = rangeArguments({ ...this.#query, keyHash: from, range: left });
+    this.#host.toSlot({ ...this.#request, args, completion: this, session: undefined }, keyHashToSlot(from));
   }
 
   complete(reply: Reply): void {
-    const answer = rangeAnswerOf(reply);
-    if (answer === undefined) {
+    const result = parseRangeResponse(reply);
+    if (result === undefined) {
       this.#request.completion.complete(reply);
       return;
     }
-    for (const entry of answer.entries) this.#page.add(entry);
-    if (answer.next !== undefined) this.#page.endBefore(answer.next);
+    for (const entry of result.entries) this.#page.add(entry);
+    if (result.next !== undefined) this.#page.endBefore(result.next);
     // The next request may run on this node, so yield to other work first.
-    this.#host.clock.defer(() => this.#walkFrom(answer.token));
+    this.#host.clock.defer(() => this.#walkFrom(result.keyHash));
   }
 }

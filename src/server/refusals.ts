@@ -2,16 +2,16 @@
 import { isLogNode } from '../cluster/log-replicas.js';
 import type { NodeDescription } from '../cluster/map.js';
 import { ErrorReply } from '../store/reply.js';
-import type { NodeLife } from './life.js';
+import type { NodeLifecycle } from './life.js';
 
-export function unavailable({ phase, reason, failure }: NodeLife): ErrorReply {
+export function unavailable({ phase, reason, failure }: NodeLifecycle): ErrorReply {
   if (phase === 'failed') return ErrorReply.from(failure);
   if (phase === 'stopping') return ErrorReply.of('SHUTTING_DOWN', 'the node is stopping');
   return ErrorReply.of('STARTING', reason);
 }
 
 /** Returns the error for a node `self` that stores data but is not a coordinator. It names nodes to use instead. */
-export function notCoordinator(self: NodeDescription, { parts }: NodeLife): ErrorReply {
+export function notCoordinator(self: NodeDescription, { parts }: NodeLifecycle): ErrorReply {
   const others = parts.known.current?.nodes.filter(
     ({ id, roles }) => roles.includes('coordinator') && parts.peers.connected(id),
   );

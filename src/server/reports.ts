@@ -15,14 +15,14 @@ import { MESSAGE, type MessageKind } from '../peers/frame.js';
 import type { Membership } from '../peers/membership.js';
 import type { PeerHub } from '../peers/peer-hub.js';
 import type { NodeId } from '../protocol/log-core.js';
-import type { Conditions } from '../replication/conditions.js';
-import type { Pump } from '../replication/pump.js';
+import type { ConditionWaiter } from '../replication/conditions.js';
+import type { Driver } from '../replication/pump.js';
 import type { MessageReceiver } from '../replication/runtime.js';
 
 /** A node that has not responded within this time counts as silent. */
-const ANSWERS_WITHIN_MS = 2000;
+const RESPONSE_TIMEOUT_MS = 2000;
 /** The retry interval. A closed link reopens within this time. */
-const ASK_AGAIN_MS = 500;
+const RETRY_MS = 500;
 
 export interface ReportsHost {
   readonly clock: Pick<Clock, 'monotonicMs'>;
@@ -30,15 +30,15 @@ export interface ReportsHost {
   readonly peers: Pick<PeerHub, 'boot' | 'sendMessage' | 'sendLarge'>;
   readonly known: Pick<KnownMap, 'current'>;
   readonly membership: Pick<Membership, 'reachable'>;
-  readonly conditions: Pick<Conditions, 'until'>;
-  readonly pump: Pick<Pump, 'schedule'>;
+  readonly conditions: Pick<ConditionWaiter, 'until'>;
+  readonly driver: Pick<Driver, 'schedule'>;
 }
 
 /** `json` is the subject of the report in a request, and the report in a response. */
 const message: Codec<{ readonly id: number; readonly json: Buffer }> = record({ id: varint, json: rest });
 
 export class Reports implements MessageReceiver {
-  readonly messageKinds: readonly MessageKind[] = [MESSAGE.reportWanted, MESSAGE.reportGiven];
+  readonly messageKinds: readonly MessageKind[] = [MESSAGE.reportRequest, MESSAGE.reportReply];
   /** Writes this node's report. While it is undefined, the node does not respond to report requests. */
   write: ((about: string) => string) | undefined;
   readonly #host: ReportsHost;
@@ -52,27 +52,27 @@ export class Reports implements MessageReceiver {
   }
 
   /** Queries all other reachable nodes. Resolves to the responses that arrive in time. Rejects with OVERLOADED. */
-  async ask(about: string): Promise<ReadonlyMap<NodeId, string>> {
+  async queryAll(about: string): Promise<ReadonlyMap<NodeId, string>> {
     const { clock, self, known, membership, conditions } = this.#host;
-    if (this.#open.size >= LIMITS.maxReportQuestions)
+    if (this.#open.size >= LIMITS.maxReportRequests)
       throw new QuoinError('OVERLOADED', 'too many requests wait for the reports of other nodes');
     const id = ++this.#lastId;
-    const answers = new Map<NodeId, string>();
-    const question = encode(message, { id, json: Buffer.from(about) });
+    const responses = new Map<NodeId, string>();
+    const request = encode(message, { id, json: Buffer.from(about) });
     const nodes = (known.current?.nodes ?? []).map((node) => node.id).filter((node) => node !== self);
-    let nextAskMs = clock.monotonicMs();
+    let nextRequestMs = clock.monotonicMs();
     const isOver = (): boolean => {
-      const silent = nodes.filter((node) => !answers.has(node) && membership.reachable(node));
-      if (silent.length > 0 && clock.monotonicMs() >= nextAskMs) {
-        nextAskMs = clock.monotonicMs() + ASK_AGAIN_MS;
-        for (const node of silent) this.#send(node, MESSAGE.reportWanted, question);
+      const silent = nodes.filter((node) => !responses.has(node) && membership.reachable(node));
+      if (silent.length > 0 && clock.monotonicMs() >= nextRequestMs) {
+        nextRequestMs = clock.monotonicMs() + RETRY_MS;
+        for (const node of silent) this.#send(node, MESSAGE.reportRequest, request);
       }
       return silent.length === 0;
     };
-    this.#open.set(id, answers);
+    this.#open.set(id, responses);
     try {
-      await conditions.until(isOver, ANSWERS_WITHIN_MS);
-      return answers;
+      await conditions.until(isOver, RESPONSE_TIMEOUT_MS);
+      return responses;
     } finally {
       this.#open.delete(id);
     }
@@ -80,17 +80,17 @@ export class Reports implements MessageReceiver {
 
   receive(from: NodeId, kind: MessageKind, _group: number, body: Buffer): void {
     const { id, json } = decode(message, body);
-    if (kind === MESSAGE.reportGiven) this.#open.get(id)?.set(from, json.toString());
+    if (kind === MESSAGE.reportReply) this.#open.get(id)?.set(from, json.toString());
     else if (this.write !== undefined) {
       const report = Buffer.from(this.write(json.toString()));
-      this.#send(from, MESSAGE.reportGiven, encode(message, { id, json: report }));
+      this.#send(from, MESSAGE.reportReply, encode(message, { id, json: report }));
     }
   }
 
   #send(to: NodeId, kind: MessageKind, body: Buffer): void {
-    const { peers, pump } = this.#host;
+    const { peers, driver } = this.#host;
     if (body.length > LIMITS.maxFrameBytes) peers.sendLarge(to, kind, 0, [body]);
     else peers.sendMessage(to, kind, 0, body);
-    pump.schedule();
+    driver.schedule();
   }
 }

@@ -6,27 +6,27 @@
  * whole command is not. Other commands are rejected with CROSSSLOT, as in Redis Cluster.
  */
 import { invariant } from '../base/errors.js';
-import { placesOf } from '../base/key-places.js';
-import { SLOT_COUNT, slotOfToken } from '../base/slots.js';
+import { getKeyMapping } from '../base/key-places.js';
+import { keyHashToSlot, SLOT_COUNT } from '../base/slots.js';
 import type { KnownMap } from '../cluster/known-map.js';
 import type { ClusterMap } from '../cluster/map.js';
 import type { Clock } from '../env/env.js';
-import { Gathering, oneOf } from '../replication/gathering.js';
+import { combineReplies, ReplyCollector } from '../replication/gathering.js';
 import type { Request, Route } from '../replication/request.js';
 import type { ReplicationRuntime } from '../replication/runtime.js';
 import type { CommandDefinition } from '../store/command.js';
-import { NO_KEYS, slotOfKeys } from '../store/command-keys.js';
+import { computeCommandSlot, NO_KEYS } from '../store/command-keys.js';
 import { quoinRange } from '../store/commands/quoin-range.js';
 import { formatCursor } from '../store/cursor.js';
-import { refusalOf } from '../store/quorum/commands.js';
-import { rangeQueryOf } from '../store/range-query.js';
-import { type ReplicationName, replicationOf } from '../store/replication/index.js';
+import { unsupportedCommandError } from '../store/quorum/commands.js';
+import { parseRangeQuery } from '../store/range-query.js';
+import { getReplication, type ReplicationName } from '../store/replication/index.js';
 import { ErrorReply, type Reply } from '../store/reply.js';
-import { slotRangesOf } from '../store/slot-ranges.js';
+import { listSlotRanges } from '../store/slot-ranges.js';
 import { tagOfSlots } from '../store/slots/slot-table.js';
 import { SLOT_MOVED } from '../store/state-machine.js';
 import type { BucketDescription } from '../store/types.js';
-import { type FlushParts, flushElsewhere } from './flush.js';
+import { type FlushParts, flushAcrossReplications } from './flush.js';
 import { KeyWalk } from './key-walk.js';
 import { type LargeRequestParts, LargeRequests, type Sender } from './large-requests/large-requests.js';
 import { LogsWait, type LogsWaitParts } from './logs-wait.js';
@@ -34,7 +34,7 @@ import { RangeWalk } from './range-walk.js';
 import { TICK_MS } from './tick-pace.js';
 
 /** Maximum number of attempts, one per tick, of a command on all groups that runs into migrating slots. */
-const MOST_TRIES = 500;
+const MAX_ATTEMPTS = 500;
 
 /** The pseudo-slot of a command that goes to all groups. */
 const ALL_SLOTS = -1;
@@ -73,7 +73,7 @@ export class Router implements Sender {
   }
 
   /** Returns the routes to all groups for this bucket. The result is empty when its replication has no logs yet. */
-  routesOf({ replication }: BucketDescription): ReadonlyMap<number, Route> {
+  getRoutes({ replication }: BucketDescription): ReadonlyMap<number, Route> {
     const routes = this.#routes.get(replication);
     invariant(routes !== undefined, `no runtime serves buckets of ${replication} replication`);
     return routes;
@@ -87,14 +87,14 @@ export class Router implements Sender {
     const { definition, args } = request;
     switch (definition.scope) {
       case 'keys': {
-        const slot = slotOfKeys(placesOf(request.bucket), definition, args);
+        const slot = computeCommandSlot(getKeyMapping(request.bucket), definition, args);
         if (slot === NO_KEYS) this.#withoutKey(request);
         else if (slot >= 0 && !this.#isSplitAlways(request)) this.#toSlot(request, slot);
         else if (definition.split !== undefined) this.#split(request, definition.split);
         // CROSSSLOT would mislead: in an eventual bucket keys in a single slot would not help, because commands that change
         // several keys at once read before they write.
-        else if (!replicationOf(request.bucket).linearizable)
-          request.completion.complete(refusalOf(definition, request.bucket));
+        else if (!getReplication(request.bucket).linearizable)
+          request.completion.complete(unsupportedCommandError(definition, request.bucket));
         else this.#refuse(request, 'CROSS_SLOT', "Keys in request don't hash to the same slot");
         return;
       }
@@ -103,10 +103,10 @@ export class Router implements Sender {
           this.#readRange(request);
           return;
         }
-        const token = definition.cursorToken?.(args) ?? 0;
-        const { firstToken } = placesOf(request.bucket);
-        if (token < firstToken) {
-          this.submit({ ...request, args: [formatCursor(firstToken), ...args.slice(1)] });
+        const keyHash = definition.cursorKeyHash?.(args) ?? 0;
+        const { firstKeyHash } = getKeyMapping(request.bucket);
+        if (keyHash < firstKeyHash) {
+          this.submit({ ...request, args: [formatCursor(firstKeyHash), ...args.slice(1)] });
           return;
         }
         const owners = this.#slotOwners;
@@ -114,11 +114,11 @@ export class Router implements Sender {
           new KeyWalk(request, owners, (part, slot) => this.#toSlot(part, slot)).start();
           return;
         }
-        this.#toSlot(request, Math.min(SLOT_COUNT - 1, slotOfToken(token)));
+        this.#toSlot(request, Math.min(SLOT_COUNT - 1, keyHashToSlot(keyHash)));
         return;
       }
       case 'all-groups':
-        if (!flushElsewhere(request, this.#parts, this)) this.toAll(request);
+        if (!flushAcrossReplications(request, this.#parts, this)) this.toAll(request);
         return;
       case 'connection':
         this.#refuse(request, 'INTERNAL', `command '${definition.name}' is the connection's to answer`);
@@ -127,7 +127,7 @@ export class Router implements Sender {
   }
 
   #readRange(request: Request): void {
-    const query = rangeQueryOf(request.args);
+    const query = parseRangeQuery(request.args);
     if (query instanceof ErrorReply) request.completion.complete(query);
     else
       new RangeWalk(request, query, {
@@ -145,7 +145,7 @@ export class Router implements Sender {
   /** In an eventual bucket no command is atomic over several keys, regardless of their slots. */
   #isSplitAlways({ bucket, definition, args }: Request): boolean {
     return (
-      !replicationOf(bucket).linearizable &&
+      !getReplication(bucket).linearizable &&
       definition.split !== undefined &&
       args.length > definition.keyStep
     );
@@ -170,7 +170,7 @@ export class Router implements Sender {
   }
 
   /** Returns 0 while the slot has no known owner. */
-  groupOf(slot: number): number {
+  getGroup(slot: number): number {
     return this.#slotOwners?.[slot] ?? 0;
   }
 
@@ -181,7 +181,7 @@ export class Router implements Sender {
 
   #sendToSlot(request: Request, slot: number): void {
     const group = this.#slotOwners?.[slot];
-    const routes = this.routesOf(request.bucket);
+    const routes = this.getRoutes(request.bucket);
     if (group !== undefined && this.#waits.isWaitingFor(request.bucket, routes)) {
       this.#waits.hold(request, () => this.#sendToSlot(request, slot));
       return;
@@ -200,15 +200,15 @@ export class Router implements Sender {
       return;
     }
     const parts = args.length / keyStep;
-    const gathering = new Gathering(parts, (replies) =>
-      completion.complete(oneOf(definition, replies, merge)),
+    const gathering = new ReplyCollector(parts, (replies) =>
+      completion.complete(combineReplies(definition, replies, merge)),
     );
     for (let part = 0; part < parts; part++) {
       const partArgs = args.slice(part * keyStep, (part + 1) * keyStep);
       // A client's sequence number identifies one command, so the parts use the node's own session.
       this.#toSlot(
         { ...request, args: partArgs, completion: gathering.part(part), session: undefined },
-        placesOf(bucket).slotOf(partArgs[0]!),
+        getKeyMapping(bucket).computeSlot(partArgs[0]!),
       );
     }
   }
@@ -218,7 +218,7 @@ export class Router implements Sender {
     const { definition, args, bucket, completion } = request;
     const positions = new Map<string, number>();
     const keys: Buffer[] = [];
-    const positionOf = args.map((key) => {
+    const positionsByArg = args.map((key) => {
       const text = key.toString('latin1');
       let position = positions.get(text);
       if (position === undefined) {
@@ -227,14 +227,15 @@ export class Router implements Sender {
       }
       return position;
     });
-    const gathering = new Gathering(keys.length, (replies) => {
-      const ofEach = keys.length === args.length ? replies : positionOf.map((position) => replies[position]!);
-      completion.complete(oneOf(definition, ofEach, merge));
+    const gathering = new ReplyCollector(keys.length, (replies) => {
+      const ofEach =
+        keys.length === args.length ? replies : positionsByArg.map((position) => replies[position]!);
+      completion.complete(combineReplies(definition, ofEach, merge));
     });
     for (const [position, key] of keys.entries())
       this.#toSlot(
         { ...request, args: [key], completion: gathering.part(position), session: undefined },
-        placesOf(bucket).slotOf(key),
+        getKeyMapping(bucket).computeSlot(key),
       );
   }
 
@@ -246,7 +247,7 @@ export class Router implements Sender {
     const { ofGroups } = this.#tags;
     let tag = ofGroups.get(group);
     if (tag === undefined) {
-      tag = tagOfSlots(slotRangesOf(owners, group));
+      tag = tagOfSlots(listSlotRanges(owners, group));
       ofGroups.set(group, tag);
     }
     return tag;
@@ -265,7 +266,7 @@ export class Router implements Sender {
 
   #sendToAll(request: Request, tries = 1): void {
     const { definition, args, completion } = request;
-    const all = this.routesOf(request.bucket);
+    const all = this.getRoutes(request.bucket);
     const isKnown = this.#slotOwners !== undefined;
     if (isKnown && this.#waits.isWaitingFor(request.bucket, all)) {
       this.#waits.hold(request, () => this.#sendToAll(request, tries));
@@ -280,19 +281,19 @@ export class Router implements Sender {
       completion.complete(definition.merge?.([], args) ?? []);
       return;
     }
-    const gathering = new Gathering(routes.length, (replies) => {
-      if (replies.includes(SLOT_MOVED) && tries < MOST_TRIES) {
+    const gathering = new ReplyCollector(routes.length, (replies) => {
+      if (replies.includes(SLOT_MOVED) && tries < MAX_ATTEMPTS) {
         this.#parts.clock.setTimer(TICK_MS, () => this.#sendToAll(request, tries + 1));
         return;
       }
       // A merged reply may be null, for example that of RANDOMKEY when there are no keys.
       completion.complete(
-        oneOf(definition, replies, (all) =>
+        combineReplies(definition, replies, (all) =>
           definition.merge === undefined ? all : definition.merge(all, args),
         ),
       );
     });
-    const { linearizable } = replicationOf(request.bucket);
+    const { linearizable } = getReplication(request.bucket);
     for (const [position, [group, route]] of routes.entries()) {
       const slotsTag = linearizable ? this.#slotsTag(group) : undefined;
       route.submit({ ...request, completion: gathering.part(position), session: undefined, slotsTag });

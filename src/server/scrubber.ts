@@ -9,11 +9,11 @@
  * Invariant: the scrubber uses at most `SHARE` of the event loop's time, even if a round takes very long.
  */
 import { QuoinError } from '../base/errors.js';
-import { isOfElements } from '../base/key-places.js';
-import { firstTokenOfSlot, SLOT_COUNT } from '../base/slots.js';
-import type { EngineHost, StoredTable } from '../engine/engine-host.js';
+import { isElementsBucket } from '../base/key-places.js';
+import { SLOT_COUNT, slotToFirstKeyHash } from '../base/slots.js';
+import type { EngineHost, HostedTable } from '../engine/engine-host.js';
 import { isTruncatedKey } from '../engine/legacy/truncated-keys.js';
-import { bucketOfTable } from '../engine/table-names.js';
+import { parseBucketId } from '../engine/table-names.js';
 import type { RangeDigest } from '../engine/types.js';
 import type { Clock } from '../env/env.js';
 import { isMarked } from '../store/collections/stored-value.js';
@@ -21,13 +21,13 @@ import { isMarked } from '../store/collections/stored-value.js';
 /** Maximum fraction of the event loop's time that the scrubber uses. */
 const SHARE = 0.02;
 /** Amount that is read without a pause. */
-const PORTION_BYTES = 256 * 1024;
+const BATCH_BYTES = 256 * 1024;
 /** Collections that are checked without a pause. */
-const PORTION_COLLECTIONS = 64;
+const BATCH_COLLECTIONS = 64;
 const BUSY_PAUSE_MS = 20;
 const NOTHING: RangeDigest = { digest: 0, count: 0 };
 /** Fraction of the interval after which the first round begins. */
-const SOON = 1 / 24;
+const FIRST_ROUND_SHARE = 1 / 24;
 
 export interface ScrubberOptions {
   readonly clock: Pick<Clock, 'monotonicMs'>;
@@ -53,7 +53,7 @@ export class Scrubber {
   /** Names of the tables that remain in this round. The last one is being read. */
   #tables: string[] = [];
   #slot = 0;
-  #token = 0;
+  #keyHash = 0;
   /** The digest of the current slot when its first batch was read, and the digest of the batches read so far. */
   #expected: RangeDigest = NOTHING;
   #found: RangeDigest = NOTHING;
@@ -66,7 +66,7 @@ export class Scrubber {
 
   constructor(options: ScrubberOptions) {
     this.#options = options;
-    this.#nextRoundMs = options.clock.monotonicMs() + options.intervalMs * SOON;
+    this.#nextRoundMs = options.clock.monotonicMs() + options.intervalMs * FIRST_ROUND_SHARE;
   }
 
   /** When `tick` next has work to do. */
@@ -90,7 +90,7 @@ export class Scrubber {
     }
     const beganMs = clock.monotonicMs();
     if (this.#unchecked.length === 0) this.#step();
-    for (const { bucketId, key } of this.#unchecked.splice(0, PORTION_COLLECTIONS))
+    for (const { bucketId, key } of this.#unchecked.splice(0, BATCH_COLLECTIONS))
       collections.check(bucketId, key);
     const tookMs = clock.monotonicMs() - beganMs;
     this.#nextStepMs = beganMs + tookMs / SHARE;
@@ -105,21 +105,21 @@ export class Scrubber {
     if (table === undefined || this.#slot === SLOT_COUNT) {
       this.#tables.pop();
       this.#slot = 0;
-      this.#token = 0;
+      this.#keyHash = 0;
       if (this.#tables.length === 0) this.rounds++;
       return;
     }
     try {
-      const from = Math.max(this.#token, firstTokenOfSlot(this.#slot));
-      const isWhole = this.#read(table, bucketOfTable(name));
-      this.#note(table, from, isWhole ? firstTokenOfSlot(this.#slot + 1) : this.#token);
+      const from = Math.max(this.#keyHash, slotToFirstKeyHash(this.#slot));
+      const isWhole = this.#read(table, parseBucketId(name));
+      this.#note(table, from, isWhole ? slotToFirstKeyHash(this.#slot + 1) : this.#keyHash);
       if (!isWhole) return;
       this.#verify(table);
     } catch (error) {
       // Other errors do not concern a single slot.
       if (!(error instanceof QuoinError) || error.code !== 'VALUE_DAMAGED') throw error;
       // The copy in memory is intact, and is written to the disk again.
-      table.engine.writeAnew?.(this.#slot);
+      table.engine.rewriteSlot?.(this.#slot);
       this.#options.onDamaged(name, this.#slot, error, table.disk === undefined);
     }
     this.#nextSlot();
@@ -128,27 +128,27 @@ export class Scrubber {
   #nextSlot(): void {
     this.#slot++;
     this.#hasTruncatedKey = false;
-    this.#token = firstTokenOfSlot(this.#slot);
+    this.#keyHash = slotToFirstKeyHash(this.#slot);
   }
 
   /** Reads the next batch of the current slot. Returns true at the end of the slot. */
-  #read({ engine, disk }: StoredTable, bucketId: number | undefined): boolean {
-    let left = PORTION_BYTES;
-    let lastToken = -1;
+  #read({ engine, disk }: HostedTable, bucketId: number | undefined): boolean {
+    let left = BATCH_BYTES;
+    let lastKeyHash = -1;
     let isWhole = true;
     (disk ?? engine).scan(
-      Math.max(this.#token, firstTokenOfSlot(this.#slot)),
-      firstTokenOfSlot(this.#slot + 1),
-      (token, key, { value }) => {
+      Math.max(this.#keyHash, slotToFirstKeyHash(this.#slot)),
+      slotToFirstKeyHash(this.#slot + 1),
+      (keyHash, key, { value }) => {
         // Keys with the same key hash are read together, because the next batch resumes at a hash.
-        if (left <= 0 && token !== lastToken) {
-          this.#token = token;
+        if (left <= 0 && keyHash !== lastKeyHash) {
+          this.#keyHash = keyHash;
           isWhole = false;
           return false;
         }
-        lastToken = token;
-        if (bucketId !== undefined && isTruncatedKey(token, key)) this.#hasTruncatedKey = true;
-        if (bucketId !== undefined && !isOfElements(bucketId) && isMarked(value))
+        lastKeyHash = keyHash;
+        if (bucketId !== undefined && isTruncatedKey(keyHash, key)) this.#hasTruncatedKey = true;
+        if (bucketId !== undefined && !isElementsBucket(bucketId) && isMarked(value))
           this.#unchecked.push({ bucketId, key: Buffer.from(key) });
         left -= key.length + value.length;
         this.scrubbedBytes += key.length + value.length;
@@ -158,26 +158,26 @@ export class Scrubber {
     return isWhole;
   }
 
-  #expectedOf({ engine }: StoredTable): RangeDigest {
+  #getExpectedDigest({ engine }: HostedTable): RangeDigest {
     return { digest: engine.digestOfSlot(this.#slot), count: engine.keyCountInSlot(this.#slot) };
   }
 
   /** Adds the digest of a batch that was just read. */
-  #note(table: StoredTable, fromToken: number, toToken: number): void {
+  #note(table: HostedTable, fromKeyHash: number, toKeyHash: number): void {
     // For a table with a copy in memory, the digest describes that copy.
     if (table.disk !== undefined) return;
-    if (fromToken === firstTokenOfSlot(this.#slot)) {
-      this.#expected = this.#expectedOf(table);
+    if (fromKeyHash === slotToFirstKeyHash(this.#slot)) {
+      this.#expected = this.#getExpectedDigest(table);
       this.#found = NOTHING;
     }
-    const { digest, count } = table.engine.digestOfRange(fromToken, toToken);
+    const { digest, count } = table.engine.digestOfRange(fromKeyHash, toKeyHash);
     this.#found = { digest: (this.#found.digest + digest) >>> 0, count: this.#found.count + count };
   }
 
-  #verify(table: StoredTable): void {
+  #verify(table: HostedTable): void {
     if (table.disk !== undefined || this.#hasTruncatedKey || table.engine.isCounting?.(this.#slot) === true)
       return;
-    const now = this.#expectedOf(table);
+    const now = this.#getExpectedDigest(table);
     const hasChanged = now.digest !== this.#expected.digest || now.count !== this.#expected.count;
     if (!hasChanged && (now.digest !== this.#found.digest || now.count !== this.#found.count))
       throw new QuoinError('VALUE_DAMAGED', `slot ${this.#slot} does not hold the records that were written`);

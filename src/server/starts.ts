@@ -14,7 +14,7 @@
 import { LOST_DATA_REMEDY, QuoinError } from '../base/errors.js';
 import { sealJson, unsealJson } from '../base/sealed-json.js';
 import type { Disk, Random } from '../env/env.js';
-import type { StartId, StartLine } from '../peers/hello.js';
+import type { StartHistory, StartId } from '../peers/hello.js';
 import type { NodeId } from '../protocol/log-core.js';
 
 const FORMAT = 1;
@@ -29,7 +29,7 @@ interface SeenStart extends StartId {
   readonly incarnation: string;
 }
 
-interface StoredStarts extends StartLine {
+interface StoredStarts extends StartHistory {
   readonly marks: readonly string[];
   readonly seen: Readonly<Record<NodeId, SeenStart>>;
   /**
@@ -124,7 +124,7 @@ export class Starts {
   }
 
   /** This start and the earlier ones. */
-  get line(): StartLine {
+  get line(): StartHistory {
     const { number, ids } = this.#stored;
     return { number, ids };
   }
@@ -139,9 +139,9 @@ export class Starts {
    * Remembers the start of another node, unless that node has continued from an older state than was seen before. The start must
    * be recorded before this node gives the other one any promise, or relies on a promise of it.
    */
-  see(node: NodeId, incarnation: string, line: StartLine): void {
+  see(node: NodeId, incarnation: string, line: StartHistory): void {
     const known = this.seen(node, incarnation);
-    if (known !== undefined && (known.number === line.number || !isInLine(known, line))) return;
+    if (known !== undefined && (known.number === line.number || !isKnownStart(known, line))) return;
     const { seen } = this.#stored;
     const newest: SeenStart = { incarnation, number: line.number, id: line.ids.slice(-ID_DIGITS) };
     this.#stored = { ...this.#stored, seen: { ...seen, [node]: newest } };
@@ -156,7 +156,7 @@ export class Starts {
   #marks(): readonly string[] {
     const { disk, directory } = this.#options;
     const path = `${directory}/log.end`;
-    return disk.exists(path) ? disk.marksOf(path) : [];
+    return disk.exists(path) ? disk.readFileIdentity(path) : [];
   }
 
   #store(changes: Partial<StoredStarts>): void {
@@ -174,7 +174,7 @@ function isSameFile(before: readonly string[], now: readonly string[]): boolean 
 }
 
 /** Returns whether a node with these starts recognizes the given one as its own. */
-export function isInLine({ number, id }: StartId, line: StartLine): boolean {
+export function isKnownStart({ number, id }: StartId, line: StartHistory): boolean {
   if (number > line.number) return false;
   const at = line.ids.length - (line.number - number + 1) * ID_DIGITS;
   return at < 0 || line.ids.slice(at, at + ID_DIGITS) === id;

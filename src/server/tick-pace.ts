@@ -10,7 +10,7 @@ export const TICK_MS = 20;
 /** The longest time between two ticks of an idle node. */
 const REST_MS = 500;
 
-/** The interface of the node that `TickPace` drives. */
+/** The interface of the node that `TickScheduler` drives. */
 export interface Ticked {
   /**
    * `lateMs` is the delay of this tick, because the event loop was busy or the process was paused. `isResting` means that nothing
@@ -25,7 +25,7 @@ export interface Ticked {
   planTick(dueMs: number): void;
 }
 
-export class TickPace {
+export class TickScheduler {
   readonly #clock: Clock;
   readonly #activeForMs: number;
   readonly #node: Ticked;
@@ -63,7 +63,7 @@ export class TickPace {
   }
 
   /** Records that an activity may have ended. An idle node then need not wake for it. */
-  noteAnswer(): void {
+  noteResponse(): void {
     if (!this.#isResting) return;
     const nowMs = this.#clock.monotonicMs();
     const dueMs = Math.min(this.#node.nextDueMs(true), nowMs + REST_MS);

@@ -5,8 +5,8 @@ import type { ClusterMap, NodeDescription } from '../cluster/map.js';
 import type { NodeId } from '../protocol/log-core.js';
 import type { LoadDigest } from '../protocol/swim/types.js';
 import type { GroupStatus } from '../replication/log/group-status.js';
-import type { Obstacle } from '../replication/obstacle.js';
-import type { TurnParticipant } from '../replication/pump.js';
+import type { ReadinessReason } from '../replication/obstacle.js';
+import type { IterationParticipant } from '../replication/pump.js';
 import type { EventualStatistics } from '../replication/quorum/statistics.js';
 import type { Request, Route } from '../replication/request.js';
 import type { ScriptNode } from '../store/scripts/script-node.js';
@@ -16,7 +16,7 @@ import type { TopologyName } from '../topology/names.js';
 import type {
   BucketAdministration,
   NodeAdministration,
-  RingPlace,
+  RingPosition,
   ShardAdministration,
   SlotAdministration,
   UserAdministration,
@@ -24,7 +24,7 @@ import type {
 import type { BackupProgress, BackupRequest } from './backup/index.js';
 import type { Channels } from './channels/channels.js';
 import type { DamageCounters } from './damage-watch.js';
-import type { RoomState } from './disk-room/room-watch.js';
+import type { DiskSpaceState } from './disk-room/room-watch.js';
 import type { LevelStatus } from './levels/cluster-level.js';
 import type { RateHistory } from './rates/rate-history.js';
 import type { Measure, MoveProgress, RebalancePlan } from './rebalancing/types.js';
@@ -83,7 +83,7 @@ export interface MemberStatus {
 /** The free space on the disk of a node's data directory. */
 export interface DiskStatus {
   /** `full`: the node accepts no writes except deletions. */
-  readonly state: RoomState;
+  readonly state: DiskSpaceState;
   /** Absent if the system does not report it, and before the first measurement. */
   readonly freeBytes?: number;
   readonly totalBytes?: number;
@@ -115,7 +115,7 @@ export interface DataApi {
   /** The loop that batches the work of the node. */
   readonly loop: {
     /** Registers a client server to be called in the node's loop iterations from now on. */
-    invite(participant: TurnParticipant): void;
+    addParticipant(participant: IterationParticipant): void;
     /**
      * Signals that all requests of this event loop iteration have been submitted, so that they start now rather than in the next
      * one. This call is optional.
@@ -179,7 +179,7 @@ export interface AdminApi {
   };
   readonly failovers: {
     /** Returns the primary of a group for its buckets with primary replication, as far as this node knows. */
-    primaryOf(group: number): NodeId | undefined;
+    getPrimary(group: number): NodeId | undefined;
     /** Makes another node the primary of a group. Resolves with the new primary. */
     order(group: number, to?: NodeId): Promise<NodeId>;
   };
@@ -199,7 +199,7 @@ export interface StatusApi {
     /** Whether the cluster has decided that this node leaves. Clients should then use other nodes. */
     readonly isLeaving: boolean;
     /** Returns the reasons for which a serving node is not ready, or an empty list when it is. */
-    obstacles(): readonly Obstacle[];
+    readinessReasons(): readonly ReadinessReason[];
     /** Calls back with each regular wake-up of the node. `lateMs` is its delay, because the event loop was busy. */
     watchTicks(watcher: (lateMs: number) => void): void;
   };
@@ -211,7 +211,7 @@ export interface StatusApi {
   };
   readonly peers: {
     /** Explains for users why a peer cannot be reached, with the result for each address. Returns undefined if it is reachable. */
-    problemOf(node: NodeId): string | undefined;
+    getProblem(node: NodeId): string | undefined;
   };
   readonly eventual: {
     /** Returns undefined until the cluster is known. */
@@ -251,7 +251,7 @@ export interface StatusApi {
   clusterTimeMs(): number;
   disk(): DiskStatus;
   /** Returns the node's position on a ring without a master, or undefined if there is no ring or the node does not serve yet. */
-  ringPlace(): RingPlace | undefined;
+  ringPosition(): RingPosition | undefined;
   groupStatus(): GroupStatus[];
   counters(): NodeCounters;
   /** Returns whether a peer is connected. For this node itself it is true. */

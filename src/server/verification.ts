@@ -15,12 +15,12 @@ import { FILES_NOTE } from '../engine/sequential/files-note.js';
 import { findFileDamage } from '../engine/sequential/find-damage.js';
 import type { SideStore } from '../engine/side-store.js';
 import type { Disk } from '../env/env.js';
-import { newestNote } from '../log/end-note.js';
+import { readNewestMarker } from '../log/end-note.js';
 import { ownerTag } from '../log/format.js';
 import { Salvage } from '../log/salvage.js';
 import { findMiscounts } from './verify-collections.js';
 
-export interface DamagedPlace {
+export interface DamageFinding {
   readonly file: string;
   /** Undefined if the whole file is damaged. */
   readonly offset: number | undefined;
@@ -35,31 +35,34 @@ export interface StoppedNode {
   readonly openSideCopy: (directory: string, kind: SideEngine) => Promise<SideStore | undefined>;
 }
 
-export type Checker = (node: StoppedNode) => readonly DamagedPlace[] | Promise<readonly DamagedPlace[]>;
+export type Checker = (node: StoppedNode) => readonly DamageFinding[] | Promise<readonly DamageFinding[]>;
 
 const CHECKERS: readonly Checker[] = [checkSmallFiles, checkLog, checkStores];
 
-export async function verify(node: StoppedNode): Promise<readonly DamagedPlace[]> {
-  const found: (readonly DamagedPlace[])[] = [];
+export async function verify(node: StoppedNode): Promise<readonly DamageFinding[]> {
+  const found: (readonly DamageFinding[])[] = [];
   for (const check of CHECKERS) found.push(await check(node));
   return found.flat();
 }
 
 /** The small files with their purposes. `isFirst` files exist from the first start on, and are reported when they are missing. */
-const SMALL_FILES: readonly { readonly name: string; readonly tells: string; readonly isFirst?: boolean }[] =
-  [
-    { name: 'node.json', tells: 'whose directory this is', isFirst: true },
-    { name: 'cluster.json', tells: 'the first map of the cluster' },
-    { name: 'newest-map.json', tells: 'the newest map of the cluster' },
-    { name: 'log.json', tells: 'how far the log has come', isFirst: true },
-    { name: 'starts.json', tells: 'the starts of the node', isFirst: true },
-  ];
+const SMALL_FILES: readonly {
+  readonly name: string;
+  readonly purpose: string;
+  readonly isFirst?: boolean;
+}[] = [
+  { name: 'node.json', purpose: 'whose directory this is', isFirst: true },
+  { name: 'cluster.json', purpose: 'the first map of the cluster' },
+  { name: 'newest-map.json', purpose: 'the newest map of the cluster' },
+  { name: 'log.json', purpose: 'how far the log has come', isFirst: true },
+  { name: 'starts.json', purpose: 'the starts of the node', isFirst: true },
+];
 
-function checkSmallFiles({ disk, directory }: StoppedNode): readonly DamagedPlace[] {
-  const found: DamagedPlace[] = [];
-  for (const { name, tells, isFirst } of SMALL_FILES) {
+function checkSmallFiles({ disk, directory }: StoppedNode): readonly DamageFinding[] {
+  const found: DamageFinding[] = [];
+  for (const { name, purpose, isFirst } of SMALL_FILES) {
     const file = `${directory}/${name}`;
-    const concerns = (problem: string): string => `${tells}: the file ${problem}`;
+    const concerns = (problem: string): string => `${purpose}: the file ${problem}`;
     if (!disk.exists(file)) {
       if (isFirst === true) found.push({ file, offset: undefined, concerns: concerns('is missing') });
       continue;
@@ -76,22 +79,22 @@ function checkSmallFiles({ disk, directory }: StoppedNode): readonly DamagedPlac
     }
   }
   const file = `${directory}/log.end`;
-  if (disk.exists(file) && newestNote(file, disk.read(file)) === undefined)
+  if (disk.exists(file) && readNewestMarker(file, disk.read(file)) === undefined)
     found.push({ file, offset: 0, concerns: 'where the log ends' });
   return found;
 }
 
-function checkLog({ disk, directory }: StoppedNode): readonly DamagedPlace[] {
+function checkLog({ disk, directory }: StoppedNode): readonly DamageFinding[] {
   const salvage = new Salvage({
     disk,
     directory: `${directory}/log`,
-    owner: ownerTag(incarnationOf(disk, `${directory}/node.json`)),
+    owner: ownerTag(readIncarnation(disk, `${directory}/node.json`)),
     endPath: `${directory}/log.end`,
   });
-  return salvage.places.map(({ path, offset, held }) => ({ file: path, offset, concerns: held }));
+  return salvage.regions.map(({ path, offset, held }) => ({ file: path, offset, concerns: held }));
 }
 
-function checkStore({ disk, directory }: StoppedNode): readonly DamagedPlace[] {
+function checkStore({ disk, directory }: StoppedNode): readonly DamageFinding[] {
   const store = `${directory}/store`;
   return findDamage(disk, store).map((concerns) => ({
     file: `${store}/data.mdb`,
@@ -106,7 +109,7 @@ function checkStore({ disk, directory }: StoppedNode): readonly DamagedPlace[] {
  */
 const FILE_DIRECTORIES = { [FILES_NOTE]: 'memory', [REDO_FILES_NOTE]: 'redo' };
 
-function checkSequentialFiles({ disk, directory }: StoppedNode): readonly DamagedPlace[] {
+function checkSequentialFiles({ disk, directory }: StoppedNode): readonly DamageFinding[] {
   const store = `${directory}/store`;
   return Object.entries(FILE_DIRECTORIES).flatMap(([name, files]) => {
     const note = readNote(disk, store, name);
@@ -123,7 +126,7 @@ function checkSideStore(
   { disk, directory }: StoppedNode,
   kind: SideEngine,
   side: SideStore | undefined,
-): readonly DamagedPlace[] {
+): readonly DamageFinding[] {
   const store = `${directory}/store`;
   const note = (name: string): Buffer | undefined => readNote(disk, store, name);
   return findSideDamage({ note }, kind, side).map((concerns) => ({
@@ -136,7 +139,7 @@ function checkSideStore(
 function checkCollections(
   { disk, directory }: StoppedNode,
   sides: readonly SideStore[],
-): readonly DamagedPlace[] {
+): readonly DamageFinding[] {
   const file = `${directory}/store`;
   if (!disk.exists(dataFilePath(file))) return [];
   const store = new ClosedStore(disk, file, sides);
@@ -147,7 +150,7 @@ function checkCollections(
   }
 }
 
-async function checkStores(node: StoppedNode): Promise<readonly DamagedPlace[]> {
+async function checkStores(node: StoppedNode): Promise<readonly DamageFinding[]> {
   const store = `${node.directory}/store`;
   const found = [checkStore(node), checkSequentialFiles(node)];
   const sides: SideStore[] = [];
@@ -167,7 +170,7 @@ async function checkStores(node: StoppedNode): Promise<readonly DamagedPlace[]> 
 }
 
 /** Returns '' when the incarnation is unknown. */
-function incarnationOf(disk: Disk, path: string): string {
+function readIncarnation(disk: Disk, path: string): string {
   try {
     const incarnation = unsealJson(path, disk.read(path), '')?.value.incarnation;
     return typeof incarnation === 'string' ? incarnation : '';

@@ -3,27 +3,31 @@
  *
  * Only slots that a group held completely at the checkpoint are compared. Memory grows with the collections of one slot.
  */
-import { elementsIdOf } from '../base/key-places.js';
+import { toElementsBucketId } from '../base/key-places.js';
 import type { KeyRange } from '../base/key-range.js';
-import { slotOfToken } from '../base/slots.js';
-import type { ClosedStore, StoredRecord } from '../engine/closed-store.js';
-import { shownKey } from '../engine/damage.js';
+import { keyHashToSlot } from '../base/slots.js';
+import type { ClosedStore, ClosedStoreRecord } from '../engine/closed-store.js';
+import { formatKey } from '../engine/damage.js';
 import { MemoryEngine } from '../engine/memory/memory-engine.js';
-import { tableOfBucket } from '../engine/table-names.js';
+import { formatTableName } from '../engine/table-names.js';
 import { decodeGroupNote } from '../replication/group-note.js';
-import { groupOfLog } from '../replication/log/log-protocol.js';
+import { toGroupId } from '../replication/log/log-protocol.js';
 import { JOURNAL_LOG } from '../replication/quorum/journal.js';
 import { ELEMENTS, findCountedRange, isCounted } from '../store/collections/element-count.js';
-import { collectionOf, SECTION_AT } from '../store/collections/element-keys.js';
+import { getCollectionId, SECTION_AT } from '../store/collections/element-keys.js';
 import { InlineRecords } from '../store/collections/inline-records.js';
 import { ORDER } from '../store/collections/sorted-set.js';
-import { type CollectionType, headIn, type InlineHead } from '../store/collections/stored-value.js';
+import {
+  decodeMetadata,
+  type InlineMetadata,
+  type StoredCollectionType,
+} from '../store/collections/stored-value.js';
 import { createStateMachine } from '../store/state-machine.js';
 import type { BucketDescription } from '../store/types.js';
 
 interface Counted {
   readonly key: Buffer;
-  readonly type: CollectionType;
+  readonly type: StoredCollectionType;
   readonly count: number;
   foundCount: number;
   /** Number of members found in the ordered index of a sorted set. */
@@ -43,11 +47,11 @@ function findHeldBuckets(store: ClosedStore): Iterable<HeldBucket> {
   for (const [name, bytes] of store.notes) {
     const logNumber = Number(/^group\/(\d+)$/.exec(name)?.[1]);
     // Group 0 holds the cluster map, and the journal belongs to eventual buckets.
-    if (Number.isNaN(logNumber) || groupOfLog(logNumber) === 0 || logNumber === JOURNAL_LOG) continue;
-    const { head, stateMissing } = decodeGroupNote(logNumber, bytes);
-    if (stateMissing || head.length === 0) continue;
-    const machine = createStateMachine({ group: groupOfLog(logNumber), logNumber, slots: [], engines });
-    machine.restoreHead(head);
+    if (Number.isNaN(logNumber) || toGroupId(logNumber) === 0 || logNumber === JOURNAL_LOG) continue;
+    const { metadata, stateMissing } = decodeGroupNote(logNumber, bytes);
+    if (stateMissing || metadata.length === 0) continue;
+    const machine = createStateMachine({ group: toGroupId(logNumber), logNumber, slots: [], engines });
+    machine.restoreMetadata(metadata);
     const slots = machine.slotTable.ownedHere().filter((slot) => !machine.missingSlots.has(slot));
     for (const bucket of machine.buckets.values()) {
       const entry = held.get(bucket.id) ?? { bucket, slots: new Set() };
@@ -59,11 +63,13 @@ function findHeldBuckets(store: ClosedStore): Iterable<HeldBucket> {
 }
 
 /** Returns a function that yields the records of one slot. It must be called with ascending slots. */
-function readBySlot(records: Iterator<StoredRecord>): (slot: number) => Generator<StoredRecord, void> {
+function readBySlot(
+  records: Iterator<ClosedStoreRecord>,
+): (slot: number) => Generator<ClosedStoreRecord, void> {
   let next = records.next();
   return function* (slot) {
-    for (; next.done !== true && slotOfToken(next.value.token) <= slot; next = records.next())
-      if (slotOfToken(next.value.token) === slot) yield next.value;
+    for (; next.done !== true && keyHashToSlot(next.value.keyHash) <= slot; next = records.next())
+      if (keyHashToSlot(next.value.keyHash) === slot) yield next.value;
   };
 }
 
@@ -74,7 +80,7 @@ function describeMiscount({ type, count, foundCount, orderedCount }: Counted): s
     : undefined;
 }
 
-function countInline(key: Buffer, { type, count, records }: InlineHead): Counted {
+function countInline(key: Buffer, { type, count, records }: InlineMetadata): Counted {
   const inline = new InlineRecords(type, records);
   return {
     key,
@@ -88,25 +94,25 @@ function countInline(key: Buffer, { type, count, records }: InlineHead): Counted
 function* report(bucket: BucketDescription, counted: Counted): Generator<string, void> {
   const problem = describeMiscount(counted);
   if (problem !== undefined)
-    yield `bucket ${bucket.name}: the ${counted.type} of key ${shownKey(counted.key)} ${problem}`;
+    yield `bucket ${bucket.name}: the ${counted.type} of key ${formatKey(counted.key)} ${problem}`;
 }
 
 function* compareBucket(store: ClosedStore, { bucket, slots }: HeldBucket): Generator<string, void> {
-  const tables = [tableOfBucket(bucket), tableOfBucket({ id: elementsIdOf(bucket.id) })] as const;
-  if (tables.some((table) => store.lacksRecords(table))) return;
+  const tables = [formatTableName(bucket), formatTableName({ id: toElementsBucketId(bucket.id) })] as const;
+  if (tables.some((table) => store.hasMissingRecords(table))) return;
   const readKeys = readBySlot(store.records(tables[0]));
   const readElements = readBySlot(store.records(tables[1]));
   for (const slot of [...slots].sort((left, right) => left - right)) {
     const collections = new Map<string, Counted & { readonly range: KeyRange }>();
     for (const { key, value } of readKeys(slot)) {
-      const head = headIn(value);
-      if (head === undefined) continue;
-      if (head.id === undefined) {
-        yield* report(bucket, countInline(key, head));
+      const metadata = decodeMetadata(value);
+      if (metadata === undefined) continue;
+      if (metadata.id === undefined) {
+        yield* report(bucket, countInline(key, metadata));
         continue;
       }
-      const { type, id, count } = head;
-      const range = findCountedRange(head);
+      const { type, id, count } = metadata;
+      const range = findCountedRange(metadata);
       collections.set(id.toString('latin1'), {
         key: Buffer.from(key),
         type,
@@ -118,7 +124,7 @@ function* compareBucket(store: ClosedStore, { bucket, slots }: HeldBucket): Gene
     }
     if (collections.size === 0) continue;
     for (const { key } of readElements(slot)) {
-      const counted = collections.get(collectionOf(key).toString('latin1'));
+      const counted = collections.get(getCollectionId(key).toString('latin1'));
       if (counted === undefined) continue;
       if (isCounted(counted.range, key)) counted.foundCount++;
       else if (key[SECTION_AT] === ORDER) counted.orderedCount++;

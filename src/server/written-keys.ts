@@ -8,7 +8,7 @@ import { isDoubtful, isUnreadable } from '../protocol/doubtful-entry.js';
 import type { LastEntry, LogEntry } from '../protocol/log-core.js';
 import type { DataReplica } from '../replication/log/data-replica.js';
 import { BatchCursor } from '../store/batch.js';
-import { keyCount, keyIndex, shapeOf } from '../store/command-keys.js';
+import { keyCount, keyIndex, resolveKeyShape } from '../store/command-keys.js';
 import { quoinEffects } from '../store/commands/quoin-effects.js';
 import { commandById } from '../store/registry.js';
 import { isSlotEntry } from '../store/slots/slot-entries.js';
@@ -26,7 +26,7 @@ export interface WrittenKeys {
 }
 
 /** Returns the current ends of the logs. */
-export function positionsNow(led: readonly DataReplica[]): LogPositions {
+export function getLogEnds(led: readonly DataReplica[]): LogPositions {
   return new Map(
     led.map(({ logNumber, appliedIndex, groupLog }) => [
       logNumber,
@@ -53,18 +53,18 @@ export function keysWrittenSince(
     for (const { payload } of entries) {
       // Keys have arrived from another group, or the written keys are unknown.
       if (isSlotEntry(payload) || isDoubtful(payload) || isUnreadable(payload)) return undefined;
-      addKeysIn(payload, bucketId, keys);
+      collectKeys(payload, bucketId, keys);
     }
-    positions.set(logNumber, positionOf(entries.at(-1)) ?? known);
+    positions.set(logNumber, toLogPosition(entries.at(-1)) ?? known);
   }
   return { keys, positions };
 }
 
-function positionOf(entry: LogEntry | undefined): LastEntry | undefined {
+function toLogPosition(entry: LogEntry | undefined): LastEntry | undefined {
   return entry && { index: entry.index, term: entry.term };
 }
 
-function addKeysIn(payload: Buffer, bucketId: number, keys: Buffer[]): void {
+function collectKeys(payload: Buffer, bucketId: number, keys: Buffer[]): void {
   if (payload.length === 0 || isConfigurationPayload(payload)) return;
   const cursor = new BatchCursor(payload);
   while (cursor.next()) {
@@ -78,7 +78,7 @@ function addKeysIn(payload: Buffer, bucketId: number, keys: Buffer[]): void {
       continue;
     }
     if (cursor.bucketId !== bucketId || definition?.isWrite !== true) continue;
-    const shape = shapeOf(definition, cursor.args);
+    const shape = resolveKeyShape(definition, cursor.args);
     for (let n = 0; n < keyCount(shape, cursor.args.length); n++)
       keys.push(Buffer.from(cursor.args[keyIndex(shape, n)]!));
   }

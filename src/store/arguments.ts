@@ -38,9 +38,9 @@ export function wrongArgumentCount(commandName: string): ErrorReply {
 }
 
 /** Formats a client's argument for an error message: cut at a zero byte, and without line ends, which would end the reply. */
-export function quotedWord(word: Buffer): string {
-  const zero = word.indexOf(0);
-  const text = word.toString('utf8', 0, zero < 0 ? word.length : zero);
+export function quoteArg(arg: Buffer): string {
+  const zero = arg.indexOf(0);
+  const text = arg.toString('utf8', 0, zero < 0 ? arg.length : zero);
   return text.slice(0, MAX_QUOTED_LENGTH).replace(/[\r\n]/g, ' ');
 }
 
@@ -94,20 +94,20 @@ export function clampToSafe(value: Integer): number {
   return value > 0n ? Number.MAX_SAFE_INTEGER : Number.MIN_SAFE_INTEGER;
 }
 
-/** Returns whether `text` equals `upperCaseWord`, ignoring case. `upperCaseWord` must have only ASCII letters. */
-export function isWord(text: Buffer, upperCaseWord: string): boolean {
-  const length = upperCaseWord.length;
+/** Returns whether `text` equals `keyword`, ignoring case. `keyword` must have only ASCII letters. */
+export function isKeyword(text: Buffer, keyword: string): boolean {
+  const length = keyword.length;
   if (text.length !== length) return false;
   for (let i = 0; i < length; i++) {
     const byte = text[i]!;
     const upper = byte >= 0x61 && byte <= 0x7a ? byte - 0x20 : byte;
-    if (upper !== upperCaseWord.charCodeAt(i)) return false;
+    if (upper !== keyword.charCodeAt(i)) return false;
   }
   return true;
 }
 
 /** The decimal text of an integer, in a new buffer. */
-export function integerText(value: Integer): Buffer {
+export function encodeInteger(value: Integer): Buffer {
   return Buffer.from(value.toString(), 'latin1');
 }
 

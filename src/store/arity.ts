@@ -10,8 +10,8 @@ export function checkArity(
   argumentCount: number,
   level?: number,
 ): ErrorReply | undefined {
-  const words = argumentCount + 1;
+  const argc = argumentCount + 1;
   const arity = level === FIRST_LEVEL ? (definition.firstLevelArity ?? definition.arity) : definition.arity;
-  const fits = arity >= 0 ? words === arity : words >= -arity;
+  const fits = arity >= 0 ? argc === arity : argc >= -arity;
   return fits ? undefined : wrongArgumentCount(definition.name);
 }

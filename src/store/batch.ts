@@ -20,13 +20,13 @@
 
 import { ByteReader, ByteWriter, DecodeError } from '../base/bytes.js';
 import { invariant } from '../base/errors.js';
-import type { KeyPlaces } from '../base/key-places.js';
-import { FIRST_LEVEL, levelOfMark, markOfLevel } from '../base/levels.js';
+import type { KeyMapping } from '../base/key-places.js';
+import { decodeLevelMarker, encodeLevelMarker, FIRST_LEVEL } from '../base/levels.js';
 import { LIMITS } from '../base/limits.js';
-import { surround } from '../base/room-around.js';
-import { integerText } from './arguments.js';
+import { wrapInPlace } from '../base/room-around.js';
+import { encodeInteger } from './arguments.js';
 import type { CommandDefinition } from './command.js';
-import type { SessionStamp } from './types.js';
+import type { RequestId } from './types.js';
 
 const FORMAT = 3;
 const COUNTING_FORMAT = 1;
@@ -38,7 +38,7 @@ const TWO_TO_32 = 2 ** 32;
 /** The session id of commands that are not deduplicated. */
 const NO_SESSION = '0000000000000000';
 const NO_SESSION_KEY = '\0'.repeat(SESSION_BYTES);
-const SESSION_WORDS = Buffer.alloc(SESSION_BYTES);
+const SESSION_BUFFER = Buffer.alloc(SESSION_BYTES);
 
 function hexDigit(code: number): number {
   if (code >= 0x30 && code <= 0x39) return code - 0x30;
@@ -74,8 +74,8 @@ export class BatchBuilder {
     return this.#commandCount >= LIMITS.maxCommandsPerEntry || this.sizeBytes >= LIMITS.maxEntryBytes;
   }
 
-  add(stamp: SessionStamp, bucketId: number, definition: CommandDefinition, args: readonly Buffer[]): void {
-    this.#add(stamp.session, stamp.sequence, stamp.acknowledgedBelow, bucketId, definition, args);
+  add(requestId: RequestId, bucketId: number, definition: CommandDefinition, args: readonly Buffer[]): void {
+    this.#add(requestId.session, requestId.sequence, requestId.acknowledgedBelow, bucketId, definition, args);
   }
 
   /** Adds a command of the node itself. It must be idempotent, because no session deduplicates it. */
@@ -164,7 +164,7 @@ export class BatchBuilder {
     this.#session = '';
     this.#nextSequence = -1;
     const payload = this.#large === undefined ? this.#writer.take() : this.#takeLarge(this.#large);
-    if (level !== FIRST_LEVEL) payload[0] = markOfLevel(level);
+    if (level !== FIRST_LEVEL) payload[0] = encodeLevelMarker(level);
     return payload;
   }
 
@@ -173,12 +173,12 @@ export class BatchBuilder {
     const before = written.subarray(0, this.#largeAt);
     const after = written.subarray(this.#largeAt);
     this.#large = undefined;
-    return surround(large, before, after) ?? Buffer.concat([before, large, after]);
+    return wrapInPlace(large, before, after) ?? Buffer.concat([before, large, after]);
   }
 }
 
 /** Overwrites the timestamp of a delayed payload with the leader's later time. */
-export function stampAgain(payload: Buffer, nowMs: number): void {
+export function rewriteTimestamp(payload: Buffer, nowMs: number): void {
   payload.writeUInt32LE(nowMs % TWO_TO_32, 1);
   payload.writeUInt32LE(Math.floor(nowMs / TWO_TO_32), 5);
 }
@@ -188,16 +188,16 @@ export function encodeTick(nowMs: number, level = FIRST_LEVEL): Buffer {
   return new BatchBuilder().take(nowMs, level);
 }
 
-/** Builds the arguments of `quoin.expire` and `quoin.evict` for the given keys. `places` maps the bucket's keys to their key hashes. */
+/** Builds the arguments of `quoin.expire` and `quoin.evict` for the given keys. `keyMapping` maps the bucket's keys to their key hashes. */
 export function expiryArguments(
   found: readonly { readonly key: Buffer; readonly version: number }[],
-  places: KeyPlaces,
+  keyMapping: KeyMapping,
 ): Buffer[] {
   const args: Buffer[] = [];
   // Sort by key hash, so that engines are read in one direction.
-  const ordered = found.map((item) => ({ ...item, token: places.tokenOf(item.key) }));
-  ordered.sort((left, right) => left.token - right.token);
-  for (const item of ordered) args.push(item.key, integerText(item.version));
+  const ordered = found.map((item) => ({ ...item, keyHash: keyMapping.computeKeyHash(item.key) }));
+  ordered.sort((left, right) => left.keyHash - right.keyHash);
+  for (const item of ordered) args.push(item.key, encodeInteger(item.version));
   return args;
 }
 
@@ -239,7 +239,7 @@ export class BatchCursor {
     if (reader.remainingBytes < COMMANDS_HEADER_BYTES)
       throw new DecodeError('a batch is shorter than its header');
     const format = reader.u8();
-    this.level = levelOfMark(format) ?? FIRST_LEVEL;
+    this.level = decodeLevelMarker(format) ?? FIRST_LEVEL;
     if (this.level === FIRST_LEVEL && format !== FORMAT && format !== COUNTING_FORMAT)
       throw new DecodeError(`batch format ${format} is not known`);
     this.countsVersions = format === COUNTING_FORMAT;
@@ -283,9 +283,9 @@ export class BatchCursor {
     this.#sessionLow = low;
     this.#sessionHigh = high;
     this.hasSession = low !== 0 || high !== 0;
-    SESSION_WORDS.writeUInt32LE(low, 0);
-    SESSION_WORDS.writeUInt32LE(high, 4);
-    this.sessionKey = SESSION_WORDS.toString('latin1');
+    SESSION_BUFFER.writeUInt32LE(low, 0);
+    SESSION_BUFFER.writeUInt32LE(high, 4);
+    this.sessionKey = SESSION_BUFFER.toString('latin1');
   }
 }
 

@@ -8,7 +8,7 @@
 
 import { LIMITS } from '../base/limits.js';
 import {
-  isWord,
+  isKeyword,
   NOT_AN_INTEGER,
   parseInteger,
   STRING_TOO_LARGE,
@@ -54,27 +54,27 @@ function parseType(text: Buffer): FieldType | ErrorReply {
 }
 
 /** The operations after the key. */
-function parseOperations(words: readonly Buffer[]): Operation[] | ErrorReply {
+function parseOperations(args: readonly Buffer[]): Operation[] | ErrorReply {
   const operations: Operation[] = [];
   let overflow: Overflow = 'WRAP';
-  for (let at = 0; at < words.length; ) {
-    const word = words[at]!;
-    const left = words.length - at - 1;
-    if (isWord(word, 'OVERFLOW') && left >= 1) {
-      const chosen = OVERFLOWS.find((name) => isWord(words[at + 1]!, name));
+  for (let at = 0; at < args.length; ) {
+    const arg = args[at]!;
+    const left = args.length - at - 1;
+    if (isKeyword(arg, 'OVERFLOW') && left >= 1) {
+      const chosen = OVERFLOWS.find((name) => isKeyword(args[at + 1]!, name));
       if (chosen === undefined) return BAD_OVERFLOW;
       overflow = chosen;
       at += 2;
       continue;
     }
-    const kind = (['GET', 'SET', 'INCRBY'] as const).find((name) => isWord(word, name));
+    const kind = (['GET', 'SET', 'INCRBY'] as const).find((name) => isKeyword(arg, name));
     const operands = kind === 'GET' ? 2 : 3;
     if (kind === undefined || left < operands) return SYNTAX_ERROR;
-    const type = parseType(words[at + 1]!);
+    const type = parseType(args[at + 1]!);
     if (type instanceof ErrorReply) return type;
-    const offset = parseBitOffset(words[at + 2]!, type.width);
+    const offset = parseBitOffset(args[at + 2]!, type.width);
     if (offset instanceof ErrorReply) return offset;
-    const operand = kind === 'GET' ? 0 : parseInteger(words[at + 3]!);
+    const operand = kind === 'GET' ? 0 : parseInteger(args[at + 3]!);
     if (operand === undefined) return NOT_AN_INTEGER;
     operations.push({ kind, type, offset, operand: BigInt(operand), overflow });
     at += 1 + operands;
@@ -88,12 +88,12 @@ export function checkBitField(args: readonly Buffer[], readOnly: boolean): Error
   return readOnly && operations.some(({ kind }) => kind !== 'GET') ? READ_ONLY : undefined;
 }
 
-function endOf({ offset, type }: Operation): number {
+function getEndBit({ offset, type }: Operation): number {
   return offset + type.width;
 }
 
 /** The position of a field: its first and last byte, and the number of bits after it in the last byte. */
-function placeOf({ offset, type }: Operation): { first: number; last: number; following: bigint } {
+function locateField({ offset, type }: Operation): { first: number; last: number; following: bigint } {
   const end = offset + type.width;
   const last = Math.ceil(end / 8) - 1;
   return { first: Math.floor(offset / 8), last, following: BigInt((last + 1) * 8 - end) };
@@ -108,14 +108,14 @@ function join(value: Buffer, first: number, last: number): bigint {
 
 function read(value: Buffer, operation: Operation): bigint {
   const { signed, width } = operation.type;
-  const { first, last, following } = placeOf(operation);
+  const { first, last, following } = locateField(operation);
   const field = join(value, first, last) >> following;
   return signed ? BigInt.asIntN(width, field) : BigInt.asUintN(width, field);
 }
 
 function write(value: Buffer, operation: Operation, field: bigint): void {
   const { width } = operation.type;
-  const { first, last, following } = placeOf(operation);
+  const { first, last, following } = locateField(operation);
   const former = BigInt.asUintN(width, read(value, operation));
   // The changed bits, at their position.
   let changed = (former ^ BigInt.asUintN(width, field)) << following;
@@ -123,7 +123,7 @@ function write(value: Buffer, operation: Operation, field: bigint): void {
 }
 
 /** Applies the overflow mode to a number. Returns the value to store, or undefined if it does not fit and the field must not change. */
-function fitted(number: bigint, { type: { signed, width }, overflow }: Operation): bigint | undefined {
+function applyOverflow(number: bigint, { type: { signed, width }, overflow }: Operation): bigint | undefined {
   const bits = BigInt(width);
   const greatest = (1n << (signed ? bits - 1n : bits)) - 1n;
   const least = signed ? -greatest - 1n : 0n;
@@ -133,13 +133,13 @@ function fitted(number: bigint, { type: { signed, width }, overflow }: Operation
   return signed ? BigInt.asIntN(width, number) : BigInt.asUintN(width, number);
 }
 
-function carryOut(value: Buffer, operation: Operation): Reply {
+function applyOperation(value: Buffer, operation: Operation): Reply {
   const old = read(value, operation);
   if (operation.kind === 'GET') return toInteger(old);
   const { kind, operand, type } = operation;
   // As in Redis: a negative value for an unsigned field is read as a large number.
   const given = kind === 'SET' && !type.signed ? BigInt.asUintN(64, operand) : operand;
-  const next = fitted(kind === 'SET' ? given : old + given, operation);
+  const next = applyOverflow(kind === 'SET' ? given : old + given, operation);
   if (next === undefined) return null;
   write(value, operation, next);
   return toInteger(kind === 'SET' ? old : next);
@@ -151,10 +151,10 @@ export function runBitField(context: ExecutionContext, args: readonly Buffer[]):
   if (operations instanceof ErrorReply) return operations;
   const old = keyspace.get(args[0]!);
   const writes = operations.filter(({ kind }) => kind !== 'GET');
-  const length = Math.ceil(writes.reduce((end, write) => Math.max(end, endOf(write)), 0) / 8);
+  const length = Math.ceil(writes.reduce((end, write) => Math.max(end, getEndBit(write)), 0) / 8);
   if (length > LIMITS.maxValueBytes) return STRING_TOO_LARGE;
   const value = writes.length === 0 ? (old?.value ?? Buffer.alloc(0)) : extended(old?.value, length);
-  const replies = operations.map((operation) => carryOut(value, operation));
+  const replies = operations.map((operation) => applyOperation(value, operation));
   if (writes.length > 0 && old?.value.equals(value) === true) noteEvents(context, '');
   if (writes.length > 0)
     keyspace.put(args[0]!, value, old === undefined ? keyspace.defaultExpiryMs() : old.expiresAtMs);

@@ -4,7 +4,7 @@
  * Invariant: no offset exceeds the longest value that may be stored.
  */
 import { LIMITS } from '../base/limits.js';
-import { clampToSafe, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from './arguments.js';
+import { clampToSafe, isKeyword, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from './arguments.js';
 import { ErrorReply } from './reply.js';
 
 const BAD_OFFSET = ErrorReply.of('WRONG_ARGUMENTS', 'bit offset is not an integer or out of range');
@@ -37,7 +37,7 @@ export interface BitRange {
   readonly end: number;
 }
 
-export interface RangeWords {
+export interface BitRangeArgs {
   readonly start: number;
   /** Undefined: to the end of the value. */
   readonly end: number | undefined;
@@ -45,21 +45,24 @@ export interface RangeWords {
 }
 
 /** Reads `[start [end [BYTE | BIT]]]`. */
-export function parseBitRange(words: readonly Buffer[]): RangeWords | ErrorReply {
-  const [start = 0, end] = words.slice(0, 2).map((word) => parseInteger(word));
-  if (words.slice(0, 2).some((word) => parseInteger(word) === undefined)) return NOT_AN_INTEGER;
-  const unit = words[2];
-  const inBits = unit !== undefined && isWord(unit, 'BIT');
-  if (words.length > 3 || (unit !== undefined && !inBits && !isWord(unit, 'BYTE'))) return SYNTAX_ERROR;
+export function parseBitRange(args: readonly Buffer[]): BitRangeArgs | ErrorReply {
+  const [start = 0, end] = args.slice(0, 2).map((arg) => parseInteger(arg));
+  if (args.slice(0, 2).some((arg) => parseInteger(arg) === undefined)) return NOT_AN_INTEGER;
+  const unit = args[2];
+  const inBits = unit !== undefined && isKeyword(unit, 'BIT');
+  if (args.length > 3 || (unit !== undefined && !inBits && !isKeyword(unit, 'BYTE'))) return SYNTAX_ERROR;
   return { start: clampToSafe(start), end: end === undefined ? undefined : clampToSafe(end), inBits };
 }
 
 /** Returns the bit range of a value that the arguments select, or undefined if it is empty. Negative positions count from the end. */
-export function bitRangeIn(value: Buffer, { start, end = -1, inBits }: RangeWords): BitRange | undefined {
+export function resolveBitRange(
+  value: Buffer,
+  { start, end = -1, inBits }: BitRangeArgs,
+): BitRange | undefined {
   const length = value.length * (inBits ? 8 : 1);
-  const place = (position: number): number => Math.max(0, position < 0 ? length + position : position);
-  const first = place(start);
-  const last = Math.min(place(end), length - 1);
+  const toOffset = (position: number): number => Math.max(0, position < 0 ? length + position : position);
+  const first = toOffset(start);
+  const last = Math.min(toOffset(end), length - 1);
   if (first > last) return undefined;
   const width = inBits ? 1 : 8;
   return { first: first * width, end: (last + 1) * width };

@@ -36,19 +36,19 @@ const KNOWN_PARTS = POLICIES.reduce(
 );
 const EVICTIONS: readonly EvictionPolicy[] = ['noeviction', 'lru', 'lfu'];
 
-function word<Word extends string>(known: readonly Word[], what: string): Codec<Word> {
+function nameCodec<Name extends string>(known: readonly Name[], what: string): Codec<Name> {
   return mapped(
     text,
-    (value: Word): string => value,
+    (value: Name): string => value,
     (sent) =>
-      knownWord(
+      requireKnown(
         known.find((each) => each === sent),
         what,
       ),
   );
 }
 
-function knownWord<Word>(found: Word | undefined, what: string): Word {
+function requireKnown<Name>(found: Name | undefined, what: string): Name {
   if (found === undefined) throw new DecodeError(`a bucket has an unknown ${what}`);
   return found;
 }
@@ -57,30 +57,29 @@ function knownWord<Word>(found: Word | undefined, what: string): Word {
 const replication: Codec<ReplicationName> = mapped(
   text,
   (name: ReplicationName): string => name,
-  (sent) => knownWord(REPLICATIONS.find(({ name }) => name === sent)?.name, 'replication'),
+  (sent) => requireKnown(REPLICATIONS.find(({ name }) => name === sent)?.name, 'replication'),
 );
 
-const head: Codec<Omit<BucketDescription, 'retention' | 'slot' | 'historyBytes' | keyof PolicyPart>> = record(
-  {
+const fixedFields: Codec<Omit<BucketDescription, 'retention' | 'slot' | 'historyBytes' | keyof PolicyPart>> =
+  record({
     id: varint,
     name: text,
     replication,
-    engine: word(STORED_ENGINES, 'engine'),
+    engine: nameCodec(STORED_ENGINES, 'engine'),
     ttlMs: varint,
-  },
-);
+  });
 
 const retentionPolicy: Codec<RetentionPolicy> = record({
   maxIdleMs: varint,
   maxMemoryBytes: varint,
-  eviction: word(EVICTIONS, 'eviction'),
+  eviction: nameCodec(EVICTIONS, 'eviction'),
 });
 
 export function writeBucket(writer: ByteWriter, bucket: BucketDescription): void {
   writer.u8(FORMAT);
-  head.write(writer, bucket);
+  fixedFields.write(writer, bucket);
   const { retention, slot, historyBytes } = bucket;
-  const policies = POLICIES.filter((policy) => policy.isIn(bucket));
+  const policies = POLICIES.filter((policy) => policy.appliesTo(bucket));
   let parts = (retention === undefined ? 0 : HAS_RETENTION) | (slot === undefined ? 0 : HAS_SLOT);
   if (historyBytes !== undefined) parts |= HAS_HISTORY;
   for (const { codecBit } of policies) parts |= codecBit;
@@ -95,7 +94,7 @@ export function readBucket(reader: ByteReader): BucketDescription {
   const format = reader.u8();
   if (format !== FORMAT && format !== FORMAT_WITHOUT_PARTS)
     throw new DecodeError(`bucket format ${format} is not known`);
-  let bucket: BucketDescription = head.read(reader);
+  let bucket: BucketDescription = fixedFields.read(reader);
   const parts = format === FORMAT_WITHOUT_PARTS ? 0 : reader.u8();
   if ((parts & ~KNOWN_PARTS) !== 0) throw new DecodeError('a bucket has an unknown part');
   if ((parts & HAS_RETENTION) !== 0) bucket = { ...bucket, retention: retentionPolicy.read(reader) };

@@ -5,9 +5,9 @@ export const CHANGE_TYPES = ['put', 'delete', 'expire', 'evict'] as const;
 export type ChangeType = (typeof CHANGE_TYPES)[number];
 
 /** What a command has done to one key. */
-export interface Change {
+export interface KeyChangeRecord {
   readonly type: ChangeType;
-  readonly token: number;
+  readonly keyHash: number;
   readonly key: Buffer;
   /** Empty unless the type is `put`. */
   readonly value: Buffer;

@@ -4,10 +4,10 @@
  * An index counts the arguments after the command's name, as `args` does. Keys are visited by number, without an array for each
  * request:
  *
- *   const shape = shapeOf(definition, args);
+ *   const shape = resolveKeyShape(definition, args);
  *   for (let n = 0; n < keyCount(shape, args.length); n++) use(args[keyIndex(shape, n)]!);
  */
-import type { KeyPlaces } from '../base/key-places.js';
+import type { KeyMapping } from '../base/key-places.js';
 
 /** Positions of the keys among the arguments, where the command name is position 0, as in Redis's `COMMAND`. */
 export interface KeyShape {
@@ -22,12 +22,12 @@ export interface KeyShape {
 
 /** A command whose key positions may depend on its arguments, as in `SINTERCARD numkeys key...`. */
 export interface KeyedCommand extends KeyShape {
-  readonly keysOf?: (args: readonly Buffer[]) => KeyShape;
+  readonly getKeyShape?: (args: readonly Buffer[]) => KeyShape;
 }
 
 /** Returns the key positions of a command. `args` excludes the command name. */
-export function shapeOf(command: KeyedCommand, args: readonly Buffer[]): KeyShape {
-  return command.keysOf === undefined ? command : command.keysOf(args);
+export function resolveKeyShape(command: KeyedCommand, args: readonly Buffer[]): KeyShape {
+  return command.getKeyShape === undefined ? command : command.getKeyShape(args);
 }
 
 /** Returned in place of a slot: the command has no keys. */
@@ -50,20 +50,25 @@ export function keyIndex({ firstKey, keyStep, ownKey }: KeyShape, n: number): nu
 }
 
 /** The first key of a command; undefined: it has none. */
-export function firstKeyIn(command: KeyedCommand, args: readonly Buffer[]): Buffer | undefined {
-  const shape = shapeOf(command, args);
+export function findFirstKey(command: KeyedCommand, args: readonly Buffer[]): Buffer | undefined {
+  const shape = resolveKeyShape(command, args);
   return keyCount(shape, args.length) === 0 ? undefined : args[keyIndex(shape, 0)];
 }
 
 /**
- * Returns the slot that all keys of a command share, `NO_KEYS`, or `SEVERAL_SLOTS`. `places` maps the keys of the command's
+ * Returns the slot that all keys of a command share, `NO_KEYS`, or `SEVERAL_SLOTS`. `keyMapping` maps the keys of the command's
  * bucket to slots.
  */
-export function slotOfKeys(places: KeyPlaces, command: KeyedCommand, args: readonly Buffer[]): number {
-  const shape = shapeOf(command, args);
+export function computeCommandSlot(
+  keyMapping: KeyMapping,
+  command: KeyedCommand,
+  args: readonly Buffer[],
+): number {
+  const shape = resolveKeyShape(command, args);
   const count = keyCount(shape, args.length);
   if (count === 0) return NO_KEYS;
-  const slot = places.slotOf(args[keyIndex(shape, 0)]!);
-  for (let n = 1; n < count; n++) if (places.slotOf(args[keyIndex(shape, n)]!) !== slot) return SEVERAL_SLOTS;
+  const slot = keyMapping.computeSlot(args[keyIndex(shape, 0)]!);
+  for (let n = 1; n < count; n++)
+    if (keyMapping.computeSlot(args[keyIndex(shape, n)]!) !== slot) return SEVERAL_SLOTS;
   return slot;
 }

@@ -3,19 +3,19 @@
  * run, and handles their replies.
  */
 
-import { isOfElements, ownerIdOf } from '../base/key-places.js';
-import { FIRST_LEVEL, levelOf } from '../base/levels.js';
-import { slotOfToken } from '../base/slots.js';
+import { isElementsBucket, toOwnerBucketId } from '../base/key-places.js';
+import { FIRST_LEVEL, getLevel } from '../base/levels.js';
+import { keyHashToSlot } from '../base/slots.js';
 import { RecordDamaged } from '../engine/damage.js';
 import { checkArity } from './arity.js';
 import { deriveSeed } from './collections/picks.js';
-import { Refusal } from './collections/refusal.js';
+import { CommandRejection } from './collections/refusal.js';
 import type { CommandDefinition, GroupControl } from './command.js';
-import { NO_KEYS, slotOfKeys } from './command-keys.js';
+import { computeCommandSlot, NO_KEYS } from './command-keys.js';
 import { CLOSED_KEY_SPACE, type UseOptions } from './key-space.js';
-import { NO_TOKEN } from './keys-ahead.js';
+import { NO_KEY_HASH } from './keys-ahead.js';
 import type { CommandContext, OpenBucket, OpenBuckets } from './open-buckets.js';
-import { runWithPieces } from './pieces/pieced-run.js';
+import { runWithChunks } from './pieces/pieced-run.js';
 import { commandById } from './registry.js';
 import type { Removal } from './removed-versions.js';
 import { ErrorReply, type Reply } from './reply.js';
@@ -45,7 +45,7 @@ export interface CommandRunnerHost {
   noteRemoval(removal: Removal): void;
 }
 
-export class CommandRunner {
+export class GroupCommandRunner {
   /** Version, time and level of the current command. */
   version = 0;
   logTimeMs = 0;
@@ -60,16 +60,16 @@ export class CommandRunner {
 
   constructor(host: CommandRunnerHost) {
     this.#host = host;
-    this.control = this.#controlOfBuckets();
+    this.control = this.#createControl();
   }
 
   /** Sets the buckets. They are created after the runner, because they pass the runner's control to their commands. */
-  runIn(buckets: OpenBuckets): void {
+  setBuckets(buckets: OpenBuckets): void {
     this.#buckets = buckets;
-    this.#closedContext = buckets.contextOf(CLOSED_KEY_SPACE, 0);
+    this.#closedContext = buckets.createContext(CLOSED_KEY_SPACE, 0);
   }
 
-  #controlOfBuckets(): GroupControl {
+  #createControl(): GroupControl {
     return {
       openBucket: (bucket) => {
         this.#buckets.openFromLog(bucket);
@@ -81,7 +81,7 @@ export class CommandRunner {
       removeExpired: (bucketId, key, version) =>
         this.#prepared(bucketId)?.keyspace.removeExpired(key, version) ?? false,
       evict: (bucketId, key, version) => this.#prepared(bucketId)?.keyspace.evict(key, version) ?? false,
-      versionOf: (bucketId, key) => {
+      getVersion: (bucketId, key) => {
         const open = this.#prepared(bucketId);
         return open === undefined ? undefined : (open.keyspace.find(key)?.version ?? 0);
       },
@@ -91,16 +91,16 @@ export class CommandRunner {
         if (keyspace === undefined || keyspace.find(key) !== undefined) return false;
         return keyspace.newestRemoved(key) < position;
       },
-      executeWithPieces: (bucketId, args) => {
+      executeWithChunks: (bucketId, args) => {
         const keyspace = this.#buckets.get(bucketId)?.keyspace;
-        return keyspace === undefined ? unknownBucket(bucketId) : runWithPieces(this, keyspace, args);
+        return keyspace === undefined ? unknownBucket(bucketId) : runWithChunks(this, keyspace, args);
       },
       applyEffects: (effects) =>
         applyEffects(effects, {
           noteRemoval: (removal) => this.#host.noteRemoval(removal),
           openBucket: (bucketId) => {
-            const keyspace = this.#prepared(ownerIdOf(bucketId))?.keyspace;
-            return isOfElements(bucketId) ? keyspace?.openElements() : keyspace;
+            const keyspace = this.#prepared(toOwnerBucketId(bucketId))?.keyspace;
+            return isElementsBucket(bucketId) ? keyspace?.openElements() : keyspace;
           },
         }),
       execute: (bucketId, commandId, args, position = 0) =>
@@ -116,14 +116,14 @@ export class CommandRunner {
   }
 
   /**
-   * Runs a command. `token` is the key hash of its first key, or `NO_TOKEN` if that is not known. Throws `RecordDamaged` if a
+   * Runs a command. `keyHash` is the key hash of its first key, or `NO_KEY_HASH` if that is not known. Throws `RecordDamaged` if a
    * record must be repaired first.
    */
   run(
     bucketId: number,
     definition: CommandDefinition,
     args: readonly Buffer[],
-    token: number,
+    keyHash: number,
     reading: boolean,
     position = 0,
   ): Reply {
@@ -141,7 +141,7 @@ export class CommandRunner {
     open.keyspace.prepare(this.version, this.logTimeMs, this.logTimeMs, reading, use);
     open.keyspace.commandId = definition.id;
     open.keyspace.level = this.level;
-    if (token !== NO_TOKEN) open.keyspace.noteToken(args[0]!, token);
+    if (keyHash !== NO_KEY_HASH) open.keyspace.cacheKeyHash(args[0]!, keyHash);
     open.context.nowMs = this.logTimeMs;
     open.context.seed = this.level >= 2 ? deriveSeed(this.version, position) : this.version;
     open.context.level = this.level;
@@ -158,30 +158,33 @@ export class CommandRunner {
   #runNested(bucketId: number, commandId: number, args: readonly Buffer[], position: number): Reply {
     const definition = commandById(commandId);
     // Replicas of an older release do not know a command of a higher level.
-    const places = this.#buckets.placesOf(bucketId);
-    if (definition === undefined || levelOf(definition) > this.level) return NOT_IN_TRANSACTION;
-    if (!isForTransactions(definition, places) || definition.name === 'quoin.exec') return NOT_IN_TRANSACTION;
+    const keyMapping = this.#buckets.getKeyMapping(bucketId);
+    if (definition === undefined || getLevel(definition) > this.level) return NOT_IN_TRANSACTION;
+    if (!isForTransactions(definition, keyMapping) || definition.name === 'quoin.exec')
+      return NOT_IN_TRANSACTION;
     const wrongArity = checkArity(definition, args.length);
     if (wrongArity !== undefined) return wrongArity;
     const slot =
-      definition.scope === 'keys' ? slotOfKeys(places, definition, args) : slotOfToken(places.firstToken);
+      definition.scope === 'keys'
+        ? computeCommandSlot(keyMapping, definition, args)
+        : keyHashToSlot(keyMapping.firstKeyHash);
     if (slot !== NO_KEYS && slot !== this.slot) return NOT_IN_ONE_SLOT;
-    return this.run(bucketId, definition, args, NO_TOKEN, false, position);
+    return this.run(bucketId, definition, args, NO_KEY_HASH, false, position);
   }
 
   /** Runs a command of an earlier entry, with that entry's version, time and level. */
-  runLate({ version, timeMs, level, slot, bucketId, definition, args }: LateCommand): Reply {
-    const present = { version: this.version, logTimeMs: this.logTimeMs, level: this.level };
+  runDeferred({ version, timeMs, level, slot, bucketId, definition, args }: LateCommand): Reply {
+    const saved = { version: this.version, logTimeMs: this.logTimeMs, level: this.level };
     this.version = version;
     this.logTimeMs = timeMs;
     this.level = level;
     this.slot = slot;
     try {
-      return this.run(bucketId, definition, args, NO_TOKEN, false);
+      return this.run(bucketId, definition, args, NO_KEY_HASH, false);
     } finally {
-      this.version = present.version;
-      this.logTimeMs = present.logTimeMs;
-      this.level = present.level;
+      this.version = saved.version;
+      this.logTimeMs = saved.logTimeMs;
+      this.level = saved.level;
     }
   }
 
@@ -190,7 +193,7 @@ export class CommandRunner {
    * replica. Any other error is rethrown, so that the record can be repaired.
    */
   replyToThrown(error: unknown): ErrorReply {
-    if (error instanceof Refusal) return error.reply;
+    if (error instanceof CommandRejection) return error.reply;
     if (error instanceof RecordDamaged && (error.isLost || this.#host.isAlone()))
       return ErrorReply.from(error);
     throw error;

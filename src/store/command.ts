@@ -28,14 +28,14 @@ export interface GroupControl {
   /** Removes a key if it still has this version. */
   evict(bucketId: number, key: Buffer, version: number): boolean;
   /** Version of a live key, 0 when there is none; undefined when the bucket is not open. */
-  versionOf(bucketId: number, key: Buffer): number | undefined;
+  getVersion(bucketId: number, key: Buffer): number | undefined;
   /**
    * Returns whether the key is absent and has been ever since the log was at `position`. May return false if another key of its
    * slot has been written and removed since.
    */
   isAbsentSince(bucketId: number, key: Buffer, position: number): boolean;
   /** Runs the command in the arguments of `quoin.with-pieces`. */
-  executeWithPieces(bucketId: number, args: readonly Buffer[]): Reply;
+  executeWithChunks(bucketId: number, args: readonly Buffer[]): Reply;
   /** Applies the effects in the arguments of `quoin.effects`. */
   applyEffects(effects: Buffer): void;
   /** Runs another command at the same point of the log. `position` is its index in a transaction. */
@@ -124,14 +124,14 @@ export type KeyAccess = 'none' | 'read' | 'write' | 'both';
 /** What a blocking command needs from one of its keys. */
 export interface Demand {
   readonly key: Buffer;
-  /** Names the wait queue. Demands on one key with the same `line` compete for the same available elements. */
-  readonly line: string;
+  /** Names the wait queue. Demands on one key with the same `waitQueue` compete for the same available elements. */
+  readonly waitQueue: string;
   /** The maximum number of elements that the command removes, or 0 if it only reads them. */
-  readonly appetite: number;
+  readonly maxCount: number;
   /** The arguments of the same command for this key alone. */
   readonly args: readonly Buffer[];
   /** Number of elements that the command could get now. Throws `Refusal` when the key has another type. */
-  supplyIn(keyspace: KeySpace): number;
+  countAvailable(keyspace: KeySpace): number;
 }
 
 export interface Waiting {
@@ -155,7 +155,7 @@ export interface CommandDefinition {
   readonly arity: number;
   /** The arity at level 1, for a command that has gained arguments since. */
   readonly firstLevelArity?: number;
-  /** `movablekeys` is added for a command with `keysOf`. */
+  /** `movablekeys` is added for a command with `getKeyShape`. */
   readonly flags: readonly CommandFlag[];
   /**
    * Positions of the keys, where the command name is 0. `lastKey` may count from the end (-1 is the last argument). A `firstKey`
@@ -165,7 +165,7 @@ export interface CommandDefinition {
   readonly lastKey: number;
   readonly keyStep: number;
   /** Returns the key positions, for commands where they depend on the arguments. */
-  readonly keysOf?: (args: readonly Buffer[]) => KeyShape;
+  readonly getKeyShape?: (args: readonly Buffer[]) => KeyShape;
   readonly scope: CommandScope;
   /** Redis's category: `string`, `generic`, `transactions`, `connection`, `server`, `cluster`. */
   readonly category: string;
@@ -220,7 +220,7 @@ export interface CommandDefinition {
   /** For scope `all-groups`: merges the groups' replies. */
   readonly merge?: (replies: readonly Reply[], args: readonly Buffer[]) => Reply;
   /** For scope `cursor`: the key hash at which the command continues. */
-  readonly cursorToken?: (args: readonly Buffer[]) => number;
+  readonly cursorKeyHash?: (args: readonly Buffer[]) => number;
   /**
    * For scope `cursor`, where the reply is a cursor and a list: returns the arguments for continuing at a cursor in the next
    * group, after `found` results. Absent: one group serves the whole request.
@@ -248,7 +248,7 @@ export interface CommandDefinition {
    */
   readonly timedFromArguments?: number;
   /** For blocking commands: returns what the command waits for, or undefined if it does not block with these arguments. */
-  readonly waitingOf?: (args: readonly Buffer[]) => Waiting | undefined;
+  readonly getBlockingRequest?: (args: readonly Buffer[]) => Waiting | undefined;
   /** Executes the command. `args` excludes the command name. */
   readonly execute: (context: ExecutionContext, args: readonly Buffer[]) => Reply;
 }
@@ -278,7 +278,7 @@ const ALL_FIELDS: object = {
   firstKey: undefined,
   lastKey: undefined,
   keyStep: undefined,
-  keysOf: undefined,
+  getKeyShape: undefined,
   scope: undefined,
   category: undefined,
   since: undefined,
@@ -298,7 +298,7 @@ const ALL_FIELDS: object = {
   inEventualBuckets: undefined,
   split: undefined,
   merge: undefined,
-  cursorToken: undefined,
+  cursorKeyHash: undefined,
   resume: undefined,
   validate: undefined,
   withLimits: undefined,
@@ -306,19 +306,19 @@ const ALL_FIELDS: object = {
   withoutKey: undefined,
   onOtherClock: undefined,
   timedFromArguments: undefined,
-  waitingOf: undefined,
+  getBlockingRequest: undefined,
   execute: undefined,
 } satisfies Record<keyof CommandDefinition, undefined>;
 
 /** Completes a definition with the fields that follow from the others. */
 export function defineCommand(fields: CommandFields): CommandDefinition {
-  const { name, flags, category, since, keysOf } = fields;
+  const { name, flags, category, since, getKeyShape } = fields;
   const inEventualBuckets = COLLECTION_CATEGORIES.has(category) ? 'collection' : fields.inEventualBuckets;
   invariant(inEventualBuckets !== undefined, `command ${name} says how it behaves in eventual buckets`);
   return {
     ...ALL_FIELDS,
     ...fields,
-    flags: keysOf === undefined || flags.includes('movablekeys') ? flags : [...flags, 'movablekeys'],
+    flags: getKeyShape === undefined || flags.includes('movablekeys') ? flags : [...flags, 'movablekeys'],
     isWrite: flags.includes('write'),
     internal: since === undefined,
     inEventualBuckets,

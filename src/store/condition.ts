@@ -21,8 +21,8 @@ export function encodeCondition(condition: Condition): Buffer {
 }
 
 export function parseCondition(text: Buffer): Condition | ErrorReply {
-  const word = text.toString('latin1');
-  if (word === 'any' || word === 'absent' || word === 'present') return word;
+  const name = text.toString('latin1');
+  if (name === 'any' || name === 'absent' || name === 'present') return name;
   return parseCount(text) ?? BAD_CONDITION;
 }
 
@@ -30,7 +30,7 @@ export function parseCondition(text: Buffer): Condition | ErrorReply {
  * Returns whether the condition holds. `version` is the live key's version, or undefined if there is none. A condition with
  * version 0 requires that the key is absent, as in WATCH.
  */
-export function holds(condition: Condition, version: number | undefined): boolean {
+export function isConditionMet(condition: Condition, version: number | undefined): boolean {
   switch (condition) {
     case 'any':
       return true;

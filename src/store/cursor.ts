@@ -6,7 +6,7 @@
  * written meanwhile, and no node keeps state for cursors. Keys with the same key hash are never separated. A walk ends at the
  * latest at the end of this group's run of slots; the next group continues from there.
  */
-import { TOKEN_END } from '../base/slots.js';
+import { KEY_HASH_END } from '../base/slots.js';
 import { clampToSafe, parseInteger } from './arguments.js';
 import type { KeySpace } from './key-space-contract.js';
 
@@ -23,37 +23,37 @@ export function parseCursor(text: Buffer): number | undefined {
     const number = Number(free);
     // Only a number near the limit needs `BigInt`, which is slow for long texts.
     if (number > 2 ** 64 || (number === 2 ** 64 && BigInt(free.slice(-20)) >= 2n ** 64n)) return undefined;
-    return number >= 0 ? Math.min(number * 4, TOKEN_END) : TOKEN_END;
+    return number >= 0 ? Math.min(number * 4, KEY_HASH_END) : KEY_HASH_END;
   }
   const number = clampToSafe(value);
-  return number >= 0 ? Math.min(number * 4, TOKEN_END) : TOKEN_END;
+  return number >= 0 ? Math.min(number * 4, KEY_HASH_END) : KEY_HASH_END;
 }
 
-export function formatCursor(token: number): Buffer {
-  return Buffer.from(token >= TOKEN_END ? '0' : String(token / 4), 'latin1');
+export function formatCursor(keyHash: number): Buffer {
+  return Buffer.from(keyHash >= KEY_HASH_END ? '0' : String(keyHash / 4), 'latin1');
 }
 
 /**
  * Visits live keys from a key hash on until `budget` of them have been visited, the visitor returns false, or the run of slots
  * ends. Returns the key hash to continue with.
  */
-export function walk(
+export function scanFromCursor(
   keyspace: KeySpace,
-  fromToken: number,
+  fromKeyHash: number,
   budget: number,
   visitor: (key: Buffer, version: number) => boolean,
 ): number {
-  if (fromToken >= TOKEN_END) return TOKEN_END;
-  const end = keyspace.endOfRun?.(fromToken) ?? TOKEN_END;
+  if (fromKeyHash >= KEY_HASH_END) return KEY_HASH_END;
+  const end = keyspace.findRunEnd?.(fromKeyHash) ?? KEY_HASH_END;
   let next = end;
   let left = budget;
-  let lastToken = -1;
-  keyspace.scan(fromToken, end, (token, key, version) => {
-    if (left <= 0 && token !== lastToken) {
-      next = token;
+  let lastKeyHash = -1;
+  keyspace.scan(fromKeyHash, end, (keyHash, key, version) => {
+    if (left <= 0 && keyHash !== lastKeyHash) {
+      next = keyHash;
       return false;
     }
-    lastToken = token;
+    lastKeyHash = keyHash;
     left--;
     if (!visitor(key, version)) left = 0;
     return true;

@@ -2,7 +2,7 @@
 import { buffer, type Codec, listOf, record, restOf, variants, varint } from '../base/codec.js';
 import type { EngineRecord } from '../engine/record.js';
 
-export interface WantedRecord {
+export interface RequestedRecord {
   readonly bucketId: number;
   readonly key: Buffer;
   /** The version of the damaged record, or `LOST_VERSION` if the version is unreadable too. */
@@ -12,14 +12,14 @@ export interface WantedRecord {
   readonly position: number;
 }
 
-export interface RecordsWanted {
+export interface RecordsRequest {
   /** The requester's last applied index, and the highest version assigned up to that entry. */
   readonly appliedIndex: number;
   readonly version: number;
-  readonly records: readonly WantedRecord[];
+  readonly records: readonly RequestedRecord[];
 }
 
-export const recordsWanted: Codec<RecordsWanted> = record({
+export const recordsRequest: Codec<RecordsRequest> = record({
   appliedIndex: varint,
   version: varint,
   records: listOf(
@@ -45,17 +45,17 @@ interface RecordNotFound {
   readonly key: Buffer;
 }
 
-export type GivenRecord = FoundRecord | RecordNotFound;
+export type RecordResult = FoundRecord | RecordNotFound;
 
-interface RecordsGiven {
+interface RecordsResponse {
   /** The requester's `appliedIndex`. */
-  readonly askedIndex: number;
-  readonly records: readonly GivenRecord[];
+  readonly requestedIndex: number;
+  readonly records: readonly RecordResult[];
 }
 
 const name = { bucketId: varint, key: buffer };
-export const recordsGiven: Codec<RecordsGiven> = record({
-  askedIndex: varint,
+export const recordsResponse: Codec<RecordsResponse> = record({
+  requestedIndex: varint,
   records: restOf(
     variants('what', {
       found: [0, { ...name, value: buffer, version: varint, expiresAtMs: varint }],

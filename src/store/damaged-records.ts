@@ -12,17 +12,17 @@
  */
 import { decode, encode } from '../base/codec.js';
 import { LIMITS } from '../base/limits.js';
-import { slotOfToken } from '../base/slots.js';
+import { keyHashToSlot } from '../base/slots.js';
 import { type DamagedPart, LOST_VERSION, RecordDamaged } from '../engine/damage.js';
 import type { EngineRecord } from '../engine/record.js';
 import {
-  type GivenRecord,
-  type RecordsWanted,
-  recordsGiven,
-  recordsWanted,
-  type WantedRecord,
+  type RecordResult,
+  type RecordsRequest,
+  type RequestedRecord,
+  recordsRequest,
+  recordsResponse,
 } from './damaged-records-codec.js';
-import type { LoggedCommand } from './log-versions.js';
+import type { CommandLogPosition } from './log-versions.js';
 import type { OpenBuckets } from './open-buckets.js';
 import type { SlotTable } from './slots/slot-table.js';
 import { valueWrittenBy } from './written-record.js';
@@ -36,22 +36,22 @@ export interface DamagedRecordsHost {
    * Returns the entry and command that wrote a record, or undefined if the record was transferred with its slot or the entry is
    * too old.
    */
-  commandOf(slot: number, version: number): LoggedCommand | undefined;
+  findCommand(slot: number, version: number): CommandLogPosition | undefined;
   /** Returns whether the slot is missing, or ahead of the applied entries. */
   readonly isUnsettled: (slot: number) => boolean;
 }
 
 /** Maximum number of records in one request. */
-const MOST_TOGETHER = 64;
+const MAX_RECORDS_PER_REQUEST = 64;
 
 /** The state of the source replica, from which records are requested. */
-export interface DonorState {
+export interface RepairSourceState {
   /** Undefined if the replica has no valid state. */
   readonly appliedIndex: number | undefined;
   /** Whether the replica still has records of an earlier state. Such a record can be used if it has the requested version. */
   readonly hasFormerRecords: boolean;
   /** Returns the payload of a log entry that is the same on all replicas, or undefined if there is none. */
-  payloadOf(index: number): Buffer | undefined;
+  readPayload(index: number): Buffer | undefined;
 }
 
 export interface DamagedRecord {
@@ -74,78 +74,82 @@ export class DamagedRecords {
     for (const [bucketId, { keyspace }] of this.#host.buckets.entries()) {
       const { damage } = keyspace.engine;
       if (damage.size === 0) continue;
-      for (const part of damage.partsIn(0, Number.POSITIVE_INFINITY))
-        if (this.slotsOf(part).length > 0) yield { bucketId, part };
+      for (const part of damage.listParts(0, Number.POSITIVE_INFINITY))
+        if (this.listSlots(part).length > 0) yield { bucketId, part };
     }
   }
 
   /** The group's slots in the range of a part: other slots in between may belong to other groups. */
-  slotsOf({ fromToken, toToken }: DamagedPart): number[] {
+  listSlots({ fromKeyHash, toKeyHash }: DamagedPart): number[] {
     const slots: number[] = [];
-    for (let slot = slotOfToken(fromToken); slot <= slotOfToken(toToken - 1); slot++)
+    for (let slot = keyHashToSlot(fromKeyHash); slot <= keyHashToSlot(toKeyHash - 1); slot++)
       if (this.#host.table.isHeld(slot)) slots.push(slot);
     return slots;
   }
 
   /** Marks the record as lost: no replica has it. */
-  lose({ bucketId, part }: DamagedRecord): void {
-    this.#host.buckets.get(bucketId)?.keyspace.engine.damage.lose(part);
+  markLost({ bucketId, part }: DamagedRecord): void {
+    this.#host.buckets.get(bucketId)?.keyspace.engine.damage.markLost(part);
   }
 
-  encodeWanted(wanted: readonly DamagedRecord[], appliedIndex: number): Buffer {
-    const records = wanted.slice(0, MOST_TOGETHER).map(({ bucketId, part }) => {
-      const { index, position } = this.#commandOf(part) ?? { index: 0, position: 0 };
+  encodeRequest(wanted: readonly DamagedRecord[], appliedIndex: number): Buffer {
+    const records = wanted.slice(0, MAX_RECORDS_PER_REQUEST).map(({ bucketId, part }) => {
+      const { index, position } = this.#findCommand(part) ?? { index: 0, position: 0 };
       return { bucketId, key: part.key ?? Buffer.alloc(0), version: part.version, index, position };
     });
-    return encode(recordsWanted, { appliedIndex, version: this.#host.version(), records });
+    return encode(recordsRequest, { appliedIndex, version: this.#host.version(), records });
   }
 
   /** Builds the response to another replica's request. Records that do not fit are requested again. */
-  encodeGiven(body: Buffer, donor: DonorState): Buffer {
-    const wanted = decode(recordsWanted, body);
-    const records: GivenRecord[] = [];
+  encodeResponse(body: Buffer, source: RepairSourceState): Buffer {
+    const wanted = decode(recordsRequest, body);
+    const records: RecordResult[] = [];
     let sizeBytes = 0;
     for (const each of wanted.records) {
       if (sizeBytes >= LIMITS.maxFrameBytes / 2) break;
-      const given = this.#give(each, wanted, donor);
+      const given = this.#resolveRecord(each, wanted, source);
       records.push(given);
       sizeBytes += given.key.length + (given.what === 'found' ? given.value.length : 0);
     }
-    return encode(recordsGiven, { askedIndex: wanted.appliedIndex, records });
+    return encode(recordsResponse, { requestedIndex: wanted.appliedIndex, records });
   }
 
-  #give(wanted: WantedRecord, asker: RecordsWanted, donor: DonorState): GivenRecord {
+  #resolveRecord(
+    wanted: RequestedRecord,
+    requester: RecordsRequest,
+    source: RepairSourceState,
+  ): RecordResult {
     const { bucketId, key, version } = wanted;
-    const { appliedIndex } = donor;
-    const held = this.#find(bucketId, key, version, donor);
+    const { appliedIndex } = source;
+    const held = this.#find(bucketId, key, version, source);
     const isHeld = typeof held === 'object' && held.version === version;
-    const written = isHeld ? undefined : this.#written(bucketId, key, wanted, donor);
+    const written = isHeld ? undefined : this.#written(bucketId, key, wanted, source);
     const found = written === undefined ? held : { value: written, version, expiresAtMs: 0 };
     const isSame =
       typeof found === 'object' &&
       (found.version === version ||
         (version === LOST_VERSION &&
-          (appliedIndex ?? 0) >= asker.appliedIndex &&
-          found.version <= asker.version));
+          (appliedIndex ?? 0) >= requester.appliedIndex &&
+          found.version <= requester.version));
     if (isSame) return { what: 'found', bucketId, key, ...found };
     if (found === 'damaged') return { what: 'damaged', bucketId, key };
-    const isAbsent = found === undefined && appliedIndex === asker.appliedIndex;
+    const isAbsent = found === undefined && appliedIndex === requester.appliedIndex;
     return { what: isAbsent ? 'absent' : 'unknown', bucketId, key };
   }
 
-  #commandOf({ fromToken, version }: DamagedPart): LoggedCommand | undefined {
-    return version === LOST_VERSION ? undefined : this.#host.commandOf(slotOfToken(fromToken), version);
+  #findCommand({ fromKeyHash, version }: DamagedPart): CommandLogPosition | undefined {
+    return version === LOST_VERSION ? undefined : this.#host.findCommand(keyHashToSlot(fromKeyHash), version);
   }
 
   /** Derives the record's value from the log entry that wrote it, if possible. */
   #written(
     bucketId: number,
     key: Buffer,
-    { index, position }: LoggedCommand,
-    { payloadOf }: Pick<DonorState, 'payloadOf'>,
+    { index, position }: CommandLogPosition,
+    { readPayload }: Pick<RepairSourceState, 'readPayload'>,
   ): Buffer | undefined {
     const expires = this.#host.buckets.descriptions.get(bucketId)?.ttlMs !== 0;
-    const payload = index === 0 || expires ? undefined : payloadOf(index);
+    const payload = index === 0 || expires ? undefined : readPayload(index);
     return payload && valueWrittenBy(payload, position, bucketId, key);
   }
 
@@ -153,20 +157,20 @@ export class DamagedRecords {
     bucketId: number,
     key: Buffer,
     version: number,
-    { appliedIndex, hasFormerRecords }: DonorState,
+    { appliedIndex, hasFormerRecords }: RepairSourceState,
   ): EngineRecord | 'damaged' | 'unknown' | undefined {
     const { buckets, table, isUnsettled } = this.#host;
     const hasState = appliedIndex !== undefined;
     if (!hasState && !hasFormerRecords) return 'unknown';
     const open = buckets.get(bucketId);
     if (open === undefined) return 'unknown';
-    const { engine, places } = open.keyspace;
-    const token = places.tokenOf(key);
-    const slot = slotOfToken(token);
+    const { engine, keyMapping } = open.keyspace;
+    const keyHash = keyMapping.computeKeyHash(key);
+    const slot = keyHashToSlot(keyHash);
     if (!table.isHeld(slot)) return 'unknown';
     const isSettled = hasState && !isUnsettled(slot);
     try {
-      const found = engine.get(token, key);
+      const found = engine.get(keyHash, key);
       return isSettled || (version !== LOST_VERSION && found?.version === version) ? found : 'unknown';
     } catch (error) {
       if (error instanceof RecordDamaged) return isSettled ? 'damaged' : 'unknown';
@@ -175,11 +179,11 @@ export class DamagedRecords {
   }
 
   /** Restores a record from the log that this replica has applied. Returns false if the log does not have it. */
-  restoreFromLog({ bucketId, part }: DamagedRecord, payloadOf: DonorState['payloadOf']): boolean {
+  restoreFromLog({ bucketId, part }: DamagedRecord, readPayload: RepairSourceState['readPayload']): boolean {
     const { key, version } = part;
-    const command = this.#commandOf(part);
+    const command = this.#findCommand(part);
     if (key === undefined || command === undefined) return false;
-    const value = this.#written(bucketId, key, command, { payloadOf });
+    const value = this.#written(bucketId, key, command, { readPayload });
     if (value === undefined) return false;
     this.#host.buckets.get(bucketId)?.keyspace.install(key, value, version, 0);
     return true;
@@ -191,20 +195,20 @@ export class DamagedRecords {
     appliedIndex: number,
     visit: (record: DamagedRecord, outcome: RecordOutcome) => void,
   ): void {
-    const { askedIndex, records } = decode(recordsGiven, body);
+    const { requestedIndex, records } = decode(recordsResponse, body);
     for (const given of records) {
       const { what, bucketId, key } = given;
       const keyspace = this.#host.buckets.get(bucketId)?.keyspace;
       if (keyspace === undefined) continue;
-      const token = keyspace.places.tokenOf(key);
-      const part = keyspace.engine.damage.find(token, key);
+      const keyHash = keyspace.keyMapping.computeKeyHash(key);
+      const part = keyspace.engine.damage.find(keyHash, key);
       if (part?.key === undefined) continue;
       let outcome: RecordOutcome = what === 'damaged' ? 'damaged' : 'unknown';
       if (what === 'found') {
         keyspace.install(Buffer.from(key), Buffer.from(given.value), given.version, given.expiresAtMs);
         outcome = 'repaired';
-      } else if (what === 'absent' && askedIndex === appliedIndex) {
-        keyspace.engine.discardDamaged(token, key);
+      } else if (what === 'absent' && requestedIndex === appliedIndex) {
+        keyspace.engine.discardDamaged(keyHash, key);
         outcome = 'repaired';
       }
       visit({ bucketId, part }, outcome);

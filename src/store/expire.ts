@@ -2,12 +2,12 @@
  * Implements EXPIRE, PEXPIRE, EXPIREAT and PEXPIREAT: set when a key expires, if a condition on its current expiry holds. A time
  * in the past removes the key.
  */
-import { isWord, quotedWord } from './arguments.js';
+import { isKeyword, quoteArg } from './arguments.js';
 import type { CommandDefinition, ExecutionContext } from './command.js';
-import { checkExpiry, type ExpiryUnit, expiryFrom } from './expiry.js';
+import { checkExpiry, type ExpiryUnit, parseExpiryTime } from './expiry.js';
 import { ErrorReply, type Reply } from './reply.js';
 
-export interface Conditions {
+export interface ExpiryConditions {
   /** NX: only a key that never expires. */
   withoutExpiry: boolean;
   /** XX: only a key that expires. */
@@ -27,15 +27,20 @@ const GT_LT_INCOMPATIBLE = ErrorReply.of(
   'GT and LT options at the same time are not compatible',
 );
 
-function parseConditions(args: readonly Buffer[]): Conditions | ErrorReply {
-  const conditions: Conditions = { withoutExpiry: false, withExpiry: false, later: false, earlier: false };
+function parseConditions(args: readonly Buffer[]): ExpiryConditions | ErrorReply {
+  const conditions: ExpiryConditions = {
+    withoutExpiry: false,
+    withExpiry: false,
+    later: false,
+    earlier: false,
+  };
   for (let i = 2; i < args.length; i++) {
-    const word = args[i]!;
-    if (isWord(word, 'NX')) conditions.withoutExpiry = true;
-    else if (isWord(word, 'XX')) conditions.withExpiry = true;
-    else if (isWord(word, 'GT')) conditions.later = true;
-    else if (isWord(word, 'LT')) conditions.earlier = true;
-    else return ErrorReply.of('WRONG_ARGUMENTS', `Unsupported option ${quotedWord(word)}`);
+    const arg = args[i]!;
+    if (isKeyword(arg, 'NX')) conditions.withoutExpiry = true;
+    else if (isKeyword(arg, 'XX')) conditions.withExpiry = true;
+    else if (isKeyword(arg, 'GT')) conditions.later = true;
+    else if (isKeyword(arg, 'LT')) conditions.earlier = true;
+    else return ErrorReply.of('WRONG_ARGUMENTS', `Unsupported option ${quoteArg(arg)}`);
   }
   if (conditions.withoutExpiry && (conditions.withExpiry || conditions.later || conditions.earlier))
     return NX_INCOMPATIBLE;
@@ -43,12 +48,12 @@ function parseConditions(args: readonly Buffer[]): Conditions | ErrorReply {
   return conditions;
 }
 
-/** Returns whether the conditions allow the new expiry `at`. `present` is the key's current expiry; 0 = never. */
-export function areMet(conditions: Conditions, present: number, at: number): boolean {
-  if (conditions.withoutExpiry && present !== 0) return false;
-  if (conditions.withExpiry && present === 0) return false;
-  if (conditions.later && (present === 0 || at <= present)) return false;
-  return !conditions.earlier || present === 0 || at < present;
+/** Returns whether the conditions allow the new expiry `at`. `current` is the key's current expiry; 0 = never. */
+export function areConditionsMet(conditions: ExpiryConditions, current: number, at: number): boolean {
+  if (conditions.withoutExpiry && current !== 0) return false;
+  if (conditions.withExpiry && current === 0) return false;
+  if (conditions.later && (current === 0 || at <= current)) return false;
+  return !conditions.earlier || current === 0 || at < current;
 }
 
 function expire(
@@ -59,12 +64,12 @@ function expire(
 ): Reply {
   const conditions = parseConditions(args);
   if (conditions instanceof ErrorReply) return conditions;
-  const at = expiryFrom(args[1]!, unit, context, false, commandName);
+  const at = parseExpiryTime(args[1]!, unit, context, false, commandName);
   if (at instanceof ErrorReply) return at;
   const key = args[0]!;
   const record = context.keyspace.find(key);
   if (record === undefined) return 0;
-  if (!areMet(conditions, record.expiresAtMs, at)) return 0;
+  if (!areConditionsMet(conditions, record.expiresAtMs, at)) return 0;
   if (at <= context.nowMs) context.keyspace.remove(key);
   else context.keyspace.setExpiry(key, at);
   return 1;

@@ -4,13 +4,13 @@
  * Difference from Redis: Redis keeps expiry in 64 bits; Quoin keeps safe integers (until the year 287396). A later time is stored
  * as the greatest safe integer. Level 1 rejects it as an invalid expire time.
  */
-import { HIGHEST_LEVEL, levelOf } from '../base/levels.js';
+import { getLevel, HIGHEST_LEVEL } from '../base/levels.js';
 import {
+  encodeInteger,
   INT64_MAX,
   INT64_MIN,
-  integerText,
   invalidExpireTime,
-  isWord,
+  isKeyword,
   NOT_AN_INTEGER,
   parseInteger,
 } from './arguments.js';
@@ -30,17 +30,17 @@ export const PX: ExpiryUnit = { seconds: false, absolute: false };
 export const EXAT: ExpiryUnit = { seconds: true, absolute: true };
 export const PXAT: ExpiryUnit = { seconds: false, absolute: true };
 
-const PXAT_WORD = Buffer.from('PXAT');
+const PXAT_ARG = Buffer.from('PXAT');
 
 const INT64_MAX_SECONDS = INT64_MAX / 1000n;
 const INT64_MIN_SECONDS = INT64_MIN / 1000n;
 
 /** Returns the unit that an option such as EX names. */
-export function expiryUnit(word: Buffer): ExpiryUnit | undefined {
-  if (isWord(word, 'EX')) return EX;
-  if (isWord(word, 'PX')) return PX;
-  if (isWord(word, 'EXAT')) return EXAT;
-  if (isWord(word, 'PXAT')) return PXAT;
+export function parseExpiryUnit(arg: Buffer): ExpiryUnit | undefined {
+  if (isKeyword(arg, 'EX')) return EX;
+  if (isKeyword(arg, 'PX')) return PX;
+  if (isKeyword(arg, 'EXAT')) return EXAT;
+  if (isKeyword(arg, 'PXAT')) return PXAT;
   return undefined;
 }
 
@@ -48,7 +48,7 @@ export function expiryUnit(word: Buffer): ExpiryUnit | undefined {
  * The absolute expiry for an argument at the clock's time. With `positiveOnly` zero and less are rejected (SET and similar
  * commands); without it they are times in the past (EXPIRE).
  */
-export function expiryFrom(
+export function parseExpiryTime(
   argument: Buffer,
   unit: ExpiryUnit,
   clock: ExpiryClock,
@@ -66,7 +66,7 @@ export function expiryFrom(
   const at = Number(value) * scale + fromMs;
   if (at <= Number.MAX_SAFE_INTEGER) return Math.max(at, Number.MIN_SAFE_INTEGER);
   const overflows = BigInt(value) * BigInt(scale) + BigInt(Math.floor(fromMs)) > INT64_MAX;
-  return overflows || levelOf(clock) < 2 ? invalidExpireTime(commandName) : Number.MAX_SAFE_INTEGER;
+  return overflows || getLevel(clock) < 2 ? invalidExpireTime(commandName) : Number.MAX_SAFE_INTEGER;
 }
 
 /** Rejects an expiry argument that is invalid at any time. */
@@ -77,7 +77,7 @@ export function checkExpiry(
   commandName: string,
   level = HIGHEST_LEVEL,
 ): ErrorReply | undefined {
-  const at = expiryFrom(argument, unit, { nowMs: 0, level }, positiveOnly, commandName);
+  const at = parseExpiryTime(argument, unit, { nowMs: 0, level }, positiveOnly, commandName);
   return at instanceof ErrorReply ? at : undefined;
 }
 
@@ -87,7 +87,7 @@ export function expiryOnOtherClock(argument: Buffer, unit: ExpiryUnit, aheadMs: 
   // The argument will be rejected, or is in the past for any clock.
   if (typeof value !== 'number' || value <= 0) return undefined;
   const at = (unit.seconds ? value * 1000 : value) + aheadMs;
-  return at > Number.MAX_SAFE_INTEGER ? undefined : integerText(Math.max(1, at));
+  return at > Number.MAX_SAFE_INTEGER ? undefined : encodeInteger(Math.max(1, at));
 }
 
 /** `expiryOnOtherClock` for SET's and GETEX's options, which begin at `first`. */
@@ -98,14 +98,14 @@ export function optionsOnOtherClock(
 ): readonly Buffer[] | undefined {
   let translated: Buffer[] | undefined;
   for (let i = first; i + 1 < args.length; i++) {
-    const unit = expiryUnit(args[i]!);
+    const unit = parseExpiryUnit(args[i]!);
     if (unit === undefined) continue;
     // A second unit is rejected by the command, so a relative unit means that there is nothing to translate.
     if (!unit.absolute) return undefined;
     const at = expiryOnOtherClock(args[i + 1]!, unit, aheadMs);
     if (at === undefined) return undefined;
     translated ??= [...args];
-    translated[i] = PXAT_WORD;
+    translated[i] = PXAT_ARG;
     translated[++i] = at;
   }
   return translated;

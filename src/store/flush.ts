@@ -2,11 +2,11 @@
  * Checks the only option of FLUSHDB and FLUSHALL. SYNC and ASYNC have the same effect here: the keys are gone by the time OK is
  * returned.
  */
-import { isWord, SYNTAX_ERROR } from './arguments.js';
+import { isKeyword, SYNTAX_ERROR } from './arguments.js';
 import type { ErrorReply } from './reply.js';
 
 export function checkFlush(args: readonly Buffer[]): ErrorReply | undefined {
   if (args.length === 0) return undefined;
-  const isKnown = args.length === 1 && (isWord(args[0]!, 'ASYNC') || isWord(args[0]!, 'SYNC'));
+  const isKnown = args.length === 1 && (isKeyword(args[0]!, 'ASYNC') || isKeyword(args[0]!, 'SYNC'));
   return isKnown ? undefined : SYNTAX_ERROR;
 }

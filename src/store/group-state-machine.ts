@@ -10,28 +10,28 @@ import type { ByteReader } from '../base/bytes.js';
 import type { BucketCommand, CommandDefinition } from './command.js';
 import type { DamagedRecords } from './damaged-records.js';
 import type { ChangeFeed } from './feed/change-feed.js';
-import type { PresentRecords } from './feed/present-records.js';
+import type { SnapshotRecords } from './feed/present-records.js';
 import type { SlotArrivals } from './legacy/slot-arrivals.js';
 import type { GroupCopy } from './record-copies.js';
 import type { Reply } from './reply.js';
-import type { RetentionKeeper } from './retention.js';
+import type { RetentionEnforcer } from './retention.js';
 import type { Scripts } from './scripts/scripts.js';
 import type { Fingerprints } from './slots/fingerprints.js';
 import type { IncomingSlots } from './slots/incoming-slots.js';
 import type { LastChange } from './slots/missing-slots.js';
 import type { SlotContents } from './slots/slot-contents.js';
-import type { SlotMoves } from './slots/slot-moves.js';
-import type { SlotOutline } from './slots/slot-outline.js';
+import type { MigrationApplier } from './slots/slot-moves.js';
+import type { SlotSummary } from './slots/slot-outline.js';
 import type { SlotRepairs } from './slots/slot-repairs.js';
 import type { SlotStream } from './slots/slot-stream.js';
 import type { SlotTable } from './slots/slot-table.js';
 import type { Trial, TrialLimits } from './trial/trial.js';
-import type { BucketDescription, SessionStamp } from './types.js';
+import type { BucketDescription, RequestId } from './types.js';
 import type { WorkEstimate } from './work-estimate.js';
 
 /**
  * Returned by a read that found a key that has expired by the leader's clock but not yet by log time, or that has been idle for
- * too long (`idleMet`). The caller must advance the log time, remove idle keys and repeat the read, all through the log.
+ * too long (`idleKeysFound`). The caller must advance the log time, remove idle keys and repeat the read, all through the log.
  */
 export const CLOCK_BEHIND: unique symbol = Symbol('clock behind');
 
@@ -43,7 +43,7 @@ export interface GroupStateMachine {
   /** The state of each slot in this group, and its migrations. */
   readonly slotTable: SlotTable;
   /** Encodes the entries with which other groups import slots of this one. */
-  readonly slotMoves: Pick<SlotMoves, 'encodeAdoptFetched' | 'withoutKnownScripts'>;
+  readonly migrationApplier: Pick<MigrationApplier, 'encodeImportFetched' | 'withoutKnownScripts'>;
   /** Slots that are migrating here from other groups, as far as this replica has fetched them. */
   readonly incomingSlots: IncomingSlots;
   /** A slot that arrives from another group in parts. */
@@ -75,7 +75,7 @@ export interface GroupStateMachine {
    */
   awaitMissing(appliedIndex: number): number;
   /** Returns whether the command concerns a slot that is missing here. */
-  lacksSlotOf(command: BucketCommand): boolean;
+  isSlotMissing(command: BucketCommand): boolean;
   /** The time of the last applied entry (milliseconds since 1970), never decreasing. */
   readonly logTimeMs: number;
   /** Buckets that this group's log has opened, by id. */
@@ -92,7 +92,7 @@ export interface GroupStateMachine {
   /** Returns whether the group owns the slot of a command, and this replica has it as of the last applied entry. */
   servesSlot(command: BucketCommand): boolean;
   /** Returns whether the command with this session and sequence has been applied. */
-  hasOutcome(stamp: SessionStamp): boolean;
+  hasOutcome(requestId: RequestId): boolean;
   /** Resets the state left behind by a script that was interrupted during `read`. */
   abandonRead(bucketId: number): void;
   /** Executes a read on the applied state, with the leader's clock. */
@@ -108,14 +108,14 @@ export interface GroupStateMachine {
    * Returns the records of a bucket from a key hash on, as of the last applied entry. Returns undefined if the group or
    * this replica does not have the slot.
    */
-  presentRecords(bucketId: number, fromToken: number, maxBytes: number): PresentRecords | undefined;
+  snapshotRecords(bucketId: number, fromKeyHash: number, maxBytes: number): SnapshotRecords | undefined;
   /**
    * Returns whether the bucket's engine on this node is almost out of space for records, whether or not the bucket has a memory
    * limit.
    */
   isFull(bucketId: number): boolean;
-  /** The `RetentionKeeper` of each open bucket that has idle or memory limits and an engine that can enforce them, by bucket id. */
-  readonly retention: ReadonlyMap<number, RetentionKeeper>;
+  /** The `RetentionEnforcer` of each open bucket that has idle or memory limits and an engine that can enforce them, by bucket id. */
+  readonly retention: ReadonlyMap<number, RetentionEnforcer>;
   /**
    * Sets the monotonic time recorded for subsequent key accesses, and the time since which this node leads the group (-1 if it
    * does not). It must be called once per batch if any bucket has retention limits. Reads count as accesses only on the leader.
@@ -123,7 +123,7 @@ export interface GroupStateMachine {
    */
   noteUseTime(nowMs: number, leadsSinceMs: number): void;
   /** The keys that the last `read` found idle for too long. If there are any, it returned `CLOCK_BEHIND`. */
-  readonly idleMet: readonly { readonly key: Buffer; readonly version: number }[];
+  readonly idleKeysFound: readonly { readonly key: Buffer; readonly version: number }[];
   /** False if no record has an expiry time. */
   readonly mayExpire: boolean;
   /**
@@ -131,20 +131,20 @@ export interface GroupStateMachine {
    * removes the found keys through the log (`quoin.expire`, with `expiryArguments` of the batch codec).
    */
   findExpired(
-    fromToken: number,
+    fromKeyHash: number,
     maxKeys: number,
     nowMs: number,
     found: (bucketId: number, key: Buffer, version: number) => void,
   ): number;
 
   /** Encodes the group-level state (log time, buckets, sessions) for a checkpoint or as snapshot metadata. */
-  encodeHead(): Buffer;
-  restoreHead(bytes: Buffer): void;
+  encodeMetadata(): Buffer;
+  restoreMetadata(bytes: Buffer): void;
   /**
    * Begins to install another replica's state from its snapshot metadata. Records of slots and buckets that both replicas have
    * are kept until it is known whether they are equal. Returns the fingerprints of the kept records.
    */
-  replaceState(head: Buffer): Fingerprints;
+  replaceState(metadata: Buffer): Fingerprints;
   /** Removes the records of a slot that will be replaced. */
   clearSlot(slot: number): void;
   /**
@@ -155,7 +155,7 @@ export interface GroupStateMachine {
   /** Begins to read a slot for another replica. `heldSections` are that replica's fingerprints of the slot's sections. */
   streamSlot(slot: number, heldSections?: readonly number[]): SlotStream;
   /** Begins to compute the fingerprints of a slot's sections. Returns undefined if the slot is too small to need them. */
-  outlineSlot(slot: number): SlotOutline | undefined;
+  summarizeSlot(slot: number): SlotSummary | undefined;
   /** Installs a part of a slot (`slots/slot-stream.ts`). */
   installSlotPart(slot: number, reader: ByteReader): void;
   /** Installs one record of a slot. */
@@ -166,7 +166,7 @@ export interface GroupStateMachine {
    * Returns the index of the last entry that the slot reflects when entries up to `appliedIndex` have been applied.
    * `reflectedThrough` returns the highest such index of any slot.
    */
-  reflectedIndexOf(slot: number, appliedIndex: number): number;
+  getReflectedIndex(slot: number, appliedIndex: number): number;
   reflectedThrough(appliedIndex: number): number;
   /**
    * Returns a function that encodes the remembered data of a slot in addition to its records: outcomes of commands on it, and the

@@ -10,7 +10,7 @@
  * Departure: counting is a read here, so it uses a cached count but never stores one.
  */
 
-import { Refusal } from './collections/refusal.js';
+import { CommandRejection } from './collections/refusal.js';
 import { murmurHash64 } from './murmur-hash.js';
 import { ErrorReply } from './reply.js';
 
@@ -39,10 +39,12 @@ const MAX_SPARSE_VALUE = 32;
 /** The default of Redis's `hll-sparse-max-bytes`. */
 const MAX_SPARSE_BYTES = 3000;
 
-const NOT_A_SKETCH = new Refusal(
+const NOT_A_SKETCH = new CommandRejection(
   new ErrorReply('WRONG_TYPE', 'WRONGTYPE Key is not a valid HyperLogLog string value.'),
 );
-const CORRUPTED = new Refusal(new ErrorReply('WRONG_TYPE', 'INVALIDOBJ Corrupted HLL object detected'));
+const CORRUPTED = new CommandRejection(
+  new ErrorReply('WRONG_TYPE', 'INVALIDOBJ Corrupted HLL object detected'),
+);
 
 /** One long run of zeros. */
 export const EMPTY_SKETCH = Buffer.concat([
@@ -52,7 +54,7 @@ export const EMPTY_SKETCH = Buffer.concat([
   Buffer.of(0x7f, 0xff),
 ]);
 
-/** Throws `Refusal` unless the string is a sketch. The functions below accept only sketches that have passed this check. */
+/** Throws `CommandRejection` unless the string is a sketch. The functions below accept only sketches that have passed this check. */
 export function checkSketch(value: Buffer): Buffer {
   const hasHeader = value.length >= HEADER_BYTES && MAGIC.equals(value.subarray(0, MAGIC.length));
   if (!hasHeader || (isDense(value) ? value.length !== DENSE_BYTES : value[ENCODING_AT] !== SPARSE))
@@ -80,7 +82,7 @@ function writeDense(sketch: Buffer, index: number, value: number): void {
   if (change > 0xff) sketch[at + 1]! ^= change >> 8;
 }
 
-/** Raises each register to that of the sketch. Throws `Refusal` when sparse runs do not cover the registers exactly. */
+/** Raises each register to that of the sketch. Throws `CommandRejection` when sparse runs do not cover the registers exactly. */
 function mergeInto(registers: Uint8Array, sketch: Buffer): void {
   if (isDense(sketch)) {
     for (let index = 0; index < REGISTERS; index++)

@@ -2,7 +2,7 @@
  * Implements INCR, DECR, INCRBY and DECRBY: 64-bit signed addition to a decimal text, where an absent key counts as 0. The expiry
  * of the key is kept.
  */
-import { addIntegers, type Integer, integerText, NOT_AN_INTEGER, parseInteger } from './arguments.js';
+import { addIntegers, encodeInteger, type Integer, NOT_AN_INTEGER, parseInteger } from './arguments.js';
 import type { ExecutionContext } from './command.js';
 import { ErrorReply, type Reply } from './reply.js';
 
@@ -11,10 +11,10 @@ export const OVERFLOW = ErrorReply.of('WRONG_ARGUMENTS', 'increment or decrement
 export function increment(context: ExecutionContext, key: Buffer, by: Integer): Reply {
   const { keyspace } = context;
   const old = keyspace.get(key);
-  const present = old === undefined ? 0 : parseInteger(old.value);
-  if (present === undefined) return NOT_AN_INTEGER;
-  const sum = addIntegers(present, by);
+  const current = old === undefined ? 0 : parseInteger(old.value);
+  if (current === undefined) return NOT_AN_INTEGER;
+  const sum = addIntegers(current, by);
   if (sum === undefined) return OVERFLOW;
-  keyspace.put(key, integerText(sum), old === undefined ? keyspace.defaultExpiryMs() : old.expiresAtMs);
+  keyspace.put(key, encodeInteger(sum), old === undefined ? keyspace.defaultExpiryMs() : old.expiresAtMs);
   return sum;
 }

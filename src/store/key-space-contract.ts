@@ -1,5 +1,5 @@
 /** The keys of a bucket as commands and collections use them. `key-space.ts` implements this contract over an engine. */
-import type { KeyPlaces } from '../base/key-places.js';
+import type { KeyMapping } from '../base/key-places.js';
 import type { KeyRange } from '../base/key-range.js';
 import type { EngineRecord } from '../engine/record.js';
 import type { Elements } from './collections/elements.js';
@@ -13,7 +13,7 @@ export interface KeyUse {
 }
 
 /** Called for each key of a scan, without its value. Returns false to stop. */
-export type KeyVisitor = (token: number, key: Buffer, version: number, expiresAtMs?: number) => boolean;
+export type KeyVisitor = (keyHash: number, key: Buffer, version: number, expiresAtMs?: number) => boolean;
 
 /** One bucket's keys from a command's point of view: expired keys are absent. The state machine assigns versions. */
 export interface KeySpace extends Undoable {
@@ -34,7 +34,7 @@ export interface KeySpace extends Undoable {
   /** Absolute expiry for a key that is written without one: now + the bucket's TTL, or 0. */
   defaultExpiryMs(): number;
   /** Visits live keys from a key hash on, in key hash order, until the visitor returns false. Only slots of this group are included. */
-  scan(fromToken: number, toToken: number, visitor: KeyVisitor): void;
+  scan(fromKeyHash: number, toKeyHash: number, visitor: KeyVisitor): void;
   /**
    * Visits the keys of a range in byte order, or in reverse with `isReverse`. An expired key is visited with version 0. Returns
    * false if the order is not available on this node; the caller must then discard what was visited. Absent: the order is never
@@ -59,14 +59,14 @@ export interface KeySpace extends Undoable {
   /** The id of the running command, which change notifications to clients include. */
   commandId?: number;
   /** How keys map to slots. Absent: they are spread over all slots. */
-  readonly places?: KeyPlaces;
+  readonly keyMapping?: KeyMapping;
   /** When and how often a live key was used, if that is recorded (buckets with bounds). This call does not count as a use. */
-  useOf?(key: Buffer): KeyUse | undefined;
+  getKeyUse?(key: Buffer): KeyUse | undefined;
   /**
-   * Returns the first key hash after the run of adjacent slots of this group that includes `token`. Absent: there is one run to
+   * Returns the first key hash after the run of adjacent slots of this group that includes `keyHash`. Absent: there is one run to
    * the end.
    */
-  endOfRun?(token: number): number;
+  findRunEnd?(keyHash: number): number;
   /** The elements of collections; absent where there can be none. */
   openElements?(): Elements;
 }

@@ -6,32 +6,32 @@
  * could be reverted by a later leader whose clock is behind. Then it reports this (`clockBehind`), and the replica first advances
  * the log's time.
  *
- * Idle time (a bucket with a `keeper`) is known only to the leader: its reads count as uses there, and a follower knows only of
+ * Idle time (a bucket with a `enforcer`) is known only to the leader: its reads count as uses there, and a follower knows only of
  * writes. So a key is removed by a command that the leader puts into the log. When a read on the leader encounters a key that has
- * been idle for too long, it treats the key as absent (`idleMet`), but may reply only once the key is absent according to the log
+ * been idle for too long, it treats the key as absent (`idleKeysFound`), but may reply only once the key is absent according to the log
  * too.
  *
  * A collection is stored as a metadata record, and its elements are in a key space of their own
  * (`collections/element-space.ts`). The same holds for a large string and its chunks (`pieces/pieced-string.ts`).
  */
-import { type KeyPlaces, placesOf } from '../base/key-places.js';
+import { getKeyMapping, type KeyMapping } from '../base/key-places.js';
 import type { KeyRange } from '../base/key-range.js';
 import { FIRST_LEVEL } from '../base/levels.js';
-import { firstTokenOfSlot, slotOfToken, TOKEN_END } from '../base/slots.js';
+import { KEY_HASH_END, keyHashToSlot, slotToFirstKeyHash } from '../base/slots.js';
 import { LOST_VERSION, RecordDamaged, startOfLostRange } from '../engine/damage.js';
 import type { EngineRecord } from '../engine/record.js';
 import type { Engine } from '../engine/types.js';
-import type { Change, ChangeType } from './change.js';
+import type { ChangeType, KeyChangeRecord } from './change.js';
 import type { CollectionId } from './collections/element-keys.js';
 import type { Elements } from './collections/elements.js';
-import { headIn, isMarked, storedString } from './collections/stored-value.js';
+import { decodeMetadata, encodeString, isMarked } from './collections/stored-value.js';
 import type { ChangeFeed } from './feed/change-feed.js';
 import type { KeySpace, KeyUse, KeyVisitor } from './key-space-contract.js';
-import type { Cutting } from './pieces/pieced-call.js';
-import { PiecedString, shownUnder, stringUnder } from './pieces/pieced-string.js';
+import type { ChunkingOptions } from './pieces/pieced-call.js';
+import { ChunkedString, readDisplayValue, readString } from './pieces/pieced-string.js';
 import type { RecordCopies } from './record-copies.js';
 import type { RemovalNotes } from './removed-versions.js';
-import type { ElementMemory, RetentionKeeper } from './retention.js';
+import type { ElementMemory, RetentionEnforcer } from './retention.js';
 import type { SlotSet } from './slot-ranges.js';
 import type { Effect } from './trial/effects.js';
 import type { BucketDescription, MovedRecord } from './types.js';
@@ -50,7 +50,7 @@ export interface UseOptions {
 /** The key space with the elements of a bucket's collections (`collections/element-space.ts`). */
 export interface ElementKeySpace extends BucketKeySpace, Elements, ElementMemory {
   /** Removes the elements or chunks of a stored value that is about to be removed from the owner bucket. */
-  leave(slot: number, stored: Buffer): void;
+  removeElements(slot: number, stored: Buffer): void;
   /** Notes the new key of a collection that was renamed. */
   renamed(slot: number, id: CollectionId, newKey: Buffer): void;
 }
@@ -68,11 +68,11 @@ export interface KeySpaceParts {
   readonly isTrial?: boolean;
   readonly buckets: {
     /** Opens the key space with the elements of this one's collections. */
-    openElementsOf(owner: BucketKeySpace): ElementKeySpace;
+    openElementSpace(owner: BucketKeySpace): ElementKeySpace;
   };
 }
 
-const UNNOTICED: UseOptions = { counts: false, hidesIdle: false };
+const NO_USE: UseOptions = { counts: false, hidesIdle: false };
 
 /** The bytes that each record is charged against a script's budget, in addition to its value. */
 const BYTES_OF_RECORD = 128;
@@ -90,7 +90,7 @@ function unlessLost(read: () => EngineRecord | undefined): EngineRecord | undefi
 export class BucketKeySpace implements KeySpace {
   bucket: BucketDescription;
   readonly engine: Engine;
-  readonly places: KeyPlaces;
+  readonly keyMapping: KeyMapping;
   readonly #parts: KeySpaceParts;
   readonly #slots: SlotSet;
   readonly #isReflected: (slot: number) => boolean;
@@ -110,12 +110,12 @@ export class BucketKeySpace implements KeySpace {
   nowMs = 0;
   clockBehind = false;
   /** Set while a command runs that arrived in chunks. Other commands store strings whole, as they did in earlier versions of Quoin. */
-  cutting: Cutting | undefined;
+  chunking: ChunkingOptions | undefined;
   /** Set for a bucket with retention limits (idle time or memory). */
-  keeper: RetentionKeeper | undefined;
+  enforcer: RetentionEnforcer | undefined;
   /** Keys that the current read has encountered and that have been idle for too long. */
-  idleMet: { readonly key: Buffer; readonly version: number }[] = [];
-  #use = UNNOTICED;
+  idleKeysFound: { readonly key: Buffer; readonly version: number }[] = [];
+  #use = NO_USE;
   #reading = false;
   #logTimeMs = 0;
   /** False once a complete walk has found no record that expires, and none was written since: then no search is needed. */
@@ -125,11 +125,11 @@ export class BucketKeySpace implements KeySpace {
    * expiry.
    */
   #walkedTo = -1;
-  #walkMetExpiry = false;
+  #walkFoundExpiry = false;
   /** Caches the hash of the last key, because a command accesses the same key several times. */
   #lastKey: Buffer = NO_BYTES;
-  #lastToken: number;
-  readonly #emptyToken: number;
+  #lastKeyHash: number;
+  readonly #emptyKeyHash: number;
 
   constructor(bucket: BucketDescription, parts: KeySpaceParts) {
     this.#parts = parts;
@@ -138,25 +138,25 @@ export class BucketKeySpace implements KeySpace {
     this.#removed = parts.removed;
     this.bucket = bucket;
     this.engine = parts.engine;
-    this.places = placesOf(bucket);
-    this.#emptyToken = this.places.tokenOf(NO_BYTES);
-    this.#lastToken = this.#emptyToken;
+    this.keyMapping = getKeyMapping(bucket);
+    this.#emptyKeyHash = this.keyMapping.computeKeyHash(NO_BYTES);
+    this.#lastKeyHash = this.#emptyKeyHash;
     this.#slots = parts.slots;
     this.#isReflected = parts.isReflected;
   }
 
   /** Prepares for one command. */
-  prepare(version: number, nowMs: number, logTimeMs: number, reading: boolean, use = UNNOTICED): void {
+  prepare(version: number, nowMs: number, logTimeMs: number, reading: boolean, use = NO_USE): void {
     this.version = version;
     this.nowMs = nowMs;
     this.#logTimeMs = logTimeMs;
     this.#reading = reading;
     this.#use = use;
-    if (this.idleMet.length > 0) this.idleMet = [];
+    if (this.idleKeysFound.length > 0) this.idleKeysFound = [];
     this.clockBehind = false;
     // Keys are compared by identity, and a buffer may be reused between two commands.
     this.#lastKey = NO_BYTES;
-    this.#lastToken = this.#emptyToken;
+    this.#lastKeyHash = this.#emptyKeyHash;
     this.#elements?.prepare(version, nowMs, logTimeMs, reading);
   }
 
@@ -167,7 +167,7 @@ export class BucketKeySpace implements KeySpace {
 
   openElements(): ElementKeySpace {
     if (this.#elements === undefined) {
-      this.#elements = this.#parts.buckets.openElementsOf(this);
+      this.#elements = this.#parts.buckets.openElementSpace(this);
       this.#elements.prepare(this.version, this.nowMs, this.#logTimeMs, this.#reading);
       this.#elements.keepUndo(this.undo);
     }
@@ -183,22 +183,22 @@ export class BucketKeySpace implements KeySpace {
   }
 
   /** Restores a replaced record. `record` is undefined if the key did not exist. */
-  putBack(key: Buffer, record: EngineRecord | undefined): void {
+  restoreRecord(key: Buffer, record: EngineRecord | undefined): void {
     if (record === undefined) this.uninstall(key);
     else this.install(key, record.value, record.version, record.expiresAtMs);
   }
 
   /** Caches a key's hash when the caller already knows it. Must be called after `prepare`. */
-  noteToken(key: Buffer, token: number): void {
+  cacheKeyHash(key: Buffer, keyHash: number): void {
     this.#lastKey = key;
-    this.#lastToken = token;
+    this.#lastKeyHash = keyHash;
   }
 
-  tokenOf(key: Buffer): number {
-    if (key === this.#lastKey) return this.#lastToken;
-    this.#lastToken = this.places.tokenOf(key);
+  getKeyHash(key: Buffer): number {
+    if (key === this.#lastKey) return this.#lastKeyHash;
+    this.#lastKeyHash = this.keyMapping.computeKeyHash(key);
     this.#lastKey = key;
-    return this.#lastToken;
+    return this.#lastKeyHash;
   }
 
   protected isExpired({ expiresAtMs }: Pick<EngineRecord, 'expiresAtMs'>): boolean {
@@ -208,20 +208,20 @@ export class BucketKeySpace implements KeySpace {
   get(key: Buffer): EngineRecord | undefined {
     const record = this.find(key);
     if (record === undefined || !isMarked(record.value)) return record;
-    return { ...record, value: stringUnder(this, key, record) };
+    return { ...record, value: readString(this, key, record) };
   }
 
   find(key: Buffer): EngineRecord | undefined {
-    const token = this.tokenOf(key);
-    const record = this.engine.get(token, key);
+    const keyHash = this.getKeyHash(key);
+    const record = this.engine.get(keyHash, key);
     if (record === undefined) return undefined;
     this.undo?.spend(record.value.length);
     if (!this.isExpired(record)) {
-      if (this.keeper === undefined || !this.#isIdle(this.keeper, token, key, record)) return record;
+      if (this.enforcer === undefined || !this.#isIdle(this.enforcer, keyHash, key, record)) return record;
       return undefined;
     }
     if (this.#reading) this.noteClock(record.expiresAtMs);
-    else this.#remove(token, key, record.version, 'expire');
+    else this.#remove(keyHash, key, record.version, 'expire');
     return undefined;
   }
 
@@ -234,66 +234,68 @@ export class BucketKeySpace implements KeySpace {
    * Returns whether the record that was just found must be hidden because it has been idle for too long. Otherwise the access may
    * count as a use.
    */
-  #isIdle(keeper: RetentionKeeper, token: number, key: Buffer, record: EngineRecord): boolean {
-    if (this.#use.hidesIdle && keeper.isIdleFor(keeper.access.idleMsOfFound())) {
-      this.idleMet.push({ key, version: record.version });
+  #isIdle(enforcer: RetentionEnforcer, keyHash: number, key: Buffer, record: EngineRecord): boolean {
+    if (this.#use.hidesIdle && enforcer.isIdleFor(enforcer.access.getFoundIdleMs())) {
+      this.idleKeysFound.push({ key, version: record.version });
       return true;
     }
-    if (this.#use.counts) keeper.access.touchFound(token);
+    if (this.#use.counts) enforcer.access.touchFound(keyHash);
     return false;
   }
 
   put(key: Buffer, value: Buffer, expiresAtMs: number): void {
-    this.#leaveElements(this.tokenOf(key), key);
-    const { cutting } = this;
-    const isCut = cutting !== undefined && value.length > cutting.maxWholeBytes;
-    const stored = isCut ? PiecedString.cut(this, key, value, cutting.pieceBytes) : storedString(value);
+    this.#removeElements(this.getKeyHash(key), key);
+    const { chunking } = this;
+    const isCut = chunking !== undefined && value.length > chunking.maxWholeBytes;
+    const stored = isCut
+      ? ChunkedString.writeChunks(this, key, value, chunking.chunkBytes)
+      : encodeString(value);
     this.putStored(key, stored, expiresAtMs);
   }
 
   putStored(key: Buffer, stored: Buffer, expiresAtMs: number): void {
     this.install(key, stored, this.version, expiresAtMs);
-    if (this.#feed.isKept) this.#noteChange('put', this.tokenOf(key), key, stored, expiresAtMs);
+    if (this.#feed.isKept) this.#noteChange('put', this.getKeyHash(key), key, stored, expiresAtMs);
   }
 
   /** Returns whether the current command has written this stored value to the key. The check does not count as a use. */
   hasWritten(key: Buffer, stored: Buffer): boolean {
-    const token = this.tokenOf(key);
-    if (this.engine.versionOf(token, key) !== this.version) return false;
-    return this.engine.get(token, key)?.value.equals(stored) === true;
+    const keyHash = this.getKeyHash(key);
+    if (this.engine.getVersion(keyHash, key) !== this.version) return false;
+    return this.engine.get(keyHash, key)?.value.equals(stored) === true;
   }
 
   /**
    * Must be called before a record is replaced or removed, because it may be the metadata of a collection or a chunked string,
    * whose elements have to go too.
    */
-  #leaveElements(token: number, key: Buffer): void {
-    const slot = slotOfToken(token);
+  #removeElements(keyHash: number, key: Buffer): void {
+    const slot = keyHashToSlot(keyHash);
     if (this.#elements === undefined || this.#elements.engine.keyCountInSlot(slot) === 0) return;
-    const record = unlessLost(() => this.engine.get(token, key));
-    if (record !== undefined) this.#elements.leave(slot, record.value);
+    const record = unlessLost(() => this.engine.get(keyHash, key));
+    if (record !== undefined) this.#elements.removeElements(slot, record.value);
   }
 
   rename(key: Buffer, newKey: Buffer): void {
     const record = this.find(key);
     if (record === undefined) return;
-    const token = this.tokenOf(key);
-    this.#noteRemoved(token, record.version);
-    if (this.#feed.isKept) this.#noteChange('delete', token, key);
-    this.#removeRecord(token, key);
-    this.#leaveElements(this.tokenOf(newKey), newKey);
+    const keyHash = this.getKeyHash(key);
+    this.#noteRemoved(keyHash, record.version);
+    if (this.#feed.isKept) this.#noteChange('delete', keyHash, key);
+    this.#removeRecord(keyHash, key);
+    this.#removeElements(this.getKeyHash(newKey), newKey);
     this.putStored(newKey, record.value, record.expiresAtMs);
-    const head = headIn(record.value);
-    if (head?.id !== undefined) this.openElements().renamed(slotOfToken(token), head.id, newKey);
+    const metadata = decodeMetadata(record.value);
+    if (metadata?.id !== undefined) this.openElements().renamed(keyHashToSlot(keyHash), metadata.id, newKey);
   }
 
   /** Notes a change for clients that watch the bucket. A change that may still be undone is held back. */
-  #noteChange(type: ChangeType, token: number, key: Buffer, stored = NO_BYTES, expiresAtMs = 0): void {
+  #noteChange(type: ChangeType, keyHash: number, key: Buffer, stored = NO_BYTES, expiresAtMs = 0): void {
     if (!this.#feed.keeps(this.bucket.id)) return;
     const { version, commandId } = this;
     // The caller may reuse its buffers.
     const value = Buffer.from(stored);
-    const change = { type, token, key: Buffer.from(key), value, version, expiresAtMs, commandId };
+    const change = { type, keyHash, key: Buffer.from(key), value, version, expiresAtMs, commandId };
     if (this.undo === undefined) this.publish(change);
     else this.undo.hold(this, change);
   }
@@ -302,8 +304,8 @@ export class BucketKeySpace implements KeySpace {
    * Passes a change that can no longer be undone to the feed. Its value is in stored form; reading its chunks must not be charged
    * to a script.
    */
-  publish(change: Change): void {
-    this.#feed.note(this.bucket.id, change, () => shownUnder(this, change.key, change));
+  publish(change: KeyChangeRecord): void {
+    this.#feed.note(this.bucket.id, change, () => readDisplayValue(this, change.key, change));
   }
 
   /** Applies the effect that a script had on a record when it ran on the leader. */
@@ -314,55 +316,55 @@ export class BucketKeySpace implements KeySpace {
     this.#feed.countChange(this.bucket.id, change.type);
     if (!this.#feed.isKept) return;
     this.commandId = change.commandId;
-    this.#noteChange(change.type, this.tokenOf(key), key, record?.value, record?.expiresAtMs);
+    this.#noteChange(change.type, this.getKeyHash(key), key, record?.value, record?.expiresAtMs);
   }
 
   /** Writes a record of a snapshot, with its version. */
   install(key: Buffer, value: Buffer, version: number, expiresAtMs: number): void {
     if (version === LOST_VERSION) {
-      this.engine.damage.addDescribed(this.tokenOf(key), key, value);
+      this.engine.damage.addDescribed(this.getKeyHash(key), key, value);
       return;
     }
     if (expiresAtMs !== 0) this.noteExpiry();
-    const token = this.tokenOf(key);
+    const keyHash = this.getKeyHash(key);
     this.changedAt = this.version;
-    this.#feed.listener?.keyChanged(token);
-    this.#noteReplaced(token, key, value.length);
-    if (this.#copies.isTaking) {
-      this.#copies.changing(this.bucket.id, token, key, this.engine);
-      this.#copies.written(this.bucket.id, token, key, { value, version, expiresAtMs });
+    this.#feed.listener?.keyChanged(keyHash);
+    this.#noteReplaced(keyHash, key, value.length);
+    if (this.#copies.isCopying) {
+      this.#copies.changing(this.bucket.id, keyHash, key, this.engine);
+      this.#copies.written(this.bucket.id, keyHash, key, { value, version, expiresAtMs });
     }
-    this.engine.put(token, key, value, version, expiresAtMs);
+    this.engine.put(keyHash, key, value, version, expiresAtMs);
   }
 
   /** Saves the old record for undo. Must be called before each change of a record. */
-  #noteReplaced(token: number, key: Buffer, writtenBytes: number): void {
+  #noteReplaced(keyHash: number, key: Buffer, writtenBytes: number): void {
     if (this.undo === undefined) return;
     this.undo.spend(writtenBytes + BYTES_OF_RECORD);
-    const replaced = unlessLost(() => this.engine.get(token, key));
+    const replaced = unlessLost(() => this.engine.get(keyHash, key));
     this.undo.add(this, key, replaced);
   }
 
   /** Removes a record that `install` has written. Returns whether it existed. */
   uninstall(key: Buffer): boolean {
-    return this.#removeRecord(this.tokenOf(key), key);
+    return this.#removeRecord(this.getKeyHash(key), key);
   }
 
   remove(key: Buffer): boolean {
     if (this.engine.damage.size > 0 && this.#removeLost(key)) return true;
     const record = this.find(key);
-    return record !== undefined && this.#remove(this.tokenOf(key), key, record.version, 'delete');
+    return record !== undefined && this.#remove(this.getKeyHash(key), key, record.version, 'delete');
   }
 
   /** A lost record can be removed without reading it. */
   #removeLost(key: Buffer): boolean {
-    const token = this.tokenOf(key);
-    if (this.engine.damage.find(token, key)?.isLost !== true) return false;
-    this.#noteRemoved(token, this.version);
-    this.engine.remove(token, key);
+    const keyHash = this.getKeyHash(key);
+    if (this.engine.damage.find(keyHash, key)?.isLost !== true) return false;
+    this.#noteRemoved(keyHash, this.version);
+    this.engine.remove(keyHash, key);
     // This removal is never undone, so its change is not held back.
     const undo = this.keepUndo(undefined);
-    this.#noteChange('delete', token, key);
+    this.#noteChange('delete', keyHash, key);
     this.keepUndo(undo);
     return true;
   }
@@ -376,55 +378,57 @@ export class BucketKeySpace implements KeySpace {
 
   /** Removes a key if it has expired by log time and still has this version. */
   removeExpired(key: Buffer, version: number): boolean {
-    const token = this.tokenOf(key);
-    if (!this.mayWrite(slotOfToken(token))) return false;
-    const record = this.engine.get(token, key);
+    const keyHash = this.getKeyHash(key);
+    if (!this.mayWrite(keyHashToSlot(keyHash))) return false;
+    const record = this.engine.get(keyHash, key);
     if (record === undefined || record.version !== version || !this.isExpired(record)) return false;
-    return this.#remove(token, key, version, 'expire');
+    return this.#remove(keyHash, key, version, 'expire');
   }
 
   /** `version` is that of the removed record. */
-  #remove(token: number, key: Buffer, version: number, type: ChangeType): boolean {
-    this.#noteRemoved(token, version);
+  #remove(keyHash: number, key: Buffer, version: number, type: ChangeType): boolean {
+    this.#noteRemoved(keyHash, version);
     this.#feed.countChange(this.bucket.id, type);
-    if (this.#feed.isKept) this.#noteChange(type, token, key);
-    this.#leaveElements(token, key);
-    return this.#removeRecord(token, key);
+    if (this.#feed.isKept) this.#noteChange(type, keyHash, key);
+    this.#removeElements(keyHash, key);
+    return this.#removeRecord(keyHash, key);
   }
 
-  #noteRemoved(token: number, version: number): void {
-    const slot = slotOfToken(token);
-    if (this.places.areTogether) this.#removed.noteKey(slot, token, version);
+  #noteRemoved(keyHash: number, version: number): void {
+    const slot = keyHashToSlot(keyHash);
+    if (this.keyMapping.areTogether) this.#removed.noteKey(slot, keyHash, version);
     else this.#removed.note(slot, version);
   }
 
   /** Returns the newest version of a removed record that may have had this key, or 0 if there is none. */
   newestRemoved(key: Buffer): number {
-    const token = this.tokenOf(key);
-    const slot = slotOfToken(token);
-    return this.places.areTogether ? this.#removed.newestOfKey(slot, token) : this.#removed.newestOf(slot);
+    const keyHash = this.getKeyHash(key);
+    const slot = keyHashToSlot(keyHash);
+    return this.keyMapping.areTogether
+      ? this.#removed.getNewestForKey(slot, keyHash)
+      : this.#removed.getNewest(slot);
   }
 
-  #removeRecord(token: number, key: Buffer): boolean {
+  #removeRecord(keyHash: number, key: Buffer): boolean {
     this.changedAt = this.version;
-    this.#feed.listener?.keyChanged(token);
-    this.#noteReplaced(token, key, 0);
-    if (this.#copies.isTaking) {
-      this.#copies.changing(this.bucket.id, token, key, this.engine);
-      this.#copies.removed(this.bucket.id, token, key);
+    this.#feed.listener?.keyChanged(keyHash);
+    this.#noteReplaced(keyHash, key, 0);
+    if (this.#copies.isCopying) {
+      this.#copies.changing(this.bucket.id, keyHash, key, this.engine);
+      this.#copies.removed(this.bucket.id, keyHash, key);
     }
-    return this.engine.remove(token, key);
+    return this.engine.remove(keyHash, key);
   }
 
   /** Removes a key if it still has this version, expired or not. */
   evict(key: Buffer, version: number): boolean {
-    const token = this.tokenOf(key);
-    if (!this.mayWrite(slotOfToken(token))) return false;
+    const keyHash = this.getKeyHash(key);
+    if (!this.mayWrite(keyHashToSlot(keyHash))) return false;
     const { damage } = this.engine;
     // The version of a damaged record may be unknown.
-    if (damage.size > 0 && damage.find(token, key)?.version === 0) damage.check(token, key);
-    if (this.engine.versionOf(token, key) !== version) return false;
-    return this.#remove(token, key, version, 'evict');
+    if (damage.size > 0 && damage.find(keyHash, key)?.version === 0) damage.check(keyHash, key);
+    if (this.engine.getVersion(keyHash, key) !== version) return false;
+    return this.#remove(keyHash, key, version, 'evict');
   }
 
   protected mayWrite(slot: number): boolean {
@@ -435,26 +439,26 @@ export class BucketKeySpace implements KeySpace {
     return this.bucket.ttlMs === 0 ? 0 : this.nowMs + this.bucket.ttlMs;
   }
 
-  scan(fromToken: number, toToken: number, visitor: KeyVisitor): void {
-    let goOn = true;
-    this.#slots.forEachPart(fromToken, toToken, (start, end) => {
+  scan(fromKeyHash: number, toKeyHash: number, visitor: KeyVisitor): void {
+    let shouldContinue = true;
+    this.#slots.forEachPart(fromKeyHash, toKeyHash, (start, end) => {
       let reached = end;
-      this.engine.scanVersions(start, end, (token, key, version, expiresAtMs) => {
+      this.engine.scanVersions(start, end, (keyHash, key, version, expiresAtMs) => {
         this.undo?.spend(BYTES_OF_RECORD);
         if (this.isExpired({ expiresAtMs })) {
           if (expiresAtMs > this.#logTimeMs) this.clockBehind = true;
           return true;
         }
-        if (this.#use.hidesIdle && this.keeper?.isIdle(token, key) === true) {
-          this.idleMet.push({ key, version });
+        if (this.#use.hidesIdle && this.enforcer?.isIdle(keyHash, key) === true) {
+          this.idleKeysFound.push({ key, version });
           return true;
         }
-        goOn = visitor(token, key, version, expiresAtMs);
-        if (!goOn) reached = token;
-        return goOn;
+        shouldContinue = visitor(keyHash, key, version, expiresAtMs);
+        if (!shouldContinue) reached = keyHash;
+        return shouldContinue;
       });
-      this.engine.damage.requireWhole(start, reached);
-      return goOn;
+      this.engine.damage.requireIntact(start, reached);
+      return shouldContinue;
     });
   }
 
@@ -466,38 +470,39 @@ export class BucketKeySpace implements KeySpace {
     const { slot } = this.bucket;
     const { damage, keyOrder } = this.engine;
     if (keyOrder === undefined || slot === undefined || !this.#slots.owns(slot)) return false;
-    damage.requireWhole(firstTokenOfSlot(slot), firstTokenOfSlot(slot + 1));
-    return keyOrder.walk(range, isReverse, (key) => visitor(key, this.#liveVersionOf(key)));
+    damage.requireIntact(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
+    return keyOrder.walk(range, isReverse, (key) => visitor(key, this.#getLiveVersion(key)));
   }
 
   /** Returns the key's version without reading its value, or 0 if the key does not exist. */
-  #liveVersionOf(key: Buffer): number {
-    const token = this.places.tokenOf(key);
+  #getLiveVersion(key: Buffer): number {
+    const keyHash = this.keyMapping.computeKeyHash(key);
     let found = 0;
-    this.scan(token, token + 1, (_token, other, version) => {
+    this.scan(keyHash, keyHash + 1, (_keyHash, other, version) => {
       if (other.equals(key)) found = version;
       return found === 0;
     });
     return found;
   }
 
-  useOf(key: Buffer): KeyUse | undefined {
-    const access = this.keeper?.access;
+  getKeyUse(key: Buffer): KeyUse | undefined {
+    const access = this.enforcer?.access;
     if (access === undefined) return undefined;
-    const token = this.tokenOf(key);
-    const idleMs = access.idleMsOf(token, key);
-    const frequency = access.frequencyOf(token, key);
+    const keyHash = this.getKeyHash(key);
+    const idleMs = access.getIdleMs(keyHash, key);
+    const frequency = access.getFrequency(keyHash, key);
     return idleMs === undefined || frequency === undefined ? undefined : { idleMs, frequency };
   }
 
-  endOfRun(token: number): number {
-    const hasAll = this.places.areTogether && this.#slots.owns(slotOfToken(this.places.firstToken));
-    return hasAll ? TOKEN_END : this.#slots.endOfRun(token);
+  findRunEnd(keyHash: number): number {
+    const hasAll =
+      this.keyMapping.areTogether && this.#slots.owns(keyHashToSlot(this.keyMapping.firstKeyHash));
+    return hasAll ? KEY_HASH_END : this.#slots.findRunEnd(keyHash);
   }
 
   keyCount(): number {
-    this.#slots.forEachPart(0, TOKEN_END, (start, end) => {
-      this.engine.damage.requireWhole(start, end);
+    this.#slots.forEachPart(0, KEY_HASH_END, (start, end) => {
+      this.engine.damage.requireIntact(start, end);
       return true;
     });
     let count = 0;
@@ -526,10 +531,10 @@ export class BucketKeySpace implements KeySpace {
 
   removeEachKey(): void {
     const keys: Buffer[] = [];
-    this.#slots.forEachPart(0, TOKEN_END, (start, end) => {
+    this.#slots.forEachPart(0, KEY_HASH_END, (start, end) => {
       // Unlike `scan`, this includes the keys that have expired, which DBSIZE counts.
-      this.engine.scanVersions(start, end, (_token, key) => keys.push(Buffer.from(key)) > 0);
-      this.engine.damage.requireWhole(start, end);
+      this.engine.scanVersions(start, end, (_keyHash, key) => keys.push(Buffer.from(key)) > 0);
+      this.engine.damage.requireIntact(start, end);
       return true;
     });
     for (const key of keys) this.remove(key);
@@ -537,7 +542,7 @@ export class BucketKeySpace implements KeySpace {
 
   /** Removes all records of a slot, regardless of their writer. */
   clearSlot(slot: number): void {
-    if (this.#copies.isTaking) this.#copies.clearing(this.bucket.id, slot, this.engine);
+    if (this.#copies.isCopying) this.#copies.clearing(this.bucket.id, slot, this.engine);
     this.engine.clearSlot(slot);
   }
 
@@ -546,42 +551,42 @@ export class BucketKeySpace implements KeySpace {
     for (const slot of slots) this.clearSlot(slot);
   }
 
-  /** Removes all records with key hashes in [`fromToken`, `toToken`), including damaged ones. */
-  clearRange(fromToken: number, toToken: number): void {
-    const present: { readonly token: number; readonly key: Buffer }[] = [];
-    this.engine.scanVersions(fromToken, toToken, (token, key) => {
-      present.push({ token, key: Buffer.from(key) });
+  /** Removes all records with key hashes in [`fromKeyHash`, `toKeyHash`), including damaged ones. */
+  clearRange(fromKeyHash: number, toKeyHash: number): void {
+    const current: { readonly keyHash: number; readonly key: Buffer }[] = [];
+    this.engine.scanVersions(fromKeyHash, toKeyHash, (keyHash, key) => {
+      current.push({ keyHash, key: Buffer.from(key) });
       return true;
     });
-    for (const { token, key } of present) this.#removeRecord(token, key);
-    for (const part of [...this.engine.damage.partsIn(fromToken, toToken)])
-      if (part.key !== undefined) this.engine.discardDamaged(part.fromToken, part.key);
+    for (const { keyHash, key } of current) this.#removeRecord(keyHash, key);
+    for (const part of [...this.engine.damage.listParts(fromKeyHash, toKeyHash)])
+      if (part.key !== undefined) this.engine.discardDamaged(part.fromKeyHash, part.key);
   }
 
-  /** Replaces all records with key hashes in [`fromToken`, `toToken`) with `records`. */
-  replaceRange(fromToken: number, toToken: number, records: readonly MovedRecord[]): void {
+  /** Replaces all records with key hashes in [`fromKeyHash`, `toKeyHash`) with `records`. */
+  replaceRange(fromKeyHash: number, toKeyHash: number, records: readonly MovedRecord[]): void {
     const missing = new Map<string, MovedRecord>();
     for (const record of records) {
       if (startOfLostRange(record) !== undefined)
-        this.engine.damage.addDescribed(fromToken, record.key, record.value);
+        this.engine.damage.addDescribed(fromKeyHash, record.key, record.value);
       else missing.set(record.key.toString('latin1'), record);
     }
-    const stale: { readonly token: number; readonly key: Buffer }[] = [];
-    this.engine.scan(fromToken, toToken, (token, key, present) => {
+    const stale: { readonly keyHash: number; readonly key: Buffer }[] = [];
+    this.engine.scan(fromKeyHash, toKeyHash, (keyHash, key, current) => {
       const name = key.toString('latin1');
       const wanted = missing.get(name);
-      if (wanted === undefined) stale.push({ token, key: Buffer.from(key) });
+      if (wanted === undefined) stale.push({ keyHash, key: Buffer.from(key) });
       else if (
-        wanted.version === present.version &&
-        wanted.expiresAtMs === present.expiresAtMs &&
-        wanted.value.equals(present.value)
+        wanted.version === current.version &&
+        wanted.expiresAtMs === current.expiresAtMs &&
+        wanted.value.equals(current.value)
       ) {
         missing.delete(name);
         if (wanted.expiresAtMs !== 0) this.noteExpiry();
       }
       return true;
     });
-    for (const { token, key } of stale) this.#removeRecord(token, key);
+    for (const { keyHash, key } of stale) this.#removeRecord(keyHash, key);
     for (const { key, value, version, expiresAtMs } of missing.values())
       this.install(key, value, version, expiresAtMs);
   }
@@ -593,7 +598,7 @@ export class BucketKeySpace implements KeySpace {
   /** Notes that there may be a record that expires. */
   noteExpiry(): void {
     this.#mayExpire = true;
-    this.#walkMetExpiry = true;
+    this.#walkFoundExpiry = true;
   }
 
   /**
@@ -601,40 +606,40 @@ export class BucketKeySpace implements KeySpace {
    * at `nowMs`. Returns the hash to continue with. Keys with the same hash are never separated.
    */
   findExpired(
-    fromToken: number,
-    toToken: number,
+    fromKeyHash: number,
+    toKeyHash: number,
     maxKeys: number,
     nowMs: number,
     found: (bucketId: number, key: Buffer, version: number) => void,
   ): number {
-    if (!this.#mayExpire) return toToken;
-    if (fromToken === 0) {
+    if (!this.#mayExpire) return toKeyHash;
+    if (fromKeyHash === 0) {
       this.#walkedTo = 0;
-      this.#walkMetExpiry = false;
+      this.#walkFoundExpiry = false;
     }
-    const withoutGap = this.#walkedTo >= 0 && fromToken <= this.#slots.nextToken(this.#walkedTo);
-    let next = toToken;
+    const withoutGap = this.#walkedTo >= 0 && fromKeyHash <= this.#slots.nextKeyHash(this.#walkedTo);
+    let next = toKeyHash;
     let left = maxKeys;
-    let lastToken = -1;
-    this.#slots.forEachPart(fromToken, toToken, (start, end) => {
-      let goOn = true;
-      this.engine.scanVersions(start, end, (token, key, version, expiresAtMs) => {
-        if (left <= 0 && token !== lastToken) {
-          next = token;
-          goOn = false;
+    let lastKeyHash = -1;
+    this.#slots.forEachPart(fromKeyHash, toKeyHash, (start, end) => {
+      let shouldContinue = true;
+      this.engine.scanVersions(start, end, (keyHash, key, version, expiresAtMs) => {
+        if (left <= 0 && keyHash !== lastKeyHash) {
+          next = keyHash;
+          shouldContinue = false;
           return false;
         }
-        lastToken = token;
+        lastKeyHash = keyHash;
         left--;
         if (expiresAtMs === 0) return true;
-        this.#walkMetExpiry = true;
+        this.#walkFoundExpiry = true;
         if (expiresAtMs <= nowMs) found(this.bucket.id, key, version);
         return true;
       });
-      return goOn;
+      return shouldContinue;
     });
     this.#walkedTo = withoutGap ? Math.max(this.#walkedTo, next) : -1;
-    if (this.#walkedTo >= TOKEN_END && !this.#walkMetExpiry) this.#mayExpire = false;
+    if (this.#walkedTo >= KEY_HASH_END && !this.#walkFoundExpiry) this.#mayExpire = false;
     return next;
   }
 }

@@ -12,7 +12,7 @@ const BITS: Readonly<Record<KeyAccess, number>> = {
 };
 
 /** Returns the bits that a key pattern must have for the nth key of a command. `args` are the arguments after the command name. */
-export function useOfKey(
+export function getKeyAccessBits(
   {
     isWrite,
     keyAccess,

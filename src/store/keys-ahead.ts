@@ -7,39 +7,39 @@
  */
 import { ByteReader } from '../base/bytes.js';
 import { invariant } from '../base/errors.js';
-import type { KeyPlaces } from '../base/key-places.js';
+import type { KeyMapping } from '../base/key-places.js';
 import type { Engine } from '../engine/types.js';
 import { COMMANDS_HEADER_BYTES, SUB_BATCH_COUNT_AT } from './batch.js';
 
 /** Maximum number of keys that are prefetched together. More would evict each other from the CPU cache. */
-const MOST_TOGETHER = 128;
+const MAX_PREFETCH_KEYS = 128;
 /** Prefetching fewer keys than this is not worth the cost. */
-const LEAST_TOGETHER = 4;
+const MIN_PREFETCH_KEYS = 4;
 
 /** Returned instead of a key hash if the command has no arguments, or its bucket is not open yet. */
-export const NO_TOKEN = -1;
+export const NO_KEY_HASH = -1;
 
 const NO_BYTES = Buffer.alloc(0);
 
 /** The keys of an open bucket. */
 export interface BucketKeys {
   readonly engine: Engine;
-  readonly places: KeyPlaces;
+  readonly keyMapping: KeyMapping;
 }
 
-export class KeysAhead {
-  readonly #keysOf: (bucketId: number) => BucketKeys | undefined;
-  readonly #tokens = new Float64Array(MOST_TOGETHER);
+export class KeyPrefetcher {
+  readonly #getBucketKeys: (bucketId: number) => BucketKeys | undefined;
+  readonly #keyHashes = new Float64Array(MAX_PREFETCH_KEYS);
   #payload: Buffer = NO_BYTES;
   #reader = new ByteReader(this.#payload);
   /** Number of commands in the current sub-batch that have not been read yet. */
   #remaining = 0;
-  /** Number of key hashes in `#tokens`, and the index of the next one to return. */
+  /** Number of key hashes in `#keyHashes`, and the index of the next one to return. */
   #count = 0;
   #next = 0;
 
-  constructor(keysOf: (bucketId: number) => BucketKeys | undefined) {
-    this.#keysOf = keysOf;
+  constructor(getBucketKeys: (bucketId: number) => BucketKeys | undefined) {
+    this.#getBucketKeys = getBucketKeys;
   }
 
   /** Starts with another payload. */
@@ -50,22 +50,22 @@ export class KeysAhead {
     this.#next = 0;
   }
 
-  /** Returns the key hash of the next command's first argument, or `NO_TOKEN`. Must be called once for each command. */
+  /** Returns the key hash of the next command's first argument, or `NO_KEY_HASH`. Must be called once for each command. */
   next(): number {
     if (this.#next === this.#count) this.#read();
     invariant(this.#next < this.#count, 'a command has no key hash');
-    return this.#tokens[this.#next++]!;
+    return this.#keyHashes[this.#next++]!;
   }
 
   #read(): void {
     const reader = this.#reader;
-    const tokens = this.#tokens;
+    const keyHashes = this.#keyHashes;
     this.#next = 0;
     this.#count = 0;
     let first = 0;
     let bucketId = -1;
     let keys: BucketKeys | undefined;
-    while (this.#count < MOST_TOGETHER && reader.remainingBytes > 0) {
+    while (this.#count < MAX_PREFETCH_KEYS && reader.remainingBytes > 0) {
       if (this.#remaining === 0) {
         reader.skip(SUB_BATCH_COUNT_AT);
         this.#remaining = reader.u32();
@@ -77,11 +77,11 @@ export class KeysAhead {
       if (ofBucket !== bucketId) {
         this.#fetch(keys, first);
         bucketId = ofBucket;
-        keys = this.#keysOf(bucketId);
+        keys = this.#getBucketKeys(bucketId);
         first = this.#count;
       }
       reader.varint();
-      tokens[this.#count++] = this.#firstArgument(reader, keys?.places);
+      keyHashes[this.#count++] = this.#firstArgument(reader, keys?.keyMapping);
     }
     this.#fetch(keys, first);
     // The last entry may be large, and it may take long until the next one comes, so the payload is released.
@@ -94,17 +94,19 @@ export class KeysAhead {
   }
 
   /** Returns the key hash of a command's first argument, and skips the other arguments. */
-  #firstArgument(reader: ByteReader, places: KeyPlaces | undefined): number {
+  #firstArgument(reader: ByteReader, keyMapping: KeyMapping | undefined): number {
     const argumentCount = reader.varint();
-    if (argumentCount === 0) return NO_TOKEN;
+    if (argumentCount === 0) return NO_KEY_HASH;
     const sizeBytes = reader.varint();
     const start = reader.position;
     reader.skip(sizeBytes);
     for (let i = 1; i < argumentCount; i++) reader.skip(reader.varint());
-    return places === undefined ? NO_TOKEN : places.tokenOf(this.#payload, start, start + sizeBytes);
+    return keyMapping === undefined
+      ? NO_KEY_HASH
+      : keyMapping.computeKeyHash(this.#payload, start, start + sizeBytes);
   }
 
   #fetch(keys: BucketKeys | undefined, first: number): void {
-    if (this.#count - first >= LEAST_TOGETHER) keys?.engine.prefetch(this.#tokens, first, this.#count);
+    if (this.#count - first >= MIN_PREFETCH_KEYS) keys?.engine.prefetch(this.#keyHashes, first, this.#count);
   }
 }

@@ -34,12 +34,12 @@ export const MAX_LEASE_MS = 3_600_000;
 export const LOCK_LOST = ErrorReply.of('LOCK_LOST', 'the token does not hold its lock any more');
 
 /** Returns the key of a lock's queue. All records of a lock are in the same slot. */
-export function lockKeyOf(name: Buffer): Buffer {
+export function toLockKey(name: Buffer): Buffer {
   return Buffer.concat([Buffer.from('{lock:'), name, Buffer.from('}')]);
 }
 
-export interface PlaceInQueue {
-  readonly token: number;
+export interface LockQueuePosition {
+  readonly fencingToken: number;
   /** The live lease directly ahead in the queue, which must end first. Undefined if the token holds the lock. */
   readonly ahead: { readonly key: Buffer; readonly endsInMs: number } | undefined;
 }
@@ -54,65 +54,66 @@ export class Locks {
   }
 
   /** Joins the lock's queue. Returns undefined if the queue is full. */
-  join(lock: Buffer, leaseMs: number): PlaceInQueue | undefined {
-    const queue = this.#queueOf(lock);
+  join(lock: Buffer, leaseMs: number): LockQueuePosition | undefined {
+    const queue = this.#readQueue(lock);
     if (queue.length >= LIMITS.maxLockQueue) return undefined;
     queue.push(this.#keyspace.version);
     return this.#begin(lock, queue, queue.length - 1, leaseMs);
   }
 
   /** Renews a lease. Returns undefined if it has already ended. */
-  renew(lock: Buffer, token: number, leaseMs: number): PlaceInQueue | undefined {
-    const queue = this.#queueOf(lock);
-    const place = queue.indexOf(token);
-    if (place < 0 || this.#keyspace.get(this.#leaseKeyOf(lock, token)) === undefined) return undefined;
-    return this.#begin(lock, queue, place, leaseMs);
+  renew(lock: Buffer, fencingToken: number, leaseMs: number): LockQueuePosition | undefined {
+    const queue = this.#readQueue(lock);
+    const position = queue.indexOf(fencingToken);
+    if (position < 0 || this.#keyspace.get(this.#toLeaseKey(lock, fencingToken)) === undefined)
+      return undefined;
+    return this.#begin(lock, queue, position, leaseMs);
   }
 
   /** Ends a lease. Returns false if it had already ended. */
-  leave(lock: Buffer, token: number): boolean {
-    const queue = this.#queueOf(lock);
-    const others = queue.filter((other) => other !== token);
+  leave(lock: Buffer, fencingToken: number): boolean {
+    const queue = this.#readQueue(lock);
+    const others = queue.filter((other) => other !== fencingToken);
     if (others.length === queue.length) return false;
-    const wasAlive = this.#keyspace.remove(this.#leaseKeyOf(lock, token));
+    const wasAlive = this.#keyspace.remove(this.#toLeaseKey(lock, fencingToken));
     if (others.length === 0) this.#keyspace.remove(lock);
     else this.#write(lock, others);
     return wasAlive;
   }
 
   /** Returns whether the fencing token holds its lock. Works only in buckets whose keys are kept together. */
-  isHeldBy(token: number): boolean {
-    const lease = this.#keyspace.get(this.#leaseKeyOf(undefined, token));
-    return lease !== undefined && this.#queueOf(lease.value)[0] === token;
+  isHeldBy(fencingToken: number): boolean {
+    const lease = this.#keyspace.get(this.#toLeaseKey(undefined, fencingToken));
+    return lease !== undefined && this.#readQueue(lease.value)[0] === fencingToken;
   }
 
-  #begin(lock: Buffer, queue: number[], place: number, leaseMs: number): PlaceInQueue {
-    const token = queue[place]!;
+  #begin(lock: Buffer, queue: number[], position: number, leaseMs: number): LockQueuePosition {
+    const fencingToken = queue[position]!;
     const length = queue.length;
-    let ahead: PlaceInQueue['ahead'];
+    let ahead: LockQueuePosition['ahead'];
     // Finds the nearest live lease ahead of this one, and removes the expired ones in between from the queue.
-    for (let before = place - 1; before >= 0 && ahead === undefined; before--) {
-      const key = this.#leaseKeyOf(lock, queue[before]!);
+    for (let before = position - 1; before >= 0 && ahead === undefined; before--) {
+      const key = this.#toLeaseKey(lock, queue[before]!);
       const lease = this.#keyspace.get(key);
       if (lease === undefined) queue.splice(before, 1);
       else ahead = { key, endsInMs: lease.expiresAtMs - this.#nowMs };
     }
     const expiresAtMs = this.#keyspace.get(lock)?.expiresAtMs ?? 0;
-    const isNew = token === this.#keyspace.version;
+    const isNew = fencingToken === this.#keyspace.version;
     if (isNew || queue.length < length || expiresAtMs < this.#nowMs + QUEUE_KEPT_MS / 2)
       this.#write(lock, queue);
-    this.#keyspace.put(this.#leaseKeyOf(lock, token), lock, this.#nowMs + leaseMs);
-    return { token, ahead };
+    this.#keyspace.put(this.#toLeaseKey(lock, fencingToken), lock, this.#nowMs + leaseMs);
+    return { fencingToken, ahead };
   }
 
-  #leaseKeyOf(lock: Buffer | undefined, token: number): Buffer {
-    const isTogether = this.#keyspace.places?.areTogether === true;
-    const head = lock === undefined || isTogether ? Buffer.from('{lock}') : lock;
-    return Buffer.concat([head, Buffer.from(String(token))]);
+  #toLeaseKey(lock: Buffer | undefined, fencingToken: number): Buffer {
+    const isTogether = this.#keyspace.keyMapping?.areTogether === true;
+    const prefix = lock === undefined || isTogether ? Buffer.from('{lock}') : lock;
+    return Buffer.concat([prefix, Buffer.from(String(fencingToken))]);
   }
 
   /** Reads a lock's queue. A malformed record, which a user has written by hand, counts as an empty queue. */
-  #queueOf(lock: Buffer): number[] {
+  #readQueue(lock: Buffer): number[] {
     const text = this.#keyspace.get(lock)?.value.toString('latin1') ?? '';
     // The pattern looks for malformed text, because matching valid text needs a repeated group, which would overflow the regex
     // stack on a long value.

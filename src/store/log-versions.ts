@@ -26,10 +26,10 @@ const VERSIONS_PER_COUNTED_ENTRY = LIMITS.maxCommandsPerEntry;
  */
 const LAST_TIMED_MS = 2 ** 40 - 2 ** 36;
 /** Number of entries whose versions are remembered. It is more than the log retains before a checkpoint. */
-const MOST_REMEMBERED = 4096;
+const MAX_REMEMBERED = 4096;
 
 /** The position of a command in the log. */
-export interface LoggedCommand {
+export interface CommandLogPosition {
   readonly index: number;
   readonly position: number;
 }
@@ -54,15 +54,15 @@ export class LogVersions {
   #firstVersions: number[] = [];
 
   /** The version of an entry's first command. */
-  firstOf(index: number, latest: number, logTimeMs: number): number {
+  assignFirstVersion(index: number, latest: number, logTimeMs: number): number {
     const first = nextFirstVersion(latest, logTimeMs);
     if (this.#timedFrom === 0) this.#timedFrom = first;
     this.#remember(index, first);
     return first;
   }
 
-  /** `firstOf` for an entry of format 1, and for one that migrates slots. */
-  firstOfCounted(index: number, latest: number): number {
+  /** `assignFirstVersion` for an entry of format 1, and for one that migrates slots. */
+  assignFirstCountedVersion(index: number, latest: number): number {
     const counted = this.#countedBase + index * VERSIONS_PER_COUNTED_ENTRY;
     // Where all members propose (Mencius), an entry of format 1 may follow one with time-based versions.
     return this.#timedFrom === 0 ? counted : Math.max(latest + 1, counted);
@@ -81,16 +81,16 @@ export class LogVersions {
   }
 
   #remember(index: number, firstVersion: number): void {
-    if (this.#indexes.length >= 2 * MOST_REMEMBERED) {
-      this.#indexes = this.#indexes.slice(-MOST_REMEMBERED);
-      this.#firstVersions = this.#firstVersions.slice(-MOST_REMEMBERED);
+    if (this.#indexes.length >= 2 * MAX_REMEMBERED) {
+      this.#indexes = this.#indexes.slice(-MAX_REMEMBERED);
+      this.#firstVersions = this.#firstVersions.slice(-MAX_REMEMBERED);
     }
     this.#indexes.push(index);
     this.#firstVersions.push(firstVersion);
   }
 
   /** Returns the log position of the command with this version, or undefined if it is no longer known. */
-  commandOf(version: number): LoggedCommand | undefined {
+  findCommand(version: number): CommandLogPosition | undefined {
     if (this.#timedFrom === 0 || version < this.#timedFrom) {
       if (this.#countedBase !== 0) return undefined;
       const position = version % VERSIONS_PER_COUNTED_ENTRY;
@@ -110,7 +110,7 @@ export class LogVersions {
   write(writer: ByteWriter): void {
     writer.varint(this.#countedBase);
     writer.varint(this.#timedFrom);
-    const from = Math.max(0, this.#indexes.length - MOST_REMEMBERED);
+    const from = Math.max(0, this.#indexes.length - MAX_REMEMBERED);
     writer.varint(this.#indexes.length - from);
     let index = 0;
     let firstVersion = 0;

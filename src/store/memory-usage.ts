@@ -1,5 +1,5 @@
 /** `MEMORY USAGE key [SAMPLES count]`, which clients and scripts run as `quoin.size`. */
-import { isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from './arguments.js';
+import { isKeyword, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from './arguments.js';
 import type { ErrorReply, Reply } from './reply.js';
 
 /** Bytes of a record besides key and value: version, expiry, checksum and index. */
@@ -8,7 +8,7 @@ const OVERHEAD_BYTES = 48;
 /** Checks the arguments after the key. */
 export function checkUsageOptions(options: readonly Buffer[]): ErrorReply | undefined {
   if (options.length === 0) return undefined;
-  if (options.length !== 2 || !isWord(options[0]!, 'SAMPLES')) return SYNTAX_ERROR;
+  if (options.length !== 2 || !isKeyword(options[0]!, 'SAMPLES')) return SYNTAX_ERROR;
   const samples = parseInteger(options[1]!);
   if (samples === undefined) return NOT_AN_INTEGER;
   return samples < 0 ? SYNTAX_ERROR : undefined;

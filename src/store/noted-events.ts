@@ -4,7 +4,7 @@
  *
  * Invariant: the numbers are stored in logs and histories, so the list below only grows at its end, and no command has such an id.
  */
-import { levelOf } from '../base/levels.js';
+import { getLevel } from '../base/levels.js';
 import type { ExecutionContext } from './command.js';
 
 const FIRST_NUMBER = 2000;
@@ -34,7 +34,7 @@ const SEQUENCES = [
 
 /** Nodes at level 1 do not know the numbers, so there the command's name decides. */
 export function noteEvents(context: ExecutionContext, events: (typeof SEQUENCES)[number]): void {
-  if (levelOf(context) >= 2) context.keyspace.commandId = FIRST_NUMBER + SEQUENCES.indexOf(events);
+  if (getLevel(context) >= 2) context.keyspace.commandId = FIRST_NUMBER + SEQUENCES.indexOf(events);
 }
 
 /** Returns the events that a number of `noteEvents` stands for, or undefined for an ordinary command id. */

@@ -1,6 +1,6 @@
 /**
  * The buckets that one group's log has opened, on one node: their descriptions, the keys in the group's slots, and the
- * `RetentionKeeper` of each bucket with retention limits. The engines are shared with the node's other groups, each with slots of
+ * `RetentionEnforcer` of each bucket with retention limits. The engines are shared with the node's other groups, each with slots of
  * its own.
  *
  * Invariants:
@@ -11,15 +11,15 @@
  */
 
 import {
-  elementsIdOf,
-  isOfElements,
-  type KeyPlaces,
-  ownerIdOf,
-  placesOf,
+  getKeyMapping,
+  isElementsBucket,
+  type KeyMapping,
   SPREAD,
+  toElementsBucketId,
+  toOwnerBucketId,
 } from '../base/key-places.js';
 import { FIRST_LEVEL } from '../base/levels.js';
-import { firstTokenOfSlot, slotOfToken } from '../base/slots.js';
+import { keyHashToSlot, slotToFirstKeyHash } from '../base/slots.js';
 import type { Engine } from '../engine/types.js';
 import { ElementSpace } from './collections/element-space.js';
 import type { ExecutionContext, GroupControl } from './command.js';
@@ -27,7 +27,7 @@ import type { ChangeFeed } from './feed/change-feed.js';
 import { BucketKeySpace, type ElementKeySpace, type KeySpaceParts } from './key-space.js';
 import type { RecordCopies } from './record-copies.js';
 import type { RemovalNotes } from './removed-versions.js';
-import { isBounded, RetentionKeeper } from './retention.js';
+import { isBounded, RetentionEnforcer } from './retention.js';
 import type { Scripts } from './scripts/scripts.js';
 import type { SlotSet } from './slot-ranges.js';
 import type { BucketDescription, LogEngineProvider, MovedRecord } from './types.js';
@@ -64,7 +64,7 @@ export class OpenBuckets {
   readonly #host: OpenBucketsHost;
   readonly #open = new Map<number, OpenBucket>();
   readonly #descriptions = new Map<number, BucketDescription>();
-  readonly #keepers = new Map<number, RetentionKeeper>();
+  readonly #enforcers = new Map<number, RetentionEnforcer>();
   /** Buckets with keys from a snapshot that the log has not opened yet: commands cannot see them. */
   readonly #installed = new Map<number, BucketKeySpace>();
   /** The timestamp recorded for key accesses, or 0 if none has been set yet. */
@@ -78,8 +78,8 @@ export class OpenBuckets {
     return this.#descriptions;
   }
 
-  get keepers(): ReadonlyMap<number, RetentionKeeper> {
-    return this.#keepers;
+  get enforcers(): ReadonlyMap<number, RetentionEnforcer> {
+    return this.#enforcers;
   }
 
   get count(): number {
@@ -99,9 +99,9 @@ export class OpenBuckets {
   }
 
   /** Returns how a bucket's keys map to slots. For a bucket that is not open any mapping will do, because its commands are rejected. */
-  placesOf(bucketId: number): KeyPlaces {
-    if (isOfElements(bucketId)) return placesOf({ id: bucketId });
-    return this.#open.get(bucketId)?.keyspace.places ?? SPREAD;
+  getKeyMapping(bucketId: number): KeyMapping {
+    if (isElementsBucket(bucketId)) return getKeyMapping({ id: bucketId });
+    return this.#open.get(bucketId)?.keyspace.keyMapping ?? SPREAD;
   }
 
   /** Returns the ids of the open buckets, including the hidden buckets that hold collection elements. */
@@ -111,7 +111,7 @@ export class OpenBuckets {
 
   /** Returns whether one of the bucket's engines has almost no capacity left for more records. */
   isFull(bucketId: number): boolean {
-    return this.#isEngineFull(bucketId) || this.#isEngineFull(elementsIdOf(bucketId));
+    return this.#isEngineFull(bucketId) || this.#isEngineFull(toElementsBucketId(bucketId));
   }
 
   #isEngineFull(id: number): boolean {
@@ -128,10 +128,10 @@ export class OpenBuckets {
 
   noteUseTime(nowMs: number): void {
     this.#useTimeMs = nowMs;
-    for (const { access } of this.#keepers.values()) access.timeMs = nowMs;
+    for (const { access } of this.#enforcers.values()) access.timeMs = nowMs;
   }
 
-  contextOf(keyspace: ExecutionContext['keyspace'], bucketId: number): CommandContext {
+  createContext(keyspace: ExecutionContext['keyspace'], bucketId: number): CommandContext {
     const { control, scripts } = this.#host;
     return { keyspace, bucketId, control, scripts, nowMs: 0, seed: 0, level: FIRST_LEVEL };
   }
@@ -142,12 +142,12 @@ export class OpenBuckets {
     let open = this.#open.get(bucket.id);
     if (open === undefined) {
       const keyspace = this.#newKeySpace(bucket);
-      open = { keyspace, context: this.contextOf(keyspace, bucket.id) };
+      open = { keyspace, context: this.createContext(keyspace, bucket.id) };
       this.#open.set(bucket.id, open);
       this.#openStoredElements(keyspace);
     }
     open.keyspace.bucket = bucket;
-    this.#keepBounds(bucket, open.keyspace);
+    this.#updateEnforcer(bucket, open.keyspace);
   }
 
   /**
@@ -165,7 +165,7 @@ export class OpenBuckets {
     this.open(bucket);
     this.#host.feed.store(bucket);
     this.#installed.delete(bucket.id);
-    this.#installed.delete(elementsIdOf(bucket.id));
+    this.#installed.delete(toElementsBucketId(bucket.id));
     if (isNew) this.#open.get(bucket.id)?.keyspace.clear();
   }
 
@@ -174,13 +174,13 @@ export class OpenBuckets {
     if (open === undefined) return false;
     // Other groups of this node share the engine, so only this group's slots are cleared.
     open.keyspace.clear();
-    const { places } = open.keyspace;
-    if (places.areTogether) this.#host.removed.forgetKeys(slotOfToken(places.firstToken));
+    const { keyMapping } = open.keyspace;
+    if (keyMapping.areTogether) this.#host.removed.forgetKeys(keyHashToSlot(keyMapping.firstKeyHash));
     this.#open.delete(bucketId);
-    this.#open.delete(elementsIdOf(bucketId));
+    this.#open.delete(toElementsBucketId(bucketId));
     this.#descriptions.delete(bucketId);
-    this.#keepers.delete(bucketId);
-    this.#host.feed.unstore(bucketId);
+    this.#enforcers.delete(bucketId);
+    this.#host.feed.dropStored(bucketId);
     return true;
   }
 
@@ -197,24 +197,27 @@ export class OpenBuckets {
   /** Opens the elements of a bucket's collections if this node has any. */
   #openStoredElements(owner: BucketKeySpace): ElementKeySpace | undefined {
     const { bucket } = owner;
-    if (isOfElements(bucket.id) || !this.#host.engines.has(elementsBucketOf(bucket))) return undefined;
+    if (isElementsBucket(bucket.id) || !this.#host.engines.has(toElementsBucket(bucket))) return undefined;
     return owner.openElements();
   }
 
   /** The key space for keys of a snapshot. */
   target(bucketId: number): BucketKeySpace | undefined {
     const found = this.#open.get(bucketId)?.keyspace ?? this.#installed.get(bucketId);
-    return found ?? (isOfElements(bucketId) ? this.target(ownerIdOf(bucketId))?.openElements() : undefined);
+    return (
+      found ??
+      (isElementsBucket(bucketId) ? this.target(toOwnerBucketId(bucketId))?.openElements() : undefined)
+    );
   }
 
-  openElementsOf(owner: BucketKeySpace): ElementSpace {
-    const bucket = elementsBucketOf(owner.bucket);
-    const elements = new ElementSpace(bucket, owner, this.#partsOf(bucket));
+  openElementSpace(owner: BucketKeySpace): ElementSpace {
+    const bucket = toElementsBucket(owner.bucket);
+    const elements = new ElementSpace(bucket, owner, this.#createParts(bucket));
     const isOpen = this.#open.get(owner.bucket.id)?.keyspace === owner;
     if (isOpen)
-      this.#open.set(bucket.id, { keyspace: elements, context: this.contextOf(elements, bucket.id) });
+      this.#open.set(bucket.id, { keyspace: elements, context: this.createContext(elements, bucket.id) });
     else this.#installed.set(bucket.id, elements);
-    if (owner.keeper !== undefined) owner.keeper.elements = elements;
+    if (owner.enforcer !== undefined) owner.enforcer.elements = elements;
     return elements;
   }
 
@@ -234,10 +237,10 @@ export class OpenBuckets {
     for (const keyspace of this.#installed.values()) keyspace.clearSlot(slot);
   }
 
-  /** Removes all records with key hashes in [fromToken, toToken). */
-  clearRange(fromToken: number, toToken: number): void {
-    for (const { keyspace } of this.#open.values()) keyspace.clearRange(fromToken, toToken);
-    for (const keyspace of this.#installed.values()) keyspace.clearRange(fromToken, toToken);
+  /** Removes all records with key hashes in [fromKeyHash, toKeyHash). */
+  clearRange(fromKeyHash: number, toKeyHash: number): void {
+    for (const { keyspace } of this.#open.values()) keyspace.clearRange(fromKeyHash, toKeyHash);
+    for (const keyspace of this.#installed.values()) keyspace.clearRange(fromKeyHash, toKeyHash);
   }
 
   /** Returns whether the command with this version changed any record. */
@@ -254,16 +257,16 @@ export class OpenBuckets {
     if (contents.size === 0) return;
     this.beginSlots([...contents.keys()]);
     for (const [slot, records] of contents)
-      this.replaceRange(firstTokenOfSlot(slot), firstTokenOfSlot(slot + 1), records);
+      this.replaceRange(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1), records);
   }
 
   /** Prepares for slots from another group, whose records follow. */
   beginSlots(slots: readonly number[]): void {
     for (const { keyspace } of this.#open.values()) {
-      if (keyspace.keeper === undefined) continue;
+      if (keyspace.enforcer === undefined) continue;
       // The order of use is kept for each group: arriving keys count as used now.
       for (const slot of slots) keyspace.clearSlot(slot);
-      keyspace.keeper.access.separate(this.#host.group, slots);
+      keyspace.enforcer.access.separate(this.#host.group, slots);
     }
   }
 
@@ -273,24 +276,24 @@ export class OpenBuckets {
     for (const { keyspace } of [...this.#open.values()]) this.#openStoredElements(keyspace);
     for (const { keyspace } of this.#open.values()) {
       keyspace.noteExpiry();
-      keyspace.keeper?.access.join(this.#host.group, slots);
+      keyspace.enforcer?.access.join(this.#host.group, slots);
     }
   }
 
-  /** Replaces all records with key hashes in [fromToken, toToken) with `records`. */
-  replaceRange(fromToken: number, toToken: number, records: readonly MovedRecord[]): void {
+  /** Replaces all records with key hashes in [fromKeyHash, toKeyHash) with `records`. */
+  replaceRange(fromKeyHash: number, toKeyHash: number, records: readonly MovedRecord[]): void {
     this.#openFor(records);
     for (const [bucketId, { keyspace }] of this.#open)
       keyspace.replaceRange(
-        fromToken,
-        toToken,
+        fromKeyHash,
+        toKeyHash,
         records.filter((record) => record.bucketId === bucketId),
       );
   }
 
   /** Opens the buckets with elements that these records need. */
   #openFor(records: readonly MovedRecord[]): void {
-    for (const { bucketId } of records) if (isOfElements(bucketId)) this.target(bucketId);
+    for (const { bucketId } of records) if (isElementsBucket(bucketId)) this.target(bucketId);
   }
 
   /** Drops all buckets, and all keys that wait for one. */
@@ -324,40 +327,45 @@ export class OpenBuckets {
     this.#descriptions.clear();
     this.#open.clear();
     this.#installed.clear();
-    this.#keepers.clear();
+    this.#enforcers.clear();
   }
 
   #newKeySpace(bucket: BucketDescription): BucketKeySpace {
-    return new BucketKeySpace(bucket, this.#partsOf(bucket));
+    return new BucketKeySpace(bucket, this.#createParts(bucket));
   }
 
-  #partsOf(bucket: BucketDescription): KeySpaceParts {
+  #createParts(bucket: BucketDescription): KeySpaceParts {
     return { ...this.#host, engine: this.#host.engines.open(bucket), buckets: this };
   }
 
-  /** Creates, updates or removes the `RetentionKeeper` that enforces a bucket's limits. */
-  #keepBounds(bucket: BucketDescription, keyspace: BucketKeySpace): void {
+  /** Creates, updates or removes the `RetentionEnforcer` that enforces a bucket's limits. */
+  #updateEnforcer(bucket: BucketDescription, keyspace: BucketKeySpace): void {
     const policy = bucket.retention;
     if (!isBounded(policy)) {
-      keyspace.keeper = undefined;
-      this.#keepers.delete(bucket.id);
+      keyspace.enforcer = undefined;
+      this.#enforcers.delete(bucket.id);
       return;
     }
-    if (keyspace.keeper !== undefined) {
-      keyspace.keeper.policy = policy;
+    if (keyspace.enforcer !== undefined) {
+      keyspace.enforcer.policy = policy;
       return;
     }
     const part = { order: this.#host.group, slots: this.#host.slots.members };
-    const keeper = RetentionKeeper.of({ engine: keyspace.engine, places: keyspace.places, policy, part });
-    if (keeper === undefined) return;
-    keyspace.keeper = keeper;
-    if (this.#open.has(elementsIdOf(bucket.id))) keeper.elements = keyspace.openElements();
-    if (this.#useTimeMs > 0) keeper.access.timeMs = this.#useTimeMs;
-    this.#keepers.set(bucket.id, keeper);
+    const enforcer = RetentionEnforcer.of({
+      engine: keyspace.engine,
+      keyMapping: keyspace.keyMapping,
+      policy,
+      part,
+    });
+    if (enforcer === undefined) return;
+    keyspace.enforcer = enforcer;
+    if (this.#open.has(toElementsBucketId(bucket.id))) enforcer.elements = keyspace.openElements();
+    if (this.#useTimeMs > 0) enforcer.access.timeMs = this.#useTimeMs;
+    this.#enforcers.set(bucket.id, enforcer);
   }
 }
 
 /** The hidden bucket with the elements of a bucket's collections. */
-function elementsBucketOf({ id, name, replication, engine }: BucketDescription): BucketDescription {
-  return { id: elementsIdOf(id), name, replication, engine, ttlMs: 0 };
+function toElementsBucket({ id, name, replication, engine }: BucketDescription): BucketDescription {
+  return { id: toElementsBucketId(id), name, replication, engine, ttlMs: 0 };
 }

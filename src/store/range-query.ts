@@ -9,7 +9,7 @@
  */
 import type { KeyRange } from '../base/key-range.js';
 import { LIMITS } from '../base/limits.js';
-import { TOKEN_END } from '../base/slots.js';
+import { KEY_HASH_END } from '../base/slots.js';
 import { NOT_AN_INTEGER, parseCount, SYNTAX_ERROR } from './arguments.js';
 import { formatCursor, parseCursor } from './cursor.js';
 import type { PageEntry } from './range-page.js';
@@ -17,7 +17,7 @@ import { ErrorReply, isArrayReply, type Reply } from './reply.js';
 
 export interface RangeQuery {
   /** The key hash at which the scan begins. */
-  readonly token: number;
+  readonly keyHash: number;
   readonly range: KeyRange;
   readonly isReverse: boolean;
   /** The maximum number of entries. */
@@ -31,9 +31,9 @@ export interface RangeEntry extends PageEntry {
   readonly value: Buffer | undefined;
 }
 
-export interface RangeAnswer {
+export interface RangeResponse {
   /** The key hash at which the scan continues. */
-  readonly token: number;
+  readonly keyHash: number;
   /** The first key of the range that was seen but is not among the entries, or undefined if there is none. */
   readonly next: Buffer | undefined;
   /** The entries in the requested order. */
@@ -45,9 +45,9 @@ const [UP, DOWN] = [Buffer.from('up'), Buffer.from('down')];
 const [KEYS, VALUES] = [Buffer.from('keys'), Buffer.from('values')];
 const INVALID_CURSOR = ErrorReply.of('WRONG_ARGUMENTS', 'invalid cursor');
 
-export function rangeArguments({ token, range, isReverse, limit, withValues }: RangeQuery): Buffer[] {
+export function rangeArguments({ keyHash, range, isReverse, limit, withValues }: RangeQuery): Buffer[] {
   return [
-    formatCursor(token),
+    formatCursor(keyHash),
     range.from,
     range.to ?? NOTHING,
     isReverse ? DOWN : UP,
@@ -56,16 +56,16 @@ export function rangeArguments({ token, range, isReverse, limit, withValues }: R
   ];
 }
 
-export function rangeQueryOf(args: readonly Buffer[]): RangeQuery | ErrorReply {
+export function parseRangeQuery(args: readonly Buffer[]): RangeQuery | ErrorReply {
   const [cursor = NOTHING, from = NOTHING, to = NOTHING, order = NOTHING, count, content = NOTHING] = args;
-  const token = parseCursor(cursor);
-  if (token === undefined) return INVALID_CURSOR;
+  const keyHash = parseCursor(cursor);
+  if (keyHash === undefined) return INVALID_CURSOR;
   const limit = parseCount(count);
   if (limit === undefined || limit === 0) return NOT_AN_INTEGER;
   const [isReverse, withValues] = [order.equals(DOWN), content.equals(VALUES)];
   if (!(isReverse || order.equals(UP)) || !(withValues || content.equals(KEYS))) return SYNTAX_ERROR;
   return {
-    token,
+    keyHash,
     range: { from, to: to.length === 0 ? undefined : to },
     isReverse,
     limit: Math.min(limit, LIMITS.maxListedKeys),
@@ -73,16 +73,16 @@ export function rangeQueryOf(args: readonly Buffer[]): RangeQuery | ErrorReply {
   };
 }
 
-export function rangeReply({ token, next, entries }: RangeAnswer): Reply {
+export function rangeReply({ keyHash, next, entries }: RangeResponse): Reply {
   return [
-    formatCursor(token),
+    formatCursor(keyHash),
     next ?? null,
     entries.map(({ key, version, value }) => [key, version, value ?? null]),
   ];
 }
 
 /** Parses a reply. Returns undefined if it is an error, or is not a range response. */
-export function rangeAnswerOf(reply: Reply): RangeAnswer | undefined {
+export function parseRangeResponse(reply: Reply): RangeResponse | undefined {
   const [cursor, next, members] = isArrayReply(reply) ? reply : [];
   if (!Buffer.isBuffer(cursor) || members === undefined || !isArrayReply(members)) return undefined;
   const entries: RangeEntry[] = [];
@@ -93,6 +93,6 @@ export function rangeAnswerOf(reply: Reply): RangeAnswer | undefined {
     entries.push({ key, version, value, sizeBytes: key.length + (value?.length ?? 0) });
   }
   // A cursor of 0 means the end in a response, and the beginning in a request.
-  const token = parseCursor(cursor) || TOKEN_END;
-  return { token, next: Buffer.isBuffer(next) ? next : undefined, entries };
+  const keyHash = parseCursor(cursor) || KEY_HASH_END;
+  return { keyHash, next: Buffer.isBuffer(next) ? next : undefined, entries };
 }

@@ -4,13 +4,13 @@ import type { ExecutionContext } from './command.js';
 import { findString } from './pieces/pieced-string.js';
 import type { ErrorReply, Reply } from './reply.js';
 
-export function checkRange(args: readonly Buffer[]): ErrorReply | undefined {
+export function checkByteRange(args: readonly Buffer[]): ErrorReply | undefined {
   return parseInteger(args[1]!) === undefined || parseInteger(args[2]!) === undefined
     ? NOT_AN_INTEGER
     : undefined;
 }
 
-export function readRange(context: ExecutionContext, args: readonly Buffer[]): Reply {
+export function readByteRange(context: ExecutionContext, args: readonly Buffer[]): Reply {
   const first = parseInteger(args[1]!);
   const last = parseInteger(args[2]!);
   if (first === undefined || last === undefined) return NOT_AN_INTEGER;

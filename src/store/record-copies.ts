@@ -18,13 +18,13 @@
  */
 import { ByteWriter } from '../base/bytes.js';
 import { asError } from '../base/errors.js';
-import { elementsIdOf, isOfElements } from '../base/key-places.js';
+import { isElementsBucket, toElementsBucketId } from '../base/key-places.js';
 import { LIMITS } from '../base/limits.js';
-import { firstTokenOfSlot, SLOT_COUNT, slotOfToken } from '../base/slots.js';
+import { keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../base/slots.js';
 import { isTruncatedKey, KEY_LENGTH_END } from '../engine/legacy/truncated-keys.js';
 import type { EngineRecord } from '../engine/record.js';
 import type { Engine } from '../engine/types.js';
-import { typeOfStored } from './collections/stored-value.js';
+import { getStoredType } from './collections/stored-value.js';
 
 /** A block is complete once it has grown past this. */
 const BLOCK_BYTES = 256 * 1024;
@@ -40,7 +40,12 @@ export interface RecordBlock {
 /** The tags written before each record of a followed copy. */
 export const FOLLOWED = { base: 0, written: 1, removed: 2 } as const;
 
-export function writeRecord(writer: ByteWriter, bucketId: number, key: Buffer, record: EngineRecord): void {
+export function writeCopiedRecord(
+  writer: ByteWriter,
+  bucketId: number,
+  key: Buffer,
+  record: EngineRecord,
+): void {
   writer.varint(bucketId);
   writer.bytes(key);
   writer.bytes(record.value);
@@ -55,9 +60,9 @@ export interface RecordWatcher {
   /** The slot to watch. If absent, all slots are watched. */
   readonly slot?: number;
   /** A record is about to be written, replaced or removed. */
-  changing(bucketId: number, token: number, key: Buffer, engine: Engine): void;
-  written(bucketId: number, token: number, key: Buffer, record: EngineRecord): void;
-  removed(bucketId: number, token: number, key: Buffer): void;
+  changing(bucketId: number, keyHash: number, key: Buffer, engine: Engine): void;
+  written(bucketId: number, keyHash: number, key: Buffer, record: EngineRecord): void;
+  removed(bucketId: number, keyHash: number, key: Buffer): void;
   /** All records of a slot are about to be removed. */
   clearing(bucketId: number, slot: number, engine: Engine): void;
   /** The bucket is dropped: all its slots were cleared before. */
@@ -83,7 +88,7 @@ export interface GroupCopyOptions {
  * elements, and is needed to remove them.
  */
 function canBeLeftOut(bucketId: number, { value }: EngineRecord): boolean {
-  return !isOfElements(bucketId) && typeOfStored(value) === 'string';
+  return !isElementsBucket(bucketId) && getStoredType(value) === 'string';
 }
 
 export class GroupCopy implements RecordWatcher {
@@ -97,7 +102,7 @@ export class GroupCopy implements RecordWatcher {
   /** The buckets that remain to be read in `#nextSlot`, in order. Undefined if that slot has not been started. */
   #bucketsLeft: number[] | undefined;
   /** The key hash up to which the first of `#bucketsLeft` has been read. */
-  #nextToken = 0;
+  #nextKeyHash = 0;
   readonly #blocks: RecordBlock[] = [];
   #blockedBytes = 0;
   readonly #writer = new ByteWriter(BLOCK_BYTES);
@@ -134,7 +139,7 @@ export class GroupCopy implements RecordWatcher {
 
   /** Returns the next block of records, or undefined if there are no more. */
   take(): RecordBlock | undefined {
-    while (this.#blocks.length === 0 && this.#slotsLeft > 0) this.#readOn();
+    while (this.#blocks.length === 0 && this.#slotsLeft > 0) this.#readNext();
     if (this.#blocks.length === 0) this.#endBlock();
     const block = this.#blocks.shift();
     if (block !== undefined) this.#blockedBytes -= block.bytes.length;
@@ -142,18 +147,18 @@ export class GroupCopy implements RecordWatcher {
   }
 
   /** Reads the next slot, or a part of it that fills a block. */
-  #readOn(): void {
+  #readNext(): void {
     while (this.#waiting[this.#nextSlot] === 0) this.#nextSlot++;
     const slot = this.#nextSlot;
     if (this.#bucketsLeft === undefined) {
       this.#bucketsLeft = [...this.#engines.keys()];
-      this.#nextToken = firstTokenOfSlot(slot);
+      this.#nextKeyHash = slotToFirstKeyHash(slot);
     }
     for (let [bucketId] = this.#bucketsLeft; bucketId !== undefined; [bucketId] = this.#bucketsLeft) {
       const engine = this.#engines.get(bucketId);
       if (engine !== undefined && !this.#readRecords(bucketId, slot, engine)) break;
       this.#bucketsLeft.shift();
-      this.#nextToken = firstTokenOfSlot(slot);
+      this.#nextKeyHash = slotToFirstKeyHash(slot);
     }
     this.#boundBytes = this.#blockedBytes + LIMITS.maxCopyBacklogBytes;
     if (this.#bucketsLeft.length > 0) return;
@@ -166,23 +171,23 @@ export class GroupCopy implements RecordWatcher {
   #readRecords(bucketId: number, slot: number, engine: Engine): boolean {
     if (engine.keyCountInSlot(slot) === 0) return true;
     const blocksBefore = this.#blocks.length;
-    let lastToken = -1;
+    let lastKeyHash = -1;
     let isWhole = true;
-    engine.scan(this.#nextToken, firstTokenOfSlot(slot + 1), (token, key, record) => {
+    engine.scan(this.#nextKeyHash, slotToFirstKeyHash(slot + 1), (keyHash, key, record) => {
       // Keys with the same key hash are read together, because the next step starts at a key hash.
-      if (this.#blocks.length > blocksBefore && token !== lastToken) {
-        this.#nextToken = token;
+      if (this.#blocks.length > blocksBefore && keyHash !== lastKeyHash) {
+        this.#nextKeyHash = keyHash;
         isWhole = false;
         return false;
       }
-      lastToken = token;
-      this.#add(bucketId, token, key, record);
+      lastKeyHash = keyHash;
+      this.#add(bucketId, keyHash, key, record);
       return true;
     });
     return isWhole;
   }
 
-  #add(bucketId: number, token: number, key: Buffer, record: EngineRecord): void {
+  #add(bucketId: number, keyHash: number, key: Buffer, record: EngineRecord): void {
     const { throughVersion, logTimeMs, aheadMs } = this.#options;
     const { version, expiresAtMs } = record;
     if (
@@ -192,7 +197,7 @@ export class GroupCopy implements RecordWatcher {
       return;
     // A truncated key is padded to the minimum length that it originally had, so that a restore does not mistake it for a valid
     // key.
-    const copiedKey = isTruncatedKey(token, key) ? Buffer.concat([key], key.length + KEY_LENGTH_END) : key;
+    const copiedKey = isTruncatedKey(keyHash, key) ? Buffer.concat([key], key.length + KEY_LENGTH_END) : key;
     this.#write(FOLLOWED.base, bucketId, copiedKey, record, aheadMs);
   }
 
@@ -200,7 +205,7 @@ export class GroupCopy implements RecordWatcher {
     const { value, version, expiresAtMs } = record;
     const expiry = expiresAtMs === 0 ? 0 : Math.max(1, expiresAtMs - aheadMs);
     if (this.#options.follows) this.#writer.u8(tag);
-    writeRecord(this.#writer, bucketId, key, { value, version, expiresAtMs: expiry });
+    writeCopiedRecord(this.#writer, bucketId, key, { value, version, expiresAtMs: expiry });
     this.#count++;
     if (this.#writer.lengthBytes >= BLOCK_BYTES) this.#endBlock();
   }
@@ -216,23 +221,23 @@ export class GroupCopy implements RecordWatcher {
     this.#moment = moment + 1;
   }
 
-  #isFollowed(bucketId: number, token: number): boolean {
+  #isFollowed(bucketId: number, keyHash: number): boolean {
     const { follows } = this.#options;
     return (
       follows &&
       this.#engines.has(bucketId) &&
-      this.#isOwned[slotOfToken(token)] === 1 &&
+      this.#isOwned[keyHashToSlot(keyHash)] === 1 &&
       this.#failure === undefined
     );
   }
 
-  written(bucketId: number, token: number, key: Buffer, record: EngineRecord): void {
-    if (this.#isFollowed(bucketId, token))
+  written(bucketId: number, keyHash: number, key: Buffer, record: EngineRecord): void {
+    if (this.#isFollowed(bucketId, keyHash))
       this.#keep(() => this.#write(FOLLOWED.written, bucketId, key, record, this.#options.aheadMs));
   }
 
-  removed(bucketId: number, token: number, key: Buffer): void {
-    if (this.#isFollowed(bucketId, token))
+  removed(bucketId: number, keyHash: number, key: Buffer): void {
+    if (this.#isFollowed(bucketId, keyHash))
       this.#keep(() => this.#write(FOLLOWED.removed, bucketId, key, NOTHING, 0));
   }
 
@@ -245,36 +250,36 @@ export class GroupCopy implements RecordWatcher {
   }
 
   /** Returns whether the copy has yet to read this position. */
-  #mayTake(bucketId: number, token: number): boolean {
-    const slot = slotOfToken(token);
+  #mayTake(bucketId: number, keyHash: number): boolean {
+    const slot = keyHashToSlot(keyHash);
     if (this.#waiting[slot] === 0 || !this.#engines.has(bucketId) || this.#failure !== undefined)
       return false;
     if (slot !== this.#nextSlot || this.#bucketsLeft === undefined) return true;
     return bucketId === this.#bucketsLeft[0]
-      ? token >= this.#nextToken
+      ? keyHash >= this.#nextKeyHash
       : this.#bucketsLeft.includes(bucketId);
   }
 
-  changing(bucketId: number, token: number, key: Buffer, engine: Engine): void {
-    if (!this.#mayTake(bucketId, token)) return;
+  changing(bucketId: number, keyHash: number, key: Buffer, engine: Engine): void {
+    if (!this.#mayTake(bucketId, keyHash)) return;
     this.#keep(() => {
-      const record = engine.get(token, key);
-      if (record !== undefined) this.#add(bucketId, token, key, record);
+      const record = engine.get(keyHash, key);
+      if (record !== undefined) this.#add(bucketId, keyHash, key, record);
     });
   }
 
   clearing(bucketId: number, slot: number, engine: Engine): void {
-    const [start, end] = [firstTokenOfSlot(slot), firstTokenOfSlot(slot + 1)];
+    const [start, end] = [slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1)];
     if (this.#mayTake(bucketId, end - 1))
       this.#keep(() =>
-        engine.scan(start, end, (token, key, record) => {
-          if (this.#mayTake(bucketId, token)) this.#add(bucketId, token, key, record);
+        engine.scan(start, end, (keyHash, key, record) => {
+          if (this.#mayTake(bucketId, keyHash)) this.#add(bucketId, keyHash, key, record);
           return this.#blockedBytes <= this.#boundBytes;
         }),
       );
     if (!this.#isFollowed(bucketId, start)) return;
-    engine.scanVersions(start, end, (token, key) => {
-      this.removed(bucketId, token, key);
+    engine.scanVersions(start, end, (keyHash, key) => {
+      this.removed(bucketId, keyHash, key);
       return this.#failure === undefined;
     });
   }
@@ -313,13 +318,13 @@ export class RecordCopies {
   /** Copies of single slots, by slot. */
   readonly #ofSlots = new Map<number, Set<RecordWatcher>>();
   /** Whether any copy is in progress. It is checked before each write, since most of the time there is none. */
-  isTaking = false;
+  isCopying = false;
 
   begin(copy: RecordWatcher): void {
     const { slot } = copy;
     if (slot === undefined) this.#copies.add(copy);
     else this.#ofSlots.set(slot, (this.#ofSlots.get(slot) ?? new Set()).add(copy));
-    this.isTaking = true;
+    this.isCopying = true;
   }
 
   end(copy: RecordWatcher): void {
@@ -327,7 +332,7 @@ export class RecordCopies {
     const ofSlot = copy.slot === undefined ? undefined : this.#ofSlots.get(copy.slot);
     ofSlot?.delete(copy);
     if (ofSlot?.size === 0) this.#ofSlots.delete(copy.slot!);
-    this.isTaking = this.#copies.size + this.#ofSlots.size > 0;
+    this.isCopying = this.#copies.size + this.#ofSlots.size > 0;
   }
 
   #forEach(slot: number, notify: (copy: RecordWatcher) => void): void {
@@ -335,16 +340,16 @@ export class RecordCopies {
     for (const copy of this.#ofSlots.get(slot) ?? []) notify(copy);
   }
 
-  changing(bucketId: number, token: number, key: Buffer, engine: Engine): void {
-    this.#forEach(slotOfToken(token), (copy) => copy.changing(bucketId, token, key, engine));
+  changing(bucketId: number, keyHash: number, key: Buffer, engine: Engine): void {
+    this.#forEach(keyHashToSlot(keyHash), (copy) => copy.changing(bucketId, keyHash, key, engine));
   }
 
-  written(bucketId: number, token: number, key: Buffer, record: EngineRecord): void {
-    this.#forEach(slotOfToken(token), (copy) => copy.written(bucketId, token, key, record));
+  written(bucketId: number, keyHash: number, key: Buffer, record: EngineRecord): void {
+    this.#forEach(keyHashToSlot(keyHash), (copy) => copy.written(bucketId, keyHash, key, record));
   }
 
-  removed(bucketId: number, token: number, key: Buffer): void {
-    this.#forEach(slotOfToken(token), (copy) => copy.removed(bucketId, token, key));
+  removed(bucketId: number, keyHash: number, key: Buffer): void {
+    this.#forEach(keyHashToSlot(keyHash), (copy) => copy.removed(bucketId, keyHash, key));
   }
 
   clearing(bucketId: number, slot: number, engine: Engine): void {
@@ -353,7 +358,7 @@ export class RecordCopies {
 
   /** The bucket is dropped, with the elements of its collections. */
   dropped(bucketId: number): void {
-    for (const id of [bucketId, elementsIdOf(bucketId)]) {
+    for (const id of [bucketId, toElementsBucketId(bucketId)]) {
       for (const copy of this.#copies) copy.dropped(id);
       for (const ofSlot of this.#ofSlots.values()) for (const copy of ofSlot) copy.dropped(id);
     }

@@ -21,7 +21,7 @@ export class ReflectedSlots {
   }
 
   /** The last entry that the slot reflects, when entries up to `appliedIndex` have been applied. */
-  indexOf(slot: number, appliedIndex: number): number {
+  getReflectedIndex(slot: number, appliedIndex: number): number {
     return Math.max(appliedIndex, this.#indexes.get(slot) ?? 0);
   }
 

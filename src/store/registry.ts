@@ -41,7 +41,7 @@ import { mget } from './commands/mget.js';
 import { mset } from './commands/mset.js';
 import { msetnx } from './commands/msetnx.js';
 import { object } from './commands/object.js';
-import { PIECE_COMMANDS } from './commands/pieces/index.js';
+import { CHUNK_COMMANDS } from './commands/pieces/index.js';
 import { psetex } from './commands/psetex.js';
 import { quoinCountKeys } from './commands/quoin-count-keys.js';
 import { quoinDelete } from './commands/quoin-delete.js';
@@ -94,7 +94,7 @@ import { touch } from './commands/touch.js';
 import { expiretime, pexpiretime, pttl, ttl } from './commands/ttl.js';
 import { type } from './commands/type.js';
 import { unlink } from './commands/unlink.js';
-import { WAITING_POPS } from './commands/waiting-pops.js';
+import { BLOCKING_POPS } from './commands/waiting-pops.js';
 
 /** In the order of their ids. */
 export const ALL_COMMANDS: readonly CommandDefinition[] = [
@@ -182,7 +182,7 @@ export const ALL_COMMANDS: readonly CommandDefinition[] = [
   quoinUnlock,
   quoinPlace,
   quoinRecount,
-  ...PIECE_COMMANDS,
+  ...CHUNK_COMMANDS,
   quoinGuard,
   quoinEffects,
   quoinRemoveAll,
@@ -194,7 +194,7 @@ export const ALL_COMMANDS: readonly CommandDefinition[] = [
   ...STREAM_COMMANDS,
   sort,
   sortRo,
-  ...WAITING_POPS,
+  ...BLOCKING_POPS,
   quoinStreamEnds,
   quoinWokenRead,
   ...GEO_COMMANDS,

@@ -13,7 +13,7 @@
  */
 import type { ByteReader, ByteWriter } from '../base/bytes.js';
 import { invariant } from '../base/errors.js';
-import { SLOT_COUNT, TOKENS_PER_SLOT } from '../base/slots.js';
+import { KEY_HASHES_PER_SLOT, SLOT_COUNT } from '../base/slots.js';
 
 /** The number of parts in the slot of a `together` bucket. They take 32 KiB per slot. */
 const PARTS = 4096;
@@ -21,8 +21,8 @@ const PARTS = 4096;
 const WITH_PARTS = Number.MAX_SAFE_INTEGER;
 
 /** The low bits of the key's hash. */
-function partOf(token: number): number {
-  return ((token % TOKENS_PER_SLOT) / 4) % PARTS;
+function toPart(keyHash: number): number {
+  return ((keyHash % KEY_HASHES_PER_SLOT) / 4) % PARTS;
 }
 
 /** The newest removed version of a slot, or of a part of one. */
@@ -32,14 +32,14 @@ export interface Removal {
   readonly version: number;
 }
 
-function toPosition(slot: number, token: number): number {
-  return SLOT_COUNT + slot * PARTS + partOf(token);
+function toPosition(slot: number, keyHash: number): number {
+  return SLOT_COUNT + slot * PARTS + toPart(keyHash);
 }
 
 /** What commands use of the table. */
 export type RemovalNotes = Pick<
   RemovedVersions,
-  'note' | 'noteNow' | 'noteKey' | 'newestOf' | 'newestOfKey' | 'forgetKeys'
+  'note' | 'noteNow' | 'noteKey' | 'getNewest' | 'getNewestForKey' | 'forgetKeys'
 >;
 
 /** The table as a trial sees it: the stored one, and the notes of the trial's commands. */
@@ -59,17 +59,17 @@ export class TrialRemovals implements RemovalNotes {
     this.#noted.add(position);
   }
 
-  noteKey(slot: number, token: number, version: number): void {
-    this.note(toPosition(slot, token), version);
+  noteKey(slot: number, keyHash: number, version: number): void {
+    this.note(toPosition(slot, keyHash), version);
   }
 
-  newestOf(slot: number): number {
-    return Math.max(this.#stored.newestOf(slot), this.#newest.get(slot) ?? 0);
+  getNewest(slot: number): number {
+    return Math.max(this.#stored.getNewest(slot), this.#newest.get(slot) ?? 0);
   }
 
-  newestOfKey(slot: number, token: number): number {
-    const noted = this.#newest.get(toPosition(slot, token)) ?? 0;
-    return Math.max(this.#stored.newestOfKey(slot, token), this.newestOf(slot), noted);
+  getNewestForKey(slot: number, keyHash: number): number {
+    const noted = this.#newest.get(toPosition(slot, keyHash)) ?? 0;
+    return Math.max(this.#stored.getNewestForKey(slot, keyHash), this.getNewest(slot), noted);
   }
 
   noteNow(): void {
@@ -95,11 +95,11 @@ export class RemovedVersions {
   readonly #newest = new Float64Array(SLOT_COUNT);
   /** The versions of the parts, by slot. Only slots of `together` buckets from which single keys were removed have them. */
   readonly #parts = new Map<number, Float64Array>();
-  readonly #presentVersion: () => number;
+  readonly #currentVersion: () => number;
 
-  /** `presentVersion` returns the version of the running command. */
-  constructor(presentVersion: () => number) {
-    this.#presentVersion = presentVersion;
+  /** `currentVersion` returns the version of the running command. */
+  constructor(currentVersion: () => number) {
+    this.#currentVersion = currentVersion;
   }
 
   /** Notes that a record of the slot, or several, have been removed. */
@@ -109,21 +109,21 @@ export class RemovedVersions {
 
   /** Notes that records of any version up to the current one have been removed. */
   noteNow(slot: number): void {
-    this.note(slot, this.#presentVersion());
+    this.note(slot, this.#currentVersion());
   }
 
   /** Returns the newest version removed from the slot, or 0 if no record has been removed. */
-  newestOf(slot: number): number {
+  getNewest(slot: number): number {
     return this.#newest[slot]!;
   }
 
   /** Like `note`, for a key of a `together` bucket. */
-  noteKey(slot: number, token: number, version: number): void {
-    this.#notePart(slot, partOf(token), version);
+  noteKey(slot: number, keyHash: number, version: number): void {
+    this.#notePart(slot, toPart(keyHash), version);
   }
 
-  newestOfKey(slot: number, token: number): number {
-    return Math.max(this.#newest[slot]!, this.#parts.get(slot)?.[partOf(token)] ?? 0);
+  getNewestForKey(slot: number, keyHash: number): number {
+    return Math.max(this.#newest[slot]!, this.#parts.get(slot)?.[toPart(keyHash)] ?? 0);
   }
 
   #notePart(slot: number, part: number, version: number): void {

@@ -10,10 +10,10 @@ import { ErrorReply, isArrayReply, MapReply, PairsReply, type Reply, SetReply } 
 /** Strings of at least this length are numbered, so that they can be referred to. Part of the format: see `reply-codec.ts`. */
 export const LONG_STRING_BYTES = 4096;
 
-/** Sent instead of a reply that exceeds `LIMITS.maxForwardedAnswerBytes`. */
+/** Sent instead of a reply that exceeds `LIMITS.maxForwardedResponseBytes`. */
 export const ANSWER_TOO_LARGE = ErrorReply.of(
   'ANSWER_TOO_LARGE',
-  `the answer has more than ${LIMITS.maxForwardedAnswerBytes / 2 ** 20} MiB and would have to come from another node`,
+  `the answer has more than ${LIMITS.maxForwardedResponseBytes / 2 ** 20} MiB and would have to come from another node`,
 );
 
 interface KnownString {
@@ -78,7 +78,7 @@ export function isLongerThan(reply: Reply, sizeBytes: number): boolean {
   return Buffer.isBuffer(reply) ? reply.length > sizeBytes : stringBytes(reply, sizeBytes) > sizeBytes;
 }
 
-function membersOf(reply: Reply): readonly Reply[] {
+function listMembers(reply: Reply): readonly Reply[] {
   if (isArrayReply(reply)) return reply;
   if (reply instanceof SetReply) return reply.members;
   if (reply instanceof MapReply) return reply.entries.flat();
@@ -89,7 +89,7 @@ function membersOf(reply: Reply): readonly Reply[] {
 function stringBytes(reply: Reply, enoughBytes: number): number {
   if (Buffer.isBuffer(reply)) return reply.length;
   let sumBytes = 0;
-  for (const member of membersOf(reply)) {
+  for (const member of listMembers(reply)) {
     sumBytes += stringBytes(member, enoughBytes - sumBytes);
     if (sumBytes > enoughBytes) break;
   }

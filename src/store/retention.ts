@@ -7,35 +7,35 @@
  * parts of slabs. The ledger, which holds records that are not written back yet, does not count and has a bound of its own.
  *
  * How the bound is enforced. Removing a record leaves a hole in its slab, which only records of that size can use. So 'used'
- * memory is the allocated memory less the holes that could be freed by compaction (as `tidy` does), and removal
+ * memory is the allocated memory less the holes that could be freed by compaction (as `compact` does), and removal
  * depends on 'used': it stops once enough is removed, not when the last slab is freed. It becomes known which holes cannot be
  * freed when there is nothing left to move.
  *
  * Invariants:
- * - nothing is removed while used memory is below the eviction threshold (`LINE`), a little under the bound;
+ * - nothing is removed while used memory is below the eviction threshold (`EVICTION_THRESHOLD`), a little under the bound;
  * - tombstones are not removed from eventual buckets: they still hide older records on other replicas.
  *
  * Difference from Redis, which does not reserve memory for its replicas' lag: here the caller has to reserve space for writes in
  * flight.
  */
 import { invariant } from '../base/errors.js';
-import { type KeyPlaces, SPREAD } from '../base/key-places.js';
-import { wholeRecord } from '../engine/damage.js';
+import { type KeyMapping, SPREAD } from '../base/key-places.js';
+import { getIntactRecord } from '../engine/damage.js';
 import type { EngineRecord } from '../engine/record.js';
 import { type AccessTracker, type AccessVisitor, DELETED_EXPIRY_MS, type Engine } from '../engine/types.js';
 import type { RetentionPolicy } from './types.js';
 
 const NOTHING = Buffer.alloc(0);
 /** The eviction threshold: removal keeps used memory below this fraction of the bound. */
-const LINE = 0.97;
+const EVICTION_THRESHOLD = 0.97;
 /** Records are compacted when the allocated memory is above this fraction of the bound. */
-const TIDY_LINE = 0.98;
+const COMPACTION_THRESHOLD = 0.98;
 /** Number of keys removed between two checks of the memory, in eventual buckets. */
-const KEYS_PER_LOOK = 32;
+const KEYS_PER_CHECK = 32;
 /** A write that needs more than this share of the bound is large: keys are evicted for it only if that frees enough. */
 const LARGE_SHARE = 1 / 64;
 /** Size of the smallest record: it limits how many keys must be removed for a large one. */
-export const LEAST_RECORD_BYTES = 48;
+export const MIN_RECORD_BYTES = 48;
 
 /** Returns whether the policy sets any bound. */
 export function isBounded(policy: RetentionPolicy | undefined): policy is RetentionPolicy {
@@ -59,10 +59,10 @@ function isTracked(engine: Engine): engine is TrackedEngine {
   return engine.access !== undefined;
 }
 
-export interface RetentionKeeperOptions {
+export interface RetentionEnforcerOptions {
   readonly engine: Engine;
   /** How keys map to slots. By default they are spread over all slots. */
-  readonly places?: KeyPlaces;
+  readonly keyMapping?: KeyMapping;
   readonly policy: RetentionPolicy;
   /**
    * Limits the enforcer to these slots, which get a separate eviction order with the number `order` (above 0). If absent, it covers
@@ -88,7 +88,7 @@ export interface ElementMemory {
   /** Returns the memory of the elements, excluding those of removed collections. */
   usedBytes(): number;
   /** Returns the memory of the elements that belong to the key with this stored value. */
-  bytesUnder(stored: Buffer): number;
+  estimateElementBytes(stored: Buffer): number;
   /** The elements of removed collections that are not deleted yet. */
   readonly garbage: {
     readonly sizeBytes: number;
@@ -101,11 +101,11 @@ export type RemoveKey = (key: Buffer, version: number, expiresAtMs: number) => b
 /** Called for keys that `evict` and `removeIdle` have removed. */
 export type RemovedVisitor = (key: Buffer, version: number) => void;
 
-export class RetentionKeeper {
+export class RetentionEnforcer {
   /** The owner may replace the policy at any time. */
   policy: RetentionPolicy;
   readonly access: AccessTracker;
-  readonly places: KeyPlaces;
+  readonly keyMapping: KeyMapping;
   readonly #engine: TrackedEngine;
   readonly #order: number;
   readonly #remove: RemoveKey;
@@ -115,31 +115,31 @@ export class RetentionKeeper {
   #fixedFreeBytes = 0;
 
   /** Creates an enforcer, and makes the engine record when keys are used. Returns undefined for an engine that cannot do that. */
-  static of(options: RetentionKeeperOptions): RetentionKeeper | undefined {
-    const { engine, places = SPREAD, policy, part, remove } = options;
+  static of(options: RetentionEnforcerOptions): RetentionEnforcer | undefined {
+    const { engine, keyMapping = SPREAD, policy, part, remove } = options;
     if (!isTracked(engine)) return undefined;
     engine.access.track();
     if (part !== undefined) engine.access.separate(part.order, part.slots);
-    return new RetentionKeeper(
+    return new RetentionEnforcer(
       engine,
-      places,
+      keyMapping,
       policy,
       part?.order ?? 0,
       remove ??
         ((key, _version, expiresAtMs) =>
-          expiresAtMs !== DELETED_EXPIRY_MS && engine.remove(places.tokenOf(key), key)),
+          expiresAtMs !== DELETED_EXPIRY_MS && engine.remove(keyMapping.computeKeyHash(key), key)),
     );
   }
 
   private constructor(
     engine: TrackedEngine,
-    places: KeyPlaces,
+    keyMapping: KeyMapping,
     policy: RetentionPolicy,
     order: number,
     remove: RemoveKey,
   ) {
     this.#engine = engine;
-    this.places = places;
+    this.keyMapping = keyMapping;
     this.access = engine.access;
     this.policy = policy;
     this.#order = order;
@@ -148,7 +148,7 @@ export class RetentionKeeper {
 
   /** Number of keys in this enforcer's slots. */
   get keyCount(): number {
-    return this.access.countOf(this.#order);
+    return this.access.countInOrder(this.#order);
   }
 
   /** The fraction of the bucket's keys on this node that are in this enforcer's slots. */
@@ -162,7 +162,7 @@ export class RetentionKeeper {
     return this.policy.maxMemoryBytes > 0 && this.policy.eviction !== 'noeviction';
   }
 
-  /** Allocated bytes, except for those that `tidy` would free. */
+  /** Allocated bytes, except for those that `compact` would free. */
   usedBytes(): number {
     const free = this.access.freeBytes();
     // The observed value cannot exceed the current holes, so it shrinks when they are filled.
@@ -171,15 +171,15 @@ export class RetentionKeeper {
   }
 
   /** Returns the memory that removing a key frees. `dataBytes` is the size of its record. */
-  bytesOf(key: Buffer, dataBytes: number): number {
+  getKeyBytes(key: Buffer, dataBytes: number): number {
     const ownBytes = this.access.recordBytes(dataBytes);
     if (this.elements === undefined) return ownBytes;
-    return ownBytes + this.elements.bytesUnder(this.recordOf(key)?.value ?? NOTHING);
+    return ownBytes + this.elements.estimateElementBytes(this.getRecord(key)?.value ?? NOTHING);
   }
 
   /** Returns how far used memory is above the eviction threshold. The result is negative while it is below. */
   excessBytes(): number {
-    return this.usedBytes() - this.policy.maxMemoryBytes * LINE;
+    return this.usedBytes() - this.policy.maxMemoryBytes * EVICTION_THRESHOLD;
   }
 
   /** Returns whether keys must be removed, or writes rejected. */
@@ -194,9 +194,9 @@ export class RetentionKeeper {
   }
 
   /** Frees unused memory when there is too much of it, by moving up to `maxRecords` records. Cheap when there is none. */
-  tidy(maxRecords: number): void {
+  compact(maxRecords: number): void {
     const { maxMemoryBytes } = this.policy;
-    if (maxMemoryBytes === 0 || this.access.memoryBytes() <= maxMemoryBytes * TIDY_LINE) return;
+    if (maxMemoryBytes === 0 || this.access.memoryBytes() <= maxMemoryBytes * COMPACTION_THRESHOLD) return;
     const free = this.access.freeBytes();
     if (free <= this.#fixedFreeBytes) return;
     if (this.access.compact(maxRecords) === 0) this.#fixedFreeBytes = free;
@@ -209,20 +209,20 @@ export class RetentionKeeper {
   }
 
   /** Returns whether this key has been unused for too long. */
-  isIdle(token: number, key: Buffer): boolean {
+  isIdle(keyHash: number, key: Buffer): boolean {
     if (this.policy.maxIdleMs === 0) return false;
-    const idleMs = this.access.idleMsOf(token, key);
+    const idleMs = this.access.getIdleMs(keyHash, key);
     return idleMs !== undefined && this.isIdleFor(idleMs);
   }
 
   /** Returns the current version of a key, or 0 when it is absent. */
-  versionOf(token: number, key: Buffer): number {
-    return this.#engine.versionOf(token, key);
+  getVersion(keyHash: number, key: Buffer): number {
+    return this.#engine.getVersion(keyHash, key);
   }
 
   /** Returns the record of a key, even if it is expired or deleted. The access does not count as a use. */
-  recordOf(key: Buffer): EngineRecord | undefined {
-    return wholeRecord(this.#engine, this.places.tokenOf(key), key);
+  getRecord(key: Buffer): EngineRecord | undefined {
+    return getIntactRecord(this.#engine, this.keyMapping.computeKeyHash(key), key);
   }
 
   /**
@@ -234,7 +234,7 @@ export class RetentionKeeper {
     let freedBytes = 0;
     const add: AccessVisitor = (key, _version, expiresAtMs, _idleMs, dataBytes) => {
       if (expiresAtMs !== DELETED_EXPIRY_MS && isFixed?.(key.toString('latin1')) !== true)
-        freedBytes += this.bytesOf(key, dataBytes);
+        freedBytes += this.getKeyBytes(key, dataBytes);
       return freedBytes < bytes;
     };
     this.access.findIdle(this.#order, 0, Number.POSITIVE_INFINITY, add);
@@ -260,7 +260,7 @@ export class RetentionKeeper {
     if (this.policy.maxMemoryBytes === 0) return true;
     let left = this.evicts ? maxKeys : 0;
     while (left > 0 && this.excessBytes() + neededBytes > 0) {
-      const found = this.#gather((visitor) => this.coldest(Math.min(left, KEYS_PER_LOOK), true, visitor));
+      const found = this.#collect((visitor) => this.coldest(Math.min(left, KEYS_PER_CHECK), true, visitor));
       if (found.length === 0) break;
       left -= found.length;
       for (const candidate of found) {
@@ -273,11 +273,11 @@ export class RetentionKeeper {
 
   /** Removes up to `maxKeys` keys that have been unused for too long. */
   removeIdle(maxKeys: number, removed: RemovedVisitor): void {
-    const found = this.#gather((visitor) => this.findIdle(maxKeys, visitor));
+    const found = this.#collect((visitor) => this.findIdle(maxKeys, visitor));
     for (const candidate of found) this.#removeUnlessKept(candidate, removed);
   }
 
-  #gather(search: (visitor: AccessVisitor) => void): Candidate[] {
+  #collect(search: (visitor: AccessVisitor) => void): Candidate[] {
     const found: Candidate[] = [];
     search((key, version, expiresAtMs) => {
       found.push({ key, version, expiresAtMs });
@@ -289,7 +289,7 @@ export class RetentionKeeper {
   #removeUnlessKept({ key, version, expiresAtMs }: Candidate, removed: RemovedVisitor): void {
     if (this.#remove(key, version, expiresAtMs)) removed(key, version);
     // A record that stays until it is purged must not block the next search.
-    else this.access.touch(this.places.tokenOf(key), key);
+    else this.access.touch(this.keyMapping.computeKeyHash(key), key);
   }
 }
 

@@ -31,7 +31,7 @@ import { readReply, writeReply } from './reply-codec.js';
 
 /** Stands for a reply that is not kept: the command was executed. */
 export const APPLIED: unique symbol = Symbol('applied');
-export type Remembered = Reply | typeof APPLIED;
+export type RememberedOutcome = Reply | typeof APPLIED;
 
 /** Slot of a command without keys. */
 export const NO_SLOT = 0xffff;
@@ -76,7 +76,7 @@ export class Session {
   #floor: number;
   /** One past the highest sequence in the ring. */
   #end: number;
-  #replies: (Remembered | undefined)[];
+  #replies: (RememberedOutcome | undefined)[];
   #slots: Uint16Array;
 
   constructor(key: string, floor: number, lastUsedMs: number, account: Account) {
@@ -85,7 +85,7 @@ export class Session {
     this.#account = account;
     this.#floor = floor;
     this.#end = floor;
-    this.#replies = new Array<Remembered | undefined>(INITIAL_CAPACITY).fill(undefined);
+    this.#replies = new Array<RememberedOutcome | undefined>(INITIAL_CAPACITY).fill(undefined);
     this.#slots = new Uint16Array(INITIAL_CAPACITY);
   }
 
@@ -95,7 +95,7 @@ export class Session {
   }
 
   /** The known outcome of a sequence: its reply, that it was applied, or undefined when it was never executed. */
-  recall(sequence: number): Remembered | undefined {
+  recall(sequence: number): RememberedOutcome | undefined {
     if (sequence >= this.#end) return undefined;
     if (sequence < this.#floor) return APPLIED;
     return this.#replies[sequence & (this.#replies.length - 1)];
@@ -117,7 +117,7 @@ export class Session {
   }
 
   /** Records the outcome of a new sequence. */
-  remember(sequence: number, slot: number, outcome: Remembered): void {
+  remember(sequence: number, slot: number, outcome: RememberedOutcome): void {
     const distance = sequence - this.#floor;
     invariant(
       distance >= 0 && distance < LIMITS.maxRepliesPerSession,
@@ -146,7 +146,7 @@ export class Session {
   #grow(distance: number): void {
     let capacity = this.#replies.length;
     while (capacity <= distance) capacity *= 2;
-    const replies = new Array<Remembered | undefined>(capacity).fill(undefined);
+    const replies = new Array<RememberedOutcome | undefined>(capacity).fill(undefined);
     const slots = new Uint16Array(capacity);
     const oldMask = this.#replies.length - 1;
     for (let sequence = this.#floor; sequence < this.#end; sequence++) {
@@ -170,7 +170,7 @@ export class Session {
   }
 
   /** Replaces an outcome that was not known when the sequence was recorded. */
-  amend(sequence: number, slot: number, outcome: Remembered): void {
+  amend(sequence: number, slot: number, outcome: RememberedOutcome): void {
     if (sequence < this.#floor || sequence >= this.#end) return;
     const at = sequence & (this.#replies.length - 1);
     if (this.#replies[at] === undefined || this.#slots[at] !== slot) return;
@@ -200,7 +200,7 @@ export class Session {
   }
 
   /** Visits the remembered outcomes, in the order of the sequences. */
-  forEach(visitor: (sequence: number, slot: number, outcome: Remembered) => void): void {
+  forEach(visitor: (sequence: number, slot: number, outcome: RememberedOutcome) => void): void {
     for (let sequence = this.#floor; sequence < this.#end; sequence++) {
       const at = sequence & (this.#replies.length - 1);
       const outcome = this.#replies[at];
@@ -210,15 +210,15 @@ export class Session {
 }
 
 /** The outcome that a sequence of a session will have once its entry is applied, and the slot that it concerns. */
-interface Foretold {
+interface SnapshotOutcome {
   readonly slot: number;
-  readonly outcome: Remembered;
+  readonly outcome: RememberedOutcome;
 }
 
 /** The part of a session that concerns one slot. */
 interface SlotPart {
   readonly session: Pick<Session, 'key' | 'lastUsedMs' | 'floor'>;
-  readonly outcomes: (readonly [sequence: number, outcome: Remembered])[];
+  readonly outcomes: (readonly [sequence: number, outcome: RememberedOutcome])[];
 }
 
 export class SessionTable {
@@ -227,7 +227,7 @@ export class SessionTable {
    * Outcomes that came with a snapshot's slots, for entries that this replica has not applied yet, by session and sequence. They
    * are kept apart until then, because the sessions must go through the same states as on every other replica.
    */
-  readonly #foretold = new Map<string, Map<number, Foretold>>();
+  readonly #snapshotOutcome = new Map<string, Map<number, SnapshotOutcome>>();
   readonly #account: Account;
   readonly #maxSessions: number;
 
@@ -286,7 +286,7 @@ export class SessionTable {
 
   clear(): void {
     for (const session of this.#sessions.values()) this.#drop(session);
-    this.#foretold.clear();
+    this.#snapshotOutcome.clear();
   }
 
   #inOrder(): Session[] {
@@ -310,9 +310,14 @@ export class SessionTable {
    * the table changes. One walk serves all slots: a walk for each would block the event loop for longer than followers wait.
    * By default it also includes outcomes of entries that are still to come in this log.
    */
-  slotWriter({ foretold = true } = {}): (writer: ByteWriter, slot: number) => void {
+  slotWriter({ foretold: withSnapshotOutcomes = true } = {}): (writer: ByteWriter, slot: number) => void {
     const slots = new Map<number, SlotPart[]>();
-    const add = (session: SlotPart['session'], sequence: number, slot: number, outcome: Remembered): void => {
+    const add = (
+      session: SlotPart['session'],
+      sequence: number,
+      slot: number,
+      outcome: RememberedOutcome,
+    ): void => {
       let parts = slots.get(slot);
       if (parts === undefined) {
         parts = [];
@@ -322,7 +327,7 @@ export class SessionTable {
       if (last?.session === session) last.outcomes.push([sequence, outcome]);
       else parts.push({ session, outcomes: [[sequence, outcome]] });
     };
-    for (const [key, outcomes] of foretold ? this.#foretold : []) {
+    for (const [key, outcomes] of withSnapshotOutcomes ? this.#snapshotOutcome : []) {
       const session = { key, lastUsedMs: 0, floor: 0 };
       for (const [sequence, { slot, outcome }] of outcomes) add(session, sequence, slot, outcome);
     }
@@ -332,7 +337,7 @@ export class SessionTable {
       });
     return (writer, slot) => {
       for (const { session, outcomes } of slots.get(slot) ?? []) {
-        writeSessionHead(writer, session, outcomes.length);
+        writeSessionHeader(writer, session, outcomes.length);
         for (const [sequence, outcome] of outcomes)
           writeOutcome(writer, sequence - session.floor, slot, outcome);
       }
@@ -340,36 +345,36 @@ export class SessionTable {
   }
 
   /** Reads the output of another replica's `slotWriter` as outcomes of entries that are still to be applied here. */
-  foretell(reader: ByteReader): void {
+  readSnapshotOutcomes(reader: ByteReader): void {
     while (reader.remainingBytes > 0)
       readSlotPart(reader, (key, sequence, slot, outcome) => {
-        let outcomes = this.#foretold.get(key);
+        let outcomes = this.#snapshotOutcome.get(key);
         if (outcomes === undefined) {
           outcomes = new Map();
-          this.#foretold.set(key, outcomes);
+          this.#snapshotOutcome.set(key, outcomes);
         }
         outcomes.set(sequence, { slot, outcome });
       });
   }
 
   /** Returns the outcome that a snapshot has supplied for a command that its slot already reflects. */
-  foretold(key: string, sequence: number): Remembered | undefined {
-    return this.#foretold.get(key)?.get(sequence)?.outcome;
+  snapshotOutcomes(key: string, sequence: number): RememberedOutcome | undefined {
+    return this.#snapshotOutcome.get(key)?.get(sequence)?.outcome;
   }
 
   /** Drops the outcomes from a snapshot, once the log has caught up with the snapshot's last slot. */
-  forgetForetold(): void {
-    this.#foretold.clear();
+  clearSnapshotOutcomes(): void {
+    this.#snapshotOutcome.clear();
   }
 
-  /** Appends the outcomes that came with a snapshot, in the format that `foretell` reads. */
-  writeForetold(writer: ByteWriter): void {
-    const keys = [...this.#foretold.keys()].sort();
+  /** Appends the outcomes that came with a snapshot, in the format that `readSnapshotOutcomes` reads. */
+  writeSnapshotOutcomes(writer: ByteWriter): void {
+    const keys = [...this.#snapshotOutcome.keys()].sort();
     for (const key of keys) {
-      const outcomes = [...this.#foretold.get(key)!].sort((left, right) => left[0] - right[0]);
-      writeSessionHead(writer, { key, lastUsedMs: 0, floor: 0 }, outcomes.length);
-      for (const [sequence, foretold] of outcomes)
-        writeOutcome(writer, sequence, foretold.slot, foretold.outcome);
+      const outcomes = [...this.#snapshotOutcome.get(key)!].sort((left, right) => left[0] - right[0]);
+      writeSessionHeader(writer, { key, lastUsedMs: 0, floor: 0 }, outcomes.length);
+      for (const [sequence, snapshotOutcome] of outcomes)
+        writeOutcome(writer, sequence, snapshotOutcome.slot, snapshotOutcome.outcome);
     }
   }
 
@@ -377,20 +382,20 @@ export class SessionTable {
    * Imports the output of a `slotWriter` in another group, whose slot has migrated here. The client's acknowledgements there are
    * valid here too: a session that is already known here advances its floor at least as far.
    */
-  adoptSlot(reader: ByteReader): void {
+  importSlot(reader: ByteReader): void {
     while (reader.remainingBytes > 0) this.#readSession(reader);
   }
 
   /**
-   * Appends how far each client has acknowledged, for a group that receives slots of this one (`adoptSlot`): a late attempt of a
+   * Appends how far each client has acknowledged, for a group that receives slots of this one (`importSlot`): a late attempt of a
    * command that was answered long ago must not be executed there.
    */
   writeFloors(writer: ByteWriter): void {
-    for (const session of this.#inOrder()) writeSessionHead(writer, session, 0);
+    for (const session of this.#inOrder()) writeSessionHeader(writer, session, 0);
   }
 
   /** Corrects the outcome of a command that was applied while its slot was missing. */
-  amend(key: string, sequence: number, slot: number, outcome: Remembered): void {
+  amend(key: string, sequence: number, slot: number, outcome: RememberedOutcome): void {
     this.#sessions.get(key)?.amend(sequence, slot, outcome);
   }
 
@@ -409,8 +414,8 @@ export class SessionTable {
     const key = reader.raw(SESSION_KEY_BYTES).toString('latin1');
     const lastUsedMs = reader.varint();
     const floor = reader.varint();
-    const present = this.#sessions.get(key);
-    const session = this.use(key, floor, Math.max(lastUsedMs, present?.lastUsedMs ?? 0));
+    const existing = this.#sessions.get(key);
+    const session = this.use(key, floor, Math.max(lastUsedMs, existing?.lastUsedMs ?? 0));
     session.acknowledge(floor);
     for (let left = reader.varint(); left > 0; left--) {
       const sequence = floor + reader.varint();
@@ -418,7 +423,7 @@ export class SessionTable {
       const outcome = readOutcome(reader);
       if (sequence - session.floor >= LIMITS.maxRepliesPerSession)
         throw new DecodeError('a remembered sequence is out of its window');
-      if (session.recall(sequence) === undefined) session.remember(sequence, slot, owned(outcome));
+      if (session.recall(sequence) === undefined) session.remember(sequence, slot, copyOutcome(outcome));
     }
   }
 }
@@ -426,7 +431,7 @@ export class SessionTable {
 /** Reads one session from the output of a `slotWriter`. */
 function readSlotPart(
   reader: ByteReader,
-  take: (key: string, sequence: number, slot: number, outcome: Remembered) => void,
+  take: (key: string, sequence: number, slot: number, outcome: RememberedOutcome) => void,
 ): void {
   const key = reader.raw(SESSION_KEY_BYTES).toString('latin1');
   reader.varint();
@@ -434,16 +439,16 @@ function readSlotPart(
   for (let left = reader.varint(); left > 0; left--) {
     const sequence = floor + reader.varint();
     const slot = reader.u16();
-    take(key, sequence, slot, owned(readOutcome(reader)));
+    take(key, sequence, slot, copyOutcome(readOutcome(reader)));
   }
 }
 
 /** Copies a decoded reply, which is a view: a remembered reply must not keep the whole input alive. */
-function owned(outcome: Remembered): Remembered {
+function copyOutcome(outcome: RememberedOutcome): RememberedOutcome {
   if (Buffer.isBuffer(outcome)) return Buffer.from(outcome);
   if (Array.isArray(outcome))
     return outcome.map((member: Reply) => {
-      const copy = owned(member);
+      const copy = copyOutcome(member);
       return copy === APPLIED ? null : copy;
     });
   return outcome;
@@ -454,21 +459,21 @@ function writeSession(writer: ByteWriter, session: Session): void {
   session.forEach(() => {
     count++;
   });
-  writeSessionHead(writer, session, count);
+  writeSessionHeader(writer, session, count);
   session.forEach((sequence, slot, outcome) => {
     writeOutcome(writer, sequence - session.floor, slot, outcome);
   });
 }
 
 /** `outcomes` is the number of outcomes that follow. */
-function writeSessionHead(writer: ByteWriter, session: SlotPart['session'], outcomes: number): void {
+function writeSessionHeader(writer: ByteWriter, session: SlotPart['session'], outcomes: number): void {
   writer.raw(Buffer.from(session.key, 'latin1'));
   writer.varint(session.lastUsedMs);
   writer.varint(session.floor);
   writer.varint(outcomes);
 }
 
-function writeOutcome(writer: ByteWriter, distance: number, slot: number, outcome: Remembered): void {
+function writeOutcome(writer: ByteWriter, distance: number, slot: number, outcome: RememberedOutcome): void {
   writer.varint(distance);
   writer.u16(slot);
   if (outcome === APPLIED) writer.u8(0);
@@ -478,7 +483,7 @@ function writeOutcome(writer: ByteWriter, distance: number, slot: number, outcom
   }
 }
 
-function readOutcome(reader: ByteReader): Remembered {
+function readOutcome(reader: ByteReader): RememberedOutcome {
   const hasReply = reader.u8();
   if (hasReply > 1) throw new DecodeError('a remembered reply is neither present nor absent');
   return hasReply === 1 ? readReply(reader) : APPLIED;

@@ -11,11 +11,11 @@ export const COMMAND_SKIPPED = ErrorReply.of(
   'an operator has skipped this command because it could not be applied',
 );
 
-export function formatPlace(logNumber: number, index: number, position: number): string {
+export function formatCommandLocation(logNumber: number, index: number, position: number): string {
   return `${logNumber}:${index}:${position}`;
 }
 
-export function isPlace(text: string): boolean {
+export function isCommandLocation(text: string): boolean {
   return /^(0|[1-9]\d{0,15}):(0|[1-9]\d{0,15}):(0|[1-9]\d{0,15})$/.test(text);
 }
 
@@ -23,10 +23,10 @@ export function isPlace(text: string): boolean {
  * Adds the command's location to its error. An error with a code has a cause outside the command, such as the disk, and is
  * returned unchanged.
  */
-export function describeFailure(error: unknown, { name }: CommandDefinition, place: string): unknown {
+export function describeFailure(error: unknown, { name }: CommandDefinition, location: string): unknown {
   if (error instanceof QuoinError) return error;
   return new Error(
-    `the command ${name} at ${place} cannot be applied: ${asError(error).message}. If it stops every node, start each of them with --skip-command ${place}`,
+    `the command ${name} at ${location} cannot be applied: ${asError(error).message}. If it stops every node, start each of them with --skip-command ${location}`,
     { cause: error },
   );
 }

@@ -1,5 +1,5 @@
 /** The slots of one replica group as sorted, disjoint runs, with the queries that the state machine needs. */
-import { firstTokenOfSlot, SLOT_COUNT, slotOfToken, TOKEN_END } from '../base/slots.js';
+import { KEY_HASH_END, keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../base/slots.js';
 
 /** Adjacent slots, both ends included. */
 export interface SlotRange {
@@ -8,7 +8,7 @@ export interface SlotRange {
 }
 
 /** The runs of slots that `owners` (16384 group ids) gives to a group. */
-export function slotRangesOf(owners: Uint16Array, group: number): SlotRange[] {
+export function listSlotRanges(owners: Uint16Array, group: number): SlotRange[] {
   const ranges: SlotRange[] = [];
   for (let slot = 0; slot < SLOT_COUNT; slot++) {
     if (owners[slot] !== group) continue;
@@ -26,7 +26,7 @@ export class SlotSet {
 
   constructor(ranges: readonly SlotRange[]) {
     for (const range of ranges) this.#owned.fill(1, range.first, range.last + 1);
-    this.#ranges = slotRangesOf(Uint16Array.from(this.#owned), 1);
+    this.#ranges = listSlotRanges(Uint16Array.from(this.#owned), 1);
   }
 
   /** Sorted, disjoint and not adjacent. */
@@ -37,7 +37,7 @@ export class SlotSet {
   /** Replaces the slots. `owned` has a 1 for each slot in the set. */
   replace(owned: Uint8Array): void {
     this.#owned.set(owned);
-    this.#ranges = slotRangesOf(Uint16Array.from(owned), 1);
+    this.#ranges = listSlotRanges(Uint16Array.from(owned), 1);
     this.#members = undefined;
   }
 
@@ -58,33 +58,33 @@ export class SlotSet {
     return this.#owned[slot] === 1;
   }
 
-  /** Returns the first key hash after the run that contains `token`, or `token` itself when it is in no run. */
-  endOfRun(token: number): number {
-    const slot = slotOfToken(token);
+  /** Returns the first key hash after the run that contains `keyHash`, or `keyHash` itself when it is in no run. */
+  findRunEnd(keyHash: number): number {
+    const slot = keyHashToSlot(keyHash);
     for (const range of this.ranges)
-      if (slot >= range.first && slot <= range.last) return firstTokenOfSlot(range.last + 1);
-    return token;
+      if (slot >= range.first && slot <= range.last) return slotToFirstKeyHash(range.last + 1);
+    return keyHash;
   }
 
-  /** Returns the first owned key hash at or after `token`, or `TOKEN_END`. */
-  nextToken(token: number): number {
-    const slot = slotOfToken(token);
+  /** Returns the first owned key hash at or after `keyHash`, or `KEY_HASH_END`. */
+  nextKeyHash(keyHash: number): number {
+    const slot = keyHashToSlot(keyHash);
     for (const range of this.ranges) {
-      if (slot < range.first) return firstTokenOfSlot(range.first);
-      if (slot <= range.last) return token;
+      if (slot < range.first) return slotToFirstKeyHash(range.first);
+      if (slot <= range.last) return keyHash;
     }
-    return TOKEN_END;
+    return KEY_HASH_END;
   }
 
-  /** Visits the parts of [fromToken, toToken) that are owned, in order, until the visitor returns false. */
+  /** Visits the parts of [fromKeyHash, toKeyHash) that are owned, in order, until the visitor returns false. */
   forEachPart(
-    fromToken: number,
-    toToken: number,
-    visitor: (fromToken: number, toToken: number) => boolean,
+    fromKeyHash: number,
+    toKeyHash: number,
+    visitor: (fromKeyHash: number, toKeyHash: number) => boolean,
   ): void {
     for (const range of this.ranges) {
-      const start = Math.max(fromToken, firstTokenOfSlot(range.first));
-      const end = Math.min(toToken, firstTokenOfSlot(range.last + 1));
+      const start = Math.max(fromKeyHash, slotToFirstKeyHash(range.first));
+      const end = Math.min(toKeyHash, slotToFirstKeyHash(range.last + 1));
       if (start < end && !visitor(start, end)) return;
     }
   }

@@ -18,18 +18,18 @@
 
 import { ByteReader, ByteWriter, DecodeError } from '../base/bytes.js';
 import { invariant } from '../base/errors.js';
-import { ownerIdOf } from '../base/key-places.js';
+import { toOwnerBucketId } from '../base/key-places.js';
 import { FIRST_LEVEL } from '../base/levels.js';
 import { LIMITS } from '../base/limits.js';
 import { NodeLevel } from '../base/node-level.js';
-import { firstTokenOfSlot, SLOT_COUNT, slotOfToken, TOKEN_END } from '../base/slots.js';
+import { KEY_HASH_END, keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../base/slots.js';
 import { RecordDamaged, startOfLostRange } from '../engine/damage.js';
 import type { Engine } from '../engine/types.js';
 import { checkArity } from './arity.js';
 import { BatchCursor, sessionToKey } from './batch.js';
 import type { BucketCommand, CommandDefinition } from './command.js';
-import { firstKeyIn } from './command-keys.js';
-import { COUNTED, CommandRunner, PEEKED, unknownBucket } from './command-runner.js';
+import { findFirstKey } from './command-keys.js';
+import { COUNTED, GroupCommandRunner, PEEKED, unknownBucket } from './command-runner.js';
 import { flushall } from './commands/flushall.js';
 import { flushdb } from './commands/flushdb.js';
 import { decodeUsedScripts, isPlaceholder, quoinEffects, TRIAL_OUTDATED } from './commands/quoin-effects.js';
@@ -37,11 +37,11 @@ import { quoinEvict } from './commands/quoin-evict.js';
 import { quoinExpire } from './commands/quoin-expire.js';
 import { DamagedRecords } from './damaged-records.js';
 import { ChangeFeed } from './feed/change-feed.js';
-import { type PresentRecords, readPresentRecords } from './feed/present-records.js';
+import { readSnapshotRecords, type SnapshotRecords } from './feed/present-records.js';
 import type { StoredHistories } from './feed/stored-histories.js';
 import { CLOCK_BEHIND, type GroupStateMachine } from './group-state-machine.js';
 import type { BucketKeySpace, UseOptions } from './key-space.js';
-import { KeysAhead, NO_TOKEN } from './keys-ahead.js';
+import { KeyPrefetcher, NO_KEY_HASH } from './keys-ahead.js';
 import { SlotArrivals } from './legacy/slot-arrivals.js';
 import { LogVersions, nextFirstVersion } from './log-versions.js';
 import { OpenBuckets } from './open-buckets.js';
@@ -51,11 +51,11 @@ import { ReflectedSlots } from './reflected-slots.js';
 import { commandById } from './registry.js';
 import { RemovedVersions } from './removed-versions.js';
 import { ErrorReply, type Reply } from './reply.js';
-import type { RetentionKeeper } from './retention.js';
+import type { RetentionEnforcer } from './retention.js';
 import { Scripts, SOURCE_FORGOTTEN } from './scripts/scripts.js';
 import { ScriptSources } from './scripts/sources.js';
 import { APPLIED, NO_SLOT, type Session, SessionTable } from './sessions.js';
-import { COMMAND_SKIPPED, describeFailure, formatPlace } from './skipped-commands.js';
+import { COMMAND_SKIPPED, describeFailure, formatCommandLocation } from './skipped-commands.js';
 import type { SlotRange } from './slot-ranges.js';
 import type { Fingerprints } from './slots/fingerprints.js';
 import { IncomingSlots } from './slots/incoming-slots.js';
@@ -65,15 +65,15 @@ import { SlotContents } from './slots/slot-contents.js';
 import { isSlotEntry } from './slots/slot-entries.js';
 import { SlotHolders } from './slots/slot-holders.js';
 import type { SlotLoads } from './slots/slot-loads.js';
-import { SlotMoves } from './slots/slot-moves.js';
-import { SlotOutline } from './slots/slot-outline.js';
+import { MigrationApplier } from './slots/slot-moves.js';
+import { SlotSummary } from './slots/slot-outline.js';
 import { SlotRepairs } from './slots/slot-repairs.js';
 import { readSlotPart, SlotStream } from './slots/slot-stream.js';
 import { SlotTable } from './slots/slot-table.js';
 import { encodeStateMetadata, restoreStateMetadata, type StateMetadataParts } from './state-metadata.js';
 import { EntryGuard } from './trial/entry-guard.js';
 import { Trial, type TrialLimits } from './trial/trial.js';
-import type { BucketDescription, LogEngineProvider, SessionStamp } from './types.js';
+import type { BucketDescription, LogEngineProvider, RequestId } from './types.js';
 import { WorkEstimate } from './work-estimate.js';
 
 export interface StateMachineOptions {
@@ -107,7 +107,7 @@ const REPLY_FORGOTTEN = ErrorReply.of(
   'OUTCOME_UNKNOWN',
   'this command was carried out before, and its reply is no longer kept',
 );
-const TOO_MANY_UNDER_WAY = ErrorReply.of('OVERLOADED', 'the session has too many unacknowledged commands');
+const TOO_MANY_IN_FLIGHT = ErrorReply.of('OVERLOADED', 'the session has too many unacknowledged commands');
 /**
  * The reply to a command on a slot of another group. Only the group's replica sees it, and hands the request back to be routed
  * again.
@@ -120,13 +120,13 @@ export const SLOT_MOVED = ErrorReply.of('NOT_LEADER', 'the slot belongs to anoth
 export const SLOT_MISSING = ErrorReply.of('NOT_LEADER', 'the slot is being copied from another replica');
 
 /** Commands by which a leader removes keys of any of the group's slots. */
-function isUpkeep(definition: CommandDefinition): boolean {
+function isMaintenance(definition: CommandDefinition): boolean {
   return definition === quoinExpire || definition === quoinEvict;
 }
 
 /** Commands that change keys of any of the group's slots. */
 function isOnManySlots(definition: CommandDefinition): boolean {
-  return isUpkeep(definition) || definition === flushdb || definition === flushall;
+  return isMaintenance(definition) || definition === flushdb || definition === flushall;
 }
 
 const COUNTED_UNLESS_IDLE: UseOptions = { counts: true, hidesIdle: true };
@@ -136,7 +136,7 @@ class StateMachine implements GroupStateMachine {
   readonly group: number;
   readonly slotTable: SlotTable;
   readonly slotArrivals: SlotArrivals;
-  readonly slotMoves: SlotMoves;
+  readonly migrationApplier: MigrationApplier;
   readonly incomingSlots: IncomingSlots;
   readonly slotRepairs: SlotRepairs;
   readonly damagedRecords: DamagedRecords;
@@ -155,7 +155,7 @@ class StateMachine implements GroupStateMachine {
   readonly #sources = new ScriptSources(() => !this.#missing.isEmpty);
   readonly scripts = new Scripts(this.#sources);
   /** Holds the current version and the log time. */
-  readonly #runner: CommandRunner = new CommandRunner({
+  readonly #runner: GroupCommandRunner = new GroupCommandRunner({
     bucketOpened: (bucket) => this.#late.noteBucket(this.#runner.version, bucket),
     isAlone: () => this.isAlone,
     noteRemoval: (removal) => this.#removed.noteRemoval(removal),
@@ -163,16 +163,16 @@ class StateMachine implements GroupStateMachine {
   readonly #buckets: OpenBuckets;
   readonly #late: LateSlots;
   #leadsSinceMs = -1;
-  idleMet: BucketKeySpace['idleMet'] = [];
+  idleKeysFound: BucketKeySpace['idleKeysFound'] = [];
   /** For each slot that came with a snapshot, the log index that it already reflects. */
   readonly #reflected = new ReflectedSlots();
   readonly #copies: RecordCopies;
-  readonly #keysAhead = new KeysAhead((bucketId) => this.#buckets.get(bucketId)?.keyspace);
+  readonly #keyPrefetcher = new KeyPrefetcher((bucketId) => this.#buckets.get(bucketId)?.keyspace);
   /** The entry that is being applied, and the version of its first command. */
   #index = 0;
   #firstVersion = 0;
   /** Whether requests on this node wait for the replies of the entry being applied. */
-  #isAnswering = false;
+  #isCollectingReplies = false;
   /** True after a reset: an engine may still hold keys that an earlier, interrupted snapshot left there. */
   #isEmptied = false;
   readonly #versions = new LogVersions();
@@ -215,7 +215,7 @@ class StateMachine implements GroupStateMachine {
       feed: this.feed,
       heldSlots: () => this.slotTable.heldSlots(),
     });
-    this.#runner.runIn(this.#buckets);
+    this.#runner.setBuckets(this.#buckets);
     this.contents = new SlotContents({
       table: this.slotTable,
       buckets: this.#buckets,
@@ -228,7 +228,7 @@ class StateMachine implements GroupStateMachine {
       openStage: () => options.engines.openStage(logNumber),
       declareMissing: (slots) => this.declareMissing(slots),
     });
-    this.slotMoves = new SlotMoves({
+    this.migrationApplier = new MigrationApplier({
       feed: this.feed,
       arrivals: this.slotArrivals,
       incoming: this.incomingSlots,
@@ -247,8 +247,8 @@ class StateMachine implements GroupStateMachine {
       missing: this.#missing,
       buckets: this.#buckets,
       sessions: this.#sessions,
-      slotOf: (command) => this.#changedSlotOf(command),
-      carryOut: (command) => this.#runner.runLate(command),
+      findChangedSlot: (command) => this.#findChangedSlot(command),
+      execute: (command) => this.#runner.runDeferred(command),
     });
     this.slotRepairs = new SlotRepairs({
       runner: this.#runner,
@@ -262,8 +262,8 @@ class StateMachine implements GroupStateMachine {
       table: this.slotTable,
       buckets: this.#buckets,
       version: () => this.#runner.version,
-      commandOf: (slot, version) =>
-        this.slotTable.arrivalOf(slot) === 0 ? this.#versions.commandOf(version) : undefined,
+      findCommand: (slot, version) =>
+        this.slotTable.getArrival(slot) === 0 ? this.#versions.findCommand(version) : undefined,
       isUnsettled: (slot) => this.#isUnsettled(slot),
     });
   }
@@ -300,8 +300,8 @@ class StateMachine implements GroupStateMachine {
     return this.#buckets.isFull(bucketId);
   }
 
-  get retention(): ReadonlyMap<number, RetentionKeeper> {
-    return this.#buckets.keepers;
+  get retention(): ReadonlyMap<number, RetentionEnforcer> {
+    return this.#buckets.enforcers;
   }
 
   // Applying
@@ -311,19 +311,20 @@ class StateMachine implements GroupStateMachine {
     if (payload.length === 0) return replies;
     invariant(index > this.#index, 'entries are applied in order');
     this.#index = index;
-    this.#isAnswering = collectReplies;
+    this.#isCollectingReplies = collectReplies;
     if (!this.#reflected.isEmpty && this.#reflected.areAllBefore(index)) {
       this.#reflected.clear();
-      this.#sessions.forgetForetold();
+      this.#sessions.clearSnapshotOutcomes();
     }
     if (isSlotEntry(payload)) {
-      this.#runner.version = this.#versions.firstOfCounted(index, this.#runner.version);
+      this.#runner.version = this.#versions.assignFirstCountedVersion(index, this.#runner.version);
       const movesBefore = [...this.#missing.slots].map(
-        (slot) => [slot, this.slotTable.moveOf(slot)] as const,
+        (slot) => [slot, this.slotTable.getLatestMigration(slot)] as const,
       );
-      this.slotMoves.apply(payload);
+      this.migrationApplier.apply(payload);
       for (const [slot, move] of movesBefore)
-        if (this.slotTable.moveOf(slot) !== move || !this.slotTable.isHeld(slot)) this.#missingMoved(slot);
+        if (this.slotTable.getLatestMigration(slot) !== move || !this.slotTable.isHeld(slot))
+          this.#onMissingSlotMigrated(slot);
       return replies;
     }
     const cursor = new BatchCursor(payload);
@@ -332,12 +333,12 @@ class StateMachine implements GroupStateMachine {
     this.#advanceTime(cursor.timeMs);
     const { version: latest, logTimeMs } = this.#runner;
     this.#runner.version = cursor.countsVersions
-      ? this.#versions.firstOfCounted(index, latest)
-      : this.#versions.firstOf(index, latest, logTimeMs);
+      ? this.#versions.assignFirstCountedVersion(index, latest)
+      : this.#versions.assignFirstVersion(index, latest, logTimeMs);
     this.#firstVersion = this.#runner.version;
     this.#late.noteEntry(index, this.#firstVersion, this.#runner.logTimeMs);
     const limit = this.#firstVersion + LIMITS.maxCommandsPerEntry;
-    this.#keysAhead.begin(payload);
+    this.#keyPrefetcher.begin(payload);
     this.#guard.begin(latest);
     let session: Session | undefined;
     while (cursor.next()) {
@@ -353,22 +354,22 @@ class StateMachine implements GroupStateMachine {
       }
       const definition = commandById(cursor.commandId);
       if (definition === undefined) throw new DecodeError(`command ${cursor.commandId} is not known`);
-      const firstToken = this.#keysAhead.next();
-      const token = definition.firstKey === 1 ? firstToken : NO_TOKEN;
+      const firstKeyHash = this.#keyPrefetcher.next();
+      const keyHash = definition.firstKey === 1 ? firstKeyHash : NO_KEY_HASH;
       if (!this.#guard.admits(definition, cursor.args)) {
         this.#late.noteRefused(this.#runner.version);
         if (collectReplies) replies.push(TRIAL_OUTDATED);
       } else if (definition.isWrite) {
         this.#followScripts(definition, cursor.args);
-        const reply = this.#applyWrite(cursor, definition, token, session);
+        const reply = this.#applyWrite(cursor, definition, keyHash, session);
         if (collectReplies) replies.push(reply);
       } else if (collectReplies) {
-        const slot = this.#slotOf(cursor.bucketId, definition, cursor.args, token);
-        const absence = this.#absenceOf(definition, slot);
+        const slot = this.#findSlot(cursor.bucketId, definition, cursor.args, keyHash);
+        const slotError = this.#checkSlotAvailable(definition, slot);
         const reply =
-          absence ??
-          this.#readable(() => this.#runner.run(cursor.bucketId, definition, cursor.args, token, true));
-        if (absence === undefined) this.#loads?.noteRead(slot, reply);
+          slotError ??
+          this.#readable(() => this.#runner.run(cursor.bucketId, definition, cursor.args, keyHash, true));
+        if (slotError === undefined) this.#loads?.noteRead(slot, reply);
         replies.push(reply);
       }
       if (cursor.endsSubBatch) session?.acknowledge(cursor.acknowledgedBelow);
@@ -417,7 +418,7 @@ class StateMachine implements GroupStateMachine {
     return this.slotTable.isOwnedHere(slot) && !this.#isUnsettled(slot);
   }
 
-  hasOutcome({ session, sequence }: SessionStamp): boolean {
+  hasOutcome({ session, sequence }: RequestId): boolean {
     return this.#sessions.hasOutcome(sessionToKey(session), sequence);
   }
 
@@ -427,8 +428,8 @@ class StateMachine implements GroupStateMachine {
   }
 
   /** The log position of the command that is being applied. */
-  get #place(): string {
-    return formatPlace(this.#logNumber, this.#index, this.#runner.version - this.#firstVersion);
+  get #location(): string {
+    return formatCommandLocation(this.#logNumber, this.#index, this.#runner.version - this.#firstVersion);
   }
 
   #reachLevel(level: number, what: string): void {
@@ -437,15 +438,15 @@ class StateMachine implements GroupStateMachine {
   }
 
   /** Returns the error if a read of this slot cannot be served here. */
-  #absenceOf(definition: CommandDefinition, slot: number): ErrorReply | undefined {
+  #checkSlotAvailable(definition: CommandDefinition, slot: number): ErrorReply | undefined {
     if (!this.slotTable.isOwnedHere(slot)) return SLOT_MOVED;
-    return !this.#missing.isEmpty && this.#isAboutMissing(definition, slot) ? SLOT_MISSING : undefined;
+    return !this.#missing.isEmpty && this.#touchesMissingSlot(definition, slot) ? SLOT_MISSING : undefined;
   }
 
-  #isAboutMissing(definition: CommandDefinition, slot: number): boolean {
+  #touchesMissingSlot(definition: CommandDefinition, slot: number): boolean {
     // A read without a key, or with a cursor, concerns all slots.
-    const isAboutAll = slot === NO_SLOT || definition.cursorToken !== undefined;
-    return isAboutAll ? !definition.isWrite : this.#missing.has(slot);
+    const touchesAllSlots = slot === NO_SLOT || definition.cursorKeyHash !== undefined;
+    return touchesAllSlots ? !definition.isWrite : this.#missing.has(slot);
   }
 
   #advanceTime(timeMs: number): void {
@@ -460,52 +461,62 @@ class StateMachine implements GroupStateMachine {
     this.#runner.version = this.#versions.raise(this.#runner.version, nextVersion);
   }
 
-  /** Returns the slot that a command concerns, or `NO_SLOT`. `token` is the hash of its first key, or `NO_TOKEN`. */
-  #slotOf(bucketId: number, definition: CommandDefinition, args: readonly Buffer[], token: number): number {
-    if (definition.cursorToken !== undefined)
-      return Math.min(SLOT_COUNT - 1, slotOfToken(definition.cursorToken(args)));
-    return token === NO_TOKEN ? this.#slotOfFirstKey(bucketId, definition, args) : slotOfToken(token);
+  /** Returns the slot that a command concerns, or `NO_SLOT`. `keyHash` is the hash of its first key, or `NO_KEY_HASH`. */
+  #findSlot(
+    bucketId: number,
+    definition: CommandDefinition,
+    args: readonly Buffer[],
+    keyHash: number,
+  ): number {
+    if (definition.cursorKeyHash !== undefined)
+      return Math.min(SLOT_COUNT - 1, keyHashToSlot(definition.cursorKeyHash(args)));
+    return keyHash === NO_KEY_HASH
+      ? this.#slotOfFirstKey(bucketId, definition, args)
+      : keyHashToSlot(keyHash);
   }
 
   #slotOfFirstKey(bucketId: number, definition: CommandDefinition, args: readonly Buffer[]): number {
-    const key = firstKeyIn(definition, args);
-    return key === undefined ? NO_SLOT : this.#buckets.placesOf(bucketId).slotOf(key);
+    const key = findFirstKey(definition, args);
+    return key === undefined ? NO_SLOT : this.#buckets.getKeyMapping(bucketId).computeSlot(key);
   }
 
   /** Returns the slot whose keys a command can change, `NO_SLOT` if it can change many slots, or undefined if it changes no keys. */
-  #changedSlotOf({ bucketId, definition, args }: BucketCommand): number | undefined {
+  #findChangedSlot({ bucketId, definition, args }: BucketCommand): number | undefined {
     if (isOnManySlots(definition)) return NO_SLOT;
     const slot = this.#slotOfFirstKey(bucketId, definition, args);
     return slot === NO_SLOT ? undefined : slot;
   }
 
-  /** `token` is the hash of the first key, or `NO_TOKEN` if it is not known. */
+  /** `keyHash` is the hash of the first key, or `NO_KEY_HASH` if it is not known. */
   #applyWrite(
     cursor: BatchCursor,
     definition: CommandDefinition,
-    token: number,
+    keyHash: number,
     session: Session | undefined,
   ): Reply {
     const { bucketId, args, sequence } = cursor;
     // Keys of one command share a slot, except for expiry and eviction, which look at each key's slot by themselves.
-    const slot = token === NO_TOKEN ? this.#slotOfFirstKey(bucketId, definition, args) : slotOfToken(token);
+    const slot =
+      keyHash === NO_KEY_HASH ? this.#slotOfFirstKey(bucketId, definition, args) : keyHashToSlot(keyHash);
     const isOwnedHere = this.slotTable.isOwnedHere(slot);
-    const isMissing = this.#missing.has(slot) && !isUpkeep(definition);
-    let refusal = this.#refusalOf(definition, slot, isMissing, session, sequence);
-    if (refusal === undefined && this.scripts.lacksSourceOf(definition, args)) refusal = SOURCE_FORGOTTEN;
-    if (refusal === undefined && isPlaceholder(definition, args)) refusal = TRIAL_OUTDATED;
-    if (refusal === undefined && this.#skipped?.has(this.#place) === true) {
-      refusal = COMMAND_SKIPPED;
-      session?.remember(sequence, slot, refusal);
+    const isMissing = this.#missing.has(slot) && !isMaintenance(definition);
+    let rejection = this.#checkWrite(definition, slot, isMissing, session, sequence);
+    if (rejection === undefined && this.scripts.isSourceMissing(definition, args))
+      rejection = SOURCE_FORGOTTEN;
+    if (rejection === undefined && isPlaceholder(definition, args)) rejection = TRIAL_OUTDATED;
+    if (rejection === undefined && this.#skipped?.has(this.#location) === true) {
+      rejection = COMMAND_SKIPPED;
+      session?.remember(sequence, slot, rejection);
     }
-    if (refusal !== undefined) {
+    if (rejection !== undefined) {
       this.#late.noteRefused(this.#runner.version);
-      this.#guard.noteRejected(definition, args, refusal);
-      return refusal;
+      this.#guard.noteRejected(definition, args, rejection);
+      return rejection;
     }
-    if ((!isOwnedHere || this.#reflected.reflects(slot, this.#index)) && !isUpkeep(definition)) {
+    if ((!isOwnedHere || this.#reflected.reflects(slot, this.#index)) && !isMaintenance(definition)) {
       this.feed.missed();
-      const known = session === undefined ? undefined : this.#sessions.foretold(session.key, sequence);
+      const known =
+        session === undefined ? undefined : this.#sessions.snapshotOutcomes(session.key, sequence);
       session?.remember(sequence, slot, known ?? APPLIED);
       return known === undefined || known === APPLIED ? REPLY_FORGOTTEN : known;
     }
@@ -517,30 +528,31 @@ class StateMachine implements GroupStateMachine {
       return SLOT_MISSING;
     }
     // A skipped expiry or eviction does not matter, because the leader repeats it.
-    if (isOnManySlots(definition) && !isUpkeep(definition)) this.#missing.skip(NO_SLOT, this.#runner.version);
+    if (isOnManySlots(definition) && !isMaintenance(definition))
+      this.#missing.skip(NO_SLOT, this.#runner.version);
     this.#runner.slot = slot;
-    if (this.#isAnswering) this.#loads?.noteWrite(slot, args);
+    if (this.#isCollectingReplies) this.#loads?.noteWrite(slot, args);
     let reply: Reply;
     try {
-      reply = this.#runner.run(bucketId, definition, args, token, false);
+      reply = this.#runner.run(bucketId, definition, args, keyHash, false);
     } catch (error) {
-      if (!(error instanceof RecordDamaged)) throw describeFailure(error, definition, this.#place);
+      if (!(error instanceof RecordDamaged)) throw describeFailure(error, definition, this.#location);
       // The record that the command needs no longer exists anywhere in its old state, because the other replicas have applied the
       // command. So the slot is copied from them, including the command's effects. If it is damaged there too, the log still has
       // the command.
       const { version, logTimeMs: timeMs } = this.#runner;
       this.#late.begin(this.buckets.values(), { index: this.#index, version: this.#firstVersion, timeMs });
       // Expiry and eviction can be repeated at any time. Other commands may already have changed some records.
-      const isUnchanged = isUpkeep(definition) || !this.#buckets.haveChangedAt(version);
-      this.declareMissing([slotOfToken(error.token)], isUnchanged);
-      return this.#applyWrite(cursor, definition, token, session);
+      const isUnchanged = isMaintenance(definition) || !this.#buckets.haveChangedAt(version);
+      this.declareMissing([keyHashToSlot(error.keyHash)], isUnchanged);
+      return this.#applyWrite(cursor, definition, keyHash, session);
     }
     session?.remember(sequence, slot, reply);
     return reply;
   }
 
   /** Returns the reply to a command that must not be executed or was executed before, or undefined if it can be executed. */
-  #refusalOf(
+  #checkWrite(
     definition: CommandDefinition,
     slot: number,
     isMissing: boolean,
@@ -548,13 +560,13 @@ class StateMachine implements GroupStateMachine {
     sequence: number,
   ): Reply | undefined {
     const { slotTable } = this;
-    if (!slotTable.isOwnedHere(slot) && !slotTable.slots.owns(slot) && !isUpkeep(definition))
+    if (!slotTable.isOwnedHere(slot) && !slotTable.slots.owns(slot) && !isMaintenance(definition))
       return SLOT_MOVED;
     const outcome = session?.recall(sequence);
     if (outcome !== undefined && isMissing) return SLOT_MISSING;
     if (outcome === APPLIED) return session?.findRecentReply(sequence) ?? REPLY_FORGOTTEN;
     if (outcome !== undefined) return outcome;
-    return session?.admits(sequence) === false ? TOO_MANY_UNDER_WAY : undefined;
+    return session?.admits(sequence) === false ? TOO_MANY_IN_FLIGHT : undefined;
   }
 
   /** Executes a read. If it hits a damaged record, the reply is `SLOT_MISSING`, and the record is repaired first. */
@@ -571,8 +583,8 @@ class StateMachine implements GroupStateMachine {
     for (const slot of slots) {
       if (!this.slotTable.isHeld(slot)) continue;
       // A slot that came with a snapshot may be ahead of the log.
-      const isOfNow = isCurrent && !this.#reflected.reflects(slot, this.#index + 1);
-      this.#missing.add(slot, isOfNow ? this.#runner.version : undefined);
+      const isUpToDate = isCurrent && !this.#reflected.reflects(slot, this.#index + 1);
+      this.#missing.add(slot, isUpToDate ? this.#runner.version : undefined);
       this.#reflected.delete(slot);
     }
   }
@@ -588,17 +600,17 @@ class StateMachine implements GroupStateMachine {
     return this.#missing.since;
   }
 
-  lacksSlotOf({ bucketId, definition, args }: BucketCommand): boolean {
+  isSlotMissing({ bucketId, definition, args }: BucketCommand): boolean {
     if (this.#missing.isEmpty) return false;
-    return this.#isAboutMissing(definition, this.#slotOf(bucketId, definition, args, NO_TOKEN));
+    return this.#touchesMissingSlot(definition, this.#findSlot(bucketId, definition, args, NO_KEY_HASH));
   }
 
   /**
    * Handles the migration of a missing slot. A slot that has left is no longer missing. While a slot is leaving, commands on it
    * are rejected, so older content cannot catch up.
    */
-  #missingMoved(slot: number): void {
-    if (this.slotTable.isHeld(slot)) this.#missing.beginAgain(slot);
+  #onMissingSlotMigrated(slot: number): void {
+    if (this.slotTable.isHeld(slot)) this.#missing.resetSince(slot);
     else this.#missing.delete(slot);
   }
 
@@ -616,15 +628,15 @@ class StateMachine implements GroupStateMachine {
     const open = this.#buckets.get(bucketId);
     if (open === undefined) return unknownBucket(bucketId);
     const { keyspace, context } = open;
-    const token = definition.firstKey === 1 ? keyspace.places.tokenOf(args[0]!) : NO_TOKEN;
-    const slot = this.#slotOf(bucketId, definition, args, token);
-    const absence = this.#absenceOf(definition, slot);
-    if (absence !== undefined) return absence;
+    const keyHash = definition.firstKey === 1 ? keyspace.keyMapping.computeKeyHash(args[0]!) : NO_KEY_HASH;
+    const slot = this.#findSlot(bucketId, definition, args, keyHash);
+    const slotError = this.#checkSlotAvailable(definition, slot);
+    if (slotError !== undefined) return slotError;
     // A key that has expired by log time is expired, whatever this leader's clock says.
     const effectiveMs = Math.max(nowMs, this.#runner.logTimeMs);
-    const use = keyspace.keeper === undefined ? PEEKED : this.#useByReader(definition, keyspace.keeper);
+    const use = keyspace.enforcer === undefined ? PEEKED : this.#useByReader(definition, keyspace.enforcer);
     keyspace.prepare(this.#runner.version, effectiveMs, this.#runner.logTimeMs, true, use);
-    if (token !== NO_TOKEN) keyspace.noteToken(args[0]!, token);
+    if (keyHash !== NO_KEY_HASH) keyspace.cacheKeyHash(args[0]!, keyHash);
     context.nowMs = effectiveMs;
     this.#readSeed = (this.#readSeed + 1) | 0;
     context.seed = this.#readSeed;
@@ -636,17 +648,17 @@ class StateMachine implements GroupStateMachine {
       return this.#readable(() => this.#runner.replyToThrown(error));
     }
     this.#loads?.noteRead(slot, reply);
-    this.idleMet = keyspace.idleMet;
-    return keyspace.clockBehind || keyspace.idleMet.length > 0 ? CLOCK_BEHIND : reply;
+    this.idleKeysFound = keyspace.idleKeysFound;
+    return keyspace.clockBehind || keyspace.idleKeysFound.length > 0 ? CLOCK_BEHIND : reply;
   }
 
-  presentRecords(bucketId: number, fromToken: number, maxBytes: number): PresentRecords | undefined {
+  snapshotRecords(bucketId: number, fromKeyHash: number, maxBytes: number): SnapshotRecords | undefined {
     const keyspace = this.#buckets.get(bucketId)?.keyspace;
     const { version, logTimeMs } = this.#runner;
     keyspace?.prepare(version, logTimeMs, logTimeMs, true);
     const isReadable = (slot: number): boolean =>
       this.slotTable.isOwnedHere(slot) && !this.#isUnsettled(slot);
-    return readPresentRecords({ keyspace, fromToken, maxBytes, isReadable });
+    return readSnapshotRecords({ keyspace, fromKeyHash, maxBytes, isReadable });
   }
 
   noteUseTime(nowMs: number, leadsSinceMs: number): void {
@@ -654,10 +666,10 @@ class StateMachine implements GroupStateMachine {
     this.#buckets.noteUseTime(nowMs);
   }
 
-  #useByReader(definition: CommandDefinition, keeper: RetentionKeeper): UseOptions {
+  #useByReader(definition: CommandDefinition, enforcer: RetentionEnforcer): UseOptions {
     if (this.#leadsSinceMs < 0) return PEEKED;
     const peeks = definition.peeks === true;
-    if (!keeper.isIdleFor(this.#buckets.useTimeMs - this.#leadsSinceMs)) return peeks ? PEEKED : COUNTED;
+    if (!enforcer.isIdleFor(this.#buckets.useTimeMs - this.#leadsSinceMs)) return peeks ? PEEKED : COUNTED;
     return peeks ? PEEKED_UNLESS_IDLE : COUNTED_UNLESS_IDLE;
   }
 
@@ -667,7 +679,7 @@ class StateMachine implements GroupStateMachine {
   }
 
   findExpired(
-    fromToken: number,
+    fromKeyHash: number,
     maxKeys: number,
     nowMs: number,
     found: (bucketId: number, key: Buffer, version: number) => void,
@@ -677,21 +689,21 @@ class StateMachine implements GroupStateMachine {
     const buckets = Math.max(1, this.#buckets.count);
     const budget = Math.max(1, Math.floor(maxKeys / buckets));
     // A missing slot may be unreadable, so the scan stops before it and resumes after it.
-    const missing = this.#missing.nextFrom(slotOfToken(fromToken));
-    if (missing === slotOfToken(fromToken)) return firstTokenOfSlot(missing + 1) % TOKEN_END;
-    let next = missing === undefined ? TOKEN_END : firstTokenOfSlot(missing);
+    const missing = this.#missing.nextFrom(keyHashToSlot(fromKeyHash));
+    if (missing === keyHashToSlot(fromKeyHash)) return slotToFirstKeyHash(missing + 1) % KEY_HASH_END;
+    let next = missing === undefined ? KEY_HASH_END : slotToFirstKeyHash(missing);
     for (const { keyspace } of this.#buckets.values())
-      next = keyspace.findExpired(fromToken, next, budget, nowMs, found);
-    return next >= TOKEN_END ? 0 : this.slotTable.slots.nextToken(next) % TOKEN_END;
+      next = keyspace.findExpired(fromKeyHash, next, budget, nowMs, found);
+    return next >= KEY_HASH_END ? 0 : this.slotTable.slots.nextKeyHash(next) % KEY_HASH_END;
   }
 
   // Snapshots
 
-  encodeHead(): Buffer {
+  encodeMetadata(): Buffer {
     return encodeStateMetadata(this.#metadataParts(), this.level);
   }
 
-  restoreHead(bytes: Buffer): void {
+  restoreMetadata(bytes: Buffer): void {
     this.#restore(bytes, true);
     this.feed.resume(this.buckets.values(), bytes);
   }
@@ -727,18 +739,18 @@ class StateMachine implements GroupStateMachine {
     };
   }
 
-  replaceState(head: Buffer): Fingerprints {
+  replaceState(metadata: Buffer): Fingerprints {
     const openBefore = new Set(this.#buckets.ids());
     const enginesBefore = this.#buckets.engines();
     const heldBefore = this.slotTable.heldSlots();
     const kept = new Map<number, number>();
     for (const slot of heldBefore) {
-      const fingerprint = this.#missing.has(slot) ? 0 : this.contents.fingerprintOf(slot);
+      const fingerprint = this.#missing.has(slot) ? 0 : this.contents.getFingerprint(slot);
       if (fingerprint !== 0) kept.set(slot, fingerprint);
     }
-    this.#restore(head, false);
+    this.#restore(metadata, false);
     for (const bucket of this.buckets.values()) this.feed.store(bucket);
-    for (const id of openBefore) if (!this.#buckets.has(id)) this.feed.unstore(id);
+    for (const id of openBefore) if (!this.#buckets.has(id)) this.feed.dropStored(id);
     for (const [id, engine] of enginesBefore) {
       const isKept = openBefore.has(id) && this.#buckets.has(id);
       for (const slot of heldBefore) if (!isKept || !this.slotTable.isHeld(slot)) engine.clearSlot(slot);
@@ -751,11 +763,11 @@ class StateMachine implements GroupStateMachine {
   }
 
   clearSlot(slot: number): void {
-    if (this.#hasPlaceFor(slot)) this.#buckets.clearSlot(slot);
+    if (this.#acceptsSlot(slot)) this.#buckets.clearSlot(slot);
   }
 
   /** Returns whether records of the slot are installed here, because the group holds it or is importing it. */
-  #hasPlaceFor(slot: number): boolean {
+  #acceptsSlot(slot: number): boolean {
     return this.slotTable.isHeld(slot) || this.incomingSlots.has(slot);
   }
 
@@ -764,8 +776,8 @@ class StateMachine implements GroupStateMachine {
     return new SlotStream({ slot, engines, copies: this.#copies, heldSections });
   }
 
-  outlineSlot(slot: number): SlotOutline | undefined {
-    return SlotOutline.of(slot, this.#buckets);
+  summarizeSlot(slot: number): SlotSummary | undefined {
+    return SlotSummary.of(slot, this.#buckets);
   }
 
   beginCopy(bucketIds: ReadonlySet<number>, aheadMs: number, follows: boolean): GroupCopy {
@@ -773,7 +785,7 @@ class StateMachine implements GroupStateMachine {
     // Open the elements buckets now, since a bucket may get its first elements during the copy.
     if (follows) for (const id of bucketIds) this.#buckets.get(id)?.keyspace.openElements();
     for (const [id, { keyspace }] of this.#buckets.entries())
-      if (bucketIds.has(ownerIdOf(id))) engines.set(id, keyspace.engine);
+      if (bucketIds.has(toOwnerBucketId(id))) engines.set(id, keyspace.engine);
     const copy = new GroupCopy({
       slots: this.slotTable.ownedHere().filter((slot) => !this.#missing.has(slot)),
       engines,
@@ -791,12 +803,12 @@ class StateMachine implements GroupStateMachine {
   }
 
   installSlotPart(slot: number, reader: ByteReader): void {
-    const isHeld = this.#hasPlaceFor(slot);
+    const isHeld = this.#acceptsSlot(slot);
     this.#missing.replace(slot);
     readSlotPart(reader, {
       clear: () => this.clearSlot(slot),
-      clearSection: (fromToken, toToken) => {
-        if (isHeld) this.#buckets.clearRange(fromToken, toToken);
+      clearSection: (fromKeyHash, toKeyHash) => {
+        if (isHeld) this.#buckets.clearRange(fromKeyHash, toKeyHash);
       },
       clearBucket: (bucketId) => {
         if (isHeld) this.#buckets.target(bucketId)?.clearSlot(slot);
@@ -813,8 +825,8 @@ class StateMachine implements GroupStateMachine {
     const keyspace = this.#buckets.target(bucketId);
     // The sender was behind, and the bucket has been dropped here since then.
     if (keyspace === undefined) return;
-    const token = startOfLostRange({ value, version }) ?? keyspace.tokenOf(key);
-    if (!this.#hasPlaceFor(slotOfToken(token))) return;
+    const keyHash = startOfLostRange({ value, version }) ?? keyspace.getKeyHash(key);
+    if (!this.#acceptsSlot(keyHashToSlot(keyHash))) return;
     keyspace.install(key, value, version, expiresAtMs);
   }
 
@@ -828,8 +840,8 @@ class StateMachine implements GroupStateMachine {
     };
   }
 
-  reflectedIndexOf(slot: number, appliedIndex: number): number {
-    return this.#reflected.indexOf(slot, appliedIndex);
+  getReflectedIndex(slot: number, appliedIndex: number): number {
+    return this.#reflected.getReflectedIndex(slot, appliedIndex);
   }
 
   reflectedThrough(appliedIndex: number): number {
@@ -844,7 +856,7 @@ class StateMachine implements GroupStateMachine {
   installSlotHistory(slot: number, bytes: Buffer): void {
     const reader = new ByteReader(bytes);
     this.#removed.readSlot(reader, slot);
-    this.#sessions.foretell(reader);
+    this.#sessions.readSnapshotOutcomes(reader);
   }
 
   setSlotReflects(slot: number, index: number): void {

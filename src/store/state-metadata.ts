@@ -4,9 +4,9 @@
  */
 
 import { ByteReader, ByteWriter, DecodeError } from '../base/bytes.js';
-import { FIRST_LEVEL, levelOfMark, markOfLevel } from '../base/levels.js';
+import { decodeLevelMarker, encodeLevelMarker, FIRST_LEVEL } from '../base/levels.js';
 import { readBucket, writeBucket } from './bucket-codec.js';
-import type { CommandRunner } from './command-runner.js';
+import type { GroupCommandRunner } from './command-runner.js';
 import type { SlotArrivals } from './legacy/slot-arrivals.js';
 import type { LogVersions } from './log-versions.js';
 import type { OpenBuckets } from './open-buckets.js';
@@ -19,23 +19,23 @@ import type { LateSlots } from './slots/late-slots.js';
 import type { MissingSlots } from './slots/missing-slots.js';
 import type { SlotTable } from './slots/slot-table.js';
 
-const HEAD_FORMAT = 8;
+const METADATA_FORMAT = 8;
 /** As format 8, without scripts: earlier versions of Quoin can read it as long as no script has run. */
-const UNSCRIPTED_HEAD_FORMAT = 7;
+const UNSCRIPTED_METADATA_FORMAT = 7;
 /** As format 7, without incoming slots. */
-const TIMED_HEAD_FORMAT = 6;
+const TIMED_METADATA_FORMAT = 6;
 /** As format 4, plus a slot that arrives in parts. This format and earlier ones belong to logs whose versions are not based on time. */
-const ARRIVING_HEAD_FORMAT = 5;
+const ARRIVING_METADATA_FORMAT = 5;
 /** As format 3, with the slots that are missing. */
-const MISSING_HEAD_FORMAT = 4;
+const MISSING_METADATA_FORMAT = 4;
 /** As format 3, without the state of slot migrations: the group has its initial slots. */
-const UNMOVED_HEAD_FORMAT = 2;
+const UNMOVED_METADATA_FORMAT = 2;
 /** As format 2, without the version and the removed versions. */
-const FIRST_HEAD_FORMAT = 1;
+const FIRST_METADATA_FORMAT = 1;
 
 /** The parts of a state machine that its metadata describes. */
 export interface StateMetadataParts {
-  readonly runner: CommandRunner;
+  readonly runner: GroupCommandRunner;
   readonly versions: LogVersions;
   readonly slotTable: SlotTable;
   readonly removed: RemovedVersions;
@@ -60,8 +60,8 @@ interface MetadataRestoreOptions {
 
 export function encodeStateMetadata(parts: StateMetadataParts, level: number): Buffer {
   const writer = new ByteWriter(1024);
-  if (level !== FIRST_LEVEL) writer.u8(markOfLevel(level));
-  writer.u8(parts.sources.isEmpty ? UNSCRIPTED_HEAD_FORMAT : HEAD_FORMAT);
+  if (level !== FIRST_LEVEL) writer.u8(encodeLevelMarker(level));
+  writer.u8(parts.sources.isEmpty ? UNSCRIPTED_METADATA_FORMAT : METADATA_FORMAT);
   writer.varint(parts.runner.version);
   parts.versions.write(writer);
   parts.slotTable.write(writer);
@@ -77,7 +77,7 @@ export function encodeStateMetadata(parts: StateMetadataParts, level: number): B
   parts.incomingSlots.write(writer, level);
   if (!parts.sources.isEmpty) parts.sources.write(writer);
   parts.sessions.write(writer);
-  parts.sessions.writeForetold(writer);
+  parts.sessions.writeSnapshotOutcomes(writer);
   return writer.take();
 }
 
@@ -88,18 +88,18 @@ export function restoreStateMetadata(
 ): void {
   const reader = new ByteReader(bytes);
   const first = reader.u8();
-  const level = levelOfMark(first);
+  const level = decodeLevelMarker(first);
   options.reachLevel(level ?? FIRST_LEVEL);
   const format = level === undefined ? first : reader.u8();
-  if (format < FIRST_HEAD_FORMAT || format > HEAD_FORMAT)
+  if (format < FIRST_METADATA_FORMAT || format > METADATA_FORMAT)
     throw new DecodeError(`head format ${format} is not known`);
   parts.removed.clear();
-  parts.runner.version = format === FIRST_HEAD_FORMAT ? 0 : reader.varint();
-  if (format >= TIMED_HEAD_FORMAT) parts.versions.read(reader);
-  else parts.versions.restoreCounted(format <= UNMOVED_HEAD_FORMAT ? 0 : reader.varint());
-  if (format <= UNMOVED_HEAD_FORMAT) parts.slotTable.restart();
+  parts.runner.version = format === FIRST_METADATA_FORMAT ? 0 : reader.varint();
+  if (format >= TIMED_METADATA_FORMAT) parts.versions.read(reader);
+  else parts.versions.restoreCounted(format <= UNMOVED_METADATA_FORMAT ? 0 : reader.varint());
+  if (format <= UNMOVED_METADATA_FORMAT) parts.slotTable.restart();
   else parts.slotTable.read(reader);
-  if (format !== FIRST_HEAD_FORMAT) parts.removed.read(reader);
+  if (format !== FIRST_METADATA_FORMAT) parts.removed.read(reader);
   parts.runner.logTimeMs = reader.varint();
   parts.buckets.forgetAll();
   for (let left = reader.varint(); left > 0; left--) parts.buckets.open(readBucket(reader));
@@ -108,12 +108,13 @@ export function restoreStateMetadata(
   parts.missing.clear();
   parts.late.end();
   parts.slotArrivals.clear();
-  if (format >= MISSING_HEAD_FORMAT) parts.missing.read(reader);
-  const isArriving = format >= TIMED_HEAD_FORMAT ? reader.u8() === 1 : format === ARRIVING_HEAD_FORMAT;
+  if (format >= MISSING_METADATA_FORMAT) parts.missing.read(reader);
+  const isArriving =
+    format >= TIMED_METADATA_FORMAT ? reader.u8() === 1 : format === ARRIVING_METADATA_FORMAT;
   if (isArriving) parts.slotArrivals.read(reader);
-  if (format >= UNSCRIPTED_HEAD_FORMAT) parts.incomingSlots.read(reader, options.isOwn);
-  if (format === HEAD_FORMAT) parts.sources.read(reader);
+  if (format >= UNSCRIPTED_METADATA_FORMAT) parts.incomingSlots.read(reader, options.isOwn);
+  if (format === METADATA_FORMAT) parts.sources.read(reader);
   else parts.sources.clear();
   parts.sessions.read(reader);
-  parts.sessions.foretell(reader);
+  parts.sessions.readSnapshotOutcomes(reader);
 }

@@ -10,7 +10,7 @@ import type { CommandDefinition, TranslatedCommand } from './command.js';
 import { quoinExec } from './commands/quoin-exec.js';
 import { commandById } from './registry.js';
 import { ErrorReply, isArrayReply } from './reply.js';
-import { encodeTransaction, parseTransaction, type QueuedCommand } from './transaction.js';
+import { encodeTransaction, parseTransaction, type TransactionCommand } from './transaction.js';
 
 /** Clocks with a smaller difference count as equal: then times are returned as they were given. */
 const TOLERANCE_MS = 100;
@@ -50,22 +50,22 @@ function translateTransaction(args: readonly Buffer[], aheadMs: number): Transla
   const transaction = parseTransaction(args[1]!);
   if (transaction instanceof ErrorReply) return undefined;
   const translations: (TranslatedCommand | undefined)[] = [];
-  const commands: QueuedCommand[] = [];
-  for (const { bucketId, commandId, args: words } of transaction.commands) {
+  const commands: TransactionCommand[] = [];
+  for (const { bucketId, commandId, args: commandArgs } of transaction.commands) {
     const definition = commandById(commandId);
     if (definition === undefined) return undefined;
-    const translated = definition.onOtherClock?.(words, aheadMs);
+    const translated = definition.onOtherClock?.(commandArgs, aheadMs);
     translations.push(translated);
     commands.push({
       bucketId,
       definition: translated?.definition ?? definition,
-      args: translated?.args ?? words,
+      args: translated?.args ?? commandArgs,
     });
   }
   if (translations.every((translated) => translated === undefined)) return undefined;
   return {
     definition: quoinExec,
-    args: encodeTransaction(args[0]!, transaction.watched, commands, transaction.token),
+    args: encodeTransaction(args[0]!, transaction.watched, commands, transaction.fencingToken),
     restore: (reply) =>
       isArrayReply(reply)
         ? reply.map((part, position) => translations[position]?.restore?.(part) ?? part)

@@ -10,13 +10,13 @@
  * All keys, including watched ones, are in one slot.
  */
 import { ByteReader, ByteWriter, DecodeError } from '../base/bytes.js';
-import type { KeyPlaces } from '../base/key-places.js';
+import type { KeyMapping } from '../base/key-places.js';
 import type { CommandDefinition } from './command.js';
 import { ErrorReply } from './reply.js';
 
 const FORMAT = 2;
 const FORMAT_WITHOUT_ABSENCE = 1;
-const FORMAT_WITH_TOKEN = 3;
+const FORMAT_WITH_FENCING_TOKEN = 3;
 
 /** The read commands that iterate over all keys of a bucket. */
 export const WALKS: ReadonlySet<string> = new Set(['dbsize', 'keys', 'randomkey', 'scan']);
@@ -25,8 +25,8 @@ export const WALKS: ReadonlySet<string> = new Set(['dbsize', 'keys', 'randomkey'
  * Returns whether a command is allowed in a transaction. `WALKS` are not allowed where keys are spread, since other groups hold
  * some of the keys.
  */
-export function isForTransactions({ name, scope }: CommandDefinition, places: KeyPlaces): boolean {
-  return scope === 'keys' || (places.areTogether && WALKS.has(name));
+export function isForTransactions({ name, scope }: CommandDefinition, keyMapping: KeyMapping): boolean {
+  return scope === 'keys' || (keyMapping.areTogether && WALKS.has(name));
 }
 
 /** The condition of a transaction for one key. */
@@ -39,7 +39,7 @@ export interface WatchedKey {
   readonly absentSince?: number | undefined;
 }
 
-export interface QueuedCommand {
+export interface TransactionCommand {
   readonly bucketId: number;
   readonly definition: CommandDefinition;
   readonly args: readonly Buffer[];
@@ -47,7 +47,7 @@ export interface QueuedCommand {
 
 export interface DecodedTransaction {
   /** The fencing token that must hold its lock, or undefined if there is none. */
-  readonly token: number | undefined;
+  readonly fencingToken: number | undefined;
   readonly watched: readonly WatchedKey[];
   readonly commands: readonly {
     readonly bucketId: number;
@@ -57,18 +57,18 @@ export interface DecodedTransaction {
 }
 
 /**
- * Encodes the arguments of `quoin.exec`. `routingKey` is any key of the transaction's slot. `token` is a fencing token that must
+ * Encodes the arguments of `quoin.exec`. `routingKey` is any key of the transaction's slot. `fencingToken` is a fencing token that must
  * hold its lock.
  */
 export function encodeTransaction(
   routingKey: Buffer,
   watched: readonly WatchedKey[],
-  commands: readonly QueuedCommand[],
-  token?: number,
+  commands: readonly TransactionCommand[],
+  fencingToken?: number,
 ): Buffer[] {
   const writer = new ByteWriter(256);
-  writer.u8(token === undefined ? FORMAT : FORMAT_WITH_TOKEN);
-  if (token !== undefined) writer.varint(token);
+  writer.u8(fencingToken === undefined ? FORMAT : FORMAT_WITH_FENCING_TOKEN);
+  if (fencingToken !== undefined) writer.varint(fencingToken);
   writer.varint(watched.length);
   for (const item of watched) {
     writer.varint(item.bucketId);
@@ -90,9 +90,9 @@ export function encodeTransaction(
 function decodeTransaction(bytes: Buffer): DecodedTransaction {
   const reader = new ByteReader(bytes);
   const format = reader.u8();
-  if (format !== FORMAT && format !== FORMAT_WITHOUT_ABSENCE && format !== FORMAT_WITH_TOKEN)
+  if (format !== FORMAT && format !== FORMAT_WITHOUT_ABSENCE && format !== FORMAT_WITH_FENCING_TOKEN)
     throw new DecodeError(`transaction format ${format} is not known`);
-  const token = format === FORMAT_WITH_TOKEN ? reader.varint() : undefined;
+  const fencingToken = format === FORMAT_WITH_FENCING_TOKEN ? reader.varint() : undefined;
   const watched: WatchedKey[] = [];
   for (let left = readCount(reader); left > 0; left--) {
     const item = { bucketId: reader.varint(), key: reader.bytes(), version: reader.varint() };
@@ -108,7 +108,7 @@ function decodeTransaction(bytes: Buffer): DecodedTransaction {
     commands.push({ bucketId, commandId, args });
   }
   reader.end();
-  return { token, watched, commands };
+  return { fencingToken, watched, commands };
 }
 
 /** Reads a count of elements that take at least one byte each. */

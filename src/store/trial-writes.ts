@@ -6,15 +6,15 @@
  * Invariant: no stored record changes, and no key counts as used.
  */
 
-import type { KeyPlaces } from '../base/key-places.js';
+import type { KeyMapping } from '../base/key-places.js';
 import type { EngineRecord } from '../engine/record.js';
 import { checkArity } from './arity.js';
-import { Refusal } from './collections/refusal.js';
-import { piecesIn, storedString, stringIn } from './collections/stored-value.js';
+import { CommandRejection } from './collections/refusal.js';
+import { decodeChunksMetadata, decodeString, encodeString } from './collections/stored-value.js';
 import type { CommandDefinition, ExecutionContext } from './command.js';
 import type { GroupStateMachine } from './group-state-machine.js';
 import type { KeySpace } from './key-space-contract.js';
-import type { RetentionKeeper } from './retention.js';
+import type { RetentionEnforcer } from './retention.js';
 import type { Scripts } from './scripts/scripts.js';
 import type { UndoList } from './undo-list.js';
 
@@ -33,7 +33,7 @@ export class TrialWrites implements KeySpace, ExecutionContext {
   readonly nowMs: number;
   readonly level: number;
   readonly scripts: Scripts;
-  readonly #keeper: RetentionKeeper;
+  readonly #enforcer: RetentionEnforcer;
   /** Stored keys that the commands depend on, as latin-1 strings: evicting them to free memory would change the commands' results. */
   readonly read = new Set<string>();
   /** The undo list of a running script, through which the script is charged for its writes. */
@@ -42,46 +42,46 @@ export class TrialWrites implements KeySpace, ExecutionContext {
   readonly #written = new Map<string, EngineRecord | undefined>();
 
   constructor(
-    keeper: RetentionKeeper,
+    enforcer: RetentionEnforcer,
     { logTimeMs, level, scripts }: Pick<GroupStateMachine, 'logTimeMs' | 'level' | 'scripts'>,
   ) {
     this.scripts = scripts;
     this.level = level;
-    this.#keeper = keeper;
+    this.#enforcer = enforcer;
     this.nowMs = logTimeMs;
   }
 
   run({ definition, args }: TriedCommand): void {
     // Commands that a transaction does not execute are ignored here too.
-    const isCarriedOut = definition.isWrite && definition.scope === 'keys';
-    if (!isCarriedOut || checkArity(definition, args.length) !== undefined) return;
+    const isExecuted = definition.isWrite && definition.scope === 'keys';
+    if (!isExecuted || checkArity(definition, args.length) !== undefined) return;
     try {
       definition.execute(this, args);
     } catch (error) {
       // Rejections are ignored. Commands on collections need no trial: their memory follows from their arguments alone.
-      if (!(error instanceof Refusal)) throw error;
+      if (!(error instanceof CommandRejection)) throw error;
     }
   }
 
-  get places(): KeyPlaces {
-    return this.#keeper.places;
+  get keyMapping(): KeyMapping {
+    return this.#enforcer.keyMapping;
   }
 
   /** Returns the memory that all written records need, and by how much that exceeds what their keys use now. */
   sizes(): { readonly storedBytes: number; readonly addedBytes: number } {
     let storedBytes = 0;
-    let presentBytes = 0;
+    let currentBytes = 0;
     for (const [name, record] of this.#written) {
       if (record === undefined) continue;
-      storedBytes += this.#keeper.access.recordBytes(name.length + record.value.length);
-      presentBytes += this.#stored(Buffer.from(name, 'latin1'))?.value.length ?? 0;
+      storedBytes += this.#enforcer.access.recordBytes(name.length + record.value.length);
+      currentBytes += this.#stored(Buffer.from(name, 'latin1'))?.value.length ?? 0;
     }
-    return { storedBytes, addedBytes: Math.max(0, storedBytes - presentBytes) };
+    return { storedBytes, addedBytes: Math.max(0, storedBytes - currentBytes) };
   }
 
   get(key: Buffer): EngineRecord | undefined {
     const record = this.find(key);
-    return record === undefined ? undefined : { ...record, value: stringIn(record.value) };
+    return record === undefined ? undefined : { ...record, value: decodeString(record.value) };
   }
 
   find(key: Buffer): EngineRecord | undefined {
@@ -93,16 +93,16 @@ export class TrialWrites implements KeySpace, ExecutionContext {
   }
 
   #stored(key: Buffer): EngineRecord | undefined {
-    const record = this.#keeper.recordOf(key);
+    const record = this.#enforcer.getRecord(key);
     const isDead = record !== undefined && record.expiresAtMs !== 0 && record.expiresAtMs <= this.nowMs;
     if (record === undefined || isDead) return undefined;
     // For a chunked string, the estimate needs only its length. Untouched zero pages take no memory.
-    const length = piecesIn(record.value)?.length;
+    const length = decodeChunksMetadata(record.value)?.length;
     return length === undefined ? record : { ...record, value: Buffer.alloc(length) };
   }
 
   put(key: Buffer, value: Buffer, expiresAtMs: number): void {
-    this.putStored(key, storedString(value), expiresAtMs);
+    this.putStored(key, encodeString(value), expiresAtMs);
   }
 
   putStored(key: Buffer, value: Buffer, expiresAtMs: number): void {
@@ -123,9 +123,9 @@ export class TrialWrites implements KeySpace, ExecutionContext {
   }
 
   remove(key: Buffer): boolean {
-    const isThere = this.find(key) !== undefined;
+    const exists = this.find(key) !== undefined;
     this.#written.set(key.toString('latin1'), undefined);
-    return isThere;
+    return exists;
   }
 
   setExpiry(key: Buffer): boolean {

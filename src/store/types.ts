@@ -1,6 +1,6 @@
 /** The plain types of the store: buckets and their policies, sessions, and the providers of engines. */
 
-import type { KEY_PLACES } from '../base/key-places.js';
+import type { KEY_MAPPINGS } from '../base/key-places.js';
 import type { HostedBucket } from '../engine/engine-host.js';
 import type { Engine, EngineKind } from '../engine/types.js';
 import type { ReplicationName } from './replication/names.js';
@@ -50,7 +50,7 @@ export interface PrimaryPolicy {
 }
 
 /** Built-in buckets are numbered from here on, except for the first three: so the numbers of users' buckets do not change. */
-export const FIRST_STANDING_ID = 60_001;
+export const FIRST_BUILT_IN_ID = 60_001;
 /** Ids from here on are chosen at random. They are for buckets created in a masterless ring while it may be partitioned. */
 export const FIRST_RANDOM_ID = 2 ** 30;
 
@@ -87,8 +87,8 @@ export interface JoinedBucket {
 /** The requested properties of a bucket; the map adds its id and defaults for its replication. */
 export type BucketSpecification = Omit<BucketDescription, 'id' | 'quorum' | 'slot'> & {
   /** Default: `spread`. */
-  readonly keys?: (typeof KEY_PLACES)[number];
-  /** Only for built-in buckets (`FIRST_STANDING_ID`). */
+  readonly keys?: (typeof KEY_MAPPINGS)[number];
+  /** Only for built-in buckets (`FIRST_BUILT_IN_ID`). */
   readonly id?: number;
   readonly quorum?: Partial<QuorumPolicy>;
 };
@@ -115,7 +115,7 @@ export interface BucketChanges {
 }
 
 /** Identifies a command by its session and its number in it, so that a repeat is recognized. */
-export interface SessionStamp {
+export interface RequestId {
   /** 16 lower-case hex digits. */
   readonly session: string;
   readonly sequence: number;

@@ -8,15 +8,15 @@
  */
 
 import type { EngineRecord } from '../engine/record.js';
-import type { Change } from './change.js';
+import type { KeyChangeRecord } from './change.js';
 
 /** Called with the bytes of each string, which the script pays for. */
 export type Spend = (bytes: number) => void;
 
 /** A key space in which records can be restored. An undefined record means that the key did not exist. */
 interface Changed {
-  putBack(key: Buffer, record: EngineRecord | undefined): void;
-  publish(change: Change): void;
+  restoreRecord(key: Buffer, record: EngineRecord | undefined): void;
+  publish(change: KeyChangeRecord): void;
 }
 
 interface Replaced {
@@ -39,7 +39,7 @@ export class UndoList {
   readonly spend: Spend;
   readonly #replaced: Replaced[] = [];
   /** The last change of each key, which is the only one that watchers get. Only one key space of a list has watchers. */
-  #held: Map<string, { readonly keyspace: Changed; readonly change: Change }> | undefined;
+  #held: Map<string, { readonly keyspace: Changed; readonly change: KeyChangeRecord }> | undefined;
 
   constructor(spend: Spend) {
     this.spend = spend;
@@ -49,7 +49,7 @@ export class UndoList {
     this.#replaced.push({ keyspace, key, record });
   }
 
-  hold(keyspace: Changed, change: Change): void {
+  hold(keyspace: Changed, change: KeyChangeRecord): void {
     this.#held ??= new Map();
     this.#held.set(change.key.toString('latin1'), { keyspace, change });
   }
@@ -65,7 +65,7 @@ export class UndoList {
   }
 
   revert(): void {
-    for (const { keyspace, key, record } of this.#replaced.reverse()) keyspace.putBack(key, record);
+    for (const { keyspace, key, record } of this.#replaced.reverse()) keyspace.restoreRecord(key, record);
   }
 }
 

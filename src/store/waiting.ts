@@ -10,21 +10,21 @@ const NOT_A_TIMEOUT = ErrorReply.of('WRONG_ARGUMENTS', 'timeout is not a float o
 const NEGATIVE_TIMEOUT = ErrorReply.of('WRONG_ARGUMENTS', 'timeout is negative');
 
 /** Converts a time-out in seconds to milliseconds. A positive one never becomes 0, which would mean no limit. */
-function parseTimeout(word: Buffer): number | ErrorReply {
-  const seconds = parseScore(word);
+function parseTimeout(arg: Buffer): number | ErrorReply {
+  const seconds = parseScore(arg);
   if (seconds === undefined) return NOT_A_TIMEOUT;
   const timeoutMs = Math.ceil(seconds * 1000);
   // In Redis 7.0 a timeout that is too large overflows and is reported as negative.
   return timeoutMs < 0 || timeoutMs >= 2 ** 63 ? NEGATIVE_TIMEOUT : Math.abs(timeoutMs);
 }
 
-export function refusalOfTimeout(word: Buffer): ErrorReply | undefined {
-  const timeoutMs = parseTimeout(word);
+export function checkTimeout(arg: Buffer): ErrorReply | undefined {
+  const timeoutMs = parseTimeout(arg);
   return timeoutMs instanceof ErrorReply ? timeoutMs : undefined;
 }
 
 /** Returns undefined if the timeout is not valid. */
-export function waitingFor(timeout: Buffer, demands: readonly Demand[]): Waiting | undefined {
+export function toBlockingRequest(timeout: Buffer, demands: readonly Demand[]): Waiting | undefined {
   const timeoutMs = parseTimeout(timeout);
   return timeoutMs instanceof ErrorReply ? undefined : { timeoutMs, demands };
 }

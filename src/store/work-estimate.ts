@@ -9,9 +9,9 @@ import { RecordDamaged } from '../engine/damage.js';
 import { checkArity } from './arity.js';
 import { COMMANDS_HEADER_BYTES, SUB_BATCH_COUNT_AT } from './batch.js';
 import { CollectionSizes } from './collections/collection-sizes.js';
-import { Refusal } from './collections/refusal.js';
+import { CommandRejection } from './collections/refusal.js';
 import type { CommandDefinition } from './command.js';
-import { quoinWithPieces } from './commands/pieces/index.js';
+import { quoinWithChunks } from './commands/pieces/index.js';
 import { quoinExec } from './commands/quoin-exec.js';
 import type { BucketKeySpace } from './key-space.js';
 import { joinCommand } from './pieces/pieced-run.js';
@@ -29,7 +29,7 @@ function countArguments(argumentCount: number): number {
 /** Returns whether a command can do more work than its arguments show. */
 export function needsEstimate(definition: CommandDefinition): boolean {
   return (
-    definition.estimateElements !== undefined || definition === quoinExec || definition === quoinWithPieces
+    definition.estimateElements !== undefined || definition === quoinExec || definition === quoinWithChunks
   );
 }
 
@@ -44,7 +44,7 @@ export class WorkEstimate {
   }
 
   countCommand(bucketId: number, definition: CommandDefinition, args: readonly Buffer[]): number {
-    if (definition !== quoinWithPieces) return this.#countWhole(bucketId, definition, args);
+    if (definition !== quoinWithChunks) return this.#countWhole(bucketId, definition, args);
     const keyspace = this.#openBucket(bucketId);
     const joined = keyspace && unlessInvalid(() => joinCommand(keyspace, args));
     return joined === undefined ? 0 : this.#countWhole(bucketId, joined.definition, joined.args);
@@ -115,7 +115,7 @@ function unlessInvalid<Result>(read: () => Result): Result | undefined {
   try {
     return read();
   } catch (error) {
-    if (error instanceof Refusal || error instanceof RecordDamaged || error instanceof DecodeError)
+    if (error instanceof CommandRejection || error instanceof RecordDamaged || error instanceof DecodeError)
       return undefined;
     throw error;
   }

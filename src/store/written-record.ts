@@ -4,18 +4,18 @@
  */
 import { DecodeError } from '../base/bytes.js';
 import { BatchCursor } from './batch.js';
-import { storedString } from './collections/stored-value.js';
+import { encodeString } from './collections/stored-value.js';
 import { CLOSED_KEY_SPACE } from './key-space.js';
 import type { KeySpace } from './key-space-contract.js';
 import { commandById } from './registry.js';
 
 /** Thrown when the command depends on the previous record. */
-class LooksBack extends Error {
+class ReadsPreviousRecord extends Error {
   override readonly name = 'LooksBack';
 }
 
-function looksBack(): never {
-  throw new LooksBack();
+function throwOnRead(): never {
+  throw new ReadsPreviousRecord();
 }
 
 /**
@@ -31,11 +31,11 @@ export function valueWrittenBy(
   let written: Buffer | undefined;
   const keyspace: KeySpace = {
     ...CLOSED_KEY_SPACE,
-    get: looksBack,
-    find: looksBack,
-    rename: looksBack,
+    get: throwOnRead,
+    find: throwOnRead,
+    rename: throwOnRead,
     put: (name, value, expiresAtMs) => {
-      if (name.equals(key)) written = expiresAtMs === 0 ? storedString(value) : undefined;
+      if (name.equals(key)) written = expiresAtMs === 0 ? encodeString(value) : undefined;
     },
   };
   try {
@@ -49,7 +49,7 @@ export function valueWrittenBy(
     );
   } catch (error) {
     // An entry that is not a batch has written nothing.
-    if (error instanceof LooksBack || error instanceof DecodeError) return undefined;
+    if (error instanceof ReadsPreviousRecord || error instanceof DecodeError) return undefined;
     throw error;
   }
   return written;

@@ -8,12 +8,12 @@ import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { BucketHandle } from '../client/bucket/bucket-handle.js';
 import { Computations } from '../client/bucket/computations.js';
-import { Channels } from '../client/channels/channels.js';
+import { ClientChannels } from '../client/channels/channels.js';
 import { defer } from '../client/timers.js';
 import { type MessageListener, RespClient } from '../client/transport/resp-client.js';
 import type { EmbeddedNode } from '../embed/embedded-node.js';
-import { AWAIT_TURN, CHANGED, TAKE_PLACE, WATCH } from '../embed/packet.js';
-import { type Caller, WorkerTransport } from '../embed/worker-transport.js';
+import { CHANGED, JOIN_LOCK_QUEUE, WAIT_UNTIL_READY, WATCH } from '../embed/packet.js';
+import { type CallSender, WorkerTransport } from '../embed/worker-transport.js';
 import { MovableClock } from './movable-clock.js';
 import type { TestPorts } from './protocol.js';
 import type { TestThread } from './test-thread.js';
@@ -41,7 +41,7 @@ async function connectSubscriber(port: number, listener: MessageListener): Promi
 
 export class Generation {
   readonly clock = new MovableClock();
-  readonly channels: Channels;
+  readonly channels: ClientChannels;
   readonly nodes: Map<string, EmbeddedNode>;
   readonly isolated = new Set<string>();
   readonly #thread: TestThread;
@@ -57,7 +57,7 @@ export class Generation {
     this.#thread = thread;
     this.nodes = new Map(Object.keys(byNode).map((id) => [id, thread.connect(id)]));
     const connect = (listener: MessageListener): Promise<RespClient> => connectSubscriber(any, listener);
-    this.channels = new Channels({ connect }, LIMITS.requestTimeoutMs);
+    this.channels = new ClientChannels({ connect }, LIMITS.requestTimeoutMs);
   }
 
   get ended(): AbortSignal {
@@ -76,40 +76,40 @@ export class Generation {
     return node;
   }
 
-  async call(nodeId: string | undefined, ...call: Parameters<Caller>): ReturnType<Caller> {
+  async call(nodeId: string | undefined, ...call: Parameters<CallSender>): ReturnType<CallSender> {
     const node = this.node(nodeId);
-    const answer = node.call(...call);
+    const result = node.call(...call);
     const [, command, args] = call;
     const connected = this.#connected;
     // Without a majority a call takes until its timeout, which the clock must not wait for.
-    const isAnswered = connected.includes(node) && 2 * connected.length > this.nodes.size;
-    if (!isAnswered || command === WATCH || command === CHANGED) return await answer;
-    const blocks = command === AWAIT_TURN || (command === TAKE_PLACE && Number(args[3]) > 0);
+    const hasMajority = connected.includes(node) && 2 * connected.length > this.nodes.size;
+    if (!hasMajority || command === WATCH || command === CHANGED) return await result;
+    const blocks = command === WAIT_UNTIL_READY || (command === JOIN_LOCK_QUEUE && Number(args[3]) > 0);
     const calls = blocks ? this.#blocked : this.#busy;
     if (!blocks) this.#busyCalls++;
-    calls.add(answer);
+    calls.add(result);
     try {
-      return await answer;
+      return await result;
     } finally {
-      calls.delete(answer);
+      calls.delete(result);
     }
   }
 
   /** Returns a handle that ends with this generation. */
   bucket(name: string, nodeId: string | undefined): BucketHandle {
-    const caller: Caller = (...call) => this.call(nodeId, ...call);
+    const caller: CallSender = (...call) => this.call(nodeId, ...call);
     return new BucketHandle(new WorkerTransport(name, caller, this.clock, this.ended), this.#computations);
   }
 
   async advance(durationMs: number): Promise<void> {
     // A job or lock that the test has just begun must be recorded at the old time.
     await this.#settle();
-    await this.#thread.order({ kind: 'advance', durationMs });
+    await this.#thread.send({ kind: 'advance', durationMs });
     this.clock.advance(durationMs);
     // Blocked calls time out in real time at the node, so they are answered early and then compare with the new time.
     const blocked = [...this.#blocked];
     await new Promise<void>(defer);
-    await this.#thread.order({ kind: 'end-waits' });
+    await this.#thread.send({ kind: 'end-waits' });
     await Promise.allSettled(blocked);
     await this.#settle();
   }
@@ -126,7 +126,7 @@ export class Generation {
       const callsBefore = this.#busyCalls;
       await Promise.allSettled(this.#busy);
       // A round trip lets the application react to the answers, even when all timers were fake before this module loaded.
-      await this.#thread.order({ kind: 'ping' });
+      await this.#thread.send({ kind: 'ping' });
       if (this.#busyCalls === callsBefore) return;
     }
   }

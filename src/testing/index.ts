@@ -14,7 +14,7 @@
  */
 /// <reference types="node" preserve="true" />
 import { QuoinError } from '../base/errors.js';
-import { nearest } from '../base/suggestion.js';
+import { findNearestWord } from '../base/suggestion.js';
 import type { TestPorts } from './protocol.js';
 import { RunningTestCluster } from './test-cluster.js';
 import { TestThread } from './test-thread.js';
@@ -30,7 +30,7 @@ const STORE_OPTIONS = ['buckets', 'preset', 'logger'];
 function checkNames(origin: string, options: object, known: readonly string[]): void {
   const unknown = Object.keys(options).find((name) => !known.includes(name));
   if (unknown === undefined) return;
-  const near = nearest(unknown, known);
+  const near = findNearestWord(unknown, known);
   const hint = near === undefined ? `known are ${known.join(', ')}` : `did you mean ${near}?`;
   throw new QuoinError('CONFIG_INVALID', `${origin}: ${unknown}: unknown option; ${hint}`);
 }
@@ -48,7 +48,7 @@ async function start(
   const plain: unknown = JSON.parse(JSON.stringify(buckets));
   const thread = new TestThread({ origin, ids, buckets: plain, preset, logLevel }, logger);
   try {
-    return new RunningTestCluster(thread, (await thread.order({ kind: 'start' })) as TestPorts);
+    return new RunningTestCluster(thread, (await thread.send({ kind: 'start' })) as TestPorts);
   } catch (error) {
     await thread.stop();
     throw error;

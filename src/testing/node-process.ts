@@ -33,7 +33,7 @@ export interface ProcessStart {
   readonly onEnd: (reason: Error) => void;
 }
 
-export class NodeProcess {
+export class TestNodeProcess {
   readonly node: Node;
   readonly clock: ProcessClock;
   readonly resp: RespServer;
@@ -42,7 +42,7 @@ export class NodeProcess {
   readonly #httpSockets = new Set<Socket>();
   #http: Promise<HttpServer> | undefined;
 
-  static async start(start: ProcessStart): Promise<NodeProcess> {
+  static async start(start: ProcessStart): Promise<TestNodeProcess> {
     const { configuration, post } = start;
     const clock = new ProcessClock(start.time);
     const node = await createNode(configuration, {
@@ -59,7 +59,7 @@ export class NodeProcess {
       openDiskStore: () => new MemoryStore(start.store, clock),
       onFailed: start.onEnd,
     });
-    return new NodeProcess(start, node, clock);
+    return new TestNodeProcess(start, node, clock);
   }
 
   private constructor(start: ProcessStart, node: Node, clock: ProcessClock) {
@@ -78,7 +78,7 @@ export class NodeProcess {
     const { node } = this;
     return (
       node.status.state().phase === 'serving' &&
-      node.status.lifecycle.obstacles().every(({ isCovered }) => isCovered === true)
+      node.status.lifecycle.readinessReasons().every(({ isCovered }) => isCovered === true)
     );
   }
 

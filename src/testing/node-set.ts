@@ -4,17 +4,17 @@
  */
 import { setTimeout as delay, setImmediate as nextIteration } from 'node:timers/promises';
 import { invariant, QuoinError } from '../base/errors.js';
-import { placesOf } from '../base/key-places.js';
+import { getKeyMapping } from '../base/key-places.js';
 import type { BucketSpecification } from '../cluster/map.js';
 import type { FromWorker } from '../embed/protocol.js';
-import { describeObstacles } from '../replication/obstacle.js';
+import { describeReadinessReasons } from '../replication/obstacle.js';
 import type { NodeConfiguration } from '../server/configuration/types.js';
 import { ensureBucket } from '../server/ensure-bucket.js';
 import { DiskImage } from './env/disk.js';
 import { MemoryNetwork } from './env/network.js';
 import { StoreImage } from './env/store.js';
 import { MovableClock } from './movable-clock.js';
-import { NodeProcess } from './node-process.js';
+import { TestNodeProcess } from './node-process.js';
 
 /** Detects a hang: nodes in memory need a second or two at most. */
 const READY_TIMEOUT_MS = 60_000;
@@ -25,7 +25,7 @@ interface Machine {
   readonly configuration: NodeConfiguration;
   disk: DiskImage;
   readonly store: StoreImage;
-  process: NodeProcess | undefined;
+  process: TestNodeProcess | undefined;
   /** Counts kills, so that a killed process can send nothing more. */
   kills: number;
 }
@@ -55,15 +55,15 @@ export class NodeSet {
   }
 
   /** Returns the process of this node or, without an id, of the first running node that is not isolated. */
-  find(id?: string): NodeProcess | undefined {
+  find(id?: string): TestNodeProcess | undefined {
     return id === undefined ? this.#connected[0] : this.#machines.get(id)?.process;
   }
 
-  get running(): NodeProcess[] {
+  get running(): TestNodeProcess[] {
     return [...this.#machines.values()].flatMap(({ process }) => process ?? []);
   }
 
-  get #connected(): NodeProcess[] {
+  get #connected(): TestNodeProcess[] {
     return this.running.filter(({ node }) => !this.#network.isIsolated(node.status.self().grpc));
   }
 
@@ -144,7 +144,7 @@ export class NodeSet {
       this.kill(id);
     };
     const [time, network] = [this.time, this.#network];
-    machine.process = await NodeProcess.start({ configuration, time, network, disk, store, post, onEnd });
+    machine.process = await TestNodeProcess.start({ configuration, time, network, disk, store, post, onEnd });
   }
 
   /** Returns undefined while the connected nodes do not agree on a leader that is one of them. */
@@ -152,14 +152,14 @@ export class NodeSet {
     const connected = this.#connected;
     const [leader, ...others] = connected.map(({ node }) => {
       const bucket = node.data.bucketByName('default');
-      return bucket && node.data.locate(placesOf(bucket).slotOf(Buffer.alloc(0)), bucket).leader;
+      return bucket && node.data.locate(getKeyMapping(bucket).computeSlot(Buffer.alloc(0)), bucket).leader;
     });
     const isAgreed = others.every((other) => other === leader);
     return isAgreed && connected.some(({ node }) => node.id === leader) ? leader : undefined;
   }
 
   /** Resolves when the connected nodes serve requests, or immediately if they are not a majority. */
-  async #untilReady(condition = (_: NodeProcess): boolean => true): Promise<void> {
+  async #untilReady(condition = (_: TestNodeProcess): boolean => true): Promise<void> {
     const deadlineMs = performance.now() + READY_TIMEOUT_MS;
     const isReady = (): boolean =>
       this.#connected.every((process) => process.isReady && condition(process)) &&
@@ -168,7 +168,7 @@ export class NodeSet {
       if (performance.now() > deadlineMs) {
         const reasons = this.#connected.map(
           ({ node }) =>
-            `${node.id}: ${[node.status.state().reason, ...describeObstacles(node.status.lifecycle.obstacles())].join(', ')}`,
+            `${node.id}: ${[node.status.state().reason, ...describeReadinessReasons(node.status.lifecycle.readinessReasons())].join(', ')}`,
         );
         throw new QuoinError('TIMEOUT', `the test nodes are not ready (${reasons.join('; ')})`);
       }

@@ -1,5 +1,5 @@
 /** The messages between a test and the thread that runs all its nodes. */
-import type { Failure, Packet } from '../embed/packet.js';
+import type { Packet, WorkerFailure } from '../embed/packet.js';
 import type { FromWorker } from '../embed/protocol.js';
 import type { LogLevel } from '../server/configuration/types.js';
 
@@ -20,20 +20,20 @@ export interface TestPorts {
   readonly byNode: Readonly<Record<string, number>>;
 }
 
-export type Order =
+export type TestCommand =
   | { readonly kind: 'start' | 'reset' | 'heal' | 'leader' | 'end-waits' | 'ping' }
   | { readonly kind: 'kill' | 'restart' | 'isolate'; readonly node: string }
   | { readonly kind: 'create-bucket'; readonly node: string; readonly policy: unknown }
   | { readonly kind: 'advance'; readonly durationMs: number };
 
 /** `start` is answered with the ports, `leader` with a node's id. */
-export type OrderResult = TestPorts | string | undefined;
+export type TestCommandResult = TestPorts | string | undefined;
 
 export type ToTestWorker =
   | { readonly kind: 'calls'; readonly node: string; readonly packet: Packet }
-  | { readonly kind: 'order'; readonly id: number; readonly order: Order };
+  | { readonly kind: 'order'; readonly id: number; readonly order: TestCommand };
 
 export type FromTestWorker =
   | { readonly kind: 'node'; readonly node: string; readonly message: FromWorker }
-  | { readonly kind: 'done'; readonly id: number; readonly result: OrderResult }
-  | { readonly kind: 'failed'; readonly id: number; readonly error: Failure };
+  | { readonly kind: 'done'; readonly id: number; readonly result: TestCommandResult }
+  | { readonly kind: 'failed'; readonly id: number; readonly error: WorkerFailure };

@@ -5,7 +5,7 @@
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import type { ClientSession } from '../api/resp/session.js';
-import type { NodeProcess } from './node-process.js';
+import type { TestNodeProcess } from './node-process.js';
 
 const LINE_FEED = 10;
 
@@ -14,7 +14,7 @@ export class RedisRelay {
   readonly nodeId: string | undefined;
   readonly #socket: Socket;
   #stream: Duplex | undefined;
-  #process: NodeProcess | undefined;
+  #process: TestNodeProcess | undefined;
   #session: ClientSession | undefined;
   #isHeld = false;
   #isMidRequest = false;
@@ -37,7 +37,7 @@ export class RedisRelay {
   }
 
   /** Connects the client to a node, with the settings that it had at the previous one. Without a node the connection is closed. */
-  attach(process: NodeProcess | undefined): void {
+  attach(process: TestNodeProcess | undefined): void {
     const before = this.#session;
     const bucket = process?.node.data.bucketByName(before?.bucket.name ?? 'default');
     const isPortable = before === undefined || (bucket !== undefined && this.#isPortable(before));

@@ -59,7 +59,7 @@ export class RunningTestCluster implements TestCluster {
     // A killed node would never respond, so this is serialized with the injected faults.
     const creating = this.#inOrder(async () => {
       signal?.throwIfAborted();
-      await this.#thread.order({ kind: 'create-bucket', node: this.#generation.node().id, policy: plain });
+      await this.#thread.send({ kind: 'create-bucket', node: this.#generation.node().id, policy: plain });
     });
     await (signal === undefined ? creating : unlessAborted(creating, signal));
     return this.bucket(policy.name);
@@ -76,7 +76,7 @@ export class RunningTestCluster implements TestCluster {
   reset(): Promise<void> {
     return this.#inOrder(async () => {
       this.#generation.end('the test store was reset');
-      await this.#thread.order({ kind: 'reset' });
+      await this.#thread.send({ kind: 'reset' });
       this.#clearNearCaches();
       this.#generation = new Generation(this.#thread, this.#ports);
     });
@@ -89,20 +89,20 @@ export class RunningTestCluster implements TestCluster {
   }
 
   leader(): Promise<string> {
-    return this.#inOrder(async () => (await this.#thread.order({ kind: 'leader' })) as string);
+    return this.#inOrder(async () => (await this.#thread.send({ kind: 'leader' })) as string);
   }
 
   kill(id: string): Promise<void> {
     return this.#inOrder(async () => {
       this.#thread.disconnect(this.#checkId(id), `node ${id} was killed`);
-      await this.#thread.order({ kind: 'kill', node: id });
+      await this.#thread.send({ kind: 'kill', node: id });
     });
   }
 
   restart(id: string): Promise<void> {
     return this.#inOrder(async () => {
       this.#thread.disconnect(this.#checkId(id), `node ${id} is restarting`);
-      await this.#thread.order({ kind: 'restart', node: id });
+      await this.#thread.send({ kind: 'restart', node: id });
       this.#generation.nodes.set(id, this.#thread.connect(id));
     });
   }
@@ -110,13 +110,13 @@ export class RunningTestCluster implements TestCluster {
   isolate(id: string): Promise<void> {
     return this.#inOrder(async () => {
       this.#generation.isolated.add(this.#checkId(id));
-      await this.#thread.order({ kind: 'isolate', node: id });
+      await this.#thread.send({ kind: 'isolate', node: id });
     });
   }
 
   heal(): Promise<void> {
     return this.#inOrder(async () => {
-      await this.#thread.order({ kind: 'heal' });
+      await this.#thread.send({ kind: 'heal' });
       this.#generation.isolated.clear();
     });
   }
@@ -124,7 +124,7 @@ export class RunningTestCluster implements TestCluster {
   #bucket(nodeId: string | undefined, name = 'default', options?: HandleOptions): Bucket {
     const nearCaches = this.#nearCaches.get(nodeId) ?? new NearCaches();
     this.#nearCaches.set(nodeId, nearCaches);
-    return nearCaches.handleOf(
+    return nearCaches.getHandle(
       new TestBucket(checkBucketName(name), nodeId, () => this.#generation),
       options,
     );

@@ -9,7 +9,7 @@ import type { FromWorker } from '../embed/protocol.js';
 import { checkConfiguration, parseWantedBucket } from '../server/configuration/index.js';
 import type { NodeConfiguration } from '../server/configuration/types.js';
 import { NodeSet } from './node-set.js';
-import type { Order, OrderResult, TestPorts, TestStart } from './protocol.js';
+import type { TestCommand, TestCommandResult, TestPorts, TestStart } from './protocol.js';
 import { RedisRelay } from './redis-relay.js';
 
 /** A connection that still waits for replies after this many checks is closed by a reset. */
@@ -76,7 +76,7 @@ export class TestHost {
     this.#nodes.find(node)?.calls.receive(packet);
   }
 
-  async carryOut(order: Order): Promise<OrderResult> {
+  async execute(order: TestCommand): Promise<TestCommandResult> {
     const nodes = this.#nodes;
     switch (order.kind) {
       case 'start':

@@ -11,7 +11,7 @@ import { EmbeddedNode, type NodeThread } from '../embed/embedded-node.js';
 import type { FromWorker, ToWorker } from '../embed/protocol.js';
 import { startWorker } from '../embed/start-worker.js';
 import { defaultConfiguration } from '../server/configuration/types.js';
-import type { FromTestWorker, Order, OrderResult, TestStart, ToTestWorker } from './protocol.js';
+import type { FromTestWorker, TestCommand, TestCommandResult, TestStart, ToTestWorker } from './protocol.js';
 
 /** The `NodeThread` of one node, multiplexed over the shared worker thread. */
 class NodeChannel extends EventEmitter implements NodeThread {
@@ -31,8 +31,11 @@ export class TestThread {
   readonly #worker: Worker;
   readonly #logger: Logger | undefined;
   readonly #channels = new Map<string, NodeChannel>();
-  readonly #orders = new Map<number, { resolve(result: OrderResult): void; reject(error: Error): void }>();
-  #nextOrder = 1;
+  readonly #pendingCommands = new Map<
+    number,
+    { resolve(result: TestCommandResult): void; reject(error: Error): void }
+  >();
+  #nextCommandId = 1;
   #failure: QuoinError | undefined;
 
   constructor(start: TestStart, logger: Logger | undefined) {
@@ -49,12 +52,12 @@ export class TestThread {
     );
   }
 
-  order(order: Order): Promise<OrderResult> {
+  send(send: TestCommand): Promise<TestCommandResult> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     return new Promise((resolve, reject) => {
-      const id = this.#nextOrder++;
-      this.#orders.set(id, { resolve, reject });
-      this.#worker.postMessage({ kind: 'order', id, order } satisfies ToTestWorker);
+      const id = this.#nextCommandId++;
+      this.#pendingCommands.set(id, { resolve, reject });
+      this.#worker.postMessage({ kind: 'order', id, order: send } satisfies ToTestWorker);
     });
   }
 
@@ -84,10 +87,10 @@ export class TestThread {
       this.#deliver(message.node, message.message);
       return;
     }
-    const order = this.#orders.get(message.id);
-    this.#orders.delete(message.id);
-    if (message.kind === 'done') order?.resolve(message.result);
-    else order?.reject(new QuoinError(message.error.code, message.error.message, message.error));
+    const send = this.#pendingCommands.get(message.id);
+    this.#pendingCommands.delete(message.id);
+    if (message.kind === 'done') send?.resolve(message.result);
+    else send?.reject(new QuoinError(message.error.code, message.error.message, message.error));
   }
 
   #deliver(id: string, message: FromWorker): void {
@@ -98,7 +101,7 @@ export class TestThread {
   #fail(error: QuoinError): void {
     this.#failure ??= error;
     for (const id of this.#channels.keys()) this.disconnect(id, error.message);
-    for (const order of this.#orders.values()) order.reject(error);
-    this.#orders.clear();
+    for (const send of this.#pendingCommands.values()) send.reject(error);
+    this.#pendingCommands.clear();
   }
 }

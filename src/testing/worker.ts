@@ -1,7 +1,7 @@
 /** The thread that runs all nodes of a test store, out of reach of the test runner's fake timers and module mocks. */
 import { parentPort, workerData } from 'node:worker_threads';
 import { asError, invariant, QuoinError } from '../base/errors.js';
-import { buffersOf } from '../embed/packet.js';
+import { listTransferables } from '../embed/packet.js';
 import type { FromTestWorker, TestStart, ToTestWorker } from './protocol.js';
 import { TestHost } from './test-host.js';
 
@@ -12,7 +12,7 @@ const post = (message: FromTestWorker, transfer: ArrayBuffer[] = []): void =>
   port.postMessage(message, transfer);
 
 const host = new TestHost(workerData as TestStart, (node, message) =>
-  post({ kind: 'node', node, message }, message.kind === 'answers' ? buffersOf(message.packet) : []),
+  post({ kind: 'node', node, message }, message.kind === 'answers' ? listTransferables(message.packet) : []),
 );
 
 // The Redis server reads the time of day without `Env`, for TIME and INFO. Only this thread's `Date` changes.
@@ -24,7 +24,7 @@ port.on('message', (message: ToTestWorker) => {
     return;
   }
   const { id, order } = message;
-  host.carryOut(order).then(
+  host.execute(order).then(
     (result) => post({ kind: 'done', id, result }),
     (error: unknown) => {
       const { code, remedy } = error instanceof QuoinError ? error : new QuoinError('INTERNAL', '');

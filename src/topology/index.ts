@@ -3,7 +3,7 @@ import { ChordTopology } from './chord/chord-topology.js';
 import { ManagedTopology } from './managed/managed-topology.js';
 import type { TopologyName } from './names.js';
 import { encodeSettings } from './static/settings.js';
-import { StaticTopology, storeFileOf } from './static/static-topology.js';
+import { StaticTopology, toStoreFile } from './static/static-topology.js';
 import type { Topology, TopologyHost } from './topology.js';
 
 const TOPOLOGIES: Readonly<Record<TopologyName, new (host: TopologyHost) => Topology>> = {
@@ -24,5 +24,5 @@ export function settingsBeforeStart(
   name: TopologyName,
   host: Pick<TopologyHost, 'cluster' | 'buckets' | 'users'>,
 ): string {
-  return name === 'static' ? encodeSettings(storeFileOf(host)) : '';
+  return name === 'static' ? encodeSettings(toStoreFile(host)) : '';
 }

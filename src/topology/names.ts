@@ -3,8 +3,8 @@ export const TOPOLOGY_NAMES = ['managed', 'static', 'chord'] as const;
 
 export type TopologyName = (typeof TOPOLOGY_NAMES)[number];
 
-export function isTopology(word: string): word is TopologyName {
-  return (TOPOLOGY_NAMES as readonly string[]).includes(word);
+export function isTopology(name: string): name is TopologyName {
+  return (TOPOLOGY_NAMES as readonly string[]).includes(name);
 }
 
 /**

@@ -3,16 +3,16 @@ import { createHash } from 'node:crypto';
 import type { UserDescription } from '../access/user.js';
 import type { BucketSpecification } from '../cluster/map.js';
 
-export function bucketText(bucket: BucketSpecification): string {
+export function formatBucketSettings(bucket: BucketSpecification): string {
   const { replication, engine, ttlMs, retention, quorum, primary } = bucket;
-  const words = [replication, engine, `ttl ${ttlMs} ms`];
+  const parts = [replication, engine, `ttl ${ttlMs} ms`];
   for (const [key, value] of Object.entries({ ...retention, ...quorum, ...primary }).sort())
-    words.push(`${key} ${value}`);
-  return words.join(', ');
+    parts.push(`${key} ${value}`);
+  return parts.join(', ');
 }
 
 /** The users' names, and a digest that shows whether they are equal in all respects. The text is not secret. */
-export function usersText(users: readonly UserDescription[]): string {
+export function formatUsers(users: readonly UserDescription[]): string {
   const digest = createHash('sha256').update(JSON.stringify(users)).digest('hex').slice(0, 16);
   return `${users.map(({ name }) => name).join(', ')} (${digest})`;
 }

@@ -12,20 +12,20 @@ import type {
   ClusterMap,
   NodeDescription,
   OwnedSlots,
-  SlotMovement,
+  SlotMigration,
 } from '../cluster/map.js';
 import type { ArrivedSlots, FilledReport } from '../cluster/map-change.js';
 import type { Env } from '../env/env.js';
-import type { EntryRefusal, FoundingVote, Hello } from '../peers/hello.js';
+import type { EntryRejection, FoundingVote, Hello } from '../peers/hello.js';
 import type { Membership } from '../peers/membership.js';
 import type { PeerHub } from '../peers/peer-hub.js';
 import type { PlacementName } from '../placement/index.js';
 import type { NodeId } from '../protocol/log-core.js';
-import type { Conditions } from '../replication/conditions.js';
+import type { ConditionWaiter } from '../replication/conditions.js';
 import type { RecoverGroup } from '../replication/log/log-groups.js';
 import type { Replica } from '../replication/log/replica.js';
 import type { ReplicaHost } from '../replication/log/replica-host.js';
-import type { Pump } from '../replication/pump.js';
+import type { Driver } from '../replication/pump.js';
 import type { MessageReceiver } from '../replication/runtime.js';
 import type { BucketDescription } from '../store/types.js';
 import type { ShardDescription } from './static/shards.js';
@@ -41,7 +41,7 @@ export interface TopologyHost {
   readonly peers: PeerHub;
   readonly membership: Pick<Membership, 'missingMs'>;
   readonly known: KnownMap;
-  readonly conditions: Conditions;
+  readonly conditions: ConditionWaiter;
   readonly cluster: {
     readonly name: string;
     readonly join: readonly string[];
@@ -60,14 +60,14 @@ export interface TopologyHost {
   /** The leader of group 0, as far as this node knows. */
   mapLeader(): NodeId | undefined;
   /** Returns whether this node leads the group, and the group has migrated away all of its slots, which others have on disk. */
-  hasGivenAll(group: number): boolean;
+  hasMigratedAll(group: number): boolean;
   /** Returns why the node does not serve, or undefined if it does. */
   notServing(): string | undefined;
   /** Called with a map from a peer, or one that was decided here. It may be older than the current one. */
   onMap(map: ClusterMap): void;
   /** Called when the node must stop. */
   onFailure(error: Error): void;
-  readonly pump: Pick<Pump, 'schedule'>;
+  readonly driver: Pick<Driver, 'schedule'>;
 }
 
 /** Changes of the map's buckets. They resolve when the reachable peers know of them, and reject when no node can decide. */
@@ -98,9 +98,9 @@ export interface SlotAdministration {
    * Plans that these slots move to these groups, and resolves with all planned movements; `ClusterMap.moves` shows the progress.
    * `epoch` is given if the plan is valid only for the map of that epoch.
    */
-  plan(owners: readonly OwnedSlots[], epoch?: number): Promise<readonly SlotMovement[]>;
+  plan(owners: readonly OwnedSlots[], epoch?: number): Promise<readonly SlotMigration[]>;
   /** Pauses movements, or resumes them: while paused no further slot begins to move. */
-  pause(paused: boolean): Promise<readonly SlotMovement[]>;
+  pause(paused: boolean): Promise<readonly SlotMigration[]>;
   /** Reports that these slots have arrived at their new group, in the logs of these replications. */
   moved(slots: readonly ArrivedSlots[], replications: readonly string[]): Promise<void>;
 }
@@ -126,7 +126,7 @@ export interface ShardAdministration {
 }
 
 /** A node's position on a ring without a master. */
-export interface RingPlace {
+export interface RingPosition {
   readonly predecessor: NodeId | undefined;
   /** The next nodes, the nearest first. */
   readonly successors: readonly NodeId[];
@@ -157,7 +157,7 @@ export interface Topology extends MessageReceiver {
   /** This node's vote on the founders of its cluster. Absent if it has not voted, or the topology has no such vote. */
   readonly foundingVote?: FoundingVote | undefined;
   /** Returns why the cluster does not admit a node with this id, or undefined if none was rejected. */
-  entryRefusalOf(node: NodeId): EntryRefusal | undefined;
+  getEntryRejection(node: NodeId): EntryRejection | undefined;
   /** Called when a frame of this peer has a newer epoch than this node's map. */
   newerMapSeen(peer: NodeId): void;
   /** Tells a peer that it has left the cluster, before the links to it end. */
@@ -175,7 +175,7 @@ export interface Topology extends MessageReceiver {
   /** Called with each new map to choose the nodes to which this node keeps links. If absent, it keeps links to all nodes. */
   keepLinks?(): void;
   /** This node's position on the ring, according to its neighbours. Absent if this topology has no ring. */
-  readonly ringPlace?: RingPlace | undefined;
+  readonly ringPosition?: RingPosition | undefined;
   /** Undefined if this topology has no shards. */
   readonly shards?: ShardAdministration;
   tick(nowMs: number): void;

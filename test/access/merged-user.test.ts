@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { COMMAND_RIGHTS } from '../../src/access/commands.js';
-import { mergedUser } from '../../src/access/merged-user.js';
+import { mergeUser } from '../../src/access/merged-user.js';
 import { commandsAllowed, hasCommand } from '../../src/access/rights.js';
 import { applyRule } from '../../src/access/rules.js';
 import { newUser, type UserDescription } from '../../src/access/user.js';
@@ -35,7 +35,7 @@ function merge(
   const [merged, other] = [
     [left, right],
     [right, left],
-  ].map((users) => mergedUser(before, users));
+  ].map((users) => mergeUser(before, users));
   const sorted = (user: UserDescription): unknown => ({
     ...user,
     commands: commandsOf(user),
@@ -116,7 +116,7 @@ describe('a user that was changed in two places at once', () => {
       ...changed(newUser('eve'), 'on', ...rules),
       passwords: [password],
     });
-    const merged = mergedUser(undefined, [made('x', '~*', '+@all'), made('y', '~app:*', '+get', '+set')]);
+    const merged = mergeUser(undefined, [made('x', '~*', '+@all'), made('y', '~app:*', '+get', '+set')]);
     expect(merged).toMatchObject({ enabled: true, passwords: ['x', 'y'], keys: ['~app:*'] });
     expect(commandsOf(merged)).not.toContain('flushall');
   });

@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
-import { rightTo } from '../../src/access/commands.js';
+import { findRight } from '../../src/access/commands.js';
 import { Rights } from '../../src/access/rights.js';
 import { OPEN_USER } from '../../src/access/user.js';
 import { ONE_KEY } from '../../src/store/shapes.js';
 
 function mayWatch(prefix: string, ...keys: readonly string[]): boolean {
   const rights = new Rights({ ...OPEN_USER, keys });
-  const request = { right: rightTo('get')!, shape: ONE_KEY, args: [], prefix: Buffer.from(prefix) };
+  const request = { right: findRight('get')!, shape: ONE_KEY, args: [], prefix: Buffer.from(prefix) };
   return rights.denial(request) === undefined;
 }
 

@@ -66,7 +66,7 @@ async function metrics(): Promise<ReadonlyMap<string, number>> {
   return new Map([...lines].map(([, name = '', value]) => [name, Number(value)]));
 }
 
-const refusal = (words: RegExp) => expect.objectContaining({ message: expect.stringMatching(words) });
+const rejection = (words: RegExp) => expect.objectContaining({ message: expect.stringMatching(words) });
 
 describe('a Redis client of an eventual bucket', () => {
   test('reads its own writes at every node, one after the other and in a pipeline', async () => {
@@ -110,7 +110,7 @@ describe('a Redis client of an eventual bucket', () => {
     expect(await socket.command('SELECT', 'quorum')).toBe('OK');
     expect(await socket.command('GET', 'chosen')).toBe('x');
     expect(await socket.command('CLIENT', 'QUORUM', 'W', '4')).toBe('OK');
-    expect(await socket.command('SET', 'chosen', 'y')).toEqual(refusal(/w must be at most 3/));
+    expect(await socket.command('SET', 'chosen', 'y')).toEqual(rejection(/w must be at most 3/));
     expect(await socket.command('CLIENT', 'QUORUM', 'DEFAULT')).toBe('OK');
     expect(await socket.command('SET', 'chosen', 'y')).toBe('OK');
     expect(await socket.command('CLIENT', 'QUORUM', 'R', '0')).toBeInstanceOf(RespError);
@@ -133,11 +133,11 @@ describe('a Redis client of an eventual bucket', () => {
       ['GETSET', 'n', 'x'],
       ['EXPIRE', 'n', '5'],
     ])
-      expect(await socket.command(...command)).toEqual(refusal(words));
-    expect(await socket.command('WATCH', 'n')).toEqual(refusal(/eventually consistent/));
+      expect(await socket.command(...command)).toEqual(rejection(words));
+    expect(await socket.command('WATCH', 'n')).toEqual(rejection(/eventually consistent/));
     expect(await socket.command('MULTI')).toBe('OK');
     expect(await socket.command('SET', 'n', 'x')).toBe('QUEUED');
-    expect(await socket.command('EXEC')).toEqual(refusal(words));
+    expect(await socket.command('EXEC')).toEqual(rejection(words));
     expect(await socket.command('GET', 'n')).toBeNull();
     expect(await socket.command('SET', 'n', 'x')).toBe('OK');
   });
@@ -151,7 +151,9 @@ describe('a Redis client of an eventual bucket', () => {
     expect(await socket.command('TTL', 'mortal')).toBe(-1);
     expect(await socket.command('TTL', 'never written')).toBe(-2);
     expect(await socket.command('SETEX', 'mortal', '100', 'x')).toBe('OK');
-    expect(await socket.command('SET', 'mortal', 'x', 'KEEPTTL')).toEqual(refusal(/reads before it writes/));
+    expect(await socket.command('SET', 'mortal', 'x', 'KEEPTTL')).toEqual(
+      rejection(/reads before it writes/),
+    );
     expect(await socket.command('SET', 'mortal', 'x', 'PXAT', '1')).toBe('OK');
     expect(await socket.command('GET', 'mortal')).toBeNull();
   });

@@ -12,7 +12,7 @@ import { SILENT_LOGGER } from '../../src/base/logger.js';
 import type { ClusterMap } from '../../src/cluster/map.js';
 import { type ServedNode, serveNode } from '../../src/embed/serve.js';
 import { parseConfiguration } from '../../src/server/configuration/index.js';
-import { NodeLife } from '../../src/server/life.js';
+import { NodeLifecycle } from '../../src/server/life.js';
 import { ALL_COMMANDS } from '../../src/store/registry.js';
 import { type Decoded, RespSocket } from '../support/resp-socket.js';
 import { clientOf } from './grpc/grpc-fixture.js';
@@ -151,7 +151,9 @@ describe('a blocked command', () => {
   });
 
   test('of each kind is tried here', () => {
-    const blocking = ALL_COMMANDS.filter(({ waitingOf, internal }) => waitingOf !== undefined && !internal);
+    const blocking = ALL_COMMANDS.filter(
+      ({ getBlockingRequest, internal }) => getBlockingRequest !== undefined && !internal,
+    );
     expect(COMMANDS.map(({ name }) => name).sort()).toEqual(blocking.map(({ name }) => name).sort());
   });
 
@@ -314,9 +316,9 @@ describe('a node that sees a write before the change of the user', () => {
   async function writeBeforeMap(scene: Scene, rules: string, line: string): Promise<void> {
     const { node } = nodes[2]!;
     const delayed: (() => void)[] = [];
-    const adopt = Reflect.get(NodeLife.prototype, 'adoptMap');
-    const adopting = vi.spyOn(NodeLife.prototype, 'adoptMap').mockImplementation(function (
-      this: NodeLife,
+    const adopt = Reflect.get(NodeLifecycle.prototype, 'applyMap');
+    const importing = vi.spyOn(NodeLifecycle.prototype, 'applyMap').mockImplementation(function (
+      this: NodeLifecycle,
       map: ClusterMap,
     ) {
       if (this.parts.channels === node.data.channels) delayed.push(() => adopt.call(this, map));
@@ -328,11 +330,11 @@ describe('a node that sees a write before the change of the user', () => {
       waiting.mockClear();
       const written = scene.write(line);
       await vi.waitUntil(() => waiting.mock.calls.length > 0, DEADLINE);
-      adopting.mockRestore();
+      importing.mockRestore();
       for (const resume of delayed) resume();
       await written;
     } finally {
-      adopting.mockRestore();
+      importing.mockRestore();
       waiting.mockRestore();
     }
   }

@@ -1,5 +1,9 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { type SpacedClient, type SpacingHost, TurnSpacing } from '../../src/api/resp/turn-spacing.js';
+import {
+  IterationThrottle,
+  type SpacingHost,
+  type ThrottledClient,
+} from '../../src/api/resp/turn-spacing.js';
 
 /** A machine with a given idle time of its processors. */
 class Machine implements SpacingHost {
@@ -25,12 +29,12 @@ class Machine implements SpacingHost {
 }
 
 describe('Between the turns of the Redis-protocol server', () => {
-  const clients: SpacedClient[] = Array.from({ length: 80 }, () => ({ activeIn: 0 }));
+  const clients: ThrottledClient[] = Array.from({ length: 80 }, () => ({ activeIn: 0 }));
   let machine: Machine;
-  let spacing: TurnSpacing;
+  let spacing: IterationThrottle;
   beforeEach(() => {
     machine = new Machine();
-    spacing = new TurnSpacing(machine);
+    spacing = new IterationThrottle(machine);
     for (const client of clients) client.activeIn = 0;
   });
 
@@ -40,7 +44,7 @@ describe('Between the turns of the Redis-protocol server', () => {
     for (let next = 0; machine.clockMs < untilMs; ) {
       for (let i = 0; i < perTurn; i++) spacing.noteServed(clients[next++ % clientCount]!);
       machine.pass(turnMs);
-      spacing.endTurn();
+      spacing.endIteration();
       await Promise.resolve();
     }
   }

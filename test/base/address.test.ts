@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import {
   formatAddress,
+  formatRedisAddress,
   isWildcardHost,
-  normalHost,
+  normalizeHost,
   parseAddress,
-  redisAddress,
   splitAddress,
 } from '../../src/base/address.js';
 
@@ -38,7 +38,7 @@ describe('an address', () => {
     ['[db-1]', undefined],
     ['', undefined],
   ])('has one spelling for the host %s', (written, normal) => {
-    expect(normalHost(written)).toBe(normal);
+    expect(normalizeHost(written)).toBe(normal);
   });
 
   test('is taken apart as it was put together, and as earlier versions wrote it', () => {
@@ -54,8 +54,8 @@ describe('an address', () => {
   });
 
   test('is written as Redis writes it where its clients read it', () => {
-    expect(redisAddress('[::1]:7001')).toBe('::1:7001');
-    expect(redisAddress('127.0.0.1:7001')).toBe('127.0.0.1:7001');
+    expect(formatRedisAddress('[::1]:7001')).toBe('::1:7001');
+    expect(formatRedisAddress('127.0.0.1:7001')).toBe('127.0.0.1:7001');
   });
 
   test('of every interface cannot be dialled', () => {

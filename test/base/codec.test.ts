@@ -92,7 +92,7 @@ describe('a table of fields', () => {
       fc.property(anyDescribed, ({ codec, value }) => {
         const bytes = encode(codec, value);
         expect(decode(codec, bytes)).toEqual(value);
-        expect(bytes.length).toBeGreaterThanOrEqual(codec.leastBytes);
+        expect(bytes.length).toBeGreaterThanOrEqual(codec.minBytes);
       }),
       { seed: 1, numRuns: 1000 },
     );

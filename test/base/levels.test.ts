@@ -100,7 +100,7 @@ describe('a state machine', () => {
     machine.apply(2, encodeTick(2), false);
     const nodeLevel = new NodeLevel(NEWER);
     const other = machineOf(nodeLevel);
-    other.replaceState(machine.encodeHead());
+    other.replaceState(machine.encodeMetadata());
     expect([machine.level, other.level, nodeLevel.inUse, other.logTimeMs]).toEqual([NEXT, NEXT, NEXT, 2]);
   });
 
@@ -108,10 +108,12 @@ describe('a state machine', () => {
     const newer = machineOf(new NodeLevel(NEWER));
     newer.apply(1, encodeTick(1, NEXT), false);
     const older = machineOf(new NodeLevel());
-    const before = older.encodeHead();
+    const before = older.encodeMetadata();
     expect(() => older.apply(1, encodeTick(1, NEXT), false)).toThrow(`an entry is at level ${NEXT}; ${THIS}`);
-    expect(() => older.replaceState(newer.encodeHead())).toThrow(`a snapshot is at level ${NEXT}; ${THIS}`);
-    expect(older.encodeHead()).toEqual(before);
+    expect(() => older.replaceState(newer.encodeMetadata())).toThrow(
+      `a snapshot is at level ${NEXT}; ${THIS}`,
+    );
+    expect(older.encodeMetadata()).toEqual(before);
   });
 });
 
@@ -129,7 +131,7 @@ describe('a map', () => {
   test('stays as it is when a change is unknown, or would lower its level', () => {
     const state = new MapState({ ...map, level: 3 });
     const answerTo = (change: object): unknown =>
-      state.apply(Buffer.from(JSON.stringify({ requestId: JSON.stringify(change), change }))).answer;
+      state.apply(Buffer.from(JSON.stringify({ requestId: JSON.stringify(change), change }))).response;
     expect(answerTo({ change: 'add-rack' })).toMatchObject({ code: 'LEVEL_TOO_LOW' });
     expect(answerTo({ change: 'raise-level', level: 2 })).toEqual({ ok: true, level: 3 });
     expect(state.map).toMatchObject({ epoch: 1, level: 3 });
@@ -141,7 +143,7 @@ test.each(['before', 'while'])(
   async (when) => {
     const nodeLevel = new NodeLevel(NEWER, when === 'before' ? NEXT : HIGHEST_LEVEL);
     const encoder = new BackupEncoder(nodeLevel);
-    const parts = encoder.head({ id: 'a', cluster: 'test', quoin: NEWER.version, atMs: 1, buckets: [] });
+    const parts = encoder.metadata({ id: 'a', cluster: 'test', quoin: NEWER.version, atMs: 1, buckets: [] });
     nodeLevel.reach({ name: 'the cluster', level: NEXT });
     parts.push(...encoder.records(1, 0, Buffer.alloc(0)), ...encoder.end());
     const kindsReadBy = async (release: Release): Promise<string[]> => {

@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer as createHttpServer } from 'node:http';
 import { connect, createServer, type Server } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
-import { closeAll, listenAt, listenBeside, takenHost } from '../../src/base/listening.js';
+import { closeAll, formatTakenHost, listenOnHost, listenOnOtherAddresses } from '../../src/base/listening.js';
 
 const open: Server[] = [];
 afterEach(() => closeAll(open.splice(0)));
@@ -12,7 +12,7 @@ const at = (port: number) => ({ host: 'localhost', port });
 const BOTH = async () => ['127.0.0.1', '::1'];
 
 test('localhost is served at every address that it has', async () => {
-  const { servers, address } = await listenAt(at(0), create, {}, BOTH);
+  const { servers, address } = await listenOnHost(at(0), create, {}, BOTH);
   open.push(...servers);
   for (const host of ['127.0.0.1', '::1']) {
     const [greeting] = (await once(connect(Number(address.split(':')[1]), host), 'data')) as [Buffer];
@@ -22,33 +22,33 @@ test('localhost is served at every address that it has', async () => {
 
 test('an HTTP server answers on connections that others accept for it', async () => {
   const http = createHttpServer((_request, response) => response.end('hello'));
-  const { servers, address } = await listenAt({ host: '127.0.0.1', port: 0 }, () => http);
+  const { servers, address } = await listenOnHost({ host: '127.0.0.1', port: 0 }, () => http);
   open.push(...servers);
   const port = Number(address.split(':')[1]);
   const inject = () => createServer({ allowHalfOpen: true }, (socket) => http.emit('connection', socket));
-  open.push(...(await listenBeside(at(port), inject, BOTH)));
+  open.push(...(await listenOnOtherAddresses(at(port), inject, BOTH)));
   const answer = await fetch(`http://[::1]:${port}/`, { headers: { connection: 'close' } });
   expect(await answer.text()).toBe('hello');
   // Without IPv6 there is nothing to add.
-  expect(await listenBeside(at(port), inject, async () => ['127.0.0.1', '192.0.2.1'])).toEqual([]);
+  expect(await listenOnOtherAddresses(at(port), inject, async () => ['127.0.0.1', '192.0.2.1'])).toEqual([]);
 });
 
 test('when one of its addresses is taken, that is said, and the others are let go', async () => {
-  const { servers, address } = await listenAt({ host: '::1', port: 0 }, create);
+  const { servers, address } = await listenOnHost({ host: '::1', port: 0 }, create);
   open.push(...servers);
   const port = Number(address.slice(address.lastIndexOf(':') + 1));
-  const error = await listenAt(at(port), create, {}, BOTH).catch((reason: unknown) => reason);
+  const error = await listenOnHost(at(port), create, {}, BOTH).catch((reason: unknown) => reason);
   expect(error).toMatchObject({ code: 'EADDRINUSE' });
-  expect(takenHost(`localhost:${port}`, error)).toBe(' (::1)');
-  open.push(...(await listenAt({ host: '127.0.0.1', port }, create)).servers);
+  expect(formatTakenHost(`localhost:${port}`, error)).toBe(' (::1)');
+  open.push(...(await listenOnHost({ host: '127.0.0.1', port }, create)).servers);
 });
 
 test('addresses that the machine does not have are left out', async () => {
   // Reserved for documentation (RFC 5737), so no machine has it.
-  const { servers } = await listenAt(at(0), create, {}, async () => ['127.0.0.1', '192.0.2.1']);
+  const { servers } = await listenOnHost(at(0), create, {}, async () => ['127.0.0.1', '192.0.2.1']);
   open.push(...servers);
   expect(servers).toHaveLength(1);
-  await expect(listenAt(at(0), create, {}, async () => ['192.0.2.1'])).rejects.toMatchObject({
+  await expect(listenOnHost(at(0), create, {}, async () => ['192.0.2.1'])).rejects.toMatchObject({
     code: 'EADDRNOTAVAIL',
   });
 });

@@ -21,8 +21,8 @@ async function listening(): Promise<{ server: Server; port: number; accepted: Ac
   const accepted: Accepted[] = [];
   const server = createServer({ allowHalfOpen: true, pauseOnConnect: true }, (socket) => {
     const chunks: Buffer[] = [];
-    const adopted = reads.adopt(socket, (chunk) => chunks.push(chunk));
-    accepted.push({ socket: adopted, chunks, received: () => Buffer.concat(chunks).toString() });
+    const imported = reads.attach(socket, (chunk) => chunks.push(chunk));
+    accepted.push({ socket: imported, chunks, received: () => Buffer.concat(chunks).toString() });
   });
   servers.push(server);
   server.listen(0, '127.0.0.1');
@@ -103,7 +103,7 @@ describe('connections that are read through one buffer', () => {
   it('reads as any server does where the connection cannot be moved', () => {
     const plain = new Socket();
     const chunks: Buffer[] = [];
-    expect(new SharedReads().adopt(plain, (chunk) => chunks.push(chunk))).toBe(plain);
+    expect(new SharedReads().attach(plain, (chunk) => chunks.push(chunk))).toBe(plain);
     plain.push(Buffer.from('as usual'));
     plain.read();
     expect(Buffer.concat(chunks).toString()).toBe('as usual');

@@ -2,16 +2,16 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
+  computeKeyHash,
+  computeSlot,
   crc16,
-  firstTokenOfSlot,
   hash32,
+  KEY_HASH_END,
+  KEY_HASHES_PER_SLOT,
+  keyHashToSlot,
   mix32,
   SLOT_COUNT,
-  slotOf,
-  slotOfToken,
-  TOKEN_END,
-  TOKENS_PER_SLOT,
-  tokenOf,
+  slotToFirstKeyHash,
 } from '../../src/base/slots.js';
 
 const bytes = (text: string): Buffer => Buffer.from(text, 'utf8');
@@ -64,7 +64,7 @@ describe('slots', () => {
   });
 
   test.each(REDIS_SLOTS)('the key %j has the slot that Redis gives it', (key, slot) => {
-    expect(slotOf(bytes(key))).toBe(slot);
+    expect(computeSlot(bytes(key))).toBe(slot);
   });
 
   test('keys with one hash tag share its slot, whatever stands around it', () => {
@@ -72,7 +72,7 @@ describe('slots', () => {
     const tag = around.filter((text) => text.length > 0);
     fc.assert(
       fc.property(around, tag, around, (before, name, after) => {
-        expect(slotOf(bytes(`${before}{${name}}${after}`))).toBe(slotOf(bytes(name)));
+        expect(computeSlot(bytes(`${before}{${name}}${after}`))).toBe(computeSlot(bytes(name)));
       }),
     );
   });
@@ -94,22 +94,22 @@ describe('tokens', () => {
   test("a token lies within the range of its key's slot", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), (key) => {
-        const token = tokenOf(key);
-        const slot = slotOf(key);
+        const token = computeKeyHash(key);
+        const slot = computeSlot(key);
         expect(Number.isSafeInteger(token)).toBe(true);
-        expect(token).toBeGreaterThanOrEqual(firstTokenOfSlot(slot));
-        expect(token).toBeLessThan(firstTokenOfSlot(slot + 1));
-        expect(slotOfToken(token)).toBe(slot);
+        expect(token).toBeGreaterThanOrEqual(slotToFirstKeyHash(slot));
+        expect(token).toBeLessThan(slotToFirstKeyHash(slot + 1));
+        expect(keyHashToSlot(token)).toBe(slot);
       }),
     );
   });
 
   test('slots part the ring without gap or overlap', () => {
-    expect(firstTokenOfSlot(0)).toBe(0);
-    expect(firstTokenOfSlot(SLOT_COUNT)).toBe(TOKEN_END);
-    expect(slotOfToken(TOKENS_PER_SLOT - 1)).toBe(0);
-    expect(slotOfToken(TOKENS_PER_SLOT)).toBe(1);
-    expect(slotOfToken(TOKEN_END - 1)).toBe(SLOT_COUNT - 1);
-    expect(TOKEN_END).toBe(2 ** 48);
+    expect(slotToFirstKeyHash(0)).toBe(0);
+    expect(slotToFirstKeyHash(SLOT_COUNT)).toBe(KEY_HASH_END);
+    expect(keyHashToSlot(KEY_HASHES_PER_SLOT - 1)).toBe(0);
+    expect(keyHashToSlot(KEY_HASHES_PER_SLOT)).toBe(1);
+    expect(keyHashToSlot(KEY_HASH_END - 1)).toBe(SLOT_COUNT - 1);
+    expect(KEY_HASH_END).toBe(2 ** 48);
   });
 });

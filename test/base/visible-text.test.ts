@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { visibleJson, visibleLine, visibleLines } from '../../src/base/visible-text.js';
-import { keyLine } from '../../src/cli/keys.js';
+import { formatKeyLine } from '../../src/cli/keys.js';
 import { createLogger } from '../../src/cli/logger.js';
 import { formatTable } from '../../src/cli/table.js';
 import { defaultConfiguration } from '../../src/server/configuration/index.js';
@@ -34,6 +34,6 @@ describe('text that others have chosen', () => {
 
   test('breaks neither tables nor lists of keys', () => {
     expect(formatTable(['name'], [[HOSTILE]]).split('\n')).toHaveLength(2);
-    expect(String(keyLine(Buffer.from(HOSTILE), {}))).toMatch(/^[^\p{Cc}\u202e]*$/u);
+    expect(String(formatKeyLine(Buffer.from(HOSTILE), {}))).toMatch(/^[^\p{Cc}\u202e]*$/u);
   });
 });

@@ -6,7 +6,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { listComparePackages, runCompareCommand } from '../../bench/compare/main.js';
 import { MEASURE_NAMES, parseCompareOptions } from '../../bench/compare/options.js';
 import { type Results, renderResults, storedResult, storeResults } from '../../bench/compare/results.js';
-import { type Contender, measureInRounds, paceByCount } from '../../bench/compare/rounds.js';
+import { type Contender, measureInRounds, sizeRunsByRate } from '../../bench/compare/rounds.js';
 import { enginesTable } from '../../bench/engines/engines.js';
 import { linesPlot, linesTable } from '../../bench/evaluation/lines.js';
 import { type Acknowledgement, measureFailover } from '../../bench/failover/failover.js';
@@ -313,7 +313,7 @@ describe('results', () => {
 describe('rounds', () => {
   test('a load of counted operations is sized by its previous rate', async () => {
     const counts: number[] = [];
-    const run = paceByCount(100, (count) => Promise.resolve(1000 * counts.push(count)));
+    const run = sizeRunsByRate(100, (count) => Promise.resolve(1000 * counts.push(count)));
     for (const seconds of [1, 2, 3]) await run(seconds);
     expect(counts).toEqual([100, 2000, 6000]);
   });

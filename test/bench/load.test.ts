@@ -4,7 +4,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { runLoad } from '../../bench/load/generator.js';
 import { type LoadOptions, parseLoadOptions, UsageError } from '../../bench/load/options.js';
 import { Zipf } from '../../bench/load/zipf.js';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 
 const servers: Server[] = [];
 afterEach(() => {
@@ -100,7 +100,9 @@ describe('load generator', () => {
     ports = nodes.map(({ port }) => port);
     await runLoad(options(ports[0]!, '--route', 'leaders', '--requests', '400', '--clients', '4'));
     const slots = nodes.map(({ seen }) =>
-      seen.flatMap((request) => /key:\d+/.exec(request)?.[0] ?? []).map((key) => slotOf(Buffer.from(key))),
+      seen
+        .flatMap((request) => /key:\d+/.exec(request)?.[0] ?? [])
+        .map((key) => computeSlot(Buffer.from(key))),
     );
     expect(slots.map(({ length }) => length > 100)).toEqual([true, true]);
     expect(slots.map((all) => all.every((slot) => slot < 8192))).toEqual([true, false]);

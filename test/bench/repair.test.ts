@@ -3,8 +3,8 @@ import { type AddressInfo, createServer, type Server } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
 import { parseCompareOptions } from '../../bench/compare/options.js';
 import { renderMarkdownTable, renderTextTable, type Table } from '../../bench/compare/table.js';
-import { addCounters, areEqual, countersIn, metricOf } from '../../bench/repair/figures.js';
-import { KEY_AND_VALUE_BYTES, KeyClient, keyOf, valueOfKey } from '../../bench/repair/key-client.js';
+import { addCounters, areEqual, parseCounters, parseMetric } from '../../bench/repair/figures.js';
+import { formatKey, KEY_AND_VALUE_BYTES, KeyClient, valueOfKey } from '../../bench/repair/key-client.js';
 import { REPAIR_MODES, type RepairFigures } from '../../bench/repair/repair.js';
 import { repairTables, slowReplicaTable } from '../../bench/repair/repair-tables.js';
 
@@ -22,15 +22,15 @@ quoin_member_reachable{member="n3",node="n1"} 1
 
 describe('what nodes tell', () => {
   test('a metric is found by its whole name, with labels or without, and summed over them', () => {
-    expect(metricOf(METRICS, 'quoin_read_repairs_total')).toBe(7);
-    expect(metricOf(METRICS, 'quoin_repair_bytes_total')).toBe(1500);
-    expect(metricOf(METRICS, 'quoin_up')).toBe(1);
-    expect(metricOf(METRICS, 'quoin_member_reachable')).toBe(2);
-    expect(() => metricOf(METRICS, 'quoin_repair')).toThrow('quoin_repair');
+    expect(parseMetric(METRICS, 'quoin_read_repairs_total')).toBe(7);
+    expect(parseMetric(METRICS, 'quoin_repair_bytes_total')).toBe(1500);
+    expect(parseMetric(METRICS, 'quoin_up')).toBe(1);
+    expect(parseMetric(METRICS, 'quoin_member_reachable')).toBe(2);
+    expect(() => parseMetric(METRICS, 'quoin_repair')).toThrow('quoin_repair');
   });
 
   test('counters are read, added and taken from each other one by one', () => {
-    const counters = countersIn(METRICS);
+    const counters = parseCounters(METRICS);
     expect(counters).toEqual({
       readRepairs: 7,
       hintsReplayed: 40,
@@ -109,7 +109,7 @@ describe('numbered keys', () => {
       await client.write({ from: 0, to: 1000 }, 1);
       expect(held.size).toBe(1000);
       await client.write({ from: 100, to: 700 }, 2);
-      held.delete(keyOf(650).toString());
+      held.delete(formatKey(650).toString());
       expect(await client.countStale({ from: 0, to: 1000 }, 1)).toBe(600);
       expect(await client.countStale({ from: 100, to: 700 }, 2)).toBe(1);
       expect(await client.countStale({ from: 5, to: 5 }, 1)).toBe(0);
@@ -127,13 +127,13 @@ describe('numbered keys', () => {
       valueOfKey(1, 11),
     ];
     expect(new Set(values.map(String)).size).toBe(values.length);
-    for (const value of values) expect(keyOf(1).length + value.length).toBe(KEY_AND_VALUE_BYTES);
+    for (const value of values) expect(formatKey(1).length + value.length).toBe(KEY_AND_VALUE_BYTES);
   });
 
   test('a request that is answered with an error ends the measurement', async () => {
     const address = await listen(
       new Map(),
-      ([command, key]) => command === 'GET' && key === keyOf(3).toString(),
+      ([command, key]) => command === 'GET' && key === formatKey(3).toString(),
     );
     const client = await KeyClient.connect(address);
     try {

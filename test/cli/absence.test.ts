@@ -1,13 +1,13 @@
 /** Which nodes can be down without making the cluster unavailable. */
 import { expect, test } from 'vitest';
 import type { ClusterStatus, GroupSummary, NodeStatus } from '../../src/api/status/summary.js';
-import { absenceOf } from '../../src/cli/absence.js';
+import { assessShutdown } from '../../src/cli/absence.js';
 import { exampleOverview } from '../support/example-overview.js';
 
 const clusterOf = (nodes: number, ...down: readonly string[]): ClusterStatus =>
   exampleOverview({ nodes, down });
 const reasons = (status: ClusterStatus, ...nodes: readonly string[]): readonly string[] =>
-  absenceOf(status, nodes).reasons;
+  assessShutdown(status, nodes).reasons;
 
 function withFirstGroup(status: ClusterStatus, changes: Partial<GroupSummary>): ClusterStatus {
   const [first, ...others] = status.groups;

@@ -21,11 +21,11 @@ function archived(seconds: readonly number[], everyMs?: number): void {
   const encoder = new BackupEncoder();
   const atMs = NOON_MS + seconds[0]! * 1000;
   const head = { id: 'a', cluster: 'quoin', quoin: '0.2.0', atMs, buckets: [] };
-  const pieces = encoder.head(everyMs === undefined ? head : { ...head, everyMs });
+  const chunks = encoder.metadata(everyMs === undefined ? head : { ...head, everyMs });
   for (const [moment, second] of seconds.entries())
-    pieces.push(...encoder.moment({ moment, atMs: NOON_MS + second * 1000 }));
+    chunks.push(...encoder.moment({ moment, atMs: NOON_MS + second * 1000 }));
   const name = new Date(atMs).toISOString().replaceAll(/[-:.]/g, '');
-  writeFileSync(join(folder, `${name}.follow.quoin`), Buffer.concat(pieces));
+  writeFileSync(join(folder, `${name}.follow.quoin`), Buffer.concat(chunks));
 }
 
 /** Returns the second that is restored when `second` is requested. */
@@ -74,8 +74,8 @@ test('an older file, which does not say how often it has a moment, goes by the m
 test('the moments that a refusal names can be asked for', async () => {
   archived([0.123, 0.623], 500);
   archived([9.001, 9.501], 500);
-  const refusal = await found(5).catch(String);
-  const named = [...String(refusal).matchAll(/(?:before|after) it is ([\d :.-]+ UTC)/g)].map(
+  const rejection = await found(5).catch(String);
+  const named = [...String(rejection).matchAll(/(?:before|after) it is ([\d :.-]+ UTC)/g)].map(
     ([, text]) => text!,
   );
   expect(named).toHaveLength(2);

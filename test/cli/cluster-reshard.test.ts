@@ -12,7 +12,7 @@ import type { ClusterMap } from '../../src/cluster/map.js';
 import { parseConfiguration, readShardFile } from '../../src/server/configuration/index.js';
 import { withEmpty, withHalf, withoutLeavers } from '../../src/topology/static/fewer-shards.js';
 import { firstShardMap, withArrived, withShards } from '../../src/topology/static/shard-map.js';
-import { nodesOf, type ShardDescription } from '../../src/topology/static/shards.js';
+import { listShardNodes, type ShardDescription } from '../../src/topology/static/shards.js';
 import { FakeNode } from '../support/fake-node.js';
 import { expectFailure, type Outcome, quoin } from './memory-io.js';
 
@@ -46,7 +46,7 @@ class ShardedNode extends FakeNode {
       ],
       users: [],
     },
-    nodesOf(SHARDS).map((node) => ({
+    listShardNodes(SHARDS).map((node) => ({
       ...node,
       roles: ['storage', 'coordinator'],
       zone: '',

@@ -484,7 +484,7 @@ describe('before anything is started', () => {
     expectFailure(await up(), 1, 'FOREIGN_DIRECTORY');
     rmSync(join(dir, 'thesis.txt'));
     const made = { nodes: 3, basePort, preset: 'practical' };
-    for (const [changes, argv, complaint] of [
+    for (const [changes, argv, issue] of [
       [{ nodes: 5 }, ['--nodes', '3'], '--nodes 5, not 3'],
       [{ preset: 'memory' }, ['--preset', 'practical'], '--preset memory, not practical'],
       [{ coordinators: 2 }, ['--coordinators', '0'], '--coordinators 2, not 0'],
@@ -493,7 +493,7 @@ describe('before anything is started', () => {
       writeFileSync(join(dir, 'cluster.json'), JSON.stringify({ ...made, ...changes }));
       const outcome = await up(...argv);
       expectFailure(outcome, 1, 'WRONG_CLUSTER');
-      expect(outcome.err).toContain(complaint);
+      expect(outcome.err).toContain(issue);
     }
     writeFileSync(join(dir, 'cluster.json'), '{"nod');
     expectFailure(await up(), 1, 'FOREIGN_DIRECTORY');

@@ -8,7 +8,7 @@ import type { CliIo } from '../../src/cli/io.js';
 import { run } from '../../src/cli/run.js';
 import { expectFailure, quoin } from './memory-io.js';
 
-const PATIENCE_MS = 20_000;
+const TIMEOUT_MS = 20_000;
 
 async function startServer(serve: (socket: Socket) => void): Promise<number> {
   const sockets = new Set<Socket>();
@@ -57,7 +57,7 @@ async function openClient(port: number): Promise<Client> {
 }
 
 async function untilArrived({ chunks }: Client, expected: string): Promise<void> {
-  await waitFor(`'${expected}'`, PATIENCE_MS, () => (chunks.join('') === expected ? true : undefined), 1);
+  await waitFor(`'${expected}'`, TIMEOUT_MS, () => (chunks.join('') === expected ? true : undefined), 1);
 }
 
 test('a side that has ended still receives, through every fault that passes data on', async () => {
@@ -99,7 +99,7 @@ test('bandwidth is what was asked for, and a server whose client does not read i
   });
   const client = await openClient((await openProxy(port, { bytesPerSecond: 500_000 })).port);
   const begin = performance.now();
-  await waitFor('200 kB', PATIENCE_MS, () => (client.socket.bytesRead >= 200_000 ? true : undefined));
+  await waitFor('200 kB', TIMEOUT_MS, () => (client.socket.bytesRead >= 200_000 ? true : undefined));
   expect(performance.now() - begin).toBeGreaterThan(350);
   // The proxy holds 1 MiB; the rest is the system's buffers.
   expect(written).toBeLessThan(32 * 1024 * 1024);
@@ -174,7 +174,7 @@ test('the command leads to each server until it is stopped, and says when one ca
   const to = `127.0.0.1:${echo},127.0.0.1:${gone.port}`;
   const ended = run(['faults', '--to', to, '--latency', '1ms', '--json'], io);
   onTestFinished(() => stop());
-  const line = await waitFor('the proxies', PATIENCE_MS, () => /^\{.*\}$/m.exec(printed.out)?.[0]);
+  const line = await waitFor('the proxies', TIMEOUT_MS, () => /^\{.*\}$/m.exec(printed.out)?.[0]);
   const { proxies } = JSON.parse(line) as { readonly proxies: readonly { readonly listen: string }[] };
   const [first, second] = proxies.map(({ listen }) => Number(listen.split(':')[1]));
   const client = await openClient(first!);

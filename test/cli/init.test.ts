@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { loadConfiguration } from '../../src/cli/configuration.js';
 import { readCredentials } from '../../src/security/credentials.js';
-import { shardFileText } from '../../src/server/configuration/index.js';
+import { formatShardFile } from '../../src/server/configuration/index.js';
 import { expectFailure, quoin } from './memory-io.js';
 
 let directory: string;
@@ -59,7 +59,7 @@ test('the nodes of a sharded store get theirs from its file, with the names and 
   const dir = join(directory, 'shards');
   expectFailure(await quoin(['init', '--shards', file, '--dir', dir]), 1, 'CONFIG_INVALID');
   const shards = [{ name: 'shard0', address: 'db-1.example:8080', replicas: ['10.0.0.2:8080'] }];
-  writeFileSync(file, shardFileText(shards));
+  writeFileSync(file, formatShardFile(shards));
   const { out } = await quoin(['init', '--shards', file, '--dir', dir]);
   expect(out).toContain('rediss://admin@db-1.example:7080');
   expect(out).not.toContain('--token');

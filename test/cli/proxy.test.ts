@@ -13,7 +13,7 @@ import { type IssuedFiles, TestAuthority, tlsConfiguration } from '../support/ce
 import { describeNode, FakeNode } from '../support/fake-node.js';
 import { expectFailure, quoin } from './memory-io.js';
 
-const PATIENCE_MS = 20_000;
+const TIMEOUT_MS = 20_000;
 
 let authority: TestAuthority;
 let files: IssuedFiles;
@@ -70,13 +70,13 @@ function startProxy(words: readonly string[], environment: CliIo['environment'] 
 }
 
 async function portOf({ printed }: RunningCommand): Promise<number> {
-  const line = await waitFor('the proxy', PATIENCE_MS, () => /^\{.*\}$/m.exec(printed.out)?.[0]);
+  const line = await waitFor('the proxy', TIMEOUT_MS, () => /^\{.*\}$/m.exec(printed.out)?.[0]);
   return splitAddress((JSON.parse(line) as { readonly http: string }).http).port;
 }
 
 test('https:// needs no --ca: the authorities of the system count, and a certificate that they have not issued is named', async () => {
   const { printed, stop } = startProxy(['--nodes', node]);
-  const told = await waitFor('the cause', PATIENCE_MS, () => /^quoin: .*$/m.exec(printed.err)?.[0]);
+  const told = await waitFor('the cause', TIMEOUT_MS, () => /^quoin: .*$/m.exec(printed.err)?.[0]);
   expect(told).toMatch(/^quoin: UNREACHABLE: https:\/\/localhost:\d+: .*certificate.*option ca/);
   expect([await stop(), printed.out]).toEqual([0, '']);
 });

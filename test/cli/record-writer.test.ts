@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { RecordWriter } from '../../src/cli/backup/record-writer.js';
 import { Commands } from '../../src/cli/clients/resp-commands.js';
-import type { Words } from '../../src/client/transport/resp-transport.js';
+import type { CommandArgv } from '../../src/client/transport/resp-transport.js';
 
 const NOWHERE = { host: '127.0.0.1', port: 1, username: '', password: '' };
 
@@ -20,7 +20,7 @@ class Store extends Commands {
     return this;
   }
 
-  override async bring(commands: readonly Words[]): Promise<void> {
+  override async writeIdempotent(commands: readonly CommandArgv[]): Promise<void> {
     this.most = Math.max(this.most, ++this.#inFlight);
     // Later writes finish sooner.
     for (let turns = this.#inFlight % 7; turns < 7; turns++)
@@ -46,7 +46,7 @@ test('many writes are in flight at a time, and those behind `finish` come later'
 
 test('a record that cannot be written makes the writer fail', async () => {
   const store = new Store();
-  store.bring = () => Promise.reject(new Error('no room'));
+  store.writeIdempotent = () => Promise.reject(new Error('no room'));
   const writer = new RecordWriter(store);
   await writer.write('default', [['SET', 'a', 'value']]);
   await expect(writer.finish()).rejects.toThrow('no room');

@@ -3,9 +3,9 @@ import { createServer, get, type IncomingMessage, request, type Server } from 'n
 import { type AddressInfo, createServer as createTcpServer } from 'node:net';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { QuoinError } from '../../src/base/errors.js';
-import { RequestCarrier } from '../../src/cli/request-carrier.js';
+import { RequestForwarder } from '../../src/cli/request-carrier.js';
 
-const carrier = new RequestCarrier();
+const carrier = new RequestForwarder();
 /** Closes each connection as soon as a request arrives. */
 const node = createTcpServer((socket) => socket.once('data', () => socket.destroy()));
 let proxy: Server;
@@ -18,7 +18,7 @@ beforeEach(async () => {
   await new Promise<void>((resolve) => node.listen(0, '127.0.0.1', resolve));
   target = `127.0.0.1:${portOf(node)}`;
   proxy = createServer((incoming, response) => {
-    carrier.carry(target, incoming.url ?? '', incoming).then(
+    carrier.forward(target, incoming.url ?? '', incoming).then(
       () => response.end('answered'),
       (error: unknown) => response.end(error instanceof QuoinError ? error.code : String(error)),
     );

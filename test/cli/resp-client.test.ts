@@ -6,10 +6,10 @@ import { RespClient } from '../../src/client/transport/resp-client.js';
 import { RespError, RespReader, type RespValue } from '../../src/client/transport/resp-reader.js';
 
 /** Feeds the chunks to a reader and returns the replies. */
-function read(...pieces: readonly Buffer[]): RespValue[] {
+function read(...chunks: readonly Buffer[]): RespValue[] {
   const replies: RespValue[] = [];
   const reader = new RespReader((reply) => replies.push(reply));
-  for (const piece of pieces) reader.push(piece);
+  for (const chunk of chunks) reader.push(chunk);
   return replies;
 }
 
@@ -57,13 +57,13 @@ describe('the reply reader', () => {
           const expected = replies.map(plain);
           expect(read(bytes).map(plain)).toEqual(expected);
           expect(read(...[...bytes].map((byte) => Buffer.from([byte]))).map(plain)).toEqual(expected);
-          const pieces: Buffer[] = [];
+          const chunks: Buffer[] = [];
           for (let at = 0; at < bytes.length; ) {
             const size = cuts.next().value ?? 1;
-            pieces.push(bytes.subarray(at, at + size));
+            chunks.push(bytes.subarray(at, at + size));
             at += size;
           }
-          expect(read(...pieces).map(plain)).toEqual(expected);
+          expect(read(...chunks).map(plain)).toEqual(expected);
         },
       ),
       { numRuns: 300, seed: 3 },

@@ -11,12 +11,12 @@ import { invariant, QuoinError } from '../../src/base/errors.js';
 import type { JsonObject } from '../../src/base/json-values.js';
 import { Commands } from '../../src/cli/clients/resp-commands.js';
 import type { RespValue } from '../../src/client/transport/resp-reader.js';
-import type { Words } from '../../src/client/transport/resp-transport.js';
-import { bucketFrom, isRefusal } from '../../src/cluster/bucket-policy.js';
+import type { CommandArgv } from '../../src/client/transport/resp-transport.js';
+import { buildBucket, isRejection } from '../../src/cluster/bucket-policy.js';
 import type { Request } from '../../src/replication/request.js';
 import { BackupEncoder } from '../../src/server/backup/format.js';
 import { parseBucket } from '../../src/server/configuration/index.js';
-import { goesInPieces, PiecedWrite } from '../../src/server/large-requests/pieced-write.js';
+import { ChunkedWrite, needsChunking } from '../../src/server/large-requests/pieced-write.js';
 import { encodeBucket } from '../../src/store/bucket-codec.js';
 import type { GroupCopy } from '../../src/store/record-copies.js';
 import { ErrorReply, type Reply } from '../../src/store/reply.js';
@@ -30,8 +30,8 @@ const MEMBERS = ['n1', 'n2', 'n3'];
 /** Returns the bucket that the cluster map gets for the properties of a request. */
 export function describeBucket(id: number, properties: JsonObject): BucketDescription {
   const specification = parseBucket(properties);
-  const described = bucketFrom(id, specification, MEMBERS.length);
-  if (isRefusal(described)) throw new Error(described.message);
+  const described = buildBucket(id, specification, MEMBERS.length);
+  if (isRejection(described)) throw new Error(described.message);
   return specification.keys === 'together' ? { ...described, slot: id } : described;
 }
 
@@ -78,8 +78,8 @@ export class RestoreCluster {
       ordered: false,
       session: undefined,
     };
-    if (!goesInPieces(request)) return this.store.run(name, ...words);
-    const write = new PiecedWrite(request, this.random);
+    if (!needsChunking(request)) return this.store.run(name, ...words);
+    const write = new ChunkedWrite(request, this.random);
     for (let next = write.next(); next !== undefined; next = write.next())
       next.completion.complete(this.store.write(next.definition, next.args));
     const last = write.cleanUp();
@@ -104,22 +104,22 @@ class ClusterCommands extends Commands {
     return new ClusterCommands(this.#cluster, bucket);
   }
 
-  #run([name, ...words]: Words): Reply {
+  #run([name, ...words]: CommandArgv): Reply {
     const reply = this.#cluster.run(this.#bucket, String(name), ...words.map((word) => Buffer.from(word)));
     if (reply instanceof ErrorReply) throw new Error(`${String(name)}: ${reply.text}`);
     return reply;
   }
 
-  override read(...words: Words): Promise<RespValue> {
+  override read(...words: CommandArgv): Promise<RespValue> {
     const reply = this.#run(words);
     return Promise.resolve(typeof reply === 'number' || Buffer.isBuffer(reply) ? reply : null);
   }
 
-  override write(...words: Words): Promise<RespValue> {
+  override write(...words: CommandArgv): Promise<RespValue> {
     return this.read(...words);
   }
 
-  override async bring(commands: readonly Words[]): Promise<void> {
+  override async writeIdempotent(commands: readonly CommandArgv[]): Promise<void> {
     const { random, store } = this.#cluster;
     for (let waits = random.integer(4); waits > 0; waits--) await Promise.resolve();
     if (this.#cluster.pipelinesLeft-- <= 0) throw new QuoinError('UNREACHABLE', 'the connection was closed');
@@ -149,7 +149,7 @@ export class BackupWriter {
     this.#startMs = store.nowMs;
     this.#copy = store.machine.beginCopy(new Set([bucket.id]), 0, follows);
     const head = { id: `backup-${store.index}`, cluster: 'quoin', quoin: '0.3.0', atMs: store.nowMs };
-    this.#parts = this.#encoder.head({ ...head, buckets: [bucket] });
+    this.#parts = this.#encoder.metadata({ ...head, buckets: [bucket] });
   }
 
   #takeBlocks(): void {

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/random.js';
 import type { JsonObject } from '../../src/base/json-values.js';
 import { prepareTargets } from '../../src/cli/backup/targets.js';
-import { documentOf, parseConfiguration } from '../../src/server/configuration/index.js';
+import { parseConfiguration, toConfigurationDocument } from '../../src/server/configuration/index.js';
 import { describeBucket, RestoreCluster } from './restore-cluster.js';
 
 const parse = (text: string) => parseConfiguration(text, 'test');
@@ -18,7 +18,7 @@ buckets: [{ name: sessions }, { name: db2, ttl: 1s }, { name: default, engine: m
     ['db2', 'lmdb', 'together', 1000],
     ['sessions', 'lmdb', undefined, 0],
   ]);
-  expect(parse(JSON.stringify(documentOf(configuration)))).toEqual(configuration);
+  expect(parse(JSON.stringify(toConfigurationDocument(configuration)))).toEqual(configuration);
   expect(() => parse('cluster: { databases: 0 }')).toThrow('cluster.databases: must be a whole number');
   expect(() => parse('cluster: { databases: 16, topology: chord }')).toThrow('needs the topology managed');
 });

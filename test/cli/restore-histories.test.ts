@@ -7,7 +7,7 @@ import { changeLimits } from '../../sim/limits.js';
 import { SeededRandom } from '../../sim/random.js';
 import { bucketJson } from '../../src/api/http/routes/buckets.js';
 import type { JsonObject } from '../../src/base/json-values.js';
-import { Amounts } from '../../src/cli/backup/amounts.js';
+import { TransferProgress } from '../../src/cli/backup/amounts.js';
 import { findPolicyDifferences, toNewBucket } from '../../src/cli/backup/policies.js';
 import { type Restored, type RestoreOptions, restoreFile } from '../../src/cli/backup/restoring.js';
 import type { BucketDescription } from '../../src/store/types.js';
@@ -24,7 +24,7 @@ let restoreLimits: () => void;
 
 beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), 'quoin-restore-test-'));
-  restoreLimits = changeLimits({ maxWholeValueBytes: 64, valuePieceBytes: 48 });
+  restoreLimits = changeLimits({ maxWholeValueBytes: 64, valueChunkBytes: 48 });
 });
 
 afterEach(() => {
@@ -343,7 +343,7 @@ test('the progress rises steadily, also when all keys are in one slot', async ()
   const { cluster, path } = backUp((run) => {
     for (let number = 0; number < 100; number++) run('hset', `hash:${number}`, 'field', 'value');
   });
-  const show = vi.spyOn(Amounts.prototype, 'show');
+  const show = vi.spyOn(TransferProgress.prototype, 'show');
   await restore(cluster, path, {});
   const shares = show.mock.calls.map(([share]) => Math.round(10 * share!));
   expect([...new Set(shares)]).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);

@@ -13,12 +13,12 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import {
   addToLayout,
-  completedOptions,
+  completeOptions,
   type LayoutOptions,
-  layoutIn,
   prepareCluster,
+  readLocalLayout,
 } from '../../src/cli/up/layout.js';
-import { strikeNode } from '../../src/cli/up/roster.js';
+import { markNodeRemoved } from '../../src/cli/up/roster.js';
 import { doubleLayout, shortenLayout } from '../../src/cli/up/shard-changes.js';
 import { parseConfiguration } from '../../src/server/configuration/index.js';
 
@@ -33,7 +33,7 @@ beforeEach(() => {
 afterEach(() => rmSync(dir, { recursive: true, force: true }));
 
 const add = (count: number, spare = false) => addToLayout(dir, { count, spare }, async () => undefined);
-const ids = (): string[] => layoutIn(dir).nodes.map(({ id }) => id);
+const ids = (): string[] => readLocalLayout(dir).nodes.map(({ id }) => id);
 const configurationOf = (id: string) =>
   parseConfiguration(readFileSync(join(dir, `${id}.yaml`), 'utf8'), `${id}.yaml`);
 
@@ -44,7 +44,7 @@ describe('the nodes of a local cluster', () => {
       ['n2', '127.0.0.1:7003'],
       ['n3', '127.0.0.1:7004'],
     ]);
-    await strikeNode(dir, 'n3');
+    await markNodeRemoved(dir, 'n3');
     expect((await add(1, true)).map(({ id, resp }) => [id, resp])).toEqual([['n4', '127.0.0.1:7005']]);
     expect(ids()).toEqual(['n1', 'c1', 'n2', 'n4']);
     // The next `quoin up` has them too.
@@ -59,25 +59,25 @@ describe('the nodes of a local cluster', () => {
     const made = { dir, nodes: 2, basePort: 7101, preset: 'memory', coordinators: 1, logNodes: 1 };
     await prepareCluster({ ...made, set: ['cluster.replicas=2', 'log.level=warn'] });
     await add(1);
-    const again = completedOptions({ dir, set: ['log.level=info'] });
+    const again = completeOptions({ dir, set: ['log.level=info'] });
     expect(again).toEqual({ ...made, set: ['cluster.replicas=2', 'log.level=info'] });
     expect((await prepareCluster(again)).nodes.map(({ id }) => id)).toEqual(['n1', 'n2', 'c1', 'l1', 'n3']);
-    expect(completedOptions({ dir })).toEqual(again);
+    expect(completeOptions({ dir })).toEqual(again);
     // A `--set` value may be a password.
     expect(statSync(join(dir, 'cluster.json')).mode & 0o077).toBe(0);
 
-    expect(completedOptions({ dir, nodes: 3 }).nodes).toBe(3);
-    await expect(prepareCluster(completedOptions({ dir, nodes: 3 }))).rejects.toThrow('--nodes 2, not 3');
+    expect(completeOptions({ dir, nodes: 3 }).nodes).toBe(3);
+    await expect(prepareCluster(completeOptions({ dir, nodes: 3 }))).rejects.toThrow('--nodes 2, not 3');
     // The error gives the whole command to type. The other preset's node count is not reported as a separate conflict.
-    const sharded = prepareCluster(completedOptions({ dir, preset: 'simple' }));
+    const sharded = prepareCluster(completeOptions({ dir, preset: 'simple' }));
     await expect(sharded).rejects.toThrow(`--dir ${dir} was made with --preset memory, not simple`);
     await expect(sharded).rejects.toMatchObject({
       code: 'WRONG_CLUSTER',
       remedy: `Leave --preset out to start that cluster, or make another one: quoin up --preset simple --dir ${dir}-simple`,
     });
     const elsewhere = { dir: join(dir, 'new'), basePort: 7201 };
-    expect(completedOptions(elsewhere)).toEqual({ ...elsewhere, preset: 'practical' });
-    expect(completedOptions({ dir, ephemeral: true })).toMatchObject({ basePort: 7001 });
+    expect(completeOptions(elsewhere)).toEqual({ ...elsewhere, preset: 'practical' });
+    expect(completeOptions({ dir, ephemeral: true })).toMatchObject({ basePort: 7001 });
   });
 
   test('that have come later join the others, and so does a first one that was alone', async () => {
@@ -160,7 +160,7 @@ describe('the shards of a local store', () => {
 
     // The nodes of removed shards leave one by one.
     mkdirSync(join(dir, 'shard3'));
-    for (const id of names) await strikeNode(dir, id);
+    for (const id of names) await markNodeRemoved(dir, id);
     expect(ids()).toHaveLength(4);
     await shortenLayout(dir, 2);
     expect(readdirSync(dir)).not.toEqual(expect.arrayContaining(['shard3', 'shard3.yaml']));

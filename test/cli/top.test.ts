@@ -1,8 +1,8 @@
 /** What `quoin top` draws, and how it leaves the terminal. */
 import { expect, test } from 'vitest';
 import type { CliIo } from '../../src/cli/io.js';
-import { ClusterFigures } from '../../src/cli/top/figures.js';
-import { barsOf, COLOURED, drawTop, PLAIN } from '../../src/cli/top/picture.js';
+import { ClusterStats } from '../../src/cli/top/figures.js';
+import { COLOURED_MARKS, drawBars, drawTop, PLAIN_MARKS } from '../../src/cli/top/picture.js';
 import { showUntilStopped } from '../../src/cli/top/screen.js';
 import { type ExampleOptions, exampleOverview, exampleRates } from '../support/example-overview.js';
 import { MemoryIo } from './memory-io.js';
@@ -16,7 +16,7 @@ const figuresOf = (options: ExampleOptions) => ({
 });
 
 test.each([3, 128])('%d nodes fit a small terminal', (nodes) => {
-  const lines = drawTop(figuresOf({ nodes, down: ['n2', 'n40'] }), SIZE, PLAIN);
+  const lines = drawTop(figuresOf({ nodes, down: ['n2', 'n40'] }), SIZE, PLAIN_MARKS);
   expect(lines.length).toBeLessThanOrEqual(SIZE.rows);
   for (const line of lines) expect(line.length).toBeLessThanOrEqual(SIZE.columns);
   // Nodes that need attention are the first ones.
@@ -26,10 +26,10 @@ test.each([3, 128])('%d nodes fit a small terminal', (nodes) => {
 
 test('the text is the same with and without colours', () => {
   const figures = figuresOf({ nodes: 3, down: ['n3'] });
-  const coloured = drawTop(figures, SIZE, COLOURED).join('\n');
+  const coloured = drawTop(figures, SIZE, COLOURED_MARKS).join('\n');
   expect(coloured).toContain('\u001b[31m');
   // biome-ignore lint/suspicious/noControlCharactersInRegex: colours begin with one
-  expect(coloured.replace(/\u001b\[\d+m/g, '')).toBe(drawTop(figures, SIZE, PLAIN).join('\n'));
+  expect(coloured.replace(/\u001b\[\d+m/g, '')).toBe(drawTop(figures, SIZE, PLAIN_MARKS).join('\n'));
 });
 
 test('memory is that of the process, and the bars of a new cluster cover its lifetime', () => {
@@ -46,15 +46,15 @@ test('memory is that of the process, and the bars of a new cluster cover its lif
   const lines = drawTop(
     { ...figures, rates: { ...rates, reads: requests, writes: requests, nodes: [node] } },
     SIZE,
-    PLAIN,
+    PLAIN_MARKS,
   );
   expect(lines.join('\n')).toContain(`requests in the last 1 min\n${'█'.repeat(12)}\n`);
   expect(lines.find((line) => line.startsWith('n1 '))).toContain('235 MB');
 });
 
 test('each bar is as high as the highest rate in its time', () => {
-  expect(barsOf([0, 0, 0, 7, 3, 0], 3)).toBe('▁█▄');
-  expect(barsOf([], 10)).toBe('');
+  expect(drawBars([0, 0, 0, 7, 3, 0], 3)).toBe('▁█▄');
+  expect(drawBars([], 10)).toBe('');
 });
 
 test('the terminal is left as it was', async () => {
@@ -63,7 +63,7 @@ test('the terminal is left as it was', async () => {
     request: async (_: string, path: string) =>
       ({ ...(path.includes('rates') ? figures.rates : figures.overview) }) as Record<string, unknown>,
   };
-  const shown = new ClusterFigures(client);
+  const shown = new ClusterStats(client);
   await shown.update();
   const memory = new MemoryIo();
   const io: CliIo = {

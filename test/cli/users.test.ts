@@ -7,7 +7,7 @@ import { createClient } from 'redis';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { AccessControl } from '../../src/api/access/access-control.js';
 import { LocalLogin, readLocalAccess } from '../../src/api/access/local-login.js';
-import { digestOf, isPassword } from '../../src/api/access/passwords.js';
+import { digestPassword, verifyPassword } from '../../src/api/access/passwords.js';
 import { type HttpServer, startHttpServer } from '../../src/api/http/index.js';
 import { type RunningRespServer, startRespServer } from '../../src/api/resp/server.js';
 import { splitAddress } from '../../src/base/address.js';
@@ -73,7 +73,7 @@ describe('a password from a file', () => {
     const url = `redis://file:${encodeURIComponent('grün 1')}@${resp.address}`;
     expect((await quoin(['user', 'list', '--url', url])).code).toBe(0);
     const { out } = await quoin(['user', 'hash'], {}, bytes);
-    expect(await isPassword(digestOf('grün 1'), out.trim(), 'test')).toBe(true);
+    expect(await verifyPassword(digestPassword('grün 1'), out.trim(), 'test')).toBe(true);
   });
 
   test.each([

@@ -1,12 +1,12 @@
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { abilitiesIn } from '../../src/api/status/abilities.js';
+import { listBucketAvailability } from '../../src/api/status/abilities.js';
 import type { ClusterStatus, NodeStatus } from '../../src/api/status/summary.js';
-import { verdictOf } from '../../src/api/status/verdict.js';
-import { adviceIn } from '../../src/cli/status/advice.js';
-import { clusterStatus } from '../../src/cli/status/collect.js';
-import { NOBODY } from '../../src/client/transport/login.js';
+import { computeVerdict } from '../../src/api/status/verdict.js';
+import { listAdvice } from '../../src/cli/status/advice.js';
+import { fetchClusterStatus } from '../../src/cli/status/collect.js';
+import { ANONYMOUS_LOGIN } from '../../src/client/transport/login.js';
 
 const BUCKETS = [
   { name: 'default', replication: 'raft' },
@@ -89,12 +89,15 @@ function withNode(status: ClusterStatus, id: string, changes: Partial<NodeStatus
 
 /** Marks a node as up, but missing the writes that its groups made while it was down. */
 function behind(status: ClusterStatus, id: string): ClusterStatus {
-  const obstacles = status.groups.map(({ id: group }) => ({ group, text: 'waits for the latest writes' }));
+  const readinessReasons = status.groups.map(({ id: group }) => ({
+    group,
+    text: 'waits for the latest writes',
+  }));
   const groups = status.groups.map((group) => ({
     ...group,
     working: group.working.filter((member) => member !== id),
   }));
-  return withNode({ ...status, groups }, id, { ready: false, obstacles });
+  return withNode({ ...status, groups }, id, { ready: false, obstacles: readinessReasons });
 }
 
 /** All groups have a log for `mencius` buckets too, and this one has no leader of it. */
@@ -111,14 +114,14 @@ function withoutMencius(status: ClusterStatus, id: number): ClusterStatus {
 }
 
 test('a cluster is healthy when all its nodes serve', () => {
-  expect(verdictOf(statusOf(3, []))).toEqual({
+  expect(computeVerdict(statusOf(3, []))).toEqual({
     healthy: true,
     text: 'healthy: all 3 nodes serve',
     troubles: [],
     changes: [],
     buckets: BUCKETS.map(({ name }) => ({ name, ability: 'available' })),
   });
-  expect(verdictOf(statusOf(1, [])).text).toBe('healthy: the node serves');
+  expect(computeVerdict(statusOf(1, [])).text).toBe('healthy: the node serves');
 });
 
 test.each([
@@ -188,11 +191,11 @@ test.each([
     'records are damaged on every replica, and reads of them fail: 2 on n1 and 2 on n3 (their logs name the keys); all buckets can be read and written',
   ],
 ])('says what still works without %s', (_name, status, text) => {
-  expect(verdictOf(status)).toMatchObject({ healthy: false, text: `not healthy: ${text}` });
+  expect(computeVerdict(status)).toMatchObject({ healthy: false, text: `not healthy: ${text}` });
 });
 
 test('a cluster that has not formed is not healthy', () => {
-  expect(verdictOf({ ...statusOf(3, []), epoch: null }).healthy).toBe(false);
+  expect(computeVerdict({ ...statusOf(3, []), epoch: null }).healthy).toBe(false);
 });
 
 test('says what is in progress, and counts no group that is new and owns nothing', () => {
@@ -210,7 +213,7 @@ test('says what is in progress, and counts no group that is new and owns nothing
       fresh,
     ],
   };
-  expect(verdictOf(changing)).toMatchObject({
+  expect(computeVerdict(changing)).toMatchObject({
     healthy: true,
     text: 'healthy: all 4 nodes serve; in progress: n2 is leaving and still holds 3 groups with 300 slots; n4 is joining 1 group; 7 slots to move to other groups',
   });
@@ -230,7 +233,7 @@ test('calls a node down only when no other one has a link to it', async () => {
     { id: 'n3', self: false, connected: false, http },
   ];
   const map = { self: 'n1', phase: 'serving', name: 'test', epoch: 1, nodes, groups: [], buckets: [] };
-  const status = await clusterStatus({ map, login: NOBODY }, 100);
+  const status = await fetchClusterStatus({ map, login: ANONYMOUS_LOGIN }, 100);
   expect(status.nodes.map(({ id, up, phase }) => [id, up, phase])).toEqual([
     ['n1', true, 'serving'],
     ['n2', true, 'silent'],
@@ -245,7 +248,7 @@ test('a bucket whose keys live together needs its own group alone', () => {
     slotRanges: [{ from: index * 100, to: index * 100 + 99 }],
   }));
   const buckets = [50, 350].map((slot) => ({ name: `at ${slot}`, replication: 'raft', slot }));
-  expect(abilitiesIn({ ...status, groups, buckets })).toEqual([
+  expect(listBucketAvailability({ ...status, groups, buckets })).toEqual([
     { name: 'at 50', ability: 'unavailable' },
     { name: 'at 350', ability: 'available' },
   ]);
@@ -258,9 +261,9 @@ function busyWith(busyShare: number, share: number): ClusterStatus {
 }
 
 test('names a bucket that would be faster with its keys spread over all groups', () => {
-  expect(adviceIn(busyWith(0.97, 0.8))).toEqual([expect.stringMatching(/^bucket orders keeps n2 busy /)]);
-  expect(adviceIn(busyWith(0.7, 0.8))).toEqual([]);
-  expect(adviceIn(busyWith(0.97, 0.3))).toEqual([]);
+  expect(listAdvice(busyWith(0.97, 0.8))).toEqual([expect.stringMatching(/^bucket orders keeps n2 busy /)]);
+  expect(listAdvice(busyWith(0.7, 0.8))).toEqual([]);
+  expect(listAdvice(busyWith(0.97, 0.3))).toEqual([]);
   // The slot of a key in a bucket whose keys are spread already.
-  expect(adviceIn({ ...busyWith(0.97, 0.8), buckets: BUCKETS })).toEqual([]);
+  expect(listAdvice({ ...busyWith(0.97, 0.8), buckets: BUCKETS })).toEqual([]);
 });

@@ -15,7 +15,7 @@ async function nodeDirectory(): Promise<string> {
   const { incarnation } = openIdentity(env, directory, 'n1', 'quoin');
   const log = openLog(env.disk, env.clock, `${directory}/log`, {
     owner: incarnation,
-    reachPath: `${directory}/log.json`,
+    manifestPath: `${directory}/log.json`,
     endPath: `${directory}/log.end`,
   });
   new Starts({ disk: env.disk, random: env.random, directory, mayBeMissing: true }).begin({

@@ -2,28 +2,34 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { type ErrorCode, QuoinError } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
-import { Call, type Transports } from '../../src/client/calls/call.js';
-import { type NodeChoice, parseNodeUrl } from '../../src/client/discovery/node-choice.js';
+import { ClientCall, type Transports } from '../../src/client/calls/call.js';
+import { type NodeSelector, parseNodeUrl } from '../../src/client/discovery/node-choice.js';
 import type { Attempt } from '../../src/client/transport/attempts.js';
-import { Caller } from '../../src/client/transport/caller.js';
-import { NoAnswer } from '../../src/client/transport/http-exchange.js';
-import { NOBODY } from '../../src/client/transport/login.js';
+import { CallDispatcher } from '../../src/client/transport/caller.js';
+import { NoResponseError } from '../../src/client/transport/http-exchange.js';
+import { ANONYMOUS_LOGIN } from '../../src/client/transport/login.js';
 
 const NODES = ['http://127.0.0.1:1', 'http://127.0.0.1:2'].map(parseNodeUrl);
-const callers: Caller[] = [];
+const callers: CallDispatcher[] = [];
 
 afterEach(() => {
   for (const caller of callers.splice(0)) caller.close();
 });
 
-function open(maxInflight?: number, timeoutMs = 10_000): Caller {
-  const caller = new Caller({ nodes: NODES, login: NOBODY, timeoutMs, maxInflight, linksLeaders: false });
+function open(maxInflight?: number, timeoutMs = 10_000): CallDispatcher {
+  const caller = new CallDispatcher({
+    nodes: NODES,
+    login: ANONYMOUS_LOGIN,
+    timeoutMs,
+    maxInflight,
+    connectsToLeaders: false,
+  });
   callers.push(caller);
   return caller;
 }
 
 /** A call whose attempts end as the test says. */
-class ScriptedCall extends Call<string> {
+class ScriptedCall extends ClientCall<string> {
   readonly isWrite: boolean;
   readonly sizeBytes: number;
   attempts = 0;
@@ -42,11 +48,11 @@ class ScriptedCall extends Call<string> {
     this.sizeBytes = sizeBytes;
   }
 
-  override get isRepeatable(): boolean {
+  override get isIdempotent(): boolean {
     return this.#isRepeatable;
   }
 
-  nodesAmong({ http }: Transports): NodeChoice {
+  selectNodes({ http }: Transports): NodeSelector {
     return http.nodes;
   }
 
@@ -56,12 +62,12 @@ class ScriptedCall extends Call<string> {
     if (typeof outcome === 'string') return Promise.resolve(outcome);
     if (outcome !== undefined) return Promise.reject(outcome);
     return new Promise((_resolve, reject) => {
-      signal.addEventListener('abort', () => reject(new NoAnswer('no answer', true, signal.reason)));
+      signal.addEventListener('abort', () => reject(new NoResponseError('no answer', true, signal.reason)));
     });
   }
 }
 
-const LOST = new NoAnswer('the connection was closed', true, undefined);
+const LOST = new NoResponseError('the connection was closed', true, undefined);
 
 describe('the caller', () => {
   test('refuses more bytes than calls may hold, and takes them once there is room', async () => {

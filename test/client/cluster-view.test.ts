@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { clusterViewIn } from '../../src/client/discovery/cluster-view.js';
+import { parseClusterView } from '../../src/client/discovery/cluster-view.js';
 import { parseNodeUrl } from '../../src/client/discovery/node-choice.js';
 
 test('the slots of buckets whose keys live together are known by their names', () => {
@@ -7,7 +7,7 @@ test('the slots of buckets whose keys live together are known by their names', (
     { name: 'default', keys: 'spread' },
     { name: 'ledger', keys: 'together', slot: 77 },
   ];
-  const view = clusterViewIn(
+  const view = parseClusterView(
     { id: 'c', nodes: [], groups: [], buckets },
     parseNodeUrl('http://127.0.0.1:8001'),
   );

@@ -86,8 +86,8 @@ describe('commands over Redis ports', () => {
       return '+OK\r\n';
     };
     await withCommands([await serve(() => CLOSE), await serve(store)], async (commands) => {
-      await commands.bring([['SET', 'a', '1']]);
-      await commands.bring([['SET', 'a', '2']]);
+      await commands.writeIdempotent([['SET', 'a', '1']]);
+      await commands.writeIdempotent([['SET', 'a', '2']]);
     });
     expect(written).toEqual(['a=1', 'a=2']);
   });

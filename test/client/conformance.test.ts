@@ -1,7 +1,7 @@
 /** The guarantees of a bucket handle, over every transport. */
 import fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import type { Bucket, EntriesOptions } from '../../src/client/bucket/bucket.js';
 import type { Request } from '../../src/replication/request.js';
 import { type OpenWay, openWay, WAYS } from '../support/bucket-ways.js';
@@ -264,7 +264,7 @@ test.each(['the Redis protocol', 'a proxy'] as const)('over %s each call goes to
   const { nodes } = open;
   for (const key of ['a', 'b', 'c', 'd', '{a}e']) {
     await open.bucket().set(key, key);
-    const { leader } = nodes[0]!.data.locate(slotOf(Buffer.from(key)));
+    const { leader } = nodes[0]!.data.locate(computeSlot(Buffer.from(key)));
     expect(nodes.filter(({ requests }) => requests.length > 0).map(({ id }) => id)).toEqual([leader]);
     for (const node of nodes) node.requests.length = 0;
   }

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
 import type { Bucket } from '../../src/client/index.js';
-import { Times } from '../../src/client/locks/cron-times.js';
+import { CronTimes } from '../../src/client/locks/cron-times.js';
 import type { HeldLock } from '../../src/client/locks/options.js';
 import { type OpenWay, openWay } from '../support/bucket-ways.js';
 
@@ -204,7 +204,7 @@ describe('a job', () => {
 });
 
 test('times follow the clocks of their zone', () => {
-  const times = new Times('0 3 * * *', 'Europe/Berlin');
+  const times = new CronTimes('0 3 * * *', 'Europe/Berlin');
   const next = (iso: string) => new Date(times.nextAfter(Date.parse(iso)) ?? Number.NaN).toISOString();
   expect(next('2026-03-28T00:00:00Z')).toBe('2026-03-28T02:00:00.000Z');
   expect(next('2026-03-29T00:00:00Z')).toBe('2026-03-29T01:00:00.000Z');

@@ -1,7 +1,7 @@
 /** Selection of the next node, and the syntax of addresses. */
 import { describe, expect, test } from 'vitest';
-import { type NodeAddress, NodeChoice, parseNodeUrl } from '../../src/client/discovery/node-choice.js';
-import { loginIn } from '../../src/client/transport/login.js';
+import { type NodeAddress, NodeSelector, parseNodeUrl } from '../../src/client/discovery/node-choice.js';
+import { parseUrlLogin } from '../../src/client/transport/login.js';
 
 const A = parseNodeUrl('http://127.0.0.1:1');
 const B = parseNodeUrl('http://127.0.0.1:2');
@@ -10,34 +10,34 @@ const NONE: ReadonlySet<NodeAddress> = new Set();
 
 describe('the choice of a node', () => {
   test('goes round', () => {
-    const choice = new NodeChoice([A, B, C]);
+    const choice = new NodeSelector([A, B, C]);
     expect([1, 2, 3, 4].map(() => choice.next(NONE, 0))).toEqual([A, B, C, A]);
   });
 
   test('leaves a node that failed alone for a while', () => {
-    const choice = new NodeChoice([A, B, C]);
-    choice.putAside(B, 0);
+    const choice = new NodeSelector([A, B, C]);
+    choice.markFailed(B, 0);
     expect([1, 2, 3].map(() => choice.next(NONE, 500))).toEqual([A, C, A]);
     expect([1, 2, 3].map(() => choice.next(NONE, 5000))).toEqual([B, C, A]);
   });
 
   test('stays with a node until it fails, when it does not go round', () => {
-    const choice = new NodeChoice([A, B, C], false);
+    const choice = new NodeSelector([A, B, C], false);
     expect([1, 2].map(() => choice.next(NONE, 0))).toEqual([A, A]);
-    choice.putAside(A, 0);
+    choice.markFailed(A, 0);
     expect([1, 5000].map((nowMs) => choice.next(NONE, nowMs))).toEqual([B, B]);
   });
 
   test('welcomes a node that answers again', () => {
-    const choice = new NodeChoice([A, B]);
-    choice.putAside(A, 0);
-    choice.welcomeBack(A);
+    const choice = new NodeSelector([A, B]);
+    choice.markFailed(A, 0);
+    choice.markHealthy(A);
     expect(choice.next(NONE, 0)).toBe(A);
   });
 
   test('asks a node that failed when no other is left, and none twice in a round', () => {
-    const choice = new NodeChoice([A, B]);
-    choice.putAside(A, 0);
+    const choice = new NodeSelector([A, B]);
+    choice.markFailed(A, 0);
     expect(choice.next(new Set([B]), 0)).toBe(A);
     expect(choice.next(new Set([A, B]), 0)).toBeUndefined();
   });
@@ -45,7 +45,7 @@ describe('the choice of a node', () => {
 
 test('a password may have a percent sign, with its code or without', () => {
   for (const typed of ['50%off', '50%25off'])
-    expect(loginIn(new URL(`http://app:${typed}@db-1:8001`))).toEqual({
+    expect(parseUrlLogin(new URL(`http://app:${typed}@db-1:8001`))).toEqual({
       username: 'app',
       password: '50%off',
     });

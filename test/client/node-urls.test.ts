@@ -40,8 +40,8 @@ describe('an address', () => {
     'redis://me:secret/1@a',
     'redis://me:secret,1@a',
   ])('%s is refused, and no password is repeated', (text) => {
-    const refusal = expect.objectContaining({ code: 'WRONG_ARGUMENTS' });
-    expect(() => readNodeUrls(text, false)).toThrow(refusal);
+    const rejection = expect.objectContaining({ code: 'WRONG_ARGUMENTS' });
+    expect(() => readNodeUrls(text, false)).toThrow(rejection);
     expect(() => readNodeUrls(text, false)).toThrow(/^(?!.*secret)/);
   });
 });

@@ -1,7 +1,7 @@
 /** Bounded concurrency: which work starts and which waits. */
 import { describe, expect, test } from 'vitest';
 import { QuoinError } from '../../src/base/errors.js';
-import { Gate } from '../../src/client/transport/semaphore.js';
+import { Semaphore } from '../../src/client/transport/semaphore.js';
 
 const never = new AbortController().signal;
 
@@ -21,7 +21,7 @@ const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve)
 
 describe('the gate', () => {
   test('begins as much work as it may, and the rest in the order in which it came', async () => {
-    const gate = new Gate(2);
+    const gate = new Semaphore(2);
     const works = Array.from({ length: 4 }, () => new Work());
     const runs = works.map((work) => gate.run(never, work.run));
     const began = (): boolean[] => works.map((work) => work.began);
@@ -38,7 +38,7 @@ describe('the gate', () => {
   });
 
   test('gives the place of work that fails to the next', async () => {
-    const gate = new Gate(1);
+    const gate = new Semaphore(1);
     const failing = gate.run(never, () => Promise.reject(new Error('no')));
     const next = gate.run(never, () => Promise.resolve('next'));
     await expect(failing).rejects.toThrow('no');
@@ -46,12 +46,12 @@ describe('the gate', () => {
   });
 
   test('forgets work that is given up before its turn, and says why', async () => {
-    const gate = new Gate(1);
+    const gate = new Semaphore(1);
     const inside = new Work();
     const first = gate.run(never, inside.run);
     const ending = new AbortController();
     const impatient = gate.run(ending.signal, () => Promise.resolve());
-    const patient = gate.run(never, () => Promise.resolve('patient'));
+    const retrying = gate.run(never, () => Promise.resolve('patient'));
     const reason = new QuoinError('TIMEOUT', 'no time left');
     await turn();
     expect(gate.waiting).toBe(2);
@@ -60,13 +60,13 @@ describe('the gate', () => {
     expect(gate.waiting).toBe(1);
     inside.finish();
     await first;
-    expect(await patient).toBe('patient');
+    expect(await retrying).toBe('patient');
   });
 
   test('does not begin work whose time is up when it comes', async () => {
     const reason = new QuoinError('TIMEOUT', 'no time left');
     const work = new Work();
-    await expect(new Gate(1).run(AbortSignal.abort(reason), work.run)).rejects.toBe(reason);
+    await expect(new Semaphore(1).run(AbortSignal.abort(reason), work.run)).rejects.toBe(reason);
     expect(work.began).toBe(false);
   });
 });

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
-import { WriteSessions, type WriteStamp } from '../../src/client/transport/write-sessions.js';
+import { type WriteRequestId, WriteSessions } from '../../src/client/transport/write-sessions.js';
 
 interface Sent {
   readonly session: string;
@@ -10,7 +10,7 @@ interface Sent {
   readonly acknowledgedBelow: number;
 }
 
-function sent(stamp: WriteStamp): Sent {
+function sent(stamp: WriteRequestId): Sent {
   const headers = stamp.headers();
   return {
     session: headers['quoin-session'] ?? '',
@@ -59,7 +59,7 @@ describe('write sessions', () => {
     fc.assert(
       fc.property(fc.array(fc.nat({ max: 9 }), { maxLength: 3000 }), (script) => {
         const sessions = new WriteSessions();
-        const open: { readonly stamp: WriteStamp; readonly sent: Sent }[] = [];
+        const open: { readonly stamp: WriteRequestId; readonly sent: Sent }[] = [];
         for (const step of script) {
           if (step < 6) {
             const stamp = sessions.begin();

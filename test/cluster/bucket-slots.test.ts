@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { createBucket, dropBucket } from '../../src/cluster/bucket-changes.js';
+import { applyCreateBucket, applyDropBucket } from '../../src/cluster/bucket-changes.js';
 import { firstMap } from '../../src/cluster/formation.js';
 import type { BucketSpecification, ClusterMap, NodeDescription } from '../../src/cluster/map.js';
 import { decodeMap, encodeMap } from '../../src/cluster/map-codec.js';
@@ -26,7 +26,7 @@ test('buckets whose keys live together get slots of their own, in all groups by 
     { ...DEFAULT, name: 'spread' },
   ]);
   for (let i = 0; i < 8; i++) {
-    const { changed } = createBucket(map, { ...DEFAULT, name: `b${i}`, keys: 'together' });
+    const { changed } = applyCreateBucket(map, { ...DEFAULT, name: `b${i}`, keys: 'together' });
     map = { ...map, ...changed };
   }
   const groups = groupsOf(map).filter((group) => group !== undefined);
@@ -40,12 +40,18 @@ test('the next bucket goes where one was dropped, and slots on their way count w
   const three = ['default', 'b', 'c'].map((name) => ({ ...DEFAULT, name, keys: 'together' as const }));
   const map = mapWith(three);
   const [, dropped] = map.buckets;
-  const without = { ...map, ...dropBucket(map, 'b').changed };
-  const again = { ...without, ...createBucket(without, { ...DEFAULT, name: 'd', keys: 'together' }).changed };
+  const without = { ...map, ...applyDropBucket(map, 'b').changed };
+  const again = {
+    ...without,
+    ...applyCreateBucket(without, { ...DEFAULT, name: 'd', keys: 'together' }).changed,
+  };
   expect(groupsOf(again).at(-1)).toBe(map.slotOwners[dropped!.slot!]);
 
   const { slot } = map.buckets[0]!;
   const moving = { ...map, moves: [{ first: slot!, last: slot!, from: 1, to: 2, movement: 2 }] };
-  const next = { ...moving, ...createBucket(moving, { ...DEFAULT, name: 'd', keys: 'together' }).changed };
+  const next = {
+    ...moving,
+    ...applyCreateBucket(moving, { ...DEFAULT, name: 'd', keys: 'together' }).changed,
+  };
   expect(groupsOf(next).at(-1)).toBe(1);
 });

@@ -36,10 +36,10 @@ describe('the map that a node knows', () => {
     disk.makeDirectory('/data');
     const known = new KnownMap(disk, '/data');
     expect(known.stored()).toBeUndefined();
-    known.adopt(FIRST);
+    known.update(FIRST);
     known.storeFirst(FIRST);
     expect(new KnownMap(disk, '/data').stored()).toEqual({ first: FIRST, newest: FIRST });
-    known.adopt(ofEpoch(7));
+    known.update(ofEpoch(7));
     known.storeNewest();
     expect(new KnownMap(disk, '/data').stored()).toEqual({ first: FIRST, newest: ofEpoch(7) });
   });
@@ -47,7 +47,7 @@ describe('the map that a node knows', () => {
   test('is kept when a newer one comes, as long as the latest ones fit', () => {
     const known = new KnownMap(manualEnv('earlier maps').disk, '/data');
     const latest = Math.ceil((1.5 * LIMITS.maxEarlierMapBytes) / encodeMap(FIRST).length);
-    for (let epoch = 1; epoch <= latest; epoch++) known.adopt(ofEpoch(epoch));
+    for (let epoch = 1; epoch <= latest; epoch++) known.update(ofEpoch(epoch));
     expect(known.at(latest)).toEqual(ofEpoch(latest));
     expect(known.at(latest - 1)).toEqual(ofEpoch(latest - 1));
     expect(known.at(1)).toBeUndefined();
@@ -74,9 +74,9 @@ describe('the map that a node knows', () => {
   test('never goes back', () => {
     const { disk } = manualEnv('epochs');
     const known = new KnownMap(disk, '/data');
-    expect(known.adopt(ofEpoch(3))).toBe(true);
-    expect(known.adopt(ofEpoch(3))).toBe(false);
-    expect(known.adopt(ofEpoch(2))).toBe(false);
+    expect(known.update(ofEpoch(3))).toBe(true);
+    expect(known.update(ofEpoch(3))).toBe(false);
+    expect(known.update(ofEpoch(2))).toBe(false);
     expect(known.epoch).toBe(3);
   });
 

@@ -2,8 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import { firstMap } from '../../src/cluster/formation.js';
 import { logReplicaCount } from '../../src/cluster/log-replicas.js';
-import { type ClusterMap, foundersOf, type NodeRole, votersOf } from '../../src/cluster/map.js';
-import type { MapAnswer, MapChange } from '../../src/cluster/map-change.js';
+import { type ClusterMap, getFounders, getVoters, type NodeRole } from '../../src/cluster/map.js';
+import type { MapChange, MapResponse } from '../../src/cluster/map-change.js';
 import { encodeChange, MapState } from '../../src/cluster/map-state.js';
 import { describeNode } from '../support/fake-node.js';
 
@@ -34,11 +34,11 @@ class Cluster {
     return this.#state.map;
   }
 
-  apply(change: MapChange): MapAnswer {
-    return this.#state.apply(encodeChange(`request-${++this.#requests}`, change)).answer;
+  apply(change: MapChange): MapResponse {
+    return this.#state.apply(encodeChange(`request-${++this.#requests}`, change)).response;
   }
 
-  add(id: string, changes: object = {}): MapAnswer {
+  add(id: string, changes: object = {}): MapResponse {
     return this.apply({ change: 'add-node', node: nodeOf(id, changes) });
   }
 
@@ -74,7 +74,7 @@ describe('a cluster with a node that keeps logs alone', () => {
     const cluster = new Cluster(['l1', 'n1', 'n2']);
     expect(cluster.groups).toEqual({ 0: 'n1 n2 l1 | ', 1: 'n1 n2 | l1', 2: 'n2 n1 | l1' });
     expect(new Set(cluster.map.slotOwners)).toEqual(new Set([1, 2]));
-    expect(foundersOf(cluster.map.groups[1]!)).toEqual(['n1', 'n2', 'l1']);
+    expect(getFounders(cluster.map.groups[1]!)).toEqual(['n1', 'n2', 'l1']);
     expect(cluster.map.buckets[0]!.quorum).toMatchObject({ n: 2, r: 2, w: 2 });
   });
 
@@ -82,7 +82,7 @@ describe('a cluster with a node that keeps logs alone', () => {
     const cluster = new Cluster(['l1', 'n1', 'n2']);
     expect(cluster.add('n3')).toMatchObject({ ok: true });
     for (const group of cluster.map.groups) {
-      expect(votersOf(group)).toHaveLength(3);
+      expect(getVoters(group)).toHaveLength(3);
       expect(group.loggers).toBeUndefined();
       if (group.id !== 3) expect(group.departing).toEqual(['l1']);
     }

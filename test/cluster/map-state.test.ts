@@ -4,7 +4,7 @@ import type { UserDescription } from '../../src/access/user.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { firstMap } from '../../src/cluster/formation.js';
 import type { BucketChanges, BucketSpecification, NodeDescription } from '../../src/cluster/map.js';
-import { type MapAnswer, type MapChange, unwrapAnswer, unwrapNode } from '../../src/cluster/map-change.js';
+import { type MapChange, type MapResponse, unwrapBucket, unwrapNode } from '../../src/cluster/map-change.js';
 import { decodeMap, encodeMap } from '../../src/cluster/map-codec.js';
 import { encodeChange, MapState } from '../../src/cluster/map-state.js';
 import { describeNode } from '../support/fake-node.js';
@@ -24,19 +24,19 @@ function freshState(nodes = 1): MapState {
 
 let requests = 0;
 
-function apply(state: MapState, change: MapChange, requestId = `request-${++requests}`): MapAnswer {
-  return state.apply(encodeChange(requestId, change)).answer;
+function apply(state: MapState, change: MapChange, requestId = `request-${++requests}`): MapResponse {
+  return state.apply(encodeChange(requestId, change)).response;
 }
 
 function bucketNamed(name: string, changes: Partial<BucketSpecification> = {}): BucketSpecification {
   return { name, replication: 'raft', engine: 'memory', ttlMs: 0, ...changes };
 }
 
-function create(state: MapState, name: string, changes: Partial<BucketSpecification> = {}): MapAnswer {
+function create(state: MapState, name: string, changes: Partial<BucketSpecification> = {}): MapResponse {
   return apply(state, { change: 'create-bucket', bucket: bucketNamed(name, changes) });
 }
 
-function codeOf(answer: MapAnswer): string {
+function codeOf(answer: MapResponse): string {
   return answer.ok ? 'ok' : answer.code;
 }
 
@@ -178,11 +178,11 @@ describe('an eventual bucket', () => {
   const eventual = (changes: Partial<BucketSpecification> = {}): BucketSpecification =>
     bucketNamed('e', { replication: 'quorum', ...changes });
 
-  function createEventual(state: MapState, changes: Partial<BucketSpecification> = {}): MapAnswer {
+  function createEventual(state: MapState, changes: Partial<BucketSpecification> = {}): MapResponse {
     return apply(state, { change: 'create-bucket', bucket: eventual(changes) });
   }
 
-  function update(state: MapState, changes: BucketChanges): MapAnswer {
+  function update(state: MapState, changes: BucketChanges): MapResponse {
     return apply(state, { change: 'update-bucket', name: 'e', changes });
   }
 
@@ -306,7 +306,7 @@ describe('an eventual bucket', () => {
   test('is flushed through the highest version that was asked for', () => {
     const state = freshState(3);
     createEventual(state);
-    const flush = (version: number, name = 'e'): MapAnswer =>
+    const flush = (version: number, name = 'e'): MapResponse =>
       apply(state, { change: 'flush-bucket', name, version });
     expect(flush(700)).toMatchObject({ bucket: { quorum: { flushedThrough: 700 } } });
     expect(flush(500)).toMatchObject({ bucket: { quorum: { flushedThrough: 700 } } });
@@ -330,7 +330,7 @@ describe('a node that comes back', () => {
     const renewed = { ...before, incarnation: 'fresh', resp: 'elsewhere:1', forgot: true };
     expect(answer).toEqual({ ok: true, node: renewed });
     expect(unwrapNode(answer)).toEqual(renewed);
-    expect(() => unwrapAnswer(answer)).toThrow(expect.objectContaining({ code: 'INTERNAL' }));
+    expect(() => unwrapBucket(answer)).toThrow(expect.objectContaining({ code: 'INTERNAL' }));
     expect(state.map.nodes.map(({ id }) => id)).toEqual(['n1', 'n2', 'n3']);
     expect(state.map.nodes[1]).toEqual(renewed);
     expect(state.map.epoch).toBe(2);
@@ -340,7 +340,7 @@ describe('a node that comes back', () => {
   test('twice is not shut out by the first renewal when that comes late', () => {
     const state = freshState(3);
     const before = state.map.nodes[1]!;
-    const renew = (incarnation: string, replaces?: string): MapAnswer =>
+    const renew = (incarnation: string, replaces?: string): MapResponse =>
       apply(state, {
         change: 'renew-node',
         node: { ...before, incarnation },
@@ -405,7 +405,7 @@ describe('a node that has moved', () => {
     const state = freshState(3);
     const before = state.map.nodes[1]!;
     const addresses = { resp: 'new:7001', http: 'new:8001', grpc: 'new:9001' };
-    const move = (changes: Partial<NodeDescription>): MapAnswer =>
+    const move = (changes: Partial<NodeDescription>): MapResponse =>
       apply(state, { change: 'move-node', node: { ...before, ...addresses, ...changes } });
     expect(move({ weight: 9, roles: ['log'] })).toEqual({ ok: true, node: { ...before, ...addresses } });
     expect(state.map.nodes[1]).toEqual({ ...before, ...addresses });
@@ -419,8 +419,8 @@ describe('a node that has moved', () => {
 describe('an answer of group 0', () => {
   test('is the bucket or the error that it stands for', () => {
     const state = freshState();
-    expect(unwrapAnswer(create(state, 'a'))).toMatchObject({ name: 'a' });
-    expect(() => unwrapAnswer(create(state, 'a'))).toThrow(
+    expect(unwrapBucket(create(state, 'a'))).toMatchObject({ name: 'a' });
+    expect(() => unwrapBucket(create(state, 'a'))).toThrow(
       expect.objectContaining({ code: 'BUCKET_EXISTS' }),
     );
   });

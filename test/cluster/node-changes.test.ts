@@ -4,12 +4,12 @@ import { firstMap } from '../../src/cluster/formation.js';
 import {
   type ClusterMap,
   type ConfiguredArrangement,
-  memberIdOf,
+  getOrdinals,
   type NodeDescription,
   type NodeRole,
-  ordinalsOf,
+  toMemberId,
 } from '../../src/cluster/map.js';
-import type { MapAnswer, MapChange } from '../../src/cluster/map-change.js';
+import type { MapChange, MapResponse } from '../../src/cluster/map-change.js';
 import { decodeMap, encodeMap } from '../../src/cluster/map-codec.js';
 import { encodeChange, MapState } from '../../src/cluster/map-state.js';
 import { describeNode } from '../support/fake-node.js';
@@ -36,19 +36,19 @@ class Cluster {
     return this.#state.map;
   }
 
-  apply(change: MapChange): MapAnswer {
-    return this.#state.apply(encodeChange(`request-${++this.#requests}`, change)).answer;
+  apply(change: MapChange): MapResponse {
+    return this.#state.apply(encodeChange(`request-${++this.#requests}`, change)).response;
   }
 
-  add(id: string, changes: Partial<ReturnType<typeof describeNode>> = {}): MapAnswer {
+  add(id: string, changes: Partial<ReturnType<typeof describeNode>> = {}): MapResponse {
     return this.apply({ change: 'add-node', node: { ...nodeAt(id), ...changes } });
   }
 
-  remove(id: string): MapAnswer {
+  remove(id: string): MapResponse {
     return this.apply({ change: 'remove-node', id });
   }
 
-  configure(id: string, changes: Partial<NodeDescription>): MapAnswer {
+  configure(id: string, changes: Partial<NodeDescription>): MapResponse {
     const known = this.map.nodes.find((node) => node.id === id) ?? nodeAt(id);
     return this.apply({ change: 'configure-node', node: { ...known, ...changes } });
   }
@@ -68,7 +68,7 @@ class Cluster {
   }
 }
 
-const codeOf = (answer: MapAnswer): string => (answer.ok ? 'ok' : answer.code);
+const codeOf = (answer: MapResponse): string => (answer.ok ? 'ok' : answer.code);
 
 describe('nodes with the role map', () => {
   const roles: readonly NodeRole[] = ['map'];
@@ -206,9 +206,9 @@ test('a map of an earlier version takes nodes too', () => {
 
 test('a node that has lost its disk is another member', () => {
   const node = describeNode('n1');
-  expect(memberIdOf(node)).toBe('n1');
-  expect(memberIdOf({ ...node, forgot: true })).toBe(`n1@${node.incarnation}`);
-  expect(memberIdOf({ ...node, joined: true })).toBe(`n1@${node.incarnation}`);
+  expect(toMemberId(node)).toBe('n1');
+  expect(toMemberId({ ...node, forgot: true })).toBe(`n1@${node.incarnation}`);
+  expect(toMemberId({ ...node, joined: true })).toBe(`n1@${node.incarnation}`);
 });
 
 describe('a node that is configured otherwise', () => {
@@ -278,7 +278,7 @@ test('whatever comes and goes, ordinals are unique, groups have members in the m
         else if (kind === 'configure') cluster.configure(`n${node}`, settings);
         else cluster.settle();
         const { map, nodeIds } = cluster;
-        const ordinals = [...ordinalsOf(map).values()];
+        const ordinals = [...getOrdinals(map).values()];
         expect(new Set(ordinals).size).toBe(ordinals.length);
         for (const { members, departing = [] } of map.groups)
           for (const member of [...members, ...departing]) expect(nodeIds).toContain(member);

@@ -4,8 +4,8 @@ import { firstMap } from '../../src/cluster/formation.js';
 import type { ClusterMap } from '../../src/cluster/map.js';
 import type { MapChange } from '../../src/cluster/map-change.js';
 import { encodeChange, MapState } from '../../src/cluster/map-state.js';
-import { awaitedNodes, regionsOf, replicasIn } from '../../src/cluster/replica-changes.js';
-import { replicationOf } from '../../src/store/replication/index.js';
+import { awaitedNodes, getRegionReplicas, getRegions } from '../../src/cluster/replica-changes.js';
+import { getReplication } from '../../src/store/replication/index.js';
 import type { BucketChanges, QuorumPolicy } from '../../src/store/types.js';
 import { describeNode } from '../support/fake-node.js';
 
@@ -49,8 +49,8 @@ class Cluster {
   }
 
   apply(change: MapChange): void {
-    const { answer } = this.#state.apply(encodeChange(`request-${++this.#requests}`, change));
-    expect(answer).toMatchObject({ ok: true });
+    const { response } = this.#state.apply(encodeChange(`request-${++this.#requests}`, change));
+    expect(response).toMatchObject({ ok: true });
   }
 
   fill(id: string, since = this.replicas.since, lacking: readonly (readonly string[])[] = []): void {
@@ -84,8 +84,8 @@ describe('the replicas of eventual buckets', () => {
     expect(since).toBe(cluster.map.epoch);
     expect([...awaitedNodes(cluster.map)]).toEqual(['n4']);
     const bucket = cluster.map.buckets.find(({ name }) => name === 'eventual')!;
-    for (const region of regionsOf(cluster.map).all.filter(({ ranges }) => ranges.length > 0)) {
-      const replicas = replicasIn(region, bucket, cluster.replicas.counts);
+    for (const region of getRegions(cluster.map).all.filter(({ ranges }) => ranges.length > 0)) {
+      const replicas = getRegionReplicas(region, bucket, cluster.replicas.counts);
       expect([...replicas.before].sort()).toEqual([...before].sort());
       expect(replicas.now).toContain('n4');
     }
@@ -166,7 +166,7 @@ describe('the replicas of eventual buckets', () => {
   });
 
   test('are as many as before in the default bucket of a ring that an earlier version began with one node', () => {
-    const policy = replicationOf({ replication: 'quorum' }).policy!;
+    const policy = getReplication({ replication: 'quorum' }).policy!;
     const stored = {
       n: 1,
       r: 1,

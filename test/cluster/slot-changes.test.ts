@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest';
 import { findActiveMoves } from '../../src/cluster/active-slots.js';
 import { firstMap } from '../../src/cluster/formation.js';
-import { foundingSlotsOf } from '../../src/cluster/logs.js';
-import type { ClusterMap, OwnedSlots, SlotMovement } from '../../src/cluster/map.js';
-import type { ArrivedSlots, MapAnswer } from '../../src/cluster/map-change.js';
+import { getFoundingSlots } from '../../src/cluster/logs.js';
+import type { ClusterMap, OwnedSlots, SlotMigration } from '../../src/cluster/map.js';
+import type { ArrivedSlots, MapResponse } from '../../src/cluster/map-change.js';
 import { decodeMap, encodeMap, ownedRanges } from '../../src/cluster/map-codec.js';
 import { encodeChange, MapState } from '../../src/cluster/map-state.js';
-import { movingSlotsOf } from '../../src/cluster/slot-changes.js';
+import { countMigratingSlots } from '../../src/cluster/slot-changes.js';
 import type { PlacementName } from '../../src/placement/index.js';
 import { describeNode } from '../support/fake-node.js';
 
@@ -21,7 +21,7 @@ class State {
     this.raise(level);
   }
 
-  raise(level: number): MapAnswer {
+  raise(level: number): MapResponse {
     return this.#apply({ change: 'raise-level', level });
   }
 
@@ -41,36 +41,36 @@ class State {
     return this.state.map;
   }
 
-  add(id: string): MapAnswer {
+  add(id: string): MapResponse {
     return this.#apply({ change: 'add-node', node: { ...describeNode(id), grpc: `${id}:9001` } });
   }
 
-  plan(...owners: OwnedSlots[]): MapAnswer {
+  plan(...owners: OwnedSlots[]): MapResponse {
     return this.#apply({ change: 'plan-slots', owners });
   }
 
-  planFor(epoch: number, ...owners: OwnedSlots[]): MapAnswer {
+  planFor(epoch: number, ...owners: OwnedSlots[]): MapResponse {
     return this.#apply({ change: 'plan-slots', owners, epoch });
   }
 
-  pause(paused: boolean): MapAnswer {
+  pause(paused: boolean): MapResponse {
     return this.#apply({ change: 'pause-slots', paused });
   }
 
-  remove(id: string): MapAnswer {
+  remove(id: string): MapResponse {
     return this.#apply({ change: 'remove-node', id });
   }
 
-  moved(...slots: ArrivedSlots[]): MapAnswer {
+  moved(...slots: ArrivedSlots[]): MapResponse {
     return this.#apply({ change: 'slots-moved', slots });
   }
 
-  #apply(change: Parameters<typeof encodeChange>[1]): MapAnswer {
-    return this.state.apply(encodeChange(`request ${this.#requests++}`, change)).answer;
+  #apply(change: Parameters<typeof encodeChange>[1]): MapResponse {
+    return this.state.apply(encodeChange(`request ${this.#requests++}`, change)).response;
   }
 }
 
-function brief(moves: readonly SlotMovement[] = []): string[] {
+function brief(moves: readonly SlotMigration[] = []): string[] {
   return moves.map(({ first, last, from, to, movement }) => `${first}-${last} ${from}>${to} #${movement}`);
 }
 
@@ -122,7 +122,7 @@ describe('migrations that have not begun', () => {
     state.raise(2);
     state.plan({ first: 2000, last: 2999, group: 2 });
     state.plan({ first: 0, last: 2999, group: 1 });
-    expect(movingSlotsOf(state.map)).toBe(1000);
+    expect(countMigratingSlots(state.map)).toBe(1000);
     expect(state.migrate()).toBe(2000);
   });
 });
@@ -243,8 +243,8 @@ describe('a plan for slots', () => {
     state.plan({ first: 0, last: 9, group: 2 });
     state.moved({ first: 0, last: 9, movement: 2 });
     expect(state.map.foundingSlots).toEqual(before);
-    expect(foundingSlotsOf(state.map, 'raft', 1)).toEqual([{ first: 0, last: 5460 }]);
-    expect(foundingSlotsOf(state.map, 'raft', 4)).toEqual([]);
+    expect(getFoundingSlots(state.map, 'raft', 1)).toEqual([{ first: 0, last: 5460 }]);
+    expect(getFoundingSlots(state.map, 'raft', 4)).toEqual([]);
   });
 
   test.each([

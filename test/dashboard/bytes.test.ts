@@ -2,14 +2,14 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
-  bytesOf,
   editableText,
+  encodeKeyForUrl,
   formatHex,
   fromLatin1,
-  jsonOf,
+  jsonToBytes,
   parseHex,
   parseKey,
-  pathOf,
+  toJsonBytes,
   toLatin1,
   visibleKey,
   visibleValue,
@@ -23,12 +23,12 @@ const anyBytes = fc.oneof(
 test('bytes come back from JSON, hexadecimal digits, paths and text', () => {
   fc.assert(
     fc.property(anyBytes, (bytes) => {
-      const json = jsonOf(bytes);
-      expect([...bytesOf(json)]).toEqual([...bytes]);
+      const json = toJsonBytes(bytes);
+      expect([...jsonToBytes(json)]).toEqual([...bytes]);
       expect([...(parseHex(formatHex(bytes)) ?? [])]).toEqual([...bytes]);
       expect(parseKey(visibleKey(json))).toEqual(json);
       expect(fromLatin1(toLatin1(json))).toEqual(json);
-      const sent = pathOf(json).replace(/%(..)|[^%]/g, (character, hex: string | undefined) =>
+      const sent = encodeKeyForUrl(json).replace(/%(..)|[^%]/g, (character, hex: string | undefined) =>
         hex === undefined ? character : String.fromCharCode(Number.parseInt(hex, 16)),
       );
       expect(Buffer.from(sent, 'latin1')).toEqual(Buffer.from(bytes));

@@ -3,12 +3,12 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { BucketHandle } from '../../src/client/bucket/bucket-handle.js';
 import { CallHost } from '../../src/embed/call-host.js';
 import {
-  type Answered,
-  type Call,
+  type CallResult,
   CallWriter,
-  type Failure,
+  type EmbeddedCall,
   type Packet,
-  readAnswers,
+  readResponses,
+  type WorkerFailure,
 } from '../../src/embed/packet.js';
 import { WorkerTransport } from '../../src/embed/worker-transport.js';
 import { PushReply } from '../../src/store/reply.js';
@@ -19,7 +19,7 @@ const turn = (): Promise<void> => new Promise((resolve) => setImmediate(() => se
 let node: FakeNode;
 let host: CallHost;
 let packets: Packet[];
-let outcomes: Map<number, Answered | Failure>;
+let outcomes: Map<number, CallResult | WorkerFailure>;
 
 beforeEach(() => {
   node = new FakeNode();
@@ -27,14 +27,16 @@ beforeEach(() => {
   outcomes = new Map();
   host = new CallHost(node, { maxKeyBytes: 10, maxValueBytes: 20 }, (packet) => {
     packets.push(packet);
-    readAnswers(packet, {
+    readResponses(packet, {
       value: (id, value) => outcomes.set(id, value),
       error: (id, failure) => outcomes.set(id, failure),
     });
   });
 });
 
-function send(...calls: readonly (Omit<Call, 'args'> & { readonly args: readonly string[] })[]): void {
+function send(
+  ...calls: readonly (Omit<EmbeddedCall, 'args'> & { readonly args: readonly string[] })[]
+): void {
   const writer = new CallWriter();
   for (const call of calls) writer.add({ ...call, args: call.args.map((text) => Buffer.from(text)) });
   host.receive(writer.take());
@@ -136,7 +138,7 @@ describe('a bucket handle', () => {
       await turn();
       const outcome = outcomes.get(mine);
       if (outcome === undefined) throw new Error('no answer');
-      return outcome as Answered;
+      return outcome as CallResult;
     });
     return new BucketHandle(transport);
   }

@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
 import type { LogFields, Logger } from '../../src/base/logger.js';
 import { EmbeddedNode, type EmbeddedNodeOptions, type NodeThread } from '../../src/embed/embedded-node.js';
-import { AnswerWriter, type Call, readCalls } from '../../src/embed/packet.js';
+import { type EmbeddedCall, ResponseWriter, readCalls } from '../../src/embed/packet.js';
 import type { FromWorker, ToWorker, WorkerStart } from '../../src/embed/protocol.js';
 import { lockDirectory } from '../../src/env/real/directory-lock.js';
 import { defaultConfiguration } from '../../src/server/configuration/index.js';
@@ -33,15 +33,15 @@ class FakeThread extends EventEmitter implements NodeThread {
     this.emit('message', message);
   }
 
-  get calls(): Call[] {
-    const calls: Call[] = [];
+  get calls(): EmbeddedCall[] {
+    const calls: EmbeddedCall[] = [];
     for (const message of this.messages)
       if (message.kind === 'calls') readCalls(message.packet, (call) => calls.push(call));
     return calls;
   }
 
   answer(...ids: readonly number[]): void {
-    const writer = new AnswerWriter();
+    const writer = new ResponseWriter();
     for (const id of ids) writer.value(id, id);
     this.say({ kind: 'answers', packet: writer.take() });
   }

@@ -9,7 +9,7 @@ import type { BucketOptions } from '../../src/client/bucket/create-bucket.js';
 import { startCluster } from '../../src/embed/cluster.js';
 import { readLayout, writeLayout } from '../../src/embed/cluster-layout.js';
 import { addressesFrom, freeAddresses } from '../../src/embed/ports.js';
-import { configurationOf, type StartNodeOptions, startNode } from '../../src/embed/start.js';
+import { type StartNodeOptions, startNode, toNodeConfiguration } from '../../src/embed/start.js';
 import { workerLogger } from '../../src/embed/worker-logger.js';
 import { parseConfiguration } from '../../src/server/configuration/index.js';
 import type { BucketDocument } from '../../src/server/configuration/schema.js';
@@ -30,7 +30,7 @@ describe('options of a node', () => {
       buckets: [{ name: 'sessions', engine: 'memory', ttl: '30m' }],
       limits: { maxValueBytes: '1mb' },
     };
-    expect(configurationOf(options, 'test')).toEqual(parseConfiguration(JSON.stringify(options), 'test'));
+    expect(toNodeConfiguration(options, 'test')).toEqual(parseConfiguration(JSON.stringify(options), 'test'));
   });
 
   test('have the type that `npm run build:options` writes from the schema', () => {
@@ -39,13 +39,15 @@ describe('options of a node', () => {
       node: { roles: ['log', 'coordinator'] },
       cluster: { replaceAfter: '5m', join: ['127.0.0.1:1'] },
     };
-    expect(configurationOf(options, 'test').cluster.replaceAfterMs).toBe(300_000);
+    expect(toNodeConfiguration(options, 'test').cluster.replaceAfterMs).toBe(300_000);
     expectTypeOf<keyof BucketOptions>().toEqualTypeOf<keyof BucketDocument>();
   });
 
   test('left out are those of a file without keys', () => {
-    expect(configurationOf({}, 'test')).toEqual(parseConfiguration('', 'test'));
-    expect(configurationOf({ listen: undefined as never }, 'test')).toEqual(parseConfiguration('', 'test'));
+    expect(toNodeConfiguration({}, 'test')).toEqual(parseConfiguration('', 'test'));
+    expect(toNodeConfiguration({ listen: undefined as never }, 'test')).toEqual(
+      parseConfiguration('', 'test'),
+    );
   });
 
   test.each<readonly [string, unknown, string]>([
@@ -68,10 +70,10 @@ describe('options of a node', () => {
       'this version does not have the level engine',
     ],
     ['what no file can hold', { node: { weight: 1n } }, 'the options are not plain data'],
-  ])('with %s are refused, and told the rule', async (_what, options, complaint) => {
+  ])('with %s are refused, and told the rule', async (_what, options, issue) => {
     await expect(startNode(options as StartNodeOptions)).rejects.toMatchObject({
       code: 'CONFIG_INVALID',
-      message: expect.stringContaining(complaint),
+      message: expect.stringContaining(issue),
     });
   });
 });
@@ -82,10 +84,10 @@ describe('options of a cluster', () => {
     [{ nodes: 1.5 }, 'nodes must be a whole number'],
     [{ basePort: 65_000 }, 'basePort must be a whole number'],
     [{ buckets: [{ name: '!' }] }, 'buckets[0].name'],
-  ])('%j are refused before anything is made', async (options, complaint) => {
+  ])('%j are refused before anything is made', async (options, issue) => {
     await expect(startCluster({ dir: join(directory, 'new'), ...options })).rejects.toMatchObject({
       code: 'CONFIG_INVALID',
-      message: expect.stringContaining(complaint),
+      message: expect.stringContaining(issue),
     });
     expect(await readLayout(join(directory, 'new'))).toBeUndefined();
   });

@@ -3,38 +3,39 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { DecodeError } from '../../src/base/bytes.js';
 import {
-  type Answered,
-  AnswerWriter,
-  buffersOf,
-  type Call,
+  CALL_COMMANDS,
+  type CallResult,
   CallWriter,
-  COMMANDS,
-  type Failure,
+  type EmbeddedCall,
+  listTransferables,
   type Packet,
-  readAnswers,
+  ResponseWriter,
   readCalls,
+  readResponses,
+  type WorkerFailure,
 } from '../../src/embed/packet.js';
 
 /** Returns the packet as another thread receives it. */
-const transferred = (packet: Packet): Packet => structuredClone(packet, { transfer: buffersOf(packet) });
+const transferred = (packet: Packet): Packet =>
+  structuredClone(packet, { transfer: listTransferables(packet) });
 
-function packetOf(calls: readonly Call[]): Packet {
+function packetOf(calls: readonly EmbeddedCall[]): Packet {
   const writer = new CallWriter();
   for (const call of calls) writer.add(call);
   return transferred(writer.take());
 }
 
-function callsOf(packet: Packet): Call[] {
-  const calls: Call[] = [];
+function callsOf(packet: Packet): EmbeddedCall[] {
+  const calls: EmbeddedCall[] = [];
   readCalls(packet, (call) => calls.push(call));
   return calls;
 }
 
-type Outcome = readonly [id: number, Answered | Failure];
+type Outcome = readonly [id: number, CallResult | WorkerFailure];
 
 function outcomesOf(packet: Packet): Outcome[] {
   const outcomes: Outcome[] = [];
-  readAnswers(packet, {
+  readResponses(packet, {
     value: (id, value) => outcomes.push([id, value]),
     error: (id, failure) => outcomes.push([id, failure]),
   });
@@ -47,7 +48,7 @@ function legible(value: unknown): unknown {
   return Array.isArray(value) ? value.map(legible) : value;
 }
 
-const legibleCalls = (calls: readonly Call[]): unknown[] =>
+const legibleCalls = (calls: readonly EmbeddedCall[]): unknown[] =>
   calls.map((call) => ({ ...call, args: legible(call.args) }));
 
 // Some values exceed the size at which bytes are transferred in a buffer of their own.
@@ -55,10 +56,10 @@ const bytes = fc.oneof(
   { weight: 9, arbitrary: fc.uint8Array({ maxLength: 50 }).map((array) => Buffer.from(array)) },
   { weight: 1, arbitrary: fc.integer({ min: 32_767, max: 32_769 }).map((size) => Buffer.alloc(size, 'ab')) },
 );
-const call: fc.Arbitrary<Call> = fc.record({
+const call: fc.Arbitrary<EmbeddedCall> = fc.record({
   id: fc.nat(),
   bucket: fc.string(),
-  command: fc.constantFrom(...COMMANDS),
+  command: fc.constantFrom(...CALL_COMMANDS),
   args: fc.array(bytes, { maxLength: 4 }),
   quorum: fc.option(
     fc
@@ -70,7 +71,7 @@ const call: fc.Arbitrary<Call> = fc.record({
     { nil: undefined },
   ),
 });
-const answered = fc.letrec<{ value: Answered }>((tie) => ({
+const answered = fc.letrec<{ value: CallResult }>((tie) => ({
   value: fc.oneof(
     { depthSize: 'small' },
     fc.constant(null),
@@ -108,7 +109,7 @@ describe('packets of calls', () => {
     writer.add({ id: 1, bucket: 'b', command: 'quoin.put', args: [segment.subarray(0, 10)] });
     writer.add({ id: 2, bucket: 'b', command: 'quoin.put', args: [segment.subarray(0, 50_000)] });
     const packet = writer.take();
-    const held = buffersOf(packet).reduce((sum, buffer) => sum + buffer.byteLength, 0);
+    const held = listTransferables(packet).reduce((sum, buffer) => sum + buffer.byteLength, 0);
     expect(held).toBeLessThan(51_000);
     transferred(packet);
     expect(segment.length).toBe(1_000_000);
@@ -120,7 +121,7 @@ describe('packets of answers', () => {
   test('arrive as they were sent', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(), answered), { maxLength: 8 }), (values) => {
-        const writer = new AnswerWriter();
+        const writer = new ResponseWriter();
         for (const [id, value] of values) writer.value(id, value);
         expect(legible(outcomesOf(transferred(writer.take())))).toEqual(legible(values));
       }),
@@ -129,7 +130,7 @@ describe('packets of answers', () => {
   });
 
   test('carry errors with their code', () => {
-    const writer = new AnswerWriter();
+    const writer = new ResponseWriter();
     writer.value(1, null);
     writer.error(2, { code: 'CROSS_SLOT', message: 'zwei Sch\u00f6ße' });
     expect(outcomesOf(transferred(writer.take()))).toEqual([
@@ -139,7 +140,7 @@ describe('packets of answers', () => {
   });
 
   test('give small values that do not hold on to the packet', () => {
-    const writer = new AnswerWriter();
+    const writer = new ResponseWriter();
     for (let id = 0; id < 1000; id++) writer.value(id, Buffer.alloc(1000, id));
     const packet = transferred(writer.take());
     const [[, value] = []] = outcomesOf(packet);
@@ -148,7 +149,7 @@ describe('packets of answers', () => {
 });
 
 describe('a packet that is not whole', () => {
-  const calls: Call[] = [
+  const calls: EmbeddedCall[] = [
     { id: 300, bucket: 'default', command: 'quoin.get', args: [Buffer.from('key')] },
     { id: 301, bucket: 'default', command: 'quoin.put', args: [Buffer.from('k'), Buffer.alloc(40_000)] },
   ];

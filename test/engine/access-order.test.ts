@@ -5,28 +5,28 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/random.js';
-import { slotOf, slotOfToken, TOKEN_END, tokenOf } from '../../src/base/slots.js';
+import { computeKeyHash, computeSlot, KEY_HASH_END, keyHashToSlot } from '../../src/base/slots.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import type { AccessPolicy, AccessTracker } from '../../src/engine/types.js';
 
 const ALL_KEYS = Array.from({ length: 24 }, (_, i) => `key-${i}`);
 const OWN_ORDER = 2;
 /** Slots with an order of their own: those of half the keys. */
-const OWN_SLOTS = new Set(ALL_KEYS.slice(0, 12).map((name) => slotOf(Buffer.from(name))));
+const OWN_SLOTS = new Set(ALL_KEYS.slice(0, 12).map((name) => computeSlot(Buffer.from(name))));
 
 function put(engine: MemoryEngine, name: string, sizeBytes: number, version = 1): void {
   const key = Buffer.from(name);
-  engine.put(tokenOf(key), key, Buffer.alloc(sizeBytes, 'v'), version, 0);
+  engine.put(computeKeyHash(key), key, Buffer.alloc(sizeBytes, 'v'), version, 0);
 }
 
 function remove(engine: MemoryEngine, name: string): boolean {
   const key = Buffer.from(name);
-  return engine.remove(tokenOf(key), key);
+  return engine.remove(computeKeyHash(key), key);
 }
 
 function touch(engine: MemoryEngine, name: string): boolean {
   const key = Buffer.from(name);
-  return engine.access.touch(tokenOf(key), key);
+  return engine.access.touch(computeKeyHash(key), key);
 }
 
 /** Returns key names with their idle times, least recently used first. */
@@ -60,7 +60,7 @@ class Model {
 
   unused(order: number, leastMs = 0): [string, number][] {
     return [...this.uses]
-      .filter(([name]) => (OWN_SLOTS.has(slotOf(Buffer.from(name))) ? OWN_ORDER : 0) === order)
+      .filter(([name]) => (OWN_SLOTS.has(computeSlot(Buffer.from(name))) ? OWN_ORDER : 0) === order)
       .map(([name, usedAtMs]): [string, number] => [name, this.nowMs - usedAtMs])
       .filter(([, idleMs]) => idleMs >= leastMs);
   }
@@ -95,7 +95,7 @@ describe('the order of use', () => {
             access.timeMs = startMs + model.nowMs;
             // Existing keys count as used now, in arbitrary order.
             for (const known of [...model.uses.keys()].sort((left, right) => {
-              return tokenOf(Buffer.from(left)) - tokenOf(Buffer.from(right));
+              return computeKeyHash(Buffer.from(left)) - computeKeyHash(Buffer.from(right));
             }))
               model.use(known);
           }
@@ -120,10 +120,10 @@ describe('the order of use', () => {
               access.compact(amount);
               break;
             case 'clear-slot': {
-              const slot = slotOf(Buffer.from(name));
+              const slot = computeSlot(Buffer.from(name));
               engine.clearSlot(slot);
               for (const known of [...model.uses.keys()])
-                if (slotOf(Buffer.from(known)) === slot) model.uses.delete(known);
+                if (computeSlot(Buffer.from(known)) === slot) model.uses.delete(known);
               break;
             }
             case 'clear':
@@ -145,14 +145,14 @@ describe('the order of use', () => {
             right - left || (leftName < rightName ? -1 : 1);
           expect([...found].sort(byTime)).toEqual([...expected].sort(byTime));
           expect(found.map(([, idleMs]) => idleMs)).toEqual(expected.map(([, idleMs]) => idleMs));
-          expect(access.countOf(order)).toBe(expected.length);
+          expect(access.countInOrder(order)).toBe(expected.length);
           expect(unused(access, order, 30_000).length).toBe(model.unused(order, 30_000).length);
         }
         for (const [name, usedAtMs] of model.uses) {
           const key = Buffer.from(name);
-          expect(access.idleMsOf(tokenOf(key), key)).toBe(model.nowMs - usedAtMs);
+          expect(access.getIdleMs(computeKeyHash(key), key)).toBe(model.nowMs - usedAtMs);
         }
-        expect(access.idleMsOf(0, Buffer.from('nobody'))).toBe(undefined);
+        expect(access.getIdleMs(0, Buffer.from('nobody'))).toBe(undefined);
       }),
       { numRuns: 400 },
     );
@@ -175,8 +175,8 @@ describe('the order of use', () => {
     engine.access.track();
     for (const name of ['a', 'b']) put(engine, name, 10);
     const key = Buffer.from('a');
-    engine.get(tokenOf(key), key);
-    engine.access.touchFound(tokenOf(key));
+    engine.get(computeKeyHash(key), key);
+    engine.access.touchFound(computeKeyHash(key));
     expect(coldest(engine.access, 'lru', 1)).toEqual(['b']);
   });
 
@@ -236,7 +236,7 @@ describe('the memory of an engine under a bound', () => {
     // Random removals leave hardly any slab empty.
     expect(access.freeBytes()).toBeGreaterThan(full / 2);
     const kept = engine.keyCount();
-    const digest = engine.digestOfSlot(slotOf(Buffer.from('k7')));
+    const digest = engine.digestOfSlot(computeSlot(Buffer.from('k7')));
     const order = unused(access, 0).map(([name]) => name);
     for (let rounds = 0; access.compact(500) > 0; rounds++) {
       expect(rounds).toBeLessThan(200);
@@ -246,12 +246,12 @@ describe('the memory of an engine under a bound', () => {
     expect(access.freeBytes()).toBeLessThan(access.memoryBytes() / 8);
     expect(access.memoryBytes()).toBeLessThan(full * 0.4);
     expect(engine.keyCount()).toBe(kept);
-    expect(engine.digestOfSlot(slotOf(Buffer.from('k7')))).toBe(digest);
+    expect(engine.digestOfSlot(computeSlot(Buffer.from('k7')))).toBe(digest);
     expect(unused(access, 0).map(([name]) => name)).toEqual(order);
     let scanned = 0;
-    engine.scan(0, TOKEN_END, (token, key, record) => {
+    engine.scan(0, KEY_HASH_END, (token, key, record) => {
       scanned++;
-      return slotOfToken(token) === slotOf(key) && record.value.length === 100;
+      return keyHashToSlot(token) === computeSlot(key) && record.value.length === 100;
     });
     expect(scanned).toBe(kept);
   });
@@ -264,7 +264,7 @@ describe('the memory of an engine under a bound', () => {
     for (let i = 0; i < 30_000; i++) put(engine, `k${random.integer(5000)}`, random.integer(3000));
     for (let i = 0; i < 2500; i++) remove(engine, `k${random.integer(5000)}`);
     let cells = 0;
-    engine.scan(0, TOKEN_END, (_token, key, record) => {
+    engine.scan(0, KEY_HASH_END, (_token, key, record) => {
       cells += access.recordBytes(key.length + record.value.length);
       return true;
     });
@@ -310,7 +310,7 @@ describe('who is given up', () => {
     access.timeMs = 0;
     put(engine, 'k', 1);
     const key = Buffer.from('k');
-    const frequency = () => access.frequencyOf(tokenOf(key), key)!;
+    const frequency = () => access.getFrequency(computeKeyHash(key), key)!;
     expect(frequency()).toBe(5);
     for (let i = 0; i < 100; i++) touch(engine, 'k');
     const afterHundred = frequency();

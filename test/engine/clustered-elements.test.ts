@@ -1,7 +1,7 @@
 /** The key hashes of clustered elements, which are part of the format on disk and between nodes. */
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { elementsIdOf, hashElementKey, placesOf } from '../../src/base/key-places.js';
-import { firstTokenOfSlot, hash32, TOKEN_END } from '../../src/base/slots.js';
+import { getKeyMapping, hashElementKey, toElementsBucketId } from '../../src/base/key-places.js';
+import { hash32, KEY_HASH_END, slotToFirstKeyHash } from '../../src/base/slots.js';
 import { EngineHost } from '../../src/engine/engine-host.js';
 import { ENGINES } from '../../src/engine/engines.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
@@ -12,8 +12,8 @@ import { RealDisk } from '../../src/env/real/disk.js';
 import { bucketOf, plain, TestMachine } from '../support/test-machine.js';
 import { removeDirectory, temporaryDirectory } from './support-lmdb.js';
 
-const ELEMENTS_ID = elementsIdOf(0);
-const PLACES = placesOf({ id: ELEMENTS_ID });
+const ELEMENTS_ID = toElementsBucketId(0);
+const PLACES = getKeyMapping({ id: ELEMENTS_ID });
 const CLUSTERED = 0x20;
 const VALUE = Buffer.alloc(64, 'v');
 
@@ -33,7 +33,7 @@ function makeList(firstIdByte: number, length: number): Buffer[] {
 function countJumps(engine: Engine): number {
   let jumps = 0;
   let previous = '';
-  engine.scanVersions(0, TOKEN_END, (_token, key) => {
+  engine.scanVersions(0, KEY_HASH_END, (_token, key) => {
     const prefix = key.toString('hex', 0, key.length - 1);
     if (prefix !== previous) jumps++;
     previous = prefix;
@@ -45,7 +45,9 @@ function countJumps(engine: Engine): number {
 describe('tokens', () => {
   test('of clustered elements never change', () => {
     const positions = [0x00, 0x01, 0x0f, 0x10, 0x11, 0xf0, 0xff, 0x100];
-    const tokens = positions.map((position) => PLACES.tokenOf(makeKey(CLUSTERED, position)).toString(16));
+    const tokens = positions.map((position) =>
+      PLACES.computeKeyHash(makeKey(CLUSTERED, position)).toString(16),
+    );
     expect(tokens).toEqual([
       '171bc45528',
       '171bc4552c',
@@ -62,25 +64,27 @@ describe('tokens', () => {
     for (let first = 0; first < 256; first++) {
       if (first >>> 5 === 1) continue;
       const key = makeKey(first, 17);
-      expect(PLACES.tokenOf(key)).toBe(firstTokenOfSlot(5) + hash32(key) * 4);
+      expect(PLACES.computeKeyHash(key)).toBe(slotToFirstKeyHash(5) + hash32(key) * 4);
     }
   });
 
   test('do not depend on the bytes around a key', () => {
     const key = makeKey(CLUSTERED, 17);
     const framed = Buffer.concat([VALUE, key, VALUE]);
-    expect(PLACES.tokenOf(framed, VALUE.length, VALUE.length + key.length)).toBe(PLACES.tokenOf(key));
+    expect(PLACES.computeKeyHash(framed, VALUE.length, VALUE.length + key.length)).toBe(
+      PLACES.computeKeyHash(key),
+    );
     expect(hashElementKey(key, 0, 2)).toBe(hash32(key, 0, 2));
   });
 
   test('reveal any changed byte of a key', () => {
     const key = makeKey(CLUSTERED, 32);
-    const tokens = new Set([PLACES.tokenOf(key)]);
+    const tokens = new Set([PLACES.computeKeyHash(key)]);
     for (let at = 0; at < key.length; at++)
       for (let change = 1; change < 256; change++) {
         const damaged = Buffer.from(key);
         damaged[at]! ^= change;
-        tokens.add(PLACES.tokenOf(damaged));
+        tokens.add(PLACES.computeKeyHash(damaged));
       }
     expect(tokens.size).toBe(1 + key.length * 255);
   });
@@ -91,9 +95,9 @@ test('a memory engine needs no more memory for clustered elements, also while th
     const engine = new MemoryEngine(PLACES);
     const keys = makeList(firstIdByte, 60_000);
     for (const [index, key] of keys.entries()) {
-      engine.put(PLACES.tokenOf(key), key, VALUE, 1, 0);
+      engine.put(PLACES.computeKeyHash(key), key, VALUE, 1, 0);
       const oldest = keys[index - 40_000];
-      if (oldest !== undefined) engine.remove(PLACES.tokenOf(oldest), oldest);
+      if (oldest !== undefined) engine.remove(PLACES.computeKeyHash(oldest), oldest);
     }
     expect(engine.keyCount()).toBe(40_000);
     return engine.memoryBytes();
@@ -115,15 +119,15 @@ test.each(ENGINES)(
     };
     const keys = [...makeList(0, 100), ...makeList(CLUSTERED, 1600)];
     const first = await open();
-    for (const key of keys) first.engine.put(PLACES.tokenOf(key), key, VALUE, 1, 0);
+    for (const key of keys) first.engine.put(PLACES.computeKeyHash(key), key, VALUE, 1, 0);
     expect(await new Promise((resolve) => first.host.checkpoint(new Map(), resolve))).toBe(undefined);
     await first.host.close();
 
     const { host, engine } = await open();
     expect(countJumps(engine)).toBeLessThanOrEqual(200);
     for (const [rank, key] of keys.entries()) {
-      expect(engine.get(PLACES.tokenOf(key), key)?.value.equals(VALUE)).toBe(true);
-      expect(engine.keyOrder?.ranks?.rankOf(key)).toBe(rank);
+      expect(engine.get(PLACES.computeKeyHash(key), key)?.value.equals(VALUE)).toBe(true);
+      expect(engine.keyOrder?.ranks?.findRank(key)).toBe(rank);
     }
     expect(engine.damage.size).toBe(0);
     await host.close();

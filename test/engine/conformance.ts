@@ -4,7 +4,13 @@
  */
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { firstTokenOfSlot, SLOT_COUNT, slotOfToken, TOKEN_END, tokenOf } from '../../src/base/slots.js';
+import {
+  computeKeyHash,
+  KEY_HASH_END,
+  keyHashToSlot,
+  SLOT_COUNT,
+  slotToFirstKeyHash,
+} from '../../src/base/slots.js';
 import { recordChecksum, recordDigest } from '../../src/engine/checksum.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import type { EngineRecord } from '../../src/engine/record.js';
@@ -66,9 +72,9 @@ class Model {
     return this.entries.delete(Model.#id(token, key));
   }
   clearSlot(slot: number): void {
-    for (const { token, key } of this.sorted()) if (slotOfToken(token) === slot) this.remove(token, key);
+    for (const { token, key } of this.sorted()) if (keyHashToSlot(token) === slot) this.remove(token, key);
   }
-  sorted(fromToken = 0, toToken = TOKEN_END): Entry[] {
+  sorted(fromToken = 0, toToken = KEY_HASH_END): Entry[] {
     return [...this.entries.values()]
       .filter(({ token }) => token >= fromToken && token < toToken)
       .sort((a, b) => a.token - b.token || a.key.compare(b.key));
@@ -78,7 +84,7 @@ class Model {
 function collect(
   engine: Engine,
   fromToken = 0,
-  toToken = TOKEN_END,
+  toToken = KEY_HASH_END,
   limit = Number.POSITIVE_INFINITY,
 ): Entry[] {
   const entries: Entry[] = [];
@@ -93,7 +99,7 @@ function collect(
 function collectVersions(
   engine: Engine,
   fromToken = 0,
-  toToken = TOKEN_END,
+  toToken = KEY_HASH_END,
   limit = Number.POSITIVE_INFINITY,
 ): string[] {
   const lines: string[] = [];
@@ -128,7 +134,9 @@ function digestsOf(entries: readonly Entry[]): Map<number, number> {
   const fresh = new MemoryEngine();
   for (const { token, key, value, version, expiresAtMs } of [...entries].reverse())
     fresh.put(token, key, value, version, expiresAtMs);
-  return new Map(entries.map(({ token }) => [slotOfToken(token), fresh.digestOfSlot(slotOfToken(token))]));
+  return new Map(
+    entries.map(({ token }) => [keyHashToSlot(token), fresh.digestOfSlot(keyHashToSlot(token))]),
+  );
 }
 
 function expectEqual(engine: Engine, model: Model): void {
@@ -144,11 +152,11 @@ function expectEqual(engine: Engine, model: Model): void {
   engine.addSlotBytes(sizes);
   expect(sizes.reduce((sum, size) => sum + size, 0)).toBe(engine.dataBytes());
   for (const slot of SLOTS) {
-    const inSlot = expected.filter(({ token }) => slotOfToken(token) === slot);
+    const inSlot = expected.filter(({ token }) => keyHashToSlot(token) === slot);
     expect(sizes[slot]).toBe(inSlot.reduce((sum, { key, value }) => sum + key.length + value.length, 0));
     expect(engine.digestOfSlot(slot)).toBe(digests.get(slot) ?? 0);
-    const count = expected.filter(({ token }) => slotOfToken(token) === slot).length;
-    const range = engine.digestOfRange(firstTokenOfSlot(slot), firstTokenOfSlot(slot + 1));
+    const count = expected.filter(({ token }) => keyHashToSlot(token) === slot).length;
+    const range = engine.digestOfRange(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
     expect(range).toEqual({ digest: engine.digestOfSlot(slot), count });
     expect(engine.keyCountInSlot(slot)).toBe(count);
   }
@@ -158,7 +166,7 @@ const SLOTS = [0, 1, 2, 127, 128, 8191, SLOT_COUNT - 1];
 const slots = fc.constantFrom(...SLOTS);
 const tokens = fc
   .tuple(slots, fc.constantFrom(0, 4, 8, 508, 512, 2 ** 33, 2 ** 34 - 4))
-  .map(([slot, offset]) => firstTokenOfSlot(slot) + offset);
+  .map(([slot, offset]) => slotToFirstKeyHash(slot) + offset);
 const keys = fc
   .constantFrom('', 'a', 'aa', 'b', '\0', '\xff', 'a\0')
   .map((text) => Buffer.from(text, 'latin1'));
@@ -250,7 +258,7 @@ async function carryOut(harness: EngineHarness, model: Model, operation: Operati
       const expected = model.get(operation.token, operation.key);
       const entry = found === undefined ? [] : [{ token: operation.token, key: operation.key, ...found }];
       expect(shown(entry)).toEqual(shown(expected === undefined ? [] : [expected]));
-      expect(engine.versionOf(operation.token, operation.key)).toBe(expected?.version ?? 0);
+      expect(engine.getVersion(operation.token, operation.key)).toBe(expected?.version ?? 0);
       return;
     }
     case 'scan': {
@@ -300,9 +308,9 @@ export function testEngine(name: string, open: () => Promise<EngineHarness>, run
     });
     const key = (text: string): Buffer => Buffer.from(text, 'latin1');
     const write = (text: string, value: Buffer, version = 1, expiresAtMs = 0): void =>
-      harness.engine().put(tokenOf(key(text)), key(text), value, version, expiresAtMs);
+      harness.engine().put(computeKeyHash(key(text)), key(text), value, version, expiresAtMs);
     const read = (text: string): EngineRecord | undefined =>
-      harness.engine().get(tokenOf(key(text)), key(text));
+      harness.engine().get(computeKeyHash(key(text)), key(text));
     /** Runs the same checks before and after the writes are persisted. */
     const atRestToo = async (check: () => void): Promise<void> => {
       check();
@@ -339,7 +347,7 @@ export function testEngine(name: string, open: () => Promise<EngineHarness>, run
     });
 
     test('keeps keys of equal token apart and scans them in the order of their bytes', async () => {
-      const token = firstTokenOfSlot(77) + 4096;
+      const token = slotToFirstKeyHash(77) + 4096;
       const names = ['b', 'a', 'ab', '', '\xff', 'a'.repeat(2500), 'a'.repeat(65536), `${'a'.repeat(2400)}b`];
       for (const [i, text] of names.entries())
         harness.engine().put(token, key(text), key(`value ${i}`), i, 0);
@@ -381,7 +389,7 @@ export function testEngine(name: string, open: () => Promise<EngineHarness>, run
         const taken = read('key')!.value;
         const scanned = collect(harness.engine())[0]!;
         write('key', Buffer.alloc(length, 2), 2);
-        harness.engine().remove(tokenOf(key('key')), key('key'));
+        harness.engine().remove(computeKeyHash(key('key')), key('key'));
         write('other', Buffer.alloc(length, 3), 3);
         expect(taken.equals(Buffer.alloc(length, 1))).toBe(true);
         expect(scanned.value.equals(Buffer.alloc(length, 1))).toBe(true);
@@ -391,7 +399,7 @@ export function testEngine(name: string, open: () => Promise<EngineHarness>, run
     });
 
     test('a merge keeps the newest record, and says what became of it and what was there', async () => {
-      const token = tokenOf(key('k'));
+      const token = computeKeyHash(key('k'));
       const merged = (value: string, version: number, expiresAtMs = 0): string =>
         harness.engine().merge(token, key('k'), key(value), version, expiresAtMs);
       const previous = (): number[] => [
@@ -405,7 +413,7 @@ export function testEngine(name: string, open: () => Promise<EngineHarness>, run
         expect(previous()).toEqual([10, 77]);
         expect(merged('older', 9)).toBe('older');
         expect(previous()).toEqual([10, 77]);
-        expect(harness.engine().versionOf(token, key('k'))).toBe(10);
+        expect(harness.engine().getVersion(token, key('k'))).toBe(10);
         expect(read('k')).toEqual({ value: key('first'), version: 10, expiresAtMs: 77 });
       });
       expect(merged('', 11, DELETED_EXPIRY_MS)).toBe('applied');
@@ -416,7 +424,7 @@ export function testEngine(name: string, open: () => Promise<EngineHarness>, run
         expect(harness.engine().keyCount()).toBe(1);
       });
       harness.engine().remove(token, key('k'));
-      expect(harness.engine().versionOf(token, key('k'))).toBe(0);
+      expect(harness.engine().getVersion(token, key('k'))).toBe(0);
       expect(merged('again', 3)).toBe('applied');
       expect(previous()).toEqual([0, 0]);
       await atRestToo(() => expect(read('k')?.value.toString()).toBe('again'));
@@ -444,7 +452,7 @@ export function testEngine(name: string, open: () => Promise<EngineHarness>, run
               [two, other],
             ] as const)
               for (const { key: name, value, version, expiresAtMs } of sequence)
-                tried.engine().merge(tokenOf(name), name, value, version, expiresAtMs);
+                tried.engine().merge(computeKeyHash(name), name, value, version, expiresAtMs);
             expect(shown(collect(two.engine()))).toEqual(shown(collect(one.engine())));
           } finally {
             await one.close();
@@ -461,10 +469,10 @@ export function testEngine(name: string, open: () => Promise<EngineHarness>, run
       await atRestToo(() => {
         const seen: string[] = [];
         let from = 0;
-        while (from < TOKEN_END) {
+        while (from < KEY_HASH_END) {
           let visited = 0;
-          let stoppedAt = TOKEN_END;
-          harness.engine().scan(from, TOKEN_END, (token, found) => {
+          let stoppedAt = KEY_HASH_END;
+          harness.engine().scan(from, KEY_HASH_END, (token, found) => {
             if (visited === 7) {
               stoppedAt = token;
               return false;
@@ -477,7 +485,7 @@ export function testEngine(name: string, open: () => Promise<EngineHarness>, run
         }
         expect(seen.length).toBe(written.length);
         expect(new Set(seen)).toEqual(new Set(written));
-        const tokensSeen = seen.map((text) => tokenOf(key(text)));
+        const tokensSeen = seen.map((text) => computeKeyHash(key(text)));
         expect(tokensSeen).toEqual([...tokensSeen].sort((a, b) => a - b));
       });
     });
@@ -486,11 +494,11 @@ export function testEngine(name: string, open: () => Promise<EngineHarness>, run
       const tagged = Array.from({ length: 300 }, (_, i) => `{tag}${i}`);
       const others = Array.from({ length: 300 }, (_, i) => `other ${i}`);
       for (const text of [...tagged, ...others]) write(text, key(text));
-      const slot = slotOfToken(tokenOf(key('{tag}')));
-      const strangers = others.filter((text) => slotOfToken(tokenOf(key(text))) === slot).length;
+      const slot = keyHashToSlot(computeKeyHash(key('{tag}')));
+      const strangers = others.filter((text) => keyHashToSlot(computeKeyHash(key(text))) === slot).length;
       await atRestToo(() => {
         expect(harness.engine().keyCountInSlot(slot)).toBe(300 + strangers);
-        const inSlot = collect(harness.engine(), firstTokenOfSlot(slot), firstTokenOfSlot(slot + 1));
+        const inSlot = collect(harness.engine(), slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
         expect(inSlot.length).toBe(300 + strangers);
       });
       harness.engine().clearSlot(slot);
@@ -505,7 +513,7 @@ export function testEngine(name: string, open: () => Promise<EngineHarness>, run
 
     test('the digest of a slot tells any difference in content and forgets history', async () => {
       const engine = harness.engine();
-      const slot = slotOfToken(tokenOf(key('{s}')));
+      const slot = keyHashToSlot(computeKeyHash(key('{s}')));
       expect(engine.digestOfSlot(slot)).toBe(0);
       const seen = new Set<number>();
       const differs = (): void => {
@@ -525,16 +533,16 @@ export function testEngine(name: string, open: () => Promise<EngineHarness>, run
       differs();
       write('{s}b', key('2'), 2, 5);
       differs();
-      engine.remove(tokenOf(key('{s}a')), key('{s}a'));
+      engine.remove(computeKeyHash(key('{s}a')), key('{s}a'));
       differs();
-      const token = tokenOf(key('{s}'));
+      const token = computeKeyHash(key('{s}'));
       engine.put(token, key('xy'), key('z'), 1, 0);
       differs();
       engine.remove(token, key('xy'));
       engine.put(token, key('x'), key('yz'), 1, 0);
       differs();
       engine.remove(token, key('x'));
-      engine.remove(tokenOf(key('{s}b')), key('{s}b'));
+      engine.remove(computeKeyHash(key('{s}b')), key('{s}b'));
       expect(engine.digestOfSlot(slot)).toBe(0);
     });
 
@@ -550,7 +558,7 @@ export function testEngine(name: string, open: () => Promise<EngineHarness>, run
       expect(names.every((text, i) => read(text)?.version === i)).toBe(true);
       expect(collect(engine).length).toBe(names.length);
       expect(engine.memoryBytes()).toBeGreaterThan(before);
-      for (const text of names) expect(engine.remove(tokenOf(key(text)), key(text))).toBe(true);
+      for (const text of names) expect(engine.remove(computeKeyHash(key(text)), key(text))).toBe(true);
       expect(engine.keyCount()).toBe(0);
       expect(engine.dataBytes()).toBe(0);
       expect(read('many 7')).toBeUndefined();

@@ -1,13 +1,13 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { TOKEN_END } from '../../src/base/slots.js';
+import { KEY_HASH_END } from '../../src/base/slots.js';
 import { DirtyRanges } from '../../src/engine/dirty-ranges.js';
 
 const tokens = fc.oneof(
-  fc.integer({ min: 0, max: TOKEN_END / 4 - 1 }).map((part) => part * 4),
-  fc.constantFrom(0, 4, TOKEN_END - 4, TOKEN_END / 2 - 4, TOKEN_END / 2),
+  fc.integer({ min: 0, max: KEY_HASH_END / 4 - 1 }).map((part) => part * 4),
+  fc.constantFrom(0, 4, KEY_HASH_END - 4, KEY_HASH_END / 2 - 4, KEY_HASH_END / 2),
   // Adjacent key hashes, so that ranges merge.
-  fc.integer({ min: 0, max: 200 }).map((part) => part * (TOKEN_END / 2 ** 17)),
+  fc.integer({ min: 0, max: 200 }).map((part) => part * (KEY_HASH_END / 2 ** 17)),
 );
 
 describe('dirty ranges', () => {
@@ -19,14 +19,16 @@ describe('dirty ranges', () => {
         const parts = [...dirty.parts()];
         let end = -1;
         for (const part of parts) {
-          expect(part.fromToken).toBeGreaterThan(end);
-          expect(part.toToken).toBeGreaterThan(part.fromToken);
-          end = part.toToken;
+          expect(part.fromKeyHash).toBeGreaterThan(end);
+          expect(part.toKeyHash).toBeGreaterThan(part.fromKeyHash);
+          end = part.toKeyHash;
         }
         for (const token of marked)
-          expect(parts.some(({ fromToken, toToken }) => token >= fromToken && token < toToken)).toBe(true);
-        const size = parts.reduce((sum, { fromToken, toToken }) => sum + toToken - fromToken, 0);
-        expect(size).toBeLessThanOrEqual(new Set(marked).size * (TOKEN_END / 2 ** 17));
+          expect(parts.some(({ fromKeyHash, toKeyHash }) => token >= fromKeyHash && token < toKeyHash)).toBe(
+            true,
+          );
+        const size = parts.reduce((sum, { fromKeyHash, toKeyHash }) => sum + toKeyHash - fromKeyHash, 0);
+        expect(size).toBeLessThanOrEqual(new Set(marked).size * (KEY_HASH_END / 2 ** 17));
         expect(dirty.isEmpty).toBe(marked.length === 0);
       }),
       { seed: 5, numRuns: 300 },
@@ -42,10 +44,10 @@ describe('dirty ranges', () => {
   test('ranges of any number hold the last token', () => {
     for (const keys of [0, 1_000_000, 100_000_000]) {
       const dirty = new DirtyRanges(keys);
-      dirty.mark(TOKEN_END - 4);
+      dirty.mark(KEY_HASH_END - 4);
       const parts = [...dirty.parts()];
       expect(parts.length).toBe(1);
-      expect(parts[0]!.toToken).toBe(TOKEN_END);
+      expect(parts[0]!.toKeyHash).toBe(KEY_HASH_END);
     }
   });
 });

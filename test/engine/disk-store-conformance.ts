@@ -1,7 +1,7 @@
 /** The conformance suite for disk stores. */
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { firstTokenOfSlot, slotOfToken, TOKEN_END, tokenOf } from '../../src/base/slots.js';
+import { computeKeyHash, KEY_HASH_END, keyHashToSlot, slotToFirstKeyHash } from '../../src/base/slots.js';
 import { recordChecksum, recordDigest } from '../../src/engine/checksum.js';
 import type { DiskStore, DiskTable, DiskWrite } from '../../src/engine/types.js';
 import { effort } from '../support/effort.js';
@@ -18,7 +18,7 @@ export interface DiskStoreHarness {
 
 function storedValue(table: DiskTable, text: string): string | undefined {
   const key = Buffer.from(text, 'latin1');
-  return table.get(tokenOf(key), key)?.value.toString();
+  return table.get(computeKeyHash(key), key)?.value.toString();
 }
 
 export function testDiskStore(name: string, make: () => Promise<DiskStoreHarness>): void {
@@ -133,16 +133,16 @@ export function testDiskStore(name: string, make: () => Promise<DiskStoreHarness
       const table = store.openTable('t');
       const keys = Array.from({ length: 3000 }, (_, i) => `${i % 2 === 0 ? '{in}' : ''}${i}`);
       await commit(store, { tables: new Map([['t', keys.map((key) => writeOf(key, 'v'))]]) });
-      const slot = slotOfToken(tokenOf(Buffer.from('{in}')));
-      const range = { fromToken: firstTokenOfSlot(slot), toToken: firstTokenOfSlot(slot + 1) };
-      const outside = keys.filter((key) => slotOfToken(tokenOf(Buffer.from(key))) !== slot);
+      const slot = keyHashToSlot(computeKeyHash(Buffer.from('{in}')));
+      const range = { fromKeyHash: slotToFirstKeyHash(slot), toKeyHash: slotToFirstKeyHash(slot + 1) };
+      const outside = keys.filter((key) => keyHashToSlot(computeKeyHash(Buffer.from(key))) !== slot);
       await commit(store, {
         cleared: new Map([['t', [range]]]),
         tables: new Map([['t', [writeOf('{in}new', 'kept')]]]),
       });
       expect(new Set(contents(table).map(([key]) => key))).toEqual(new Set([...outside, '{in}new']));
       await commit(store, {
-        cleared: new Map([['t', [{ fromToken: 0, toToken: TOKEN_END }]]]),
+        cleared: new Map([['t', [{ fromKeyHash: 0, toKeyHash: KEY_HASH_END }]]]),
         tables: new Map([['t', [writeOf('only', 'this')]]]),
       });
       expect(contents(table)).toEqual([['only', 'this']]);
@@ -186,12 +186,12 @@ export function testDiskStore(name: string, make: () => Promise<DiskStoreHarness
       );
       await commit(store, { tables: new Map([['t', writes]]) });
       const scanned = new Map<string, unknown>();
-      table.scanSummaries(0, TOKEN_END, (token, key, summary) => {
+      table.scanSummaries(0, KEY_HASH_END, (token, key, summary) => {
         scanned.set(`${token} ${key.toString()}`, summary);
         return true;
       });
       expect(scanned.size).toBe(writes.length);
-      for (const { token, key, value, version } of writes) {
+      for (const { keyHash, key, value, version } of writes) {
         const checksum = recordChecksum(key, value!);
         const summary = {
           digest: recordDigest(checksum, key.length, version, 0),
@@ -200,17 +200,17 @@ export function testDiskStore(name: string, make: () => Promise<DiskStoreHarness
           expiresAtMs: 0,
           checksum,
         };
-        expect(table.summary(token, key)).toEqual(summary);
-        expect(scanned.get(`${token} ${key.toString()}`)).toEqual(summary);
+        expect(table.summary(keyHash, key)).toEqual(summary);
+        expect(scanned.get(`${keyHash} ${key.toString()}`)).toEqual(summary);
       }
-      expect(table.summary(tokenOf(Buffer.from('no')), Buffer.from('no'))).toBeUndefined();
+      expect(table.summary(computeKeyHash(Buffer.from('no')), Buffer.from('no'))).toBeUndefined();
     });
 
     test('a scan keeps to its bounds and stops when told', async () => {
       const table = store.openTable('t');
       const writes = Array.from({ length: 200 }, (_, i) => writeOf(`key ${i}`, 'v'));
       await commit(store, { tables: new Map([['t', writes]]) });
-      const tokens = writes.map(({ token }) => token).sort((a, b) => a - b);
+      const tokens = writes.map(({ keyHash }) => keyHash).sort((a, b) => a - b);
       const scanned = (from: number, to: number, limit: number): number[] => {
         const seen: number[] = [];
         table.scan(from, to, (token) => {
@@ -227,8 +227,8 @@ export function testDiskStore(name: string, make: () => Promise<DiskStoreHarness
       };
       expect(scanned(tokens[10]!, tokens[20]!, 1000)).toEqual(tokens.slice(10, 20));
       expect(scanned(tokens[10]! + 1, tokens[20]! + 1, 1000)).toEqual(tokens.slice(11, 21));
-      expect(scanned(0, TOKEN_END, 5)).toEqual(tokens.slice(0, 5));
-      expect(scanned(TOKEN_END, TOKEN_END, 5)).toEqual([]);
+      expect(scanned(0, KEY_HASH_END, 5)).toEqual(tokens.slice(0, 5));
+      expect(scanned(KEY_HASH_END, KEY_HASH_END, 5)).toEqual([]);
     });
 
     test('a flipped bit in a value is found at every read of it and nowhere else', async () => {
@@ -273,7 +273,7 @@ export function testDiskStore(name: string, make: () => Promise<DiskStoreHarness
                 else model.set(key, Buffer.from(value).toString('latin1'));
               }
               await commit(tried, {
-                cleared: clears ? new Map([['t', [{ fromToken: 0, toToken: TOKEN_END }]]]) : new Map(),
+                cleared: clears ? new Map([['t', [{ fromKeyHash: 0, toKeyHash: KEY_HASH_END }]]]) : new Map(),
                 tables: new Map([
                   ['t', writes.map(([key, value]) => writeOf(key, value ?? undefined, version))],
                 ]),

@@ -6,13 +6,13 @@ import { beforeEach, describe, expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
 import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/disk-store.js';
 import { SimulatedSideStore } from '../../sim/side-store.js';
-import { TOKEN_END } from '../../src/base/slots.js';
-import { Damage } from '../../src/engine/damage.js';
+import { KEY_HASH_END } from '../../src/base/slots.js';
+import { DamageTracker } from '../../src/engine/damage.js';
 import { DiskStores } from '../../src/engine/disk-stores.js';
 import { noteName } from '../../src/engine/engine-host.js';
 import { DAMAGE_NOTE, RECOUNT_NOTE } from '../../src/engine/ledger-engine.js';
-import { PatientSideStore } from '../../src/engine/patient-side-store.js';
-import { PatientStore } from '../../src/engine/patient-store.js';
+import { RetryingSideStore } from '../../src/engine/patient-side-store.js';
+import { RetryingStore } from '../../src/engine/patient-store.js';
 import { RedoFiles } from '../../src/engine/redo-files.js';
 import { SequentialStore } from '../../src/engine/sequential/sequential-store.js';
 import type { DiskBatch, DiskWrite } from '../../src/engine/types.js';
@@ -30,7 +30,7 @@ const writesOf = (value: string): DiskWrite[] =>
 const batchOf = (value: string): Partial<DiskBatch> => ({
   tables: new Map([[TABLE, writesOf(value)]]),
   notes: new Map([['value', Buffer.from(value)]]),
-  pace: { writeCount: KEYS, dueShare: () => 1 },
+  throttle: { writeCount: KEYS, dueShare: () => 1 },
 });
 
 describe('a large checkpoint', () => {
@@ -56,7 +56,7 @@ describe('a large checkpoint', () => {
     });
     const redoFiles = new RedoFiles({ directory: '/redo', disk: files, clock });
     const openSide = (): never => expect.fail('no other store');
-    const stores = new DiskStores({ home: store, openSide, redoFiles, portion: PORTION });
+    const stores = new DiskStores({ home: store, openSide, redoFiles, transactionSize: PORTION });
     await stores.recover();
     stores.openTable(TABLE);
     return { stores, died };
@@ -99,9 +99,9 @@ describe('a large checkpoint', () => {
     const found = contents(next.openTable(TABLE));
     expect(found.length).toBe(31);
     expect(found.every(([key, value]) => value === key.replace('key', 'new'))).toBe(true);
-    const damage = new Damage();
+    const damage = new DamageTracker();
     damage.restore(next.note(noteName(TABLE, DAMAGE_NOTE))!);
-    expect([...damage.partsIn(0, TOKEN_END)].map(({ key }) => key?.toString())).toEqual(['key 7']);
+    expect([...damage.listParts(0, KEY_HASH_END)].map(({ key }) => key?.toString())).toEqual(['key 7']);
     expect(next.note(noteName(TABLE, RECOUNT_NOTE))).toBeDefined();
   });
 
@@ -135,12 +135,12 @@ describe('a disk that is full', () => {
   const side = new SimulatedDiskContents();
 
   /** Opens all stores of a process, nested as in a node. */
-  async function open(isFull: { home: boolean; side: boolean }): Promise<PatientStore> {
+  async function open(isFull: { home: boolean; side: boolean }): Promise<RetryingStore> {
     const store = new SimulatedDiskStore(home, { clock, isFull: () => isFull.home });
     const stores = new DiskStores({
-      home: new PatientStore({ store, clock }),
+      home: new RetryingStore({ store, clock }),
       openSide: (kind) =>
-        new PatientSideStore({
+        new RetryingSideStore({
           store: new SimulatedSideStore(side, { clock, kind, isFull: () => isFull.side }),
           clock,
         }),
@@ -149,7 +149,7 @@ describe('a disk that is full', () => {
     const all = new SequentialStore(stores, { directory: '/memory', disk: files, clock });
     await all.recover();
     for (const kind of KINDS) all.openTable(kind, kind);
-    return new PatientStore({ store: all, clock });
+    return new RetryingStore({ store: all, clock });
   }
 
   const batchOfAll = (value: string): Partial<DiskBatch> => ({
@@ -160,11 +160,11 @@ describe('a disk that is full', () => {
     const isFull = { home: false, side: true };
     const stores = await open(isFull);
     const committed = commit(stores, batchOfAll('value'));
-    await waitFor('the refusal', 10_000, () => stores.refusal);
+    await waitFor('the refusal', 10_000, () => stores.blockingError);
     expect(stores.failure).toBeUndefined();
     isFull.side = false;
     await committed;
-    expect(stores.refusal).toBeUndefined();
+    expect(stores.blockingError).toBeUndefined();
     expect(contents(stores.openTable('rocksdb', 'rocksdb'))).toEqual([['key', 'value']]);
     await stores.close();
   });
@@ -173,7 +173,7 @@ describe('a disk that is full', () => {
     const isFull = { home: false, side: false, [full]: true };
     const stores = await open(isFull);
     const committed = commit(stores, batchOfAll('newer'));
-    await waitFor('the refusal', 10_000, () => stores.refusal);
+    await waitFor('the refusal', 10_000, () => stores.blockingError);
     await Promise.all([expect(committed).rejects.toMatchObject({ code: 'DISK_FULL' }), stores.close()]);
     const next = await open({ home: false, side: false });
     const value = full === 'side' ? 'newer' : 'value';

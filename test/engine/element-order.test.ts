@@ -43,7 +43,7 @@ test('batches keep the order and the ranks, wherever their keys fall', () => {
     const sorted = [...expected].sort();
     expect(listKeys(order).join()).toBe(sorted.join());
     for (let rank = 0; rank < sorted.length; rank += 37) {
-      expect(order.rankOf(Buffer.from(sorted[rank]!, 'latin1'))).toBe(rank);
+      expect(order.findRank(Buffer.from(sorted[rank]!, 'latin1'))).toBe(rank);
       expect(order.keyAt(rank)?.toString('latin1')).toBe(sorted[rank]);
     }
   }

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/disk-store.js';
-import { slotOfToken, TOKEN_END, tokenOf } from '../../src/base/slots.js';
+import { computeKeyHash, KEY_HASH_END, keyHashToSlot } from '../../src/base/slots.js';
 import { RecordDamaged } from '../../src/engine/damage.js';
 import { EngineHost } from '../../src/engine/engine-host.js';
 import type { Engine, EngineKind } from '../../src/engine/types.js';
@@ -13,12 +13,12 @@ function bucketOf(id: number, engine: EngineKind = 'lmdb') {
 
 function write(engine: Engine, text: string, value: string, version = 1): void {
   const key = Buffer.from(text);
-  engine.put(tokenOf(key), key, Buffer.from(value), version, 0);
+  engine.put(computeKeyHash(key), key, Buffer.from(value), version, 0);
 }
 
 function contents(engine: Engine): Record<string, string> {
   const found: Record<string, string> = {};
-  engine.scan(0, TOKEN_END, (_token, key, record) => {
+  engine.scan(0, KEY_HASH_END, (_token, key, record) => {
     found[key.toString()] = record.value.toString();
     return true;
   });
@@ -67,7 +67,7 @@ describe('a checkpoint of the engine host', () => {
     const machine = new Machine();
     const engine = machine.host.open(bucketOf(1));
     for (let i = 0; i < 200; i++) write(engine, `key ${i}`, 'v');
-    const slot = slotOfToken(tokenOf(Buffer.from('key 7')));
+    const slot = keyHashToSlot(computeKeyHash(Buffer.from('key 7')));
     const [count, bytes, digest] = [engine.keyCount(), engine.dataBytes(), engine.digestOfSlot(slot)];
     const durable = machine.checkpoint();
     for (let i = 0; i < 300; i++) write(engine, `key ${i}`, 'changed', 2);
@@ -198,14 +198,14 @@ describe('buckets of the engine host', () => {
         machine.host.drop({ id: 1 });
         if (moment === 'after it') await machine.checkpoint();
         const during = moment === 'during it' ? machine.checkpoint() : undefined;
-        const anew = machine.host.open(bucketOf(1, engine));
-        expect(contents(anew)).toEqual({});
-        expect([anew.keyCount(), anew.dataBytes()]).toEqual([0, 0]);
-        write(anew, 'new', '2', 2);
+        const again = machine.host.open(bucketOf(1, engine));
+        expect(contents(again)).toEqual({});
+        expect([again.keyCount(), again.dataBytes()]).toEqual([0, 0]);
+        write(again, 'new', '2', 2);
         await during;
-        expect(contents(anew)).toEqual({ new: '2' });
+        expect(contents(again)).toEqual({ new: '2' });
         await machine.checkpoint();
-        expect(contents(anew)).toEqual({ new: '2' });
+        expect(contents(again)).toEqual({ new: '2' });
         machine.start();
         const restarted = machine.host.open(bucketOf(1, engine));
         expect(contents(restarted)).toEqual({ new: '2' });
@@ -249,7 +249,7 @@ describe('buckets of the engine host', () => {
     const machine = new Machine();
     const key = Buffer.from('\0key');
     // Buckets share the table, so a record's key hash is not the hash of its stored key.
-    const token = tokenOf(key.subarray(1));
+    const token = computeKeyHash(key.subarray(1));
     machine.host.openStage(1).put(token, key, Buffer.from('v'), 1, 0);
     await machine.checkpoint();
     machine.disk.damage('arriving-1', token, key);
@@ -257,7 +257,7 @@ describe('buckets of the engine host', () => {
     expect(contents(machine.host.openStage(1))).toEqual({});
     await machine.checkpoint();
     machine.start();
-    expect(() => machine.host.openStage(1).damage.requireWhole(0, TOKEN_END)).toThrow(RecordDamaged);
+    expect(() => machine.host.openStage(1).damage.requireIntact(0, KEY_HASH_END)).toThrow(RecordDamaged);
   });
 
   test('the disk store is opened when it is first needed', () => {
@@ -316,7 +316,7 @@ describe('a log replayed over a checkpoint', () => {
         return;
       }
       const key = Buffer.from(entry.key);
-      const token = tokenOf(key);
+      const token = computeKeyHash(key);
       if (entry.kind === 'remove') engine.remove(token, key);
       else {
         const before = engine.get(token, key)?.value ?? Buffer.alloc(0);
@@ -330,7 +330,7 @@ describe('a log replayed over a checkpoint', () => {
           return [
             contents(engine),
             engine.keyCount(),
-            engine.digestOfSlot(slotOfToken(tokenOf(Buffer.from('{s}')))),
+            engine.digestOfSlot(keyHashToSlot(computeKeyHash(Buffer.from('{s}')))),
           ];
         }),
       );

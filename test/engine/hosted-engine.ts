@@ -32,7 +32,7 @@ export function simulatedStores(disk = new SimulatedDiskContents()): StoreSource
       home,
       openSide: (kind) => new SimulatedSideStore(sideDisk, { clock, kind }),
       redoFiles: new RedoFiles({ directory: '/redo', disk: files, clock }),
-      portion: { writes: 2, bytes: 1000 },
+      transactionSize: { writes: 2, bytes: 1000 },
     });
   };
   return { open, crash: () => home?.crash(), destroy: () => {} };
@@ -66,7 +66,7 @@ export function hosted(bucket: HostedBucket, stores: StoreSource): HostedHarness
         if (error === undefined) resolve();
         else reject(error);
       };
-      host.checkpoint(new Map(), done, { pace: { dueShare: () => 1 } });
+      host.checkpoint(new Map(), done, { throttle: { dueShare: () => 1 } });
     });
   };
   const endCheckpoint = async (): Promise<void> => {

@@ -3,12 +3,12 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SimulatedDiskContents } from '../../sim/disk-store.js';
-import { placesOf } from '../../src/base/key-places.js';
+import { getKeyMapping } from '../../src/base/key-places.js';
 import { isInRange, type KeyRange } from '../../src/base/key-range.js';
-import { TOKEN_END } from '../../src/base/slots.js';
+import { KEY_HASH_END } from '../../src/base/slots.js';
 import { ENGINES, isSideEngine } from '../../src/engine/engines.js';
 import { KeyOrder } from '../../src/engine/key-order/key-order.js';
-import { KeyPage } from '../../src/engine/key-order/key-page.js';
+import { KeyTreePage } from '../../src/engine/key-order/key-page.js';
 import { KeyTree } from '../../src/engine/key-order/key-tree.js';
 import { PageCache } from '../../src/engine/key-order/page-cache.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
@@ -48,11 +48,11 @@ function walkWhenKnown(engine: Engine, range = EVERYTHING): string[] {
 }
 
 function put(engine: Engine, key: Buffer): void {
-  engine.put(placesOf(BUCKET).tokenOf(key), key, Buffer.from('v'), 1, 0);
+  engine.put(getKeyMapping(BUCKET).computeKeyHash(key), key, Buffer.from('v'), 1, 0);
 }
 
 function remove(engine: Engine, key: Buffer): void {
-  engine.remove(placesOf(BUCKET).tokenOf(key), key);
+  engine.remove(getKeyMapping(BUCKET).computeKeyHash(key), key);
 }
 
 function expectOrder(engine: Engine, keys: ReadonlySet<string>, range: KeyRange): void {
@@ -177,7 +177,7 @@ describe('an order on disk', () => {
       const table = disk.tables.get('order-3')!;
       const cursor = table.cursor(0);
       for (let page = 0; page < 5; page++) cursor.next();
-      disk.damage('order-3', cursor.token, table.key(cursor.reference));
+      disk.damage('order-3', cursor.keyHash, table.key(cursor.reference));
     });
     expect(walkWhenKnown(harness.engine())).toEqual(names.toSorted());
     await harness.close();
@@ -194,7 +194,7 @@ describe('an order on disk', () => {
       for (let turn = 0; turn < turns; turn++) await nextTurn();
       await harness.crash();
       const stored: string[] = [];
-      harness.engine().scanVersions(0, TOKEN_END, (_token, key) => stored.push(key.toString()) > 0);
+      harness.engine().scanVersions(0, KEY_HASH_END, (_token, key) => stored.push(key.toString()) > 0);
       expect(stored).toHaveLength(60);
       expect(walk(harness.engine())).toEqual(stored.sort());
       await harness.close();
@@ -234,17 +234,17 @@ test('the order of many keys in memory is built by several reads, while keys com
 
 test('a page of keys is stored as docs/formats/store.md says', () => {
   const names = ['', 'user:1', 'user:12', 'user:2'];
-  const page = new KeyPage(1);
+  const page = new KeyTreePage(1);
   for (const child of [2, 0, 3, 1]) page.add(Buffer.from(names[child]!), child);
   expect(page.view().toString('hex')).toBe('000000' + '0006757365723a3101' + '06013202' + '05013203');
-  const loaded = new KeyPage(1, page.view());
+  const loaded = new KeyTreePage(1, page.view());
   expect(names.map((_, index) => loaded.keyAt(index).toString())).toEqual(names);
   expect(loaded.children).toEqual([0, 1, 2, 3]);
 });
 
 test('a page that is changed in place has the bytes of one that is written in order', () => {
-  const write = (keys: readonly Buffer[]): KeyPage => {
-    const page = new KeyPage(1);
+  const write = (keys: readonly Buffer[]): KeyTreePage => {
+    const page = new KeyTreePage(1);
     for (const key of keys) page.add(key, key.length);
     return page;
   };
@@ -274,11 +274,11 @@ test('a page finds the same places and keys after any earlier searches and chang
     Buffer.from(
       Array.from({ length: Math.floor(random() * 6) }, () => [0, 1, 255][Math.floor(random() * 3)]!),
     );
-  const page = new KeyPage(1);
+  const page = new KeyTreePage(1);
   for (let step = 0; step < 5000; step++) {
     const key = drawKey();
     const place = page.find(key);
-    const loaded = new KeyPage(1, page.view());
+    const loaded = new KeyTreePage(1, page.view());
     const index = place.index + (step % 3);
     if (index < page.count && !page.keyAt(index).equals(loaded.keyAt(index)))
       expect.fail(`key ${index} differs`);
@@ -324,11 +324,11 @@ describe('a tree that was asked for a rank', () => {
       const sorted = [...present].sort();
       expect(tree.keyCount).toBe(sorted.length);
       const wrong = sorted.findIndex(
-        (key, rank) => tree.keyAt(rank)?.toString() !== key || tree.rankOf(Buffer.from(key)) !== rank,
+        (key, rank) => tree.keyAt(rank)?.toString() !== key || tree.findRank(Buffer.from(key)) !== rank,
       );
       expect(wrong).toBe(-1);
       expect(tree.keyAt(sorted.length)).toBeUndefined();
-      expect(tree.rankOf(Buffer.from('~'))).toBe(sorted.length);
+      expect(tree.findRank(Buffer.from('~'))).toBe(sorted.length);
     }
     cache.flush();
     expect([cache.memoryBytes, cache.dirtyBytes]).toEqual([0, 0]);

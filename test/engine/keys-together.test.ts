@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { placesOf } from '../../src/base/key-places.js';
+import { getKeyMapping } from '../../src/base/key-places.js';
 import { EngineHost } from '../../src/engine/engine-host.js';
 import { ENGINES } from '../../src/engine/engines.js';
 import { openStores } from '../../src/engine/open-stores.js';
@@ -12,11 +12,11 @@ import { RealClock } from '../../src/env/real/clock.js';
 import { RealDisk } from '../../src/env/real/disk.js';
 
 const clock = new RealClock();
-const PLACES = placesOf({ slot: 5 });
+const PLACES = getKeyMapping({ slot: 5 });
 const KEYS = Array.from({ length: 2000 }, (_, i) => Buffer.from(`key:${i}`));
 
 function put(engine: Engine, key: Buffer): void {
-  engine.put(PLACES.tokenOf(key), key, Buffer.alloc(100, key), 1, 0);
+  engine.put(PLACES.computeKeyHash(key), key, Buffer.alloc(100, key), 1, 0);
 }
 
 async function openHost(directory: string): Promise<EngineHost> {
@@ -49,8 +49,8 @@ test.each(ENGINES)(
     expect([opened.keyCountInSlot(5), opened.keyCount()]).toEqual([KEYS.length, KEYS.length]);
     for (const key of KEYS) {
       const absent = Buffer.concat([key, Buffer.from('?')]);
-      expect(opened.get(PLACES.tokenOf(key), key)?.value.length).toBe(100);
-      expect(opened.get(PLACES.tokenOf(absent), absent)).toBe(undefined);
+      expect(opened.get(PLACES.computeKeyHash(key), key)?.value.length).toBe(100);
+      expect(opened.get(PLACES.computeKeyHash(absent), absent)).toBe(undefined);
     }
     second.drop({ id: 7 });
     await checkpoint(second);
@@ -66,11 +66,11 @@ test('memory moves them together when it has become sparse', async () => {
   const engine = host.open({ id: 7, name: 'ledger', engine: 'memory', slot: 5 });
   engine.access?.track();
   for (const key of KEYS) put(engine, key);
-  for (const [i, key] of KEYS.entries()) if (i % 4 !== 0) engine.remove(PLACES.tokenOf(key), key);
+  for (const [i, key] of KEYS.entries()) if (i % 4 !== 0) engine.remove(PLACES.computeKeyHash(key), key);
   let moved = 0;
   for (let round = 0; round < 100; round++) moved += engine.access?.compact(1000) ?? 0;
   expect(moved).toBeGreaterThan(0);
   for (const [i, key] of KEYS.entries())
-    expect(engine.get(PLACES.tokenOf(key), key) !== undefined).toBe(i % 4 === 0);
+    expect(engine.get(PLACES.computeKeyHash(key), key) !== undefined).toBe(i % 4 === 0);
   await host.close();
 });

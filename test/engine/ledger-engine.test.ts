@@ -1,5 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
-import { slotOfToken, tokenOf } from '../../src/base/slots.js';
+import { computeKeyHash, keyHashToSlot } from '../../src/base/slots.js';
 import { RecordDamaged } from '../../src/engine/damage.js';
 import { KeyOrder } from '../../src/engine/key-order/key-order.js';
 import { PageCache } from '../../src/engine/key-order/page-cache.js';
@@ -8,7 +8,7 @@ import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import type { DiskTable } from '../../src/engine/types.js';
 
 const KEY = Buffer.from('key');
-const TOKEN = tokenOf(KEY);
+const TOKEN = computeKeyHash(KEY);
 const EMPTY: DiskTable = {
   get: () => undefined,
   summary: () => undefined,
@@ -23,14 +23,14 @@ test.each([0, 7])(
     before.put(TOKEN, KEY, Buffer.from('a long value'), 7, 0);
     const { notes } = before.freeze()!;
     const damaged = (): never => {
-      throw new RecordDamaged('its head is damaged', { token: TOKEN, key: KEY, version });
+      throw new RecordDamaged('its head is damaged', { keyHash: TOKEN, key: KEY, version });
     };
     const engine = new LedgerEngine('lmdb', { ...EMPTY, get: damaged, summary: damaged }, (name) =>
       notes.get(name),
     );
     expect(() => engine.get(TOKEN, KEY)).toThrow(RecordDamaged);
     engine.put(TOKEN, KEY, Buffer.from('new'), 8, 0);
-    expect([engine.keyCountInSlot(slotOfToken(TOKEN)), engine.dataBytes()]).toEqual([1, 6]);
+    expect([engine.keyCountInSlot(keyHashToSlot(TOKEN)), engine.dataBytes()]).toEqual([1, 6]);
   },
 );
 
@@ -52,7 +52,7 @@ test('a slot that was counted anew and found empty is still empty after another 
   const rebuilt = new LedgerEngine('lmdb', EMPTY, note);
   for (const [name, bytes] of rebuilt.freeze()!.notes) notes.set(name, bytes);
   const engine = new LedgerEngine('lmdb', EMPTY, note);
-  expect([engine.keyCount(), engine.digestOfSlot(slotOfToken(TOKEN))]).toEqual([0, 0]);
+  expect([engine.keyCount(), engine.digestOfSlot(keyHashToSlot(TOKEN))]).toEqual([0, 0]);
 });
 
 /** Writes both generations back, so that the next lookup goes to the disk. */
@@ -80,7 +80,7 @@ describe('a key that the disk does not find', () => {
 
   test('is checked for damage at each read when the order has it, and never when the order lacks it', () => {
     const { engine, checkAbsence } = openOrdered();
-    engine.get(tokenOf(other), other);
+    engine.get(computeKeyHash(other), other);
     expect(checkAbsence).not.toHaveBeenCalled();
     engine.get(TOKEN, KEY);
     engine.get(TOKEN, KEY);
@@ -90,20 +90,20 @@ describe('a key that the disk does not find', () => {
   test('is checked for damage when the order is lost', () => {
     const { engine, pages, checkAbsence } = openOrdered();
     pages.clear();
-    engine.get(tokenOf(other), other);
+    engine.get(computeKeyHash(other), other);
     expect(checkAbsence).toHaveBeenCalledOnce();
   });
 
   test('is looked up again after a checkpoint', () => {
     const summary = vi.fn<DiskTable['summary']>();
     const engine = new LedgerEngine('lmdb', { ...EMPTY, summary }, () => undefined);
-    engine.put(tokenOf(other), other, value, 1, 0);
-    expect(engine.versionOf(TOKEN, KEY)).toBe(0);
+    engine.put(computeKeyHash(other), other, value, 1, 0);
+    expect(engine.getVersion(TOKEN, KEY)).toBe(0);
     engine.put(TOKEN, KEY, value, 2, 0);
     expect(summary).toHaveBeenCalledOnce();
     summary.mockReturnValue({ digest: 5, dataBytes: 8, version: 2, expiresAtMs: 0, checksum: 0 });
     emptyLedger(engine);
-    expect(engine.versionOf(TOKEN, KEY)).toBe(2);
+    expect(engine.getVersion(TOKEN, KEY)).toBe(2);
   });
 });
 
@@ -114,7 +114,7 @@ test('an order that is built from the disk reports a key that damage has changed
     ...EMPTY,
     scanSummaries: (_from, _to, visit) => void visit(TOKEN, changed, summary),
     get: () => {
-      throw new RecordDamaged('it fails its checksum', { token: TOKEN, key: changed, version: 1 });
+      throw new RecordDamaged('it fails its checksum', { keyHash: TOKEN, key: changed, version: 1 });
     },
   };
   const engine = new LedgerEngine('lmdb', disk, (name) => (name === RECOUNT_NOTE ? KEY : undefined));
@@ -144,7 +144,7 @@ describe('a record that is written and removed between two checkpoints', () => {
 
   test('leaves a tombstone over a damaged record', () => {
     const summary = (): never => {
-      throw new RecordDamaged('its head is damaged', { token: TOKEN, key: KEY, version: 0 });
+      throw new RecordDamaged('its head is damaged', { keyHash: TOKEN, key: KEY, version: 0 });
     };
     expect(writeAndRemove(new LedgerEngine('lmdb', { ...EMPTY, summary }, () => undefined))).toBe(1);
   });

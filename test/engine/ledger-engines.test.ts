@@ -7,7 +7,7 @@ for (const [engine, replication] of [
   ...ENGINES.map((engine) => [engine, 'raft'] as const),
   ['memory', 'quorum'] as const,
 ]) {
-  const bucket = { id: 3, name: 'bucket', engine, replication, hasFreeTokens: true };
+  const bucket = { id: 3, name: 'bucket', engine, replication, hasArbitraryKeyHashes: true };
   testEngine(
     `a hosted ${engine} engine of a ${replication} bucket over the simulated store`,
     async () => hosted(bucket, simulatedStores()),

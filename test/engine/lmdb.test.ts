@@ -5,13 +5,13 @@ import { fileURLToPath } from 'node:url';
 import { open } from 'lmdb';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { QuoinError } from '../../src/base/errors.js';
-import { TOKEN_END } from '../../src/base/slots.js';
+import { KEY_HASH_END } from '../../src/base/slots.js';
 import { LmdbDiskStore } from '../../src/engine/lmdb/lmdb-disk-store.js';
 import { lmdbError } from '../../src/engine/lmdb/lmdb-errors.js';
 import type { DiskBatch, DiskTable, DiskWrite } from '../../src/engine/types.js';
 import { RealClock } from '../../src/env/real/clock.js';
 import { RealDisk } from '../../src/env/real/disk.js';
-import { mayPass } from '../../src/env/system-errors.js';
+import { isTransientDiskError } from '../../src/env/system-errors.js';
 import { variants } from '../support/effort.js';
 import { testDiskStore } from './disk-store-conformance.js';
 import { commit, contents, writeOf } from './disk-writes.js';
@@ -100,7 +100,7 @@ describe('the LMDB store', () => {
       if (asked.times === 3) restedAt = written;
       return restedAt > 0 ? 1 : 0.5;
     };
-    await commit(store, { tables: new Map([['t', writes()]]), pace: { writeCount: keys, dueShare } });
+    await commit(store, { tables: new Map([['t', writes()]]), throttle: { writeCount: keys, dueShare } });
     expect(restedAt).toBeGreaterThanOrEqual(keys / 2);
     expect(restedAt).toBeLessThanOrEqual(keys / 2 + 2000);
     expect(contents(store.openTable('t')).length).toBe(keys);
@@ -237,7 +237,7 @@ describe('the LMDB store', () => {
     await store.close();
     expect(statSync(join(directory, 'data.mdb')).size).toBeGreaterThan(2 ** 25);
     const damagedKey = zeroLeaf(directory, 'table/t');
-    const token = damagedKey.readUIntBE(0, 6);
+    const keyHash = damagedKey.readUIntBE(0, 6);
     const key = damagedKey.subarray(6);
     const damage = expect.objectContaining({
       code: 'CHECKPOINT_DAMAGED',
@@ -245,10 +245,10 @@ describe('the LMDB store', () => {
     });
     const reads: ((table: DiskTable) => unknown)[] = [
       (table) => contents(table),
-      (table) => table.scanSummaries(token - 2 ** 36, TOKEN_END, () => true),
-      (table) => table.scan(token, token + 1, () => true),
-      (table) => table.get(token, key),
-      (table) => table.summary(token, key),
+      (table) => table.scanSummaries(keyHash - 2 ** 36, KEY_HASH_END, () => true),
+      (table) => table.scan(keyHash, keyHash + 1, () => true),
+      (table) => table.get(keyHash, key),
+      (table) => table.summary(keyHash, key),
     ];
     for (const read of reads) {
       const opened = openLmdb(directory);
@@ -257,8 +257,8 @@ describe('the LMDB store', () => {
       await opened.close();
     }
     const batches: Partial<DiskBatch>[] = [
-      { tables: new Map([['t', [{ token, key, value: undefined, version: 1, expiresAtMs: 0 }]]]) },
-      { cleared: new Map([['t', [{ fromToken: token - 2 ** 36, toToken: TOKEN_END }]]]) },
+      { tables: new Map([['t', [{ keyHash, key, value: undefined, version: 1, expiresAtMs: 0 }]]]) },
+      { cleared: new Map([['t', [{ fromKeyHash: keyHash - 2 ** 36, toKeyHash: KEY_HASH_END }]]]) },
     ];
     for (const batch of batches) {
       const opened = openLmdb(directory);
@@ -309,10 +309,10 @@ describe('the LMDB store', () => {
     const write = writeOf('large', Buffer.alloc(32 << 20, 1));
     await commit(opened, { tables: new Map([['t', [write]]]) });
     const before = process.memoryUsage().arrayBuffers;
-    const summary = table.summary(write.token, write.key);
+    const summary = table.summary(write.keyHash, write.key);
     expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(1 << 20);
     expect(summary?.dataBytes).toBe(5 + (32 << 20));
-    expect(table.get(write.token, write.key)?.value.length).toBe(32 << 20);
+    expect(table.get(write.keyHash, write.key)?.value.length).toBe(32 << 20);
     await opened.close();
   });
 
@@ -323,7 +323,9 @@ describe('the LMDB store', () => {
     ['EACCES', 13],
   ])('a commit that the system refuses with %s can be made again', (_name, code) => {
     expect(
-      mayPass(lmdbError(Object.assign(new Error('refused'), { code }), 'cannot commit', 'INTERNAL')),
+      isTransientDiskError(
+        lmdbError(Object.assign(new Error('refused'), { code }), 'cannot commit', 'INTERNAL'),
+      ),
     ).toBe(true);
   });
 

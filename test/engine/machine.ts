@@ -49,7 +49,7 @@ export class Machine {
             return this.#side;
           },
           redoFiles: new RedoFiles({ directory: '/redo', disk: this.files, clock }),
-          portion: { writes: 3, bytes: 1000 },
+          transactionSize: { writes: 3, bytes: 1000 },
         });
       },
       clock,
@@ -59,7 +59,7 @@ export class Machine {
   checkpoint(notes = NO_NOTES): Promise<void> {
     return new Promise((resolve, reject) => {
       const done = (error: Error | undefined): void => (error === undefined ? resolve() : reject(error));
-      this.host.checkpoint(notes, done, { pace: { dueShare: () => 1 } });
+      this.host.checkpoint(notes, done, { throttle: { dueShare: () => 1 } });
     });
   }
 }

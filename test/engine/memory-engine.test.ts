@@ -1,6 +1,6 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { SeededRandom } from '../../sim/random.js';
-import { firstTokenOfSlot, slotOfToken, TOKEN_END, tokenOf } from '../../src/base/slots.js';
+import { computeKeyHash, KEY_HASH_END, keyHashToSlot, slotToFirstKeyHash } from '../../src/base/slots.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import { RecordStore } from '../../src/engine/memory/record-store.js';
 import { effort } from '../support/effort.js';
@@ -31,7 +31,7 @@ const value = Buffer.alloc(64, 'v');
 function fill(engine: MemoryEngine, prefix: string, count: number): void {
   for (let i = 0; i < count; i++) {
     const key = Buffer.from(`${prefix}${String(i).padStart(16 - prefix.length, '0')}`);
-    engine.put(tokenOf(key), key, value, i + 1, 0);
+    engine.put(computeKeyHash(key), key, value, i + 1, 0);
   }
 }
 
@@ -60,7 +60,7 @@ describe('the memory of the memory engine', () => {
     const full = engine.memoryBytes();
     for (let i = 0; i < 50_000; i++) {
       const key = Buffer.from(`key:${String(i).padStart(12, '0')}`);
-      engine.remove(tokenOf(key), key);
+      engine.remove(computeKeyHash(key), key);
     }
     expect(engine.memoryBytes()).toBeLessThan(full / 10);
   });
@@ -73,11 +73,11 @@ describe('the memory of the memory engine', () => {
       fill(engine, '{a}', 20_000);
       const free = vi.spyOn(RecordStore.prototype, 'free');
       onTestFinished(() => free.mockRestore());
-      engine.clearSlot(slotOfToken(tokenOf(Buffer.from('{a}'))));
+      engine.clearSlot(keyHashToSlot(computeKeyHash(Buffer.from('{a}'))));
       expect(free).not.toHaveBeenCalled();
       expect([engine.keyCount(), engine.access.count]).toEqual([0, 0]);
       fill(engine, '{a}', 10);
-      expect(engine.digestOfRange(0, TOKEN_END).count).toBe(10);
+      expect(engine.digestOfRange(0, KEY_HASH_END).count).toBe(10);
     },
   );
 
@@ -85,8 +85,8 @@ describe('the memory of the memory engine', () => {
     const engine = new MemoryEngine();
     fill(engine, '{a}', 20_000);
     fill(engine, '{b}', 1);
-    engine.clearSlot(slotOfToken(tokenOf(Buffer.from('{a}'))));
-    expect(engine.digestOfRange(0, TOKEN_END).count).toBe(1);
+    engine.clearSlot(keyHashToSlot(computeKeyHash(Buffer.from('{a}'))));
+    expect(engine.digestOfRange(0, KEY_HASH_END).count).toBe(1);
   });
 
   test('cells of freed records are used again', () => {
@@ -96,8 +96,8 @@ describe('the memory of the memory engine', () => {
     const before = engine.memoryBytes();
     for (let i = 0; i < 100_000; i++) {
       const key = Buffer.from(`key:${String(random.integer(20_000)).padStart(12, '0')}`);
-      if (i % 2 === 0) engine.remove(tokenOf(key), key);
-      else engine.put(tokenOf(key), key, value, i, 0);
+      if (i % 2 === 0) engine.remove(computeKeyHash(key), key);
+      else engine.put(computeKeyHash(key), key, value, i, 0);
     }
     expect(engine.memoryBytes()).toBeLessThanOrEqual(before * 1.05);
   });
@@ -105,7 +105,7 @@ describe('the memory of the memory engine', () => {
 
 describe('a very large value', () => {
   const key = Buffer.from('large');
-  const token = tokenOf(key);
+  const token = computeKeyHash(key);
   const large = Buffer.allocUnsafeSlow(2 * 1024 * 1024).fill('x');
 
   test('is kept as it is, not copied, and given back with its record', () => {
@@ -134,7 +134,14 @@ describe('a very large value', () => {
 describe('the index of the memory engine', () => {
   test('keys of one token, and tokens at the edges of segments, stay ordered and found', () => {
     const engine = new MemoryEngine();
-    const tokens = [0, 4, firstTokenOfSlot(128) - 4, firstTokenOfSlot(128), TOKEN_END - 4, TOKEN_END - 8];
+    const tokens = [
+      0,
+      4,
+      slotToFirstKeyHash(128) - 4,
+      slotToFirstKeyHash(128),
+      KEY_HASH_END - 4,
+      KEY_HASH_END - 8,
+    ];
     const expected: string[] = [];
     for (const token of tokens) {
       for (let i = 0; i < 1500; i++) {
@@ -147,7 +154,7 @@ describe('the index of the memory engine', () => {
       expected.push(...names.sort((a, b) => (a < b ? -1 : 1)).map((name) => `${token} ${name}`));
     }
     const seen: string[] = [];
-    engine.scan(0, TOKEN_END, (token, key) => {
+    engine.scan(0, KEY_HASH_END, (token, key) => {
       seen.push(`${token} ${key.toString()}`);
       return true;
     });
@@ -170,21 +177,21 @@ describe('the index of the memory engine', () => {
       const key = Buffer.from(name);
       const growing = Math.floor(i / 100_000) % 2 === 0;
       if (random.integer(10) < (growing ? 7 : 3)) {
-        engine.put(tokenOf(key), key, value.subarray(0, random.integer(64)), i, 0);
+        engine.put(computeKeyHash(key), key, value.subarray(0, random.integer(64)), i, 0);
         model.set(name, i);
       } else {
-        if (engine.remove(tokenOf(key), key) !== model.delete(name))
+        if (engine.remove(computeKeyHash(key), key) !== model.delete(name))
           throw new Error(`removal of ${name} differs`);
       }
     }
     expect(engine.keyCount()).toBe(model.size);
     for (const [name, version] of model) {
       const key = Buffer.from(name);
-      if (engine.get(tokenOf(key), key)?.version !== version) throw new Error(`${name} differs`);
+      if (engine.get(computeKeyHash(key), key)?.version !== version) throw new Error(`${name} differs`);
     }
     let last = -1;
     let count = 0;
-    engine.scan(0, TOKEN_END, (token) => {
+    engine.scan(0, KEY_HASH_END, (token) => {
       if (token < last) throw new Error(`token ${token} comes after ${last}`);
       last = token;
       count++;

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/disk-store.js';
-import { slotOfToken, TOKEN_END, tokenOf } from '../../src/base/slots.js';
+import { computeKeyHash, KEY_HASH_END, keyHashToSlot } from '../../src/base/slots.js';
 import { PersistentMemoryEngine } from '../../src/engine/persistent-memory-engine.js';
 import type { DiskWrite, Engine } from '../../src/engine/types.js';
 import { clock, Machine } from './machine.js';
@@ -25,17 +25,17 @@ class MergedMachine extends Machine {
 
 function merge(engine: Engine, text: string, value: string, version: number): string {
   const key = Buffer.from(text);
-  return engine.merge(tokenOf(key), key, Buffer.from(value), version, 0);
+  return engine.merge(computeKeyHash(key), key, Buffer.from(value), version, 0);
 }
 
 function remove(engine: Engine, text: string): boolean {
   const key = Buffer.from(text);
-  return engine.remove(tokenOf(key), key);
+  return engine.remove(computeKeyHash(key), key);
 }
 
 function contents(engine: Engine): Record<string, string> {
   const found: Record<string, string> = {};
-  engine.scan(0, TOKEN_END, (_token, key, record) => {
+  engine.scan(0, KEY_HASH_END, (_token, key, record) => {
     found[key.toString()] = `${record.value.toString()}@${record.version}`;
     return true;
   });
@@ -71,7 +71,7 @@ describe('the memory engine of merged records', () => {
   test('a write while a checkpoint runs may be in it, and is in the next one in any case', () => {
     const engine = new PersistentMemoryEngine(empty(), { mergesRecords: true, load: true });
     const sorted = ['a', 'b', 'c', 'd', 'e'].sort(
-      (left, right) => tokenOf(Buffer.from(left)) - tokenOf(Buffer.from(right)),
+      (left, right) => computeKeyHash(Buffer.from(left)) - computeKeyHash(Buffer.from(right)),
     );
     for (const name of sorted) merge(engine, name, 'before', 1);
     const first = engine.freeze()!.writes[Symbol.iterator]();
@@ -199,9 +199,9 @@ describe('a journal of merges replayed over a checkpoint', () => {
       return;
     }
     const name = Buffer.from(entry.key);
-    const token = tokenOf(name);
+    const token = computeKeyHash(name);
     if (entry.kind === 'remove') engine.remove(token, name);
-    else if (entry.kind === 'clear-slot') engine.clearSlot(slotOfToken(token));
+    else if (entry.kind === 'clear-slot') engine.clearSlot(keyHashToSlot(token));
     else engine.merge(token, name, Buffer.from(`${entry.key}${entry.version}`), entry.version, 0);
   }
 
@@ -212,7 +212,7 @@ describe('a journal of merges replayed over a checkpoint', () => {
         return [
           contents(engine),
           engine.keyCount(),
-          engine.digestOfSlot(slotOfToken(tokenOf(Buffer.from('{s}')))),
+          engine.digestOfSlot(keyHashToSlot(computeKeyHash(Buffer.from('{s}')))),
         ];
       }),
     );

@@ -3,8 +3,8 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/random.js';
-import { TOKEN_END, tokenOf } from '../../src/base/slots.js';
-import { Damage, RecordDamaged } from '../../src/engine/damage.js';
+import { computeKeyHash, KEY_HASH_END } from '../../src/base/slots.js';
+import { DamageTracker, RecordDamaged } from '../../src/engine/damage.js';
 import { EngineHost } from '../../src/engine/engine-host.js';
 import { LmdbDiskStore } from '../../src/engine/lmdb/lmdb-disk-store.js';
 import { openStores } from '../../src/engine/open-stores.js';
@@ -44,9 +44,9 @@ test('whatever is damaged, each key has its value or is known to be damaged', as
   );
   const before = host();
   const engine = before.open(BUCKET);
-  for (const { token, key, value, version } of writes) engine.put(token, key, value!, version, 0);
+  for (const { keyHash, key, value, version } of writes) engine.put(keyHash, key, value!, version, 0);
   await checkpoint(before);
-  engine.put(writes[0]!.token, writes[0]!.key, Buffer.from('later'), 2, 0);
+  engine.put(writes[0]!.keyHash, writes[0]!.key, Buffer.from('later'), 2, 0);
   await checkpoint(before);
   await before.close();
   const file = join(directory, 'data.mdb');
@@ -66,9 +66,9 @@ test('whatever is damaged, each key has its value or is known to be damaged', as
     if (after.note('group/1')?.toString() === 'note') notes++;
     const rebuilt = after.open(BUCKET);
     let readable = 0;
-    for (const [i, { token, key, value }] of writes.entries()) {
+    for (const [i, { keyHash, key, value }] of writes.entries()) {
       try {
-        const found = rebuilt.get(token, key)?.value.toString();
+        const found = rebuilt.get(keyHash, key)?.value.toString();
         if (found !== (i === 0 ? 'later' : value!.toString()))
           throw new Error(`round ${round}: key ${i} is ${found?.slice(0, 9)}`);
         readable++;
@@ -77,7 +77,7 @@ test('whatever is damaged, each key has its value or is known to be damaged', as
         damaged++;
       }
     }
-    expect(rebuilt.digestOfRange(0, TOKEN_END).count).toBe(rebuilt.keyCount());
+    expect(rebuilt.digestOfRange(0, KEY_HASH_END).count).toBe(rebuilt.keyCount());
     expect(rebuilt.keyCount()).toBe(readable);
     await after.close();
   }
@@ -90,14 +90,14 @@ test.each([
   ['a node', undefined, 0x04],
 ])('flags of %s at which LMDB would end the process are found before', async (_what, place, flags) => {
   const engines = host();
-  const { token, key, value } = writeOf('key', 'value');
-  engines.open(BUCKET).put(token, key, value!, 1, 0);
+  const { keyHash, key, value } = writeOf('key', 'value');
+  engines.open(BUCKET).put(keyHash, key, value!, 1, 0);
   await checkpoint(engines);
   await engines.close();
   const file = join(directory, 'data.mdb');
   const bytes = readFileSync(file);
   // The only node of the only leaf: its key is at offset 8 and its flags are at offset 4.
-  const node = bytes.indexOf(diskKey(token, key)) - 8;
+  const node = bytes.indexOf(diskKey(keyHash, key)) - 8;
   bytes[place === undefined ? node + 4 : node - (node % 4096) + place] = flags;
   writeFileSync(file, bytes);
   expect(() => host().note('group/1')).toThrow(expect.objectContaining({ code: 'CHECKPOINT_DAMAGED' }));
@@ -106,21 +106,21 @@ test.each([
 test('without the notes of the last checkpoint all is as of the one before it', async () => {
   const engines = host();
   const engine = engines.open(BUCKET);
-  const { token, key } = writeOf('key', '');
+  const { keyHash, key } = writeOf('key', '');
   for (const text of ['first', 'second', 'third']) {
-    engine.put(token, key, Buffer.from(text), 1, 0);
+    engine.put(keyHash, key, Buffer.from(text), 1, 0);
     await new Promise((resolve) => engines.checkpoint(new Map([['group/1', Buffer.from(text)]]), resolve));
   }
   await engines.close();
   zeroLeaf(directory, 'notes');
   zeroLeaf(directory, 'table/stores/notes');
   expect(await rebuildStores({ directory, clock, disk })).toMatchObject({
-    lacksNotes: false,
+    hasMissingNotes: false,
     damagedParts: 0,
   });
   const rebuilt = host();
   expect(rebuilt.note('group/1')?.toString()).toBe('second');
-  expect(rebuilt.open(BUCKET).get(token, key)?.value.toString()).toBe('second');
+  expect(rebuilt.open(BUCKET).get(keyHash, key)?.value.toString()).toBe('second');
   await rebuilt.close();
 });
 
@@ -128,19 +128,19 @@ test('a key that a damaged page hides while the store is open does not count as 
   const engines = host();
   const engine = engines.open(BUCKET);
   for (let i = 0; i < 300; i++) {
-    const { token, key, value, version } = writeOf(`key ${i}`, 'v'.repeat(100));
-    engine.put(token, key, value!, version, 0);
+    const { keyHash, key, value, version } = writeOf(`key ${i}`, 'v'.repeat(100));
+    engine.put(keyHash, key, value!, version, 0);
   }
   await checkpoint(engines);
   // The most recent writes stay in memory until the next checkpoint.
-  const { token: other } = writeOf('other', '');
+  const { keyHash: other } = writeOf('other', '');
   engine.put(other, Buffer.from('other'), Buffer.from('1'), 1, 0);
   await checkpoint(engines);
   const hidden = hideLastKeys(directory, 'table/3');
   expect(hidden.length).toBeGreaterThan(5);
   for (const key of hidden)
     if (key.toString() !== 'other')
-      expect(() => engine.get(tokenOf(key), key)).toThrow(
+      expect(() => engine.get(computeKeyHash(key), key)).toThrow(
         expect.objectContaining({ code: 'CHECKPOINT_DAMAGED' }),
       );
   await engines.close();
@@ -153,8 +153,8 @@ test.each([
   const engines = host();
   const engine = engines.open(BUCKET);
   const put = (i: number, value: string): void => {
-    const { token, key } = writeOf(`key ${i}`, '');
-    engine.put(token, key, Buffer.from(value), 1, 0);
+    const { keyHash, key } = writeOf(`key ${i}`, '');
+    engine.put(keyHash, key, Buffer.from(value), 1, 0);
   };
   for (let i = 0; i < 300; i++) put(i, 'v'.repeat(100));
   await checkpoint(engines);
@@ -167,18 +167,18 @@ test.each([
 });
 
 test('damage is remembered as it was', () => {
-  const damage = new Damage();
-  const { token, key } = writeOf('key', 'value');
-  damage.add(token, key, 7);
+  const damage = new DamageTracker();
+  const { keyHash, key } = writeOf('key', 'value');
+  damage.add(keyHash, key, 7);
   damage.addRange(10, 20);
   damage.clearRange(12, 14);
   damage.addLost(5, Buffer.from('lost'));
-  const restored = new Damage();
+  const restored = new DamageTracker();
   restored.restore(damage.encode());
-  expect([...restored.partsIn(0, TOKEN_END)]).toEqual([...damage.partsIn(0, TOKEN_END)]);
-  expect([...restored.partsIn(12, 14)]).toEqual([]);
-  expect(() => restored.requireWhole(14, 15)).toThrow(RecordDamaged);
-  restored.requireWhole(0, 10);
+  expect([...restored.listParts(0, KEY_HASH_END)]).toEqual([...damage.listParts(0, KEY_HASH_END)]);
+  expect([...restored.listParts(12, 14)]).toEqual([]);
+  expect(() => restored.requireIntact(14, 15)).toThrow(RecordDamaged);
+  restored.requireIntact(0, 10);
 });
 
 /** A RocksDB store of 2000 records whose files are sorted, as they are after some time. */
@@ -192,7 +192,7 @@ async function withRocksDb(): Promise<{
     await engines.recover();
     const engine = engines.open({ ...BUCKET, engine: 'rocksdb' });
     if (start === 0)
-      for (const { token, key, value, version } of writes) engine.put(token, key, value!, version, 0);
+      for (const { keyHash, key, value, version } of writes) engine.put(keyHash, key, value!, version, 0);
     await checkpoint(engines);
     await engines.close();
   }
@@ -205,18 +205,18 @@ async function countReadable(writes: readonly ReturnType<typeof writeOf>[]): Pro
   await after.recover();
   const engine = after.open({ ...BUCKET, engine: 'rocksdb' });
   let readable = 0;
-  for (const { token, key, value } of writes)
+  for (const { keyHash, key, value } of writes)
     try {
-      if (engine.get(token, key)?.value.equals(value!) !== true) expect.fail(`${key.toString()} is wrong`);
+      if (engine.get(keyHash, key)?.value.equals(value!) !== true) expect.fail(`${key.toString()} is wrong`);
       readable++;
     } catch (error) {
       if (!(error instanceof RecordDamaged)) throw error;
     }
   expect(engine.keyCount()).toBe(readable);
   // It takes writes again.
-  engine.put(writes[0]!.token, writes[0]!.key, Buffer.from('new'), 9, 0);
+  engine.put(writes[0]!.keyHash, writes[0]!.key, Buffer.from('new'), 9, 0);
   await checkpoint(after);
-  expect(engine.get(writes[0]!.token, writes[0]!.key)?.value.toString()).toBe('new');
+  expect(engine.get(writes[0]!.keyHash, writes[0]!.key)?.value.toString()).toBe('new');
   await after.close();
   return readable;
 }

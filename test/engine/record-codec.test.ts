@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { tokenOf } from '../../src/base/slots.js';
+import { computeKeyHash } from '../../src/base/slots.js';
 import { decodeKeyAndSummary, decodeRecord, diskKey, encodeRecord } from '../../src/engine/record-codec.js';
 
 const VALUE = Buffer.from('value');
@@ -11,29 +11,29 @@ test.each([
   ['one with a long key', 'k'.repeat(2000), 2 ** 52, 5, '72'],
 ])('%s is read as it was written', (_name, text, version, expiresAtMs, flags) => {
   const key = Buffer.from(text);
-  const token = tokenOf(key);
-  const bytes = encodeRecord({ token, key, value: VALUE, version, expiresAtMs }, VALUE);
+  const keyHash = computeKeyHash(key);
+  const bytes = encodeRecord({ keyHash, key, value: VALUE, version, expiresAtMs }, VALUE);
   expect(bytes.toString('hex', 0, 1)).toBe(flags);
-  const stored = decodeRecord('t', diskKey(token, key), bytes);
+  const stored = decodeRecord('t', diskKey(keyHash, key), bytes);
   expect(stored).toEqual({ key, record: { value: VALUE, version, expiresAtMs } });
-  const { summary } = decodeKeyAndSummary('t', diskKey(token, key), bytes);
+  const { summary } = decodeKeyAndSummary('t', diskKey(keyHash, key), bytes);
   expect(summary).toMatchObject({ version, expiresAtMs, dataBytes: key.length + VALUE.length });
   // The record can still be identified after any single-byte change.
   for (let at = 0; at < 50; at++) {
     const changed = Buffer.from(bytes);
     changed[at % bytes.length]! ^= 1 + ((at * 37) % 255);
-    expect(() => decodeRecord('t', diskKey(token, key), changed)).toThrow(
-      expect.objectContaining({ code: 'VALUE_DAMAGED', key: diskKey(token, key).subarray(6), version }),
+    expect(() => decodeRecord('t', diskKey(keyHash, key), changed)).toThrow(
+      expect.objectContaining({ code: 'VALUE_DAMAGED', key: diskKey(keyHash, key).subarray(6), version }),
     );
   }
 });
 
 test('records keep the format that is described, and those of earlier versions can be read', () => {
   const key = Buffer.from('colour');
-  const storedKey = diskKey(tokenOf(key), key);
+  const storedKey = diskKey(computeKeyHash(key), key);
   const value = Buffer.from('blue');
   const record = { value, version: 4097, expiresAtMs: 0 };
-  const now = encodeRecord({ token: tokenOf(key), key, ...record }, value);
+  const now = encodeRecord({ keyHash: computeKeyHash(key), key, ...record }, value);
   expect(now.toString('hex')).toBe('02fd2ab5c77dd4b34f011000000000626c7565');
   const earlier = Buffer.from('01fd2ab5c77dd4b34f01100000000000000000000000000000000000626c7565', 'hex');
   expect(decodeRecord('t', storedKey, earlier)).toEqual({ key, record });

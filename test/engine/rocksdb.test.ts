@@ -1,7 +1,7 @@
 import { cpSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
-import { tokenOf } from '../../src/base/slots.js';
+import { computeKeyHash } from '../../src/base/slots.js';
 import { diskKey } from '../../src/engine/record-codec.js';
 import { loadRocksDb } from '../../src/engine/rocksdb/library.js';
 import { RealDisk } from '../../src/env/real/disk.js';
@@ -16,7 +16,7 @@ async function flipValueBit(directory: string, table: string, key: Buffer, value
   const database = new RocksLevel(join(directory, 'rocksdb'), {});
   await database.open({});
   const name = Buffer.from(table);
-  const storedKey = Buffer.concat([Buffer.from([name.length]), name, diskKey(tokenOf(key), key)]);
+  const storedKey = Buffer.concat([Buffer.from([name.length]), name, diskKey(computeKeyHash(key), key)]);
   const stored = Buffer.from(database._getManySync([storedKey], { valueEncoding: 'buffer' })[0]!);
   stored[stored.indexOf(value) + 3]! ^= 4;
   const batch = database._chainedBatch();
@@ -86,16 +86,16 @@ test('a store that is gone, or of another time than the one beside it, is refuse
     await commit(stores, { notes: new Map([['n', Buffer.from('1')]]) });
     await stores.close();
   };
-  const refusal = expect.objectContaining({ code: 'CHECKPOINT_DAMAGED' });
+  const rejection = expect.objectContaining({ code: 'CHECKPOINT_DAMAGED' });
   await write(1);
   cpSync(own, copy, { recursive: true });
   await write(2);
   const newest = join(directory, 'newest');
   renameSync(own, newest);
-  await expect(openStoresFor(directory, 'rocksdb')).rejects.toEqual(refusal);
+  await expect(openStoresFor(directory, 'rocksdb')).rejects.toEqual(rejection);
   rmSync(own, { recursive: true, force: true });
   renameSync(copy, own);
-  await expect(openStoresFor(directory, 'rocksdb')).rejects.toEqual(refusal);
+  await expect(openStoresFor(directory, 'rocksdb')).rejects.toEqual(rejection);
   rmSync(own, { recursive: true });
   renameSync(newest, own);
   const stores = await openStoresFor(directory, 'rocksdb');

@@ -2,7 +2,7 @@ import { cpSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/disk-store.js';
-import { SLOT_COUNT, TOKEN_END } from '../../src/base/slots.js';
+import { KEY_HASH_END, SLOT_COUNT } from '../../src/base/slots.js';
 import { unlessDamaged } from '../../src/engine/damage.js';
 import { DiskStores } from '../../src/engine/disk-stores.js';
 import { EngineHost } from '../../src/engine/engine-host.js';
@@ -10,7 +10,7 @@ import { readNote } from '../../src/engine/lmdb/find-damage.js';
 import { LmdbDiskStore } from '../../src/engine/lmdb/lmdb-disk-store.js';
 import { openStores } from '../../src/engine/open-stores.js';
 import { RedoFiles } from '../../src/engine/redo-files.js';
-import { FILES_NOTE, partOf } from '../../src/engine/sequential/files-note.js';
+import { createPart, FILES_NOTE } from '../../src/engine/sequential/files-note.js';
 import { findFileDamage } from '../../src/engine/sequential/find-damage.js';
 import { PartWriter } from '../../src/engine/sequential/part.js';
 import { SequentialStore } from '../../src/engine/sequential/sequential-store.js';
@@ -60,7 +60,7 @@ testDiskStore('files of memory engines beside LMDB', async () => {
 test('a part whose checkpoint fails gives back the room of what was synced already', async () => {
   const files = memoryDisk();
   files.makeDirectory('/memory');
-  const part = partOf(files, '/memory', 't', 1, { fromSlot: 0, toSlot: SLOT_COUNT }, 0);
+  const part = createPart(files, '/memory', 't', 1, { fromSlot: 0, toSlot: SLOT_COUNT }, 0);
   const sizeBytes = (): number => files.read(part.path).length;
   const writer = new PartWriter(files, part);
   writer.add(writeOf('key', 'value'));
@@ -99,7 +99,7 @@ test('a checkpoint that is decided keeps its files, though the home store finds 
     const home = new SimulatedDiskStore(disks, { clock, isFull });
     const redoFiles = new RedoFiles({ directory: '/redo', disk: files, clock });
     const openSide = (): never => expect.fail('no other store');
-    const stores = new DiskStores({ home, openSide, redoFiles, portion: { writes: 2, bytes: 1000 } });
+    const stores = new DiskStores({ home, openSide, redoFiles, transactionSize: { writes: 2, bytes: 1000 } });
     const store = new SequentialStore(stores, { directory: '/memory', clock, disk: files });
     await store.recover();
     store.openTable('t', 'memory');
@@ -113,7 +113,7 @@ test('a checkpoint that is decided keeps its files, though the home store finds 
     ['t', [writeOf('key', 'value')]],
     ['large', large],
   ]);
-  await expect(commit(store, { tables, pace: { writeCount: 10, dueShare: () => 1 } })).rejects.toThrow();
+  await expect(commit(store, { tables, throttle: { writeCount: 10, dueShare: () => 1 } })).rejects.toThrow();
   const next = await open(() => false);
   expect(contents(next.openTable('t', 'memory'))).toEqual([['key', 'value']]);
   expect(contents(next.openTable('large')).length).toBe(9);
@@ -151,8 +151,8 @@ describe('the files of memory engines', () => {
     await start();
   }
 
-  function put({ token, key, value, version }: DiskWrite): void {
-    engine.put(token, key, value!, version, 0);
+  function put({ keyHash, key, value, version }: DiskWrite): void {
+    engine.put(keyHash, key, value!, version, 0);
   }
 
   const writesOf = (count: number, value: string, version = 1): DiskWrite[] =>
@@ -164,7 +164,7 @@ describe('the files of memory engines', () => {
       await start(undefined, mergesRecords);
       for (const write of writesOf(5000, 'value')) put(write);
       await checkpoint();
-      for (const { token, key } of writesOf(100, '')) engine.remove(token, key);
+      for (const { keyHash, key } of writesOf(100, '')) engine.remove(keyHash, key);
       await checkpoint();
       await host.close();
       host = new EngineHost({ openDiskStore: () => openStores({ directory, clock, disk }), clock });
@@ -179,7 +179,7 @@ describe('the files of memory engines', () => {
       engine = host.open({ ...BUCKET, mergesRecords });
       expect(engine.keyCount()).toBe(4900);
       // From here on it works like any other store.
-      for (const { token, key } of writesOf(200, '')) engine.remove(token, key);
+      for (const { keyHash, key } of writesOf(200, '')) engine.remove(keyHash, key);
       await checkpoint();
       await host.close();
       await start(undefined, mergesRecords);
@@ -189,11 +189,11 @@ describe('the files of memory engines', () => {
 
   test('have the format that is described, for good', async () => {
     await start();
-    const { token, key } = writeOf('key', '');
-    engine.put(token, key, Buffer.from('value'), 7, 0);
-    engine.put(token, Buffer.from('key 2'), Buffer.from('2'), 2 ** 50, 1234567890123);
+    const { keyHash, key } = writeOf('key', '');
+    engine.put(keyHash, key, Buffer.from('value'), 7, 0);
+    engine.put(keyHash, Buffer.from('key 2'), Buffer.from('2'), 2 ** 50, 1234567890123);
     await checkpoint();
-    engine.remove(token, key);
+    engine.remove(keyHash, key);
     await checkpoint();
     const bytes = readFileSync(filesOf(directory)[0]!);
     expect(bytes.length).toBe(512 + 64 + 26);
@@ -215,18 +215,18 @@ describe('the files of memory engines', () => {
     await checkpoint();
     await restart();
     expect(engine.keyCount()).toBe(3000);
-    const digest = engine.digestOfRange(0, TOKEN_END);
+    const digest = engine.digestOfRange(0, KEY_HASH_END);
     // Nothing has changed, and so nothing moves.
     await checkpoint();
     await restart();
-    expect(engine.digestOfRange(0, TOKEN_END)).toEqual(digest);
+    expect(engine.digestOfRange(0, KEY_HASH_END)).toEqual(digest);
     put(writeOf('key 0', 'new', 2));
-    engine.remove(writeOf('key 1', '').token, Buffer.from('key 1'));
+    engine.remove(writeOf('key 1', '').keyHash, Buffer.from('key 1'));
     await checkpoint();
     await restart();
     expect(engine.keyCount()).toBe(2999);
-    expect(engine.get(writeOf('key 0', '').token, Buffer.from('key 0'))?.value.toString()).toBe('new');
-    expect(engine.get(writeOf('key 7', '').token, Buffer.from('key 7'))?.value.toString()).toBe('old 7');
+    expect(engine.get(writeOf('key 0', '').keyHash, Buffer.from('key 0'))?.value.toString()).toBe('new');
+    expect(engine.get(writeOf('key 7', '').keyHash, Buffer.from('key 7'))?.value.toString()).toBe('old 7');
     await host.close();
     const home = new LmdbDiskStore({ directory, clock, disk });
     expect(home.tables()).toEqual([]);
@@ -245,9 +245,9 @@ describe('the files of memory engines', () => {
       // Obsolete files are removed in the background by the next checkpoint.
       await checkpoint();
       await expect.poll(() => sizeOf(directory)).toBeLessThan(3 * engine.dataBytes() + 512 * 1024);
-      const digest = engine.digestOfRange(0, TOKEN_END);
+      const digest = engine.digestOfRange(0, KEY_HASH_END);
       await restart();
-      expect(engine.digestOfRange(0, TOKEN_END)).toEqual(digest);
+      expect(engine.digestOfRange(0, KEY_HASH_END)).toEqual(digest);
       engine.clear();
       put(writeOf('last', 'one'));
       await checkpoint();
@@ -270,7 +270,7 @@ describe('the files of memory engines', () => {
     await host.close();
     await start(() => openStores({ directory: copy, clock, disk }));
     const values = new Set<string>();
-    engine.scan(0, TOKEN_END, (_token, _key, { value, version }) => {
+    engine.scan(0, KEY_HASH_END, (_token, _key, { value, version }) => {
       values.add(`${value.toString().split(' ')[0]} ${version}`);
       return true;
     });
@@ -311,8 +311,8 @@ describe('the files of memory engines', () => {
         await start();
         let unreadable = 0;
         for (let i = 0; i < 1500; i++) {
-          const { token, key } = writeOf(`key ${i}`, '');
-          const found = unlessDamaged(() => ({ record: engine.get(token, key) }));
+          const { keyHash, key } = writeOf(`key ${i}`, '');
+          const found = unlessDamaged(() => ({ record: engine.get(keyHash, key) }));
           if (found === undefined) unreadable++;
           else if (found.record?.value.toString() !== `${i < 300 ? 'second' : 'first'} ${i}`)
             expect.fail(`key ${i} is ${found.record?.value.toString()}`);

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/disk-store.js';
-import { tokenOf } from '../../src/base/slots.js';
+import { computeKeyHash } from '../../src/base/slots.js';
 import { RealClock } from '../../src/env/real/clock.js';
 import { testDiskStore } from './disk-store-conformance.js';
 import { commit, contents, writeOf } from './disk-writes.js';
@@ -11,7 +11,7 @@ testDiskStore('the simulated store', async () => {
   const disk = new SimulatedDiskContents();
   return {
     open: async () => new SimulatedDiskStore(disk, { clock }),
-    flipValueBit: async (table, key) => disk.damage(table, tokenOf(key), key),
+    flipValueBit: async (table, key) => disk.damage(table, computeKeyHash(key), key),
     destroy: async () => {},
   };
 });

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/random.js';
-import { firstTokenOfSlot, slotOfToken } from '../../src/base/slots.js';
+import { keyHashToSlot, slotToFirstKeyHash } from '../../src/base/slots.js';
 import { type CountVisitor, SlotRecount } from '../../src/engine/slot-recount.js';
 import { SlotStatistics } from '../../src/engine/slot-statistics.js';
 
 const SLOT = 5;
-const FIRST = firstTokenOfSlot(SLOT);
+const FIRST = slotToFirstKeyHash(SLOT);
 const RECORDS = 20_000;
 
 /**
@@ -51,7 +51,7 @@ class Records {
   }
 
   #change(token: number, keys: number, bytes: number): void {
-    this.statistics.add(slotOfToken(token), keys, bytes * 7, bytes);
+    this.statistics.add(keyHashToSlot(token), keys, bytes * 7, bytes);
     this.recount.changed(token, keys, bytes * 7, bytes);
   }
 

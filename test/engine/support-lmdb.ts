@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { readHead } from '../../src/engine/lmdb/data-file.js';
+import { readMetaPage } from '../../src/engine/lmdb/data-file.js';
 import { LmdbDiskStore } from '../../src/engine/lmdb/lmdb-disk-store.js';
 import { databaseTrees } from '../../src/engine/lmdb/page-check.js';
 import { checkPage, type DataFile, readPage, type Tree, TreePage } from '../../src/engine/lmdb/pages.js';
@@ -25,7 +25,7 @@ export function openLmdb(directory: string): LmdbDiskStore {
 export function zeroLeaf(directory: string, database: string): Buffer {
   const disk = new RealDisk();
   const file = disk.open(join(directory, 'data.mdb'), { create: false });
-  const head = readHead(file)!;
+  const head = readMetaPage(file)!;
   const tree = databaseTrees(head, head.trees).get(database)!;
   let number = tree.root;
   for (let level = 1; level < tree.depth; level++) {
@@ -41,7 +41,7 @@ export function zeroLeaf(directory: string, database: string): Buffer {
 /** Cuts the last node off the list in each leaf of a database, while the store is open: LMDB does not find these keys any more. */
 export function hideLastKeys(directory: string, database: string): Buffer[] {
   const file = new RealDisk().open(join(directory, 'data.mdb'), { create: false });
-  const head = readHead(file)!;
+  const head = readMetaPage(file)!;
   const tree = databaseTrees(head, head.trees).get(database)!;
   const root = new TreePage(readPage(head, tree.root));
   const hidden: Buffer[] = [];
@@ -60,7 +60,7 @@ export function hideLastKeys(directory: string, database: string): Buffer[] {
 /** Changes a byte in the header of each leaf of a database, while the store is open. */
 export function spoilHeaders(directory: string, database: string, at: number): void {
   const file = new RealDisk().open(join(directory, 'data.mdb'), { create: false });
-  const head = readHead(file)!;
+  const head = readMetaPage(file)!;
   const root = new TreePage(readPage(head, databaseTrees(head, head.trees).get(database)!.root));
   for (let index = 0; index < root.nodeCount; index++) {
     const number = root.child(index);
@@ -73,7 +73,7 @@ export function spoilHeaders(directory: string, database: string, at: number): v
 /** The databases of the buckets that a store has by now. */
 export function storedTables(directory: string): string[] {
   const file = new RealDisk().open(join(directory, 'data.mdb'), { create: false });
-  const head = readHead(file)!;
+  const head = readMetaPage(file)!;
   const names = [...databaseTrees(head, head.trees).keys()];
   file.close();
   return names.filter((name) => /^table\/\d+$/.test(name));
@@ -98,7 +98,7 @@ export function scribble(
 ): number {
   const disk = new RealDisk();
   const file = disk.open(join(directory, 'data.mdb'), { create: false });
-  const head = readHead(file)!;
+  const head = readMetaPage(file)!;
   const tree = databaseTrees(head, head.trees).get(database);
   if (tree === undefined) return 0;
   let numbers = [tree.root];

@@ -1,7 +1,7 @@
 /** Records whose keys an earlier version truncated are readable, and real damage is still found. */
 import { expect, test } from 'vitest';
 import { ByteReader } from '../../src/base/bytes.js';
-import { slotOf, tokenOf } from '../../src/base/slots.js';
+import { computeKeyHash, computeSlot } from '../../src/base/slots.js';
 import { recordChecksum } from '../../src/engine/checksum.js';
 import { RecordDamaged } from '../../src/engine/damage.js';
 import { KEY_LENGTH_END } from '../../src/engine/legacy/truncated-keys.js';
@@ -11,7 +11,7 @@ import {
   decodeRecord,
   diskKey,
   encodeRecord,
-  leadingBytesOf,
+  getMaxLeadingBytes,
 } from '../../src/engine/record-codec.js';
 import { GroupCopy } from '../../src/store/record-copies.js';
 
@@ -21,9 +21,9 @@ const VALUE = Buffer.from('value');
 function store(keyBytes: number): [Buffer, Buffer] {
   const whole = Buffer.alloc(keyBytes, 'k');
   const key = whole.subarray(0, keyBytes % KEY_LENGTH_END);
-  const write = { token: tokenOf(whole), key, value: VALUE, version: 1, expiresAtMs: 0 };
+  const write = { keyHash: computeKeyHash(whole), key, value: VALUE, version: 1, expiresAtMs: 0 };
   return [
-    diskKey(write.token, key),
+    diskKey(write.keyHash, key),
     encodeRecord({ ...write, checksum: recordChecksum(whole, VALUE) }, VALUE),
   ];
 }
@@ -37,7 +37,7 @@ test('a truncated key is no damage, unless the disk has changed it too', () => {
 
 test('a key over the limit that was stored whole is listed whole, and damage of its value is found', () => {
   const [storedKey, bytes] = store(70_000);
-  const leading = bytes.subarray(0, leadingBytesOf(storedKey));
+  const leading = bytes.subarray(0, getMaxLeadingBytes(storedKey));
   expect(decodeKeyAndSummary('0', storedKey, leading, bytes.length).key).toHaveLength(70_000);
   bytes[bytes.length - 1]! ^= 1;
   expect(() => decodeRecord('0', storedKey, bytes)).toThrow(RecordDamaged);
@@ -46,8 +46,8 @@ test('a key over the limit that was stored whole is listed whole, and damage of 
 test('a backup has a truncated key at a length over the limit, and other keys as they are', () => {
   const engine = new MemoryEngine();
   for (const key of [Buffer.alloc(140_000, '{a}'), Buffer.alloc(9000, '{a}')])
-    engine.put(tokenOf(key), key, VALUE, 1, 0);
-  const slots = [slotOf(Buffer.from('a'))];
+    engine.put(computeKeyHash(key), key, VALUE, 1, 0);
+  const slots = [computeSlot(Buffer.from('a'))];
   const copy = new GroupCopy({
     slots,
     engines: new Map([[0, engine]]),

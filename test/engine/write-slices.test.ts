@@ -77,7 +77,7 @@ describe('a long run of writes', () => {
     const fixture = new Fixture();
     fixture.pause(50);
     expect(await fixture.pass(10)).toBe(false);
-    fixture.slices.hurry();
+    fixture.slices.disableThrottle();
     expect(await fixture.pass(0)).toBe(true);
     fixture.pause(90);
     expect(await fixture.pass(0)).toBe(true);

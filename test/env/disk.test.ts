@@ -4,7 +4,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { DiskSpace } from '../../src/env/env.js';
 import { RealDisk } from '../../src/env/real/disk.js';
 import { diskError } from '../../src/env/real/disk-errors.js';
-import { mayPass } from '../../src/env/system-errors.js';
+import { isTransientDiskError } from '../../src/env/system-errors.js';
 import { until } from './until.js';
 
 let directory: string;
@@ -156,7 +156,7 @@ describe('The real disk', () => {
 
   it('tells what ends with more room or other rights from what does not', () => {
     const passes = (code: string): boolean =>
-      mayPass(diskError(Object.assign(new Error('write'), { code }), 'write', '/x'));
+      isTransientDiskError(diskError(Object.assign(new Error('write'), { code }), 'write', '/x'));
     expect(['ENOSPC', 'EDQUOT', 'EFBIG', 'EROFS', 'EACCES', 'EPERM'].filter((code) => !passes(code))).toEqual(
       [],
     );

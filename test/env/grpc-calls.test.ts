@@ -101,11 +101,11 @@ test('when clients are sent away, calls that were taken are answered, and later 
   expect(await statusOf(send(1, 1).end())).toBe(status.OK);
   // This call is sent before the client has read the GOAWAY.
   const late = send(1, 1).end();
-  expect(calls.sendAway()).toBe(true);
+  expect(calls.sendGoAway()).toBe(true);
   await expect(statusOf(late)).rejects.toThrow();
   expect(late.rstCode).toBe(constants.NGHTTP2_REFUSED_STREAM);
-  expect(calls.isAnswering).toBe(true);
+  expect(calls.hasPendingCalls).toBe(true);
   expect(await statusOf(taken.end(Buffer.alloc(5)))).toBe(status.OK);
-  await expect.poll(() => calls.isAnswering).toBe(false);
+  await expect.poll(() => calls.hasPendingCalls).toBe(false);
   expect(carriedOut).toBe(2);
 });

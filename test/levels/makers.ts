@@ -2,9 +2,9 @@
 import { createHash } from 'node:crypto';
 import { slotPrefix } from '../../src/base/key-places.js';
 import { encodeBucket } from '../../src/store/bucket-codec.js';
-import { asIdOfPieces, newCollectionId } from '../../src/store/collections/element-keys.js';
-import { storedPieces } from '../../src/store/collections/stored-value.js';
-import { encodePiecedCall } from '../../src/store/pieces/pieced-call.js';
+import { newCollectionId, toChunksId } from '../../src/store/collections/element-keys.js';
+import { encodeChunksMetadata } from '../../src/store/collections/stored-value.js';
+import { encodeChunkedCall } from '../../src/store/pieces/pieced-call.js';
 import { encodeCall } from '../../src/store/scripts/script-call.js';
 import { encodeTransaction } from '../../src/store/transaction.js';
 import {
@@ -100,10 +100,10 @@ function scriptMakers(nextCommand: CommandSource): Makers {
 }
 
 function largeStringMakers(): Makers {
-  const [length, pieceBytes] = [12, 8];
+  const [length, chunkBytes] = [12, 8];
   const metadata = (pick: Pick): Buffer =>
-    storedPieces({ id: asIdOfPieces(newCollectionId(1, 0, pick(3))), length, pieceBytes });
-  const call = { commandId: command('set').id, aheadMs: 0, maxWholeBytes: 8, pieceBytes, isPacked: false };
+    encodeChunksMetadata({ id: toChunksId(newCollectionId(1, 0, pick(3))), length, chunkBytes });
+  const call = { commandId: command('set').id, aheadMs: 0, maxWholeBytes: 8, chunkBytes, isPacked: false };
   return {
     'quoin.reserve': (pick) => [key(pick), length],
     'quoin.piece': (pick) => [
@@ -116,7 +116,7 @@ function largeStringMakers(): Makers {
     ],
     'quoin.with-pieces': (pick) => {
       const target = key(pick);
-      return [target, encodePiecedCall({ ...call, keyNumbers: [0] }), target, metadata(pick)];
+      return [target, encodeChunkedCall({ ...call, keyNumbers: [0] }), target, metadata(pick)];
     },
     'quoin.drop-pieces': (pick) => [key(pick), metadata(pick)],
   };

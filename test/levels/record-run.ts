@@ -4,7 +4,7 @@ import { HIGHEST_LEVEL } from '../../src/base/levels.js';
 import { checkArity } from '../../src/store/arity.js';
 import { encodeBucket } from '../../src/store/bucket-codec.js';
 import type { CommandDefinition } from '../../src/store/command.js';
-import { keyCount, keyIndex, shapeOf } from '../../src/store/command-keys.js';
+import { keyCount, keyIndex, resolveKeyShape } from '../../src/store/command-keys.js';
 import { ALL_COMMANDS } from '../../src/store/registry.js';
 import { PLACES } from '../store/differential/geo.js';
 import { SORTED_DATA } from '../store/differential/sort.js';
@@ -50,7 +50,7 @@ function addClientCommand(bucketId: number, name: string, words: readonly Word[]
   const definition = command(name);
   const args = words.map(bytes);
   if ((checkArity(definition, args.length) ?? definition.validate?.(args)) !== undefined) return;
-  const shape = shapeOf(definition, args);
+  const shape = resolveKeyShape(definition, args);
   for (let n = 0; bucketId !== 0 && n < keyCount(shape, args.length); n++)
     args[keyIndex(shape, n)] = Buffer.concat([bytes(HASH_TAG), args[keyIndex(shape, n)]!]);
   add(bucketId, definition, args);

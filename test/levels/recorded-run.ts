@@ -34,8 +34,8 @@ export function createMachine(): TestMachine {
 export function applyStep(test: TestMachine, payload: Buffer): RecordedStep {
   const replies = encodeReply(test.apply(payload));
   const { machine } = test;
-  const digests = [TOGETHER_SLOT, TAGGED_SLOT].map((slot) => machine.contents.digestOf(slot));
-  return { payload, replies, records: crc32(digests.join()), metadata: crc32(machine.encodeHead()) };
+  const digests = [TOGETHER_SLOT, TAGGED_SLOT].map((slot) => machine.contents.getDigest(slot));
+  return { payload, replies, records: crc32(digests.join()), metadata: crc32(machine.encodeMetadata()) };
 }
 
 export function writeRun(path: string, steps: readonly RecordedStep[]): void {

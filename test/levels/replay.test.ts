@@ -2,7 +2,7 @@
 import { readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { levelOf } from '../../src/base/levels.js';
+import { getLevel } from '../../src/base/levels.js';
 import { BatchCursor } from '../../src/store/batch.js';
 import { ALL_COMMANDS, commandById } from '../../src/store/registry.js';
 import { isArrayReply } from '../../src/store/reply.js';
@@ -55,7 +55,7 @@ describe.each(findLevels(/^level-(\d+)\.txt$/))('the recorded run of level %i', 
 
   test('has every command of its level', () => {
     const recorded = new Set(steps.flatMap(({ payload }) => listCommands(payload).map(([name]) => name)));
-    const names = ALL_COMMANDS.filter((each) => levelOf(each) <= level).map(({ name }) => name);
+    const names = ALL_COMMANDS.filter((each) => getLevel(each) <= level).map(({ name }) => name);
     expect(names.filter((name) => !recorded.has(name))).toEqual([]);
   });
 

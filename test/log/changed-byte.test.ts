@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/random.js';
-import { recordBehindChange } from '../../src/log/changed-byte.js';
+import { identifyCorruptedRecord } from '../../src/log/changed-byte.js';
 import { checksum, ENTRY_OVERHEAD_BYTES, RecordKind, writeU64 } from '../../src/log/format.js';
 
 const LEAD = 5;
@@ -27,7 +27,7 @@ test('a record is known whichever of its bytes has changed, and however', () => 
     for (let at = LEAD + 4; at < end; at++) {
       const bytes = Buffer.from(whole);
       bytes[at] = bytes[at]! ^ (1 + random.integer(255));
-      expect(recordBehindChange(bytes, LEAD, bytes.length)).toEqual({
+      expect(identifyCorruptedRecord(bytes, LEAD, bytes.length)).toEqual({
         end,
         group: 65538,
         entry: { index: 36, term: 7, isDoubtful: false },
@@ -44,6 +44,6 @@ test('nobody guesses what a record was in which more has changed', () => {
     const at = LEAD + 8 + random.integer(20);
     bytes[at] = bytes[at]! ^ (1 + random.integer(255));
     bytes[at + 5] = bytes[at + 5]! ^ (1 + random.integer(255));
-    expect(recordBehindChange(bytes, LEAD, bytes.length)).toBeUndefined();
+    expect(identifyCorruptedRecord(bytes, LEAD, bytes.length)).toBeUndefined();
   }
 });

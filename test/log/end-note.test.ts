@@ -20,7 +20,7 @@ function append(harness: LogHarness, from: number, to: number): void {
   }
 }
 
-function expectRefusal(harness: LogHarness, message: string | RegExp): void {
+function expectRejection(harness: LogHarness, message: string | RegExp): void {
   const before = harness.disk.snapshot();
   expect(() => harness.restart()).toThrow(
     expect.objectContaining({ code: 'LOG_DAMAGED', message: expect.stringMatching(message) }),
@@ -45,7 +45,7 @@ describe('a log that ends before it did', () => {
     const harness = logOf(5);
     const whole = harness.disk.snapshot();
     harness.disk.tamper(ONE, change);
-    expectRefusal(harness, /the end of the log is missing|no segment is there/);
+    expectRejection(harness, /the end of the log is missing|no segment is there/);
     harness.disk.load(whole);
     expect(harness.restart().group(1).lastIndex()).toBe(5);
   });
@@ -55,7 +55,7 @@ describe('a log that ends before it did', () => {
     const older = Buffer.from(harness.disk.bytes(ONE));
     append(harness, 6, 7);
     harness.disk.tamper(ONE, () => older);
-    expectRefusal(harness, 'it reached batch 7 in segment 1');
+    expectRejection(harness, 'it reached batch 7 in segment 1');
   });
 
   test('is noticed across segments, and by logs of versions that kept no note once they were opened', () => {
@@ -80,7 +80,7 @@ describe("another node's log", () => {
     const other = logOf(9, { owner: 'another node' });
     const harness = logOf(5);
     harness.disk.tamper(ONE, () => other.disk.bytes(ONE));
-    expectRefusal(harness, "a segment of another node's log");
+    expectRejection(harness, "a segment of another node's log");
   });
 
   test('is refused though neither says whose it is', () => {
@@ -93,7 +93,7 @@ describe("another node's log", () => {
     other.reopen();
     append(other, 1, 9);
     harness.disk.tamper(ONE, () => other.disk.bytes(ONE));
-    expectRefusal(harness, 'is not the file that this node wrote');
+    expectRejection(harness, 'is not the file that this node wrote');
   });
 });
 
@@ -116,10 +116,10 @@ describe('the note of the end', () => {
     const harness = logOf(3);
     const whole = harness.disk.snapshot();
     harness.disk.tamper(END_PATH, (bytes) => bytes.fill(0));
-    expectRefusal(harness, 'does not say where the log ends');
+    expectRejection(harness, 'does not say where the log ends');
     harness.disk.load(whole);
     harness.disk.remove(END_PATH);
-    expectRefusal(harness, `${END_PATH} is missing`);
+    expectRejection(harness, `${END_PATH} is missing`);
   });
 
   test('is written before anyone is told that a batch is durable', () => {

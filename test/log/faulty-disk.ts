@@ -276,7 +276,7 @@ export class FaultyDisk implements Disk {
     this.#durableFiles = new Map(this.#files);
   }
 
-  marksOf(): readonly string[] {
+  readFileIdentity(): readonly string[] {
     throw new Error('the log asks for no marks');
   }
 

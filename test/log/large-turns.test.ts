@@ -9,12 +9,12 @@ test('large entries come into the log one after the other, and a vote is durable
     const events: string[] = [];
     const commit = (name: string): void => log.commit(() => events.push(`${name} durable`));
     for (const index of [1, 2])
-      log.awaitTurn(() => {
+      log.admitLargeEntry(() => {
         log.append(1, [entry(index, 1, Buffer.alloc(2000))]);
         commit(`entry ${index}`);
       });
-    log.awaitTurn(() => events.push('a turn that is not used'));
-    log.awaitTurn(() => events.push('the next turn'));
+    log.admitLargeEntry(() => events.push('a turn that is not used'));
+    log.admitLargeEntry(() => events.push('the next turn'));
     clock.run();
     log.saveHardState(2, { term: 1, votedFor: 'n1' });
     commit('vote');
@@ -37,10 +37,10 @@ test('large entries come into the log one after the other, and a vote is durable
 test('nobody has a turn in a log that has failed', () => {
   const { log, clock, disk } = new LogHarness({ syncStrategy: 'background' });
   let turns = 0;
-  log.awaitTurn(() => turns++);
+  log.admitLargeEntry(() => turns++);
   disk.failSyncs = true;
   log.append(1, [entry(1, 1)]);
-  log.commit(() => log.awaitTurn(() => turns++));
+  log.commit(() => log.admitLargeEntry(() => turns++));
   disk.completeSync();
   clock.run();
   expect(log.failure).toBeDefined();

@@ -19,7 +19,7 @@ export class LogHarness {
 
   constructor(options: LogOptions = {}) {
     this.disk.mayWriteDuringSync = (options.sync ?? 'always') !== 'always';
-    this.options = { syncStrategy: 'blocking', fillBytes: 0, reachPath: REACH_PATH, ...options };
+    this.options = { syncStrategy: 'blocking', fillBytes: 0, manifestPath: REACH_PATH, ...options };
     this.log = openLog(this.disk, this.clock, DIRECTORY, this.options);
   }
 

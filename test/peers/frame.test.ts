@@ -156,7 +156,7 @@ describe('the frame codec', () => {
       messages: [
         { kind: MESSAGE.heartbeat, group: 0, body: Buffer.from('beat') },
         { kind: MESSAGE.forwardRequests, group: 200, body: Buffer.from('request') },
-        { kind: MESSAGE.snapshotWanted, group: 3, body: Buffer.alloc(0) },
+        { kind: MESSAGE.snapshotRequest, group: 3, body: Buffer.alloc(0) },
       ],
     };
     expect(encode(frame).toString('hex')).toBe(golden.replace(/\s+/g, ''));

@@ -123,7 +123,7 @@ class FakeNode {
     const writer = new ByteWriter();
     return {
       connected: (node) => this.#cluster.isOpen(this.id, node),
-      bootOf: (node) => this.boots.get(node) ?? '',
+      getBootId: (node) => this.boots.get(node) ?? '',
       silentMs: () => Number.POSITIVE_INFINITY,
       keepsLinkTo: () => true,
       beginMessage: (to, kind) => {
@@ -255,10 +255,10 @@ describe('the membership of a node', () => {
 
   test('knows the load of all', () => {
     const cluster = new FakeCluster(IDS);
-    expect(cluster.node('n3').membership.loadOf('n1')).toBeUndefined();
+    expect(cluster.node('n3').membership.getLoad('n1')).toBeUndefined();
     cluster.node('n1').membership.setLoad(LOAD);
     cluster.run(1000);
-    for (const id of IDS) expect(cluster.node(id).membership.loadOf('n1')).toEqual(LOAD);
+    for (const id of IDS) expect(cluster.node(id).membership.getLoad('n1')).toEqual(LOAD);
     expect(cluster.node('n2').membership.states()[0]).toMatchObject({ id: 'n1', load: LOAD });
   });
 

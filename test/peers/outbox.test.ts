@@ -4,7 +4,7 @@ import { changeLimits } from '../../sim/limits.js';
 import { ByteReader } from '../../src/base/bytes.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { decodeFrameHeader, decodeMessages, MESSAGE, type MessageKind } from '../../src/peers/frame.js';
-import { PeerOutbox, PieceAssembler } from '../../src/peers/outbox.js';
+import { ChunkAssembler, PeerOutbox } from '../../src/peers/outbox.js';
 import { ManualLink } from '../support/manual-env.js';
 
 interface Received {
@@ -42,11 +42,11 @@ function messagesOf(frame: Buffer): { kind: MessageKind; group: number; body: Bu
 
 /** Decodes frames as a receiver does. */
 function receive(frames: readonly Buffer[]): Received[] {
-  const assembler = new PieceAssembler();
+  const assembler = new ChunkAssembler();
   const received: Received[] = [];
   for (const frame of frames)
     for (const { kind, group, body } of messagesOf(frame)) {
-      const whole = kind === MESSAGE.piece ? assembler.add(body) : { kind, body };
+      const whole = kind === MESSAGE.chunk ? assembler.add(body) : { kind, body };
       if (whole !== undefined)
         received.push({ kind: whole.kind, group, body: whole.body.toString('latin1') });
     }
@@ -282,7 +282,7 @@ describe('an outbox', () => {
 });
 
 describe('putting pieces together', () => {
-  function piecesOf(letters: readonly string[]): Buffer[] {
+  function chunksOf(letters: readonly string[]): Buffer[] {
     const { outbox, link } = connected();
     for (const letter of letters) write(outbox, MESSAGE.raft, 1, text(letter, LIMITS.maxFrameBytes * 2 + 5));
     outbox.flush();
@@ -290,7 +290,7 @@ describe('putting pieces together', () => {
   }
 
   test('drops a message of which a piece is missing, and takes the next one', () => {
-    const frames = piecesOf(['a', 'b']);
+    const frames = chunksOf(['a', 'b']);
     for (let lost = 0; lost < 3; lost++) {
       const rest = frames.filter((_, position) => position !== lost);
       expect(receive(rest).map(({ body }) => body[0])).toEqual(['b']);
@@ -298,7 +298,7 @@ describe('putting pieces together', () => {
   });
 
   test('never makes a message of pieces that came in another order, or twice', () => {
-    const frames = piecesOf(['a', 'b']);
+    const frames = chunksOf(['a', 'b']);
     fc.assert(
       fc.property(fc.array(fc.nat(frames.length - 1), { maxLength: 20 }), (order) => {
         for (const { body } of receive(order.map((position) => frames[position]!)))
@@ -313,7 +313,7 @@ describe('putting pieces together', () => {
 
   test('reserves no more than a queue may hold, whatever was begun and never ended', () => {
     // The last chunk of the first message is lost.
-    const frames = piecesOf(['a', 'b', 'c', 'd']).filter((_, position) => position !== 2);
+    const frames = chunksOf(['a', 'b', 'c', 'd']).filter((_, position) => position !== 2);
     const restore = changeLimits({ maxPeerQueueBytes: LARGE });
     try {
       expect(receive(frames).map(({ body }) => body[0])).toEqual(['b', 'c', 'd']);
@@ -325,7 +325,7 @@ describe('putting pieces together', () => {
   test('reserves nothing for a message beyond what a queue may hold', () => {
     const restore = changeLimits({ maxPeerQueueBytes: LIMITS.maxFrameBytes });
     try {
-      expect(receive(piecesOf(['a']))).toEqual([]);
+      expect(receive(chunksOf(['a']))).toEqual([]);
     } finally {
       restore();
     }

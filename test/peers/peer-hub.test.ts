@@ -135,10 +135,10 @@ describe('who is listened to', () => {
     ['a known node on a data directory that is not the one in the map', { incarnation: 'fresh' }],
   ])('messages of %s are refused and counted', async (_who, changes) => {
     const fixture = await Fixture.serving();
-    fixture.env.network.connect().deliver(frame(changes, [RAFT, { kind: MESSAGE.piece }]));
+    fixture.env.network.connect().deliver(frame(changes, [RAFT, { kind: MESSAGE.chunk }]));
     expect(fixture.messages).toEqual([]);
     expect(fixture.hub.framesRefused).toBe(2);
-    expect(fixture.hub.bootOf('n2')).toBe('');
+    expect(fixture.hub.getBootId('n2')).toBe('');
   });
 
   test('before the cluster has formed nobody is listened to, not even by the tag of nobody', async () => {
@@ -217,7 +217,7 @@ describe('who is listened to', () => {
     const link = fixture.env.network.connect();
     link.deliver(frame({ boot: 'AAAAAAAAAAAAAAAA' }, [RAFT]));
     expect(link.closed).toBe(true);
-    expect([fixture.messages, fixture.hub.bootOf('n2')]).toEqual([[], '']);
+    expect([fixture.messages, fixture.hub.getBootId('n2')]).toEqual([[], '']);
   });
 
   test('a message in pieces is handed on once it is whole, on one link', async () => {
@@ -253,7 +253,7 @@ describe('who is listened to', () => {
     link.deliver(frame({ epoch: 7 }, [RAFT]));
     link.deliver(frame({ epoch: 6, incarnation: 'fresh' }, []));
     expect(fixture.told).toEqual(['newer n2 7']);
-    expect(fixture.hub.epochOf('n2')).toBe(7);
+    expect(fixture.hub.getEpoch('n2')).toBe(7);
   });
 });
 
@@ -468,7 +468,7 @@ describe('a peer is called dead', () => {
     const link = fixture.env.network.connect();
     link.deliver(frame({}, []));
     expect(fixture.told).toEqual([]);
-    expect(fixture.hub.bootOf('n2')).toBe(BOOT);
+    expect(fixture.hub.getBootId('n2')).toBe(BOOT);
     link.end('reset');
     fixture.env.network.connect().deliver(frame({ boot: SECOND_BOOT }, []));
     expect(fixture.told).toEqual(['dead n2']);
@@ -524,17 +524,17 @@ describe('a second process with the id and the data of a peer', () => {
     const second = fixture.env.network.connect();
     second.deliver(frame({ boot: SECOND_BOOT }, [claim('copy:9001')]));
     second.deliver(frame({ boot: SECOND_BOOT }, [RAFT]));
-    expect([fixture.messages, fixture.told, fixture.hub.bootOf('n2')]).toEqual([[], [], BOOT]);
+    expect([fixture.messages, fixture.told, fixture.hub.getBootId('n2')]).toEqual([[], [], BOOT]);
     return { fixture, first, second };
   }
 
   test('is refused with the reason while the first one answers, which notices nothing', async () => {
     const { fixture, first, second } = await contested();
-    const question = fixture.link('n2');
-    question.open();
-    expect(hellosIn(question.sent)[0]?.wantsAnswer).toBe(true);
-    question.deliver(frame({}, [claim('n2:9001')]));
-    expect(question.closed).toBe(true);
+    const request = fixture.link('n2');
+    request.open();
+    expect(hellosIn(request.sent)[0]?.wantsAnswer).toBe(true);
+    request.deliver(frame({}, [claim('n2:9001')]));
+    expect(request.closed).toBe(true);
     expect(second.closed).toBe(true);
     expect(hellosIn(second.sent)[0]?.refusal).toContain('n2:9001');
     expect(fixture.told).toEqual(['refused n2 at copy:9001']);
@@ -550,7 +550,7 @@ describe('a second process with the id and the data of a peer', () => {
     fixture.env.clock.advance(1500);
     first.deliver(frame({}, []));
     fixture.env.clock.advance(1500);
-    expect([second.closed, fixture.hub.bootOf('n2')]).toEqual([true, BOOT]);
+    expect([second.closed, fixture.hub.getBootId('n2')]).toEqual([true, BOOT]);
   });
 
   test.each([
@@ -582,7 +582,7 @@ describe('a second process with the id and the data of a peer', () => {
   test('takes over when it is the one that answers at the address', async () => {
     const { fixture } = await contested();
     fixture.link('n2').deliver(frame({ boot: SECOND_BOOT }, []));
-    expect(fixture.hub.bootOf('n2')).toBe(SECOND_BOOT);
+    expect(fixture.hub.getBootId('n2')).toBe(SECOND_BOOT);
   });
 
   test('hears from the peers why it is refused', async () => {
@@ -651,7 +651,7 @@ describe('a peer that has moved', () => {
     fixture.hub.setPeers([{ id: 'n2', grpc: 'n2:9001' }], ['nobody:9001']);
     fixture.link('n2').end('refused');
     fixture.env.network.dialled('nobody:9001').end('unresolved');
-    expect(fixture.hub.problemOf('n2')).toBe(
+    expect(fixture.hub.getProblem('n2')).toBe(
       'n2:9001: nothing listens there; nobody:9001 (cluster.join): the host name cannot be resolved',
     );
   });
@@ -699,9 +699,9 @@ describe('a peer that has moved', () => {
       fixture.env.clock.advance(1500);
     }
     expect(fixture.told).toEqual(['up n3', 'unreached n2: n2:9001: the host name cannot be resolved']);
-    expect(fixture.hub.problemOf('n2')).toContain('cannot be resolved');
+    expect(fixture.hub.getProblem('n2')).toContain('cannot be resolved');
     fixture.link('n2').open();
-    expect(fixture.hub.problemOf('n2')).toBeUndefined();
+    expect(fixture.hub.getProblem('n2')).toBeUndefined();
   });
 });
 

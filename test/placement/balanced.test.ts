@@ -134,8 +134,8 @@ describe('when nodes come and go', () => {
         const all = follow(balanced, history);
         for (const [time, placed] of all.slice(1).entries()) {
           const { slots } = describeMoves(all[time]!, placed);
-          const givers = new Set(slots.map(({ from }) => from));
-          expect(slots.filter(({ to }) => givers.has(to))).toEqual([]);
+          const sources = new Set(slots.map(({ from }) => from));
+          expect(slots.filter(({ to }) => sources.has(to))).toEqual([]);
         }
       }),
       { seed: 7, numRuns: 25 },

@@ -2,8 +2,8 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/random.js';
 import { SLOT_COUNT } from '../../src/base/slots.js';
-import { level } from '../../src/placement/leveling.js';
-import { runsOf } from '../../src/placement/runs.js';
+import { levelGroups } from '../../src/placement/leveling.js';
+import { findRuns } from '../../src/placement/runs.js';
 
 const TOLERANCE = 0.2;
 
@@ -37,7 +37,7 @@ function plan(
   more: { weights?: readonly number[]; leastExcess?: number } = {},
 ) {
   const { weights, leastExcess = 0 } = more;
-  return level({
+  return levelGroups({
     owners,
     groups: groupsOf(count, weights),
     amounts,
@@ -75,7 +75,7 @@ describe('leveling', () => {
     const { owners: after } = plan(owners, new Float64Array(SLOT_COUNT).fill(1), 4);
     const counts = sums(after, new Float64Array(SLOT_COUNT).fill(1), 4);
     expect(Math.max(...counts)).toBeLessThan((SLOT_COUNT / 4) * (1 + TOLERANCE / 2));
-    expect(runsOf(after).length).toBeLessThanOrEqual(6);
+    expect(findRuns(after).length).toBeLessThanOrEqual(6);
     expect(moved(owners, after).length).toBeLessThanOrEqual(SLOT_COUNT / 4);
   });
 

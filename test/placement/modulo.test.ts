@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { SLOT_COUNT } from '../../src/base/slots.js';
-import { modulo, shardMovesOf, shardOf } from '../../src/placement/modulo.js';
+import { computeShard, listShardMoves, modulo } from '../../src/placement/modulo.js';
 import { describeMoves } from '../../src/placement/moves.js';
 import { nodesOf, runCount, slotCounts } from './support.js';
 
@@ -19,9 +19,9 @@ test('each group owns one range, all of the same length', () => {
 
 test('the documented examples: groups of the slots at the beginning of each quarter', () => {
   const starts = [0, 4096, 8192, 12288];
-  expect(starts.map((slot) => shardOf(slot, 2))).toEqual([0, 0, 1, 1]);
-  expect(starts.map((slot) => shardOf(slot, 3))).toEqual([0, 0, 1, 2]);
-  expect(starts.map((slot) => shardOf(slot, 4))).toEqual([0, 2, 1, 3]);
+  expect(starts.map((slot) => computeShard(slot, 2))).toEqual([0, 0, 1, 1]);
+  expect(starts.map((slot) => computeShard(slot, 3))).toEqual([0, 0, 1, 2]);
+  expect(starts.map((slot) => computeShard(slot, 4))).toEqual([0, 2, 1, 3]);
 });
 
 test('among a power of two groups it is the remainder of the slot with its bits in reverse order', () => {
@@ -29,7 +29,7 @@ test('among a power of two groups it is the remainder of the slot with its bits 
     Number.parseInt([...slot.toString(2).padStart(14, '0')].reverse().join(''), 2);
   for (const count of [1, 2, 4, 8, 64])
     for (let slot = 0; slot < SLOT_COUNT; slot += 37)
-      expect(shardOf(slot, count)).toBe(reversed(slot) % count);
+      expect(computeShard(slot, count)).toBe(reversed(slot) % count);
 });
 
 test('twice as many groups: a slot stays, or goes to the group that comes so many later', () => {
@@ -38,7 +38,7 @@ test('twice as many groups: a slot stays, or goes to the group that comes so man
       fc.integer({ min: 0, max: SLOT_COUNT - 1 }),
       fc.integer({ min: 1, max: 512 }),
       (slot, count) => {
-        expect(shardOf(slot, 2 * count) % count).toBe(shardOf(slot, count));
+        expect(computeShard(slot, 2 * count) % count).toBe(computeShard(slot, count));
       },
     ),
     { seed: 2, numRuns: 500 },
@@ -69,11 +69,11 @@ test('different weights are refused: all nodes have the same share', () => {
 test('the moves of a slot lead from the first group to its present one', () => {
   for (const count of [1, 3, 4, 48])
     for (let slot = 0; slot < SLOT_COUNT; slot += 37) {
-      const moves = shardMovesOf(slot, [count]).reverse();
+      const moves = listShardMoves(slot, [count]).reverse();
       const path = moves.flatMap(({ from, to }) => [from, to]);
-      const ends = [moves[0]?.from ?? shardOf(slot, count), ...path, shardOf(slot, count)];
+      const ends = [moves[0]?.from ?? computeShard(slot, count), ...path, computeShard(slot, count)];
       for (let step = 0; step < ends.length; step += 2) expect(ends[step]).toBe(ends[step + 1]);
       for (const { movement: after, from, to } of moves)
-        expect([from, to]).toEqual([shardOf(slot, after / 2), shardOf(slot, after)]);
+        expect([from, to]).toEqual([computeShard(slot, after / 2), computeShard(slot, after)]);
     }
 });

@@ -4,7 +4,7 @@ import { Cluster } from 'ioredis';
 import { expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
 import { splitAddress } from '../../src/base/address.js';
-import { type Fleet, PATIENCE_MS, withFleet } from '../support/fleet.js';
+import { type Fleet, TIMEOUT_MS, withFleet } from '../support/fleet.js';
 
 async function json(fleet: Fleet, id: string, path: string): Promise<Record<string, unknown>> {
   const answer = await fetch(`http://${fleet.node(id).http}${path}`, { signal: AbortSignal.timeout(5000) });
@@ -14,7 +14,7 @@ async function json(fleet: Fleet, id: string, path: string): Promise<Record<stri
 /** Writes and reads a key through the HTTP server of a node, until it succeeds. */
 async function serves(fleet: Fleet, id: string, key: string): Promise<void> {
   const url = `http://${fleet.node(id).http}/v1/kv/default/${key}`;
-  await waitFor(`${id} to serve ${key}`, PATIENCE_MS, async () => {
+  await waitFor(`${id} to serve ${key}`, TIMEOUT_MS, async () => {
     const request = { method: 'PUT', body: id, signal: AbortSignal.timeout(5000) };
     return (await fetch(url, request)).ok ? true : undefined;
   });
@@ -31,7 +31,7 @@ test('a node that returns at other ports is found by the others and by clients, 
       await fleet.move('n2');
       fleet.startNode('n2');
       const { resp, http, grpc } = fleet.node('n2');
-      await waitFor('the map to have the new addresses', PATIENCE_MS, async () => {
+      await waitFor('the map to have the new addresses', TIMEOUT_MS, async () => {
         const nodes = (await json(fleet, 'n3', '/v1/cluster')).nodes as Record<string, unknown>[];
         return (
           nodes.some((node) => node.resp === resp && node.http === http && node.grpc === grpc) || undefined
@@ -70,7 +70,7 @@ test('copies of all nodes, started beside them, end with the reason and disturb 
         }),
       );
     // A group's first member takes over soon after the start; that is no disturbance.
-    await waitFor('each group to be led by its first member', PATIENCE_MS, async () =>
+    await waitFor('each group to be led by its first member', TIMEOUT_MS, async () =>
       (await fleet.groups('n1')).every(({ leader, members }) => leader === members[0]) ? true : undefined,
     );
     const before = await state();
@@ -96,7 +96,7 @@ test('copies of all nodes, started beside them, end with the reason and disturb 
         );
       }
       const written = writes;
-      await waitFor('more writes', PATIENCE_MS, () => (writes > written + 30 ? true : undefined));
+      await waitFor('more writes', TIMEOUT_MS, () => (writes > written + 30 ? true : undefined));
     } finally {
       isOver = true;
       await Promise.all(load);

@@ -2,7 +2,7 @@
 import { Cluster, Redis } from 'ioredis';
 import { createClient, createCluster } from 'redis';
 import { afterAll, expect, test } from 'vitest';
-import { leaderOfKey, portOf, type QuoinCluster, waitFor } from '../support/local-cluster.js';
+import { leaderOfKey, parsePort, type QuoinCluster, waitFor } from '../support/local-cluster.js';
 import { beforeAllWithCluster } from '../support/shared-cluster.js';
 
 let cluster: QuoinCluster;
@@ -16,7 +16,7 @@ afterAll(async () => {
   for (const close of closings) await close();
 });
 
-const ports = (): number[] => cluster.nodes.map(({ resp }) => portOf(resp));
+const ports = (): number[] => cluster.nodes.map(({ resp }) => parsePort(resp));
 
 const ORDERS = 'orders';
 
@@ -34,7 +34,7 @@ test('subscribers of every kind get the messages of all nodes, and again after o
   const nodes = ports().map((port) => ({ host: '127.0.0.1', port }));
   const urls = ports().map((port) => ({ url: `redis://127.0.0.1:${port}` }));
 
-  const plain = new Redis(portOf(stays.resp));
+  const plain = new Redis(parsePort(stays.resp));
   const plainNodeRedis = await createClient({ url: `redis://${stays.resp}` }).connect();
   const ioredis = new Cluster(nodes, { shardedSubscribers: true });
   const publisher = new Cluster(nodes);

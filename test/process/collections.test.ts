@@ -1,10 +1,10 @@
 /** Typed handles on real nodes: calls that wait, and a leader that stops meanwhile. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { portOf } from '../../bench/support/quoin-cluster.js';
+import { parsePort } from '../../bench/support/quoin-cluster.js';
 import { clusterSlots } from '../../bench/support/redis-cli.js';
 import { waitFor } from '../../bench/support/wait.js';
 import type { Bucket } from '../../src/index.js';
-import { connect, PATIENCE_MS, quoin } from '../support/applications.js';
+import { connect, quoin, TIMEOUT_MS } from '../support/applications.js';
 
 const FOREVER = { waitMs: Number.POSITIVE_INFINITY };
 
@@ -86,8 +86,10 @@ test('a loop that follows a stream ends when its client is closed', async () => 
 });
 
 test('each element reaches one consumer, and a follower sees each entry once, while the leader stops', async () => {
-  const [range] = await clusterSlots(portOf(cluster.nodes[0]!.addresses.resp));
-  const leader = cluster.nodes.find(({ addresses }) => portOf(addresses.resp) === portOf(range!.leader))!;
+  const [range] = await clusterSlots(parsePort(cluster.nodes[0]!.addresses.resp));
+  const leader = cluster.nodes.find(
+    ({ addresses }) => parsePort(addresses.resp) === parsePort(range!.leader),
+  )!;
   const buckets = [client.bucket(), cluster.nodes.find((node) => node !== leader)!.bucket()];
   const ending = new AbortController();
   const { signal } = ending;
@@ -110,7 +112,7 @@ test('each element reaches one consumer, and a follower sees each entry once, wh
   const lists = [taken, ...followed.map(({ seen }) => seen)];
   await waitFor(
     'all have arrived',
-    PATIENCE_MS,
+    TIMEOUT_MS,
     () => lists.every(({ length }) => length >= jobs.length) || undefined,
   );
   ending.abort('enough');

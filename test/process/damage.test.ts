@@ -11,7 +11,7 @@ import { expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
 import { SeededRandom } from '../../sim/random.js';
 import { damageFiles } from '../support/damaged-files.js';
-import { type Fleet, PATIENCE_MS as ONE_START_MS, type QuoinProcess, withFleet } from '../support/fleet.js';
+import { type Fleet, TIMEOUT_MS as ONE_START_MS, type QuoinProcess, withFleet } from '../support/fleet.js';
 
 const DAMAGES = Number(process.env.QUOIN_DAMAGES ?? 150);
 const TIMEOUT_MS = 600_000 + 1000 * DAMAGES;
@@ -23,7 +23,7 @@ const BUCKETS = [
   { name: 'shared', replication: 'mencius', engine: 'lmdb' },
 ];
 /** All nodes may have to start again, one after the other. */
-const PATIENCE_MS = 3 * ONE_START_MS;
+const DEADLINE_MS = 3 * ONE_START_MS;
 /** The number of keys in each bucket. */
 const KEYS = 36;
 const CLIENTS = 8;
@@ -58,7 +58,7 @@ class Clients {
 
   async #ask({ bucket, name }: Key, body?: string): Promise<string | null> {
     const id = `n${1 + (this.answers % 3)}`;
-    return await waitFor(`an answer on ${name} of ${bucket}`, PATIENCE_MS, async () => {
+    return await waitFor(`an answer on ${name} of ${bucket}`, DEADLINE_MS, async () => {
       const answer = await fetch(`http://${this.#fleet.node(id).http}/v1/kv/${bucket}/${name}`, {
         signal: AbortSignal.timeout(5000),
         ...(body === undefined ? {} : { method: 'PUT', body }),
@@ -121,7 +121,7 @@ function damageSmallFile(fleet: Fleet, node: number, random: SeededRandom): void
 /** Unlike the fleet's own, this one goes on when a process has ended. */
 async function untilReady(fleet: Fleet): Promise<void> {
   for (const { id, http } of fleet.nodes)
-    await waitFor(`node ${id} to serve`, PATIENCE_MS, async () => {
+    await waitFor(`node ${id} to serve`, DEADLINE_MS, async () => {
       const answer = await fetch(`http://${http}/readyz`, { signal: AbortSignal.timeout(5000) });
       await answer.arrayBuffer();
       return answer.status === 200 ? true : undefined;

@@ -7,7 +7,7 @@ import { installPackages, PACKAGES_FOLDER } from '../../bench/support/redis-pack
 import { splitAddress } from '../../src/base/address.js';
 import { RespClient } from '../../src/client/transport/resp-client.js';
 import { launchBrowser } from '../support/browser.js';
-import { Fleet, PATIENCE_MS } from '../support/fleet.js';
+import { Fleet, TIMEOUT_MS } from '../support/fleet.js';
 
 const HTML = '<img src=x onerror=alert(1)>';
 
@@ -28,7 +28,7 @@ let browser: Browser;
 let page: Page;
 let redis: RespClient;
 /** Errors of the page, and breaches of its policy. */
-const complaints: string[] = [];
+const issues: string[] = [];
 
 const range = (count: number): string[] => Array.from({ length: count }, (_, index) => String(index));
 const button = (name: string, within: Page | Locator = page): Locator =>
@@ -65,19 +65,19 @@ async function finish(name: string): Promise<void> {
 beforeAll(async () => {
   await installPackages();
   [fleet, browser] = await Promise.all([Fleet.start({ nodes: 1 }), launchBrowser()]);
-  redis = await RespClient.connect({ ...splitAddress(fleet.node('n1').resp), timeoutMs: PATIENCE_MS });
+  redis = await RespClient.connect({ ...splitAddress(fleet.node('n1').resp), timeoutMs: TIMEOUT_MS });
   page = await browser.newPage();
-  page.setDefaultTimeout(PATIENCE_MS);
-  page.on('pageerror', (error) => complaints.push(error.message));
+  page.setDefaultTimeout(TIMEOUT_MS);
+  page.on('pageerror', (error) => issues.push(error.message));
   page.on('console', (message) => {
     if (message.type() === 'error' && !message.text().startsWith('Failed to load resource'))
-      complaints.push(message.text());
+      issues.push(message.text());
   });
 }, 600_000);
 
 afterEach(async () => {
   expect(await page.locator('img').count()).toBe(0);
-  expect(complaints).toEqual([]);
+  expect(issues).toEqual([]);
 });
 
 afterAll(async () => {

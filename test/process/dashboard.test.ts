@@ -3,7 +3,7 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { quoin } from '../cli/memory-io.js';
 import { launchBrowser } from '../support/browser.js';
-import { Fleet, PATIENCE_MS } from '../support/fleet.js';
+import { Fleet, TIMEOUT_MS } from '../support/fleet.js';
 
 const PASSWORD = 'pass wörd: 1';
 
@@ -11,7 +11,7 @@ let fleet: Fleet;
 let browser: Browser;
 let page: Page;
 /** What the browser complained about, such as a breach of the page's policy. */
-const complaints: string[] = [];
+const issues: string[] = [];
 const hosts = new Set<string>();
 
 const urlOf = (id: string): string => `http://${fleet.node(id).http}/`;
@@ -29,12 +29,12 @@ async function command(words: readonly string[], input?: string): Promise<string
 beforeAll(async () => {
   [fleet, browser] = await Promise.all([Fleet.start(), launchBrowser()]);
   page = await browser.newPage();
-  page.setDefaultTimeout(PATIENCE_MS);
-  page.on('pageerror', (error) => complaints.push(error.message));
+  page.setDefaultTimeout(TIMEOUT_MS);
+  page.on('pageerror', (error) => issues.push(error.message));
   page.on('console', (message) => {
     // A refused request is no fault of the page.
     if (message.type() === 'error' && !message.text().startsWith('Failed to load resource'))
-      complaints.push(message.text());
+      issues.push(message.text());
   });
   page.on('request', (request) => {
     const { protocol, host } = new URL(request.url());
@@ -125,5 +125,5 @@ test('a dead node is named, and the page survives its own', async () => {
 
 test('the page needs no other host, and nothing that its policy forbids', () => {
   expect([...hosts]).toEqual([fleet.node('n1').http]);
-  expect(complaints).toEqual([]);
+  expect(issues).toEqual([]);
 });

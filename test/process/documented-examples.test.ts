@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ROOT } from '../../bench/support/checkout.js';
 import { consoleExamples } from '../support/console-examples.js';
 import { DocumentedCluster } from '../support/documented-cluster.js';
-import { PATIENCE_MS } from '../support/fleet.js';
+import { TIMEOUT_MS } from '../support/fleet.js';
 
 /**
  * Sections without examples. The test cluster has no log nodes and never loses power, disk space or files; the page on operating
@@ -58,7 +58,7 @@ describe.each([
   test.each(sections)('%s', async (section) => {
     await cluster.expectAll(
       examples.filter((one) => one.section === section),
-      PATIENCE_MS,
+      TIMEOUT_MS,
     );
   });
 });

@@ -12,11 +12,11 @@ import {
   connect,
   end,
   newDirectory,
-  PATIENCE_MS,
   quoin,
   ROOT,
   run,
   runNode,
+  TIMEOUT_MS,
 } from '../support/applications.js';
 import { TestAuthority } from '../support/certificates.js';
 
@@ -44,7 +44,7 @@ describe('an application with data of its own', () => {
     keeper.onLine((line) => {
       acknowledged = Number(line);
     });
-    await waitFor('some writes', PATIENCE_MS, () => (acknowledged >= 50 ? true : undefined));
+    await waitFor('some writes', TIMEOUT_MS, () => (acknowledged >= 50 ? true : undefined));
     keeper.kill('SIGKILL');
     await keeper.exited;
     const cluster = await quoin.startCluster({ dir: directory });
@@ -74,7 +74,7 @@ describe('an application with data of its own', () => {
       process.stdout.write('started\\n');`,
       { TMPDIR: directory },
     );
-    await application.line((line) => line === 'started', PATIENCE_MS);
+    await application.line((line) => line === 'started', TIMEOUT_MS);
     expect(readdirSync(directory)).toHaveLength(1);
     application.kill(signal);
     expect(await end(application)).toBe(listener === '' ? null : 7);
@@ -152,21 +152,21 @@ describe('an eventual bucket whose nodes end one after the other', () => {
       const [last, ...others] = cluster.nodes;
       const bucket = last!.bucket('quorum');
       await bucket.set('key', 'three', { w: 3 });
-      const refusal = { code: 'QUORUM_UNREACHABLE', definite: true };
+      const rejection = { code: 'QUORUM_UNREACHABLE', definite: true };
 
       await others[0]!.stop();
-      await expect(bucket.set('key', 'none', { w: 3 })).rejects.toMatchObject(refusal);
-      await expect(bucket.get('key', { r: 3 })).rejects.toMatchObject(refusal);
+      await expect(bucket.set('key', 'none', { w: 3 })).rejects.toMatchObject(rejection);
+      await expect(bucket.get('key', { r: 3 })).rejects.toMatchObject(rejection);
       await bucket.set('key', 'two', { w: 2 });
       expect(await bucket.getText('key', { r: 2 })).toBe('two');
 
       await others[1]!.stop();
-      await expect(bucket.set('key', 'none')).rejects.toMatchObject(refusal);
-      await expect(bucket.delete('key', { w: 2 })).rejects.toMatchObject(refusal);
+      await expect(bucket.set('key', 'none')).rejects.toMatchObject(rejection);
+      await expect(bucket.delete('key', { w: 2 })).rejects.toMatchObject(rejection);
       await bucket.set('key', 'one', { w: 1 });
       expect(await bucket.getText('key', { r: 1 })).toBe('one');
       expect(await bucket.delete('key', { w: 1 })).toBe(true);
-      const leaderless = await waitFor('the node to miss its leaders', PATIENCE_MS, async () => {
+      const leaderless = await waitFor('the node to miss its leaders', TIMEOUT_MS, async () => {
         const answer = await fetch(`http://${last!.addresses.http}/readyz`);
         const body = (await answer.json()) as { readonly leaderless?: readonly number[] };
         return body.leaderless?.length === 4 ? body.leaderless : undefined;
@@ -193,7 +193,7 @@ describe('a node of its own', () => {
       logger: { trace: note, debug: note, info: note, warn: note, error: note },
     });
     try {
-      await node.ready(PATIENCE_MS);
+      await node.ready(TIMEOUT_MS);
       await node.bucket().set('key', 'value');
       const client = connect({ nodes: [`http://${node.addresses.http}`] });
       expect(await client.bucket().getText('key')).toBe('value');
@@ -319,7 +319,7 @@ describe('instances of a service', () => {
   async function startReady(options: StartOptions): ReturnType<typeof quoin.startNode> {
     const node = await quoin.startNode({ listen: DOORS_ANYWHERE, ...options });
     onTestFinished(() => node.stop());
-    await node.ready(PATIENCE_MS);
+    await node.ready(TIMEOUT_MS);
     return node;
   }
 

@@ -12,10 +12,10 @@ import {
   connect,
   end,
   newDirectory,
-  PATIENCE_MS,
   quoin,
   ROOT,
   run,
+  TIMEOUT_MS,
 } from '../support/applications.js';
 
 type Cluster = Awaited<ReturnType<typeof quoin.startCluster>>;
@@ -199,7 +199,7 @@ describe('a cluster in this process', () => {
       [bucket, 'soon'],
       [brief, 'own'],
     ] as const)
-      await waitFor(`${key} to go`, PATIENCE_MS, async () =>
+      await waitFor(`${key} to go`, TIMEOUT_MS, async () =>
         (await where.get(key)) === undefined ? true : undefined,
       );
     expect(await brief.getText('endless')).toBe('x');

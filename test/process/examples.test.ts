@@ -6,9 +6,9 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type TemporaryDirectory, temporaryDirectory } from '../../bench/support/temporary-directory.js';
 import { DEFAULT_WORDS, loadDictionary, verifyDictionary } from '../../examples/load/dictionary.js';
 import { createSessionApp, type SessionApp } from '../../examples/sessions/app.js';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import { effort } from '../support/effort.js';
-import { type ClusterNode, portOf, QuoinCluster, waitFor } from '../support/local-cluster.js';
+import { type ClusterNode, parsePort, QuoinCluster, waitFor } from '../support/local-cluster.js';
 
 let cluster: QuoinCluster;
 /** The node that an earlier test has killed. */
@@ -84,9 +84,9 @@ describe.each([
   const closers: (() => Promise<void>)[] = [];
   beforeAll(async () => {
     if (killed !== undefined) await cluster.revive(killed);
-    await cluster.waitUntilWhole();
+    await cluster.waitUntilHealthy();
     const { app, close, ...client } = await createSessionApp(
-      cluster.nodes.map(({ resp }) => `redis://127.0.0.1:${portOf(resp)}`),
+      cluster.nodes.map(({ resp }) => `redis://127.0.0.1:${parsePort(resp)}`),
       'secret of a test',
       { bucket: eventual ? await createSessionsBucket() : 0, eventual },
     );
@@ -138,7 +138,7 @@ describe.each([
 
     // The client's choice depends on the bucket, and on who led when it connected. If another node died, this session would go on at once,
     // while commands for other slots still wait for the dead node, and fail when the client gives it up.
-    const serving = nodeOfSlot(slotOf(Buffer.from(key)));
+    const serving = nodeOfSlot(computeSlot(Buffer.from(key)));
     killed = cluster.nodes.find(({ resp }) => resp === serving)!;
     await cluster.kill(killed);
 

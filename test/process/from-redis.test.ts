@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ROOT } from '../../bench/support/checkout.js';
 import { consoleExamples } from '../support/console-examples.js';
 import { DocumentedCluster } from '../support/documented-cluster.js';
-import { PATIENCE_MS } from '../support/fleet.js';
+import { TIMEOUT_MS } from '../support/fleet.js';
 import { type RedisServer, startRedisServer } from '../support/redis-server.js';
 
 let cluster: DocumentedCluster;
@@ -14,7 +14,7 @@ let redis: RedisServer;
 beforeAll(async () => {
   cluster = await DocumentedCluster.start(3, ['--preset', 'redis']);
   redis = await startRedisServer('--dir', cluster.directory, '--repl-diskless-sync-delay', '0');
-  await cluster.run(`export XDG_STATE_HOME='${cluster.directory}'`, PATIENCE_MS);
+  await cluster.run(`export XDG_STATE_HOME='${cluster.directory}'`, TIMEOUT_MS);
 });
 
 afterAll(async () => {
@@ -23,7 +23,7 @@ afterAll(async () => {
 });
 
 function runExamples(document: string): Promise<void> {
-  return cluster.expectAll(consoleExamples(document.replaceAll('6379', String(redis.port))), PATIENCE_MS);
+  return cluster.expectAll(consoleExamples(document.replaceAll('6379', String(redis.port))), TIMEOUT_MS);
 }
 
 test('the examples of the page print what it says', async () => {

@@ -3,7 +3,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
-import { type Fleet, PATIENCE_MS, portOf, withFleet } from '../support/fleet.js';
+import { type Fleet, portOf, TIMEOUT_MS, withFleet } from '../support/fleet.js';
 import { connectRealClient } from '../support/real-clients.js';
 import { RecordedLoad } from '../support/recorded-load.js';
 import { letFilesGrow, makeSmallDisk } from '../support/small-disk.js';
@@ -26,7 +26,7 @@ async function fillUp(fleet: Fleet): Promise<void> {
   try {
     await waitFor(
       'the disk to be full',
-      PATIENCE_MS,
+      TIMEOUT_MS,
       async () => {
         if (written % 10 === 0 && (await diskState(fleet)) === 'full') return true;
         await client.call('SET', `large:${written++ % 500}`, VALUE);
@@ -52,7 +52,7 @@ test('a node whose disk is full leaves writes to the others, and catches up by i
       const load = await RecordedLoad.start(fleet, 'full disk');
       await load.untilWritesFlow();
       await fillUp(fleet);
-      await waitFor('the others to lead', PATIENCE_MS, async () =>
+      await waitFor('the others to lead', TIMEOUT_MS, async () =>
         (await fleet.groups('n1')).every(({ leader }) => leader !== null && leader !== VICTIM)
           ? true
           : undefined,
@@ -65,10 +65,10 @@ test('a node whose disk is full leaves writes to the others, and catches up by i
       client.close();
 
       await disk.grow(fleet.process(VICTIM).pid);
-      await waitFor('room on the disk', PATIENCE_MS, async () =>
+      await waitFor('room on the disk', TIMEOUT_MS, async () =>
         (await diskState(fleet)) === 'full' ? undefined : true,
       );
-      await waitFor('the node to lead again', PATIENCE_MS, async () =>
+      await waitFor('the node to lead again', TIMEOUT_MS, async () =>
         (await fleet.groups('n1')).some(({ leader }) => leader === VICTIM) ? true : undefined,
       );
       await load.untilWritesFlow();
@@ -96,7 +96,7 @@ test('a node that starts on a full disk answers reads, and takes writes once the
       const client = await connectRealClient('ioredis', port);
       expect(await client.call('GET', 'key')).toBe('value');
       await disk.grow(fleet.process('n1').pid);
-      await waitFor('a write', PATIENCE_MS, () =>
+      await waitFor('a write', TIMEOUT_MS, () =>
         client.call('SET', 'key', 'new').then(
           () => true as const,
           () => undefined,
@@ -112,12 +112,12 @@ test('a node that starts on a full disk answers reads, and takes writes once the
 test('a node that cannot write the files of a start waits for room', async () => {
   await withFleet({ nodes: 1 }, async (fleet) => {
     const namesNow = (): string[] => readdirSync(fleet.node('n1').dataDirectory);
-    await waitFor('the reserve', PATIENCE_MS, () => namesNow().includes('reserve-small') || undefined);
+    await waitFor('the reserve', TIMEOUT_MS, () => namesNow().includes('reserve-small') || undefined);
     await fleet.kill('n1');
     const names = namesNow();
     // A file that may not grow is a full disk too.
     const process = fleet.startNode('n1', { wrapper: ['prlimit', '--fsize=0:unlimited'] });
-    await waitFor('the node to say why it waits', PATIENCE_MS, () =>
+    await waitFor('the node to say why it waits', TIMEOUT_MS, () =>
       process.stderr.includes('the node starts as soon as there is free space') ? true : undefined,
     );
     await letFilesGrow(process.pid);

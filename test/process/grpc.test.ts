@@ -9,7 +9,7 @@ import { startProcess } from '../../bench/support/processes.js';
 import { QuoinCluster, waitFor } from '../support/local-cluster.js';
 import { RespSocket } from '../support/resp-socket.js';
 
-const PATIENCE_MS = 240_000;
+const TIMEOUT_MS = 240_000;
 /** Debian's Python, which has the packages; another one may come first in the path. */
 const PYTHON = '/usr/bin/python3';
 
@@ -51,7 +51,7 @@ test('Python reads, writes and uses a session', () => {
   ]);
   const program = join(directory, 'example.py');
   writeFileSync(program, documented('python'));
-  const printed = execFileSync(PYTHON, [program], { encoding: 'utf8', timeout: PATIENCE_MS });
+  const printed = execFileSync(PYTHON, [program], { encoding: 'utf8', timeout: TIMEOUT_MS });
   expect(printed.trim().split('\n')).toEqual(["b'blue'", 'StatusCode.NOT_FOUND', '10000']);
 });
 
@@ -65,7 +65,7 @@ test('a session writes each entry once, though a leader and its own node die', a
   const isWritten = async (key: string): Promise<boolean> =>
     (await fetch(`http://${cluster.node('n2').http}/v1/kv/default/${key}`)).status === 200;
   try {
-    await waitFor('the session writes', PATIENCE_MS, async () => (await isWritten('once:1000')) || undefined);
+    await waitFor('the session writes', TIMEOUT_MS, async () => (await isWritten('once:1000')) || undefined);
     // Pausing the program ensures that the kill happens in the middle of its writes.
     process.kill(program.pid, 'SIGSTOP');
     expect(program.output()).not.toContain('done');

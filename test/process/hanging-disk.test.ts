@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
-import { slotOf } from '../../src/base/slots.js';
-import { Fleet, PATIENCE_MS, portOf } from '../support/fleet.js';
+import { computeSlot } from '../../src/base/slots.js';
+import { Fleet, portOf, TIMEOUT_MS } from '../support/fleet.js';
 import { connectRealClient, type RealClient } from '../support/real-clients.js';
 
 const HOLD_SYNCS = fileURLToPath(new URL('../support/hold-syncs.cjs', import.meta.url));
@@ -35,7 +35,7 @@ async function startFleet(): Promise<Fleet> {
 
 /** Writes until it is acknowledged; an attempt may end without a known outcome, but it ends. */
 async function write(client: RealClient, value: string): Promise<void> {
-  await waitFor('the write to be acknowledged', PATIENCE_MS, async () => {
+  await waitFor('the write to be acknowledged', TIMEOUT_MS, async () => {
     try {
       return (await client.call('SET', KEY, value)) === 'OK' ? true : undefined;
     } catch (error) {
@@ -49,7 +49,7 @@ test('while the disk of a leader hangs, every node takes reads and writes of its
   const fleet = await startFleet();
   try {
     await fleet.untilReady();
-    const slot = slotOf(Buffer.from(KEY));
+    const slot = computeSlot(Buffer.from(KEY));
     const group = (await fleet.groups('n1')).find(({ slots }) =>
       slots.some(({ from, to }) => from <= slot && slot <= to),
     )!.id;

@@ -13,7 +13,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { stringify } from 'yaml';
 import { QUOIN, ROOT } from '../../bench/support/checkout.js';
 import { waitFor } from '../../bench/support/wait.js';
-import { PATIENCE_MS, QuoinProcess } from '../support/fleet.js';
+import { QuoinProcess, TIMEOUT_MS } from '../support/fleet.js';
 import type { LoadNews } from '../support/host-load.js';
 import { Hosts } from '../support/hosts.js';
 
@@ -71,7 +71,7 @@ async function untilHealthy(): Promise<void> {
     throw new Error(status);
   };
   // Each poll starts a process, which takes a processor from the nodes being waited for.
-  await waitFor('the cluster to be healthy', PATIENCE_MS, ask, 1000);
+  await waitFor('the cluster to be healthy', TIMEOUT_MS, ask, 1000);
 }
 
 /** The application under load, and its reports about its writes. */
@@ -96,7 +96,7 @@ class Load {
   /** Resolves when this number of further writes have succeeded. */
   async goesOn(): Promise<void> {
     const wanted = this.news.writes + 200;
-    await waitFor('further writes', PATIENCE_MS, () => (this.news.writes >= wanted ? true : undefined));
+    await waitFor('further writes', TIMEOUT_MS, () => (this.news.writes >= wanted ? true : undefined));
   }
 
   async end(): Promise<LoadNews> {

@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 import { createConnection } from 'node:net';
 import { expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
-import { slotOf } from '../../src/base/slots.js';
-import { type Fleet, PATIENCE_MS, portOf, withFleet } from '../support/fleet.js';
+import { computeSlot } from '../../src/base/slots.js';
+import { type Fleet, portOf, TIMEOUT_MS, withFleet } from '../support/fleet.js';
 import { connectRealClient } from '../support/real-clients.js';
 
 const VALUE_BYTES = 1_000_000;
@@ -18,7 +18,7 @@ function peakMemoryBytes(pid: number): number {
   return Number(kilobytes) * 1024;
 }
 
-/** Sends one request and counts the bytes of its answer until there are `leastBytes`. */
+/** Sends one request and counts the bytes of its answer until there are `minBytes`. */
 function answerBytes(port: number, words: readonly string[], leastBytes: number): Promise<number> {
   return new Promise((resolve, reject) => {
     let received = 0;
@@ -37,7 +37,7 @@ function answerBytes(port: number, words: readonly string[], leastBytes: number)
 }
 
 async function leaderOfKey(fleet: Fleet, key: string): Promise<string> {
-  const slot = slotOf(Buffer.from(key));
+  const slot = computeSlot(Buffer.from(key));
   const groups = await fleet.groups('n1');
   const group = groups.find(({ slots }) => slots.some(({ from, to }) => from <= slot && slot <= to));
   return await fleet.leaderOf(group?.id ?? 0, 'n1');
@@ -58,7 +58,7 @@ test('a gigabyte of answer through a node that does not lead the slot disturbs n
       isRead = true;
     });
     let writes = 0;
-    await waitFor('the answer', PATIENCE_MS, async () => {
+    await waitFor('the answer', TIMEOUT_MS, async () => {
       expect(await writer.call('SET', '{large}small', String(writes++))).toBe('OK');
       return isRead ? true : undefined;
     });
@@ -70,14 +70,14 @@ test('a gigabyte of answer through a node that does not lead the slot disturbs n
 });
 
 test('a value of 100 MB can be read through each node, with nothing else going on', {
-  timeout: 4 * PATIENCE_MS,
+  timeout: 4 * TIMEOUT_MS,
 }, async () => {
   await withFleet({}, async (fleet) => {
     const value = Buffer.alloc(100_000_000, 'large ');
     const urls = fleet.nodes.map(({ http }) => `http://${http}/v1/kv/default/large`);
-    const signal = AbortSignal.timeout(4 * PATIENCE_MS);
+    const signal = AbortSignal.timeout(4 * TIMEOUT_MS);
     expect((await fetch(urls[0]!, { method: 'PUT', body: value, signal })).status).toBe(204);
-    await waitFor('all members to have the value', PATIENCE_MS, async () => {
+    await waitFor('all members to have the value', TIMEOUT_MS, async () => {
       const views = await Promise.all(fleet.nodes.map(async ({ id }) => await fleet.groups(id)));
       const applied = views.map((groups) => groups.map(({ local }) => local?.appliedIndex).join());
       return new Set(applied).size === 1 ? true : undefined;

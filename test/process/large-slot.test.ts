@@ -19,7 +19,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { QUOIN } from '../../bench/support/checkout.js';
 import { freeBasePort, quoinPortOffsets } from '../../bench/support/ports.js';
 import { SeededRandom } from '../../sim/random.js';
-import { tableOfBucket } from '../../src/engine/table-names.js';
+import { formatTableName } from '../../src/engine/table-names.js';
 import { scribble } from '../engine/support-lmdb.js';
 import { QuoinCluster, waitFor } from '../support/local-cluster.js';
 
@@ -199,7 +199,7 @@ test(
       quoin('backup', join(directory, 'backup.quoin'), '--bucket', 'large', ...url),
     );
     await measure('damage', async () => {
-      const table = `table/${tableOfBucket(bucket)}`;
+      const table = `table/${formatTableName(bucket)}`;
       expect(scribble(join(victim.dir, 'store'), table, () => true, new SeededRandom('damage'), 20)).toBe(20);
       await delay(90_000);
       await waitFor('the damage to be repaired', TIMEOUT_MS, () => isHealthy(3));

@@ -9,8 +9,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
 import { LIMITS } from '../../src/base/limits.js';
-import { slotOf } from '../../src/base/slots.js';
-import { type Fleet, PATIENCE_MS, portOf, withFleet } from '../support/fleet.js';
+import { computeSlot } from '../../src/base/slots.js';
+import { type Fleet, portOf, TIMEOUT_MS, withFleet } from '../support/fleet.js';
 import { connectRealClient, type RealClient } from '../support/real-clients.js';
 
 interface Leadership {
@@ -78,7 +78,7 @@ async function besideSmallRequests(
 
 /** On a busy machine the response may time out, and the next value may arrive while the previous one is still in progress. */
 async function set(client: RealClient, value: Buffer): Promise<unknown> {
-  return await waitFor('room for the value', PATIENCE_MS, async () => {
+  return await waitFor('room for the value', TIMEOUT_MS, async () => {
     try {
       return await client.call('SET', 'large', value);
     } catch (error) {
@@ -106,11 +106,11 @@ test('values of the greatest size unseat no leader, and small requests are answe
     );
     const writers = clients.filter((_, index) => index % 2 === 0);
     const askers = clients.filter((_, index) => index % 2 === 1);
-    const before = await waitFor('every group to be led by its first member', PATIENCE_MS, () =>
+    const before = await waitFor('every group to be led by its first member', TIMEOUT_MS, () =>
       leaderships(fleet),
     );
     const value = Buffer.alloc(LIMITS.maxValueBytes, 'v');
-    const slot = slotOf(Buffer.from('large'));
+    const slot = computeSlot(Buffer.from('large'));
     const owner = (await groupsOf(fleet, 'n1')).find(({ slots }) =>
       slots.some(({ from, to }) => slot >= from && slot <= to),
     );
@@ -118,7 +118,7 @@ test('values of the greatest size unseat no leader, and small requests are answe
     const other = fleet.nodes.findIndex(({ id }) => id !== owner?.leader);
     await besideSmallRequests('128 MiB were written', askers, async () => {
       expect(await set(writers[other]!, value)).toMatch(/^(OK|UNKNOWN )/);
-      await waitFor('the value to be there', PATIENCE_MS, async () =>
+      await waitFor('the value to be there', TIMEOUT_MS, async () =>
         (await writers[0]?.call('STRLEN', 'large')) === value.length ? true : undefined,
       );
     });
@@ -137,7 +137,7 @@ const MEBIBYTE = 1024 * 1024;
 const VALUE_BYTES = (CAMPAIGN_MB > 0 ? 100 : 12) * MEBIBYTE;
 const VALUES = CAMPAIGN_MB > 0 ? Math.ceil(CAMPAIGN_MB / 100) : 12;
 /** A busy machine with three nodes takes some seconds for a hundred megabytes, and a node that returns gets all of them. */
-const LONG_MS = PATIENCE_MS + VALUES * 30_000;
+const LONG_MS = TIMEOUT_MS + VALUES * 30_000;
 
 /** Writes values at one node after the other, each until it is there. */
 class LargeWriter {
@@ -145,7 +145,7 @@ class LargeWriter {
   readonly #value = Buffer.alloc(VALUE_BYTES, 'v');
   #client: RealClient | undefined;
   #node: number;
-  readonly refusals: string[] = [];
+  readonly rejections: string[] = [];
 
   constructor(fleet: Fleet, node: number) {
     this.#fleet = fleet;
@@ -163,7 +163,7 @@ class LargeWriter {
       } catch (error) {
         const message = error instanceof Error ? error.message : String(error);
         // Distinguishes the node's error replies from a connection that closed because the node died.
-        if (/^[A-Z]{4,} /.test(message)) this.refusals.push(message);
+        if (/^[A-Z]{4,} /.test(message)) this.rejections.push(message);
         else {
           this.close();
           this.#node = (this.#node + 1) % this.#fleet.nodes.length;
@@ -196,7 +196,7 @@ async function useSmallKeys(fleet: Fleet, isOver: () => boolean): Promise<SmallU
   const client = await connectRealClient('ioredis', portOf(fleet.node('n1').resp));
   const { slots = [] } = (await groupsOf(fleet, 'n1')).find(({ id }) => id === 1) ?? {};
   const keys = Array.from({ length: 300 }, (_, number) => `small ${number}`).filter((key) => {
-    const slot = slotOf(Buffer.from(key));
+    const slot = computeSlot(Buffer.from(key));
     return slots.some(({ from, to }) => slot >= from && slot <= to);
   });
   const use: SmallUse = { answers: 0, repeats: 0, longestMs: 0 };
@@ -251,7 +251,7 @@ test(
   'large values arrive while one node crashes and another one loses its disk',
   async () => {
     await withFleet({ cluster: { electionTimeout: ELECTION_TIMEOUT } }, async (fleet) => {
-      const term = await waitFor('n1 to lead its group', PATIENCE_MS, () => termOfFirst(fleet));
+      const term = await waitFor('n1 to lead its group', TIMEOUT_MS, () => termOfFirst(fleet));
       // Every second one is in the same slot: that one holds more than any message.
       const keys = Array.from(
         { length: VALUES },
@@ -285,11 +285,11 @@ test(
       const begunMs = performance.now();
       const [small] = await Promise.all([useSmallKeys(fleet, () => isOver), large]);
       expect(small.answers).toBeGreaterThan(0);
-      const refusals = writers.flatMap((writer) => writer.refusals);
+      const rejections = writers.flatMap((writer) => writer.rejections);
       for (const writer of writers) writer.close();
       const isExpected = (message: string): boolean =>
         message.startsWith('OVERLOADED ') || (CAMPAIGN_MB > 0 && UNDECIDED.test(message));
-      expect(refusals.filter((message) => !isExpected(message))).toEqual([]);
+      expect(rejections.filter((message) => !isExpected(message))).toEqual([]);
       const writtenMs = performance.now();
       await waitFor('n2 to have everything back', LONG_MS, () => fleet.untilReady(['n2']).then(() => true));
       const refilledMs = performance.now();
@@ -305,7 +305,7 @@ test(
       if (CAMPAIGN_MB === 0) expect(await termOfFirst(fleet)).toBe(term);
       const seconds = (ms: number): string => (ms / 1000).toFixed(1);
       process.stdout.write(
-        `${VALUES} values of ${VALUE_BYTES / MEBIBYTE} MiB written in ${seconds(writtenMs - begunMs)} s, ${refusals.length} times tried again; refilled ${seconds(refilledMs - writtenMs)} s later. ` +
+        `${VALUES} values of ${VALUE_BYTES / MEBIBYTE} MiB written in ${seconds(writtenMs - begunMs)} s, ${rejections.length} times tried again; refilled ${seconds(refilledMs - writtenMs)} s later. ` +
           `Small requests: ${2 * small.answers} answered, the slowest after ${seconds(small.longestMs)} s, ${small.repeats} tried again. ` +
           `Term ${term} became ${await termOfFirst(fleet)}\n`,
       );

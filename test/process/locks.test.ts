@@ -6,7 +6,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest
 import type { RunningProcess } from '../../bench/support/processes.js';
 import { redisCli } from '../../bench/support/redis-cli.js';
 import type { Bucket, Client } from '../../src/client/index.js';
-import { cleanUp, connect, end, PATIENCE_MS, ROOT, run } from '../support/applications.js';
+import { cleanUp, connect, end, ROOT, run, TIMEOUT_MS } from '../support/applications.js';
 import { QuoinCluster, waitFor } from '../support/local-cluster.js';
 
 /** Far longer than a test waits: a lock that passes on earlier did not wait for the end of a lease. */
@@ -39,13 +39,13 @@ async function program(code: string, line: string): Promise<RunningProcess> {
     const forever = new Promise((resolve) => setTimeout(resolve, ${ENDLESS_MS}));
     ${code}`,
   );
-  await started.line((text) => text === line, PATIENCE_MS);
+  await started.line((text) => text === line, TIMEOUT_MS);
   return started;
 }
 
 /** Holders register with a node in the background. Resolves when this many have registered. */
 async function untilShown(holders: number): Promise<void> {
-  await waitFor('nodes to know of the holders', PATIENCE_MS, async () => {
+  await waitFor('nodes to know of the holders', TIMEOUT_MS, async () => {
     const lists = await Promise.all(cluster.respPorts().map((port) => redisCli(port, 'CLIENT', 'LIST')));
     return lists.join('\n').split('cmd=quoin.hold').length > holders ? true : undefined;
   });
@@ -57,10 +57,10 @@ test('a lock passes on when its holder is killed, without waiting for the end of
   await untilShown(1);
   const order: string[] = [];
   const take = (name: string): Promise<void> =>
-    bucket.lock('door', () => void order.push(name), { ttlMs: ENDLESS_MS, waitMs: PATIENCE_MS });
+    bucket.lock('door', () => void order.push(name), { ttlMs: ENDLESS_MS, waitMs: TIMEOUT_MS });
   const first = take('first');
   // It is in the queue before the second one.
-  await waitFor('the first one waits', PATIENCE_MS, async () => {
+  await waitFor('the first one waits', TIMEOUT_MS, async () => {
     const queue = (await bucket.getText('{lock:door}')) ?? '';
     return queue.split(' ').length === 2 ? true : undefined;
   });
@@ -85,7 +85,7 @@ test('a holder that was paused for too long is told so, and what it still writes
     await bucket.set('value', 'present', { token });
     holder.kill('SIGCONT');
     for (const line of ['told LOCK_LOST', 'refused LOCK_LOST'])
-      await holder.line((text) => text === line, PATIENCE_MS);
+      await holder.line((text) => text === line, TIMEOUT_MS);
     expect(await bucket.getText('value')).toBe('present');
   });
 });
@@ -134,7 +134,7 @@ test('an election has another winner when the leader is killed, and so has a job
   leader.kill('SIGKILL');
   worker.kill('SIGKILL');
   expect(await won).toBeTypeOf('number');
-  await waitFor('the job to run here', PATIENCE_MS, () => (times.length >= 2 ? true : undefined));
+  await waitFor('the job to run here', TIMEOUT_MS, () => (times.length >= 2 ? true : undefined));
   await job.stop();
   expect(times.map(Number)).toEqual([...new Set(times.map(Number))].sort((one, other) => one - other));
   expect(job.next).toBeUndefined();

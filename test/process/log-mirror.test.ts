@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { stringify } from 'yaml';
 import { waitFor } from '../../bench/support/wait.js';
-import { Fleet, PATIENCE_MS } from '../support/fleet.js';
+import { Fleet, TIMEOUT_MS } from '../support/fleet.js';
 
 let fleet: Fleet;
 let mirrorDir: string;
@@ -59,7 +59,7 @@ test('either directory brings back the other one, whole or in part', async () =>
   await start();
   expect(await repairedPlaces()).toBe(0);
   await write(10);
-  await waitFor('the mirror to have a copy of the store', PATIENCE_MS, () =>
+  await waitFor('the mirror to have a copy of the store', TIMEOUT_MS, () =>
     Promise.resolve(existsSync(join(mirrorDir, 'store-copy.json')) ? true : undefined),
   );
   await write(10);

@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { QUOIN } from '../../bench/support/checkout.js';
 import { freeBasePort, quoinPortOffsets } from '../../bench/support/ports.js';
-import { portOf, QuoinCluster } from '../support/local-cluster.js';
+import { parsePort, QuoinCluster } from '../support/local-cluster.js';
 import { connectRealClient, type RealClient } from '../support/real-clients.js';
 
 const KEYS = Array.from({ length: 20 }, (_, number) => `key ${number}`);
@@ -21,7 +21,7 @@ beforeEach(async () => {
   const basePort = await freeBasePort(quoinPortOffsets(5));
   const args = ['--log-nodes', '1'];
   cluster = await QuoinCluster.start({ nodes: 2, directory: join(directory, 'data'), basePort, args });
-  client = await connectRealClient('node-redis', portOf(cluster.node('n1').resp));
+  client = await connectRealClient('node-redis', parsePort(cluster.node('n1').resp));
 });
 
 afterEach(async () => {

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { freeBasePort, quoinPortOffsets } from '../../bench/support/ports.js';
 import { waitFor } from '../../bench/support/wait.js';
-import { shardFileText } from '../../src/server/configuration/index.js';
-import { PATIENCE_MS, QuoinProcess } from '../support/fleet.js';
+import { formatShardFile } from '../../src/server/configuration/index.js';
+import { QuoinProcess, TIMEOUT_MS } from '../support/fleet.js';
 
 const directory = mkdtempSync(join(tmpdir(), 'quoin-lost-primary-'));
 const processes: QuoinProcess[] = [];
@@ -22,10 +22,10 @@ test('a shard of three nodes takes writes again after its primary was killed, an
   const addresses = [0, 1, 2].map((index) => `127.0.0.1:${basePort + 1000 + index}`);
   const [address = '', ...replicas] = addresses;
   const file = join(directory, 'shards.yaml');
-  writeFileSync(file, shardFileText([{ name: 'shard0', address, replicas }]));
+  writeFileSync(file, formatShardFile([{ name: 'shard0', address, replicas }]));
   const ask = async (host: string, path: string): Promise<string | undefined> => {
     try {
-      const answer = await fetch(`http://${host}${path}`, { signal: AbortSignal.timeout(PATIENCE_MS) });
+      const answer = await fetch(`http://${host}${path}`, { signal: AbortSignal.timeout(TIMEOUT_MS) });
       return answer.ok ? await answer.text() : undefined;
     } catch {
       return undefined;
@@ -39,7 +39,7 @@ test('a shard of three nodes takes writes again after its primary was killed, an
       ]),
     );
   for (const host of addresses)
-    await waitFor(`the node at ${host} to be ready`, PATIENCE_MS, () => ask(host, '/readyz'));
+    await waitFor(`the node at ${host} to be ready`, TIMEOUT_MS, () => ask(host, '/readyz'));
 
   const survivor = replicas[0]!;
   const acknowledged: number[] = [];
@@ -55,7 +55,7 @@ test('a shard of three nodes takes writes again after its primary was killed, an
   processes[0]!.signal('SIGKILL');
   await Promise.all([...inFlight, processes[0]!.exited]);
   const before = acknowledged.length;
-  await waitFor('another primary to take writes', PATIENCE_MS, async () => {
+  await waitFor('another primary to take writes', TIMEOUT_MS, async () => {
     await write();
     return acknowledged.length > before || undefined;
   });

@@ -6,7 +6,7 @@ import { cpSync, readdirSync, readFileSync, renameSync, rmSync, truncateSync } f
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
-import { Fleet, PATIENCE_MS } from '../support/fleet.js';
+import { Fleet, TIMEOUT_MS } from '../support/fleet.js';
 
 let fleet: Fleet;
 
@@ -20,7 +20,7 @@ afterAll(async () => {
 
 async function put(node: string, value: string): Promise<void> {
   const url = `http://${fleet.node(node).http}/v1/kv/default/key`;
-  await waitFor(`${node} to take a write`, PATIENCE_MS, async () => {
+  await waitFor(`${node} to take a write`, TIMEOUT_MS, async () => {
     const { status } = await fetch(url, { method: 'PUT', body: value });
     return status === 204 ? true : undefined;
   });
@@ -33,7 +33,7 @@ async function get(node: string): Promise<string> {
 }
 
 /** Starts a node that refuses to run, and returns its last line on stderr. */
-async function refusal(node: string): Promise<string> {
+async function rejection(node: string): Promise<string> {
   const process = fleet.startNode(node);
   expect(await process.end()).toEqual({ code: 1, signal: null });
   return process.stderr.trimEnd().split('\n').at(-1) ?? '';
@@ -58,7 +58,7 @@ test('a log that is cut short waits for all who may know the rest, and gets it b
   const writtenBytes = readFileSync(path).findLastIndex((byte) => byte !== 0) + 1;
   truncateSync(path, Math.floor(writtenBytes / 2));
   const process = fleet.startNode('n2');
-  await waitFor('n2 to wait for n3', PATIENCE_MS, () =>
+  await waitFor('n2 to wait for n3', TIMEOUT_MS, () =>
     Promise.resolve(/"waitsFor":\["n3"\]/.test(process.stdout + process.stderr) ? true : undefined),
   );
   fleet.startNode('n3');
@@ -78,7 +78,7 @@ test('an older copy of one member is refused, and its newest directory opens whe
   const newest = join(fleet.directory, 'newest');
   renameSync(directoryOf('n2'), newest);
   cpSync(asideOf('n2'), directoryOf('n2'), { recursive: true });
-  expect(await refusal('n2')).toMatch(/LOST_DISK.*n1 says: this node has started in a newer copy/);
+  expect(await rejection('n2')).toMatch(/LOST_DISK.*n1 says: this node has started in a newer copy/);
   rmSync(directoryOf('n2'), { recursive: true });
   renameSync(newest, directoryOf('n2'));
   // It is not a copy: no other node need confirm it while n3 is away.
@@ -99,7 +99,7 @@ test('a node that has lost its disk does not help one that was cut off to decide
   fleet.process('n3').signal('SIGCONT');
   try {
     fleet.startNode('n2');
-    await waitFor('n2 to hear from n3 what it has lost', PATIENCE_MS, async () => {
+    await waitFor('n2 to hear from n3 what it has lost', TIMEOUT_MS, async () => {
       const answer = await fetch(`http://${fleet.node('n2').http}/readyz`);
       return (await answer.text()).includes('lost its data directory') ? true : undefined;
     });
@@ -124,7 +124,7 @@ test('copies of all members open once all are there, and say until then for whom
   }
   fleet.startNode('n1');
   fleet.startNode('n2');
-  const detail = await waitFor('n1 to wait for n3 alone', PATIENCE_MS, async () => {
+  const detail = await waitFor('n1 to wait for n3 alone', TIMEOUT_MS, async () => {
     const answer = await fetch(`http://${fleet.node('n1').http}/readyz`);
     const problem = (await answer.json()) as { readonly detail?: string };
     return problem.detail?.includes('waiting for n3') === true ? problem.detail : undefined;

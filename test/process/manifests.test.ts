@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
-import { PATIENCE_MS, QuoinProcess } from '../support/fleet.js';
+import { QuoinProcess, TIMEOUT_MS } from '../support/fleet.js';
 import { Hosts } from '../support/hosts.js';
 import { kubernetesCommands } from '../support/manifests.js';
 
@@ -41,7 +41,7 @@ async function probe(pod: number, path: string): Promise<string> {
 
 async function untilReady(...wanted: readonly number[]): Promise<void> {
   for (const pod of wanted)
-    await waitFor(`pod ${pod} to be ready`, PATIENCE_MS, () => probe(pod, '/readyz'), 200).catch((error) => {
+    await waitFor(`pod ${pod} to be ready`, TIMEOUT_MS, () => probe(pod, '/readyz'), 200).catch((error) => {
       throw new Error(`${error}; it printed: ${pods[pod]?.stderr}`);
     });
 }

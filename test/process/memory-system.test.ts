@@ -5,7 +5,7 @@ import { dirname } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
 import { metricOf } from '../support/eventual-fleet.js';
-import { PATIENCE_MS } from '../support/fleet.js';
+import { TIMEOUT_MS } from '../support/fleet.js';
 import { MemorySystem } from '../support/memory-system.js';
 
 /** Keys enough that every node is the first replica of some. */
@@ -59,7 +59,7 @@ describe('clients of coordinators and memory nodes', () => {
     expect([answer.status, answer.redirected]).toEqual([204, true]);
     // "with client data getting stored in the memory nodes": in all three, though two are waited for.
     for (const id of ['n1', 'n2', 'n3'])
-      await waitFor(`${id} to hold it`, PATIENCE_MS, async () =>
+      await waitFor(`${id} to hold it`, TIMEOUT_MS, async () =>
         (await heldBy(id, 'first')) === 'time' ? true : undefined,
       );
     // And as the papers' clients do it.
@@ -96,11 +96,11 @@ describe('clients of coordinators and memory nodes', () => {
     await system.kill('n2');
     // A node that has just lost a peer may answer that it cannot tell; nothing is lost, and no answer is wrong.
     await system.untilRotation(['c1', 'c2', 'n1', 'n3']);
-    await waitFor('all data to be served', PATIENCE_MS, async () => {
+    await waitFor('all data to be served', TIMEOUT_MS, async () => {
       await expectAll('before');
       return true;
     });
-    await waitFor('writes to be served', PATIENCE_MS, async () => {
+    await waitFor('writes to be served', TIMEOUT_MS, async () => {
       await putAll('during');
       return true;
     });
@@ -108,7 +108,7 @@ describe('clients of coordinators and memory nodes', () => {
     await system.startAgain('n2');
     await system.untilRotation(['c1', 'c2', 'n1', 'n2', 'n3']);
     for (const key of KEYS)
-      await waitFor(`n2 to have been told of ${key}`, PATIENCE_MS, async () =>
+      await waitFor(`n2 to have been told of ${key}`, TIMEOUT_MS, async () =>
         (await heldBy('n2', key)) === `during of ${key}` ? true : undefined,
       );
   });
@@ -142,7 +142,7 @@ describe('clients of coordinators and memory nodes', () => {
       antiEntropy: false,
       readRepair: true,
     });
-    await waitFor('all nodes to know', PATIENCE_MS, async () => {
+    await waitFor('all nodes to know', TIMEOUT_MS, async () => {
       for (const { http } of system.nodes) {
         const bucket = await (await fetch(`http://${http}/v1/buckets/default`)).json();
         if ((bucket as { readonly antiEntropy: boolean }).antiEntropy) return undefined;
@@ -166,7 +166,7 @@ describe('clients of coordinators and memory nodes', () => {
       ['updated', 2],
       ['created', 1],
     ] as const)
-      await waitFor(`${key} to be written`, PATIENCE_MS, async () =>
+      await waitFor(`${key} to be written`, TIMEOUT_MS, async () =>
         (await put(key, 'new', `?w=${w}`)).status === 204 ? true : undefined,
       );
     await system.startAgain('n3');
@@ -180,7 +180,7 @@ describe('clients of coordinators and memory nodes', () => {
     const coordinator = `http://${system.node('c1').http}`;
     const repairsBefore = await metric('c1', 'quoin_read_repairs_total');
     for (const key of ['updated', 'created']) {
-      await waitFor(`n3 to be told of ${key}`, PATIENCE_MS, async () => {
+      await waitFor(`n3 to be told of ${key}`, TIMEOUT_MS, async () => {
         expect(await (await fetch(urlOf(coordinator, key))).text()).toBe('new');
         return (await heldBy('n3', key)) === 'new' ? true : undefined;
       });
@@ -204,7 +204,7 @@ describe('clients of coordinators and memory nodes', () => {
     // Two replicas of three are left, and both are needed.
     await system.kill('n2');
     await system.untilRotation(['c1', 'c2', 'n3', 'n4']);
-    await waitFor('all data to be served', PATIENCE_MS, async () => {
+    await waitFor('all data to be served', TIMEOUT_MS, async () => {
       await expectAll('kept');
       return true;
     });

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { ClusterNode } from '../../bench/support/quoin-cluster.js';
 import { QuoinCluster, waitFor } from '../support/local-cluster.js';
 
-const PATIENCE_MS = 240_000;
+const TIMEOUT_MS = 240_000;
 
 let cluster: QuoinCluster;
 
@@ -17,7 +17,7 @@ afterAll(async () => {
 
 /** Retries, since the node may first have to detect that another one is down. */
 async function put(node: ClusterNode, key: string, value: string): Promise<void> {
-  await waitFor(`${node.id} takes ${key}`, PATIENCE_MS, async () => {
+  await waitFor(`${node.id} takes ${key}`, TIMEOUT_MS, async () => {
     const { status } = await fetch(`http://${node.http}/v1/kv/default/${key}`, {
       method: 'PUT',
       body: value,

@@ -3,9 +3,9 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { stringify } from 'yaml';
 import { waitFor } from '../../bench/support/wait.js';
-import { storedHead } from '../../src/store/collections/stored-value.js';
+import { encodeMetadata } from '../../src/store/collections/stored-value.js';
 import { quoin } from '../cli/memory-io.js';
-import { PATIENCE_MS, portOf, withFleet } from '../support/fleet.js';
+import { portOf, TIMEOUT_MS, withFleet } from '../support/fleet.js';
 import { RespClient } from '../support/resp-client.js';
 
 const BUCKETS = [
@@ -15,7 +15,7 @@ const BUCKETS = [
 ];
 const ID = Buffer.alloc(10, 1);
 /** A list whose metadata counts three elements, and the only element that it has. */
-const LIST = storedHead({ type: 'list', id: ID, count: 3, details: Buffer.alloc(0) });
+const LIST = encodeMetadata({ type: 'list', id: ID, count: 3, details: Buffer.alloc(0) });
 const ELEMENT = Buffer.concat([ID, Buffer.of(1), Buffer.alloc(8, 1)]);
 
 test('verify reports collections that have lost elements, and scrubbing corrects them', async () => {
@@ -31,7 +31,7 @@ test('verify reports collections that have lost elements, and scrubbing corrects
         await client.call('SET', 'marker', marker);
         client.close();
         const file = `${node.dataDirectory}/store/data.mdb`;
-        await waitFor('a checkpoint', PATIENCE_MS, () => readFileSync(file).includes(marker) || undefined);
+        await waitFor('a checkpoint', TIMEOUT_MS, () => readFileSync(file).includes(marker) || undefined);
         fleet.process('n1').signal('SIGTERM');
         await fleet.process('n1').end();
         const { code, out } = await quoin(['verify', node.dataDirectory]);
@@ -65,7 +65,7 @@ test('verify reports collections that have lost elements, and scrubbing corrects
         await client.call('SELECT', name);
         await waitFor(
           `the correction in ${name}`,
-          PATIENCE_MS,
+          TIMEOUT_MS,
           async () => (await client.call('LLEN', 'wrong')) === 1 || undefined,
         );
         expect([await client.call('ZCARD', 'sound'), await client.call('QUOIN.RECOUNT', 'wrong')]).toEqual([

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
 import { type Client, connect } from '../../src/client/index.js';
 import { TestAuthority } from '../support/certificates.js';
-import { PATIENCE_MS, withFleet } from '../support/fleet.js';
+import { TIMEOUT_MS, withFleet } from '../support/fleet.js';
 
 test('a running cluster moves to TLS one node after the other, and its clients notice nothing', async () => {
   await withFleet({}, async (fleet) => {
@@ -17,7 +17,7 @@ test('a running cluster moves to TLS one node after the other, and its clients n
       fleet.startNode(id, { words: ['--set', `security.tls=${tls}`] });
     };
     const untilConnected = async (client: Client, ask: () => Promise<unknown>): Promise<void> => {
-      await waitFor('all nodes to reach each other', PATIENCE_MS, async () => {
+      await waitFor('all nodes to reach each other', TIMEOUT_MS, async () => {
         const { nodes = [], ready } = (await ask()) as { nodes?: { connected: boolean }[]; ready?: boolean };
         return ready === true && nodes.every(({ connected }) => connected) ? true : undefined;
       });
@@ -54,8 +54,8 @@ test('a running cluster moves to TLS one node after the other, and its clients n
       await restart('n1', false);
       await untilConnected(secure, plainly('n2'));
       expect(String(await secure.bucket().get('greeting'))).toBe('hello');
-      const refusal = await fetch(`http://${fleet.node('n1').http}/healthz`);
-      expect([refusal.status, await refusal.text()]).toEqual([400, expect.stringContaining('needs TLS')]);
+      const rejection = await fetch(`http://${fleet.node('n1').http}/healthz`);
+      expect([rejection.status, await rejection.text()]).toEqual([400, expect.stringContaining('needs TLS')]);
     } finally {
       isOver = true;
       await Promise.all(load).finally(() => {

@@ -11,7 +11,7 @@ import { expect, test } from 'vitest';
 import { QUOIN } from '../../bench/support/checkout.js';
 import { freeBasePort, quoinPortOffsets } from '../../bench/support/ports.js';
 import { waitFor } from '../../bench/support/wait.js';
-import { PATIENCE_MS, QuoinProcess, withFleet } from '../support/fleet.js';
+import { QuoinProcess, TIMEOUT_MS, withFleet } from '../support/fleet.js';
 
 const BUCKETS = ['default', 'ordered', 'primary', 'mencius', 'quorum'];
 /** Writes of each key, one after the other: each is an entry of its own in the log. */
@@ -24,7 +24,7 @@ interface Known {
 }
 
 async function request(url: string, init: RequestInit = {}): Promise<Response> {
-  return await fetch(url, { signal: AbortSignal.timeout(PATIENCE_MS), ...init });
+  return await fetch(url, { signal: AbortSignal.timeout(TIMEOUT_MS), ...init });
 }
 
 /** Writes a key and returns its version. */
@@ -67,7 +67,7 @@ test('no version of an earlier cluster comes again, whatever the replication, no
     const quoin = async (...words: readonly string[]): Promise<void> => {
       await promisify(execFile)(process.execPath, [QUOIN, ...words, '--url', `redis://${resp}`]);
     };
-    const beginAnew = async (): Promise<void> => {
+    const beginAgain = async (): Promise<void> => {
       await fleet.kill(id);
       rmSync(dataDirectory, { recursive: true });
       fleet.startNode(id);
@@ -78,12 +78,12 @@ test('no version of an earlier cluster comes again, whatever the replication, no
     await quoin('backup', file);
     const known = await Promise.all(BUCKETS.map(async (bucket) => await writeOften(urlOf(bucket))));
 
-    await beginAnew();
+    await beginAgain();
     for (const one of known) {
       await put(one.url, 'new');
       await expectOther(one, 'new');
     }
-    await beginAnew();
+    await beginAgain();
     await quoin('restore', file);
     for (const one of known) await expectOther(one, 'saved');
   });
@@ -119,7 +119,7 @@ test('no version of an earlier sharded store comes again', async () => {
   let running: QuoinProcess | undefined;
   const begin = async (): Promise<void> => {
     running = new QuoinProcess(['start', '--config', file, '--shard', 'shard0', '--db-location', data]);
-    await waitFor('the shard to serve', PATIENCE_MS, async () => {
+    await waitFor('the shard to serve', TIMEOUT_MS, async () => {
       const answer = await request(`http://127.0.0.1:${port}/readyz`).catch(() => undefined);
       return answer?.ok === true ? true : undefined;
     });

@@ -8,7 +8,7 @@ import { QUOIN } from '../../bench/support/checkout.js';
 import { waitFor } from '../../bench/support/wait.js';
 import { HIGHEST_LEVEL } from '../../src/base/levels.js';
 import { VERSION } from '../../src/base/version.js';
-import { Fleet, PATIENCE_MS, portOf } from '../support/fleet.js';
+import { Fleet, portOf, TIMEOUT_MS } from '../support/fleet.js';
 import { buildNextRelease, NEXT_LEVEL, NEXT_VERSION } from '../support/next-release.js';
 
 const TOO_LOW = `command 'quoin.next' needs level ${NEXT_LEVEL}, and the cluster is at level ${HIGHEST_LEVEL}`;
@@ -34,7 +34,7 @@ test('a command of the next release is refused until the level has risen; then t
   const untilStatus = (text: string): Promise<Record<string, unknown>> =>
     waitFor(
       text,
-      PATIENCE_MS,
+      TIMEOUT_MS,
       async () => {
         const status = await get('/v1/cluster/status');
         return JSON.stringify(status.verdict).includes(`"healthy: ${text}`) ? status : undefined;
@@ -80,12 +80,12 @@ test('a command of the next release is refused until the level has risen; then t
   expect(await get('/v1/nodes')).toMatchObject({ level: NEXT_LEVEL, nodes: [{}, { version: NEXT_VERSION }] });
   await waitFor(
     'a message of the next level',
-    PATIENCE_MS,
+    TIMEOUT_MS,
     () => nextOutput.includes('a greeting') || undefined,
   );
 
   updated.kill('SIGKILL');
-  await waitFor('n2 to end', PATIENCE_MS, () => updated.signalCode ?? undefined);
+  await waitFor('n2 to end', TIMEOUT_MS, () => updated.signalCode ?? undefined);
   const older = fleet.startNode('n2');
   expect(await older.end()).toMatchObject({ code: 1 });
   expect(older.stderr).toContain(

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
-import { Fleet, PATIENCE_MS, portOf } from '../support/fleet.js';
+import { Fleet, portOf, TIMEOUT_MS } from '../support/fleet.js';
 import { connectRealClient } from '../support/real-clients.js';
 
 const OPEN_FILES = 256;
@@ -20,18 +20,18 @@ test('clients leave room for the files of the node', async () => {
     await fleet.untilReady();
     expect(node.stderr).toContain('limits.maxConnections is lowered');
     const writer = await connectRealClient('ioredis', portOf(fleet.node('n1').resp));
-    const refusals: string[] = [];
+    const rejections: string[] = [];
     for (let i = 0; i < CLIENTS; i++) {
       const client = connect(portOf(fleet.node('n1').resp), '127.0.0.1');
-      client.on('data', (answer: Buffer) => refusals.push(answer.toString()));
+      client.on('data', (answer: Buffer) => rejections.push(answer.toString()));
       client.on('error', () => undefined);
       clients.push(client);
       await once(client, 'connect');
     }
-    await waitFor('refusals', PATIENCE_MS, () =>
-      refusals.length >= CLIENTS - OPEN_FILES ? true : undefined,
+    await waitFor('refusals', TIMEOUT_MS, () =>
+      rejections.length >= CLIENTS - OPEN_FILES ? true : undefined,
     );
-    expect(new Set(refusals)).toEqual(new Set(['-ERR max number of clients reached\r\n']));
+    expect(new Set(rejections)).toEqual(new Set(['-ERR max number of clients reached\r\n']));
     for (let i = 0; i < VALUES; i++) expect(await writer.call('SET', `large:${i}`, VALUE)).toBe('OK');
     writer.close();
     for (const client of clients) client.destroy();

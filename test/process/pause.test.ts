@@ -3,7 +3,7 @@
  * any request from its stale state.
  */
 import { describe, expect, test } from 'vitest';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import { effort } from '../support/effort.js';
 import { type Fleet, portOf, withFleet } from '../support/fleet.js';
 import { connectRealClient, type RealClient, textOf } from '../support/real-clients.js';
@@ -27,7 +27,7 @@ async function writeAll(load: RecordedLoad, client: RealClient, keys: readonly s
       `writer ${value}`,
       key,
       'set',
-      `${value} ${slotOf(Buffer.from(key))}`,
+      `${value} ${computeSlot(Buffer.from(key))}`,
     );
     await client.call('SET', key, operation.argument);
     load.history.ok(operation, undefined);

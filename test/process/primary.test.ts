@@ -4,7 +4,7 @@
  */
 import { expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
-import { type Fleet, PATIENCE_MS, QuoinProcess, withFleet } from '../support/fleet.js';
+import { type Fleet, QuoinProcess, TIMEOUT_MS, withFleet } from '../support/fleet.js';
 
 const WRITERS = 8;
 /** Acknowledged under each primary, so that there is something to lose. */
@@ -56,7 +56,7 @@ test('a primary that is killed under load takes no acknowledged write with it', 
     const writers = Array.from({ length: WRITERS }, (_, writer) => write(writer));
     const grow = async (): Promise<void> => {
       const wanted = acknowledged.length + WRITES_PER_PRIMARY;
-      await waitFor('writes to go on', PATIENCE_MS, () => acknowledged.length >= wanted || undefined);
+      await waitFor('writes to go on', TIMEOUT_MS, () => acknowledged.length >= wanted || undefined);
     };
     await grow();
     const killed = (await primariesAt(fleet, 'n1'))[0]?.primary ?? 'n1';

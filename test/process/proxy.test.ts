@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freeBasePort, quoinPortOffsets } from '../../bench/support/ports.js';
 import { waitFor } from '../../bench/support/wait.js';
-import { PATIENCE_MS, QuoinProcess } from '../support/fleet.js';
+import { QuoinProcess, TIMEOUT_MS } from '../support/fleet.js';
 
 interface UpNode {
   readonly id: string;
@@ -25,7 +25,7 @@ interface ProxyView {
 const IDS = ['c1', 'c2', 'n1', 'n2', 'n3'];
 
 async function firstLine(process: QuoinProcess): Promise<string> {
-  return await waitFor('a ready line', PATIENCE_MS, () => {
+  return await waitFor('a ready line', TIMEOUT_MS, () => {
     if (!process.alive) throw new Error(`ended before it was ready: ${process.stderr}`);
     return process.stdout.includes('\n') ? process.stdout.split('\n')[0] : undefined;
   });
@@ -41,7 +41,7 @@ async function idsInRotation(proxy: string): Promise<string[]> {
 }
 
 async function untilRotation(proxy: string, ids: readonly string[]): Promise<void> {
-  await waitFor(`the rotation to be ${ids.join(', ')}`, PATIENCE_MS, async () =>
+  await waitFor(`the rotation to be ${ids.join(', ')}`, TIMEOUT_MS, async () =>
     (await idsInRotation(proxy)).join() === ids.join() ? true : undefined,
   );
 }
@@ -137,7 +137,7 @@ describe('the proxy of quoin up --preset memory', () => {
     if (victim === undefined) throw new Error('a node n2');
     process.kill(victim.pid, 'SIGKILL');
     // Others notice the death at their own pace; a request may fail until then, and none after.
-    await waitFor('reads to go on', PATIENCE_MS, async () => {
+    await waitFor('reads to go on', TIMEOUT_MS, async () => {
       const answer = await fetch(`http://${proxy}/get?key=kept`);
       return (await answer.text()) === 'before' ? true : undefined;
     });

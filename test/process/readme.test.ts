@@ -8,7 +8,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ROOT } from '../../bench/support/checkout.js';
 import { waitFor } from '../../bench/support/wait.js';
 import { DocumentedCluster } from '../support/documented-cluster.js';
-import { PATIENCE_MS } from '../support/fleet.js';
+import { TIMEOUT_MS } from '../support/fleet.js';
 
 const README = readFileSync(join(ROOT, 'README.md'), 'utf8');
 /** `"hello"`, `(integer) 1`, `{"visits":3}`, `412`. */
@@ -46,8 +46,8 @@ test('the first session does what it says, and other kinds of clusters start aft
     const [shown = ''] = SHOWN.exec(comment) ?? [];
     // A node that was away has the newest value a moment later.
     const isSoon = comment.endsWith('in a moment');
-    const printed = await waitFor(`${command} to print ${shown}`, PATIENCE_MS, async () => {
-      const text = await cluster.run(command, PATIENCE_MS);
+    const printed = await waitFor(`${command} to print ${shown}`, TIMEOUT_MS, async () => {
+      const text = await cluster.run(command, TIMEOUT_MS);
       return isSoon && !text.includes(shown) ? undefined : text;
     });
     expect(printed, command).toContain(shown);
@@ -56,13 +56,13 @@ test('the first session does what it says, and other kinds of clusters start aft
 
   // Ctrl-C, and the end of the node that was started by itself.
   await cluster.stopNodes();
-  await cluster.run('wait', PATIENCE_MS);
+  await cluster.run('wait', TIMEOUT_MS);
   for (const { command } of others) {
-    expect(await cluster.run(`${command} --base-port 7001 --detach`, PATIENCE_MS), command).toMatch(/\n0$/);
-    expect(await cluster.run('quoin put greeting hello && quoin get greeting', PATIENCE_MS)).toMatch(
+    expect(await cluster.run(`${command} --base-port 7001 --detach`, TIMEOUT_MS), command).toMatch(/\n0$/);
+    expect(await cluster.run('quoin put greeting hello && quoin get greeting', TIMEOUT_MS)).toMatch(
       /hello\n+0$/,
     );
     const [, directory = ''] = /--dir (\S+)/.exec(command) ?? [];
-    expect(await cluster.run(`quoin stop --dir ${directory}`, PATIENCE_MS)).toMatch(/\n0$/);
+    expect(await cluster.run(`quoin stop --dir ${directory}`, TIMEOUT_MS)).toMatch(/\n0$/);
   }
 });

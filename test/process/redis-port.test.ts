@@ -9,7 +9,7 @@ async function quoin(urls: readonly string[], ...words: readonly string[]): Prom
   return command.stdout;
 }
 
-async function refusal(url: string, ...words: readonly string[]): Promise<string> {
+async function rejection(url: string, ...words: readonly string[]): Promise<string> {
   const command = new QuoinProcess([...words, '--url', url]);
   expect([(await command.end()).code, command.stdout]).toEqual([1, '']);
   return command.stderr;
@@ -23,13 +23,13 @@ test('get, put, del and scan need the Redis port alone, and survive a dead node'
     // One key from each node's slots.
     const keys = ['a', 'b', 'c'];
     expect(await quoin(urls, 'put', 'a', 'before', '--ttl', '1h')).toBe('OK\n');
-    expect(await refusal(urls[0]!, 'bucket', 'list')).toMatch(/^quoin: UNREACHABLE: http:/);
+    expect(await rejection(urls[0]!, 'bucket', 'list')).toMatch(/^quoin: UNREACHABLE: http:/);
     await fleet.kill('n1');
     for (const key of keys) expect(await quoin(urls, 'put', key, 'after')).toBe('OK\n');
     expect(await quoin(urls.slice(2), 'get', 'a')).toBe('after\n');
     expect((await quoin(urls, 'scan')).trimEnd().split('\n').sort()).toEqual(keys);
     expect(await quoin(urls, 'del', ...keys, 'absent')).toBe('3\n');
-    expect(await refusal(urls[1]!, 'put', 'a', 'b', '--if-present')).toMatch(/^quoin: CONDITION_FAILED: /);
-    expect(await refusal(urls[0]!, 'get', 'a')).toMatch(/^quoin: UNREACHABLE: .*\n$/);
+    expect(await rejection(urls[1]!, 'put', 'a', 'b', '--if-present')).toMatch(/^quoin: CONDITION_FAILED: /);
+    expect(await rejection(urls[0]!, 'get', 'a')).toMatch(/^quoin: UNREACHABLE: .*\n$/);
   });
 });

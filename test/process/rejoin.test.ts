@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { freeBasePort, quoinPortOffsets } from '../../bench/support/ports.js';
 import { waitFor } from '../../bench/support/wait.js';
-import { PATIENCE_MS, QuoinProcess } from '../support/fleet.js';
+import { QuoinProcess, TIMEOUT_MS } from '../support/fleet.js';
 
 const CLEAN_END = { code: 0, signal: null };
 
@@ -35,14 +35,14 @@ test('a removed node joins again as another instance, and stays away as the same
     return node;
   };
   const untilReady = (number: number): Promise<true> =>
-    waitFor(`n${number} to be ready`, PATIENCE_MS, async () => {
+    waitFor(`n${number} to be ready`, TIMEOUT_MS, async () => {
       const { ok } = await fetch(`http://${address(1000 + number)}/readyz`);
       return ok || undefined;
     });
   const startMember = async (instance: string): Promise<QuoinProcess> => {
     const node = start(1, '--spare', `--rejoin=${instance}`);
     await untilReady(1);
-    await waitFor('the instance to be recorded', PATIENCE_MS, () =>
+    await waitFor('the instance to be recorded', TIMEOUT_MS, () =>
       readFileSync(join(directory, 'n1.instance'), 'utf8') === instance ? true : undefined,
     );
     return node;
@@ -55,7 +55,7 @@ test('a removed node joins again as another instance, and stays away as the same
   };
   const remove = async (): Promise<void> => {
     expect((await fetch(`http://${address(1000)}/v1/nodes/n1`, { method: 'DELETE' })).status).toBe(202);
-    await waitFor('n1 to be gone', PATIENCE_MS, async () => (await listMembers()).length === 1 || undefined);
+    await waitFor('n1 to be gone', TIMEOUT_MS, async () => (await listMembers()).length === 1 || undefined);
   };
   start(0);
   await untilReady(0);

@@ -23,8 +23,8 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { QUOIN } from '../../bench/support/checkout.js';
 import { freeBasePort, quoinPortOffsets } from '../../bench/support/ports.js';
 import { waitFor } from '../../bench/support/wait.js';
-import { slotOf } from '../../src/base/slots.js';
-import { Fleet, type FleetOptions, PATIENCE_MS, QuoinProcess } from '../support/fleet.js';
+import { computeSlot } from '../../src/base/slots.js';
+import { Fleet, type FleetOptions, QuoinProcess, TIMEOUT_MS } from '../support/fleet.js';
 
 interface Content {
   readonly buckets: readonly string[];
@@ -63,7 +63,7 @@ class Reader {
 
   async get(bucket: string, key: string): Promise<Response> {
     const host = this.#hosts[this.#reads++ % this.#hosts.length];
-    return await fetch(`http://${host}/v1/kv/${bucket}/${key}`, { signal: AbortSignal.timeout(PATIENCE_MS) });
+    return await fetch(`http://${host}/v1/kv/${bucket}/${key}`, { signal: AbortSignal.timeout(TIMEOUT_MS) });
   }
 
   async text(bucket: string, key: string): Promise<string> {
@@ -182,8 +182,8 @@ test('a cluster of version 0.2 that was killed while a slot of 30 MB moved', asy
       for (let key = 0; key < 63; key++)
         expect((await reader.text('default', `{big}:${key}`)) === `${key}:`.padEnd(500_000, 'x')).toBe(true);
       expect(await reader.text('default', 'small')).toBe('one');
-      const slot = slotOf(Buffer.from('big'));
-      await waitFor('the slot to move', PATIENCE_MS, async () => {
+      const slot = computeSlot(Buffer.from('big'));
+      await waitFor('the slot to move', TIMEOUT_MS, async () => {
         const owner = (await fleet.groups('n1')).find(({ slots }) =>
           slots.some(({ from, to }) => from <= slot && slot <= to),
         );
@@ -224,7 +224,7 @@ test('a sharded store of version 0.2', async () => {
   try {
     const hosts = Object.values(nodes).map((host) => `${host}:${port}`);
     for (const host of hosts)
-      await waitFor(`the node at ${host} to serve`, PATIENCE_MS, async () => {
+      await waitFor(`the node at ${host} to serve`, TIMEOUT_MS, async () => {
         return (await fetch(`http://${host}/readyz`)).ok || undefined;
       });
     await new Reader(hosts).expectContent(content.shards);

@@ -4,7 +4,7 @@ import { dirname } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { expectFailure, type Outcome, quoin } from '../cli/memory-io.js';
 import { connect } from '../support/applications.js';
-import { PATIENCE_MS } from '../support/fleet.js';
+import { TIMEOUT_MS } from '../support/fleet.js';
 import { QuoinCluster } from '../support/local-cluster.js';
 import { SteadyClients } from '../support/steady-clients.js';
 
@@ -26,7 +26,7 @@ async function startClients({ nodes }: QuoinCluster, buckets: readonly string[])
 }
 
 const pidsOf = (cluster: QuoinCluster): Promise<number[]> =>
-  Promise.all(cluster.nodes.map((node) => cluster.pidOf(node)));
+  Promise.all(cluster.nodes.map((node) => cluster.fetchPid(node)));
 
 describe('a cluster of three nodes', () => {
   let cluster: QuoinCluster;
@@ -51,7 +51,7 @@ describe('a cluster of three nodes', () => {
   });
 
   test('can do without one node, and not without two', async () => {
-    await expect.poll(() => without(cluster, 'n2'), { timeout: PATIENCE_MS }).toBe('0 n2 may be taken down');
+    await expect.poll(() => without(cluster, 'n2'), { timeout: TIMEOUT_MS }).toBe('0 n2 may be taken down');
     expect(await without(cluster, 'n1,n2')).toMatch(/^1 n1 and n2 must not be taken down: .*no majority/);
     expect(await without(cluster, 'n9')).toMatch(/^1 quoin: NOT_FOUND: /);
     expectFailure(await restart(cluster, 'n9'), 2, 'USAGE');

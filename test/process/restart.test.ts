@@ -3,14 +3,14 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
 import { zeroLeaf } from '../engine/support-lmdb.js';
-import { Fleet, PATIENCE_MS } from '../support/fleet.js';
+import { Fleet, TIMEOUT_MS } from '../support/fleet.js';
 
 test('a node that crashes is started again, and stops when it is asked to', async () => {
   const fleet = await Fleet.prepare({ nodes: 1 });
   try {
     const supervisor = fleet.startNode('n1', { words: ['--restart', '--json'] });
     const pidOf = (life: number): Promise<number> =>
-      waitFor(`life ${life} to serve`, PATIENCE_MS, () => {
+      waitFor(`life ${life} to serve`, TIMEOUT_MS, () => {
         const line = supervisor.stdout
           .trim()
           .split('\n')

@@ -10,7 +10,7 @@ import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
-import { Fleet, type FleetNode, PATIENCE_MS } from '../support/fleet.js';
+import { Fleet, type FleetNode, TIMEOUT_MS } from '../support/fleet.js';
 
 const FIXTURE = fileURLToPath(new URL('fixtures/ring-0.2.tar.gz', import.meta.url));
 const KEYS = 40;
@@ -19,7 +19,7 @@ const RING = { cluster: { topology: 'chord', name: 'ring' }, sections: { buckets
 async function ask(node: FleetNode, path: string, options: RequestInit = {}): Promise<Response> {
   return await fetch(`http://${node.http}/v1/${path}`, {
     ...options,
-    signal: AbortSignal.timeout(PATIENCE_MS),
+    signal: AbortSignal.timeout(TIMEOUT_MS),
   });
 }
 
@@ -38,7 +38,7 @@ async function write(node: FleetNode, bucket: string, part: string): Promise<voi
 /** Every node has all keys of these parts in a bucket, and no others. */
 async function expectParts(fleet: Fleet, bucket: string, parts: readonly string[]): Promise<void> {
   for (const node of fleet.nodes) {
-    const keys = await waitFor(`${node.id} to have all of ${bucket}`, PATIENCE_MS, async () => {
+    const keys = await waitFor(`${node.id} to have all of ${bucket}`, TIMEOUT_MS, async () => {
       const answer = await ask(node, `kv/${bucket}?limit=1000`);
       const found = answer.ok ? ((await answer.json()) as { readonly keys: readonly string[] }).keys : [];
       return found.length >= parts.length * KEYS ? found : undefined;

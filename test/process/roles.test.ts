@@ -6,7 +6,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { freeBasePort, quoinPortOffsets } from '../../bench/support/ports.js';
 import { waitFor } from '../../bench/support/wait.js';
 import { RespClient } from '../../src/client/transport/resp-client.js';
-import { PATIENCE_MS, QuoinProcess } from '../support/fleet.js';
+import { QuoinProcess, TIMEOUT_MS } from '../support/fleet.js';
 
 describe('roles', () => {
   let dir: string;
@@ -31,7 +31,7 @@ describe('roles', () => {
   }
 
   async function ready(index: number): Promise<void> {
-    await waitFor(`node ${index} to serve`, PATIENCE_MS, async () =>
+    await waitFor(`node ${index} to serve`, TIMEOUT_MS, async () =>
       (await fetch(`http://${http(index)}/readyz`)).ok ? true : undefined,
     );
   }
@@ -63,7 +63,7 @@ describe('roles', () => {
         { code: 'NOT_COORDINATOR', retriable: true, detail: expect.stringContaining('127.0.0.1:') },
       ]);
     }
-    const client = await RespClient.connect({ host: '127.0.0.1', port: basePort, timeoutMs: PATIENCE_MS });
+    const client = await RespClient.connect({ host: '127.0.0.1', port: basePort, timeoutMs: TIMEOUT_MS });
     await expect(client.command('GET', 'a')).rejects.toThrow(`127.0.0.1:${basePort + 1}`);
     expect(await client.command('PING')).toBe('PONG');
     client.close();
@@ -98,7 +98,7 @@ describe('roles', () => {
   test('must hold one node that stores', async () => {
     const fronts = [start('a', 0, 'coordinator'), start('b', 1, 'coordinator')];
     // The first node to contact the other reports the error and exits; the other may still be waiting for it.
-    const ended = await waitFor('a node to end', PATIENCE_MS, () => fronts.find(({ alive }) => !alive));
+    const ended = await waitFor('a node to end', TIMEOUT_MS, () => fronts.find(({ alive }) => !alive));
     expect(ended.exit).toEqual({ code: 1, signal: null });
     expect(ended.stderr).toContain('has the role storage; a cluster needs at least one that has');
   });

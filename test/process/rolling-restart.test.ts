@@ -1,6 +1,6 @@
 /** Nodes are killed and started again, each as soon as the one before says that it is ready: clients notice nothing. */
 import { expect, test } from 'vitest';
-import { PATIENCE_MS, withFleet } from '../support/fleet.js';
+import { TIMEOUT_MS, withFleet } from '../support/fleet.js';
 
 const BUCKETS = ['raft', 'mencius', 'primary', 'quorum'];
 const WRITERS = 3;
@@ -13,7 +13,7 @@ test('the next node can be killed once the one before is ready again: no write f
     /** Requests that each node has not answered. */
     const unanswered = new Map(fleet.nodes.map(({ id }) => [id, 0]));
     let asked = fleet.nodes;
-    const refusals: string[] = [];
+    const rejections: string[] = [];
     const latest = new Map<string, string>();
 
     const write = async (bucket: string, writer: number): Promise<void> => {
@@ -24,7 +24,7 @@ test('the next node can be killed once the one before is ready again: no write f
         const value = `${count}`.padEnd(1000, '.');
         const answer = await fetch(`http://${http}${path}`, { method: 'PUT', body: value });
         if (answer.status === 204) latest.set(path, value);
-        else refusals.push(`${path}: ${await answer.text()}`);
+        else rejections.push(`${path}: ${await answer.text()}`);
         unanswered.set(id, unanswered.get(id)! - 1);
         written++;
       }
@@ -34,10 +34,10 @@ test('the next node can be killed once the one before is ready again: no write f
     const loseNode = async (id: string): Promise<void> => {
       asked = fleet.nodes.filter((node) => node.id !== id);
       // A client of a killed node would not know what has become of its request.
-      await expect.poll(() => unanswered.get(id), { timeout: PATIENCE_MS }).toBe(0);
+      await expect.poll(() => unanswered.get(id), { timeout: TIMEOUT_MS }).toBe(0);
       await fleet.kill(id);
       const before = written;
-      await expect.poll(() => written - before, { timeout: PATIENCE_MS }).toBeGreaterThan(100);
+      await expect.poll(() => written - before, { timeout: TIMEOUT_MS }).toBeGreaterThan(100);
     };
 
     const clients = BUCKETS.flatMap((bucket) =>
@@ -52,7 +52,7 @@ test('the next node can be killed once the one before is ready again: no write f
       isOver = true;
       await Promise.all(clients);
     }
-    expect(refusals).toEqual([]);
+    expect(rejections).toEqual([]);
     for (const { http } of fleet.running())
       await Promise.all(
         [...latest].map(async ([path, value]) => {

@@ -15,7 +15,7 @@ import { connect } from '../../src/client/index.js';
 import { issueCertificate, keyPem, newKey } from '../../src/security/issue.js';
 import { quoin } from '../cli/memory-io.js';
 import { type IssuedFiles, TestAuthority } from '../support/certificates.js';
-import { PATIENCE_MS, QuoinProcess } from '../support/fleet.js';
+import { QuoinProcess, TIMEOUT_MS } from '../support/fleet.js';
 
 /** Debian's Python, which has the package; another one may come first in the path. */
 const PYTHON = '/usr/bin/python3';
@@ -54,7 +54,7 @@ let made: Made;
 let environment: Record<string, string>;
 
 const run = async (program: string, ...args: string[]): Promise<string> =>
-  (await promisify(execFile)(program, args, { timeout: PATIENCE_MS })).stdout.trim();
+  (await promisify(execFile)(program, args, { timeout: TIMEOUT_MS })).stdout.trim();
 
 beforeAll(async () => {
   directory = mkdtempSync(join(tmpdir(), 'quoin-secure-'));
@@ -65,7 +65,7 @@ beforeAll(async () => {
   for (const { configuration } of made.nodes)
     processes.push(new QuoinProcess(['start', '--config', configuration]));
   for (const one of processes)
-    await waitFor('the nodes to serve', PATIENCE_MS, () => /the node serves/.test(one.stderr) || undefined);
+    await waitFor('the nodes to serve', TIMEOUT_MS, () => /the node serves/.test(one.stderr) || undefined);
 });
 
 afterAll(async () => {
@@ -145,7 +145,7 @@ test('a certificate that is renewed on SIGHUP breaks no connection', async () =>
   const former = await serial();
   writeFileSync(join(directory, 'cluster/n2/node.pem'), certificateOf('n2'));
   processes[1]?.signal('SIGHUP');
-  await waitFor('the new certificate', PATIENCE_MS, async () => (await serial()) !== former || undefined);
+  await waitFor('the new certificate', TIMEOUT_MS, async () => (await serial()) !== former || undefined);
   expect(await before.client('ID')).toBe(clientId);
   // It still reaches the others, too.
   expect(await before.set('renewed', 'yes')).toBe('OK');
@@ -157,11 +157,11 @@ test('the proxy leads clients to nodes with TLS, where they log in', async () =>
   const words = ['proxy', '--listen', '127.0.0.1:0', ...nodes, '--json'];
   const proxy = new QuoinProcess(words, ['env', `QUOIN_PASSWORD=${made.password}`]);
   processes.push(proxy);
-  const line = await waitFor('the proxy', PATIENCE_MS, () => /^\{.*\}$/m.exec(proxy.stdout)?.[0]);
+  const line = await waitFor('the proxy', TIMEOUT_MS, () => /^\{.*\}$/m.exec(proxy.stdout)?.[0]);
   const { http } = JSON.parse(line) as { readonly http: string };
   // On a busy machine the proxy may miss all nodes for a moment, and say so.
   const untilAnswered = (answer: string, ...login: string[]): Promise<unknown> =>
-    waitFor(`the answer ${answer}`, PATIENCE_MS, async () => {
+    waitFor(`the answer ${answer}`, TIMEOUT_MS, async () => {
       const request = ['-sL', '--cacert', made.ca, ...login, `http://${http}/v1/kv/default/greeting`];
       return (await run('curl', ...request)).includes(answer) || undefined;
     });
@@ -209,8 +209,8 @@ test('a node with an expired certificate does not start, and one with a foreign 
   expect(expired.stderr).toMatch(/CONFIG_INVALID.*has expired/);
 
   const stranger = start(foreign.files('n9', { names }));
-  const refusal = 'a node needs a valid certificate of this cluster';
-  await waitFor('the refusal', PATIENCE_MS, () => processes[0]!.stderr.includes(refusal) || undefined);
+  const rejection = 'a node needs a valid certificate of this cluster';
+  await waitFor('the refusal', TIMEOUT_MS, () => processes[0]!.stderr.includes(rejection) || undefined);
   stranger.signal('SIGTERM');
   await stranger.end();
   expect(stranger.stdout).toBe('');
@@ -229,7 +229,7 @@ test('a new machine joins with a token, and the same command starts it again', a
     const one = start();
     await waitFor(
       `n4 to serve in its ${life} life`,
-      PATIENCE_MS,
+      TIMEOUT_MS,
       () => /n4 ready/.test(one.stdout) || undefined,
     );
     // Beside the three nodes on the same machine.
@@ -251,7 +251,7 @@ test('a node that has lost its data and reaches no other obeys nobody', async ()
   processes.push(alone);
   const redis = (...words: string[]): Promise<string> =>
     run('redis-cli', '--tls', '--cacert', made.ca, '-p', String(basePort + 3), ...words).catch(String);
-  await waitFor('n4 to answer', PATIENCE_MS, async () => (await redis('PING')) === 'PONG' || undefined);
+  await waitFor('n4 to answer', TIMEOUT_MS, async () => (await redis('PING')) === 'PONG' || undefined);
   for (const words of [
     ['CONFIG', 'SET', 'timeout', '1'],
     ['CLIENT', 'LIST'],
@@ -265,7 +265,7 @@ test('a node that has lost its data and reaches no other obeys nobody', async ()
   // The administrator can log in as soon as the cluster is there.
   for (const { configuration } of made.nodes)
     processes.push(new QuoinProcess(['start', '--config', configuration]));
-  await waitFor('n4 to serve', PATIENCE_MS, () => /the node serves/.test(alone.stderr) || undefined);
+  await waitFor('n4 to serve', TIMEOUT_MS, () => /the node serves/.test(alone.stderr) || undefined);
   const url = `rediss://admin@127.0.0.1:${basePort + 3}`;
   const list = await quoin(['user', 'list', '--url', url, '--timeout', '90s'], environment);
   expect(list.out + list.err).toMatch(/^admin +password/m);

@@ -6,11 +6,11 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { freeBasePort, quoinPortOffsets } from '../../bench/support/ports.js';
 import { waitFor } from '../../bench/support/wait.js';
-import { StoreFile } from '../../src/cli/store-file.js';
+import { ShardedStoreFile } from '../../src/cli/store-file.js';
 import { connect } from '../../src/client/index.js';
-import { shardFileText } from '../../src/server/configuration/index.js';
+import { formatShardFile } from '../../src/server/configuration/index.js';
 import { quoin } from '../cli/memory-io.js';
-import { PATIENCE_MS, QuoinProcess } from '../support/fleet.js';
+import { QuoinProcess, TIMEOUT_MS } from '../support/fleet.js';
 
 interface Made {
   readonly ca: string;
@@ -47,7 +47,7 @@ function start(configuration: string): QuoinProcess {
 
 async function untilServing(nodes: readonly QuoinProcess[]): Promise<void> {
   for (const one of nodes)
-    await waitFor('the node to serve', PATIENCE_MS, () => {
+    await waitFor('the node to serve', TIMEOUT_MS, () => {
       if (!one.alive) throw new Error(one.stderr);
       return /the node serves/.test(one.stderr) || undefined;
     });
@@ -64,7 +64,7 @@ async function done(...words: readonly string[]): Promise<string> {
 test('each node has a certificate, everybody logs in, and so it is after the shards were doubled', async () => {
   const [primary = '', replica = '', ...more] = addresses;
   const file = join(directory, 'shards.yaml');
-  writeFileSync(file, shardFileText([{ name: 'shard0', address: primary, replicas: [replica] }]));
+  writeFileSync(file, formatShardFile([{ name: 'shard0', address: primary, replicas: [replica] }]));
   const dir = join(directory, 'store');
   const init = await quoin(['init', '--shards', file, '--dir', dir, '--json']);
   if (init.code !== 0) expect.fail(init.err);
@@ -128,5 +128,5 @@ test('it has one shard again while clients read and write, and loses nothing', a
     if (value !== String(number)) expect.fail(`during:${number} is ${value}`);
   }
   client.close();
-  for (const node of made.nodes) expect(new StoreFile(node.configuration).shards).toHaveLength(1);
+  for (const node of made.nodes) expect(new ShardedStoreFile(node.configuration).shards).toHaveLength(1);
 });

@@ -7,7 +7,7 @@ import { freeBasePort } from '../../bench/support/ports.js';
 import type { RunningProcess } from '../../bench/support/processes.js';
 import { installPackages, PACKAGES_FOLDER } from '../../bench/support/redis-packages.js';
 import { waitFor } from '../../bench/support/wait.js';
-import { cleanUp, end, newDirectory, PATIENCE_MS, ROOT, runNode } from '../support/applications.js';
+import { cleanUp, end, newDirectory, ROOT, runNode, TIMEOUT_MS } from '../support/applications.js';
 
 const PACKAGES = ['@fastify', 'bullmq', 'fastify', 'ioredis'];
 const ORDER_EVERY_MS = 500;
@@ -38,7 +38,7 @@ async function startInstance(settings: Readonly<Record<string, string>>): Promis
   // A killed coordinator leaves its temporary directory behind.
   const environment = { ...settings, PORT: '0', TMPDIR: directory };
   const program = await runNode(['server.js'], { directory, environment });
-  const line = await program.line((text) => text.startsWith('{"id"'), PATIENCE_MS);
+  const line = await program.line((text) => text.startsWith('{"id"'), TIMEOUT_MS);
   return { ...(JSON.parse(line) as Omit<Instance, 'program'>), program };
 }
 
@@ -79,7 +79,7 @@ class Customer {
   }
 
   async untilServedBy(instance: Instance): Promise<void> {
-    await waitFor(`an order at ${instance.id}`, PATIENCE_MS, () =>
+    await waitFor(`an order at ${instance.id}`, TIMEOUT_MS, () =>
       this.accepted.find(({ by }) => by === instance),
     );
   }
@@ -111,7 +111,7 @@ test('every order is shipped once while instances are deployed, added and killed
     const { nodes } = await read<{ nodes: { id: string }[] }>(`${instances[0]!.dashboard}/v1/nodes`);
     return nodes.map(({ id }) => id);
   };
-  const cookie = await waitFor('a login', PATIENCE_MS, async () => {
+  const cookie = await waitFor('a login', TIMEOUT_MS, async () => {
     const answer = await send(`${instances[0]!.address}/login`, 'POST', { user: 'ada' });
     if (!answer.ok) throw new Error(await answer.text());
     return answer.headers.get('set-cookie')?.split(';')[0];
@@ -132,7 +132,7 @@ test('every order is shipped once while instances are deployed, added and killed
   const added = await Promise.all([startInstance({ QUOIN_JOIN }), startInstance({ QUOIN_JOIN })]);
   instances.push(...added);
   for (const instance of added) await customer.untilServedBy(instance);
-  const poll = { timeout: PATIENCE_MS, interval: POLL_MS };
+  const poll = { timeout: TIMEOUT_MS, interval: POLL_MS };
   await expect.poll(listMembers, poll).toHaveLength(5);
   for (const { program } of added) program.kill('SIGKILL');
   instances.length = 3;
@@ -147,7 +147,7 @@ test('every order is shipped once while instances are deployed, added and killed
     await expect.poll(() => read(`${address}/status`), poll).toEqual({ open: 0, shipped });
   const parcels = new Set<number>();
   for (const { id } of customer.accepted) {
-    const { parcel } = await waitFor(`order ${id}`, PATIENCE_MS, async () => {
+    const { parcel } = await waitFor(`order ${id}`, TIMEOUT_MS, async () => {
       const order = await read<{ parcel?: number }>(`${instances[1]!.address}/orders/${id}`, cookie);
       return order.parcel === undefined ? undefined : { parcel: order.parcel };
     });

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { stringify } from 'yaml';
 import { freeBasePort, quoinPortOffsets } from '../../bench/support/ports.js';
 import { waitFor } from '../../bench/support/wait.js';
-import { PATIENCE_MS, QuoinProcess } from '../support/fleet.js';
+import { QuoinProcess, TIMEOUT_MS } from '../support/fleet.js';
 
 const directory = mkdtempSync(join(tmpdir(), 'quoin-shards-'));
 const file = join(directory, 'shards.yaml');
@@ -20,7 +20,7 @@ function start(...words: readonly string[]): QuoinProcess {
 }
 
 async function ask(host: string, path: string, init?: RequestInit): Promise<Response> {
-  return await fetch(`http://${host}:${port}${path}`, { signal: AbortSignal.timeout(PATIENCE_MS), ...init });
+  return await fetch(`http://${host}:${port}${path}`, { signal: AbortSignal.timeout(TIMEOUT_MS), ...init });
 }
 
 async function untilReady(...hosts: readonly string[]): Promise<void> {
@@ -28,7 +28,7 @@ async function untilReady(...hosts: readonly string[]): Promise<void> {
     hosts.map((host) =>
       waitFor(
         `the node at ${host} to serve`,
-        PATIENCE_MS,
+        TIMEOUT_MS,
         async () => (await ask(host, '/readyz')).ok || undefined,
       ),
     ),

@@ -3,7 +3,7 @@ import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
-import { type Fleet, PATIENCE_MS, portOf, withFleet } from '../support/fleet.js';
+import { type Fleet, portOf, TIMEOUT_MS, withFleet } from '../support/fleet.js';
 import { connectRealClient, type RealClient } from '../support/real-clients.js';
 
 const BUCKETS = [
@@ -43,7 +43,7 @@ describe('SHUTDOWN', () => {
       for (const bucket of ['default', 'sessions']) {
         const client = await connect(fleet, other, bucket);
         expect(
-          await waitFor(`writes to ${bucket}`, PATIENCE_MS, async () =>
+          await waitFor(`writes to ${bucket}`, TIMEOUT_MS, async () =>
             (await client.call('SET', 'while-away', '1').catch(() => undefined)) === 'OK' ? 'OK' : undefined,
           ),
         ).toBe('OK');

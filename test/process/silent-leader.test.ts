@@ -2,7 +2,7 @@
  * A leader that is paused breaks no connection: the others must notice its silence, long before the election time-out, which is far too long here to explain how soon writes continue.
  */
 import { expect, test } from 'vitest';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import { type Fleet, portOf, withFleet } from '../support/fleet.js';
 import { connectRealClient } from '../support/real-clients.js';
 
@@ -12,7 +12,7 @@ const KEYS = ['a', 'b', 'c'];
 
 /** Pauses the node that leads a key's group; returns how long a write to the key takes then. */
 async function waitForPausedLeader(fleet: Fleet, key: string): Promise<number> {
-  const slot = slotOf(Buffer.from(key));
+  const slot = computeSlot(Buffer.from(key));
   const owner = (await fleet.groups('n1')).find(({ slots }) =>
     slots.some(({ from, to }) => from <= slot && slot <= to),
   );

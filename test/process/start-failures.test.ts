@@ -58,7 +58,7 @@ function run(...words: readonly string[]): QuoinProcess {
 }
 
 /** Returns the single line that a rejected command prints. */
-async function refusal(process: QuoinProcess, exitCode = 1): Promise<string> {
+async function rejection(process: QuoinProcess, exitCode = 1): Promise<string> {
   expect({ exit: await process.end(), stderr: process.stderr }).toMatchObject({
     exit: { code: exitCode, signal: null },
   });
@@ -124,7 +124,7 @@ describe('addresses', () => {
       const holder = createServer();
       await new Promise<void>((resolve) => holder.listen(portOf(address), '127.0.0.1', resolve));
       try {
-        const line = await refusal(fleet.startNode('n1'));
+        const line = await rejection(fleet.startNode('n1'));
         expect(line).toMatch(/^quoin: ADDRESS_IN_USE: /);
         expect(line).toContain(address);
       } finally {
@@ -142,14 +142,14 @@ describe('data directories', () => {
   test('one that cannot be made is refused with its path', async () => {
     const file = join(fleet.directory, 'a file');
     writeFileSync(file, 'not a directory');
-    const line = await refusal(startWith({ node: { id: 'n1', dataDir: join(file, 'data') } }));
+    const line = await rejection(startWith({ node: { id: 'n1', dataDir: join(file, 'data') } }));
     expect(line).toMatch(/^quoin: DISK_FAILED: /);
     expect(line).toContain(file);
     expect(readFileSync(file, 'utf8')).toBe('not a directory');
   });
 
   test('one on a file system that takes no files is refused with its path', async () => {
-    const line = await refusal(startWith({ node: { id: 'n1', dataDir: '/proc/quoin' } }));
+    const line = await rejection(startWith({ node: { id: 'n1', dataDir: '/proc/quoin' } }));
     expect(line).toMatch(/^quoin: DISK_FAILED: .*\/proc\/quoin/);
   });
 
@@ -157,7 +157,7 @@ describe('data directories', () => {
     const { dataDirectory } = fleet.node('n1');
     mkdirSync(dataDirectory);
     writeFileSync(join(dataDirectory, 'thesis.txt'), 'years of work');
-    expect(await refusal(fleet.startNode('n1'))).toMatch(/^quoin: FOREIGN_DIRECTORY: .*thesis\.txt/);
+    expect(await rejection(fleet.startNode('n1'))).toMatch(/^quoin: FOREIGN_DIRECTORY: .*thesis\.txt/);
     expect(contents(dataDirectory)).toEqual({
       'thesis.txt': Buffer.from('years of work').toString('base64'),
     });
@@ -167,9 +167,9 @@ describe('data directories', () => {
     restorePast();
     const { dataDirectory } = fleet.node('n1');
     const before = contents(dataDirectory);
-    const otherNode = await refusal(startWith({ node: { id: 'n7', dataDir: dataDirectory } }));
+    const otherNode = await rejection(startWith({ node: { id: 'n7', dataDir: dataDirectory } }));
     expect(otherNode).toMatch(/^quoin: FOREIGN_DIRECTORY: .*'n1'.*'n7'/);
-    const otherCluster = await refusal(startWith({ cluster: { name: 'elsewhere' } }));
+    const otherCluster = await rejection(startWith({ cluster: { name: 'elsewhere' } }));
     expect(otherCluster).toMatch(/^quoin: WRONG_CLUSTER: .*'quoin'.*'elsewhere'/);
     expect(contents(dataDirectory)).toEqual(before);
   });
@@ -177,7 +177,7 @@ describe('data directories', () => {
   test('one that a live node uses is refused, and that node goes on', async () => {
     fleet.startNode('n1');
     await fleet.untilReady();
-    const line = await refusal(
+    const line = await rejection(
       startWith({ listen: { resp: '127.0.0.1:0', http: '127.0.0.1:0', grpc: '127.0.0.1:0' } }),
     );
     expect(line).toMatch(/^quoin: DIRECTORY_IN_USE: /);
@@ -200,7 +200,7 @@ describe('stores', () => {
     expect(started.stderr).toMatch(/^quoin: CHECKPOINT_DAMAGED: /m);
     expect(readFileSync(`${path}.damaged`, 'utf8')).toBe('overwritten');
     writeFileSync(path, Buffer.alloc(bytes.length, 0x5a));
-    expect(await refusal(fleet.startNode('n1'))).toMatch(/^quoin: FOREIGN_DIRECTORY: .*data\.mdb/);
+    expect(await rejection(fleet.startNode('n1'))).toMatch(/^quoin: FOREIGN_DIRECTORY: .*data\.mdb/);
     writeFileSync(path, bytes);
     fleet.startNode('n1');
     await fleet.untilReady();
@@ -217,7 +217,7 @@ describe('logs', () => {
     bytes.writeUInt32LE(crc32(bytes.subarray(0, HEADER_CHECKSUM_AT)), HEADER_CHECKSUM_AT);
     writeFileSync(path, bytes);
     const before = contents(fleet.node('n1').dataDirectory);
-    const line = await refusal(fleet.startNode('n1'));
+    const line = await rejection(fleet.startNode('n1'));
     expect(line).toMatch(/^quoin: LOG_TOO_NEW: /);
     expect(line).toContain(path);
     expect(contents(fleet.node('n1').dataDirectory)).toEqual(before);
@@ -231,7 +231,7 @@ describe('logs', () => {
     bytes.writeUInt8(bytes.readUInt8(at) ^ 0x10, at);
     writeFileSync(path, bytes);
     const before = contents(fleet.node('n1').dataDirectory);
-    const line = await refusal(fleet.startNode('n1'));
+    const line = await rejection(fleet.startNode('n1'));
     expect(line).toMatch(/^quoin: LOG_DAMAGED: .*offset \d+/);
     expect(line).toContain(path);
     const offset = Number(/offset (\d+)/.exec(line)?.[1]);
@@ -254,7 +254,7 @@ describe('logs', () => {
     renameSync(directory, aside);
     mkdirSync(directory);
     const before = contents(dataDirectory);
-    const line = await refusal(fleet.startNode('n1'));
+    const line = await rejection(fleet.startNode('n1'));
     expect(line).toMatch(
       /^quoin: LOG_DAMAGED: .*files of the log are missing.* Put the missing files back\. /,
     );
@@ -276,7 +276,7 @@ describe('logs', () => {
     await expectKeys(KEYS);
     await fleet.kill('n1');
     rmSync(lastSegment());
-    expect(await refusal(fleet.startNode('n1'))).toMatch(/^quoin: LOG_DAMAGED: /);
+    expect(await rejection(fleet.startNode('n1'))).toMatch(/^quoin: LOG_DAMAGED: /);
   });
 
   test('one with a torn tail is taken up where it was whole', async () => {
@@ -302,7 +302,7 @@ describe('configurations and usage', () => {
   test('an unknown key is refused by name and line', async () => {
     const path = join(fleet.directory, 'typo.yaml');
     writeFileSync(path, 'node:\n  id: n1\nstorage:\n  chekpointInterval: 10s\n');
-    const line = await refusal(run('start', '--config', path));
+    const line = await rejection(run('start', '--config', path));
     expect(line).toMatch(/^quoin: CONFIG_INVALID: .*chekpointInterval/);
     expect(line).toMatch(/typo\.yaml:4\b|line 4\b/);
     expect(line).toContain('checkpointInterval');
@@ -310,12 +310,12 @@ describe('configurations and usage', () => {
 
   test('a file that is not there is refused by its path', async () => {
     const path = join(fleet.directory, 'nowhere.yaml');
-    const line = await refusal(run('start', '--config', path));
+    const line = await rejection(run('start', '--config', path));
     expect(line).toMatch(/^quoin: CONFIG_INVALID: /);
     expect(line).toContain(path);
   });
 
   test('wrong usage ends with 2', async () => {
-    expect(await refusal(run('start', '--confg', 'x.yaml'), 2)).toMatch(/^quoin: USAGE: .*--confg/);
+    expect(await rejection(run('start', '--confg', 'x.yaml'), 2)).toMatch(/^quoin: USAGE: .*--confg/);
   });
 });

@@ -5,7 +5,7 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
 import { parseAddress } from '../../src/base/address.js';
-import { cleanUp, connect, end, PATIENCE_MS, run } from '../support/applications.js';
+import { cleanUp, connect, end, run, TIMEOUT_MS } from '../support/applications.js';
 import { type Fleet, withFleet } from '../support/fleet.js';
 import { RecordedLoad } from '../support/recorded-load.js';
 import { RespClient } from '../support/resp-client.js';
@@ -90,7 +90,7 @@ describe('an application that blocks its own loop', () => {
     let last = '';
     return waitFor(
       'leadership to settle',
-      PATIENCE_MS,
+      TIMEOUT_MS,
       async () => {
         const now = await leadership(nodes);
         const text = JSON.stringify(now);
@@ -104,7 +104,7 @@ describe('an application that blocks its own loop', () => {
 
   test('moves no leadership, and the nodes answer others meanwhile', async () => {
     const application = await run(APPLICATION);
-    const line = await application.line((text) => text.startsWith('{'), PATIENCE_MS);
+    const line = await application.line((text) => text.startsWith('{'), TIMEOUT_MS);
     const { http } = JSON.parse(line) as { readonly http: readonly string[] };
     const before = await settled(http);
 
@@ -114,7 +114,7 @@ describe('an application that blocks its own loop', () => {
       if (text === 'unblocked') unblocked = true;
     });
     application.write('block\n');
-    await application.line((text) => text === 'blocked', PATIENCE_MS);
+    await application.line((text) => text === 'blocked', TIMEOUT_MS);
     const client = connect({ nodes: http.map((address) => `http://${address}`) });
     for (let count = 0; !unblocked; count++) {
       const bucket = client.bucket();

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
-import { Fleet, PATIENCE_MS, portOf, withFleet } from '../support/fleet.js';
+import { Fleet, portOf, TIMEOUT_MS, withFleet } from '../support/fleet.js';
 import { connectRealClient } from '../support/real-clients.js';
 import { RecordedLoad } from '../support/recorded-load.js';
 
@@ -17,7 +17,7 @@ describe('a start that is interrupted', () => {
       try {
         const { dataDirectory, resp } = fleet.node('n1');
         const first = fleet.startNode('n1');
-        await waitFor(file, PATIENCE_MS, () => existsSync(join(dataDirectory, file)) || undefined, 1);
+        await waitFor(file, TIMEOUT_MS, () => existsSync(join(dataDirectory, file)) || undefined, 1);
         first.signal('SIGINT');
         expect(await first.end()).toEqual(CLEAN);
         expect(existsSync(join(dataDirectory, 'LOCK'))).toBe(false);
@@ -36,7 +36,7 @@ describe('a start that is interrupted', () => {
     const fleet = await Fleet.prepare();
     try {
       const alone = fleet.startNode('n1');
-      await waitFor('the node to wait', PATIENCE_MS, async () => {
+      await waitFor('the node to wait', TIMEOUT_MS, async () => {
         const answer = await fetch(`http://${fleet.node('n1').http}/readyz`);
         return answer.status === 503 && (await answer.text()).includes('waiting') ? true : undefined;
       });

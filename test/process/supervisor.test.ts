@@ -10,9 +10,9 @@ import { QUOIN } from '../../bench/support/checkout.js';
 import { freeBasePort, quoinPortOffsets } from '../../bench/support/ports.js';
 import { waitFor } from '../../bench/support/wait.js';
 import { SupervisorClient } from '../../src/cli/supervisor/client.js';
-import { NOBODY } from '../../src/client/transport/login.js';
+import { ANONYMOUS_LOGIN } from '../../src/client/transport/login.js';
 import { TestAuthority } from '../support/certificates.js';
-import { PATIENCE_MS, QuoinProcess } from '../support/fleet.js';
+import { QuoinProcess, TIMEOUT_MS } from '../support/fleet.js';
 import { Hosts } from '../support/hosts.js';
 
 let directory: string;
@@ -34,14 +34,17 @@ async function startSupervisor(
     process.signal('SIGTERM');
     await process.end();
   });
-  return await waitFor(`supervisor ${name}`, PATIENCE_MS, () => {
+  return await waitFor(`supervisor ${name}`, TIMEOUT_MS, () => {
     if (!process.alive) throw new Error(process.stderr);
     return /"grpc":"([^"]+)"/.exec(process.stdout)?.[1];
   });
 }
 
 test('a supervisor starts a crashed node again, leaves a killed one down, and counts what all have served', async () => {
-  const supervisor = new SupervisorClient(await startSupervisor('one', ['--listen', '127.0.0.1:0']), NOBODY);
+  const supervisor = new SupervisorClient(
+    await startSupervisor('one', ['--listen', '127.0.0.1:0']),
+    ANONYMOUS_LOGIN,
+  );
   onTestFinished(() => supervisor.close());
   const base = await freeBasePort(quoinPortOffsets(1));
   const [resp, http, grpc] = [0, 1000, 2000].map((offset) => `127.0.0.1:${base + offset}`);
@@ -50,7 +53,7 @@ test('a supervisor starts a crashed node again, leaves a killed one down, and co
     code: 'NODE_EXISTS',
   });
   const put = (value: string): Promise<true> =>
-    waitFor('a write', PATIENCE_MS, async () => {
+    waitFor('a write', TIMEOUT_MS, async () => {
       const { status } = await fetch(`http://${http}/v1/kv/default/key`, { method: 'PUT', body: value });
       return status === 204 ? true : undefined;
     });
@@ -58,7 +61,7 @@ test('a supervisor starts a crashed node again, leaves a killed one down, and co
   const [first] = await supervisor.list();
   expect(first).toMatchObject({ id: 'n1', running: true, restarts: 0, resp, http, grpc });
   process.kill(first!.pid, 'SIGKILL');
-  const second = await waitFor('the node to run again', PATIENCE_MS, async () => {
+  const second = await waitFor('the node to run again', TIMEOUT_MS, async () => {
     const [node] = await supervisor.list();
     return node?.running === true && node.pid !== first!.pid ? node : undefined;
   });
@@ -70,7 +73,7 @@ test('a supervisor starts a crashed node again, leaves a killed one down, and co
   await supervisor.kill('n1');
   expect(await supervisor.list()).toMatchObject([{ id: 'n1', running: false }]);
   await supervisor.startAgain('n1');
-  const answer = await waitFor('the value', PATIENCE_MS, async () => {
+  const answer = await waitFor('the value', TIMEOUT_MS, async () => {
     const read = await fetch(`http://${http}/v1/kv/default/key`);
     return read.status === 200 ? await read.text() : undefined;
   });

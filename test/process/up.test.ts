@@ -8,7 +8,7 @@ import { waitFor } from '../../bench/support/wait.js';
 
 const ROOT = join(import.meta.dirname, '../..');
 const QUOIN = join(ROOT, 'bin/quoin');
-const PATIENCE_MS = 240_000;
+const TIMEOUT_MS = 240_000;
 
 interface ReadyNode {
   readonly id: string;
@@ -41,7 +41,7 @@ class Running {
   /** The one line that `up --json` prints. */
   async ready(): Promise<readonly ReadyNode[]> {
     await Promise.race([
-      waitFor('a ready line', PATIENCE_MS, () => (this.out.includes('\n') ? true : undefined)),
+      waitFor('a ready line', TIMEOUT_MS, () => (this.out.includes('\n') ? true : undefined)),
       this.ended.then(() => {
         throw new Error(`ended before it was ready: ${this.err}`);
       }),
@@ -62,12 +62,12 @@ function isAlive(pid: number): boolean {
 }
 
 const gone = (nodes: readonly ReadyNode[]) =>
-  waitFor('all nodes to be gone', PATIENCE_MS, () =>
+  waitFor('all nodes to be gone', TIMEOUT_MS, () =>
     nodes.some((node) => isAlive(node.pid)) ? undefined : true,
   );
 
 const serving = (http: string) =>
-  waitFor(`${http} to serve`, PATIENCE_MS, async () =>
+  waitFor(`${http} to serve`, TIMEOUT_MS, async () =>
     (await fetch(`http://${http}/readyz`)).ok ? true : undefined,
   );
 
@@ -115,7 +115,7 @@ describe('quoin up', () => {
     const victim = nodes[1];
     if (victim === undefined) throw new Error('a second node');
     process.kill(victim.pid, 'SIGKILL');
-    await waitFor('the report', PATIENCE_MS, () =>
+    await waitFor('the report', TIMEOUT_MS, () =>
       / died, SIGKILL: killed from outside.*; it stays dead/.test(first.err) ? true : undefined,
     );
     const configuration = join(dir, 'data', 'n2.yaml');
@@ -124,7 +124,7 @@ describe('quoin up', () => {
     await serving(victim.http);
     expect(back.out).toContain('quoin n2 ready');
     process.kill(nodes[2]?.pid ?? 0, 'SIGTERM');
-    await waitFor('the report', PATIENCE_MS, () =>
+    await waitFor('the report', TIMEOUT_MS, () =>
       first.err.includes(`node n3 (pid ${nodes[2]?.pid}) stopped, exit code 0; it stays dead`)
         ? true
         : undefined,
@@ -148,7 +148,7 @@ describe('quoin up', () => {
     const [victim] = await running.ready();
     if (victim === undefined) throw new Error('a node');
     process.kill(victim.pid, 'SIGKILL');
-    await waitFor('the report', PATIENCE_MS, () =>
+    await waitFor('the report', TIMEOUT_MS, () =>
       running.err.includes('back in 500 ms') ? true : undefined,
     );
     await serving(victim.http);

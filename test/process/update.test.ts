@@ -14,7 +14,7 @@ import { ROOT } from '../../bench/support/checkout.js';
 import { waitFor } from '../../bench/support/wait.js';
 import type * as Client from '../../src/client/index.js';
 import { quoin } from '../cli/memory-io.js';
-import { Fleet, PATIENCE_MS, type QuoinProcess } from '../support/fleet.js';
+import { Fleet, type QuoinProcess, TIMEOUT_MS } from '../support/fleet.js';
 import { buildProgram } from '../support/program.js';
 import { SteadyClients } from '../support/steady-clients.js';
 
@@ -87,7 +87,7 @@ async function untilApplicationWorks(): Promise<void> {
   const running = fleet.process(EMBEDDED);
   const lines = (): number => running.stdout.split('\n').length;
   const wanted = lines() + BUCKETS.length;
-  await waitFor('the application to be answered', PATIENCE_MS, () => lines() >= wanted || undefined);
+  await waitFor('the application to be answered', TIMEOUT_MS, () => lines() >= wanted || undefined);
 }
 
 async function untilAllWork(): Promise<void> {
@@ -118,7 +118,7 @@ function filesIn(directory: string): string[] {
 }
 
 /** Resolves with the error line of an earlier release's process that refuses to run. */
-async function refusalOf(refusing: QuoinProcess): Promise<string> {
+async function rejectionOf(refusing: QuoinProcess): Promise<string> {
   expect(await refusing.end()).toEqual({ code: 1, signal: null });
   const line = refusing.stderr.trim().split('\n').at(-1) ?? '';
   for (const { version } of [earlier, next]) expect(line).toContain(`Quoin ${version}`);
@@ -168,7 +168,7 @@ async function killOneAndGoBack(): Promise<void> {
 async function updateAllNodes(): Promise<void> {
   await install(next, 'n3', 'n2', 'n1');
   await expect
-    .poll(status, { timeout: PATIENCE_MS, interval: 200 })
+    .poll(status, { timeout: TIMEOUT_MS, interval: 200 })
     .toEqual({ level: 2, versions: fleet.nodes.map(() => next.version) });
   await untilAllWork();
 }
@@ -178,7 +178,7 @@ async function tryEarlierRelease(): Promise<void> {
   await stop('n2');
   const { dataDirectory } = fleet.node('n2');
   const files = filesIn(dataDirectory);
-  expect(await refusalOf(start('n2', earlier))).toMatch(/^quoin: LOG_TOO_NEW: the data directory /);
+  expect(await rejectionOf(start('n2', earlier))).toMatch(/^quoin: LOG_TOO_NEW: the data directory /);
   expect(filesIn(dataDirectory)).toEqual(files);
 
   const map = async (): Promise<unknown> => {
@@ -188,7 +188,7 @@ async function tryEarlierRelease(): Promise<void> {
   };
   const before = await map();
   const empty = `node.dataDir=${join(fleet.directory, 'empty')}`;
-  expect(await refusalOf(start('n2', earlier, '--set', empty))).toMatch(
+  expect(await rejectionOf(start('n2', earlier, '--set', empty))).toMatch(
     /^quoin: WRONG_VERSION: the cluster /,
   );
   expect(await map()).toEqual(before);

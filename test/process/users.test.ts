@@ -8,7 +8,7 @@ import { runProcess } from '../../bench/support/processes.js';
 import { waitFor } from '../../bench/support/wait.js';
 import { connect } from '../../src/client/index.js';
 import { quoin } from '../cli/memory-io.js';
-import { Fleet, PATIENCE_MS, portOf, QuoinProcess } from '../support/fleet.js';
+import { Fleet, portOf, QuoinProcess, TIMEOUT_MS } from '../support/fleet.js';
 
 const SECRET = 'secret';
 const USERS = {
@@ -34,7 +34,7 @@ async function done(user: string, ...words: readonly string[]): Promise<string> 
   return out;
 }
 
-async function refusal(user: string, ...words: readonly string[]): Promise<string> {
+async function rejection(user: string, ...words: readonly string[]): Promise<string> {
   const { code, err } = await quoin(words, { QUOIN_URL: urlOf(user) });
   expect([code, err]).toEqual([1, expect.stringMatching(/^quoin: NOT_PERMITTED: /)]);
   return err;
@@ -112,11 +112,11 @@ test('nobody flushes buckets or keys that are not theirs to write', async () => 
 test('a user of one bucket backs it up, and another one restores it', async () => {
   const file = join(fleet.directory, 'sales.quoin');
   expect(await done('nightly', 'backup', file, '--bucket', 'sales')).toContain('1 key');
-  expect(await refusal('nightly', 'backup', file)).toContain('all buckets; ACL SETUSER nightly allbuckets');
-  expect(await refusal('nightly', 'backup', file, '--bucket', 'default')).toContain(
+  expect(await rejection('nightly', 'backup', file)).toContain('all buckets; ACL SETUSER nightly allbuckets');
+  expect(await rejection('nightly', 'backup', file, '--bucket', 'default')).toContain(
     'SETUSER nightly bucket:default',
   );
-  expect(await refusal('clerk', 'backup', file, '--bucket', 'sales')).toContain(
+  expect(await rejection('clerk', 'backup', file, '--bucket', 'sales')).toContain(
     'SETUSER clerk +quoin.backup',
   );
   await done('clerk', 'put', 'app:1', 'changed', '--bucket', 'sales');
@@ -131,7 +131,7 @@ test('the proxy carries requests with a password, of any size, to a node and bac
     proxy.signal('SIGTERM');
     await proxy.end();
   });
-  const line = await waitFor('the proxy', PATIENCE_MS, () => /^\{.*\}$/m.exec(proxy.stdout)?.[0]);
+  const line = await waitFor('the proxy', TIMEOUT_MS, () => /^\{.*\}$/m.exec(proxy.stdout)?.[0]);
   const { http } = JSON.parse(line) as { readonly http: string };
   const url = `http://${http}/v1/kv/default/app%3Alarge`;
   const file = join(fleet.directory, 'large');
@@ -163,11 +163,11 @@ test('the proxy carries requests with a password, of any size, to a node and bac
 });
 
 test('a refusal names the right to grant, whatever the command and its protocol', async () => {
-  expect(await refusal('reports', 'user', 'list')).toContain('ACL SETUSER reports +acl|list');
-  expect(await refusal('reports', 'put', 'a', 'b', '--bucket', 'sales')).toContain(
+  expect(await rejection('reports', 'user', 'list')).toContain('ACL SETUSER reports +acl|list');
+  expect(await rejection('reports', 'put', 'a', 'b', '--bucket', 'sales')).toContain(
     'ACL SETUSER reports +set',
   );
-  expect(await refusal('app', 'get', 'other')).toContain("the 'other' key; ACL SETUSER app ~PATTERN");
+  expect(await rejection('app', 'get', 'other')).toContain("the 'other' key; ACL SETUSER app ~PATTERN");
   // With the right that it names the command is carried out.
   const admin = new Redis(urlOf('admin'));
   onTestFinished(() => admin.disconnect());

@@ -5,7 +5,7 @@ import { type RedisServer, startRedisServer } from '../support/redis-server.js';
 import { type Decoded, encodeCommand, RespError, RespSocket, textOf } from '../support/resp-socket.js';
 import { beforeAllWithCluster, createBucket } from '../support/shared-cluster.js';
 
-const PATIENCE_MS = 240_000;
+const TIMEOUT_MS = 240_000;
 
 let cluster: QuoinCluster;
 let redis: RedisServer;
@@ -53,7 +53,7 @@ class Client {
   }
 
   async until(state: RegExp): Promise<void> {
-    const deadlineMs = performance.now() + PATIENCE_MS;
+    const deadlineMs = performance.now() + TIMEOUT_MS;
     while (!state.test(textOf(await this.beside.command('CLIENT', 'LIST', 'ID', this.id))))
       if (performance.now() > deadlineMs) expect.fail(`client ${this.id} does not come to ${state}`);
   }
@@ -273,7 +273,7 @@ test('a script does not wait', async () => {
 });
 
 test('no element is lost or given twice when the leader is killed', async () => {
-  const leader = await waitFor('a leader', PATIENCE_MS, () => cluster.leaderOfSlot(bucket.slot));
+  const leader = await waitFor('a leader', TIMEOUT_MS, () => cluster.leaderOfSlot(bucket.slot));
   const addresses = cluster.nodes.filter((node) => node !== leader).map(({ resp }) => resp);
   const [producer, ...consumers] = await Promise.all(
     Array.from({ length: 9 }, (_, number) => connect(addresses[number % 2]!)),
@@ -293,7 +293,7 @@ test('no element is lost or given twice when the leader is killed', async () => 
     expect(await producer!.command('RPUSH', 'jobs', element)).toBeGreaterThan(0);
   }
   await killing;
-  await waitFor('all are taken', PATIENCE_MS, () => taken.length >= elements.length || undefined);
+  await waitFor('all are taken', TIMEOUT_MS, () => taken.length >= elements.length || undefined);
   expect(await producer!.command('LRANGE', 'done', '0', '-1')).toEqual(elements);
   expect(taken.sort()).toEqual(elements.sort());
   await producer!.command('RPUSH', 'jobs', ...consumers.map(() => 'end'));

@@ -5,7 +5,7 @@ import { stringify } from 'yaml';
 import { waitFor } from '../../bench/support/wait.js';
 import type { Change } from '../../src/client/bucket/changes.js';
 import { type Client, connect } from '../../src/client/index.js';
-import { Fleet, PATIENCE_MS } from '../support/fleet.js';
+import { Fleet, TIMEOUT_MS } from '../support/fleet.js';
 
 const FOUNDERS = ['n1', 'n2', 'n3'];
 /** In different slots, so that all groups have some. */
@@ -27,7 +27,7 @@ beforeAll(async () => {
   await fleet.untilReady(FOUNDERS);
   client = connect({
     nodes: FOUNDERS.map((id) => `http://${fleet.node(id).http}`),
-    timeoutMs: PATIENCE_MS,
+    timeoutMs: TIMEOUT_MS,
     attemptTimeoutMs: 30_000,
   });
 });
@@ -72,11 +72,11 @@ test('a watcher is not reset by a rolling restart or by a node that joins', asyn
   }
   fleet.startNode('n4');
   await fleet.untilReady(['n4']);
-  await waitFor('the slots to move', 2 * PATIENCE_MS, () => write().then(hasJoined), 200);
+  await waitFor('the slots to move', 2 * TIMEOUT_MS, () => write().then(hasJoined), 200);
   await write();
   await client.bucket().set('quiet:key', 'last');
   const isDone = () => busy.length >= KEYS.length * written.length && quiet.length > 0;
-  await waitFor('all changes', PATIENCE_MS, () => isDone() || undefined);
+  await waitFor('all changes', TIMEOUT_MS, () => isDone() || undefined);
   expect(quiet.map(({ type }) => type)).toEqual(['put']);
   expect(busy.map(({ type }) => type)).not.toContain('reset');
   for (const key of KEYS)
@@ -89,7 +89,7 @@ test('a large bitmap reaches its watcher, and resets no other', async () => {
   const bitmap = Buffer.alloc(30 * MIB);
   await client.bucket().set('{k}bitmap', bitmap);
   await client.bucket().set('{k}other', 'x');
-  await waitFor('both changes', PATIENCE_MS, () => (own.length > 0 && other.length > 0) || undefined);
+  await waitFor('both changes', TIMEOUT_MS, () => (own.length > 0 && other.length > 0) || undefined);
   expect([...own, ...other].map(({ type }) => type)).toEqual(['put', 'put']);
   expect(own[0]!.value?.equals(bitmap)).toBe(true);
 }, 200_000);

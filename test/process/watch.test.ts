@@ -1,6 +1,6 @@
 /** WATCH on real nodes: a transaction's watched keys stay valid across a change of leader. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import { Fleet } from '../support/fleet.js';
 import { RespSocket } from '../support/resp-socket.js';
 
@@ -15,7 +15,7 @@ afterEach(async () => {
 });
 
 test('an absent key that came and went is noticed after the death of the leader', async () => {
-  const slot = slotOf(Buffer.from('lock'));
+  const slot = computeSlot(Buffer.from('lock'));
   const groups = await fleet.groups(fleet.nodes[0]!.id);
   const group = groups.find(({ slots }) => slots.some(({ from, to }) => from <= slot && slot <= to))!.id;
   const leader = await fleet.leaderOf(group, fleet.nodes[0]!.id);

@@ -10,7 +10,7 @@ import type { WatchReply } from '../../src/api/grpc/messages.js';
 import { type Bucket, type Client, connect } from '../../src/client/index.js';
 import { clientOf } from '../api/grpc/grpc-fixture.js';
 import { quoin, run } from '../support/applications.js';
-import { Fleet, PATIENCE_MS, QuoinProcess } from '../support/fleet.js';
+import { Fleet, QuoinProcess, TIMEOUT_MS } from '../support/fleet.js';
 
 /** In different slots, so that all groups have some. */
 const KEYS = Array.from({ length: 12 }, (_, i) => `seen:${i}`);
@@ -73,8 +73,8 @@ async function followEvents(seen: Seen, begun: () => void): Promise<void> {
         signal: ending.signal,
       });
       let text = '';
-      for await (const piece of answer.body!.pipeThrough(new TextDecoderStream())) {
-        text += piece;
+      for await (const chunk of answer.body!.pipeThrough(new TextDecoderStream())) {
+        text += chunk;
         const events = text.split('\n\n');
         text = events.pop()!;
         for (const event of events)
@@ -156,11 +156,11 @@ test('watchers over HTTP, gRPC, in TypeScript and on the command line miss nothi
   const command = new QuoinProcess(words);
   ended.push(() => command.signal('SIGKILL'));
   // The command starts with a snapshot, so its output shows when it has begun.
-  await waitFor('the command to begin', PATIENCE_MS, () => command.stdout.includes('reset') || undefined);
+  await waitFor('the command to begin', TIMEOUT_MS, () => command.stdout.includes('reset') || undefined);
   await write(client.bucket(), () => fleet.kill('n1'));
   const all = [overHttp, overGrpc, inTypeScript];
-  await waitFor('all changes', PATIENCE_MS, () => all.every(({ isDone }) => isDone === true) || undefined);
-  await waitFor('the last line', PATIENCE_MS, () => seenBy(command).isDone);
+  await waitFor('all changes', TIMEOUT_MS, () => all.every(({ isDone }) => isDone === true) || undefined);
+  await waitFor('the last line', TIMEOUT_MS, () => seenBy(command).isDone);
   for (const { values } of all) for (const key of KEYS) expect(values.get(key)).toEqual(EACH);
   // The command gets each group's snapshot when it reaches that group, which may have its first values by then.
   for (const values of seenBy(command).values.values())
@@ -234,7 +234,7 @@ test('caches of applications and Redis clients follow when a leader is killed', 
       redis.get(key).catch(() => {});
     },
   );
-  await waitFor('the last values in node-redis', PATIENCE_MS, hasLast);
+  await waitFor('the last values in node-redis', TIMEOUT_MS, hasLast);
   await delay(MAX_STALENESS_MS);
   reader.end();
   await reading;
@@ -257,7 +257,7 @@ test('a watcher of an embedded cluster goes on when a node stops', async () => {
     const seen = new Seen();
     await follow(cluster.bucket(), seen);
     await write(cluster.bucket(), () => cluster.nodes[0]!.stop());
-    await waitFor('all changes', PATIENCE_MS, () => seen.isDone);
+    await waitFor('all changes', TIMEOUT_MS, () => seen.isDone);
     for (const key of KEYS) expect(seen.values.get(key)).toEqual(EACH);
   } finally {
     await cluster.stop();

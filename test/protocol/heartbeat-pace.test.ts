@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest';
-import { HeartbeatPace, REST_FACTOR } from '../../src/protocol/heartbeat-pace.js';
+import { HeartbeatSchedule, IDLE_FACTOR } from '../../src/protocol/heartbeat-pace.js';
 
 const INTERVAL_MS = 100;
-const REST_MS = REST_FACTOR * INTERVAL_MS;
+const REST_MS = IDLE_FACTOR * INTERVAL_MS;
 
 /** Returns the heartbeat times, in shared time, of a node whose own clock is `offsetMs` behind. */
 function beatsOf(offsetMs: number, firstMs: number, count: number): number[] {
-  const pace = new HeartbeatPace(INTERVAL_MS, { offsetMs });
+  const pace = new HeartbeatSchedule(INTERVAL_MS, { offsetMs });
   pace.latest(firstMs - offsetMs);
-  pace.isAtRest = true;
+  pace.isIdle = true;
   return Array.from({ length: count }, () => {
     const dueMs = pace.nextMs;
     expect(pace.latest(dueMs - 1)).toBeLessThan(dueMs - 1);
@@ -29,7 +29,7 @@ test('no pause is longer than that between two heartbeats at rest', () => {
 });
 
 test('a node that is busy beats an interval after its latest beat', () => {
-  const pace = new HeartbeatPace(INTERVAL_MS);
+  const pace = new HeartbeatSchedule(INTERVAL_MS);
   pace.latest(70);
   expect(pace.nextMs).toBe(70 + INTERVAL_MS);
 });

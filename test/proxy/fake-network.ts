@@ -1,6 +1,6 @@
 /** Fake nodes and a manual clock for proxy tests. Neither does anything until the test drives it. */
 import type { Clock, Timer } from '../../src/env/env.js';
-import type { ClusterView, ProxyNetwork } from '../../src/proxy/heartbeats.js';
+import type { CoordinatorList, ProxyNetwork } from '../../src/proxy/heartbeats.js';
 import type { HeartbeatOutcome } from '../../src/proxy/rotation.js';
 
 interface Waiting {
@@ -62,7 +62,7 @@ export class FakeNodes implements ProxyNetwork {
   /** By HTTP address; `hangs` never answers, which shows after the time-out. Absent: nothing is there. */
   readonly health = new Map<string, HeartbeatOutcome | 'hangs'>();
   /** The cluster view that each node reports. */
-  readonly views = new Map<string, ClusterView>();
+  readonly views = new Map<string, CoordinatorList>();
   readonly looks: string[] = [];
   beats = 0;
   underWay = 0;
@@ -73,7 +73,7 @@ export class FakeNodes implements ProxyNetwork {
     this.#clock = clock;
   }
 
-  beat(address: string, timeoutMs: number): Promise<HeartbeatOutcome> {
+  sendHeartbeat(address: string, timeoutMs: number): Promise<HeartbeatOutcome> {
     this.beats++;
     const outcome = this.health.get(address) ?? 'refused';
     if (outcome !== 'hangs') return Promise.resolve(outcome);
@@ -87,14 +87,14 @@ export class FakeNodes implements ProxyNetwork {
     });
   }
 
-  look(address: string): Promise<ClusterView | undefined> {
+  fetchClusterView(address: string): Promise<CoordinatorList | undefined> {
     this.looks.push(address);
     return Promise.resolve(this.health.has(address) ? this.views.get(address) : undefined);
   }
 }
 
 /** A cluster's view with coordinators at `<id>:80`. */
-export function viewOf(epoch: number, ids: readonly string[], clusterId = 'one'): ClusterView {
+export function viewOf(epoch: number, ids: readonly string[], clusterId = 'one'): CoordinatorList {
   const coordinators = ids.map((id) => ({ id, resp: `${id}:70`, http: `${id}:80`, grpc: `${id}:90` }));
   return { clusterId, epoch, coordinators };
 }

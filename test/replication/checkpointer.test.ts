@@ -3,7 +3,7 @@ import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/disk-store.
 import { changeLimits } from '../../sim/limits.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { EngineHost } from '../../src/engine/engine-host.js';
-import type { WritePace } from '../../src/engine/types.js';
+import type { WriteThrottle } from '../../src/engine/types.js';
 import { openLog } from '../../src/log/write-ahead-log.js';
 import { Checkpointer } from '../../src/replication/checkpointer.js';
 import {
@@ -54,7 +54,7 @@ class Fixture {
             appliedIndex: this.appliedIndex,
             appliedTerm: 1,
             stateMissing: false,
-            head: Buffer.from('head'),
+            metadata: Buffer.from('head'),
           }),
           checkpointed: (note) => {
             this.durable.push(note.appliedIndex);
@@ -68,12 +68,12 @@ class Fixture {
             appliedIndex: this.appliedIndex,
             appliedTerm: 1,
             stateMissing: false,
-            head: Buffer.alloc(0),
+            metadata: Buffer.alloc(0),
           }),
           checkpointed: () => 0,
         },
       ],
-      roomMade: () => {
+      onMemoryFreed: () => {
         this.timesLetIn++;
       },
       checkpointDone: () => {
@@ -91,12 +91,12 @@ class Fixture {
   }
 
   /** Begins the second checkpoint, with a write of this size; it does not end. */
-  beginSecond(bytes: number): WritePace | undefined {
-    let pace: WritePace | undefined;
+  beginSecond(bytes: number): WriteThrottle | undefined {
+    let pace: WriteThrottle | undefined;
     this.write(10);
     this.pass(INTERVAL_MS + COMMIT_MS);
     this.store.commit = (batch) => {
-      pace = batch.pace;
+      pace = batch.throttle;
     };
     this.write(bytes);
     this.pass(INTERVAL_MS - COMMIT_MS);
@@ -206,7 +206,7 @@ describe('checkpoints', () => {
       const own: number[] = [];
       shares.push(own);
       const look = (): void => {
-        own.push(batch.pace?.dueShare() ?? Number.NaN);
+        own.push(batch.throttle?.dueShare() ?? Number.NaN);
         if (own.length < 3) fixture.env.clock.setTimer(INTERVAL_MS / 100, look);
       };
       look();
@@ -246,10 +246,10 @@ describe('checkpoints', () => {
     const restore = changeLimits({ maxLedgerBytes: 400_000 });
     try {
       const fixture = new Fixture();
-      let pace: WritePace | undefined;
+      let pace: WriteThrottle | undefined;
       let end: (error: Error | undefined) => void = () => {};
       fixture.store.commit = (batch, onDurable) => {
-        pace = batch.pace;
+        pace = batch.throttle;
         end = onDurable;
       };
       /** Writes of 10 kB until they have to wait. */
@@ -375,7 +375,7 @@ describe('the note of a group', () => {
     appliedIndex: 300,
     appliedTerm: 7,
     stateMissing: true,
-    head: Buffer.from('head'),
+    metadata: Buffer.from('head'),
   };
 
   test('comes back as it was', () => {

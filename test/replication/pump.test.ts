@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { Disk, DiskFile } from '../../src/env/env.js';
 import { openLog } from '../../src/log/write-ahead-log.js';
 import { MESSAGE } from '../../src/peers/frame.js';
-import { Pump, type Pumped } from '../../src/replication/pump.js';
+import { type Driven, Driver } from '../../src/replication/pump.js';
 import { quietHub } from '../support/hub.js';
 import { type ManualEnv, manualEnv, quietDisk } from '../support/manual-env.js';
 
@@ -36,7 +36,7 @@ class Fixture {
   readonly hub = quietHub(this.env);
   readonly log = openLog(this.env.disk, this.env.clock, '/log', { syncStrategy: 'blocking' });
   readonly failures: Error[] = [];
-  readonly pump = new Pump(this.env.clock, this.log, this.hub, (error) => this.failures.push(error));
+  readonly driver = new Driver(this.env.clock, this.log, this.hub, (error) => this.failures.push(error));
 
   constructor() {
     this.hub.setCluster('test', 1);
@@ -53,11 +53,11 @@ class Fixture {
   }
 
   /** A replica with something to write, which records the calls that it gets. */
-  replica(name: string, group: number, writes = true): Pumped {
+  replica(name: string, group: number, writes = true): Driven {
     let index = 0;
     return {
       gather: () => this.events.push(`${name} gathers`),
-      collect: (awaiting: Pumped[]) => {
+      collect: (awaiting: Driven[]) => {
         this.events.push(`${name} collects`);
         this.hub.sendMessage('n2', MESSAGE.raft, group, Buffer.from('append'));
         if (!writes) return;
@@ -73,15 +73,15 @@ class Fixture {
     };
   }
 
-  readonly #replicas = new Map<string, Pumped>();
+  readonly #replicas = new Map<string, Driven>();
 
-  add(name: string, group: number, writes = true): Pumped {
+  add(name: string, group: number, writes = true): Driven {
     const replica = this.replica(name, group, writes);
     this.#replicas.set(name, replica);
     return replica;
   }
 
-  #find(name: string): Pumped {
+  #find(name: string): Driven {
     return this.#replicas.get(name)!;
   }
 }
@@ -89,7 +89,7 @@ class Fixture {
 describe('a turn', () => {
   test('gathers, sends what promises nothing, makes durable what was written, and then promises', () => {
     const fixture = new Fixture();
-    fixture.pump.markDirty(fixture.add('a', 1));
+    fixture.driver.markDirty(fixture.add('a', 1));
     expect(fixture.events).toEqual([]);
     fixture.env.clock.turn();
     expect(fixture.events).toEqual(['a gathers', 'a collects', 'frame', 'a applies']);
@@ -104,16 +104,16 @@ describe('a turn', () => {
 
   test('has its guests hand over what they read before it, and send answers before the sync', () => {
     const fixture = new Fixture();
-    const { pump, events } = fixture;
+    const { driver, events } = fixture;
     const a = fixture.add('a', 1);
-    pump.invite({
-      beginTurn: () => {
+    driver.addParticipant({
+      beginIteration: () => {
         events.push('guest hands over');
-        if (events.length === 1) pump.markDirty(a);
+        if (events.length === 1) driver.markDirty(a);
       },
-      endTurn: () => events.push('guest sends'),
+      endIteration: () => events.push('guest sends'),
     });
-    pump.schedule();
+    driver.schedule();
     fixture.env.clock.turn();
     const turn = ['guest hands over', 'a gathers', 'a collects', 'frame', 'a applies', 'guest sends'];
     expect(events).toEqual(turn);
@@ -125,7 +125,7 @@ describe('a turn', () => {
   test('serves all replicas with one frame to each peer and one sync', () => {
     const fixture = new Fixture();
     for (const [group, name] of ['a', 'b', 'c'].entries())
-      fixture.pump.markDirty(fixture.add(name, group + 1));
+      fixture.driver.markDirty(fixture.add(name, group + 1));
     fixture.env.clock.turn();
     expect(fixture.events.filter((event) => event === 'frame')).toHaveLength(1);
     expect(fixture.events.slice(0, 6)).toEqual([
@@ -145,11 +145,11 @@ describe('a turn', () => {
     const fixture = new Fixture();
     const a = fixture.add('a', 1, false);
     fixture.add('b', 2, false);
-    for (let i = 0; i < 5; i++) fixture.pump.markDirty(a);
+    for (let i = 0; i < 5; i++) fixture.driver.markDirty(a);
     fixture.env.clock.run();
     expect(fixture.events).toEqual(['a gathers', 'a collects', 'a applies', 'frame']);
     expect(fixture.disk.syncs).toBe(0);
-    fixture.pump.schedule();
+    fixture.driver.schedule();
     fixture.env.clock.run();
     expect(fixture.events).toHaveLength(4);
   });
@@ -157,12 +157,12 @@ describe('a turn', () => {
   test('is done at once when told that all has come; what comes later is left to the turn that was to do it', () => {
     const fixture = new Fixture();
     const a = fixture.add('a', 1, false);
-    fixture.pump.runScheduled();
+    fixture.driver.runScheduled();
     expect(fixture.events).toEqual([]);
-    fixture.pump.markDirty(a);
-    fixture.pump.runScheduled();
+    fixture.driver.markDirty(a);
+    fixture.driver.runScheduled();
     expect(fixture.events).toEqual(['a gathers', 'a collects', 'a applies', 'frame']);
-    fixture.pump.markDirty(fixture.add('b', 2, false));
+    fixture.driver.markDirty(fixture.add('b', 2, false));
     fixture.env.clock.turn();
     expect(fixture.events.slice(4)).toEqual(['b gathers', 'b collects', 'b applies', 'frame']);
   });
@@ -171,14 +171,14 @@ describe('a turn', () => {
     for (const writes of [false, true]) {
       const fixture = new Fixture();
       fixture.log.commit = () => {};
-      const a: Pumped = {
+      const a: Driven = {
         ...fixture.replica('a', 1, writes),
         applyCommitted: () => {
           fixture.events.push('a answers');
           fixture.hub.sendMessage('n2', MESSAGE.forwardReplies, 1, Buffer.from('answer'));
         },
       };
-      fixture.pump.markDirty(a);
+      fixture.driver.markDirty(a);
       fixture.env.clock.run();
       expect(fixture.events.slice(2)).toEqual([...(writes ? ['frame'] : []), 'a answers', 'frame']);
     }
@@ -187,8 +187,8 @@ describe('a turn', () => {
   test('leaves to the next turn what is marked during it', () => {
     const fixture = new Fixture();
     const a = fixture.add('a', 1, false);
-    const b: Pumped = { ...fixture.replica('b', 2, false), gather: () => fixture.pump.markDirty(a) };
-    fixture.pump.markDirty(b);
+    const b: Driven = { ...fixture.replica('b', 2, false), gather: () => fixture.driver.markDirty(a) };
+    fixture.driver.markDirty(b);
     fixture.env.clock.turn();
     expect(fixture.events).not.toContain('a gathers');
     fixture.env.clock.turn();
@@ -197,7 +197,7 @@ describe('a turn', () => {
 
   test('lets a replica go on after its sync', () => {
     const fixture = new Fixture();
-    fixture.pump.markDirty(fixture.add('a', 1));
+    fixture.driver.markDirty(fixture.add('a', 1));
     fixture.env.clock.turn();
     fixture.env.clock.turn();
     fixture.events.length = 0;
@@ -207,12 +207,12 @@ describe('a turn', () => {
 });
 
 describe('a replica that can apply later', () => {
-  const lazy = (fixture: Fixture, writes: boolean): Pumped =>
+  const lazy = (fixture: Fixture, writes: boolean): Driven =>
     Object.assign(fixture.add('a', 1, writes), { canApplyLater: true });
 
   test('applies after its promise has left, even if it has more to sync by then', () => {
     const fixture = new Fixture();
-    fixture.pump.markDirty(lazy(fixture, true));
+    fixture.driver.markDirty(lazy(fixture, true));
     for (let i = 0; i < 3; i++) fixture.env.clock.turn();
     expect(fixture.events).toEqual([
       ...['a gathers', 'a collects', 'frame', 'sync', 'a promises'],
@@ -222,7 +222,7 @@ describe('a replica that can apply later', () => {
 
   test('applies at once when there is nothing to sync', () => {
     const fixture = new Fixture();
-    fixture.pump.markDirty(lazy(fixture, false));
+    fixture.driver.markDirty(lazy(fixture, false));
     fixture.env.clock.run();
     expect(fixture.events).toEqual(['a gathers', 'a collects', 'a applies', 'frame']);
   });
@@ -230,10 +230,10 @@ describe('a replica that can apply later', () => {
   test('leaves no timer behind when the pump stops', () => {
     const fixture = new Fixture();
     const timersBefore = fixture.env.clock.waitingMs;
-    fixture.pump.markDirty(lazy(fixture, true));
+    fixture.driver.markDirty(lazy(fixture, true));
     fixture.env.clock.turn();
     expect(fixture.env.clock.waitingMs).toHaveLength(timersBefore.length + 1);
-    fixture.pump.stop();
+    fixture.driver.stop();
     expect(fixture.env.clock.waitingMs).toEqual(timersBefore);
   });
 });
@@ -243,12 +243,12 @@ describe('after the log has failed', () => {
     const fixture = new Fixture();
     const a = fixture.add('a', 1);
     fixture.disk.broken = true;
-    fixture.pump.markDirty(a);
+    fixture.driver.markDirty(a);
     fixture.env.clock.turn();
     fixture.events.length = 0;
     fixture.env.clock.run();
-    fixture.pump.markDirty(a);
-    fixture.pump.schedule();
+    fixture.driver.markDirty(a);
+    fixture.driver.schedule();
     fixture.env.clock.run();
     expect(fixture.events).toEqual([]);
     expect(fixture.failures).toHaveLength(1);
@@ -259,16 +259,16 @@ describe('after a turn has thrown', () => {
   test('no other follows, and the reason is told once', () => {
     const fixture = new Fixture();
     const a = fixture.add('a', 1);
-    const damaged: Pumped = {
+    const damaged: Driven = {
       ...fixture.replica('b', 2),
       gather: () => {
         throw new Error('a record is damaged');
       },
     };
-    fixture.pump.markDirty(damaged);
-    fixture.pump.markDirty(a);
+    fixture.driver.markDirty(damaged);
+    fixture.driver.markDirty(a);
     fixture.env.clock.run();
-    fixture.pump.markDirty(a);
+    fixture.driver.markDirty(a);
     fixture.env.clock.run();
     expect(fixture.events).toEqual([]);
     expect(fixture.failures).toEqual([new Error('a record is damaged')]);
@@ -278,10 +278,10 @@ describe('after a turn has thrown', () => {
 describe('a stopped pump', () => {
   test('does nothing, not even with a sync that was under way', () => {
     const fixture = new Fixture();
-    fixture.pump.markDirty(fixture.add('a', 1));
+    fixture.driver.markDirty(fixture.add('a', 1));
     fixture.env.clock.turn();
     fixture.events.length = 0;
-    fixture.pump.stop();
+    fixture.driver.stop();
     fixture.env.clock.run();
     expect(fixture.events).toEqual(['sync']);
     expect(fixture.failures).toEqual([]);

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { ScriptEngine } from '../../src/script/engine.js';
 import { FULL_BUDGET, MAX_STEPS, ScriptEnded } from '../../src/script/meter.js';
-import { hashOf } from '../../src/store/scripts/sources.js';
+import { computeScriptHash } from '../../src/store/scripts/sources.js';
 import { bucketOf, bytes } from '../support/test-machine.js';
 import { ScriptWorld } from './script-world.js';
 import { SLOW_SCRIPTS } from './slow-scripts.js';
@@ -93,7 +93,7 @@ describe('work that has no price in steps is counted', () => {
 
   test.each(Object.entries(SLOW_SCRIPTS))('%s', (_, script) => {
     const source = bytes(script);
-    const call = { hash: hashOf(source), source, keys: [], args: [], host, seed: 0 };
+    const call = { hash: computeScriptHash(source), source, keys: [], args: [], host, seed: 0 };
     expect(() => engine.run({ ...call, level: 1, budget, timeLimit: undefined }, () => 0)).toThrow(
       ScriptEnded,
     );

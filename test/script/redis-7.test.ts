@@ -5,7 +5,7 @@ import { VerbatimReply } from '../../src/store/reply.js';
 import { decodeReply, encodeReply } from '../../src/store/reply-codec.js';
 import { encodeCall } from '../../src/store/scripts/script-call.js';
 import { encodeRights } from '../../src/store/scripts/script-rights.js';
-import { hashOf } from '../../src/store/scripts/sources.js';
+import { computeScriptHash } from '../../src/store/scripts/sources.js';
 import { type RedisServer, startRedisServer } from '../support/redis-server.js';
 import { bucketOf, bytes } from '../support/test-machine.js';
 import { ScriptWorld, shown, shownByRedis } from './script-world.js';
@@ -15,7 +15,7 @@ function timedWorld(): ScriptWorld {
   world.store.machine.scripts.node = {
     limits: { maxKeyBytes: 100, maxValueBytes: 1000 },
     subscriptions: () => ({
-      countOf: (kind, name) => (kind === 'channel' && name.toString() === 'news' ? 2 : 0),
+      countSubscribers: (kind, name) => (kind === 'channel' && name.toString() === 'news' ? 2 : 0),
       names: (kind) => (kind === 'channel' ? ['news', 'sport'] : ['n*']).map(bytes),
     }),
     info: (sections) => new VerbatimReply(`# ${sections.join()}`),
@@ -83,7 +83,7 @@ test('EVAL_RO runs a script with a shebang only if it has the flag no-writes', (
     const source = bytes(script);
     const call = {
       routingKey: bytes('a'),
-      hash: hashOf(source),
+      hash: computeScriptHash(source),
       source,
       keys: [],
       args: [],

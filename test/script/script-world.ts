@@ -14,7 +14,7 @@ import {
 } from '../../src/store/reply.js';
 import { encodeCall } from '../../src/store/scripts/script-call.js';
 import { checkSource } from '../../src/store/scripts/scripts.js';
-import { hashOf } from '../../src/store/scripts/sources.js';
+import { computeScriptHash } from '../../src/store/scripts/sources.js';
 import { RespError, RespSimple, type RespValue } from '../support/resp-client.js';
 import { bucketOf, bytes, TestMachine, type Word } from '../support/test-machine.js';
 
@@ -35,7 +35,7 @@ export class ScriptWorld {
     rights: Buffer = Buffer.alloc(0),
   ): Reply {
     const source = Buffer.from(script, 'latin1');
-    const hash = hashOf(source);
+    const hash = computeScriptHash(source);
     const wrong = checkSource(hash, source, this.#level);
     if (wrong !== undefined) return wrong;
     const call = encodeCall({

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { ScriptEngine } from '../../src/script/engine.js';
 import { FULL_BUDGET, type TimeLimit } from '../../src/script/meter.js';
 import { wasEnded } from '../../src/store/scripts/scripts.js';
-import { hashOf } from '../../src/store/scripts/sources.js';
+import { computeScriptHash } from '../../src/store/scripts/sources.js';
 import { bucketOf, bytes } from '../support/test-machine.js';
 import { ScriptWorld, shown } from './script-world.js';
 import { SLOW_SCRIPTS } from './slow-scripts.js';
@@ -86,7 +86,7 @@ test('an error of the store passes through pcall and the engine', () => {
     throw failure;
   };
   const call = {
-    hash: hashOf(source),
+    hash: computeScriptHash(source),
     source,
     keys: [],
     args: [],

@@ -9,10 +9,10 @@ import { joinCluster } from '../../src/cli/joining.js';
 import { certificateText } from '../../src/cli/secure-node.js';
 import { realEnv } from '../../src/env/real/index.js';
 import { Authority } from '../../src/security/authority.js';
-import { enrolAgain, enrolWithToken } from '../../src/security/enrolment.js';
+import { enrolWithJoinToken, renewCertificate } from '../../src/security/enrolment.js';
 import { issueCertificate, newKey, publicKeyPem } from '../../src/security/issue.js';
 import { parseJoinToken } from '../../src/security/join-token.js';
-import { hostsNamedBy, nodesNamedBy } from '../../src/security/node-names.js';
+import { listCertifiedHosts, listCertifiedNodes } from '../../src/security/node-names.js';
 import { NodeTls } from '../../src/security/node-tls.js';
 import { until } from '../env/until.js';
 import { TestAuthority, tlsConfiguration } from '../support/certificates.js';
@@ -72,13 +72,13 @@ function enrol(
   token: string,
   { node, key = newKey(), host }: { node?: string; key?: ReturnType<typeof newKey>; host?: string } = {},
   contacts: readonly string[] = [other],
-): ReturnType<typeof enrolWithToken> {
+): ReturnType<typeof enrolWithJoinToken> {
   const publicKey = publicKeyPem(createPublicKey(key));
-  return enrolWithToken({ contacts, token: parseJoinToken(token), publicKey, node, host });
+  return enrolWithJoinToken({ contacts, joinToken: parseJoinToken(token), publicKey, node, host });
 }
 
 test('any node leads a new machine to the one that signs, which gives it a name and a certificate', async () => {
-  const enrolled = await enrol(authority.newToken(HOUR_MS));
+  const enrolled = await enrol(authority.createJoinToken(HOUR_MS));
   expect(enrolled).toMatchObject({
     node: 'n4',
     clusterName: 'quoin',
@@ -87,26 +87,26 @@ test('any node leads a new machine to the one that signs, which gives it a name 
   });
   expect(enrolled.nodes).toEqual([signing, other, '10.0.0.3:9001']);
   const certificate = new X509Certificate(enrolled.certificate);
-  expect([...nodesNamedBy(certificate, 'quoin')]).toEqual(['n4']);
-  expect(hostsNamedBy(certificate)).toContain('127.0.0.1');
+  expect([...listCertifiedNodes(certificate, 'quoin')]).toEqual(['n4']);
+  expect(listCertifiedHosts(certificate)).toContain('127.0.0.1');
   // The name is taken, although the node is not in the map yet.
-  expect((await enrol(authority.newToken(HOUR_MS))).node).toBe('n5');
+  expect((await enrol(authority.createJoinToken(HOUR_MS))).node).toBe('n5');
 });
 
 test('a token is used up by one machine, which may ask again when the answer was lost', async () => {
-  const token = authority.newToken(HOUR_MS);
+  const token = authority.createJoinToken(HOUR_MS);
   const key = newKey();
   const { node } = await enrol(token, { key });
   expect((await enrol(token, { key })).node).toBe(node);
   await expect(enrol(token)).rejects.toThrow(`the token has been used, by node '${node}'`);
-  await expect(enrol(authority.newToken(-1))).rejects.toThrow('the token has expired');
+  await expect(enrol(authority.createJoinToken(-1))).rejects.toThrow('the token has expired');
 });
 
 test('a machine that could not write all its files comes in with the same command once it can', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'quoin-joining-'));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const file = join(folder, 'quoin.yaml');
-  const joining = { file, contacts: [other], token: authority.newToken(HOUR_MS), overrides: [] };
+  const joining = { file, contacts: [other], joinToken: authority.createJoinToken(HOUR_MS), overrides: [] };
   mkdirSync(join(folder, 'ca.crt'));
   await expect(joinCluster(joining)).rejects.toThrow('EISDIR');
   rmSync(join(folder, 'ca.crt'), { recursive: true });
@@ -115,22 +115,24 @@ test('a machine that could not write all its files comes in with the same comman
 });
 
 test('a token for a new machine does not make it one that is there, unless it was made for that', async () => {
-  const token = authority.newToken(HOUR_MS);
+  const token = authority.createJoinToken(HOUR_MS);
   await expect(enrol(token, { node: 'n2' })).rejects.toThrow("there is a node 'n2' already");
   await expect(enrol(token, { host: '10.0.0.3' })).rejects.toThrow("10.0.0.3 is the host of node 'n3'");
   await expect(enrol(token, { host: 'quoin://quoin/n2' })).rejects.toThrow('is not a valid host name');
-  expect((await enrol(authority.newToken(HOUR_MS, 'n3'), { node: 'n3', host: '10.0.0.3' })).node).toBe('n3');
+  expect((await enrol(authority.createJoinToken(HOUR_MS, 'n3'), { node: 'n3', host: '10.0.0.3' })).node).toBe(
+    'n3',
+  );
 });
 
 test('a name that a token promises to one machine is not given to another one', async () => {
-  authority.newToken(HOUR_MS, 'n40');
-  expect((await enrol(authority.newToken(HOUR_MS))).node).toBe('n41');
+  authority.createJoinToken(HOUR_MS, 'n40');
+  expect((await enrol(authority.createJoinToken(HOUR_MS))).node).toBe('n41');
 });
 
 test('a machine tells its token to nobody but the cluster that has made it', async () => {
   const foreign = mkdtempSync(join(tmpdir(), 'quoin-authority-'));
   onTestFinished(() => rmSync(foreign, { recursive: true, force: true }));
-  const token = Authority.create(foreign, 'quoin').newToken(HOUR_MS);
+  const token = Authority.create(foreign, 'quoin').createJoinToken(HOUR_MS);
   await expect(enrol(token)).rejects.toMatchObject({ code: 'WRONG_CLUSTER' });
   expect(() => parseJoinToken(`${token.slice(0, -1)}`)).toThrow('not a whole join token');
 });
@@ -139,17 +141,19 @@ test('a node renews its certificate by showing the present one, and for no other
   const key = newKey();
   const cert = authority.issue('n3', ['db.example'], createPublicKey(key));
   const identity = { cert, key: certificateText(key, ''), ca: authority.certificate };
-  const renewed = await enrolAgain([other], identity, publicKeyPem(createPublicKey(newKey())));
+  const renewed = await renewCertificate([other], identity, publicKeyPem(createPublicKey(newKey())));
   const certificate = new X509Certificate(renewed.certificate);
-  expect([...nodesNamedBy(certificate, 'quoin')]).toEqual(['n3']);
-  expect(hostsNamedBy(certificate)).toContain('db.example');
+  expect([...listCertifiedNodes(certificate, 'quoin')]).toEqual(['n3']);
+  expect(listCertifiedHosts(certificate)).toContain('db.example');
   const gone = { ...identity, cert: authority.issue('n99', ['db.example'], createPublicKey(key)) };
-  await expect(enrolAgain([other], gone, publicKeyPem(createPublicKey(newKey())))).rejects.toMatchObject({
+  await expect(
+    renewCertificate([other], gone, publicKeyPem(createPublicKey(newKey()))),
+  ).rejects.toMatchObject({
     code: 'NODE_REMOVED',
   });
   // Without a certificate and without a token no node gets one.
   await expect(
-    enrolAgain([signing], { ca: authority.certificate }, publicKeyPem(createPublicKey(key))),
+    renewCertificate([signing], { ca: authority.certificate }, publicKeyPem(createPublicKey(key))),
   ).rejects.toThrow('does not know the token');
   expect(readFileSync(join(directory, 'ca.crt'), 'utf8')).toBe(authority.certificate);
 });
@@ -173,14 +177,14 @@ test('a running node has its certificate renewed after two thirds of its time', 
   const cert = files.write('node.pem', certificateText(key, old));
   const ca = files.write('ca.crt', authority.certificate);
   const configuration = tlsConfiguration({ cert, key: cert, ca });
-  const options = { configuration, clusterName: 'quoin', node: 'n3', logger: SILENT_LOGGER, lookMs: 10 };
+  const options = { configuration, clusterName: 'quoin', node: 'n3', logger: SILENT_LOGGER, pollMs: 10 };
   const tls = new NodeTls(options);
   onTestFinished(() => tls.close());
   tls.nodes = nodes;
   const before = tls.expiresAtMs;
   await until(() => tls.expiresAtMs > before + 300 * 24 * HOUR_MS);
   expect(readFileSync(cert, 'utf8')).not.toContain(old);
-  expect(hostsNamedBy(tls.credentials.certificate)).toContain('10.0.0.3');
+  expect(listCertifiedHosts(tls.credentials.certificate)).toContain('10.0.0.3');
 });
 
 test('a node warns at once when it cannot write where its certificate will be renewed', () => {

@@ -35,11 +35,11 @@ interface Ports {
   readonly http: number;
 }
 
-async function openPorts(changes: Partial<TlsConfiguration> = {}, lookMs = 1_000_000): Promise<Ports> {
+async function openPorts(changes: Partial<TlsConfiguration> = {}, pollMs = 1_000_000): Promise<Ports> {
   const configuration = tlsConfiguration(server, changes);
   const tls = new NodeTls({
     ...{ configuration, clusterName: 'quoin', node: undefined },
-    ...{ logger: SILENT_LOGGER, lookMs },
+    ...{ logger: SILENT_LOGGER, pollMs },
   });
   const node = new FakeNode();
   const options = { node, address: '127.0.0.1:0', security: tls };
@@ -121,9 +121,9 @@ test('where clients need a certificate, only a valid one of the authority gets i
     [shown(foreign.files('foreign')), /unable to verify/],
   ];
   for (const [options, reason] of wrong) {
-    const refusal = await talk(await dial(resp, options), 'PING\r\n');
-    expect(refusal).toMatch(/^-ERR this port needs a valid certificate/);
-    expect(refusal).toMatch(reason);
+    const rejection = await talk(await dial(resp, options), 'PING\r\n');
+    expect(rejection).toMatch(/^-ERR this port needs a valid certificate/);
+    expect(rejection).toMatch(reason);
     expect(await get(http, options)).toBe(400);
   }
 });

@@ -34,7 +34,7 @@ function foreign(): string {
 
 const read = (files: Partial<TlsFiles>) => readCredentials({ ...good, ...files }, Date.now());
 
-function complaint(files: Partial<TlsFiles>): string {
+function issue(files: Partial<TlsFiles>): string {
   try {
     read(files);
   } catch (error) {
@@ -121,12 +121,12 @@ test.each([
     /foreign is not the authority of/,
   ],
 ])('the start names file and cause: %s', (_, files, message) => {
-  expect(complaint(files())).toMatch(message);
+  expect(issue(files())).toMatch(message);
 });
 
 test('an encrypted key is refused with what to do', () => {
   const sealed = execFileSync('openssl', ['pkcs8', '-topk8', '-passout', 'pass:secret'], { input: key });
-  expect(complaint({ key: authority.write('sealed.key', sealed) })).toContain('sealed.key is encrypted');
+  expect(issue({ key: authority.write('sealed.key', sealed) })).toContain('sealed.key is encrypted');
 });
 
 test('in a cluster the certificate names the node', () => {

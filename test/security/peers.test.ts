@@ -90,8 +90,8 @@ test('two nodes of a cluster know each other by their certificates, and each spe
   const [accepted] = listening.accepted;
   accepted?.send(Buffer.from('answer'));
   await until(() => events.frames.length === 1);
-  expect(['n1', 'n2'].map((node) => link.speaksFor?.(node))).toEqual([true, false]);
-  expect(['n1', 'n2'].map((node) => accepted?.speaksFor?.(node))).toEqual([false, true]);
+  expect(['n1', 'n2'].map((node) => link.isAuthorizedFor?.(node))).toEqual([true, false]);
+  expect(['n1', 'n2'].map((node) => accepted?.isAuthorizedFor?.(node))).toEqual([false, true]);
 });
 
 /** Connects as a node with this certificate, and returns all that is received until the other side closes. */
@@ -179,6 +179,6 @@ test('while a cluster moves to TLS, nodes with and without it reach each other b
   // The first attempt shows that the other node does not speak TLS yet.
   expect([await opens(moving, plain), await opens(moving, plain)]).toEqual([false, true]);
   expect([await opens(moving, moved), await opens(moved, moving)]).toEqual([true, true]);
-  expect(moving.accepted.map((link) => link.speaksFor?.('n3'))).toEqual([true, false]);
+  expect(moving.accepted.map((link) => link.isAuthorizedFor?.('n3'))).toEqual([true, false]);
   expect([await opens(plain, moved), await opens(moved, plain)]).toEqual([false, false]);
 });

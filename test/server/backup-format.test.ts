@@ -2,19 +2,19 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { ByteWriter } from '../../src/base/bytes.js';
 import {
+  type BackupChunk,
   BackupEncoder,
-  type BackupHead,
-  type BackupPiece,
+  type BackupMetadata,
   readBackup,
 } from '../../src/server/backup/format.js';
-import { writeRecord } from '../../src/store/record-copies.js';
+import { writeCopiedRecord } from '../../src/store/record-copies.js';
 
 const GOLDEN = Buffer.from(
   readFileSync(new URL('./golden/backup-1.hex', import.meta.url), 'utf8').replaceAll(/\s/g, ''),
   'hex',
 );
 
-const HEAD: BackupHead = {
+const HEAD: BackupMetadata = {
   id: '0123456789abcdef',
   cluster: 'quoin',
   quoin: '0.2.0',
@@ -25,33 +25,37 @@ const HEAD: BackupHead = {
 function written(): Buffer {
   const encoder = new BackupEncoder();
   const records = new ByteWriter();
-  writeRecord(records, 0, Buffer.from('colour'), {
+  writeCopiedRecord(records, 0, Buffer.from('colour'), {
     value: Buffer.from('blue'),
     version: 8192,
     expiresAtMs: 0,
   });
-  writeRecord(records, 0, Buffer.from([0, 255]), {
+  writeCopiedRecord(records, 0, Buffer.from([0, 255]), {
     value: Buffer.alloc(0),
     version: 8193,
     expiresAtMs: 2 ** 41,
   });
-  return Buffer.concat([...encoder.head(HEAD), ...encoder.records(0.5, 2, records.take()), ...encoder.end()]);
+  return Buffer.concat([
+    ...encoder.metadata(HEAD),
+    ...encoder.records(0.5, 2, records.take()),
+    ...encoder.end(),
+  ]);
 }
 
-async function read(bytes: Buffer, chunkBytes = 7): Promise<BackupPiece[]> {
+async function read(bytes: Buffer, chunkBytes = 7): Promise<BackupChunk[]> {
   async function* chunks(): AsyncGenerator<Buffer> {
     for (let at = 0; at < bytes.length; at += chunkBytes) yield bytes.subarray(at, at + chunkBytes);
   }
-  const pieces: BackupPiece[] = [];
-  for await (const piece of readBackup(chunks())) pieces.push(piece);
-  return pieces;
+  const fragments: BackupChunk[] = [];
+  for await (const chunk of readBackup(chunks())) fragments.push(chunk);
+  return fragments;
 }
 
 describe('the format of backups', () => {
   test('is that of the golden file', async () => {
     expect(written().toString('hex')).toBe(GOLDEN.toString('hex'));
     const [head, records, end] = await read(GOLDEN);
-    expect(head).toEqual({ kind: 'head', head: HEAD });
+    expect(head).toEqual({ kind: 'head', metadata: HEAD });
     expect(records).toMatchObject({
       records: [
         {
@@ -85,16 +89,16 @@ describe('the format of backups', () => {
 
   test('shows pieces that are missing, doubled or not finished', async () => {
     const encoder = new BackupEncoder();
-    const head = Buffer.concat(encoder.head(HEAD));
+    const head = Buffer.concat(encoder.metadata(HEAD));
     const records = Buffer.concat(encoder.records(1, 0, Buffer.alloc(0)));
     const end = Buffer.concat(encoder.end());
     await expect(read(Buffer.concat([head, records, end]))).resolves.toHaveLength(3);
-    for (const pieces of [
+    for (const fragments of [
       [head, end],
       [head, records, records, end],
       [head, records],
     ])
-      await expect(read(Buffer.concat(pieces))).rejects.toMatchObject({ code: 'BACKUP_DAMAGED' });
+      await expect(read(Buffer.concat(fragments))).rejects.toMatchObject({ code: 'BACKUP_DAMAGED' });
     const failure = Buffer.concat(
       new BackupEncoder().failure({ code: 'UNREACHABLE', message: 'n2 is gone' }),
     );

@@ -3,40 +3,40 @@ import { patchMethod, undoAll } from '../../sim/patch.js';
 import { SeededRandom } from '../../sim/random.js';
 import { asError } from '../../src/base/errors.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
-import { groupOfLog } from '../../src/replication/log/log-protocol.js';
+import { toGroupId } from '../../src/replication/log/log-protocol.js';
 import { OpenCuts } from '../../src/replication/log/open-cuts.js';
 import { WriteHold } from '../../src/replication/log/write-hold.js';
 import { BackupCalls } from '../../src/server/backup/calls.js';
-import { type BackupHead, type BackupRecord, readBackup } from '../../src/server/backup/format.js';
+import { type BackupMetadata, type BackupRecord, readBackup } from '../../src/server/backup/format.js';
 import type { Node } from '../../src/server/node.js';
 import { GroupCopy } from '../../src/store/record-copies.js';
 import { bytes, command, plain } from '../support/test-machine.js';
 import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from './support-nodes.js';
 
 interface Backup {
-  readonly head: BackupHead;
+  readonly head: BackupMetadata;
   readonly records: readonly BackupRecord[];
 }
 
-/** `betweenPieces`: what happens while the backup is being read. */
+/** `betweenChunks`: what happens while the backup is being read. */
 async function backupOf(
   world: NodeWorld,
   node: Node,
   buckets?: readonly string[],
-  betweenPieces: () => Promise<void> = async () => undefined,
+  betweenChunks: () => Promise<void> = async () => undefined,
 ): Promise<Backup> {
-  async function* pieces(): AsyncGenerator<Buffer> {
-    for await (const piece of node.admin.backups.make({ buckets })) {
-      yield piece;
-      await betweenPieces();
+  async function* chunks(): AsyncGenerator<Buffer> {
+    for await (const chunk of node.admin.backups.make({ buckets })) {
+      yield chunk;
+      await betweenChunks();
     }
   }
   const read = async (): Promise<Backup> => {
-    let head: BackupHead | undefined;
+    let head: BackupMetadata | undefined;
     const records: BackupRecord[] = [];
-    for await (const piece of readBackup(pieces())) {
-      if (piece.kind === 'head') head = piece.head;
-      else if (piece.kind === 'records') records.push(...piece.records);
+    for await (const chunk of readBackup(chunks())) {
+      if (chunk.kind === 'head') head = chunk.metadata;
+      else if (chunk.kind === 'records') records.push(...chunk.records);
     }
     return { head: head!, records };
   };
@@ -120,14 +120,14 @@ class Chain {
 function delayCuts(world: NodeWorld): () => void {
   return patchMethod(
     BackupCalls.prototype,
-    'ask',
+    'send',
     (original) =>
-      async function (this: BackupCalls, to, question, timeoutMs) {
-        if (question.ask === 'cut')
+      async function (this: BackupCalls, to, request, timeoutMs) {
+        if (request.ask === 'cut')
           await new Promise<void>((resolve) => {
-            world.scheduler.schedule(4 * groupOfLog(question.group), undefined, resolve);
+            world.scheduler.schedule(4 * toGroupId(request.group), undefined, resolve);
           });
-        return await original.call(this, to, question, timeoutMs);
+        return await original.call(this, to, request, timeoutMs);
       },
   );
 }
@@ -136,10 +136,10 @@ function delayCuts(world: NodeWorld): () => void {
 async function followed(node: Node, moments: number): Promise<Map<string, string>[]> {
   const records: BackupRecord[] = [];
   const values: Map<string, string>[] = [];
-  for await (const piece of readBackup(node.admin.backups.make({ everyMs: 20 }))) {
-    if (piece.kind === 'records') records.push(...piece.records);
-    if (piece.kind !== 'moment') continue;
-    const { moment } = piece.moment;
+  for await (const chunk of readBackup(node.admin.backups.make({ everyMs: 20 }))) {
+    if (chunk.kind === 'records') records.push(...chunk.records);
+    if (chunk.kind !== 'moment') continue;
+    const { moment } = chunk.moment;
     const state = new Map<string, string>();
     for (const record of records.filter((candidate) => candidate.moment <= moment))
       if (record.isRemoved) state.delete(record.key.toString());
@@ -171,12 +171,12 @@ async function backUpUnderLoad(
   for (let i = 0; i < backups; i++) {
     const before = chains.map(({ acknowledged }) => acknowledged);
     let hasBegun = false;
-    const betweenPieces = async (): Promise<void> => {
+    const betweenChunks = async (): Promise<void> => {
       if (!hasBegun) await between(world, i);
       hasBegun = true;
       await world.pass(2);
     };
-    const backup = await backupOf(world, world.nodes.get(0)!, undefined, betweenPieces).catch(asError);
+    const backup = await backupOf(world, world.nodes.get(0)!, undefined, betweenChunks).catch(asError);
     if (backup instanceof Error) {
       expect(backup).toMatchObject({ code: 'BACKUP_FAILED' });
       continue;
@@ -211,8 +211,8 @@ describe('a backup', () => {
 
     test('does not when members answer before all logs are cut', async () => {
       undos.push(
-        patchMethod(OpenCuts.prototype, 'answer', () => (request, reply) => {
-          request.answer(reply);
+        patchMethod(OpenCuts.prototype, 'respond', () => (request, reply) => {
+          request.respond(reply);
         }),
       );
       expect((await backUp()).problems).not.toEqual([]);

@@ -67,7 +67,7 @@ describe('a cluster', () => {
       expect(sharded.received).toEqual(['to a shard']);
       const last = nodes.at(-1)!.data.channels;
       const names = [Buffer.from('news'), Buffer.from('other')];
-      expect(await world.settled(last.countsOf('channel', names))).toEqual([nodes.length, 0]);
+      expect(await world.settled(last.countSubscribers('channel', names))).toEqual([nodes.length, 0]);
       expect((await world.settled(last.names('pattern'))).map(String)).toEqual(['n?ws']);
     },
   );

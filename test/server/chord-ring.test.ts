@@ -222,7 +222,7 @@ describe('a ring without a master', () => {
       nodes.every(
         (node) =>
           node.status.state().phase === 'serving' &&
-          node.status.lifecycle.obstacles().every(({ isCovered }) => isCovered === true),
+          node.status.lifecycle.readinessReasons().every(({ isCovered }) => isCovered === true),
       ),
     );
     await write(world, nodes[4]!, 20, 60);
@@ -271,7 +271,7 @@ describe('a ring without a master', () => {
   test('keeps links with neighbours alone, and answers for every key at every node all the same', async () => {
     const world = new NodeWorld('links', 20);
     const nodes = await world.startAll(RING);
-    const links = nodes.map((node) => node.status.ringPlace()!.links);
+    const links = nodes.map((node) => node.status.ringPosition()!.links);
     expect(links.reduce((sum, count) => sum + count) / links.length).toBeLessThan(15);
     await write(world, nodes[0]!, 0, 20);
     for (const node of [nodes[7]!, nodes[16]!]) await expectAll(world, node, 20);
@@ -285,7 +285,7 @@ describe('a ring without a master', () => {
     const world = new NodeWorld('successors', 7);
     const nodes = await world.startAll({ ...RING, successors });
     await world.until('all know them', () =>
-      nodes.every((node) => node.status.ringPlace()!.successors.length === successors),
+      nodes.every((node) => node.status.ringPosition()!.successors.length === successors),
     );
   });
 

@@ -4,8 +4,8 @@ import { stringify } from 'yaml';
 import {
   decodeText,
   defaultConfiguration,
-  documentOf,
   parseConfiguration,
+  toConfigurationDocument,
 } from '../../src/server/configuration/index.js';
 
 const TEXT = `# Größe: ein Knoten
@@ -74,7 +74,7 @@ security: { users: [{ name: ${name}, password: ${name} }] }
     const fromSet = parseConfiguration('', 'quoin.yaml', set);
     expect(fromSet.node).toEqual(fromFile.node);
     // The parsed configuration can be written and parsed again.
-    expect(parseConfiguration(stringify(documentOf(fromSet)), 'quoin.yaml')).toEqual(fromSet);
+    expect(parseConfiguration(stringify(toConfigurationDocument(fromSet)), 'quoin.yaml')).toEqual(fromSet);
   },
 );
 
@@ -113,7 +113,7 @@ log: { level: INFO }`;
 });
 
 test('offers only what this version has, and goes on accepting what asks for nothing', () => {
-  const complaint = (text: string): string => {
+  const issue = (text: string): string => {
     try {
       parseConfiguration(text, 'quoin.yaml');
     } catch (error) {
@@ -121,11 +121,11 @@ test('offers only what this version has, and goes on accepting what asks for not
     }
     return '';
   };
-  expect(complaint('buckets: [{ name: a, replication: paxos }]')).toMatch(
+  expect(issue('buckets: [{ name: a, replication: paxos }]')).toMatch(
     /must be one of raft, quorum, primary, mencius$/,
   );
-  expect(complaint('buckets: [{ name: a, engine: level }]')).toContain('does not have the level');
-  expect(complaint('{ storage: { scrubInterval: 0 }, security: { users: [] } }')).toBe('');
+  expect(issue('buckets: [{ name: a, engine: level }]')).toContain('does not have the level');
+  expect(issue('{ storage: { scrubInterval: 0 }, security: { users: [] } }')).toBe('');
 });
 
 test('scrubs once a day, as often as it is told, or never', () => {
@@ -143,7 +143,7 @@ quorum: { hintRate: 3mb, tombstoneGrace: 2h }
 buckets:
   - { name: e, replication: quorum, engine: memory, n: 1, r: 1, maxIdle: 90s, maxMemory: 1gb, eviction: lru }`;
   for (const configuration of [defaultConfiguration(), EXPECTED, parseConfiguration(full, 'quoin.yaml')])
-    expect(parseConfiguration(JSON.stringify(documentOf(configuration)), 'quoin.yaml')).toEqual(
+    expect(parseConfiguration(JSON.stringify(toConfigurationDocument(configuration)), 'quoin.yaml')).toEqual(
       configuration,
     );
 });

@@ -5,9 +5,9 @@ import { z } from 'zod';
 import { QuoinError } from '../../src/base/errors.js';
 import {
   defaultConfiguration,
+  findNearestWord,
   formatDuration,
   formatSize,
-  nearest,
   parseBucket,
   parseBucketChanges,
   parseConfiguration,
@@ -28,7 +28,7 @@ function failure(action: () => unknown): QuoinError {
 }
 
 /** The message of the CONFIG_INVALID that a text is refused with. */
-function complaint(text: string, overrides: readonly string[] = []): string {
+function issue(text: string, overrides: readonly string[] = []): string {
   const error = failure(() => parseConfiguration(text, 'quoin.yaml', overrides));
   expect(error.code).toBe('CONFIG_INVALID');
   expect(error.message).not.toContain('\n');
@@ -219,99 +219,95 @@ describe('--set', () => {
   });
 
   test('is named as the place of what is wrong in it', () => {
-    expect(complaint(FULL, ['cluster.replicas=none'])).toBe(
+    expect(issue(FULL, ['cluster.replicas=none'])).toBe(
       '--set: cluster.replicas: must be a whole number from 1 to 16',
     );
-    expect(complaint('', ['cluster.replikas=3'])).toBe(
+    expect(issue('', ['cluster.replikas=3'])).toBe(
       '--set: cluster.replikas: unknown key; did you mean replicas?',
     );
-    expect(complaint('', ['nothing'])).toContain('--set nothing: must be key=value');
-    expect(complaint('', ['__proto__.x=1'])).toContain('must be key=value');
-    expect(complaint('', ['buckets[3].name=a'])).toContain('leaves a gap');
-    expect(complaint('', ['cluster=[a'])).toContain('the value is no YAML');
+    expect(issue('', ['nothing'])).toContain('--set nothing: must be key=value');
+    expect(issue('', ['__proto__.x=1'])).toContain('must be key=value');
+    expect(issue('', ['buckets[3].name=a'])).toContain('leaves a gap');
+    expect(issue('', ['cluster=[a'])).toContain('the value is no YAML');
   });
 });
 
 describe('a configuration error', () => {
   test('names file, line, key and the likely key when a key is unknown', () => {
-    expect(complaint('node:\n  id: n1\n  datadir: /x\n')).toBe(
+    expect(issue('node:\n  id: n1\n  datadir: /x\n')).toBe(
       'quoin.yaml:3: node.datadir: unknown key; did you mean dataDir?',
     );
-    expect(complaint('cluster:\n  electionTimout: 1s\n')).toBe(
+    expect(issue('cluster:\n  electionTimout: 1s\n')).toBe(
       'quoin.yaml:2: cluster.electionTimout: unknown key; did you mean electionTimeout?',
     );
-    expect(complaint('\n\nclutser: {}\n')).toBe('quoin.yaml:3: clutser: unknown key; did you mean cluster?');
+    expect(issue('\n\nclutser: {}\n')).toBe('quoin.yaml:3: clutser: unknown key; did you mean cluster?');
   });
 
   test('lists the known keys when none is near', () => {
-    expect(complaint('log:\n  zzzzzz: 1\n')).toBe(
+    expect(issue('log:\n  zzzzzz: 1\n')).toBe(
       'quoin.yaml:2: log.zzzzzz: unknown key; known are level, format',
     );
   });
 
   test('names the rule that a value breaks', () => {
-    expect(complaint('node:\n  id: "a b"\n')).toContain('quoin.yaml:2: node.id: must be a node name');
-    expect(complaint('storage:\n  checkpointInterval: 10\n')).toBe(
+    expect(issue('node:\n  id: "a b"\n')).toContain('quoin.yaml:2: node.id: must be a node name');
+    expect(issue('storage:\n  checkpointInterval: 10\n')).toBe(
       'quoin.yaml:2: storage.checkpointInterval: must be a duration with its unit, such as 500ms, 10s or 30m',
     );
-    expect(complaint('storage:\n  checkpointInterval: 1ms\n')).toBe(
+    expect(issue('storage:\n  checkpointInterval: 1ms\n')).toBe(
       'quoin.yaml:2: storage.checkpointInterval: must lie between 100ms and 1d',
     );
-    expect(complaint('storage: { checkpointInterval: [1] }')).toContain(
+    expect(issue('storage: { checkpointInterval: [1] }')).toContain(
       'checkpointInterval: must be a single value',
     );
-    expect(complaint('limits:\n  maxKeyBytes: 1mb\n')).toBe(
+    expect(issue('limits:\n  maxKeyBytes: 1mb\n')).toBe(
       'quoin.yaml:2: limits.maxKeyBytes: must lie between 1b and 64kb',
     );
-    expect(complaint('listen:\n  resp: 7001\n')).toContain(
+    expect(issue('listen:\n  resp: 7001\n')).toContain(
       'quoin.yaml:2: listen.resp: must be an address host:port',
     );
-    expect(complaint('listen:\n  resp: localhost:70000\n')).toContain(
+    expect(issue('listen:\n  resp: localhost:70000\n')).toContain(
       'listen.resp: must be an address host:port',
     );
-    expect(complaint('listen:\n  grpc: ::1:9001\n')).toContain('(IPv6 in brackets: [::1]:9001)');
-    expect(complaint('advertise: 10.0.0.1:9001\n')).toContain('advertise: must be a host name or address');
-    expect(complaint('log:\n  level: loud\n')).toBe(
+    expect(issue('listen:\n  grpc: ::1:9001\n')).toContain('(IPv6 in brackets: [::1]:9001)');
+    expect(issue('advertise: 10.0.0.1:9001\n')).toContain('advertise: must be a host name or address');
+    expect(issue('log:\n  level: loud\n')).toBe(
       'quoin.yaml:2: log.level: must be one of trace, debug, info, warn, error, silent',
     );
-    expect(complaint('cluster: 3\n')).toContain(
-      'quoin.yaml:1: cluster: must be a group of keys: name, topology',
-    );
-    expect(complaint('- a\n')).toContain('must be a group of keys: node, listen');
-    expect(complaint('buckets:\n  - { name: a }\n  - { engine: memory }\n')).toContain(
+    expect(issue('cluster: 3\n')).toContain('quoin.yaml:1: cluster: must be a group of keys: name, topology');
+    expect(issue('- a\n')).toContain('must be a group of keys: node, listen');
+    expect(issue('buckets:\n  - { name: a }\n  - { engine: memory }\n')).toContain(
       'quoin.yaml:3: buckets[1].name: is missing; it must be a bucket name',
     );
   });
 
   test('names the line of broken YAML and of a key that stands there twice', () => {
-    expect(complaint('node:\n  id: [n1\n')).toMatch(/^quoin\.yaml:\d: /);
-    expect(complaint('node:\n  id: n1\n  id: n2\n')).toBe('quoin.yaml:3: Map keys must be unique');
+    expect(issue('node:\n  id: [n1\n')).toMatch(/^quoin\.yaml:\d: /);
+    expect(issue('node:\n  id: n1\n  id: n2\n')).toBe('quoin.yaml:3: Map keys must be unique');
   });
 
   test('tells of all that is wrong at once', () => {
-    const message = complaint('log:\n  level: loud\nlisten:\n  http: nowhere\n');
+    const message = issue('log:\n  level: loud\nlisten:\n  http: nowhere\n');
     expect(message).toContain('quoin.yaml:2: log.level');
     expect(message).toContain('quoin.yaml:4: listen.http');
   });
 
   test('names both keys of a broken relation', () => {
-    expect(complaint('cluster:\n  heartbeatInterval: 500ms\n')).toBe(
+    expect(issue('cluster:\n  heartbeatInterval: 500ms\n')).toBe(
       'quoin.yaml:2: cluster.heartbeatInterval: must be at most a third of cluster.electionTimeout (1s)',
     );
-    expect(complaint('cluster:\n  join: [10.0.0.1:9001]\n')).toBe(
+    expect(issue('cluster:\n  join: [10.0.0.1:9001]\n')).toBe(
       'quoin.yaml:2: cluster.join: the nodes there would look for this one at 127.0.0.1:9001; set advertise to the host by which they reach it',
     );
-    expect(complaint('node:\n  spare: true\n')).toContain('quoin.yaml:2: node.spare: a node on its own');
-    expect(complaint('node:\n  spare: true\n  roles: [coordinator]\ncluster: { join: [a:1] }')).toContain(
+    expect(issue('node:\n  spare: true\n')).toContain('quoin.yaml:2: node.spare: a node on its own');
+    expect(issue('node:\n  spare: true\n  roles: [coordinator]\ncluster: { join: [a:1] }')).toContain(
       'quoin.yaml:2: node.spare: is for nodes that can store data',
     );
-    expect(complaint('cluster:\n  join: ["127.0.0.1:9001", "127.0.0.1:9001"]\n')).toContain(
-      'is listed twice',
-    );
-    expect(complaint('listen:\n  http: 127.0.0.1:7001\n')).toBe(
+    expect(issue('cluster:\n  join: ["127.0.0.1:9001", "127.0.0.1:9001"]\n')).toContain('is listed twice');
+    expect(issue('listen:\n  http: 127.0.0.1:7001\n')).toBe(
       'quoin.yaml:2: listen.http: is the address of listen.resp too; give each its own',
     );
-    expect(complaint('buckets:\n  - name: a\n  - name: a\n')).toBe(
+    expect(issue('buckets:\n  - name: a\n  - name: a\n')).toBe(
       'quoin.yaml:3: buckets[1].name: a bucket a is listed twice',
     );
   });
@@ -320,7 +316,7 @@ describe('a configuration error', () => {
     ['node: { roles: [log] }', 'node.roles'],
     ['buckets: [ { name: a, engine: level } ]', 'buckets[0].engine'],
   ])('refuses %s, which this version cannot do', (text, key) => {
-    expect(complaint(text)).toContain(`quoin.yaml:1: ${key}: `);
+    expect(issue(text)).toContain(`quoin.yaml:1: ${key}: `);
   });
 
   test.each([
@@ -336,7 +332,7 @@ describe('a configuration error', () => {
     ['engine: memory, eviction: lru', 'eviction: lru needs maxMemory'],
     ['engine: memory, maxMemory: 1gb, eviction: none', 'eviction: must be one of noeviction, lru, lfu'],
   ])('refuses a bucket with %s', (keys, message) => {
-    expect(complaint(`buckets:\n  - { name: a, ${keys} }`)).toContain(`quoin.yaml:2: buckets[0].${message}`);
+    expect(issue(`buckets:\n  - { name: a, ${keys} }`)).toContain(`quoin.yaml:2: buckets[0].${message}`);
   });
 
   test.each([
@@ -352,12 +348,12 @@ describe('a configuration error', () => {
     ['node: { roles: [coordinator] }', 'node.roles: a node on its own needs the role storage'],
     ['node: { roles: [storage] }', 'node.roles: a node on its own needs the role coordinator'],
   ])('names the rule that %s breaks', (text, message) => {
-    expect(complaint(text)).toContain(`quoin.yaml:1: ${message}`);
+    expect(issue(text)).toContain(`quoin.yaml:1: ${message}`);
   });
 
   test('of a key that this version lacks still checks its value first', () => {
-    expect(complaint('storage: { scrubInterval: soon }')).toContain('must be a duration');
-    expect(complaint('security: { tls: { crt: a } }')).toContain('unknown key; did you mean cert?');
+    expect(issue('storage: { scrubInterval: soon }')).toContain('must be a duration');
+    expect(issue('security: { tls: { crt: a } }')).toContain('unknown key; did you mean cert?');
   });
 
   test('is the only thing that any text is refused with', () => {
@@ -460,8 +456,8 @@ describe('units', () => {
   });
 
   test('are guessed at only when near', () => {
-    expect(nearest('Replica', ['replicas', 'placement'])).toBe('replicas');
-    expect(nearest('completely', ['replicas', 'placement'])).toBeUndefined();
+    expect(findNearestWord('Replica', ['replicas', 'placement'])).toBe('replicas');
+    expect(findNearestWord('completely', ['replicas', 'placement'])).toBeUndefined();
   });
 });
 

@@ -1,7 +1,7 @@
 /** Nodes that start again with a changed configuration: the cluster follows it, and loses nothing. */
 import { expect, test } from 'vitest';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
-import { votersOf } from '../../src/cluster/map.js';
+import { getVoters } from '../../src/cluster/map.js';
 import type { Node } from '../../src/server/node.js';
 import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld, type StartOptions } from './support-nodes.js';
 
@@ -134,7 +134,7 @@ test('a node that shall not store any more gives its data away, and takes it aga
   const nodes = await world.startAll(BOTH);
   await write(world, nodes[0]!);
   const holds = (node: Node): boolean =>
-    node.status.map()!.groups.some((group) => votersOf(group).includes('n4'));
+    node.status.map()!.groups.some((group) => getVoters(group).includes('n4'));
   await restart(world, nodes, () => ({ roles: ['coordinator'] }), [3]);
   await settled(world, nodes, (node) => !holds(node));
   await expectAll(world, nodes[3]!);

@@ -8,7 +8,7 @@ import type { NodeDescription } from '../../src/cluster/map.js';
 import type { Hello } from '../../src/peers/hello.js';
 import type { OtherLog } from '../../src/protocol/log-core.js';
 import { SeenRaftPromises } from '../../src/replication/log/seen-promises.js';
-import { Continuity } from '../../src/server/continuity.js';
+import { RollbackCheck } from '../../src/server/continuity.js';
 import type { Node } from '../../src/server/node.js';
 import { Starts } from '../../src/server/starts.js';
 import { manualEnv } from '../support/manual-env.js';
@@ -215,7 +215,7 @@ describe('what others say of a node', () => {
       logEnd: { term: 3, index: lastIndex },
       heardOfLog: (node: string, log: OtherLog) => heard.push({ node, ...log }),
     };
-    const continuity = new Continuity({
+    const continuity = new RollbackCheck({
       self: MAP.nodes[0]!,
       starts,
       electionTimeoutMs: 100,

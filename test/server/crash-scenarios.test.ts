@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from 'vitest';
 import { CALM_NETWORK } from '../../sim/network-faults.js';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import type { Node } from '../../src/server/node.js';
 import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from './support-nodes.js';
 
@@ -65,7 +65,7 @@ class Scenario {
   }
 
   #digests(key: string): string[] {
-    const slot = slotOf(Buffer.from(key));
+    const slot = computeSlot(Buffer.from(key));
     return this.nodes.map(
       (node) => `${node.status.digestOfSlot(slot)} ${node.status.eventual.digestOfSlot(slot)}`,
     );

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/random.js';
 import { rot } from '../../sim/rotten-log.js';
 import { asError, QuoinError } from '../../src/base/errors.js';
-import { TOKEN_END, tokenOf } from '../../src/base/slots.js';
+import { computeKeyHash, KEY_HASH_END } from '../../src/base/slots.js';
 import type { Reply } from '../../src/store/reply.js';
 import { variants } from '../support/effort.js';
 import { command, plain } from '../support/test-machine.js';
@@ -92,15 +92,15 @@ class Clients {
 /** Damages this machine's share: a third of the keys, one by one or with their pages, and a third of the entries. */
 function damage(world: NodeWorld, number: number, random: SeededRandom): void {
   const contents = world.contents[number]!;
-  const [fromToken, toToken] = [number, number + 1].map((third) => Math.floor((third / 3) * TOKEN_END));
+  const [fromToken, toToken] = [number, number + 1].map((third) => Math.floor((third / 3) * KEY_HASH_END));
   for (const [name, table] of contents.tables) {
     if (!/^\d+$/.test(name)) continue;
     if (random.chance(0.5)) {
-      contents.loseRange(name, { fromToken: fromToken!, toToken: toToken! });
+      contents.loseRange(name, { fromKeyHash: fromToken!, toKeyHash: toToken! });
       continue;
     }
     for (const key of KEYS.map((text) => Buffer.from(text))) {
-      const token = tokenOf(key);
+      const token = computeKeyHash(key);
       const isChosen = token >= fromToken! && token < toToken!;
       if (isChosen && table.find(token, key) !== 0) contents.damage(name, token, key);
     }

@@ -4,7 +4,7 @@
  */
 import { expect, test } from 'vitest';
 import { type LogFields, type Logger, SILENT_LOGGER } from '../../src/base/logger.js';
-import { slotOf, tokenOf } from '../../src/base/slots.js';
+import { computeKeyHash, computeSlot } from '../../src/base/slots.js';
 import type { Node } from '../../src/server/node.js';
 import type { Word } from '../support/test-machine.js';
 import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld, type StartOptions } from './support-nodes.js';
@@ -55,12 +55,16 @@ async function stored(
   // The record written back last is still in memory: so another one is written.
   expect(await world.run(nodes[0]!, ['set', '{damaged}2', 'value'], { bucket })).toBe('+OK');
   await world.pass(writtenBackMs);
-  return { world, nodes, owner: nodes.findIndex((node) => node.data.locate(slotOf(KEY)).leader === node.id) };
+  return {
+    world,
+    nodes,
+    owner: nodes.findIndex((node) => node.data.locate(computeSlot(KEY)).leader === node.id),
+  };
 }
 
 function damage({ world, nodes }: Scene, bucket: string, numbers: readonly number[]): void {
   const { id } = nodes[0]!.data.bucketByName(bucket)!;
-  for (const number of numbers) world.contents[number]!.damage(String(id), tokenOf(KEY), KEY);
+  for (const number of numbers) world.contents[number]!.damage(String(id), computeKeyHash(KEY), KEY);
 }
 
 async function restart({ world, nodes }: Scene, number: number): Promise<void> {
@@ -118,7 +122,7 @@ test('an only node takes a damaged record from its log, and warns of the disk', 
     expect(await world.run(node!, ['set', key, 'value'])).toBe('+OK');
     await world.pass(3000);
   }
-  world.contents[0]!.damage(String(node!.data.bucketByName('default')!.id), tokenOf(KEY), KEY);
+  world.contents[0]!.damage(String(node!.data.bucketByName('default')!.id), computeKeyHash(KEY), KEY);
   await world.run(node!, ['get', KEY]);
   await world.pass(100);
   expect(await world.run(node!, ['get', KEY])).toBe('value');

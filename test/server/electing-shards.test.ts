@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest';
 import { SimulatedDiskContents } from '../../sim/disk-store.js';
 import type { BucketSpecification, ClusterMap } from '../../src/cluster/map.js';
-import { firstShardMap, mapWithFile, type StoreFile } from '../../src/topology/static/shard-map.js';
-import { nodesOf, type ShardDescription } from '../../src/topology/static/shards.js';
+import { firstShardMap, mapWithFile, type StaticStoreFile } from '../../src/topology/static/shard-map.js';
+import { listShardNodes, type ShardDescription } from '../../src/topology/static/shards.js';
 import { NodeWorld } from './support-nodes.js';
 import { expectAll, httpOf, write } from './support-shards.js';
 
@@ -12,7 +12,10 @@ const DEFAULT: BucketSpecification = { name: 'default', replication: 'primary', 
 const LOOSE: BucketSpecification = { ...DEFAULT, name: 'loose', primary: { acks: 0 } };
 
 /** `sizes`: the number of nodes of each shard. */
-function fileOf(sizes: readonly number[], buckets: readonly BucketSpecification[] = [DEFAULT]): StoreFile {
+function fileOf(
+  sizes: readonly number[],
+  buckets: readonly BucketSpecification[] = [DEFAULT],
+): StaticStoreFile {
   let next = 0;
   const shards = sizes.map((size, index): ShardDescription => {
     const [address = '', ...replicas] = Array.from({ length: size }, () => httpOf(next++));
@@ -21,8 +24,8 @@ function fileOf(sizes: readonly number[], buckets: readonly BucketSpecification[
   return { name: 'shards.yaml', shards, buckets, users: [] };
 }
 
-function mapOf(file: StoreFile): ClusterMap {
-  const nodes = nodesOf(file.shards).map((node) => ({
+function mapOf(file: StaticStoreFile): ClusterMap {
+  const nodes = listShardNodes(file.shards).map((node) => ({
     ...{ ...node, roles: ['storage', 'coordinator'] as const, zone: '', weight: 1 },
     incarnation: node.id,
   }));
@@ -61,11 +64,11 @@ test('members replace a primary that dies or comes back empty, and lose no ackno
   const world = new NodeWorld('electing', 3);
   const options = fileOf([3]);
   const nodes = await world.startAll(options);
-  expect(nodes[0]!.admin.failovers.primaryOf(1)).toBe('shard0');
+  expect(nodes[0]!.admin.failovers.getPrimary(1)).toBe('shard0');
   await write(world, nodes[1]!, 0, 20);
   world.crash(0);
   await write(world, nodes[1]!, 20, 40);
-  const primary = nodes[1]!.admin.failovers.primaryOf(1)!;
+  const primary = nodes[1]!.admin.failovers.getPrimary(1)!;
   expect(primary).not.toBe('shard0');
   nodes[0] = await world.start(0, options);
   await world.until('the former primary follows', () => nodes[0]!.status.ready());

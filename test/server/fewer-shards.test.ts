@@ -16,7 +16,7 @@ async function expectAll(world: NodeWorld, node: Node, end: number): Promise<voi
 }
 
 test('a store of two shards becomes one of a single shard while it is written, and one of two again', async () => {
-  restoreLimits = changeLimits({ maxMovingSlots: 512 });
+  restoreLimits = changeLimits({ maxMigratingSlots: 512 });
   const world = new NodeWorld('half', 3);
   const both = { shards: shardsOn([0], [1, 2]), buckets: BUCKETS };
   const nodes = [await world.start(0, both), await world.start(1, both), await world.start(2, both)];

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { QuoinError } from '../../src/base/errors.js';
 import type { Request } from '../../src/replication/request.js';
-import { flushElsewhere } from '../../src/server/flush.js';
+import { flushAcrossReplications } from '../../src/server/flush.js';
 import type { Router, RouterParts } from '../../src/server/router.js';
 import { ErrorReply, OK, type Reply } from '../../src/store/reply.js';
 import type { BucketDescription } from '../../src/store/types.js';
@@ -33,8 +33,8 @@ async function flush(
       },
     },
   };
-  const router: Pick<Router, 'routesOf' | 'toAll'> = {
-    routesOf: () => new Map([[1, { submit: () => {} }]]),
+  const router: Pick<Router, 'getRoutes' | 'toAll'> = {
+    getRoutes: () => new Map([[1, { submit: () => {} }]]),
     toAll: (request) => {
       submitted.push(request.bucket.name);
       request.completion.complete(options.ofGroups ?? OK);
@@ -50,7 +50,7 @@ async function flush(
     ordered: false,
     session: undefined,
   };
-  const isTaken = flushElsewhere(request, parts, router);
+  const isTaken = flushAcrossReplications(request, parts, router);
   await new Promise((resolve) => setImmediate(resolve));
   return { isTaken, flushed, submitted, replies: replies.map(plain) };
 }

@@ -12,10 +12,10 @@ async function fill(
   nodes: readonly Node[],
   disks: readonly SimulatedDisk[],
 ): Promise<void> {
-  for (const disk of disks) disk.roomBytes = LITTLE_BYTES;
+  for (const disk of disks) disk.freeBytes = LITTLE_BYTES;
   await world.until('room runs low', () => nodes.every((node) => node.status.disk().state === 'low'));
   await world.pass(1000);
-  for (const disk of disks) disk.roomBytes = 0;
+  for (const disk of disks) disk.freeBytes = 0;
   await world.until('the disks are full', () => nodes.every((node) => node.status.disk().state === 'full'));
 }
 

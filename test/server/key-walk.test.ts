@@ -1,6 +1,6 @@
 /** SCAN over the groups of a cluster, each a real state machine. */
 import { describe, expect, test } from 'vitest';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import { isArrayReply } from '../../src/store/reply.js';
 import { MachineGroups, thirds } from '../support/machine-groups.js';
 import { bytes, plain, type Word } from '../support/test-machine.js';
@@ -85,7 +85,7 @@ describe('a request about some groups alone', () => {
   test('finishes a run of slots although it is about others by now', () => {
     const groups = new Groups(thirds);
     groups.set(...names(100));
-    const mine = names(100).filter((key) => thirds(slotOf(bytes(key))) === 2);
+    const mine = names(100).filter((key) => thirds(computeSlot(bytes(key))) === 2);
     const [cursor, keys] = plain(groups.run(['SCAN', '0', 'COUNT', '5'], new Set([2]))) as [string, string[]];
     const [end, others] = plain(groups.run(['SCAN', cursor, 'COUNT', '100'], new Set([1]))) as [
       string,

@@ -116,7 +116,7 @@ describe('keyspace events', () => {
     const listener = await Listener.at(world, node, 'pattern', '*');
     for (const kinds of ['KEA', 'Kg', 'E$', 'A', 'K']) {
       await redis.client.call('CONFIG', 'SET', 'notify-keyspace-events', kinds);
-      await world.settled(node.data.channels.chooseEvents(kinds));
+      await world.settled(node.data.channels.configureEvents(kinds));
       for (const line of COMMANDS) {
         await redis.client.call(...line.split(' '));
         await world.run(node, line.split(' '));
@@ -137,7 +137,7 @@ describe('keyspace events', () => {
   test('reach each subscriber once, at whatever node, also when a leader fails and a node starts again', async () => {
     const world = new NodeWorld('events at all nodes', 3);
     const nodes = await world.startAll();
-    await world.settled(nodes[0]!.data.channels.chooseEvents('Ex$'));
+    await world.settled(nodes[0]!.data.channels.configureEvents('Ex$'));
     const listeners: Listener[] = [];
     for (const node of nodes)
       listeners.push(await Listener.at(world, node, 'pattern', '__keyevent@*__:expired'));
@@ -173,14 +173,14 @@ describe('keyspace events', () => {
     const [first, second] = (await world.startAll()) as [Node, Node];
     const listener = await Listener.at(world, second, 'pattern', '__keyspace@0__:*');
     await world.run(first, ['SET', 'early', 'x']);
-    await world.settled(first.data.channels.chooseEvents('KA'));
+    await world.settled(first.data.channels.configureEvents('KA'));
     await world.run(first, ['SET', 'old', 'x']);
     await world.run(first, ['FLUSHDB']);
     await world.run(first, ['SET', 'new', 'x']);
     await world.until('it is told of the new key', () =>
       listener.received.includes('__keyspace@0__:new set'),
     );
-    await world.settled(first.data.channels.chooseEvents(''));
+    await world.settled(first.data.channels.configureEvents(''));
     await world.run(first, ['SET', 'late', 'x']);
     await world.pass(100);
     expect(listener.received.filter((message) => /early|late/.test(message))).toEqual([]);
@@ -191,7 +191,7 @@ describe('keyspace events', () => {
     const world = new NodeWorld('events of all buckets', 3);
     const unused = STANDING_BUCKETS.map((bucket) => ({ ...bucket, engine: DEFAULT_BUCKET.engine }));
     const nodes = await world.startAll({ buckets: [DEFAULT_BUCKET, ...unused] });
-    await world.settled(nodes[0]!.data.channels.chooseEvents('EA'));
+    await world.settled(nodes[0]!.data.channels.configureEvents('EA'));
     const sinceMs = world.scheduler.nowMs;
     const listeners: Listener[] = [];
     for (const node of nodes) listeners.push(await Listener.at(world, node, 'pattern', '__keyevent@*'));
@@ -206,6 +206,6 @@ describe('keyspace events', () => {
   test('are refused where all buckets are eventual', async () => {
     const world = new NodeWorld('no events', 3);
     const [first] = (await world.startAll({ buckets: [{ ...EVENTUAL_BUCKET, name: 'default' }] })) as [Node];
-    await expect(first.data.channels.chooseEvents('KA')).rejects.toThrow('all its buckets are eventual');
+    await expect(first.data.channels.configureEvents('KA')).rejects.toThrow('all its buckets are eventual');
   });
 });

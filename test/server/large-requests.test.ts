@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';
 import { LIMITS } from '../../src/base/limits.js';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import type { Request } from '../../src/replication/request.js';
 import { LargeRequests } from '../../src/server/large-requests/large-requests.js';
 import { ErrorReply, OK, type Reply } from '../../src/store/reply.js';
@@ -20,7 +20,7 @@ beforeAll(() => {
   restoreLimits = changeLimits({
     maxSmallRequestBytes: KIB,
     maxWholeValueBytes: 2 * KIB,
-    valuePieceBytes: KIB,
+    valueChunkBytes: KIB,
     maxLargeBytesInFlight: 3 * KIB,
     maxWaitingRequestBytes: 2000 * KIB,
   });
@@ -38,7 +38,7 @@ class Way {
     this.#sent.push(request);
   }
 
-  groupOf(): number {
+  getGroup(): number {
     return 1;
   }
 
@@ -170,7 +170,7 @@ describe('in a cluster', () => {
     const world = new NodeWorld('failover', 3);
     const nodes = await world.startAll();
     await world.run(nodes[0]!, ['SET', 'a', '>']);
-    const { leader } = nodes[0]!.data.locate(slotOf(bytes('a')));
+    const { leader } = nodes[0]!.data.locate(computeSlot(bytes('a')));
     const at = nodes.findIndex(({ id }) => id === leader);
     const [first, second] = nodes.filter((_, number) => number !== at);
     const session = { session: '00000000000000aa', sequence: 1, acknowledgedBelow: 1 };
@@ -188,7 +188,7 @@ describe('in a cluster', () => {
   test('pieces count against maxMemory, and a value that cannot fit evicts nothing', async () => {
     const world = new NodeWorld('bounded', 1);
     const retention = { maxIdleMs: 0, maxMemoryBytes: 1000 * KIB, eviction: 'lru' } as const;
-    const restore = changeLimits({ valuePieceBytes: 40 * KIB });
+    const restore = changeLimits({ valueChunkBytes: 40 * KIB });
     try {
       const [node] = await world.startAll({ replicas: 1, buckets: [{ ...DEFAULT_BUCKET, retention }] });
       const value = LONG.repeat(8);

@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import type { SimulatedDiskContents } from '../../sim/disk-store.js';
 import { changeLimits } from '../../sim/limits.js';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import { decodeGroupNote } from '../../src/replication/group-note.js';
 import type { Node } from '../../src/server/node.js';
@@ -75,7 +75,7 @@ class Cluster {
     await this.start(...world.machines.keys());
     await this.settle();
     await this.increment(this.nodes[0]!);
-    const { group } = this.nodes[0]!.data.locate(slotOf(bytes(KEY)));
+    const { group } = this.nodes[0]!.data.locate(computeSlot(bytes(KEY)));
     const { members } = this.nodes[0]!.status.map()!.groups.find(({ id }) => id === group)!;
     const numbers = members.map((member) => this.nodes.findIndex(({ id }) => id === member));
     for (const number of numbers.slice(1)) {
@@ -128,7 +128,7 @@ test('a primary that has the only state keeps it, although it is ahead and retur
   const { world } = cluster;
   const [founder, ...replaced] = await cluster.formAndReplace();
   const primary = cluster.nodes[founder]!;
-  const { group } = primary.data.locate(slotOf(bytes(KEY)));
+  const { group } = primary.data.locate(computeSlot(bytes(KEY)));
   await world.settled(primary.admin.failovers.order(group, primary.id));
   // The logs still have the entries that admitted the two members, so they know who votes without asking the primary.
   for (const number of replaced) world.crash(number, 'keep');

@@ -1,10 +1,10 @@
 /** The stores of most nodes are gone at once, their logs are whole, and one node has all. */
 import { afterAll, expect, test } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import { decodeGroupNote, groupNoteName } from '../../src/replication/group-note.js';
-import { logNumberOf } from '../../src/replication/log/log-protocol.js';
+import { toLogNumber } from '../../src/replication/log/log-protocol.js';
 import { LOG_PROTOCOLS } from '../../src/replication/log/protocols.js';
 import { bytes } from '../support/test-machine.js';
 import { DEFAULT_BUCKET, NodeWorld } from './support-nodes.js';
@@ -50,11 +50,11 @@ test.each(['raft', 'mencius'] as const)(
     const [node] = await world.startAll(options);
     for (let i = 1; i <= WRITES; i++)
       for (const bucket of names) expect(await world.run(node!, ['INCR', KEY], { bucket })).toBe(i);
-    const slot = slotOf(bytes(KEY));
+    const slot = computeSlot(bytes(KEY));
     const { group } = node!.data.locate(slot);
     await world.until('all states reflect the writes durably', () =>
       LOG_PROTOCOLS.every((protocol) => {
-        const name = groupNoteName(logNumberOf(protocol, group));
+        const name = groupNoteName(toLogNumber(protocol, group));
         return world.contents.every(
           ({ notes }) => decodeGroupNote(group, notes.get(name) ?? Buffer.alloc(0)).appliedIndex >= WRITES,
         );

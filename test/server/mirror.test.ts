@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { QuoinError } from '../../src/base/errors.js';
 import { openLog } from '../../src/log/write-ahead-log.js';
-import { CatchUp } from '../../src/server/mirror/catch-up.js';
+import { MirrorCatchUp } from '../../src/server/mirror/catch-up.js';
 import { MirroredDisk, SIDES } from '../../src/server/mirror/mirrored-disk.js';
 import { FaultyDisk } from '../log/faulty-disk.js';
 import { ManualClock } from '../log/manual-clock.js';
@@ -48,7 +48,7 @@ test.each(SIDES)('goes on without the %s while that fails, and catches it up', a
   expect(areEqual(disk)).toBe(false);
 
   disk.onWrite = () => {};
-  const catchUp = new CatchUp(mirrored, () => {});
+  const catchUp = new MirrorCatchUp(mirrored, () => {});
   for (let turn = 0; turn < 50 && mirrored.lost !== undefined; turn++) {
     catchUp.tick(clock.monotonicMs());
     clock.elapse(1000);

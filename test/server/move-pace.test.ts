@@ -1,13 +1,13 @@
 /** Slot migration obeys its rate limit, and stops while it is paused. */
 import { expect, test } from 'vitest';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import type { Node } from '../../src/server/node.js';
 import { bytes } from '../support/test-machine.js';
 import { NodeWorld } from './support-nodes.js';
 
 const LAST_SLOT = 511;
 const KEYS = Array.from({ length: 2000 }, (_, i) => `key:${i}`).filter(
-  (key) => slotOf(bytes(key)) <= LAST_SLOT,
+  (key) => computeSlot(bytes(key)) <= LAST_SLOT,
 );
 
 const movedSlots = (node: Node): number =>

@@ -1,13 +1,13 @@
 /** Slots that move between groups with other members take the replicas of eventual buckets with them. */
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import { bytes } from '../support/test-machine.js';
 import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from './support-nodes.js';
 
-const LAST_SLOT = LIMITS.maxChangingSlots + 3 * LIMITS.maxMovingSlots;
+const LAST_SLOT = LIMITS.maxChangingSlots + 3 * LIMITS.maxMigratingSlots;
 const KEYS = Array.from({ length: 400 }, (_, i) => `key:${i}`).filter(
-  (key) => slotOf(bytes(key)) <= LAST_SLOT,
+  (key) => computeSlot(bytes(key)) <= LAST_SLOT,
 );
 
 test('the replicas of eventual buckets have changed for many slots before the last ones move', async () => {
@@ -29,6 +29,6 @@ test('the replicas of eventual buckets have changed for many slots before the la
   await world.until('replicas change', () => changing() > 0);
   await world.until('all slots are there', () => changing() === 0 && node!.status.map()!.moves === undefined);
   // Fewer than have moved.
-  expect(mostChanging).toBeLessThan(LIMITS.maxChangingSlots + 2 * LIMITS.maxMovingSlots);
+  expect(mostChanging).toBeLessThan(LIMITS.maxChangingSlots + 2 * LIMITS.maxMigratingSlots);
   for (const key of KEYS) expect(await world.run(nodes[3]!, ['GET', key], { bucket: 'eventual' })).toBe('x');
 });

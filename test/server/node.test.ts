@@ -103,7 +103,7 @@ describe('a cluster', () => {
       'it knows all leaders',
       () =>
         returned.status.state().phase === 'serving' &&
-        !returned.status.lifecycle.obstacles().some(({ isLeaderless }) => isLeaderless),
+        !returned.status.lifecycle.readinessReasons().some(({ isLeaderless }) => isLeaderless),
     );
     expect(returned.status.ready()).toBe(false);
     expect(returned.status.groupStatus().map(({ local }) => local)).toEqual([

@@ -91,7 +91,7 @@ test('a node that has lost power does not help to elect one that was cut off', a
   world.crash(0, 'keep');
   world.fabric.healAll();
   const again = await world.start(1, OPTIONS);
-  await world.pass(LIMITS.powerLossPatienceMs / 2);
+  await world.pass(LIMITS.powerLossTimeoutMs / 2);
   expect(
     again.status.groupStatus().filter(({ group, leader }) => group !== 0 && leader !== undefined),
   ).toEqual([]);
@@ -106,7 +106,7 @@ test('a node that has lost power does not wait for ever for one that is gone for
   world.crash(2, 'keep');
   world.crash(1, 'lose');
   const again = await world.start(1, OPTIONS);
-  await world.until('two serve', () => again.status.ready(), LIMITS.powerLossPatienceMs + 10_000);
+  await world.until('two serve', () => again.status.ready(), LIMITS.powerLossTimeoutMs + 10_000);
   expect(await world.run(again, ['GET', 'key'])).toBe('value');
 });
 

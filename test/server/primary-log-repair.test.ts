@@ -11,7 +11,7 @@ import { type LogFields, SILENT_LOGGER } from '../../src/base/logger.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import { RecordKind } from '../../src/log/format.js';
 import type { Node } from '../../src/server/node.js';
-import { Inquiry } from '../../src/server/repair/inquiry.js';
+import { RepairClient } from '../../src/server/repair/inquiry.js';
 import { spoilRecords } from './support-damage.js';
 import { DEFAULT_BUCKET, NodeWorld, type StartOptions } from './support-nodes.js';
 
@@ -141,10 +141,10 @@ describe('a shard with a replica', () => {
     spoilWrites(world, 0, [3]);
     let unanswered = 0;
     const restore = patchMethod(
-      Inquiry.prototype,
-      'ask',
+      RepairClient.prototype,
+      'request',
       (original) =>
-        function (this: Inquiry, to, group, span) {
+        function (this: RepairClient, to, group, span) {
           if (span === undefined || unanswered === 5) return original.call(this, to, group, span);
           unanswered++;
           return Promise.resolve(undefined);
@@ -202,7 +202,7 @@ describe('a primary whose log begins behind its state', () => {
     world.contents[0]!.putBack(await withShortLog(world));
     const [node] = await startAgain(world, [0], options);
     await expectAll(world, node!, 10);
-    expect(node!.admin.failovers.primaryOf(1)).toBe('shard0-replica1');
+    expect(node!.admin.failovers.getPrimary(1)).toBe('shard0-replica1');
   });
 
   test('does so when its whole store is gone, too', async () => {
@@ -211,7 +211,7 @@ describe('a primary whose log begins behind its state', () => {
     world.contents[0]!.putBack(new SimulatedDiskContents());
     const [node] = await startAgain(world, [0], options);
     await expectAll(world, node!, 10);
-    expect(node!.admin.failovers.primaryOf(1)).toBe('shard0-replica1');
+    expect(node!.admin.failovers.getPrimary(1)).toBe('shard0-replica1');
   });
 
   test.each([0, 1])(

@@ -2,11 +2,11 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';
 import { patchHidden, patchMethod } from '../../sim/patch.js';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { LogEntry } from '../../src/protocol/log-core.js';
 import { DataReplica } from '../../src/replication/log/data-replica.js';
-import { SlotIntake } from '../../src/replication/log/slot-moves/slot-intake.js';
+import { SlotImporter } from '../../src/replication/log/slot-moves/slot-intake.js';
 import { SlotWitnesses } from '../../src/replication/log/slot-moves/slot-witnesses.js';
 import type { Node } from '../../src/server/node.js';
 import { isSlotEntry, readSlotEntry, SLOT_ENTRY } from '../../src/store/slots/slot-entries.js';
@@ -24,7 +24,7 @@ const OPTIONS: StartOptions = { buckets: [DEFAULT_BUCKET, SAFE] };
 const bucket = 'safe';
 /** The key is in a slot of group 1. */
 const KEY = 'b';
-const SLOT = slotOf(bytes(KEY));
+const SLOT = computeSlot(bytes(KEY));
 
 const undos: (() => void)[] = [];
 afterEach(() => {
@@ -117,8 +117,8 @@ describe('an elected primary', () => {
       await world.until(
         'another one leads',
         () =>
-          other.admin.failovers.primaryOf(1) !== undefined &&
-          other.admin.failovers.primaryOf(1) !== deposed!.host.self,
+          other.admin.failovers.getPrimary(1) !== undefined &&
+          other.admin.failovers.getPrimary(1) !== deposed!.host.self,
       );
       expect(await world.run(other, ['SET', KEY, 'after'], { bucket })).toBe('+OK');
       mayFreeze = true;
@@ -137,7 +137,7 @@ describe('an elected primary', () => {
     await world.settled(nodes[0]!.admin.failovers.order(2, 'n2'));
     let heal = (): void => {};
     onStep(
-      SLOT_ENTRY.adoptFetched,
+      SLOT_ENTRY.importFetched,
       ({ leading }) => leading,
       (replica) => {
         heal = isolate(replica);
@@ -173,7 +173,7 @@ test.each([
     const nodes = [await world.start(0, before), await world.start(1, before)];
     await world.until('they serve', () => nodes.every((node) => node.status.ready()));
     const key = Array.from({ length: 5000 }, (__, i) => `k${i}`).find((name) => {
-      const slot = slotOf(bytes(name));
+      const slot = computeSlot(bytes(name));
       return slot >= 8192 && slot < 8192 + 64 && slot % 2 === 1;
     })!;
     expect(await world.run(nodes[0]!, ['SET', key, 'before'])).toBe('+OK');
@@ -190,11 +190,11 @@ test.each([
     let isImported = false;
     undos.push(
       patchMethod(
-        SlotIntake.prototype,
-        'placed',
+        SlotImporter.prototype,
+        'onSlotInstalled',
         (original) =>
-          function (this: SlotIntake, slot) {
-            const hasKey = slot === slotOf(bytes(key));
+          function (this: SlotImporter, slot) {
+            const hasKey = slot === computeSlot(bytes(key));
             isImported ||= hasKey;
             if (hasKey || !isHeldBack) original.call(this, slot);
           },
@@ -212,7 +212,7 @@ test.each([
     if (restarts) target = await world.start(2, after);
     await world.until(
       'the slot has arrived',
-      () => target.status.map()?.slotOwners[slotOf(bytes(key))] === 2,
+      () => target.status.map()?.slotOwners[computeSlot(bytes(key))] === 2,
       6000,
     );
     expect(await world.run(target, ['GET', key])).toBe('after');

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { addressOfNode } from '../../sim/addresses.js';
 import { splitAddress } from '../../src/base/address.js';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { ReadConsistency } from '../../src/replication/request.js';
 import { DEFAULT_BUCKET, NodeWorld, type StartOptions } from './support-nodes.js';
@@ -16,7 +16,7 @@ const SAFE: BucketSpecification = {
 const OPTIONS: StartOptions = { buckets: [DEFAULT_BUCKET, SAFE] };
 const bucket = 'safe';
 /** The slot of the key `k`. */
-const SLOT = slotOf(Buffer.from('k'));
+const SLOT = computeSlot(Buffer.from('k'));
 
 test('a bucket with primaries keeps each write that one replica has, whichever node fails', async () => {
   const world = new NodeWorld('primary', 3);
@@ -41,7 +41,7 @@ test('a person gives the place of a primary to another node, and nothing is lost
   const group = nodes[0]!.data.locate(0).group;
   for (const to of ['n2', 'n3', 'n1']) {
     expect(await world.settled(nodes[1]!.admin.failovers.order(group, to))).toBe(to);
-    await world.until('all know', () => nodes.every((node) => node.admin.failovers.primaryOf(group) === to));
+    await world.until('all know', () => nodes.every((node) => node.admin.failovers.getPrimary(group) === to));
   }
   await expect(world.settled(nodes[0]!.admin.failovers.order(group))).rejects.toThrow(
     /n1 is the primary .* can be reached/,
@@ -61,7 +61,7 @@ test('a node without a replica of a key reads it from those that are left, and n
     'all replicas have it',
     () => new Set(replicas.map((node) => node.status.digestOfSlot(SLOT))).size === 1,
   );
-  const primary = outside.admin.failovers.primaryOf(group);
+  const primary = outside.admin.failovers.getPrimary(group);
   const [last] = replicas.filter(({ id }) => id !== primary);
   for (const node of replicas) if (node !== last) world.crash(nodes.indexOf(node));
   await world.pass(500);
@@ -97,7 +97,7 @@ describe('a shard with one replica', () => {
     const returned = await world.start(0, options);
     await world.until(
       'it follows',
-      () => returned.status.ready() && returned.admin.failovers.primaryOf(1) === replica.id,
+      () => returned.status.ready() && returned.admin.failovers.getPrimary(1) === replica.id,
     );
     expect(await world.run(returned, ['GET', 'k'])).toBe('both');
     await world.until(
@@ -125,6 +125,6 @@ describe('a shard with one replica', () => {
     for (const number of [0, 1]) world.crash(number);
     const again = await world.startAll(options);
     expect(await world.run(again[1]!, ['GET', 'k'])).toBe('v');
-    expect(again[1]!.admin.failovers.primaryOf(1)).toBe(again[0]!.id);
+    expect(again[1]!.admin.failovers.getPrimary(1)).toBe(again[0]!.id);
   });
 });

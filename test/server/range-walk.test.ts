@@ -1,10 +1,10 @@
 /** Keys in order over the groups of a cluster, each a real state machine. */
 import { describe, expect, test } from 'vitest';
-import { type RangeChoice, rangeOf, restOfRange } from '../../src/base/key-range.js';
+import { type KeyRangeOptions, restOfRange, toKeyRange } from '../../src/base/key-range.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { KeyOrder } from '../../src/engine/key-order/key-order.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
-import { type RangeAnswer, rangeAnswerOf, rangeArguments } from '../../src/store/range-query.js';
+import { parseRangeResponse, type RangeResponse, rangeArguments } from '../../src/store/range-query.js';
 import { MachineGroups, thirds } from '../support/machine-groups.js';
 import { bucketOf, plain } from '../support/test-machine.js';
 
@@ -12,17 +12,17 @@ const NAMES = Array.from({ length: 400 }, (_, number) => `key:${number}`).sort()
 
 async function pageOf(
   groups: MachineGroups,
-  choice: RangeChoice,
+  choice: KeyRangeOptions,
   { isReverse = false, limit = 1000, withValues = true } = {},
-): Promise<RangeAnswer> {
-  const args = rangeArguments({ token: 0, range: rangeOf(choice), isReverse, limit, withValues });
+): Promise<RangeResponse> {
+  const args = rangeArguments({ keyHash: 0, range: toKeyRange(choice), isReverse, limit, withValues });
   const reply = await groups.submit(['quoin.range', ...args]);
-  const answer = rangeAnswerOf(reply);
+  const answer = parseRangeResponse(reply);
   if (answer === undefined) throw new Error(`no answer: ${String(plain(reply))}`);
   return answer;
 }
 
-const keysOf = ({ entries }: RangeAnswer): string[] => entries.map(({ key }) => key.toString());
+const keysOf = ({ entries }: RangeResponse): string[] => entries.map(({ key }) => key.toString());
 
 describe('the keys of several groups', () => {
   test('come in order, page by page, in both directions', async () => {
@@ -30,7 +30,7 @@ describe('the keys of several groups', () => {
     groups.set(...NAMES);
     for (const isReverse of [false, true]) {
       const found: string[] = [];
-      let range = rangeOf({});
+      let range = toKeyRange({});
       for (;;) {
         const page = await pageOf(groups, range, { isReverse, limit: 37 });
         found.push(...keysOf(page));
@@ -87,7 +87,7 @@ describe('the keys of several groups', () => {
     const sizes = [400_000, 400_000, 400_000, 3_000_000, 10];
     for (const [index, size] of sizes.entries()) machine.run('SET', `large:${index}`, Buffer.alloc(size));
     const pages: number[] = [];
-    let range = rangeOf({});
+    let range = toKeyRange({});
     for (let next: Buffer | undefined = range.from; next !== undefined; ) {
       range = restOfRange(range, next, false);
       const page = await pageOf(groups, range);

@@ -16,7 +16,7 @@ describe('a node that is left alone', () => {
     await world.until('it knows no leader, not even itself', () =>
       first!.status.groupStatus().every(({ leader }) => leader === undefined),
     );
-    expect(first!.status.peers.problemOf('n2')).toBe('node-1:9001: nothing listens there');
+    expect(first!.status.peers.getProblem('n2')).toBe('node-1:9001: nothing listens there');
     const alone = { bucket: 'eventual', quorum: { r: 1, w: 1 } };
     expect(await world.run(first!, ['SET', 'key', 'value'], alone)).toBe('+OK');
     expect(await world.run(first!, ['GET', 'key'], alone)).toBe('value');
@@ -153,7 +153,7 @@ describe('a node that is up to date', () => {
     const nodes = await Promise.all([0, 1, 2].map((number) => world.start(number, options)));
     await world.until('all are ready', () => nodes.every((node) => node.status.ready()));
     const hasLeaders = (node: Node): boolean =>
-      node.status.lifecycle.obstacles().every(({ isLeaderless }) => isLeaderless);
+      node.status.lifecycle.readinessReasons().every(({ isLeaderless }) => isLeaderless);
     for (let round = 0; round < 16; round++) {
       if (round === 4) {
         // It becomes a member of groups all the same.
@@ -168,7 +168,7 @@ describe('a node that is up to date', () => {
       await world.until('all is written', () => {
         for (const node of nodes)
           if (!hasLeaders(node))
-            expect.fail(`${node.id}: ${JSON.stringify(node.status.lifecycle.obstacles())}`);
+            expect.fail(`${node.id}: ${JSON.stringify(node.status.lifecycle.readinessReasons())}`);
         return replies.every(({ length }) => length > 0);
       });
       await world.pass(500);

@@ -1,13 +1,13 @@
 /** Whole nodes rebalance data and load on request. */
 import { describe, expect, test } from 'vitest';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import type { Node } from '../../src/server/node.js';
 import { bytes } from '../support/test-machine.js';
 import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from './support-nodes.js';
 
 /** Keys in distinct slots of group 1. */
 const KEYS = Array.from({ length: 200 }, (_, i) => `key:${i}`)
-  .filter((key) => slotOf(bytes(key)) < 5000)
+  .filter((key) => computeSlot(bytes(key)) < 5000)
   .slice(0, 6);
 
 /** Six of them make a difference that is worth a move. */
@@ -40,7 +40,7 @@ describe('rebalancing', () => {
     // Which of the equally hot ones go may differ.
     expect(plan.movedSlotCount).toBe(4);
     await world.until('they have moved', () => nodes.every(isStill));
-    const owners = KEYS.map((key) => nodes[0]!.status.map()!.slotOwners[slotOf(bytes(key))]);
+    const owners = KEYS.map((key) => nodes[0]!.status.map()!.slotOwners[computeSlot(bytes(key))]);
     expect([1, 2, 3].map((group) => owners.filter((owner) => owner === group).length)).toEqual([2, 2, 2]);
     await world.pass(10_000);
     await read(world, nodes[0]!, KEYS, 50);
@@ -90,7 +90,7 @@ describe('rebalancing', () => {
     const nodes = await world.startAll({ rebalanceEveryMs: everyMs });
     const startedAtMs = world.scheduler.nowMs;
     const groupsOfKeys = (): ReadonlySet<number> =>
-      new Set(KEYS.map((key) => nodes[0]!.status.map()!.slotOwners[slotOf(bytes(key))]!));
+      new Set(KEYS.map((key) => nodes[0]!.status.map()!.slotOwners[computeSlot(bytes(key))]!));
     /** Load shortly before the groups are balanced again, and the time after that. */
     const passTurn = async (turn: number): Promise<void> => {
       await world.pass(startedAtMs + turn * everyMs - 10_000 - world.scheduler.nowMs);

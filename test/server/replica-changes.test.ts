@@ -1,6 +1,6 @@
 /** Eventual buckets while their replicas change, served by whole nodes in virtual time. */
 import { describe, expect, test } from 'vitest';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { Node } from '../../src/server/node.js';
 import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld, type StartOptions } from './support-nodes.js';
@@ -28,7 +28,7 @@ async function settled(world: NodeWorld, nodes: readonly Node[]): Promise<void> 
 
 /** Each node holds exactly the slots that it is a replica of, and all replicas hold the same. */
 async function inPlace(world: NodeWorld, nodes: readonly Node[]): Promise<void> {
-  const slots = new Set(keys.map((key) => slotOf(Buffer.from(key))));
+  const slots = new Set(keys.map((key) => computeSlot(Buffer.from(key))));
   const isRight = (slot: number): boolean => {
     const map = nodes[0]!.status.map()!;
     const n = bucketOf(nodes[0]!)!.n;

@@ -1,7 +1,7 @@
 /** Replies to the requests of a node's previous process arrive after the node has restarted. */
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/random.js';
-import { Reads } from '../../src/protocol/mencius/reads.js';
+import { MenciusReads } from '../../src/protocol/mencius/reads.js';
 import type { ReadMessage } from '../../src/protocol/mencius/types.js';
 import type { Node } from '../../src/server/node.js';
 import { DEFAULT_BUCKET, NodeWorld } from './support-nodes.js';
@@ -54,14 +54,14 @@ test('a watcher gets no changes that the previous process of its node has reques
 test('a mencius read does not use the reply to a read from before the restart', () => {
   const random = new SeededRandom('restarted reader');
   const sent: ReadMessage[] = [];
-  const startReader = (): Reads =>
-    new Reads({
+  const startReader = (): MenciusReads =>
+    new MenciusReads({
       id: 'a',
       random: () => random.float(),
       members: () => ['a', 'b', 'c'],
       send: (_, message) => sent.push(message),
-      nextTurn: () => 100,
-      answer: () => ({ index: 5, isRevoked: false }),
+      nextInstance: () => 100,
+      buildResponse: () => ({ index: 5, isRevoked: false }),
       latestChange: () => 0,
       retryMs: 100,
       giveUpMs: 1000,

@@ -4,7 +4,7 @@ import { newUser, type UserDescription } from '../../src/access/user.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { Node } from '../../src/server/node.js';
 import { JoinedBuckets } from '../../src/store/quorum/joined-buckets.js';
-import { digestOfHistory } from '../../src/topology/chord/ring-history.js';
+import { computeHistoryDigest } from '../../src/topology/chord/ring-history.js';
 import { NodeWorld, type StartOptions } from './support-nodes.js';
 
 const BUCKET: BucketSpecification = {
@@ -48,7 +48,7 @@ class SplitRing {
   async join(): Promise<void> {
     this.world.fabric.healAll();
     const histories = (): Set<number> =>
-      new Set(this.nodes.map((node) => digestOfHistory(node.status.map()!)));
+      new Set(this.nodes.map((node) => computeHistoryDigest(node.status.map()!)));
     await this.world.until('all know the same changes', () => histories().size === 1);
   }
 
@@ -170,7 +170,7 @@ describe('parts of a ring that see each other again', () => {
   test('lose nothing of a bucket that both have created', async () => {
     expect(await lostOfBoth()).toBe(0);
     // Planted: nodes leave the records where they are.
-    const planted = vi.spyOn(JoinedBuckets.prototype, 'bring').mockReturnValue([]);
+    const planted = vi.spyOn(JoinedBuckets.prototype, 'moveRecords').mockReturnValue([]);
     try {
       expect(await lostOfBoth()).toBeGreaterThan(0);
     } finally {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { QuoinError } from '../../src/base/errors.js';
-import { SLOT_COUNT, slotOf } from '../../src/base/slots.js';
+import { computeSlot, SLOT_COUNT } from '../../src/base/slots.js';
 import type { Timer } from '../../src/env/env.js';
 import type { Request, Route } from '../../src/replication/request.js';
 import { ErrorReply, OK, type Reply } from '../../src/store/reply.js';
@@ -63,7 +63,7 @@ class Fixture {
   }
 }
 
-const groupOf = (key: string): number => (slotOf(Buffer.from(key)) % 3) + 1;
+const groupOf = (key: string): number => (computeSlot(Buffer.from(key)) % 3) + 1;
 const firstKey = (request: Request): string => request.args[0]!.toString();
 
 describe('a command over keys', () => {

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { VerbatimReply } from '../../src/store/reply.js';
 import { encodeCall } from '../../src/store/scripts/script-call.js';
-import { hashOf } from '../../src/store/scripts/sources.js';
+import { computeScriptHash } from '../../src/store/scripts/sources.js';
 import { openServer } from '../api/resp/test-server.js';
 import { bytes } from '../support/test-machine.js';
 import { NodeWorld } from './support-nodes.js';
@@ -17,7 +17,7 @@ test.each(['quoin.eval', 'quoin.eval-ro'])(
     const source = bytes('return {redis.call("INFO"),redis.call("PUBSUB","NUMSUB","news")}');
     const call = {
       routingKey: bytes('a'),
-      hash: hashOf(source),
+      hash: computeScriptHash(source),
       source,
       keys: [],
       args: [],

@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest';
 import { QuoinError } from '../../src/base/errors.js';
-import { slotOf, TOKENS_PER_SLOT, tokenOf } from '../../src/base/slots.js';
-import type { StoredTable } from '../../src/engine/engine-host.js';
+import { computeKeyHash, computeSlot, KEY_HASHES_PER_SLOT } from '../../src/base/slots.js';
+import type { HostedTable } from '../../src/engine/engine-host.js';
 import type { RangeDigest, ScanVisitor } from '../../src/engine/types.js';
 import { Scrubber } from '../../src/server/scrubber.js';
 import { ReferenceEngine } from '../support/reference-engine.js';
 
 const INTERVAL_MS = 24_000;
 
-const slotAt = (token: number): number => Math.floor(token / TOKENS_PER_SLOT);
+const slotAt = (token: number): number => Math.floor(token / KEY_HASHES_PER_SLOT);
 
 class CheckedEngine extends ReferenceEngine {
   readonly #onRead: () => void;
@@ -32,7 +32,7 @@ class CheckedEngine extends ReferenceEngine {
   }
 
   write(key: string, value: string): void {
-    this.put(tokenOf(Buffer.from(key)), Buffer.from(key), Buffer.from(value), 1, 0);
+    this.put(computeKeyHash(Buffer.from(key)), Buffer.from(key), Buffer.from(value), 1, 0);
   }
 }
 
@@ -40,7 +40,7 @@ class CheckedEngine extends ReferenceEngine {
 class Scrubbed {
   nowMs = 0;
   reads = 0;
-  readonly tables = new Map<string, StoredTable>();
+  readonly tables = new Map<string, HostedTable>();
   readonly found: string[] = [];
   readonly scrubber = new Scrubber({
     clock: { monotonicMs: () => this.nowMs },
@@ -88,8 +88,8 @@ test('a slot with a damaged record, or without one that was written, is reported
   const world = new Scrubbed();
   const engine = world.add('3');
   for (const key of ['damaged', 'vanished', 'whole']) engine.write(key, 'v');
-  engine.damagedSlot = slotOf(Buffer.from('damaged'));
-  engine.emptiedSlot = slotOf(Buffer.from('vanished'));
+  engine.damagedSlot = computeSlot(Buffer.from('damaged'));
+  engine.emptiedSlot = computeSlot(Buffer.from('vanished'));
   while (world.scrubber.rounds === 0) world.pass(20);
   expect(world.found.sort()).toEqual([`3/${engine.damagedSlot}/true`, `3/${engine.emptiedSlot}/true`].sort());
   expect(world.scrubber.scrubbedBytes).toBe('vanished'.length + 'whole'.length + 2);
@@ -98,7 +98,7 @@ test('a slot with a damaged record, or without one that was written, is reported
 test('a slot that takes several portions is compared as a whole, unless it changes meanwhile', () => {
   const world = new Scrubbed();
   const [quiet, busy] = [world.add('1'), world.add('2')];
-  const slot = slotOf(Buffer.from('{t}'));
+  const slot = computeSlot(Buffer.from('{t}'));
   for (const engine of [quiet, busy]) {
     for (let i = 0; i < 10; i++) engine.write(`{t}${i}`, 'v'.repeat(100_000));
     engine.emptiedSlot = slot;

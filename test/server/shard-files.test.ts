@@ -2,11 +2,11 @@
 import { describe, expect, test } from 'vitest';
 import {
   decodeText,
-  documentOf,
-  type NodeChoice,
+  formatShardFile,
   type NodeConfiguration,
+  type NodeSelection,
   parseConfiguration,
-  shardFileText,
+  toConfigurationDocument,
 } from '../../src/server/configuration/index.js';
 
 const TEXT = `Shard:
@@ -27,7 +27,7 @@ const SHARDS = [
 ];
 const [FIRST = '', SECOND = ''] = TEXT.split('---\n');
 
-const read = (text: string, choice: NodeChoice = { shard: 'shard0' }): NodeConfiguration =>
+const read = (text: string, choice: NodeSelection = { shard: 'shard0' }): NodeConfiguration =>
   parseConfiguration(text, 'shards.yaml', [], choice);
 
 test.each([
@@ -54,7 +54,7 @@ test.each([
 
 test('writes a file that says the same', () => {
   const shards = [{ name: 's', address: '[::1]:8080', replicas: [] }, ...SHARDS];
-  expect(read(shardFileText(shards), { shard: 's' }).cluster.shards).toEqual(shards);
+  expect(read(formatShardFile(shards), { shard: 's' }).cluster.shards).toEqual(shards);
 });
 
 test.each([
@@ -96,8 +96,8 @@ test.each([
   ],
   ['no index', TEXT.replace('  Index: 1\n', ''), 'shards.yaml:7: Shard.Index: is missing'],
   ['no separator', FIRST + SECOND, 'shards.yaml:6:'],
-])('refuses %s with line and reason', (_what, text, complaint) => {
-  expect(() => read(text)).toThrow(complaint);
+])('refuses %s with line and reason', (_what, text, issue) => {
+  expect(() => read(text)).toThrow(issue);
 });
 
 describe('a node', () => {
@@ -109,7 +109,7 @@ describe('a node', () => {
     });
   });
 
-  test.each<[NodeChoice, string]>([
+  test.each<[NodeSelection, string]>([
     [{ shard: 'shard1', replica: true }, 'shard1-replica1'],
     [{ shard: 'shard1', replica: '127.0.0.33:8080' }, 'shard1-replica1'],
     [{ shard: 'shard1', replica: true, httpAddress: '127.0.0.33:8080' }, 'shard1-replica1'],
@@ -118,7 +118,7 @@ describe('a node', () => {
     expect(read(TEXT, choice).node.id).toBe(id);
   });
 
-  test.each<[NodeChoice, string]>([
+  test.each<[NodeSelection, string]>([
     [{}, 'say with --shard'],
     [{ shard: 'shrad1' }, 'did you mean shard1?'],
     [{ shard: 'shard1', replica: '127.0.0.34:8080' }, 'has the replicas 127.0.0.33:8080'],
@@ -143,7 +143,7 @@ describe('the configuration of a node', () => {
     const { hasShardsAlone, ...sameCluster } = cluster;
     expect(hasShardsAlone).toBe(true);
     expect(configuration).toEqual({ ...rest, cluster: sameCluster });
-    expect(parseConfiguration(JSON.stringify(documentOf(configuration)), 'shards.yaml')).toEqual(
+    expect(parseConfiguration(JSON.stringify(toConfigurationDocument(configuration)), 'shards.yaml')).toEqual(
       configuration,
     );
   });

@@ -1,6 +1,6 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { SeededRandom } from '../../sim/random.js';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { Node } from '../../src/server/node.js';
 import { bytes } from '../support/test-machine.js';
@@ -18,7 +18,7 @@ const NAMES = BUCKETS.map(({ name }) => name);
 const LAST_SLOT = 127;
 /** Keys in the slots that migrate. */
 const KEYS = Array.from({ length: 2000 }, (_, i) => `key:${i}`).filter(
-  (key) => slotOf(bytes(key)) <= LAST_SLOT,
+  (key) => computeSlot(bytes(key)) <= LAST_SLOT,
 );
 
 /** Continuously increments keys of all buckets through these nodes, and tracks their expected values. */
@@ -65,7 +65,7 @@ class Load {
       }
     await this.#world.until('replicas are equal', () =>
       KEYS.every(
-        (key) => new Set(nodes.map((node) => node.status.digestOfSlot(slotOf(bytes(key))))).size === 1,
+        (key) => new Set(nodes.map((node) => node.status.digestOfSlot(computeSlot(bytes(key))))).size === 1,
       ),
     );
     expect([...this.#world.failures].map(([node, error]) => `${node}: ${String(error)}`)).toEqual([]);

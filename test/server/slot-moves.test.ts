@@ -3,10 +3,10 @@ import { changeLimits } from '../../sim/limits.js';
 import { patchHidden, patchMethod, undoAll } from '../../sim/patch.js';
 import { SeededRandom } from '../../sim/random.js';
 import { type Logger, SILENT_LOGGER } from '../../src/base/logger.js';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import type { LogEntry } from '../../src/protocol/log-core.js';
 import { DataReplica } from '../../src/replication/log/data-replica.js';
-import { SlotIntake } from '../../src/replication/log/slot-moves/slot-intake.js';
+import { SlotImporter } from '../../src/replication/log/slot-moves/slot-intake.js';
 import type { Node } from '../../src/server/node.js';
 import { isSlotEntry } from '../../src/store/slots/slot-entries.js';
 import { MapReplica } from '../../src/topology/managed/map-replica.js';
@@ -18,7 +18,7 @@ const LAST_SLOT = 255;
 const FEW_SLOTS = 64;
 /** Keys in the slots that migrate. */
 const KEYS = Array.from({ length: 2000 }, (_, i) => `key:${i}`).filter(
-  (key) => slotOf(bytes(key)) <= LAST_SLOT,
+  (key) => computeSlot(bytes(key)) <= LAST_SLOT,
 );
 
 /** Continuously increments keys through all nodes, and tracks their expected values. */
@@ -103,7 +103,7 @@ describe('slots that move while the cluster serves', () => {
       const world = new NodeWorld('fetched slots', 5);
       const nodes = await world.startAll();
       const load = new Load(world, 'large load', 2);
-      const last = slotOf(bytes(KEYS[0]!));
+      const last = computeSlot(bytes(KEYS[0]!));
       const others = Array.from({ length: 200 }, (_, i) => `{${KEYS[0]!}}${i}`);
       for (const key of others) await world.run(nodes[0]!, ['SET', key, key]);
       load.start(4);
@@ -159,10 +159,10 @@ describe('slots that move while the cluster serves', () => {
 /** Observes, on any node, the parts of slots that are installed before their group owns the slots. */
 function watchParts(seen: () => void): () => void {
   return patchMethod(
-    SlotIntake.prototype,
-    'placePart',
+    SlotImporter.prototype,
+    'installPart',
     (original) =>
-      function (this: SlotIntake, slot, part) {
+      function (this: SlotImporter, slot, part) {
         original.call(this, slot, part);
         seen();
       },
@@ -205,7 +205,7 @@ describe('a node that dies while slots move', () => {
   async function dieAt(step: number, victim: 'who acts' | 'the other leader'): Promise<boolean> {
     const world = new NodeWorld(`death at ${step} of ${victim}`, 3);
     const nodes = await world.startAll();
-    const keys = KEYS.filter((key) => slotOf(bytes(key)) < FEW_SLOTS).slice(0, 4);
+    const keys = KEYS.filter((key) => computeSlot(bytes(key)) < FEW_SLOTS).slice(0, 4);
     for (const key of keys) await world.run(nodes[2]!, ['SET', key, '1']);
     let dying: number | undefined;
     let steps = 0;
@@ -229,7 +229,7 @@ describe('a node that dies while slots move', () => {
       await world.until('all are back', () => nodes.every((node) => node.status.ready()));
       for (const key of keys) {
         const digests = (): Set<number> =>
-          new Set(nodes.map((node) => node.status.digestOfSlot(slotOf(bytes(key)))));
+          new Set(nodes.map((node) => node.status.digestOfSlot(computeSlot(bytes(key)))));
         await world.until('replicas are equal', () => digests().size === 1);
         expect(await world.run(nodes[dying]!, ['GET', key])).toBe('2');
       }
@@ -252,7 +252,7 @@ describe('all members of the receiving group that restart while slots move', () 
   async function restartAllAt(step: number): Promise<boolean> {
     const world = new NodeWorld(`all restart at ${step}`, 3);
     let nodes = await world.startAll();
-    const keys = KEYS.filter((key) => slotOf(bytes(key)) < FEW_SLOTS).slice(0, 4);
+    const keys = KEYS.filter((key) => computeSlot(bytes(key)) < FEW_SLOTS).slice(0, 4);
     for (const key of keys) await world.run(nodes[2]!, ['SET', key, '1']);
     let steps = 0;
     const stop = watchSteps(() => steps++);
@@ -294,7 +294,7 @@ async function requireAll(world: NodeWorld, load: Load, nodes: readonly Node[]):
   const sum = [...load.counts.values()].reduce((total, count) => total + count, 0);
   expect(sum).toBe(load.total);
   const digestsOf = (key: string): Set<number> =>
-    new Set(nodes.map((node) => node.status.digestOfSlot(slotOf(bytes(key)))));
+    new Set(nodes.map((node) => node.status.digestOfSlot(computeSlot(bytes(key)))));
   await world.until('replicas are equal', () => KEYS.every((key) => digestsOf(key).size === 1));
   for (const [key, count] of load.counts)
     expect(await world.run(nodes[0]!, ['GET', key])).toBe(String(count));
@@ -313,7 +313,7 @@ test('a member that was away while slots moved fetches them without reporting da
   )!;
   const away = nodes.findIndex(({ id }) => target.members.includes(id) && !source.members.includes(id));
   const asked = nodes.find(({ id }) => id === source.members[0])!;
-  const slot = slotOf(bytes(KEYS[0]!));
+  const slot = computeSlot(bytes(KEYS[0]!));
   await world.run(asked, ['SET', KEYS[0]!, 'moved']);
   world.crash(away);
   await world.settled(asked.admin.slots.plan([{ first: slot, last: slot, group: target.id }]));

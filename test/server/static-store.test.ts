@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { SimulatedDiskContents } from '../../sim/disk-store.js';
 import { changeLimits } from '../../sim/limits.js';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import type { Node } from '../../src/server/node.js';
 import { NodeWorld } from './support-nodes.js';
 import { BUCKETS, expectAll, httpOf, shardsOn, write } from './support-shards.js';
@@ -71,7 +71,7 @@ describe('a store of two shards with a replica each', () => {
     const former = await world.start(0, options);
     await world.until(
       'the replica leads',
-      () => nodes[1]!.admin.failovers.primaryOf(1) === 'shard0-replica1',
+      () => nodes[1]!.admin.failovers.getPrimary(1) === 'shard0-replica1',
     );
     await world.until('all are ready', () =>
       [former, ...nodes.slice(1)].every((node) => node.status.ready()),
@@ -116,11 +116,11 @@ test('a replica that is away may have most: nobody takes the place of a lost pri
   const behind = await world.start(1, options);
   await world.start(0, options);
   await world.pass(10_000);
-  expect(behind.admin.failovers.primaryOf(1)).toBeUndefined();
+  expect(behind.admin.failovers.getPrimary(1)).toBeUndefined();
   await world.start(2, options);
   await world.until(
     'the one with most leads',
-    () => behind.admin.failovers.primaryOf(1) === 'shard0-replica2',
+    () => behind.admin.failovers.getPrimary(1) === 'shard0-replica2',
   );
   await expectAll(world, behind, 20);
 });
@@ -140,7 +140,7 @@ test('nodes whose files differ refuse each other and say where', async () => {
 });
 
 test('a store of two shards becomes one of four while it is written', async () => {
-  restoreLimits = changeLimits({ maxMovingSlots: 512 });
+  restoreLimits = changeLimits({ maxMigratingSlots: 512 });
   const world = new NodeWorld('reshard', 4);
   const before = shardsOn([0], [1]);
   const after = shardsOn([0], [1], [2], [3]);
@@ -188,7 +188,7 @@ test.each([
 ])(
   'no key is lost with the primary of the shard that %s keys while its replica is away',
   async (_, primary, replica) => {
-    restoreLimits = changeLimits({ maxMovingSlots: 512 });
+    restoreLimits = changeLimits({ maxMigratingSlots: 512 });
     const world = new NodeWorld(`lost primary ${primary}`, 4);
     const before = { shards: shardsOn([0, 1]), buckets: BUCKETS };
     const after = { shards: shardsOn([0, 1], [2, 3]), buckets: BUCKETS };
@@ -197,7 +197,7 @@ test.each([
     await write(world, nodes[0]!, 0, 40);
     const digests = (node: Node): string =>
       Array.from({ length: 40 }, (__, key) =>
-        node.status.digestOfSlot(slotOf(Buffer.from(`k${key}`))),
+        node.status.digestOfSlot(computeSlot(Buffer.from(`k${key}`))),
       ).join();
     await world.until('the replica has all', () => digests(nodes[0]!) === digests(nodes[1]!));
     for (const number of [2, 3]) nodes.push(await world.start(number, after));
@@ -233,7 +233,7 @@ test.each([
 );
 
 test('no key is lost with the only node that had it, when its replica knows from the log alone that it moved', async () => {
-  restoreLimits = changeLimits({ maxMovingSlots: 4096 });
+  restoreLimits = changeLimits({ maxMigratingSlots: 4096 });
   const world = new NodeWorld('lost while it comes', 4);
   const before = { shards: shardsOn([0, 1]), buckets: BUCKETS };
   const after = { shards: shardsOn([0, 1], [2, 3]), buckets: BUCKETS };

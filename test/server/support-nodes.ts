@@ -22,9 +22,9 @@ import { createNode } from '../../src/server/create-node.js';
 import type { NodeDependencies } from '../../src/server/life.js';
 import type { Node } from '../../src/server/node.js';
 import type { Reply } from '../../src/store/reply.js';
-import type { SessionStamp } from '../../src/store/types.js';
+import type { RequestId } from '../../src/store/types.js';
 import type { TopologyName } from '../../src/topology/names.js';
-import { nodesOf, type ShardDescription } from '../../src/topology/static/shards.js';
+import { listShardNodes, type ShardDescription } from '../../src/topology/static/shards.js';
 import { bytes, command, plain, type Word } from '../support/test-machine.js';
 
 export interface StartOptions {
@@ -71,7 +71,7 @@ export interface RunOptions {
   readonly quorum?: QuorumChoice;
   /** Requests with the same client object form a pipeline. */
   readonly client?: object;
-  readonly session?: SessionStamp;
+  readonly session?: RequestId;
 }
 
 export const DEFAULT_BUCKET: BucketSpecification = {
@@ -93,7 +93,7 @@ export const EVENTUAL_BUCKET: BucketSpecification = {
 export const ELECTION_TIMEOUT_MS = 300;
 
 function idIn(shards: readonly ShardDescription[] | undefined, address: string): string | undefined {
-  return shards && nodesOf(shards).find(({ http }) => http === address)?.id;
+  return shards && listShardNodes(shards).find(({ http }) => http === address)?.id;
 }
 
 export interface MachineImage {

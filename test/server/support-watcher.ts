@@ -1,7 +1,7 @@
 /** A client that watches a node of a `NodeWorld`. */
 import { WatchedKeys } from '../../sim/checkers/watched-keys.js';
 import type { Node } from '../../src/server/node.js';
-import { PositionTexts } from '../../src/server/watches/position.js';
+import { PositionCodec } from '../../src/server/watches/position.js';
 import type { Watch, WatchEvent } from '../../src/server/watches/watch.js';
 
 /** Takes all events at once, and checks them. */
@@ -17,7 +17,7 @@ export class Watcher {
       try {
         for (const event of watcher.watch.take()) {
           watcher.events.push(event);
-          watcher.keys.take(event);
+          watcher.keys.apply(event);
         }
       } catch (error) {
         watcher.failure = error;
@@ -45,7 +45,7 @@ export class Watcher {
 }
 
 export function toPositionText(node: Node, { position }: WatchEvent): string {
-  return new PositionTexts(node.status.map()!.clusterId, node.data.bucketByName('default')!.id).write(
+  return new PositionCodec(node.status.map()!.clusterId, node.data.bucketByName('default')!.id).write(
     position,
   );
 }

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';
 import { patchMethod } from '../../sim/patch.js';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import type { Node } from '../../src/server/node.js';
 import type { RunningWait } from '../../src/server/waits/wait.js';
 import { Waits } from '../../src/server/waits/waits.js';
@@ -11,7 +11,7 @@ import { bytes, command, plain, type Word } from '../support/test-machine.js';
 import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from './support-nodes.js';
 
 const KEY = 'jobs';
-const SLOT = slotOf(bytes(KEY));
+const SLOT = computeSlot(bytes(KEY));
 /** A few round trips, and less than any interval at which messages are repeated. */
 const PROMPT_MS = 50;
 

@@ -1,7 +1,7 @@
 /** A watcher that keeps up is not reset, whatever happens to other keys and to the nodes. */
 import { afterEach, describe, expect, test } from 'vitest';
 import { changeLimits, type LimitChanges } from '../../sim/limits.js';
-import { SLOT_COUNT, slotOf } from '../../src/base/slots.js';
+import { computeSlot, SLOT_COUNT } from '../../src/base/slots.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { Node } from '../../src/server/node.js';
 import type { Word } from '../support/test-machine.js';
@@ -11,7 +11,7 @@ import { toPositionText, Watcher } from './support-watcher.js';
 const REPLICATIONS = ['raft', 'mencius', 'primary'] as const;
 /** Near the ends of each group's slots, where a joining node takes its share. */
 const COUNTERS = Array.from({ length: 600 }, (_, i) => `count:${i}`).filter(
-  (key) => (slotOf(Buffer.from(key)) + 100) % (SLOT_COUNT / 3) < 200,
+  (key) => (computeSlot(Buffer.from(key)) + 100) % (SLOT_COUNT / 3) < 200,
 );
 
 let restoreLimits = (): void => {};
@@ -85,7 +85,7 @@ class Scene {
       const { moves, slotOwners } = this.node(2).status.map()!;
       return moves === undefined && new Set(slotOwners).size === 4;
     });
-    expect(COUNTERS.map((key) => this.node(2).data.locate(slotOf(Buffer.from(key))).group)).toContain(4);
+    expect(COUNTERS.map((key) => this.node(2).data.locate(computeSlot(Buffer.from(key))).group)).toContain(4);
   }
 
   async countWhileSlotsMove(number: number, isDone: () => boolean): Promise<void> {
@@ -102,8 +102,8 @@ class Scene {
     );
     const got = (): string[] => [...this.#earlier, ...this.watcher.changes];
     const { watcher, world } = this;
-    watcher.watch.seekPresent();
-    await world.until('it has the present', () => watcher.watch.isPresent || watcher.failure !== undefined);
+    watcher.watch.startSync();
+    await world.until('it has the present', () => watcher.watch.isSynced || watcher.failure !== undefined);
     await world.pass(1);
     expect(watcher.failure).toBeUndefined();
     expect(got()).not.toContain('reset');
@@ -182,7 +182,7 @@ describe('with small histories', () => {
   const SMALL: LimitChanges = {
     maxChangeHistoryBytes: 20_000,
     maxWholeValueBytes: 10_000,
-    valuePieceBytes: 8000,
+    valueChunkBytes: 8000,
   };
   const large = (fill: string, bytes = VALUE_BYTES): Buffer => Buffer.alloc(bytes, fill);
   const setBits = (count: number): Word[][] =>
@@ -242,7 +242,7 @@ describe('with small histories', () => {
     await scene.world.until('they have read on', () => keysOnly.changes.length >= 31);
     expect(keysOnly.changes).not.toContain('reset');
     await scene.world.until('it has the present', () => own.changes.at(-2) === 'reset');
-    expect(own.keys.valueOf('{big}')).toBe(await scene.world.run(scene.node(0), ['GET', '{big}']));
+    expect(own.keys.getValue('{big}')).toBe(await scene.world.run(scene.node(0), ['GET', '{big}']));
   });
 
   test('a value that is larger than the history on disk does not void it', async () => {

@@ -80,6 +80,6 @@ describe('a watcher', () => {
     await world.until('it begins again', () => watcher.changes.includes('reset'));
     await world.run(nodes[0]!, ['SET', 'new', 'x']);
     await world.until('it knows the present', () => watcher.changes.at(-1) === 'put new=x');
-    expect(watcher.keys.valueOf('key:1')).toBeUndefined();
+    expect(watcher.keys.getValue('key:1')).toBeUndefined();
   });
 });

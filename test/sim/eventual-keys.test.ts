@@ -25,8 +25,8 @@ function create(readRepair: boolean, toleranceMs: number): EventualKeys {
     bucket: 'b',
     readRepair,
     history,
-    membersOf: () => MEMBERS,
-    lifeToleranceMs: () => toleranceMs,
+    getMembers: () => MEMBERS,
+    ttlToleranceMs: () => toleranceMs,
   });
 }
 
@@ -38,7 +38,7 @@ function written(value: string | null, version: number, w = 2, ttlMs = 0): Event
 
 function read(r: number, value: string | null, version: number): () => void {
   const open = keys.callRead('k', r);
-  return () => keys.answered(open, value, version);
+  return () => keys.checkRead(open, value, version);
 }
 
 describe('a read whose quorum overlaps that of an acknowledged write', () => {
@@ -56,7 +56,7 @@ describe('a read whose quorum overlaps that of an acknowledged write', () => {
     written('a', 10);
     const open = keys.callRead('k', 2);
     written('b', 20);
-    expect(() => keys.answered(open, 'a', 10)).not.toThrow();
+    expect(() => keys.checkRead(open, 'a', 10)).not.toThrow();
   });
 
   it('must not find nothing, unless a deletion or an end of life explains it', () => {

@@ -4,7 +4,7 @@ import { LEVEL_MUTATIONS, UPDATED } from '../../sim/level-mutations.js';
 import { runSimulation } from '../../sim/run.js';
 import type { Focus } from '../../sim/swarm.js';
 import { effort } from '../support/effort.js';
-import { PATIENCE_MS, TIMEOUT_MS } from './planted-bugs.js';
+import { DEADLINE_MS, TIMEOUT_MS } from './planted-bugs.js';
 
 it.each<[string, Focus]>([
   ['raft, with slots that move', { moveSlotsEveryMs: 300, eventualClients: 0, looseClients: 0 }],
@@ -36,7 +36,7 @@ it.each(LEVEL_MUTATIONS)(
     const { name, focus, firstSeed = 1 } = mutation;
     onTestFinished(mutation.apply());
     for (let seed = firstSeed; seed < firstSeed + 60; seed++) {
-      const options = { seed: String(seed), steps: 8000, nodes: 4, focus, patienceMs: PATIENCE_MS };
+      const options = { seed: String(seed), steps: 8000, nodes: 4, focus, patienceMs: DEADLINE_MS };
       const { violation } = await runSimulation(options);
       if (FOUND[name]!.test(violation?.message ?? '')) return;
     }

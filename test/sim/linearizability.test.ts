@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { checkHistory } from '../../sim/checkers/linearizability.js';
-import { answerFits, nextState, type RegisterState } from '../../sim/checkers/register-model.js';
+import { isResultValid, nextState, type RegisterState } from '../../sim/checkers/register-model.js';
 import type { Operation, OperationKind, OperationResult, Outcome } from '../../sim/history.js';
 
 function operation(
@@ -36,7 +36,7 @@ function linearizableByBruteForce(operations: readonly Operation[]): boolean {
         (o, j) => !used[j] && j !== i && o.outcome === 'ok' && o.returnedAt < candidate.calledAt,
       );
       if (mustWait) continue;
-      if (candidate.outcome === 'ok' && !answerFits(state, candidate)) continue;
+      if (candidate.outcome === 'ok' && !isResultValid(state, candidate)) continue;
       used[i] = true;
       if (attempt(nextState(state, candidate))) return true;
       used[i] = false;

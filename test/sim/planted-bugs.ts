@@ -13,7 +13,7 @@ const STEPS = 8000;
 const SHORT_RUNS = 6;
 const LONG_STEPS = 30_000;
 /** A shorter timeout than usual, since a planted bug can block progress. Without bugs the same runs are quicker. */
-export const PATIENCE_MS = 20_000;
+export const DEADLINE_MS = 20_000;
 export const TIMEOUT_MS = 600_000;
 /** Seeds within which a bug must be found; most are found by the first or second. */
 const MAX_SEEDS = 60;
@@ -38,7 +38,7 @@ export function describeCatching(mutations: readonly Mutation[]): void {
               steps: seed < firstSeed + SHORT_RUNS ? steps : Math.max(steps, LONG_STEPS),
               nodes: 5,
               focus,
-              patienceMs: PATIENCE_MS,
+              patienceMs: DEADLINE_MS,
             });
             if (!result.ok) return;
           }

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { MUTATIONS } from '../../sim/mutations.js';
 import { runSimulation } from '../../sim/run.js';
 import { effort } from '../support/effort.js';
-import { PATIENCE_MS, TIMEOUT_MS } from './planted-bugs.js';
+import { DEADLINE_MS, TIMEOUT_MS } from './planted-bugs.js';
 
 const STEPS = effort(1500);
 
@@ -18,7 +18,7 @@ describe('runs aimed at planted bugs', () => {
         steps: STEPS,
         nodes: 5,
         focus,
-        patienceMs: PATIENCE_MS,
+        patienceMs: DEADLINE_MS,
       });
       expect(result.violation).toBeUndefined();
     },

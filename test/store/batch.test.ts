@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { DecodeError } from '../../src/base/bytes.js';
 import { InvariantViolation } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
-import { allocateWithRoom, offerRoom } from '../../src/base/room-around.js';
+import { allocateWithHeadroom, offerHeadroom } from '../../src/base/room-around.js';
 import {
   BatchBuilder,
   BatchCursor,
@@ -221,8 +221,8 @@ test('a large value stays in its buffer, and the payload is the same', () => {
     expect(builder.sizeBytes).toBeGreaterThan(lengthBytes);
     return builder.take(START_MS);
   };
-  const value = allocateWithRoom(lengthBytes).fill('v');
-  offerRoom(value);
+  const value = allocateWithHeadroom(lengthBytes).fill('v');
+  offerHeadroom(value);
   const inPlace = build(value);
   expect(inPlace.buffer).toBe(value.buffer);
   // The value's reserved space is now in use, so the next payload gets a copy.

@@ -1,9 +1,9 @@
 /** The basis of all collections: metadata under the users' keys, and elements in a hidden bucket. */
 import { describe, expect, test } from 'vitest';
-import { elementsIdOf } from '../../src/base/key-places.js';
-import { SLOT_COUNT, slotOf, TOKEN_END } from '../../src/base/slots.js';
+import { toElementsBucketId } from '../../src/base/key-places.js';
+import { computeSlot, KEY_HASH_END, SLOT_COUNT } from '../../src/base/slots.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
-import { storedHead } from '../../src/store/collections/stored-value.js';
+import { encodeMetadata } from '../../src/store/collections/stored-value.js';
 import { SLOT_MISSING } from '../../src/store/state-machine.js';
 import { encodeTransaction } from '../../src/store/transaction.js';
 import { ScriptWorld, shown } from '../script/script-world.js';
@@ -54,7 +54,7 @@ describe('a key', () => {
 
   test('may have a string that looks like the head of a collection', () => {
     const store = new TestMachine();
-    const head = storedHead({ type: 'hash', id: Buffer.alloc(10), count: 1, details: Buffer.alloc(0) });
+    const head = encodeMetadata({ type: 'hash', id: Buffer.alloc(10), count: 1, details: Buffer.alloc(0) });
     for (const value of [head, head.subarray(0, 16), head.subarray(0, 15)]) {
       store.run('set', 'k', value);
       expect(store.run('get', 'k')).toEqual(value);
@@ -153,7 +153,7 @@ test('collections that two groups create at the same moment stay apart when a re
   for (const name of ['a', 'b']) {
     const group = new TestMachine();
     group.run('rpush', name, `element of ${name}`);
-    for (const { bucketId, key, value } of recordsOf(group.machine, slotOf(bytes(name))))
+    for (const { bucketId, key, value } of recordsOf(group.machine, computeSlot(bytes(name))))
       together.run('quoin.place', name, bucketId === 0 ? '' : key.subarray(2), value, 0);
   }
   expect(['a', 'b'].map((name) => plain(together.run('lrange', name, 0, -1)))).toEqual([
@@ -230,7 +230,7 @@ describe('replicas', () => {
   test('get collections with their slots, also where there were none', () => {
     const [one, other] = [new TestMachine(), new TestMachine()];
     for (const [name, ...words] of STEPS) one.run(name, ...words);
-    for (const key of ['h', 's']) copySlot(one.machine, other.machine, slotOf(bytes(key)));
+    for (const key of ['h', 's']) copySlot(one.machine, other.machine, computeSlot(bytes(key)));
     expect(other.digests()).toEqual(one.digests());
     expect(plain(other.run('hmget', 'h', 'a', 'b'))).toEqual(['1', '2']);
     other.nowMs += 10_000;
@@ -243,7 +243,7 @@ describe('replicas', () => {
     const store = new TestMachine();
     for (const [name, ...words] of STEPS) store.run(name, ...words);
     const before = store.digests();
-    store.machine.restoreHead(store.machine.encodeHead());
+    store.machine.restoreMetadata(store.machine.encodeMetadata());
     expect(store.digests()).toEqual(before);
     expect(plain(store.run('hget', 'h', 'b'))).toBe('2');
   });
@@ -319,12 +319,12 @@ test('lists of values show what a collection is', () => {
 describe('an element that is damaged', () => {
   /** The record of a member of a set cannot be read on this replica. `isLost`: nor on any other. */
   function damageMember(store: TestMachine, member: string, isLost: boolean): void {
-    const engine = store.engines.engines.get(elementsIdOf(0))!;
-    engine.scanVersions(0, TOKEN_END, (token, key, version) => {
+    const engine = store.engines.engines.get(toElementsBucketId(0))!;
+    engine.scanVersions(0, KEY_HASH_END, (token, key, version) => {
       if (key.toString().endsWith(member)) engine.damage.add(token, key, version);
       return true;
     });
-    if (isLost) for (const part of engine.damage.partsIn(0, TOKEN_END)) engine.damage.lose(part);
+    if (isLost) for (const part of engine.damage.listParts(0, KEY_HASH_END)) engine.damage.markLost(part);
   }
 
   test('has its slot repaired before a command answers', () => {
@@ -335,9 +335,9 @@ describe('an element that is damaged', () => {
     expect(store.run('sismember', 's', 'a')).toBe(SLOT_MISSING);
     expect(store.run('sismember', 's', 'b')).toBe(1);
     const damaged = [...store.machine.damagedRecords.damaged()];
-    const wanted = store.machine.damagedRecords.encodeWanted(damaged, store.index);
-    const donor = { appliedIndex: other.index, hasFormerRecords: false, payloadOf: () => undefined };
-    const given = other.machine.damagedRecords.encodeGiven(wanted, donor);
+    const wanted = store.machine.damagedRecords.encodeRequest(damaged, store.index);
+    const source = { appliedIndex: other.index, hasFormerRecords: false, readPayload: () => undefined };
+    const given = other.machine.damagedRecords.encodeResponse(wanted, source);
     store.machine.damagedRecords.restore(given, store.index, () => {});
     expect(store.run('sismember', 's', 'a')).toBe(1);
     expect(store.digests()).toEqual(other.digests());
@@ -366,7 +366,7 @@ test('elements count against the bound of their bucket, until their collection i
   store.run('sadd', 'large', ...MANY);
   const usedBytes = keeper.usedBytes() - emptyBytes;
   expect(usedBytes).toBeGreaterThan(MANY.length * 48);
-  expect(keeper.bytesOf(bytes('large'), 100)).toBeGreaterThan(usedBytes / 2);
+  expect(keeper.getKeyBytes(bytes('large'), 100)).toBeGreaterThan(usedBytes / 2);
   store.run('del', 'large');
   expect(keeper.usedBytes() - emptyBytes).toBeLessThan(usedBytes / 10);
   expect(elementCount(store)).toBeGreaterThan(MANY.length);

@@ -1,20 +1,20 @@
 /** Which arguments of a command are keys, and which slot they share. */
 import { describe, expect, test } from 'vitest';
 import { SPREAD } from '../../src/base/key-places.js';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import {
+  computeCommandSlot,
   keyCount,
   keyIndex,
   NO_KEYS,
+  resolveKeyShape,
   SEVERAL_SLOTS,
-  shapeOf,
-  slotOfKeys,
 } from '../../src/store/command-keys.js';
 import { commandByName } from '../../src/store/registry.js';
 
 function keysOf(line: string): string[] {
   const [name = '', ...args] = line.split(' ');
-  const shape = shapeOf(
+  const shape = resolveKeyShape(
     commandByName(name)!,
     args.map((word) => Buffer.from(word)),
   );
@@ -23,7 +23,7 @@ function keysOf(line: string): string[] {
 
 function slotOfLine(line: string): number {
   const [name = '', ...args] = line.split(' ');
-  return slotOfKeys(
+  return computeCommandSlot(
     SPREAD,
     commandByName(name)!,
     args.map((word) => Buffer.from(word)),
@@ -53,7 +53,7 @@ describe('the keys of a command', () => {
   });
 
   test('share a slot, lie in several, or are none', () => {
-    expect(slotOfLine('mset {a}1 x {a}2 x')).toBe(slotOf(Buffer.from('a')));
+    expect(slotOfLine('mset {a}1 x {a}2 x')).toBe(computeSlot(Buffer.from('a')));
     expect(slotOfLine('mset a x b x')).toBe(SEVERAL_SLOTS);
     expect(slotOfLine('dbsize')).toBe(NO_KEYS);
     expect(slotOfLine('object help')).toBe(NO_KEYS);

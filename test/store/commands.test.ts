@@ -1,7 +1,7 @@
 /** What the comparison with a real server cannot show: defaults of buckets, limits, internal commands, merges. */
 import { describe, expect, test } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
-import { slotOf, tokenOf } from '../../src/base/slots.js';
+import { computeKeyHash, computeSlot } from '../../src/base/slots.js';
 import { encodeBucket } from '../../src/store/bucket-codec.js';
 import { ErrorReply, OK, type Reply } from '../../src/store/reply.js';
 import { SLOT_MOVED } from '../../src/store/state-machine.js';
@@ -131,7 +131,7 @@ describe('the internal commands', () => {
   test('count and name the keys of a slot', () => {
     const machine = new TestMachine();
     for (const key of ['{a}1', '{a}2', '{a}3', 'b']) machine.run('SET', key, 'v');
-    const slot = slotOf(bytes('a'));
+    const slot = computeSlot(bytes('a'));
     play(machine, [
       [['quoin.slot-count', slot], 3],
       [['quoin.slot-count', 16384], '-ERR Invalid slot'],
@@ -274,12 +274,12 @@ describe('SCAN', () => {
   });
 
   test('ends where the run of slots ends, with the cursor of what follows', () => {
-    const slot = slotOf(bytes('foo'));
+    const slot = computeSlot(bytes('foo'));
     const machine = new TestMachine({ slots: [{ first: slot, last: slot }] });
     machine.run('SET', 'foo', 'v');
-    const cursor = Math.floor(tokenOf(bytes('foo')) / 4);
+    const cursor = Math.floor(computeKeyHash(bytes('foo')) / 4);
     expect(plain(machine.run('SCAN', cursor, 'COUNT', 10))).toEqual([String((slot + 1) * 2 ** 32), ['foo']]);
-    expect(command('scan').cursorToken?.([bytes(cursor)])).toBe(cursor * 4);
+    expect(command('scan').cursorKeyHash?.([bytes(cursor)])).toBe(cursor * 4);
     // The next slot belongs to another group.
     expect(machine.run('SCAN', (slot + 1) * 2 ** 32)).toBe(SLOT_MOVED);
   });

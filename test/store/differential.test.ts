@@ -5,9 +5,9 @@
  */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';
-import { FIRST_LEVEL, levelOf } from '../../src/base/levels.js';
+import { FIRST_LEVEL, getLevel } from '../../src/base/levels.js';
 import type { CommandDefinition } from '../../src/store/command.js';
-import { TOO_LONG } from '../../src/store/commands/lcs.js';
+import { LCS_TOO_LONG } from '../../src/store/commands/lcs.js';
 import { ALL_COMMANDS } from '../../src/store/registry.js';
 import {
   DoubleReply,
@@ -102,7 +102,7 @@ function withShortScores(reply: unknown): unknown {
 }
 
 /** Some commands check the key before they parse all arguments, so a call that is wrong in both ways may get either error. */
-function isOtherRefusal(ours: unknown, theirs: unknown): boolean {
+function isOtherRejection(ours: unknown, theirs: unknown): boolean {
   const [own = '', other = ''] = [ours, theirs].map((reply) => (typeof reply === 'string' ? reply : ''));
   return (
     own.startsWith('-ERR') &&
@@ -112,7 +112,7 @@ function isOtherRefusal(ours: unknown, theirs: unknown): boolean {
 
 function expectSame(name: string, words: readonly Word[], ours: unknown, theirs: unknown): void {
   const what = `${name} ${words.map((word) => JSON.stringify(bytes(word).toString('latin1'))).join(' ')}`;
-  if (isOtherRefusal(ours, theirs) || (name === 'lcs' && ours === `-${TOO_LONG.text}`)) return;
+  if (isOtherRejection(ours, theirs) || (name === 'lcs' && ours === `-${LCS_TOO_LONG.text}`)) return;
   const slack = SLACK[name];
   if (slack !== undefined && typeof ours === 'number' && typeof theirs === 'number' && theirs > 0) {
     expect(Math.abs(ours - theirs), what).toBeLessThanOrEqual(slack);
@@ -129,7 +129,7 @@ function expectSame(name: string, words: readonly Word[], ours: unknown, theirs:
 const DATA_COMMANDS = ALL_COMMANDS.filter(
   ({ internal, name, since = '' }) => !internal && !name.startsWith('quoin.') && since < '7.1',
 );
-const FIRST_LEVEL_COMMANDS = DATA_COMMANDS.filter((definition) => levelOf(definition) === FIRST_LEVEL);
+const FIRST_LEVEL_COMMANDS = DATA_COMMANDS.filter((definition) => getLevel(definition) === FIRST_LEVEL);
 const ALL_MAKERS: Makers = {
   ...HYPERLOGLOG_MAKERS,
   ...STRING_MAKERS,
@@ -197,7 +197,7 @@ async function compareRun(
 ): Promise<number> {
   const pick = generator(seed);
   const machine = new TestMachine({ buckets: [LIKE_ONE_REDIS] });
-  machine.level = Math.max(level, ...commands.map(levelOf));
+  machine.level = Math.max(level, ...commands.map(getLevel));
   await redis.client.call('FLUSHALL');
   machine.nowMs = Date.now();
   await fill(machine);

@@ -8,7 +8,7 @@ import { crc64 } from '../../src/store/dump/crc64.js';
 import { decodeDump, encodeDump } from '../../src/store/dump/dump.js';
 import { DumpReader, TruncatedDump } from '../../src/store/dump/dump-reader.js';
 import { encodeListpack } from '../../src/store/dump/dump-writer.js';
-import { readValue } from '../../src/store/dump/value-codec.js';
+import { readDumpedValue } from '../../src/store/dump/value-codec.js';
 import { ErrorReply, SetReply } from '../../src/store/reply.js';
 import { translateTimes } from '../../src/store/times-of-day.js';
 import { DUMPS_FOLDER, type RecordedDump, summarizeReply } from '../support/recorded-dumps.js';
@@ -101,11 +101,11 @@ describe.each([
     for (const { name, dump } of recording) {
       const [rdbType, version, body] = [dump[0]!, dump.readUInt16LE(dump.length - 10), dump.subarray(1, -10)];
       const reader = new DumpReader(dump.subarray(1));
-      readValue(reader, rdbType, version);
+      readDumpedValue(reader, rdbType, version);
       expect(reader.position, name).toBe(body.length);
       for (let end = 0; end < body.length; end += 1 + (body.length >> 4)) {
         const cut = body.subarray(0, end);
-        expect(() => readValue(new DumpReader(cut), rdbType, version), name).toThrow(TruncatedDump);
+        expect(() => readDumpedValue(new DumpReader(cut), rdbType, version), name).toThrow(TruncatedDump);
         expect(plain(decodeDump(dump.subarray(0, end)) as ErrorReply)).toBe(WRONG_FOOTER);
         expect(plain(decodeDump(seal(dump.subarray(0, end + 1), version)) as ErrorReply)).toBe(BAD_FORMAT);
       }

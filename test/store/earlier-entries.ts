@@ -6,12 +6,15 @@ import { type StagedParts, writeStagedParts } from '../../src/store/legacy/slot-
 import { SOURCES } from '../../src/store/scripts/sources.js';
 import { beginSlotEntry, FREEZE, readSlotEntry, SLOT_ENTRY } from '../../src/store/slots/slot-entries.js';
 import { writeSlotRecords } from '../../src/store/slots/slot-records.js';
-import type { SlotMove } from '../../src/store/slots/slot-table.js';
+import type { MigratingSlot } from '../../src/store/slots/slot-table.js';
 import { recordsOf } from '../support/test-machine.js';
 
 /** Returns the metadata besides the records: that of the group, and that of each slot. */
-function knownBy(machine: GroupStateMachine, slots: readonly SlotMove[]): { group: Buffer; slots: Buffer[] } {
-  const entry = machine.slotMoves.encodeAdoptFetched(slots, { from: 0, index: 0, term: 0 });
+function knownBy(
+  machine: GroupStateMachine,
+  slots: readonly MigratingSlot[],
+): { group: Buffer; slots: Buffer[] } {
+  const entry = machine.migrationApplier.encodeImportFetched(slots, { from: 0, index: 0, term: 0 });
   const { reader } = readSlotEntry(entry);
   FREEZE.read(reader);
   SOURCES.read(reader);
@@ -24,9 +27,9 @@ function knownBy(machine: GroupStateMachine, slots: readonly SlotMove[]): { grou
 }
 
 /** The slots must be frozen. */
-export function encodeAdopt(machine: GroupStateMachine, slots: readonly SlotMove[]): Buffer {
+export function encodeAdopt(machine: GroupStateMachine, slots: readonly MigratingSlot[]): Buffer {
   const writer = new ByteWriter(4096);
-  beginSlotEntry(writer, SLOT_ENTRY.adopt, slots);
+  beginSlotEntry(writer, SLOT_ENTRY.importSlots, slots);
   const known = knownBy(machine, slots);
   writer.raw(known.group);
   for (const [index, { slot }] of slots.entries()) {
@@ -40,9 +43,13 @@ export function encodeAdopt(machine: GroupStateMachine, slots: readonly SlotMove
 }
 
 /** For a slot that came in parts, which the other group has staged. */
-export function encodeAdoptStaged(machine: GroupStateMachine, moved: SlotMove, staged: StagedParts): Buffer {
+export function encodeAdoptStaged(
+  machine: GroupStateMachine,
+  moved: MigratingSlot,
+  staged: StagedParts,
+): Buffer {
   const writer = new ByteWriter(4096);
-  beginSlotEntry(writer, SLOT_ENTRY.adoptStaged, [moved]);
+  beginSlotEntry(writer, SLOT_ENTRY.importStaged, [moved]);
   writeStagedParts(writer, staged);
   const known = knownBy(machine, [moved]);
   writer.raw(known.group);

@@ -1,10 +1,10 @@
 /** However a large collection is removed, only its own elements are discounted from its bucket's memory, and only while they exist. */
 import { expect, test } from 'vitest';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import type { GroupStateMachine } from '../../src/store/group-state-machine.js';
 import { encodeCall } from '../../src/store/scripts/script-call.js';
-import { hashOf } from '../../src/store/scripts/sources.js';
+import { computeScriptHash } from '../../src/store/scripts/sources.js';
 import { createStateMachine } from '../../src/store/state-machine.js';
 import { elementCount, removeLeftOvers } from '../support/elements.js';
 import { bucketOf, bytes, copySlot, TestMachine } from '../support/test-machine.js';
@@ -12,7 +12,7 @@ import { bucketOf, bytes, copySlot, TestMachine } from '../support/test-machine.
 const FIELDS = 1500;
 const VALUE = 'v'.repeat(1000);
 const HASH_BYTES = FIELDS * VALUE.length;
-const SLOT = slotOf(bytes('a'));
+const SLOT = computeSlot(bytes('a'));
 const BUCKET = {
   ...bucketOf(0),
   retention: { maxIdleMs: 0, maxMemoryBytes: 2 ** 30, eviction: 'lru' },
@@ -66,7 +66,14 @@ test('a removal that a script takes back frees nothing', () => {
   const keys = [bytes('{a}hash')];
   store.run(
     'quoin.eval',
-    ...encodeCall({ routingKey: keys[0]!, hash: hashOf(source), source, keys, args: [], rights: bytes('') }),
+    ...encodeCall({
+      routingKey: keys[0]!,
+      hash: computeScriptHash(source),
+      source,
+      keys,
+      args: [],
+      rights: bytes(''),
+    }),
   );
   expect([store.run('hlen', '{a}hash'), countHashes(store.machine)]).toEqual([FIELDS, 1]);
 });
@@ -89,6 +96,6 @@ test('a replica that restarts, or gets the slot, discounts the same', () => {
   expect(countHashes(other.machine)).toBe(0);
   copySlot(store.machine, other.machine, SLOT);
   const restarted = createStateMachine({ group: 1, slots: [], engines: store.engines });
-  restarted.restoreHead(store.machine.encodeHead());
+  restarted.restoreMetadata(store.machine.encodeMetadata());
   expect([store.machine, other.machine, restarted].map(countHashes)).toEqual([1, 1, 1]);
 });

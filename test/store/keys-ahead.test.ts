@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { DecodeError } from '../../src/base/bytes.js';
-import { placesOf, SPREAD } from '../../src/base/key-places.js';
-import { slotOfToken, tokenOf } from '../../src/base/slots.js';
+import { getKeyMapping, SPREAD } from '../../src/base/key-places.js';
+import { computeKeyHash, keyHashToSlot } from '../../src/base/slots.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import { BatchBuilder } from '../../src/store/batch.js';
-import { KeysAhead, NO_TOKEN } from '../../src/store/keys-ahead.js';
+import { KeyPrefetcher, NO_KEY_HASH } from '../../src/store/keys-ahead.js';
 import { commandByName } from '../../src/store/registry.js';
 
 /** An engine that records prefetches. */
@@ -46,10 +46,10 @@ describe('the keys of an entry, read ahead', () => {
     const engine = new MemoryEngine();
     fc.assert(
       fc.property(fc.array(written, { maxLength: 300, size: 'max' }), (commands) => {
-        const ahead = new KeysAhead(() => ({ engine, places: SPREAD }));
+        const ahead = new KeyPrefetcher(() => ({ engine, keyMapping: SPREAD }));
         ahead.begin(payloadOf(commands));
         for (const { args } of commands)
-          expect(ahead.next()).toBe(args[0] === undefined ? NO_TOKEN : tokenOf(args[0]));
+          expect(ahead.next()).toBe(args[0] === undefined ? NO_KEY_HASH : computeKeyHash(args[0]));
       }),
       { numRuns: 50 },
     );
@@ -57,12 +57,12 @@ describe('the keys of an entry, read ahead', () => {
 
   test('are where the bucket says, and unknown before the bucket is open', () => {
     const engine = new MemoryEngine();
-    const together = { engine, places: placesOf({ slot: 77 }) };
-    const ahead = new KeysAhead((bucketId) => (bucketId === 1 ? together : undefined));
+    const together = { engine, keyMapping: getKeyMapping({ slot: 77 }) };
+    const ahead = new KeyPrefetcher((bucketId) => (bucketId === 1 ? together : undefined));
     const args = [Buffer.from('key')];
     ahead.begin(payloadOf([1, 2].map((bucketId) => ({ session: 'ffffffffffffffff', bucketId, args }))));
-    expect(slotOfToken(ahead.next())).toBe(77);
-    expect(ahead.next()).toBe(NO_TOKEN);
+    expect(keyHashToSlot(ahead.next())).toBe(77);
+    expect(ahead.next()).toBe(NO_KEY_HASH);
   });
 
   test('are fetched together, those of each bucket by its engine', () => {
@@ -73,23 +73,23 @@ describe('the keys of an entry, read ahead', () => {
       bucketId: i < 30 ? 0 : 1,
       args: [key],
     }));
-    const ahead = new KeysAhead((bucketId) => ({ engine: engines[bucketId]!, places: SPREAD }));
+    const ahead = new KeyPrefetcher((bucketId) => ({ engine: engines[bucketId]!, keyMapping: SPREAD }));
     ahead.begin(payloadOf(commands));
-    expect(ahead.next()).toBe(tokenOf(keys[0]!));
-    const tokens = keys.map((key) => tokenOf(key));
+    expect(ahead.next()).toBe(computeKeyHash(keys[0]!));
+    const tokens = keys.map((key) => computeKeyHash(key));
     expect(engines.map(({ fetched }) => fetched)).toEqual([[tokens.slice(0, 30)], [tokens.slice(30)]]);
   });
 
   test('are there for each command and no more', () => {
-    const ahead = new KeysAhead(() => undefined);
+    const ahead = new KeyPrefetcher(() => undefined);
     ahead.begin(payloadOf([{ session: 'ffffffffffffffff', bucketId: 0, args: [] }]));
-    expect(ahead.next()).toBe(NO_TOKEN);
+    expect(ahead.next()).toBe(NO_KEY_HASH);
     expect(() => ahead.next()).toThrow('a command has no key hash');
   });
 
   test('of malformed bytes are a DecodeError', () => {
     const whole = payloadOf([{ session: 'ffffffffffffffff', bucketId: 0, args: [Buffer.from('key')] }]);
-    const ahead = new KeysAhead(() => undefined);
+    const ahead = new KeyPrefetcher(() => undefined);
     ahead.begin(whole.subarray(0, whole.length - 1));
     expect(() => ahead.next()).toThrow(DecodeError);
   });

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/random.js';
 import { ByteReader } from '../../src/base/bytes.js';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import { NullArray } from '../../src/store/reply.js';
 import { encodeTransaction } from '../../src/store/transaction.js';
@@ -28,7 +28,7 @@ function machineOf(): TestMachine {
 function copyOf(machine: TestMachine): TestMachine {
   const copy = new TestMachine({ engine: () => new MemoryEngine(), buckets: [] });
   copy.machine.reset();
-  copy.machine.restoreHead(machine.machine.encodeHead());
+  copy.machine.restoreMetadata(machine.machine.encodeMetadata());
   copySlot(machine.machine, copy.machine, SLOT);
   copy.machine.installSlotHistory(SLOT, machine.machine.slotHistoryEncoder()(SLOT));
   copy.index = machine.index;
@@ -63,7 +63,7 @@ describe('keys that live together', () => {
   test('share nothing with a bucket whose keys are spread, not even in their slot', () => {
     const machine = machineOf();
     const name = Array.from({ length: 100_000 }, (_, i) => `k${i}`).find(
-      (key) => slotOf(bytes(key)) === SLOT,
+      (key) => computeSlot(bytes(key)) === SLOT,
     )!;
     machine.run('SET', name, 'together');
     machine.bucketId = 1;

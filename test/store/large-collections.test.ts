@@ -1,6 +1,6 @@
 /** The work of commands over large collections, counted in calls of the engine, and the estimates of that work. */
 import { describe, expect, test, vi } from 'vitest';
-import { elementsIdOf } from '../../src/base/key-places.js';
+import { toElementsBucketId } from '../../src/base/key-places.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { BatchBuilder } from '../../src/store/batch.js';
 import type { SetReply } from '../../src/store/reply.js';
@@ -26,7 +26,7 @@ function createStore(...commands: readonly Words[]): TestMachine {
 }
 
 function countWrites(store: TestMachine, words: Words): number {
-  const engine = store.engines.engines.get(elementsIdOf(0))!;
+  const engine = store.engines.engines.get(toElementsBucketId(0))!;
   const spies = [vi.spyOn(engine, 'put'), vi.spyOn(engine, 'remove')];
   store.run(...words);
   return spies.reduce((sum, spy) => sum + spy.mock.calls.length, 0);

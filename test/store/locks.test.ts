@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/random.js';
 import { LIMITS } from '../../src/base/limits.js';
-import { lockKeyOf } from '../../src/store/locks.js';
+import { toLockKey } from '../../src/store/locks.js';
 import { ErrorReply, isArrayReply } from '../../src/store/reply.js';
 import { encodeTransaction } from '../../src/store/transaction.js';
 import type { BucketDescription } from '../../src/store/types.js';
@@ -23,7 +23,7 @@ class LockClient {
 
   constructor(machine: TestMachine, name = 'nightly') {
     this.machine = machine;
-    this.lock = lockKeyOf(bytes(name));
+    this.lock = toLockKey(bytes(name));
   }
 
   /** Joins the queue, or renews its lease. */
@@ -110,7 +110,7 @@ describe.each([
   test('has a queue of limited length', () => {
     const machine = machineOf();
     for (const client of clientsOf(machine, LIMITS.maxLockQueue)) client.ask();
-    expect(machine.run('quoin.lock', lockKeyOf(bytes('nightly')), 0, LEASE_MS)).toMatchObject({
+    expect(machine.run('quoin.lock', toLockKey(bytes('nightly')), 0, LEASE_MS)).toMatchObject({
       code: 'OVERLOADED',
     });
   });

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { ByteReader, ByteWriter } from '../../src/base/bytes.js';
 import { VERSION_EPOCH_MS, VERSIONS_PER_MS } from '../../src/base/eventual-version.js';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import { BatchBuilder } from '../../src/store/batch.js';
 import { LogVersions } from '../../src/store/log-versions.js';
 import { encodeFreeze } from '../../src/store/slots/slot-entries.js';
@@ -76,15 +76,15 @@ describe('versions in a log', () => {
   );
 
   test('go on above the versions of a group that gives slots and whose time was ahead', () => {
-    const move = { slot: slotOf(bytes('k')), move: 7 };
-    const giver = machineAt(NOW_MS + 60_000);
+    const move = { slot: computeSlot(bytes('k')), move: 7 };
+    const source = machineAt(NOW_MS + 60_000);
     const taker = new TestMachine({ slots: [] });
     taker.nowMs = NOW_MS;
     taker.sequence = 1;
-    giver.run('SET', 'k', 'v');
-    const given = versionOf(giver, 'k');
-    giver.apply(encodeFreeze([move]));
-    taker.apply(encodeAdopt(giver.machine, [move]));
+    source.run('SET', 'k', 'v');
+    const given = versionOf(source, 'k');
+    source.apply(encodeFreeze([move]));
+    taker.apply(encodeAdopt(source.machine, [move]));
     expect(versionOf(taker, 'k')).toBe(given);
     taker.run('SET', 'k', 'w');
     expect(versionOf(taker, 'k')).toBeGreaterThan(given);
@@ -92,7 +92,7 @@ describe('versions in a log', () => {
 
   test('go on from a state and entries of version 0.2, which counted them by entry', () => {
     const machine = new TestMachine({ buckets: [] });
-    machine.machine.restoreHead(
+    machine.machine.restoreMetadata(
       Buffer.from(
         '0381800100010000000000ff3f01000001832b806080b883a1f7320102000764656661756c740472616674066d656d6f7279000000010123456789abcdef80b883a1f732030100832b010101',
         'hex',
@@ -121,7 +121,7 @@ describe('the command that was given a version', () => {
     const firsts: number[] = [];
     let latest = 0;
     for (let index = 1; index <= entries; index++) {
-      const first = versions.firstOf(index, latest, NOW_MS + Math.floor(index / 2));
+      const first = versions.assignFirstVersion(index, latest, NOW_MS + Math.floor(index / 2));
       firsts.push(first);
       latest = first + 3;
     }
@@ -137,19 +137,19 @@ describe('the command that was given a version', () => {
     for (const one of [versions, restarted]) {
       for (const index of [10_000, 9999, 8000, 6000])
         for (const position of [0, 2])
-          expect(one.commandOf(firsts[index - 1]! + position)).toEqual({ index, position });
-      expect(one.commandOf(firsts[0]!)).toBeUndefined();
+          expect(one.findCommand(firsts[index - 1]! + position)).toEqual({ index, position });
+      expect(one.findCommand(firsts[0]!)).toBeUndefined();
     }
   });
 
   test('is told by the version itself where entries were counted', () => {
     const versions = new LogVersions();
     versions.restoreCounted(0);
-    expect(versions.commandOf(5 * 4096 + 3)).toEqual({ index: 5, position: 3 });
-    const first = versions.firstOf(9, 8 * 4096, NOW_MS);
-    expect(versions.commandOf(5 * 4096 + 3)).toEqual({ index: 5, position: 3 });
-    expect(versions.commandOf(first + 1)).toEqual({ index: 9, position: 1 });
+    expect(versions.findCommand(5 * 4096 + 3)).toEqual({ index: 5, position: 3 });
+    const first = versions.assignFirstVersion(9, 8 * 4096, NOW_MS);
+    expect(versions.findCommand(5 * 4096 + 3)).toEqual({ index: 5, position: 3 });
+    expect(versions.findCommand(first + 1)).toEqual({ index: 9, position: 1 });
     versions.restoreCounted(4096);
-    expect(versions.commandOf(5 * 4096 + 3)).toBeUndefined();
+    expect(versions.findCommand(5 * 4096 + 3)).toBeUndefined();
   });
 });

@@ -18,7 +18,7 @@ describe('collections in slots that move', () => {
   test.each<readonly [string, () => () => void]>([
     [
       'removed collections leave their elements',
-      () => patchMethod(ElementSpace.prototype, 'leave', () => () => {}),
+      () => patchMethod(ElementSpace.prototype, 'removeElements', () => () => {}),
     ],
     [
       'two collections get the same id',

@@ -2,16 +2,16 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';
 import { SeededRandom } from '../../sim/random.js';
-import { elementsIdOf, placesOf } from '../../src/base/key-places.js';
+import { getKeyMapping, toElementsBucketId } from '../../src/base/key-places.js';
 import { LIMITS } from '../../src/base/limits.js';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import type { Request } from '../../src/replication/request.js';
-import { goesInPieces, PiecedWrite } from '../../src/server/large-requests/pieced-write.js';
+import { ChunkedWrite, needsChunking } from '../../src/server/large-requests/pieced-write.js';
 import { expiryArguments } from '../../src/store/batch.js';
-import { piecesIn } from '../../src/store/collections/stored-value.js';
+import { decodeChunksMetadata } from '../../src/store/collections/stored-value.js';
 import type { Reply } from '../../src/store/reply.js';
 import { encodeCall } from '../../src/store/scripts/script-call.js';
-import { hashOf } from '../../src/store/scripts/sources.js';
+import { computeScriptHash } from '../../src/store/scripts/sources.js';
 import { translateTimes } from '../../src/store/times-of-day.js';
 import { encodeTransaction } from '../../src/store/transaction.js';
 import { effort } from '../support/effort.js';
@@ -25,19 +25,19 @@ import {
   type Word,
 } from '../support/test-machine.js';
 
-const PIECE_BYTES = 16;
+const CHUNK_BYTES = 16;
 const KEYS = ['{k}a', '{k}b', '{k}c'];
-const SLOT = slotOf(Buffer.from('k'));
+const SLOT = computeSlot(Buffer.from('k'));
 const LONG = 'abcdefghijklmnopqrstuvwxyz'.repeat(4);
 
 let restoreLimits: () => void;
 beforeAll(() => {
-  restoreLimits = changeLimits({ maxWholeValueBytes: 64, valuePieceBytes: PIECE_BYTES });
+  restoreLimits = changeLimits({ maxWholeValueBytes: 64, valueChunkBytes: CHUNK_BYTES });
 });
 afterAll(() => restoreLimits());
 
 /** A machine that splits large writes into chunks, as a router does. */
-class PiecedMachine extends TestMachine {
+class ChunkedMachine extends TestMachine {
   readonly random = new SeededRandom('pieces');
   /** Called before each request of a chunked write. Returns the request to execute, or undefined to abort the write there. */
   before: (request: Request) => Request | undefined = (request) => request;
@@ -53,8 +53,8 @@ class PiecedMachine extends TestMachine {
       ordered: false,
       session: undefined,
     };
-    if (!goesInPieces(request)) return super.run(name, ...words);
-    const write = new PiecedWrite(request, this.random);
+    if (!needsChunking(request)) return super.run(name, ...words);
+    const write = new ChunkedWrite(request, this.random);
     for (let next = write.next(); next !== undefined; next = write.next()) {
       const sent = this.before(next);
       if (sent === undefined) return null;
@@ -65,25 +65,28 @@ class PiecedMachine extends TestMachine {
     return answer;
   }
 
-  get pieceCount(): number {
+  get chunkCount(): number {
     return recordsOf(this.machine, SLOT).filter(({ bucketId }) => bucketId !== 0).length;
   }
 
   /** The number of chunks that the metadata records refer to. */
   get namedCount(): number {
     const heads = recordsOf(this.machine, SLOT).filter(({ bucketId }) => bucketId === 0);
-    return heads.reduce((sum, { value }) => sum + Math.ceil((piecesIn(value)?.length ?? 0) / PIECE_BYTES), 0);
+    return heads.reduce(
+      (sum, { value }) => sum + Math.ceil((decodeChunksMetadata(value)?.length ?? 0) / CHUNK_BYTES),
+      0,
+    );
   }
 
   /** Removes expired elements, as a leader does. */
   expire(): void {
-    const id = elementsIdOf(0);
+    const id = toElementsBucketId(0);
     const found: { key: Buffer; version: number }[] = [];
     this.machine.findExpired(0, 10_000, this.nowMs, (bucketId, key, version) => {
       if (bucketId === id) found.push({ key, version });
     });
     if (found.length === 0) return;
-    this.builder.addControl(id, command('quoin.expire'), expiryArguments(found, placesOf({ id })));
+    this.builder.addControl(id, command('quoin.expire'), expiryArguments(found, getKeyMapping({ id })));
     this.apply(this.builder.take(this.nowMs));
   }
 }
@@ -100,7 +103,7 @@ function transaction(...commands: Word[][]): Word[] {
 function script(text: string, key: string, ...words: Word[]): Word[] {
   const source = bytes(text);
   const call = {
-    hash: hashOf(source),
+    hash: computeScriptHash(source),
     source,
     keys: [bytes(key)],
     args: words.map(bytes),
@@ -143,38 +146,40 @@ function randomCommand(random: SeededRandom): Word[] {
 
 test('commands answer the same whether strings are whole or in pieces, and leave no piece behind', () => {
   const random = new SeededRandom('same');
-  const [whole, pieced] = [new TestMachine(), new PiecedMachine()];
-  let mostPieces = 0;
+  const [whole, chunked] = [new TestMachine(), new ChunkedMachine()];
+  let mostChunks = 0;
   for (let step = 0; step < effort(800); step++) {
     const [name, ...words] = randomCommand(random);
     const what = `step ${step}: ${String(name)} ${words.join(' ')}`;
-    whole.nowMs = pieced.nowMs += 5;
-    expect(plain(pieced.run(String(name), ...words)), what).toEqual(plain(whole.run(String(name), ...words)));
-    const { pieceCount } = pieced;
-    expect(pieceCount, what).toBe(pieced.namedCount);
-    mostPieces = Math.max(mostPieces, pieceCount);
+    whole.nowMs = chunked.nowMs += 5;
+    expect(plain(chunked.run(String(name), ...words)), what).toEqual(
+      plain(whole.run(String(name), ...words)),
+    );
+    const { chunkCount } = chunked;
+    expect(chunkCount, what).toBe(chunked.namedCount);
+    mostChunks = Math.max(mostChunks, chunkCount);
   }
-  expect(mostPieces).toBeGreaterThan(20);
+  expect(mostChunks).toBeGreaterThan(20);
 });
 
 test('no entry has more than a piece of a long value, and a transaction stores it in pieces too', () => {
-  const machine = new PiecedMachine();
+  const machine = new ChunkedMachine();
   machine.run('SET', '{k}a', LONG);
   machine.run('quoin.exec', ...transaction(['SET', '{k}b', LONG]).slice(1));
-  expect(machine.log.filter((entry) => entry.includes(LONG.slice(0, PIECE_BYTES + 1)))).toEqual([]);
-  expect(machine.pieceCount).toBe(2 * Math.ceil(LONG.length / PIECE_BYTES));
+  expect(machine.log.filter((entry) => entry.includes(LONG.slice(0, CHUNK_BYTES + 1)))).toEqual([]);
+  expect(machine.chunkCount).toBe(2 * Math.ceil(LONG.length / CHUNK_BYTES));
   expect(plain(machine.run('DBSIZE'))).toBe(2);
 });
 
 test('a long value that was stored whole is read and changed as before', () => {
-  const machine = new PiecedMachine();
+  const machine = new ChunkedMachine();
   machine.write(command('SET'), [bytes('{k}a'), bytes(LONG)]);
-  expect([plain(machine.run('APPEND', '{k}a', '!')), machine.pieceCount]).toEqual([LONG.length + 1, 0]);
+  expect([plain(machine.run('APPEND', '{k}a', '!')), machine.chunkCount]).toEqual([LONG.length + 1, 0]);
   expect(plain(machine.run('GET', '{k}a'))).toBe(`${LONG}!`);
 });
 
 test('a value that looks like a head of pieces is an ordinary string', () => {
-  const machine = new PiecedMachine();
+  const machine = new ChunkedMachine();
   machine.run('SET', '{k}a', LONG);
   const head = recordsOf(machine.machine, SLOT).find(({ bucketId }) => bucketId === 0)!.value;
   for (const value of [head, Buffer.concat([head, bytes(LONG)])]) {
@@ -185,7 +190,7 @@ test('a value that looks like a head of pieces is an ordinary string', () => {
 });
 
 test('an answer that has a string several times has one copy of it', () => {
-  const machine = new PiecedMachine();
+  const machine = new ChunkedMachine();
   machine.run('SET', '{k}a', LONG);
   machine.run('SET', '{k}b', LONG);
   const [one, , other] = machine.run('MGET', '{k}a', '{k}b', '{k}a') as Buffer[];
@@ -193,14 +198,14 @@ test('an answer that has a string several times has one copy of it', () => {
 });
 
 test('a script that has come with long arguments is known by its hash afterwards', () => {
-  const machine = new PiecedMachine();
+  const machine = new ChunkedMachine();
   const [name, key, source, ...rest] = script('return #ARGV[1]', '{k}a', LONG);
   expect(machine.run(String(name), key!, source!, ...rest)).toBe(LONG.length);
   expect(machine.run(String(name), key!, '', ...rest)).toBe(LONG.length);
 });
 
 test('times of day in a write in pieces follow the clock of the log', () => {
-  const machine = new PiecedMachine();
+  const machine = new ChunkedMachine();
   machine.before = (request) => ({ ...request, ...translateTimes(request.definition, request.args, 5000) });
   machine.run('SET', '{k}a', LONG, 'PXAT', machine.nowMs + 1000);
   expect(machine.run('PTTL', '{k}a')).toBe(6000);
@@ -208,36 +213,36 @@ test('times of day in a write in pieces follow the clock of the log', () => {
 
 describe('a write that does not finish', () => {
   test('is invisible, and its pieces are removed after a while', () => {
-    const machine = new PiecedMachine();
+    const machine = new ChunkedMachine();
     machine.before = (request) => (request.definition.name === 'quoin.with-pieces' ? undefined : request);
     machine.run('SET', '{k}a', LONG);
     expect(plain([machine.run('GET', '{k}a'), machine.run('DBSIZE')])).toEqual([null, 0]);
     machine.expire();
-    expect(machine.pieceCount).toBeGreaterThan(0);
+    expect(machine.chunkCount).toBeGreaterThan(0);
     machine.nowMs += LIMITS.unfinishedWriteMs + 1000;
     machine.expire();
-    expect(machine.pieceCount).toBe(0);
+    expect(machine.chunkCount).toBe(0);
   });
 
   test('because a flush has removed its first pieces begins again, a few times', () => {
-    const machine = new PiecedMachine();
+    const machine = new ChunkedMachine();
     let flushes = 1;
     machine.before = (request) => {
       const isThird =
-        request.definition.name === 'quoin.piece' && Number(request.args[2]) === 2 * PIECE_BYTES;
+        request.definition.name === 'quoin.piece' && Number(request.args[2]) === 2 * CHUNK_BYTES;
       if (isThird && flushes-- > 0) machine.run('FLUSHDB');
       return request;
     };
     expect(plain([machine.run('SET', '{k}a', LONG), machine.run('GET', '{k}a')])).toEqual(['+OK', LONG]);
-    expect(machine.pieceCount).toBe(machine.namedCount);
+    expect(machine.chunkCount).toBe(machine.namedCount);
     flushes = 100;
     expect(machine.run('SET', '{k}a', LONG)).toMatchObject({ code: 'WRITE_INTERRUPTED' });
-    expect([machine.run('GET', '{k}a'), machine.pieceCount]).toEqual([null, 0]);
+    expect([machine.run('GET', '{k}a'), machine.chunkCount]).toEqual([null, 0]);
   });
 });
 
 test('requests of a finished write that come again change nothing', () => {
-  const machine = new PiecedMachine();
+  const machine = new ChunkedMachine();
   const sent: Request[] = [];
   machine.before = (request) => sent[sent.push(request) - 1];
   machine.run('SET', '{k}a', LONG);
@@ -264,7 +269,7 @@ describe('watchers and scripts', () => {
     };
   }
 
-  function run(store: PiecedMachine, [name, ...words]: Word[]): unknown {
+  function run(store: ChunkedMachine, [name, ...words]: Word[]): unknown {
     return plain(store.run(String(name), ...words));
   }
 
@@ -276,7 +281,7 @@ describe('watchers and scripts', () => {
       transaction(script("redis.call('DEL', KEYS[1])", '{k}a'), script(ENDLESS, '{k}b')),
     ],
   ])('a watcher sees nothing of %s that is undone', (_what, words) => {
-    const store = new PiecedMachine();
+    const store = new ChunkedMachine();
     const changes = watch(store);
     store.run('set', '{k}a', 'before');
     store.write(command(String(words[0])), words.slice(1).map(bytes));
@@ -285,7 +290,7 @@ describe('watchers and scripts', () => {
   });
 
   test('a watcher gets the last value that a script has given to each key', () => {
-    const store = new PiecedMachine();
+    const store = new ChunkedMachine();
     store.run('set', '{k}a', LONG);
     const changes = watch(store);
     const text = "redis.call('APPEND', KEYS[1], '!') redis.call('RENAME', KEYS[1], '{k}b')";
@@ -295,7 +300,7 @@ describe('watchers and scripts', () => {
 
   test('a script does not pay for the values that watchers get', () => {
     const replies = [false, true].map((isWatched) => {
-      const store = new PiecedMachine();
+      const store = new ChunkedMachine();
       store.run('set', '{k}a', 'x'.repeat(16_000));
       if (isWatched) watch(store);
       return run(store, script("for i=1,1500 do redis.call('SETBIT', KEYS[1], i, 1) end return 1", '{k}a'));

@@ -2,13 +2,13 @@ import { describe, expect, test } from 'vitest';
 import { DELETED_MS, type QuorumRecord } from '../../src/protocol/quorum/types.js';
 import type { CommandDefinition } from '../../src/store/command.js';
 import {
-  answerRead,
   failedRead,
   failedWrite,
-  keyOfRead,
-  refusalOf,
+  getReadKey,
+  replyToRead,
   replyToWrite,
-  writeOf,
+  toBlindWrite,
+  unsupportedCommandError,
 } from '../../src/store/quorum/commands.js';
 import { ALL_COMMANDS, commandByName } from '../../src/store/registry.js';
 import { ErrorReply, OK, type Reply, SimpleString } from '../../src/store/reply.js';
@@ -25,7 +25,7 @@ function command(name: string): CommandDefinition {
 
 function written(line: string, into = bucket): string {
   const [name, ...args] = line.split(' ');
-  const write = writeOf(command(name!), args.map(bytes), into, NOW_MS);
+  const write = toBlindWrite(command(name!), args.map(bytes), into, NOW_MS);
   if (write instanceof ErrorReply) return `${write.code}: ${write.text}`;
   return `${write.key.toString()}=${write.value.toString()} until ${write.expiresAtMs}`;
 }
@@ -90,14 +90,14 @@ describe('the commands of eventual buckets', () => {
       expect(written(line), line).toMatch(
         /^READ_MODIFY_WRITE: ERR '(set|put|delete)' with these options reads .*'sessions'/,
       );
-    expect(refusalOf(command('lcs'), bucket).text).toContain('compares several keys');
+    expect(unsupportedCommandError(command('lcs'), bucket).text).toContain('compares several keys');
     for (const definition of ALL_COMMANDS) {
       if (definition.inEventualBuckets !== 'read-modify-write') continue;
-      const refusal = refusalOf(definition, bucket);
-      expect(refusal.code, definition.name).toBe('READ_MODIFY_WRITE');
-      expect(refusal.text).toContain(`'${definition.name.replace('quoin.', '')}'`);
-      expect(refusal.text).toContain("bucket 'sessions'");
-      expect(refusal.text).toContain('raft');
+      const rejection = unsupportedCommandError(definition, bucket);
+      expect(rejection.code, definition.name).toBe('READ_MODIFY_WRITE');
+      expect(rejection.text).toContain(`'${definition.name.replace('quoin.', '')}'`);
+      expect(rejection.text).toContain("bucket 'sessions'");
+      expect(rejection.text).toContain('raft');
       expect(written(`${definition.name} k v w`), definition.name).toContain('READ_MODIFY_WRITE');
     }
   });
@@ -115,7 +115,7 @@ describe('the commands of eventual buckets', () => {
 
   test('commands for the logs of raft groups, and flushes, are refused where single keys are written', () => {
     for (const name of ['quoin.expire', 'quoin.open-bucket', 'quoin.drop-bucket', 'flushdb', 'flushall'])
-      expect(refusalOf(command(name), bucket).code, name).toBe('NOT_SUPPORTED');
+      expect(unsupportedCommandError(command(name), bucket).code, name).toBe('NOT_SUPPORTED');
   });
 
   test('a write that has its quorum answers as its command does', () => {
@@ -146,7 +146,7 @@ describe('a read of one key of an eventual bucket', () => {
   const live: QuorumRecord = { value: bytes('value'), version: 77, expiresAtMs: NOW_MS + 90_000 };
   const answer = (line: string, record: QuorumRecord | undefined): Reply => {
     const [name, ...args] = line.split(' ');
-    return answerRead(command(name!), args.map(bytes), record, NOW_MS);
+    return replyToRead(command(name!), args.map(bytes), record, NOW_MS);
   };
 
   test('answers from the newest record as the command does anywhere', () => {
@@ -183,9 +183,9 @@ describe('a read of one key of an eventual bucket', () => {
   });
 
   test('its key is where the command has it', () => {
-    expect(keyOfRead(command('get'), [bytes('k')])).toEqual(bytes('k'));
-    expect(keyOfRead(command('object'), [bytes('ENCODING'), bytes('k')])).toEqual(bytes('k'));
-    expect(keyOfRead(command('object'), [bytes('HELP')])).toBeUndefined();
+    expect(getReadKey(command('get'), [bytes('k')])).toEqual(bytes('k'));
+    expect(getReadKey(command('object'), [bytes('ENCODING'), bytes('k')])).toEqual(bytes('k'));
+    expect(getReadKey(command('object'), [bytes('HELP')])).toBeUndefined();
     expect(answer('object HELP', undefined)).toBeInstanceOf(Array);
   });
 });

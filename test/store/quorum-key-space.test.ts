@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { slotOf, TOKEN_END, tokenOf } from '../../src/base/slots.js';
+import { computeKeyHash, computeSlot, KEY_HASH_END } from '../../src/base/slots.js';
 import { commandByName } from '../../src/store/registry.js';
 import type { Reply } from '../../src/store/reply.js';
 import { SlotSet } from '../../src/store/slot-ranges.js';
@@ -51,14 +51,14 @@ describe('the keys of an eventual bucket on one replica', () => {
     expect(Array.isArray(listed) ? texts(listed[1]).length : -1).toBe(5);
     const random = run(machine, ALL_SLOTS, 'randomkey');
     expect(live).toContain(Buffer.isBuffer(random) ? random.toString() : 'no key');
-    const slot = String(slotOf(bytes('live 7')));
+    const slot = String(computeSlot(bytes('live 7')));
     expect(run(machine, ALL_SLOTS, 'quoin.slot-count', slot)).toBe(0);
     expect(texts(run(machine, ALL_SLOTS, 'quoin.slot-keys', slot, '10'))).toEqual([]);
   });
 
   test('only the given slots are seen, and a walk ends where their run ends', () => {
     const machine = filled();
-    const slot = slotOf(bytes('live 30'));
+    const slot = computeSlot(bytes('live 30'));
     const one = new SlotSet([{ first: slot, last: slot }]);
     const rest = new SlotSet([
       { first: 0, last: slot - 1 },
@@ -68,7 +68,7 @@ describe('the keys of an eventual bucket on one replica', () => {
     expect(texts(run(machine, rest, 'keys', '*'))).not.toContain('live 30');
     expect(Number(run(machine, one, 'dbsize')) + Number(run(machine, rest, 'dbsize'))).toBe(35);
     expect(machine.store.keySpace(1, rest, NOW_MS).get(bytes('live 30'))).toBeUndefined();
-    const reply = run(machine, one, 'scan', String(tokenOf(bytes('live 30')) / 4), 'COUNT', '1000');
+    const reply = run(machine, one, 'scan', String(computeKeyHash(bytes('live 30')) / 4), 'COUNT', '1000');
     expect(Array.isArray(reply) ? reply[0] : '').toEqual(bytes(String(((slot + 1) * 2 ** 34) / 4)));
   });
 
@@ -76,7 +76,7 @@ describe('the keys of an eventual bucket on one replica', () => {
     const { store } = new StoreMachine();
     const keyspace = store.keySpace(9, ALL_SLOTS, NOW_MS);
     let seen = 0;
-    keyspace.scan(0, TOKEN_END, () => {
+    keyspace.scan(0, KEY_HASH_END, () => {
       seen++;
       return true;
     });
@@ -100,7 +100,7 @@ describe('the keys of an eventual bucket on one replica', () => {
           machine.put(1, `key ${key}`, '', versionAgo(1000, i), expiresAtMs);
         const keyspace = machine.store.keySpace(1, ALL_SLOTS, NOW_MS);
         let found = 0;
-        keyspace.scan(0, TOKEN_END, () => {
+        keyspace.scan(0, KEY_HASH_END, () => {
           found++;
           return true;
         });

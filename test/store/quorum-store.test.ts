@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
-import { slotOf, TOKEN_END } from '../../src/base/slots.js';
+import { computeSlot, KEY_HASH_END } from '../../src/base/slots.js';
 import { RecordStore } from '../../src/engine/memory/record-store.js';
 import { MutationEncoder } from '../../src/protocol/quorum/codec.js';
 import { DELETED_MS } from '../../src/protocol/quorum/types.js';
 import { versionMs } from '../../src/protocol/time/hybrid-clock.js';
-import { decodeStoreHead, encodeStoreHead } from '../../src/store/quorum/head-codec.js';
+import { decodeStoreMetadata, encodeStoreMetadata } from '../../src/store/quorum/head-codec.js';
 import type { QuorumStore } from '../../src/store/quorum/quorum-store.js';
 import { bytes, NO_VALUE, NOW_MS, quorumBucket, StoreMachine, versionAgo } from './quorum-support.js';
 
@@ -13,7 +13,7 @@ const HOUR_MS = 3_600_000;
 
 function contents(store: QuorumStore, bucketId: number): string[] {
   const lines: string[] = [];
-  store.contents.scanRange(bucketId, 0, TOKEN_END, (_token, key, { value, version, expiresAtMs }) => {
+  store.contents.scanRange(bucketId, 0, KEY_HASH_END, (_token, key, { value, version, expiresAtMs }) => {
     lines.push(`${key.toString('hex')} ${value.toString('hex')} ${version} ${expiresAtMs}`);
     return true;
   });
@@ -70,7 +70,7 @@ describe('records of eventual buckets', () => {
         take(disk, orders[1].slice(cut));
         expect(contents(disk.store, 1)).toEqual(contents(memory.store, 1));
         for (const key of ['a', 'b', 'c', '{s}']) {
-          const slot = slotOf(bytes(key));
+          const slot = computeSlot(bytes(key));
           expect(disk.store.digestOfSlot(1, slot)).toBe(memory.store.digestOfSlot(1, slot));
           expect(disk.store.liveCountInSlot(1, slot, NOW_MS)).toBe(
             memory.store.liveCountInSlot(1, slot, NOW_MS),
@@ -79,7 +79,7 @@ describe('records of eventual buckets', () => {
         // And the newest version of each key is the one that is there.
         for (const { key } of mutations) {
           const newest = Math.max(...mutations.filter((one) => one.key === key).map((one) => one.version));
-          expect(memory.store.versionOf(1, bytes(key))).toBe(newest);
+          expect(memory.store.readVersion(1, bytes(key))).toBe(newest);
         }
       }),
       { seed: 11, numRuns: 200 },
@@ -108,8 +108,8 @@ describe('records of eventual buckets', () => {
     machine.put(1, 'k', 'v', versionAgo(0));
     expect(machine.put(2, 'k', 'v', versionAgo(0))).toBe('refused');
     expect(machine.store.read(2, bytes('k'))).toBeUndefined();
-    expect(machine.store.versionOf(2, bytes('k'))).toBe(0);
-    expect(machine.store.contents.digestOfSlot(2, slotOf(bytes('k')))).toBe(0);
+    expect(machine.store.readVersion(2, bytes('k'))).toBe(0);
+    expect(machine.store.contents.digestOfSlot(2, computeSlot(bytes('k')))).toBe(0);
     machine.store.dropBucket(1);
     expect(machine.put(1, 'k', 'v', versionAgo(0))).toBe('refused');
     expect(machine.value(1, 'k')).toBeUndefined();
@@ -213,7 +213,7 @@ describe('a flush of an eventual bucket', () => {
         expect(
           machine.store.contents.mergeRepaired(1, bytes('late'), bytes('v'), versionAgo(60), 0, NOW_MS, SEEN),
         ).toBe('refused');
-        const slot = slotOf(bytes('{s}'));
+        const slot = computeSlot(bytes('{s}'));
         expect(machine.store.liveCountInSlot(1, slot, NOW_MS)).toBe(1);
       };
       check();
@@ -263,7 +263,7 @@ describe('a version that a flush or a purge covers', () => {
 });
 
 describe('a purge of dead records', () => {
-  const slot = slotOf(bytes('{s}'));
+  const slot = computeSlot(bytes('{s}'));
   const graceMs = HOUR_MS;
   const throughMs = NOW_MS - graceMs;
 
@@ -359,7 +359,7 @@ describe('a purge of dead records', () => {
 });
 
 describe('live keys of a slot', () => {
-  const slot = slotOf(bytes('{s}'));
+  const slot = computeSlot(bytes('{s}'));
 
   test('are counted exactly, whatever is written, deleted, expires, is evicted or purged', () => {
     type Step =
@@ -405,7 +405,7 @@ describe('live keys of a slot', () => {
             else store.contents.purge(1, slot, undefined, nowMs - one.ms);
             let alive = 0;
             let dead = 0;
-            store.contents.scanRange(1, 0, TOKEN_END, (_token, _key, { expiresAtMs, version: stored }) => {
+            store.contents.scanRange(1, 0, KEY_HASH_END, (_token, _key, { expiresAtMs, version: stored }) => {
               if (expiresAtMs === 0 || expiresAtMs > nowMs) alive++;
               else if (Math.max(versionMs(stored), expiresAtMs) <= nowMs) dead++;
               return true;
@@ -483,7 +483,7 @@ describe('the state of eventual buckets in a checkpoint', () => {
     });
     fc.assert(
       fc.property(head, (given) => {
-        expect(decodeStoreHead(encodeStoreHead(given))).toEqual(given);
+        expect(decodeStoreMetadata(encodeStoreMetadata(given))).toEqual(given);
       }),
       { seed: 1, numRuns: 200 },
     );
@@ -510,15 +510,15 @@ describe('the state of eventual buckets in a checkpoint', () => {
         ],
       ]),
     };
-    expect(encodeStoreHead(head).toString('hex')).toBe(
+    expect(encodeStoreMetadata(head).toString('hex')).toBe(
       '01ac0202' + '0201800100' + '00' + '030005e806' + '02' + '078001' + '800100',
     );
     expect(
-      encodeStoreHead({ ...head, filled: true, replicasSince: 0, buckets: new Map() }).toString('hex'),
+      encodeStoreMetadata({ ...head, filled: true, replicasSince: 0, buckets: new Map() }).toString('hex'),
     ).toBe('02ac0200');
     const removing = { flushedThrough: 1, highestVersion: 128, purges: [], removals: [[7, 300] as const] };
     expect(
-      encodeStoreHead({
+      encodeStoreMetadata({
         ...head,
         filled: true,
         replicasSince: 0,
@@ -528,7 +528,7 @@ describe('the state of eventual buckets in a checkpoint', () => {
   });
 
   test('that is cut short or changed gives an error, never anything else', () => {
-    const encoded = encodeStoreHead({
+    const encoded = encodeStoreMetadata({
       highestVersion: versionAgo(0),
       filled: false,
       replicasSince: 0,
@@ -546,7 +546,7 @@ describe('the state of eventual buckets in a checkpoint', () => {
     });
     const decode = (given: Buffer): string => {
       try {
-        decodeStoreHead(given);
+        decodeStoreMetadata(given);
         return 'decoded';
       } catch (error) {
         return error instanceof Error ? error.name : 'something else';

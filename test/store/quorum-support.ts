@@ -74,12 +74,12 @@ export class StoreMachine {
     });
     this.store = new QuorumStore({ engines: this.host });
     const head = this.host.note('head');
-    if (head !== undefined) this.store.restoreHead(head);
+    if (head !== undefined) this.store.restoreMetadata(head);
   }
 
   checkpoint(): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.host.checkpoint(new Map([['head', this.store.encodeHead()]]), (error) =>
+      this.host.checkpoint(new Map([['head', this.store.encodeMetadata()]]), (error) =>
         error === undefined ? resolve() : reject(error),
       );
     });

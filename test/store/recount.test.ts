@@ -1,9 +1,9 @@
 /** Collections whose count and elements disagree, as restores of earlier versions left them. */
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/random.js';
-import { TOKEN_END } from '../../src/base/slots.js';
+import { KEY_HASH_END } from '../../src/base/slots.js';
 import { findMiscount } from '../../src/store/collections/recount.js';
-import { headIn, storedHead, storedInline } from '../../src/store/collections/stored-value.js';
+import { decodeMetadata, encodeInline, encodeMetadata } from '../../src/store/collections/stored-value.js';
 import { ErrorReply, type Reply } from '../../src/store/reply.js';
 import { encodeReply } from '../../src/store/reply-codec.js';
 import { effort } from '../support/effort.js';
@@ -24,11 +24,13 @@ function runAtLevel(store: TestMachine, level: number, name: string, ...words: W
 
 function setCount(store: TestMachine, key: Word, count: number): void {
   const stored = store.engines.engines.get(0)!;
-  stored.scan(0, TOKEN_END, (token, found, { value, version, expiresAtMs }) => {
-    const head = found.equals(bytes(key)) ? headIn(value) : undefined;
+  stored.scan(0, KEY_HASH_END, (token, found, { value, version, expiresAtMs }) => {
+    const head = found.equals(bytes(key)) ? decodeMetadata(value) : undefined;
     if (head === undefined) return true;
     const changed =
-      head.id === undefined ? storedInline(head.type, count, head.records) : storedHead({ ...head, count });
+      head.id === undefined
+        ? encodeInline(head.type, count, head.records)
+        : encodeMetadata({ ...head, count });
     stored.put(token, found, changed, version, expiresAtMs);
     return false;
   });
@@ -120,9 +122,9 @@ test('a list without elements gives none, wakes no client, and goes when it is r
   store.run('rpush', '{a}list', 'tea', 'milk');
   loseElements(store, () => true);
   expect(store.run('lpop', '{a}list')).toBe(null);
-  const [demand] = command('blpop').waitingOf!([bytes('{a}list'), bytes(0)])!.demands;
+  const [demand] = command('blpop').getBlockingRequest!([bytes('{a}list'), bytes(0)])!.demands;
   expect(
-    store.read({ ...command('exists'), execute: ({ keyspace }) => demand!.supplyIn(keyspace) }, [
+    store.read({ ...command('exists'), execute: ({ keyspace }) => demand!.countAvailable(keyspace) }, [
       bytes('{a}list'),
     ]),
   ).toBe(0);

@@ -55,8 +55,8 @@ describe('the command registry', () => {
     for (const definition of ALL_COMMANDS) {
       const { name, scope, internal } = definition;
       if (scope === 'keys')
-        expect(definition.firstKey > 0 || definition.keysOf !== undefined, name).toBe(true);
-      if (scope === 'cursor') expect(definition.cursorToken, name).toBeDefined();
+        expect(definition.firstKey > 0 || definition.getKeyShape !== undefined, name).toBe(true);
+      if (scope === 'cursor') expect(definition.cursorKeyHash, name).toBeDefined();
       // The node itself puts its control commands into one group's log.
       if (scope === 'all-groups' && !internal) expect(definition.merge, name).toBeDefined();
       expect(definition.isWrite, name).toBe(definition.flags.includes('write'));

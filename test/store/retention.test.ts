@@ -1,9 +1,9 @@
 /** The enforcement of a bucket's bounds in isolation, as eventual buckets use it, and the command that is logged for it. */
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/random.js';
-import { slotOf, tokenOf } from '../../src/base/slots.js';
+import { computeKeyHash, computeSlot } from '../../src/base/slots.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
-import { isBounded, RetentionKeeper } from '../../src/store/retention.js';
+import { isBounded, RetentionEnforcer } from '../../src/store/retention.js';
 import type { RetentionPolicy } from '../../src/store/types.js';
 import { ReferenceEngine } from '../support/reference-engine.js';
 import { bucketOf, TestMachine } from '../support/test-machine.js';
@@ -11,9 +11,9 @@ import { bucketOf, TestMachine } from '../support/test-machine.js';
 const MIB = 1024 * 1024;
 const WALL_MS = 1_700_000_000_000;
 
-function keeperOf(policy: Partial<RetentionPolicy>): { engine: MemoryEngine; keeper: RetentionKeeper } {
+function keeperOf(policy: Partial<RetentionPolicy>): { engine: MemoryEngine; keeper: RetentionEnforcer } {
   const engine = new MemoryEngine();
-  const keeper = RetentionKeeper.of({
+  const keeper = RetentionEnforcer.of({
     engine,
     policy: { maxIdleMs: 0, maxMemoryBytes: 0, eviction: 'lru', ...policy },
   });
@@ -24,12 +24,12 @@ function keeperOf(policy: Partial<RetentionPolicy>): { engine: MemoryEngine; kee
 
 function put(engine: MemoryEngine, name: string, value: Buffer, version: number, expiresAtMs = 0): void {
   const key = Buffer.from(name);
-  engine.merge(tokenOf(key), key, value, version, expiresAtMs);
+  engine.merge(computeKeyHash(key), key, value, version, expiresAtMs);
 }
 
 function has(engine: MemoryEngine, name: string): boolean {
   const key = Buffer.from(name);
-  return engine.get(tokenOf(key), key) !== undefined;
+  return engine.get(computeKeyHash(key), key) !== undefined;
 }
 
 describe('the keeper of a bound of memory', () => {
@@ -47,7 +47,7 @@ describe('the keeper of a bound of memory', () => {
         keeper.access.timeMs = 1000 + i;
         expect(keeper.evict(keeper.access.recordBytes(size + name.length), 10_000, () => {})).toBe(true);
         put(engine, name, value.subarray(0, size), i);
-        keeper.tidy(256);
+        keeper.compact(256);
         highest = Math.max(highest, keeper.access.memoryBytes());
       }
       expect(highest).toBeLessThan(bound * 1.05);
@@ -115,7 +115,7 @@ describe('the keeper of a bound of memory', () => {
     expect(keeper.evict(0, 10_000, () => {})).toBe(true);
     while (keeper.access.memoryBytes() > MIB) {
       const before = keeper.access.memoryBytes();
-      keeper.tidy(1000);
+      keeper.compact(1000);
       expect(keeper.access.memoryBytes()).toBeLessThanOrEqual(before);
     }
   });
@@ -130,10 +130,10 @@ describe('the keeper of a bound of idle time', () => {
     put(engine, 'b', Buffer.alloc(1), 3);
     const key = Buffer.from('a');
     keeper.access.timeMs = 1499;
-    expect(keeper.isIdle(tokenOf(key), key)).toBe(false);
+    expect(keeper.isIdle(computeKeyHash(key), key)).toBe(false);
     keeper.removeIdle(10, () => expect.unreachable('nothing is idle yet'));
     keeper.access.timeMs = 1500;
-    expect(keeper.isIdle(tokenOf(key), key)).toBe(true);
+    expect(keeper.isIdle(computeKeyHash(key), key)).toBe(true);
     const removed: string[] = [];
     keeper.removeIdle(10, (name, version) => removed.push(`${name.toString()} ${version}`));
     expect(removed).toEqual(['a 1']);
@@ -147,10 +147,10 @@ describe('the keeper of a bound of idle time', () => {
     const engine = new MemoryEngine();
     const policy: RetentionPolicy = { maxIdleMs: 100, maxMemoryBytes: 0, eviction: 'lru' };
     const names = Array.from({ length: 50 }, (_, i) => `k${i}`);
-    const own = new Set(names.slice(0, 20).map((name) => slotOf(Buffer.from(name))));
-    const expected = names.filter((name) => own.has(slotOf(Buffer.from(name))));
+    const own = new Set(names.slice(0, 20).map((name) => computeSlot(Buffer.from(name))));
+    const expected = names.filter((name) => own.has(computeSlot(Buffer.from(name))));
     for (const [i, name] of names.entries()) put(engine, name, Buffer.alloc(1), i + 1);
-    const keeper = RetentionKeeper.of({ engine, policy, part: { order: 4, slots: own } })!;
+    const keeper = RetentionEnforcer.of({ engine, policy, part: { order: 4, slots: own } })!;
     expect(keeper.keyCount).toBe(expected.length);
     expect(keeper.share).toBe(expected.length / names.length);
     keeper.access.timeMs = 0;
@@ -164,7 +164,7 @@ describe('the keeper of a bound of idle time', () => {
 describe('bounds', () => {
   test('need an engine that knows who was used when', () => {
     const policy: RetentionPolicy = { maxIdleMs: 1, maxMemoryBytes: 0, eviction: 'lru' };
-    expect(RetentionKeeper.of({ engine: new ReferenceEngine(), policy })).toBe(undefined);
+    expect(RetentionEnforcer.of({ engine: new ReferenceEngine(), policy })).toBe(undefined);
   });
 
   test('are none when nothing is bounded', () => {
@@ -198,9 +198,9 @@ describe('quoin.evict', () => {
     const machine = new TestMachine({ engine: () => new MemoryEngine(), buckets: [bounded] });
     const keeper = machine.machine.retention.get(0);
     expect(keeper?.policy).toEqual(policy);
-    const head = machine.machine.encodeHead();
+    const head = machine.machine.encodeMetadata();
     const copy = new TestMachine({ engine: () => new MemoryEngine(), buckets: [] });
-    copy.machine.restoreHead(head);
+    copy.machine.restoreMetadata(head);
     expect(copy.machine.retention.get(0)?.policy).toEqual(policy);
     copy.machine.reset();
     expect(copy.machine.retention.size).toBe(0);

@@ -1,13 +1,13 @@
 /** Scripts in the log: their sources, rights and keys. */
 import { describe, expect, test } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import { BatchCursor } from '../../src/store/batch.js';
 import { quoinEval } from '../../src/store/commands/quoin-eval.js';
 import { encodeCall, type ScriptCall, withoutSource } from '../../src/store/scripts/script-call.js';
 import { encodeRights } from '../../src/store/scripts/script-rights.js';
 import { NO_SCRIPT, SOURCE_FORGOTTEN } from '../../src/store/scripts/scripts.js';
-import { hashOf } from '../../src/store/scripts/sources.js';
+import { computeScriptHash } from '../../src/store/scripts/sources.js';
 import { encodeFreeze } from '../../src/store/slots/slot-entries.js';
 import { encodeTransaction } from '../../src/store/transaction.js';
 import { ScriptWorld, shown } from '../script/script-world.js';
@@ -16,7 +16,15 @@ import { bucketOf, bytes, command, plain, TestMachine } from '../support/test-ma
 function callOf(script: string, given: Partial<ScriptCall> = {}): Buffer[] {
   const source = bytes(script);
   const [keys, args, rights] = [[bytes('a')], [], Buffer.alloc(0)];
-  return encodeCall({ routingKey: keys[0]!, hash: hashOf(source), source, keys, args, rights, ...given });
+  return encodeCall({
+    routingKey: keys[0]!,
+    hash: computeScriptHash(source),
+    source,
+    keys,
+    args,
+    rights,
+    ...given,
+  });
 }
 
 const INCREMENT = 'return redis.call("INCR",KEYS[1])';
@@ -47,28 +55,32 @@ describe('the source of a script', () => {
     for (let n = 0; n < count; n++) store.write(quoinEval, callOf(scriptOf(n)));
     store.write(quoinEval, callOf(scriptOf(0), { source: undefined }));
     store.write(quoinEval, callOf(scriptOf(count)));
-    const known = (n: number) => store.machine.scripts.knows(hashOf(bytes(scriptOf(n))));
+    const known = (n: number) => store.machine.scripts.knows(computeScriptHash(bytes(scriptOf(n))));
     expect([known(0), known(1), known(2), known(count)]).toEqual([true, false, true, true]);
   });
 
   test('comes with a snapshot and a checkpoint', () => {
     const [store, other] = [new TestMachine(), new TestMachine()];
     store.write(quoinEval, callOf(INCREMENT));
-    other.machine.restoreHead(store.machine.encodeHead());
-    expect(other.machine.scripts.knows(hashOf(bytes(INCREMENT)))).toBe(true);
+    other.machine.restoreMetadata(store.machine.encodeMetadata());
+    expect(other.machine.scripts.knows(computeScriptHash(bytes(INCREMENT)))).toBe(true);
   });
 
   test('comes with slots from another group, unless it is known there', () => {
-    const [giver, taker] = [new TestMachine(), new TestMachine({ slots: [] })];
-    const moved = { slot: slotOf(bytes('a')), move: 300 };
-    giver.write(quoinEval, callOf(INCREMENT));
-    giver.apply(encodeFreeze([moved]));
-    const given = giver.machine.slotMoves.encodeAdoptFetched([moved], { from: 1, index: 1, term: 1 });
-    const entry = taker.machine.slotMoves.withoutKnownScripts(given);
+    const [source, taker] = [new TestMachine(), new TestMachine({ slots: [] })];
+    const moved = { slot: computeSlot(bytes('a')), move: 300 };
+    source.write(quoinEval, callOf(INCREMENT));
+    source.apply(encodeFreeze([moved]));
+    const given = source.machine.migrationApplier.encodeImportFetched([moved], {
+      from: 1,
+      index: 1,
+      term: 1,
+    });
+    const entry = taker.machine.migrationApplier.withoutKnownScripts(given);
     expect(entry).toEqual(given);
     taker.apply(entry);
-    expect(taker.machine.scripts.knows(hashOf(bytes(INCREMENT)))).toBe(true);
-    const later = taker.machine.slotMoves.withoutKnownScripts(given);
+    expect(taker.machine.scripts.knows(computeScriptHash(bytes(INCREMENT)))).toBe(true);
+    const later = taker.machine.migrationApplier.withoutKnownScripts(given);
     expect(later.length).toBeLessThan(given.length - INCREMENT.length);
   });
 });

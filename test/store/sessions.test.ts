@@ -141,7 +141,7 @@ describe('the session table', () => {
     target.use('aaaaaaaa', 11, 60).remember(12, 1, 300);
     const writer = new ByteWriter();
     source.slotWriter()(writer, 1);
-    target.adoptSlot(new ByteReader(writer.take()));
+    target.importSlot(new ByteReader(writer.take()));
     const moved = target.use('aaaaaaaa', 0, 60);
     expect(moved.floor).toBe(11);
     expect(moved.recall(10)).toBe(APPLIED);

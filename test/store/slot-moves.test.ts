@@ -1,64 +1,64 @@
 import { describe, expect, test } from 'vitest';
 import { patchMethod } from '../../sim/patch.js';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import { SOURCES } from '../../src/store/scripts/sources.js';
 import { SessionTable } from '../../src/store/sessions.js';
 import { encodeForget, encodeFreeze, FREEZE, readSlotEntry } from '../../src/store/slots/slot-entries.js';
 import { SlotHolders } from '../../src/store/slots/slot-holders.js';
-import { SlotMoves } from '../../src/store/slots/slot-moves.js';
+import { MigrationApplier } from '../../src/store/slots/slot-moves.js';
 import { SlotTable } from '../../src/store/slots/slot-table.js';
 import { SLOT_MOVED } from '../../src/store/state-machine.js';
 import { bytes, plain, START_MS, TestMachine } from '../support/test-machine.js';
 import { encodeAdopt } from './earlier-entries.js';
 import { problemOf } from './slot-world.js';
 
-const SLOT = slotOf(bytes('k'));
+const SLOT = computeSlot(bytes('k'));
 const MOVE = { slot: SLOT, move: 300 };
 
 describe('a slot that moves', () => {
   test('is written into logs as it always was', () => {
-    const giver = new TestMachine();
-    giver.run('SET', 'k', 'v');
+    const source = new TestMachine();
+    source.run('SET', 'k', 'v');
     expect(encodeFreeze([MOVE]).toString('hex')).toBe('020101000000cd1dac02');
     expect(encodeForget([MOVE]).toString('hex')).toBe('020301000000cd1dac02');
-    giver.apply(encodeFreeze([MOVE]));
-    expect(encodeAdopt(giver.machine, [MOVE]).toString('hex')).toBe(
+    source.apply(encodeFreeze([MOVE]));
+    expect(encodeAdopt(source.machine, [MOVE]).toString('hex')).toBe(
       '020201000000cd1dac02806080d095ffbc310102000764656661756c740472616674066d656d6f72790000100123456789abcdef80d095ffbc31010016000123456789abcdef80d095ffbc31010100cd1d01030100000000016b01760300',
     );
   });
 
   test('lets no late attempt of an acknowledged command happen in the new group', () => {
-    const giver = new TestMachine();
+    const source = new TestMachine();
     const taker = new TestMachine({ slots: [] });
-    giver.run('INCR', 'k');
+    source.run('INCR', 'k');
     // The client has acknowledged the first command's reply, so only that fact is remembered.
-    giver.run('SET', 'elsewhere', 'v');
-    giver.apply(encodeFreeze([MOVE]));
-    taker.apply(encodeAdopt(giver.machine, [MOVE]));
+    source.run('SET', 'elsewhere', 'v');
+    source.apply(encodeFreeze([MOVE]));
+    taker.apply(encodeAdopt(source.machine, [MOVE]));
     expect(plain(taker.run('INCR', 'k'))).toContain('was carried out before');
     expect(plain(taker.run('GET', 'k'))).toBe('1');
   });
 
   test('is refused by its old group, and goes on in the new one with versions and time above the old ones', () => {
-    const giver = new TestMachine();
+    const source = new TestMachine();
     const taker = new TestMachine({ slots: [] });
-    for (let i = 0; i < 10; i++) giver.run('INCR', 'k');
-    giver.nowMs += 60_000;
-    giver.run('SET', '{k}short', 'v', 'PX', 1000);
-    giver.nowMs += 2000;
-    giver.run('SET', '{k}long', 'v', 'PX', 100_000);
-    const version = Number(plain(giver.run('quoin.version', 'k')));
-    giver.apply(encodeFreeze([MOVE]));
-    for (const command of ['GET', 'INCR']) expect(giver.run(command, 'k')).toBe(SLOT_MOVED);
-    expect(giver.run('DBSIZE')).toBe(0);
+    for (let i = 0; i < 10; i++) source.run('INCR', 'k');
+    source.nowMs += 60_000;
+    source.run('SET', '{k}short', 'v', 'PX', 1000);
+    source.nowMs += 2000;
+    source.run('SET', '{k}long', 'v', 'PX', 100_000);
+    const version = Number(plain(source.run('quoin.version', 'k')));
+    source.apply(encodeFreeze([MOVE]));
+    for (const command of ['GET', 'INCR']) expect(source.run(command, 'k')).toBe(SLOT_MOVED);
+    expect(source.run('DBSIZE')).toBe(0);
     expect(taker.run('INCR', 'k')).toBe(SLOT_MOVED);
-    taker.apply(encodeAdopt(giver.machine, [MOVE]));
+    taker.apply(encodeAdopt(source.machine, [MOVE]));
     // The clock of the new group's leader is behind.
     expect(taker.nowMs).toBe(START_MS);
     expect(plain(taker.run('MGET', 'k', '{k}short', '{k}long'))).toEqual(['10', null, 'v']);
     expect(taker.run('quoin.version', 'k')).toBe(version);
     // One client writes to both.
-    taker.sequence = giver.sequence;
+    taker.sequence = source.sequence;
     taker.run('INCR', 'k');
     expect(Number(plain(taker.run('quoin.version', 'k')))).toBeGreaterThan(version + 2 * 4096);
   });
@@ -91,20 +91,20 @@ describe('slots that move between groups which share engines', () => {
   test.each<readonly [string, () => () => void]>([
     [
       'a replica that is behind writes what is another group’s',
-      () => patchMethod(SlotTable.prototype, 'overtaken', () => () => {}),
+      () => patchMethod(SlotTable.prototype, 'onTakenOver', () => () => {}),
     ],
     [
       'what sessions know does not move',
-      () => patchMethod(SessionTable.prototype, 'adoptSlot', () => () => {}),
+      () => patchMethod(SessionTable.prototype, 'importSlot', () => () => {}),
     ],
     [
       'versions start again',
       () =>
         patchMethod(
-          SlotMoves.prototype,
-          'encodeAdoptFetched',
+          MigrationApplier.prototype,
+          'encodeImportFetched',
           (original) =>
-            function (this: SlotMoves, slots, freeze) {
+            function (this: MigrationApplier, slots, freeze) {
               return withoutNextVersion(original.call(this, slots, freeze));
             },
         ),

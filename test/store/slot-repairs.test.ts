@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { patchMethod } from '../../sim/patch.js';
 import { ByteReader } from '../../src/base/bytes.js';
 import { PartsWriter } from '../../src/base/parts-writer.js';
-import { slotOf, tokenOf } from '../../src/base/slots.js';
+import { computeKeyHash, computeSlot } from '../../src/base/slots.js';
 import { SessionTable } from '../../src/store/sessions.js';
 import { LateSlots } from '../../src/store/slots/late-slots.js';
 import { encodeForget, encodeFreeze } from '../../src/store/slots/slot-entries.js';
@@ -13,7 +13,7 @@ import { evalWords, TrialMachine } from '../support/trial-machine.js';
 import { encodeAdopt } from './earlier-entries.js';
 import { problemOf } from './slot-world.js';
 
-const SLOT = slotOf(bytes('k'));
+const SLOT = computeSlot(bytes('k'));
 
 /** The slot as a replica has it now. */
 class Content {
@@ -82,7 +82,7 @@ describe('a slot that is missing', () => {
       ['1', 'v', null],
       ['1', 'v', null],
     ]);
-    expect(other.machine.encodeHead()).toEqual(whole.machine.encodeHead());
+    expect(other.machine.encodeMetadata()).toEqual(whole.machine.encodeMetadata());
   });
 
   test('leaves out an entry from an outdated trial when it catches up', () => {
@@ -104,12 +104,12 @@ describe('a slot that is missing', () => {
   test('is still missing after a restart', () => {
     const machine = new TestMachine();
     machine.run('SET', 'k', 'v');
-    const before = machine.machine.encodeHead();
+    const before = machine.machine.encodeMetadata();
     machine.machine.declareMissing([SLOT]);
     const restarted = new TestMachine();
-    restarted.machine.restoreHead(machine.machine.encodeHead());
+    restarted.machine.restoreMetadata(machine.machine.encodeMetadata());
     expect([...restarted.machine.missingSlots]).toEqual([SLOT]);
-    restarted.machine.restoreHead(before);
+    restarted.machine.restoreMetadata(before);
     expect(restarted.machine.missingSlots.size).toBe(0);
   });
 
@@ -154,7 +154,7 @@ describe('slots that replicas lose and get from others', () => {
           'complete',
           (original) =>
             function (this: SlotRepairs, slot, index, history) {
-              return original.call(this, slot, this.sinceOf(slot) ?? index, history);
+              return original.call(this, slot, this.getSince(slot) ?? index, history);
             },
         ),
     ],
@@ -181,23 +181,24 @@ describe('slots that replicas lose and get from others', () => {
 });
 
 test('what no replica can read of a slot is lost for every replica that gets the slot: with a state, alone, or in another group', () => {
-  const giver = new TestMachine();
-  giver.run('SET', 'k', 'v');
-  const { damage } = giver.engines.open(bucketOf(0));
-  for (const key of ['{k}1', '{k}2']) damage.addRange(tokenOf(bytes(key)), tokenOf(bytes(key)) + 1);
-  for (const part of damage.partsIn(0, Number.POSITIVE_INFINITY)) damage.lose(part);
+  const source = new TestMachine();
+  source.run('SET', 'k', 'v');
+  const { damage } = source.engines.open(bucketOf(0));
+  for (const key of ['{k}1', '{k}2'])
+    damage.addRange(computeKeyHash(bytes(key)), computeKeyHash(bytes(key)) + 1);
+  for (const part of damage.listParts(0, Number.POSITIVE_INFINITY)) damage.markLost(part);
   const [follower, lacking, group] = [new TestMachine(), new TestMachine(), new TestMachine({ slots: [] })];
-  copySlot(giver.machine, follower.machine, SLOT);
+  copySlot(source.machine, follower.machine, SLOT);
   lacking.run('SET', 'k', 'v');
   lacking.machine.declareMissing([SLOT]);
   lacking.machine.awaitMissing(lacking.index);
-  expect(new Content(giver).giveTo(lacking)).toBe(true);
-  group.apply(encodeAdopt(giver.machine, [{ slot: SLOT, move: 1 }]));
-  const lost = [...damage.partsIn(0, Number.POSITIVE_INFINITY)];
+  expect(new Content(source).giveTo(lacking)).toBe(true);
+  group.apply(encodeAdopt(source.machine, [{ slot: SLOT, move: 1 }]));
+  const lost = [...damage.listParts(0, Number.POSITIVE_INFINITY)];
   expect(lost).toMatchObject([{ isLost: true }, { isLost: true }]);
   for (const taker of [follower, lacking, group]) {
     expect(plain(taker.run('GET', 'k'))).toBe('v');
-    const parts = taker.engines.open(bucketOf(0)).damage.partsIn(0, Number.POSITIVE_INFINITY);
+    const parts = taker.engines.open(bucketOf(0)).damage.listParts(0, Number.POSITIVE_INFINITY);
     expect([...parts]).toEqual(lost);
   }
 });

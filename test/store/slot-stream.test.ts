@@ -3,14 +3,14 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';
 import { ByteReader } from '../../src/base/bytes.js';
 import { PartsWriter } from '../../src/base/parts-writer.js';
-import { slotOf, tokenOf } from '../../src/base/slots.js';
+import { computeKeyHash, computeSlot } from '../../src/base/slots.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import { encodeBucket } from '../../src/store/bucket-codec.js';
-import { fingerprintOfRange } from '../../src/store/slots/fingerprints.js';
-import { type SlotStream, sectionsOf } from '../../src/store/slots/slot-stream.js';
+import { computeRangeFingerprint } from '../../src/store/slots/fingerprints.js';
+import { computeSectionBounds, type SlotStream } from '../../src/store/slots/slot-stream.js';
 import { bucketOf, bytes, recordsOf, TestMachine, type Word } from '../support/test-machine.js';
 
-const SLOT = slotOf(bytes('t'));
+const SLOT = computeSlot(bytes('t'));
 const KEYS = 12;
 
 let restore: (() => void) | undefined;
@@ -31,8 +31,8 @@ function machine(): TestMachine {
 
 /** What a replica holds in each of some sections of the slot. */
 function heldSections({ engines }: TestMachine, count: number): number[] {
-  const bounds = sectionsOf(SLOT, count);
-  return bounds.slice(1).map((to, section) => fingerprintOfRange(engines.engines, bounds[section]!, to));
+  const bounds = computeSectionBounds(SLOT, count);
+  return bounds.slice(1).map((to, section) => computeRangeFingerprint(engines.engines, bounds[section]!, to));
 }
 
 /**
@@ -105,14 +105,14 @@ describe('a slot that is copied in parts while commands change it', () => {
     }).flat();
 
   test('starts again when more keys have changed than are noted', () => {
-    restore = changeLimits({ maxNotedChangeBytes: 500 });
+    restore = changeLimits({ maxTrackedChangeBytes: 500 });
     const { copy, fixed, parts } = copyDuring(stepsWith(6));
     expect(copy).toEqual(fixed);
     expect(parts).toBeGreaterThan(2 * KEYS);
   });
 
   test('does not start again while its parts have room for what changes', () => {
-    restore = changeLimits({ maxNotedChangeBytes: 500 });
+    restore = changeLimits({ maxTrackedChangeBytes: 500 });
     const { copy, fixed, parts } = copyDuring(stepsWith(1), { partBytes: 60 });
     expect(copy).toEqual(fixed);
     expect(parts).toBeLessThan(2 * KEYS);
@@ -155,7 +155,7 @@ describe('a slot that is copied in parts while commands change it', () => {
   );
 
   test('that starts again leaves nothing in a bucket which the other replica has not opened yet', () => {
-    restore = changeLimits({ maxNotedChangeBytes: 500 });
+    restore = changeLimits({ maxTrackedChangeBytes: 500 });
     const source = machine();
     const target = machine();
     source.bucketId = 2;
@@ -165,7 +165,7 @@ describe('a slot that is copied in parts while commands change it', () => {
     const stream = source.machine.streamSlot(SLOT);
     const given = KEYS / 2;
     for (let part = 0; part < given; part++) take(stream, source, target);
-    keys.sort((left, right) => tokenOf(bytes(left)) - tokenOf(bytes(right)));
+    keys.sort((left, right) => computeKeyHash(bytes(left)) - computeKeyHash(bytes(right)));
     for (const key of keys.slice(0, given)) source.run('DEL', key);
     while (!stream.isDone) take(stream, source, target);
     openBehind(target, source, 2);

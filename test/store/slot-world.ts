@@ -6,9 +6,9 @@
  */
 import { SeededRandom } from '../../sim/random.js';
 import { ByteReader } from '../../src/base/bytes.js';
-import { isOfElements } from '../../src/base/key-places.js';
+import { isElementsBucket } from '../../src/base/key-places.js';
 import { PartsWriter } from '../../src/base/parts-writer.js';
-import { SLOT_COUNT, slotOf, tokenOf } from '../../src/base/slots.js';
+import { computeKeyHash, computeSlot, SLOT_COUNT } from '../../src/base/slots.js';
 import { BatchBuilder } from '../../src/store/batch.js';
 import { encodeBucket } from '../../src/store/bucket-codec.js';
 import type { GroupStateMachine } from '../../src/store/group-state-machine.js';
@@ -23,7 +23,7 @@ import {
 } from '../../src/store/slots/slot-entries.js';
 import { SlotHolders } from '../../src/store/slots/slot-holders.js';
 import type { SlotStream } from '../../src/store/slots/slot-stream.js';
-import type { SlotMove } from '../../src/store/slots/slot-table.js';
+import type { MigratingSlot } from '../../src/store/slots/slot-table.js';
 import { createStateMachine, SLOT_MOVED } from '../../src/store/state-machine.js';
 import type { BucketDescription } from '../../src/store/types.js';
 import { TestEngines } from '../support/reference-engine.js';
@@ -35,7 +35,7 @@ const NODES = [0, 1, 2, 3] as const;
 /** Each group has three of the four nodes. */
 const MEMBERS: Readonly<Record<number, readonly number[]>> = { 1: [0, 1, 2], 2: [1, 2, 3], 3: [2, 3, 0] };
 const TAGS = ['a', 'b', 'c', 'd', 'e', 'f'] as const;
-const SLOTS = TAGS.map((tag) => slotOf(bytes(tag)));
+const SLOTS = TAGS.map((tag) => computeSlot(bytes(tag)));
 const BUCKETS = [0, 1] as const;
 const FIELD = 'count';
 const GROUP_SLOTS = Math.ceil(SLOT_COUNT / GROUPS.length);
@@ -51,7 +51,7 @@ interface Installing {
 }
 
 /** A chunk of a slot that waits until the log has reached its index. */
-interface Piece {
+interface Chunk {
   readonly index: number;
   readonly buckets: readonly BucketDescription[];
   readonly part: Buffer | undefined;
@@ -73,7 +73,7 @@ interface Fetch {
   readonly stream: SlotStream;
   /** Once the rest of the slot is known. */
   state: SlotState | undefined;
-  readonly pieces: Piece[];
+  readonly pieces: Chunk[];
 }
 
 interface Replica {
@@ -151,7 +151,7 @@ class SharedNode {
     const notes = new Map(
       [...this.replicas.values()].map(({ group, machine, applied, isMissing }) => [
         group,
-        { applied, head: machine.encodeHead(), isMissing, lacksSlots: machine.missingSlots.size > 0 },
+        { applied, head: machine.encodeMetadata(), isMissing, lacksSlots: machine.missingSlots.size > 0 },
       ]),
     );
     this.checkpoint = { engines, notes };
@@ -169,7 +169,7 @@ class SharedNode {
       const note = this.checkpoint?.notes.get(replica.group);
       if (note === undefined) continue;
       replica.isMissing = note.isMissing;
-      replica.machine.restoreHead(note.head);
+      replica.machine.restoreMetadata(note.head);
       if (!note.isMissing) replica.applied = note.applied;
     }
   }
@@ -185,7 +185,7 @@ interface Increment {
 }
 
 interface Movement {
-  readonly slots: readonly SlotMove[];
+  readonly slots: readonly MigratingSlot[];
   readonly from: number;
   readonly to: number;
   /** `giving`, `bringing` and `frozen` are phases of earlier versions, whose logs contain the records. */
@@ -295,9 +295,11 @@ class SlotWorld {
     const slot = this.random.pick(held);
     machine.declareMissing([slot]);
     const { engines } = this.nodes.find((node) => node.replicas.get(group)?.machine === machine)!.engines;
-    for (const tag of TAGS.filter((candidate) => slotOf(bytes(candidate)) === slot))
+    for (const tag of TAGS.filter((candidate) => computeSlot(bytes(candidate)) === slot))
       for (const bucketId of machine.buckets.keys())
-        engines.get(bucketId)!.put(tokenOf(bytes(`{${tag}}0`)), bytes(`{${tag}}0`), bytes('damaged'), 1, 0);
+        engines
+          .get(bucketId)!
+          .put(computeKeyHash(bytes(`{${tag}}0`)), bytes(`{${tag}}0`), bytes('damaged'), 1, 0);
   }
 
   /** One step of getting what a replica lacks. `mayWait`: the logs need not come as far now. */
@@ -311,8 +313,8 @@ class SlotWorld {
       replica.fetch = this.#beginFetch(replica, this.random.pick([...wanted]), mayWait);
       return;
     }
-    if (!fetch.stream.isDone || fetch.pieces.length === 0) this.#givePiece(replica, fetch);
-    this.#placePieces(replica, fetch, mayWait);
+    if (!fetch.stream.isDone || fetch.pieces.length === 0) this.#giveChunk(replica, fetch);
+    this.#placeChunks(replica, fetch, mayWait);
   }
 
   #beginFetch(replica: Replica, slot: number, mayWait: boolean): Fetch | undefined {
@@ -321,11 +323,11 @@ class SlotWorld {
     const others = MEMBERS[group]!.map((node) => this.#replica(group, node)).filter(
       (other) => other !== replica && !other.isMissing,
     );
-    const giver = this.random.pick(others);
-    if (!mayWait) this.#catchUp(giver, Math.max(giver.applied, since));
-    if (giver.applied < since) return undefined;
-    const arrival = machine.slotTable.arrivalOf(slot);
-    const { machine: from } = giver;
+    const source = this.random.pick(others);
+    if (!mayWait) this.#catchUp(source, Math.max(source.applied, since));
+    if (source.applied < since) return undefined;
+    const arrival = machine.slotTable.getArrival(slot);
+    const { machine: from } = source;
     if (!from.slotTable.isHeldSince(slot, arrival)) {
       if (installing?.left.delete(slot) === true) machine.leaveSlot(slot);
       return undefined;
@@ -337,21 +339,24 @@ class SlotWorld {
       return undefined;
     }
     const fingerprint = installing?.held.get(slot) ?? 0;
-    if (fingerprint !== 0 && from.contents.fingerprintOf(slot) === fingerprint) {
+    if (fingerprint !== 0 && from.contents.getFingerprint(slot) === fingerprint) {
       this.kept++;
-      this.#complete(replica, slot, this.#stateOf(giver, slot));
+      this.#complete(replica, slot, this.#stateOf(source, slot));
       return undefined;
     }
     const stream = from.streamSlot(slot);
-    return { slot, arrival, giver, machine: from, stream, state: undefined, pieces: [] };
+    return { slot, arrival, giver: source, machine: from, stream, state: undefined, pieces: [] };
   }
 
   #stateOf({ machine, applied }: Replica, slot: number): SlotState {
-    return { reflects: machine.reflectedIndexOf(slot, applied), history: machine.slotHistoryEncoder()(slot) };
+    return {
+      reflects: machine.getReflectedIndex(slot, applied),
+      history: machine.slotHistoryEncoder()(slot),
+    };
   }
 
-  #givePiece(replica: Replica, fetch: Fetch): void {
-    const { slot, giver, machine, stream, arrival } = fetch;
+  #giveChunk(replica: Replica, fetch: Fetch): void {
+    const { slot, giver: source, machine, stream, arrival } = fetch;
     if (machine.missingSlots.has(slot) || !machine.slotTable.isHeldSince(slot, arrival)) {
       stream.end();
       replica.fetch = undefined;
@@ -360,28 +365,28 @@ class SlotWorld {
     const writer = new PartsWriter();
     // One record at a time.
     stream.write(writer, 1);
-    if (stream.isFixed) fetch.state ??= this.#stateOf(giver, slot);
+    if (stream.isFixed) fetch.state ??= this.#stateOf(source, slot);
     fetch.pieces.push({
-      index: machine.reflectedThrough(giver.applied),
+      index: machine.reflectedThrough(source.applied),
       buckets: [...machine.buckets.values()],
       part: Buffer.concat(writer.takeParts()),
       state: stream.isDone ? fetch.state : undefined,
     });
   }
 
-  #placePieces(replica: Replica, { slot, pieces }: Fetch, mayWait: boolean): void {
+  #placeChunks(replica: Replica, { slot, pieces: chunks }: Fetch, mayWait: boolean): void {
     const { machine, installing } = replica;
-    for (let piece = pieces[0]; piece !== undefined; piece = pieces[0]) {
+    for (let chunk = chunks[0]; chunk !== undefined; chunk = chunks[0]) {
       if (installing === undefined) {
-        if (!mayWait) this.#catchUp(replica, Math.max(replica.applied, piece.index));
-        if (piece.index > replica.applied || (mayWait && this.random.chance(0.3))) return;
+        if (!mayWait) this.#catchUp(replica, Math.max(replica.applied, chunk.index));
+        if (chunk.index > replica.applied || (mayWait && this.random.chance(0.3))) return;
         if (!machine.missingSlots.has(slot)) return;
-      } else for (const bucket of piece.buckets) machine.installBucket(bucket);
-      pieces.shift();
-      if (piece.part !== undefined) machine.installSlotPart(slot, new ByteReader(piece.part));
-      if (piece.state === undefined) continue;
+      } else for (const bucket of chunk.buckets) machine.installBucket(bucket);
+      chunks.shift();
+      if (chunk.part !== undefined) machine.installSlotPart(slot, new ByteReader(chunk.part));
+      if (chunk.state === undefined) continue;
       replica.fetch = undefined;
-      this.#complete(replica, slot, piece.state);
+      this.#complete(replica, slot, chunk.state);
       return;
     }
   }
@@ -433,7 +438,7 @@ class SlotWorld {
 
   #request(): void {
     const tag = this.random.pick(TAGS);
-    const slot = slotOf(bytes(tag));
+    const slot = computeSlot(bytes(tag));
     // A router numbers its requests for each group, and a request keeps its number when its slot migrates.
     const home = this.owners.get(slot)!;
     const session = `${this.random.integer(2)}`.padStart(15, '7') + String(home);
@@ -481,7 +486,7 @@ class SlotWorld {
   /** Makes a hash that is too large to be removed at once, and replaces it by a string or removes it. */
   #replaceHash(): void {
     const tag = this.random.pick(TAGS);
-    const group = this.owners.get(slotOf(bytes(tag)))!;
+    const group = this.owners.get(computeSlot(bytes(tag)))!;
     const key = bytes(`{${tag}}other`);
     const fields = Array.from({ length: 60 }, (_, field) => bytes(`field ${field >> 1}`));
     const builder = new BatchBuilder();
@@ -580,15 +585,20 @@ class SlotWorld {
     if (this.random.chance(0.1)) this.#proposeOnce(from, encodeFreeze(slots));
     const holders = [...kept].filter(hasAll);
     if (holders.length < 2 || !holders.includes(this.leaders.get(to)!)) return;
-    const { slotMoves } = this.#leader(from).machine;
-    this.#proposeOnce(to, slotMoves.encodeAdoptFetched(slots, { from, index: 1, term: 1 }));
+    const { migrationApplier } = this.#leader(from).machine;
+    this.#proposeOnce(to, migrationApplier.encodeImportFetched(slots, { from, index: 1, term: 1 }));
     for (const { slot } of slots) this.owners.set(slot, to);
     movement.phase = 'adopted';
     this.moved += slots.length;
     this.fetched++;
   }
 
-  #bringTo({ from, transfers }: Movement, node: number, machine: GroupStateMachine, moved: SlotMove): void {
+  #bringTo(
+    { from, transfers }: Movement,
+    node: number,
+    machine: GroupStateMachine,
+    moved: MigratingSlot,
+  ): void {
     const { slot, move } = moved;
     if (machine.incomingSlots.hasFrozen(slot, move)) return;
     const here = this.nodes[node]!.replicas.get(from);
@@ -611,16 +621,17 @@ class SlotWorld {
     if (!isGoingOn) {
       present?.stream.end();
       transfers.delete(name);
-      const giver = this.#replica(from, this.random.pick(MEMBERS[from]!));
-      if (giver.isMissing) return;
+      const source = this.#replica(from, this.random.pick(MEMBERS[from]!));
+      if (source.isMissing) return;
       machine.incomingSlots.begin(moved);
-      const stream = giver.machine.streamSlot(slot);
-      transfers.set(name, { giver, from: giver.machine, to: machine, stream });
+      const stream = source.machine.streamSlot(slot);
+      transfers.set(name, { giver: source, from: source.machine, to: machine, stream });
       return;
     }
     const { slotTable, missingSlots, buckets } = present.from;
     const isFrozen = slotTable.isFrozenOnNode(slot, move);
-    const isServed = slotTable.isOwnedHere(slot) && slotTable.moveOf(slot) < move && !missingSlots.has(slot);
+    const isServed =
+      slotTable.isOwnedHere(slot) && slotTable.getLatestMigration(slot) < move && !missingSlots.has(slot);
     if (!isFrozen && !isServed) {
       present.stream.end();
       transfers.delete(name);
@@ -647,7 +658,7 @@ class SlotWorld {
       movement.given = { by: machine, stream: machine.streamSlot(moved.slot), id: ++this.#move, parts: 0 };
     }
     const { given } = movement;
-    const isFrozen = machine.slotTable.moveOf(moved.slot) === moved.move;
+    const isFrozen = machine.slotTable.getLatestMigration(moved.slot) === moved.move;
     if (!isFrozen && given.stream.isNearEnd) {
       if (this.random.chance(0.5)) this.#proposeOnce(from, encodeFreeze([moved]));
       return;
@@ -662,7 +673,7 @@ class SlotWorld {
     }
     const staged = { stream: given.id, parts: given.parts };
     this.#proposeOnce(to, encodeAdoptStaged(machine, moved, staged));
-    if (this.#leader(to).machine.slotArrivals.current?.broughtTo === undefined)
+    if (this.#leader(to).machine.slotArrivals.current?.installedTo === undefined)
       throw new Error('a slot of which all parts have come is not adopted');
     movement.phase = 'bringing';
   }
@@ -748,7 +759,7 @@ class SlotWorld {
       other.fetch.stream.end();
       other.fetch = undefined;
     }
-    const held = replica.machine.replaceState(sender.machine.encodeHead());
+    const held = replica.machine.replaceState(sender.machine.encodeMetadata());
     const left = new Set(SLOTS.filter((slot) => replica.machine.slotTable.isHeld(slot)));
     replica.installing = { base: sender.applied, held, left };
   }
@@ -789,7 +800,7 @@ class SlotWorld {
   digests(): number[][] {
     return SLOTS.map((slot) => {
       const group = this.owners.get(slot)!;
-      return MEMBERS[group]!.map((node) => this.#replica(group, node).machine.contents.digestOf(slot));
+      return MEMBERS[group]!.map((node) => this.#replica(group, node).machine.contents.getDigest(slot));
     });
   }
 
@@ -807,7 +818,7 @@ class SlotWorld {
   valueOf(name: string): number {
     const [bucketId, key] = name.split('/') as [string, string];
     const [read, ...others] = this.#isHash(key) ? ['hget', FIELD] : ['get'];
-    const group = this.owners.get(slotOf(bytes(key)))!;
+    const group = this.owners.get(computeSlot(bytes(key)))!;
     const reply = this.#read(group, Number(bucketId), read, key, ...others);
     return Buffer.isBuffer(reply) ? Number(reply.toString()) : 0;
   }
@@ -820,9 +831,9 @@ class SlotWorld {
         for (const slot of SLOTS) {
           if (!machine.slots.has(slot) || !machine.slotTable.isHeld(slot)) continue;
           for (const [id, engine] of node.engines.engines)
-            if (isOfElements(id)) count += engine.keyCountInSlot(slot);
+            if (isElementsBucket(id)) count += engine.keyCountInSlot(slot);
           for (const name of this.answers.keys())
-            if (this.#isHash(name) && slotOf(bytes(name.split('/')[1]!)) === slot) count--;
+            if (this.#isHash(name) && computeSlot(bytes(name.split('/')[1]!)) === slot) count--;
         }
     return count;
   }

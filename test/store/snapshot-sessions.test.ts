@@ -28,12 +28,12 @@ describe('what a snapshot tells of a slot', () => {
     session.acknowledge(3);
     session.remember(3, 7, Buffer.from('three'));
     const target = new SessionTable();
-    target.foretell(new ByteReader(carried(source, 7)));
+    target.readSnapshotOutcomes(new ByteReader(carried(source, 7)));
     const replayed = target.use('aaaaaaaa', 1, 40);
     expect(replayed.floor).toBe(1);
     expect(replayed.recall(2)).toBeUndefined();
-    expect(target.foretold('aaaaaaaa', 3)).toEqual(Buffer.from('three'));
-    expect(target.foretold('aaaaaaaa', 2)).toBeUndefined();
+    expect(target.snapshotOutcomes('aaaaaaaa', 3)).toEqual(Buffer.from('three'));
+    expect(target.snapshotOutcomes('aaaaaaaa', 2)).toBeUndefined();
   });
 
   test('reaches as far ahead of a session as the log may be', () => {
@@ -41,8 +41,8 @@ describe('what a snapshot tells of a slot', () => {
     source.use('aaaaaaaa', 5_000_000, 50).remember(5_000_000, 7, 1);
     const target = new SessionTable();
     target.use('aaaaaaaa', 0, 40).remember(0, 7, 0);
-    target.foretell(new ByteReader(carried(source, 7)));
-    expect(target.foretold('aaaaaaaa', 5_000_000)).toBe(1);
+    target.readSnapshotOutcomes(new ByteReader(carried(source, 7)));
+    expect(target.snapshotOutcomes('aaaaaaaa', 5_000_000)).toBe(1);
     expect(target.use('aaaaaaaa', 0, 40).recall(0)).toBe(0);
   });
 
@@ -52,13 +52,13 @@ describe('what a snapshot tells of a slot', () => {
     session.remember(0, 7, APPLIED);
     session.remember(1, 7, 11);
     const middle = new SessionTable();
-    middle.foretell(new ByteReader(carried(source, 7)));
+    middle.readSnapshotOutcomes(new ByteReader(carried(source, 7)));
     const target = new SessionTable();
-    target.foretell(new ByteReader(carried(middle, 7)));
-    expect(target.foretold('aaaaaaaa', 0)).toBe(APPLIED);
-    expect(target.foretold('aaaaaaaa', 1)).toBe(11);
+    target.readSnapshotOutcomes(new ByteReader(carried(middle, 7)));
+    expect(target.snapshotOutcomes('aaaaaaaa', 0)).toBe(APPLIED);
+    expect(target.snapshotOutcomes('aaaaaaaa', 1)).toBe(11);
     expect(carried(middle, 8).length).toBe(0);
-    target.forgetForetold();
-    expect(target.foretold('aaaaaaaa', 1)).toBeUndefined();
+    target.clearSnapshotOutcomes();
+    expect(target.snapshotOutcomes('aaaaaaaa', 1)).toBeUndefined();
   });
 });

@@ -3,13 +3,13 @@ import { describe, expect, test } from 'vitest';
 import { ByteReader, DecodeError } from '../../src/base/bytes.js';
 import { InvariantViolation } from '../../src/base/errors.js';
 import { SPREAD } from '../../src/base/key-places.js';
-import { SLOT_COUNT, slotOf, TOKEN_END } from '../../src/base/slots.js';
+import { computeSlot, KEY_HASH_END, SLOT_COUNT } from '../../src/base/slots.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import { BatchBuilder, encodeTick, expiryArguments } from '../../src/store/batch.js';
 import { encodeBucket } from '../../src/store/bucket-codec.js';
 import { CLOCK_BEHIND } from '../../src/store/group-state-machine.js';
 import { ErrorReply, OK } from '../../src/store/reply.js';
-import { slotRangesOf } from '../../src/store/slot-ranges.js';
+import { listSlotRanges } from '../../src/store/slot-ranges.js';
 import { occupiedSlots, ReferenceEngine } from '../support/reference-engine.js';
 import {
   bucketOf,
@@ -84,7 +84,7 @@ const anyLog = fc
   .map(([batches, gaps, lag]) => logOf(batches, gaps, lag));
 
 function stateOf(machine: TestMachine): unknown {
-  return { head: machine.machine.encodeHead().toString('hex'), digests: machine.digests() };
+  return { head: machine.machine.encodeMetadata().toString('hex'), digests: machine.digests() };
 }
 
 function contentOf(machine: TestMachine): string[] {
@@ -129,7 +129,7 @@ describe('applying a log', () => {
         }
         expect(stateOf(follower)).toEqual(stateOf(leader));
         expect(contentOf(reference)).toEqual(contentOf(leader));
-        expect(reference.machine.encodeHead()).toEqual(leader.machine.encodeHead());
+        expect(reference.machine.encodeMetadata()).toEqual(leader.machine.encodeMetadata());
       }),
       { seed: 12, numRuns: 40 },
     );
@@ -265,7 +265,7 @@ describe('buckets', () => {
   });
 
   test('touch only the slots of their group when engines are shared', () => {
-    const slot = slotOf(bytes('mine'));
+    const slot = computeSlot(bytes('mine'));
     const machine = new TestMachine({ slots: [{ first: slot, last: slot }] });
     machine.run('SET', 'mine', 'v');
     const engine = machine.engines.engines.get(0)!;
@@ -377,15 +377,15 @@ describe('a snapshot', () => {
   function copyWhileApplying(log: readonly Entry[], headAt: number, slotAt: (slot: number) => number) {
     const source = new TestMachine({ engine: () => new MemoryEngine(), buckets: [bucketOf(0)] });
     const target = new TestMachine({ engine: () => new MemoryEngine(), buckets: [] });
-    const slots = ['a', 'b', 'c'].map((key) => slotOf(bytes(key)));
+    const slots = ['a', 'b', 'c'].map((key) => computeSlot(bytes(key)));
     target.machine.reset();
     const base = source.index;
     const copies: (() => void)[] = [];
     log.forEach(({ payload }, i) => {
       source.apply(payload);
       if (i === headAt) {
-        const head = source.machine.encodeHead();
-        copies.unshift(() => target.machine.restoreHead(head));
+        const head = source.machine.encodeMetadata();
+        copies.unshift(() => target.machine.restoreMetadata(head));
       }
       for (const slot of slots) {
         if (i !== slotAt(slot)) continue;
@@ -416,7 +416,7 @@ describe('a snapshot', () => {
         fc.array(fc.nat(), { minLength: 3, maxLength: 3 }),
         (log, head, offsets) => {
           const headAt = head % log.length;
-          const slots = ['a', 'b', 'c'].map((key) => slotOf(bytes(key)));
+          const slots = ['a', 'b', 'c'].map((key) => computeSlot(bytes(key)));
           const slotAt = (slot: number): number =>
             headAt + (offsets[slots.indexOf(slot)]! % (log.length - headAt));
           const { source, target } = copyWhileApplying(log, headAt, slotAt);
@@ -458,7 +458,7 @@ describe('a snapshot', () => {
       0,
     );
     log.unshift({ payload: encodeTick(START_MS) });
-    const late = slotOf(bytes('a'));
+    const late = computeSlot(bytes('a'));
     const { source, target } = copyWhileApplying(log, 0, (slot) => (slot === late ? log.length - 1 : 0));
     expect(plain(target.run('GET', 'b'))).toBe('x');
     expect(contentOf(target)).toEqual(contentOf(source));
@@ -472,7 +472,7 @@ describe('a snapshot', () => {
     ]);
     const payload = builder.take(START_MS);
     machine.machine.installRecord(0, bytes('n'), bytes('1'), 1, 0);
-    machine.machine.setSlotReflects(slotOf(bytes('n')), machine.index + 1);
+    machine.machine.setSlotReflects(computeSlot(bytes('n')), machine.index + 1);
     for (let i = 0; i < 2; i++) expect(plain(machine.apply(payload)[0]!)).toContain('was carried out before');
     expect(plain(machine.run('GET', 'n'))).toBe('1');
   });
@@ -481,7 +481,7 @@ describe('a snapshot', () => {
     const source = new TestMachine();
     const target = new TestMachine({ buckets: [] });
     target.machine.reset();
-    target.machine.restoreHead(source.machine.encodeHead());
+    target.machine.restoreMetadata(source.machine.encodeMetadata());
     target.index = source.index;
     const open = new BatchBuilder();
     open.addControl(1, command('quoin.open-bucket'), [encodeBucket(bucketOf(1))]);
@@ -490,7 +490,7 @@ describe('a snapshot', () => {
     write.addControl(1, command('SET'), [bytes('k'), bytes('v')]);
     entries.push(write.take(START_MS));
     for (const payload of entries) source.apply(payload);
-    const slot = slotOf(bytes('k'));
+    const slot = computeSlot(bytes('k'));
     target.machine.installBucket(bucketOf(1));
     copySlot(source.machine, target.machine, slot);
     target.machine.setSlotReflects(slot, source.index);
@@ -510,27 +510,27 @@ describe('a snapshot', () => {
     target.engines.engines.set(0, leftover);
     leftover.put(42, bytes('stale'), bytes('v'), 1, 0);
     target.machine.reset();
-    target.machine.restoreHead(source.machine.encodeHead());
+    target.machine.restoreMetadata(source.machine.encodeMetadata());
     expect(leftover.keyCount()).toBe(0);
   });
 
   test('keeps keys when a node recovers its own head', () => {
     const machine = new TestMachine();
     machine.run('SET', 'k', 'v');
-    machine.machine.restoreHead(machine.machine.encodeHead());
+    machine.machine.restoreMetadata(machine.machine.encodeMetadata());
     expect(plain(machine.run('GET', 'k'))).toBe('v');
   });
 
   test('does not restore a cut or foreign head', () => {
     const machine = new TestMachine();
     machine.run('SET', 'k', 'v');
-    const head = machine.machine.encodeHead();
+    const head = machine.machine.encodeMetadata();
     for (let length = 0; length < head.length; length++)
-      expect(() => new TestMachine({ buckets: [] }).machine.restoreHead(head.subarray(0, length))).toThrow(
-        DecodeError,
-      );
+      expect(() =>
+        new TestMachine({ buckets: [] }).machine.restoreMetadata(head.subarray(0, length)),
+      ).toThrow(DecodeError);
     head[0] = 9;
-    expect(() => machine.machine.restoreHead(head)).toThrow(/head format 9/);
+    expect(() => machine.machine.restoreMetadata(head)).toThrow(/head format 9/);
   });
 
   test('drops keys, buckets and sessions on reset', () => {
@@ -540,7 +540,9 @@ describe('a snapshot', () => {
     expect(machine.machine.buckets.size).toBe(0);
     expect(machine.machine.logTimeMs).toBe(0);
     expect(machine.engines.engines.get(0)?.keyCount()).toBe(0);
-    expect(machine.machine.encodeHead()).toEqual(new TestMachine({ buckets: [] }).machine.encodeHead());
+    expect(machine.machine.encodeMetadata()).toEqual(
+      new TestMachine({ buckets: [] }).machine.encodeMetadata(),
+    );
   });
 });
 
@@ -550,7 +552,7 @@ describe('the slots of a group', () => {
     owners.fill(1, 10, 20);
     owners.fill(1, 30, 31);
     owners.fill(1, SLOT_COUNT - 1);
-    const ranges = slotRangesOf(owners, 1);
+    const ranges = listSlotRanges(owners, 1);
     expect(ranges).toEqual([
       { first: 10, last: 19 },
       { first: 30, last: 30 },
@@ -559,6 +561,6 @@ describe('the slots of a group', () => {
     const machine = new TestMachine({ slots: ranges });
     expect(machine.machine.slots.size).toBe(12);
     // The search for expired keys goes on from run to run, and starts over at the end.
-    expect(machine.machine.findExpired(TOKEN_END - 1, 10, START_MS, () => undefined)).toBe(0);
+    expect(machine.machine.findExpired(KEY_HASH_END - 1, 10, START_MS, () => undefined)).toBe(0);
   });
 });

@@ -1,7 +1,7 @@
 /** What the comparison with Redis (`differential.test.ts`) cannot show about streams: their clock, their costs, and their dumps. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { SPREAD } from '../../src/base/key-places.js';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import { crc64 } from '../../src/store/dump/crc64.js';
 import { ErrorReply, MapReply, type Reply } from '../../src/store/reply.js';
 import { translateTimes } from '../../src/store/times-of-day.js';
@@ -140,7 +140,7 @@ describe('a trim of many entries', () => {
   test('is finished by a replica that has got the slot meanwhile', () => {
     const [store, other] = [storeWith(400), new TestMachine()];
     run(store, 'xtrim s MAXLEN 20');
-    copySlot(store.machine, other.machine, slotOf(bytes('s')));
+    copySlot(store.machine, other.machine, computeSlot(bytes('s')));
     expect(idsIn(run(other, 'xrange s - + COUNT 1'))).toEqual(['381-0']);
     removeLeftOvers(other);
     expect(elementCount(other)).toBe(20);
@@ -149,7 +149,7 @@ describe('a trim of many entries', () => {
   test('is finished in a bucket where a restore has put the records into another slot', () => {
     const [store, other] = [storeWith(400), new TestMachine({ buckets: [{ ...bucketOf(0), slot: 1 }] })];
     run(store, 'xtrim s MAXLEN 20');
-    for (const { bucketId, key, value, expiresAtMs } of recordsOf(store.machine, slotOf(bytes('s'))))
+    for (const { bucketId, key, value, expiresAtMs } of recordsOf(store.machine, computeSlot(bytes('s'))))
       other.run('quoin.place', 's', bucketId === 0 ? '' : key.subarray(2), value, expiresAtMs);
     removeLeftOvers(other);
     expect(elementCount(other)).toBe(20);
@@ -219,7 +219,7 @@ describe('a group', () => {
 });
 
 function tokenAndKey(key: string): [number, Buffer] {
-  return [SPREAD.tokenOf(bytes(key)), bytes(key)];
+  return [SPREAD.computeKeyHash(bytes(key)), bytes(key)];
 }
 
 test('scripts get the streams of XREAD as Redis gives them', () => {
@@ -251,7 +251,7 @@ describe('a dump of a stream', () => {
     ['xreadgroup', 'group', 'g', 'ada', 'count', 3, 'streams', 'dumped', '>'],
     ['xdel', 'dumped', '0-999'],
   ];
-  const questions = [
+  const requests = [
     ['xrange', 'restored', '-', '+'],
     ['xpending', 'restored', 'g'],
     ['xadd', 'restored', '18446744073709551615-*', 'f', 'v'],
@@ -270,7 +270,7 @@ describe('a dump of a stream', () => {
     expect(await redis.client.call('RESTORE', 'restored', 0, store.run('dump', 'dumped') as Buffer)).toEqual({
       text: 'OK',
     });
-    for (const [name, ...words] of questions)
+    for (const [name, ...words] of requests)
       expect(plain(store.run(name, ...words))).toEqual(
         plain((await redis.client.call(name, ...words)) as Reply),
       );

@@ -1,7 +1,7 @@
 /** What a transaction notices of keys that were absent when they were put under WATCH. */
 import { describe, expect, test } from 'vitest';
 import { SPREAD } from '../../src/base/key-places.js';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import { expiryArguments } from '../../src/store/batch.js';
 import { NullArray, OK, type Reply } from '../../src/store/reply.js';
@@ -83,8 +83,8 @@ const CAME_AND_WENT: readonly (readonly [string, (machine: TestMachine) => void]
 function restarted(machine: TestMachine): TestMachine {
   const copy = new TestMachine({ engine: () => new MemoryEngine(), buckets: [] });
   copy.machine.reset();
-  copy.machine.restoreHead(machine.machine.encodeHead());
-  const slot = slotOf(KEY);
+  copy.machine.restoreMetadata(machine.machine.encodeMetadata());
+  const slot = computeSlot(KEY);
   copySlot(machine.machine, copy.machine, slot);
   copy.index = machine.index;
   copy.nowMs = machine.nowMs;
@@ -133,7 +133,7 @@ describe('a transaction over a key that was absent', () => {
 
   test('starts from a checkpoint of the first format, which knows of no removals', () => {
     const copy = new TestMachine({ buckets: [] });
-    copy.machine.restoreHead(
+    copy.machine.restoreMetadata(
       Buffer.from(
         '0180b883a1f7320102000764656661756c740472616674066d656d6f7279000000010123456789abcdef80b883a1f732010100cd1d0103',
         'hex',

@@ -10,7 +10,7 @@ import { type RunningProcess, startProcess } from '../../bench/support/processes
 import { waitFor } from '../../bench/support/wait.js';
 
 export const ROOT = fileURLToPath(new URL('../..', import.meta.url));
-export const PATIENCE_MS = 240_000;
+export const TIMEOUT_MS = 240_000;
 
 // The names are in variables, so that the compiler does not need the build that it produces.
 const PACKAGE = 'quoin';
@@ -45,7 +45,7 @@ export function end(program: RunningProcess): Promise<number | null | undefined>
   void program.exited.then((exitCode) => {
     code = exitCode;
   });
-  return waitFor('the program to end by itself', PATIENCE_MS, () => code).catch((error: unknown) => {
+  return waitFor('the program to end by itself', TIMEOUT_MS, () => code).catch((error: unknown) => {
     throw new Error(`${String(error)}\n${program.output()}`);
   });
 }

@@ -14,8 +14,8 @@ import { type ConnectOptions, connect } from '../../src/client/index.js';
 import { NearCaches } from '../../src/client/near-cache/near-caches.js';
 import type { HandleOptions } from '../../src/client/near-cache/options.js';
 import { CallHost } from '../../src/embed/call-host.js';
-import { type Answered, CallWriter, readAnswers } from '../../src/embed/packet.js';
-import { type Caller, WorkerTransport } from '../../src/embed/worker-transport.js';
+import { type CallResult, CallWriter, readResponses } from '../../src/embed/packet.js';
+import { type CallSender, WorkerTransport } from '../../src/embed/worker-transport.js';
 import { createFakeCluster, type FakeNode, setAddresses } from './fake-node.js';
 import type { FakeStore } from './fake-store.js';
 
@@ -32,22 +32,22 @@ export interface OpenWay {
 }
 
 /** Calls as an application's thread makes them. */
-function embeddedCaller(node: FakeNode): Caller {
-  const waiting = new Map<number, PromiseWithResolvers<Answered>>();
+function embeddedCaller(node: FakeNode): CallSender {
+  const waiting = new Map<number, PromiseWithResolvers<CallResult>>();
   let calls = 0;
-  const take = (id: number): PromiseWithResolvers<Answered> => {
+  const take = (id: number): PromiseWithResolvers<CallResult> => {
     const call = waiting.get(id)!;
     waiting.delete(id);
     return call;
   };
   const host = new CallHost(node, LIMITS, (packet) =>
-    readAnswers(packet, {
+    readResponses(packet, {
       value: (id, value) => take(id).resolve(value),
       error: (id, { code, message }) => take(id).reject(new QuoinError(code, message)),
     }),
   );
   return (bucket, command, args, quorum) => {
-    const call = withResolvers<Answered>();
+    const call = withResolvers<CallResult>();
     const id = ++calls;
     waiting.set(id, call);
     const writer = new CallWriter();
@@ -117,7 +117,7 @@ export async function openWay(
     return {
       nodes,
       bucket: (name = 'default', handling) =>
-        nearCaches.handleOf(new BucketHandle(new WorkerTransport(name, caller)), handling),
+        nearCaches.getHandle(new BucketHandle(new WorkerTransport(name, caller)), handling),
       end: () => undefined,
       close: closeAll,
     };

@@ -6,7 +6,7 @@ import { closeSync, existsSync, openSync, readdirSync, readFileSync, writeSync }
 import { join } from 'node:path';
 import type { SeededRandom } from '../../sim/random.js';
 import { rot } from '../../sim/rotten-log.js';
-import { SLOT_COUNT, TOKEN_END } from '../../src/base/slots.js';
+import { KEY_HASH_END, SLOT_COUNT } from '../../src/base/slots.js';
 import { Part } from '../../src/engine/sequential/part.js';
 import { RealDisk } from '../../src/env/real/disk.js';
 import { scribble, storedTables } from '../engine/support-lmdb.js';
@@ -23,7 +23,7 @@ export function damageFiles(
   random: SeededRandom,
   bytesEach: number,
 ): number {
-  const isOfNode: IsChosen = (token) => Math.floor((token / TOKEN_END) * NODES) === node;
+  const isOfNode: IsChosen = (token) => Math.floor((token / KEY_HASH_END) * NODES) === node;
   const store = join(dataDirectory, 'store');
   let changed = 0;
   for (const table of storedTables(store)) changed += scribble(store, table, isOfNode, random, bytesEach);
@@ -58,7 +58,7 @@ function spoilValues(
   count: number,
 ): number {
   const stored: Buffer[] = [];
-  new Part(new RealDisk(), 1, path, ALL_SLOTS, bytes.length).read(0, TOKEN_END, {
+  new Part(new RealDisk(), 1, path, ALL_SLOTS, bytes.length).read(0, KEY_HASH_END, {
     put: (token, key, value) => {
       if (isChosen(token) && value.length > 0) stored.push(Buffer.concat([key, value]));
     },

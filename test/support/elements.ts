@@ -1,12 +1,12 @@
 /** The elements of collections in a state machine under test. */
-import { elementsIdOf } from '../../src/base/key-places.js';
-import { TOKEN_END } from '../../src/base/slots.js';
+import { toElementsBucketId } from '../../src/base/key-places.js';
+import { KEY_HASH_END } from '../../src/base/slots.js';
 import { BatchBuilder } from '../../src/store/batch.js';
 import { bytes, command, type TestMachine } from './test-machine.js';
 
 /** Includes invisible elements that are not removed yet. */
 export function elementCount({ engines }: TestMachine, bucketId = 0): number {
-  return engines.engines.get(elementsIdOf(bucketId))?.keyCount() ?? 0;
+  return engines.engines.get(toElementsBucketId(bucketId))?.keyCount() ?? 0;
 }
 
 /** Removes elements of the current bucket without updating their collections. */
@@ -14,9 +14,9 @@ export function loseElements(
   { engines, bucketId }: TestMachine,
   isLost: (key: Buffer, value: Buffer) => boolean,
 ): void {
-  const engine = engines.engines.get(elementsIdOf(bucketId));
+  const engine = engines.engines.get(toElementsBucketId(bucketId));
   const lost: (readonly [number, Buffer])[] = [];
-  engine?.scan(0, TOKEN_END, (token, key, { value }) => {
+  engine?.scan(0, KEY_HASH_END, (token, key, { value }) => {
     if (isLost(key, value)) lost.push([token, Buffer.from(key)]);
     return true;
   });

@@ -1,7 +1,7 @@
 /** A fleet of real processes with one eventual bucket, and helpers that query the state of its replicas. */
 import { rmSync } from 'node:fs';
 import { waitFor } from '../../bench/support/wait.js';
-import { type Fleet, type FleetOptions, PATIENCE_MS } from './fleet.js';
+import { type Fleet, type FleetOptions, TIMEOUT_MS } from './fleet.js';
 
 /** Digests of all slots cost a node some time. */
 const COMPARE_EVERY_MS = 200;
@@ -69,19 +69,19 @@ export async function untilConverged(
     const digests = await Promise.all(ids.map((id) => digestsOf(fleet, id)));
     return new Set(digests).size === 1 ? true : undefined;
   };
-  await waitFor(`${ids.join(', ')} to be equal`, PATIENCE_MS, areEqual, COMPARE_EVERY_MS);
+  await waitFor(`${ids.join(', ')} to be equal`, TIMEOUT_MS, areEqual, COMPARE_EVERY_MS);
 }
 
 /** Resolves once this node, which has lost its disk, answers reads again. */
 export async function untilFilled(fleet: Fleet, id: string): Promise<void> {
-  await waitFor(`${id} to be filled`, PATIENCE_MS, async () =>
+  await waitFor(`${id} to be filled`, TIMEOUT_MS, async () =>
     (await metricSum(fleet, 'quoin_eventual_filling', [id])) === 0 ? true : undefined,
   );
 }
 
 /** Resolves once `durationMs` has passed since `sinceMs`, by this process's clock. */
 export async function untilElapsed(what: string, sinceMs: number, durationMs: number): Promise<void> {
-  await waitFor(what, durationMs + PATIENCE_MS, () =>
+  await waitFor(what, durationMs + TIMEOUT_MS, () =>
     performance.now() - sinceMs >= durationMs ? true : undefined,
   );
 }

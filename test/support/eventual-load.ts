@@ -8,7 +8,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { waitFor } from '../../bench/support/wait.js';
-import { type Fleet, PATIENCE_MS, portOf } from './fleet.js';
+import { type Fleet, portOf, TIMEOUT_MS } from './fleet.js';
 import { connectRealClient, type RealClient, textOf, within } from './real-clients.js';
 
 /** Longer than the server's request timeout. */
@@ -72,7 +72,7 @@ export class EventualLoad {
   async untilAcknowledged(count: number): Promise<void> {
     const wanted = this.acknowledged + count;
     this.#wanted = Math.max(this.#wanted, wanted);
-    await waitFor(`${count} more writes to be acknowledged (${this.summary()})`, PATIENCE_MS, () =>
+    await waitFor(`${count} more writes to be acknowledged (${this.summary()})`, TIMEOUT_MS, () =>
       this.acknowledged >= wanted ? true : undefined,
     );
   }

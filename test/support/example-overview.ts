@@ -1,9 +1,9 @@
 /** A cluster as nodes would describe it, of any size and in good or bad health: for tests of what is shown, and for pictures. */
 import type { Overview } from '../../src/api/status/overview.js';
 import type { Rates } from '../../src/api/status/rate-series.js';
-import { remarksIn } from '../../src/api/status/remarks.js';
+import { listNodeWarnings } from '../../src/api/status/remarks.js';
 import type { ClusterStatus, GroupSummary, NodeStatus } from '../../src/api/status/summary.js';
-import { verdictOf } from '../../src/api/status/verdict.js';
+import { computeVerdict } from '../../src/api/status/verdict.js';
 import { SLOT_COUNT } from '../../src/base/slots.js';
 
 const BUCKETS = [
@@ -104,8 +104,8 @@ export function exampleOverview({ nodes: count, down = [], movingSlots = 0 }: Ex
   return {
     ...status,
     ...{ self: 'n1', version: '0.3.0', buckets: BUCKETS },
-    verdict: verdictOf(status),
-    remarks: remarksIn(status),
+    verdict: computeVerdict(status),
+    remarks: listNodeWarnings(status),
     backups: movingSlots > 0 ? [{ node: 'n2', doneShare: 0.64, isFollowing: false }] : [],
   };
 }

@@ -2,13 +2,13 @@
  * Watches on the buckets of fake nodes: all of `src/server/watches`, over a history that the fake store keeps. Tests can hold up the answers about
  * changes, and lose the history.
  */
-import { TOKEN_END } from '../../src/base/slots.js';
+import { KEY_HASH_END } from '../../src/base/slots.js';
 import { RealClock } from '../../src/env/real/clock.js';
-import type { FeedAnswer, FeedQuestion } from '../../src/server/watches/feed-codec.js';
+import type { FeedRequest, FeedResponse } from '../../src/server/watches/feed-codec.js';
 import type { FollowedGroups } from '../../src/server/watches/feed-follower.js';
-import { PositionTexts } from '../../src/server/watches/position.js';
+import { PositionCodec } from '../../src/server/watches/position.js';
 import { WatchedBucket } from '../../src/server/watches/watched-bucket.js';
-import type { Change } from '../../src/store/change.js';
+import type { KeyChangeRecord } from '../../src/store/change.js';
 import { ChangeFeed } from '../../src/store/feed/change-feed.js';
 
 const GROUP = 1;
@@ -16,13 +16,13 @@ const TICK_MS = 5;
 
 interface Host {
   readonly version: number;
-  presentRecords(bucketId: number): readonly Change[];
+  presentRecords(bucketId: number): readonly KeyChangeRecord[];
 }
 
 interface Waiting {
   readonly bucketId: number;
-  readonly question: Omit<FeedQuestion, 'bucketId' | 'number'>;
-  readonly answered: (answer: FeedAnswer) => void;
+  readonly question: Omit<FeedRequest, 'bucketId' | 'number'>;
+  readonly answered: (answer: FeedResponse) => void;
   readonly untilMs: number;
 }
 
@@ -33,7 +33,7 @@ export class FakeChanges {
   readonly #host: Host;
   readonly #buckets = new Map<number, WatchedBucket>();
   #waiting: Waiting[] = [];
-  #questions = 0;
+  #requests = 0;
   #term = 1;
   #timer: NodeJS.Timeout | undefined;
 
@@ -55,7 +55,7 @@ export class FakeChanges {
     this.feed.keep(bucketId, 0);
     const bucket = new WatchedBucket(
       this.#groupsOf(bucketId),
-      new PositionTexts('fake', bucketId),
+      new PositionCodec('fake', bucketId),
       new RealClock(),
     );
     this.#buckets.set(bucketId, bucket);
@@ -70,13 +70,18 @@ export class FakeChanges {
       },
       groups: () => [GROUP],
       nextGroup: GROUP + 1,
-      ownerOf: () => GROUP,
+      getOwnerGroup: () => GROUP,
       countMembers: () => 1,
-      membersOf: () => ['n1'],
-      ask: (_node, _group, question, answered) => {
-        this.#waiting.push({ bucketId, question, answered, untilMs: performance.now() + question.waitMs });
+      listMembers: () => ['n1'],
+      sendRequest: (_node, _group, request, answered) => {
+        this.#waiting.push({
+          bucketId,
+          question: request,
+          answered,
+          untilMs: performance.now() + request.waitMs,
+        });
         setImmediate(() => this.look());
-        return ++this.#questions;
+        return ++this.#requests;
       },
     };
   }
@@ -101,16 +106,21 @@ export class FakeChanges {
     for (const one of due) one.answered(this.#answerTo(one));
   }
 
-  #answerTo({ bucketId, question: { after, recordsFrom } }: Waiting): FeedAnswer {
+  #answerTo({ bucketId, question: { after, recordsFrom } }: Waiting): FeedResponse {
     const read =
       after === undefined ? this.feed.end() : this.feed.read(bucketId, after, Number.POSITIVE_INFINITY);
     const common = { number: 0, ownsSlots: true, isComplete: true };
     if (typeof read === 'string') {
       const position = { term: 0, version: 0 };
       const outcome = read === 'gone' ? 'gone' : 'refused';
-      return { ...common, outcome, position, adoptions: [], changes: [], present: undefined };
+      return { ...common, outcome, position, slotImports: [], changes: [], snapshot: undefined };
     }
     const records = recordsFrom === undefined ? undefined : this.#host.presentRecords(bucketId);
-    return { ...common, ...read, outcome: 'read', present: records && { records, nextToken: TOKEN_END } };
+    return {
+      ...common,
+      ...read,
+      outcome: 'read',
+      snapshot: records && { records, nextKeyHash: KEY_HASH_END },
+    };
   }
 }

@@ -15,14 +15,14 @@ import {
   type GroupDescription,
   isNeeded,
   type NodeDescription,
-  type SlotMovement,
+  type SlotMigration,
 } from '../../src/cluster/map.js';
 import { type ChangeResult, unwrapMoves, unwrapUser } from '../../src/cluster/map-change.js';
 import { planSlots } from '../../src/cluster/slot-changes.js';
 import { changeUsers } from '../../src/cluster/user-changes.js';
 import { RealClock } from '../../src/env/real/clock.js';
 import type { GroupStatus } from '../../src/replication/log/group-status.js';
-import type { Obstacle } from '../../src/replication/obstacle.js';
+import type { ReadinessReason } from '../../src/replication/obstacle.js';
 import type { Request } from '../../src/replication/request.js';
 import { Channels } from '../../src/server/channels/channels.js';
 import { RateHistory } from '../../src/server/rates/rate-history.js';
@@ -75,7 +75,7 @@ const WITHOUT_PEERS = {
   peers: { boot: '0', sendMessage: () => false, sendLarge: () => false, queuedBytes: () => 0 },
   membership: { reachable: () => false },
   conditions: { until: async () => true },
-  pump: { schedule: () => {} },
+  driver: { schedule: () => {} },
   time: { at: () => 1 },
 };
 
@@ -110,7 +110,7 @@ function createData(node: FakeNode): DataApi {
       watches: { open: (...watched) => node.data.watch(...watched) },
     }),
     scriptNode: { info: undefined },
-    loop: { invite: () => {}, runScheduled: () => {} },
+    loop: { addParticipant: () => {}, runScheduled: () => {} },
     submit(request) {
       if (node.recording) node.requests.push(request);
       node.counts[request.definition.isWrite ? 'writes' : 'reads']++;
@@ -203,7 +203,7 @@ function createAdmin(node: FakeNode): AdminApi {
     },
     level: { raise: async () => ({ level: 1, levelBefore: 1 }) },
     shards: { reshard: async () => throwNotSupported() },
-    failovers: { primaryOf: () => undefined, order: async () => throwNotSupported() },
+    failovers: { getPrimary: () => undefined, order: async () => throwNotSupported() },
     backups: { make: throwNotSupported, running: [] },
     clean: async () => {},
   };
@@ -237,7 +237,7 @@ function createStatus(node: FakeNode): StatusApi {
   const traffic = new ClientTraffic();
   const clusterTimeMs = (): number => store.nowMs();
   const peerConnected = (id: string): boolean => !node.disconnected.has(id);
-  const obstacles = (): readonly Obstacle[] => [
+  const readinessReasons = (): readonly ReadinessReason[] => [
     ...node.groups
       .filter(({ id }) => !node.leaders.has(id) && isNeeded(node, id))
       .map(({ id }) => ({ group: id, isLeaderless: true, text: 'no leader known' })),
@@ -245,8 +245,8 @@ function createStatus(node: FakeNode): StatusApi {
   ];
   let known: ClusterMap | undefined;
   return {
-    lifecycle: { isLeaving: false, obstacles, watchTicks: () => {} },
-    level: { inUse: 1, earlierReleases: { warnings: [] }, report: RELEASE, releaseOf: () => RELEASE },
+    lifecycle: { isLeaving: false, readinessReasons, watchTicks: () => {} },
+    level: { inUse: 1, earlierReleases: { warnings: [] }, report: RELEASE, getRelease: () => RELEASE },
     membership: {
       states: () =>
         (node.status.map()?.nodes ?? []).map(({ id }) => {
@@ -254,7 +254,7 @@ function createStatus(node: FakeNode): StatusApi {
           return { id, state: reachable ? 'alive' : 'dead', reachable, stateAgeMs: 0, load: undefined };
         }),
     },
-    peers: { problemOf: (id) => (peerConnected(id) ? undefined : `${id}: nothing listens there`) },
+    peers: { getProblem: (id) => (peerConnected(id) ? undefined : `${id}: nothing listens there`) },
     eventual: { statistics: () => undefined, digestOfSlot: () => 0 },
     engines: { bucketBytes: () => new Map() },
     loads: { hottest: () => undefined },
@@ -262,7 +262,7 @@ function createStatus(node: FakeNode): StatusApi {
     reports: new Reports({ ...WITHOUT_PEERS, self: 'n1', known: { current: undefined } }),
     rates: new RateHistory({ traffic, clusterTimeMs, map: () => node.status.map() }),
     state: () => node.phase,
-    ready: () => node.phase.phase === 'serving' && obstacles().length === 0,
+    ready: () => node.phase.phase === 'serving' && readinessReasons().length === 0,
     self: () => node.nodes.find(({ id }) => id === node.id) ?? describeNode(node.id),
     map(wanted = store.epoch) {
       const { epoch, buckets, nextBucketId, users } = store;
@@ -277,7 +277,7 @@ function createStatus(node: FakeNode): StatusApi {
     users: () => (node.phase.phase === 'starting' ? node.firstUsers : store.users),
     clusterTimeMs,
     disk: () => ({ state: 'ample', freeBytes: 2 ** 40, totalBytes: 2 ** 41 }),
-    ringPlace: () => undefined,
+    ringPosition: () => undefined,
     groupStatus: () => node.groups.map((group) => describeGroup(node, group)),
     counters: () => ({
       ...FIXED_COUNTERS,
@@ -313,7 +313,7 @@ export class FakeNode implements NodeServer {
   slotOwners: Uint16Array;
   /** The leader of each group for which one is known. */
   readonly leaders: Map<number, string>;
-  moves: readonly SlotMovement[] | undefined;
+  moves: readonly SlotMigration[] | undefined;
   movesPausedSince: number | undefined;
   /** The reports from which a rebalancing is planned. */
   slotReports: readonly SlotReport[] = [];
@@ -321,7 +321,7 @@ export class FakeNode implements NodeServer {
   /** The users that the node knows while it starts. */
   firstUsers: KnownUsers = 'none yet';
   /** Why the node is not ready although all leaders are known. */
-  shortfalls: readonly Obstacle[] = [];
+  shortfalls: readonly ReadinessReason[] = [];
   /** Peers that are not connected. */
   readonly disconnected = new Set<string>();
   /** While true, completions are kept in `held`. */

@@ -5,26 +5,26 @@
 
 import type { UserDescription } from '../../src/access/user.js';
 import { invariant, QuoinError } from '../../src/base/errors.js';
-import { isOfElements, placesOf } from '../../src/base/key-places.js';
+import { getKeyMapping, isElementsBucket } from '../../src/base/key-places.js';
 import { FIRST_LEVEL } from '../../src/base/levels.js';
-import { SLOT_COUNT, TOKEN_END } from '../../src/base/slots.js';
-import { bucketFrom, changedBucket, isRefusal } from '../../src/cluster/bucket-policy.js';
+import { KEY_HASH_END, SLOT_COUNT } from '../../src/base/slots.js';
+import { applyBucketChanges, buildBucket, isRejection } from '../../src/cluster/bucket-policy.js';
 import type { BucketChanges, BucketSpecification } from '../../src/cluster/map.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import type { Engine } from '../../src/engine/types.js';
 import type { Request } from '../../src/replication/request.js';
-import type { Change } from '../../src/store/change.js';
-import { slotOfKeys } from '../../src/store/command-keys.js';
-import { CommandRunner } from '../../src/store/command-runner.js';
-import { readPresentRecords } from '../../src/store/feed/present-records.js';
+import type { KeyChangeRecord } from '../../src/store/change.js';
+import { computeCommandSlot } from '../../src/store/command-keys.js';
+import { GroupCommandRunner } from '../../src/store/command-runner.js';
+import { readSnapshotRecords } from '../../src/store/feed/present-records.js';
 import type { BucketKeySpace } from '../../src/store/key-space.js';
-import { NO_TOKEN } from '../../src/store/keys-ahead.js';
+import { NO_KEY_HASH } from '../../src/store/keys-ahead.js';
 import { OpenBuckets } from '../../src/store/open-buckets.js';
-import { refusalOf } from '../../src/store/quorum/commands.js';
+import { unsupportedCommandError } from '../../src/store/quorum/commands.js';
 import { RecordCopies } from '../../src/store/record-copies.js';
 import { RemovedVersions } from '../../src/store/removed-versions.js';
-import { replicationOf } from '../../src/store/replication/index.js';
-import type { PolicyRefusal } from '../../src/store/replication/kind.js';
+import { getReplication } from '../../src/store/replication/index.js';
+import type { PolicyRejection } from '../../src/store/replication/kind.js';
 import { ErrorReply, type Reply } from '../../src/store/reply.js';
 import { Scripts } from '../../src/store/scripts/scripts.js';
 import { ScriptSources } from '../../src/store/scripts/sources.js';
@@ -43,19 +43,21 @@ function readsBeforeItWrites({ definition, args }: Request): boolean {
   return definition.inEventualBuckets === 'read-modify-write';
 }
 
-function allowed(outcome: BucketDescription | PolicyRefusal): BucketDescription {
-  if (isRefusal(outcome)) throw new QuoinError(outcome.code, outcome.message);
+function allowed(outcome: BucketDescription | PolicyRejection): BucketDescription {
+  if (isRejection(outcome)) throw new QuoinError(outcome.code, outcome.message);
   return outcome;
 }
 
 function openEngine(bucket: BucketDescription): Engine {
-  return isOfElements(bucket.id) ? new TestEngines().open(bucket) : new MemoryEngine(placesOf(bucket));
+  return isElementsBucket(bucket.id)
+    ? new TestEngines().open(bucket)
+    : new MemoryEngine(getKeyMapping(bucket));
 }
 
 /** A real node's router takes a scan from one run of slots to the next. Here there is none, so a scan covers all runs itself. */
 class JoinedSlots extends SlotSet {
-  override endOfRun(): number {
-    return TOKEN_END;
+  override findRunEnd(): number {
+    return KEY_HASH_END;
   }
 }
 
@@ -73,7 +75,7 @@ export class FakeStore {
   nowMs: () => number = () => Date.now();
   readonly #slots = new JoinedSlots([{ first: 0, last: SLOT_COUNT - 1 }]);
   readonly #scripts = new Scripts(new ScriptSources(() => false));
-  readonly #runner = new CommandRunner({
+  readonly #runner = new GroupCommandRunner({
     bucketOpened: () => {},
     isAlone: () => true,
     noteRemoval: () => {},
@@ -92,14 +94,14 @@ export class FakeStore {
   });
 
   constructor() {
-    this.#runner.runIn(this.#open);
+    this.#runner.setBuckets(this.#open);
     this.create({ name: 'default', replication: 'raft', engine: 'memory', ttlMs: 0 });
   }
 
   create(specification: BucketSpecification): BucketDescription {
     if (this.buckets.some((bucket) => bucket.name === specification.name))
       throw new QuoinError('BUCKET_EXISTS', `bucket '${specification.name}' exists`);
-    return this.add(allowed(bucketFrom(this.nextBucketId++, specification, GROUP_SIZE)));
+    return this.add(allowed(buildBucket(this.nextBucketId++, specification, GROUP_SIZE)));
   }
 
   /** Adds a bucket without checking its description. */
@@ -111,7 +113,7 @@ export class FakeStore {
   }
 
   update(name: string, changes: BucketChanges): BucketDescription {
-    const bucket = allowed(changedBucket(this.bucket(name), changes, GROUP_SIZE));
+    const bucket = allowed(applyBucketChanges(this.bucket(name), changes, GROUP_SIZE));
     this.buckets = this.buckets.map((one) => (one.id === bucket.id ? bucket : one));
     this.#open.open(bucket);
     this.epoch++;
@@ -140,28 +142,28 @@ export class FakeStore {
     return keyspace;
   }
 
-  presentRecords(bucketId: number): readonly Change[] {
+  presentRecords(bucketId: number): readonly KeyChangeRecord[] {
     const keyspace = this.#open.has(bucketId) ? this.keyspace(bucketId) : undefined;
     const maxBytes = Number.POSITIVE_INFINITY;
-    return readPresentRecords({ keyspace, fromToken: 0, maxBytes, isReadable: () => true })?.records ?? [];
+    return readSnapshotRecords({ keyspace, fromKeyHash: 0, maxBytes, isReadable: () => true })?.records ?? [];
   }
 
   /** A request for some groups sees only the slots that `slotOwners` gives to them. */
   execute(request: Request, slotOwners: Uint16Array): Reply {
     const { bucket, definition, args, groups } = request;
     if (!this.#open.has(bucket.id)) return ErrorReply.of('UNKNOWN_BUCKET', `no such bucket '${bucket.name}'`);
-    if (!replicationOf(bucket).linearizable && readsBeforeItWrites(request))
-      return refusalOf(definition, bucket);
+    if (!getReplication(bucket).linearizable && readsBeforeItWrites(request))
+      return unsupportedCommandError(definition, bucket);
     const runner = this.#runner;
     runner.version = this.version + 1;
     if (definition.isWrite) this.version++;
     runner.level = this.level;
     runner.logTimeMs = this.nowMs();
-    runner.slot = slotOfKeys(this.#open.placesOf(bucket.id), definition, args);
+    runner.slot = computeCommandSlot(this.#open.getKeyMapping(bucket.id), definition, args);
     this.#scripts.follow(definition, args, 0);
     if (groups !== undefined)
       this.#slots.replace(Uint8Array.from(slotOwners, (id) => Number(groups.has(id))));
-    const reply = runner.run(bucket.id, definition, args, NO_TOKEN, !definition.isWrite);
+    const reply = runner.run(bucket.id, definition, args, NO_KEY_HASH, !definition.isWrite);
     if (groups !== undefined) this.#slots.replace(EVERY_SLOT);
     return definition.merge === undefined ? reply : definition.merge([reply], args);
   }

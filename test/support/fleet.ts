@@ -15,7 +15,7 @@ import { waitFor } from '../../bench/support/wait.js';
 import { formatAddress, splitAddress } from '../../src/base/address.js';
 
 /** Longer than anything may take on a busy machine. */
-export const PATIENCE_MS = 240_000;
+export const TIMEOUT_MS = 240_000;
 /** The interval between two polls of a node, which shares the processors with the test. */
 const ASK_EVERY_MS = 100;
 const OUTPUT_KEPT_BYTES = 256 * 1024;
@@ -64,7 +64,7 @@ export class QuoinProcess {
   }
 
   /** Resolves with the exit status; rejects if the process does not exit in time. */
-  async end(timeoutMs = PATIENCE_MS): Promise<Exit> {
+  async end(timeoutMs = TIMEOUT_MS): Promise<Exit> {
     return await waitFor(`process ${this.pid} to end`, timeoutMs, () => this.exit);
   }
 }
@@ -248,7 +248,7 @@ export class Fleet {
     await Promise.all(
       ids.map((id) =>
         Promise.race([
-          waitFor(`node ${id} to serve`, PATIENCE_MS, () => this.#isReady(id), ASK_EVERY_MS),
+          waitFor(`node ${id} to serve`, TIMEOUT_MS, () => this.#isReady(id), ASK_EVERY_MS),
           this.process(id).exited.then(({ code, signal }) => {
             throw new Error(`node ${id} ended (${code ?? signal}): ${this.process(id).stderr}`);
           }),
@@ -281,14 +281,14 @@ export class Fleet {
       const leader = (await this.groups(via)).find(({ id }) => id === group)?.leader;
       return typeof leader === 'string' && accept(leader) ? leader : undefined;
     };
-    return await waitFor(`a leader of group ${group} in the eyes of ${via}`, PATIENCE_MS, ask, ASK_EVERY_MS);
+    return await waitFor(`a leader of group ${group} in the eyes of ${via}`, TIMEOUT_MS, ask, ASK_EVERY_MS);
   }
 
   /** Resolves once leadership has moved to the preferred member of each group, after which terms stay as they are. */
   async untilPreferredLeaders(): Promise<void> {
     const isSettled = async (): Promise<true | undefined> =>
       (await this.groups('n1')).every(({ leader, members }) => leader === members[0]) || undefined;
-    await waitFor('the preferred leaders', PATIENCE_MS, isSettled, ASK_EVERY_MS);
+    await waitFor('the preferred leaders', TIMEOUT_MS, isSettled, ASK_EVERY_MS);
   }
 
   /** Returns each node's term in each group. */

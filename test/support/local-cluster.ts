@@ -3,14 +3,14 @@
  * what they lead.
  */
 
-import { type ClusterNode, portOf, QuoinCluster } from '../../bench/support/quoin-cluster.js';
+import { type ClusterNode, parsePort, QuoinCluster } from '../../bench/support/quoin-cluster.js';
 import { waitFor } from '../../bench/support/wait.js';
-import { slotOf } from '../../src/base/slots.js';
+import { computeSlot } from '../../src/base/slots.js';
 
-export { type ClusterNode, portOf, QuoinCluster, waitFor };
+export { type ClusterNode, parsePort, QuoinCluster, waitFor };
 
 /** The node that leads a key's slot, as `viaId` sees it; waits until there is one. */
 export async function leaderOfKey(cluster: QuoinCluster, key: string, viaId?: string): Promise<ClusterNode> {
-  const slot = slotOf(Buffer.from(key));
+  const slot = computeSlot(Buffer.from(key));
   return await waitFor(`a leader for the slot of '${key}'`, 240_000, () => cluster.leaderOfSlot(slot, viaId));
 }

@@ -1,12 +1,12 @@
 /** A router over the groups of a cluster, each a real state machine in this process. */
-import { placesOf } from '../../src/base/key-places.js';
+import { getKeyMapping } from '../../src/base/key-places.js';
 import { SLOT_COUNT } from '../../src/base/slots.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import type { Engine } from '../../src/engine/types.js';
 import type { Request } from '../../src/replication/request.js';
 import type { Router } from '../../src/server/router.js';
 import { ErrorReply, type Reply } from '../../src/store/reply.js';
-import { slotRangesOf } from '../../src/store/slot-ranges.js';
+import { listSlotRanges } from '../../src/store/slot-ranges.js';
 import type { BucketDescription } from '../../src/store/types.js';
 import { routerOf } from './router.js';
 import { bucketOf, bytes, command, TestMachine, type Word } from './test-machine.js';
@@ -29,7 +29,7 @@ export class MachineGroups {
     for (const group of new Set(this.owners)) {
       this.machines.set(
         group,
-        new TestMachine({ slots: slotRangesOf(this.owners, group), buckets: [bucket], engine }),
+        new TestMachine({ slots: listSlotRanges(this.owners, group), buckets: [bucket], engine }),
       );
     }
     const routes = new Map(
@@ -48,9 +48,9 @@ export class MachineGroups {
   }
 
   set(...keys: string[]): void {
-    const places = placesOf(this.#bucket);
+    const places = getKeyMapping(this.#bucket);
     for (const key of keys)
-      this.machines.get(this.owners[places.slotOf(bytes(key))]!)!.run('SET', key, `v-${key}`);
+      this.machines.get(this.owners[places.computeSlot(bytes(key))]!)!.run('SET', key, `v-${key}`);
   }
 
   submit(words: readonly Word[], groups?: ReadonlySet<number>): Promise<Reply> {

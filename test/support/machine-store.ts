@@ -1,7 +1,7 @@
 /** A store for fake nodes that is a real state machine: it has collections, locks and sessions. */
 import type { Request } from '../../src/replication/request.js';
 import { encodeBucket } from '../../src/store/bucket-codec.js';
-import { replicationOf } from '../../src/store/replication/index.js';
+import { getReplication } from '../../src/store/replication/index.js';
 import type { Reply } from '../../src/store/reply.js';
 import { FakeStore } from './fake-store.js';
 import { TestMachine } from './test-machine.js';
@@ -20,7 +20,7 @@ export class MachineStore extends FakeStore {
 
   override execute(request: Request, slotOwners: Uint16Array): Reply {
     const { bucket, definition, args, session } = request;
-    if (!replicationOf(bucket).linearizable) return super.execute(request, slotOwners);
+    if (!getReplication(bucket).linearizable) return super.execute(request, slotOwners);
     const { machine } = this;
     machine.bucketId = bucket.id;
     if (!this.#opened.has(bucket.id)) machine.control('quoin.open-bucket', encodeBucket(bucket));

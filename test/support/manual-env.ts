@@ -118,7 +118,7 @@ export class ManualLink implements Link {
     this.events = events;
   }
 
-  speaksFor(node: string): boolean {
+  isAuthorizedFor(node: string): boolean {
     return this.names?.includes(node) ?? true;
   }
 

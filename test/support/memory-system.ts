@@ -4,7 +4,7 @@
  */
 import { freeBasePort, quoinPortOffsets } from '../../bench/support/ports.js';
 import { waitFor } from '../../bench/support/wait.js';
-import { PATIENCE_MS, QuoinProcess } from './fleet.js';
+import { QuoinProcess, TIMEOUT_MS } from './fleet.js';
 
 export interface SystemNode {
   readonly id: string;
@@ -47,7 +47,7 @@ export class MemorySystem {
     const words = ['up', '--preset', 'memory', '--ephemeral', '--json', '--base-port', String(basePort)];
     const up = new QuoinProcess(settings.length === 0 ? words : [...words, '--set', ...settings]);
     try {
-      const line = await waitFor('the system to be ready', PATIENCE_MS, () => {
+      const line = await waitFor('the system to be ready', TIMEOUT_MS, () => {
         if (!up.alive) throw new Error(`it ended before it was ready: ${up.stderr}`);
         return up.stdout.includes('\n') ? (JSON.parse(up.stdout) as ReadyLine) : undefined;
       });
@@ -77,7 +77,7 @@ export class MemorySystem {
     }
     const { pid } = this.node(id);
     process.kill(pid, 'SIGKILL');
-    await waitFor(`node ${id} to be gone`, PATIENCE_MS, () => {
+    await waitFor(`node ${id} to be gone`, TIMEOUT_MS, () => {
       // The parent reports this once it has reaped the process.
       return this.#up.stderr.includes(`node ${id} (pid ${pid}) died`) ? true : undefined;
     });
@@ -90,7 +90,7 @@ export class MemorySystem {
     if (told === undefined) throw new Error(`how to start ${id} was not told: ${this.#up.stderr}`);
     const again = new QuoinProcess(told.split(' '));
     this.#started.set(id, again);
-    await waitFor(`node ${id} to serve`, PATIENCE_MS, async () => {
+    await waitFor(`node ${id} to serve`, TIMEOUT_MS, async () => {
       if (!again.alive) throw new Error(`it ended: ${again.stderr}`);
       return (await fetch(`http://${http}/readyz`)).ok ? true : undefined;
     });
@@ -105,7 +105,7 @@ export class MemorySystem {
 
   async untilRotation(ids: readonly string[]): Promise<void> {
     const wanted = [...ids].sort().join();
-    await waitFor(`the proxy's rotation to be ${wanted}`, PATIENCE_MS, async () =>
+    await waitFor(`the proxy's rotation to be ${wanted}`, TIMEOUT_MS, async () =>
       (await this.rotation()).sort().join() === wanted ? true : undefined,
     );
   }

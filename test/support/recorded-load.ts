@@ -15,8 +15,8 @@ import { AcknowledgedWrites } from '../../sim/checkers/acknowledged-writes.js';
 import { checkHistory } from '../../sim/checkers/linearizability.js';
 import { History, type OpenOperation, type OperationKind, type OperationResult } from '../../sim/history.js';
 import { SeededRandom } from '../../sim/random.js';
-import { slotOf } from '../../src/base/slots.js';
-import { type Fleet, type GroupView, PATIENCE_MS, portOf } from './fleet.js';
+import { computeSlot } from '../../src/base/slots.js';
+import { type Fleet, type GroupView, portOf, TIMEOUT_MS } from './fleet.js';
 import { type ClientKind, connectRealClient, type RealClient, textOf, within } from './real-clients.js';
 
 /** Longer than the server's request timeout. */
@@ -106,7 +106,7 @@ export class RecordedLoad {
   }
 
   groupOfKey(key: string): number {
-    return this.#groupOfSlot[slotOf(Buffer.from(key))] ?? 0;
+    return this.#groupOfSlot[computeSlot(Buffer.from(key))] ?? 0;
   }
 
   /** Later operations use new keys. */
@@ -117,7 +117,7 @@ export class RecordedLoad {
   /** Resolves once every group has acknowledged `count` more writes than now. */
   async untilWritesFlow(count = 5, groups: readonly number[] = this.dataGroups()): Promise<void> {
     const before = new Map(this.#answered);
-    await waitFor(`${count} more writes acknowledged in groups ${groups.join(', ')}`, PATIENCE_MS, () => {
+    await waitFor(`${count} more writes acknowledged in groups ${groups.join(', ')}`, TIMEOUT_MS, () => {
       if (this.#defect !== undefined) throw this.#defect;
       const flows = groups.every(
         (group) => (this.#answered.get(group) ?? 0) >= (before.get(group) ?? 0) + count,
@@ -129,7 +129,7 @@ export class RecordedLoad {
   /** Resolves once `count` more operations have been started, whether or not they have completed. */
   async untilAsked(count: number): Promise<void> {
     const before = this.history.operations.length;
-    await waitFor(`${count} more operations asked for`, PATIENCE_MS, () =>
+    await waitFor(`${count} more operations asked for`, TIMEOUT_MS, () =>
       this.history.operations.length >= before + count ? true : undefined,
     );
   }
@@ -182,7 +182,7 @@ export class RecordedLoad {
 
   async #compareReplicas(keys: readonly string[]): Promise<void> {
     // Nothing is written any more, so all members come to the same index; there they must be the same.
-    const views = await waitFor('all replicas to have applied the same index', PATIENCE_MS, async () => {
+    const views = await waitFor('all replicas to have applied the same index', TIMEOUT_MS, async () => {
       const all = await Promise.all(this.#fleet.nodes.map(({ id }) => this.#fleet.groups(id)));
       const equal = all.every((groups) =>
         groups.every(({ id, local }) => {

@@ -1,8 +1,8 @@
 /** The engine contract in its plainest form: a Map, sorted again for each walk. For tests of the layers above engines. */
 import { crc32 } from 'node:zlib';
-import { isOfElements, placesOf } from '../../src/base/key-places.js';
-import { firstTokenOfSlot, SLOT_COUNT, slotOfToken } from '../../src/base/slots.js';
-import { Damage } from '../../src/engine/damage.js';
+import { getKeyMapping, isElementsBucket } from '../../src/base/key-places.js';
+import { keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../../src/base/slots.js';
+import { DamageTracker } from '../../src/engine/damage.js';
 import { ElementOrder } from '../../src/engine/key-order/element-order.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import type { EngineRecord } from '../../src/engine/record.js';
@@ -30,7 +30,7 @@ function digestOf(entry: Entry): number {
 
 export class ReferenceEngine implements Engine {
   readonly kind: EngineKind = 'memory';
-  readonly damage = new Damage();
+  readonly damage = new DamageTracker();
   readonly #entries = new Map<string, Entry>();
 
   prefetch(): void {}
@@ -71,7 +71,7 @@ export class ReferenceEngine implements Engine {
     return 'applied';
   }
 
-  versionOf(token: number, key: Buffer): number {
+  getVersion(token: number, key: Buffer): number {
     return this.get(token, key)?.version ?? 0;
   }
 
@@ -103,7 +103,7 @@ export class ReferenceEngine implements Engine {
   }
 
   #ofSlot(slot: number): Entry[] {
-    return [...this.#entries.values()].filter(({ token }) => slotOfToken(token) === slot);
+    return [...this.#entries.values()].filter(({ token }) => keyHashToSlot(token) === slot);
   }
 
   keyCount(): number {
@@ -116,7 +116,7 @@ export class ReferenceEngine implements Engine {
 
   addSlotBytes(sizes: Float64Array): void {
     for (const { token, key, record } of this.#entries.values())
-      sizes[slotOfToken(token)]! += key.length + record.value.length;
+      sizes[keyHashToSlot(token)]! += key.length + record.value.length;
   }
 
   digestOfSlot(slot: number): number {
@@ -146,7 +146,7 @@ export class ReferenceEngine implements Engine {
 
 /** Collections need their elements in order. */
 function orderedEngine(bucket: BucketDescription): Engine {
-  const engine = new MemoryEngine(placesOf(bucket));
+  const engine = new MemoryEngine(getKeyMapping(bucket));
   engine.keyOrder = new ElementOrder(engine, new MemoryEngine());
   return engine;
 }
@@ -167,7 +167,7 @@ export class TestEngines implements LogEngineProvider {
   open(bucket: BucketDescription): Engine {
     const present = this.engines.get(bucket.id);
     if (present !== undefined) return present;
-    const engine = isOfElements(bucket.id) ? orderedEngine(bucket) : this.#create();
+    const engine = isElementsBucket(bucket.id) ? orderedEngine(bucket) : this.#create();
     this.engines.set(bucket.id, engine);
     return engine;
   }
@@ -185,8 +185,8 @@ export class TestEngines implements LogEngineProvider {
 export function occupiedSlots(engines: TestEngines): number[] {
   const slots = new Set<number>();
   for (const engine of engines.engines.values())
-    engine.scan(0, firstTokenOfSlot(SLOT_COUNT), (token) => {
-      slots.add(slotOfToken(token));
+    engine.scan(0, slotToFirstKeyHash(SLOT_COUNT), (token) => {
+      slots.add(keyHashToSlot(token));
       return true;
     });
   return [...slots].sort((left, right) => left - right);

@@ -23,22 +23,22 @@ import type { WriteAheadLog } from '../../src/log/types.js';
 import { openLog } from '../../src/log/write-ahead-log.js';
 import { MESSAGE } from '../../src/peers/frame.js';
 import { PeerHub } from '../../src/peers/peer-hub.js';
-import { HeartbeatPace } from '../../src/protocol/heartbeat-pace.js';
+import { HeartbeatSchedule } from '../../src/protocol/heartbeat-pace.js';
 import { BusyNotices } from '../../src/replication/busy-notices.js';
 import { Checkpointer } from '../../src/replication/checkpointer.js';
-import { AMPLE_ROOM } from '../../src/replication/disk-room.js';
+import { UNLIMITED_DISK_SPACE } from '../../src/replication/disk-room.js';
 import { DataReplica } from '../../src/replication/log/data-replica.js';
 import type { DivergenceListener } from '../../src/replication/log/data-replica-host.js';
-import { type LogProtocol, logNumberOf } from '../../src/replication/log/log-protocol.js';
+import { type LogProtocol, toLogNumber } from '../../src/replication/log/log-protocol.js';
 import { MemberIds } from '../../src/replication/log/member-ids.js';
-import type { PendingRequest, Refusal } from '../../src/replication/log/pending.js';
+import type { PendingRequest, Rejection } from '../../src/replication/log/pending.js';
 import { RAFT } from '../../src/replication/log/raft-protocol.js';
 import { recoverGroup } from '../../src/replication/log/recovery.js';
-import { MoveOrder } from '../../src/replication/log/slot-moves/move-order.js';
-import { MovePace } from '../../src/replication/log/slot-moves/move-pace.js';
-import { MoveRounds } from '../../src/replication/log/slot-moves/move-rounds.js';
+import { MigrationOrder } from '../../src/replication/log/slot-moves/move-order.js';
+import { MigrationThrottle } from '../../src/replication/log/slot-moves/move-pace.js';
+import { MigrationRounds } from '../../src/replication/log/slot-moves/move-rounds.js';
 import { SLOT_TRANSFER_KINDS } from '../../src/replication/log/slot-transfer-codec.js';
-import { Pump } from '../../src/replication/pump.js';
+import { Driver } from '../../src/replication/pump.js';
 import { ScriptWatch } from '../../src/replication/script-watch.js';
 import type { Reply } from '../../src/store/reply.js';
 import { createStateMachine } from '../../src/store/state-machine.js';
@@ -56,7 +56,7 @@ export class TestRequest implements PendingRequest {
   readonly definition: PendingRequest['definition'];
   readonly bucketId: number;
   readonly args: readonly Buffer[];
-  readonly stamp: PendingRequest['stamp'];
+  readonly requestId: PendingRequest['requestId'];
   readonly throughLog: boolean;
   done = false;
   /** The replies and rejections received. There must never be more than one. */
@@ -64,22 +64,22 @@ export class TestRequest implements PendingRequest {
 
   constructor(
     words: readonly Word[],
-    stamp: PendingRequest['stamp'],
+    stamp: PendingRequest['requestId'],
     options: { bucketId?: number; throughLog?: boolean } = {},
   ) {
     this.definition = command(String(words[0]));
     this.args = words.slice(1).map(bytes);
-    this.stamp = stamp;
+    this.requestId = stamp;
     this.bucketId = options.bucketId ?? 0;
     this.throughLog = options.throughLog ?? this.definition.isWrite;
   }
 
-  answer(reply: Reply): void {
+  respond(reply: Reply): void {
     this.outcomes.push(plain(reply));
   }
 
-  refuse(refusal: Refusal): void {
-    this.outcomes.push({ refused: refusal });
+  refuse(rejection: Rejection): void {
+    this.outcomes.push({ refused: rejection });
   }
 
   get outcome(): unknown {
@@ -103,7 +103,7 @@ class Life {
   readonly log: WriteAheadLog;
   readonly engines: EngineHost;
   readonly hub: PeerHub;
-  readonly pump: Pump;
+  readonly driver: Driver;
   readonly checkpointer: Checkpointer;
   readonly replica: DataReplica;
   running = true;
@@ -137,15 +137,15 @@ class Life {
             this.replica.receiveSnapshotAcknowledgement(from, body);
           else if (SLOT_TRANSFER_KINDS.includes(kind)) this.replica.receiveSlotTransfer(from, kind, body);
           else if (kind === MESSAGE.slotDigests) this.replica.receiveSlotDigests(from, body);
-          else if (kind === MESSAGE.snapshotWanted) this.replica.snapshotRequested(from, body);
-          else if (kind === MESSAGE.membersWanted) this.replica.inquiry.asked(from, body);
-          else if (kind === MESSAGE.membersGiven) this.replica.inquiry.answered(from, body);
+          else if (kind === MESSAGE.snapshotRequest) this.replica.snapshotRequested(from, body);
+          else if (kind === MESSAGE.membersRequest) this.replica.memberLookup.handleRequest(from, body);
+          else if (kind === MESSAGE.membersReply) this.replica.memberLookup.handleResponse(from, body);
         },
-        onPeerUp: () => this.pump.schedule(),
+        onPeerUp: () => this.driver.schedule(),
         onPeerDead: (peer) => this.replica.peerDead(peer),
       }),
     );
-    this.pump = new Pump(env.clock, this.log, this.hub, (error) => world.failures.push(error));
+    this.driver = new Driver(env.clock, this.log, this.hub, (error) => world.failures.push(error));
     this.checkpointer = new Checkpointer({
       clock: env.clock,
       engines: this.engines,
@@ -157,7 +157,7 @@ class Life {
       checkpointed: () => [this.replica],
       checkpointDone: () => {
         member.commits++;
-        if (this.replica.applyBacklog) this.pump.markDirty(this.replica);
+        if (this.replica.applyBacklog) this.driver.markDirty(this.replica);
       },
     });
     const machine = createStateMachine({
@@ -171,19 +171,19 @@ class Life {
       engines: this.engines,
       log: this.log,
       group: GROUP,
-      logNumber: logNumberOf(world.protocol, GROUP),
+      logNumber: toLogNumber(world.protocol, GROUP),
       founders: members,
       members,
       wanted: members,
-      restoreHead: (head) => machine.restoreHead(head),
-      restoreBrokenOff: (head) => machine.restoreHead(head),
+      restoreMetadata: (head) => machine.restoreMetadata(head),
+      restoreInterrupted: (head) => machine.restoreMetadata(head),
     });
     this.replica = new DataReplica(
       {
         env,
         time: lonelyTime(env.clock),
         level: new NodeLevel(),
-        busy: new BusyNotices({ self: member.id, clock: env.clock, peers: this.hub, pump: this.pump }),
+        busy: new BusyNotices({ self: member.id, clock: env.clock, peers: this.hub, driver: this.driver }),
         scriptWatch: new ScriptWatch(env, SILENT_LOGGER, LIMITS.scriptTimeoutMs),
         compareIntervalMs: world.compareIntervalMs,
         divergence: world.divergence,
@@ -192,8 +192,8 @@ class Life {
         memberIds: world.memberIds,
         log: this.log,
         peers: this.hub,
-        pump: this.pump,
-        heartbeats: new HeartbeatPace(30),
+        driver: this.driver,
+        heartbeats: new HeartbeatSchedule(30),
         timing: {
           electionTimeoutMs: 300,
           heartbeatIntervalMs: 30,
@@ -205,18 +205,18 @@ class Life {
         },
         slots: {
           map: () => world.map,
-          toLeader: (_group, _kind, body) => void world.slotQuestions.push(body),
+          toLeader: (_group, _kind, body) => void world.slotRequests.push(body),
           toNode: () => {},
-          logOf: (group) => group,
-          replicaHere: () => undefined,
+          getLogNumber: (group) => group,
+          findLocalReplica: () => undefined,
           slotsChanged: () => {},
           report: () => {},
-          pace: new MovePace(1),
-          rounds: new MoveRounds(() => true),
-          order: new MoveOrder('raft', () => undefined),
+          throttle: new MigrationThrottle(1),
+          rounds: new MigrationRounds(() => true),
+          order: new MigrationOrder('raft', () => undefined),
         },
         known: {
-          bucketsOf: () => member.buckets,
+          bucketsByReplication: () => member.buckets,
           get nextBucketId() {
             return member.nextBucketId;
           },
@@ -227,7 +227,7 @@ class Life {
         },
         isInDoubt: false,
         disk: { hangs: false },
-        room: AMPLE_ROOM,
+        diskSpace: UNLIMITED_DISK_SPACE,
         onLeadership: () => {},
         onRecordLost: () => {},
         onFatal: (_group, error) => world.failures.push(error),
@@ -246,7 +246,7 @@ class Life {
     const nowMs = this.env.clock.monotonicMs();
     this.replica.tick(nowMs);
     this.checkpointer.tick(nowMs);
-    this.pump.schedule();
+    this.driver.schedule();
     this.env.clock.setTimer(TICK_MS, () => this.#tick());
   }
 }
@@ -305,7 +305,7 @@ export class Member {
   digests(): Map<number, number> {
     const digests = new Map<number, number>();
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const digest = this.replica.machine.contents.digestOf(slot);
+      const digest = this.replica.machine.contents.getDigest(slot);
       if (digest !== 0) digests.set(slot, digest);
     }
     return digests;
@@ -345,7 +345,7 @@ export class ReplicaWorld {
   /** For slots that move. */
   map: ClusterMap | undefined;
   /** The messages that leaders have sent to leaders of other groups. */
-  readonly slotQuestions: Buffer[] = [];
+  readonly slotRequests: Buffer[] = [];
   /** Fatal errors of replicas: broken invariants and failed logs. */
   readonly failures: unknown[] = [];
   /** Return false to drop the message. */
@@ -425,7 +425,7 @@ export class ReplicaWorld {
   run(...words: Word[]): unknown {
     const request = this.request(words);
     for (;;) {
-      const attempt = new TestRequest(words, request.stamp);
+      const attempt = new TestRequest(words, request.requestId);
       this.leader().replica.enqueue(attempt);
       this.until(`${words.join(' ')} is answered`, () => attempt.outcomes.length > 0);
       const { outcome } = attempt;

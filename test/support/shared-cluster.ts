@@ -4,8 +4,8 @@
  * `cluster.kill`: they are restarted before the next file.
  */
 import { expect, test } from 'vitest';
-import { answersPing } from '../../bench/support/redis-cli.js';
-import { portOf, QuoinCluster, waitFor } from './local-cluster.js';
+import { respondsToPing } from '../../bench/support/redis-cli.js';
+import { parsePort, QuoinCluster, waitFor } from './local-cluster.js';
 
 const READY_TIMEOUT_MS = 120_000;
 
@@ -24,8 +24,9 @@ const withCluster = test.extend<{ $worker: { cluster: QuoinCluster } }>({
 /** Registers a `beforeAll` hook that receives the shared cluster once all its nodes serve. */
 export function beforeAllWithCluster(setUp: (cluster: QuoinCluster) => Promise<void> | void): void {
   withCluster.beforeAll(async ({ cluster }) => {
-    for (const node of cluster.nodes) if (!(await answersPing(portOf(node.resp)))) await cluster.revive(node);
-    await cluster.waitUntilWhole(READY_TIMEOUT_MS);
+    for (const node of cluster.nodes)
+      if (!(await respondsToPing(parsePort(node.resp)))) await cluster.revive(node);
+    await cluster.waitUntilHealthy(READY_TIMEOUT_MS);
     await setUp(cluster);
   });
 }

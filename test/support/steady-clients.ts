@@ -17,7 +17,7 @@ import { expect } from 'vitest';
 import { ROOT } from '../../bench/support/checkout.js';
 import { waitFor } from '../../bench/support/wait.js';
 import type { connect as Connect } from '../../src/client/index.js';
-import { PATIENCE_MS, portOf } from './fleet.js';
+import { portOf, TIMEOUT_MS } from './fleet.js';
 
 /** Leaves the processors to the nodes. */
 const PAUSE_MS = 60;
@@ -169,7 +169,7 @@ export class SteadyClients {
     const haveWorked = (): true | undefined =>
       [...this.#rounds].every(([name, round]) => round > before.get(name)! + this.#options.buckets.length) ||
       undefined;
-    await waitFor('all clients to be answered', PATIENCE_MS, haveWorked);
+    await waitFor('all clients to be answered', TIMEOUT_MS, haveWorked);
     expect(this.#failures).toEqual([]);
   }
 

@@ -86,8 +86,8 @@ export class TestMachine {
   run(name: string, ...words: Word[]): Reply {
     const definition = command(name);
     const args = words.map(bytes);
-    const refusal = checkArity(definition, args.length) ?? definition.validate?.(args);
-    if (refusal !== undefined) return refusal;
+    const rejection = checkArity(definition, args.length) ?? definition.validate?.(args);
+    if (rejection !== undefined) return rejection;
     return definition.isWrite ? this.write(definition, args) : this.read(definition, args);
   }
 
@@ -115,7 +115,7 @@ export class TestMachine {
   digests(): Record<number, number> {
     const digests: Record<number, number> = {};
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const digest = this.machine.contents.digestOf(slot);
+      const digest = this.machine.contents.getDigest(slot);
       if (digest !== 0) digests[slot] = digest;
     }
     return digests;

@@ -5,9 +5,13 @@ import { SILENT_LOGGER } from '../../src/base/logger.js';
 import { NodeLevel } from '../../src/base/node-level.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import type { Watchdog } from '../../src/env/env.js';
-import { EntryTrial, type LoggedCommand, type QueuedCommand } from '../../src/replication/log/entry-trial.js';
+import {
+  EntryTrial,
+  type QueuedLogCommand,
+  type TrialCommand,
+} from '../../src/replication/log/entry-trial.js';
 import { type ScriptTier, ScriptWatch } from '../../src/replication/script-watch.js';
-import { integerText } from '../../src/store/arguments.js';
+import { encodeInteger } from '../../src/store/arguments.js';
 import { BatchBuilder } from '../../src/store/batch.js';
 import { quoinGuard } from '../../src/store/commands/quoin-effects.js';
 import { encodeCall } from '../../src/store/scripts/script-call.js';
@@ -50,35 +54,44 @@ export class TrialMachine extends TestMachine {
     [name, ...words]: readonly [string, ...Word[]],
     bucketId = 0,
     sequence = ++this.sequence,
-  ): QueuedCommand {
+  ): QueuedLogCommand {
     const [definition, args] = [command(name), words.map(bytes)];
-    const stamp = { session: SESSION, sequence, acknowledgedBelow: Math.max(0, sequence - 200) };
+    const requestId = { session: SESSION, sequence, acknowledgedBelow: Math.max(0, sequence - 200) };
     const request = {
       definition,
       bucketId,
       args,
-      stamp,
+      requestId,
       throughLog: true,
-      answer: () => {},
+      respond: () => {},
       refuse: () => {},
     };
     const hasScript = mayRunScript(definition, args);
-    return { bucketId, definition, args, request, upkeep: undefined, sizeBytes: 0, hasScript, tier: 'quick' };
+    return {
+      bucketId,
+      definition,
+      args,
+      request,
+      maintenance: undefined,
+      sizeBytes: 0,
+      hasScript,
+      tier: 'quick',
+    };
   }
 
-  try(commands: readonly QueuedCommand[], tier: ScriptTier = 'quick'): EntryTrial {
+  try(commands: readonly QueuedLogCommand[], tier: ScriptTier = 'quick'): EntryTrial {
     const trial = new EntryTrial(this.machine, this.watch, this.nowMs, tier);
     trial.run(commands);
     return trial;
   }
 
   /** Returns an entry whose guard names the current state. */
-  encode(commands: readonly LoggedCommand[]): Buffer {
+  encode(commands: readonly TrialCommand[]): Buffer {
     const builder = new BatchBuilder();
-    builder.addControl(0, quoinGuard, [integerText(this.machine.lastChange.version)]);
+    builder.addControl(0, quoinGuard, [encodeInteger(this.machine.lastChange.version)]);
     for (const { queued, definition, args } of commands) {
       if (queued.request === undefined) builder.addControl(queued.bucketId, definition, args);
-      else builder.add(queued.request.stamp, queued.bucketId, definition, args);
+      else builder.add(queued.request.requestId, queued.bucketId, definition, args);
     }
     return builder.take(this.nowMs, EFFECTS_LEVEL);
   }

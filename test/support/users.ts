@@ -2,12 +2,12 @@
 import { scryptSync } from 'node:crypto';
 import { applyRule, joinSelectors } from '../../src/access/rules.js';
 import { newUser, type UserDescription } from '../../src/access/user.js';
-import { digestOf } from '../../src/api/access/passwords.js';
+import { digestPassword } from '../../src/api/access/passwords.js';
 
 const SALT = Buffer.from('salt of tests');
 
 function hashed(password: string): string {
-  const key = scryptSync(digestOf(password), SALT, 32, { N: 16, r: 1, p: 1 });
+  const key = scryptSync(digestPassword(password), SALT, 32, { N: 16, r: 1, p: 1 });
   return ['scrypt', 4, 1, 1, SALT.toString('base64url'), key.toString('base64url')].join('$');
 }
 

@@ -8,7 +8,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { waitFor } from '../../bench/support/wait.js';
 import { SeededRandom } from '../../sim/random.js';
-import { type Fleet, PATIENCE_MS } from './fleet.js';
+import { type Fleet, TIMEOUT_MS } from './fleet.js';
 
 const WORKERS_PER_NODE = 3;
 const KEYS = 8;
@@ -57,7 +57,7 @@ export class VersionHistory {
   /** Resolves once `count` more reads and as many more writes were answered than now. */
   async untilAnswered(count: number): Promise<void> {
     const { reads, writes } = this;
-    await waitFor(`${count} more reads and writes (${this.summary()})`, PATIENCE_MS, () => {
+    await waitFor(`${count} more reads and writes (${this.summary()})`, TIMEOUT_MS, () => {
       if (this.#defect !== undefined) throw this.#defect;
       return this.reads >= reads + count && this.writes >= writes + count ? true : undefined;
     });

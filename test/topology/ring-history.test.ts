@@ -7,21 +7,21 @@ import {
   type BucketSpecification,
   bucketsByNumber,
   type ClusterMap,
+  getOrdinals,
   type MapHistory,
   type NodeDescription,
-  ordinalsOf,
 } from '../../src/cluster/map.js';
 import type { MapChange } from '../../src/cluster/map-change.js';
 import { decodeMap, encodeMap } from '../../src/cluster/map-codec.js';
 import { awaitedNodes } from '../../src/cluster/replica-changes.js';
 import {
-  changedBy,
-  digestOfHistory,
+  applyToMap,
+  computeHistoryDigest,
   encodeChanges,
   firstRingMap,
   knownChanges,
-  merged,
-  withChangesOf,
+  mergeEncodedChanges,
+  mergeMaps,
   withChange as withDecided,
   withIdentities,
 } from '../../src/topology/chord/ring-history.js';
@@ -85,7 +85,7 @@ const sent = (map: ClusterMap): ClusterMap => decodeMap(encodeMap(map));
 /** Syncs a map as nodes do: only the changes, or the whole map if other changes preceded them. */
 function told(map: ClusterMap, other: ClusterMap): ClusterMap {
   const changes = encodeChanges(other, knownChanges(map));
-  return changes === undefined ? merged(map, sent(other)) : withChangesOf(map, changes);
+  return changes === undefined ? mergeMaps(map, sent(other)) : mergeEncodedChanges(map, changes);
 }
 
 const changesIn = ({ history }: ClusterMap): number =>
@@ -100,8 +100,8 @@ test('nodes that have heard of each other have the same map, in whatever order t
     const before = maps[one]!;
     maps[one] = random.chance(0.8)
       ? withChange(before, random.hex(12), anyChange(random), false, `n${one + 1}`).map
-      : random.pick([told, merged])(before, sent(maps[other]!));
-    const isSame = digestOfHistory(maps[one]) === digestOfHistory(before);
+      : random.pick([told, mergeMaps])(before, sent(maps[other]!));
+    const isSame = computeHistoryDigest(maps[one]) === computeHistoryDigest(before);
     if (!isSame) expect(maps[one].epoch).toBeGreaterThan(before.epoch);
     // A bucket number always refers to the same name, on all nodes.
     for (const [number, { name }] of bucketsByNumber(maps[one])) {
@@ -109,8 +109,8 @@ test('nodes that have heard of each other have the same map, in whatever order t
       if (names.get(number) !== name) expect.fail(`${number} is ${names.get(number)} and ${name}`);
     }
   }
-  const all = merged(merged(maps[0]!, sent(maps[1]!)), sent(maps[2]!));
-  const [left, right] = [told(maps[1]!, all), merged(merged(maps[2]!, sent(maps[0]!)), sent(maps[1]!))];
+  const all = mergeMaps(mergeMaps(maps[0]!, sent(maps[1]!)), sent(maps[2]!));
+  const [left, right] = [told(maps[1]!, all), mergeMaps(mergeMaps(maps[2]!, sent(maps[0]!)), sent(maps[1]!))];
   const contents = [all, left, right].map(({ history: _, ...map }) => encodeMap(map).toString('utf8'));
   expect(new Set(contents).size).toBe(1);
 
@@ -133,7 +133,7 @@ test('nodes that have heard of each other have the same map, in whatever order t
   const both = [told(folded, other), told(other, folded)];
   for (const { buckets } of both)
     expect(buckets.map(({ name }) => name)).toEqual(expect.arrayContaining(['folded', 'other']));
-  expect(new Set(both.map(digestOfHistory)).size).toBe(1);
+  expect(new Set(both.map(computeHistoryDigest)).size).toBe(1);
 });
 
 test('a change that two nodes have made for one request counts once', () => {
@@ -157,7 +157,7 @@ test('a change that two nodes have made for one request counts once', () => {
     change,
     false,
   ).map;
-  expect(merged(again, late).buckets.map(({ name }) => name)).toContain('b');
+  expect(mergeMaps(again, late).buckets.map(({ name }) => name)).toContain('b');
 });
 
 test('what nodes report to have counts no more when others have changed the ring before', () => {
@@ -172,7 +172,7 @@ test('what nodes report to have counts no more when others have changed the ring
   }
   expect(isChanging(left)).toBe(false);
   for (const other of ['m0', 'm2']) {
-    const both = merged(left, sent(joined(other)));
+    const both = mergeMaps(left, sent(joined(other)));
     expect(isChanging(both)).toBe(true);
     expect(awaitedNodes(both)).toContain('m1');
   }
@@ -183,7 +183,7 @@ function storedBefore(changes: readonly MapChange[], part: string): ClusterMap {
   let map = FIRST;
   const made: unknown[] = [];
   changes.forEach((change, position) => {
-    const { history: _, ...next } = changedBy(map, change).map;
+    const { history: _, ...next } = applyToMap(map, change).map;
     map = { ...next, history: FIRST.history! };
     made.push({ id: `${part}${position}`, time: position + 1, change });
   });
@@ -207,13 +207,13 @@ test('buckets of a ring that an earlier version has stopped keep their numbers, 
   const opened = withIdentities(stored);
   const numbers = { default: 0, orders: 4, carts: 5 };
   expect([stored, opened].map(numbersIn)).toEqual([numbers, numbers]);
-  expect(digestOfHistory(opened)).toBe(digestOfHistory(stored));
+  expect(computeHistoryDigest(opened)).toBe(computeHistoryDigest(stored));
   expect(withIdentities(opened)).toBe(opened);
   // A change from a node that was down at the time.
   const late = withChange(FIRST, '0', create('late'), false, 'n2').map;
-  const both = [merged(opened, sent(late)), merged(late, sent(opened))];
+  const both = [mergeMaps(opened, sent(late)), mergeMaps(late, sent(opened))];
   for (const map of both) expect(numbersIn(map)).toMatchObject(numbers);
-  expect(withChange(both[0]!, 'next', create('next'), false).answer).toMatchObject({ bucket: { id: 6 } });
+  expect(withChange(both[0]!, 'next', create('next'), false).response).toMatchObject({ bucket: { id: 6 } });
 });
 
 test('two buckets to which an earlier version gave one number in two parts get others', () => {
@@ -221,7 +221,7 @@ test('two buckets to which an earlier version gave one number in two parts get o
     ['orders', 'both'],
     ['carts', 'both'],
   ].map((names, part) => withIdentities(storedBefore(names.map(create), String(part))));
-  const maps = [merged(left!, sent(right!)), merged(right!, sent(left!))];
+  const maps = [mergeMaps(left!, sent(right!)), mergeMaps(right!, sent(left!))];
   const [numbers, others] = maps.map(numbersIn);
   expect(numbers).toEqual(others);
   expect(numbers).toEqual({ default: 0, orders: expect.any(Number), both: 4, carts: expect.any(Number) });
@@ -232,16 +232,16 @@ test('two buckets to which an earlier version gave one number in two parts get o
 test('nodes that two parts take in have ordinals of their own, which no later change alters', () => {
   const joined = (map: ClusterMap, id: string, request: string, by: string): ClusterMap =>
     withChange(map, request, { change: 'add-node', node: nodeNamed(id) }, false, by).map;
-  const ordinalIn = (map: ClusterMap, id: string): number => ordinalsOf(map).get(id)!;
+  const ordinalIn = (map: ClusterMap, id: string): number => getOrdinals(map).get(id)!;
   const left = joined(FIRST, 'm1', 'first', 'n1');
   const wish = (request: string): number => hash32(Buffer.from(request)) % 127;
   const requests = Array.from({ length: 2000 }, (_, number) => `request ${number}`);
   const same = requests.find((request) => wish(request) === wish('first'))!;
   const right = joined(FIRST, 'm2', same, 'n3');
   expect(ordinalIn(right, 'm2')).toBe(ordinalIn(left, 'm1'));
-  const both = merged(left, sent(right));
-  expect(new Set(ordinalsOf(both).values()).size).toBe(5);
-  const other = merged(left, sent(joined(FIRST, 'm2', 'second', 'n3')));
+  const both = mergeMaps(left, sent(right));
+  expect(new Set(getOrdinals(both).values()).size).toBe(5);
+  const other = mergeMaps(left, sent(joined(FIRST, 'm2', 'second', 'n3')));
   expect(['n1', 'n2', 'n3', 'm1'].map((id) => ordinalIn(other, id))).toEqual([
     0,
     1,
@@ -259,7 +259,7 @@ test('a user is what its latest change has made it, also behind changes of the s
   ): ClusterMap => {
     const user = map.users?.find(({ name }) => name === 'ada') ?? newUser('ada');
     const made = withChange(map, id, { change: 'change-users', user: { ...user, ...changes } }, false, by);
-    expect(made.answer).toMatchObject({ ok: true });
+    expect(made.response).toMatchObject({ ok: true });
     return made.map;
   };
   const ada = ({ users }: ClusterMap): unknown => users!.find(({ name }) => name === 'ada');
@@ -267,9 +267,9 @@ test('a user is what its latest change has made it, also behind changes of the s
   const left = setUser(before, 'left', 'n1', { keys: ['~app:*'] });
   // The user is disabled and enabled again in the right part, which does not conflict with the left part.
   const right = setUser(setUser(before, 'off', 'n3', { enabled: false }), 'on', 'n3', { enabled: true });
-  const both = [merged(left, sent(right)), merged(right, sent(left))];
+  const both = [mergeMaps(left, sent(right)), mergeMaps(right, sent(left))];
   for (const map of both) expect(ada(map)).toMatchObject({ enabled: true, keys: ['~app:*'] });
-  const off = merged(setUser(before, 'other', 'n1', { enabled: false }), sent(right));
+  const off = mergeMaps(setUser(before, 'other', 'n1', { enabled: false }), sent(right));
   expect(ada(off)).toMatchObject({ enabled: false });
   expect(ada(setUser(off, 'again', 'n3', { enabled: true }))).toMatchObject({ enabled: true });
   const removed = withChange(
@@ -278,5 +278,5 @@ test('a user is what its latest change has made it, also behind changes of the s
     { change: 'change-users', removed: ['ada', 'none'] },
     false,
   ).map;
-  expect(ada(merged(removed, sent(right)))).toBeUndefined();
+  expect(ada(mergeMaps(removed, sent(right)))).toBeUndefined();
 });

@@ -13,7 +13,7 @@
 import { createHmac, randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { type CommandRight, rightTo } from '../../access/commands.js';
+import { type CommandRight, findRight } from '../../access/commands.js';
 import { type Denial, Rights, type RightsRequest } from '../../access/rights.js';
 import {
   DEFAULT_USER,
@@ -25,13 +25,13 @@ import {
 import { invariant, QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { CommandDefinition } from '../../store/command.js';
-import { shapeOf } from '../../store/command-keys.js';
+import { resolveKeyShape } from '../../store/command-keys.js';
 import { ONE_KEY } from '../../store/shapes.js';
 import type { AuditLog } from './audit.js';
 import { DenialLog } from './denial-log.js';
 import { LOCAL_ADMINISTRATOR, type LocalLogin } from './local-login.js';
-import { LoginPace, placeOf } from './login-pace.js';
-import { digestOf, isPassword } from './passwords.js';
+import { LoginThrottle, toOrigin } from './login-pace.js';
+import { digestPassword, verifyPassword } from './passwords.js';
 
 export const USERS_UNKNOWN = 'this node does not know the users yet; its /readyz says what it waits for';
 /** The default user while the cluster's users are still unknown. It cannot log in. */
@@ -69,7 +69,7 @@ export class Account {
 
   /** Returns whether the user has the named right for all keys and buckets. */
   mayAlways(name: string): boolean {
-    return this.#rights.mayAlways(rightNamed(name));
+    return this.#rights.mayAlways(getRight(name));
   }
 
   /**
@@ -96,7 +96,7 @@ export interface Caller {
 type ChangeListener = (changed: ReadonlySet<Account>) => void;
 
 /** The right that an HTTP, gRPC or Slack operation needs. */
-export interface OperationNeed {
+export interface RequiredRight {
   /** A name of `src/access/commands.ts`. */
   readonly right: string;
   readonly bucket?: string | undefined;
@@ -111,14 +111,14 @@ export class AccessControl {
   readonly #accounts = new Map<string, Account>();
   #default: Account;
   readonly #listeners = new Set<ChangeListener>();
-  readonly #pace = new LoginPace();
+  readonly #throttle = new LoginThrottle();
   readonly denials = new DenialLog();
   /** The audit log, or undefined if administrative changes are not recorded. */
   readonly audit: AuditLog | undefined;
   readonly #localLogin: LocalLogin | undefined;
   readonly #localAdministrator = new Account({ ...OPEN_USER, name: LOCAL_ADMINISTRATOR });
   /** Cache of successful logins: maps an HMAC of name and password to the stored password hash that matched. */
-  readonly #rightLogins = new Map<string, string>();
+  readonly #loginCache = new Map<string, string>();
   readonly #secret = randomBytes(32);
   /** Password checks in progress, keyed by the same HMAC. */
   readonly #checks = new Map<string, Promise<Account | undefined>>();
@@ -198,7 +198,7 @@ export class AccessControl {
     return () => this.#listeners.delete(listener);
   }
 
-  accountNamed(name: string): Account | undefined {
+  findAccount(name: string): Account | undefined {
     this.follow();
     return this.#accounts.get(name);
   }
@@ -213,7 +213,7 @@ export class AccessControl {
     password: string | Buffer,
     from: string,
   ): Account | undefined | Promise<Account | undefined> {
-    const account = this.accountNamed(name);
+    const account = this.findAccount(name);
     if (this.#default.isAssumed && account?.isOpen !== true)
       return Promise.reject(new QuoinError('STARTING', USERS_UNKNOWN));
     if (name === LOCAL_ADMINISTRATOR && this.#localLogin?.admits(password, from) === true)
@@ -221,17 +221,17 @@ export class AccessControl {
     // Without users there is nothing to check.
     if (this.#known === undefined) return account;
     if (account?.isOpen === true) return account;
-    const digest = digestOf(password);
-    const key = this.#keyOf(name, digest);
-    const stored = this.#rightLogins.get(key);
+    const digest = digestPassword(password);
+    const key = this.#computeCacheKey(name, digest);
+    const stored = this.#loginCache.get(key);
     if (account?.user.enabled === true && stored !== undefined && account.user.passwords.includes(stored)) {
-      this.#pace.succeeded(name, placeOf(from));
+      this.#throttle.succeeded(name, toOrigin(from));
       return account;
     }
     // A client may open a hundred connections at once: its password is checked once.
-    const underWay = this.#checks.get(key);
-    if (underWay !== undefined) return underWay;
-    const check = this.#check(account, { name, digest, key, place: placeOf(from) }).finally(() =>
+    const inFlight = this.#checks.get(key);
+    if (inFlight !== undefined) return inFlight;
+    const check = this.#check(account, { name, digest, key, place: toOrigin(from) }).finally(() =>
       this.#checks.delete(key),
     );
     this.#checks.set(key, check);
@@ -240,42 +240,42 @@ export class AccessControl {
 
   async #check(
     account: Account | undefined,
-    { name, digest, key, place }: Readonly<Record<'name' | 'digest' | 'key' | 'place', string>>,
+    { name, digest, key, place: origin }: Readonly<Record<'name' | 'digest' | 'key' | 'place', string>>,
   ): Promise<Account | undefined> {
-    const waitMs = this.#pace.waitMs(name, place, performance.now());
+    const waitMs = this.#throttle.waitMs(name, origin, performance.now());
     if (waitMs > 0) await delay(waitMs, undefined, { ref: false });
     const passwords = account?.user.passwords ?? [];
     // For a user that does not exist another user's password is hashed, so that the duration does not reveal which users exist.
     for (const stored of passwords.length > 0 ? passwords : this.#anyPassword()) {
-      if (!(await isPassword(digest, stored, place))) continue;
+      if (!(await verifyPassword(digest, stored, origin))) continue;
       // The user may have changed meanwhile.
       if (account?.user.enabled !== true || !account.user.passwords.includes(stored)) break;
-      this.#pace.succeeded(name, place);
+      this.#throttle.succeeded(name, origin);
       this.#remember(key, stored);
       return account;
     }
-    this.#pace.failed(name, place, performance.now());
+    this.#throttle.failed(name, origin, performance.now());
     return undefined;
   }
 
   /** Returns whether any user has logged in from this address (`host:port`) before. */
-  isProven(from: string): boolean {
-    return this.#pace.isProven(placeOf(from));
+  hasLoggedInFrom(from: string): boolean {
+    return this.#throttle.hasLoggedInFrom(toOrigin(from));
   }
 
   #anyPassword(): readonly string[] {
     return this.#known?.find(({ passwords }) => passwords.length > 0)?.passwords.slice(0, 1) ?? [];
   }
 
-  #keyOf(name: string, digest: string): string {
+  #computeCacheKey(name: string, digest: string): string {
     return createHmac('sha256', this.#secret).update(`${digest} ${name}`).digest('base64');
   }
 
   #remember(key: string, stored: string): void {
-    this.#rightLogins.set(key, stored);
-    if (this.#rightLogins.size <= LIMITS.maxKnownLogins) return;
-    for (const oldest of this.#rightLogins.keys()) {
-      this.#rightLogins.delete(oldest);
+    this.#loginCache.set(key, stored);
+    if (this.#loginCache.size <= LIMITS.maxKnownLogins) return;
+    for (const oldest of this.#loginCache.keys()) {
+      this.#loginCache.delete(oldest);
       return;
     }
   }
@@ -284,7 +284,7 @@ export class AccessControl {
    * Authenticates an `Authorization` header, in HTTP and gRPC alike. Throws or rejects with NOT_AUTHENTICATED, and with STARTING
    * while the users are not known.
    */
-  callerOf(authorization: string | undefined, from: string): Caller | Promise<Caller> {
+  authenticate(authorization: string | undefined, from: string): Caller | Promise<Caller> {
     const { openAccount } = this;
     if (this.isWaiting) throw new QuoinError('STARTING', USERS_UNKNOWN);
     // Without users a password is ignored: a proxy in front may send its own.
@@ -295,7 +295,7 @@ export class AccessControl {
         'this cluster has users: a user name and a password are needed',
       );
     }
-    const login = loginIn(authorization);
+    const login = parseAuthorization(authorization);
     if (login === undefined)
       throw new QuoinError(
         'NOT_AUTHENTICATED',
@@ -313,8 +313,8 @@ export class AccessControl {
   }
 }
 
-function rightNamed(name: string): CommandRight {
-  const right = rightTo(name);
+function getRight(name: string): CommandRight {
+  const right = findRight(name);
   invariant(right !== undefined, `there is no right ${name}`);
   return right;
 }
@@ -323,10 +323,10 @@ function rightNamed(name: string): CommandRight {
 export function checkRights(
   access: AccessControl,
   caller: Caller,
-  { right, bucket, key, prefix }: OperationNeed,
+  { right, bucket, key, prefix }: RequiredRight,
 ): void {
   const args = key === undefined ? [] : [key];
-  checkRequest(access, caller, { right: rightNamed(right), bucket, shape: ONE_KEY, args, prefix });
+  checkRequest(access, caller, { right: getRight(right), bucket, shape: ONE_KEY, args, prefix });
 }
 
 interface StoreCommand {
@@ -336,8 +336,8 @@ interface StoreCommand {
 
 export function toRightsRequest(bucket: string, { definition, args }: StoreCommand): RightsRequest {
   const { name, subcommands } = definition;
-  const right = subcommands && rightTo(`${name}|${args[0]?.toString('latin1').toLowerCase()}`);
-  return { right: right ?? rightNamed(name), bucket, shape: shapeOf(definition, args), args };
+  const right = subcommands && findRight(`${name}|${args[0]?.toString('latin1').toLowerCase()}`);
+  return { right: right ?? getRight(name), bucket, shape: resolveKeyShape(definition, args), args };
 }
 
 /** Throws NOT_PERMITTED unless the caller's user may run this command of the store. */
@@ -360,14 +360,16 @@ function checkRequest(access: AccessControl, caller: Caller, request: RightsRequ
   const denial = account.rights.denial(request);
   if (denial === undefined) return;
   access.denials.add({ ...denial, user: account.name, from });
-  throw new QuoinError('NOT_PERMITTED', refusalText(account.name, denial));
+  throw new QuoinError('NOT_PERMITTED', formatDenialWithRemedy(account.name, denial));
 }
 
 /**
  * Parses `Basic` credentials (RFC 7617), or a `Bearer` token (RFC 6750) of the form `user.password`, where the password contains
  * no dot.
  */
-function loginIn(authorization: string): { readonly name: string; readonly password: string } | undefined {
+function parseAuthorization(
+  authorization: string,
+): { readonly name: string; readonly password: string } | undefined {
   const [, scheme = '', value = ''] = /^(basic|bearer) +(\S+) *$/i.exec(authorization) ?? [];
   const isBasic = scheme.toLowerCase() === 'basic';
   const text = isBasic ? Buffer.from(value, 'base64').toString('utf8') : value;
@@ -385,12 +387,12 @@ function missingRule({ reason, object, isForAll = false }: Denial): string {
 }
 
 /** Formats a denial for people and for Quoin's own clients. The message names the rule that would grant access. */
-export function refusalText(name: string, denial: Denial): string {
-  return `${denialText(name, denial, true)}; ACL SETUSER ${name} ${missingRule(denial)} grants it`;
+export function formatDenialWithRemedy(name: string, denial: Denial): string {
+  return `${formatDenial(name, denial, true)}; ACL SETUSER ${name} ${missingRule(denial)} grants it`;
 }
 
 /** Formats a denial as Redis does. With `isVerbose`, the message may name the key. */
-export function denialText(
+export function formatDenial(
   name: string,
   { reason, object, isForAll = false }: Denial,
   isVerbose = false,

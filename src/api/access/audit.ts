@@ -37,21 +37,21 @@ export class AuditLog {
     }
   }
 
-  note({ user, from, change, outcome }: AuditedChange): void {
-    const line = {
+  record({ user, from, change, outcome }: AuditedChange): void {
+    const record = {
       ...{ user, from },
       change: change.slice(0, SHOWN_CHARACTERS),
       outcome: outcome.slice(0, SHOWN_CHARACTERS),
     };
     if (this.#file === undefined) {
-      this.#logger.info(line, 'administrative change');
+      this.#logger.info(record, 'administrative change');
       return;
     }
     try {
-      const text = visibleJson({ time: new Date().toISOString(), ...line });
+      const text = visibleJson({ time: new Date().toISOString(), ...record });
       appendFileSync(this.#file, `${text}\n`, { mode: 0o600 });
     } catch (error) {
-      this.#logger.error({ ...line, reason: asError(error).message }, 'the audit log cannot be written');
+      this.#logger.error({ ...record, reason: asError(error).message }, 'the audit log cannot be written');
     }
   }
 }

@@ -1,10 +1,10 @@
 /** The users of a configuration file, with their passwords hashed, for the first map of a cluster. */
 import { createHash } from 'node:crypto';
-import { describeUser, userFrom } from '../../access/rules.js';
-import { allUsers, DEFAULT_USER, newUser, USUAL_RULES, type UserDescription } from '../../access/user.js';
+import { describeUser, parseUser } from '../../access/rules.js';
+import { allUsers, DEFAULT_RULES, DEFAULT_USER, newUser, type UserDescription } from '../../access/user.js';
 import { invariant } from '../../base/errors.js';
 import type { NodeConfiguration } from '../../server/configuration/types.js';
-import { digestOf, isPassword, storePassword } from './passwords.js';
+import { digestPassword, hashPassword, verifyPassword } from './passwords.js';
 
 const SALT_BYTES = 16;
 
@@ -12,7 +12,7 @@ const SALT_BYTES = 16;
  * Returns a value that is the same on all founding nodes. In a sharded store it is the first shard's address, which resharding
  * does not change.
  */
-function placeOf({ join, shards }: NodeConfiguration['cluster']): readonly string[] {
+function getClusterIdentity({ join, shards }: NodeConfiguration['cluster']): readonly string[] {
   return shards === undefined ? [...join].sort() : shards.slice(0, 1).map(({ address }) => address);
 }
 
@@ -27,13 +27,13 @@ export async function configuredUsers({
   const { users = [] } = security ?? {};
   const described: UserDescription[] = [];
   for (const { name, password, passwordHash, rules } of users) {
-    const user = userFrom(name, rules);
+    const user = parseUser(name, rules);
     invariant(typeof user !== 'string', 'the configuration has an invalid rule for a user');
     const passwords: string[] = passwordHash === undefined ? [] : [passwordHash];
     if (password !== undefined) {
-      const agreed = JSON.stringify([cluster.name, placeOf(cluster), name]);
+      const agreed = JSON.stringify([cluster.name, getClusterIdentity(cluster), name]);
       const salt = createHash('sha256').update(agreed).digest().subarray(0, SALT_BYTES);
-      passwords.push(await storePassword(digestOf(password), salt));
+      passwords.push(await hashPassword(digestPassword(password), salt));
     }
     const withoutPassword = name === DEFAULT_USER && passwords.length === 0;
     described.push({ ...user, passwords, withoutPassword });
@@ -42,7 +42,7 @@ export async function configuredUsers({
   return [...described, newUser(DEFAULT_USER)];
 }
 
-const rulesOf = (user: UserDescription): string => describeUser({ ...user, passwords: [] });
+const formatUserRules = (user: UserDescription): string => describeUser({ ...user, passwords: [] });
 
 /**
  * Names of configured users that the running cluster lacks or has with other rules: the configuration counts only when a cluster forms.
@@ -60,8 +60,8 @@ export async function ignoredUsers(
     const { password: typed, rules } = security?.users?.find((one) => one.name === name) ?? {};
     const isSame =
       found !== undefined &&
-      // The default rules (`USUAL_RULES`) may have been different when the cluster formed.
-      (rules === USUAL_RULES.join(' ') || rulesOf(found) === rulesOf(user)) &&
+      // The default rules (`DEFAULT_RULES`) may have been different when the cluster formed.
+      (rules === DEFAULT_RULES.join(' ') || formatUserRules(found) === formatUserRules(user)) &&
       (passwords.every((stored) => found.passwords.includes(stored)) ||
         // The stored hash has a different salt if `cluster.join` has changed since then.
         (typed !== undefined && (await hasPassword(found, typed))));
@@ -72,6 +72,6 @@ export async function ignoredUsers(
 
 async function hasPassword({ passwords }: UserDescription, password: string): Promise<boolean> {
   for (const stored of passwords)
-    if (await isPassword(digestOf(password), stored, 'configuration')) return true;
+    if (await verifyPassword(digestPassword(password), stored, 'configuration')) return true;
   return false;
 }

@@ -25,7 +25,7 @@ export interface LocalAccess {
   readonly password: string;
 }
 
-function isOfThisMachine(host: string): boolean {
+function isLocalHost(host: string): boolean {
   const address = host.replace(/^::ffff:/i, '');
   const own = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
   return isLoopbackHost(address) || own.some((one) => one.address === address);
@@ -61,7 +61,7 @@ export class LocalLogin {
     return (
       given.length === this.#password.length &&
       timingSafeEqual(given, this.#password) &&
-      isOfThisMachine(splitAddress(from).host)
+      isLocalHost(splitAddress(from).host)
     );
   }
 
@@ -75,7 +75,7 @@ export function readLocalAccess(directory: string): LocalAccess {
   try {
     return JSON.parse(readFileSync(join(directory, FILE), 'utf8')) as LocalAccess;
   } catch (cause) {
-    if ((cause as NodeJS.ErrnoException).code === 'ENOENT') throw noNodeIn(directory, cause);
+    if ((cause as NodeJS.ErrnoException).code === 'ENOENT') throw noRunningNodeError(directory, cause);
     throw new QuoinError('USAGE', `--data-dir: ${asError(cause).message}`, {
       cause,
       remedy: 'Run the command as the user that runs the node.',
@@ -83,7 +83,7 @@ export function readLocalAccess(directory: string): LocalAccess {
   }
 }
 
-export function noNodeIn(directory: string, cause: unknown): QuoinError {
+export function noRunningNodeError(directory: string, cause: unknown): QuoinError {
   return new QuoinError('UNREACHABLE', `no node runs in ${directory}`, {
     cause,
     remedy: 'Start the node, and name its data directory (node.dataDir).',

@@ -20,13 +20,13 @@ interface HashCost {
 
 /** 16 MiB for each hash, and as much work as the usual recommendation for 128 MiB. */
 const COST: HashCost = { cost: 14, blockSize: 8, parallelization: 5 };
-const MOST_MEMORY_BYTES = 256 * 1024 * 1024;
+const MAX_MEMORY_BYTES = 256 * 1024 * 1024;
 const HASH_BYTES = 32;
 const SALT_BYTES = 16;
 const DIGEST = /^[0-9a-f]{64}$/;
 
 /** The SHA-256 of a password, as Redis shows it. */
-export function digestOf(password: string | Buffer): string {
+export function digestPassword(password: string | Buffer): string {
   return createHash('sha256').update(password).digest('hex');
 }
 
@@ -36,11 +36,11 @@ export function isDigest(text: string): boolean {
 
 export function isStoredPassword(text: string): boolean {
   const [, cost = '99', blockSize = '99'] = PASSWORD_HASH.exec(text) ?? [];
-  return 128 * Number(blockSize) * 2 ** Number(cost) <= MOST_MEMORY_BYTES;
+  return 128 * Number(blockSize) * 2 ** Number(cost) <= MAX_MEMORY_BYTES;
 }
 
 /** Runs one hash at a time, round-robin by client address, so that many attempts from one address do not delay the others. */
-class HashTurns {
+class HashQueue {
   readonly #waiting = new Map<string, (() => void)[]>();
   #isBusy = false;
 
@@ -56,11 +56,11 @@ class HashTurns {
   }
 
   #wait(from: string): Promise<void> {
-    const line = this.#waiting.get(from) ?? [];
-    if (line.length >= LIMITS.maxWaitingLogins || this.#waiting.size >= LIMITS.maxWaitingAddresses)
+    const waitQueue = this.#waiting.get(from) ?? [];
+    if (waitQueue.length >= LIMITS.maxWaitingLogins || this.#waiting.size >= LIMITS.maxWaitingAddresses)
       throw new QuoinError('OVERLOADED', 'too many logins from this address are waiting to be checked');
     return new Promise((resolve) => {
-      this.#waiting.set(from, [...line, resolve]);
+      this.#waiting.set(from, [...waitQueue, resolve]);
     });
   }
 
@@ -77,7 +77,7 @@ class HashTurns {
   }
 }
 
-const turns = new HashTurns();
+const hashQueue = new HashQueue();
 
 function hash(digest: string, salt: Buffer, cost: HashCost): Promise<Buffer> {
   return new Promise((resolve, reject) => {
@@ -85,7 +85,7 @@ function hash(digest: string, salt: Buffer, cost: HashCost): Promise<Buffer> {
       N: 2 ** cost.cost,
       r: cost.blockSize,
       p: cost.parallelization,
-      maxmem: 2 * MOST_MEMORY_BYTES,
+      maxmem: 2 * MAX_MEMORY_BYTES,
     };
     scrypt(digest, salt, HASH_BYTES, options, (error, key) =>
       error === null ? resolve(key) : reject(error),
@@ -94,8 +94,8 @@ function hash(digest: string, salt: Buffer, cost: HashCost): Promise<Buffer> {
 }
 
 /** Hashes a password digest for storage. Pass `salt` when several nodes must compute the same hash. */
-export async function storePassword(digest: string, salt: Buffer = randomBytes(SALT_BYTES)): Promise<string> {
-  const key = await turns.run('', () => hash(digest, salt, COST));
+export async function hashPassword(digest: string, salt: Buffer = randomBytes(SALT_BYTES)): Promise<string> {
+  const key = await hashQueue.run('', () => hash(digest, salt, COST));
   const { cost, blockSize, parallelization } = COST;
   return [
     'scrypt',
@@ -108,10 +108,10 @@ export async function storePassword(digest: string, salt: Buffer = randomBytes(S
 }
 
 /** Returns whether a password digest matches a stored hash. `from` is the address of the client. */
-export async function isPassword(digest: string, stored: string, from: string): Promise<boolean> {
+export async function verifyPassword(digest: string, stored: string, from: string): Promise<boolean> {
   const [, cost, blockSize, parallelization, salt = '', expected = ''] = PASSWORD_HASH.exec(stored) ?? [];
   if (!isStoredPassword(stored)) return false;
-  const key = await turns.run(from, () =>
+  const key = await hashQueue.run(from, () =>
     hash(digest, Buffer.from(salt, 'base64url'), {
       cost: Number(cost),
       blockSize: Number(blockSize),

@@ -7,10 +7,10 @@ import { allUsers, isUserName, newUser, type UserDescription } from '../../acces
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { NodeServer } from '../../server/types.js';
-import { digestOf, isDigest, isPassword, isStoredPassword, storePassword } from './passwords.js';
+import { digestPassword, hashPassword, isDigest, isStoredPassword, verifyPassword } from './passwords.js';
 
 /** How often the rules are applied to the user's latest state when concurrent changes conflict. */
-const MOST_ATTEMPTS = 8;
+const MAX_ATTEMPTS = 8;
 
 const BAD_HASH =
   'The password hash must be exactly 64 characters and contain only lowercase hexadecimal characters';
@@ -18,13 +18,13 @@ const NO_SUCH_PASSWORD = 'The password you are trying to remove from the user do
 
 /** Returns the stored hash that matches this password, or undefined if none does. */
 async function findPassword({ passwords }: UserDescription, digest: string): Promise<string | undefined> {
-  for (const stored of passwords) if (await isPassword(digest, stored, 'rules')) return stored;
+  for (const stored of passwords) if (await verifyPassword(digest, stored, 'rules')) return stored;
   return undefined;
 }
 
 async function withPassword(user: UserDescription, digest: string): Promise<UserDescription> {
   const isKnown = (await findPassword(user, digest)) !== undefined;
-  const passwords = isKnown ? user.passwords : [...user.passwords, await storePassword(digest)];
+  const passwords = isKnown ? user.passwords : [...user.passwords, await hashPassword(digest)];
   return { ...user, passwords, withoutPassword: false };
 }
 
@@ -45,8 +45,8 @@ async function applyAnyRule(user: UserDescription, rule: string): Promise<UserDe
     case 'reset':
       return { ...newUser(user.name), revision: user.revision };
   }
-  if (sign === '>') return withPassword(user, digestOf(text));
-  if (sign === '<') return withoutPassword(user, digestOf(text));
+  if (sign === '>') return withPassword(user, digestPassword(text));
+  if (sign === '<') return withoutPassword(user, digestPassword(text));
   if (sign === '#' && isStoredPassword(text))
     return { ...user, passwords: [...new Set([...user.passwords, text])], withoutPassword: false };
   if (sign === '!' && user.passwords.includes(text))
@@ -62,14 +62,14 @@ async function applyAnyRule(user: UserDescription, rule: string): Promise<UserDe
 const MAX_RULES_LENGTH = 4 * LIMITS.maxUserBytes;
 
 /** Rejects with WRONG_ARGUMENTS and Redis's error message when a rule is invalid. */
-async function applyRules(user: UserDescription, words: readonly string[]): Promise<UserDescription> {
+async function applyRules(user: UserDescription, args: readonly string[]): Promise<UserDescription> {
   // Each rule copies the lists of the user, so rules that are far too long are rejected before they are applied.
-  if (words.reduce((length, word) => length + word.length + 1, 0) > MAX_RULES_LENGTH)
+  if (args.reduce((length, arg) => length + arg.length + 1, 0) > MAX_RULES_LENGTH)
     throw new QuoinError(
       'REQUEST_TOO_LARGE',
       `the rules and passwords of one user take at most ${LIMITS.maxUserBytes} bytes`,
     );
-  const rules = joinSelectors(words);
+  const rules = joinSelectors(args);
   if (typeof rules === 'string') throw new QuoinError('WRONG_ARGUMENTS', rules);
   let changed = user;
   for (const rule of rules) {
@@ -85,18 +85,18 @@ async function applyRules(user: UserDescription, words: readonly string[]): Prom
 export async function editUser(
   node: NodeServer,
   name: string,
-  words: readonly string[],
+  args: readonly string[],
 ): Promise<UserDescription> {
   if (!isUserName(name))
     throw new QuoinError('WRONG_ARGUMENTS', "Usernames can't contain spaces or null characters");
   for (let attempt = 1; ; attempt++) {
     const before = allUsers(node.status.map()?.users).find((user) => user.name === name) ?? newUser(name);
-    const after = await applyRules(before, words);
+    const after = await applyRules(before, args);
     try {
       return await node.admin.users.set(after);
     } catch (error) {
-      const isOvertaken = error instanceof QuoinError && error.code === 'CONDITION_FAILED';
-      if (!isOvertaken || attempt === MOST_ATTEMPTS) throw error;
+      const isConflict = error instanceof QuoinError && error.code === 'CONDITION_FAILED';
+      if (!isConflict || attempt === MAX_ATTEMPTS) throw error;
     }
   }
 }

@@ -1,14 +1,14 @@
 /** The `Cluster` service: the operations of `quoin cluster` over gRPC. */
 import { QuoinError } from '../../base/errors.js';
-import type { NodeDescription, SlotMovement } from '../../cluster/map.js';
+import type { NodeDescription, SlotMigration } from '../../cluster/map.js';
 import { ownedRanges } from '../../cluster/map-codec.js';
 import { type PlannedNode, planMembership } from '../../cluster/membership-plan.js';
 import type { PlannedTransfer } from '../../placement/moves.js';
 import { MEASURES } from '../../server/rebalancing/types.js';
 import type { NodeServer } from '../../server/types.js';
 import { ANY_USER } from '../access/needs.js';
-import { lagOf } from '../http/routes/cluster.js';
-import { reshard, type ShardsView, shardsSeenBy } from '../http/routes/shards.js';
+import { computeFollowerLag } from '../http/routes/cluster.js';
+import { getShardsView, reshard, type ShardsView } from '../http/routes/shards.js';
 import { toPhaseErrorCode } from '../operations/gateway.js';
 
 import { type GrpcMethods, unary } from './method.js';
@@ -42,7 +42,7 @@ interface RebalanceRequest {
   readonly dryRun: boolean;
 }
 
-function moveMessage({ first, last, from, to }: SlotMovement): Message {
+function moveMessage({ first, last, from, to }: SlotMigration): Message {
   return { fromGroup: from, toGroup: to, slots: [{ first, last }] };
 }
 
@@ -55,9 +55,9 @@ function nodeMessage(node: NodeServer, description: NodeDescription): Message {
   const isSelf = id === node.id;
   return {
     ...{ id, resp, http, grpc, roles, zone, weight, leaving, spare },
-    version: node.status.level.releaseOf(id)?.version ?? '',
+    version: node.status.level.getRelease(id)?.version ?? '',
     connected: isSelf || node.status.peerConnected(id),
-    problem: isSelf ? '' : (node.status.peers.problemOf(id) ?? ''),
+    problem: isSelf ? '' : (node.status.peers.getProblem(id) ?? ''),
   };
 }
 
@@ -68,8 +68,8 @@ function groupMessages(node: NodeServer): Message[] {
     const { group: id, members, leader = '' } = status;
     const { loggers = [], departing = [] } = map?.groups.find((described) => described.id === id) ?? {};
     const slots = owned.filter(({ group }) => group === id).map(({ first, last }) => ({ first, last }));
-    const primary = node.admin.failovers.primaryOf(id) ?? '';
-    return { id, leader, members, loggers, departing, slots, lag: lagOf(status) ?? {}, primary };
+    const primary = node.admin.failovers.getPrimary(id) ?? '';
+    return { id, leader, members, loggers, departing, slots, lag: computeFollowerLag(status) ?? {}, primary };
   });
 }
 
@@ -152,7 +152,7 @@ export const CLUSTER_METHODS: GrpcMethods = {
       primary: await node.admin.failovers.order(group, to === '' ? undefined : to),
     }),
   ),
-  Shards: unary(ANY_USER, ({ node }) => shardsMessage(shardsSeenBy(node))),
+  Shards: unary(ANY_USER, ({ node }) => shardsMessage(getShardsView(node))),
   Reshard: unary('quoin.cluster|reshard', async ({ node }, { shards }: Pick<ShardsView, 'shards'>) => {
     // Copy to plain objects, dropping what protobuf messages inherit from their prototype.
     const plain = shards.map(({ name, address, replicas }) => ({ name, address, replicas }));

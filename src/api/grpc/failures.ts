@@ -13,7 +13,7 @@ import { ErrorReply } from '../../store/reply.js';
 import { toQuoinError } from '../operations/gateway.js';
 import type { ErrorMessage } from './messages.js';
 
-const OF_HTTP_STATUS: Readonly<Record<number, status>> = {
+const STATUS_BY_HTTP_STATUS: Readonly<Record<number, status>> = {
   400: status.INVALID_ARGUMENT,
   401: status.UNAUTHENTICATED,
   403: status.PERMISSION_DENIED,
@@ -29,7 +29,7 @@ const OF_HTTP_STATUS: Readonly<Record<number, status>> = {
 };
 
 /** Errors for which gRPC has a more exact status than HTTP. */
-const OF_CODE: Readonly<Partial<Record<ErrorCode, status>>> = {
+const STATUS_BY_ERROR_CODE: Readonly<Partial<Record<ErrorCode, status>>> = {
   ANSWER_TOO_LARGE: status.RESOURCE_EXHAUSTED,
   BUCKET_EXISTS: status.ALREADY_EXISTS,
   NODE_EXISTS: status.ALREADY_EXISTS,
@@ -40,8 +40,8 @@ const OF_CODE: Readonly<Partial<Record<ErrorCode, status>>> = {
 const DOMAIN = 'quoin';
 const ERROR_INFO = 'type.googleapis.com/google.rpc.ErrorInfo';
 
-function statusOf(code: ErrorCode): status {
-  return OF_CODE[code] ?? OF_HTTP_STATUS[ERRORS[code].http] ?? status.INTERNAL;
+function toGrpcStatus(code: ErrorCode): status {
+  return STATUS_BY_ERROR_CODE[code] ?? STATUS_BY_HTTP_STATUS[ERRORS[code].http] ?? status.INTERNAL;
 }
 
 /** Returns the protobuf tag of a length-delimited field. */
@@ -51,52 +51,52 @@ const field = (number: number): number => (number << 3) | 2;
  * google.rpc.Status { code, message, details: [ErrorInfo { reason, domain, metadata }] }, as google/rpc/status.proto and
  * error_details.proto number them.
  */
-function detailsOf(code: ErrorCode, message: string, remedy: string): Buffer {
+function encodeErrorDetails(code: ErrorCode, message: string, remedy: string): Buffer {
   const { definite, retriable } = ERRORS[code];
   const info = protobuf.Writer.create().uint32(field(1)).string(code).uint32(field(2)).string(DOMAIN);
   for (const [key, value] of Object.entries({ remedy, definite, retriable }))
     info.uint32(field(3)).fork().uint32(field(1)).string(key).uint32(field(2)).string(String(value)).ldelim();
   const whole = protobuf.Writer.create()
     .uint32(1 << 3)
-    .int32(statusOf(code));
+    .int32(toGrpcStatus(code));
   whole.uint32(field(2)).string(message).uint32(field(3)).fork();
   whole.uint32(field(1)).string(ERROR_INFO).uint32(field(2)).bytes(info.finish()).ldelim();
   return Buffer.from(whole.finish());
 }
 
-function quoinErrorOf(error: unknown): QuoinError {
+function normalizeError(error: unknown): QuoinError {
   if (error instanceof QuoinError) return error;
   if (error instanceof ErrorReply) return toQuoinError(error);
   return new QuoinError('INTERNAL', asError(error).message);
 }
 
 /** Converts any error to the gRPC error that ends a call. */
-export function serviceErrorOf(error: unknown): ServiceError {
-  return serviceError(quoinErrorOf(error));
+export function toServiceError(error: unknown): ServiceError {
+  return createServiceError(normalizeError(error));
 }
 
-export function serviceError({
+export function createServiceError({
   code,
   message,
   remedy,
 }: Pick<QuoinError, 'code' | 'message' | 'remedy'>): ServiceError {
   const metadata = new Metadata();
   metadata.set('quoin-code', code);
-  metadata.set('grpc-status-details-bin', detailsOf(code, message, remedy));
-  return Object.assign(new Error(message), { code: statusOf(code), details: message, metadata });
+  metadata.set('grpc-status-details-bin', encodeErrorDetails(code, message, remedy));
+  return Object.assign(new Error(message), { code: toGrpcStatus(code), details: message, metadata });
 }
 
 /**
  * Returns the error code in a call's trailing metadata. The gRPC library ends calls that it cannot decode without a code; these
  * count as PROTOCOL_ERROR.
  */
-export function errorCodeOf(metadata: Metadata | null | undefined): ErrorCode {
+export function readErrorCode(metadata: Metadata | null | undefined): ErrorCode {
   const code = metadata?.get('quoin-code')[0]?.toString();
   return code !== undefined && Object.hasOwn(ERRORS, code) ? (code as ErrorCode) : 'PROTOCOL_ERROR';
 }
 
 /** Converts an error to the result message of one operation in a batch. */
-export function errorMessageOf(error: unknown): ErrorMessage {
-  const { code, message, remedy } = quoinErrorOf(error);
-  return { status: statusOf(code), code, message, remedy };
+export function toErrorMessage(error: unknown): ErrorMessage {
+  const { code, message, remedy } = normalizeError(error);
+  return { status: toGrpcStatus(code), code, message, remedy };
 }

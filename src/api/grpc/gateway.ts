@@ -7,10 +7,10 @@ import {
   type AccessControl,
   type Caller,
   checkRights,
-  type OperationNeed,
+  type RequiredRight,
 } from '../access/access-control.js';
 import { RightsGuard } from '../access/rights-guard.js';
-import type { ConnectionPlaces } from '../connection-places.js';
+import type { ConnectionLimiter } from '../connection-places.js';
 
 export interface GrpcServiceOptions {
   /** Undefined until the node has recovered. */
@@ -19,7 +19,7 @@ export interface GrpcServiceOptions {
   /** Undefined until the node has recovered. */
   readonly access: () => AccessControl | undefined;
   /** Counts connections per user. Without it, they are not counted. */
-  readonly places?: ConnectionPlaces | undefined;
+  readonly connectionLimiter?: ConnectionLimiter | undefined;
 }
 
 export class GrpcGateway {
@@ -59,14 +59,14 @@ export class GrpcGateway {
   }
 
   /** Throws NOT_PERMITTED unless the caller may do this. */
-  check(need: OperationNeed): void {
+  check(need: RequiredRight): void {
     const access = this.#options.access();
     invariant(access !== undefined && this.#caller !== undefined, 'the caller of a method is unknown');
     checkRights(access, this.#caller, need);
   }
 
   /** Checks these needs now, and returns a guard that checks them again while a stream lasts. */
-  guard(needs: readonly OperationNeed[]): RightsGuard {
+  guard(needs: readonly RequiredRight[]): RightsGuard {
     const access = this.#options.access();
     invariant(access !== undefined, 'the caller of a method is unknown');
     return new RightsGuard(access, () => {

@@ -24,14 +24,14 @@ const WATCH_INTERVAL_MS = 250;
 /** The empty name stands for the whole node. */
 const SERVICES = ['', 'quoin.v1.KV', 'quoin.v1.Cluster'];
 
-function statusOf(service: string, { isReady }: GrpcGateway): number {
+function getServingStatus(service: string, { isReady }: GrpcGateway): number {
   if (!SERVICES.includes(service)) return SERVICE_UNKNOWN;
   return isReady ? SERVING : NOT_SERVING;
 }
 
 export const HEALTH_METHODS: GrpcMethods = {
   Check: unary(ANYBODY, (gateway, { service }: HealthRequest): HealthResponse => {
-    const status = statusOf(service, gateway);
+    const status = getServingStatus(service, gateway);
     if (status === SERVICE_UNKNOWN) throw new QuoinError('NOT_FOUND', `no service '${service}'`);
     return { status };
   }),
@@ -40,7 +40,7 @@ export const HEALTH_METHODS: GrpcMethods = {
     handle(gateway, call: ServerWritableStream<HealthRequest, HealthResponse>) {
       let last: number | undefined;
       const report = (): void => {
-        const status = statusOf(call.request.service, gateway);
+        const status = getServingStatus(call.request.service, gateway);
         // Skip updates while the client is not reading; it gets the latest status once it reads again.
         if (status === last || call.writableNeedDrain) return;
         last = status;

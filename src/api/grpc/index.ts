@@ -31,7 +31,7 @@ export function addClientServices(server: Server, options: GrpcServiceOptions): 
     for (const [name, method] of Object.entries(methods)) {
       admission.add(`${service}/${name}`, method);
       handlers[name] = (call, callback) =>
-        method.handle(everybody.for(admission.callerOf(call)), call as never, callback as never);
+        method.handle(everybody.for(admission.getCaller(call)), call as never, callback as never);
     }
     server.addService(serviceDefinition(service), handlers);
   }

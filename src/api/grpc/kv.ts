@@ -3,51 +3,61 @@ import type { ServerDuplexStream, ServerUnaryCall, sendUnaryData } from '@grpc/g
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { ANY_VERSION } from '../../store/condition.js';
-import { replicationOf } from '../../store/replication/index.js';
+import { getReplication } from '../../store/replication/index.js';
 import type { Reply } from '../../store/reply.js';
 import type { BucketDescription } from '../../store/types.js';
 import { EACH_OPERATION } from '../access/needs.js';
 import { commitSteps } from '../operations/commit.js';
 import { checkFencingSupport } from '../operations/fencing.js';
 import { startCommand, toQuoinError } from '../operations/gateway.js';
-import { serviceError, serviceErrorOf } from './failures.js';
+import { createServiceError, toServiceError } from './failures.js';
 import type { GrpcGateway } from './gateway.js';
-import { range, scan } from './lists.js';
+import { streamRange, streamScan } from './lists.js';
 import type {
   BatchReply,
   BatchRequest,
   DeleteRequest,
   GetRequest,
   InsertRequest,
-  Operation,
+  OperationMessage,
   Result,
   SessionReply,
   SessionRequest,
 } from './messages.js';
 import { type GrpcMethod, type GrpcMethods, stream, unary } from './method.js';
-import { bucketOf, resultOf, type StoreCall, storeCallOf, tokenIn } from './operations.js';
+import {
+  type GrpcStoreCall,
+  parseFencingTokenField,
+  resolveBucket,
+  toGrpcResult,
+  toStoreCall,
+} from './operations.js';
 import { SessionStream } from './session.js';
-import { watch } from './watch.js';
+import { streamWatch } from './watch.js';
 
 /**
  * Builds the store call for an operation outside a session. Rejects `new_version`, because without a session a retried write
  * cannot be recognized.
  */
-function singleCallOf(gateway: GrpcGateway, operation: Operation, defaultBucket?: string): StoreCall {
-  const call = storeCallOf(gateway, operation, defaultBucket);
+function toSingleCall(
+  gateway: GrpcGateway,
+  operation: OperationMessage,
+  defaultBucket?: string,
+): GrpcStoreCall {
+  const call = toStoreCall(gateway, operation, defaultBucket);
   if (call.newVersion === 0) return call;
   throw new QuoinError('WRONG_ARGUMENTS', 'new_version is for the writes of sessions');
 }
 
-function startCall(gateway: GrpcGateway, call: StoreCall, onResult: (result: Result) => void): void {
-  const complete = (reply: Reply): void => onResult(resultOf(call.definition, reply));
+function startCall(gateway: GrpcGateway, call: GrpcStoreCall, onResult: (result: Result) => void): void {
+  const complete = (reply: Reply): void => onResult(toGrpcResult(call.definition, reply));
   startCommand(gateway.node, call.bucket, call, call, { complete });
 }
 
 /** Defines a method that runs one operation and responds with the part of its result that `pick` selects. */
 function defineKeyMethod<Request, Response>(
   kind: 'reads' | 'writes',
-  toOperation: (request: Request) => Operation,
+  toOperation: (request: Request) => OperationMessage,
   pick: (result: Result) => Response | undefined,
 ): GrpcMethod {
   return {
@@ -55,23 +65,23 @@ function defineKeyMethod<Request, Response>(
     kind,
     handle(gateway, { request }: ServerUnaryCall<Request, Response>, callback: sendUnaryData<Response>) {
       try {
-        startCall(gateway, singleCallOf(gateway, toOperation(request)), (result) => {
-          if ('error' in result) callback(serviceError(result.error));
+        startCall(gateway, toSingleCall(gateway, toOperation(request)), (result) => {
+          if ('error' in result) callback(createServiceError(result.error));
           else callback(null, pick(result));
         });
       } catch (error) {
-        callback(serviceErrorOf(error));
+        callback(toServiceError(error));
       }
     },
   };
 }
 
 /** Runs all calls atomically, as one command in the group's log. */
-async function atOnce(
+async function runAtomically(
   gateway: GrpcGateway,
   bucket: BucketDescription,
-  calls: readonly StoreCall[],
-  token: number | undefined,
+  calls: readonly GrpcStoreCall[],
+  fencingToken: number | undefined,
 ): Promise<readonly Result[]> {
   const steps = calls.map(({ definition, args, ifVersion }) => ({
     key: args[0]!,
@@ -80,37 +90,37 @@ async function atOnce(
     commands: [{ definition, args: ifVersion === undefined ? args : [...args.slice(0, -1), ANY_VERSION] }],
   }));
   const replies = await commitSteps(gateway, bucket, steps, {
-    token,
+    fencingToken,
     describeCrossSlot: (index) => `the keys of operations 0 and ${index} lie in different slots`,
   });
   if (replies === undefined)
     throw new QuoinError('CONDITION_FAILED', 'a key is not at the version asked for; nothing was done');
-  return calls.map(({ definition }, index) => resultOf(definition, replies[index]![0]!));
+  return calls.map(({ definition }, index) => toGrpcResult(definition, replies[index]![0]!));
 }
 
 async function batch(gateway: GrpcGateway, request: BatchRequest): Promise<BatchReply> {
   const { operations } = request;
-  const bucket = bucketOf(gateway, request.bucket);
-  const token = tokenIn(request.token);
-  const refusal = token === undefined ? undefined : checkFencingSupport(bucket);
-  if (refusal !== undefined) throw toQuoinError(refusal);
+  const bucket = resolveBucket(gateway, request.bucket);
+  const fencingToken = parseFencingTokenField(request.token);
+  const rejection = fencingToken === undefined ? undefined : checkFencingSupport(bucket);
+  if (rejection !== undefined) throw toQuoinError(rejection);
   if (operations.length > LIMITS.maxPostedOperations)
     throw new QuoinError(
       'REQUEST_TOO_LARGE',
       `at most ${LIMITS.maxPostedOperations} operations in one batch`,
     );
   const calls = operations.map((operation, index) => {
-    const call = singleCallOf(gateway, operation, bucket.name);
+    const call = toSingleCall(gateway, operation, bucket.name);
     if (call.bucket !== bucket)
       throw new QuoinError('WRONG_ARGUMENTS', `operation ${index} names a different bucket than its batch`);
-    if (call.token !== undefined)
+    if (call.fencingToken !== undefined)
       throw new QuoinError('WRONG_ARGUMENTS', 'set the token on the batch, not on its operations');
     return call;
   });
   if (calls.length === 0) return { results: [] };
   return {
-    results: replicationOf(bucket).linearizable
-      ? await atOnce(gateway, bucket, calls, token)
+    results: getReplication(bucket).linearizable
+      ? await runAtomically(gateway, bucket, calls, fencingToken)
       : await Promise.all(
           calls.map((call) => new Promise<Result>((resolve) => startCall(gateway, call, resolve))),
         ),
@@ -134,9 +144,9 @@ export const KV_METHODS: GrpcMethods = {
     () => ({}),
   ),
   Batch: { ...unary(EACH_OPERATION, batch), kind: 'writes' },
-  Scan: stream('scan', scan),
-  Range: stream('scan', range),
-  Watch: stream('scan', watch),
+  Scan: stream('scan', streamScan),
+  Range: stream('scan', streamRange),
+  Watch: stream('scan', streamWatch),
   Session: {
     needs: EACH_OPERATION,
     handle(gateway, call: ServerDuplexStream<SessionRequest, SessionReply>) {

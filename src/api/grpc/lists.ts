@@ -4,17 +4,17 @@
  */
 import type { ServerWritableStream } from '@grpc/grpc-js';
 import { QuoinError } from '../../base/errors.js';
-import { rangeOf, restOfRange } from '../../base/key-range.js';
+import { restOfRange, toKeyRange } from '../../base/key-range.js';
 import { isListCursor, readKeyPage, readRangePage } from '../operations/listing.js';
 import type { GrpcGateway } from './gateway.js';
 import type { RangeReply, RangeRequest, ScanReply, ScanRequest } from './messages.js';
-import { bucketOf, bytesOf, consistencyOf, wholeNumber } from './operations.js';
+import { fieldToBuffer, parseGrpcConsistency, resolveBucket, wholeNumber } from './operations.js';
 
 /** Greatest number of keys in one reply; there are fewer when they are large (`LIMITS.maxKeyPageBytes`). */
 const PAGE_KEYS = 1000;
 
 /** Resolves when the client can take more, or has disconnected. */
-export function untilRoom<Request, Reply>(call: ServerWritableStream<Request, Reply>): Promise<void> {
+export function waitForDrain<Request, Reply>(call: ServerWritableStream<Request, Reply>): Promise<void> {
   return new Promise((resolve) => {
     const done = (): void => {
       call.off('drain', done);
@@ -26,15 +26,15 @@ export function untilRoom<Request, Reply>(call: ServerWritableStream<Request, Re
   });
 }
 
-export async function scan(
+export async function streamScan(
   gateway: GrpcGateway,
   call: ServerWritableStream<ScanRequest, ScanReply>,
 ): Promise<void> {
   const { request } = call;
-  const bucket = bucketOf(gateway, request.bucket);
+  const bucket = resolveBucket(gateway, request.bucket);
   const guard = gateway.guard([{ right: 'scan', bucket: bucket.name }]);
-  const consistency = consistencyOf(request.consistency, bucket);
-  const prefix = bytesOf(request.prefix);
+  const consistency = parseGrpcConsistency(request.consistency, bucket);
+  const prefix = fieldToBuffer(request.prefix);
   let cursor = request.cursor || undefined;
   if (cursor !== undefined && !isListCursor(cursor))
     throw new QuoinError('WRONG_ARGUMENTS', 'cursor must come from a previous Scan reply');
@@ -43,22 +43,26 @@ export async function scan(
     guard.check();
     cursor = page.cursor;
     if (page.keys.length === 0 && cursor !== undefined) continue;
-    if (!call.write({ keys: page.keys, cursor: cursor ?? '' })) await untilRoom(call);
+    if (!call.write({ keys: page.keys, cursor: cursor ?? '' })) await waitForDrain(call);
   } while (cursor !== undefined && !call.cancelled);
 }
 
-export async function range(
+export async function streamRange(
   gateway: GrpcGateway,
   call: ServerWritableStream<RangeRequest, RangeReply>,
 ): Promise<void> {
   const { request } = call;
   const { reverse: isReverse, keysOnly } = request;
-  const bucket = bucketOf(gateway, request.bucket);
+  const bucket = resolveBucket(gateway, request.bucket);
   const guard = gateway.guard([{ right: 'scan', bucket: bucket.name }]);
-  const consistency = consistencyOf(request.consistency, bucket);
-  const [from, to, prefix] = [bytesOf(request.from), bytesOf(request.to), bytesOf(request.prefix)];
+  const consistency = parseGrpcConsistency(request.consistency, bucket);
+  const [from, to, prefix] = [
+    fieldToBuffer(request.from),
+    fieldToBuffer(request.to),
+    fieldToBuffer(request.prefix),
+  ];
   let left = wholeNumber('limit', request.limit) || Number.POSITIVE_INFINITY;
-  let rest = rangeOf({ from, to, prefix });
+  let rest = toKeyRange({ from, to, prefix });
   for (;;) {
     const query = { range: rest, isReverse, limit: Math.min(left, PAGE_KEYS), withValues: !keysOnly };
     const { entries, next } = await readRangePage(gateway, bucket, query, {
@@ -67,10 +71,10 @@ export async function range(
       authorize: (need) => gateway.check(need),
     });
     left -= entries.length;
-    const hasRoom = entries.length === 0 || call.write({ entries });
+    const isWritable = entries.length === 0 || call.write({ entries });
     if (next === undefined || left === 0 || call.cancelled) return;
     rest = restOfRange(rest, next, isReverse);
-    if (!hasRoom) await untilRoom(call);
+    if (!isWritable) await waitForDrain(call);
     if (call.cancelled) return;
   }
 }

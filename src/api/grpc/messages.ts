@@ -32,7 +32,7 @@ export interface DeleteRequest {
 }
 
 /** Exactly one field is set. */
-export interface Operation {
+export interface OperationMessage {
   readonly get?: GetRequest;
   readonly insert?: InsertRequest;
   readonly delete?: DeleteRequest;
@@ -65,7 +65,7 @@ export type Result =
 
 export interface BatchRequest {
   readonly bucket: string;
-  readonly operations: readonly Operation[];
+  readonly operations: readonly OperationMessage[];
   readonly token: number;
 }
 
@@ -110,7 +110,7 @@ export interface WatchRequest {
   readonly after: string;
 }
 
-export interface Change {
+export interface ChangeMessage {
   readonly type: number;
   readonly key: Uint8Array;
   readonly value: Uint8Array;
@@ -118,7 +118,7 @@ export interface Change {
 }
 
 export interface WatchReply {
-  readonly changes: readonly Change[];
+  readonly changes: readonly ChangeMessage[];
   readonly position: string;
 }
 
@@ -126,7 +126,7 @@ export interface SessionRequest {
   readonly session: string;
   readonly firstSequence: number;
   readonly answeredBelow: number;
-  readonly operations: readonly Operation[];
+  readonly operations: readonly OperationMessage[];
 }
 
 export interface SessionReply {

@@ -1,6 +1,6 @@
 /** A gRPC method: the right that it requires, together with its handler. */
 import type { ServerWritableStream } from '@grpc/grpc-js';
-import { serviceErrorOf } from './failures.js';
+import { toServiceError } from './failures.js';
 import type { GrpcGateway } from './gateway.js';
 
 export interface GrpcMethod {
@@ -18,36 +18,36 @@ export interface GrpcMethod {
 /** The methods of a service, keyed by their names in the `.proto` file. */
 export type GrpcMethods = Readonly<Record<string, GrpcMethod>>;
 
-type Answer<Reply> = (error: unknown, reply?: Reply) => void;
+type UnaryCallback<Reply> = (error: unknown, reply?: Reply) => void;
 
 /** Defines a unary method. A failure ends the call with the matching status. */
 export function unary<Request, Reply>(
   needs: string,
-  carryOut: (gateway: GrpcGateway, request: Request) => Reply | Promise<Reply>,
+  execute: (gateway: GrpcGateway, request: Request) => Reply | Promise<Reply>,
 ): GrpcMethod {
   return {
     needs,
-    handle(gateway, { request }: { readonly request: Request }, callback: Answer<Reply>) {
-      const answer = async (): Promise<Reply> => carryOut(gateway, request);
-      answer().then(
+    handle(gateway, { request }: { readonly request: Request }, callback: UnaryCallback<Reply>) {
+      const run = async (): Promise<Reply> => execute(gateway, request);
+      run().then(
         (reply) => callback(null, reply),
-        (error: unknown) => callback(serviceErrorOf(error)),
+        (error: unknown) => callback(toServiceError(error)),
       );
     },
   };
 }
 
-/** Defines a server-streaming method. The stream ends when `carryOut` resolves. */
+/** Defines a server-streaming method. The stream ends when `execute` resolves. */
 export function stream<Request, Reply>(
   needs: string,
-  carryOut: (gateway: GrpcGateway, call: ServerWritableStream<Request, Reply>) => Promise<void>,
+  execute: (gateway: GrpcGateway, call: ServerWritableStream<Request, Reply>) => Promise<void>,
 ): GrpcMethod {
   return {
     needs,
     handle(gateway, call: ServerWritableStream<Request, Reply>) {
-      carryOut(gateway, call).then(
+      execute(gateway, call).then(
         () => call.end(),
-        (error: unknown) => call.emit('error', serviceErrorOf(error)),
+        (error: unknown) => call.emit('error', toServiceError(error)),
       );
     },
   };

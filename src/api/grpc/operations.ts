@@ -17,12 +17,12 @@ import {
   validateCommand,
 } from '../operations/gateway.js';
 import { buildDelete, buildGet, buildPut, decodeStoredValue, isVersion } from '../operations/keys.js';
-import { errorMessageOf } from './failures.js';
+import { toErrorMessage } from './failures.js';
 import type { GrpcGateway } from './gateway.js';
-import type { DeleteRequest, InsertRequest, Operation, Result } from './messages.js';
+import type { DeleteRequest, InsertRequest, OperationMessage, Result } from './messages.js';
 
 /** An operation as a command of the store. */
-export interface StoreCall extends PreparedCommand {
+export interface GrpcStoreCall extends PreparedCommand {
   readonly bucket: BucketDescription;
   readonly consistency: ReadConsistency;
   readonly quorum: QuorumChoice | undefined;
@@ -31,14 +31,14 @@ export interface StoreCall extends PreparedCommand {
   /** The version of the write in an eventual bucket, or 0 to let the coordinator choose one. */
   readonly newVersion: number;
   /** Fencing token: the write fails unless the token still holds its lock. */
-  readonly token: number | undefined;
+  readonly fencingToken: number | undefined;
 }
 
 const EMPTY = Buffer.alloc(0);
 const CONSISTENCIES: readonly ReadConsistency[] = ['linearizable', 'follower', 'stale'];
 
 /** Returns a bytes field as a Buffer. The codec decodes an omitted field as an empty array. */
-export const bytesOf = (bytes: Uint8Array): Buffer => (Buffer.isBuffer(bytes) ? bytes : EMPTY);
+export const fieldToBuffer = (bytes: Uint8Array): Buffer => (Buffer.isBuffer(bytes) ? bytes : EMPTY);
 
 export function wholeNumber(name: string, value: number): number {
   if (!Number.isSafeInteger(value)) throw new QuoinError('WRONG_ARGUMENTS', `${name} must be less than 2^53`);
@@ -46,11 +46,11 @@ export function wholeNumber(name: string, value: number): number {
 }
 
 /** An empty name stands for the default bucket. */
-export function bucketOf(gateway: GrpcGateway, name: string): BucketDescription {
+export function resolveBucket(gateway: GrpcGateway, name: string): BucketDescription {
   return requireBucket(gateway, name === '' ? 'default' : name);
 }
 
-export function consistencyOf(value: number, bucket: BucketDescription): ReadConsistency {
+export function parseGrpcConsistency(value: number, bucket: BucketDescription): ReadConsistency {
   if (value === 0) return 'linearizable';
   const consistency = CONSISTENCIES[value];
   if (consistency === undefined) throw new QuoinError('WRONG_ARGUMENTS', `consistency has no value ${value}`);
@@ -65,16 +65,16 @@ function parseIfVersion(ifVersion: number | undefined): number | undefined {
 }
 
 /** Parses a fencing token field, in which 0 means no token. */
-export function tokenIn(token: number): number | undefined {
-  return token === 0 ? undefined : wholeNumber('token', token);
+export function parseFencingTokenField(fencingToken: number): number | undefined {
+  return fencingToken === 0 ? undefined : wholeNumber('token', fencingToken);
 }
 
 function writeCall(
   command: PreparedCommand,
   bucket: BucketDescription,
-  { w, newVersion, token }: InsertRequest | DeleteRequest,
+  { w, newVersion, token: fencingToken }: InsertRequest | DeleteRequest,
   ifVersion: number | undefined,
-): StoreCall {
+): GrpcStoreCall {
   validateCommand(command);
   return {
     definition: command.definition,
@@ -84,7 +84,7 @@ function writeCall(
     quorum: chooseQuorum(bucket, undefined, w),
     ifVersion,
     newVersion: wholeNumber('new_version', newVersion),
-    token: tokenIn(token),
+    fencingToken: parseFencingTokenField(fencingToken),
   };
 }
 
@@ -92,40 +92,44 @@ function writeCall(
  * Translates an operation to a store command. `defaultBucket` applies if the operation names no bucket. Throws `QuoinError` if
  * the operation is invalid or not permitted.
  */
-export function storeCallOf(gateway: GrpcGateway, operation: Operation, defaultBucket = ''): StoreCall {
+export function toStoreCall(
+  gateway: GrpcGateway,
+  operation: OperationMessage,
+  defaultBucket = '',
+): GrpcStoreCall {
   const { get, insert, delete: removal } = operation;
   if (get !== undefined) {
-    const bucket = bucketOf(gateway, get.bucket || defaultBucket);
-    const key = bytesOf(get.key);
+    const bucket = resolveBucket(gateway, get.bucket || defaultBucket);
+    const key = fieldToBuffer(get.key);
     const { definition, args } = buildGet(gateway, key);
     gateway.check({ right: 'get', bucket: bucket.name, key });
     return {
       definition,
       bucket,
       args,
-      consistency: consistencyOf(get.consistency, bucket),
+      consistency: parseGrpcConsistency(get.consistency, bucket),
       quorum: chooseQuorum(bucket, get.r, undefined),
       ifVersion: undefined,
       newVersion: 0,
-      token: undefined,
+      fencingToken: undefined,
     };
   }
   if (insert !== undefined) {
-    const bucket = bucketOf(gateway, insert.bucket || defaultBucket);
-    const key = bytesOf(insert.key);
+    const bucket = resolveBucket(gateway, insert.bucket || defaultBucket);
+    const key = fieldToBuffer(insert.key);
     gateway.check({ right: 'set', bucket: bucket.name, key });
     const { ifAbsent, ifVersion, ttlMs } = insert;
     const command = buildPut(gateway, {
       key,
-      value: bytesOf(insert.value),
+      value: fieldToBuffer(insert.value),
       condition: parseIfVersion(ifVersion) ?? (ifAbsent === true ? 'absent' : 'any'),
       ttlMs: ttlMs === undefined ? undefined : wholeNumber('ttl_ms', ttlMs),
     });
     return writeCall(command, bucket, insert, ifAbsent === true ? 0 : ifVersion);
   }
   if (removal !== undefined) {
-    const bucket = bucketOf(gateway, removal.bucket || defaultBucket);
-    const key = bytesOf(removal.key);
+    const bucket = resolveBucket(gateway, removal.bucket || defaultBucket);
+    const key = fieldToBuffer(removal.key);
     gateway.check({ right: 'del', bucket: bucket.name, key });
     const condition = parseIfVersion(removal.ifVersion);
     return writeCall(buildDelete(gateway, { key, condition }), bucket, removal, condition);
@@ -134,12 +138,12 @@ export function storeCallOf(gateway: GrpcGateway, operation: Operation, defaultB
 }
 
 const NO_SUCH_KEY = new QuoinError('NOT_FOUND', 'no such key');
-const ABSENT_RESULT: Result = { error: errorMessageOf(NO_SUCH_KEY) };
+const ABSENT_RESULT: Result = { error: toErrorMessage(NO_SUCH_KEY) };
 const DELETED: Result = { delete: {} };
 
 /** Converts the store's reply to a `Result` message. */
-export function resultOf(definition: CommandDefinition, reply: Reply): Result {
-  if (reply instanceof ErrorReply) return { error: errorMessageOf(reply) };
+export function toGrpcResult(definition: CommandDefinition, reply: Reply): Result {
+  if (reply instanceof ErrorReply) return { error: toErrorMessage(reply) };
   if (definition === quoinGet) {
     const stored = decodeStoredValue(reply);
     if (stored === undefined) return ABSENT_RESULT;
@@ -151,5 +155,5 @@ export function resultOf(definition: CommandDefinition, reply: Reply): Result {
   if (definition === quoinDelete) return reply === 0 ? ABSENT_RESULT : DELETED;
   return isVersion(reply)
     ? { insert: { version: Number(reply) } }
-    : { error: errorMessageOf(unexpectedReply(definition.name)) };
+    : { error: toErrorMessage(unexpectedReply(definition.name)) };
 }

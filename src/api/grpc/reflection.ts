@@ -16,27 +16,27 @@ interface ReflectionRequest {
   readonly listServices?: string;
 }
 
-type Answer = Readonly<Record<string, unknown>>;
+type ReflectionResponse = Readonly<Record<string, unknown>>;
 
-function notFound(message: string): Answer {
+function notFound(message: string): ReflectionResponse {
   return { errorResponse: { errorCode: status.NOT_FOUND, errorMessage: message } };
 }
 
-function fileAnswer(file: SchemaFile | undefined, name: string): Answer {
+function fileResponse(file: SchemaFile | undefined, name: string): ReflectionResponse {
   return file === undefined
     ? notFound(`nothing is named ${name}`)
     : { fileDescriptorResponse: { fileDescriptorProto: [file.bytes] } };
 }
 
-function answerOf(request: ReflectionRequest): Answer {
+function buildResponse(request: ReflectionRequest): ReflectionResponse {
   const { fileByFilename, fileContainingSymbol, allExtensionNumbersOfType: type, listServices } = request;
   if (fileByFilename !== undefined)
-    return fileAnswer(
+    return fileResponse(
       SCHEMA_FILES.find(({ name }) => name === fileByFilename),
       fileByFilename,
     );
   if (fileContainingSymbol !== undefined)
-    return fileAnswer(
+    return fileResponse(
       SCHEMA_FILES.find(({ symbols }) => symbols.has(fileContainingSymbol)),
       fileContainingSymbol,
     );
@@ -52,14 +52,14 @@ function answerOf(request: ReflectionRequest): Answer {
 export const REFLECTION_METHODS: GrpcMethods = {
   ServerReflectionInfo: {
     needs: ANYBODY,
-    handle(_gateway, call: ServerDuplexStream<ReflectionRequest, Answer>) {
+    handle(_gateway, call: ServerDuplexStream<ReflectionRequest, ReflectionResponse>) {
       call.on('data', (request: ReflectionRequest) => {
-        const hasRoom = call.write({
+        const isWritable = call.write({
           validHost: request.host,
           originalRequest: request,
-          ...answerOf(request),
+          ...buildResponse(request),
         });
-        if (!hasRoom) call.pause();
+        if (!isWritable) call.pause();
       });
       call.on('drain', () => call.resume());
       call.on('end', () => call.end());

@@ -63,7 +63,7 @@ function* messageSymbols(scope: string, messages: readonly MessageDescriptor[]):
   }
 }
 
-function* symbolsOf({ package: scope, messageType, enumType, service }: FileDescriptor): Iterable<string> {
+function* listSymbols({ package: scope, messageType, enumType, service }: FileDescriptor): Iterable<string> {
   yield* messageSymbols(scope, messageType);
   for (const { name } of enumType) yield `${scope}.${name}`;
   for (const { name, method } of service) {
@@ -93,7 +93,7 @@ function load(): { readonly root: protobuf.Root; readonly files: readonly Schema
       name: described.name,
       bytes: reader.bytes(),
       services: described.service.map(({ name }) => `${described.package}.${name}`),
-      symbols: new Set(symbolsOf(described)),
+      symbols: new Set(listSymbols(described)),
     };
   });
   for (const { messageType } of file) useCamelCase(messageType);
@@ -110,13 +110,13 @@ const { root, files } = load();
 /** The files whose services nodes serve. The supervisor's file is excluded, because supervisors are separate programs. */
 export const SCHEMA_FILES = files.filter(({ name }) => name !== 'quoin/v1/supervisor.proto');
 
-function encoderOf(type: protobuf.Type): (message: object) => Buffer {
+function createEncoder(type: protobuf.Type): (message: object) => Buffer {
   if (type.fullName === '.quoin.v1.SessionReply')
     return (message) => encodeSessionReply(message as SessionReply);
   return (message) => type.encode(message).finish() as Buffer;
 }
 
-function decoderOf(type: protobuf.Type): (bytes: Buffer) => object {
+function createDecoder(type: protobuf.Type): (bytes: Buffer) => object {
   return (bytes) => type.decode(bytes);
 }
 
@@ -127,10 +127,10 @@ function methodDefinition(service: string, method: protobuf.Method): MethodDefin
     path: `/${service}/${method.name}`,
     requestStream: method.requestStream === true,
     responseStream: method.responseStream === true,
-    requestSerialize: encoderOf(request),
-    requestDeserialize: decoderOf(request),
-    responseSerialize: encoderOf(response),
-    responseDeserialize: decoderOf(response),
+    requestSerialize: createEncoder(request),
+    requestDeserialize: createDecoder(request),
+    responseSerialize: createEncoder(response),
+    responseDeserialize: createDecoder(response),
   };
 }
 

@@ -7,10 +7,10 @@ import type { ErrorMessage, GetReply, Result, SessionReply } from './messages.js
 
 /** One-byte protobuf tags: the field number and the wire type (varint or length-delimited). */
 const integer = (field: number): number => field << 3;
-const lengthy = (field: number): number => (field << 3) | 2;
+const delimited = (field: number): number => (field << 3) | 2;
 
 const integerBytes = (value: number): number => 1 + varintBytes(value);
-const lengthyBytes = (length: number): number => 1 + varintBytes(length) + length;
+const delimitedBytes = (length: number): number => 1 + varintBytes(length) + length;
 
 function writeInteger(writer: ByteWriter, field: number, value: number): void {
   writer.u8(integer(field));
@@ -18,22 +18,22 @@ function writeInteger(writer: ByteWriter, field: number, value: number): void {
 }
 
 function writeText(writer: ByteWriter, field: number, text: string): void {
-  writer.u8(lengthy(field));
+  writer.u8(delimited(field));
   writer.string(text);
 }
 
 /** Begins a `Result` whose only field is a message of this length. */
 function beginResult(writer: ByteWriter, field: number, length: number): void {
-  writer.u8(lengthy(2));
-  writer.varint(lengthyBytes(length));
-  writer.u8(lengthy(field));
+  writer.u8(delimited(2));
+  writer.varint(delimitedBytes(length));
+  writer.u8(delimited(field));
   writer.varint(length);
 }
 
 function writeGet(writer: ByteWriter, { value, version, expiresAtMs }: GetReply): void {
   const expiryBytes = expiresAtMs === undefined ? 0 : integerBytes(expiresAtMs);
-  beginResult(writer, 1, lengthyBytes(value.length) + integerBytes(version) + expiryBytes);
-  writer.u8(lengthy(1));
+  beginResult(writer, 1, delimitedBytes(value.length) + integerBytes(version) + expiryBytes);
+  writer.u8(delimited(1));
   writer.bytes(value);
   writeInteger(writer, 2, version);
   if (expiresAtMs !== undefined) writeInteger(writer, 3, expiresAtMs);

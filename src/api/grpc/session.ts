@@ -16,20 +16,22 @@ import { LIMITS } from '../../base/limits.js';
 import type { Completion, QuorumChoice, ReadConsistency, Request } from '../../replication/request.js';
 import type { CommandDefinition } from '../../store/command.js';
 import type { Reply } from '../../store/reply.js';
-import type { BucketDescription, SessionStamp } from '../../store/types.js';
+import type { BucketDescription, RequestId } from '../../store/types.js';
 import { submitFenced } from '../operations/fencing.js';
-import { errorMessageOf, serviceErrorOf } from './failures.js';
+import { toErrorMessage, toServiceError } from './failures.js';
 import type { GrpcGateway } from './gateway.js';
-import type { Operation, Result, SessionReply, SessionRequest } from './messages.js';
-import { resultOf, type StoreCall, storeCallOf, wholeNumber } from './operations.js';
+import type { OperationMessage, Result, SessionReply, SessionRequest } from './messages.js';
+import { type GrpcStoreCall, toGrpcResult, toStoreCall, wholeNumber } from './operations.js';
 
 type Call = ServerDuplexStream<SessionRequest, SessionReply>;
 
 const SESSION = /^(?!0{16})[0-9A-Fa-f]{16}$/;
 /** The size of a result without its value. */
 const RESULT_BYTES = 64;
-const TOO_MUCH_HELD: Result = {
-  error: errorMessageOf(new QuoinError('OVERLOADED', 'too many replies are waiting for this client to read them')),
+const BUFFER_FULL: Result = {
+  error: toErrorMessage(
+    new QuoinError('OVERLOADED', 'too many replies are waiting for this client to read them'),
+  ),
 };
 
 /** A request that is still waiting for the results of some of its operations. */
@@ -58,14 +60,14 @@ class SessionOperation implements Request, Completion {
   readonly quorum: QuorumChoice | undefined;
   readonly ordered: boolean;
   readonly client: object;
-  readonly session: SessionStamp | undefined;
+  readonly session: RequestId | undefined;
   readonly completion = this;
   readonly #stream: SessionStream;
   readonly #pending: PendingReply;
   readonly #index: number;
 
   constructor(
-    { definition, bucket, args, consistency, quorum }: StoreCall,
+    { definition, bucket, args, consistency, quorum }: GrpcStoreCall,
     { ordered, session }: Pick<Request, 'ordered' | 'session'>,
     stream: SessionStream,
     pending: PendingReply,
@@ -85,9 +87,9 @@ class SessionOperation implements Request, Completion {
   }
 
   complete(reply: Reply): void {
-    if (this.definition.isWrite) this.#stream.unansweredWrites--;
+    if (this.definition.isWrite) this.#stream.pendingWrites--;
     this.#stream.count(this.definition, this.#pending);
-    this.#stream.finished(this.#pending, this.#index, resultOf(this.definition, reply));
+    this.#stream.finished(this.#pending, this.#index, toGrpcResult(this.definition, reply));
   }
 }
 
@@ -100,24 +102,24 @@ export class SessionStream {
   #operations = 0;
   #requestBytes = 0;
   /** Bytes of results that have not been sent to the client. */
-  #heldBytes = 0;
-  #hasBegun = false;
+  #bufferedBytes = 0;
+  #hasStarted = false;
   #session: string | undefined;
   #nextSequence = 1;
   #answeredBelow = 0;
   #isPaused = false;
-  #hasRoom = true;
+  #isWritable = true;
   /** No further request is read: the client has ended its side or sent an invalid request. */
   #hasEnded = false;
   #failure: unknown;
-  unansweredWrites = 0;
+  pendingWrites = 0;
 
   constructor(gateway: GrpcGateway, call: Call) {
     this.#gateway = gateway;
     this.#call = call;
     call.on('data', (request: SessionRequest) => this.#receive(request));
     call.on('drain', () => {
-      this.#hasRoom = true;
+      this.#isWritable = true;
       this.#send();
     });
     call.on('end', () => {
@@ -142,7 +144,7 @@ export class SessionStream {
   }
 
   #begin({ session, firstSequence, answeredBelow, operations }: SessionRequest): void {
-    if (!this.#hasBegun) this.#name(session, firstSequence);
+    if (!this.#hasStarted) this.#name(session, firstSequence);
     else if (session !== '' && session.toLowerCase() !== this.#session)
       throw new QuoinError('WRONG_ARGUMENTS', 'the first request of a stream names its session');
     if (operations.length > LIMITS.maxConnectionInflight)
@@ -173,25 +175,27 @@ export class SessionStream {
     if (session !== '' && firstSequence === 0)
       throw new QuoinError('WRONG_ARGUMENTS', 'the first request of a named session needs first_sequence');
     this.#session = session === '' ? undefined : session.toLowerCase();
-    this.#hasBegun = true;
+    this.#hasStarted = true;
   }
 
-  #submit(pending: PendingReply, index: number, operation: Operation): void {
+  #submit(pending: PendingReply, index: number, operation: OperationMessage): void {
     try {
-      const call = storeCallOf(this.#gateway, operation);
+      const call = toStoreCall(this.#gateway, operation);
       const { definition, args, newVersion } = call;
-      const ordered = this.unansweredWrites > 0;
-      const session = definition.isWrite ? this.#stamp(pending.firstSequence + index, newVersion) : undefined;
-      if (definition.isWrite) this.unansweredWrites++;
+      const ordered = this.pendingWrites > 0;
+      const session = definition.isWrite
+        ? this.#createRequestId(pending.firstSequence + index, newVersion)
+        : undefined;
+      if (definition.isWrite) this.pendingWrites++;
       for (const { length } of args) pending.requestBytes += length;
       const operationInFlight = new SessionOperation(call, { ordered, session }, this, pending, index);
-      submitFenced(this.#gateway.node, call.token, operationInFlight);
+      submitFenced(this.#gateway.node, call.fencingToken, operationInFlight);
     } catch (error) {
-      this.finished(pending, index, { error: errorMessageOf(error) });
+      this.finished(pending, index, { error: toErrorMessage(error) });
     }
   }
 
-  #stamp(sequence: number, newVersion: number): SessionStamp | undefined {
+  #createRequestId(sequence: number, newVersion: number): RequestId | undefined {
     const session = this.#session;
     if (session === undefined) {
       if (newVersion === 0) return undefined;
@@ -215,14 +219,14 @@ export class SessionStream {
     let sizeBytes = RESULT_BYTES;
     if ('get' in result) {
       sizeBytes += result.get.value.length;
-      if (this.#heldBytes > 0 && this.#heldBytes + sizeBytes > LIMITS.maxConnectionHeldBytes) {
-        kept = TOO_MUCH_HELD;
+      if (this.#bufferedBytes > 0 && this.#bufferedBytes + sizeBytes > LIMITS.maxConnectionHeldBytes) {
+        kept = BUFFER_FULL;
         sizeBytes = RESULT_BYTES;
       }
     }
     pending.results[index] = kept;
     pending.sizeBytes += sizeBytes;
-    this.#heldBytes += sizeBytes;
+    this.#bufferedBytes += sizeBytes;
     pending.open--;
     if (pending.open === 0 && pending === this.#pending[0]) this.#send();
   }
@@ -232,23 +236,23 @@ export class SessionStream {
     const call = this.#call;
     let sent = 0;
     for (const pending of this.#pending) {
-      if (pending.open > 0 || !this.#hasRoom) break;
+      if (pending.open > 0 || !this.#isWritable) break;
       sent++;
       const { firstSequence, results, requestBytes, sizeBytes } = pending;
       this.#operations -= results.length;
       this.#requestBytes -= requestBytes;
-      this.#hasRoom = call.write({ firstSequence, results }, () => {
-        this.#heldBytes -= sizeBytes;
+      this.#isWritable = call.write({ firstSequence, results }, () => {
+        this.#bufferedBytes -= sizeBytes;
       });
     }
     if (sent > 0) this.#pending.splice(0, sent);
     if (this.#hasEnded && this.#pending.length === 0) {
       if (this.#failure === undefined) call.end();
-      else call.emit('error', serviceErrorOf(this.#failure));
+      else call.emit('error', toServiceError(this.#failure));
       return;
     }
     this.#setPaused(
-      !this.#hasRoom ||
+      !this.#isWritable ||
         this.#operations >= LIMITS.maxConnectionInflight ||
         this.#requestBytes >= LIMITS.maxConnectionOutputBytes,
     );

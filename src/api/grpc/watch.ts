@@ -4,30 +4,30 @@ import type { WatchEvent } from '../../server/watches/watch.js';
 import { CHANGE_TYPES } from '../../store/change.js';
 import { EventStream, listWatchNeeds } from '../operations/watch.js';
 import type { GrpcGateway } from './gateway.js';
-import { untilRoom } from './lists.js';
-import type { Change, WatchReply, WatchRequest } from './messages.js';
-import { bucketOf, bytesOf } from './operations.js';
+import { waitForDrain } from './lists.js';
+import type { ChangeMessage, WatchReply, WatchRequest } from './messages.js';
+import { fieldToBuffer, resolveBucket } from './operations.js';
 
 /** The interval at which an idle watch reports its position. */
 const PROGRESS_MS = 10_000;
 const NOTHING = Buffer.alloc(0);
 /** `CHANGE_TYPE_RESET` has the enum value after those of `CHANGE_TYPES`. */
-const RESET: Change = { type: CHANGE_TYPES.length, key: NOTHING, value: NOTHING, version: 0 };
+const RESET: ChangeMessage = { type: CHANGE_TYPES.length, key: NOTHING, value: NOTHING, version: 0 };
 
-function changesOf({ kind, changes }: WatchEvent): readonly Change[] {
+function toChangeMessages({ kind, changes }: WatchEvent): readonly ChangeMessage[] {
   if (kind === 'reset') return [RESET];
   return changes.map(({ type, ...change }) => ({ ...change, type: CHANGE_TYPES.indexOf(type) }));
 }
 
 /** Resolves when the client has ended the call. */
-export async function watch(
+export async function streamWatch(
   gateway: GrpcGateway,
   call: ServerWritableStream<WatchRequest, WatchReply>,
 ): Promise<void> {
   const { request } = call;
   const watched = {
-    bucket: bucketOf(gateway, request.bucket),
-    prefix: bytesOf(request.prefix),
+    bucket: resolveBucket(gateway, request.bucket),
+    prefix: fieldToBuffer(request.prefix),
     after: request.after || undefined,
   };
   const stream = new EventStream(gateway.node, watched, gateway.guard(listWatchNeeds(watched)));
@@ -35,10 +35,13 @@ export async function watch(
   try {
     while (!stream.isClosed) {
       const events = await stream.next(PROGRESS_MS);
-      const replies = events.map((event) => ({ changes: changesOf(event), position: stream.textOf(event) }));
+      const replies = events.map((event) => ({
+        changes: toChangeMessages(event),
+        position: stream.formatPosition(event),
+      }));
       const { position } = stream;
       if (events.length === 0 && position !== undefined) replies.push({ changes: [], position });
-      for (const reply of replies) if (!call.cancelled && !call.write(reply)) await untilRoom(call);
+      for (const reply of replies) if (!call.cancelled && !call.write(reply)) await waitForDrain(call);
     }
   } finally {
     stream.close();

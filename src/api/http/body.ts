@@ -8,17 +8,17 @@ import type { IncomingMessage } from 'node:http';
 import type { ErrorCode } from '../../base/errors.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { allocateWithRoom, offerRoom } from '../../base/room-around.js';
-import { askForBody } from './listener.js';
+import { allocateWithHeadroom, offerHeadroom } from '../../base/room-around.js';
+import { sendContinue } from './listener.js';
 
 /**
  * After this many bytes a body gets a buffer of its announced size. So large bodies are not copied at their end, and an announcement
  * without data takes no memory.
  */
-const GATHERED_BYTES = 1024 * 1024;
+const PREALLOCATE_AFTER_BYTES = 1024 * 1024;
 
 /** The chunks of one body. */
-class GatheredBody {
+class BodyBuffer {
   readonly #announcedBytes: number;
   #chunks: Buffer[] = [];
   #sizeBytes = 0;
@@ -33,27 +33,28 @@ class GatheredBody {
     if (this.#whole === undefined) this.#chunks.push(chunk);
     else chunk.copy(this.#whole, this.#sizeBytes);
     this.#sizeBytes += chunk.length;
-    if (this.#whole !== undefined || this.#sizeBytes < GATHERED_BYTES || !(this.#announcedBytes > 0)) return;
-    this.#whole = allocateWithRoom(this.#announcedBytes);
+    if (this.#whole !== undefined || this.#sizeBytes < PREALLOCATE_AFTER_BYTES || !(this.#announcedBytes > 0))
+      return;
+    this.#whole = allocateWithHeadroom(this.#announcedBytes);
     let at = 0;
-    for (const gathered of this.#chunks) at += gathered.copy(this.#whole, at);
+    for (const buffered of this.#chunks) at += buffered.copy(this.#whole, at);
     this.#chunks = [];
   }
 
   take(): Buffer {
     if (this.#whole === undefined)
       return this.#chunks.length === 1 ? this.#chunks[0]! : Buffer.concat(this.#chunks, this.#sizeBytes);
-    offerRoom(this.#whole);
+    offerHeadroom(this.#whole);
     return this.#whole.subarray(0, this.#sizeBytes);
   }
 }
 
 export class BodyReader {
-  #heldBytes = 0;
+  #bufferedBytes = 0;
 
   /** Bytes of bodies that are being received now. */
-  get heldBytes(): number {
-    return this.#heldBytes;
+  get bufferedBytes(): number {
+    return this.#bufferedBytes;
   }
 
   /** Reads a body of at most `maxBytes`; larger ones reject with `code`. */
@@ -64,17 +65,17 @@ export class BodyReader {
       stream.resume();
       return Promise.reject(tooLarge());
     }
-    askForBody(stream);
+    sendContinue(stream);
     return new Promise((resolve, reject) => {
-      let body = new GatheredBody(announced);
+      let body = new BodyBuffer(announced);
       let sizeBytes = 0;
       let settled = false;
       const settle = (error: QuoinError | undefined): void => {
         if (settled) return;
         settled = true;
-        this.#heldBytes -= sizeBytes;
+        this.#bufferedBytes -= sizeBytes;
         if (error !== undefined) {
-          body = new GatheredBody(0);
+          body = new BodyBuffer(0);
           reject(error);
           stream.resume();
         } else resolve(body.take());
@@ -82,9 +83,9 @@ export class BodyReader {
       stream.on('data', (chunk: Buffer) => {
         if (settled) return;
         sizeBytes += chunk.length;
-        this.#heldBytes += chunk.length;
+        this.#bufferedBytes += chunk.length;
         if (sizeBytes > maxBytes) settle(tooLarge());
-        else if (this.#heldBytes > LIMITS.maxHttpBodyBytes)
+        else if (this.#bufferedBytes > LIMITS.maxHttpBodyBytes)
           settle(new QuoinError('OVERLOADED', 'too many request bodies are being received'));
         else body.add(chunk);
       });

@@ -5,27 +5,39 @@ import { parseDurationMs } from '../../server/configuration/index.js';
 import { parseCount } from '../../store/arguments.js';
 import type { BucketDescription } from '../../store/types.js';
 import { checkConsistencySupport, chooseQuorum } from '../operations/consistency.js';
-import { about, COUNT, DURATION, oneOf } from './schemas.js';
+import { COUNT_SCHEMA, DURATION, enumSchema, withDescription } from './schemas.js';
 import type { Query } from './url.js';
 
-export const CONSISTENCY = {
-  consistency: oneOf(['linearizable', 'follower', 'stale']),
-  maxStaleness: about(DURATION, 'The maximum age of the data, with `consistency=stale`.'),
+export const CONSISTENCY_QUERY = {
+  consistency: enumSchema(['linearizable', 'follower', 'stale']),
+  maxStaleness: withDescription(DURATION, 'The maximum age of the data, with `consistency=stale`.'),
 };
-export const R = { r: about(COUNT, 'The number of replicas that must respond, in eventual buckets.') };
-export const W = { w: about(COUNT, 'The number of replicas that must acknowledge the write, in eventual buckets.') };
-export const TOKEN = { token: about(COUNT, 'Fencing token: the write fails unless the token still holds its lock.') };
+export const READ_QUORUM_QUERY = {
+  r: withDescription(COUNT_SCHEMA, 'The number of replicas that must respond, in eventual buckets.'),
+};
+export const WRITE_QUORUM_QUERY = {
+  w: withDescription(
+    COUNT_SCHEMA,
+    'The number of replicas that must acknowledge the write, in eventual buckets.',
+  ),
+};
+export const FENCING_TOKEN_QUERY = {
+  token: withDescription(
+    COUNT_SCHEMA,
+    'Fencing token: the write fails unless the token still holds its lock.',
+  ),
+};
 
 /** Parses the fencing token of a write from `?token=`. */
-export function tokenOf(query: Query): number | undefined {
+export function parseFencingTokenQuery(query: Query): number | undefined {
   const text = query.bytes('token');
-  const token = parseCount(text) ?? 0;
+  const fencingToken = parseCount(text) ?? 0;
   if (text === undefined) return undefined;
-  if (token > 0) return token;
+  if (fencingToken > 0) return fencingToken;
   throw new QuoinError('WRONG_ARGUMENTS', 'token must be a fencing token issued by a lock');
 }
 
-function maxStalenessOf(query: Query): number | undefined {
+function parseMaxStaleness(query: Query): number | undefined {
   const text = query.text('maxStaleness');
   const maxStalenessMs = text === undefined ? undefined : parseDurationMs(text);
   if (text === undefined || maxStalenessMs !== undefined) return maxStalenessMs;
@@ -33,10 +45,10 @@ function maxStalenessOf(query: Query): number | undefined {
 }
 
 /** `?consistency=` and `?maxStaleness=`, in linearizable buckets. */
-export function consistencyOf(query: Query, bucket: BucketDescription): ReadConsistency {
+export function parseConsistencyQuery(query: Query, bucket: BucketDescription): ReadConsistency {
   const text = query.text('consistency');
   if (text !== undefined) checkConsistencySupport(bucket);
-  const maxStalenessMs = maxStalenessOf(query);
+  const maxStalenessMs = parseMaxStaleness(query);
   if (maxStalenessMs !== undefined && text !== 'stale')
     throw new QuoinError('WRONG_ARGUMENTS', 'maxStaleness needs consistency=stale');
   if (text === undefined || text === 'linearizable') return 'linearizable';
@@ -46,7 +58,7 @@ export function consistencyOf(query: Query, bucket: BucketDescription): ReadCons
 }
 
 /** `?r=` and `?w=`: how many replicas must answer a read or have a write, in eventual buckets. */
-export function quorumOf(query: Query, bucket: BucketDescription): QuorumChoice | undefined {
+export function parseQuorumQuery(query: Query, bucket: BucketDescription): QuorumChoice | undefined {
   return chooseQuorum(bucket, parseReplicaCount(query, 'r'), parseReplicaCount(query, 'w'));
 }
 

@@ -6,15 +6,32 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { QuoinError } from '../../base/errors.js';
 import type { Condition } from '../../store/condition.js';
-import type { SessionStamp } from '../../store/types.js';
-import { about, COUNT, TEXT } from './schemas.js';
+import type { RequestId } from '../../store/types.js';
+import { COUNT_SCHEMA, STRING_SCHEMA, withDescription } from './schemas.js';
 
-export const IF_MATCH = { 'If-Match': about(TEXT, 'The version that the key must have. `*` requires only that the key exists.') };
+export const IF_MATCH = {
+  'If-Match': withDescription(
+    STRING_SCHEMA,
+    'The version that the key must have. `*` requires only that the key exists.',
+  ),
+};
 export const SESSION = {
-  'Quoin-Session': about(TEXT, 'A session id of your choice, 16 hex digits. A retried request is applied once.'),
-  'Quoin-Sequence': about(COUNT, 'The sequence number of the request in its session, starting at 1.'),
-  'Quoin-Acknowledged-Below': about(COUNT, 'The client has received the responses to all lower sequence numbers.'),
-  'Quoin-Version': about(COUNT, 'The version of the write in an eventual bucket, which makes a retry idempotent.'),
+  'Quoin-Session': withDescription(
+    STRING_SCHEMA,
+    'A session id of your choice, 16 hex digits. A retried request is applied once.',
+  ),
+  'Quoin-Sequence': withDescription(
+    COUNT_SCHEMA,
+    'The sequence number of the request in its session, starting at 1.',
+  ),
+  'Quoin-Acknowledged-Below': withDescription(
+    COUNT_SCHEMA,
+    'The client has received the responses to all lower sequence numbers.',
+  ),
+  'Quoin-Version': withDescription(
+    COUNT_SCHEMA,
+    'The version of the write in an eventual bucket, which makes a retry idempotent.',
+  ),
 };
 
 export function entityTag(version: number | bigint): string {
@@ -22,7 +39,7 @@ export function entityTag(version: number | bigint): string {
 }
 
 /** Converts an If-Match header to a condition for the store: `present` or a version. */
-function conditionOfMatch(ifMatch: string): Condition {
+function parseIfMatch(ifMatch: string): Condition {
   if (ifMatch === '*') return 'present';
   const version = /^"([1-9]\d{0,15})"$/.exec(ifMatch)?.[1];
   if (version !== undefined) return Number(version);
@@ -33,19 +50,19 @@ function conditionOfMatch(ifMatch: string): Condition {
 }
 
 /** The condition under which a write takes place. Throws CONDITION_FAILED when it can never hold. */
-export function writeCondition(headers: IncomingHttpHeaders): Condition {
+export function parseWriteCondition(headers: IncomingHttpHeaders): Condition {
   const ifMatch = headers['if-match']?.trim();
   const ifNoneMatch = headers['if-none-match']?.trim();
   if (ifMatch !== undefined && ifNoneMatch !== undefined)
     throw new QuoinError('WRONG_ARGUMENTS', 'give If-Match or If-None-Match, not both');
-  if (ifMatch !== undefined) return conditionOfMatch(ifMatch);
+  if (ifMatch !== undefined) return parseIfMatch(ifMatch);
   if (ifNoneMatch === undefined) return 'any';
   if (ifNoneMatch === '*') return 'absent';
   throw new QuoinError('WRONG_ARGUMENTS', 'If-None-Match must be * in a write');
 }
 
 /** Returns whether the If-None-Match header of a read matches this version. */
-export function alreadyHas(headers: IncomingHttpHeaders, version: number | bigint): boolean {
+export function matchesIfNoneMatch(headers: IncomingHttpHeaders, version: number | bigint): boolean {
   const ifNoneMatch = headers['if-none-match'];
   if (ifNoneMatch === undefined) return false;
   const tag = entityTag(version);
@@ -56,7 +73,7 @@ export function alreadyHas(headers: IncomingHttpHeaders, version: number | bigin
 }
 
 /** Returns whether a read has an If-Match header that does not match the current version. */
-export function wantsAnother(headers: IncomingHttpHeaders, version: number | bigint): boolean {
+export function failsIfMatch(headers: IncomingHttpHeaders, version: number | bigint): boolean {
   const ifMatch = headers['if-match'];
   if (ifMatch === undefined) return false;
   const tag = entityTag(version);
@@ -77,7 +94,7 @@ function wholeNumber(name: string, text: string): number {
  * optionally `Quoin-Acknowledged-Below` (every smaller sequence has been answered, so its reply may be forgotten) and
  * `Quoin-Version` (the version of the write in an eventual bucket).
  */
-export function sessionStamp(headers: IncomingHttpHeaders): SessionStamp | undefined {
+export function parseRequestIdHeaders(headers: IncomingHttpHeaders): RequestId | undefined {
   const session = headers['quoin-session'];
   const sequence = headers['quoin-sequence'];
   const acknowledged = headers['quoin-acknowledged-below'];
@@ -96,6 +113,8 @@ export function sessionStamp(headers: IncomingHttpHeaders): SessionStamp | undef
       'WRONG_ARGUMENTS',
       'Quoin-Acknowledged-Below must not be greater than Quoin-Sequence',
     );
-  const stamp = { session: session.toLowerCase(), sequence: number, acknowledgedBelow: below };
-  return given === undefined ? stamp : { ...stamp, version: wholeNumber('Quoin-Version', String(given)) };
+  const requestId = { session: session.toLowerCase(), sequence: number, acknowledgedBelow: below };
+  return given === undefined
+    ? requestId
+    : { ...requestId, version: wholeNumber('Quoin-Version', String(given)) };
 }

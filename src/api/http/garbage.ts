@@ -3,7 +3,7 @@ import { STATUS_CODES } from 'node:http';
 import type { Socket } from 'node:net';
 import { visibleJson } from '../../base/visible-text.js';
 import { closeLingering } from '../lingering-close.js';
-import { HTTP_REMEDY, PROBLEM_TYPE, type Problem, problemOf } from './problem.js';
+import { createProblem, HTTP_REMEDY, PROBLEM_TYPE, type Problem } from './problem.js';
 
 const REMEDIES: Readonly<Record<number, string>> = {
   400: HTTP_REMEDY,
@@ -11,7 +11,7 @@ const REMEDIES: Readonly<Record<number, string>> = {
 };
 
 /** Answers bytes that are not valid HTTP. */
-export function refuseGarbage(error: Error & { readonly code?: string }, socket: Socket): void {
+export function refuseMalformed(error: Error & { readonly code?: string }, socket: Socket): void {
   // Node.js calls this again for any further input, until the client closes the connection.
   if (socket.writableEnded) return;
   if (error.code === 'ECONNRESET' || !socket.writable) {
@@ -22,32 +22,37 @@ export function refuseGarbage(error: Error & { readonly code?: string }, socket:
     error.code === 'HPE_HEADER_OVERFLOW' ? 431 : error.code === 'ERR_HTTP_REQUEST_TIMEOUT' ? 408 : 400;
   const code = status === 431 ? 'REQUEST_TOO_LARGE' : status === 408 ? 'TIMEOUT' : 'PROTOCOL_ERROR';
   const detail = status === 400 ? 'this is not HTTP/1.1' : `${STATUS_CODES[status]}`;
-  answerLast(socket, problemOf(code, detail, status, REMEDIES[status]));
+  respondAndClose(socket, createProblem(code, detail, status, REMEDIES[status]));
 }
 
 /** Answers CONNECT, which this server does not support. */
 export function refuseTunnel(socket: Socket): void {
   socket.on('error', () => undefined);
-  answerLast(socket, problemOf('METHOD_NOT_ALLOWED', 'CONNECT is not supported: this server is not a proxy'));
+  respondAndClose(
+    socket,
+    createProblem('METHOD_NOT_ALLOWED', 'CONNECT is not supported: this server is not a proxy'),
+  );
 }
 
 /** Answers a connection without TLS or without the required certificate. */
 export function refuseInsecure(socket: Socket, reason: string): void {
   const remedy = 'Use https:// and, if the node requires one, a client certificate signed by its authority.';
-  answerLast(socket, problemOf('PROTOCOL_ERROR', reason, 400, remedy));
+  respondAndClose(socket, createProblem('PROTOCOL_ERROR', reason, 400, remedy));
 }
 
 /** Answers a connection over the limit, and releases its descriptor at once. */
 export function refuseConnection(socket: Socket): void {
   socket.on('error', () => undefined);
-  socket.end(answerOf(problemOf('OVERLOADED', 'max number of clients reached')), () => socket.destroy());
+  socket.end(formatResponse(createProblem('OVERLOADED', 'max number of clients reached')), () =>
+    socket.destroy(),
+  );
 }
 
-function answerLast(socket: Socket, problem: Problem): void {
-  closeLingering(socket, answerOf(problem));
+function respondAndClose(socket: Socket, problem: Problem): void {
+  closeLingering(socket, formatResponse(problem));
 }
 
-function answerOf(problem: Problem): string {
+function formatResponse(problem: Problem): string {
   const { status } = problem;
   const body = visibleJson(problem);
   return (

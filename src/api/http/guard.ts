@@ -1,17 +1,17 @@
 /** Checks the caller of each HTTP request, before its route runs and before its body is read. */
 import type { FastifyInstance, FastifyRequest } from 'fastify';
-import { rightTo } from '../../access/commands.js';
+import { findRight } from '../../access/commands.js';
 import { formatAddress, splitAddress } from '../../base/address.js';
 import { invariant } from '../../base/errors.js';
 import { ONE_KEY } from '../../store/shapes.js';
-import { type Caller, checkRights, type OperationNeed } from '../access/access-control.js';
+import { type Caller, checkRights, type RequiredRight } from '../access/access-control.js';
 import { ANY_USER, ANYBODY, EACH_OPERATION, isAudited } from '../access/needs.js';
 import { RightsGuard } from '../access/rights-guard.js';
-import type { ConnectionPlaces } from '../connection-places.js';
+import type { ConnectionLimiter } from '../connection-places.js';
 import type { Gateway } from '../operations/gateway.js';
-import { corsHeaders, type OriginRules, refuseForeignName, refuseForeignPage } from './origins.js';
-import { type HttpCall, queryOf, type Route } from './route.js';
-import { keyOfTarget } from './url.js';
+import { checkHostName, checkOrigin, corsHeaders, type OriginRules } from './origins.js';
+import { type HttpRoute, parseRouteQuery, type RouteContext } from './route.js';
+import { parseKeyFromTarget } from './url.js';
 
 declare module 'fastify' {
   interface FastifyContextConfig {
@@ -25,33 +25,34 @@ declare module 'fastify' {
 }
 
 /** Returns the bucket and the key named in the request's URL. */
-function placeOf(route: Route, request: FastifyRequest): Omit<OperationNeed, 'right'> {
-  if (route.hasKeyInQuery === true) return { bucket: 'default', key: queryOf(route, request).bytes('key') };
-  const { bucket, name } = request.params as Partial<HttpCall['path']>;
-  const key = route.path.endsWith('/:key') ? keyOfTarget(request.originalUrl) : undefined;
+function findBucketAndKey(route: HttpRoute, request: FastifyRequest): Omit<RequiredRight, 'right'> {
+  if (route.hasKeyInQuery === true)
+    return { bucket: 'default', key: parseRouteQuery(route, request).bytes('key') };
+  const { bucket, name } = request.params as Partial<RouteContext['path']>;
+  const key = route.path.endsWith('/:key') ? parseKeyFromTarget(request.originalUrl) : undefined;
   return { bucket: bucket ?? name, key };
 }
 
 /** The caller of a request, for handlers of routes that need a user. */
-export function callerOf({ caller }: FastifyRequest): Caller {
+export function getCaller({ caller }: FastifyRequest): Caller {
   invariant(caller !== undefined, 'the caller of a request is unknown');
   return caller;
 }
 
 /** Checks these needs now, and returns a guard that checks them again while the request waits or streams. */
 export function guardNeeds(
-  { gateway: { access }, request }: HttpCall,
-  needs: readonly OperationNeed[],
+  { gateway: { access }, request }: RouteContext,
+  needs: readonly RequiredRight[],
 ): RightsGuard {
   return new RightsGuard(access, () => {
-    for (const need of needs) checkRights(access, callerOf(request), need);
+    for (const need of needs) checkRights(access, getCaller(request), need);
   });
 }
 
 /** Returns whether the caller may run a command, for routes that leave out what it may not see. A denial is not recorded in ACL LOG. */
 export function isAllowed(request: FastifyRequest, command: string, bucket?: string, key?: Buffer): boolean {
-  const { account } = callerOf(request);
-  const right = rightTo(command);
+  const { account } = getCaller(request);
+  const right = findRight(command);
   invariant(right !== undefined, `the right ${command} does not exist`);
   const args = key === undefined ? [] : [key];
   return !account.isRemoved && account.rights.denial({ right, bucket, shape: ONE_KEY, args }) === undefined;
@@ -62,7 +63,7 @@ export function guardRequests(
   server: FastifyInstance,
   gateway: Gateway,
   origins: OriginRules,
-  places: ConnectionPlaces | undefined,
+  connectionLimiter: ConnectionLimiter | undefined,
 ): void {
   const { access } = gateway;
   server.decorateRequest('caller', undefined);
@@ -78,11 +79,11 @@ export function guardRequests(
       ({ http }) => splitAddress(http).host === host,
     );
 
-  const checkCaller = (request: FastifyRequest, route: Route, caller: Caller): void => {
+  const checkCaller = (request: FastifyRequest, route: HttpRoute, caller: Caller): void => {
     const { needs } = route;
     if (needs === ANY_USER || needs === EACH_OPERATION) return;
     if (caller.account.isRemoved || !caller.account.mayAlways(needs))
-      checkRights(access, caller, { right: needs, ...placeOf(route, request) });
+      checkRights(access, caller, { right: needs, ...findBucketAndKey(route, request) });
   };
 
   server.addHook('onRequest', async (request, reply) => {
@@ -94,13 +95,13 @@ export function guardRequests(
       return reply.code(204).send();
     const { route } = routeOptions.config;
     if (route === undefined || route.needs === ANYBODY) return undefined;
-    if (route.method !== 'GET' || route.isChange === true) refuseForeignPage(raw, origins);
+    if (route.method !== 'GET' || route.isChange === true) checkOrigin(raw, origins);
     // The DNS rebinding check is needed only without logins: a page at a rebound name has no password to send.
-    if (access.openAccount !== undefined) refuseForeignName(raw, origins, isNodeName);
+    if (access.openAccount !== undefined) checkHostName(raw, origins, isNodeName);
     const { remoteAddress = '?', remotePort = 0 } = raw.socket;
-    const found = access.callerOf(raw.headers.authorization, formatAddress(remoteAddress, remotePort));
+    const found = access.authenticate(raw.headers.authorization, formatAddress(remoteAddress, remotePort));
     const caller = found instanceof Promise ? await found : found;
-    if (caller.account !== access.openAccount) places?.logIn(raw.socket, caller.account);
+    if (caller.account !== access.openAccount) connectionLimiter?.logIn(raw.socket, caller.account);
     request.caller = caller;
     checkCaller(request, route, caller);
     return undefined;
@@ -120,7 +121,7 @@ export function guardRequests(
     const { route } = routeOptions.config;
     if (audit === undefined || route === undefined || !isAudited(route.needs)) return;
     const made = reply.getHeader('location');
-    audit.note({
+    audit.record({
       user: caller?.account.name ?? '',
       from: caller?.from ?? formatAddress(raw.socket.remoteAddress ?? '?', raw.socket.remotePort ?? 0),
       change: `${method} ${typeof made === 'string' ? made : originalUrl}`,

@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import { QuoinError } from '../../base/errors.js';
 import type { JsonObject } from '../../base/json-values.js';
-import { nearest } from '../../base/suggestion.js';
+import { findNearestWord } from '../../base/suggestion.js';
 import type { Schema } from './schemas.js';
 
 function parse(body: Buffer | undefined): unknown {
@@ -39,7 +39,7 @@ const JSON_TYPES: Readonly<Record<string, string>> = {
 };
 
 /** Returns an error message if the value does not match the schema, otherwise undefined. The handler checks the range of numbers. */
-function complaintOf(value: unknown, { type, enum: values }: Schema): string | undefined {
+function validateValue(value: unknown, { type, enum: values }: Schema): string | undefined {
   if (Array.isArray(values) && !values.includes(value)) return `must be one of ${values.join(', ')}`;
   const jsonType = type === 'integer' ? 'number' : type;
   return typeof value === jsonType ? undefined : `must be ${JSON_TYPES[String(type)]}`;
@@ -53,12 +53,12 @@ export function readJson<Value>(schema: Schema<Value>, body: Buffer | undefined)
   const value = jsonObject(body);
   const properties = schema.properties as Readonly<Record<string, Schema>>;
   const known = Object.keys(properties);
-  const refuse = (key: string, complaint: string): never => {
-    throw new QuoinError('WRONG_ARGUMENTS', `${key}: ${complaint}`);
+  const refuse = (key: string, issue: string): never => {
+    throw new QuoinError('WRONG_ARGUMENTS', `${key}: ${issue}`);
   };
   for (const key of Object.keys(value)) {
     if (known.includes(key)) continue;
-    const guess = nearest(key, known);
+    const guess = findNearestWord(key, known);
     refuse(
       key,
       `unknown key; ${guess === undefined ? `known are ${known.join(', ')}` : `did you mean ${guess}?`}`,
@@ -66,14 +66,14 @@ export function readJson<Value>(schema: Schema<Value>, body: Buffer | undefined)
   }
   for (const key of known) {
     const isRequired = (schema.required as readonly string[] | undefined)?.includes(key) === true;
-    const complaint =
-      value[key] === undefined && !isRequired ? undefined : complaintOf(value[key], properties[key]!);
-    if (complaint !== undefined) refuse(key, complaint);
+    const issue =
+      value[key] === undefined && !isRequired ? undefined : validateValue(value[key], properties[key]!);
+    if (issue !== undefined) refuse(key, issue);
   }
   return value as Value;
 }
 
 /** Bytes in JSON: text where they are UTF-8, else `{"base64":"..."}`. */
-export function jsonBytes(bytes: Buffer): string | { readonly base64: string } {
+export function bytesToJson(bytes: Buffer): string | { readonly base64: string } {
   return isUtf8(bytes) ? bytes.toString('utf8') : { base64: bytes.toString('base64') };
 }

@@ -19,19 +19,19 @@ import type { Socket } from 'node:net';
 import type { ConnectionSecurity } from '../../base/connection-security.js';
 import { isBeyond } from '../../base/descriptors.js';
 import { invariant } from '../../base/errors.js';
-import type { ConnectionPlaces } from '../connection-places.js';
+import type { ConnectionLimiter } from '../connection-places.js';
 import { refuseConnection, refuseInsecure, refuseTunnel } from './garbage.js';
 
 /** Requests with `Expect: 100-continue` whose clients are still waiting to send the body. */
 const waiting = new WeakMap<IncomingMessage, ServerResponse>();
 
 /** True while the client waits before it sends the body of this request. */
-export function isHoldingBody(request: IncomingMessage): boolean {
+export function isAwaitingContinue(request: IncomingMessage): boolean {
   return waiting.has(request);
 }
 
 /** Sends `100 Continue` if the client is waiting for it. */
-export function askForBody(request: IncomingMessage): void {
+export function sendContinue(request: IncomingMessage): void {
   waiting.get(request)?.writeContinue();
   waiting.delete(request);
 }
@@ -40,11 +40,11 @@ export function askForBody(request: IncomingMessage): void {
  * Carries out pipelined requests of a connection in order (RFC 9112, 9.3.2). Node.js emits them at once, and a request without a body would overtake
  * one whose body is still being read.
  */
-function oneAfterTheOther(handler: RequestListener): RequestListener {
-  const lastOf = new WeakMap<Socket, ServerResponse>();
+function serializeRequests(handler: RequestListener): RequestListener {
+  const lastResponses = new WeakMap<Socket, ServerResponse>();
   return (request, response) => {
-    const before = lastOf.get(request.socket);
-    lastOf.set(request.socket, response);
+    const before = lastResponses.get(request.socket);
+    lastResponses.set(request.socket, response);
     if (before === undefined || before.writableEnded || before.destroyed) handler(request, response);
     else before.once('close', () => handler(request, response));
   };
@@ -59,21 +59,21 @@ export interface ListenerOptions {
   /** Connections that get this file descriptor or a higher one are refused. Default: none. */
   readonly descriptorBound?: number | undefined;
   /** Counts connections by their addresses and users. Default: they are not counted. */
-  readonly places?: ConnectionPlaces | undefined;
+  readonly connectionLimiter?: ConnectionLimiter | undefined;
   /** Counts all connections. Default: they are not counted. */
   readonly traffic?: ConnectionCounter | undefined;
   /** The TLS setup. Without it, connections are not encrypted. */
   readonly security?: ConnectionSecurity | undefined;
   /** Returns the maximum size of request headers on this connection. Defaults to the server's option. */
-  readonly headerBytesOf?: (socket: Socket) => number;
+  readonly getMaxHeaderBytes?: (socket: Socket) => number;
 }
 
 export function createHttpListener(
   options: ServerOptions,
   handler: RequestListener,
-  { descriptorBound, places, traffic, security, headerBytesOf }: ListenerOptions = {},
+  { descriptorBound, connectionLimiter, traffic, security, getMaxHeaderBytes }: ListenerOptions = {},
 ): Server {
-  const inOrder = oneAfterTheOther(handler);
+  const inOrder = serializeRequests(handler);
   const begin: RequestListener = (request, response) => {
     response.setHeader('cache-control', 'no-store');
     inOrder(request, response);
@@ -84,21 +84,22 @@ export function createHttpListener(
     begin(request, response);
   });
   // Node.js would start to parse HTTP on each connection at once. Here the limits and TLS come first.
-  const [speakHttp] = server.listeners('connection');
-  invariant(speakHttp !== undefined, 'the HTTP server has no listener for connections');
+  const [httpListener] = server.listeners('connection');
+  invariant(httpListener !== undefined, 'the HTTP server has no listener for connections');
   server.removeAllListeners('connection');
-  const speak = (socket: Socket): void => {
+  const startParsing = (socket: Socket): void => {
     // Node.js reads this option when it starts to parse a connection.
-    if (headerBytesOf !== undefined) Object.assign(server, { maxHeaderSize: headerBytesOf(socket) });
-    speakHttp.call(server, socket);
+    if (getMaxHeaderBytes !== undefined) Object.assign(server, { maxHeaderSize: getMaxHeaderBytes(socket) });
+    httpListener.call(server, socket);
   };
   const serve = (socket: Socket): void => {
-    speak(socket);
+    startParsing(socket);
     socket.resume();
   };
-  const accept = security?.protect({ serve, refuse: refuseInsecure, protocols: ['http/1.1'] }) ?? speak;
+  const accept =
+    security?.protect({ serve, refuse: refuseInsecure, protocols: ['http/1.1'] }) ?? startParsing;
   server.on('connection', (accepted: Socket) => {
-    if (isBeyond(accepted, descriptorBound) || places?.enter(accepted) === false) {
+    if (isBeyond(accepted, descriptorBound) || connectionLimiter?.admit(accepted) === false) {
       traffic?.refuse();
       refuseConnection(accepted);
     } else {

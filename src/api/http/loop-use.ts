@@ -3,7 +3,7 @@ import type { NodeServer } from '../../server/types.js';
 
 const SAMPLE_MS = 10_000;
 
-export class LoopUse {
+export class LoopUtilization {
   /** The busy fraction, from 0 to 1, over the last sample of ten seconds or more. */
   share = 0;
   #since = performance.eventLoopUtilization();

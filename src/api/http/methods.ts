@@ -3,26 +3,26 @@
  * a route for every method that it lacks.
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { problemOf, sendProblem } from './problem.js';
+import { createProblem, sendProblem } from './problem.js';
 
 /** Starts collecting the paths of new routes. The returned function adds the 405 routes for them. */
-export function refusesOtherMethods(server: FastifyInstance): () => void {
-  const methodsOf = new Map<string, Set<string>>();
+export function trackAllowedMethods(server: FastifyInstance): () => void {
+  const methodsByUrl = new Map<string, Set<string>>();
   server.addHook('onRoute', ({ url, method }) => {
-    const methods = methodsOf.get(url) ?? new Set();
-    methodsOf.set(url, methods);
+    const methods = methodsByUrl.get(url) ?? new Set();
+    methodsByUrl.set(url, methods);
     for (const one of [method].flat()) methods.add(one.toUpperCase());
   });
   return () => {
     // A copy, since the hook also runs for the routes that are added here.
-    for (const [url, present] of [...methodsOf]) {
-      const allow = [...present].sort().join(', ');
-      const missing = server.supportedMethods.filter((method) => !present.has(method));
+    for (const [url, registered] of [...methodsByUrl]) {
+      const allow = [...registered].sort().join(', ');
+      const missing = server.supportedMethods.filter((method) => !registered.has(method));
       const refuse = async (request: FastifyRequest, reply: FastifyReply): Promise<FastifyReply> => {
         reply.header('allow', allow);
         return sendProblem(
           reply,
-          problemOf('METHOD_NOT_ALLOWED', `${request.method} is not allowed for this path; use ${allow}`),
+          createProblem('METHOD_NOT_ALLOWED', `${request.method} is not allowed for this path; use ${allow}`),
         );
       };
       // Reject in a hook, so that the body is not read.

@@ -1,23 +1,23 @@
 /** Describes the HTTP API as an OpenAPI document, for tools that generate clients or interactive pages. */
 import { ANY_USER, ANYBODY, EACH_OPERATION } from '../access/needs.js';
-import type { Answer, Content, Route } from './route.js';
-import { named, SCHEMAS, type Schema, TEXT } from './schemas.js';
+import type { Content, HttpRoute, ResponseSpec } from './route.js';
+import { SCHEMAS, type Schema, STRING_SCHEMA, schemaRef } from './schemas.js';
 
 type Json = Readonly<Record<string, unknown>>;
 
 const FAILURE: Json = {
   description: 'A failure.',
-  content: { 'application/problem+json': { schema: named('Problem') } },
+  content: { 'application/problem+json': { schema: schemaRef('Problem') } },
 };
 
 function contentJson({ type, schema }: Content): Json {
   return { [type]: { schema } };
 }
 
-function answerJson({ description, content, headers }: Answer): Json {
+function responseJson({ description, content, headers }: ResponseSpec): Json {
   const described = Object.entries(headers ?? {}).map(([name, about]) => [
     name,
-    { description: about, schema: TEXT },
+    { description: about, schema: STRING_SCHEMA },
   ]);
   return {
     description,
@@ -27,20 +27,20 @@ function answerJson({ description, content, headers }: Answer): Json {
 }
 
 function parameters(
-  place: 'path' | 'query' | 'header',
+  location: 'path' | 'query' | 'header',
   schemas: Readonly<Record<string, Schema>> = {},
 ): Json[] {
   return Object.entries(schemas).map(([name, { description, ...schema }]) => ({
     name: name.replace('!', ''),
-    in: place,
-    ...(place === 'path' || name.endsWith('!') ? { required: true } : {}),
+    in: location,
+    ...(location === 'path' || name.endsWith('!') ? { required: true } : {}),
     ...(description === undefined ? {} : { description }),
     schema,
   }));
 }
 
 /** The right that a caller needs in a cluster with users. */
-function accessTo(need: string): Json {
+function describeAccess(need: string): Json {
   if (need === ANYBODY) return { security: [] };
   if (need === ANY_USER) return {};
   return {
@@ -49,20 +49,22 @@ function accessTo(need: string): Json {
   };
 }
 
-function operationJson(operationId: string, route: Route): Json {
-  const { path, needs, tag, summary, query, headers, body, answers } = route;
-  const inPath = Object.fromEntries([...path.matchAll(/:(\w+)/g)].map(([, name = '']) => [name, TEXT]));
+function operationJson(operationId: string, route: HttpRoute): Json {
+  const { path, needs, tag, summary, query, headers, body, responses } = route;
+  const inPath = Object.fromEntries(
+    [...path.matchAll(/:(\w+)/g)].map(([, name = '']) => [name, STRING_SCHEMA]),
+  );
   const all = [
     ...parameters('path', inPath),
     ...parameters('query', query),
     ...parameters('header', headers),
   ];
-  const described = Object.entries(answers).map(([status, answer]) => [status, answerJson(answer)]);
+  const described = Object.entries(responses).map(([status, response]) => [status, responseJson(response)]);
   return {
     operationId,
     tags: [tag],
     summary,
-    ...accessTo(needs),
+    ...describeAccess(needs),
     ...(all.length === 0 ? {} : { parameters: all }),
     ...(body === undefined ? {} : { requestBody: { content: contentJson(body) } }),
     responses: { ...(Object.fromEntries(described) as Json), default: FAILURE },
@@ -70,7 +72,7 @@ function operationJson(operationId: string, route: Route): Json {
 }
 
 /** `routes` is keyed by `operationId`, which generated clients use as method names. */
-export function openApiDocument(routes: Readonly<Record<string, Route>>): Json {
+export function openApiDocument(routes: Readonly<Record<string, HttpRoute>>): Json {
   const paths: Record<string, Record<string, Json>> = {};
   for (const [name, route] of Object.entries(routes)) {
     const target = route.path.replace(/:(\w+)/g, '{$1}');

@@ -4,7 +4,7 @@
  */
 import { QuoinError } from '../../base/errors.js';
 import type { JsonObject } from '../../base/json-values.js';
-import { nearest } from '../../base/suggestion.js';
+import { findNearestWord } from '../../base/suggestion.js';
 import { exists } from '../../store/commands/exists.js';
 import { getdel } from '../../store/commands/getdel.js';
 import { incrby } from '../../store/commands/incrby.js';
@@ -13,7 +13,7 @@ import { ErrorReply, type Reply } from '../../store/reply.js';
 import type { CommitStep } from '../operations/commit.js';
 import { buildCounterCreation } from '../operations/counters.js';
 import {
-  checkKey,
+  checkKeySize,
   type Gateway,
   type PreparedCommand,
   toQuoinError,
@@ -27,12 +27,12 @@ import {
   decodeStoredValue,
   isVersion,
 } from '../operations/keys.js';
-import { isObject, jsonBytes } from './json.js';
+import { bytesToJson, isObject } from './json.js';
 import { parseTtlMs } from './routes/kv.js';
 
 /** An operation's position in the list (for error messages) and its fields, as passed to `OperationKind`. */
 interface Item {
-  readonly place: string;
+  readonly location: string;
   readonly fields: JsonObject;
   readonly gateway: Gateway;
   readonly key: Buffer;
@@ -43,30 +43,30 @@ interface OperationKind {
   readonly fields: readonly string[];
   /** The right that it needs. */
   readonly right: string;
-  commandOf(item: Item): PreparedCommand;
-  resultOf(reply: Reply | undefined): JsonObject;
+  toCommand(item: Item): PreparedCommand;
+  toResult(reply: Reply | undefined): JsonObject;
 }
 
 /** The reply of the last of its commands is the operation's result. */
-export interface Operation extends CommitStep {
+export interface PostedOperation extends CommitStep {
   readonly kind: OperationKind;
 }
 
-function wrong(place: string, message: string): QuoinError {
-  return new QuoinError('WRONG_ARGUMENTS', `${place}: ${message}`);
+function invalidField(location: string, message: string): QuoinError {
+  return new QuoinError('WRONG_ARGUMENTS', `${location}: ${message}`);
 }
 
-export function bytesOf(value: unknown, place: string): Buffer {
+export function parseJsonBytes(value: unknown, location: string): Buffer {
   if (typeof value === 'string') return Buffer.from(value, 'utf8');
   const base64 = isObject(value) && Object.keys(value).length === 1 ? value.base64 : undefined;
   if (typeof base64 === 'string' && /^[A-Za-z0-9+/]*={0,2}$/.test(base64))
     return Buffer.from(base64, 'base64');
-  throw wrong(place, 'must be a text or {"base64": "..."}');
+  throw invalidField(location, 'must be a text or {"base64": "..."}');
 }
 
-function ttlOf({ fields: { ttl }, place }: Item): number | undefined {
+function parseTtl({ fields: { ttl }, location }: Item): number | undefined {
   if (ttl !== undefined && typeof ttl !== 'string')
-    throw wrong(`${place}.ttl`, 'must be a text such as "30s"');
+    throw invalidField(`${location}.ttl`, 'must be a text such as "30s"');
   return parseTtlMs(ttl);
 }
 
@@ -74,34 +74,34 @@ const KINDS: Readonly<Record<string, OperationKind>> = {
   get: {
     fields: [],
     right: 'get',
-    commandOf: ({ gateway, key }) => buildGet(gateway, key),
-    resultOf(reply) {
+    toCommand: ({ gateway, key }) => buildGet(gateway, key),
+    toResult(reply) {
       const stored = decodeStoredValue(reply);
       return stored === undefined
         ? { found: false }
-        : { found: true, value: jsonBytes(stored.value), version: String(stored.version) };
+        : { found: true, value: bytesToJson(stored.value), version: String(stored.version) };
     },
   },
   has: {
     fields: [],
     right: 'exists',
-    commandOf: ({ key }) => ({ definition: exists, args: [key] }),
-    resultOf: (reply) => ({ found: reply === 1 }),
+    toCommand: ({ key }) => ({ definition: exists, args: [key] }),
+    toResult: (reply) => ({ found: reply === 1 }),
   },
   check: {
     fields: ['ifAbsent', 'ifVersion'],
     right: 'exists',
-    commandOf: ({ key }) => ({ definition: quoinVersion, args: [key] }),
-    resultOf: (reply) => ({ found: reply !== 0 }),
+    toCommand: ({ key }) => ({ definition: quoinVersion, args: [key] }),
+    toResult: (reply) => ({ found: reply !== 0 }),
   },
   put: {
     fields: ['value', 'ttl', 'ifAbsent', 'ifVersion'],
     right: 'set',
-    commandOf(item) {
-      const value = bytesOf(item.fields.value, `${item.place}.value`);
-      return buildPut(item.gateway, { key: item.key, value, ttlMs: ttlOf(item) });
+    toCommand(item) {
+      const value = parseJsonBytes(item.fields.value, `${item.location}.value`);
+      return buildPut(item.gateway, { key: item.key, value, ttlMs: parseTtl(item) });
     },
-    resultOf(reply) {
+    toResult(reply) {
       if (!isVersion(reply)) throw unexpectedReply('quoin.put');
       return { version: String(reply) };
     },
@@ -109,24 +109,24 @@ const KINDS: Readonly<Record<string, OperationKind>> = {
   delete: {
     fields: ['ifVersion'],
     right: 'del',
-    commandOf: ({ gateway, key }) => buildDelete(gateway, { key }),
-    resultOf: (reply) => ({ deleted: reply === 1 }),
+    toCommand: ({ gateway, key }) => buildDelete(gateway, { key }),
+    toResult: (reply) => ({ deleted: reply === 1 }),
   },
   take: {
     fields: ['ifVersion'],
     right: 'getdel',
-    commandOf: ({ key }) => ({ definition: getdel, args: [key] }),
-    resultOf: (reply) =>
-      Buffer.isBuffer(reply) ? { found: true, value: jsonBytes(reply) } : { found: false },
+    toCommand: ({ key }) => ({ definition: getdel, args: [key] }),
+    toResult: (reply) =>
+      Buffer.isBuffer(reply) ? { found: true, value: bytesToJson(reply) } : { found: false },
   },
   increment: {
     fields: ['by', 'ttl', 'ifAbsent', 'ifVersion'],
     right: 'incrby',
-    commandOf({ fields: { by = 1 }, place, key }) {
-      if (!Number.isSafeInteger(by)) throw wrong(`${place}.by`, 'must be a whole number');
+    toCommand({ fields: { by = 1 }, location, key }) {
+      if (!Number.isSafeInteger(by)) throw invalidField(`${location}.by`, 'must be a whole number');
       return { definition: incrby, args: [key, Buffer.from(String(by))] };
     },
-    resultOf(reply) {
+    toResult(reply) {
       if (!isVersion(reply)) throw unexpectedReply('incrby');
       return { value: String(reply) };
     },
@@ -134,58 +134,60 @@ const KINDS: Readonly<Record<string, OperationKind>> = {
   touch: {
     fields: ['ttl', 'ifVersion'],
     right: 'pexpire',
-    commandOf(item) {
-      if (item.fields.ttl === undefined) throw wrong(`${item.place}.ttl`, 'is missing');
-      return buildTouch(item.key, Buffer.from(String(ttlOf(item))));
+    toCommand(item) {
+      if (item.fields.ttl === undefined) throw invalidField(`${item.location}.ttl`, 'is missing');
+      return buildTouch(item.key, Buffer.from(String(parseTtl(item))));
     },
-    resultOf: (reply) => ({ changed: reply === 1 }),
+    toResult: (reply) => ({ changed: reply === 1 }),
   },
 };
 
 /** The version that an operation is conditional on. */
-function conditionOf({ ifAbsent, ifVersion }: JsonObject, place: string): number | undefined {
+function parseCondition({ ifAbsent, ifVersion }: JsonObject, location: string): number | undefined {
   if (ifAbsent !== undefined && typeof ifAbsent !== 'boolean')
-    throw wrong(`${place}.ifAbsent`, 'must be true or false');
+    throw invalidField(`${location}.ifAbsent`, 'must be true or false');
   if (ifVersion === undefined) return ifAbsent === true ? 0 : undefined;
-  if (ifAbsent === true) throw wrong(place, 'give ifAbsent or ifVersion, not both');
+  if (ifAbsent === true) throw invalidField(location, 'give ifAbsent or ifVersion, not both');
   const text = typeof ifVersion === 'number' ? String(ifVersion) : ifVersion;
   const digits = typeof text === 'string' ? /^"?([1-9]\d{0,15})"?$/.exec(text)?.[1] : undefined;
   const version = digits === undefined ? Number.NaN : Number(digits);
-  if (!Number.isSafeInteger(version)) throw wrong(`${place}.ifVersion`, 'must be the version of an ETag');
+  if (!Number.isSafeInteger(version))
+    throw invalidField(`${location}.ifVersion`, 'must be the version of an ETag');
   return version;
 }
 
 /** Throws WRONG_ARGUMENTS, KEY_TOO_LARGE or VALUE_TOO_LARGE. */
-export function parseOperation(gateway: Gateway, fields: unknown, index: number): Operation {
-  const place = `[${index}]`;
-  if (!isObject(fields)) throw wrong(place, 'must be a JSON object');
+export function parseOperation(gateway: Gateway, fields: unknown, index: number): PostedOperation {
+  const location = `[${index}]`;
+  if (!isObject(fields)) throw invalidField(location, 'must be a JSON object');
   const { op } = fields;
   const kind = typeof op === 'string' && Object.hasOwn(KINDS, op) ? KINDS[op] : undefined;
-  if (kind === undefined) throw wrong(`${place}.op`, `must be one of ${Object.keys(KINDS).join(', ')}`);
+  if (kind === undefined)
+    throw invalidField(`${location}.op`, `must be one of ${Object.keys(KINDS).join(', ')}`);
   const known = ['op', 'key', ...kind.fields];
   for (const name of Object.keys(fields)) {
     if (known.includes(name)) continue;
-    const guess = nearest(name, known);
-    throw wrong(
-      `${place}.${name}`,
+    const guess = findNearestWord(name, known);
+    throw invalidField(
+      `${location}.${name}`,
       `unknown key; ${guess === undefined ? `known are ${known.join(', ')}` : `did you mean ${guess}?`}`,
     );
   }
-  const key = checkKey(gateway, bytesOf(fields.key, `${place}.key`));
-  const item = { place, fields, gateway, key };
-  const command = kind.commandOf(item);
-  const ttlMs = command.definition === incrby ? ttlOf(item) : undefined;
+  const key = checkKeySize(gateway, parseJsonBytes(fields.key, `${location}.key`));
+  const item = { location, fields, gateway, key };
+  const command = kind.toCommand(item);
+  const ttlMs = command.definition === incrby ? parseTtl(item) : undefined;
   const commands =
     ttlMs === undefined ? [command] : [buildCounterCreation(key, Buffer.from(String(ttlMs))), command];
   for (const { definition, args } of commands) {
     const error = definition.validate?.(args);
-    if (error !== undefined) throw wrong(place, toQuoinError(error).message);
+    if (error !== undefined) throw invalidField(location, toQuoinError(error).message);
   }
-  return { kind, key, commands, version: conditionOf(fields, place) };
+  return { kind, key, commands, version: parseCondition(fields, location) };
 }
 
 /** Converts a reply to the operation's JSON result. Throws if the reply is an error. */
-export function resultOf({ kind }: Operation, reply: Reply | undefined): JsonObject {
+export function toOperationResult({ kind }: PostedOperation, reply: Reply | undefined): JsonObject {
   if (reply instanceof ErrorReply) throw toQuoinError(reply);
-  return kind.resultOf(reply);
+  return kind.toResult(reply);
 }

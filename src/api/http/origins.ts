@@ -23,40 +23,40 @@ export interface OriginRules {
   readonly hosts: readonly string[];
 }
 
-export const NO_FOREIGN_PAGES: OriginRules = { origins: [], hosts: [] };
+export const SAME_ORIGIN_ONLY: OriginRules = { origins: [], hosts: [] };
 
 /** Endings of names that cannot be registered (RFC 6761, RFC 6762, RFC 8375, and what networks use inside). */
 const PRIVATE_NAME =
   /^[^.]+$|\.(localhost|local|internal|intranet|lan|home|corp|private|test|home\.arpa|svc)$/;
 
-function word(header: string | readonly string[] | undefined): string | undefined {
+function normalizeHeader(header: string | readonly string[] | undefined): string | undefined {
   return typeof header === 'string' ? header.trim().toLowerCase() : header?.[0]?.trim().toLowerCase();
 }
 
 /** Returns the host and port of a URL or a `Host` header, or undefined if there is none. */
-function hostIn(text: string | undefined): string | undefined {
+function parseHost(text: string | undefined): string | undefined {
   if (text === undefined) return undefined;
   const url = text.includes('://') ? text : `http://${text}`;
   return URL.canParse(url) ? new URL(url).host : undefined;
 }
 
 /** Returns whether the request comes from a page that this node did not serve. */
-function isFromElsewhere({ headers }: IncomingMessage): boolean {
-  const site = word(headers['sec-fetch-site']);
+function isCrossOrigin({ headers }: IncomingMessage): boolean {
+  const site = normalizeHeader(headers['sec-fetch-site']);
   if (site !== undefined) return site !== 'same-origin' && site !== 'none';
-  const page = word(headers.origin) ?? word(headers.referer);
+  const page = normalizeHeader(headers.origin) ?? normalizeHeader(headers.referer);
   if (page === undefined) return false;
   // A proxy in front may have changed `Host`. A page cannot send `X-Forwarded-Host` to another origin without a preflight request.
-  const own = [word(headers['x-forwarded-host']), word(headers.host)].map(hostIn);
-  const from = hostIn(page);
+  const own = [normalizeHeader(headers['x-forwarded-host']), normalizeHeader(headers.host)].map(parseHost);
+  const from = parseHost(page);
   return from === undefined || !own.includes(from);
 }
 
 /** Throws CROSS_ORIGIN if the request comes from a page of an untrusted origin. Called for requests that change something. */
-export function refuseForeignPage(request: IncomingMessage, { origins }: OriginRules): void {
-  const origin = word(request.headers.origin);
+export function checkOrigin(request: IncomingMessage, { origins }: OriginRules): void {
+  const origin = normalizeHeader(request.headers.origin);
   if (origin !== undefined && origins.includes(origin)) return;
-  if (!isFromElsewhere(request)) return;
+  if (!isCrossOrigin(request)) return;
   throw new QuoinError(
     'CROSS_ORIGIN',
     `a web page of ${origin ?? 'another origin'} must not change anything here`,
@@ -76,14 +76,14 @@ function isFromBrowser({ headers }: IncomingMessage): boolean {
  * Guards against DNS rebinding: throws CROSS_ORIGIN if a local browser uses an unknown public host name. `isKnown` returns
  * whether a host name belongs to a node.
  */
-export function refuseForeignName(
+export function checkHostName(
   request: IncomingMessage,
   { hosts }: OriginRules,
   isKnown: (host: string) => boolean,
 ): void {
   const { localAddress = '' } = request.socket;
   if (!isLoopbackHost(localAddress.replace(/^::ffff:/i, '')) || !isFromBrowser(request)) return;
-  const text = word(request.headers.host) ?? '';
+  const text = normalizeHeader(request.headers.host) ?? '';
   const name = URL.canParse(`http://${text}`) ? new URL(`http://${text}`).hostname.replace(/\.$/, '') : '';
   if (name === '' || name.startsWith('[') || isIP(name) !== 0 || PRIVATE_NAME.test(name)) return;
   if (hosts.includes(name) || name === hostname().toLowerCase() || isKnown(name)) return;
@@ -105,7 +105,7 @@ export function corsHeaders(
   return {
     ...allowed,
     'access-control-allow-methods': 'GET, HEAD, PUT, POST, PATCH, DELETE',
-    'access-control-allow-headers': word(headers['access-control-request-headers']) ?? '',
+    'access-control-allow-headers': normalizeHeader(headers['access-control-request-headers']) ?? '',
     'access-control-max-age': '600',
   };
 }

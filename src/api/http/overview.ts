@@ -7,10 +7,10 @@ import type { NodeId } from '../../protocol/log-core.js';
 import { KEPT_STEPS, STEP_MS } from '../../server/rates/rate-history.js';
 import { quoteBytes } from '../quoted-bytes.js';
 import type { SlowCommand, SlowCommands } from '../status/key-details.js';
-import { remarksIn } from '../status/remarks.js';
-import { statusFrom } from '../status/summary.js';
-import { verdictOf } from '../status/verdict.js';
-import { RateSum, stepIn } from './rates.js';
+import { listNodeWarnings } from '../status/remarks.js';
+import { buildClusterStatus } from '../status/summary.js';
+import { computeVerdict } from '../status/verdict.js';
+import { parseRateStep, RateSum } from './rates.js';
 import type { HttpGateway } from './route.js';
 import { clusterJson } from './routes/cluster.js';
 
@@ -23,17 +23,17 @@ const SETTLED_MS = 100;
 const MAX_SLOW_COMMANDS = 128;
 
 /** A request for a report. A node of an older release responds to an unknown subject with an empty object. */
-type Question =
+type ReportRequest =
   | { readonly about: 'status' | 'bucketBytes' | 'slowLog' }
   | { readonly about: 'rates'; readonly from: number };
 
-interface SharedAnswer {
-  readonly askedAtMs: number;
-  readonly answer: Promise<JsonObject>;
+interface SharedResult {
+  readonly requestedAtMs: number;
+  readonly result: Promise<JsonObject>;
 }
 
 /** Returns this node's status report: its response to `GET /v1/cluster`, without the data that is in the cluster map. */
-function ownPartOf(gateway: HttpGateway): JsonObject {
+function buildLocalStatus(gateway: HttpGateway): JsonObject {
   const { nodes, groups, ...own } = clusterJson(gateway, false);
   const peers = asList(nodes)
     .map(asObject)
@@ -62,7 +62,7 @@ function viewFrom(part: JsonObject, map: JsonObject): JsonObject {
   return { ...part, groups: groups.map((group) => ({ ...known.get(group.id), ...group })) };
 }
 
-function ratesOf({ node }: HttpGateway, from: number): JsonObject {
+function buildRatesReport({ node }: HttpGateway, from: number): JsonObject {
   const { startedAtMs, memoryBytes, dataBytes } = node.status.counters();
   const { resp, http, grpc } = node.status.traffic;
   return {
@@ -91,29 +91,29 @@ function listSlowCommands({ node, resp }: HttpGateway): SlowCommand[] {
     id: entry.id,
     atMs: entry.wallMs,
     durationMs: entry.durationMicros / 1000,
-    command: entry.words.map(formatArgument).join(' '),
+    command: entry.argv.map(formatArgument).join(' '),
     client: entry.address,
     clientName: entry.clientName.slice(0, 128),
   }));
 }
 
 /** Builds this node's report for a node that is assembling the overview. */
-function reportOf(gateway: HttpGateway, question: JsonObject): JsonObject {
-  if (question.about === 'status') return ownPartOf(gateway);
-  if (question.about === 'bucketBytes')
+function buildReport(gateway: HttpGateway, request: JsonObject): JsonObject {
+  if (request.about === 'status') return buildLocalStatus(gateway);
+  if (request.about === 'bucketBytes')
     return { bucketBytes: Object.fromEntries(gateway.node.status.engines.bucketBytes()) };
-  if (question.about === 'slowLog') return { slowLog: listSlowCommands(gateway) };
-  return question.about === 'rates' ? ratesOf(gateway, Number(question.from)) : {};
+  if (request.about === 'slowLog') return { slowLog: listSlowCommands(gateway) };
+  return request.about === 'rates' ? buildRatesReport(gateway, Number(request.from)) : {};
 }
 
 export class ClusterOverview {
   readonly #gateway: HttpGateway;
-  readonly #shared = new Map<string, SharedAnswer>();
+  readonly #shared = new Map<string, SharedResult>();
 
   constructor(gateway: HttpGateway) {
     this.#gateway = gateway;
     gateway.node.status.reports.write = (about) =>
-      JSON.stringify(reportOf(gateway, asObject(JSON.parse(about) as unknown)));
+      JSON.stringify(buildReport(gateway, asObject(JSON.parse(about) as unknown)));
   }
 
   /** Returns what `quoin cluster status --json` prints, plus extra fields for display. */
@@ -133,7 +133,7 @@ export class ClusterOverview {
   bucketBytes(): Promise<JsonObject> {
     return this.#share('bucketBytes', async () => {
       const sums: Record<string, number> = {};
-      for (const { bucketBytes } of (await this.#ask({ about: 'bucketBytes' })).values())
+      for (const { bucketBytes } of (await this.#fetchReports({ about: 'bucketBytes' })).values())
         for (const [id, bytes] of Object.entries(asObject(bucketBytes)))
           sums[id] = (sums[id] ?? 0) + Number(bytes);
       return sums;
@@ -144,7 +144,7 @@ export class ClusterOverview {
   slowLog(): Promise<JsonObject> {
     return this.#share('slowLog', async () => {
       const { node, resp } = this.#gateway;
-      const reports = await this.#ask({ about: 'slowLog' });
+      const reports = await this.#fetchReports({ about: 'slowLog' });
       const commands = [...reports.values()].flatMap(({ slowLog }) => asList(slowLog) as SlowCommand[]);
       return {
         commands: commands.sort((left, right) => right.atMs - left.atMs).slice(0, MAX_SLOW_COMMANDS),
@@ -158,39 +158,39 @@ export class ClusterOverview {
 
   #share(name: string, gather: () => Promise<JsonObject>): Promise<JsonObject> {
     const nowMs = performance.now();
-    for (const [other, { askedAtMs }] of this.#shared)
-      if (nowMs - askedAtMs > SHARED_MS) this.#shared.delete(other);
+    for (const [other, { requestedAtMs }] of this.#shared)
+      if (nowMs - requestedAtMs > SHARED_MS) this.#shared.delete(other);
     const known = this.#shared.get(name);
-    if (known !== undefined) return known.answer;
-    const answer = gather();
-    this.#shared.set(name, { askedAtMs: nowMs, answer });
-    return answer;
+    if (known !== undefined) return known.result;
+    const result = gather();
+    this.#shared.set(name, { requestedAtMs: nowMs, result });
+    return result;
   }
 
   /** Returns the reports of all nodes that respond, this node's first. */
-  async #ask(question: Question): Promise<ReadonlyMap<NodeId, JsonObject>> {
+  async #fetchReports(request: ReportRequest): Promise<ReadonlyMap<NodeId, JsonObject>> {
     const { node } = this.#gateway;
-    const answers = await node.status.reports.ask(JSON.stringify(question));
+    const responses = await node.status.reports.queryAll(JSON.stringify(request));
     return new Map([
-      [node.id, reportOf(this.#gateway, question)],
-      ...[...answers].map(([id, text]) => [id, asObject(JSON.parse(text) as unknown)] as const),
+      [node.id, buildReport(this.#gateway, request)],
+      ...[...responses].map(([id, text]) => [id, asObject(JSON.parse(text) as unknown)] as const),
     ]);
   }
 
   async #gatherStatus(): Promise<JsonObject> {
-    const reports = await this.#ask({ about: 'status' });
+    const reports = await this.#fetchReports({ about: 'status' });
     const map = clusterJson(this.#gateway, false);
     const views = asList(map.nodes)
       .map(asObject)
       .map((node) => (node.self === true ? map : viewFrom(reports.get(String(node.id)) ?? {}, map)));
-    const status = statusFrom(map, views);
+    const status = buildClusterStatus(map, views);
     return {
       ...status,
       self: map.self,
       topology: map.topology,
       version: map.version,
-      verdict: verdictOf(status),
-      remarks: remarksIn(status),
+      verdict: computeVerdict(status),
+      remarks: listNodeWarnings(status),
       backups: [...reports].flatMap(([node, { backups }]) =>
         asList(backups).map((backup) => ({ node, ...asObject(backup) })),
       ),
@@ -198,13 +198,13 @@ export class ClusterOverview {
   }
 
   async #gatherRates(from: number, end: number): Promise<JsonObject> {
-    const reports = await this.#ask({ about: 'rates', from });
+    const reports = await this.#fetchReports({ about: 'rates', from });
     const { node } = this.#gateway;
     const sum = new RateSum(from, end);
     const buckets = new Map<number, { reads: number; writes: number }>();
     const nodes = [...reports].map(([id, report]) => {
       let requests = 0;
-      for (const step of asList(report.steps).map(stepIn)) sum.add(step);
+      for (const step of asList(report.steps).map(parseRateStep)) sum.add(step);
       for (const bucket of asList(report.buckets).map(asObject)) {
         const [reads, writes] = [Number(bucket.reads), Number(bucket.writes)];
         const known = buckets.get(Number(bucket.id)) ?? { reads: 0, writes: 0 };
@@ -227,7 +227,7 @@ export class ClusterOverview {
 const overviews = new WeakMap<HttpGateway, ClusterOverview>();
 
 /** Returns the overview of this server, creating it on first use. */
-export function overviewOf(gateway: HttpGateway): ClusterOverview {
+export function getOverview(gateway: HttpGateway): ClusterOverview {
   let overview = overviews.get(gateway);
   if (overview === undefined) {
     overview = new ClusterOverview(gateway);

@@ -29,12 +29,12 @@ export interface Problem {
 export const PROBLEM_TYPE = 'application/problem+json; charset=utf-8';
 
 /** `CROSS_SLOT` as a title: `Cross slot`. */
-function titleOf(code: ErrorCode): string {
-  const words = code.toLowerCase().replaceAll('_', ' ');
-  return words.charAt(0).toUpperCase() + words.slice(1);
+function formatTitle(code: ErrorCode): string {
+  const text = code.toLowerCase().replaceAll('_', ' ');
+  return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
-export function problemOf(
+export function createProblem(
   code: ErrorCode,
   detail: string,
   status: number = ERRORS[code].http,
@@ -43,7 +43,7 @@ export function problemOf(
   const { definite, retriable } = ERRORS[code];
   return {
     type: `urn:quoin:error:${code.toLowerCase().replaceAll('_', '-')}`,
-    title: titleOf(code),
+    title: formatTitle(code),
     status,
     detail,
     code,
@@ -57,7 +57,7 @@ export function problemOf(
 export const HTTP_REMEDY = 'Check that the client speaks HTTP/1.1 to this port.';
 
 /** Code for an error of the framework, which has only a status. */
-function codeOfStatus(status: number): ErrorCode {
+function statusToErrorCode(status: number): ErrorCode {
   if (status === 413) return 'REQUEST_TOO_LARGE';
   if (status === 404) return 'NOT_FOUND';
   if (status === 503) return 'SHUTTING_DOWN';
@@ -65,23 +65,23 @@ function codeOfStatus(status: number): ErrorCode {
 }
 
 /** Turns any thrown value into a problem. */
-export function problemOfError(error: unknown): Problem {
+export function errorToProblem(error: unknown): Problem {
   if (error instanceof QuoinError)
-    return problemOf(error.code, error.message, ERRORS[error.code].http, error.remedy);
-  if (error instanceof ErrorReply) return problemOfError(toQuoinError(error));
+    return createProblem(error.code, error.message, ERRORS[error.code].http, error.remedy);
+  if (error instanceof ErrorReply) return errorToProblem(toQuoinError(error));
   if (error instanceof Error) {
     const status = (error as Error & { readonly statusCode?: number }).statusCode ?? 500;
-    const code = codeOfStatus(status);
-    return problemOf(code, error.message, status, code === 'PROTOCOL_ERROR' ? HTTP_REMEDY : undefined);
+    const code = statusToErrorCode(status);
+    return createProblem(code, error.message, status, code === 'PROTOCOL_ERROR' ? HTTP_REMEDY : undefined);
   }
-  return problemOf('INTERNAL', String(error));
+  return createProblem('INTERNAL', String(error));
 }
 
 /**
  * Chooses the `WWW-Authenticate` challenge. `Basic` makes a browser show its own login dialog, so scripts, such as the dashboard
  * with its login form, get `Bearer`.
  */
-function challengeTo({ headers }: FastifyRequest): string {
+function chooseChallenge({ headers }: FastifyRequest): string {
   const isScript = headers['sec-fetch-dest'] === 'empty';
   return isScript ? 'Bearer realm="quoin"' : 'Basic realm="quoin", charset="UTF-8"';
 }
@@ -90,6 +90,6 @@ export function sendProblem(reply: FastifyReply, problem: Problem): FastifyReply
   reply.errorCode = problem.code;
   reply.code(problem.status).type(PROBLEM_TYPE);
   if (problem.status === 503 && problem.retriable) reply.header('retry-after', '1');
-  if (problem.status === 401) reply.header('www-authenticate', challengeTo(reply.request));
+  if (problem.status === 401) reply.header('www-authenticate', chooseChallenge(reply.request));
   return reply.send(visibleJson(problem));
 }

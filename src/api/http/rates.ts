@@ -43,24 +43,24 @@ export class RateSum {
 
   add({ step, reads, writes, errors }: RateStep): void {
     if (!(step >= this.#first && step < this.#end)) return;
-    const place = step - this.#first;
+    const offset = step - this.#first;
     for (let index = 0; index < CLASSES; index++) {
-      this.#reads[place * CLASSES + index]! += reads[index] ?? 0;
-      this.#writes[place * CLASSES + index]! += writes[index] ?? 0;
+      this.#reads[offset * CLASSES + index]! += reads[index] ?? 0;
+      this.#writes[offset * CLASSES + index]! += writes[index] ?? 0;
     }
-    this.#errors[place]! += errors;
+    this.#errors[offset]! += errors;
   }
 
   get series(): RateSeries {
-    const places = Array.from(this.#errors.keys());
-    const classesAt = (counts: Float64Array, place: number): Float64Array =>
-      counts.subarray(place * CLASSES, (place + 1) * CLASSES);
+    const offsets = Array.from(this.#errors.keys());
+    const classesAt = (counts: Float64Array, offset: number): Float64Array =>
+      counts.subarray(offset * CLASSES, (offset + 1) * CLASSES);
     const rate = (count: number): number => (count * 1000) / STEP_MS;
     const rates = (counts: Float64Array): number[] =>
-      places.map((place) => rate(classesAt(counts, place).reduce((sum, count) => sum + count, 0)));
+      offsets.map((offset) => rate(classesAt(counts, offset).reduce((sum, count) => sum + count, 0)));
     const durations = (counts: Float64Array): DurationSeries => ({
-      p50: places.map((place) => quantileMs(classesAt(counts, place), 0.5)),
-      p99: places.map((place) => quantileMs(classesAt(counts, place), 0.99)),
+      p50: offsets.map((offset) => quantileMs(classesAt(counts, offset), 0.5)),
+      p99: offsets.map((offset) => quantileMs(classesAt(counts, offset), 0.99)),
     });
     return {
       stepMs: STEP_MS,
@@ -75,15 +75,15 @@ export class RateSum {
   }
 }
 
-const numbersIn = (value: unknown): readonly number[] => asList(value).map(Number);
+const toNumbers = (value: unknown): readonly number[] => asList(value).map(Number);
 
 /** Reads a step from a report, which may come from a node of another version. */
-export function stepIn(value: unknown): RateStep {
+export function parseRateStep(value: unknown): RateStep {
   const { step, reads, writes, errors }: JsonObject = asObject(value);
   return {
     step: Number(step),
-    reads: numbersIn(reads),
-    writes: numbersIn(writes),
+    reads: toNumbers(reads),
+    writes: toNumbers(writes),
     errors: Number(errors ?? 0),
   };
 }

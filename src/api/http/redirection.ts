@@ -4,17 +4,20 @@
  * redirected, since it would drop the password.
  */
 import { QuoinError } from '../../base/errors.js';
-import { placesOf } from '../../base/key-places.js';
-import { replicationOf } from '../../store/replication/index.js';
+import { getKeyMapping } from '../../base/key-places.js';
+import { getReplication } from '../../store/replication/index.js';
 import type { BucketDescription } from '../../store/types.js';
-import type { Answer, HttpCall } from './route.js';
-import { about, FLAG } from './schemas.js';
+import type { ResponseSpec, RouteContext } from './route.js';
+import { BOOLEAN_SCHEMA, withDescription } from './schemas.js';
 import { originForm } from './url.js';
 
 export const REDIRECT = {
-  redirect: about(FLAG, 'Redirect to the leader for the key instead of forwarding the request.'),
+  redirect: withDescription(
+    BOOLEAN_SCHEMA,
+    'Redirect to the leader for the key instead of forwarding the request.',
+  ),
 };
-export const ELSEWHERE: Answer = {
+export const REDIRECT_RESPONSE: ResponseSpec = {
   description: 'With `redirect=true`: another node leads the key.',
   headers: { Location: 'The URL of the same request on that node.' },
 };
@@ -32,8 +35,8 @@ function withoutRedirect(target: string): string {
 }
 
 /** Returns the URL to redirect to, or undefined if this node handles the request. */
-export function redirectionOf(
-  { gateway: { node }, query, request }: HttpCall,
+export function findRedirectUrl(
+  { gateway: { node }, query, request }: RouteContext,
   bucket: BucketDescription,
   key: Buffer,
 ): string | undefined {
@@ -43,8 +46,8 @@ export function redirectionOf(
   if (wanted !== 'true') throw new QuoinError('WRONG_ARGUMENTS', 'redirect must be true or false');
   if (headers.authorization !== undefined) return undefined;
   // In eventual buckets keys have no leader.
-  if (!replicationOf(bucket).linearizable) return undefined;
-  const { leader } = node.data.locate(placesOf(bucket).slotOf(key), bucket);
+  if (!getReplication(bucket).linearizable) return undefined;
+  const { leader } = node.data.locate(getKeyMapping(bucket).computeSlot(key), bucket);
   const known = leader === node.id ? undefined : node.status.map()?.nodes.find(({ id }) => id === leader);
   if (known === undefined || !known.roles.includes('coordinator')) return undefined;
   return `${protocol}://${known.http}${withoutRedirect(originForm(originalUrl))}`;

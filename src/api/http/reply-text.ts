@@ -1,6 +1,6 @@
 /** Formats a reply of the Redis protocol for people, in the layout of `redis-cli`. The text has a bounded size, whatever the reply holds. */
 import { visibleLines } from '../../base/visible-text.js';
-import { scoreText } from '../../store/collections/scores.js';
+import { formatScore } from '../../store/collections/scores.js';
 import {
   DoubleReply,
   ErrorReply,
@@ -40,7 +40,7 @@ function formatScalar(reply: Reply): string {
   }
   if (typeof reply === 'number' || typeof reply === 'bigint') return `(integer) ${reply}`;
   if (typeof reply === 'boolean') return `(integer) ${Number(reply)}`;
-  if (reply instanceof DoubleReply) return `"${scoreText(reply.value)}"`;
+  if (reply instanceof DoubleReply) return `"${formatScore(reply.value)}"`;
   if (reply instanceof ErrorReply) return `(error) ${formatText(reply.text)}`;
   if (reply instanceof SimpleString || reply instanceof VerbatimReply) return formatText(reply.text);
   return '(nil)';

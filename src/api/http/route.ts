@@ -4,20 +4,20 @@
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type { ConnectionSecurity } from '../../base/connection-security.js';
-import { checkNeed } from '../access/needs.js';
+import { checkRequirement } from '../access/needs.js';
 import type { Gateway } from '../operations/gateway.js';
 import type { RunningRespServer } from '../resp/server.js';
 import type { BodyReader } from './body.js';
-import { isHoldingBody } from './listener.js';
-import type { LoopUse } from './loop-use.js';
+import { isAwaitingContinue } from './listener.js';
+import type { LoopUtilization } from './loop-use.js';
 import type { HttpMetrics } from './metrics/index.js';
-import { type Schema, TEXT } from './schemas.js';
+import { type Schema, STRING_SCHEMA } from './schemas.js';
 import { Query } from './url.js';
 
 declare module 'fastify' {
   interface FastifyContextConfig {
     /** Absent on the routes that only respond with 405. */
-    route?: Route;
+    route?: HttpRoute;
   }
 }
 
@@ -26,23 +26,23 @@ export interface Content {
   readonly schema: Schema;
 }
 
-export interface Answer {
+export interface ResponseSpec {
   readonly description: string;
   readonly content?: Content;
   /** Maps the names of response headers to their descriptions. */
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-export const BYTES: Content = { type: 'application/octet-stream', schema: {} };
-export const PLAIN: Content = { type: 'text/plain', schema: TEXT };
+export const BINARY_CONTENT: Content = { type: 'application/octet-stream', schema: {} };
+export const TEXT_CONTENT: Content = { type: 'text/plain', schema: STRING_SCHEMA };
 export const PLAIN_TYPE = 'text/plain; charset=utf-8';
-export const DONE: Answer = { description: 'Done.', content: PLAIN };
+export const DONE: ResponseSpec = { description: 'Done.', content: TEXT_CONTENT };
 
 export function json(schema: Schema): Content {
   return { type: 'application/json', schema };
 }
 
-export function jsonAnswer(description: string, schema: Schema): Answer {
+export function jsonResponse(description: string, schema: Schema): ResponseSpec {
   return { description, content: json(schema) };
 }
 
@@ -50,7 +50,7 @@ export function jsonAnswer(description: string, schema: Schema): Answer {
 export interface HttpGateway extends Gateway {
   readonly bodies: BodyReader;
   readonly metrics: HttpMetrics;
-  readonly loopUse: LoopUse;
+  readonly loopUtilization: LoopUtilization;
   /** Warnings for the operator. */
   readonly warnings: () => readonly string[];
   /** Aborted when the server closes, which ends open-ended streams. */
@@ -62,7 +62,7 @@ export interface HttpGateway extends Gateway {
 }
 
 /** One request, as the handler of its route sees it. */
-export interface HttpCall {
+export interface RouteContext {
   readonly gateway: HttpGateway;
   /** The path parameters. */
   readonly path: Readonly<Record<'bucket' | 'name' | 'id' | 'group', string>>;
@@ -74,7 +74,7 @@ export interface HttpCall {
 }
 
 /** Returns a signal for long-running requests that is aborted when the client disconnects or the server closes. */
-export function endOf({ gateway, reply }: HttpCall): AbortSignal {
+export function createAbortSignal({ gateway, reply }: RouteContext): AbortSignal {
   const gone = new AbortController();
   const end = (): void => gone.abort();
   gateway.closing.addEventListener('abort', end, { once: true });
@@ -85,7 +85,7 @@ export function endOf({ gateway, reply }: HttpCall): AbortSignal {
   return gone.signal;
 }
 
-export interface Route {
+export interface HttpRoute {
   /** A GET route also serves HEAD. */
   readonly method: 'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE';
   /** `:name` stands for one segment. */
@@ -101,10 +101,10 @@ export interface Route {
   readonly query?: Readonly<Record<string, Schema>>;
   readonly headers?: Readonly<Record<string, Schema>>;
   readonly body?: Content;
-  /** Default: `MAX_ADMIN_BODY_BYTES`. A body of `BYTES` is a value and has the limit of values. */
+  /** Default: `MAX_ADMIN_BODY_BYTES`. A body of `BINARY_CONTENT` is a value and has the limit of values. */
   readonly maxBodyBytes?: number;
   /** The responses by status code. Error responses are the same for all routes. */
-  readonly answers: Readonly<Record<number, Answer>>;
+  readonly responses: Readonly<Record<number, ResponseSpec>>;
   /** A GET that changes something: web pages of other origins may not send it, and there is no HEAD. */
   readonly isChange?: boolean;
   readonly hasNoHead?: boolean;
@@ -118,22 +118,25 @@ export interface Route {
    * Validates what it can before the body is sent. Called only for requests with `Expect: 100-continue`; `handle` makes the same
    * checks.
    */
-  readonly checkHead?: (call: HttpCall) => unknown;
+  readonly checkHeaders?: (call: RouteContext) => unknown;
   /** Returns an object to be sent as JSON, or the reply that it has sent. */
-  readonly handle: (call: HttpCall) => unknown;
+  readonly handle: (call: RouteContext) => unknown;
 }
 
-export function queryOf({ query, ignoresOtherParameters }: Route, { raw }: FastifyRequest): Query {
+export function parseRouteQuery(
+  { query, ignoresOtherParameters }: HttpRoute,
+  { raw }: FastifyRequest,
+): Query {
   return new Query(query === undefined ? '' : (raw.url ?? ''), query, ignoresOtherParameters);
 }
 
-export function addRoute(server: FastifyInstance, gateway: HttpGateway, route: Route): void {
-  const { method, path, needs, checkHead, handle } = route;
-  checkNeed(needs, `${method} ${path}`);
-  const callOf = (request: FastifyRequest, reply: FastifyReply): HttpCall => ({
+export function addRoute(server: FastifyInstance, gateway: HttpGateway, route: HttpRoute): void {
+  const { method, path, needs, checkHeaders, handle } = route;
+  checkRequirement(needs, `${method} ${path}`);
+  const createContext = (request: FastifyRequest, reply: FastifyReply): RouteContext => ({
     gateway,
-    path: request.params as HttpCall['path'],
-    query: queryOf(route, request),
+    path: request.params as RouteContext['path'],
+    query: parseRouteQuery(route, request),
     body: request.body as Buffer | undefined,
     request,
     reply,
@@ -143,12 +146,12 @@ export function addRoute(server: FastifyInstance, gateway: HttpGateway, route: R
     url: path,
     exposeHeadRoute: method === 'GET' && route.isChange !== true && route.hasNoHead !== true,
     config: { route },
-    ...(checkHead === undefined
+    ...(checkHeaders === undefined
       ? {}
       : {
           onRequest: async (request: FastifyRequest, reply: FastifyReply) =>
-            isHoldingBody(request.raw) ? checkHead(callOf(request, reply)) : undefined,
+            isAwaitingContinue(request.raw) ? checkHeaders(createContext(request, reply)) : undefined,
         }),
-    handler: (request, reply) => handle(callOf(request, reply)),
+    handler: (request, reply) => handle(createContext(request, reply)),
   });
 }

@@ -1,7 +1,7 @@
 /** Schemas of the JSON that the HTTP API reads and writes (JSON Schema 2020-12, as in OpenAPI 3.1). */
 
 import { ERRORS } from '../../base/errors.js';
-import { KEY_PLACES } from '../../base/key-places.js';
+import { KEY_MAPPINGS } from '../../base/key-places.js';
 import { SLOT_COUNT } from '../../base/slots.js';
 import { ENGINES } from '../../engine/engines.js';
 import { MEASURES } from '../../server/rebalancing/types.js';
@@ -24,24 +24,24 @@ type ObjectOf<Given extends Properties> = {
   readonly [Name in keyof Given as Name extends `${infer Plain}?` ? Plain : never]?: ValueOf<Given[Name]>;
 };
 
-export const TEXT: Schema<string> = { type: 'string' };
-export const COUNT: Schema<number> = { type: 'integer', minimum: 0 };
-export const FLAG: Schema<boolean> = { type: 'boolean' };
+export const STRING_SCHEMA: Schema<string> = { type: 'string' };
+export const COUNT_SCHEMA: Schema<number> = { type: 'integer', minimum: 0 };
+export const BOOLEAN_SCHEMA: Schema<boolean> = { type: 'boolean' };
 /** An ETag without its quotes. */
 const VERSION: Schema = { type: 'string', pattern: '^[0-9]+$', examples: ['45056'] };
 export const DURATION: Schema = { type: 'string', examples: ['500ms', '30s', '2h'] };
 const SIZE: Schema = { type: 'string', examples: ['64mb', '1gb'] };
 const SLOT: Schema<number> = { type: 'integer', minimum: 0, maximum: SLOT_COUNT - 1 };
 
-export function oneOf<Value extends string>(values: readonly Value[]): Schema<Value> {
+export function enumSchema<Value extends string>(values: readonly Value[]): Schema<Value> {
   return { type: 'string', enum: values };
 }
 
-export function listOf(items: Schema): Schema {
+export function arraySchema(items: Schema): Schema {
   return { type: 'array', items };
 }
 
-export function about<Value>(schema: Schema<Value>, description: string): Schema<Value> {
+export function withDescription<Value>(schema: Schema<Value>, description: string): Schema<Value> {
   return { ...schema, description };
 }
 
@@ -50,7 +50,7 @@ export function orNull({ type, ...rest }: Schema): Schema {
 }
 
 /** A property whose name ends with `?` is optional. */
-export function objectOf<Given extends Properties>(properties: Given): Schema<ObjectOf<Given>> {
+export function objectSchema<Given extends Properties>(properties: Given): Schema<ObjectOf<Given>> {
   const names = Object.keys(properties);
   const required = names.filter((name) => !name.endsWith('?'));
   return {
@@ -60,216 +60,259 @@ export function objectOf<Given extends Properties>(properties: Given): Schema<Ob
   };
 }
 
-export function named(name: string): Schema {
+export function schemaRef(name: string): Schema {
   return { $ref: `#/components/schemas/${name}` };
 }
 
 const EVENTUAL_POLICY = {
-  'n?': COUNT,
-  'r?': COUNT,
-  'w?': COUNT,
-  'readRepair?': FLAG,
-  'hintedHandoff?': FLAG,
-  'antiEntropy?': FLAG,
-  'firstFound?': FLAG,
-  'durable?': FLAG,
-  'acks?': COUNT,
+  'n?': COUNT_SCHEMA,
+  'r?': COUNT_SCHEMA,
+  'w?': COUNT_SCHEMA,
+  'readRepair?': BOOLEAN_SCHEMA,
+  'hintedHandoff?': BOOLEAN_SCHEMA,
+  'antiEntropy?': BOOLEAN_SCHEMA,
+  'firstFound?': BOOLEAN_SCHEMA,
+  'durable?': BOOLEAN_SCHEMA,
+  'acks?': COUNT_SCHEMA,
 };
-const BOUNDS = { 'maxIdle?': DURATION, 'maxMemory?': SIZE, 'eviction?': TEXT, 'history?': SIZE };
-const REPLICATION = oneOf(REPLICATIONS.map(({ name }) => name));
+const BOUNDS = { 'maxIdle?': DURATION, 'maxMemory?': SIZE, 'eviction?': STRING_SCHEMA, 'history?': SIZE };
+const REPLICATION = enumSchema(REPLICATIONS.map(({ name }) => name));
 /** An inclusive slot range and the group that owns it. */
-export const OWNED_SLOTS = { first: SLOT, last: SLOT, group: COUNT };
-const ADDRESSES = { id: TEXT, resp: TEXT, http: TEXT, grpc: TEXT };
+export const OWNED_SLOTS = { first: SLOT, last: SLOT, group: COUNT_SCHEMA };
+const ADDRESSES = { id: STRING_SCHEMA, resp: STRING_SCHEMA, http: STRING_SCHEMA, grpc: STRING_SCHEMA };
 
 export const SCHEMAS: Readonly<Record<string, Schema>> = {
   Problem: {
     description: 'The body of every error response (RFC 9457).',
-    ...objectOf({
-      type: TEXT,
-      title: TEXT,
-      status: COUNT,
-      detail: TEXT,
-      code: oneOf(Object.keys(ERRORS)),
-      definite: { ...FLAG, description: 'If false, the request may have taken effect.' },
-      retriable: { ...FLAG, description: 'If true, the same request may succeed later.' },
-      remedy: TEXT,
+    ...objectSchema({
+      type: STRING_SCHEMA,
+      title: STRING_SCHEMA,
+      status: COUNT_SCHEMA,
+      detail: STRING_SCHEMA,
+      code: enumSchema(Object.keys(ERRORS)),
+      definite: { ...BOOLEAN_SCHEMA, description: 'If false, the request may have taken effect.' },
+      retriable: { ...BOOLEAN_SCHEMA, description: 'If true, the same request may succeed later.' },
+      remedy: STRING_SCHEMA,
     }),
   },
   Bytes: {
     description: 'Text where the bytes are UTF-8, else base64.',
-    oneOf: [TEXT, objectOf({ base64: { type: 'string', contentEncoding: 'base64' } })],
+    oneOf: [STRING_SCHEMA, objectSchema({ base64: { type: 'string', contentEncoding: 'base64' } })],
   },
-  Keys: objectOf({
-    keys: listOf(named('Bytes')),
-    cursor: { ...orNull(TEXT), description: 'The cursor for the next page, or null on the last page.' },
+  Keys: objectSchema({
+    keys: arraySchema(schemaRef('Bytes')),
+    cursor: {
+      ...orNull(STRING_SCHEMA),
+      description: 'The cursor for the next page, or null on the last page.',
+    },
   }),
-  ChangedKeys: objectOf({
-    keys: listOf(objectOf({ key: named('Bytes'), version: COUNT })),
-    position: about(TEXT, 'The position to send with the next request.'),
-    complete: about(FLAG, 'Whether the responses so far cover every write acknowledged before this request.'),
-    reset: about(
-      FLAG,
+  ChangedKeys: objectSchema({
+    keys: arraySchema(objectSchema({ key: schemaRef('Bytes'), version: COUNT_SCHEMA })),
+    position: withDescription(STRING_SCHEMA, 'The position to send with the next request.'),
+    complete: withDescription(
+      BOOLEAN_SCHEMA,
+      'Whether the responses so far cover every write acknowledged before this request.',
+    ),
+    reset: withDescription(
+      BOOLEAN_SCHEMA,
       'Earlier changes are no longer available: drop all cached keys and poll without a position.',
     ),
   }),
-  Entries: objectOf({
-    entries: listOf(objectOf({ key: named('Bytes'), 'value?': named('Bytes'), version: VERSION })),
-    cursor: { ...orNull(TEXT), description: 'The cursor for the next page, or null on the last page.' },
+  Entries: objectSchema({
+    entries: arraySchema(
+      objectSchema({ key: schemaRef('Bytes'), 'value?': schemaRef('Bytes'), version: VERSION }),
+    ),
+    cursor: {
+      ...orNull(STRING_SCHEMA),
+      description: 'The cursor for the next page, or null on the last page.',
+    },
   }),
   Operation: {
     oneOf: [
-      objectOf({ op: { const: 'get' }, key: named('Bytes') }),
-      objectOf({
+      objectSchema({ op: { const: 'get' }, key: schemaRef('Bytes') }),
+      objectSchema({
         op: { const: 'put' },
-        key: named('Bytes'),
-        value: named('Bytes'),
+        key: schemaRef('Bytes'),
+        value: schemaRef('Bytes'),
         'ttl?': DURATION,
-        'ifAbsent?': FLAG,
+        'ifAbsent?': BOOLEAN_SCHEMA,
         'ifVersion?': VERSION,
       }),
-      objectOf({ op: oneOf(['delete', 'take']), key: named('Bytes'), 'ifVersion?': VERSION }),
-      objectOf({ op: { const: 'has' }, key: named('Bytes') }),
-      objectOf({ op: { const: 'check' }, key: named('Bytes'), 'ifAbsent?': FLAG, 'ifVersion?': VERSION }),
-      objectOf({
+      objectSchema({ op: enumSchema(['delete', 'take']), key: schemaRef('Bytes'), 'ifVersion?': VERSION }),
+      objectSchema({ op: { const: 'has' }, key: schemaRef('Bytes') }),
+      objectSchema({
+        op: { const: 'check' },
+        key: schemaRef('Bytes'),
+        'ifAbsent?': BOOLEAN_SCHEMA,
+        'ifVersion?': VERSION,
+      }),
+      objectSchema({
         op: { const: 'increment' },
-        key: named('Bytes'),
+        key: schemaRef('Bytes'),
         'by?': { type: 'integer' },
         'ttl?': DURATION,
-        'ifAbsent?': FLAG,
+        'ifAbsent?': BOOLEAN_SCHEMA,
         'ifVersion?': VERSION,
       }),
-      objectOf({ op: { const: 'touch' }, key: named('Bytes'), ttl: DURATION, 'ifVersion?': VERSION }),
+      objectSchema({ op: { const: 'touch' }, key: schemaRef('Bytes'), ttl: DURATION, 'ifVersion?': VERSION }),
     ],
   },
-  OperationResult: objectOf({
-    'found?': FLAG,
-    'value?': named('Bytes'),
+  OperationResult: objectSchema({
+    'found?': BOOLEAN_SCHEMA,
+    'value?': schemaRef('Bytes'),
     'version?': VERSION,
-    'deleted?': FLAG,
-    'changed?': FLAG,
+    'deleted?': BOOLEAN_SCHEMA,
+    'changed?': BOOLEAN_SCHEMA,
   }),
-  Bucket: objectOf({
-    id: COUNT,
-    name: TEXT,
+  Bucket: objectSchema({
+    id: COUNT_SCHEMA,
+    name: STRING_SCHEMA,
     replication: REPLICATION,
-    linearizable: FLAG,
-    recognizesRepeats: FLAG,
-    engine: TEXT,
-    keys: oneOf(KEY_PLACES),
-    'slot?': about(SLOT, 'The slot of all keys, if they live together.'),
+    linearizable: BOOLEAN_SCHEMA,
+    recognizesRepeats: BOOLEAN_SCHEMA,
+    engine: STRING_SCHEMA,
+    keys: enumSchema(KEY_MAPPINGS),
+    'slot?': withDescription(SLOT, 'The slot of all keys, if they live together.'),
     ttl: DURATION,
-    ttlMs: COUNT,
+    ttlMs: COUNT_SCHEMA,
     ...EVENTUAL_POLICY,
     ...BOUNDS,
-    'maxIdleMs?': COUNT,
-    'maxMemoryBytes?': COUNT,
-    'historyBytes?': COUNT,
+    'maxIdleMs?': COUNT_SCHEMA,
+    'maxMemoryBytes?': COUNT_SCHEMA,
+    'historyBytes?': COUNT_SCHEMA,
   }),
-  NewBucket: objectOf({
-    name: TEXT,
+  NewBucket: objectSchema({
+    name: STRING_SCHEMA,
     'replication?': REPLICATION,
-    'engine?': oneOf(ENGINES),
-    'keys?': oneOf(KEY_PLACES),
+    'engine?': enumSchema(ENGINES),
+    'keys?': enumSchema(KEY_MAPPINGS),
     'ttl?': DURATION,
     ...EVENTUAL_POLICY,
     ...BOUNDS,
   }),
-  BucketChanges: objectOf({ 'ttl?': DURATION, ...EVENTUAL_POLICY, ...BOUNDS }),
-  Coordinator: objectOf(ADDRESSES),
-  Node: objectOf({
+  BucketChanges: objectSchema({ 'ttl?': DURATION, ...EVENTUAL_POLICY, ...BOUNDS }),
+  Coordinator: objectSchema(ADDRESSES),
+  Node: objectSchema({
     ...ADDRESSES,
-    self: FLAG,
-    connected: FLAG,
-    roles: listOf(TEXT),
-    zone: TEXT,
+    self: BOOLEAN_SCHEMA,
+    connected: BOOLEAN_SCHEMA,
+    roles: arraySchema(STRING_SCHEMA),
+    zone: STRING_SCHEMA,
     weight: { type: 'number' },
-    incarnation: TEXT,
-    forgot: FLAG,
-    joined: FLAG,
-    leaving: FLAG,
-    spare: FLAG,
-    version: orNull(TEXT),
-    levels: orNull(objectOf({ lowest: COUNT, highest: COUNT })),
-    'handsOverSlots?': COUNT,
-    'problem?': TEXT,
+    incarnation: STRING_SCHEMA,
+    forgot: BOOLEAN_SCHEMA,
+    joined: BOOLEAN_SCHEMA,
+    leaving: BOOLEAN_SCHEMA,
+    spare: BOOLEAN_SCHEMA,
+    version: orNull(STRING_SCHEMA),
+    levels: orNull(objectSchema({ lowest: COUNT_SCHEMA, highest: COUNT_SCHEMA })),
+    'handsOverSlots?': COUNT_SCHEMA,
+    'problem?': STRING_SCHEMA,
   }),
-  OwnedSlots: objectOf(OWNED_SLOTS),
-  SlotMove: objectOf({ first: SLOT, last: SLOT, fromGroup: COUNT, toGroup: COUNT }),
-  Group: objectOf({
-    id: COUNT,
-    'name?': TEXT,
-    'elects?': FLAG,
-    members: listOf(TEXT),
-    loggers: listOf(TEXT),
-    departing: listOf(TEXT),
-    leader: orNull(TEXT),
-    'formerReplicas?': listOf(listOf(TEXT)),
-    slotCount: COUNT,
-    slots: listOf(objectOf({ from: SLOT, to: SLOT })),
+  OwnedSlots: objectSchema(OWNED_SLOTS),
+  SlotMove: objectSchema({ first: SLOT, last: SLOT, fromGroup: COUNT_SCHEMA, toGroup: COUNT_SCHEMA }),
+  Group: objectSchema({
+    id: COUNT_SCHEMA,
+    'name?': STRING_SCHEMA,
+    'elects?': BOOLEAN_SCHEMA,
+    members: arraySchema(STRING_SCHEMA),
+    loggers: arraySchema(STRING_SCHEMA),
+    departing: arraySchema(STRING_SCHEMA),
+    leader: orNull(STRING_SCHEMA),
+    'formerReplicas?': arraySchema(arraySchema(STRING_SCHEMA)),
+    slotCount: COUNT_SCHEMA,
+    slots: arraySchema(objectSchema({ from: SLOT, to: SLOT })),
   }),
-  Cluster: objectOf({
-    name: orNull(TEXT),
-    id: orNull(TEXT),
-    epoch: orNull(COUNT),
-    topology: TEXT,
-    version: TEXT,
-    levels: objectOf({ lowest: COUNT, highest: COUNT }),
-    level: orNull(COUNT),
-    keepsLevelMs: orNull(COUNT),
+  Cluster: objectSchema({
+    name: orNull(STRING_SCHEMA),
+    id: orNull(STRING_SCHEMA),
+    epoch: orNull(COUNT_SCHEMA),
+    topology: STRING_SCHEMA,
+    version: STRING_SCHEMA,
+    levels: objectSchema({ lowest: COUNT_SCHEMA, highest: COUNT_SCHEMA }),
+    level: orNull(COUNT_SCHEMA),
+    keepsLevelMs: orNull(COUNT_SCHEMA),
     timeMs: { type: ['number', 'null'] },
-    self: TEXT,
-    phase: TEXT,
-    reason: TEXT,
-    ready: FLAG,
-    obstacles: listOf(
-      objectOf({
-        text: TEXT,
-        'group?': COUNT,
-        'replication?': TEXT,
-        'isLeaderless?': FLAG,
-        'advice?': TEXT,
-        'isCovered?': FLAG,
+    self: STRING_SCHEMA,
+    phase: STRING_SCHEMA,
+    reason: STRING_SCHEMA,
+    ready: BOOLEAN_SCHEMA,
+    obstacles: arraySchema(
+      objectSchema({
+        text: STRING_SCHEMA,
+        'group?': COUNT_SCHEMA,
+        'replication?': STRING_SCHEMA,
+        'isLeaderless?': BOOLEAN_SCHEMA,
+        'advice?': STRING_SCHEMA,
+        'isCovered?': BOOLEAN_SCHEMA,
       }),
     ),
-    waitsFor: listOf(TEXT),
-    filling: FLAG,
-    nodes: listOf(named('Node')),
-    groups: listOf(named('Group')),
-    buckets: listOf(named('Bucket')),
+    waitsFor: arraySchema(STRING_SCHEMA),
+    filling: BOOLEAN_SCHEMA,
+    nodes: arraySchema(schemaRef('Node')),
+    groups: arraySchema(schemaRef('Group')),
+    buckets: arraySchema(schemaRef('Bucket')),
   }),
-  EarlierCluster: objectOf({
-    name: TEXT,
-    id: TEXT,
-    epoch: COUNT,
-    nodes: listOf(objectOf({ id: TEXT, resp: TEXT, http: TEXT, grpc: TEXT, roles: listOf(TEXT) })),
-    groups: listOf(
-      objectOf({ id: COUNT, members: listOf(TEXT), slots: listOf(objectOf({ from: SLOT, to: SLOT })) }),
+  EarlierCluster: objectSchema({
+    name: STRING_SCHEMA,
+    id: STRING_SCHEMA,
+    epoch: COUNT_SCHEMA,
+    nodes: arraySchema(
+      objectSchema({
+        id: STRING_SCHEMA,
+        resp: STRING_SCHEMA,
+        http: STRING_SCHEMA,
+        grpc: STRING_SCHEMA,
+        roles: arraySchema(STRING_SCHEMA),
+      }),
     ),
-    buckets: listOf(named('Bucket')),
+    groups: arraySchema(
+      objectSchema({
+        id: COUNT_SCHEMA,
+        members: arraySchema(STRING_SCHEMA),
+        slots: arraySchema(objectSchema({ from: SLOT, to: SLOT })),
+      }),
+    ),
+    buckets: arraySchema(schemaRef('Bucket')),
   }),
-  MoveProgress: objectOf({
-    movingSlots: COUNT,
-    movedSlots: COUNT,
+  MoveProgress: objectSchema({
+    movingSlots: COUNT_SCHEMA,
+    movedSlots: COUNT_SCHEMA,
     secondsLeft: { type: ['number', 'null'] },
-    paused: FLAG,
+    paused: BOOLEAN_SCHEMA,
   }),
-  Rebalancing: objectOf({
-    by: oneOf(MEASURES),
-    dryRun: FLAG,
-    epoch: COUNT,
-    groups: listOf(objectOf({ group: COUNT, before: { type: 'number' }, after: { type: 'number' } })),
-    moves: listOf(
-      objectOf({ fromGroup: COUNT, toGroup: COUNT, slots: listOf(objectOf({ first: SLOT, last: SLOT })) }),
+  Rebalancing: objectSchema({
+    by: enumSchema(MEASURES),
+    dryRun: BOOLEAN_SCHEMA,
+    epoch: COUNT_SCHEMA,
+    groups: arraySchema(
+      objectSchema({ group: COUNT_SCHEMA, before: { type: 'number' }, after: { type: 'number' } }),
     ),
-    movedSlots: COUNT,
+    moves: arraySchema(
+      objectSchema({
+        fromGroup: COUNT_SCHEMA,
+        toGroup: COUNT_SCHEMA,
+        slots: arraySchema(objectSchema({ first: SLOT, last: SLOT })),
+      }),
+    ),
+    movedSlots: COUNT_SCHEMA,
     movedBytes: { type: 'number' },
-    hotSlots: listOf(objectOf({ slot: SLOT, group: COUNT, amount: { type: 'number' } })),
+    hotSlots: arraySchema(objectSchema({ slot: SLOT, group: COUNT_SCHEMA, amount: { type: 'number' } })),
   }),
-  Primary: objectOf({ group: COUNT, 'name?': TEXT, primary: orNull(TEXT), members: listOf(TEXT) }),
-  Shard: objectOf({ name: TEXT, address: TEXT, 'replicas?': listOf(TEXT) }),
-  Shards: objectOf({
-    shards: listOf(named('Shard')),
-    isResharding: FLAG,
-    'leaving?': listOf(named('Shard')),
+  Primary: objectSchema({
+    group: COUNT_SCHEMA,
+    'name?': STRING_SCHEMA,
+    primary: orNull(STRING_SCHEMA),
+    members: arraySchema(STRING_SCHEMA),
+  }),
+  Shard: objectSchema({
+    name: STRING_SCHEMA,
+    address: STRING_SCHEMA,
+    'replicas?': arraySchema(STRING_SCHEMA),
+  }),
+  Shards: objectSchema({
+    shards: arraySchema(schemaRef('Shard')),
+    isResharding: BOOLEAN_SCHEMA,
+    'leaving?': arraySchema(schemaRef('Shard')),
   }),
 };

@@ -11,22 +11,22 @@ import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest }
 import { formatAddress, parseAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { closeAll, hostsOf, listenBeside, takenHost } from '../../base/listening.js';
+import { closeAll, formatTakenHost, listenOnOtherAddresses, resolveHosts } from '../../base/listening.js';
 import type { ServerTraffic } from '../../server/traffic/client-traffic.js';
 import type { NodeServer } from '../../server/types.js';
 import { AccessControl } from '../access/access-control.js';
 import { BodyReader } from './body.js';
-import { refuseGarbage } from './garbage.js';
+import { refuseMalformed } from './garbage.js';
 import { guardRequests } from './guard.js';
 import { checkHostHeader } from './host-header.js';
-import { createHttpListener, isHoldingBody, type ListenerOptions } from './listener.js';
-import { LoopUse } from './loop-use.js';
-import { refusesOtherMethods } from './methods.js';
+import { createHttpListener, isAwaitingContinue, type ListenerOptions } from './listener.js';
+import { LoopUtilization } from './loop-use.js';
+import { trackAllowedMethods } from './methods.js';
 import { createMetrics } from './metrics/index.js';
-import { NO_FOREIGN_PAGES, type OriginRules } from './origins.js';
-import { overviewOf } from './overview.js';
-import { problemOf, problemOfError, sendProblem } from './problem.js';
-import { addRoute, BYTES, type HttpGateway, type Route } from './route.js';
+import { type OriginRules, SAME_ORIGIN_ONLY } from './origins.js';
+import { getOverview } from './overview.js';
+import { createProblem, errorToProblem, sendProblem } from './problem.js';
+import { addRoute, BINARY_CONTENT, type HttpGateway, type HttpRoute } from './route.js';
 import { ROUTES } from './routes/index.js';
 import { watchKeys } from './routes/watch.js';
 import { checkTarget, routedUrl } from './url.js';
@@ -70,7 +70,11 @@ const IDLE_TIMEOUT_MS = 72_000;
 /** How long requests in flight may take when the server closes. */
 const CLOSE_GRACE_MS = 2000;
 
-function countRequest(traffic: ServerTraffic, route: Route, { errorCode, elapsedTime }: FastifyReply): void {
+function countRequest(
+  traffic: ServerTraffic,
+  route: HttpRoute,
+  { errorCode, elapsedTime }: FastifyReply,
+): void {
   // Health probes call these routes, and a node that is not ready does not count as a client error.
   if (route.tag === 'Node') return;
   if (errorCode !== undefined) traffic.fail(errorCode);
@@ -81,10 +85,10 @@ function countRequest(traffic: ServerTraffic, route: Route, { errorCode, elapsed
 }
 
 function build(gateway: HttpGateway, options: HttpServerOptions): FastifyInstance {
-  const { origins = NO_FOREIGN_PAGES, places } = options;
+  const { origins = SAME_ORIGIN_ONLY, connectionLimiter } = options;
   const { access } = gateway;
-  const headerBytesOf = ({ remoteAddress = '' }: Socket): number =>
-    access.openAccount !== undefined || access.isProven(formatAddress(remoteAddress, 0))
+  const getMaxHeaderBytes = ({ remoteAddress = '' }: Socket): number =>
+    access.openAccount !== undefined || access.hasLoggedInFrom(formatAddress(remoteAddress, 0))
       ? MAX_HEADER_BYTES
       : LIMITS.maxHeaderBytesBeforeLogin;
   const server = fastify({
@@ -95,9 +99,9 @@ function build(gateway: HttpGateway, options: HttpServerOptions): FastifyInstanc
     rewriteUrl: (request) => routedUrl(request.url ?? '/'),
     routerOptions: { maxParamLength: 2 * MAX_HEADER_BYTES },
     frameworkErrors: (error, _request, reply) => {
-      void sendProblem(reply, problemOfError(error));
+      void sendProblem(reply, errorToProblem(error));
     },
-    clientErrorHandler: refuseGarbage,
+    clientErrorHandler: refuseMalformed,
     // Requests that arrive during closing are answered, or refused with a problem that lets clients try another node.
     return503OnClosing: false,
     serverFactory: (handler) =>
@@ -111,24 +115,25 @@ function build(gateway: HttpGateway, options: HttpServerOptions): FastifyInstanc
           keepAliveTimeout: Math.min(IDLE_TIMEOUT_MS, options.limits?.idleTimeoutMs ?? IDLE_TIMEOUT_MS),
         },
         handler,
-        { ...options, headerBytesOf, traffic: gateway.node.status.traffic.http },
+        { ...options, getMaxHeaderBytes, traffic: gateway.node.status.traffic.http },
       ),
   });
   server.removeAllContentTypeParsers();
   server.addContentTypeParser('*', async (request: FastifyRequest, payload: IncomingMessage) => {
     const { body, maxBodyBytes = MAX_ADMIN_BODY_BYTES } = request.routeOptions.config.route ?? {};
-    if (body === BYTES) return gateway.bodies.read(payload, gateway.maxValueBytes, 'VALUE_TOO_LARGE');
+    if (body === BINARY_CONTENT)
+      return gateway.bodies.read(payload, gateway.maxValueBytes, 'VALUE_TOO_LARGE');
     return gateway.bodies.read(payload, maxBodyBytes, 'REQUEST_TOO_LARGE');
   });
   server.setErrorHandler((error, _request, reply) => {
     // The framework closes the connection after an error. `BodyReader` reads refused bodies to their end, so it can stay open.
     if (error instanceof QuoinError) reply.removeHeader('connection');
-    return sendProblem(reply, problemOfError(error));
+    return sendProblem(reply, errorToProblem(error));
   });
   const refuseUnknown = (request: FastifyRequest, reply: FastifyReply): FastifyReply =>
     sendProblem(
       reply,
-      problemOf(
+      createProblem(
         'NOT_FOUND',
         `no ${request.method} ${(request.originalUrl.split('?')[0] ?? '').slice(0, 200)}`,
       ),
@@ -143,10 +148,10 @@ function build(gateway: HttpGateway, options: HttpServerOptions): FastifyInstanc
     // Refused here, before the body is read.
     return request.is404 ? refuseUnknown(request, reply) : undefined;
   });
-  guardRequests(server, gateway, origins, places);
+  guardRequests(server, gateway, origins, connectionLimiter);
   server.addHook('onSend', async (request, reply, payload) => {
     reply.header('x-content-type-options', 'nosniff');
-    if (isHoldingBody(request.raw)) reply.header('connection', 'close');
+    if (isAwaitingContinue(request.raw)) reply.header('connection', 'close');
     return payload;
   });
   server.addHook('onResponse', async (request, reply) => {
@@ -155,7 +160,7 @@ function build(gateway: HttpGateway, options: HttpServerOptions): FastifyInstanc
     if (config.route !== undefined) countRequest(gateway.node.status.traffic.http, config.route, reply);
   });
 
-  const refuseOtherMethods = refusesOtherMethods(server);
+  const refuseOtherMethods = trackAllowedMethods(server);
   for (const route of Object.values(ROUTES)) addRoute(server, gateway, route);
   refuseOtherMethods();
   return server;
@@ -164,9 +169,13 @@ function build(gateway: HttpGateway, options: HttpServerOptions): FastifyInstanc
 function listenError(error: unknown, address: string): QuoinError {
   const code = error instanceof Error ? (error as NodeJS.ErrnoException).code : undefined;
   if (code === 'EADDRINUSE')
-    return new QuoinError('ADDRESS_IN_USE', `listen.http: ${address} is in use${takenHost(address, error)}`, {
-      cause: error,
-    });
+    return new QuoinError(
+      'ADDRESS_IN_USE',
+      `listen.http: ${address} is in use${formatTakenHost(address, error)}`,
+      {
+        cause: error,
+      },
+    );
   const reason = error instanceof Error ? error.message : String(error);
   return new QuoinError('CONFIG_INVALID', `listen.http: cannot listen on ${address}: ${reason}`, {
     cause: error,
@@ -197,7 +206,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
     maxKeyBytes: options.limits?.maxKeyBytes ?? LIMITS.maxKeyBytes,
     maxValueBytes: options.limits?.maxValueBytes ?? LIMITS.maxValueBytes,
     bodies: new BodyReader(),
-    loopUse: new LoopUse(options.node),
+    loopUtilization: new LoopUtilization(options.node),
     warnings: options.warnings ?? (() => []),
     security: options.security,
     resp: options.resp,
@@ -205,16 +214,16 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
     access: options.access ?? new AccessControl(() => options.node.status.users()),
   };
   // Create the overview now, so that it serves report requests from other nodes from the start.
-  overviewOf(gateway);
+  getOverview(gateway);
   const server = build(gateway, options);
   server.server.maxConnections = options.limits?.maxConnections ?? LIMITS.maxConnections;
   let others: readonly NetServer[] = [];
   try {
-    const [host = listenAt.host] = await hostsOf(listenAt.host);
+    const [host = listenAt.host] = await resolveHosts(listenAt.host);
     await server.listen({ host, port: listenAt.port });
     const { port } = parseAddress(boundAddress(server.server)) ?? listenAt;
     // The additional listeners use the socket options of `http.Server`, which serves and closes their connections like its own.
-    others = await listenBeside({ host: listenAt.host, port }, () =>
+    others = await listenOnOtherAddresses({ host: listenAt.host, port }, () =>
       createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
         server.server.emit('connection', socket),
       ),

@@ -59,7 +59,7 @@ function isSegment(segment: string, name: string): boolean {
 }
 
 /** The key in the target of a request: the rest of its path after the fourth slash. */
-export function keyOfTarget(target: string): Buffer {
+export function parseKeyFromTarget(target: string): Buffer {
   const key = percentDecode(KEY_PATH.exec(originForm(target))?.[4] ?? '', false);
   if (key === undefined)
     throw new QuoinError('WRONG_ARGUMENTS', 'the key in the path is not percent-encoded correctly');
@@ -87,7 +87,7 @@ export class Query {
       const equals = pair.indexOf('=');
       const name = percentDecode(equals < 0 ? pair : pair.slice(0, equals), true)?.toString('utf8');
       const value = percentDecode(equals < 0 ? '' : pair.slice(equals + 1), true);
-      const schema = name === undefined ? undefined : schemaOf(name, parameters);
+      const schema = name === undefined ? undefined : findSchema(name, parameters);
       if (ignoresOthers && (schema === undefined || value === undefined)) continue;
       if (name === undefined || value === undefined)
         throw new QuoinError('WRONG_ARGUMENTS', 'the query is not percent-encoded correctly');
@@ -133,10 +133,10 @@ export class Query {
     throw new QuoinError('WRONG_ARGUMENTS', `${name} must be true or false`);
   }
 
-  /** A whole number in a range, or `otherwise` when it is not given. */
-  integer(name: string, range: { readonly min: number; readonly max: number }, otherwise: number): number {
+  /** A whole number in a range, or `defaultValue` when it is not given. */
+  integer(name: string, range: { readonly min: number; readonly max: number }, defaultValue: number): number {
     const text = this.text(name);
-    if (text === undefined) return otherwise;
+    if (text === undefined) return defaultValue;
     const value = /^\d{1,15}$/.test(text) ? Number(text) : Number.NaN;
     if (!(value >= range.min && value <= range.max))
       throw new QuoinError(
@@ -147,7 +147,7 @@ export class Query {
   }
 }
 
-function schemaOf(name: string, parameters: Readonly<Record<string, Schema>>): Schema | undefined {
+function findSchema(name: string, parameters: Readonly<Record<string, Schema>>): Schema | undefined {
   if (Object.hasOwn(parameters, name)) return parameters[name];
   return Object.hasOwn(parameters, `${name}!`) ? parameters[`${name}!`] : undefined;
 }

@@ -50,7 +50,7 @@ export async function waitUntilReady(
   { bucket, call, waitMs, signal, guard }: ReadinessWait,
 ): Promise<boolean> {
   const { definition, args } = call;
-  const waiting = definition.waitingOf?.(args);
+  const waiting = definition.getBlockingRequest?.(args);
   if (waiting === undefined)
     throw new QuoinError('WRONG_ARGUMENTS', `'${definition.name}' does not wait with these arguments`);
   let complete: (reply: Reply) => void = () => undefined;

@@ -10,15 +10,15 @@ import { createNotBegunError, type EventStream } from './watch.js';
 /** Extra time to catch up if the stream is still behind when the request's wait time ends. */
 const CATCH_UP_MS = 1000;
 
-export interface ChangedKey {
+export interface PolledKey {
   readonly key: Buffer;
   /** The version of the key's last change. */
   readonly version: number;
 }
 
-export interface ChangedKeys {
+export interface ChangedKeysPoll {
   /** The changed keys, without duplicates. */
-  readonly keys: readonly ChangedKey[];
+  readonly keys: readonly PolledKey[];
   /** The position to send with the next request. */
   readonly position: string;
   readonly isComplete: boolean;
@@ -29,34 +29,34 @@ export interface ChangedKeys {
   readonly isReset: boolean;
 }
 
-const RESET: ChangedKeys = { keys: [], position: '', isComplete: false, isReset: true };
+const RESET: ChangedKeysPoll = { keys: [], position: '', isComplete: false, isReset: true };
 
 /** Resolves when keys have changed or the wait times out. `after` is the position at which the stream starts. */
 export async function pollChangedKeys(
   stream: EventStream,
   after: string | undefined,
   waitMs: number,
-): Promise<ChangedKeys> {
+): Promise<ChangedKeysPoll> {
   const untilMs = performance.now() + waitMs;
-  const keys = new Map<string, ChangedKey>();
+  const keys = new Map<string, PolledKey>();
   let reached = after;
   try {
     stream.ignoreValues();
-    stream.seekPresent();
+    stream.startSync();
     for (;;) {
-      const leftMs = untilMs - performance.now() + (stream.isPresent ? 0 : CATCH_UP_MS);
+      const leftMs = untilMs - performance.now() + (stream.isSynced ? 0 : CATCH_UP_MS);
       const events = await stream.next(Math.max(0, leftMs));
       if (events.some(({ kind }) => kind === 'reset')) return RESET;
       for (const { changes } of events)
         for (const { key, version } of changes) keys.set(key.toString('latin1'), { key, version });
       // `position` is undefined while more events are queued.
-      const { position, isPresent } = stream;
+      const { position, isSynced } = stream;
       const last = events.at(-1);
-      reached = position ?? (last === undefined ? reached : stream.textOf(last));
-      const isComplete = isPresent && position !== undefined;
+      reached = position ?? (last === undefined ? reached : stream.formatPosition(last));
+      const isComplete = isSynced && position !== undefined;
       const isOver = performance.now() >= untilMs + (isComplete ? 0 : CATCH_UP_MS) || stream.isClosed;
-      const isNews = keys.size >= (isComplete ? 1 : LIMITS.maxListedKeys);
-      if (!isOver && !isNews) continue;
+      const hasEnoughKeys = keys.size >= (isComplete ? 1 : LIMITS.maxListedKeys);
+      if (!isOver && !hasEnoughKeys) continue;
       if (reached === undefined) throw createNotBegunError();
       return { keys: [...keys.values()], position: reached, isComplete, isReset: false };
     }

@@ -5,14 +5,14 @@
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { PlainReply } from '../../base/plain-reply.js';
-import { quotedWord } from '../../store/arguments.js';
+import { quoteArg } from '../../store/arguments.js';
 import { checkArity } from '../../store/arity.js';
-import { scoreText } from '../../store/collections/scores.js';
+import { formatScore } from '../../store/collections/scores.js';
 import type { CommandDefinition } from '../../store/command.js';
-import { keyCount, keyIndex, shapeOf } from '../../store/command-keys.js';
-import { refusalOf } from '../../store/quorum/commands.js';
+import { keyCount, keyIndex, resolveKeyShape } from '../../store/command-keys.js';
+import { unsupportedCommandError } from '../../store/quorum/commands.js';
 import { commandByName } from '../../store/registry.js';
-import { replicationOf } from '../../store/replication/index.js';
+import { getReplication } from '../../store/replication/index.js';
 import {
   DoubleReply,
   ErrorReply,
@@ -27,7 +27,13 @@ import {
 } from '../../store/reply.js';
 import type { BucketDescription } from '../../store/types.js';
 import { type AccessControl, type Caller, checkCommandRights } from '../access/access-control.js';
-import { checkKey, checkValue, type EntryLimits, type PreparedCommand, toQuoinError } from './gateway.js';
+import {
+  checkKeySize,
+  checkValueSize,
+  type EntryLimits,
+  type PreparedCommand,
+  toQuoinError,
+} from './gateway.js';
 
 const CATEGORIES: ReadonlySet<string> = new Set(['hash', 'list', 'set', 'sorted-set', 'stream']);
 /** No command has a longer name. */
@@ -41,7 +47,7 @@ export interface CollectionCall extends PreparedCommand {
 interface CollectionTarget {
   readonly bucket: BucketDescription;
   /** Fencing token: the write fails unless the token still holds its lock. */
-  readonly token: number | undefined;
+  readonly fencingToken: number | undefined;
   readonly limits: EntryLimits;
 }
 
@@ -52,34 +58,34 @@ function findDefinition(name: Buffer | undefined): CommandDefinition {
     return definition;
   throw new QuoinError(
     'UNKNOWN_COMMAND',
-    `'${quotedWord(name)}' is not a command on a hash, list, set, sorted set or stream`,
+    `'${quoteArg(name)}' is not a command on a hash, list, set, sorted set or stream`,
   );
 }
 
-export function checkWordCount(count: number): void {
+export function checkArgCount(count: number): void {
   if (count > LIMITS.maxArguments)
     throw new QuoinError('REQUEST_TOO_LARGE', `a command has at most ${LIMITS.maxArguments} arguments`);
 }
 
 /** Validates everything except the user's rights. `argv` holds the command name and its arguments. Throws `QuoinError`. */
 export function parseCollectionCall(
-  words: readonly Buffer[],
-  { bucket, token, limits }: CollectionTarget,
+  argv: readonly Buffer[],
+  { bucket, fencingToken, limits }: CollectionTarget,
 ): CollectionCall {
-  checkWordCount(words.length);
-  const definition = findDefinition(words[0]);
-  const args = words.slice(1);
-  const error = replicationOf(bucket).linearizable
+  checkArgCount(argv.length);
+  const definition = findDefinition(argv[0]);
+  const args = argv.slice(1);
+  const error = getReplication(bucket).linearizable
     ? (checkArity(definition, args.length) ?? definition.validate?.(args))
-    : refusalOf(definition, bucket);
+    : unsupportedCommandError(definition, bucket);
   if (error !== undefined) throw toQuoinError(error);
-  if (token !== undefined && !definition.isWrite)
+  if (fencingToken !== undefined && !definition.isWrite)
     throw new QuoinError('WRONG_ARGUMENTS', `a token is for writes, and '${definition.name}' only reads`);
-  const shape = shapeOf(definition, args);
+  const shape = resolveKeyShape(definition, args);
   const keys = keyCount(shape, args.length);
   if (keys === 0) throw new QuoinError('WRONG_ARGUMENTS', `'${definition.name}' needs a key here`);
-  for (let n = 0; n < keys; n++) checkKey(limits, args[keyIndex(shape, n)]!);
-  for (const word of args) checkValue(limits, word);
+  for (let n = 0; n < keys; n++) checkKeySize(limits, args[keyIndex(shape, n)]!);
+  for (const arg of args) checkValueSize(limits, arg);
   return { definition, args, key: args[keyIndex(shape, 0)]! };
 }
 
@@ -87,10 +93,10 @@ export function parseCollectionCall(
 export function authorizeCollectionCall(
   access: AccessControl,
   caller: Caller,
-  words: readonly Buffer[],
+  argv: readonly Buffer[],
   target: CollectionTarget,
 ): CollectionCall {
-  const call = parseCollectionCall(words, target);
+  const call = parseCollectionCall(argv, target);
   checkCommandRights(access, caller, target.bucket.name, call);
   return call;
 }
@@ -101,7 +107,7 @@ export function toPlainReply(reply: Reply): PlainReply {
   if (isArrayReply(reply)) return reply.map(toPlainReply);
   if (typeof reply === 'bigint' || typeof reply === 'boolean') return Number(reply);
   if (reply instanceof NullArray) return null;
-  if (reply instanceof DoubleReply) return Buffer.from(scoreText(reply.value));
+  if (reply instanceof DoubleReply) return Buffer.from(formatScore(reply.value));
   if (reply instanceof SimpleString) return Buffer.from(reply.text);
   if (reply instanceof SetReply) return reply.members.map(toPlainReply);
   if (reply instanceof PairsReply) return reply.pairs.flat().map(toPlainReply);

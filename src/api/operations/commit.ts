@@ -2,7 +2,7 @@
  * Commits conditions and commands on keys of one slot as one entry of the log. No command runs if a condition fails or the fencing
  * token has lost its lock.
  */
-import { placesOf } from '../../base/key-places.js';
+import { getKeyMapping } from '../../base/key-places.js';
 import { EMPTY } from '../../store/arguments.js';
 import { ErrorReply, isArrayReply, NullArray, type Reply } from '../../store/reply.js';
 import { encodeTransaction } from '../../store/transaction.js';
@@ -25,7 +25,7 @@ export interface CommitStep {
   readonly commands: readonly PreparedCommand[];
 }
 
-interface CommitOptions extends Pick<SubmitOptions, 'session' | 'token'> {
+interface CommitOptions extends Pick<SubmitOptions, 'session' | 'fencingToken'> {
   /** Returns the protocol's own message for a step whose key is in another slot than the first. */
   readonly describeCrossSlot?: (index: number) => string;
 }
@@ -34,14 +34,14 @@ interface CommitOptions extends Pick<SubmitOptions, 'session' | 'token'> {
 export function encodeCommit(
   bucket: BucketDescription,
   steps: readonly CommitStep[],
-  { token, describeCrossSlot }: CommitOptions,
+  { fencingToken, describeCrossSlot }: CommitOptions,
 ): Buffer[] | ErrorReply {
-  const error = token === undefined ? undefined : checkFencingSupport(bucket);
+  const error = fencingToken === undefined ? undefined : checkFencingSupport(bucket);
   if (error !== undefined) return error;
-  const places = placesOf(bucket);
+  const connectionLimiter = getKeyMapping(bucket);
   const routingKey = steps[0]?.key ?? EMPTY;
-  const slot = places.slotOf(routingKey);
-  const stray = steps.findIndex(({ key }) => places.slotOf(key) !== slot);
+  const slot = connectionLimiter.computeSlot(routingKey);
+  const stray = steps.findIndex(({ key }) => connectionLimiter.computeSlot(key) !== slot);
   if (stray > 0)
     return ErrorReply.of(
       'CROSS_SLOT',
@@ -54,7 +54,7 @@ export function encodeCommit(
   const commands = steps.flatMap((step) =>
     step.commands.map(({ definition, args }) => ({ bucketId, definition, args })),
   );
-  return encodeTransaction(routingKey, watched, commands, token);
+  return encodeTransaction(routingKey, watched, commands, fencingToken);
 }
 
 /** Resolves to the replies of each step's commands, which may be errors, or to undefined if a condition failed. */

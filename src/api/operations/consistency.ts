@@ -1,7 +1,7 @@
 /** Checks the consistency that one request chooses: a read level in a linearizable bucket, or r and w in an eventual one. */
 import { QuoinError } from '../../base/errors.js';
 import type { QuorumChoice } from '../../replication/request.js';
-import { replicationOf } from '../../store/replication/index.js';
+import { getReplication } from '../../store/replication/index.js';
 import { ErrorReply } from '../../store/reply.js';
 import type { BucketDescription } from '../../store/types.js';
 import { toQuoinError } from './gateway.js';
@@ -13,7 +13,7 @@ function checkReplicaCount(
   bucket: BucketDescription,
 ): string | undefined {
   if (replicas === undefined) return undefined;
-  const copies = replicationOf(bucket).copiesOf(bucket);
+  const copies = getReplication(bucket).getCopies(bucket);
   if (copies === undefined)
     return `${name} belongs to buckets of quorum replication; '${bucket.name}' is one of ${bucket.replication}`;
   if (Number.isInteger(replicas) && replicas >= 1 && replicas <= copies.n) return undefined;
@@ -41,7 +41,7 @@ export function chooseQuorum(
 
 /** Throws unless a read of this bucket may choose a consistency level. */
 export function checkConsistencySupport(bucket: BucketDescription): void {
-  if (!replicationOf(bucket).linearizable)
+  if (!getReplication(bucket).linearizable)
     throw new QuoinError(
       'WRONG_ARGUMENTS',
       `consistency is for linearizable buckets; in '${bucket.name}' r says how many replicas answer`,

@@ -4,7 +4,7 @@
  */
 import { incrby } from '../../store/commands/incrby.js';
 import { encodePutArguments, quoinPut } from '../../store/commands/quoin-put.js';
-import { replicationOf } from '../../store/replication/index.js';
+import { getReplication } from '../../store/replication/index.js';
 import { ErrorReply, isArrayReply, type Reply } from '../../store/reply.js';
 import type { BucketDescription } from '../../store/types.js';
 import { encodeCommit } from './commit.js';
@@ -23,9 +23,9 @@ export function encodeExpiringIncrement(
   bucket: BucketDescription,
   args: readonly Buffer[],
   ttlMs: Buffer,
-  token: number | undefined,
+  fencingToken: number | undefined,
 ): readonly Buffer[] | ErrorReply {
-  if (!replicationOf(bucket).linearizable)
+  if (!getReplication(bucket).linearizable)
     return ErrorReply.of(
       'READ_MODIFY_WRITE',
       `an increment needs a linearizable bucket; '${bucket.name}' is eventually consistent`,
@@ -35,7 +35,7 @@ export function encodeExpiringIncrement(
   return (
     quoinPut.validate?.(creation.args) ??
     incrby.validate?.(args) ??
-    encodeCommit(bucket, [{ key, commands: [creation, { definition: incrby, args }] }], { token })
+    encodeCommit(bucket, [{ key, commands: [creation, { definition: incrby, args }] }], { fencingToken })
   );
 }
 

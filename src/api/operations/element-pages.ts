@@ -10,7 +10,7 @@ import { hash32 } from '../../base/slots.js';
 
 export const COLLECTION_TYPES = ['hash', 'list', 'set', 'zset', 'stream'] as const;
 
-export type CollectionType = (typeof COLLECTION_TYPES)[number];
+export type PagedCollectionType = (typeof COLLECTION_TYPES)[number];
 
 export type Pair = readonly [name: Buffer, value: Buffer];
 
@@ -30,7 +30,7 @@ export interface ElementPage {
 }
 
 export interface PageRequest {
-  readonly type: CollectionType;
+  readonly type: PagedCollectionType;
   readonly key: Buffer;
   /** The request for the first page has no cursor. */
   readonly cursor: string | undefined;
@@ -43,7 +43,7 @@ export interface PageRequest {
 export type ReadCommand = (name: string, args: readonly Buffer[]) => Promise<PlainReply>;
 
 /** The command that counts the elements of each type. */
-export const LENGTH_COMMANDS: Readonly<Record<CollectionType, string>> = {
+export const LENGTH_COMMANDS: Readonly<Record<PagedCollectionType, string>> = {
   hash: 'hlen',
   list: 'llen',
   set: 'scard',
@@ -52,7 +52,7 @@ export const LENGTH_COMMANDS: Readonly<Record<CollectionType, string>> = {
 };
 
 /** The command that reads a page of each type. A stream in reverse needs XREVRANGE. */
-export const PAGE_COMMANDS: Readonly<Record<CollectionType, string>> = {
+export const PAGE_COMMANDS: Readonly<Record<PagedCollectionType, string>> = {
   hash: 'hscan',
   list: 'lrange',
   set: 'sscan',
@@ -60,7 +60,7 @@ export const PAGE_COMMANDS: Readonly<Record<CollectionType, string>> = {
   stream: 'xrange',
 };
 
-export const isCollectionType = (type: unknown): type is CollectionType =>
+export const isPagedCollectionType = (type: unknown): type is PagedCollectionType =>
   COLLECTION_TYPES.some((known) => known === type);
 
 const unexpected = (): QuoinError =>
@@ -97,7 +97,7 @@ function parseIndex(cursor = '0'): number {
  * Trims a page to the limit, because a scan returns an inline collection whole. The scan cursor is the hash of the next member,
  * so a page can end before any member.
  */
-function cutScanned(page: ElementPage, limit: number): ElementPage {
+function trimScanPage(page: ElementPage, limit: number): ElementPage {
   if (page.elements.length <= limit) return page;
   const hashes = page.elements.map(({ name }) => hash32(name)).sort((left, right) => left - right);
   const next = hashes.find((hash) => hash > hashes[limit - 1]!);
@@ -116,7 +116,7 @@ export async function readElementPage(run: ReadCommand, request: PageRequest): P
     const [next, found] = toList(await read(parseIndex(cursor), 'COUNT', limit));
     const elements =
       type === 'hash' ? toElements(found) : toList(found).map((member) => ({ name: toBytes(member) }));
-    return cutScanned(
+    return trimScanPage(
       { elements, cursor: String(next) === '0' ? undefined : toBytes(next).toString() },
       limit,
     );

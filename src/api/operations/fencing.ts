@@ -2,7 +2,7 @@
  * Writes with a fencing token: the store applies them only while the token holds its lock (`src/store/locks.ts`). The check and
  * the write are one command in the log.
  */
-import { placesOf } from '../../base/key-places.js';
+import { getKeyMapping } from '../../base/key-places.js';
 import type { Completion, Request } from '../../replication/request.js';
 import type { NodeServer } from '../../server/types.js';
 import { quoinExec } from '../../store/commands/quoin-exec.js';
@@ -12,7 +12,7 @@ import type { BucketDescription } from '../../store/types.js';
 
 /** Returns an error if the bucket cannot check fencing tokens, otherwise undefined. */
 export function checkFencingSupport(bucket: BucketDescription): ErrorReply | undefined {
-  if (placesOf(bucket).areTogether) return undefined;
+  if (getKeyMapping(bucket).areTogether) return undefined;
   return ErrorReply.of(
     'NOT_SUPPORTED',
     `bucket '${bucket.name}' cannot check a fencing token with a write, because its keys do not live together`,
@@ -22,9 +22,9 @@ export function checkFencingSupport(bucket: BucketDescription): ErrorReply | und
 /** Returns the arguments of `quoin.exec` for one command with a fencing token. */
 export function encodeFencedCommand(
   { bucket, definition, args }: Pick<Request, 'bucket' | 'definition' | 'args'>,
-  token: number,
+  fencingToken: number,
 ): readonly Buffer[] {
-  return encodeTransaction(args[0]!, [], [{ bucketId: bucket.id, definition, args }], token);
+  return encodeTransaction(args[0]!, [], [{ bucketId: bucket.id, definition, args }], fencingToken);
 }
 
 /** Extracts the fenced command's reply from the reply of `quoin.exec`. */
@@ -44,13 +44,13 @@ class FencedCompletion implements Completion {
   }
 }
 
-/** Submits a request, fenced by `token` if one is given. `request` must not be a transaction, which carries its own token. */
+/** Submits a request, fenced by `fencingToken` if one is given. `request` must not be a transaction, which carries its own token. */
 export function submitFenced(
   node: Pick<NodeServer, 'data'>,
-  token: number | undefined,
+  fencingToken: number | undefined,
   request: Request,
 ): void {
-  if (token === undefined) {
+  if (fencingToken === undefined) {
     node.data.submit(request);
     return;
   }
@@ -61,7 +61,7 @@ export function submitFenced(
     node.data.submit({
       ...request,
       definition: quoinExec,
-      args: encodeFencedCommand(request, token),
+      args: encodeFencedCommand(request, fencingToken),
       completion,
     });
 }

@@ -10,7 +10,7 @@ import type { NodeServer, NodeState } from '../../server/types.js';
 import type { CommandDefinition } from '../../store/command.js';
 import { registeredCommand } from '../../store/registry.js';
 import { ErrorReply, type Reply } from '../../store/reply.js';
-import type { BucketDescription, SessionStamp } from '../../store/types.js';
+import type { BucketDescription, RequestId } from '../../store/types.js';
 import type { AccessControl } from '../access/access-control.js';
 import { submitFenced } from './fencing.js';
 
@@ -32,17 +32,17 @@ export interface PreparedCommand {
 
 /** Converts an error reply to an exception and strips the Redis error prefix from its message. */
 export function toQuoinError(reply: ErrorReply): QuoinError {
-  const word = `${ERRORS[reply.code].resp} `;
-  const text = reply.text.startsWith(word) ? reply.text.slice(word.length) : reply.text;
+  const prefix = `${ERRORS[reply.code].resp} `;
+  const text = reply.text.startsWith(prefix) ? reply.text.slice(prefix.length) : reply.text;
   return new QuoinError(reply.code, text);
 }
 
 export interface SubmitOptions {
   readonly consistency?: ReadConsistency;
-  readonly session?: SessionStamp | undefined;
+  readonly session?: RequestId | undefined;
   readonly quorum?: QuorumChoice | undefined;
   /** Fencing token: the command runs only while the token holds its lock. */
-  readonly token?: number | undefined;
+  readonly fencingToken?: number | undefined;
 }
 
 /** Throws `QuoinError` if the arguments are invalid. */
@@ -56,10 +56,10 @@ export function startCommand(
   node: NodeServer,
   bucket: BucketDescription,
   { definition, args }: PreparedCommand,
-  { consistency = 'linearizable', session, quorum, token }: SubmitOptions,
+  { consistency = 'linearizable', session, quorum, fencingToken }: SubmitOptions,
   completion: Completion,
 ): void {
-  submitFenced(node, token, {
+  submitFenced(node, fencingToken, {
     definition,
     bucket,
     args,
@@ -120,7 +120,7 @@ export function requireBucket(gateway: Pick<Gateway, 'node'>, name: string): Buc
   throw new QuoinError('UNKNOWN_BUCKET', `no bucket '${name}'`);
 }
 
-export function checkKey({ maxKeyBytes }: EntryLimits, key: Buffer): Buffer {
+export function checkKeySize({ maxKeyBytes }: EntryLimits, key: Buffer): Buffer {
   if (key.length > maxKeyBytes)
     throw new QuoinError(
       'KEY_TOO_LARGE',
@@ -129,7 +129,7 @@ export function checkKey({ maxKeyBytes }: EntryLimits, key: Buffer): Buffer {
   return key;
 }
 
-export function checkValue({ maxValueBytes }: EntryLimits, value: Buffer): Buffer {
+export function checkValueSize({ maxValueBytes }: EntryLimits, value: Buffer): Buffer {
   if (value.length > maxValueBytes)
     throw new QuoinError(
       'VALUE_TOO_LARGE',

@@ -9,8 +9,8 @@ import { encodePutArguments, quoinPut } from '../../store/commands/quoin-put.js'
 import { type Condition, encodeCondition } from '../../store/condition.js';
 import type { BucketDescription } from '../../store/types.js';
 import {
-  checkKey,
-  checkValue,
+  checkKeySize,
+  checkValueSize,
   type EntryLimits,
   executeCommand,
   type Gateway,
@@ -55,7 +55,7 @@ export function isVersion(value: unknown): value is number | bigint {
 }
 
 export function buildGet(limits: EntryLimits, key: Buffer): PreparedCommand {
-  return { definition: quoinGet, args: [checkKey(limits, key)] };
+  return { definition: quoinGet, args: [checkKeySize(limits, key)] };
 }
 
 export function buildPut(
@@ -64,8 +64,8 @@ export function buildPut(
 ): PreparedCommand {
   const ttl = ttlMs === undefined ? undefined : Buffer.from(String(ttlMs));
   const args = encodePutArguments(
-    checkKey(limits, key),
-    checkValue(limits, value),
+    checkKeySize(limits, key),
+    checkValueSize(limits, value),
     ttl,
     encodeCondition(condition),
   );
@@ -75,7 +75,7 @@ export function buildPut(
 export function buildDelete(limits: EntryLimits, { key, condition = 'any' }: KeyDeletion): PreparedCommand {
   return {
     definition: quoinDelete,
-    args: encodeDeleteArguments(checkKey(limits, key), encodeCondition(condition)),
+    args: encodeDeleteArguments(checkKeySize(limits, key), encodeCondition(condition)),
   };
 }
 

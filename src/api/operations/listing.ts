@@ -1,9 +1,14 @@
 /** Reads one page of a bucket: keys in the order of their slots (list), or entries in the order of their keys (range). */
 import type { ReadConsistency } from '../../replication/request.js';
-import { type RangeAnswer, type RangeQuery, rangeAnswerOf, rangeArguments } from '../../store/range-query.js';
+import {
+  parseRangeResponse,
+  type RangeQuery,
+  type RangeResponse,
+  rangeArguments,
+} from '../../store/range-query.js';
 import { isArrayReply, type Reply } from '../../store/reply.js';
 import type { BucketDescription } from '../../store/types.js';
-import type { OperationNeed } from '../access/access-control.js';
+import type { RequiredRight } from '../access/access-control.js';
 import type { RightsGuard } from '../access/rights-guard.js';
 import { type Gateway, type SubmitOptions, submit, unexpectedReply } from './gateway.js';
 
@@ -20,7 +25,7 @@ interface ListQuery {
 interface RangeOptions {
   readonly consistency: ReadConsistency;
   /** Throws unless the caller has the right. */
-  readonly authorize: (need: OperationNeed) => void;
+  readonly authorize: (need: RequiredRight) => void;
   /** Fails the read if the caller of a stream has lost the right to list keys. */
   readonly guard?: RightsGuard;
 }
@@ -54,11 +59,11 @@ export async function readKeyPage(
 export async function readRangePage(
   gateway: Pick<Gateway, 'node'>,
   bucket: BucketDescription,
-  query: Omit<RangeQuery, 'token'>,
+  query: Omit<RangeQuery, 'keyHash'>,
   { consistency, authorize, guard }: RangeOptions,
-): Promise<RangeAnswer> {
-  const args = rangeArguments({ ...query, token: 0 });
-  const page = rangeAnswerOf(await submit(gateway, 'quoin.range', bucket, args, { consistency }));
+): Promise<RangeResponse> {
+  const args = rangeArguments({ ...query, keyHash: 0 });
+  const page = parseRangeResponse(await submit(gateway, 'quoin.range', bucket, args, { consistency }));
   if (page === undefined) throw unexpectedReply('quoin.range');
   guard?.check();
   if (query.withValues)

@@ -1,8 +1,8 @@
 /** Queues clients for locks, in the same way for all protocols. Locks are defined in `src/store/locks.ts`. */
 import type { NodeServer } from '../../server/types.js';
-import { lockKeyOf } from '../../store/locks.js';
+import { toLockKey } from '../../store/locks.js';
 import { isArrayReply, type Reply } from '../../store/reply.js';
-import type { BucketDescription, SessionStamp } from '../../store/types.js';
+import type { BucketDescription, RequestId } from '../../store/types.js';
 import type { RightsGuard } from '../access/rights-guard.js';
 import { submit, unexpectedReply } from './gateway.js';
 import { EventStream } from './watch.js';
@@ -13,41 +13,41 @@ const POLL_MS = 100;
 const LEASE_MARGIN_MS = 2;
 
 /** The longest time that one request may wait for a lock. */
-export const LONGEST_LOCK_WAIT_MS = 60_000;
+export const MAX_LOCK_WAIT_MS = 60_000;
 
 export interface LockRequest {
   readonly bucket: BucketDescription;
   readonly name: Buffer;
   /** The token of the client's queue entry, or 0 to join the queue. */
-  readonly token: number;
+  readonly fencingToken: number;
   readonly leaseMs: number;
   /** How long the request may wait for the lock. */
   readonly waitMs: number;
-  readonly session?: SessionStamp | undefined;
+  readonly session?: RequestId | undefined;
   /** Fails the wait when its caller loses the right to the lock. */
   readonly guard?: RightsGuard;
 }
 
 export interface LockQueueEntry {
-  readonly token: number;
+  readonly fencingToken: number;
   readonly isHeld: boolean;
 }
 
-interface LeaseAhead {
+interface PrecedingLease {
   readonly key: Buffer;
   readonly endsAtMs: number;
 }
 
 interface QueueState extends LockQueueEntry {
-  readonly ahead: LeaseAhead | undefined;
+  readonly ahead: PrecedingLease | undefined;
 }
 
 function decodeQueueEntry(reply: Reply): QueueState {
-  const [token, key, endsInMs] = isArrayReply(reply) ? reply : [];
-  if (typeof token !== 'number') throw unexpectedReply('quoin.lock');
-  if (!Buffer.isBuffer(key)) return { token, isHeld: true, ahead: undefined };
+  const [fencingToken, key, endsInMs] = isArrayReply(reply) ? reply : [];
+  if (typeof fencingToken !== 'number') throw unexpectedReply('quoin.lock');
+  if (!Buffer.isBuffer(key)) return { fencingToken, isHeld: true, ahead: undefined };
   const endsAtMs = performance.now() + Number(endsInMs) + LEASE_MARGIN_MS;
-  return { token, isHeld: false, ahead: { key, endsAtMs } };
+  return { fencingToken, isHeld: false, ahead: { key, endsAtMs } };
 }
 
 export class LockQueue {
@@ -64,46 +64,49 @@ export class LockQueue {
   async take(request: LockRequest, signal: AbortSignal): Promise<LockQueueEntry> {
     const { leaseMs, waitMs, session } = request;
     const untilMs = performance.now() + waitMs;
-    let entry = await this.#submitLock(request, request.token, session);
+    let entry = await this.#submitLock(request, request.fencingToken, session);
     while (entry.ahead !== undefined && performance.now() < untilMs && !signal.aborted) {
       // Wake up in time to renew the waiter's own lease.
       const renewAtMs = performance.now() + leaseMs / 3;
-      await this.#awaitEnd(request, entry.ahead, Math.min(untilMs, renewAtMs), signal);
-      await this.#checkRights(request, entry.token);
-      entry = await this.#submitLock(request, entry.token, undefined);
+      await this.#awaitLeaseEnd(request, entry.ahead, Math.min(untilMs, renewAtMs), signal);
+      await this.#checkRights(request, entry.fencingToken);
+      entry = await this.#submitLock(request, entry.fencingToken, undefined);
     }
-    return { token: entry.token, isHeld: entry.isHeld };
+    return { fencingToken: entry.fencingToken, isHeld: entry.isHeld };
   }
 
-  async #checkRights({ bucket, name, token: knownToken, guard }: LockRequest, token: number): Promise<void> {
+  async #checkRights(
+    { bucket, name, fencingToken: knownFencingToken, guard }: LockRequest,
+    fencingToken: number,
+  ): Promise<void> {
     try {
       guard?.check();
     } catch (error) {
       // A client that knows its token may have learned from another request that it holds the lock, so its lease has to run out.
-      if (knownToken === 0) await this.leave(bucket, name, token).catch(() => false);
+      if (knownFencingToken === 0) await this.leave(bucket, name, fencingToken).catch(() => false);
       throw error;
     }
   }
 
   /** Releases the lock, or leaves its queue. Resolves to false if the lease had already expired. */
-  async leave(bucket: BucketDescription, name: Buffer, token: number): Promise<boolean> {
-    const args = [lockKeyOf(name), Buffer.from(String(token))];
+  async leave(bucket: BucketDescription, name: Buffer, fencingToken: number): Promise<boolean> {
+    const args = [toLockKey(name), Buffer.from(String(fencingToken))];
     return (await submit({ node: this.#node }, 'quoin.unlock', bucket, args)) === 1;
   }
 
   async #submitLock(
     { bucket, name, leaseMs }: LockRequest,
-    token: number,
-    session: SessionStamp | undefined,
+    fencingToken: number,
+    session: RequestId | undefined,
   ): Promise<QueueState> {
-    const args = [lockKeyOf(name), Buffer.from(String(token)), Buffer.from(String(leaseMs))];
+    const args = [toLockKey(name), Buffer.from(String(fencingToken)), Buffer.from(String(leaseMs))];
     return decodeQueueEntry(await submit({ node: this.#node }, 'quoin.lock', bucket, args, { session }));
   }
 
   /** Waits until the lease of the preceding queue entry may have ended. */
-  async #awaitEnd(
+  async #awaitLeaseEnd(
     { bucket, guard }: LockRequest,
-    { key, endsAtMs }: LeaseAhead,
+    { key, endsAtMs }: PrecedingLease,
     untilMs: number,
     signal: AbortSignal,
   ): Promise<void> {

@@ -4,7 +4,7 @@ import type { MapBarrier } from '../../server/channels/map-barrier.js';
 import type { NodeServer } from '../../server/types.js';
 import type { Watch, WatchEvent } from '../../server/watches/watch.js';
 import type { BucketDescription } from '../../store/types.js';
-import type { OperationNeed } from '../access/access-control.js';
+import type { RequiredRight } from '../access/access-control.js';
 import type { RightsGuard } from '../access/rights-guard.js';
 
 export interface WatchedKeys {
@@ -15,7 +15,7 @@ export interface WatchedKeys {
 }
 
 /** Returns the rights that a watch requires: to list the keys and to read them. */
-export function listWatchNeeds({ bucket, prefix }: WatchedKeys): readonly OperationNeed[] {
+export function listWatchNeeds({ bucket, prefix }: WatchedKeys): readonly RequiredRight[] {
   return ['scan', 'get'].map((right) => ({ right, bucket: bucket.name, prefix }));
 }
 
@@ -70,7 +70,7 @@ export class EventStream {
   /** The encoded position after all events taken so far, or undefined if the watch has not begun. */
   get position(): string | undefined {
     const { position } = this.#watch;
-    return position === undefined ? undefined : this.#watch.textOf(position);
+    return position === undefined ? undefined : this.#watch.formatPosition(position);
   }
 
   /** As in `Watch`. */
@@ -78,16 +78,16 @@ export class EventStream {
     this.#watch.ignoreValues();
   }
 
-  seekPresent(): void {
-    this.#watch.seekPresent();
+  startSync(): void {
+    this.#watch.startSync();
   }
 
-  get isPresent(): boolean {
-    return this.#watch.isPresent;
+  get isSynced(): boolean {
+    return this.#watch.isSynced;
   }
 
-  textOf({ position }: WatchEvent): string {
-    return this.#watch.textOf(position);
+  formatPosition({ position }: WatchEvent): string {
+    return this.#watch.formatPosition(position);
   }
 
   close(): void {
@@ -114,10 +114,10 @@ export async function pollEvents(
   try {
     for (;;) {
       const events = await stream.next(Math.max(0, untilMs - performance.now()));
-      const hasNews = events.some(({ kind }) => kind !== 'begun') || (isFirst && events.length > 0);
-      if (!hasNews && !stream.isClosed && performance.now() < untilMs) continue;
+      const hasChanges = events.some(({ kind }) => kind !== 'begun') || (isFirst && events.length > 0);
+      if (!hasChanges && !stream.isClosed && performance.now() < untilMs) continue;
       const last = events.at(-1);
-      const position = last === undefined ? stream.position : stream.textOf(last);
+      const position = last === undefined ? stream.position : stream.formatPosition(last);
       if (position !== undefined) return { events, position };
       throw createNotBegunError();
     }

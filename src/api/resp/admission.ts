@@ -1,6 +1,6 @@
 /** The checks that run before a command's keys are checked, and the queuing of commands in a transaction. */
-import { placesOf } from '../../base/key-places.js';
-import { levelOf } from '../../base/levels.js';
+import { getKeyMapping } from '../../base/key-places.js';
+import { getLevel } from '../../base/levels.js';
 import { levelTooLow } from '../../store/command-levels.js';
 import { flushdb } from '../../store/commands/flushdb.js';
 import { quoinRemoveAll } from '../../store/commands/quoin-remove-all.js';
@@ -9,28 +9,30 @@ import { isForTransactions } from '../../store/transaction.js';
 import type { CommandEntry } from './command-entry.js';
 import { invalidArgument, NOT_IN_TRANSACTION, notWhileSubscribed, wrongArity } from './messages.js';
 import { isForbiddenForMonitors } from './monitors.js';
-import { refusalOfRights } from './rights.js';
-import { refusalOfKeys } from './routing.js';
+import { checkCommandAccess } from './rights.js';
+import { checkKeys } from './routing.js';
 import type { ServerState } from './server-state.js';
 import type { ClientSession } from './session.js';
-import type { Transaction } from './transaction.js';
+import type { ClientTransaction } from './transaction.js';
 import { lower } from './words.js';
 
 /** Redis treats a monitor as a replica. */
 const NOT_FOR_MONITORS = invalidArgument("Replica can't interact with the keyspace");
 
 /** Returns an error if the command must not run, or undefined if it may run or be queued. */
-export function refusalOfCall(
+export function checkCall(
   client: ClientSession,
   entry: CommandEntry,
   args: readonly Buffer[],
   server: ServerState,
 ): ErrorReply | undefined {
-  if (args.length < entry.leastArgs || args.length > entry.mostArgs) return wrongArity(entry.name);
-  if (entry.allowedUnauthenticated) return refusalOfSubscriber(client, entry, args);
+  if (args.length < entry.minArgs || args.length > entry.maxArgs) return wrongArity(entry.name);
+  if (entry.allowedUnauthenticated) return checkSubscriberCommand(client, entry, args);
   if (client.isMonitor && isForbiddenForMonitors(entry)) return NOT_FOR_MONITORS;
   if (client.authenticated)
-    return refusalOfRights(client, entry, args, server.access) ?? refusalOfSubscriber(client, entry, args);
+    return (
+      checkCommandAccess(client, entry, args, server.access) ?? checkSubscriberCommand(client, entry, args)
+    );
   if (!server.access.isWaiting) return server.noAuthentication;
   // PING stays allowed, so that probes can check that the node is alive.
   return entry.name === 'ping' ? undefined : server.usersUnknown;
@@ -39,7 +41,7 @@ export function refusalOfCall(
 /** In RESP2 a subscriber could not tell the replies to other commands from messages. */
 const FOR_SUBSCRIBERS = /^([ps]?(un)?subscribe|ping|quit|reset)$/;
 
-function refusalOfSubscriber(
+function checkSubscriberCommand(
   client: ClientSession,
   entry: CommandEntry,
   args: readonly Buffer[],
@@ -51,7 +53,7 @@ function refusalOfSubscriber(
 /** Queues a command for EXEC, or returns the error. */
 export function queueCommand(
   client: ClientSession,
-  transaction: Transaction,
+  transaction: ClientTransaction,
   entry: CommandEntry,
   args: readonly Buffer[],
   sizeBytes: number,
@@ -62,18 +64,18 @@ export function queueCommand(
   // Checking a password takes time on another thread, and EXEC must answer at once.
   if (entry.name === 'auth' && server.access.hasUsers) return NOT_IN_TRANSACTION;
   const { data } = entry;
-  if (data === flushdb && placesOf(client.bucket).areTogether) {
+  if (data === flushdb && getKeyMapping(client.bucket).areTogether) {
     const level = server.node.status.level.inUse;
-    if (level < levelOf(quoinRemoveAll)) return levelTooLow({ ...quoinRemoveAll, name: data.name }, level);
+    if (level < getLevel(quoinRemoveAll)) return levelTooLow({ ...quoinRemoveAll, name: data.name }, level);
     return transaction.add(client.bucket, entry, args, sizeBytes);
   }
   if (
     entry.inTransaction === 'refused' ||
-    (data !== undefined && !isForTransactions(data, placesOf(client.bucket)))
+    (data !== undefined && !isForTransactions(data, getKeyMapping(client.bucket)))
   )
     return NOT_IN_TRANSACTION;
-  const refusal = data && refusalOfKeys(client, entry, args, server);
-  return refusal ?? transaction.add(client.bucket, entry, args, sizeBytes);
+  const rejection = data && checkKeys(client, entry, args, server);
+  return rejection ?? transaction.add(client.bucket, entry, args, sizeBytes);
 }
 
 /** Returns whether a command name is the start of a line of an HTTP request, which a web page can send to this port. */

@@ -15,7 +15,7 @@ export function isValidName(name: string): boolean {
 const TYPES = ['normal', 'master', 'replica', 'slave', 'pubsub'] as const;
 
 /** Returns a filter for clients of this type, or undefined if the type is unknown. */
-export function clientsOfType(type: string): ((client: ClientSession) => boolean) | undefined {
+export function createTypeFilter(type: string): ((client: ClientSession) => boolean) | undefined {
   if (!(TYPES as readonly string[]).includes(type)) return undefined;
   return (client) => type === (client.isSubscriber ? 'pubsub' : 'normal');
 }
@@ -43,9 +43,9 @@ export function describeClient(client: ClientSession): string {
     `idle=${Math.floor((now - client.lastActiveMs) / 1000)}`,
     `flags=${flags === '' ? 'N' : flags}`,
     `db=${bucket.id}`,
-    `sub=${client.subscriptions?.countOf('channel') ?? 0}`,
-    `psub=${client.subscriptions?.countOf('pattern') ?? 0}`,
-    `ssub=${client.subscriptions?.countOf('shard') ?? 0}`,
+    `sub=${client.subscriptions?.count('channel') ?? 0}`,
+    `psub=${client.subscriptions?.count('pattern') ?? 0}`,
+    `ssub=${client.subscriptions?.count('shard') ?? 0}`,
     `multi=${transaction === undefined ? -1 : transaction.queued.length}`,
     `watch=${client.watched.size}`,
     'qbuf=0',

@@ -11,7 +11,7 @@ import { ErrorReply, NULL_ARRAY, type Reply } from '../../store/reply.js';
 import type { AccessControl } from '../access/access-control.js';
 import type { RequestParser } from './parser.js';
 import type { PendingReply } from './pending.js';
-import { refusalOfRights } from './rights.js';
+import { checkCommandAccess } from './rights.js';
 import type { ServerState } from './server-state.js';
 import type { WaitingCommand } from './session.js';
 
@@ -32,7 +32,7 @@ export class ClientWait implements Completion, Route, WaitingCommand {
   readonly #parser: RequestParser;
   readonly #chunks: Buffer[] = [];
   readonly #server: ServerState;
-  #heldBytes: number;
+  #bufferedBytes: number;
   /** Set when the command has lost its right or its connection. */
   #failure: ErrorReply | undefined;
 
@@ -40,20 +40,20 @@ export class ClientWait implements Completion, Route, WaitingCommand {
     this.#server = server;
     this.#pending = pending;
     this.#parser = parser;
-    this.#heldBytes = parser.unreadBytes;
+    this.#bufferedBytes = parser.unreadBytes;
   }
 
   get isBlocked(): boolean {
     return this.running?.isBlocked === true;
   }
 
-  get hasRoom(): boolean {
-    return this.#heldBytes < LIMITS.maxBytesBehindWait;
+  get hasCapacity(): boolean {
+    return this.#bufferedBytes < LIMITS.maxBytesBehindWait;
   }
 
   hold(chunk: Buffer): void {
     this.#chunks.push(chunk);
-    this.#heldBytes += chunk.length + CHUNK_BYTES;
+    this.#bufferedBytes += chunk.length + CHUNK_BYTES;
   }
 
   unblock(isError: boolean): boolean {
@@ -62,7 +62,7 @@ export class ClientWait implements Completion, Route, WaitingCommand {
   }
 
   inputEnded(): void {
-    this.running?.hurry(ENDED);
+    this.running?.endUnlessAvailable(ENDED);
   }
 
   end(): void {
@@ -72,7 +72,7 @@ export class ClientWait implements Completion, Route, WaitingCommand {
   checkRights(access: AccessControl): void {
     const { owner, entry, args } = this.#pending;
     if (this.#failure !== undefined || entry === undefined) return;
-    const denial = refusalOfRights(owner.session, entry, args, access);
+    const denial = checkCommandAccess(owner.session, entry, args, access);
     if (denial !== undefined) this.#fail(denial);
   }
 

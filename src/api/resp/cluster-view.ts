@@ -16,7 +16,7 @@
  * change.
  */
 import { createHash } from 'node:crypto';
-import { redisAddress, splitAddress } from '../../base/address.js';
+import { formatRedisAddress, splitAddress } from '../../base/address.js';
 import { SLOT_COUNT } from '../../base/slots.js';
 import type { ClusterMap, GroupDescription, NodeDescription } from '../../cluster/map.js';
 import { ownedRanges } from '../../cluster/map-codec.js';
@@ -47,7 +47,7 @@ export function clusterNodeId(nodeId: string): string {
 }
 
 /** Returns whether the node serves clients. */
-export function coordinates(node: NodeDescription): boolean {
+export function isCoordinator(node: NodeDescription): boolean {
   return node.roles.includes('coordinator');
 }
 
@@ -58,12 +58,12 @@ export function coordinates(node: NodeDescription): boolean {
 function coordinatorsFor(
   members: readonly NodeDescription[],
   map: ClusterMap,
-  turn: number,
+  offset: number,
 ): readonly NodeDescription[] {
-  const ofGroup = members.filter(coordinates);
+  const ofGroup = members.filter(isCoordinator);
   if (ofGroup.length > 0) return ofGroup;
-  const others = map.nodes.filter(coordinates);
-  const first = turn % Math.max(1, others.length);
+  const others = map.nodes.filter(isCoordinator);
+  const first = offset % Math.max(1, others.length);
   return [...others.slice(first), ...others.slice(0, first)];
 }
 
@@ -80,7 +80,7 @@ function rangesByGroup(map: ClusterMap, { slot }: BucketDescription): Map<number
 }
 
 /** All groups that hold keys of this bucket, in the order of their first slot. */
-export function shardsOf(node: NodeServer, bucket: BucketDescription): Shard[] {
+export function listClusterShards(node: NodeServer, bucket: BucketDescription): Shard[] {
   const map = node.status.map();
   if (map === undefined) return [];
   const nodes = new Map(map.nodes.map((one) => [one.id, one]));
@@ -122,7 +122,7 @@ export interface NodeLine {
 export function nodeLines(node: NodeServer, bucket: BucketDescription): NodeLine[] {
   const map = node.status.map();
   if (map === undefined) return [];
-  const shards = shardsOf(node, bucket);
+  const shards = listClusterShards(node, bucket);
   return map.nodes.map((one) => {
     const led = shards.filter((shard) => shard.master === one);
     const followed = shards.find((shard) => shard.replicas.includes(one));
@@ -138,7 +138,7 @@ export function nodeLines(node: NodeServer, bucket: BucketDescription): NodeLine
       .sort((left, right) => left.first - right.first)
       .map(({ first, last }) => (first === last ? ` ${first}` : ` ${first}-${last}`))
       .join('');
-    const address = `${redisAddress(one.resp)}@${splitAddress(one.grpc).port}`;
+    const address = `${formatRedisAddress(one.resp)}@${splitAddress(one.grpc).port}`;
     const link = connected ? 'connected' : 'disconnected';
     const id = clusterNodeId(one.id);
     return { id, masterId, text: `${id} ${address} ${flags} ${masterId} 0 0 ${map.epoch} ${link}${ranges}` };
@@ -148,14 +148,14 @@ export function nodeLines(node: NodeServer, bucket: BucketDescription): NodeLine
 /** `CLUSTER INFO`, for clients of this bucket. */
 export function clusterInfo(node: NodeServer, bucket: BucketDescription): string {
   const map = node.status.map();
-  const shards = shardsOf(node, bucket);
-  const slotsOf = (some: readonly Shard[]): number =>
+  const shards = listClusterShards(node, bucket);
+  const countSlots = (some: readonly Shard[]): number =>
     some.reduce(
       (sum, shard) => sum + shard.ranges.reduce((size, one) => size + one.last - one.first + 1, 0),
       0,
     );
-  const ok = slotsOf(shards.filter((shard) => shard.led));
-  const assigned = slotsOf(shards);
+  const ok = countSlots(shards.filter((shard) => shard.led));
+  const assigned = countSlots(shards);
   const { framesSent, framesReceived } = node.status.counters();
   const lines = [
     `cluster_state:${ok === SLOT_COUNT ? 'ok' : 'fail'}`,

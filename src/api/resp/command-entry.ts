@@ -1,5 +1,5 @@
 /** A command in the table of a server: its description, the checks of its arguments, and statistics of its calls. */
-import { COMMAND_RIGHTS, type CommandRight, rightTo } from '../../access/commands.js';
+import { COMMAND_RIGHTS, type CommandRight, findRight } from '../../access/commands.js';
 import { invariant } from '../../base/errors.js';
 import type { CommandDefinition } from '../../store/command.js';
 import type { KeyShape } from '../../store/command-keys.js';
@@ -45,7 +45,7 @@ interface EntryOptions {
   readonly subcommands?: readonly Subcommand[] | undefined;
   readonly checkSubcommand: CommandDefinition['checkSubcommand'];
   readonly followsWrites?: boolean | undefined;
-  readonly keysOf?: ((args: readonly Buffer[]) => KeyShape) | undefined;
+  readonly getKeyShape?: ((args: readonly Buffer[]) => KeyShape) | undefined;
 }
 
 /** The rights to each command and to its subcommands. */
@@ -62,8 +62,8 @@ export class CommandEntry {
   readonly data: CommandDefinition | undefined;
   readonly nameBytes: Buffer;
   /** The minimum and maximum number of arguments after the name. */
-  readonly leastArgs: number;
-  readonly mostArgs: number;
+  readonly minArgs: number;
+  readonly maxArgs: number;
   readonly isWrite: boolean;
   /** The right that a user needs. Subcommands have their own. */
   readonly right: CommandRight;
@@ -80,7 +80,7 @@ export class CommandEntry {
   readonly followsWrites: boolean;
   /** Whether the key positions depend on the arguments (`movablekeys` in Redis). */
   readonly movesKeys: boolean;
-  readonly #keysOf: ((args: readonly Buffer[]) => KeyShape) | undefined;
+  readonly #getKeyShape: ((args: readonly Buffer[]) => KeyShape) | undefined;
   readonly allowedWhileStarting: boolean;
   readonly allowedUnauthenticated: boolean;
   calls = 0;
@@ -97,18 +97,18 @@ export class CommandEntry {
     subcommands = [],
     checkSubcommand,
     followsWrites,
-    keysOf,
+    getKeyShape,
   }: EntryOptions) {
-    this.#keysOf = keysOf;
-    this.movesKeys = keysOf !== undefined;
+    this.#getKeyShape = getKeyShape;
+    this.movesKeys = getKeyShape !== undefined;
     this.shape = shape;
     this.data = data;
     this.name = shape.name;
     this.nameBytes = Buffer.from(shape.name, 'latin1');
-    this.leastArgs = Math.abs(shape.arity) - 1;
-    this.mostArgs = shape.arity < 0 ? Number.POSITIVE_INFINITY : shape.arity - 1;
+    this.minArgs = Math.abs(shape.arity) - 1;
+    this.maxArgs = shape.arity < 0 ? Number.POSITIVE_INFINITY : shape.arity - 1;
     this.isWrite = data?.isWrite ?? false;
-    const right = rightTo(shape.name);
+    const right = findRight(shape.name);
     invariant(right !== undefined, `there is no right to the command ${shape.name}`);
     this.right = right;
     const rights = RIGHTS_BY_COMMAND.get(right.name) ?? [];
@@ -123,8 +123,8 @@ export class CommandEntry {
   }
 
   /** Returns the key positions in `args`, the arguments after the name. */
-  keysOf(args: readonly Buffer[]): KeyShape {
-    return this.#keysOf === undefined ? this.shape : this.#keysOf(args);
+  getKeyShape(args: readonly Buffer[]): KeyShape {
+    return this.#getKeyShape === undefined ? this.shape : this.#getKeyShape(args);
   }
 
   resetStatistics(): void {

@@ -41,11 +41,11 @@ const KINDS: readonly (readonly [RegExp, Kind])[] = [
   ],
 ];
 
-function kindOf(name: string): Kind {
+function inferKind(name: string): Kind {
   return KINDS.find(([names]) => names.test(name))?.[1] ?? 'string';
 }
 
-function nameOf(parts: readonly CommandArgument[]): string {
+function joinNames(parts: readonly CommandArgument[]): string {
   return parts.map(({ name }) => name).join('-');
 }
 
@@ -65,7 +65,7 @@ class SyntaxReader {
     }
     const choices = [joined(found)];
     while (this.#take('|')) choices.push(joined(this.#sequence()));
-    return [{ name: nameOf(choices), kind: 'oneof', parts: choices }];
+    return [{ name: joinNames(choices), kind: 'oneof', parts: choices }];
   }
 
   #take(symbol: string): boolean {
@@ -92,7 +92,7 @@ class SyntaxReader {
     } else if (symbol === '(') item = this.#alternatives();
     else if (/^[A-Z]+$/.test(symbol))
       item = { name: symbol.toLowerCase(), kind: 'pure-token', token: symbol };
-    else item = { name: symbol, kind: kindOf(symbol) };
+    else item = { name: symbol, kind: inferKind(symbol) };
     if (this.#take('...')) item.multiple = true;
     return item;
   }
@@ -102,7 +102,7 @@ class SyntaxReader {
     const choices = [joined(this.#sequence())];
     while (this.#take('|')) choices.push(joined(this.#sequence()));
     invariant(this.#take(']') || this.#take(')'), 'a bracket of a syntax line is not closed');
-    return choices.length === 1 ? choices[0]! : { name: nameOf(choices), kind: 'oneof', parts: choices };
+    return choices.length === 1 ? choices[0]! : { name: joinNames(choices), kind: 'oneof', parts: choices };
   }
 }
 
@@ -112,10 +112,12 @@ function joined(items: CommandArgument[]): CommandArgument {
   invariant(first !== undefined, 'a syntax line has empty brackets');
   if (rest.length === 0) return first;
   if (first.kind !== 'pure-token' || first.optional === true)
-    return { name: nameOf(items), kind: 'block', parts: items };
+    return { name: joinNames(items), kind: 'block', parts: items };
   const only = rest.length === 1 && rest[0]!.optional !== true ? rest[0]! : undefined;
   const token = first.token!;
-  return only === undefined ? { name: nameOf(rest), kind: 'block', token, parts: rest } : { ...only, token };
+  return only === undefined
+    ? { name: joinNames(rest), kind: 'block', token, parts: rest }
+    : { ...only, token };
 }
 
 export function parseSyntax(text: string): readonly CommandArgument[] {
@@ -126,7 +128,7 @@ export function parseSyntax(text: string): readonly CommandArgument[] {
  * Converts the `usage` of a subcommand to a syntax line. In `usage`, names are enclosed in `<` and `>`, and repeatable parts
  * appear twice.
  */
-export function syntaxOfUsage(usage: string): string {
+export function usageToSyntax(usage: string): string {
   return usage
     .replace(/(<.+>) \[\1 \.\.\.\]/g, '($1)...')
     .replace(/ \.\.\./g, '...')

@@ -10,7 +10,7 @@ import type { ServerState } from './server-state.js';
 import type { ClientSession } from './session.js';
 
 /** Returned by a `run` that has submitted a request to the store, whose reply becomes the reply of the command. */
-export const ANSWERED: unique symbol = Symbol('answered');
+export const SUBMITTED: unique symbol = Symbol('answered');
 
 /** A deferred reply that does not block the connection's later commands. */
 export class PipelinedReply {
@@ -20,7 +20,7 @@ export class PipelinedReply {
   }
 }
 
-export type CommandOutcome = Reply | Promise<Reply> | PipelinedReply | typeof ANSWERED;
+export type CommandOutcome = Reply | Promise<Reply> | PipelinedReply | typeof SUBMITTED;
 
 /** A command of the store with its arguments. */
 export interface StoreCall {
@@ -38,7 +38,7 @@ export interface ConnectionCommand extends CommandShape {
   /** Returns whether EXEC runs this call before the commands of the store, instead of after them. */
   precedesTransaction?(args: readonly Buffer[]): boolean;
   /** Returns the key positions, for a command in which they depend on the arguments. */
-  keysOf?(args: readonly Buffer[]): KeyShape;
+  getKeyShape?(args: readonly Buffer[]): KeyShape;
   /**
    * Translates the call to the store command that does the work. In a transaction it runs with the other commands; `sharedKey` is
    * one of their keys, if they have any.
@@ -64,8 +64,8 @@ export class ConnectionCommandEntry extends CommandEntry {
 
   constructor(command: ConnectionCommand) {
     const { inTransaction, subcommands, checkSubcommand, followsWrites } = command;
-    const keysOf = command.keysOf?.bind(command);
-    super({ shape: command, inTransaction, subcommands, checkSubcommand, followsWrites, keysOf });
+    const getKeyShape = command.getKeyShape?.bind(command);
+    super({ shape: command, inTransaction, subcommands, checkSubcommand, followsWrites, getKeyShape });
     this.command = command;
   }
 }

@@ -5,7 +5,7 @@
  *
  *   receive          the server's loop (`turn-loop.ts`) has read a chunk from the socket
  *   #readRequests    the parser finds the next request in it
- *   #carryOut        the command table finds `SET`; arity, login and rights are checked
+ *   #execute        the command table finds `SET`; arity, login and rights are checked
  *   #toStore         syntax and keys are checked
  *   submit           the request is appended to the unanswered ones and goes to `DataApi.submit`
  *   completed        the node has replied
@@ -26,30 +26,30 @@ import { LIMITS } from '../../base/limits.js';
 import { DEFAULT_ENGINE } from '../../engine/engines.js';
 import type { Completion, ReadConsistency, Request } from '../../replication/request.js';
 import type { CommandDefinition } from '../../store/command.js';
-import { firstKeyIn } from '../../store/command-keys.js';
+import { findFirstKey } from '../../store/command-keys.js';
 import { levelTooLow } from '../../store/command-levels.js';
-import { replicationOf } from '../../store/replication/index.js';
+import { getReplication } from '../../store/replication/index.js';
 import { ErrorReply, PushReply, QUEUED, type Reply, type SimpleString } from '../../store/reply.js';
 import type { BucketDescription } from '../../store/types.js';
 import type { ConnectionEnds } from '../connection-places.js';
 import { closeLingering } from '../lingering-close.js';
-import { isForeignProtocol, queueCommand, refusalOfCall } from './admission.js';
+import { checkCall, isForeignProtocol, queueCommand } from './admission.js';
 import { ClientWait } from './client-wait.js';
 import type { CommandEntry } from './command-entry.js';
-import { ANSWERED, PipelinedReply, runConnectionCommand } from './connection-command.js';
+import { PipelinedReply, runConnectionCommand, SUBMITTED } from './connection-command.js';
 import { addDatabaseHint } from './database-hints.js';
 import { transactionDiscarded } from './messages.js';
-import { groupsSeenBy, isOfClusterTools } from './node-share.js';
+import { getVisibleGroups, isClusterToolCommand } from './node-share.js';
 import { COMMAND, INCOMPLETE, MALFORMED, REFUSED, RequestParser } from './parser.js';
 import type { Postponed } from './pause.js';
 import { PendingReply, type ReplyOwner, StoreRequest } from './pending.js';
 import { ReplyQueue } from './reply-queue.js';
-import { refusalOfRights } from './rights.js';
-import { refusalOfKeys } from './routing.js';
+import { checkCommandAccess } from './rights.js';
+import { checkKeys } from './routing.js';
 import type { ServerState } from './server-state.js';
 import { type CallTarget, type ClientLink, ClientSession } from './session.js';
-import type { ReplyTransform, Transaction } from './transaction.js';
-import type { TurnClient, TurnLoop } from './turn-loop.js';
+import type { ClientTransaction, ReplyTransform } from './transaction.js';
+import type { IoLoop, LoopClient } from './turn-loop.js';
 import type { ReplyWriter } from './writer.js';
 
 /** The bucket of a connection until its node knows the cluster map. */
@@ -63,18 +63,18 @@ const NO_BUCKET: BucketDescription = {
 
 const NO_ARGS: readonly Buffer[] = [];
 
-export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Postponed {
+export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Postponed {
   readonly session: ClientSession;
   readonly remoteAddress: string;
   readonly localAddress: string;
   readonly #server: ServerState;
-  readonly #loop: TurnLoop;
+  readonly #loop: IoLoop;
   readonly #socket: Socket;
   readonly #parser: RequestParser;
 
   pendingWrites = 0;
   dirty = false;
-  /** As in `SpacedClient`. */
+  /** As in `ThrottledClient`. */
   activeIn = 0;
   readonly #replies = new ReplyQueue();
   /** Whether the last command returned a Promise that has not settled yet. */
@@ -82,7 +82,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
   /** The parser holds a command that waits for the end of CLIENT PAUSE. */
   #isPostponed = false;
   /** The parser holds a write that waits for earlier reads of its keys, or a command that waits for earlier writes. */
-  #behindOthers: CommandEntry | undefined;
+  #deferredEntry: CommandEntry | undefined;
   #isReading = false;
   /** Whether input has arrived that cannot be processed yet. The socket is then paused, unless a blocked command buffers the input. */
   #isWaiting = false;
@@ -90,11 +90,11 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
   #inputEnded = false;
   #closing = false;
   #closed = false;
-  #turnStartedAtMs = 0;
+  #iterationStartedAtMs = 0;
   #idleWaiters: (() => void)[] = [];
 
   /** `accepted` is paused. The constructor starts to read from it. */
-  constructor(server: ServerState, loop: TurnLoop, accepted: Socket, id: number) {
+  constructor(server: ServerState, loop: IoLoop, accepted: Socket, id: number) {
     this.#server = server;
     this.#loop = loop;
     this.remoteAddress = socketAddress(accepted.remoteAddress, accepted.remotePort);
@@ -102,7 +102,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     this.#parser = new RequestParser(server.limits, server.inputBudget);
     const account = server.access.defaultAccount;
     this.session = new ClientSession(id, this, server.defaultBucket() ?? NO_BUCKET, account);
-    const socket = loop.reads.adopt(accepted, (chunk) => loop.arrived(this, chunk));
+    const socket = loop.reads.attach(accepted, (chunk) => loop.arrived(this, chunk));
     this.#socket = socket;
     socket.on('drain', () => this.#onDrain());
     socket.on('end', () => this.#onEnd());
@@ -118,7 +118,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
   }
 
   get unsentBytes(): number {
-    return this.#socket.writableLength + this.#replies.heldBytes;
+    return this.#socket.writableLength + this.#replies.bufferedBytes;
   }
 
   get inflight(): number {
@@ -137,7 +137,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
   }
 
   /** Whether the last command must complete before the next one is read. */
-  get #isHeldUp(): boolean {
+  get #isStalled(): boolean {
     return this.#awaitsReply || this.session.wait !== undefined;
   }
 
@@ -147,16 +147,16 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     this.#isReading = true;
     this.#isWaiting = false;
     this.#server.access.follow();
-    this.#turnStartedAtMs = performance.now();
+    this.#iterationStartedAtMs = performance.now();
     this.#refreshBucket();
     while (!this.#closing && !this.#isWaiting) {
-      if (this.#isHeldUp || !this.#replies.hasRoom(this.#socket.writableLength)) this.#isWaiting = true;
-      else if (this.#isPostponed || this.#behindOthers !== undefined)
-        this.#isWaiting = !this.#carryOutPostponed();
+      if (this.#isStalled || !this.#replies.hasCapacity(this.#socket.writableLength)) this.#isWaiting = true;
+      else if (this.#isPostponed || this.#deferredEntry !== undefined)
+        this.#isWaiting = !this.#executePostponed();
       else if (!this.#readNext()) break;
     }
     this.#isReading = false;
-    const mustPause = this.#isWaiting && this.session.wait?.hasRoom !== true;
+    const mustPause = this.#isWaiting && this.session.wait?.hasCapacity !== true;
     if (mustPause !== this.#isPaused) {
       this.#isPaused = mustPause;
       if (this.#isPaused) this.#socket.pause();
@@ -175,15 +175,15 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
       if (this.#mustPause()) {
         this.#isPostponed = true;
         this.#isWaiting = true;
-      } else this.#carryOut();
+      } else this.#execute();
       return true;
     }
     if (outcome === REFUSED) this.session.transaction?.fail();
-    this.#answerNow(undefined, NO_ARGS, parser.error ?? null, outcome === MALFORMED);
+    this.#replyNow(undefined, NO_ARGS, parser.error ?? null, outcome === MALFORMED);
     return true;
   }
 
-  #carryOut(): void {
+  #execute(): void {
     const parser = this.#parser;
     const server = this.#server;
     const { session } = this;
@@ -201,9 +201,9 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     session.commandsProcessed++;
     session.tracking?.beginCommand(entry.name);
     server.commandsProcessed++;
-    const refusal = refusalOfCall(session, entry, args, server);
-    if (refusal !== undefined) {
-      this.#reject(entry, args, refusal);
+    const rejection = checkCall(session, entry, args, server);
+    if (rejection !== undefined) {
+      this.#reject(entry, args, rejection);
       return;
     }
     if (!server.serving && !entry.allowedWhileStarting) {
@@ -225,7 +225,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     }
     const { transaction } = session;
     if (entry.data !== undefined) this.#toStore(entry, entry.data, args);
-    else this.#runHere(entry, args);
+    else this.#runLocalCommand(entry, args);
     if (server.monitors.isEmpty) return;
     const name = parser.nameBytes.toString('latin1', parser.nameStart, parser.nameEnd);
     server.monitors.feed(session, name, { entry, args }, transaction);
@@ -234,36 +234,36 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
   #toStore(entry: CommandEntry, definition: CommandDefinition, args: Buffer[]): void {
     const failure = definition.validate?.(args);
     if (failure !== undefined) {
-      this.#answerNow(entry, args, failure, false);
+      this.#replyNow(entry, args, failure, false);
       return;
     }
     const { session } = this;
-    const refusal = refusalOfKeys(session, entry, args, this.#server);
-    if (refusal !== undefined) {
-      this.#reject(entry, args, refusal);
+    const rejection = checkKeys(session, entry, args, this.#server);
+    if (rejection !== undefined) {
+      this.#reject(entry, args, rejection);
       return;
     }
     if (definition.isWrite) {
       if (
-        !replicationOf(session.bucket).linearizable &&
+        !getReplication(session.bucket).linearizable &&
         this.#replies.isReadBefore(definition, args, this.pendingWrites)
       ) {
-        this.#behindOthers = entry;
+        this.#deferredEntry = entry;
         return;
       }
-      session.lastWrittenKey = firstKeyIn(definition, args) ?? session.lastWrittenKey;
+      session.lastWrittenKey = findFirstKey(definition, args) ?? session.lastWrittenKey;
     }
     if (definition.scope === 'all-groups') {
       // Run these one at a time: a flush of eventual buckets takes a different path than later commands, and several concurrent
       // KEYS would delay all clients.
-      this.#answerLater(entry, args, this.request(definition, args, session.readConsistency));
+      this.#replyLater(entry, args, this.request(definition, args, session.readConsistency));
       // A flush removes all keys, so invalidate the client's whole cache.
-      if (definition.isWrite) session.tracking?.forget(undefined);
+      if (definition.isWrite) session.tracking?.invalidate(undefined);
       return;
     }
-    if (definition.waitingOf?.(args) === undefined)
+    if (definition.getBlockingRequest?.(args) === undefined)
       this.submit(entry, definition, this.#server.settings.argumentsFor(definition, args), undefined);
-    else if (this.pendingWrites > 0) this.#behindOthers = entry;
+    else if (this.pendingWrites > 0) this.#deferredEntry = entry;
     else this.#wait(entry, definition, args);
   }
 
@@ -274,14 +274,14 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
       this,
       entry,
       args,
-      this.#turnStartedAtMs,
+      this.#iterationStartedAtMs,
       this.#parser.requestBytes,
       isWrite,
     );
     this.#replies.append(pending);
     session.tracking?.submitted(session.bucket, definition, args);
     const wait = new ClientWait(pending, this.#parser, this.#server);
-    const request = this.#requestOf(definition, args, 'linearizable', wait);
+    const request = this.#createRequest(definition, args, 'linearizable', wait);
     if (isWrite) this.pendingWrites++;
     session.wait = wait;
     wait.running = this.#server.node.data.wait(request, wait);
@@ -300,9 +300,9 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
       entry,
       definition,
       args,
-      this.#turnStartedAtMs,
+      this.#iterationStartedAtMs,
       this.#parser.requestBytes,
-      definition.scope === 'keys' ? undefined : groupsSeenBy(this.session, definition, this.#server),
+      definition.scope === 'keys' ? undefined : getVisibleGroups(this.session, definition, this.#server),
       transform,
       target,
     );
@@ -319,7 +319,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
       if (pending.reply instanceof ErrorReply) this.session.tracking?.writeFailed();
     }
     if (pending instanceof StoreRequest) {
-      this.#replies.storeAnswered(pending);
+      this.#replies.storeReplied(pending);
       if (this.#idleWaiters.length > 0 && this.#replies.idle) {
         for (const resolve of this.#idleWaiters.splice(0)) resolve();
       }
@@ -333,7 +333,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
       pending.reply = addDatabaseHint(pending.reply, pending.numberedBucket);
     const isFirst = this.#replies.hold(pending);
     // `flush` also resumes a command that is waiting for earlier ones.
-    if ((isFirst || this.#behindOthers !== undefined) && !this.dirty) this.#loop.willFlush(this);
+    if ((isFirst || this.#deferredEntry !== undefined) && !this.dirty) this.#loop.willFlush(this);
   }
 
   /** Writes the replies that are ready, in order. Called once per loop iteration, with the writer that all connections share. */
@@ -368,19 +368,19 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
   }
 
   /** Runs the command that the parser holds. Returns false if it must still wait. */
-  #carryOutPostponed(): boolean {
+  #executePostponed(): boolean {
     if (this.#mustPause()) return false;
-    const entry = this.#behindOthers;
+    const entry = this.#deferredEntry;
     this.#isPostponed = false;
-    this.#behindOthers = undefined;
+    this.#deferredEntry = undefined;
     const { args } = this.#parser;
     // The user may have changed while the command waited for earlier ones.
-    const denial = entry && refusalOfRights(this.session, entry, args, this.#server.access);
-    if (entry === undefined) this.#carryOut();
+    const denial = entry && checkCommandAccess(this.session, entry, args, this.#server.access);
+    if (entry === undefined) this.#execute();
     else if (denial !== undefined) this.#reject(entry, args, denial);
-    else if (entry.data === undefined) this.#runHere(entry, args);
+    else if (entry.data === undefined) this.#runLocalCommand(entry, args);
     else this.#toStore(entry, entry.data, args);
-    return this.#behindOthers === undefined;
+    return this.#deferredEntry === undefined;
   }
 
   /** Takes the bucket's current description, which may have changed with the cluster map. */
@@ -390,29 +390,29 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     if (bucket !== undefined) session.bucket = bucket;
   }
 
-  #queue(transaction: Transaction, entry: CommandEntry, args: Buffer[]): void {
+  #queue(transaction: ClientTransaction, entry: CommandEntry, args: Buffer[]): void {
     const { requestBytes } = this.#parser;
-    const refusal = queueCommand(this.session, transaction, entry, args, requestBytes, this.#server);
-    if (refusal === undefined) this.#answerNow(entry, args, QUEUED, false);
-    else this.#reject(entry, args, refusal);
+    const rejection = queueCommand(this.session, transaction, entry, args, requestBytes, this.#server);
+    if (rejection === undefined) this.#replyNow(entry, args, QUEUED, false);
+    else this.#reject(entry, args, rejection);
   }
 
-  #runHere(entry: CommandEntry, args: Buffer[]): void {
+  #runLocalCommand(entry: CommandEntry, args: Buffer[]): void {
     if (entry.followsWrites && this.pendingWrites > 0) {
-      this.#behindOthers = entry;
+      this.#deferredEntry = entry;
       return;
     }
     const { session } = this;
-    if (isOfClusterTools(entry.name)) session.clusterToolCommands++;
+    if (isClusterToolCommand(entry.name)) session.clusterToolCommands++;
     const outcome = runConnectionCommand(entry, session, args, this.#server);
-    if (outcome === ANSWERED) return;
-    if (outcome instanceof Promise) this.#answerLater(entry, args, outcome);
-    else if (outcome instanceof PipelinedReply) this.#answerLater(entry, args, outcome.reply, false);
-    else this.#answerNow(entry, args, outcome, this.#closing);
+    if (outcome === SUBMITTED) return;
+    if (outcome instanceof Promise) this.#replyLater(entry, args, outcome);
+    else if (outcome instanceof PipelinedReply) this.#replyLater(entry, args, outcome.reply, false);
+    else this.#replyNow(entry, args, outcome, this.#closing);
   }
 
-  #answerNow(entry: CommandEntry | undefined, args: readonly Buffer[], reply: Reply, closes: boolean): void {
-    const pending = new PendingReply(this, entry, args, this.#turnStartedAtMs, 0, false);
+  #replyNow(entry: CommandEntry | undefined, args: readonly Buffer[], reply: Reply, closes: boolean): void {
+    const pending = new PendingReply(this, entry, args, this.#iterationStartedAtMs, 0, false);
     pending.closes = closes;
     if (closes) this.#closing = true;
     // Like Redis, send push messages even after CLIENT REPLY OFF.
@@ -424,17 +424,12 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
   }
 
   /** Replies once `outcome` settles. With `isAwaited`, no further request is read until then. */
-  #answerLater(
-    entry: CommandEntry,
-    args: readonly Buffer[],
-    outcome: Promise<Reply>,
-    isAwaited = true,
-  ): void {
+  #replyLater(entry: CommandEntry, args: readonly Buffer[], outcome: Promise<Reply>, isAwaited = true): void {
     const pending = new PendingReply(
       this,
       entry,
       args,
-      this.#turnStartedAtMs,
+      this.#iterationStartedAtMs,
       this.#parser.requestBytes,
       false,
     );
@@ -453,7 +448,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
   }
 
   push(message: PushReply | SimpleString): void {
-    if (!this.#closing) this.#answerNow(undefined, NO_ARGS, message, false);
+    if (!this.#closing) this.#replyNow(undefined, NO_ARGS, message, false);
   }
 
   /** Replies with an error, and marks any open transaction as failed so that its EXEC is rejected too. */
@@ -470,7 +465,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
       } else if (entry.name === 'select') session.noteFailedSelect(args[0], error);
     }
     // Omit the entry, because a rejected call does not count in the command's call statistics.
-    this.#answerNow(undefined, args, reply, this.#closing);
+    this.#replyNow(undefined, args, reply, this.#closing);
   }
 
   #onDrain(): void {
@@ -482,7 +477,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
   #onEnd(): void {
     this.#loop.readArrived();
     // Release locks only if the client closed first. If the node closed first, the client's FIN is just an automatic response.
-    if (!this.#closing) this.session.heldLocks?.giveBack();
+    if (!this.#closing) this.session.heldLocks?.releaseAll();
     this.#inputEnded = true;
     this.session.wait?.inputEnded();
     this.#endWhenDone();
@@ -557,11 +552,13 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
     consistency: ReadConsistency = 'linearizable',
   ): Promise<Reply> {
     return new Promise((resolve) => {
-      this.#server.node.data.submit(this.#requestOf(definition, args, consistency, { complete: resolve }));
+      this.#server.node.data.submit(
+        this.#createRequest(definition, args, consistency, { complete: resolve }),
+      );
     });
   }
 
-  #requestOf(
+  #createRequest(
     definition: CommandDefinition,
     args: readonly Buffer[],
     consistency: ReadConsistency,
@@ -578,7 +575,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, TurnClient, Pos
       client: this,
       session: undefined,
       quorum: session.quorum,
-      groups: definition.scope === 'keys' ? undefined : groupsSeenBy(session, definition, this.#server),
+      groups: definition.scope === 'keys' ? undefined : getVisibleGroups(session, definition, this.#server),
     };
   }
 }

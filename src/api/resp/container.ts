@@ -11,7 +11,7 @@ import { lower } from './words.js';
 
 export interface RunnableSubcommand extends Subcommand {
   /** `run` answers with a Promise, so the subcommand cannot be part of a transaction. */
-  readonly answersLater?: boolean;
+  readonly isAsync?: boolean;
   /** As in `ConnectionCommand`. */
   readonly precedesTransaction?: boolean;
   /** `args` holds the arguments after the subcommand. */
@@ -46,15 +46,15 @@ export function container(options: ContainerOptions): ConnectionCommand {
   const byName = new Map(options.subcommands.map((one) => [one.name, one]));
   /** Returns the subcommand or an error. Returns undefined for HELP, and when there are no arguments. */
   const find = (args: readonly Buffer[]): RunnableSubcommand | ErrorReply | undefined => {
-    const word = args[0];
-    if (word === undefined) return bare === undefined ? wrongArity(name) : undefined;
-    const subcommandName = lower(word);
+    const arg = args[0];
+    if (arg === undefined) return bare === undefined ? wrongArity(name) : undefined;
+    const subcommandName = lower(arg);
     if (subcommandName === 'help' && args.length === 1) return undefined;
     const subcommand = byName.get(subcommandName);
-    if (subcommand === undefined) return unknownSubcommand(name, word);
-    const words = args.length + 1;
+    if (subcommand === undefined) return unknownSubcommand(name, arg);
+    const argCount = args.length + 1;
     const { arity } = subcommand;
-    const isWrong = arity >= 0 ? words !== arity : words < -arity;
+    const isWrong = arity >= 0 ? argCount !== arity : argCount < -arity;
     return isWrong ? wrongArity(`${name}|${subcommandName}`) : subcommand;
   };
   return {
@@ -72,7 +72,7 @@ export function container(options: ContainerOptions): ConnectionCommand {
     checkSubcommand(args) {
       const found = find(args);
       if (found instanceof ErrorReply) return found;
-      return found?.answersLater === true ? NOT_IN_TRANSACTION : undefined;
+      return found?.isAsync === true ? NOT_IN_TRANSACTION : undefined;
     },
     precedesTransaction: (args) => byName.get(lower(args[0]))?.precedesTransaction === true,
     run(client, args, server) {

@@ -4,7 +4,7 @@
  */
 import { isNumberedDatabase, REDIS_DATABASES } from '../../base/databases.js';
 import type { Logger } from '../../base/logger.js';
-import { replicationOf } from '../../store/replication/index.js';
+import { getReplication } from '../../store/replication/index.js';
 import { ErrorReply } from '../../store/reply.js';
 import type { BucketDescription } from '../../store/types.js';
 import type { CommandEntry } from './command-entry.js';
@@ -42,7 +42,7 @@ export function addDatabaseHint(error: ErrorReply, bucket: BucketDescription): E
     );
   const isAboutReplication =
     code === 'READ_MODIFY_WRITE' ||
-    (code === 'NOT_SUPPORTED' && !replicationOf(bucket).linearizable && text.includes(`'${bucket.name}'`));
+    (code === 'NOT_SUPPORTED' && !getReplication(bucket).linearizable && text.includes(`'${bucket.name}'`));
   return isAboutReplication ? new ErrorReply(code, `${text}; ${REMEDY}`) : error;
 }
 

@@ -14,23 +14,23 @@ import { quoinRemoveAll } from '../../store/commands/quoin-remove-all.js';
 import { ErrorReply, isArrayReply, type Reply } from '../../store/reply.js';
 import type { WatchedKey } from '../../store/transaction.js';
 import {
-  ANSWERED,
   ConnectionCommandEntry,
   PipelinedReply,
   runConnectionCommand,
   type StoreCall,
+  SUBMITTED,
 } from './connection-command.js';
 import { NOT_IN_TRANSACTION } from './messages.js';
-import { refusalOfQueued } from './rights.js';
+import { checkQueuedAccess } from './rights.js';
 import { ScriptMessages } from './script-messages.js';
 import type { ServerState } from './server-state.js';
 import type { ClientSession } from './session.js';
-import type { QueuedCall, ReplyTransform, Transaction } from './transaction.js';
+import type { ClientTransaction, QueuedCall, ReplyTransform } from './transaction.js';
 
 /** A key of the transaction's slot. */
-function sharedKeyOf(calls: readonly QueuedCall[], watched: readonly WatchedKey[]): Buffer | undefined {
+function findSharedKey(calls: readonly QueuedCall[], watched: readonly WatchedKey[]): Buffer | undefined {
   for (const { entry, args } of calls) {
-    const shape = entry.keysOf(args);
+    const shape = entry.getKeyShape(args);
     if (keyCount(shape, args.length) > 0) return args[keyIndex(shape, 0)];
   }
   return watched[0]?.key;
@@ -60,10 +60,10 @@ export class ExecutionPlan implements ReplyTransform {
   constructor(
     client: ClientSession,
     server: ServerState,
-    transaction: Transaction,
+    transaction: ClientTransaction,
     watched: readonly WatchedKey[],
   ) {
-    const sharedKey = sharedKeyOf(transaction.queued, watched);
+    const sharedKey = findSharedKey(transaction.queued, watched);
     this.#client = client;
     this.#server = server;
     this.#queued = transaction.queued;
@@ -71,11 +71,11 @@ export class ExecutionPlan implements ReplyTransform {
     this.#steps = transaction.queued.map((command) => {
       const { entry, args } = command;
       const definition = entry.data;
-      const refusal = refusalOfQueued(client, command, server.access) ?? definition?.validate?.(args);
-      if (refusal !== undefined) return refusal;
+      const rejection = checkQueuedAccess(client, command, server.access) ?? definition?.validate?.(args);
+      if (rejection !== undefined) return rejection;
       const own = entry instanceof ConnectionCommandEntry ? entry.command : undefined;
       if (own?.precedesTransaction?.(args) === true) {
-        const reply = Promise.resolve(this.#runHere(command));
+        const reply = Promise.resolve(this.#runLocalCommand(command));
         this.preceding.push(reply);
         return reply;
       }
@@ -98,7 +98,7 @@ export class ExecutionPlan implements ReplyTransform {
     for (const step of this.#steps) {
       if (step instanceof ErrorReply || step instanceof Promise) replies.push(step);
       else if (step === undefined) replies.push(this.#messages.transform(reply[next++] ?? null));
-      else replies.push(this.#runHere(step));
+      else replies.push(this.#runLocalCommand(step));
     }
     this.#countReplies(replies);
     if (!replies.some((one) => one instanceof Promise)) return replies as Reply[];
@@ -114,13 +114,13 @@ export class ExecutionPlan implements ReplyTransform {
     }
   }
 
-  #runHere(call: QueuedCall): Reply | Promise<Reply> {
+  #runLocalCommand(call: QueuedCall): Reply | Promise<Reply> {
     const { entry, args } = call;
     // The user may have changed while the store ran its part.
-    const denial = refusalOfQueued(this.#client, call, this.#server.access);
+    const denial = checkQueuedAccess(this.#client, call, this.#server.access);
     if (denial !== undefined) return denial;
     const outcome = runConnectionCommand(entry, this.#client, args, this.#server);
-    if (outcome === ANSWERED) return NOT_IN_TRANSACTION;
+    if (outcome === SUBMITTED) return NOT_IN_TRANSACTION;
     const reply = outcome instanceof PipelinedReply ? outcome.reply : outcome;
     return reply instanceof Promise ? reply.catch((error: unknown) => ErrorReply.from(error)) : reply;
   }

@@ -17,7 +17,7 @@ import { LockQueue } from '../operations/locks.js';
 interface HeldLock {
   readonly bucket: BucketDescription;
   readonly name: Buffer;
-  readonly token: number;
+  readonly fencingToken: number;
 }
 
 /** An IPv4 address looks different to a server that also listens for IPv6. */
@@ -40,23 +40,23 @@ export class HeldLocks {
   /** Registers a lock. Returns false if the exit of the client's process cannot be detected, or the connection holds too many locks. */
   hold(lock: HeldLock): boolean {
     if (!this.#isDirect || this.#locks.size >= LIMITS.maxLocksOfConnection) return false;
-    this.#locks.set(nameOf(lock), lock);
+    this.#locks.set(toLockId(lock), lock);
     return true;
   }
 
   forget(lock: HeldLock): void {
-    this.#locks.delete(nameOf(lock));
+    this.#locks.delete(toLockId(lock));
   }
 
   /** Releases all locks. Called when the client's process has ended. */
-  giveBack(): void {
+  releaseAll(): void {
     // If a release fails, the lease expires by itself.
-    for (const { bucket, name, token } of this.#locks.values())
-      this.#queue.leave(bucket, name, token).catch(() => undefined);
+    for (const { bucket, name, fencingToken } of this.#locks.values())
+      this.#queue.leave(bucket, name, fencingToken).catch(() => undefined);
     this.#locks.clear();
   }
 }
 
-function nameOf({ bucket, token }: HeldLock): string {
-  return `${bucket.id} ${token}`;
+function toLockId({ bucket, fencingToken }: HeldLock): string {
+  return `${bucket.id} ${fencingToken}`;
 }

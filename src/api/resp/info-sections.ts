@@ -3,7 +3,7 @@
  * Redis has no name.
  */
 import { arch, platform, release } from 'node:os';
-import { rightTo } from '../../access/commands.js';
+import { findRight } from '../../access/commands.js';
 import type { Rights } from '../../access/rights.js';
 import { splitAddress } from '../../base/address.js';
 import { preparedScripts } from '../../store/scripts/scripts.js';
@@ -12,7 +12,7 @@ import { clusterNodeId } from './cluster-view.js';
 import { COMPATIBLE_VERSION } from './compatibility.js';
 import type { ServerState } from './server-state.js';
 
-const INFO_RIGHT = rightTo('info')!;
+const INFO_RIGHT = findRight('info')!;
 
 type Row = readonly [string, string | number];
 
@@ -141,9 +141,9 @@ function stats(server: ServerState): InfoSection {
       ['keyspace_hits', server.replies.hits],
       ['keyspace_misses', server.replies.misses],
       ['total_error_replies', server.replies.errorCount],
-      ['pubsub_channels', subscriptions.sizeOf('channel')],
-      ['pubsub_patterns', subscriptions.sizeOf('pattern')],
-      ['pubsubshard_channels', subscriptions.sizeOf('shard')],
+      ['pubsub_channels', subscriptions.countTopics('channel')],
+      ['pubsub_patterns', subscriptions.countTopics('pattern')],
+      ['pubsubshard_channels', subscriptions.countTopics('shard')],
       ['tracking_total_keys', server.tracking.keyCount],
       ['client_output_buffer_limit_disconnections', server.slowSubscribers],
       ['quoin_commands', counters.commandsProcessed],

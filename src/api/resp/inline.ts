@@ -30,13 +30,13 @@ function hexDigit(byte: number | undefined): number {
 
 /** Splits a line into arguments, which are copies. Returns undefined if its quotes are unbalanced. */
 export function splitInline(line: Buffer): Buffer[] | undefined {
-  const words: Buffer[] = [];
+  const argv: Buffer[] = [];
   // One buffer of the line's length serves all arguments.
   const scratch = Buffer.allocUnsafe(line.length);
   let at = 0;
   for (;;) {
     while (at < line.length && isSpace(line[at]!)) at++;
-    if (at >= line.length) return words;
+    if (at >= line.length) return argv;
     let size = 0;
     let quote = 0;
     for (;;) {
@@ -82,6 +82,6 @@ export function splitInline(line: Buffer): Buffer[] | undefined {
       scratch[size++] = byte;
       at++;
     }
-    words.push(Buffer.from(scratch.subarray(0, size)));
+    argv.push(Buffer.from(scratch.subarray(0, size)));
   }
 }

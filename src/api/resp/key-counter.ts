@@ -5,12 +5,12 @@
  * that does not answer in time keeps its last figures.
  */
 
-import { levelOf } from '../../base/levels.js';
+import { getLevel } from '../../base/levels.js';
 import { keepsLogsFor } from '../../cluster/logs.js';
 import type { NodeServer } from '../../server/types.js';
 import { dbsize } from '../../store/commands/dbsize.js';
 import { type KeyCounts, parseKeyCounts, quoinCountKeys } from '../../store/commands/quoin-count-keys.js';
-import { replicationOf } from '../../store/replication/index.js';
+import { getReplication } from '../../store/replication/index.js';
 import { ErrorReply } from '../../store/reply.js';
 import type { BucketDescription } from '../../store/types.js';
 
@@ -25,7 +25,7 @@ export class KeyCounter {
   readonly #node: NodeServer;
   readonly #counts = new Map<number, KeyCounts>();
   /** Buckets with a request in flight. A bucket without a quorum does not get another one. */
-  readonly #unanswered = new Set<number>();
+  readonly #pending = new Set<number>();
   #running: Promise<void> | undefined;
   #next: Promise<void> | undefined;
   #last = { endMs: Number.NEGATIVE_INFINITY, writes: 0 };
@@ -71,8 +71,8 @@ export class KeyCounter {
     const { writes } = node.status.counters();
     const counting = map.buckets
       // The first request to a built-in bucket would start its logs. Until then it is empty.
-      .filter((bucket) => !replicationOf(bucket).linearizable || keepsLogsFor(map, bucket.replication))
-      .filter(({ id }) => !this.#unanswered.has(id))
+      .filter((bucket) => !getReplication(bucket).linearizable || keepsLogsFor(map, bucket.replication))
+      .filter(({ id }) => !this.#pending.has(id))
       .map((bucket) => this.#count(bucket));
     let timer: NodeJS.Timeout | undefined;
     const timeout = new Promise((resolve) => {
@@ -89,10 +89,10 @@ export class KeyCounter {
 
   #count(bucket: BucketDescription): Promise<void> {
     const node = this.#node;
-    this.#unanswered.add(bucket.id);
+    this.#pending.add(bucket.id);
     return new Promise((resolve) => {
       node.data.submit({
-        definition: node.status.level.inUse < levelOf(quoinCountKeys) ? dbsize : quoinCountKeys,
+        definition: node.status.level.inUse < getLevel(quoinCountKeys) ? dbsize : quoinCountKeys,
         bucket,
         args: [],
         consistency: 'linearizable',
@@ -100,7 +100,7 @@ export class KeyCounter {
         session: undefined,
         completion: {
           complete: (reply) => {
-            this.#unanswered.delete(bucket.id);
+            this.#pending.delete(bucket.id);
             if (!(reply instanceof ErrorReply)) this.#counts.set(bucket.id, parseKeyCounts(reply));
             resolve();
           },

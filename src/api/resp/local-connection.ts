@@ -14,7 +14,7 @@ import type { Account } from '../access/access-control.js';
 import type { ConnectionEnds } from '../connection-places.js';
 import { ClientConnection } from './connection.js';
 import type { ServerState } from './server-state.js';
-import type { TurnLoop } from './turn-loop.js';
+import type { IoLoop } from './turn-loop.js';
 import { lower } from './words.js';
 import { ReplyWriter } from './writer.js';
 
@@ -70,9 +70,9 @@ function checkCommands({ table }: ServerState, commands: LocalRequest['commands'
 
 function encodeCommands(commands: LocalRequest['commands']): Buffer {
   return Buffer.concat(
-    commands.flatMap((words) => [
-      Buffer.from(`*${words.length}\r\n`),
-      ...words.flatMap((word) => [Buffer.from(`$${word.length}\r\n`), word, Buffer.from('\r\n')]),
+    commands.flatMap((argv) => [
+      Buffer.from(`*${argv.length}\r\n`),
+      ...argv.flatMap((arg) => [Buffer.from(`$${arg.length}\r\n`), arg, Buffer.from('\r\n')]),
     ]),
   );
 }
@@ -80,7 +80,7 @@ function encodeCommands(commands: LocalRequest['commands']): Buffer {
 /** Runs the commands on a new connection, and closes it. Rejects with OUTCOME_UNKNOWN when it closes before the last reply. */
 export async function runLocally(
   server: ServerState,
-  loop: TurnLoop,
+  loop: IoLoop,
   id: number,
   { account, ends, bucket, commands, onReply, signal }: LocalRequest,
 ): Promise<void> {

@@ -11,7 +11,7 @@ const WRONG_PASSWORD = new ErrorReply(
 );
 
 /** Returns the reply of `welcome`, or an error when the login fails. */
-export function logIn(
+export function logInClient(
   client: ClientSession,
   server: ServerState,
   command: string,
@@ -26,7 +26,7 @@ export function logIn(
       return WRONG_PASSWORD;
     }
     try {
-      server.places?.logIn(client.link.ends, account);
+      server.connectionLimiter?.logIn(client.link.ends, account);
     } catch (error) {
       return ErrorReply.from(error);
     }

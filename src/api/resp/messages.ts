@@ -39,7 +39,7 @@ export function notWhileSubscribed(name: string): ErrorReply {
 }
 
 /** Returns an error if a channel name or pattern is longer than the limit for keys. */
-export function refusalOfChannels(
+export function checkChannelNames(
   names: readonly Buffer[],
   { maxKeyBytes }: { readonly maxKeyBytes: number },
 ): ErrorReply | undefined {

@@ -36,8 +36,8 @@ export class MissingCommands {
   }
 
   /** Returns the error for a command that is not in the table. */
-  reject(word: Buffer, args: readonly Buffer[]): ErrorReply {
-    const name = word.length > MAX_NAME_BYTES ? '' : word.toString('latin1').toLowerCase();
+  reject(nameBytes: Buffer, args: readonly Buffer[]): ErrorReply {
+    const name = nameBytes.length > MAX_NAME_BYTES ? '' : nameBytes.toString('latin1').toLowerCase();
     if (this.#names.size < MAX_NAMES && NAME.test(name) && !this.#names.has(name)) {
       this.#names.add(name);
       this.#logger.warn(
@@ -45,6 +45,6 @@ export class MissingCommands {
         'a client has sent a command that Quoin does not have, and got an error',
       );
     }
-    return EXPLANATIONS.get(name) ?? unknownCommand(word, args);
+    return EXPLANATIONS.get(name) ?? unknownCommand(nameBytes, args);
   }
 }

@@ -5,18 +5,18 @@
  * - passwords never appear: administrative commands are left out, and the arguments of a login are redacted;
  * - a line has a bounded size, and a monitor that reads too slowly is disconnected.
  */
-import { rightTo } from '../../access/commands.js';
+import { findRight } from '../../access/commands.js';
 import { EVERY_BUCKET } from '../../access/rights.js';
 import { LIMITS } from '../../base/limits.js';
 import { SimpleString } from '../../store/reply.js';
 import { ONE_KEY } from '../../store/shapes.js';
 import type { CommandEntry } from './command-entry.js';
-import { rightFor } from './rights.js';
+import { getRequiredRight } from './rights.js';
 import type { ClientSession } from './session.js';
-import type { QueuedCall, Transaction } from './transaction.js';
+import type { ClientTransaction, QueuedCall } from './transaction.js';
 import { lower } from './words.js';
 
-const MONITOR_RIGHT = rightTo('monitor')!;
+const MONITOR_RIGHT = findRight('monitor')!;
 const REDACTED = Buffer.from('(redacted)');
 /** Redis shows these, although they are in the category `admin`. */
 const SHOWN_ADMIN_COMMANDS: ReadonlySet<string> = new Set(['lastsave', 'role']);
@@ -58,7 +58,7 @@ function redact({ entry, args }: QueuedCall): readonly Buffer[] {
 }
 
 function isHidden({ entry, args }: QueuedCall): boolean {
-  const right = rightFor(entry, args);
+  const right = getRequiredRight(entry, args);
   // An unknown subcommand may be a mistyped ACL SETUSER.
   if (entry.hasSubcommands && args.length > 0 && right === entry.right) return true;
   return right.categories.includes('admin') && !SHOWN_ADMIN_COMMANDS.has(entry.name);
@@ -106,7 +106,12 @@ export class Monitors {
   }
 
   /** Shows a command that has been accepted. `name` is spelled as the client sent it, and `transaction` was open before the command. */
-  feed(sender: ClientSession, name: string, call: QueuedCall, transaction: Transaction | undefined): void {
+  feed(
+    sender: ClientSession,
+    name: string,
+    call: QueuedCall,
+    transaction: ClientTransaction | undefined,
+  ): void {
     if (call.entry.name === 'exec' && transaction?.failed === false)
       for (const queued of transaction.queued)
         this.#send(sender, name === 'EXEC' ? queued.entry.name.toUpperCase() : queued.entry.name, queued);

@@ -12,16 +12,16 @@
 import type { NodeServer } from '../../server/types.js';
 import type { CommandDefinition } from '../../store/command.js';
 import type { BucketDescription } from '../../store/types.js';
-import { shardsOf } from './cluster-view.js';
+import { listClusterShards } from './cluster-view.js';
 import type { ServerState } from './server-state.js';
 import type { ClientSession } from './session.js';
 
 const CLUSTER_NAME = /^cluster(:|$)/;
-const OF_CLUSTER_TOOLS: ReadonlySet<string> = new Set(['auth', 'hello', 'info', 'cluster']);
+const CLUSTER_TOOL_COMMANDS: ReadonlySet<string> = new Set(['auth', 'hello', 'info', 'cluster']);
 
 /** Returns whether cluster tools send this command before they inspect a cluster node by node. */
-export function isOfClusterTools(commandName: string): boolean {
-  return OF_CLUSTER_TOOLS.has(commandName);
+export function isClusterToolCommand(commandName: string): boolean {
+  return CLUSTER_TOOL_COMMANDS.has(commandName);
 }
 
 /** Returns whether the client's name marks it as a cluster client. */
@@ -30,19 +30,19 @@ export function isClusterClient({ name }: ClientSession): boolean {
 }
 
 /** Returns the groups whose keys a keyspace-wide command sees, or undefined for all groups. */
-export function groupsSeenBy(
+export function getVisibleGroups(
   client: ClientSession,
   definition: CommandDefinition,
   { node, settings }: ServerState,
 ): ReadonlySet<number> | undefined {
   if (definition.isWrite) return undefined;
-  const seesShare = settings.clusterRedirects || client.looksNodeByNode || isClusterClient(client);
-  return seesShare ? shareOf(node, client.bucket) : undefined;
+  const seesShare = settings.clusterRedirects || client.inspectsEachNode || isClusterClient(client);
+  return seesShare ? listMasterGroups(node, client.bucket) : undefined;
 }
 
 /** The groups of which this node is shown as master. For a replica they are the groups of its master, as in Redis. */
-function shareOf(node: NodeServer, bucket: BucketDescription): ReadonlySet<number> {
-  const shards = shardsOf(node, bucket);
+function listMasterGroups(node: NodeServer, bucket: BucketDescription): ReadonlySet<number> {
+  const shards = listClusterShards(node, bucket);
   const followed = shards.find(({ replicas }) => replicas.some(({ id }) => id === node.id));
   const isMaster = shards.some(({ master }) => master.id === node.id);
   const masterId = isMaster ? node.id : followed?.master.id;

@@ -14,7 +14,7 @@
  *   over all connections.
  */
 import { LIMITS } from '../../base/limits.js';
-import { allocateWithRoom, offerRoom } from '../../base/room-around.js';
+import { allocateWithHeadroom, offerHeadroom } from '../../base/room-around.js';
 import { ErrorReply } from '../../store/reply.js';
 import { splitInline } from './inline.js';
 import { type InputBudget, SMALL_BYTES } from './input-budget.js';
@@ -72,9 +72,9 @@ export class RequestParser {
   /** True while a request is incomplete. */
   #inRequest = false;
   /** The number of arguments of the current request that are still to be read. */
-  #wordsLeft = 0;
+  #argsLeft = 0;
   /** True until the command name has been read. */
-  #nameComes = false;
+  #expectsName = false;
   /** Length of the current bulk string; -1 before its header. */
   #bulkLength = -1;
   /** The buffer for an argument that spans chunks; `#assembledBytes` counts the bytes received so far. */
@@ -82,7 +82,7 @@ export class RequestParser {
   #assembledBytes = 0;
   /** The budget reserved for `#assembly`, which doubles as bytes arrive. */
   #assemblyBudgetBytes = 0;
-  #refusal: ErrorReply | undefined;
+  #rejection: ErrorReply | undefined;
 
   /** The name of the command is [nameStart, nameEnd) of `nameBytes`. */
   nameBytes: Buffer = EMPTY;
@@ -121,10 +121,10 @@ export class RequestParser {
         const size = Math.min(this.#skipBytes, this.#end - this.#position);
         this.#position += size;
         this.#skipBytes -= size;
-        if (this.#skipBytes > 0) return this.#starve();
+        if (this.#skipBytes > 0) return this.#needMoreInput();
       }
       if (!this.#inRequest) {
-        if (this.#position >= this.#end) return this.#starve();
+        if (this.#position >= this.#end) return this.#needMoreInput();
         if (this.#chunk[this.#position] !== ASTERISK) {
           const outcome = this.#readInline();
           if (outcome === EMPTY_LINE) continue;
@@ -142,14 +142,14 @@ export class RequestParser {
           return this.#fail('unauthenticated multibulk length');
         if (count === 0) continue;
         this.#inRequest = true;
-        this.#wordsLeft = count;
-        this.#nameComes = true;
+        this.#argsLeft = count;
+        this.#expectsName = true;
         this.#bulkLength = -1;
-        this.#refusal = undefined;
+        this.#rejection = undefined;
         this.args = [];
         this.requestBytes = 0;
       }
-      const outcome = this.#readWords();
+      const outcome = this.#readArgs();
       if (outcome !== COMMAND) return outcome;
       if (this.#skipBytes > 0) continue;
       this.#inRequest = false;
@@ -168,16 +168,16 @@ export class RequestParser {
   }
 
   /** Reads arguments until the request is complete or the input runs out. */
-  #readWords(): ParseOutcome {
-    while (this.#wordsLeft > 0) {
+  #readArgs(): ParseOutcome {
+    while (this.#argsLeft > 0) {
       if (this.#skipBytes > 0) {
         const size = Math.min(this.#skipBytes, this.#end - this.#position);
         this.#position += size;
         this.#skipBytes -= size;
-        if (this.#skipBytes > 0) return this.#starve();
+        if (this.#skipBytes > 0) return this.#needMoreInput();
       }
       if (this.#bulkLength < 0) {
-        if (this.#position >= this.#end) return this.#starve();
+        if (this.#position >= this.#end) return this.#needMoreInput();
         const first = this.#chunk[this.#position]!;
         if (first !== DOLLAR) return this.#fail(`expected '$', got '${String.fromCharCode(first)}'`);
         const length = this.#readNumber();
@@ -193,14 +193,14 @@ export class RequestParser {
         if (length > this.#limits.maxValueBytes || this.requestBytes > this.#limits.maxRequestBytes) {
           this.#refuse(length);
         }
-        if (this.#refusal !== undefined) {
+        if (this.#rejection !== undefined) {
           this.#skipBytes = length + 2;
-          this.#wordsLeft--;
+          this.#argsLeft--;
           continue;
         }
         this.#bulkLength = length;
       }
-      if (!this.#readBody()) return this.#starve();
+      if (!this.#readBody()) return this.#needMoreInput();
     }
     return COMMAND;
   }
@@ -212,13 +212,13 @@ export class RequestParser {
     if (this.#assembly === undefined) {
       if (available >= length) {
         const start = this.#position;
-        this.#takeWord(this.#chunk, start, start + length);
+        this.#takeArg(this.#chunk, start, start + length);
         this.#position = start + length;
-        this.#passLineEnd();
+        this.#skipLineEnd();
         return true;
       }
       const firstBytes = Math.min(length, FIRST_ASSEMBLY_BYTES);
-      if (!this.#reserve(firstBytes)) return this.#giveUpWord(length);
+      if (!this.#reserve(firstBytes)) return this.#dropArg(length);
       this.#assembly = Buffer.allocUnsafe(firstBytes);
       this.#assembledBytes = 0;
       this.#assemblyBudgetBytes = firstBytes;
@@ -228,12 +228,12 @@ export class RequestParser {
     if (needed > this.#assemblyBudgetBytes) {
       const budgetBytes = Math.min(length, Math.max(needed, this.#assemblyBudgetBytes * 2));
       if (!this.#reserve(budgetBytes - this.#assemblyBudgetBytes)) {
-        return this.#giveUpWord(length - this.#assembledBytes);
+        return this.#dropArg(length - this.#assembledBytes);
       }
       this.#assemblyBudgetBytes = budgetBytes;
     }
     if (needed > this.#assembly.length) {
-      const whole = allocateWithRoom(length);
+      const whole = allocateWithHeadroom(length);
       this.#assembly.copy(whole, 0, 0, this.#assembledBytes);
       this.#assembly = whole;
     }
@@ -241,11 +241,11 @@ export class RequestParser {
     this.#position += size;
     this.#assembledBytes = needed;
     if (needed < length) return false;
-    const word = this.#assembly;
+    const arg = this.#assembly;
     this.#assembly = undefined;
-    if (length > FIRST_ASSEMBLY_BYTES) offerRoom(word);
-    this.#takeWord(word, 0, length);
-    this.#passLineEnd();
+    if (length > FIRST_ASSEMBLY_BYTES) offerHeadroom(arg);
+    this.#takeArg(arg, 0, length);
+    this.#skipLineEnd();
     return true;
   }
 
@@ -264,28 +264,28 @@ export class RequestParser {
   }
 
   /** Rejects the request because the budget is exhausted, and skips the rest of the argument. */
-  #giveUpWord(restBytes: number): boolean {
-    this.#refusal = ErrorReply.of('OVERLOADED', 'too many large requests are being read');
-    this.#letGo();
+  #dropArg(restBytes: number): boolean {
+    this.#rejection = ErrorReply.of('OVERLOADED', 'too many large requests are being read');
+    this.#discardRequest();
     this.#skipBytes = restBytes + 2;
     this.#bulkLength = -1;
-    this.#wordsLeft--;
+    this.#argsLeft--;
     return true;
   }
 
-  #letGo(): void {
+  #discardRequest(): void {
     this.args = [];
     this.nameBytes = EMPTY;
     this.nameStart = 0;
     this.nameEnd = 0;
-    this.#nameComes = false;
+    this.#expectsName = false;
     this.#assembly = undefined;
     this.release();
   }
 
-  #takeWord(bytes: Buffer, start: number, end: number): void {
-    if (this.#nameComes) {
-      this.#nameComes = false;
+  #takeArg(bytes: Buffer, start: number, end: number): void {
+    if (this.#expectsName) {
+      this.#expectsName = false;
       this.nameBytes = bytes;
       this.nameStart = start;
       this.nameEnd = end;
@@ -293,11 +293,11 @@ export class RequestParser {
       this.args.push(bytes.subarray(start, end));
     }
     this.#bulkLength = -1;
-    this.#wordsLeft--;
+    this.#argsLeft--;
   }
 
   /** Skips the two bytes after a bulk string without checking them, as Redis does. */
-  #passLineEnd(): void {
+  #skipLineEnd(): void {
     const available = this.#end - this.#position;
     if (available >= 2) {
       this.#position += 2;
@@ -310,25 +310,25 @@ export class RequestParser {
   /** Completes a request whose arguments have all been read or skipped. */
   #finish(): ParseOutcome {
     this.release();
-    const refusal = this.#refusal;
-    if (refusal === undefined) return COMMAND;
-    this.#refusal = undefined;
-    this.error = refusal;
+    const rejection = this.#rejection;
+    if (rejection === undefined) return COMMAND;
+    this.#rejection = undefined;
+    this.error = rejection;
     return REFUSED;
   }
 
   /** Rejects an oversized request: drops the arguments read so far, and skips the rest. */
   #refuse(length: number): void {
-    if (this.#refusal !== undefined) return;
+    if (this.#rejection !== undefined) return;
     const { maxValueBytes, maxRequestBytes } = this.#limits;
-    this.#refusal =
+    this.#rejection =
       length > maxValueBytes
         ? ErrorReply.of(
             'VALUE_TOO_LARGE',
             `argument of ${length} bytes is over the limit of ${maxValueBytes}`,
           )
         : ErrorReply.of('REQUEST_TOO_LARGE', `request is over the limit of ${maxRequestBytes} bytes`);
-    this.#letGo();
+    this.#discardRequest();
   }
 
   /**
@@ -379,26 +379,26 @@ export class RequestParser {
     }
     const textEnd = lineEnd > start && this.#chunk[lineEnd - 1] === CR ? lineEnd - 1 : lineEnd;
     this.#position = lineEnd + 1;
-    const words = splitInline(this.#chunk.subarray(start, textEnd));
-    if (words === undefined) return this.#fail('unbalanced quotes in request');
-    const name = words.shift();
+    const argv = splitInline(this.#chunk.subarray(start, textEnd));
+    if (argv === undefined) return this.#fail('unbalanced quotes in request');
+    const name = argv.shift();
     if (name === undefined) return EMPTY_LINE;
     this.nameBytes = name;
     this.nameStart = 0;
     this.nameEnd = name.length;
-    this.args = words;
+    this.args = argv;
     this.requestBytes = textEnd - start;
     return COMMAND;
   }
 
   #fail(text: string): ParseOutcome {
     this.error = ErrorReply.of('PROTOCOL_ERROR', `Protocol error: ${text}`);
-    this.#letGo();
+    this.#discardRequest();
     return MALFORMED;
   }
 
   /** Releases the chunk, so that an idle connection uses no memory. */
-  #starve(): ParseOutcome {
+  #needMoreInput(): ParseOutcome {
     if (this.#position >= this.#end) {
       this.#chunk = EMPTY;
       this.#position = 0;

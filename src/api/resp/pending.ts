@@ -12,7 +12,7 @@ import { invariant } from '../../base/errors.js';
 import type { Completion, QuorumChoice, ReadConsistency, Request } from '../../replication/request.js';
 import type { CommandDefinition } from '../../store/command.js';
 import type { Reply } from '../../store/reply.js';
-import type { BucketDescription, SessionStamp } from '../../store/types.js';
+import type { BucketDescription, RequestId } from '../../store/types.js';
 import type { CommandEntry } from './command-entry.js';
 import type { CallTarget, ClientSession } from './session.js';
 import type { ReplyTransform } from './transaction.js';
@@ -86,7 +86,7 @@ export class StoreRequest extends PendingReply implements Request {
   readonly consistency: ReadConsistency;
   readonly ordered: boolean;
   readonly client: object;
-  readonly session: SessionStamp | undefined;
+  readonly session: RequestId | undefined;
   readonly quorum: QuorumChoice | undefined;
   readonly groups: ReadonlySet<number> | undefined;
   /** Whether its keys are in the connection's list of pending reads (`unanswered-reads.ts`). */

@@ -1,6 +1,6 @@
 /** The rate per second of a counter that only grows, over the time since the last call but at least over a minimum. */
 
-const LEAST_WINDOW_MS = 100;
+const MIN_WINDOW_MS = 100;
 
 export class Rate {
   #count = 0;
@@ -10,7 +10,7 @@ export class Rate {
   perSecond(count: number): number {
     const nowMs = performance.now();
     const windowMs = nowMs - this.#atMs;
-    if (windowMs >= LEAST_WINDOW_MS) {
+    if (windowMs >= MIN_WINDOW_MS) {
       this.#perSecond = Math.round(((count - this.#count) * 1000) / windowMs);
       this.#count = count;
       this.#atMs = nowMs;

@@ -11,12 +11,12 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import type { CommandDefinition } from '../../store/command.js';
-import { replicationOf } from '../../store/replication/index.js';
+import { getReplication } from '../../store/replication/index.js';
 import { ErrorReply, isArrayReply, PushReply, type Reply } from '../../store/reply.js';
 import { MonitorLine } from './monitors.js';
 import { type PendingReply, StoreRequest } from './pending.js';
 import type { ServerState } from './server-state.js';
-import { UnansweredReads } from './unanswered-reads.js';
+import { PendingReadKeys } from './unanswered-reads.js';
 import type { ReplyWriter } from './writer.js';
 
 /** Approximate overhead of an item in a reply. */
@@ -28,7 +28,7 @@ const FADE = 8;
 /** Limit of requests in flight before the first reply. Each reply doubles it up to `maxConnectionInflight`. */
 const FIRST_WINDOW = 16;
 
-const TOO_MUCH_HELD = ErrorReply.of(
+const BUFFER_FULL = ErrorReply.of(
   'OVERLOADED',
   'too many bytes of replies are buffered for this connection; pipeline fewer requests',
 );
@@ -59,11 +59,11 @@ export class ReplyQueue {
   /** Number of requests that wait for the store. */
   #waiting = 0;
   /** Bytes of replies that have not been written. */
-  #heldBytes = 0;
+  #bufferedBytes = 0;
   #expectedReplyBytes = 0;
   #window = FIRST_WINDOW;
   /** Pending reads of eventual buckets among the requests before `#unlisted`. Absent until a write follows a read. */
-  #reads: UnansweredReads | undefined;
+  #reads: PendingReadKeys | undefined;
   /** The first request that is not yet considered in `#reads`. */
   #unlisted: PendingReply | undefined;
 
@@ -73,8 +73,8 @@ export class ReplyQueue {
   }
 
   /** Bytes of replies that have not been written. */
-  get heldBytes(): number {
-    return this.#heldBytes;
+  get bufferedBytes(): number {
+    return this.#bufferedBytes;
   }
 
   /** Whether no request is waiting for the store. */
@@ -88,12 +88,12 @@ export class ReplyQueue {
   }
 
   /** Returns whether another request may be read. `unsentBytes` is the size of the socket's write buffer. */
-  hasRoom(unsentBytes: number): boolean {
+  hasCapacity(unsentBytes: number): boolean {
     if (this.#length === 0) return unsentBytes < LIMITS.maxConnectionOutputBytes;
     return (
       this.#length < this.#window &&
       this.#requestBytes < LIMITS.maxRequestBytes &&
-      unsentBytes + this.#heldBytes + this.#length * this.#expectedReplyBytes <
+      unsentBytes + this.#bufferedBytes + this.#length * this.#expectedReplyBytes <
         LIMITS.maxConnectionOutputBytes
     );
   }
@@ -109,7 +109,7 @@ export class ReplyQueue {
   }
 
   /** Called when the store has replied. */
-  storeAnswered(request: StoreRequest): void {
+  storeReplied(request: StoreRequest): void {
     this.#waiting--;
     if (request.isListed) this.#reads?.remove(request);
   }
@@ -123,9 +123,9 @@ export class ReplyQueue {
     // Considers each request once, whatever the number of writes.
     for (let pending = this.#unlisted; pending !== undefined; pending = pending.next) {
       if (!(pending instanceof StoreRequest) || pending.isWrite || pending.done) continue;
-      if (replicationOf(pending.bucket).linearizable) continue;
+      if (getReplication(pending.bucket).linearizable) continue;
       pending.isListed = true;
-      this.#reads ??= new UnansweredReads();
+      this.#reads ??= new PendingReadKeys();
       this.#reads.add(pending);
     }
     this.#unlisted = undefined;
@@ -135,14 +135,14 @@ export class ReplyQueue {
   /** Accounts for a completed reply. Returns whether it is first in the queue, and so can be written. */
   hold(pending: PendingReply): boolean {
     let size = replyBytes(pending.reply);
-    const isTooMuch = this.#heldBytes + size > LIMITS.maxConnectionHeldBytes && this.#heldBytes > 0;
+    const isTooMuch = this.#bufferedBytes + size > LIMITS.maxConnectionHeldBytes && this.#bufferedBytes > 0;
     if (isTooMuch && !pending.isWrite && !(pending.reply instanceof PushReply)) {
-      pending.reply = TOO_MUCH_HELD;
+      pending.reply = BUFFER_FULL;
       size = 0;
     }
     if (this.#window < LIMITS.maxConnectionInflight)
       this.#window = Math.min(this.#window * 2, LIMITS.maxConnectionInflight);
-    this.#heldBytes += size;
+    this.#bufferedBytes += size;
     const faded = this.#expectedReplyBytes - Math.ceil(this.#expectedReplyBytes / FADE);
     this.#expectedReplyBytes = size > faded ? size : faded;
     return pending === this.#head;
@@ -156,7 +156,7 @@ export class ReplyQueue {
       const { reply, owner } = pending;
       if (!pending.silent)
         writer.write(owner.session.showsErrorCodes ? withErrorCodes(reply) : reply, pending.protocol);
-      this.#heldBytes -= replyBytes(pending.reply);
+      this.#bufferedBytes -= replyBytes(pending.reply);
       this.#length--;
       this.#requestBytes -= pending.sizeBytes;
       server.account(pending, nowMs);

@@ -1,9 +1,9 @@
 /** Checks whether the user of a connection may run a command. */
-import { type CommandRight, rightTo } from '../../access/commands.js';
+import { type CommandRight, findRight } from '../../access/commands.js';
 import { type Denial, EVERY_BUCKET } from '../../access/rights.js';
 import { ErrorReply, type Reply } from '../../store/reply.js';
 import { ONE_KEY } from '../../store/shapes.js';
-import { type AccessControl, denialText, refusalText } from '../access/access-control.js';
+import { type AccessControl, formatDenial, formatDenialWithRemedy } from '../access/access-control.js';
 import type { CommandEntry } from './command-entry.js';
 import type { ClientSession } from './session.js';
 import type { QueuedCall } from './transaction.js';
@@ -19,9 +19,9 @@ const IN_BUCKET: ReadonlySet<string> = new Set([
 const KEY_OF_SUBCOMMAND = { ...ONE_KEY, firstKey: 2, lastKey: 2 };
 
 /** The right to this command, or to the subcommand in its arguments. */
-export function rightFor(entry: CommandEntry, args: readonly Buffer[]): CommandRight {
+export function getRequiredRight(entry: CommandEntry, args: readonly Buffer[]): CommandRight {
   if (!entry.hasSubcommands || args[0] === undefined) return entry.right;
-  return rightTo(`${entry.name}|${lower(args[0])}`) ?? entry.right;
+  return findRight(`${entry.name}|${lower(args[0])}`) ?? entry.right;
 }
 
 /** `QUOIN.READ` and the like have their bucket before the arguments of the command whose right they need. */
@@ -29,7 +29,7 @@ function namesBucket(entry: CommandEntry): boolean {
   return entry.data === undefined && entry.name.startsWith('quoin.');
 }
 
-function bucketFor(entry: CommandEntry, right: CommandRight, client: ClientSession) {
+function getCheckedBucket(entry: CommandEntry, right: CommandRight, client: ClientSession) {
   if (entry.name === 'flushall' || entry.name === 'monitor') return EVERY_BUCKET;
   const usesKeys =
     entry.data !== undefined || entry.shape.firstKey > 0 || entry.movesKeys || IN_BUCKET.has(right.name);
@@ -37,7 +37,7 @@ function bucketFor(entry: CommandEntry, right: CommandRight, client: ClientSessi
 }
 
 /** Returns why the user may not run this command, or undefined if it is allowed. */
-export function denialOf(
+export function findDenial(
   rights: ClientSession['account']['rights'],
   client: ClientSession,
   entry: CommandEntry,
@@ -45,28 +45,28 @@ export function denialOf(
 ): Denial | undefined {
   // The fast path of nearly every request: one bit.
   if (!entry.hasSubcommands && rights.mayAlways(entry.right)) return undefined;
-  const right = rightFor(entry, args);
+  const right = getRequiredRight(entry, args);
   if (namesBucket(entry)) {
     const key = entry.shape.firstKey > 0 ? args.slice(1, 2) : [];
     return rights.denial({ right, bucket: args[0]?.toString('utf8'), shape: ONE_KEY, args: key });
   }
   return rights.denial({
     right,
-    bucket: bucketFor(entry, right, client),
-    shape: right.name === 'memory|usage' ? KEY_OF_SUBCOMMAND : entry.keysOf(args),
+    bucket: getCheckedBucket(entry, right, client),
+    shape: right.name === 'memory|usage' ? KEY_OF_SUBCOMMAND : entry.getKeyShape(args),
     args,
   });
 }
 
 /** The error for a command that the user may not run. It is recorded for ACL LOG. */
-export function refusalOfRights(
+export function checkCommandAccess(
   client: ClientSession,
   entry: CommandEntry,
   args: readonly Buffer[],
   access: AccessControl,
 ): ErrorReply | undefined {
   const { account } = client;
-  const denial = denialOf(account.rights, client, entry, args);
+  const denial = findDenial(account.rights, client, entry, args);
   if (denial === undefined) return undefined;
   access.denials.add({
     ...denial,
@@ -75,13 +75,13 @@ export function refusalOfRights(
     isQueued: client.transaction !== undefined,
   });
   // Redis's clients get the same text as from Redis.
-  const textOf = client.showsErrorCodes ? refusalText : denialText;
-  const refusal =
+  const format = client.showsErrorCodes ? formatDenialWithRemedy : formatDenial;
+  const rejection =
     denial.message === undefined || client.showsErrorCodes
-      ? ErrorReply.of('NOT_PERMITTED', textOf(account.name, denial))
+      ? ErrorReply.of('NOT_PERMITTED', format(account.name, denial))
       : new ErrorReply('NOT_PERMITTED', `ERR ${denial.message}`);
-  noteChange(client, entry, args, refusal, access);
-  return refusal;
+  auditCommand(client, entry, args, rejection, access);
+  return rejection;
 }
 
 /** Reasons in EXEC's error for a queued command, as in Redis. */
@@ -93,21 +93,21 @@ const LOST_RIGHTS: Readonly<Record<Denial['reason'], string>> = {
 };
 
 /** The error for a queued command whose right the user has lost since MULTI. */
-export function refusalOfQueued(
+export function checkQueuedAccess(
   client: ClientSession,
   { entry, args }: QueuedCall,
   access: AccessControl,
 ): ErrorReply | undefined {
   const { account, link } = client;
-  const denial = denialOf(account.rights, client, entry, args);
+  const denial = findDenial(account.rights, client, entry, args);
   if (denial === undefined) return undefined;
   access.denials.add({ ...denial, user: account.name, from: link.remoteAddress, isQueued: true });
-  const refusal = ErrorReply.of(
+  const rejection = ErrorReply.of(
     'NOT_PERMITTED',
     `ACLs rules changed between the moment the transaction was accumulated and the EXEC call. This command is no longer allowed for the following reason: ${LOST_RIGHTS[denial.reason]}`,
   );
-  noteChange(client, entry, args, refusal, access);
-  return refusal;
+  auditCommand(client, entry, args, rejection, access);
+  return rejection;
 }
 
 /** Matches arguments of `ACL SETUSER` that are passwords or their hashes. */
@@ -116,21 +116,21 @@ const SECRET = /^[><#!]/;
 const SECRET_SETTING = /^(requirepass|masterauth)$/i;
 
 /** Records an answered command in the audit log if it is an administrative change. */
-export function noteChange(
+export function auditCommand(
   client: ClientSession,
   entry: CommandEntry,
   args: readonly Buffer[],
   reply: Reply,
   { audit }: AccessControl,
 ): void {
-  if (audit === undefined || !rightFor(entry, args).isAudited) return;
-  const typed = args.map((word) => word.toString('utf8'));
+  if (audit === undefined || !getRequiredRight(entry, args).isAudited) return;
+  const typed = args.map((arg) => arg.toString('utf8'));
   const secrets = new Set(
     typed.filter(
       (text, index) => SECRET.test(text) || (text !== '' && SECRET_SETTING.test(typed[index - 1] ?? '')),
     ),
   );
-  const words = typed.map((text, index) => {
+  const shownArgs = typed.map((text, index) => {
     if (index === 0 && entry.hasSubcommands) return text.toUpperCase();
     return secrets.has(text) ? '***' : text;
   });
@@ -139,10 +139,10 @@ export function noteChange(
     (text, secret) => text.replaceAll(secret, '***'),
     reply instanceof ErrorReply ? reply.text : 'ok',
   );
-  audit.note({
+  audit.record({
     user: client.account.name,
     from: client.link.remoteAddress,
-    change: [entry.name.toUpperCase(), ...words].join(' '),
+    change: [entry.name.toUpperCase(), ...shownArgs].join(' '),
     outcome,
   });
 }

@@ -5,14 +5,14 @@
  * Invariant: clients are never redirected to a node without the role `coordinator`, which would refuse them. If only such nodes lead the
  * key, the request is answered here.
  */
-import { redisAddress } from '../../base/address.js';
-import { placesOf } from '../../base/key-places.js';
-import { slotOf } from '../../base/slots.js';
+import { formatRedisAddress } from '../../base/address.js';
+import { getKeyMapping } from '../../base/key-places.js';
+import { computeSlot } from '../../base/slots.js';
 import type { NodeServer } from '../../server/types.js';
-import { keyCount, keyIndex, SEVERAL_SLOTS, slotOfKeys } from '../../store/command-keys.js';
-import { replicationOf } from '../../store/replication/index.js';
+import { computeCommandSlot, keyCount, keyIndex, SEVERAL_SLOTS } from '../../store/command-keys.js';
+import { getReplication } from '../../store/replication/index.js';
 import { ErrorReply } from '../../store/reply.js';
-import { coordinates } from './cluster-view.js';
+import { isCoordinator } from './cluster-view.js';
 import type { CommandEntry } from './command-entry.js';
 import { CROSS_SLOT } from './messages.js';
 import { isClusterClient } from './node-share.js';
@@ -26,14 +26,14 @@ export function keyTooLarge(size: number, limit: number): ErrorReply {
 }
 
 /** Returns an error if a key is too large or the client must be redirected, otherwise undefined. */
-export function refusalOfKeys(
+export function checkKeys(
   client: ClientSession,
   entry: CommandEntry,
   args: readonly Buffer[],
   server: ServerState,
 ): ErrorReply | undefined {
   const { limits, settings } = server;
-  const shape = entry.keysOf(args);
+  const shape = entry.getKeyShape(args);
   for (let n = 0; n < keyCount(shape, args.length); n++) {
     const { length } = args[keyIndex(shape, n)]!;
     if (length > limits.maxKeyBytes) return keyTooLarge(length, limits.maxKeyBytes);
@@ -49,8 +49,8 @@ function redirectFor(
   args: readonly Buffer[],
   server: ServerState,
 ): ErrorReply | undefined {
-  const shape = entry.keysOf(args);
-  const slot = slotOfKeys(placesOf(client.bucket), shape, args);
+  const shape = entry.getKeyShape(args);
+  const slot = computeCommandSlot(getKeyMapping(client.bucket), shape, args);
   if (slot === SEVERAL_SLOTS) return server.settings.clusterRedirects ? CROSS_SLOT : undefined;
   return slot < 0 ? undefined : redirectForKey(client, args[keyIndex(shape, 0)]!, !entry.isWrite, server);
 }
@@ -66,9 +66,9 @@ export function redirectForKey(
   server: ServerState,
 ): ErrorReply | undefined {
   const { settings, node } = server;
-  if (settings.clusterRedirects) return betterNodeFor(client, key, isRead, node);
+  if (settings.clusterRedirects) return findRedirect(client, key, isRead, node);
   if (!node.status.lifecycle.isLeaving || !isClusterClient(client)) return undefined;
-  const redirect = betterNodeFor(client, key, isRead, node);
+  const redirect = findRedirect(client, key, isRead, node);
   return redirect === SLOT_NOT_SERVED ? undefined : redirect;
 }
 
@@ -83,25 +83,25 @@ function redirectToReplica(
   const members = map?.groups.find((one) => one.id === group)?.members.slice(0, replicas) ?? [];
   if (members.includes(node.id)) return undefined;
   const coordinators = members.flatMap(
-    (id) => map?.nodes.find((one) => one.id === id && coordinates(one)) ?? [],
+    (id) => map?.nodes.find((one) => one.id === id && isCoordinator(one)) ?? [],
   );
   const nearest = coordinators.find(({ id }) => node.status.peerConnected(id));
   return nearest === undefined
     ? undefined
-    : new ErrorReply('NOT_LEADER', `MOVED ${slot} ${redisAddress(nearest.resp)}`);
+    : new ErrorReply('NOT_LEADER', `MOVED ${slot} ${formatRedisAddress(nearest.resp)}`);
 }
 
 /** Returns a redirection to the node that should serve the key, or undefined if this node should. */
-function betterNodeFor(
+function findRedirect(
   client: ClientSession,
   key: Buffer,
   isRead: boolean,
   node: NodeServer,
 ): ErrorReply | undefined {
-  const { group, leader } = node.data.locate(placesOf(client.bucket).slotOf(key), client.bucket);
+  const { group, leader } = node.data.locate(getKeyMapping(client.bucket).computeSlot(key), client.bucket);
   // Clients compute the slot of a key by themselves.
-  const slot = slotOf(key);
-  const replicas = replicationOf(client.bucket).copiesOf(client.bucket);
+  const slot = computeSlot(key);
+  const replicas = getReplication(client.bucket).getCopies(client.bucket);
   if (replicas !== undefined) return redirectToReplica(node, slot, group, replicas.n);
   if (leader === undefined) return SLOT_NOT_SERVED;
   if (leader === node.id) return undefined;
@@ -112,6 +112,6 @@ function betterNodeFor(
   }
   const description = map?.nodes.find((one) => one.id === leader);
   if (description === undefined) return SLOT_NOT_SERVED;
-  if (!coordinates(description)) return undefined;
-  return new ErrorReply('NOT_LEADER', `MOVED ${slot} ${redisAddress(description.resp)}`);
+  if (!isCoordinator(description)) return undefined;
+  return new ErrorReply('NOT_LEADER', `MOVED ${slot} ${formatRedisAddress(description.resp)}`);
 }

@@ -10,7 +10,7 @@ import type { NodeCounters, NodeServer } from '../../server/types.js';
 import { ErrorReply } from '../../store/reply.js';
 import type { BucketDescription } from '../../store/types.js';
 import { type AccessControl, USERS_UNKNOWN } from '../access/access-control.js';
-import type { ConnectionPlaces } from '../connection-places.js';
+import type { ConnectionLimiter } from '../connection-places.js';
 import type { CommandEntry } from './command-entry.js';
 import type { CommandTable } from './command-table.js';
 import { FailedSelectLog } from './database-hints.js';
@@ -23,14 +23,14 @@ import { CommandPause } from './pause.js';
 import type { PendingReply } from './pending.js';
 import { Rate } from './rate.js';
 import { ReplyStatistics } from './reply-statistics.js';
-import { noteChange } from './rights.js';
+import { auditCommand } from './rights.js';
 import type { ClientSession } from './session.js';
 import { Settings } from './settings.js';
 import { SlowLog } from './slowlog.js';
 import { Tracking } from './tracking/tracking.js';
 
 /** Caps the slow log entries per loop iteration. When all requests are slow, more entries add nothing and cost time. */
-const MAX_SLOW_PER_TURN = 4;
+const MAX_SLOW_PER_ITERATION = 4;
 
 export interface RespLimits {
   readonly maxKeyBytes: number;
@@ -47,7 +47,7 @@ export class ServerState {
   readonly limits: RespLimits;
   readonly access: AccessControl;
   /** Counts connections by address and user. Without it, they are not counted. */
-  readonly places: ConnectionPlaces | undefined;
+  readonly connectionLimiter: ConnectionLimiter | undefined;
   readonly table: CommandTable;
   readonly settings: Settings;
   readonly slowLog = new SlowLog();
@@ -86,7 +86,7 @@ export class ServerState {
   /** The node's counts of removed keys at the last CONFIG RESETSTAT. */
   #removalsAtReset = { expiredKeys: 0, evictedKeys: 0 };
   /** The time of the last loop iteration with slow requests, and how many of them were recorded. */
-  #slowTurnMs = 0;
+  #slowIterationMs = 0;
   #slowNoted = 0;
 
   constructor(
@@ -95,7 +95,7 @@ export class ServerState {
     access: AccessControl,
     table: CommandTable,
     shutDown: () => void,
-    places?: ConnectionPlaces,
+    connectionLimiter?: ConnectionLimiter,
     logger: Logger = SILENT_LOGGER,
   ) {
     this.missingCommands = new MissingCommands(logger);
@@ -108,7 +108,7 @@ export class ServerState {
     this.access = access;
     this.table = table;
     this.shutDown = shutDown;
-    this.places = places;
+    this.connectionLimiter = connectionLimiter;
     this.settings = new Settings(this);
   }
 
@@ -141,7 +141,7 @@ export class ServerState {
       this.traffic.fail(reply.code);
     }
     if (entry === undefined) return;
-    if (entry.mayBeAudited) noteChange(pending.owner.session, entry, pending.args, reply, this.access);
+    if (entry.mayBeAudited) auditCommand(pending.owner.session, entry, pending.args, reply, this.access);
     entry.calls++;
     if (failed) entry.failedCalls++;
     else this.replies.countReply(entry, pending.sentArgs.length, reply);
@@ -150,17 +150,17 @@ export class ServerState {
     entry.durations[32 - Math.clz32(durationMs * 1000)]!++;
     if (entry.isWrite || pending.isWrite) this.traffic.writes.add(durationMs);
     else if (entry.data !== undefined) this.traffic.reads.add(durationMs);
-    if (durationMs >= this.settings.leastSlowMs) this.#accountSlow(pending, entry, durationMs, nowMs);
+    if (durationMs >= this.settings.minSlowMs) this.#accountSlow(pending, entry, durationMs, nowMs);
   }
 
   #accountSlow(pending: PendingReply, entry: CommandEntry, durationMs: number, nowMs: number): void {
-    if (this.#slowTurnMs !== nowMs) {
-      this.#slowTurnMs = nowMs;
+    if (this.#slowIterationMs !== nowMs) {
+      this.#slowIterationMs = nowMs;
       this.#slowNoted = 0;
     }
     const { thresholdMicros } = this.slowLog;
     const slow = thresholdMicros >= 0 && durationMs * 1000 >= thresholdMicros;
-    if (slow && this.#slowNoted < MAX_SLOW_PER_TURN) {
+    if (slow && this.#slowNoted < MAX_SLOW_PER_ITERATION) {
       this.#slowNoted++;
       const { name, link } = pending.owner.session;
       this.slowLog.add(durationMs, entry.name, pending.sentArgs, link.remoteAddress, name);

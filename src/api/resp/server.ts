@@ -5,12 +5,12 @@ import type { AcceptConnection, ConnectionSecurity } from '../../base/connection
 import { isBeyond } from '../../base/descriptors.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { closeAll, type Listening, listenAt, takenHost } from '../../base/listening.js';
+import { closeAll, formatTakenHost, type Listening, listenOnHost } from '../../base/listening.js';
 import type { Logger } from '../../base/logger.js';
 import type { SyncMode } from '../../log/types.js';
 import type { NodeServer } from '../../server/types.js';
 import { AccessControl } from '../access/access-control.js';
-import type { ConnectionPlaces } from '../connection-places.js';
+import type { ConnectionLimiter } from '../connection-places.js';
 import { closeLingering } from '../lingering-close.js';
 import { createCommandTable } from './commands/index.js';
 import { renderInfo } from './commands/info.js';
@@ -20,7 +20,7 @@ import { MAX_CLIENTS, MAX_CLIENTS_OF_ADDRESS } from './messages.js';
 import { applyChangedRights } from './revocation.js';
 import { type RespLimits, ServerState } from './server-state.js';
 import type { SlowLog } from './slowlog.js';
-import { TurnLoop } from './turn-loop.js';
+import { IoLoop } from './turn-loop.js';
 
 /** How long connections may take to send their last replies when the server closes. */
 const CLOSE_GRACE_MS = 1000;
@@ -50,7 +50,7 @@ export interface RespServerOptions {
   /** When the node syncs its log, for CONFIG GET. Default: always. */
   readonly sync?: SyncMode;
   /** Counts connections by their addresses and users. Default: they are not counted. */
-  readonly places?: ConnectionPlaces | undefined;
+  readonly connectionLimiter?: ConnectionLimiter | undefined;
   /** Connections that get this file descriptor or a higher one are refused. Default: none. */
   readonly descriptorBound?: number | undefined;
   readonly logger?: Logger;
@@ -72,14 +72,14 @@ export interface RunningRespServer {
 /** Serves the connections that it is given. `startRespServer` adds the listener. */
 export class RespServer {
   readonly state: ServerState;
-  readonly #loop: TurnLoop;
+  readonly #loop: IoLoop;
   readonly #descriptorBound: number | undefined;
   readonly #sweeping: NodeJS.Timeout;
   readonly #stopFollowingUsers: () => void;
   #nextConnectionId = 1;
 
   constructor(options: Omit<RespServerOptions, 'address'>) {
-    const { node, limits, access, sync, descriptorBound, places, onShutdown, logger } = options;
+    const { node, limits, access, sync, descriptorBound, connectionLimiter, onShutdown, logger } = options;
     const shutDown = onShutdown ?? ((): void => void node.stop().catch(() => undefined));
     this.state = new ServerState(
       node,
@@ -87,7 +87,7 @@ export class RespServer {
       access ?? new AccessControl(() => node.status.users()),
       createCommandTable(),
       shutDown,
-      places,
+      connectionLimiter,
       logger,
     );
     this.state.sync = sync ?? 'always';
@@ -98,8 +98,8 @@ export class RespServer {
         if (changed.has(client.account)) applyChangedRights(client, state);
     });
     // Requests that wait fail as soon as a new map arrives, even if no client sends anything.
-    node.data.loop.invite({ beginTurn: () => {}, endTurn: () => state.access.follow() });
-    this.#loop = new TurnLoop(node);
+    node.data.loop.addParticipant({ beginIteration: () => {}, endIteration: () => state.access.follow() });
+    this.#loop = new IoLoop(node);
     this.#descriptorBound = descriptorBound;
     this.#sweeping = setInterval(() => this.#sweep(), SWEEP_MS).unref();
   }
@@ -134,7 +134,7 @@ export class RespServer {
   accept(socket: Socket): void {
     const { state } = this;
     const isFull = state.sessions.size >= state.limits.maxConnections;
-    if (isFull || state.places?.enter(socket) === false) {
+    if (isFull || state.connectionLimiter?.admit(socket) === false) {
       state.reject();
       socket.on('error', () => undefined);
       closeLingering(socket, isFull ? MAX_CLIENTS : MAX_CLIENTS_OF_ADDRESS);
@@ -170,11 +170,11 @@ export async function listen(create: () => Server, address: string): Promise<Lis
   const parsed = parseAddress(address);
   if (parsed === undefined) throw new QuoinError('CONFIG_INVALID', `'${address}' is not host:port`);
   try {
-    return await listenAt(parsed, create, { backlog: 1024 });
+    return await listenOnHost(parsed, create, { backlog: 1024 });
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
     throw code === 'EADDRINUSE'
-      ? new QuoinError('ADDRESS_IN_USE', `${address} is in use${takenHost(address, cause)}`, { cause })
+      ? new QuoinError('ADDRESS_IN_USE', `${address} is in use${formatTakenHost(address, cause)}`, { cause })
       : new QuoinError('CONFIG_INVALID', `cannot listen on ${address}: ${message}`, { cause });
   }
 }

@@ -5,20 +5,20 @@ import { LIMITS } from '../../base/limits.js';
 import type { QuorumChoice, ReadConsistency } from '../../replication/request.js';
 import type { CommandDefinition } from '../../store/command.js';
 import type { ErrorReply, PushReply, Reply, SimpleString } from '../../store/reply.js';
-import type { BucketDescription, SessionStamp } from '../../store/types.js';
+import type { BucketDescription, RequestId } from '../../store/types.js';
 import type { AccessControl, Account } from '../access/access-control.js';
 import type { ConnectionEnds } from '../connection-places.js';
 import type { CommandEntry } from './command-entry.js';
 import type { HeldLocks } from './held-locks.js';
 import type { ClientSubscriptions } from './subscriptions.js';
 import type { ClientTracking } from './tracking/client-tracking.js';
-import { type ReplyTransform, type Transaction, WatchList } from './transaction.js';
+import { type ClientTransaction, type ReplyTransform, WatchList } from './transaction.js';
 import type { ProtocolVersion } from './writer.js';
 
 /** The target of a command that names its own bucket, instead of the settings of its connection. */
 export interface CallTarget {
   readonly bucket: BucketDescription;
-  readonly session: SessionStamp | undefined;
+  readonly session: RequestId | undefined;
   readonly quorum: QuorumChoice | undefined;
 }
 
@@ -61,7 +61,7 @@ export interface ClientLink {
 }
 
 /** A summary of the write quorums that a client used earlier (`commands/promised-copies.ts`). */
-export interface FormerChoices {
+export interface PastWriteQuorums {
   readonly least: number;
   /** Whether the client at some point had no w of its own, so that the bucket's w applied. */
   readonly own: boolean;
@@ -74,7 +74,7 @@ export type ReplyMode = 'on' | 'off' | 'skip-next' | 'skipping';
 export interface WaitingCommand {
   readonly isBlocked: boolean;
   /** Whether more bytes of later commands may be buffered. */
-  readonly hasRoom: boolean;
+  readonly hasCapacity: boolean;
   /** Keeps bytes of later commands. */
   hold(chunk: Buffer): void;
   /** Implements CLIENT UNBLOCK. Returns false if the command is not waiting. */
@@ -117,7 +117,7 @@ export class ClientSession {
   account: Account;
   /** Undefined if the client connected before the node knew whether there are users. */
   #isAuthenticated: boolean | undefined;
-  transaction: Transaction | undefined = undefined;
+  transaction: ClientTransaction | undefined = undefined;
   readonly watched = new WatchList();
   /** Undefined until the client first subscribes. */
   subscriptions: ClientSubscriptions | undefined = undefined;
@@ -135,11 +135,11 @@ export class ClientSession {
   /** How many of the processed commands are ones that cluster tools send before they inspect each node. */
   clusterToolCommands = 0;
   /** Whether the client behaves like a cluster tool: it listed the nodes first, and now inspects each of them (`node-share.ts`). */
-  looksNodeByNode = false;
+  inspectsEachNode = false;
   /** The last written key, for WAIT. */
   lastWrittenKey: Buffer | undefined = undefined;
   /** The write quorums that the client used earlier in eventual buckets, for WAIT. */
-  formerChoices: FormerChoices | undefined = undefined;
+  pastWriteQuorums: PastWriteQuorums | undefined = undefined;
 
   /** `account` is the default user. */
   constructor(id: number, link: ClientLink, bucket: BucketDescription, account: Account) {
@@ -182,7 +182,7 @@ export class ClientSession {
 
   /** Called for CLUSTER NODES. */
   noteNodesListed(): void {
-    if (this.clusterToolCommands === this.commandsProcessed) this.looksNodeByNode = true;
+    if (this.clusterToolCommands === this.commandsProcessed) this.inspectsEachNode = true;
   }
 
   /**
@@ -222,7 +222,7 @@ export class ClientSession {
     this.showsErrorCodes = false;
     this.noEvict = false;
     this.noTouch = false;
-    this.looksNodeByNode = false;
+    this.inspectsEachNode = false;
     this.account = account;
     this.#isAuthenticated = undefined;
   }

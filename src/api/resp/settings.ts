@@ -7,7 +7,7 @@
 import { splitAddress } from '../../base/address.js';
 import { LIMITS } from '../../base/limits.js';
 import type { SyncMode } from '../../log/types.js';
-import { EventChoice } from '../../server/channels/key-events.js';
+import { EventFilter } from '../../server/channels/key-events.js';
 import type { NodeServer } from '../../server/types.js';
 import { DEFAULT_LIMITS, type EncodingLimits } from '../../store/collections/encoding-limits.js';
 import type { CommandDefinition } from '../../store/command.js';
@@ -39,10 +39,10 @@ interface Setting {
   readonly accepted?: string;
 }
 
-function wholeNumber(value: string, least: number): number | undefined {
+function wholeNumber(value: string, min: number): number | undefined {
   if (!/^-?[0-9]{1,15}$/.test(value)) return undefined;
   const number = Number(value);
-  return number < least ? undefined : number;
+  return number < min ? undefined : number;
 }
 
 function fixed(value: string): Setting {
@@ -60,11 +60,11 @@ function constant(value: string): Setting {
 
 /** A Redis setting that tunes memory layout, which clients cannot observe. It stores the given value and has no effect. */
 function withoutEffect(value: string, form: RegExp, accepted: string): Setting {
-  let present = value;
+  let current = value;
   return {
-    get: () => present,
+    get: () => current,
     set: (given) => {
-      if (form.test(given)) present = given;
+      if (form.test(given)) current = given;
       return form.test(given);
     },
     accepted,
@@ -80,11 +80,11 @@ export class Settings {
   /** Idle connections are closed after this time. 0 disables the timeout. */
   idleTimeoutSeconds: number;
   /** The shortest duration that the slow log or the latency monitor records. */
-  leastSlowMs = 10;
+  minSlowMs = 10;
   #encodingLimits: EncodingLimits = DEFAULT_LIMITS;
   readonly #settings = new Map<string, Setting>();
   /** Set while a change is being propagated to the other nodes. */
-  #telling: Promise<void> | undefined;
+  #propagation: Promise<void> | undefined;
 
   constructor(server: SettingsOwner) {
     const { slowLog, latency } = server;
@@ -92,18 +92,18 @@ export class Settings {
     const refresh = (): void => {
       const slow = slowLog.thresholdMicros < 0 ? Number.POSITIVE_INFINITY : slowLog.thresholdMicros / 1000;
       const spike = latency.thresholdMs > 0 ? latency.thresholdMs : Number.POSITIVE_INFINITY;
-      this.leastSlowMs = Math.min(slow, spike);
+      this.minSlowMs = Math.min(slow, spike);
     };
-    const number = (read: () => number, write: (value: number) => void, least: number): Setting => ({
+    const number = (read: () => number, write: (value: number) => void, min: number): Setting => ({
       get: () => String(read()),
       set: (text) => {
-        const value = wholeNumber(text, least);
+        const value = wholeNumber(text, min);
         if (value === undefined) return false;
         write(value);
         refresh();
         return true;
       },
-      accepted: `a whole number of at least ${least}`,
+      accepted: `a whole number of at least ${min}`,
     });
     const limit = (name: keyof EncodingLimits): Setting =>
       number(
@@ -127,9 +127,9 @@ export class Settings {
       'cluster-redirects': {
         get: () => (this.clusterRedirects ? 'yes' : 'no'),
         set: (value) => {
-          const word = value.toLowerCase();
-          if (word !== 'yes' && word !== 'no') return false;
-          this.clusterRedirects = word === 'yes';
+          const choice = value.toLowerCase();
+          if (choice !== 'yes' && choice !== 'no') return false;
+          this.clusterRedirects = choice === 'yes';
           return true;
         },
         accepted: "'yes' or 'no'",
@@ -189,11 +189,11 @@ export class Settings {
       'notify-keyspace-events': {
         get: () => server.node.data.channels.events.setting.kinds,
         set: (letters) => {
-          const choice = EventChoice.parse(letters);
+          const choice = EventFilter.parse(letters);
           if (choice === undefined) return false;
-          this.#telling = server.node.data.channels.chooseEvents(choice.text);
+          this.#propagation = server.node.data.channels.configureEvents(choice.text);
           // No client awaits a change that is rolled back, so its rejection must be handled here.
-          this.#telling.catch(() => undefined);
+          this.#propagation.catch(() => undefined);
           return true;
         },
         accepted: "some of the letters 'AKEg$lshzxetd'",
@@ -228,7 +228,7 @@ export class Settings {
     const undo: (() => void)[] = [];
     const refuse = (message: string): ErrorReply => {
       for (const step of undo.reverse()) step();
-      this.#telling = undefined;
+      this.#propagation = undefined;
       return ErrorReply.of('WRONG_ARGUMENTS', message);
     };
     for (const [name, value] of changes) {
@@ -250,8 +250,8 @@ export class Settings {
       }
       undo.push(() => set(before));
     }
-    const telling = this.#telling;
-    this.#telling = undefined;
-    return telling === undefined ? OK : telling.then(() => OK);
+    const propagation = this.#propagation;
+    this.#propagation = undefined;
+    return propagation === undefined ? OK : propagation.then(() => OK);
   }
 }

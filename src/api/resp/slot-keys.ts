@@ -6,7 +6,7 @@
  * them are scanned.
  */
 import { LIMITS } from '../../base/limits.js';
-import { firstTokenOfSlot, slotOf } from '../../base/slots.js';
+import { computeSlot, slotToFirstKeyHash } from '../../base/slots.js';
 import { EMPTY } from '../../store/arguments.js';
 import { quoinList } from '../../store/commands/quoin-list.js';
 import { ErrorReply } from '../../store/reply.js';
@@ -16,23 +16,23 @@ import type { ClientSession } from './session.js';
 const PAGE_KEYS = 1000;
 
 /** Returns at most `maxCount` keys of a slot in the client's bucket, or an error. */
-export async function keysInSlot(
+export async function listKeysInSlot(
   client: ClientSession,
   slot: number,
-  most: number,
+  maxCount: number,
 ): Promise<Buffer[] | ErrorReply> {
   const walked = client.bucket.slot ?? slot;
   const keys: Buffer[] = [];
-  const limit = Math.min(most, LIMITS.maxArguments);
-  let cursor = String(firstTokenOfSlot(walked) / 4);
+  const limit = Math.min(maxCount, LIMITS.maxArguments);
+  let cursor = String(slotToFirstKeyHash(walked) / 4);
   // As an argument the cursor 0 is the start of slot 0, in a reply it is the end.
-  const slotEnd = firstTokenOfSlot(walked + 1) / 4;
+  const slotEnd = slotToFirstKeyHash(walked + 1) / 4;
   while (keys.length < limit) {
     const reply = await client.link.request(quoinList, encodeListArguments(cursor, EMPTY, PAGE_KEYS));
     if (reply instanceof ErrorReply) return reply;
     const page = decodeKeyPage(reply);
     for (const key of page.keys) {
-      if (slotOf(key) !== slot) continue;
+      if (computeSlot(key) !== slot) continue;
       keys.push(key);
       if (keys.length >= limit) return keys;
     }

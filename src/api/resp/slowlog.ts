@@ -6,20 +6,20 @@
  * time, since operators of a replicated store need the former.
  */
 
-const MAX_WORDS = 32;
-const MAX_WORD_BYTES = 128;
+const MAX_ARGS = 32;
+const MAX_ARG_BYTES = 128;
 
 export interface SlowRequest {
   readonly id: number;
   readonly wallMs: number;
   readonly durationMicros: number;
-  readonly words: readonly Buffer[];
+  readonly argv: readonly Buffer[];
   readonly address: string;
   readonly clientName: string;
 }
 
 /** Commands whose arguments may contain passwords. */
-const SECRETIVE: ReadonlySet<string> = new Set(['acl', 'auth', 'hello']);
+const SENSITIVE_COMMANDS: ReadonlySet<string> = new Set(['acl', 'auth', 'hello']);
 const REDACTED = Buffer.from('(redacted)');
 
 export class SlowLog {
@@ -44,26 +44,26 @@ export class SlowLog {
 
   add(durationMs: number, name: string, args: readonly Buffer[], address: string, clientName: string): void {
     if (this.maxLength === 0) return;
-    const words: Buffer[] = [Buffer.from(name, 'latin1')];
-    const shown = args.length + 1 > MAX_WORDS ? MAX_WORDS - 2 : args.length;
+    const argv: Buffer[] = [Buffer.from(name, 'latin1')];
+    const shown = args.length + 1 > MAX_ARGS ? MAX_ARGS - 2 : args.length;
     for (let i = 0; i < shown; i++) {
-      const arg = SECRETIVE.has(name) ? REDACTED : args[i]!;
-      if (arg.length > MAX_WORD_BYTES) {
-        const more = arg.length - MAX_WORD_BYTES;
-        words.push(
-          Buffer.from(`${arg.toString('latin1', 0, MAX_WORD_BYTES)}... (${more} more bytes)`, 'latin1'),
+      const arg = SENSITIVE_COMMANDS.has(name) ? REDACTED : args[i]!;
+      if (arg.length > MAX_ARG_BYTES) {
+        const more = arg.length - MAX_ARG_BYTES;
+        argv.push(
+          Buffer.from(`${arg.toString('latin1', 0, MAX_ARG_BYTES)}... (${more} more bytes)`, 'latin1'),
         );
       } else {
         // Copy the argument, because it is a view that keeps a whole chunk in memory.
-        words.push(Buffer.from(arg));
+        argv.push(Buffer.from(arg));
       }
     }
-    if (shown < args.length) words.push(Buffer.from(`... (${args.length - shown} more arguments)`, 'latin1'));
+    if (shown < args.length) argv.push(Buffer.from(`... (${args.length - shown} more arguments)`, 'latin1'));
     this.#entries.unshift({
       id: this.#nextId++,
       wallMs: Date.now(),
       durationMicros: Math.round(durationMs * 1000),
-      words,
+      argv,
       address,
       clientName,
     });

@@ -3,13 +3,13 @@
  *
  * Invariant: a client that reads too slowly is disconnected, as in Redis, before its messages fill the memory.
  */
-import { rightTo } from '../../access/commands.js';
+import { findRight } from '../../access/commands.js';
 import type { Rights } from '../../access/rights.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Channels } from '../../server/channels/channels.js';
 import {
-  type ChangedKey,
   type ChannelMessage,
+  type KeyspaceEventKey,
   SUBSCRIPTION_KINDS,
   type Subscriber,
   type SubscriptionKind,
@@ -36,19 +36,22 @@ interface SubscriptionServer {
 }
 
 /** The first element of replies and messages, which names their type. */
-const WORDS = {
+const MESSAGE_TYPES = {
   channel: { subscribed: bulk('subscribe'), unsubscribed: bulk('unsubscribe'), message: bulk('message') },
   pattern: { subscribed: bulk('psubscribe'), unsubscribed: bulk('punsubscribe'), message: bulk('pmessage') },
   shard: { subscribed: bulk('ssubscribe'), unsubscribed: bulk('sunsubscribe'), message: bulk('smessage') },
 } as const;
 
 const RIGHTS = {
-  channel: rightTo('subscribe')!,
-  pattern: rightTo('psubscribe')!,
-  shard: rightTo('ssubscribe')!,
+  channel: findRight('subscribe')!,
+  pattern: findRight('psubscribe')!,
+  shard: findRight('ssubscribe')!,
 } as const;
 
-const NO_ROOM = ErrorReply.of('OVERLOADED', 'the clients of this node have too many subscriptions');
+const TOO_MANY_SUBSCRIPTIONS = ErrorReply.of(
+  'OVERLOADED',
+  'the clients of this node have too many subscriptions',
+);
 
 export class ClientSubscriptions implements Subscriber {
   readonly #client: SubscribedClient;
@@ -72,7 +75,7 @@ export class ClientSubscriptions implements Subscriber {
     return SUBSCRIPTION_KINDS.every((kind) => this.#names[kind].size === 0);
   }
 
-  countOf(kind: SubscriptionKind): number {
+  count(kind: SubscriptionKind): number {
     return this.#names[kind].size;
   }
 
@@ -85,12 +88,12 @@ export class ClientSubscriptions implements Subscriber {
   /** The reply has a message for each name. */
   subscribe(kind: SubscriptionKind, names: readonly Buffer[]): Reply {
     const { subscriptions } = this.#channels;
-    if (!subscriptions.hasRoomFor(names)) return NO_ROOM;
+    if (!subscriptions.hasCapacityFor(names)) return TOO_MANY_SUBSCRIPTIONS;
     const messages = names.map((name) => {
       subscriptions.add(kind, name, this);
       // A copy, since the name may be part of a large chunk of the socket.
       this.#names[kind].set(name.toString('latin1'), Buffer.from(name));
-      return [WORDS[kind].subscribed, name, this.#shownCount(kind)];
+      return [MESSAGE_TYPES[kind].subscribed, name, this.#shownCount(kind)];
     });
     return new PushReply(messages);
   }
@@ -98,7 +101,7 @@ export class ClientSubscriptions implements Subscriber {
   /** Without names it ends all subscriptions of the kind. */
   unsubscribe(kind: SubscriptionKind, names: readonly Buffer[]): Reply {
     const ended = names.length > 0 ? names : [...this.#names[kind].values()];
-    const { unsubscribed } = WORDS[kind];
+    const { unsubscribed } = MESSAGE_TYPES[kind];
     if (ended.length === 0) return new PushReply([[unsubscribed, null, this.#shownCount(kind)]]);
     const messages = ended.map((name) => {
       this.#remove(kind, name);
@@ -121,7 +124,7 @@ export class ClientSubscriptions implements Subscriber {
   receive(
     { channel, payload, isSharded }: ChannelMessage,
     pattern: Buffer | undefined,
-    changed?: ChangedKey,
+    changed?: KeyspaceEventKey,
   ): void {
     // A change of the user may end the subscriptions.
     this.#server.access.follow();
@@ -133,8 +136,10 @@ export class ClientSubscriptions implements Subscriber {
       link.destroy();
       return;
     }
-    if (pattern !== undefined) link.push(new PushReply([[WORDS.pattern.message, pattern, channel, payload]]));
-    else link.push(new PushReply([[WORDS[isSharded ? 'shard' : 'channel'].message, channel, payload]]));
+    if (pattern !== undefined)
+      link.push(new PushReply([[MESSAGE_TYPES.pattern.message, pattern, channel, payload]]));
+    else
+      link.push(new PushReply([[MESSAGE_TYPES[isSharded ? 'shard' : 'channel'].message, channel, payload]]));
   }
 
   #isTooSlow(backlogBytes: number): boolean {

@@ -3,9 +3,9 @@
  *
  * Invariants: after a refused command EXEC is refused too (EXECABORT); queued commands are bounded in number and bytes.
  */
-import { placesOf } from '../../base/key-places.js';
+import { getKeyMapping } from '../../base/key-places.js';
 import { LIMITS } from '../../base/limits.js';
-import { NO_KEYS, SEVERAL_SLOTS, slotOfKeys } from '../../store/command-keys.js';
+import { computeCommandSlot, NO_KEYS, SEVERAL_SLOTS } from '../../store/command-keys.js';
 import { ErrorReply, type Reply } from '../../store/reply.js';
 import type { WatchedKey } from '../../store/transaction.js';
 import type { BucketDescription } from '../../store/types.js';
@@ -28,7 +28,7 @@ export interface QueuedCall {
   readonly args: readonly Buffer[];
 }
 
-export class Transaction {
+export class ClientTransaction {
   readonly queued: QueuedCall[] = [];
   #failed = false;
   #sizeBytes = 0;
@@ -60,7 +60,7 @@ export class Transaction {
     sizeBytes: number,
   ): ErrorReply | undefined {
     if (entry.data !== undefined || entry.movesKeys) {
-      const slot = slotOfKeys(placesOf(bucket), entry.keysOf(args), args);
+      const slot = computeCommandSlot(getKeyMapping(bucket), entry.getKeyShape(args), args);
       if (slot === SEVERAL_SLOTS) return CROSS_SLOT;
       this.#slot = commonSlot(this.#slot, slot);
     }
@@ -100,7 +100,7 @@ export class WatchList {
   add(bucket: BucketDescription, watched: Omit<WatchedKey, 'bucketId'>): void {
     const { id } = bucket;
     this.#keys.set(`${id}:${watched.key.toString('latin1')}`, { bucketId: id, ...watched });
-    this.#slot = commonSlot(this.#slot, placesOf(bucket).slotOf(watched.key));
+    this.#slot = commonSlot(this.#slot, getKeyMapping(bucket).computeSlot(watched.key));
   }
 
   clear(): void {

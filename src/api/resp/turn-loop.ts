@@ -5,69 +5,72 @@
  */
 import { SharedReads } from '../../base/shared-reads.js';
 import type { NodeServer } from '../../server/types.js';
-import { type SpacedClient, TurnSpacing } from './turn-spacing.js';
+import { IterationThrottle, type ThrottledClient } from './turn-spacing.js';
 import { ReplyWriter } from './writer.js';
 
 /** After this many bytes the requests are carried out before more is read, so that a connection that sends too much can be paused. */
 const MAX_ARRIVED_BYTES = 256 * 1024;
 
 /** A connection as the loop sees it. */
-export interface TurnClient extends SpacedClient {
+export interface LoopClient extends ThrottledClient {
   /** Whether the connection is queued for this iteration's flush. */
   dirty: boolean;
   receive(chunk: Buffer): void;
   flush(writer: ReplyWriter, nowMs: number): void;
 }
 
-export class TurnLoop {
+export class IoLoop {
   readonly reads = new SharedReads();
   readonly #node: NodeServer;
   readonly #writer = new ReplyWriter();
-  readonly #spacing = new TurnSpacing();
+  readonly #spacing = new IterationThrottle();
   /** The chunks read in this loop iteration, and their connections. */
   #arrivedChunks: Buffer[] = [];
-  #arrivedAt: TurnClient[] = [];
+  #arrivedAt: LoopClient[] = [];
   #arrivedBytes = 0;
-  #toFlush: TurnClient[] = [];
-  #flushing: TurnClient[] = [];
-  #turnScheduled = false;
-  readonly #runTurn = (): void => {
+  #toFlush: LoopClient[] = [];
+  #flushing: LoopClient[] = [];
+  #iterationScheduled = false;
+  readonly #runIteration = (): void => {
     try {
       this.readArrived();
       this.#node.data.loop.runScheduled();
     } finally {
       // Reset only now, so that replies to these requests are written in this iteration instead of scheduling a new one.
-      this.#turnScheduled = false;
+      this.#iterationScheduled = false;
     }
     this.#flush();
-    this.#spacing.endTurn();
+    this.#spacing.endIteration();
   };
 
   constructor(node: NodeServer) {
     this.#node = node;
-    node.data.loop.invite({ beginTurn: () => this.readArrived(), endTurn: () => this.#flush() });
+    node.data.loop.addParticipant({
+      beginIteration: () => this.readArrived(),
+      endIteration: () => this.#flush(),
+    });
   }
 
   /** Schedules a connection's replies to be written at the end of this loop iteration. */
-  willFlush(client: TurnClient): void {
+  willFlush(client: LoopClient): void {
     client.dirty = true;
     this.#toFlush.push(client);
-    this.#scheduleTurn();
+    this.#scheduleIteration();
   }
 
-  #scheduleTurn(): void {
-    if (this.#turnScheduled) return;
-    this.#turnScheduled = true;
-    setImmediate(this.#runTurn);
+  #scheduleIteration(): void {
+    if (this.#iterationScheduled) return;
+    this.#iterationScheduled = true;
+    setImmediate(this.#runIteration);
   }
 
   /** Queues a chunk, to be processed together with the other chunks of this loop iteration. */
-  arrived(client: TurnClient, chunk: Buffer): void {
+  arrived(client: LoopClient, chunk: Buffer): void {
     this.#arrivedAt.push(client);
     this.#arrivedChunks.push(chunk);
     this.#arrivedBytes += chunk.length;
     if (this.#arrivedBytes >= MAX_ARRIVED_BYTES) this.readArrived();
-    else this.#scheduleTurn();
+    else this.#scheduleIteration();
   }
 
   /** Handles the chunks that have arrived so far. */

@@ -17,18 +17,18 @@
 import { readFileSync } from 'node:fs';
 
 /** Longest delay, since other work of the node waits too. */
-const LARGEST_SPACING_MS = 1;
+const MAX_SPACING_MS = 1;
 const SPACING_STEP_MS = 0.25;
 /** Shorter delays are not worth the system call. */
-const LEAST_REST_MS = 0.02;
+const MIN_REST_MS = 0.02;
 /** Processors are busy when they are idle for less than this share of their time. */
 const IDLE_SHARE = 0.02;
-const LOOK_INTERVAL_MS = 500;
+const SAMPLE_INTERVAL_MS = 500;
 /** No delay is added after an iteration that served at least this fraction of the active clients. */
 const SERVED_SHARE = 1 / 8;
 
 /** The part of a client that is needed here. */
-export interface SpacedClient {
+export interface ThrottledClient {
   /** The number of the sampling interval in which the client last sent something. */
   activeIn: number;
 }
@@ -70,13 +70,13 @@ const THIS_MACHINE: SpacingHost = {
   },
 };
 
-export class TurnSpacing {
+export class IterationThrottle {
   readonly #host: SpacingHost;
   #spacingMs = 0;
-  #lastTurnMs = 0;
+  #lastIterationMs = 0;
   /** The number of the current interval between two samples of the processor load. */
   #interval = 1;
-  #nextLookMs = 0;
+  #nextSampleMs = 0;
   #times: ProcessorTimes | undefined;
   /** Clients that have sent something in this interval, and in the one before. */
   #clients = 0;
@@ -84,9 +84,9 @@ export class TurnSpacing {
   /** The number of `noteServed` calls since the last loop iteration ended. */
   #served = 0;
   readonly #rest = (): void => {
-    const restMs = this.#lastTurnMs + this.#spacingMs - this.#host.nowMs();
-    if (restMs >= LEAST_REST_MS) this.#host.rest(restMs);
-    this.#lastTurnMs = this.#host.nowMs();
+    const restMs = this.#lastIterationMs + this.#spacingMs - this.#host.nowMs();
+    if (restMs >= MIN_REST_MS) this.#host.rest(restMs);
+    this.#lastIterationMs = this.#host.nowMs();
   };
 
   constructor(host: SpacingHost = THIS_MACHINE) {
@@ -94,7 +94,7 @@ export class TurnSpacing {
   }
 
   /** Called for each client that is served in this loop iteration. */
-  noteServed(client: SpacedClient): void {
+  noteServed(client: ThrottledClient): void {
     this.#served++;
     if (client.activeIn === this.#interval) return;
     client.activeIn = this.#interval;
@@ -105,20 +105,20 @@ export class TurnSpacing {
    * Called at the end of a loop iteration. If a delay is worthwhile, it starts after the node has done its own end-of-iteration
    * work.
    */
-  endTurn(): void {
+  endIteration(): void {
     const nowMs = this.#host.nowMs();
-    if (nowMs >= this.#nextLookMs) this.#look(nowMs);
+    if (nowMs >= this.#nextSampleMs) this.#sampleLoad(nowMs);
     const served = this.#served;
     this.#served = 0;
     if (this.#spacingMs > 0 && served > 0 && served < this.#clientsBefore * SERVED_SHARE)
       queueMicrotask(this.#rest);
-    else this.#lastTurnMs = nowMs;
+    else this.#lastIterationMs = nowMs;
   }
 
-  #look(nowMs: number): void {
+  #sampleLoad(nowMs: number): void {
     // After an idle period the previous sample is too old to compare with.
-    const isBehind = nowMs >= this.#nextLookMs + LOOK_INTERVAL_MS;
-    this.#nextLookMs = nowMs + LOOK_INTERVAL_MS;
+    const isBehind = nowMs >= this.#nextSampleMs + SAMPLE_INTERVAL_MS;
+    this.#nextSampleMs = nowMs + SAMPLE_INTERVAL_MS;
     this.#interval++;
     this.#clientsBefore = this.#clients;
     this.#clients = 0;
@@ -130,7 +130,7 @@ export class TurnSpacing {
       times !== undefined &&
       before !== undefined &&
       times.idle - before.idle < (times.total - before.total) * IDLE_SHARE;
-    if (areBusy) this.#spacingMs = Math.min(LARGEST_SPACING_MS, this.#spacingMs + SPACING_STEP_MS);
+    if (areBusy) this.#spacingMs = Math.min(MAX_SPACING_MS, this.#spacingMs + SPACING_STEP_MS);
     else this.#spacingMs = this.#spacingMs > SPACING_STEP_MS ? this.#spacingMs / 2 : 0;
   }
 }

@@ -9,7 +9,7 @@
  */
 import { hash32 } from '../../base/slots.js';
 import type { CommandDefinition } from '../../store/command.js';
-import { keyCount, keyIndex, shapeOf } from '../../store/command-keys.js';
+import { keyCount, keyIndex, resolveKeyShape } from '../../store/command-keys.js';
 
 /** A request: its command and the arguments. */
 interface CommandCall {
@@ -17,11 +17,11 @@ interface CommandCall {
   readonly args: readonly Buffer[];
 }
 
-export class UnansweredReads {
+export class PendingReadKeys {
   /** The number of pending reads for each hash of a key. */
-  readonly #ofKey = new Map<number, number>();
+  readonly #countByKeyHash = new Map<number, number>();
   /** The number of pending reads over all keys (SCAN, DBSIZE), which every write affects. */
-  #ofAll = 0;
+  #keyspaceReads = 0;
 
   add(read: CommandCall): void {
     this.#count(read, 1);
@@ -32,27 +32,27 @@ export class UnansweredReads {
   }
 
   #count({ definition, args }: CommandCall, change: 1 | -1): void {
-    const shape = shapeOf(definition, args);
+    const shape = resolveKeyShape(definition, args);
     if (shape.firstKey === 0) {
-      this.#ofAll += change;
+      this.#keyspaceReads += change;
       return;
     }
     for (let n = 0; n < keyCount(shape, args.length); n++) {
       const hash = hash32(args[keyIndex(shape, n)]!);
-      const count = (this.#ofKey.get(hash) ?? 0) + change;
-      if (count === 0) this.#ofKey.delete(hash);
-      else this.#ofKey.set(hash, count);
+      const count = (this.#countByKeyHash.get(hash) ?? 0) + change;
+      if (count === 0) this.#countByKeyHash.delete(hash);
+      else this.#countByKeyHash.set(hash, count);
     }
   }
 
   /** Returns whether one of the reads could observe this write. */
   wouldSee(definition: CommandDefinition, args: readonly Buffer[]): boolean {
-    if (this.#ofAll > 0) return true;
-    if (this.#ofKey.size === 0) return false;
-    const shape = shapeOf(definition, args);
+    if (this.#keyspaceReads > 0) return true;
+    if (this.#countByKeyHash.size === 0) return false;
+    const shape = resolveKeyShape(definition, args);
     if (shape.firstKey === 0) return true;
     for (let n = 0; n < keyCount(shape, args.length); n++)
-      if (this.#ofKey.has(hash32(args[keyIndex(shape, n)]!))) return true;
+      if (this.#countByKeyHash.has(hash32(args[keyIndex(shape, n)]!))) return true;
     return false;
   }
 }

@@ -1,14 +1,14 @@
 /** Parses command arguments, for commands that are not on the hot path. */
 
 /** Returns the argument in lower case, since options and subcommands are case-insensitive. */
-export function lower(word: Buffer | undefined): string {
-  return word === undefined ? '' : word.toString('latin1').toLowerCase();
+export function lower(arg: Buffer | undefined): string {
+  return arg === undefined ? '' : arg.toString('latin1').toLowerCase();
 }
 
 /** A decimal integer in Redis's strict form; undefined when it is not one, or not a safe integer. */
-export function integer(word: Buffer | undefined): number | undefined {
-  if (word === undefined || word.length === 0 || word.length > 17) return undefined;
-  const text = word.toString('latin1');
+export function parseIntegerArg(arg: Buffer | undefined): number | undefined {
+  if (arg === undefined || arg.length === 0 || arg.length > 17) return undefined;
+  const text = arg.toString('latin1');
   if (!/^(0|-?[1-9][0-9]*)$/.test(text)) return undefined;
   const value = Number(text);
   return Number.isSafeInteger(value) ? value : undefined;

@@ -33,7 +33,7 @@ const LARGE_BYTES = 16 * 1024;
 /** Up to this size a loop is faster than `Buffer.copy`. */
 const LOOP_BYTES = 24;
 /** A buffer that a socket is still reading from is replaced when it has less free space than this. */
-const LEAST_ROOM_BYTES = 4 * 1024;
+const MIN_FREE_BYTES = 4 * 1024;
 
 const NO_BYTES = Buffer.alloc(0);
 
@@ -139,7 +139,7 @@ export class ReplyWriter {
       return;
     }
     this.#start = this.#length;
-    if (this.#buffer.length - this.#length < LEAST_ROOM_BYTES) this.#renew(BUFFER_BYTES);
+    if (this.#buffer.length - this.#length < MIN_FREE_BYTES) this.#renew(BUFFER_BYTES);
   }
 
   #renew(sizeBytes: number): void {

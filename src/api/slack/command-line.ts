@@ -32,7 +32,7 @@ const ESCAPED: Readonly<Record<string, string>> = {
 };
 const ENTITIES: Readonly<Record<string, string>> = { '&amp;': '&', '&lt;': '<', '&gt;': '>' };
 
-function wrong(message: string): QuoinError {
+function usageError(message: string): QuoinError {
   return new QuoinError('WRONG_ARGUMENTS', message);
 }
 
@@ -78,7 +78,7 @@ class Scanner {
         this.#skip(2);
         this.#verbatim = true;
       } else if (/^--\S/.test(this.#rest))
-        throw wrong(
+        throw usageError(
           `unknown option ${this.bare()}; there is --bucket NAME, and -- before words that begin with it`,
         );
       else return;
@@ -88,16 +88,16 @@ class Scanner {
   key(): string {
     const quoted = this.#quoted();
     if (quoted !== undefined && !/^(?:\s|$)/.test(quoted.after))
-      throw wrong('a space is missing after the quoted key');
+      throw usageError('a space is missing after the quoted key');
     const key = quoted?.text ?? this.bare();
     if (quoted !== undefined) this.#rest = quoted.after.trimStart();
-    if (key === '') throw wrong('the key is missing');
+    if (key === '') throw usageError('the key is missing');
     return key;
   }
 
   /** The rest of the line. */
   value(): string {
-    if (this.atEnd && !this.#verbatim) throw wrong('the value is missing; "" is an empty one');
+    if (this.atEnd && !this.#verbatim) throw usageError('the value is missing; "" is an empty one');
     if (this.#verbatim) return this.#take();
     const quoted = this.#quoted();
     if (quoted !== undefined) {
@@ -107,7 +107,7 @@ class Scanner {
       if (this.atEnd || option?.index === 0) {
         this.options();
         if (this.atEnd) return quoted.text;
-        throw wrong('put the whole value in quotes, or none of it');
+        throw usageError('put the whole value in quotes, or none of it');
       }
       // For example a list of quoted words: the quotes belong to the value.
       this.#rest = before;
@@ -118,14 +118,14 @@ class Scanner {
       this.#rest = this.#rest.slice(0, option.index);
     }
     if (ANY_BUCKET_OPTION.test(this.#rest))
-      throw wrong('--bucket is inside the value; put the value in quotes, or the option before it');
-    if (this.atEnd) throw wrong('the value is missing; "" is an empty one');
+      throw usageError('--bucket is inside the value; put the value in quotes, or the option before it');
+    if (this.atEnd) throw usageError('the value is missing; "" is an empty one');
     return this.#take();
   }
 
   #setBucket(name: string): void {
-    if (this.#bucket !== undefined) throw wrong('--bucket is given twice');
-    if (name === '') throw wrong('--bucket needs the name of a bucket');
+    if (this.#bucket !== undefined) throw usageError('--bucket is given twice');
+    if (name === '') throw usageError('--bucket needs the name of a bucket');
     this.#bucket = name;
   }
 
@@ -155,7 +155,7 @@ class Scanner {
       } else if (closing.includes(character)) return { text, after: rest.slice(i + 1) };
       else text += character;
     }
-    throw wrong('a quote is not closed; with -- before it the text is taken as it is');
+    throw usageError('a quote is not closed; with -- before it the text is taken as it is');
   }
 }
 
@@ -165,7 +165,8 @@ export function parseSlackCommand(text: string): SlackCommand {
   const word = scanner.bare().toLowerCase();
   if (word === '' || word === 'help') return { verb: 'help' };
   const verb = VERBS.find((one) => one === word);
-  if (verb === undefined) throw wrong(`there is no '${word.slice(0, 40)}'; there are get, put, del and help`);
+  if (verb === undefined)
+    throw usageError(`there is no '${word.slice(0, 40)}'; there are get, put, del and help`);
   scanner.options();
   const key = scanner.key();
   scanner.options();
@@ -173,6 +174,6 @@ export function parseSlackCommand(text: string): SlackCommand {
     const value = scanner.value();
     return { verb, bucket: scanner.bucket, key, value };
   }
-  if (!scanner.atEnd) throw wrong(`${verb} takes one key; put a key with spaces in quotes`);
+  if (!scanner.atEnd) throw usageError(`${verb} takes one key; put a key with spaces in quotes`);
   return { verb, bucket: scanner.bucket, key };
 }

@@ -2,7 +2,7 @@
  * Handles slash commands: they are parsed, checked against the permissions, and run by the node like any other request. A denial
  * reveals nothing about the bucket, not even whether it exists.
  *
- * Invariant: `answer` never rejects: a failure becomes an error message. Values are never logged.
+ * Invariant: `execute` never rejects: a failure becomes an error message. Values are never logged.
  */
 import { QuoinError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
@@ -39,13 +39,13 @@ export class SlackCommands {
   }
 
   /** `name`: the slash command's name in Slack; `text`: the text after it. */
-  async answer(name: string, text: string, caller: SlackCaller): Promise<SlackMessage> {
+  async execute(name: string, text: string, caller: SlackCaller): Promise<SlackMessage> {
     try {
       const command = parseSlackCommand(text);
       if (command.verb === 'help') return helpMessage(name);
       return await this.#permitted(command, caller);
     } catch (error) {
-      return errorMessage(this.#known(error), name);
+      return errorMessage(this.#toQuoinError(error), name);
     }
   }
 
@@ -63,14 +63,14 @@ export class SlackCommands {
     });
     if (verb === 'get') this.#logger.debug(who, 'a slash command');
     else this.#logger.info(who, 'a slash command');
-    return await this.#carryOut(command);
+    return await this.#run(command);
   }
 
   /** Maps a Slack caller to the cluster user. Slack reports who typed the command, but all commands run as one cluster user. */
   #callerFor({ user }: SlackCaller): Caller {
     const { access } = this.#gateway;
     const { user: name } = this.#settings;
-    const account = name === undefined ? access.openAccount : access.accountNamed(name);
+    const account = name === undefined ? access.openAccount : access.findAccount(name);
     if (account?.user.enabled === true) return { account, from: `slack:${user}` };
     if (access.isWaiting) throw new QuoinError('STARTING', USERS_UNKNOWN);
     throw new QuoinError(
@@ -82,7 +82,7 @@ export class SlackCommands {
     );
   }
 
-  async #carryOut(command: KeyCommand): Promise<SlackMessage> {
+  async #run(command: KeyCommand): Promise<SlackMessage> {
     const gateway = this.#gateway;
     const { responseType } = this.#settings;
     const bucket = requireBucket(gateway, command.bucket);
@@ -107,7 +107,7 @@ export class SlackCommands {
     }
   }
 
-  #known(error: unknown): QuoinError {
+  #toQuoinError(error: unknown): QuoinError {
     if (error instanceof QuoinError) return error;
     const reason = error instanceof Error ? error.message : String(error);
     this.#logger.error({ reason }, 'a slash command failed');

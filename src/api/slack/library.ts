@@ -13,7 +13,7 @@ export type BoltLoader = () => Promise<Bolt>;
 export type Poster = (url: string, init: RequestInit) => Promise<Response>;
 
 /** The only host to which responses are posted, whatever address a request names. */
-const ANSWERING_HOST = 'hooks.slack.com';
+const RESPONSE_HOST = 'hooks.slack.com';
 const POST_TIMEOUT_MS = 10_000;
 
 const PACKAGE = '@slack/bolt';
@@ -56,7 +56,7 @@ export function boltLogger(bolt: Bolt, logger: Logger): BoltLogger {
 export function guardedPoster(post: Poster): (url: string | URL, init?: RequestInit) => Promise<Response> {
   return async (address, init) => {
     const url = new URL(address);
-    const isSlack = url.protocol === 'https:' && url.host === ANSWERING_HOST;
+    const isSlack = url.protocol === 'https:' && url.host === RESPONSE_HOST;
     if (!isSlack) throw new QuoinError('WRONG_ARGUMENTS', `a response is not posted to ${url.host}`);
     return await post(url.href, {
       ...init,

@@ -22,12 +22,12 @@ export interface SlackMessage {
 }
 
 /** A fragment of a sentence: plain text or code. */
-type Piece = string | { readonly code: string };
+type Fragment = string | { readonly code: string };
 
 /** Slack refuses a text of more than 3000 characters. */
 const SHOWN_CHARACTERS = 2800;
 /** Limits for keys, names and messages within a sentence. */
-const SHOWN_WORD_CHARACTERS = 200;
+const SHOWN_NAME_CHARACTERS = 200;
 const SHOWN_MESSAGE_CHARACTERS = 1000;
 const SHOWN_BINARY_BYTES = 64;
 /** Characters that a terminal and Slack show as nothing or as a box: all control characters except tab and line ends. */
@@ -45,24 +45,24 @@ function cut(text: string, characters: number): string {
   return text.slice(0, end);
 }
 
-function shortened(text: string, characters = SHOWN_WORD_CHARACTERS): string {
+function shortened(text: string, characters = SHOWN_NAME_CHARACTERS): string {
   return text.length <= characters ? text : `${cut(text, characters)}…`;
 }
 
-function bytesOf(count: number): string {
+function formatByteCount(count: number): string {
   return count === 1 ? '1 byte' : `${count} bytes`;
 }
 
-function element(piece: Piece): types.RichTextText {
-  if (typeof piece === 'string') return { type: 'text', text: visibleLine(piece) };
+function element(fragment: Fragment): types.RichTextText {
+  if (typeof fragment === 'string') return { type: 'text', text: visibleLine(fragment) };
   // An element must not be empty.
-  return { type: 'text', text: shortened(visibleLine(piece.code)) || ' ', style: { code: true } };
+  return { type: 'text', text: shortened(visibleLine(fragment.code)) || ' ', style: { code: true } };
 }
 
-function sentence(pieces: readonly Piece[]): types.RichTextBlock {
+function sentence(fragments: readonly Fragment[]): types.RichTextBlock {
   return {
     type: 'rich_text',
-    elements: [{ type: 'rich_text_section', elements: pieces.map(element) }],
+    elements: [{ type: 'rich_text_section', elements: fragments.map(element) }],
   };
 }
 
@@ -79,16 +79,16 @@ function context(text: string): types.ContextBlock {
 
 function message(
   responseType: ResponseType,
-  pieces: readonly Piece[],
+  fragments: readonly Fragment[],
   more: SlackMessage['blocks'],
 ): SlackMessage {
-  const plain = pieces
-    .map((piece) => (typeof piece === 'string' ? piece : `'${shortened(piece.code)}'`))
+  const plain = fragments
+    .map((fragment) => (typeof fragment === 'string' ? fragment : `'${shortened(fragment.code)}'`))
     .join('');
   return {
     response_type: responseType,
     text: escapeText(visibleLine(plain)),
-    blocks: [sentence(pieces), ...more],
+    blocks: [sentence(fragments), ...more],
   };
 }
 
@@ -100,11 +100,11 @@ interface ShownValue {
 /** Converts only the part that is shown: a value may have a hundred megabytes. */
 function shownValue(value: Buffer): ShownValue {
   if (value.length === 0) return { block: undefined, note: 'an empty value' };
-  const size = bytesOf(value.length);
+  const size = formatByteCount(value.length);
   // In UTF-8 no character has more than three bytes for each of its UTF-16 units.
-  const head = value.subarray(0, 3 * (SHOWN_CHARACTERS + 1));
+  const prefix = value.subarray(0, 3 * (SHOWN_CHARACTERS + 1));
   const text = isUtf8(value)
-    ? new TextDecoder('utf-8', { ignoreBOM: true }).decode(head, { stream: true })
+    ? new TextDecoder('utf-8', { ignoreBOM: true }).decode(prefix, { stream: true })
     : undefined;
   if (text === undefined || CONTROL_CHARACTERS.test(text)) {
     const bytes = value.subarray(0, SHOWN_BINARY_BYTES);
@@ -124,7 +124,7 @@ function shownValue(value: Buffer): ShownValue {
 
 export function valueMessage(
   responseType: ResponseType,
-  place: { readonly bucket: string; readonly key: string },
+  location: { readonly bucket: string; readonly key: string },
   stored: { readonly value: Buffer; readonly version: number | bigint; readonly expiresAtMs: number },
   nowMs: number,
 ): SlackMessage {
@@ -132,42 +132,42 @@ export function valueMessage(
   const facts = [`version ${stored.version}`, note];
   if (stored.expiresAtMs > 0) {
     const seconds = Math.ceil(Math.max(1, stored.expiresAtMs - nowMs) / 1000);
-    facts.splice(1, 0, `expires in ${seconds}s (${timeOf(stored.expiresAtMs)})`);
+    facts.splice(1, 0, `expires in ${seconds}s (${formatTime(stored.expiresAtMs)})`);
   }
   return message(
     responseType,
-    [{ code: place.key }, ' in bucket ', { code: place.bucket }],
+    [{ code: location.key }, ' in bucket ', { code: location.bucket }],
     [...(block === undefined ? [] : [block]), context(facts.join(' · '))],
   );
 }
 
 /** Formats a time as ISO 8601, or as 'far away' if it is outside the range of `Date`. */
-function timeOf(timeMs: number): string {
+function formatTime(timeMs: number): string {
   const date = new Date(timeMs);
   return Number.isNaN(date.getTime()) ? 'far away' : date.toISOString();
 }
 
 export function storedMessage(
   responseType: ResponseType,
-  place: { readonly bucket: string; readonly key: string },
+  location: { readonly bucket: string; readonly key: string },
   stored: { readonly sizeBytes: number; readonly version: number | bigint; readonly ttlMs: number },
 ): SlackMessage {
-  const facts = [`version ${stored.version}`, bytesOf(stored.sizeBytes)];
+  const facts = [`version ${stored.version}`, formatByteCount(stored.sizeBytes)];
   if (stored.ttlMs > 0) facts.splice(1, 0, `expires in ${formatDuration(stored.ttlMs)}, as the bucket says`);
   return message(
     responseType,
-    ['Stored ', { code: place.key }, ' in bucket ', { code: place.bucket }, '.'],
+    ['Stored ', { code: location.key }, ' in bucket ', { code: location.bucket }, '.'],
     [context(facts.join(' · '))],
   );
 }
 
 export function deletedMessage(
   responseType: ResponseType,
-  place: { readonly bucket: string; readonly key: string },
+  location: { readonly bucket: string; readonly key: string },
 ): SlackMessage {
   return message(
     responseType,
-    ['Deleted ', { code: place.key }, ' from bucket ', { code: place.bucket }, '.'],
+    ['Deleted ', { code: location.key }, ' from bucket ', { code: location.bucket }, '.'],
     [],
   );
 }

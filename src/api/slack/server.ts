@@ -66,16 +66,16 @@ async function within<Value>(promise: Promise<Value>, timeoutMs: number): Promis
 }
 
 /** A field of the request; anything but text counts as absent. */
-function word(value: unknown): string {
+function asString(value: unknown): string {
   return typeof value === 'string' ? value : '';
 }
 
-function callerOf(command: SlackCommandMiddlewareArgs['command']): SlackCaller {
+function toSlackCaller(command: SlackCommandMiddlewareArgs['command']): SlackCaller {
   return {
-    user: word(command.user_id),
-    channel: word(command.channel_id),
-    team: word(command.team_id),
-    enterprise: word(command.enterprise_id),
+    user: asString(command.user_id),
+    channel: asString(command.channel_id),
+    team: asString(command.team_id),
+    enterprise: asString(command.enterprise_id),
   };
 }
 
@@ -83,7 +83,7 @@ class CommandHandler {
   readonly #commands: SlackCommands;
   readonly #logger: Logger;
   readonly #acknowledgeWithinMs: number;
-  readonly #underWay = new Set<Promise<void>>();
+  readonly #inFlight = new Set<Promise<void>>();
 
   constructor(commands: SlackCommands, logger: Logger, acknowledgeWithinMs: number) {
     this.#commands = commands;
@@ -92,25 +92,29 @@ class CommandHandler {
   }
 
   async handle(args: SlackCommandMiddlewareArgs): Promise<void> {
-    if (this.#underWay.size >= LIMITS.maxSlackCommands) {
-      const refusal = new QuoinError('OVERLOADED', 'too many commands are in flight');
-      await args.ack(errorMessage(refusal, word(args.command.command)));
+    if (this.#inFlight.size >= LIMITS.maxSlackCommands) {
+      const rejection = new QuoinError('OVERLOADED', 'too many commands are in flight');
+      await args.ack(errorMessage(rejection, asString(args.command.command)));
       return;
     }
     const handled = this.#handle(args);
-    this.#underWay.add(handled);
+    this.#inFlight.add(handled);
     try {
       await handled;
     } finally {
-      this.#underWay.delete(handled);
+      this.#inFlight.delete(handled);
     }
   }
 
   async #handle({ ack, command, respond }: SlackCommandMiddlewareArgs): Promise<void> {
-    const answering = this.#commands.answer(word(command.command), word(command.text), callerOf(command));
-    const early = await within(answering, this.#acknowledgeWithinMs);
+    const pendingMessage = this.#commands.execute(
+      asString(command.command),
+      asString(command.text),
+      toSlackCaller(command),
+    );
+    const early = await within(pendingMessage, this.#acknowledgeWithinMs);
     await ack(early);
-    if (early === undefined) await this.#post(respond, await answering);
+    if (early === undefined) await this.#post(respond, await pendingMessage);
   }
 
   /** `respond` is absent when the command had no address for answers. */
@@ -126,7 +130,7 @@ class CommandHandler {
 
   /** Resolves when all commands are answered, or after the timeout. */
   async drain(timeoutMs: number): Promise<void> {
-    await within(Promise.allSettled(this.#underWay), timeoutMs);
+    await within(Promise.allSettled(this.#inFlight), timeoutMs);
   }
 }
 

@@ -8,35 +8,38 @@
  */
 
 import type { JsonObject } from '../../base/json-values.js';
-import { type ClusterStatus, type GroupSummary, isAtWork, type NodeStatus } from './summary.js';
-import { are, list } from './words.js';
+import { type ClusterStatus, type GroupSummary, isActive, type NodeStatus } from './summary.js';
+import { describeState, joinNames } from './words.js';
 
 /** The share of groups in which an operation works. */
 type Extent = 'everywhere' | 'in part' | 'nowhere';
 
 /** `available`: all reads and writes work. */
-export type Ability =
+export type Availability =
   | 'available'
   | 'available for some keys only'
   | 'read-only'
   | 'write-only'
   | 'unavailable';
 
-export interface BucketAbility {
+export interface BucketAvailability {
   readonly name: string;
-  readonly ability: Ability;
+  readonly ability: Availability;
 }
 
 type Works = (group: GroupSummary) => boolean;
 
-function extentOf(groups: readonly GroupSummary[], works: Works): Extent {
+function computeExtent(groups: readonly GroupSummary[], works: Works): Extent {
   const count = groups.filter(works).length;
   if (count === groups.length) return 'everywhere';
   return count === 0 ? 'nowhere' : 'in part';
 }
 
-function idsOf(nodes: readonly NodeStatus[], isChosen: (node: NodeStatus) => boolean): ReadonlySet<string> {
-  return new Set(nodes.filter((node) => isAtWork(node.phase) && isChosen(node)).map(({ id }) => id));
+function selectIds(
+  nodes: readonly NodeStatus[],
+  isChosen: (node: NodeStatus) => boolean,
+): ReadonlySet<string> {
+  return new Set(nodes.filter((node) => isActive(node.phase) && isChosen(node)).map(({ id }) => id));
 }
 
 /** `able` are the nodes that can take part in the request. */
@@ -49,7 +52,12 @@ function worksByQuorum({ n }: JsonObject, count: unknown, able: ReadonlySet<stri
 }
 
 /** Returns how many voters of a log, including its leader, must work so that a request succeeds. */
-function neededOf({ acks }: JsonObject, isShard: boolean, voters: number, isWrite: boolean): number {
+function countRequiredVoters(
+  { acks }: JsonObject,
+  isShard: boolean,
+  voters: number,
+  isWrite: boolean,
+): number {
   const majority = Math.floor(voters / 2) + 1;
   if (acks === undefined) return isShard ? 1 : majority;
   if (!isWrite || acks === 0) return 1;
@@ -66,26 +74,26 @@ function worksByLog(
     const log = group.logs?.find(({ replication }) => replication === bucket.replication) ?? group;
     if (log.leader === null || !up.has(log.leader)) return false;
     const members = log.working.filter((id) => able.has(id));
-    return members.length >= neededOf(bucket, group.name !== undefined, log.voters, isWrite);
+    return members.length >= countRequiredVoters(bucket, group.name !== undefined, log.voters, isWrite);
   };
 }
 
-function abilityOf(
+function computeAvailability(
   bucket: JsonObject,
   groups: readonly GroupSummary[],
   nodes: readonly NodeStatus[],
-): Ability {
-  const up = idsOf(nodes, () => true);
-  const roomy = idsOf(nodes, ({ disk }) => disk !== 'full');
+): Availability {
+  const up = selectIds(nodes, () => true);
+  const withFreeSpace = selectIds(nodes, ({ disk }) => disk !== 'full');
   const isEventual = bucket.r !== undefined;
-  const filled = idsOf(nodes, ({ filling }) => !filling);
-  const reads = extentOf(
+  const filled = selectIds(nodes, ({ filling }) => !filling);
+  const reads = computeExtent(
     groups,
     isEventual ? worksByQuorum(bucket, bucket.r, filled) : worksByLog(bucket, false, up, up),
   );
-  const writes = extentOf(
+  const writes = computeExtent(
     groups,
-    isEventual ? worksByQuorum(bucket, bucket.w, roomy) : worksByLog(bucket, true, up, roomy),
+    isEventual ? worksByQuorum(bucket, bucket.w, withFreeSpace) : worksByLog(bucket, true, up, withFreeSpace),
   );
   if (reads === 'everywhere' && writes === 'everywhere') return 'available';
   if (reads === 'nowhere' && writes === 'nowhere') return 'unavailable';
@@ -95,28 +103,28 @@ function abilityOf(
 }
 
 /** Where the keys of a bucket live together, one group has them all. */
-function hasKeysOf({ slot }: JsonObject, { slotRanges = [] }: GroupSummary): boolean {
+function holdsBucketKeys({ slot }: JsonObject, { slotRanges = [] }: GroupSummary): boolean {
   return typeof slot !== 'number' || slotRanges.some(({ from, to }) => slot >= from && slot <= to);
 }
 
-export function abilitiesIn({ buckets, groups, nodes }: ClusterStatus): BucketAbility[] {
+export function listBucketAvailability({ buckets, groups, nodes }: ClusterStatus): BucketAvailability[] {
   const owners = groups.filter(({ slots }) => slots > 0);
   return buckets.map((bucket) => {
-    const concerned = owners.filter((group) => hasKeysOf(bucket, group));
-    return { name: String(bucket.name), ability: abilityOf(bucket, concerned, nodes) };
+    const concerned = owners.filter((group) => holdsBucketKeys(bucket, group));
+    return { name: String(bucket.name), ability: computeAvailability(bucket, concerned, nodes) };
   });
 }
 
-export function describeAbilities(buckets: readonly BucketAbility[]): string {
-  const names = new Map<Ability, string[]>();
+export function describeAvailability(buckets: readonly BucketAvailability[]): string {
+  const names = new Map<Availability, string[]>();
   for (const { name, ability } of buckets) names.set(ability, [...(names.get(ability) ?? []), name]);
   const working = names.get('available') ?? [];
   if (working.length === buckets.length) return 'all buckets can be read and written';
   const restricted = [...names].flatMap(([ability, some]) =>
-    ability === 'available' ? [] : are(some, ability),
+    ability === 'available' ? [] : describeState(some, ability),
   );
   return [
     ...restricted,
-    ...(working.length === 0 ? [] : [`${list(working)} still can be read and written`]),
+    ...(working.length === 0 ? [] : [`${joinNames(working)} still can be read and written`]),
   ].join('; ');
 }

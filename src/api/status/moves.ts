@@ -1,14 +1,19 @@
 /** Progress of slots that move between groups, as a node reports it. */
 import type { JsonObject } from '../../base/json-values.js';
 
-export interface MoveStatus {
+export interface MigrationStatus {
   readonly movingSlots: number;
   readonly movedSlots: number;
   readonly secondsLeft: number | null;
   readonly paused: boolean;
 }
 
-export function moveStatusIn({ movingSlots, movedSlots, secondsLeft, paused }: JsonObject): MoveStatus {
+export function parseMigrationStatus({
+  movingSlots,
+  movedSlots,
+  secondsLeft,
+  paused,
+}: JsonObject): MigrationStatus {
   return {
     movingSlots: Number(movingSlots ?? 0),
     movedSlots: Number(movedSlots ?? 0),

@@ -2,7 +2,7 @@
 import type { ClusterStatus, NodeStatus } from './summary.js';
 
 /** Returns `down`, `silent`, the phase of a node that is not serving, or the activity of one that is. */
-export function nodeStateOf(
+export function getNodeState(
   { id, phase, ready, leaving, returning, spare }: NodeStatus,
   { groups }: Pick<ClusterStatus, 'groups'>,
 ): string {

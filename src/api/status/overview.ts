@@ -1,5 +1,5 @@
 /** The cluster overview that `GET /v1/cluster/status` returns for display. */
-import type { Remark } from './remarks.js';
+import type { NodeWarning } from './remarks.js';
 import type { ClusterStatus } from './summary.js';
 import type { Verdict } from './verdict.js';
 
@@ -10,7 +10,7 @@ export interface Backup {
   readonly isFollowing: boolean;
 }
 
-export interface Bucket {
+export interface BucketOverview {
   readonly name: string;
   readonly replication: string;
   readonly linearizable: boolean;
@@ -23,8 +23,8 @@ export interface Overview extends Omit<ClusterStatus, 'buckets'> {
   /** The node that served this overview. */
   readonly self: string;
   readonly version: string;
-  readonly buckets: readonly Bucket[];
+  readonly buckets: readonly BucketOverview[];
   readonly verdict: Verdict;
-  readonly remarks: readonly Remark[];
+  readonly remarks: readonly NodeWarning[];
   readonly backups: readonly Backup[];
 }

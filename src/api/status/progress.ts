@@ -3,7 +3,7 @@
  * release them.
  */
 
-import type { MoveStatus } from './moves.js';
+import type { MigrationStatus } from './moves.js';
 import type { ClusterStatus, GroupSummary } from './summary.js';
 import { describeUpdate } from './update.js';
 
@@ -20,7 +20,7 @@ function holds({ members, loggers = [], departing }: GroupSummary, node: string)
   return members.includes(node) || loggers.includes(node) || departing.includes(node);
 }
 
-function holdingsOf({ groups, nodes }: Pick<ClusterStatus, 'groups' | 'nodes'>, node: string): Holdings {
+function computeHoldings({ groups, nodes }: Pick<ClusterStatus, 'groups' | 'nodes'>, node: string): Holdings {
   const held = groups.filter((group) => holds(group, node));
   const { handsOverSlots = 0 } = nodes.find(({ id }) => id === node) ?? {};
   return { groups: held.length, slots: held.reduce((sum, { slots }) => sum + slots, 0), handsOverSlots };
@@ -51,7 +51,7 @@ export class Drain {
     this.#groups = new Set(held.map(({ id }) => id));
     this.#slots = new Set(slots.filter((slot) => this.#slots?.has(slot) !== false));
     // The hand-over of eventual buckets is shown only once the node has left all groups; until then its slot count is not final.
-    const { handsOverSlots } = holdingsOf(status, this.#node);
+    const { handsOverSlots } = computeHoldings(status, this.#node);
     if (held.length === 0 && handsOverSlots > 0)
       this.#handsOverSlots = Math.min(this.#handsOverSlots, handsOverSlots);
     return {
@@ -71,7 +71,7 @@ export function describeHoldings({ groups, slots, handsOverSlots }: Holdings): s
   return `${counted(groups, 'group')} with ${counted(slots, 'slot')}`;
 }
 
-export function describeMoving({ movingSlots, movedSlots, secondsLeft, paused }: MoveStatus): string {
+export function describeMoving({ movingSlots, movedSlots, secondsLeft, paused }: MigrationStatus): string {
   const slots = `${counted(movingSlots, 'slot')} to move to other groups`;
   if (paused) return `${slots} (paused)`;
   const left = secondsLeft === null ? '' : `, about ${durationText(secondsLeft)} left`;
@@ -86,12 +86,12 @@ function durationText(seconds: number): string {
 }
 
 /** Returns one phrase for each node that joins or leaves, one for the slots, and one for an update. */
-export function changesIn(status: ClusterStatus): string[] {
+export function listPendingChanges(status: ClusterStatus): string[] {
   const { moves } = status;
   const idle = moves.paused ? ['moving slots is paused'] : [];
   const moving = moves.movingSlots === 0 ? idle : [describeMoving(moves)];
   const changes = status.nodes.flatMap(({ id, leaving, returning }) => {
-    if (leaving) return [`${id} is leaving and still holds ${describeHoldings(holdingsOf(status, id))}`];
+    if (leaving) return [`${id} is leaving and still holds ${describeHoldings(computeHoldings(status, id))}`];
     const awaited = status.groups.filter(({ joining }) => joining.includes(id)).length;
     if (awaited === 0) return [];
     return [`${id} is ${returning ? 'returning to' : 'joining'} ${counted(awaited, 'group')}`];

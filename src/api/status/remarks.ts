@@ -1,16 +1,18 @@
 /** What nodes report beside their state: why they are not ready, whom they do not reach, and warnings for the operator. */
-import { describeObstacles } from '../../replication/obstacle.js';
+import { describeReadinessReasons } from '../../replication/obstacle.js';
 import type { ClusterStatus } from './summary.js';
 
-export interface Remark {
+export interface NodeWarning {
   /** The node that reports it. */
   readonly node: string;
   readonly text: string;
 }
 
-export function remarksIn({ nodes }: Pick<ClusterStatus, 'nodes'>): Remark[] {
-  const reasons = nodes.flatMap(({ id, reason, obstacles }) =>
-    [reason, ...describeObstacles(obstacles)].flatMap((text) => (text === '' ? [] : [{ node: id, text }])),
+export function listNodeWarnings({ nodes }: Pick<ClusterStatus, 'nodes'>): NodeWarning[] {
+  const reasons = nodes.flatMap(({ id, reason, obstacles: readinessReasons }) =>
+    [reason, ...describeReadinessReasons(readinessReasons)].flatMap((text) =>
+      text === '' ? [] : [{ node: id, text }],
+    ),
   );
   const short = nodes.flatMap(({ id, disk }) =>
     disk === 'low' ? [{ node: id, text: 'little space is left on its disk' }] : [],

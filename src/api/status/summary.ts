@@ -4,10 +4,16 @@
  */
 
 import { asList, asObject, type JsonObject } from '../../base/json-values.js';
-import { memberIdOf, nodeIdOf } from '../../cluster/map.js';
-import type { Obstacle } from '../../replication/obstacle.js';
-import { type MoveStatus, moveStatusIn } from './moves.js';
-import { type NodeRelease, oldestVersion, releaseIn, type UpdateStatus, updateOf } from './update.js';
+import { toMemberId, toNodeId } from '../../cluster/map.js';
+import type { ReadinessReason } from '../../replication/obstacle.js';
+import { type MigrationStatus, parseMigrationStatus } from './moves.js';
+import {
+  computeUpdateStatus,
+  findRelease,
+  type NodeRelease,
+  oldestVersion,
+  type UpdateStatus,
+} from './update.js';
 
 export interface NodeLoad {
   /** The fraction of the last seconds in which the node was busy, from 0 to 1. */
@@ -26,7 +32,7 @@ export interface NodeStatus extends Partial<NodeRelease> {
   readonly reason: string;
   readonly ready: boolean;
   /** Why a node that serves is not ready. */
-  readonly obstacles: readonly Obstacle[];
+  readonly obstacles: readonly ReadinessReason[];
   /** The node does not answer reads of eventual buckets from its own records yet. */
   readonly filling: boolean;
   readonly epoch: number | null;
@@ -130,71 +136,72 @@ export interface ClusterStatus {
   readonly ring?: readonly RingNodeStatus[];
   /** Slots that are moving from one group to another, or will be. */
   readonly movingSlots: number;
-  readonly moves: MoveStatus;
+  readonly moves: MigrationStatus;
   readonly buckets: readonly JsonObject[];
 }
 
 const text = (value: unknown): string => (typeof value === 'string' ? value : '');
 const numberOrNull = (value: unknown): number | null => (typeof value === 'number' ? value : null);
 
-/** The member id of each node, which the groups use; see `memberIdOf`. */
-function memberIdsOf(nodes: readonly JsonObject[]): Map<string, string> {
+/** The member id of each node, which the groups use; see `toMemberId`. */
+function mapMemberIds(nodes: readonly JsonObject[]): Map<string, string> {
   return new Map(
     nodes.map((node) => {
       const [id, incarnation] = [text(node.id), text(node.incarnation)];
       const [forgot, joined] = [node.forgot === true, node.joined === true];
-      return [id, memberIdOf({ id, incarnation, forgot, joined })];
+      return [id, toMemberId({ id, incarnation, forgot, joined })];
     }),
   );
 }
 
 /** What the nodes have reported. */
-interface Answers {
+interface NodeReports {
   readonly views: readonly JsonObject[];
   readonly memberIds: ReadonlyMap<string, string>;
   readonly up: ReadonlySet<string>;
 }
 
-const termOf = (log: JsonObject): number => Number(asObject(log.local).term ?? -1);
+const getTerm = (log: JsonObject): number => Number(asObject(log.local).term ?? -1);
 const isLeading = (log: JsonObject): boolean => asObject(log.local).role === 'leader';
 
 /** Chooses the report that knows the leader of a log best: one with the highest term, preferably from the leader itself. */
-function bestOf(logs: readonly JsonObject[]): JsonObject {
+function pickBestReport(logs: readonly JsonObject[]): JsonObject {
   const [best = {}] = logs.toSorted(
-    (left, right) => termOf(right) - termOf(left) || Number(isLeading(right)) - Number(isLeading(left)),
+    (left, right) => getTerm(right) - getTerm(left) || Number(isLeading(right)) - Number(isLeading(left)),
   );
   return best;
 }
 
-const obstaclesIn = (view: JsonObject): Obstacle[] => asList(view.obstacles) as Obstacle[];
+const readReadinessReasons = (view: JsonObject): ReadinessReason[] =>
+  asList(view.obstacles) as ReadinessReason[];
 
 /** `voters` are member ids. `isAbout` says whether a readiness reason of a node concerns this log. */
 function logSummary(
   best: JsonObject,
   voters: readonly string[],
-  { views, memberIds, up }: Answers,
-  isAbout: (obstacle: Obstacle) => boolean,
+  { views, memberIds, up }: NodeReports,
+  isAbout: (readinessReason: ReadinessReason) => boolean,
 ): LogSummary {
   const behind = new Set(
     views
-      .filter((view) => obstaclesIn(view).some((one) => one.isLeaderless !== true && isAbout(one)))
+      .filter((view) => readReadinessReasons(view).some((one) => one.isLeaderless !== true && isAbout(one)))
       .map(({ self }) => text(self)),
   );
   const working = voters
-    .filter((voter) => memberIds.get(nodeIdOf(voter)) === voter)
-    .map(nodeIdOf)
+    .filter((voter) => memberIds.get(toNodeId(voter)) === voter)
+    .map(toNodeId)
     .filter((node) => up.has(node) && !behind.has(node));
   return { leader: typeof best.leader === 'string' ? best.leader : null, working, voters: voters.length };
 }
 
-function groupSummary(id: number, answers: Answers): GroupSummary {
-  const { views, memberIds } = answers;
+function groupSummary(id: number, reports: NodeReports): GroupSummary {
+  const { views, memberIds } = reports;
   const groups = views.flatMap((view) =>
     asList(view.groups)
       .map(asObject)
       .filter((group) => group.id === id),
   );
-  const best = bestOf(groups);
+  const best = pickBestReport(groups);
   const local = asObject(best.local);
   const lag: Record<string, number> = {};
   for (const [node, entries] of Object.entries(asObject(best.lag)))
@@ -204,26 +211,26 @@ function groupSummary(id: number, answers: Answers): GroupSummary {
   const all = [...members, ...loggers];
   const wanted = all.map((member) => memberIds.get(member) ?? member);
   // When no member answers, the members in the cluster map are assumed to be the voters.
-  const votersIn = (log: JsonObject): string[] => {
+  const listVoters = (log: JsonObject): string[] => {
     const known = asList(asObject(log.local).voters).map(text);
     return known.length === 0 ? wanted : known;
   };
   const furtherLogs = groups.flatMap((group) => asList(group.logs).map(asObject));
   const replications = [...new Set(furtherLogs.map((log) => text(log.replication)))];
   const logs = replications.map((replication) => {
-    const log = bestOf(furtherLogs.filter((one) => one.replication === replication));
-    const isAbout = (obstacle: Obstacle): boolean =>
-      obstacle.group === id && obstacle.replication === replication;
-    return { replication, ...logSummary(log, votersIn(log), answers, isAbout) };
+    const log = pickBestReport(furtherLogs.filter((one) => one.replication === replication));
+    const isAbout = (readinessReason: ReadinessReason): boolean =>
+      readinessReason.group === id && readinessReason.replication === replication;
+    return { replication, ...logSummary(log, listVoters(log), reports, isAbout) };
   });
-  const voters = votersIn(best);
+  const voters = listVoters(best);
   const first = logSummary(
     best,
     voters,
-    answers,
+    reports,
     ({ group, replication = '' }) => group === id && !replications.includes(replication),
   );
-  const leavers = [...voters.map(nodeIdOf), ...asList(best.departing).map(text)];
+  const leavers = [...voters.map(toNodeId), ...asList(best.departing).map(text)];
   const former = asList(best.formerReplicas).map((nodes) => asList(nodes).map(text));
   return {
     id,
@@ -246,14 +253,14 @@ function groupSummary(id: number, answers: Answers): GroupSummary {
   };
 }
 
-function problemsIn(view: JsonObject): Readonly<Record<string, string>> {
+function readPeerProblems(view: JsonObject): Readonly<Record<string, string>> {
   const peers = asList(view.nodes)
     .map(asObject)
     .filter(({ problem }) => problem !== undefined);
   return Object.fromEntries(peers.map(({ id, problem }) => [text(id), text(problem)]));
 }
 
-function loadOf({ busyShare, hottestSlot }: JsonObject): NodeLoad {
+function parseLoad({ busyShare, hottestSlot }: JsonObject): NodeLoad {
   const { slot, share } = asObject(hottestSlot);
   return {
     busyShare: Number(busyShare ?? 0),
@@ -262,21 +269,21 @@ function loadOf({ busyShare, hottestSlot }: JsonObject): NodeLoad {
 }
 
 function ringNode(node: JsonObject, views: readonly JsonObject[]): RingNodeStatus {
-  const place = asObject(views.find(({ self }) => self === node.id)?.place);
+  const position = asObject(views.find(({ self }) => self === node.id)?.place);
   return {
     id: text(node.id),
     slot: Number(node.slot),
-    ...(typeof place.predecessor === 'string' ? { predecessor: place.predecessor } : {}),
-    successors: asList(place.successors).map(text),
-    fingers: asList(place.fingers).map(text),
-    ...(typeof place.links === 'number' ? { links: place.links } : {}),
+    ...(typeof position.predecessor === 'string' ? { predecessor: position.predecessor } : {}),
+    successors: asList(position.successors).map(text),
+    fingers: asList(position.fingers).map(text),
+    ...(typeof position.links === 'number' ? { links: position.links } : {}),
     share: Number(node.share),
     load: Number(node.load),
   };
 }
 
 /** Returns the nodes to which other nodes have a link. */
-function linkedIn(views: readonly JsonObject[]): ReadonlySet<string> {
+function listLinkedNodes(views: readonly JsonObject[]): ReadonlySet<string> {
   const nodes = views.flatMap((view) => asList(view.nodes).map(asObject));
   return new Set(
     nodes.filter((node) => node.self !== true && node.connected === true).map(({ id }) => text(id)),
@@ -287,7 +294,7 @@ function linkedIn(views: readonly JsonObject[]): ReadonlySet<string> {
  * Returns whether a node in this phase takes part in requests. A silent node is assumed to do so, because it is busy or cannot be
  * reached from this machine.
  */
-export function isAtWork(phase: string): boolean {
+export function isActive(phase: string): boolean {
   return phase === 'serving' || phase === 'silent';
 }
 
@@ -295,7 +302,7 @@ export function isAtWork(phase: string): boolean {
  * Builds the cluster status. `first` is the response of one node to `GET /v1/cluster`. `views` has the same from each node of its
  * map, in the order of the map; an empty object stands for a node that has not responded.
  */
-export function statusFrom(first: JsonObject, views: readonly JsonObject[]): ClusterStatus {
+export function buildClusterStatus(first: JsonObject, views: readonly JsonObject[]): ClusterStatus {
   const nodes = asList(first.nodes).map(asObject);
   const ids = new Set<number>();
   for (const view of views)
@@ -303,9 +310,9 @@ export function statusFrom(first: JsonObject, views: readonly JsonObject[]): Clu
       const id = asObject(group).id;
       if (typeof id === 'number') ids.add(id);
     }
-  const moves = moveStatusIn(asObject(first.moveProgress));
-  const memberIds = memberIdsOf(nodes);
-  const linked = linkedIn(views);
+  const moves = parseMigrationStatus(asObject(first.moveProgress));
+  const memberIds = mapMemberIds(nodes);
+  const linked = listLinkedNodes(views);
   const phases = new Map(
     nodes.map(({ id }, index) => {
       const view = views[index] ?? {};
@@ -313,11 +320,11 @@ export function statusFrom(first: JsonObject, views: readonly JsonObject[]): Clu
       return [text(id), view.self === undefined ? silence : text(view.phase)];
     }),
   );
-  const up = new Set([...phases.keys()].filter((id) => isAtWork(phases.get(id)!)));
+  const up = new Set([...phases.keys()].filter((id) => isActive(phases.get(id)!)));
   const groups = [...ids]
     .sort((left, right) => left - right)
     .map((id) => groupSummary(id, { views, memberIds, up }));
-  const releases = nodes.map(({ id }) => releaseIn(text(id), [first, ...views]));
+  const releases = nodes.map(({ id }) => findRelease(text(id), [first, ...views]));
   const levels = views.flatMap((view) => numberOrNull(view.level) ?? []);
   const level = levels.length === 0 ? null : Math.max(...levels);
   const reporting = nodes.map(({ id }, index) => ({
@@ -330,7 +337,7 @@ export function statusFrom(first: JsonObject, views: readonly JsonObject[]): Clu
     epoch: numberOrNull(first.epoch),
     version: oldestVersion(releases),
     level,
-    update: updateOf(level, reporting),
+    update: computeUpdateStatus(level, reporting),
     nodes: nodes.map((node, index) => {
       const view = views[index] ?? {};
       const phase = phases.get(text(node.id))!;
@@ -340,7 +347,7 @@ export function statusFrom(first: JsonObject, views: readonly JsonObject[]): Clu
         phase,
         reason: phase === 'serving' ? '' : text(view.reason),
         ready: view.ready === true,
-        obstacles: phase === 'serving' ? obstaclesIn(view) : [],
+        obstacles: phase === 'serving' ? readReadinessReasons(view) : [],
         filling: view.filling === true,
         epoch: numberOrNull(view.epoch),
         ...releases[index],
@@ -356,10 +363,10 @@ export function statusFrom(first: JsonObject, views: readonly JsonObject[]): Clu
         http: text(node.http),
         grpc: text(node.grpc),
         disk: text(asObject(view.disk).state),
-        ...(view.load === undefined ? {} : { load: loadOf(asObject(view.load)) }),
+        ...(view.load === undefined ? {} : { load: parseLoad(asObject(view.load)) }),
         lostRecords: Number(view.lostRecords ?? 0),
         waitsFor: asList(view.waitsFor).map(text),
-        unreached: problemsIn(view),
+        unreached: readPeerProblems(view),
         warnings: asList(view.warnings).map(text),
         ...(typeof view.certificateExpiresAt === 'string'
           ? { certificateExpiresAt: view.certificateExpiresAt }

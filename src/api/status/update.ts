@@ -1,6 +1,6 @@
 /** The versions of the nodes, and what a rolling upgrade is still waiting for. */
 import { asList, asObject, type JsonObject } from '../../base/json-values.js';
-import { are, list } from './words.js';
+import { describeState, joinNames } from './words.js';
 
 /** The release that a node runs. */
 export interface NodeRelease {
@@ -23,7 +23,7 @@ interface Reporting extends NodeRelease {
 }
 
 /** Finds a node's release in `views`, the responses of all nodes. The node's own report takes precedence. */
-export function releaseIn(id: string, views: readonly JsonObject[]): NodeRelease {
+export function findRelease(id: string, views: readonly JsonObject[]): NodeRelease {
   const own = views.find(({ self }) => self === id);
   const told = views.flatMap(({ nodes }) => asList(nodes).map(asObject));
   const { version, levels } = own ?? told.find((node) => node.id === id && node.version) ?? {};
@@ -40,27 +40,28 @@ export function oldestVersion(nodes: readonly NodeRelease[]): string | null {
 }
 
 /** Returns the status of the upgrade, or null if no node supports a higher level than the cluster uses. */
-export function updateOf(level: number | null, nodes: readonly Reporting[]): UpdateStatus | null {
+export function computeUpdateStatus(level: number | null, nodes: readonly Reporting[]): UpdateStatus | null {
   const toLevel = Math.max(...nodes.map(({ levels }) => levels?.highest ?? 0));
   if (level === null || toLevel <= level) return null;
-  const idsOf = (chosen: (node: Reporting) => boolean): string[] => nodes.filter(chosen).map(({ id }) => id);
+  const selectIds = (chosen: (node: Reporting) => boolean): string[] =>
+    nodes.filter(chosen).map(({ id }) => id);
   const older = nodes.filter(({ levels }) => levels !== null && levels.highest <= level);
   const awaited = [
     ...[...new Set(older.map(({ version }) => version))].map((version) => {
-      const ids = idsOf((node) => older.includes(node) && node.version === version);
-      return `${list(ids)} still ${ids.length === 1 ? 'runs' : 'run'} ${version}`;
+      const ids = selectIds((node) => older.includes(node) && node.version === version);
+      return `${joinNames(ids)} still ${ids.length === 1 ? 'runs' : 'run'} ${version}`;
     }),
-    ...are(
-      idsOf(({ view }) => view.self === undefined),
+    ...describeState(
+      selectIds(({ view }) => view.self === undefined),
       'down or silent, and must be started or removed',
     ),
   ];
   if (awaited.length > 0) return { toLevel, waitsFor: awaited };
   if (nodes.some(({ view }) => view.keepsLevelMs === null))
     return { toLevel, waitsFor: ['the level stays until `quoin cluster raise-level` is run'] };
-  const unready = idsOf(({ view }) => view.ready !== true);
+  const unready = selectIds(({ view }) => view.ready !== true);
   const keptMs = Math.max(...nodes.map(({ view }) => Number(view.keepsLevelMs ?? 0)));
-  if (unready.length > 0 || keptMs === 0) return { toLevel, waitsFor: are(unready, 'not ready') };
+  if (unready.length > 0 || keptMs === 0) return { toLevel, waitsFor: describeState(unready, 'not ready') };
   return {
     toLevel,
     waitsFor: [`cluster.raiseLevelAfter keeps the level for ${Math.ceil(keptMs / 1000)} s more`],

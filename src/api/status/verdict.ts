@@ -1,8 +1,8 @@
 /** Summarizes the cluster's status in one line: healthy, or what is down or not ready, and which buckets still work. */
-import { abilitiesIn, type BucketAbility, describeAbilities } from './abilities.js';
-import { changesIn } from './progress.js';
-import { type ClusterStatus, isAtWork, type NodeStatus } from './summary.js';
-import { are, list } from './words.js';
+import { type BucketAvailability, describeAvailability, listBucketAvailability } from './abilities.js';
+import { listPendingChanges } from './progress.js';
+import { type ClusterStatus, isActive, type NodeStatus } from './summary.js';
+import { describeState, joinNames } from './words.js';
 
 export interface Trouble {
   readonly text: string;
@@ -18,44 +18,45 @@ export interface Verdict {
   /** What is in progress: nodes that join or leave, and slots that move. */
   readonly changes: readonly string[];
   /** What each bucket can do at present. */
-  readonly buckets: readonly BucketAbility[];
+  readonly buckets: readonly BucketAvailability[];
 }
 
 const withAdvice = (texts: readonly string[], advice: string): Trouble[] =>
   texts.map((text) => ({ text, advice }));
-const alone = (texts: readonly string[]): Trouble[] => texts.map((text) => ({ text }));
+const withoutAdvice = (texts: readonly string[]): Trouble[] => texts.map((text) => ({ text }));
 
 const START_AGAIN =
   'Start a node again when it is down. If its machine is gone for good, let a spare take its place (`quoin cluster replace`), or let the others take over what it held (`quoin cluster remove`).';
-const MAKE_ROOM = 'Free some space on its disk. The node then continues by itself.';
+const FREE_DISK_SPACE = 'Free some space on its disk. The node then continues by itself.';
 const NEEDS_MAJORITY = 'A group elects a leader when most of its nodes are up and reach each other.';
-const LOOK_AT_LOG = 'It may be busy, or cannot be reached. Its log says more.';
+const CHECK_LOG = 'It may be busy, or cannot be reached. Its log says more.';
 
 /** Every replica counts the same records, so the numbers are listed and not added up. */
-function lostRecordsIn(nodes: readonly NodeStatus[]): string[] {
+function describeLostRecords(nodes: readonly NodeStatus[]): string[] {
   const counts = nodes.flatMap(({ id, lostRecords = 0 }) =>
     lostRecords > 0 ? [`${lostRecords} on ${id}`] : [],
   );
   if (counts.length === 0) return [];
   return [
-    `records are damaged on every replica, and reads of them fail: ${list(counts)} (their logs name the keys)`,
+    `records are damaged on every replica, and reads of them fail: ${joinNames(counts)} (their logs name the keys)`,
   ];
 }
 
 /** Names the unreachable nodes that may be the only ones with some keys, and what the user can do. */
-function awaitedIn(nodes: readonly NodeStatus[]): string[] {
+function describeAwaitedNodes(nodes: readonly NodeStatus[]): string[] {
   const awaited = [...new Set(nodes.flatMap(({ waitsFor = [] }) => waitsFor))].sort();
   if (awaited.length === 0) return [];
   const [them, command] = awaited.length === 1 ? ['it', awaited[0]] : ['them', 'ID'];
   return [
-    `some keys can be copied to further nodes only from ${list(awaited)}: start ${them} again, or give ${them} up (\`quoin cluster remove ${command}\`)`,
+    `some keys can be copied to further nodes only from ${joinNames(awaited)}: start ${them} again, or give ${them} up (\`quoin cluster remove ${command}\`)`,
   ];
 }
 
-export function verdictOf(status: ClusterStatus): Verdict {
+export function computeVerdict(status: ClusterStatus): Verdict {
   const { nodes, groups } = status;
-  const idsOf = (chosen: (node: NodeStatus) => boolean): string[] => nodes.filter(chosen).map(({ id }) => id);
-  const working = nodes.filter(({ phase }) => isAtWork(phase));
+  const selectIds = (chosen: (node: NodeStatus) => boolean): string[] =>
+    nodes.filter(chosen).map(({ id }) => id);
+  const working = nodes.filter(({ phase }) => isActive(phase));
   // A new group has no slots yet, and so needs no leader.
   const needed = groups.filter(({ id, slots }) => id === 0 || slots > 0);
   const leads = (leader: string | null): boolean => working.some(({ id }) => id === leader);
@@ -73,45 +74,45 @@ export function verdictOf(status: ClusterStatus): Verdict {
   });
   const troubles: readonly Trouble[] = [
     ...withAdvice(
-      are(
-        idsOf(({ up }) => !up),
+      describeState(
+        selectIds(({ up }) => !up),
         'down',
       ),
       START_AGAIN,
     ),
     ...withAdvice(
-      are(
-        idsOf(({ phase }) => phase === 'silent'),
+      describeState(
+        selectIds(({ phase }) => phase === 'silent'),
         'up, but did not answer in time',
       ),
-      LOOK_AT_LOG,
+      CHECK_LOG,
     ),
-    ...alone(
-      are(
-        idsOf(({ up, phase }) => up && !isAtWork(phase)),
+    ...withoutAdvice(
+      describeState(
+        selectIds(({ up, phase }) => up && !isActive(phase)),
         'not serving',
       ),
     ),
     ...withAdvice(
-      idsOf(({ disk }) => disk === 'full').map((id) => `the disk of ${id} is full`),
-      MAKE_ROOM,
+      selectIds(({ disk }) => disk === 'full').map((id) => `the disk of ${id} is full`),
+      FREE_DISK_SPACE,
     ),
-    ...alone(
-      idsOf(({ returning }) => returning).map(
+    ...withoutAdvice(
+      selectIds(({ returning }) => returning).map(
         (id) =>
           `${id} has lost its state and serves eventual buckets only until groups have taken it in again`,
       ),
     ),
-    ...alone(
-      are(
-        idsOf(
-          ({ returning, obstacles }) =>
-            !returning && obstacles.some(({ isLeaderless }) => isLeaderless !== true),
+    ...withoutAdvice(
+      describeState(
+        selectIds(
+          ({ returning, obstacles: readinessReasons }) =>
+            !returning && readinessReasons.some(({ isLeaderless }) => isLeaderless !== true),
         ),
         'not ready: the next node must not be stopped yet',
       ),
     ),
-    ...alone(
+    ...withoutAdvice(
       leaderless.flatMap(({ name }) =>
         name === undefined
           ? []
@@ -129,10 +130,10 @@ export function verdictOf(status: ClusterStatus): Verdict {
       ],
       NEEDS_MAJORITY,
     ),
-    ...alone([...lostRecordsIn(nodes), ...awaitedIn(nodes)]),
+    ...withoutAdvice([...describeLostRecords(nodes), ...describeAwaitedNodes(nodes)]),
   ];
-  const buckets = abilitiesIn(status);
-  const changes = changesIn(status);
+  const buckets = listBucketAvailability(status);
+  const changes = listPendingChanges(status);
   const found = { troubles, changes, buckets };
   if (status.epoch === null)
     return { healthy: false, text: 'not healthy: the cluster has not formed yet', ...found };
@@ -140,7 +141,7 @@ export function verdictOf(status: ClusterStatus): Verdict {
   if (troubles.length > 0 || buckets.some(({ ability }) => ability !== 'available'))
     return {
       healthy: false,
-      text: `not healthy: ${[...troubles.map(({ text }) => text), describeAbilities(buckets)].join('; ')}${inProgress}`,
+      text: `not healthy: ${[...troubles.map(({ text }) => text), describeAvailability(buckets)].join('; ')}${inProgress}`,
       ...found,
     };
   const serving = nodes.length === 1 ? 'the node serves' : `all ${nodes.length} nodes serve`;

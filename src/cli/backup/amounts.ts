@@ -5,11 +5,11 @@ import { LOGGED_EVERY_MS, type ProgressLine, startProgress } from '../up/progres
 
 const SIZES = ['bytes', 'KB', 'MB', 'GB', 'TB'];
 /** The interval between progress updates on a terminal. Other output gets fewer lines, and none for short operations. */
-const SHOWN_EVERY_MS = 200;
+const PROGRESS_INTERVAL_MS = 200;
 /** The remaining time is estimated only after this much time has elapsed. */
-const FORETOLD_AFTER_MS = 2000;
+const ESTIMATE_AFTER_MS = 2000;
 
-export function sizeText(sizeBytes: number): string {
+export function formatByteCount(sizeBytes: number): string {
   let unit = 0;
   let size = sizeBytes;
   while (size >= 1000 && unit < SIZES.length - 1) {
@@ -19,23 +19,23 @@ export function sizeText(sizeBytes: number): string {
   return `${unit > 0 && size < 10 ? size.toFixed(1) : Math.round(size)} ${SIZES[unit]}`;
 }
 
-export function keysText(keys: number): string {
+export function formatKeyCount(keys: number): string {
   return `${keys.toLocaleString('en-US')} ${keys === 1 ? 'key' : 'keys'}`;
 }
 
 /** `2026-12-20 14:03:07 UTC` */
-export function momentText(atMs: number): string {
+export function formatUtcTime(atMs: number): string {
   return `${new Date(atMs).toISOString().slice(0, 19).replace('T', ' ')} UTC`;
 }
 
-function leftText(elapsedMs: number, doneShare: number): string {
-  if (elapsedMs < FORETOLD_AFTER_MS || doneShare <= 0) return '';
+function formatTimeLeft(elapsedMs: number, doneShare: number): string {
+  if (elapsedMs < ESTIMATE_AFTER_MS || doneShare <= 0) return '';
   const seconds = Math.ceil((elapsedMs * (1 - doneShare)) / doneShare / 1000);
   return seconds < 120 ? `, ${seconds} s left` : `, ${Math.ceil(seconds / 60)} min left`;
 }
 
 /** Shows the progress on stderr, because the backup itself may go to stdout. */
-export class Amounts {
+export class TransferProgress {
   readonly #line: ProgressLine;
   readonly #everyMs: number;
   readonly #verb: string;
@@ -46,7 +46,7 @@ export class Amounts {
 
   constructor(io: CliIo, isQuiet: boolean, verb: string) {
     this.#line = startProgress({ ...io, stdout: io.stderr, interactive: io.interactive }, isQuiet);
-    this.#everyMs = io.interactive ? SHOWN_EVERY_MS : LOGGED_EVERY_MS;
+    this.#everyMs = io.interactive ? PROGRESS_INTERVAL_MS : LOGGED_EVERY_MS;
     this.#verb = verb;
   }
 
@@ -58,8 +58,10 @@ export class Amounts {
     const share =
       doneShare === undefined
         ? ''
-        : `, ${Math.floor(doneShare * 100)} %${leftText(nowMs - this.#startMs, doneShare)}`;
-    this.#line.update(`${this.#verb}: ${keysText(this.keys)}, ${sizeText(this.sizeBytes)}${share}`);
+        : `, ${Math.floor(doneShare * 100)} %${formatTimeLeft(nowMs - this.#startMs, doneShare)}`;
+    this.#line.update(
+      `${this.#verb}: ${formatKeyCount(this.keys)}, ${formatByteCount(this.sizeBytes)}${share}`,
+    );
   }
 
   end(): void {

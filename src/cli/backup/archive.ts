@@ -11,8 +11,8 @@ import { QuoinError } from '../../base/errors.js';
 import { syncDirectory } from '../../env/real/sync-directory.js';
 import { type BackupMoment, readBackup } from '../../server/backup/format.js';
 import type { CliIo } from '../io.js';
-import { bytesOf } from './reading.js';
-import { type BackupQuery, failureOfFile, requestBackup } from './writing.js';
+import { readFileBytes } from './reading.js';
+import { type BackupQuery, requestBackup, toFileError } from './writing.js';
 
 const SUFFIX = '.follow.quoin';
 /** Time between two moments, unless `quoin archive --every` sets another. */
@@ -25,7 +25,7 @@ export interface ArchivedMoment extends BackupMoment {
 }
 
 /** Returns the archive's files, the oldest first. */
-async function archiveFiles(folder: string): Promise<string[]> {
+async function listArchiveFiles(folder: string): Promise<string[]> {
   return (await readdir(folder))
     .filter((name) => name.endsWith(SUFFIX))
     .sort()
@@ -33,18 +33,18 @@ async function archiveFiles(folder: string): Promise<string[]> {
 }
 
 /** A file's name is the time of its start: 20261220T140307123Z. */
-function fileOf(folder: string, atMs: number): string {
+function toArchivePath(folder: string, atMs: number): string {
   return join(folder, `${new Date(atMs).toISOString().replaceAll(/[-:.]/g, '')}${SUFFIX}`);
 }
 
-function begunAtMs(file: string): number {
+function parseStartTimeMs(file: string): number {
   const [, date = '', hour, minute, second, ms] = /(\d{8})T(\d\d)(\d\d)(\d\d)(\d{3})Z/.exec(file) ?? [];
   const day = `${date.slice(0, 4)}-${date.slice(4, 6)}-${date.slice(6)}`;
   return Date.parse(`${day}T${hour}:${minute}:${second}.${ms}Z`);
 }
 
 /** The moments of an archive around a given time. */
-interface Surroundings {
+interface AdjacentMoments {
   /** The last moment at or before the time. */
   readonly before: ArchivedMoment | undefined;
   /** The first moment after the time. */
@@ -54,16 +54,16 @@ interface Surroundings {
 }
 
 /** Reads a file as far as it is intact, because the end of the newest one may be missing. */
-async function surroundingsIn(file: string, atMs: number, io: CliIo): Promise<Surroundings> {
+async function findMomentsInFile(file: string, atMs: number, io: CliIo): Promise<AdjacentMoments> {
   let before: ArchivedMoment | undefined;
   let everyMs: number | undefined;
   // Older files do not contain the interval, so it is estimated from the gap between the preceding moments.
   let stepMs = DEFAULT_EVERY_MS;
   try {
-    for await (const piece of readBackup(bytesOf(file, io))) {
-      if (piece.kind === 'head') everyMs = piece.head.everyMs;
-      if (piece.kind !== 'moment') continue;
-      const found = { file, ...piece.moment };
+    for await (const chunk of readBackup(readFileBytes(file, io))) {
+      if (chunk.kind === 'head') everyMs = chunk.metadata.everyMs;
+      if (chunk.kind !== 'moment') continue;
+      const found = { file, ...chunk.moment };
       if (found.atMs > atMs) return { before, after: found, everyMs: everyMs ?? stepMs };
       if (before !== undefined) stepMs = found.atMs - before.atMs;
       before = found;
@@ -75,15 +75,15 @@ async function surroundingsIn(file: string, atMs: number, io: CliIo): Promise<Su
   return { before, after: undefined, everyMs: everyMs ?? stepMs };
 }
 
-async function surroundingsOf(folder: string, atMs: number, io: CliIo): Promise<Surroundings> {
-  const files = await archiveFiles(folder);
-  const begun = files.filter((name) => begunAtMs(name) <= atMs).length;
-  let found: Surroundings = { before: undefined, after: undefined, everyMs: DEFAULT_EVERY_MS };
+async function findMomentsInArchive(folder: string, atMs: number, io: CliIo): Promise<AdjacentMoments> {
+  const files = await listArchiveFiles(folder);
+  const startedCount = files.filter((name) => parseStartTimeMs(name) <= atMs).length;
+  let found: AdjacentMoments = { before: undefined, after: undefined, everyMs: DEFAULT_EVERY_MS };
   // A file is continued until the next one is complete, so the previous file may have a later moment.
   for (const [index, file] of files.entries()) {
-    if (index < begun - 2) continue;
-    if (index >= begun && found.after !== undefined) break;
-    const { before, after, everyMs } = await surroundingsIn(file, atMs, io);
+    if (index < startedCount - 2) continue;
+    if (index >= startedCount && found.after !== undefined) break;
+    const { before, after, everyMs } = await findMomentsInFile(file, atMs, io);
     if (before !== undefined && before.atMs >= (found.before?.atMs ?? 0))
       found = { ...found, before, everyMs };
     if (after !== undefined && after.atMs < (found.after?.atMs ?? Number.POSITIVE_INFINITY))
@@ -96,14 +96,14 @@ async function surroundingsOf(folder: string, atMs: number, io: CliIo): Promise<
  * Returns whether the archive has everything that happened until `atMs`. This is not the case after its last moment, or between
  * two moments that are further apart than its interval explains.
  */
-function isCovered(atMs: number, { before, after, everyMs }: Surroundings): boolean {
+function isCovered(atMs: number, { before, after, everyMs }: AdjacentMoments): boolean {
   if (before === undefined) return false;
   const intervalMs = Math.max(everyMs, SHORTEST_EVERY_MS);
   return before.atMs === atMs || (after !== undefined && atMs - before.atMs <= 2 * intervalMs);
 }
 
 /** Formats a time with its milliseconds, so that `--at` finds the same moment. */
-function exactText(atMs: number): string {
+function formatExactTime(atMs: number): string {
   return `${new Date(atMs).toISOString().slice(0, -1).replace('T', ' ')} UTC`;
 }
 
@@ -117,7 +117,7 @@ export async function findMoment(
   { atMs, takesNearest }: { readonly atMs: number | undefined; readonly takesNearest: boolean },
   io: CliIo,
 ): Promise<ArchivedMoment> {
-  const found = await surroundingsOf(folder, atMs ?? Number.POSITIVE_INFINITY, io);
+  const found = await findMomentsInArchive(folder, atMs ?? Number.POSITIVE_INFINITY, io);
   const { before, after } = found;
   const either = before ?? after;
   if (either === undefined)
@@ -128,29 +128,38 @@ export async function findMoment(
       ? after
       : either;
   const sides = [
-    before === undefined ? 'it begins later' : `the moment before it is ${exactText(before.atMs)}`,
-    after === undefined ? 'there is none after it' : `the one after it is ${exactText(after.atMs)}`,
+    before === undefined ? 'it begins later' : `the moment before it is ${formatExactTime(before.atMs)}`,
+    after === undefined ? 'there is none after it' : `the one after it is ${formatExactTime(after.atMs)}`,
   ];
-  throw new QuoinError('NOT_FOUND', `the archive does not hold ${exactText(atMs)}: ${sides.join(', ')}`, {
-    remedy: 'Name one of these moments with --at, or take the nearest one with --nearest.',
-  });
+  throw new QuoinError(
+    'NOT_FOUND',
+    `the archive does not hold ${formatExactTime(atMs)}: ${sides.join(', ')}`,
+    {
+      remedy: 'Name one of these moments with --at, or take the nearest one with --nearest.',
+    },
+  );
 }
 
-export interface Following {
+export interface ArchiveFileOptions {
   readonly folder: string;
   readonly query: BackupQuery;
   readonly signal: AbortSignal;
   /** Called when the file contains its first moment. From then on it can replace the previous file for later moments. */
-  readonly whole: (atMs: number) => void;
+  readonly onFirstMoment: (atMs: number) => void;
 }
 
 /** Writes one file of an archive until `signal` is aborted. Rejects when the cluster can no longer be followed. */
-export async function follow({ folder, query, signal, whole }: Following): Promise<void> {
+export async function writeArchiveFile({
+  folder,
+  query,
+  signal,
+  onFirstMoment,
+}: ArchiveFileOptions): Promise<void> {
   await mkdir(folder, { recursive: true });
-  const file = fileOf(folder, Date.now());
+  const file = toArchivePath(folder, Date.now());
   const partial = `${file}.part`;
   const handle = await open(partial, 'wx').catch((error: unknown) => {
-    throw failureOfFile(file, error);
+    throw toFileError(file, error);
   });
   let isWhole = false;
   const source = requestBackup(query);
@@ -162,18 +171,18 @@ export async function follow({ folder, query, signal, whole }: Following): Promi
     }
   }
   try {
-    for await (const piece of readBackup(written())) {
-      if (piece.kind !== 'moment') continue;
+    for await (const chunk of readBackup(written())) {
+      if (chunk.kind !== 'moment') continue;
       await handle.datasync();
       if (!isWhole) {
         await rename(partial, file);
         await syncDirectory(folder);
-        whole(piece.moment.atMs);
+        onFirstMoment(chunk.moment.atMs);
       }
       isWhole = true;
     }
   } catch (error) {
-    if (!signal.aborted) throw failureOfFile(file, error);
+    if (!signal.aborted) throw toFileError(file, error);
   } finally {
     await handle.close();
     // A file without any moment cannot be restored.
@@ -182,11 +191,11 @@ export async function follow({ folder, query, signal, whole }: Following): Promi
 }
 
 /** Removes files that are not needed for the last `keepMs`, because the next file reaches back far enough. */
-export async function removeOld(folder: string, keepMs: number): Promise<void> {
-  const files = await archiveFiles(folder);
+export async function removeExpiredFiles(folder: string, keepMs: number): Promise<void> {
+  const files = await listArchiveFiles(folder);
   for (const [index, file] of files.entries()) {
     const next = files[index + 1];
-    if (next === undefined || begunAtMs(next) > Date.now() - keepMs) return;
+    if (next === undefined || parseStartTimeMs(next) > Date.now() - keepMs) return;
     await rm(file, { force: true });
   }
 }

@@ -8,7 +8,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { QuoinError } from '../../base/errors.js';
-import type { Words } from '../../client/transport/resp-transport.js';
+import type { CommandArgv } from '../../client/transport/resp-transport.js';
 import { findCountedRange, isCounted } from '../../store/collections/element-count.js';
 import {
   type CollectionId,
@@ -17,15 +17,19 @@ import {
   SECTION_AT,
   toRestoredId,
 } from '../../store/collections/element-keys.js';
-import { memberIn } from '../../store/collections/members.js';
+import { decodeMember } from '../../store/collections/members.js';
 import { ORDER, toOrderName } from '../../store/collections/sorted-set.js';
-import { type CollectionHead, type PiecesHead, storedHead } from '../../store/collections/stored-value.js';
-import { offsetOfPiece } from '../../store/pieces/pieced-string.js';
+import {
+  type ChunksMetadata,
+  type CollectionMetadata,
+  encodeMetadata,
+} from '../../store/collections/stored-value.js';
+import { getChunkOffset } from '../../store/pieces/pieced-string.js';
 import type { Commands } from '../clients/resp-commands.js';
 import type { RecordWriter } from './record-writer.js';
 import { SortedSpool, type SpooledRecord } from './sorted-spool.js';
 import type { RecordGroup } from './staging.js';
-import { checkHoldsCollections, type Target, writeMark } from './targets.js';
+import { checkHoldsCollections, type Target, writeRestoreMarker } from './targets.js';
 
 const NOTHING = Buffer.alloc(0);
 /** A collection with more records or bytes than this is sent in several pipelines. */
@@ -37,11 +41,11 @@ export function hasExpired({ expiresAtMs }: Pick<SpooledRecord, 'expiresAtMs'>):
 }
 
 /** Joins the chunks of a large string into its value. */
-export function joinChunks({ metadata, elements }: RecordGroup, { length }: PiecesHead): Buffer {
+export function joinChunks({ metadata, elements }: RecordGroup, { length }: ChunksMetadata): Buffer {
   const chunks: Buffer[] = [];
   let joinedBytes = 0;
   for (const { key, value } of elements) {
-    if (offsetOfPiece(key) !== joinedBytes) break;
+    if (getChunkOffset(key) !== joinedBytes) break;
     chunks.push(value);
     joinedBytes += value.length;
   }
@@ -71,32 +75,37 @@ export class CollectionWriter {
     this.#onProgress = onProgress;
   }
 
-  async write(target: Target, group: RecordGroup, head: CollectionHead): Promise<WrittenCollection> {
+  async write(
+    target: Target,
+    group: RecordGroup,
+    collection: CollectionMetadata,
+  ): Promise<WrittenCollection> {
     checkHoldsCollections(target.from, target);
     const { key, expiresAtMs } = group.metadata;
     const id = toRestoredId(randomBytes(ID_BYTES));
     const counts = { found: 0, live: 0 };
-    const commands: Words[] = [];
+    const commands: CommandArgv[] = [];
     let sizeBytes = 0;
     let isLarge = false;
-    for (const [name, value] of this.#selectElements(group, head, id, counts)) {
+    for (const [name, value] of this.#selectElements(group, collection, id, counts)) {
       commands.push(['QUOIN.PLACE', key, name, value, '0']);
       sizeBytes += key.length + name.length + value.length;
       if (commands.length < PIPELINE_RECORDS && sizeBytes < PIPELINE_BYTES) continue;
-      if (!isLarge) await writeMark(this.#commands, target, { key, id });
+      if (!isLarge) await writeRestoreMarker(this.#commands, target, { key, id });
       isLarge = true;
       await this.#writer.write(target.name, commands.splice(0));
       sizeBytes = 0;
       this.#onProgress();
     }
-    if (counts.live === 0 && head.type !== 'stream') return { isWritten: false, foundCount: counts.found };
+    if (counts.live === 0 && collection.type !== 'stream')
+      return { isWritten: false, foundCount: counts.found };
     if (isLarge) await this.#writer.finish();
-    const stored = storedHead({ ...head, id, count: counts.live });
+    const stored = encodeMetadata({ ...collection, id, count: counts.live });
     commands.push(['QUOIN.PLACE', key, NOTHING, stored, String(expiresAtMs)]);
     await this.#writer.write(target.name, commands);
     if (isLarge) {
       await this.#writer.finish();
-      await writeMark(this.#commands, target);
+      await writeRestoreMarker(this.#commands, target);
     }
     return { isWritten: true, foundCount: counts.found };
   }
@@ -104,17 +113,17 @@ export class CollectionWriter {
   /** Yields the records to write, named by id, section and name, and counts the elements among them. */
   *#selectElements(
     { metadata, elements }: RecordGroup,
-    head: CollectionHead,
+    collection: CollectionMetadata,
     id: CollectionId,
     counts: { found: number; live: number },
   ): Generator<readonly [name: Buffer, value: Buffer], void> {
-    const counted = findCountedRange(head);
+    const counted = findCountedRange(collection);
     for (const element of elements) {
       const { key, value } = element;
       const sectionAndName = key.subarray(SECTION_AT);
       if (!isCounted(counted, key)) {
         // The groups of a stream are copied. The order of a sorted set and the owner of a hash are derived from the elements.
-        if (head.type === 'stream' && sectionAndName[0]! > 1)
+        if (collection.type === 'stream' && sectionAndName[0]! > 1)
           yield [Buffer.concat([id, sectionAndName]), value];
         continue;
       }
@@ -122,8 +131,8 @@ export class CollectionWriter {
       if (hasExpired(element)) continue;
       counts.live++;
       yield [Buffer.concat([id, sectionAndName]), value];
-      if (head.type === 'zset') {
-        const name = toOrderName(memberIn(key.subarray(NAME_AT)), value.readDoubleBE());
+      if (collection.type === 'zset') {
+        const name = toOrderName(decodeMember(key.subarray(NAME_AT)), value.readDoubleBE());
         yield [Buffer.concat([id, Buffer.of(ORDER), name]), NOTHING];
       }
       if (element.expiresAtMs !== 0) this.#keepFieldTtl(metadata, element);
@@ -132,7 +141,7 @@ export class CollectionWriter {
 
   #keepFieldTtl(metadata: SpooledRecord, { key, expiresAtMs }: SpooledRecord): void {
     const name = Buffer.from(String(this.#fieldTtlCount++));
-    this.#fieldTtls.put(name, { ...metadata, value: memberIn(key.subarray(NAME_AT)), expiresAtMs });
+    this.#fieldTtls.put(name, { ...metadata, value: decodeMember(key.subarray(NAME_AT)), expiresAtMs });
   }
 
   /** Sets the TTLs of hash fields. Call it after the last `write`. */

@@ -2,35 +2,38 @@
  * Restores an inline collection with one RESTORE. The cluster then chooses the form, so a cluster at level 1 accepts it too, and one at
  * level 2 keeps the order of the fields.
  */
-import type { Words } from '../../client/transport/resp-transport.js';
+import type { CommandArgv } from '../../client/transport/resp-transport.js';
 import { ELEMENTS } from '../../store/collections/element-count.js';
 import { InlineRecords } from '../../store/collections/inline-records.js';
-import { memberIn } from '../../store/collections/members.js';
-import type { InlineHead } from '../../store/collections/stored-value.js';
+import { decodeMember } from '../../store/collections/members.js';
+import type { InlineMetadata } from '../../store/collections/stored-value.js';
 import { encodeDump } from '../../store/dump/dump.js';
 import type { DumpedValue } from '../../store/dump/value-codec.js';
 import type { SpooledRecord } from './sorted-spool.js';
 
-function toDumpedValue({ type, records }: InlineHead): DumpedValue {
+function toDumpedValue({ type, records }: InlineMetadata): DumpedValue {
   const elements = new InlineRecords(type, records).list().filter(({ section }) => section === ELEMENTS);
   switch (type) {
     case 'hash':
       return {
         type,
-        fields: elements.map(({ name, value }) => ({ field: memberIn(name), value, expiresAtMs: 0 })),
+        fields: elements.map(({ name, value }) => ({ field: decodeMember(name), value, expiresAtMs: 0 })),
       };
     case 'list':
       return { type, elements: elements.map(({ value }) => value) };
     case 'set':
-      return { type, members: elements.map(({ name }) => memberIn(name)) };
+      return { type, members: elements.map(({ name }) => decodeMember(name)) };
     case 'zset':
       return {
         type,
-        scored: elements.map(({ name, value }) => ({ member: memberIn(name), score: value.readDoubleBE() })),
+        scored: elements.map(({ name, value }) => ({
+          member: decodeMember(name),
+          score: value.readDoubleBE(),
+        })),
       };
   }
 }
 
-export function toRestoreCommand({ key, expiresAtMs }: SpooledRecord, head: InlineHead): Words {
-  return ['RESTORE', key, String(expiresAtMs), encodeDump(toDumpedValue(head)), 'REPLACE', 'ABSTTL'];
+export function toRestoreCommand({ key, expiresAtMs }: SpooledRecord, metadata: InlineMetadata): CommandArgv {
+  return ['RESTORE', key, String(expiresAtMs), encodeDump(toDumpedValue(metadata)), 'REPLACE', 'ABSTTL'];
 }

@@ -2,17 +2,17 @@
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { asError, QuoinError } from '../../base/errors.js';
-import { elementsIdOf, isOfElements } from '../../base/key-places.js';
-import { type BackupHead, type BackupPiece, readBackup } from '../../server/backup/format.js';
-import { concernsPieces } from '../../store/collections/element-keys.js';
+import { isElementsBucket, toElementsBucketId } from '../../base/key-places.js';
+import { type BackupChunk, type BackupMetadata, readBackup } from '../../server/backup/format.js';
+import { isChunkKey } from '../../store/collections/element-keys.js';
 import { isInline } from '../../store/collections/stored-value.js';
-import { replicationOf } from '../../store/replication/index.js';
+import { getReplication } from '../../store/replication/index.js';
 import type { CliIo } from '../io.js';
 
 const READ_BYTES = 1024 * 1024;
 
 /** `-` is standard input. */
-export async function* bytesOf(file: string, io: CliIo): AsyncGenerator<Buffer, void, undefined> {
+export async function* readFileBytes(file: string, io: CliIo): AsyncGenerator<Buffer, void, undefined> {
   if (file === '-') {
     for await (const chunk of io.stdin) yield Buffer.from(chunk);
     return;
@@ -29,7 +29,7 @@ export async function* bytesOf(file: string, io: CliIo): AsyncGenerator<Buffer, 
 }
 
 export interface BackupSummary {
-  readonly head: BackupHead;
+  readonly metadata: BackupMetadata;
   /**
    * Number of keys by bucket id. The elements of collections are keys of a hidden bucket, where an inline collection counts as one.
    * The chunks of large strings do not count.
@@ -41,20 +41,20 @@ export interface BackupSummary {
 }
 
 /** Counts the content of a backup while it is read. */
-export class Tally {
-  #head: BackupHead | undefined;
+export class BackupCounter {
+  #metadata: BackupMetadata | undefined;
   readonly #keys = new Map<number, number>();
   totalKeys = 0;
   dataBytes = 0;
 
-  add(piece: BackupPiece): void {
-    if (piece.kind === 'head') this.#head = piece.head;
-    if (piece.kind !== 'records') return;
-    for (const { bucketId, key, value } of piece.records) {
-      if (!isOfElements(bucketId) || !concernsPieces(key)) this.#count(bucketId);
-      if (isInline(value) && this.#holdsCollections(bucketId)) this.#count(elementsIdOf(bucketId));
+  add(chunk: BackupChunk): void {
+    if (chunk.kind === 'head') this.#metadata = chunk.metadata;
+    if (chunk.kind !== 'records') return;
+    for (const { bucketId, key, value } of chunk.records) {
+      if (!isElementsBucket(bucketId) || !isChunkKey(key)) this.#count(bucketId);
+      if (isInline(value) && this.#holdsCollections(bucketId)) this.#count(toElementsBucketId(bucketId));
       this.dataBytes += key.length + value.length;
-      if (!isOfElements(bucketId)) this.totalKeys++;
+      if (!isElementsBucket(bucketId)) this.totalKeys++;
     }
   }
 
@@ -64,13 +64,18 @@ export class Tally {
 
   /** Returns whether the bucket can hold collections. The values of other buckets, and those of elements, may be arbitrary bytes. */
   #holdsCollections(bucketId: number): boolean {
-    const bucket = this.#head?.buckets.find(({ id }) => id === bucketId);
-    return bucket !== undefined && replicationOf(bucket).linearizable;
+    const bucket = this.#metadata?.buckets.find(({ id }) => id === bucketId);
+    return bucket !== undefined && getReplication(bucket).linearizable;
   }
 
   summary(): BackupSummary {
-    if (this.#head === undefined) throw new QuoinError('BACKUP_DAMAGED', 'this is not a backup');
-    return { head: this.#head, keys: this.#keys, totalKeys: this.totalKeys, dataBytes: this.dataBytes };
+    if (this.#metadata === undefined) throw new QuoinError('BACKUP_DAMAGED', 'this is not a backup');
+    return {
+      metadata: this.#metadata,
+      keys: this.#keys,
+      totalKeys: this.totalKeys,
+      dataBytes: this.dataBytes,
+    };
   }
 }
 
@@ -81,21 +86,21 @@ export interface BackupPart {
 }
 
 /** Yields the parts of the backup to restore, omitting anything newer than `moment`. */
-export async function* piecesOf(
+export async function* readBackupChunks(
   { file, moment }: BackupPart,
   io: CliIo,
-): AsyncGenerator<BackupPiece, void, undefined> {
-  for await (const piece of readBackup(bytesOf(file, io))) {
-    if (moment === undefined || piece.kind === 'head') yield piece;
-    else if (piece.kind === 'records')
-      yield { ...piece, records: piece.records.filter((record) => record.moment <= moment) };
-    else if (piece.kind === 'moment' && piece.moment.moment === moment) return;
+): AsyncGenerator<BackupChunk, void, undefined> {
+  for await (const chunk of readBackup(readFileBytes(file, io))) {
+    if (moment === undefined || chunk.kind === 'head') yield chunk;
+    else if (chunk.kind === 'records')
+      yield { ...chunk, records: chunk.records.filter((record) => record.moment <= moment) };
+    else if (chunk.kind === 'moment' && chunk.moment.moment === moment) return;
   }
 }
 
 /** Reads the whole part, and rejects if it is damaged. */
 export async function checkBackup(part: BackupPart, io: CliIo): Promise<BackupSummary> {
-  const tally = new Tally();
-  for await (const piece of piecesOf(part, io)) tally.add(piece);
-  return tally.summary();
+  const counter = new BackupCounter();
+  for await (const chunk of readBackupChunks(part, io)) counter.add(chunk);
+  return counter.summary();
 }

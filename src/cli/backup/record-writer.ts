@@ -6,7 +6,7 @@
  * that depends on another one must follow a call of `finish`.
  */
 
-import type { Words } from '../../client/transport/resp-transport.js';
+import type { CommandArgv } from '../../client/transport/resp-transport.js';
 import type { Commands } from '../clients/resp-commands.js';
 
 /** Small enough that a slow cluster can write a whole batch within the timeout of one call. */
@@ -18,7 +18,7 @@ const PIPELINE_COMMANDS = 256;
 export class RecordWriter {
   readonly #commands: Commands;
   /** The pipelines of the next batch, by the name of their bucket. */
-  #batch = new Map<string, Words[][]>();
+  #batch = new Map<string, CommandArgv[][]>();
   #batchCommands = 0;
   #batchBytes = 0;
   #writing: Promise<unknown> = Promise.resolve();
@@ -30,14 +30,14 @@ export class RecordWriter {
   }
 
   /** Resolves when there is capacity for more. Rejects when an earlier write has failed. */
-  async write(bucket: string, commands: readonly Words[]): Promise<void> {
+  async write(bucket: string, commands: readonly CommandArgv[]): Promise<void> {
     const pipelines = this.#batch.get(bucket) ?? [];
     this.#batch.set(bucket, pipelines);
     const last = pipelines.at(-1);
     if (last !== undefined && last.length < PIPELINE_COMMANDS) last.push(...commands);
     else pipelines.push([...commands]);
     let sizeBytes = 0;
-    for (const words of commands) for (const word of words) sizeBytes += word.length;
+    for (const argv of commands) for (const arg of argv) sizeBytes += arg.length;
     this.sizeBytes += sizeBytes;
     this.#batchBytes += sizeBytes;
     this.#batchCommands += commands.length;
@@ -58,7 +58,7 @@ export class RecordWriter {
     this.#batchBytes = 0;
     this.#writing = Promise.all(
       [...batch].flatMap(([bucket, pipelines]) =>
-        pipelines.map((commands) => this.#commands.in(bucket).bring(commands)),
+        pipelines.map((commands) => this.#commands.in(bucket).writeIdempotent(commands)),
       ),
     );
     // The next call of `write` or `finish` reports a failure.

@@ -1,10 +1,10 @@
 /** Writes the records of one backup into prepared buckets: plain strings and inline collections as they are read, everything else from `staging.ts`. */
 import { LIMITS } from '../../base/limits.js';
 import { RESTORE_MARK_KEY } from '../../base/restore-mark.js';
-import type { Words } from '../../client/transport/resp-transport.js';
-import { shownKey } from '../../engine/damage.js';
-import { headIn, piecesIn, stringIn } from '../../store/collections/stored-value.js';
-import { replicationOf } from '../../store/replication/index.js';
+import type { CommandArgv } from '../../client/transport/resp-transport.js';
+import { formatKey } from '../../engine/damage.js';
+import { decodeChunksMetadata, decodeMetadata, decodeString } from '../../store/collections/stored-value.js';
+import { getReplication } from '../../store/replication/index.js';
 import type { Commands } from '../clients/resp-commands.js';
 import { CollectionWriter, hasExpired, joinChunks } from './collections.js';
 import { toRestoreCommand } from './inline-collections.js';
@@ -34,7 +34,7 @@ export interface RestoreRunOptions {
   readonly onProgress: () => void;
 }
 
-function toSetCommands({ ttlMs, isLinearizable }: Target, record: SpooledRecord): Words[] {
+function toSetCommands({ ttlMs, isLinearizable }: Target, record: SpooledRecord): CommandArgv[] {
   const { key, value, expiresAtMs } = record;
   if (expiresAtMs !== 0) return [['SET', key, value, 'PXAT', String(expiresAtMs)]];
   if (ttlMs === 0) return [['SET', key, value]];
@@ -69,13 +69,14 @@ export class RestoreRun {
   async writeWhole(record: SpooledRecord): Promise<void> {
     const target = this.#options.targets.get(record.bucketId);
     if (target === undefined || !this.#admits(target, record)) return;
-    const isLinearizable = replicationOf(target.from).linearizable;
-    const head = isLinearizable ? headIn(record.value) : undefined;
-    if (head !== undefined && head.id === undefined) {
+    const isLinearizable = getReplication(target.from).linearizable;
+    const collection = isLinearizable ? decodeMetadata(record.value) : undefined;
+    if (collection !== undefined && collection.id === undefined) {
       checkHoldsCollections(target.from, target);
       this.#count(target);
-      await this.#writer.write(target.name, [toRestoreCommand(record, head)]);
-    } else await this.#set(target, isLinearizable ? { ...record, value: stringIn(record.value) } : record);
+      await this.#writer.write(target.name, [toRestoreCommand(record, collection)]);
+    } else
+      await this.#set(target, isLinearizable ? { ...record, value: decodeString(record.value) } : record);
   }
 
   async #set(target: Target, record: SpooledRecord): Promise<void> {
@@ -102,7 +103,7 @@ export class RestoreRun {
 
   #warn({ from }: Target, { key }: SpooledRecord, problem: string): void {
     if (++this.#warnings <= MAX_WARNINGS)
-      this.#options.warn(`key ${shownKey(key)} of bucket '${from.name}' ${problem}`);
+      this.#options.warn(`key ${formatKey(key)} of bucket '${from.name}' ${problem}`);
   }
 
   /** Writes the staged records, and then removes the marker keys of the incomplete restore. */
@@ -134,21 +135,24 @@ export class RestoreRun {
 
   async #writeGroup(target: Target, group: RecordGroup): Promise<void> {
     const { metadata } = group;
-    const head = headIn(metadata.value);
-    if (head?.id === undefined) {
-      await this.#set(target, { ...metadata, value: joinChunks(group, piecesIn(metadata.value)!) });
+    const collection = decodeMetadata(metadata.value);
+    if (collection?.id === undefined) {
+      await this.#set(target, {
+        ...metadata,
+        value: joinChunks(group, decodeChunksMetadata(metadata.value)!),
+      });
       return;
     }
-    const { isWritten, foundCount } = await this.#collections.write(target, group, head);
+    const { isWritten, foundCount } = await this.#collections.write(target, group, collection);
     if (isWritten) this.#count(target);
     else if (foundCount > 0) this.#expired++;
     else this.#skipped++;
-    if (foundCount !== head.count)
-      this.#warn(target, metadata, `counts ${head.count} elements, and the backup has ${foundCount}`);
+    if (foundCount !== collection.count)
+      this.#warn(target, metadata, `counts ${collection.count} elements, and the backup has ${foundCount}`);
   }
 
   /** Writes the records that were read before a failure. */
-  async giveUp(): Promise<void> {
+  async abort(): Promise<void> {
     await this.#writer.finish().catch(() => undefined);
   }
 

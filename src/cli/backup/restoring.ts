@@ -5,17 +5,17 @@
 import { stat } from 'node:fs/promises';
 import { isNumberedDatabase } from '../../base/databases.js';
 import { QuoinError } from '../../base/errors.js';
-import type { BackupHead, BackupMoment, BackupRecord } from '../../server/backup/format.js';
+import type { BackupMetadata, BackupMoment, BackupRecord } from '../../server/backup/format.js';
 import type { BucketDescription } from '../../store/types.js';
 import type { ClusterClient } from '../clients/cluster-client.js';
 import type { Commands } from '../clients/resp-commands.js';
 import type { CliIo } from '../io.js';
-import { Amounts, keysText } from './amounts.js';
+import { formatKeyCount, TransferProgress } from './amounts.js';
 import { findMoment } from './archive.js';
-import { type BackupPart, piecesOf, Tally } from './reading.js';
+import { BackupCounter, type BackupPart, readBackupChunks } from './reading.js';
 import { type RestoredKeys, RestoreRun } from './restore-run.js';
 import { Staging } from './staging.js';
-import { prepareTargets, renamesIn } from './targets.js';
+import { parseRenames, prepareTargets } from './targets.js';
 
 export interface RestoreOptions {
   readonly client: Pick<ClusterClient, 'map' | 'request'>;
@@ -39,7 +39,7 @@ export interface Restored extends RestoredKeys {
 type ChosenPart = BackupPart & Partial<BackupMoment>;
 
 /** `keys` is the number of keys by bucket id, if they were counted. Buckets without keys are skipped unless they are named. */
-function wantedBuckets(
+function selectBuckets(
   buckets: readonly BucketDescription[],
   named: readonly string[] | undefined,
   keys: ReadonlyMap<number, number> | undefined,
@@ -48,7 +48,7 @@ function wantedBuckets(
     return buckets
       .filter(({ id }) => keys === undefined || keys.has(id))
       .map((bucket) => ({ bucket, name: bucket.name }));
-  return [...renamesIn(named)].map(([from, name]) => {
+  return [...parseRenames(named)].map(([from, name]) => {
     const bucket = buckets.find((candidate) => candidate.name === from);
     if (bucket !== undefined) return { bucket, name };
     const there = buckets.map((candidate) => candidate.name).join(', ');
@@ -62,7 +62,7 @@ function wantedBuckets(
  * Returns the part to restore, with its moment. For a plain backup the moment is undefined here, because the file itself records
  * it.
  */
-async function chosenPart(
+async function choosePart(
   file: string,
   io: CliIo,
   { atMs, takesNearest }: Pick<RestoreOptions, 'atMs' | 'takesNearest'>,
@@ -89,7 +89,7 @@ class Restore {
   readonly #options: RestoreOptions;
   #staging = new Staging([], false);
   #run: RestoreRun | undefined;
-  #amounts: Amounts | undefined;
+  #progress: TransferProgress | undefined;
   /** Number of keys by bucket id. Undefined for a pipe, which cannot be read ahead. */
   #keys: ReadonlyMap<number, number> | undefined;
   /** Size of the records that need no staging: the total known so far, and the part already written. */
@@ -105,14 +105,14 @@ class Restore {
   }
 
   /** Returns the buckets with the policies that they had at the moment to restore. */
-  #findWanted({ buckets }: BackupHead): ReturnType<typeof wantedBuckets> {
+  #findWanted({ buckets }: BackupMetadata): ReturnType<typeof selectBuckets> {
     const changed = this.#part.changedBuckets ?? [];
     const atMoment = buckets.map((bucket) => changed.find(({ id }) => id === bucket.id) ?? bucket);
-    return wantedBuckets(atMoment, this.#options.buckets, this.#keys);
+    return selectBuckets(atMoment, this.#options.buckets, this.#keys);
   }
 
-  #beginStaging(head: BackupHead): void {
-    const buckets = this.#findWanted(head).map(({ bucket }) => bucket);
+  #beginStaging(metadata: BackupMetadata): void {
+    const buckets = this.#findWanted(metadata).map(({ bucket }) => bucket);
     this.#staging = new Staging(buckets, this.#part.moment !== undefined);
   }
 
@@ -125,28 +125,28 @@ class Restore {
 
   /** Verifies and stages a file, without changing the cluster. */
   async readAhead(): Promise<void> {
-    const tally = new Tally();
-    for await (const piece of piecesOf(this.#part, this.#io)) {
-      tally.add(piece);
-      if (piece.kind === 'head') this.#beginStaging(piece.head);
-      if (piece.kind === 'records') this.#stage(piece.records);
+    const counter = new BackupCounter();
+    for await (const chunk of readBackupChunks(this.#part, this.#io)) {
+      counter.add(chunk);
+      if (chunk.kind === 'head') this.#beginStaging(chunk.metadata);
+      if (chunk.kind === 'records') this.#stage(chunk.records);
     }
-    this.#keys = tally.summary().keys;
+    this.#keys = counter.summary().keys;
     this.#totalBytes = this.#directBytes + this.#staging.pendingBytes;
   }
 
   async write(): Promise<Restored> {
     const isStaged = this.#keys !== undefined;
     let atMs = 0;
-    for await (const piece of piecesOf(this.#part, this.#io)) {
-      if (piece.kind === 'head') {
-        atMs = this.#part.atMs ?? piece.head.atMs;
-        if (!isStaged) this.#beginStaging(piece.head);
-        await this.#beginRun(piece.head);
+    for await (const chunk of readBackupChunks(this.#part, this.#io)) {
+      if (chunk.kind === 'head') {
+        atMs = this.#part.atMs ?? chunk.metadata.atMs;
+        if (!isStaged) this.#beginStaging(chunk.metadata);
+        await this.#beginRun(chunk.metadata);
       }
-      if (piece.kind !== 'records') continue;
-      if (!isStaged) this.#stage(piece.records);
-      for (const record of piece.records) {
+      if (chunk.kind !== 'records') continue;
+      if (!isStaged) this.#stage(chunk.records);
+      for (const record of chunk.records) {
         if (!this.#staging.isDirect(record)) continue;
         await this.#run!.writeWhole(record);
         this.#writtenDirectBytes += measureRecord(record);
@@ -157,54 +157,54 @@ class Restore {
     return { atMs, ...(await this.#run!.finish(this.#staging)) };
   }
 
-  async #beginRun(head: BackupHead): Promise<void> {
+  async #beginRun(metadata: BackupMetadata): Promise<void> {
     const { client, commands, replaces, isQuiet, warn } = this.#options;
     const { moment = 0 } = this.#part;
-    const wanted = this.#findWanted(head);
-    const emptyDatabases = (this.#options.buckets === undefined ? head.buckets : [])
+    const wanted = this.#findWanted(metadata);
+    const emptyDatabases = (this.#options.buckets === undefined ? metadata.buckets : [])
       .filter((bucket) => isNumberedDatabase(bucket) && !wanted.some(({ name }) => name === bucket.name))
       .map((bucket) => ({ bucket, name: bucket.name }));
     const targets = await prepareTargets(wanted, {
       client,
       commands,
-      mark: moment === 0 ? head.id : `${head.id}/${moment}`,
+      mark: moment === 0 ? metadata.id : `${metadata.id}/${moment}`,
       replaces,
       keys: this.#keys,
       emptyDatabases,
       warn,
     });
-    this.#amounts = new Amounts(this.#io, isQuiet, 'restoring');
+    this.#progress = new TransferProgress(this.#io, isQuiet, 'restoring');
     this.#run = new RestoreRun({ commands, targets, warn, onProgress: () => this.#showProgress() });
   }
 
   #showProgress(): void {
-    if (this.#amounts === undefined || this.#run === undefined) return;
+    if (this.#progress === undefined || this.#run === undefined) return;
     const leftBytes = this.#directBytes - this.#writtenDirectBytes + this.#staging.pendingBytes;
-    this.#amounts.keys = this.#run.writtenKeys;
-    this.#amounts.sizeBytes = this.#run.writtenBytes;
-    this.#amounts.show(
+    this.#progress.keys = this.#run.writtenKeys;
+    this.#progress.sizeBytes = this.#run.writtenBytes;
+    this.#progress.show(
       this.#totalBytes === undefined ? undefined : 1 - leftBytes / Math.max(1, this.#totalBytes),
     );
   }
 
   /** Returns the error to report, which says how many keys were written. */
-  async giveUp(error: unknown): Promise<unknown> {
+  async abort(error: unknown): Promise<unknown> {
     const run = this.#run;
     if (!(error instanceof QuoinError) || run === undefined || run.writtenKeys === 0) return error;
-    await run.giveUp();
-    const text = `${error.message}; ${keysText(run.writtenKeys)} of it are in the cluster`;
+    await run.abort();
+    const text = `${error.message}; ${formatKeyCount(run.writtenKeys)} of it are in the cluster`;
     return new QuoinError(error.code, text, { cause: error, remedy: error.remedy });
   }
 
   async close(): Promise<void> {
-    this.#amounts?.end();
+    this.#progress?.end();
     await this.#run?.close();
     await this.#staging.close();
   }
 }
 
 export async function restoreFile(file: string, io: CliIo, options: RestoreOptions): Promise<Restored> {
-  const part = await chosenPart(file, io, options);
+  const part = await choosePart(file, io, options);
   const isPipe =
     file === '-' ||
     !(await stat(part.file).then(
@@ -216,7 +216,7 @@ export async function restoreFile(file: string, io: CliIo, options: RestoreOptio
     if (!isPipe) await restore.readAhead();
     return await restore.write();
   } catch (error) {
-    throw await restore.giveUp(error);
+    throw await restore.abort(error);
   } finally {
     await restore.close();
   }

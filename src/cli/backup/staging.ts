@@ -7,19 +7,19 @@
  *
  * Invariant: `groups` yields the metadata of a collection directly before its elements, and no element that was already removed.
  */
-import { isOfElements, ownerIdOf, placesOf } from '../../base/key-places.js';
+import { getKeyMapping, isElementsBucket, toOwnerBucketId } from '../../base/key-places.js';
 import type { KeyRange } from '../../base/key-range.js';
 import type { BackupRecord } from '../../server/backup/format.js';
 import {
   collectionPrefix,
+  decodeRemovalMarker,
   ID_BYTES,
-  isLeftOverKey,
-  leftOverIn,
+  isRemovalMarkerKey,
   NAME_AT,
   SECTION_AT,
 } from '../../store/collections/element-keys.js';
-import { headIn, piecesIn } from '../../store/collections/stored-value.js';
-import { replicationOf } from '../../store/replication/index.js';
+import { decodeChunksMetadata, decodeMetadata } from '../../store/collections/stored-value.js';
+import { getReplication } from '../../store/replication/index.js';
 import type { BucketDescription } from '../../store/types.js';
 import { SortedSpool, type SpooledRecord } from './sorted-spool.js';
 
@@ -37,13 +37,13 @@ export interface RecordGroup {
 
 /** Returns the slot and id of the elements of a key, or undefined for a plain string or an inline collection. */
 function findPrefix({ key, value }: SpooledRecord, bucket: BucketDescription): Buffer | undefined {
-  const id = (piecesIn(value) ?? headIn(value))?.id;
-  return id && collectionPrefix(placesOf(bucket).slotOf(key), id);
+  const id = (decodeChunksMetadata(value) ?? decodeMetadata(value))?.id;
+  return id && collectionPrefix(getKeyMapping(bucket).computeSlot(key), id);
 }
 
 function toSortName(bucketId: number, ...parts: readonly Buffer[]): Buffer {
   const name = Buffer.concat([Buffer.allocUnsafe(4), ...parts]);
-  name.writeUInt32BE(ownerIdOf(bucketId));
+  name.writeUInt32BE(toOwnerBucketId(bucketId));
   return name;
 }
 
@@ -69,19 +69,19 @@ export class Staging {
   isDirect(record: BackupRecord): boolean {
     const bucket = this.#buckets.get(record.bucketId);
     if (bucket === undefined) return false;
-    if (!replicationOf(bucket).linearizable) return true;
+    if (!getReplication(bucket).linearizable) return true;
     return !this.#isArchive && record.moment === 0 && findPrefix(record, bucket) === undefined;
   }
 
   /** Stages a record for which `isDirect` is false. Records of buckets that are not restored are ignored. */
   add(record: SpooledRecord): void {
     const { bucketId, key } = record;
-    if (!this.#buckets.has(ownerIdOf(bucketId))) return;
-    if (!isOfElements(bucketId)) this.#keys.put(toSortName(bucketId, key), record);
-    else if (!isLeftOverKey(key)) this.#addToGroup(key, ELEMENT, key.subarray(SECTION_AT), record);
+    if (!this.#buckets.has(toOwnerBucketId(bucketId))) return;
+    if (!isElementsBucket(bucketId)) this.#keys.put(toSortName(bucketId, key), record);
+    else if (!isRemovalMarkerKey(key)) this.#addToGroup(key, ELEMENT, key.subarray(SECTION_AT), record);
     else if (key.length > NAME_AT + ID_BYTES) {
       // The marker of a whole collection is not needed, because elements without metadata are left out anyway.
-      const { from } = leftOverIn(key, record.value)!;
+      const { from } = decodeRemovalMarker(key, record.value)!;
       this.#addToGroup(from, REMOVED_RANGE, from.subarray(SECTION_AT), record);
     }
   }
@@ -107,8 +107,8 @@ export class Staging {
     function* takeElements(bucketId: number, prefix: Buffer): Generator<SpooledRecord, void> {
       for (; next.done !== true; next = records.next()) {
         const record = next.value;
-        if (!isOfElements(record.bucketId) || ownerIdOf(record.bucketId) !== bucketId) return;
-        const key = leftOverIn(record.key, record.value)?.from ?? record.key;
+        if (!isElementsBucket(record.bucketId) || toOwnerBucketId(record.bucketId) !== bucketId) return;
+        const key = decodeRemovalMarker(record.key, record.value)?.from ?? record.key;
         if (prefix.compare(key, 0, SECTION_AT) !== 0) return;
         yield record;
       }
@@ -116,7 +116,7 @@ export class Staging {
     while (next.done !== true) {
       const metadata = next.value;
       next = records.next();
-      if (isOfElements(metadata.bucketId)) continue;
+      if (isElementsBucket(metadata.bucketId)) continue;
       const prefix = findPrefix(metadata, this.#buckets.get(metadata.bucketId)!)!;
       yield { metadata, elements: skipRemoved(takeElements(metadata.bucketId, prefix)) };
     }
@@ -134,7 +134,7 @@ function* skipRemoved(records: Iterable<SpooledRecord>): Generator<SpooledRecord
   let passed = 0;
   let removedUntil: Buffer = Buffer.alloc(0);
   for (const record of records) {
-    const range = leftOverIn(record.key, record.value);
+    const range = decodeRemovalMarker(record.key, record.value);
     if (range !== undefined) {
       ranges.push(range);
       continue;

@@ -6,9 +6,13 @@
  */
 import { QuoinError } from '../../base/errors.js';
 import { asList, asObject, type JsonObject } from '../../base/json-values.js';
-import { elementsIdOf, slotPrefix } from '../../base/key-places.js';
+import { slotPrefix, toElementsBucketId } from '../../base/key-places.js';
 import { RESTORE_MARK_KEY } from '../../base/restore-mark.js';
-import { type CollectionId, collectionPrefix, leftOverKey } from '../../store/collections/element-keys.js';
+import {
+  type CollectionId,
+  collectionPrefix,
+  removalMarkerKey,
+} from '../../store/collections/element-keys.js';
 import type { BucketDescription } from '../../store/types.js';
 import type { ClusterClient } from '../clients/cluster-client.js';
 import type { Commands } from '../clients/resp-commands.js';
@@ -28,7 +32,7 @@ export interface Target {
 }
 
 /** `a=b` restores bucket a as b. */
-export function renamesIn(texts: readonly string[]): ReadonlyMap<string, string> {
+export function parseRenames(texts: readonly string[]): ReadonlyMap<string, string> {
   const renames = new Map<string, string>();
   for (const text of texts) {
     const [from = '', to = from, ...others] = text.split('=');
@@ -60,14 +64,14 @@ export function checkHoldsCollections(
  * Writes the key that marks an incomplete restore. While a large collection is written, the value names it, so that the next run
  * can remove its elements.
  */
-export async function writeMark(
+export async function writeRestoreMarker(
   commands: Commands,
   { name, mark }: Target,
   unfinished?: { readonly key: Buffer; readonly id: CollectionId },
 ): Promise<void> {
   const parts =
     unfinished === undefined ? [] : [unfinished.id.toString('hex'), unfinished.key.toString('hex')];
-  await commands.in(name).bring([['SET', RESTORE_MARK_KEY, [mark, ...parts].join(' ')]]);
+  await commands.in(name).writeIdempotent([['SET', RESTORE_MARK_KEY, [mark, ...parts].join(' ')]]);
 }
 
 /**
@@ -76,11 +80,11 @@ export async function writeMark(
  */
 async function removeUnfinished(bucket: Commands, [, id, key]: readonly string[]): Promise<void> {
   if (id === undefined || key === undefined) return;
-  const marker = leftOverKey(collectionPrefix(0, Buffer.from(id, 'hex'))).subarray(slotPrefix(0).length);
-  await bucket.bring([['QUOIN.PLACE', Buffer.from(key, 'hex'), marker, '', '1']]);
+  const marker = removalMarkerKey(collectionPrefix(0, Buffer.from(id, 'hex'))).subarray(slotPrefix(0).length);
+  await bucket.writeIdempotent([['QUOIN.PLACE', Buffer.from(key, 'hex'), marker, '', '1']]);
 }
 
-async function readMark(bucket: Commands): Promise<string[]> {
+async function readRestoreMarker(bucket: Commands): Promise<string[]> {
   const found = await bucket.read('GET', RESTORE_MARK_KEY);
   return Buffer.isBuffer(found) ? found.toString().split(' ') : [];
 }
@@ -100,11 +104,15 @@ export interface TargetsOptions {
 
 type State = 'missing' | 'empty' | 'begun' | 'full';
 
-async function stateOf(name: string, exists: boolean, { commands, mark }: TargetsOptions): Promise<State> {
+async function readBucketState(
+  name: string,
+  exists: boolean,
+  { commands, mark }: TargetsOptions,
+): Promise<State> {
   if (!exists) return 'missing';
   const bucket = commands.in(name);
   if (Number(await bucket.read('DBSIZE')) === 0) return 'empty';
-  return (await readMark(bucket))[0] === mark ? 'begun' : 'full';
+  return (await readRestoreMarker(bucket))[0] === mark ? 'begun' : 'full';
 }
 
 /** Checks that all buckets can be restored before it changes any. Returns the targets by the bucket ids of the backup. */
@@ -114,18 +122,19 @@ export async function prepareTargets(
 ): Promise<ReadonlyMap<number, Target>> {
   const { client, commands, mark, replaces, warn } = options;
   const { buckets, nextId } = await client.request('GET', '/v1/buckets');
-  const present = new Map(
+  const existingBuckets = new Map(
     asList(buckets)
       .map(asObject)
       .map((bucket) => [String(bucket.name), bucket]),
   );
   for (const { bucket, name } of wanted) {
-    const found = present.get(name);
-    if (found !== undefined && options.keys?.has(elementsIdOf(bucket.id)) === true)
+    const found = existingBuckets.get(name);
+    if (found !== undefined && options.keys?.has(toElementsBucketId(bucket.id)) === true)
       checkHoldsCollections(bucket, { name, isLinearizable: found.linearizable === true });
   }
   const states = new Map<string, State>();
-  for (const { name } of wanted) states.set(name, await stateOf(name, present.has(name), options));
+  for (const { name } of wanted)
+    states.set(name, await readBucketState(name, existingBuckets.has(name), options));
   const full = wanted.filter(({ name }) => states.get(name) === 'full').map(({ name }) => `'${name}'`);
   if (full.length > 0 && !replaces)
     throw new QuoinError(
@@ -136,7 +145,7 @@ export async function prepareTargets(
   const groupSize = Math.max(1, ...groups.map(({ id, members }) => (id === 0 ? 0 : asList(members).length)));
   const create = ({ bucket, name }: NamedBucket): Promise<JsonObject> =>
     client.request('POST', '/v1/buckets', toNewBucket(bucket, name, groupSize));
-  const names = new Set(present.keys());
+  const names = new Set(existingBuckets.keys());
   const created = new Map<string, JsonObject>();
   // Nodes of earlier versions do not report the next id.
   if (typeof nextId === 'number')
@@ -144,7 +153,7 @@ export async function prepareTargets(
       created.set(planned.name, await create(planned));
   const targets = new Map<number, Target>();
   for (const { bucket, name } of wanted) {
-    const existing = present.get(name);
+    const existing = existingBuckets.get(name);
     const differences = existing === undefined ? [] : findPolicyDifferences(bucket, existing, groupSize);
     if (differences.length > 0)
       warn(
@@ -162,8 +171,9 @@ export async function prepareTargets(
       isResumed: states.get(name) === 'begun',
     };
     if (states.get(name) === 'full') await commands.in(name).write('FLUSHDB');
-    if (target.isResumed) await removeUnfinished(commands.in(name), await readMark(commands.in(name)));
-    await writeMark(commands, target);
+    if (target.isResumed)
+      await removeUnfinished(commands.in(name), await readRestoreMarker(commands.in(name)));
+    await writeRestoreMarker(commands, target);
     targets.set(bucket.id, target);
   }
   return targets;

@@ -9,22 +9,22 @@ import { get, type IncomingMessage } from 'node:http';
 import { get as getSecure } from 'node:https';
 import { dirname } from 'node:path';
 import { asError, QuoinError } from '../../base/errors.js';
-import { errorIn } from '../../client/transport/http-errors.js';
+import { parseProblemResponse } from '../../client/transport/http-errors.js';
 import { type Login, loginHeaders } from '../../client/transport/login.js';
 import { httpScheme } from '../../client/transport/tls.js';
 import { syncDirectory } from '../../env/real/sync-directory.js';
-import { systemErrorOf } from '../../env/system-errors.js';
+import { findSystemError } from '../../env/system-errors.js';
 import { readBackup } from '../../server/backup/format.js';
 import type { CliIo, Output } from '../io.js';
-import { Amounts } from './amounts.js';
-import { type BackupSummary, Tally } from './reading.js';
+import { TransferProgress } from './amounts.js';
+import { BackupCounter, type BackupSummary } from './reading.js';
 
 /** A node sends data continuously, so one that is silent for this long is considered gone. */
-const SILENCE_MS = 60_000;
+const IDLE_TIMEOUT_MS = 60_000;
 
-async function bodyOf(answer: IncomingMessage): Promise<Buffer> {
+async function readBody(response: IncomingMessage): Promise<Buffer> {
   const chunks: Buffer[] = [];
-  for await (const chunk of answer) chunks.push(chunk as Buffer);
+  for await (const chunk of response) chunks.push(chunk as Buffer);
   return Buffer.concat(chunks);
 }
 
@@ -50,12 +50,14 @@ export async function* requestBackup({
   const url = `${httpScheme(tls)}://${address}/v1/backup${query.size === 0 ? '' : `?${query.toString()}`}`;
   const headers = loginHeaders(login);
   const request = tls === undefined ? get(url, { headers }) : getSecure(url, { headers, ...tls });
-  request.setTimeout(SILENCE_MS, () => request.destroy(new Error(`no answer within ${SILENCE_MS} ms`)));
+  request.setTimeout(IDLE_TIMEOUT_MS, () =>
+    request.destroy(new Error(`no answer within ${IDLE_TIMEOUT_MS} ms`)),
+  );
   try {
-    const [answer] = (await once(request, 'response')) as [IncomingMessage];
-    const { statusCode: status = 0, headers } = answer;
-    if (status !== 200) throw errorIn({ status, headers, body: await bodyOf(answer) }, url);
-    for await (const chunk of answer) yield chunk as Buffer;
+    const [response] = (await once(request, 'response')) as [IncomingMessage];
+    const { statusCode: status = 0, headers } = response;
+    if (status !== 200) throw parseProblemResponse({ status, headers, body: await readBody(response) }, url);
+    for await (const chunk of response) yield chunk as Buffer;
   } catch (error) {
     if (error instanceof QuoinError) throw error;
     throw new QuoinError('UNREACHABLE', `${url}: ${asError(error).message}`, { cause: error });
@@ -72,26 +74,26 @@ async function copyTo(
   io: CliIo,
   isQuiet: boolean,
 ): Promise<BackupSummary> {
-  const amounts = new Amounts(io, isQuiet, 'backing up');
+  const progress = new TransferProgress(io, isQuiet, 'backing up');
   async function* written(): AsyncGenerator<Buffer, void, undefined> {
     for await (const bytes of source) {
       await write(bytes);
-      amounts.sizeBytes += bytes.length;
+      progress.sizeBytes += bytes.length;
       yield bytes;
     }
   }
-  const tally = new Tally();
+  const counter = new BackupCounter();
   try {
     // The backup is verified while it is written.
-    for await (const piece of readBackup(written())) {
-      tally.add(piece);
-      amounts.keys = tally.totalKeys;
-      if (piece.kind === 'records') amounts.show(piece.doneShare);
+    for await (const chunk of readBackup(written())) {
+      counter.add(chunk);
+      progress.keys = counter.totalKeys;
+      if (chunk.kind === 'records') progress.show(chunk.doneShare);
     }
   } finally {
-    amounts.end();
+    progress.end();
   }
-  return tally.summary();
+  return counter.summary();
 }
 
 /** Waits while the reader of the output is slow. */
@@ -102,9 +104,9 @@ function writeTo(output: Output): Write {
   };
 }
 
-export function failureOfFile(file: string, error: unknown): QuoinError {
+export function toFileError(file: string, error: unknown): QuoinError {
   if (error instanceof QuoinError) return error;
-  const code = systemErrorOf(error)?.code ?? 'DISK_FAILED';
+  const code = findSystemError(error)?.code ?? 'DISK_FAILED';
   const remedy = 'Choose a file in a directory that exists, is writable and has free space.';
   return new QuoinError(code, `${file}: ${asError(error).message}`, { cause: error, remedy });
 }
@@ -120,13 +122,13 @@ export async function writeBackup({ file, isQuiet, ...query }: BackupJob, io: Cl
   if (file === '-') return await copyTo(writeTo(io.stdout), source, io, isQuiet);
   const partial = `${file}.part`;
   let handle: FileHandle | undefined;
-  const askedToStop = new AbortController();
-  const forgetSignals = io.onStop(() => askedToStop.abort());
+  const stopRequested = new AbortController();
+  const forgetSignals = io.onStop(() => stopRequested.abort());
   try {
     handle = await open(partial, 'w');
     const opened = handle;
     const write: Write = async (bytes) => {
-      if (askedToStop.signal.aborted)
+      if (stopRequested.signal.aborted)
         throw new QuoinError('BACKUP_FAILED', 'the backup was stopped; there is no file');
       await opened.appendFile(bytes);
     };
@@ -140,7 +142,7 @@ export async function writeBackup({ file, isQuiet, ...query }: BackupJob, io: Cl
   } catch (error) {
     await handle?.close();
     await rm(partial, { force: true });
-    throw failureOfFile(file, error);
+    throw toFileError(file, error);
   } finally {
     forgetSignals();
   }

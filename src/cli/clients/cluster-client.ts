@@ -7,7 +7,7 @@ import { checkBucketName } from '../../client/bucket/arguments.js';
 import { BucketHandle } from '../../client/bucket/bucket-handle.js';
 import { JsonCall } from '../../client/calls/json-call.js';
 import { parseNodeUrl } from '../../client/discovery/node-choice.js';
-import { Caller } from '../../client/transport/caller.js';
+import { CallDispatcher } from '../../client/transport/caller.js';
 import type { HttpRequest } from '../../client/transport/http-exchange.js';
 import type { Login } from '../../client/transport/login.js';
 import { NetworkTransport } from '../../client/transport/network-transport.js';
@@ -15,7 +15,7 @@ import { findNode, type NodeSearch } from '../../client/transport/single-request
 import { httpScheme } from '../../client/transport/tls.js';
 
 /** The other nodes of the map that answer clients. */
-function othersIn(map: JsonObject): string[] {
+function listOtherCoordinators(map: JsonObject): string[] {
   return asList(map.nodes)
     .map(asObject)
     .filter((node) => node.self !== true && asList(node.roles).includes('coordinator'))
@@ -33,15 +33,15 @@ export class ClusterClient {
   readonly address: string;
   readonly map: JsonObject;
   readonly login: Login;
-  readonly #caller: Caller;
+  readonly #caller: CallDispatcher;
 
   private constructor(address: string, map: JsonObject, login: Login, timeoutMs: number) {
     this.address = address;
     this.map = map;
     this.login = login;
     const scheme = httpScheme(login.tls);
-    const nodes = [address, ...othersIn(map)].map((http) => parseNodeUrl(`${scheme}://${http}`));
-    this.#caller = new Caller({ nodes, login, timeoutMs, linksLeaders: false });
+    const nodes = [address, ...listOtherCoordinators(map)].map((http) => parseNodeUrl(`${scheme}://${http}`));
+    this.#caller = new CallDispatcher({ nodes, login, timeoutMs, connectsToLeaders: false });
   }
 
   /** Connects to the first node that answers. Rejects with the error of the first address when none leads to the cluster. */

@@ -1,7 +1,7 @@
 /** A bucket over the Redis protocol, as the command line needs it when it reaches no HTTP server. */
 import { QuoinError } from '../../base/errors.js';
 import type { PlainReply } from '../../base/plain-reply.js';
-import { replyOfResp } from '../../client/collections/command-call.js';
+import { decodeRespReply } from '../../client/collections/command-call.js';
 import type { NodeAddress } from '../../client/discovery/node-choice.js';
 import type { RespValue } from '../../client/transport/resp-reader.js';
 import type { Commands } from './resp-commands.js';
@@ -9,7 +9,7 @@ import type { Commands } from './resp-commands.js';
 const PAGE_SIZE = '1000';
 
 /** A prefix as a pattern of SCAN. */
-function patternOf(prefix: Buffer): Buffer {
+function toScanPattern(prefix: Buffer): Buffer {
   // One character for each byte, so that any bytes pass.
   const escaped = prefix.toString('latin1').replace(/[\\*?[\]]/g, '\\$&');
   return Buffer.from(`${escaped}*`, 'latin1');
@@ -34,7 +34,7 @@ export class RespBucket {
   }
 
   async readCollection(name: string, args: readonly Buffer[]): Promise<PlainReply> {
-    return replyOfResp(await this.#commands.read(name, ...args));
+    return decodeRespReply(await this.#commands.read(name, ...args));
   }
 
   /** Returns false if the condition does not hold. An undefined `ttlMs` uses the bucket's default. */
@@ -61,7 +61,7 @@ export class RespBucket {
     const [, redirects] = (await this.#commands.read('CONFIG', 'GET', 'cluster-redirects')) as RespValue[];
     // A node that redirects answers SCAN for its own part of the keys alone.
     const parts = String(redirects) === 'yes' ? await this.#commands.masters() : [undefined];
-    for (const node of parts) yield* this.#scanPart(node, patternOf(prefix));
+    for (const node of parts) yield* this.#scanPart(node, toScanPattern(prefix));
   }
 
   watch(): never {
@@ -79,10 +79,10 @@ export class RespBucket {
   async *#scanPart(node: NodeAddress | undefined, pattern: Buffer): AsyncIterable<Buffer> {
     let cursor = '0';
     do {
-      const words = ['SCAN', cursor, 'MATCH', pattern, 'COUNT', PAGE_SIZE];
+      const argv = ['SCAN', cursor, 'MATCH', pattern, 'COUNT', PAGE_SIZE];
       const page = await (node === undefined
-        ? this.#commands.read(...words)
-        : this.#commands.readAt(node, ...words));
+        ? this.#commands.read(...argv)
+        : this.#commands.readAt(node, ...argv));
       const [next, keys] = Array.isArray(page) ? page : [];
       if (!Buffer.isBuffer(next) || !Array.isArray(keys)) throw unexpected('SCAN');
       for (const key of keys) if (Buffer.isBuffer(key)) yield key;

@@ -1,16 +1,16 @@
 /** Calls that send arbitrary Redis commands. Nodes do not recognize retries of these. */
 
-import { Call, type Transports } from '../../client/calls/call.js';
-import { type NodeAddress, NodeChoice } from '../../client/discovery/node-choice.js';
+import { ClientCall, type Transports } from '../../client/calls/call.js';
+import { type NodeAddress, NodeSelector } from '../../client/discovery/node-choice.js';
 import type { Attempt } from '../../client/transport/attempts.js';
 import type { RespValue } from '../../client/transport/resp-reader.js';
-import type { Words } from '../../client/transport/resp-transport.js';
+import type { CommandArgv } from '../../client/transport/resp-transport.js';
 
-function bytesIn(words: Words): number {
-  return words.reduce((sum, word) => sum + word.length, 0);
+function countBytes(argv: CommandArgv): number {
+  return argv.reduce((sum, arg) => sum + arg.length, 0);
 }
 
-export interface CommandPlace {
+export interface CommandTarget {
   /** The argument for SELECT, or undefined for the default bucket. */
   readonly bucket?: string | undefined;
   /** The only node that can serve the command, or undefined if any node can. */
@@ -18,63 +18,63 @@ export interface CommandPlace {
 }
 
 /** A call that resolves to the reply of one command. */
-export class CommandCall extends Call<RespValue> {
+export class CommandCall extends ClientCall<RespValue> {
   readonly isWrite: boolean;
-  readonly #words: Words;
-  readonly #place: CommandPlace;
+  readonly #argv: CommandArgv;
+  readonly #target: CommandTarget;
 
-  constructor(words: Words, isWrite: boolean, place: CommandPlace) {
+  constructor(argv: CommandArgv, isWrite: boolean, target: CommandTarget) {
     super();
     this.isWrite = isWrite;
-    this.#words = words;
-    this.#place = place;
+    this.#argv = argv;
+    this.#target = target;
   }
 
   /** A write cannot be retried elsewhere, so it gets the full timeout. */
-  override get isPatient(): boolean {
+  override get usesFullTimeout(): boolean {
     return this.isWrite;
   }
 
   get sizeBytes(): number {
-    return bytesIn(this.#words);
+    return countBytes(this.#argv);
   }
 
-  override nodesAmong({ redis }: Transports): NodeChoice {
-    const { node } = this.#place;
-    return node === undefined ? redis.nodes : new NodeChoice([node]);
+  override selectNodes({ redis }: Transports): NodeSelector {
+    const { node } = this.#target;
+    return node === undefined ? redis.nodes : new NodeSelector([node]);
   }
 
   attempt({ redis }: Transports, attempt: Attempt): Promise<RespValue> {
-    return redis.send(this.#words, this.#place.bucket, attempt);
+    return redis.send(this.#argv, this.#target.bucket, attempt);
   }
 }
 
 /** A batch of idempotent commands that set keys to a given state. */
-export class StateCall extends Call<void> {
+export class IdempotentBatchCall extends ClientCall<void> {
   readonly #bucket: string | undefined;
-  readonly #commands: readonly Words[];
+  readonly #commands: readonly CommandArgv[];
   readonly sizeBytes: number;
 
-  constructor(bucket: string | undefined, commands: readonly Words[]) {
+  constructor(bucket: string | undefined, commands: readonly CommandArgv[]) {
     super();
     this.#bucket = bucket;
     this.#commands = commands;
-    this.sizeBytes = commands.reduce((sum, words) => sum + bytesIn(words), 0);
+    this.sizeBytes = commands.reduce((sum, argv) => sum + countBytes(argv), 0);
   }
 
   get isWrite(): boolean {
     return true;
   }
 
-  override get isRepeatable(): boolean {
+  override get isIdempotent(): boolean {
     return true;
   }
 
-  override get isPatient(): boolean {
+  override get usesFullTimeout(): boolean {
     return true;
   }
 
-  override nodesAmong({ redis }: Transports): NodeChoice {
+  override selectNodes({ redis }: Transports): NodeSelector {
     return redis.nodes;
   }
 

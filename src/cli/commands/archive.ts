@@ -2,8 +2,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { asError } from '../../base/errors.js';
-import { momentText } from '../backup/amounts.js';
-import { DEFAULT_EVERY_MS, follow, removeOld } from '../backup/archive.js';
+import { formatUtcTime } from '../backup/amounts.js';
+import { DEFAULT_EVERY_MS, removeExpiredFiles, writeArchiveFile } from '../backup/archive.js';
 import { durationWithDefault, type NodeOptions, withCluster, withHttp } from '../connection.js';
 import { type CliContext, type CliIo, printJson, printLine } from '../io.js';
 import { collect } from './backup.js';
@@ -22,26 +22,26 @@ const PAUSE_MS = 1000;
  * An archive file that has its first moment and is still being written. `ended` resolves when the file is stopped, or with the
  * error that ended it.
  */
-interface Begun {
+interface ActiveFile {
   readonly ended: Promise<Error | undefined>;
   readonly stop: AbortController;
 }
 
-async function begin(folder: string, options: ArchiveOptions, io: CliIo): Promise<Begun> {
+async function startFile(folder: string, options: ArchiveOptions, io: CliIo): Promise<ActiveFile> {
   const { bucket: buckets = [], every: everyMs, json = false } = options;
   const stop = new AbortController();
   return await withCluster(
     options,
     io,
     ({ address, login }) =>
-      new Promise<Begun>((resolve, reject) => {
-        const ended = follow({
+      new Promise<ActiveFile>((resolve, reject) => {
+        const ended = writeArchiveFile({
           folder,
           query: { address, login, buckets, everyMs },
           signal: stop.signal,
-          whole: (atMs) => {
+          onFirstMoment: (atMs) => {
             if (json) printJson(io, { whole: new Date(atMs).toISOString() });
-            else printLine(io.stdout, `can be restored as of any moment from ${momentText(atMs)} on`);
+            else printLine(io.stdout, `can be restored as of any moment from ${formatUtcTime(atMs)} on`);
             resolve({ ended, stop });
           },
         }).then(
@@ -63,12 +63,12 @@ async function archive(
   const whenStopped = new Promise<'stopped'>((resolve) => {
     stopped.addEventListener('abort', () => resolve('stopped'));
   });
-  let current: Begun | undefined;
+  let current: ActiveFile | undefined;
   while (!stopped.aborted) {
-    const beginning = begin(folder, options, io);
-    const next = await Promise.race([beginning, whenStopped]).catch(asError);
+    const starting = startFile(folder, options, io);
+    const next = await Promise.race([starting, whenStopped]).catch(asError);
     if (next === 'stopped') {
-      beginning.then(({ stop }) => stop.abort()).catch(() => undefined);
+      starting.then(({ stop }) => stop.abort()).catch(() => undefined);
       break;
     }
     if (next instanceof Error) {
@@ -79,7 +79,7 @@ async function archive(
     // The previous file was continued until this one was complete.
     current?.stop.abort();
     current = next;
-    await removeOld(folder, options.keep);
+    await removeExpiredFiles(folder, options.keep);
     const renewal = new AbortController();
     const due = delay(Math.min(options.renew, 2 ** 31 - 1), undefined, { signal: renewal.signal }).catch(
       () => undefined,
@@ -100,9 +100,7 @@ export function addArchiveCommand(program: Command, { io }: CliContext): void {
     .description('back up a running cluster continuously, for point-in-time restore')
     .argument('<folder>', 'archive folder, created if missing')
     .option('--bucket <name>', 'only this bucket; can be given several times', collect)
-    .addOption(
-      durationWithDefault('--every <duration>', 'interval between restore points', DEFAULT_EVERY_MS),
-    )
+    .addOption(durationWithDefault('--every <duration>', 'interval between restore points', DEFAULT_EVERY_MS))
     .addOption(durationWithDefault('--renew <duration>', 'begin a new full copy after this time', 86_400_000))
     .addOption(durationWithDefault('--keep <duration>', 'how long to keep restore points', 7 * 86_400_000))
     .option('--json', 'print JSON objects')

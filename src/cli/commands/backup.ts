@@ -1,7 +1,7 @@
 /** `quoin backup FILE`: makes a backup of a running cluster, or summarizes an existing one. */
 import type { Command } from 'commander';
 import { QuoinError } from '../../base/errors.js';
-import { keysText, momentText, sizeText } from '../backup/amounts.js';
+import { formatByteCount, formatKeyCount, formatUtcTime } from '../backup/amounts.js';
 import { type BackupSummary, checkBackup } from '../backup/reading.js';
 import { writeBackup } from '../backup/writing.js';
 import { type NodeOptions, withCluster, withHttp } from '../connection.js';
@@ -15,21 +15,21 @@ interface BackupOptions extends NodeOptions {
 }
 
 /** Number of attempts. If the node that makes the backup fails, the next attempt can use another node. */
-const TRIES = 3;
+const MAX_ATTEMPTS = 3;
 
 export function collect(text: string, before: readonly string[] = []): string[] {
   return [...before, text];
 }
 
-function jsonOf(file: string, { head, keys, totalKeys, dataBytes }: BackupSummary): object {
+function toSummaryJson(file: string, { metadata, keys, totalKeys, dataBytes }: BackupSummary): object {
   return {
     file,
-    id: head.id,
-    cluster: head.cluster,
-    at: new Date(head.atMs).toISOString(),
+    id: metadata.id,
+    cluster: metadata.cluster,
+    at: new Date(metadata.atMs).toISOString(),
     keys: totalKeys,
     dataBytes,
-    buckets: head.buckets.map(({ id, name, replication }) => ({
+    buckets: metadata.buckets.map(({ id, name, replication }) => ({
       name,
       replication,
       keys: keys.get(id) ?? 0,
@@ -37,8 +37,8 @@ function jsonOf(file: string, { head, keys, totalKeys, dataBytes }: BackupSummar
   };
 }
 
-function tableOf({ head, keys }: BackupSummary): string {
-  const rows = head.buckets.map(({ id, name, replication }) => [
+function formatSummaryTable({ metadata, keys }: BackupSummary): string {
+  const rows = metadata.buckets.map(({ id, name, replication }) => [
     name,
     replication,
     String(keys.get(id) ?? 0),
@@ -46,16 +46,16 @@ function tableOf({ head, keys }: BackupSummary): string {
   return formatTable(['bucket', 'replication', 'keys'], rows);
 }
 
-async function make(file: string, options: BackupOptions, io: CliIo): Promise<BackupSummary> {
+async function runBackup(file: string, options: BackupOptions, io: CliIo): Promise<BackupSummary> {
   const { bucket: buckets = [], json: isQuiet = false } = options;
-  for (let tries = 1; ; tries++)
+  for (let attempt = 1; ; attempt++)
     try {
       return await withCluster(options, io, ({ address, login }) =>
         writeBackup({ address, login, buckets, file, isQuiet }, io),
       );
     } catch (error) {
-      const mayHelp = error instanceof QuoinError && error.retriable && file !== '-';
-      if (!mayHelp || tries === TRIES || error.message.includes('was stopped')) throw error;
+      const canRetry = error instanceof QuoinError && error.retriable && file !== '-';
+      if (!canRetry || attempt === MAX_ATTEMPTS || error.message.includes('was stopped')) throw error;
       if (!isQuiet) printLine(io.stderr, `${error.message}; beginning again`);
     }
 }
@@ -73,15 +73,15 @@ export function addBackupCommand(program: Command, { io }: CliContext): void {
     )
     .action(async (file: string, options: BackupOptions) => {
       const summary =
-        options.check === true ? await checkBackup({ file }, io) : await make(file, options, io);
+        options.check === true ? await checkBackup({ file }, io) : await runBackup(file, options, io);
       const output = file === '-' && options.check !== true ? io.stderr : io.stdout;
       if (options.json === true) {
-        printLine(output, JSON.stringify(jsonOf(file, summary)));
+        printLine(output, JSON.stringify(toSummaryJson(file, summary)));
         return;
       }
-      const { head, totalKeys, dataBytes } = summary;
-      const holds = `${keysText(totalKeys)}, ${sizeText(dataBytes)}, as of ${momentText(head.atMs)}`;
-      if (options.check === true) printLine(output, tableOf(summary));
+      const { metadata, totalKeys, dataBytes } = summary;
+      const holds = `${formatKeyCount(totalKeys)}, ${formatByteCount(dataBytes)}, as of ${formatUtcTime(metadata.atMs)}`;
+      if (options.check === true) printLine(output, formatSummaryTable(summary));
       printLine(output, options.check === true ? `${file} is whole: ${holds}` : `wrote ${file}: ${holds}`);
     });
 }

@@ -52,8 +52,8 @@ export function addBenchCommand(program: Command, context: CliContext): void {
     .passThroughOptions()
     .configureHelp({ visibleArguments: () => [], visibleOptions: () => [] })
     .addHelpText('after', OPTIONS)
-    .action(async (words: string[]) => {
+    .action(async (args: string[]) => {
       const { runBenchCommand } = await loadTool('bench');
-      context.exitCode = await runBenchCommand(words);
+      context.exitCode = await runBenchCommand(args);
     });
 }

@@ -6,7 +6,7 @@ import { asList, asObject, type JsonObject } from '../../base/json-values.js';
 import { DEFAULT_ENGINE, ENGINE_CHOICE } from '../../engine/engines.js';
 import { formatDuration, formatSize, parseSizeBytes } from '../../server/configuration/units.js';
 import { REPLICATION_CHOICE } from '../../store/replication/index.js';
-import { agreed, canAsk } from '../confirmation.js';
+import { canPrompt, promptToConfirm } from '../confirmation.js';
 import {
   type ConnectionOptions,
   durationOption,
@@ -52,10 +52,10 @@ async function request(
   return withCluster(options, io, (cluster) => cluster.request(method, path, body));
 }
 
-const pathOf = (name: string): string => `/v1/buckets/${encodeURIComponent(name)}`;
+const toBucketPath = (name: string): string => `/v1/buckets/${encodeURIComponent(name)}`;
 
 /** Returns the given properties with the names of the HTTP API. */
-function propertiesOf(options: PropertyOptions): JsonObject {
+function toBucketProperties(options: PropertyOptions): JsonObject {
   const { replication, engine, keys, n, r, w, eviction, readRepair, hintedHandoff, antiEntropy, acks } =
     options;
   const { firstFound, durable } = options;
@@ -103,7 +103,7 @@ function switchOption(text: string): boolean {
 }
 
 /** Adds the options for properties that can be changed while data is in the bucket. */
-function withChangeable(command: Command): Command {
+function withMutableOptions(command: Command): Command {
   return command
     .option(
       '--n <count>',
@@ -154,7 +154,7 @@ function withChangeable(command: Command): Command {
 }
 
 /** Adds the options for properties that are fixed when the bucket is created. `update` accepts them only to explain this. */
-function withFixed(command: Command, shown: boolean): Command {
+function withImmutableOptions(command: Command, shown: boolean): Command {
   const options = [
     new Option('--replication <kind>', `${REPLICATION_CHOICE} (default raft)`),
     new Option('--engine <kind>', `${ENGINE_CHOICE} (default ${DEFAULT_ENGINE})`),
@@ -168,7 +168,7 @@ function withFixed(command: Command, shown: boolean): Command {
 }
 
 /** Formats the limits of a bucket for one cell of a table: `1h idle, 1gb lru`. */
-function boundsOf(bucket: JsonObject): string {
+function formatLimits(bucket: JsonObject): string {
   const bounds: string[] = [];
   if (Number(bucket.maxIdleMs ?? 0) > 0) bounds.push(`${String(bucket.maxIdle)} idle`);
   if (Number(bucket.maxMemoryBytes ?? 0) > 0)
@@ -177,23 +177,23 @@ function boundsOf(bucket: JsonObject): string {
   return bounds.length === 0 ? '-' : bounds.join(', ');
 }
 
-function rowOf(bucket: JsonObject): string[] {
+function toBucketRow(bucket: JsonObject): string[] {
   const { name, replication, engine, keys, n, r, w, ttl, ttlMs } = bucket;
   const quorum = n === undefined ? '-' : [n, r, w].join('/');
-  return [name, replication, engine, quorum, ttlMs === 0 ? '-' : ttl, boundsOf(bucket), keys].map(String);
+  return [name, replication, engine, quorum, ttlMs === 0 ? '-' : ttl, formatLimits(bucket), keys].map(String);
 }
 
 /** Returns the properties of a bucket as lines for users. Values that only programs need are left out. */
-function linesOf(description: JsonObject): string[] {
+function formatBucketLines(description: JsonObject): string[] {
   const shown = Object.entries(description).filter(
     ([key]) => !(/(Ms|Bytes)$/.test(key) && Object.hasOwn(description, key.replace(/(Ms|Bytes)$/, ''))),
   );
   const isNone = (key: string): boolean => description[`${key}Ms`] === 0 || description[`${key}Bytes`] === 0;
-  const words = (key: string, value: unknown): string => {
+  const formatValue = (key: string, value: unknown): string => {
     if (typeof value === 'boolean') return value ? 'on' : 'off';
     return isNone(key) ? 'none' : String(value);
   };
-  return shown.map(([key, value]) => `${key}: ${words(key, value)}`);
+  return shown.map(([key, value]) => `${key}: ${formatValue(key, value)}`);
 }
 
 function printBucket(io: CliIo, options: BucketOptions, bucket: unknown, done: string): void {
@@ -220,7 +220,7 @@ export function addBucketCommand(program: Command, { io }: CliContext): void {
         printJson(io, buckets);
         return;
       }
-      const rows = buckets.map(asObject).map(rowOf);
+      const rows = buckets.map(asObject).map(toBucketRow);
       printLine(
         io.stdout,
         formatTable(['name', 'replication', 'engine', 'n/r/w', 'ttl', 'bounds', 'keys'], rows),
@@ -233,12 +233,12 @@ export function addBucketCommand(program: Command, { io }: CliContext): void {
     .option('--json', 'print a JSON object')
     .addHelpText('after', '\nExamples:\n  $ quoin bucket describe sessions')
     .action(async (name: string, options: BucketOptions) => {
-      const description = await request(options, io, 'GET', pathOf(name));
+      const description = await request(options, io, 'GET', toBucketPath(name));
       if (options.json === true) printJson(io, description);
-      else for (const line of linesOf(description)) printLine(io.stdout, line);
+      else for (const line of formatBucketLines(description)) printLine(io.stdout, line);
     });
 
-  withChangeable(withFixed(withHttp(bucket.command('create')), true))
+  withMutableOptions(withImmutableOptions(withHttp(bucket.command('create')), true))
     .description('create a bucket')
     .argument('<name>')
     .option('--json', 'print the bucket')
@@ -247,11 +247,14 @@ export function addBucketCommand(program: Command, { io }: CliContext): void {
       '\nExamples:\n  $ quoin bucket create ledger --replication raft --engine lmdb\n  $ quoin bucket create sessions --replication quorum --engine memory --n 3 --r 2 --w 2 --ttl 30m\n  $ quoin bucket create cache --engine memory --max-memory 1gb --eviction lru',
     )
     .action(async (name: string, options: PropertyOptions) => {
-      const created = await request(options, io, 'POST', '/v1/buckets', { name, ...propertiesOf(options) });
+      const created = await request(options, io, 'POST', '/v1/buckets', {
+        name,
+        ...toBucketProperties(options),
+      });
       printBucket(io, options, created, `created ${name}`);
     });
 
-  withChangeable(withFixed(withHttp(bucket.command('update')), false))
+  withMutableOptions(withImmutableOptions(withHttp(bucket.command('update')), false))
     .description('change the settings of an existing bucket')
     .argument('<name>')
     .option('--json', 'print the bucket')
@@ -260,10 +263,10 @@ export function addBucketCommand(program: Command, { io }: CliContext): void {
       '\nExamples:\n  $ quoin bucket update sessions --ttl 1h\n  $ quoin bucket update sessions --n 3\n  $ quoin bucket update sessions --r 1 --w 1 --hinted-handoff off',
     )
     .action(async (name: string, options: PropertyOptions) => {
-      const changes = propertiesOf(options);
+      const changes = toBucketProperties(options);
       if (Object.keys(changes).length === 0)
         throw new QuoinError('USAGE', 'nothing to change: give an option such as --ttl 1h');
-      const updated = await request(options, io, 'PATCH', pathOf(name), changes);
+      const updated = await request(options, io, 'PATCH', toBucketPath(name), changes);
       printBucket(io, options, updated, `updated ${name}`);
     });
 
@@ -275,14 +278,14 @@ export function addBucketCommand(program: Command, { io }: CliContext): void {
     .addHelpText('after', '\nExamples:\n  $ quoin bucket drop sessions --yes')
     .action(async (name: string, options: PropertyOptions) => {
       if (options.yes !== true) {
-        if (!canAsk(io, options.json))
+        if (!canPrompt(io, options.json))
           throw new QuoinError('USAGE', 'nothing was dropped: without a terminal, confirm with --yes');
-        if (!(await agreed(`Drop bucket '${name}' and all its data?`))) {
+        if (!(await promptToConfirm(`Drop bucket '${name}' and all its data?`))) {
           printLine(io.stdout, 'not dropped');
           return;
         }
       }
-      await request(options, io, 'DELETE', pathOf(name));
+      await request(options, io, 'DELETE', toBucketPath(name));
       printBucket(io, options, { dropped: name }, `dropped ${name}`);
     });
 }

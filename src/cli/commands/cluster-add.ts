@@ -8,10 +8,10 @@ import { counted } from '../../api/status/progress.js';
 import { QuoinError } from '../../base/errors.js';
 import { integerOption } from '../connection.js';
 import { type CliContext, type CliIo, printJson, printLine } from '../io.js';
-import { addToLayout, layoutIn, type NodeLayout } from '../up/layout.js';
-import { failureIn } from '../up/node-process.js';
+import { addToLayout, type NodeLayout, readLocalLayout } from '../up/layout.js';
+import { findLoggedError } from '../up/node-process.js';
 import { checkFree } from '../up/ports.js';
-import { serves } from '../up/probe.js';
+import { isServing } from '../up/probe.js';
 import { startProgress } from '../up/progress.js';
 import { checkSupervisor } from '../up/state.js';
 
@@ -28,15 +28,15 @@ interface AddOptions {
 }
 
 /** Returns the fatal error in the node's log, if there is one. */
-function failureOf({ id, logPath }: NodeLayout): QuoinError | undefined {
+function findLoggedFailure({ id, logPath }: NodeLayout): QuoinError | undefined {
   if (statSync(logPath, { throwIfNoEntry: false }) === undefined) return undefined;
-  const error = failureIn(readFileSync(logPath, 'utf8').split('\n'));
+  const error = findLoggedError(readFileSync(logPath, 'utf8').split('\n'));
   return (
     error && new QuoinError(error.code, `node ${id}: ${error.message}`, { remedy: `Its log is ${logPath}.` })
   );
 }
 
-async function untilServing(
+async function waitUntilServing(
   dir: string,
   added: readonly NodeLayout[],
   io: CliIo,
@@ -48,10 +48,10 @@ async function untilServing(
     for (let waiting = added; waiting.length > 0; ) {
       const ids = waiting.map(({ id }) => id).join(', ');
       progress.update(`starting ${ids}`);
-      const outcomes = await Promise.all(waiting.map((node) => serves(node, PROBE_TIMEOUT_MS)));
+      const outcomes = await Promise.all(waiting.map((node) => isServing(node, PROBE_TIMEOUT_MS)));
       waiting = waiting.filter((_, index) => outcomes[index] !== true);
       for (const node of waiting) {
-        const failure = failureOf(node);
+        const failure = findLoggedFailure(node);
         if (failure !== undefined) throw failure;
       }
       checkSupervisor(dir);
@@ -80,12 +80,12 @@ export function addAddCommand(cluster: Command, { io }: CliContext): void {
       '\nOn other machines `quoin start --join` adds a node.\n\nExamples:\n  $ quoin cluster add\n  $ quoin cluster add --count 2\n  $ quoin cluster add --log\n  $ quoin cluster add --spare --dir /tmp/five',
     )
     .action(async ({ dir: path, count, spare = false, log: isLog = false, json }: AddOptions) => {
-      const { dir } = layoutIn(path);
+      const { dir } = readLocalLayout(path);
       checkSupervisor(dir);
       const added = await addToLayout(dir, { count, spare, isLog }, (nodes) =>
         checkFree(nodes.flatMap(({ resp, http, grpc }) => [resp, http, grpc])),
       );
-      await untilServing(dir, added, io, json === true);
+      await waitUntilServing(dir, added, io, json === true);
       if (json === true) {
         const described = added.map(({ id, resp, http, grpc, dir: dataDir, logPath: log }) => ({
           ...{ id, spare, resp, http, grpc, dir: dataDir, log },

@@ -21,7 +21,7 @@ export function addFailoverCommand(cluster: Command, { io }: CliContext): void {
       '\nBuckets of primary replication have one primary in each group. When it fails, the other members replace it\nautomatically. A shard with one replica, or with a bucket of acks 0, needs this command.\n\nExamples:\n  $ quoin cluster failover shard0\n  $ quoin cluster failover 2 --to n3',
     )
     .action(async (wanted: string, options: FailoverOptions) => {
-      const answer = await withCluster(options, io, async (client) => {
+      const response = await withCluster(options, io, async (client) => {
         const { primaries } = await client.request('GET', '/v1/cluster/primaries');
         const known = asList(primaries).map(asObject);
         const found = known.find(({ group, name }) => name === wanted || String(group) === wanted);
@@ -34,7 +34,7 @@ export function addFailoverCommand(cluster: Command, { io }: CliContext): void {
           ...(options.to === undefined ? {} : { to: options.to }),
         });
       });
-      if (options.json === true) printJson(io, answer);
-      else printLine(io.stdout, `${String(answer.primary)} is the primary of ${wanted}`);
+      if (options.json === true) printJson(io, response);
+      else printLine(io.stdout, `${String(response.primary)} is the primary of ${wanted}`);
     });
 }

@@ -7,14 +7,14 @@ import { Drain, describeHoldings } from '../../api/status/progress.js';
 import type { ClusterStatus, NodeStatus } from '../../api/status/summary.js';
 import { QuoinError } from '../../base/errors.js';
 import type { Login } from '../../client/transport/login.js';
-import { askNode } from '../../client/transport/single-request.js';
+import { queryNode } from '../../client/transport/single-request.js';
 import type { ClusterClient } from '../clients/cluster-client.js';
-import { agreed, canAsk } from '../confirmation.js';
+import { canPrompt, promptToConfirm } from '../confirmation.js';
 import { type ConnectionOptions, withCluster, withHttp } from '../connection.js';
 import { type CliContext, type CliIo, printJson, printLine } from '../io.js';
-import { clusterStatus } from '../status/collect.js';
-import { strikeLocalNode } from '../up/local-removal.js';
-import { watchUntilOver } from '../watching.js';
+import { fetchClusterStatus } from '../status/collect.js';
+import { removeLocalNode } from '../up/local-removal.js';
+import { pollUntilDone } from '../watching.js';
 
 const POLL_MS = 300;
 const END_TIMEOUT_MS = 10_000;
@@ -41,15 +41,15 @@ function checkLeaving(status: ClusterStatus, id: string): NodeStatus {
 }
 
 /** Resolves to true when the node is no longer in the map, and to false when the command is asked to stop first. */
-function untilGone(
+function waitUntilRemoved(
   client: ClusterClient,
   id: string,
   { timeout, json }: LeavingOptions,
   io: CliIo,
 ): Promise<boolean> {
   const drain = new Drain(id);
-  return watchUntilOver(io, json === true, async () => {
-    const status = await clusterStatus(
+  return pollUntilDone(io, json === true, async () => {
+    const status = await fetchClusterStatus(
       { map: await client.request('GET', '/v1/cluster'), login: client.login },
       timeout,
     );
@@ -59,54 +59,56 @@ function untilGone(
 }
 
 /** A node that has left the cluster exits by itself. Resolves when it has exited, or after a timeout. */
-async function untilEnded(http: string, login: Login): Promise<void> {
+async function waitUntilExited(http: string, login: Login): Promise<void> {
   const deadline = performance.now() + END_TIMEOUT_MS;
-  const answers = (): Promise<boolean> =>
-    askNode(http, '/healthz', POLL_MS, { login }).then(
+  const isResponding = (): Promise<boolean> =>
+    queryNode(http, '/healthz', POLL_MS, { login }).then(
       () => true,
       () => false,
     );
-  while (performance.now() < deadline && (await answers()))
+  while (performance.now() < deadline && (await isResponding()))
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
 }
 
-interface Departure {
+interface NodeRemoval {
   readonly id: string;
-  readonly question: string;
+  readonly prompt: string;
   /** Messages for the start and for the end of the operation, and the result for `--json`. */
-  readonly begun: string;
-  readonly over: string;
+  readonly startedMessage: string;
+  readonly doneMessage: string;
   readonly json: Readonly<Record<string, string>>;
   /** `query` tells the server whether the node is down. */
   begin(client: ClusterClient, query: string): Promise<unknown>;
 }
 
-async function leave(departure: Departure, options: LeavingOptions, context: CliContext): Promise<void> {
+async function removeNode(removal: NodeRemoval, options: LeavingOptions, context: CliContext): Promise<void> {
   const { io } = context;
-  const { id, question, begun, over, json } = departure;
+  const { id, prompt, startedMessage, doneMessage, json } = removal;
   await withCluster(options, io, async (client) => {
-    const status = await clusterStatus(client, options.timeout);
+    const status = await fetchClusterStatus(client, options.timeout);
     const { http, up } = checkLeaving(status, id);
     if (
       options.yes !== true &&
-      canAsk(io, options.json) &&
-      !(await agreed(up ? question : `${id} is down, so data that no other node has will be lost. ${question}`))
+      canPrompt(io, options.json) &&
+      !(await promptToConfirm(
+        up ? prompt : `${id} is down, so data that no other node has will be lost. ${prompt}`,
+      ))
     ) {
       printLine(io.stdout, 'nothing was changed');
       return;
     }
-    await departure.begin(client, up ? '' : '?down=yes');
-    const isOver = options.wait && (await untilGone(client, id, options, io));
-    if (isOver) {
-      await untilEnded(http, client.login);
+    await removal.begin(client, up ? '' : '?down=yes');
+    const isDone = options.wait && (await waitUntilRemoved(client, id, options, io));
+    if (isDone) {
+      await waitUntilExited(http, client.login);
       const others = status.nodes.filter((node) => node.id !== id).map((node) => node.http);
       // If this fails, the next `quoin up` notices that the node has left.
-      await strikeLocalNode(id, http, others).catch(() => undefined);
+      await removeLocalNode(id, http, others).catch(() => undefined);
     }
-    if (options.json === true) printJson(io, { ...json, done: isOver });
-    else if (isOver) printLine(io.stdout, over);
-    else printLine(io.stdout, `${begun} in the background:${SEE_STATUS}`);
-    if (options.wait && !isOver) context.exitCode = 1;
+    if (options.json === true) printJson(io, { ...json, done: isDone });
+    else if (isDone) printLine(io.stdout, doneMessage);
+    else printLine(io.stdout, `${startedMessage} in the background:${SEE_STATUS}`);
+    if (options.wait && !isDone) context.exitCode = 1;
   });
 }
 
@@ -125,12 +127,12 @@ export function addMemberCommands(cluster: Command, context: CliContext): void {
       '\nCtrl-C stops only this command; the operation continues.\n\nExamples:\n  $ quoin cluster remove n4\n  $ quoin cluster remove n4 --no-wait --yes',
     )
     .action((id: string, options: LeavingOptions) =>
-      leave(
+      removeNode(
         {
           id,
-          question: `Move the data of node ${id} to other nodes and remove it from the cluster?`,
-          begun: `The cluster removes ${id}`,
-          over: `${id} has left the cluster and holds nothing any more`,
+          prompt: `Move the data of node ${id} to other nodes and remove it from the cluster?`,
+          startedMessage: `The cluster removes ${id}`,
+          doneMessage: `${id} has left the cluster and holds nothing any more`,
           json: { removed: id },
           begin: (client, query) => client.request('DELETE', `/v1/nodes/${encodeURIComponent(id)}${query}`),
         },
@@ -148,12 +150,12 @@ export function addMemberCommands(cluster: Command, context: CliContext): void {
       '\nCtrl-C stops only this command; the operation continues.\n\nExamples:\n  $ quoin cluster replace n2 n5',
     )
     .action((id: string, by: string, options: LeavingOptions) =>
-      leave(
+      removeNode(
         {
           id,
-          question: `Replace node ${id} with ${by}, and remove ${id} from the cluster?`,
-          begun: `The cluster replaces ${id} by ${by}`,
-          over: `${by} has taken the place of ${id}, which has left the cluster`,
+          prompt: `Replace node ${id} with ${by}, and remove ${id} from the cluster?`,
+          startedMessage: `The cluster replaces ${id} by ${by}`,
+          doneMessage: `${by} has taken the place of ${id}, which has left the cluster`,
           json: { replaced: id, by },
           begin: (client, query) =>
             client.request('POST', `/v1/nodes/${encodeURIComponent(id)}/replacement${query}`, { by }),

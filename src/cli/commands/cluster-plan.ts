@@ -4,7 +4,7 @@ import { counted } from '../../api/status/progress.js';
 import { QuoinError } from '../../base/errors.js';
 import { asList, asObject, type JsonObject } from '../../base/json-values.js';
 import { SLOT_COUNT } from '../../base/slots.js';
-import { described } from '../../cluster/arrangement.js';
+import { toGroupDescription } from '../../cluster/arrangement.js';
 import type { Arrangement, ClusterMap, NodeDescription } from '../../cluster/map.js';
 import {
   type MembershipPlan,
@@ -22,7 +22,7 @@ interface PlanOptions extends ConnectionOptions, PlannedChanges {
 }
 
 /** `n4`, `n4:zone-b`, `n4:zone-b:2`. The zone may be empty. */
-function plannedNode(text: string, before: readonly PlannedNode[]): PlannedNode[] {
+function parsePlannedNode(text: string, before: readonly PlannedNode[]): PlannedNode[] {
   const [id = '', zone = '', weight = '1', ...others] = text.split(':');
   if (id === '' || others.length > 0 || !(Number(weight) > 0))
     throw new InvalidArgumentError('It must be ID, ID:ZONE or ID:ZONE:WEIGHT, such as n4:b:2.');
@@ -30,25 +30,25 @@ function plannedNode(text: string, before: readonly PlannedNode[]): PlannedNode[
 }
 
 /** Parses the cluster map from a response to `GET /v1/cluster`, with the parts that a placement needs. */
-function mapIn(answer: JsonObject): ClusterMap {
-  if (answer.epoch === null) throw new QuoinError('STARTING', 'the cluster has not formed yet');
-  const groups = asList(answer.groups).map(asObject);
+function parseClusterMap(response: JsonObject): ClusterMap {
+  if (response.epoch === null) throw new QuoinError('STARTING', 'the cluster has not formed yet');
+  const groups = asList(response.groups).map(asObject);
   const slotOwners = new Uint16Array(SLOT_COUNT);
   for (const { id, slots } of groups)
     for (const range of asList(slots).map(asObject))
       slotOwners.fill(Number(id), Number(range.from), Number(range.to) + 1);
   return {
-    epoch: Number(answer.epoch),
-    clusterName: String(answer.name),
-    clusterId: String(answer.id),
-    nodes: asList(answer.nodes) as readonly NodeDescription[],
+    epoch: Number(response.epoch),
+    clusterName: String(response.name),
+    clusterId: String(response.id),
+    nodes: asList(response.nodes) as readonly NodeDescription[],
     groups: groups.map(({ id, members, loggers }) =>
-      described(Number(id), asList(members).map(String), asList(loggers).map(String)),
+      toGroupDescription(Number(id), asList(members).map(String), asList(loggers).map(String)),
     ),
     slotOwners,
     buckets: [],
     nextBucketId: 0,
-    ...(answer.arrangement === null ? {} : { arrangement: answer.arrangement as Arrangement }),
+    ...(response.arrangement === null ? {} : { arrangement: response.arrangement as Arrangement }),
   };
 }
 
@@ -65,7 +65,7 @@ function formatPlan(map: ClusterMap, moves: MembershipPlan): string {
   const { slots, movedSlotCount, members, joiningCount, loggers } = moves;
   const isQuiet = slots.length === 0 && members.length === 0;
   if (isQuiet && loggers.length === 0) return 'Nothing would move.';
-  const nameOf = (group: number): string => describeGroup(map, group, moves);
+  const formatGroup = (group: number): string => describeGroup(map, group, moves);
   const dash = (nodes: readonly string[]): string => (nodes.length === 0 ? '-' : nodes.join(' '));
   const share = ((100 * movedSlotCount) / SLOT_COUNT).toFixed(1);
   const parts = [
@@ -77,21 +77,21 @@ function formatPlan(map: ClusterMap, moves: MembershipPlan): string {
     parts.push(
       formatTable(
         ['from group', 'to group', 'slots'],
-        slots.map(({ from, to, slotCount }) => [nameOf(from), nameOf(to), slotCount]),
+        slots.map(({ from, to, slotCount }) => [formatGroup(from), formatGroup(to), slotCount]),
       ),
     );
   if (members.length > 0)
     parts.push(
       formatTable(
         ['group', 'joining', 'leaving'],
-        members.map(({ group, joining, leaving }) => [nameOf(group), dash(joining), dash(leaving)]),
+        members.map(({ group, joining, leaving }) => [formatGroup(group), dash(joining), dash(leaving)]),
       ),
     );
   if (loggers.length > 0)
     parts.push(
       formatTable(
         ['group', 'log replicas joining', 'leaving'],
-        loggers.map(({ group, joining, leaving }) => [nameOf(group), dash(joining), dash(leaving)]),
+        loggers.map(({ group, joining, leaving }) => [formatGroup(group), dash(joining), dash(leaving)]),
       ),
     );
   return parts.join('\n\n');
@@ -100,11 +100,11 @@ function formatPlan(map: ClusterMap, moves: MembershipPlan): string {
 export function addPlanCommand(cluster: Command, { io }: CliContext): void {
   withHttp(cluster.command('plan'))
     .description('preview what would move if nodes were added or removed')
-    .option('--add <id[:zone[:weight]]>', 'plan to add this node; may be repeated', plannedNode, [])
+    .option('--add <id[:zone[:weight]]>', 'plan to add this node; may be repeated', parsePlannedNode, [])
     .option(
       '--add-log <id[:zone]>',
       'plan to add this log-only node (role log); may be repeated',
-      plannedNode,
+      parsePlannedNode,
       [],
     )
     .option(
@@ -119,7 +119,7 @@ export function addPlanCommand(cluster: Command, { io }: CliContext): void {
       '\nExamples:\n  $ quoin cluster plan --add n4\n  $ quoin cluster plan --add n4:zone-b:2 --remove n1\n  $ quoin cluster plan --remove n3 --json\n  $ quoin cluster plan --add-log l1',
     )
     .action(async (options: PlanOptions) => {
-      const map = await withCluster(options, io, async (client) => mapIn(client.map));
+      const map = await withCluster(options, io, async (client) => parseClusterMap(client.map));
       const moves = planMembership(map, options);
       if (options.json === true) printJson(io, moves);
       else printLine(io.stdout, formatPlan(map, moves));

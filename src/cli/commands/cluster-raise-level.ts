@@ -16,9 +16,11 @@ export function addRaiseLevelCommand(cluster: Command, { io }: CliContext): void
       '\nAll nodes must be up and run the new version. Rings and sharded stores need this command. A managed cluster\nraises its level by itself, unless cluster.raiseLevelAfter is never.\n\nExamples:\n  $ quoin cluster raise-level',
     )
     .action(async (options: RaiseOptions) => {
-      const answer = await withCluster(options, io, (client) => client.request('POST', '/v1/cluster/level'));
-      const [level, before] = [String(answer.level), String(answer.levelBefore)];
-      if (options.json === true) printJson(io, answer);
+      const response = await withCluster(options, io, (client) =>
+        client.request('POST', '/v1/cluster/level'),
+      );
+      const [level, before] = [String(response.level), String(response.levelBefore)];
+      if (options.json === true) printJson(io, response);
       else if (level === before)
         printLine(io.stdout, `the level stays ${level}: no node reports a higher one`);
       else printLine(io.stdout, `the level has risen from ${before} to ${level}`);

@@ -3,7 +3,7 @@
  * itself. The command only shows the progress.
  */
 import { type Command, Option } from 'commander';
-import { type MoveStatus, moveStatusIn } from '../../api/status/moves.js';
+import { type MigrationStatus, parseMigrationStatus } from '../../api/status/moves.js';
 import { counted, describeMoving } from '../../api/status/progress.js';
 import { asList, asObject, type JsonObject } from '../../base/json-values.js';
 import { MEASURES, type Measure } from '../../server/rebalancing/types.js';
@@ -11,7 +11,7 @@ import type { ClusterClient } from '../clients/cluster-client.js';
 import { type ConnectionOptions, withCluster, withHttp } from '../connection.js';
 import { type CliContext, printJson, printLine } from '../io.js';
 import { formatTable } from '../table.js';
-import { watchUntilOver } from '../watching.js';
+import { pollUntilDone } from '../watching.js';
 
 interface RebalanceOptions extends ConnectionOptions {
   readonly by: Measure;
@@ -26,7 +26,7 @@ const MEGABYTE = 1024 * 1024;
 
 const UNITS: Readonly<Record<Measure, string>> = { slots: 'slots', bytes: 'MB', load: 'load' };
 
-function amountText(amount: unknown, by: Measure): string {
+function formatAmount(amount: unknown, by: Measure): string {
   const value = by === 'bytes' ? Number(amount) / MEGABYTE : Number(amount);
   return value < 10 && by !== 'slots' ? value.toFixed(1) : String(Math.round(value));
 }
@@ -35,7 +35,7 @@ const range = ({ first, last }: JsonObject): string =>
   first === last ? String(first) : `${String(first)}-${String(last)}`;
 
 /** Lists the first slots and the number of the others. */
-function listed(slots: readonly string[]): string {
+function formatSlotList(slots: readonly string[]): string {
   const shown = slots.slice(0, 8).join(' ');
   return slots.length > 8 ? `${shown} and ${slots.length - 8} more` : shown;
 }
@@ -45,7 +45,7 @@ function formatPlan(plan: JsonObject, by: Measure): string {
     ['group', UNITS[by], 'after'],
     asList(plan.groups)
       .map(asObject)
-      .map(({ group, before, after }) => [String(group), amountText(before, by), amountText(after, by)]),
+      .map(({ group, before, after }) => [String(group), formatAmount(before, by), formatAmount(after, by)]),
   );
   const moves = formatTable(
     ['from group', 'to group', 'slots'],
@@ -54,7 +54,7 @@ function formatPlan(plan: JsonObject, by: Measure): string {
       .map((move) => [
         String(move.fromGroup),
         String(move.toGroup),
-        listed(asList(move.slots).map(asObject).map(range)),
+        formatSlotList(asList(move.slots).map(asObject).map(range)),
       ]),
   );
   const hot = asList(plan.hotSlots)
@@ -96,15 +96,15 @@ async function rebalance(
   const movedSlots = Number(plan.movedSlots);
   const hasPlan = movedSlots > 0;
   if (!json) printLine(io.stdout, formatPlan(plan, by));
-  const look = async (): Promise<MoveStatus> =>
-    moveStatusIn(await client.request('GET', '/v1/cluster/rebalance'));
-  const isPaused = hasPlan && !dryRun && (await look()).paused;
+  const fetchStatus = async (): Promise<MigrationStatus> =>
+    parseMigrationStatus(await client.request('GET', '/v1/cluster/rebalance'));
+  const isPaused = hasPlan && !dryRun && (await fetchStatus()).paused;
   const watches = hasPlan && !dryRun && !isPaused && wait;
-  const isOver =
+  const isDone =
     !hasPlan ||
     (watches &&
-      (await watchUntilOver(io, json, async () => {
-        const status = await look();
+      (await pollUntilDone(io, json, async () => {
+        const status = await fetchStatus();
         return status.movingSlots === 0 || status.paused ? undefined : describeMoving(status);
       })));
   const slots = counted(movedSlots, 'slot');
@@ -112,23 +112,20 @@ async function rebalance(
     if (!hasPlan) return 'The groups are balanced as well as slots allow: nothing moves.';
     if (dryRun) return `${slots} would move.`;
     if (isPaused) return `${slots} will move after \`quoin cluster rebalance --resume\`.`;
-    return isOver
+    return isDone
       ? `${slots} moved`
       : `${slots} are moving in the background:\`quoin cluster status\` shows the progress.`;
   };
-  if (json) printJson(io, { ...plan, paused: isPaused, done: isOver });
+  if (json) printJson(io, { ...plan, paused: isPaused, done: isDone });
   else printLine(io.stdout, `\n${outcome()}`);
-  if (watches && !isOver) context.exitCode = 1;
+  if (watches && !isDone) context.exitCode = 1;
 }
 
 export function addRebalanceCommand(cluster: Command, context: CliContext): void {
   withHttp(cluster.command('rebalance'))
     .description('balance the groups by migrating slots, or pause slot migration')
     .addOption(
-      new Option(
-        '--by <measure>',
-        'what to balance: number of slots, bytes of data, or recent requests',
-      )
+      new Option('--by <measure>', 'what to balance: number of slots, bytes of data, or recent requests')
         .choices(MEASURES)
         .default('slots'),
     )

@@ -12,21 +12,21 @@ import { type Command, InvalidArgumentError } from 'commander';
 import { counted } from '../../api/status/progress.js';
 import { formatAddress, parseAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
-import { shardFileText } from '../../server/configuration/index.js';
-import { differenceBetween, nodesOf, type ShardDescription } from '../../topology/static/shards.js';
+import { formatShardFile } from '../../server/configuration/index.js';
+import { differenceBetween, listShardNodes, type ShardDescription } from '../../topology/static/shards.js';
 import type { ClusterClient } from '../clients/cluster-client.js';
 import { type ConnectionOptions, integerOption, withHttp } from '../connection.js';
 import { Drafts } from '../drafts.js';
-import { keepShards, LocalShards, NamedShards } from '../fewer-shards.js';
-import { type CliContext, type CliIo, printJson, printLine, shellWord, shortPath } from '../io.js';
-import { type PresentShards, ShardedStore } from '../sharded-store.js';
-import { StoreFile } from '../store-file.js';
-import { layoutIn } from '../up/layout.js';
+import { LocalShards, NamedShards, shrinkShards } from '../fewer-shards.js';
+import { type CliContext, type CliIo, printJson, printLine, quoteForShell, shortPath } from '../io.js';
+import { type CurrentShards, ShardedStore } from '../sharded-store.js';
+import { ShardedStoreFile } from '../store-file.js';
+import { readLocalLayout } from '../up/layout.js';
 import { localClusterAt } from '../up/listeners.js';
 import { withLocalCluster } from '../up/local-connection.js';
 import { checkFree } from '../up/ports.js';
 import { doubleLayout, shortenLayout } from '../up/shard-changes.js';
-import { supervisorOf } from '../up/state.js';
+import { findSupervisor } from '../up/state.js';
 
 interface ReshardOptions extends ConnectionOptions {
   readonly shards?: number;
@@ -92,9 +92,9 @@ function withShards(
 }
 
 /** Reads the store's current file, or returns undefined if there is none. Throws if the file belongs to another store. */
-function readPresent(path: string, shards: readonly ShardDescription[]): StoreFile | undefined {
+function readCurrentFile(path: string, shards: readonly ShardDescription[]): ShardedStoreFile | undefined {
   if (!existsSync(path)) return undefined;
-  const file = new StoreFile(path);
+  const file = new ShardedStoreFile(path);
   const difference = differenceBetween(shards, file.shards);
   if (difference === undefined) return file;
   throw new QuoinError('CONFIG_INVALID', `${path} is not the file of this store: ${difference}`, {
@@ -109,14 +109,14 @@ async function reshardNamed(
   shards: readonly ShardDescription[],
 ): Promise<void> {
   const drafts = new Drafts();
-  const present = readPresent(path, shards);
-  if (present === undefined) drafts.add(path, shardFileText(shards));
+  const current = readCurrentFile(path, shards);
+  if (current === undefined) drafts.add(path, formatShardFile(shards));
   else
-    for (const file of [present, ...present.others]) {
+    for (const file of [current, ...current.others]) {
       const added = shards.slice(file.shards.length);
       if (added.length > 0) drafts.add(file.path, file.textWith(added));
     }
-  await drafts.placeAfter(async () => {
+  await drafts.commitAfter(async () => {
     if (shards !== before) await store.reshard(shards);
   });
 }
@@ -124,12 +124,12 @@ async function reshardNamed(
 async function reshardLocal(
   store: ShardedStore,
   dir: string,
-  before: PresentShards,
+  before: CurrentShards,
 ): Promise<readonly ShardDescription[]> {
-  const { shards = [], nodes } = layoutIn(dir);
+  const { shards = [], nodes } = readLocalLayout(dir);
   const isAhead = shards.length > before.shards.length;
   // An earlier command removed shards from the store, but was interrupted before it removed them from the layout.
-  if (isAhead && nodes.length < nodesOf(shards).length) await shortenLayout(dir, before.shards.length);
+  if (isAhead && nodes.length < listShardNodes(shards).length) await shortenLayout(dir, before.shards.length);
   // An earlier command added these shards, but was interrupted before the keys had moved.
   else if (isAhead || (before.isResharding && shards.length === before.shards.length)) return shards;
   return await doubleLayout(
@@ -142,45 +142,49 @@ async function reshardLocal(
 /** Returns the directory of the `quoin up` that runs the store, or undefined if the operator runs its nodes. */
 function localDirectory({ address }: ClusterClient, options: ReshardOptions): string | undefined {
   const dir = options.dir ?? localClusterAt(address);
-  if (dir !== undefined && supervisorOf(dir) !== undefined) return resolve(dir);
+  if (dir !== undefined && findSupervisor(dir) !== undefined) return resolve(dir);
   if (options.dir === undefined) return undefined;
   throw new QuoinError('NOT_FOUND', `no quoin up runs the store in ${shortPath(options.dir)}`);
 }
 
 /** Validates the requested number of shards. The current number is accepted, so that an interrupted command can be repeated. */
-function checkCount(present: number, { shards: wanted, add }: ReshardOptions): void {
-  if (wanted === undefined || wanted === present || wanted === 2 * present) return;
-  if (add !== undefined && 2 * wanted === present)
+function checkCount(current: number, { shards: wanted, add }: ReshardOptions): void {
+  if (wanted === undefined || wanted === current || wanted === 2 * current) return;
+  if (add !== undefined && 2 * wanted === current)
     throw new QuoinError(
       'USAGE',
       `--add names new shards, and with --shards ${wanted} the store gives some up`,
     );
-  if (2 * wanted === present) return;
-  const possible = [...(present % 2 === 0 ? [present / 2] : []), 2 * present];
+  if (2 * wanted === current) return;
+  const possible = [...(current % 2 === 0 ? [current / 2] : []), 2 * current];
   throw new QuoinError(
     'USAGE',
-    `--shards ${wanted}: the store has ${counted(present, 'shard')}, and can get ${possible.join(' or ')}`,
+    `--shards ${wanted}: the store has ${counted(current, 'shard')}, and can get ${possible.join(' or ')}`,
   );
 }
 
 /** Returns the commands that start the nodes of the new shards. In a store with certificates, each node gets its own files. */
-function startsOf(path: string, shards: readonly ShardDescription[], count: number): readonly string[] {
+function listStartCommands(
+  path: string,
+  shards: readonly ShardDescription[],
+  count: number,
+): readonly string[] {
   const added = shards.slice(-count);
-  const ids = nodesOf(shards)
+  const ids = listShardNodes(shards)
     .filter(({ shard }) => shard >= shards.length - count)
     .map(({ id }) => id);
-  const file = new StoreFile(path);
+  const file = new ShardedStoreFile(path);
   const made = file.makeNodes(shards, ids);
   if (made.size > 0)
-    return [...made.values()].map((one) => `quoin start --config ${shellWord(shortPath(one))}`);
-  if (file.isOfOneNode)
+    return [...made.values()].map((one) => `quoin start --config ${quoteForShell(shortPath(one))}`);
+  if (file.isNodeConfiguration)
     return ids.map(
       (id) =>
         `quoin start --config ${id}.yaml    # as ${path}, with its own node.id, node.dataDir and certificate`,
     );
   return added.flatMap(({ name, replicas }) =>
     ['', ...replicas.map((replica) => ` --replica ${replica}`)].map(
-      (option) => `quoin start --config ${shellWord(path)} --shard ${name}${option}`,
+      (option) => `quoin start --config ${quoteForShell(path)} --shard ${name}${option}`,
     ),
   );
 }
@@ -217,27 +221,27 @@ export function addReshardCommand(cluster: Command, context: CliContext): void {
     .action(async (options: ReshardOptions, command: Command) => {
       await withLocalCluster(options, io, async (client) => {
         const store = new ShardedStore(client);
-        const before = await store.present();
+        const before = await store.fetchShards();
         checkCount(before.shards.length, options);
         const { shards: count, add, wait, json = false } = options;
-        let isOver: boolean | undefined;
+        let isDone: boolean | undefined;
         if (count !== undefined && count <= before.shards.length && add === undefined) {
           const isNamed = command.getOptionValueSource('config') !== 'default';
           const dir = isNamed ? undefined : localDirectory(client, options);
           const list = dir === undefined ? new NamedShards(options.config) : new LocalShards(dir);
           // A command that was to double the shards may have ended before it added them to the layout.
           if (dir === undefined || list.shards.length >= before.shards.length)
-            isOver = await keepShards(store, before, count, list, { io, wait, json });
+            isDone = await shrinkShards(store, before, count, list, { io, wait, json });
         }
-        isOver ??= await double(store, before, options, io);
-        if (wait && !isOver) context.exitCode = 1;
+        isDone ??= await double(store, before, options, io);
+        if (wait && !isDone) context.exitCode = 1;
       });
     });
 }
 
 async function double(
   store: ShardedStore,
-  before: PresentShards,
+  before: CurrentShards,
   options: ReshardOptions,
   io: CliIo,
 ): Promise<boolean> {
@@ -261,19 +265,19 @@ async function double(
   } else {
     shards = withShards(before.shards, add);
     await reshardNamed(store, path, before.shards, shards);
-    const starts = startsOf(path, shards, add.length);
+    const starts = listStartCommands(path, shards, add.length);
     if (!json) {
       printLine(io.stdout, `${path} has the new shards. Start their nodes:`);
       for (const start of starts) printLine(io.stdout, `  ${start}`);
     }
   }
-  const isOver = wait && (await store.untilResharded(io, json, shards.length));
-  if (json) printJson(io, { shards, file: path, done: isOver });
-  else if (isOver) printLine(io.stdout, `The store has ${shards.length} shards, as ${path} says.`);
+  const isDone = wait && (await store.waitUntilResharded(io, json, shards.length));
+  if (json) printJson(io, { shards, file: path, done: isDone });
+  else if (isDone) printLine(io.stdout, `The store has ${shards.length} shards, as ${path} says.`);
   else
     printLine(
       io.stdout,
       'Keys are moving to the new shards in the background:`quoin cluster status` shows the progress.',
     );
-  return isOver;
+  return isDone;
 }

@@ -9,7 +9,7 @@ import { SLOT_COUNT } from '../../base/slots.js';
 import { type ConnectionOptions, withCluster, withHttp } from '../connection.js';
 import { type CliContext, printJson, printLine } from '../io.js';
 import { formatTable } from '../table.js';
-import { watchUntilOver } from '../watching.js';
+import { pollUntilDone } from '../watching.js';
 
 interface SlotRange {
   readonly first: number;
@@ -39,18 +39,18 @@ function groupNumber(text: string): number {
   return Number(text);
 }
 
-function rangeText({ first, last }: JsonObject): string {
+function formatRange({ first, last }: JsonObject): string {
   return first === last ? String(first) : `${String(first)}-${String(last)}`;
 }
 
 /** Returns the moves in progress that concern these slots. */
-function movesIn(answer: JsonObject, within: SlotRange): JsonObject[] {
-  return asList(answer.moves)
+function findMigrations(response: JsonObject, within: SlotRange): JsonObject[] {
+  return asList(response.moves)
     .map(asObject)
     .filter(({ first, last }) => Number(first) <= within.last && Number(last) >= within.first);
 }
 
-function countOf(moves: readonly JsonObject[], within: SlotRange): number {
+function countMigratingSlots(moves: readonly JsonObject[], within: SlotRange): number {
   const moving = new Set<number>();
   for (const { first, last } of moves)
     for (
@@ -62,18 +62,18 @@ function countOf(moves: readonly JsonObject[], within: SlotRange): number {
   return moving.size;
 }
 
-function formatSlots(answer: JsonObject): string {
+function formatSlots(response: JsonObject): string {
   const owners = formatTable(
     ['slots', 'group'],
-    asList(answer.owners)
+    asList(response.owners)
       .map(asObject)
-      .map((range) => [rangeText(range), String(range.group)]),
+      .map((range) => [formatRange(range), String(range.group)]),
   );
-  const moves = asList(answer.moves).map(asObject);
+  const moves = asList(response.moves).map(asObject);
   if (moves.length === 0) return owners;
   const moving = formatTable(
     ['moving', 'from group', 'to group'],
-    moves.map((move) => [rangeText(move), String(move.fromGroup), String(move.toGroup)]),
+    moves.map((move) => [formatRange(move), String(move.fromGroup), String(move.toGroup)]),
   );
   return `${owners}\n\n${moving}`;
 }
@@ -96,27 +96,30 @@ export function addSlotsCommand(cluster: Command, context: CliContext): void {
         command.error('error: give the slots and --to GROUP, or neither of them');
       await withCluster(options, io, async (client) => {
         if (range === undefined || to === undefined) {
-          const answer = await client.request('GET', '/v1/cluster/slots');
-          if (json) printJson(io, answer);
-          else printLine(io.stdout, formatSlots(answer));
+          const response = await client.request('GET', '/v1/cluster/slots');
+          if (json) printJson(io, response);
+          else printLine(io.stdout, formatSlots(response));
           return;
         }
         await client.request('POST', '/v1/cluster/slots', { ...range, group: to });
-        const isOver =
+        const isDone =
           wait &&
-          (await watchUntilOver(io, json, async () => {
-            const left = countOf(movesIn(await client.request('GET', '/v1/cluster/slots'), range), range);
+          (await pollUntilDone(io, json, async () => {
+            const left = countMigratingSlots(
+              findMigrations(await client.request('GET', '/v1/cluster/slots'), range),
+              range,
+            );
             return left === 0 ? undefined : `${counted(left, 'slot')} still to move to group ${to}`;
           }));
-        const text = rangeText({ ...range });
-        if (json) printJson(io, { ...range, group: to, done: isOver });
-        else if (isOver) printLine(io.stdout, `group ${to} owns slots ${text}`);
+        const text = formatRange({ ...range });
+        if (json) printJson(io, { ...range, group: to, done: isDone });
+        else if (isDone) printLine(io.stdout, `group ${to} owns slots ${text}`);
         else
           printLine(
             io.stdout,
             `Slots ${text} are moving to group ${to} in the background:\`quoin cluster slots\` shows the progress.`,
           );
-        if (wait && !isOver) context.exitCode = 1;
+        if (wait && !isDone) context.exitCode = 1;
       });
     });
 }

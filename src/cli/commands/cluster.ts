@@ -1,16 +1,16 @@
 /** `quoin cluster status`, and the other commands of `quoin cluster`. */
 
 import type { Command } from 'commander';
-import { nodeStateOf } from '../../api/status/node-state.js';
-import { remarksIn } from '../../api/status/remarks.js';
+import { getNodeState } from '../../api/status/node-state.js';
+import { listNodeWarnings } from '../../api/status/remarks.js';
 import type { ClusterStatus, GroupSummary, RingNodeStatus } from '../../api/status/summary.js';
-import { verdictOf } from '../../api/status/verdict.js';
+import { computeVerdict } from '../../api/status/verdict.js';
 import { visibleLine } from '../../base/visible-text.js';
-import { askAbsence } from '../absence.js';
+import { checkShutdownSafety } from '../absence.js';
 import { type ConnectionOptions, withCluster, withHttp } from '../connection.js';
 import { type CliContext, printJson, printLine } from '../io.js';
-import { adviceIn } from '../status/advice.js';
-import { clusterStatus } from '../status/collect.js';
+import { listAdvice } from '../status/advice.js';
+import { fetchClusterStatus } from '../status/collect.js';
 import { formatTable } from '../table.js';
 import { addAddCommand } from './cluster-add.js';
 import { addFailoverCommand } from './cluster-failover.js';
@@ -27,14 +27,14 @@ interface StatusOptions extends ConnectionOptions {
   readonly without?: readonly string[];
 }
 
-function lagText(lag: GroupSummary['lag']): string {
+function formatLag(lag: GroupSummary['lag']): string {
   if (lag === null) return '?';
   const behind = Object.entries(lag).filter(([, entries]) => entries > 0);
   return behind.length === 0 ? '0' : behind.map(([node, entries]) => `${node}:${entries}`).join(' ');
 }
 
 /** `n1 n2 l1(log) +n4 -n3`: l1 only keeps the log, n4 is joining, n3 is leaving. */
-function membersText({ members, loggers = [], joining, departing }: GroupSummary): string {
+function formatMembers({ members, loggers = [], joining, departing }: GroupSummary): string {
   const name = (node: string): string => (loggers.includes(node) ? `${node}(log)` : node);
   const staying = [...members, ...loggers].filter((member) => !joining.includes(member));
   return [
@@ -45,7 +45,7 @@ function membersText({ members, loggers = [], joining, departing }: GroupSummary
 }
 
 /** `n1 (primary: n2)`: n2 leads the log of the group's `primary` buckets. */
-function leaderText({ leader, logs = [] }: GroupSummary): string {
+function formatLeader({ leader, logs = [] }: GroupSummary): string {
   const others = logs.filter((log) => log.leader !== leader);
   const text = others.map((log) => `${log.replication}: ${log.leader ?? '-'}`).join(', ');
   return text === '' ? (leader ?? '-') : `${leader ?? '-'} (${text})`;
@@ -58,12 +58,12 @@ function groupTable(groups: readonly GroupSummary[]): string {
     [isSharded ? 'shard' : 'group', 'leader', 'members', 'slots', 'term', 'commit', 'lag'],
     groups.map((group) => [
       group.name ?? (group.id === 0 ? '0 (map)' : String(group.id)),
-      leaderText(group),
-      membersText(group),
+      formatLeader(group),
+      formatMembers(group),
       String(group.slots),
       dash(group.term),
       dash(group.commitIndex),
-      lagText(group.lag),
+      formatLag(group.lag),
     ]),
   );
 }
@@ -94,7 +94,7 @@ function formatStatus(status: ClusterStatus): string {
     ['node', 'state', 'epoch', 'leads', 'roles', 'resp', 'http', 'grpc', 'version'],
     status.nodes.map((node) => [
       node.id,
-      nodeStateOf(node, status),
+      getNodeState(node, status),
       dash(node.epoch),
       dash(node.leads.join(' ')),
       dash(node.roles.join(' ')),
@@ -105,13 +105,13 @@ function formatStatus(status: ClusterStatus): string {
     ]),
   );
   const groups = status.ring === undefined ? groupTable(status.groups) : ringTable(status.ring);
-  const said = remarksIn(status).map(({ node, text }) => `${node}: ${text}`);
-  const remarks = [...said, ...adviceIn(status)].map(visibleLine).join('\n');
+  const nodeWarnings = listNodeWarnings(status).map(({ node, text }) => `${node}: ${text}`);
+  const warnings = [...nodeWarnings, ...listAdvice(status)].map(visibleLine).join('\n');
   return [
     `cluster ${dash(status.name)}, epoch ${dash(status.epoch)}, level ${dash(status.level ?? null)}`,
     nodes,
     groups,
-    remarks,
+    warnings,
   ]
     .filter((part) => part !== '')
     .join('\n\n');
@@ -129,7 +129,10 @@ export function addClusterCommand(program: Command, context: CliContext): void {
 
   withHttp(cluster.command('status'))
     .description('show nodes, versions, groups, leaders, epochs, lag and health')
-    .option('--check', 'exit with 1 unless the cluster is healthy, or the nodes of --without can be stopped safely')
+    .option(
+      '--check',
+      'exit with 1 unless the cluster is healthy, or the nodes of --without can be stopped safely',
+    )
     .option(
       '--without <nodes>',
       'report whether these nodes can be stopped safely: ids, separated by commas',
@@ -142,14 +145,14 @@ export function addClusterCommand(program: Command, context: CliContext): void {
     )
     .action(async (options: StatusOptions) => {
       const { status, without } = await withCluster(options, io, async (client) => {
-        const found = await clusterStatus(client, options.timeout);
+        const found = await fetchClusterStatus(client, options.timeout);
         return {
           status: found,
-          without: options.without && (await askAbsence(client, found, options.without)),
+          without: options.without && (await checkShutdownSafety(client, found, options.without)),
         };
       });
-      const verdict = verdictOf(status);
-      if (options.json === true) printJson(io, { ...status, verdict, without, advice: adviceIn(status) });
+      const verdict = computeVerdict(status);
+      if (options.json === true) printJson(io, { ...status, verdict, without, advice: listAdvice(status) });
       else printLine(io.stdout, `${formatStatus(status)}\n\n${verdict.text}`);
       if (options.json !== true && without !== undefined) printLine(io.stdout, without.text);
       if (options.check === true && !(without?.isSafe ?? verdict.healthy)) context.exitCode = 1;

@@ -1,7 +1,7 @@
 /** `quoin config check [FILE]`: shows the configuration that a node would use, without starting it. */
 import type { Command } from 'commander';
 import { stringify } from 'yaml';
-import { documentOf } from '../../server/configuration/index.js';
+import { toConfigurationDocument } from '../../server/configuration/index.js';
 import { loadConfiguration } from '../configuration.js';
 import { type CliContext, printJson, printLine } from '../io.js';
 
@@ -33,7 +33,7 @@ export function addConfigCommand(program: Command, { io }: CliContext): void {
         shard: options.shard,
       });
       for (const warning of warnings) printLine(io.stderr, `warning: ${warning}`);
-      const document = documentOf(configuration);
+      const document = toConfigurationDocument(configuration);
       if (options.json === true) printJson(io, document);
       else io.stdout.write(stringify(document));
     });

@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import { type ConnectionOptions, withBucket, withKeyStore } from '../connection.js';
 import { type CliContext, printJson, printLine } from '../io.js';
-import { type KeyOptions, keyOf, withKeys } from '../keys.js';
+import { type KeyOptions, parseKeyArgument, withKeys } from '../keys.js';
 
 interface DeleteOptions extends ConnectionOptions, KeyOptions {
   readonly json?: boolean;
@@ -15,7 +15,7 @@ export function addDelCommand(program: Command, { io }: CliContext): void {
     .option('--json', 'print {"deleted"}')
     .addHelpText('after', '\nExamples:\n  $ quoin del greeting\n  $ quoin del a b c --bucket sessions')
     .action(async (typed: string[], options: DeleteOptions) => {
-      const keys = typed.map((text) => keyOf(text, options));
+      const keys = typed.map((text) => parseKeyArgument(text, options));
       const outcomes = await withKeyStore(options, io, (bucket) =>
         Promise.all(keys.map((key) => bucket.delete(key))),
       );

@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import { QuoinError } from '../../base/errors.js';
 import { withoutLogin } from '../../client/discovery/url-credentials.js';
-import { keysText } from '../backup/amounts.js';
+import { formatKeyCount } from '../backup/amounts.js';
 import { type NodeOptions, withConnection } from '../connection.js';
 import { chooseBuckets, exportToFile, exportToServer } from '../export/export.js';
 import { type CliContext, printJson, printLine } from '../io.js';
@@ -68,6 +68,6 @@ export function addExportCommand(program: Command, { io }: CliContext): void {
       const keys = buckets.reduce((sum, bucket) => sum + bucket.keys, 0);
       const names = buckets.length === 0 ? '' : ` of ${buckets.map(({ name }) => name).join(', ')}`;
       if (isQuiet) printJson(io, { target, keys, buckets });
-      else printLine(io.stdout, `exported ${keysText(keys)}${names} to ${target}`);
+      else printLine(io.stdout, `exported ${formatKeyCount(keys)}${names} to ${target}`);
     });
 }

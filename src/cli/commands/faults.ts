@@ -46,8 +46,8 @@ function sizeOption(text: string): number {
 /** Accepts `a:1,b:2`, and more addresses when the option is repeated. */
 function addressesOption(read: (text: string) => HostAndPort | undefined, form: string) {
   return (text: string, before: readonly HostAndPort[] = []): readonly HostAndPort[] => {
-    const addresses = text.split(',').map((word) => {
-      const address = read(word.trim());
+    const addresses = text.split(',').map((part) => {
+      const address = read(part.trim());
       if (address === undefined) throw new InvalidArgumentError(`It must be ${form}.`);
       return address;
     });
@@ -64,25 +64,29 @@ const toOption = addressesOption((text) => {
   return address?.port === 0 ? undefined : address;
 }, 'an address host:port');
 
-const isHere = (host: string): boolean => isLoopbackHost(host) || isWildcardHost(host);
-const isSeveral = (host: string): boolean => host === 'localhost' || isWildcardHost(host);
+const isLocalHost = (host: string): boolean => isLoopbackHost(host) || isWildcardHost(host);
+const hasSeveralAddresses = (host: string): boolean => host === 'localhost' || isWildcardHost(host);
 
 /** Returns whether a proxy that listens there would connect to itself. */
-function isSamePlace(listen: HostAndPort, to: HostAndPort): boolean {
+function isSameEndpoint(listen: HostAndPort, to: HostAndPort): boolean {
   if (listen.port !== to.port) return false;
   if (listen.host === to.host) return true;
-  return isHere(listen.host) && isHere(to.host) && (isSeveral(listen.host) || isSeveral(to.host));
+  return (
+    isLocalHost(listen.host) &&
+    isLocalHost(to.host) &&
+    (hasSeveralAddresses(listen.host) || hasSeveralAddresses(to.host))
+  );
 }
 
 /** Pairs the addresses on which the proxies listen with those that they connect to. */
-function routesOf({
+function toRoutes({
   listen = [],
   to,
 }: FaultsCommandOptions): readonly { listen: HostAndPort; to: HostAndPort }[] {
   if (listen.length > 0 && listen.length !== to.length)
     throw new QuoinError('USAGE', `--listen: names ${listen.length} addresses for ${to.length} of --to`);
   for (const target of to)
-    if (listen.some((address) => isSamePlace(address, target)))
+    if (listen.some((address) => isSameEndpoint(address, target)))
       throw new QuoinError(
         'USAGE',
         `--to ${formatAddress(target.host, target.port)}: a proxy itself listens there`,
@@ -90,7 +94,7 @@ function routesOf({
   return to.map((target, index) => ({ listen: listen[index] ?? { host: '127.0.0.1', port: 0 }, to: target }));
 }
 
-function faultsOf(options: FaultsCommandOptions): Faults {
+function toFaults(options: FaultsCommandOptions): Faults {
   const { latency, jitter, bandwidth, slicer, slicerDelay, resetPeer, timeout } = options;
   if (slicerDelay !== undefined && slicer === undefined)
     throw new QuoinError('USAGE', '--slicer-delay: needs --slicer');
@@ -105,12 +109,12 @@ function faultsOf(options: FaultsCommandOptions): Faults {
   };
 }
 
-async function serve(options: FaultsCommandOptions, io: CliIo, stopAsked: Promise<void>): Promise<void> {
-  const faults = faultsOf(options);
+async function serve(options: FaultsCommandOptions, io: CliIo, stopRequested: Promise<void>): Promise<void> {
+  const faults = toFaults(options);
   const proxies: FaultProxy[] = [];
   try {
     const routes = [];
-    for (const { listen, to } of routesOf(options)) {
+    for (const { listen, to } of toRoutes(options)) {
       const target = formatAddress(to.host, to.port);
       const onReachable = (problem: Error | undefined): void =>
         printLine(
@@ -127,7 +131,7 @@ async function serve(options: FaultsCommandOptions, io: CliIo, stopAsked: Promis
     else
       for (const { listen, to } of routes)
         printLine(io.stdout, `quoin faults ready: ${listen} leads to ${to}`);
-    await stopAsked;
+    await stopRequested;
   } finally {
     await Promise.all(proxies.map((proxy) => proxy.close()));
   }
@@ -158,12 +162,12 @@ export function addFaultsCommand(program: Command, { io }: CliContext): void {
     .addHelpText('after', EXAMPLES)
     .action(async (options: FaultsCommandOptions) => {
       let stop = (): void => undefined;
-      const stopAsked = new Promise<void>((resolve) => {
+      const stopRequested = new Promise<void>((resolve) => {
         stop = resolve;
       });
       const forgetSignals = io.onStop(() => stop());
       try {
-        await serve(options, io, stopAsked);
+        await serve(options, io, stopRequested);
       } finally {
         forgetSignals();
       }

@@ -4,10 +4,10 @@ import type { Command } from 'commander';
 import { quoteBytes } from '../../api/quoted-bytes.js';
 import { QuoinError } from '../../base/errors.js';
 import { visibleLines } from '../../base/visible-text.js';
-import { hasCode, openCollection, writeCollectionJson, writeCollectionLines } from '../collections.js';
-import { type ConnectionOptions, readValue, withBucket, withKeyStore } from '../connection.js';
+import { hasCode, openCollectionPages, writeCollectionJson, writeCollectionLines } from '../collections.js';
+import { type ConnectionOptions, fetchValue, withBucket, withKeyStore } from '../connection.js';
 import { type CliContext, type CliIo, printJson } from '../io.js';
-import { jsonValue, type KeyOptions, keyOf, withKeys } from '../keys.js';
+import { jsonValue, type KeyOptions, parseKeyArgument, withKeys } from '../keys.js';
 
 interface GetOptions extends ConnectionOptions, KeyOptions {
   readonly raw?: boolean;
@@ -36,7 +36,7 @@ async function printCollection(io: CliIo, key: Buffer, options: GetOptions): Pro
       remedy: 'Leave out --raw, or use --json.',
     });
   await withKeyStore(options, io, async (store) => {
-    const collection = await openCollection(store, key);
+    const collection = await openCollectionPages(store, key);
     if (options.json === true) {
       await writeCollectionJson(io.stdout, { key: jsonValue(key), found: true }, collection);
       io.stdout.write('\n');
@@ -52,10 +52,10 @@ export function addGetCommand(program: Command, { io }: CliContext): void {
     .option('--json', 'print {"key", "found", "value"}, and the "type" of a collection')
     .addHelpText('after', HELP)
     .action(async (typed: string, options: GetOptions) => {
-      const key = keyOf(typed, options);
+      const key = parseKeyArgument(typed, options);
       let value: Buffer | undefined;
       try {
-        value = await readValue(options, io, key);
+        value = await fetchValue(options, io, key);
       } catch (error) {
         if (!hasCode(error, 'WRONG_TYPE')) throw error;
         await printCollection(io, key, options);

@@ -2,13 +2,13 @@
 import type { Command } from 'commander';
 import { QuoinError } from '../../base/errors.js';
 import { visibleLine } from '../../base/visible-text.js';
-import { keysText, sizeText } from '../backup/amounts.js';
+import { formatByteCount, formatKeyCount } from '../backup/amounts.js';
 import { type NodeOptions, withConnection } from '../connection.js';
 import { type CheckResult, checkFile, checkServer } from '../import/check.js';
 import { importFile, importServer, withSnapshotFile } from '../import/copy.js';
 import { Destinations } from '../import/destinations.js';
 import type { Difference } from '../import/fingerprint.js';
-import { type FollowStatus, follow } from '../import/follow.js';
+import { type FollowStatus, followSource } from '../import/follow.js';
 import type { CopyResult, ImportJob } from '../import/job.js';
 import { type CliContext, printJson, printLine } from '../io.js';
 import { withConnections } from '../redis/connection.js';
@@ -66,10 +66,10 @@ async function printCopy(job: ImportJob, result: CopyResult): Promise<void> {
     return;
   }
   const names = buckets.length === 0 ? '' : ` into ${buckets.map(({ name }) => name).join(', ')}`;
-  const gone = expired === 0 ? '' : `; ${keysText(expired)} had expired`;
+  const gone = expired === 0 ? '' : `; ${formatKeyCount(expired)} had expired`;
   printLine(
     job.io.stdout,
-    `imported ${keysText(keys)}${names}${gone}${skipped === 0 ? '' : `; ${keysText(skipped)} left out`}`,
+    `imported ${formatKeyCount(keys)}${names}${gone}${skipped === 0 ? '' : `; ${formatKeyCount(skipped)} left out`}`,
   );
 }
 
@@ -89,15 +89,15 @@ function printCheck(
     printLine(io.stdout, `database ${database}: ${quoteKey(key)} ${DIFFERENCES[difference]}`);
   const verdict = isEqual
     ? 'both sides are equal'
-    : `${keysText(differingCount)} ${differingCount === 1 ? 'differs' : 'differ'}`;
-  printLine(io.stdout, `compared ${keysText(keyCount)}: ${verdict}`);
+    : `${formatKeyCount(differingCount)} ${differingCount === 1 ? 'differs' : 'differ'}`;
+  printLine(io.stdout, `compared ${formatKeyCount(keyCount)}: ${verdict}`);
   return isEqual;
 }
 
 function describeStatus(status: FollowStatus): string {
   if ('passMs' in status)
-    return `following by SCAN: the last pass took ${status.passMs} ms and changed ${keysText(status.changedKeys)}`;
-  const lag = status.lagBytes === undefined ? 'unknown' : sizeText(status.lagBytes);
+    return `following by SCAN: the last pass took ${status.passMs} ms and changed ${formatKeyCount(status.changedKeys)}`;
+  const lag = status.lagBytes === undefined ? 'unknown' : formatByteCount(status.lagBytes);
   return `following: lag ${lag}, commands applied: ${status.commands.toLocaleString('en-US')}`;
 }
 
@@ -109,7 +109,7 @@ async function followAndPrint(job: ImportJob, { seed }: RedisUrl): Promise<void>
     progress?.end();
     progress = undefined;
   };
-  await follow(job, seed, {
+  await followSource(job, seed, {
     copied(result) {
       lastReason = undefined;
       return printCopy(job, result);

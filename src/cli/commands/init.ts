@@ -3,75 +3,75 @@ import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { type Command, Option } from 'commander';
-import { digestOf, storePassword } from '../../api/access/passwords.js';
-import { formatAddress, isLoopbackHost, normalHost, splitAddress } from '../../base/address.js';
+import { digestPassword, hashPassword } from '../../api/access/passwords.js';
+import { formatAddress, isLoopbackHost, normalizeHost, splitAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
 import { Authority } from '../../security/authority.js';
 import { checkNameForCertificates } from '../../security/node-names.js';
 import { formatDuration, parseConfiguration } from '../../server/configuration/index.js';
-import { nodesOf } from '../../topology/static/shards.js';
+import { listShardNodes } from '../../topology/static/shards.js';
 import { durationWithDefault, integerOption } from '../connection.js';
-import { type CliContext, type CliIo, printJson, printLine, shellWord, shortPath } from '../io.js';
+import { type CliContext, type CliIo, printJson, printLine, quoteForShell, shortPath } from '../io.js';
 import {
   ADMINISTRATOR,
   AUTHORITY_DIRECTORY,
   AUTHORITY_FILE,
   CONFIGURATION_FILE,
+  chooseDataDirectory,
+  computeListenAddresses,
   configurationText,
   DEFAULT_RESP_PORT,
-  dataDirectoryOf,
   GRPC_OFFSET,
-  listenAt,
   newCertificate,
   type SecureNode,
   writeNodeFiles,
 } from '../secure-node.js';
-import { StoreFile } from '../store-file.js';
+import { ShardedStoreFile } from '../store-file.js';
 
 const DEFAULT_DIRECTORY = 'quoin-cluster';
 const PASSWORD_BYTES = 24;
 const ONE_DAY_MS = 24 * 3_600_000;
 
-interface TokenOptions {
+interface JoinTokenOptions {
   readonly dir: string;
   readonly validFor: number;
   readonly node?: string;
   readonly json?: boolean;
 }
 
-interface InitOptions extends Omit<TokenOptions, 'node'> {
+interface InitOptions extends Omit<JoinTokenOptions, 'node'> {
   readonly hosts: string;
   readonly name: string;
   readonly basePort: number;
   readonly shards?: string;
 }
 
-function hostsIn(text: string): readonly string[] {
+function parseHosts(text: string): readonly string[] {
   return text.split(',').map((part) => {
-    const host = normalHost(part.trim());
+    const host = normalizeHost(part.trim());
     if (host !== undefined) return host;
     throw new QuoinError('USAGE', `--hosts: '${part.trim()}' must be a host name or address, without a port`);
   });
 }
 
 /** Returns one node for each host. Nodes on the same host have consecutive ports, as with `quoin up`. */
-function hostNodesOf(
+function planHostNodes(
   { hosts, name, basePort, dir }: InitOptions,
   passwordHash: string,
 ): readonly SecureNode[] {
-  const all = hostsIn(hosts);
-  const places = all.map((host, index) => ({
+  const all = parseHosts(hosts);
+  const endpoints = all.map((host, index) => ({
     host,
     port: basePort + all.slice(0, index).filter((other) => other === host).length,
   }));
-  const addresses = places.map(({ host, port }) => formatAddress(host, port + GRPC_OFFSET));
-  return places.map(({ host, port }, index) => {
+  const addresses = endpoints.map(({ host, port }) => formatAddress(host, port + GRPC_OFFSET));
+  return endpoints.map(({ host, port }, index) => {
     const id = `n${index + 1}`;
     return {
       id,
       host,
-      listen: listenAt(host, port),
-      dataDir: dataDirectoryOf(id, host, join(dir, id)),
+      listen: computeListenAddresses(host, port),
+      dataDir: chooseDataDirectory(id, host, join(dir, id)),
       clusterName: name,
       join: addresses,
       hasAuthority: index === 0,
@@ -81,14 +81,18 @@ function hostNodesOf(
 }
 
 /** Returns the nodes of a sharded store with the addresses of its file. */
-function shardNodesOf({ name, dir }: InitOptions, file: string, passwordHash: string): readonly SecureNode[] {
-  const { shards } = new StoreFile(file);
-  const nodes = nodesOf(shards);
+function planShardNodes(
+  { name, dir }: InitOptions,
+  file: string,
+  passwordHash: string,
+): readonly SecureNode[] {
+  const { shards } = new ShardedStoreFile(file);
+  const nodes = listShardNodes(shards);
   return nodes.map(({ id, resp, http, grpc }, index) => {
     const { host } = splitAddress(http);
     return {
       ...{ id, host, listen: { resp, http, grpc }, clusterName: name, shards, passwordHash },
-      dataDir: dataDirectoryOf(id, host, join(dir, id)),
+      dataDir: chooseDataDirectory(id, host, join(dir, id)),
       join: nodes.map((node) => node.grpc),
       hasAuthority: index === 0,
     };
@@ -107,11 +111,11 @@ function makeDirectory(dir: string): void {
 async function initialize(options: InitOptions, io: CliIo): Promise<void> {
   const { dir, name, validFor, json, shards: shardFile } = options;
   const password = randomBytes(PASSWORD_BYTES).toString('hex');
-  const passwordHash = await storePassword(digestOf(password));
+  const passwordHash = await hashPassword(digestPassword(password));
   const nodes =
     shardFile === undefined
-      ? hostNodesOf(options, passwordHash)
-      : shardNodesOf(options, shardFile, passwordHash);
+      ? planHostNodes(options, passwordHash)
+      : planShardNodes(options, shardFile, passwordHash);
   // Mistakes in the options are reported before any file is written.
   for (const node of nodes) parseConfiguration(configurationText(node), CONFIGURATION_FILE);
   checkNameForCertificates(name);
@@ -127,19 +131,21 @@ async function initialize(options: InitOptions, io: CliIo): Promise<void> {
   writeFileSync(ca, authority.certificate);
   const url = `rediss://${ADMINISTRATOR}@${formatAddress(first!.host, splitAddress(first!.listen.resp).port)}`;
   // The file of a sharded store determines its nodes, so there is no token for further ones.
-  const entrance =
-    shardFile === undefined ? { token: authority.newToken(validFor), join: first!.join[0] } : undefined;
+  const joinInfo =
+    shardFile === undefined
+      ? { token: authority.createJoinToken(validFor), join: first!.join[0] }
+      : undefined;
   if (json === true) {
     const made = nodes.map(({ id, host }) => ({
       ...{ id, host, configuration: resolve(dir, id, CONFIGURATION_FILE) },
     }));
-    printJson(io, { dir: resolve(dir), ca: resolve(ca), nodes: made, url, password, ...entrance });
+    printJson(io, { dir: resolve(dir), ca: resolve(ca), nodes: made, url, password, ...joinInfo });
     return;
   }
   const starts = nodes.map(({ id, host }) => {
     const file = isLoopbackHost(host) ? join(shortPath(dir), id, CONFIGURATION_FILE) : CONFIGURATION_FILE;
     const copy = isLoopbackHost(host) ? '' : `    # on ${host}, in a copy of ${join(shortPath(dir), id)}`;
-    return `  quoin start --config ${shellWord(file)}${copy}`;
+    return `  quoin start --config ${quoteForShell(file)}${copy}`;
   });
   printLine(
     io.stdout,
@@ -147,15 +153,15 @@ async function initialize(options: InitOptions, io: CliIo): Promise<void> {
 ${starts.join('\n')}
 
 The administrator's password is shown this once. Clients also need ${shortPath(ca)}:
-  export QUOIN_URL=${shellWord(url)} QUOIN_PASSWORD=${password} QUOIN_CA=${shellWord(resolve(ca))}
+  export QUOIN_URL=${quoteForShell(url)} QUOIN_PASSWORD=${password} QUOIN_CA=${quoteForShell(resolve(ca))}
   quoin cluster status
 
 ${
-  entrance === undefined
+  joinInfo === undefined
     ? `For more shards:
-  quoin cluster reshard --config ${shellWord(join(shortPath(dir), first!.id, CONFIGURATION_FILE))} --add ADDRESSES`
+  quoin cluster reshard --config ${quoteForShell(join(shortPath(dir), first!.id, CONFIGURATION_FILE))} --add ADDRESSES`
     : `Another machine can join with this command, once and within ${formatDuration(validFor)}:
-  quoin start --join ${entrance.join} --token ${entrance.token}`
+  quoin start --join ${joinInfo.join} --token ${joinInfo.token}`
 }
 
 ${join(shortPath(dir), first!.id, AUTHORITY_DIRECTORY)} signs all certificates: keep a copy where no other user can read it.`,
@@ -163,19 +169,20 @@ ${join(shortPath(dir), first!.id, AUTHORITY_DIRECTORY)} signs all certificates: 
 }
 
 /** Finds the certificate authority. `dir` may be the output of `quoin init`, a node's directory, or the authority's own directory. */
-function authorityIn(dir: string): Authority {
-  const places = [dir, join(dir, AUTHORITY_DIRECTORY), join(dir, 'n1', AUTHORITY_DIRECTORY)];
-  const place = places.find((one) => existsSync(join(one, 'ca.key')));
-  if (place !== undefined) return new Authority(place);
+function findAuthority(dir: string): Authority {
+  const candidates = [dir, join(dir, AUTHORITY_DIRECTORY), join(dir, 'n1', AUTHORITY_DIRECTORY)];
+  const found = candidates.find((one) => existsSync(join(one, 'ca.key')));
+  if (found !== undefined) return new Authority(found);
   throw new QuoinError('NOT_FOUND', `--dir ${dir}: no authority of a cluster is there`, {
     remedy: 'Name the directory of the node whose configuration has security.tls.authority.',
   });
 }
 
-function makeToken({ dir, validFor, node, json }: TokenOptions, io: CliIo): void {
-  const token = authorityIn(dir).newToken(validFor, node);
-  if (json === true) printJson(io, { token, expiresAt: new Date(Date.now() + validFor).toISOString() });
-  else printLine(io.stdout, token);
+function printJoinToken({ dir, validFor, node, json }: JoinTokenOptions, io: CliIo): void {
+  const joinToken = findAuthority(dir).createJoinToken(validFor, node);
+  if (json === true)
+    printJson(io, { token: joinToken, expiresAt: new Date(Date.now() + validFor).toISOString() });
+  else printLine(io.stdout, joinToken);
 }
 
 export function addInitCommand(program: Command, { io }: CliContext): void {
@@ -187,10 +194,9 @@ export function addInitCommand(program: Command, { io }: CliContext): void {
     .option('--dir <folder>', 'output folder', DEFAULT_DIRECTORY)
     .option('--hosts <hosts>', 'host of each node, with commas', '127.0.0.1,127.0.0.1,127.0.0.1')
     .addOption(
-      new Option(
-        '--shards <file>',
-        'generate them for the sharded store that this file describes',
-      ).conflicts(['hosts', 'basePort']),
+      new Option('--shards <file>', 'generate them for the sharded store that this file describes').conflicts(
+        ['hosts', 'basePort'],
+      ),
     )
     .option('--name <name>', 'name of the cluster', 'quoin')
     .option(
@@ -218,5 +224,5 @@ export function addInitCommand(program: Command, { io }: CliContext): void {
     .option('--node <id>', 'only for this node, which may have been in the cluster before')
     .option('--json', 'print {"token", "expiresAt"}')
     .addHelpText('after', '\nExamples:\n  $ quoin init token --valid-for 1h\n  $ quoin init token --node n2')
-    .action((options: TokenOptions) => makeToken(options, io));
+    .action((options: JoinTokenOptions) => printJoinToken(options, io));
 }

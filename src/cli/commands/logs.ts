@@ -5,7 +5,7 @@ import type { Command } from 'commander';
 import { QuoinError } from '../../base/errors.js';
 import { integerOption } from '../connection.js';
 import { type CliContext, type CliIo, printLine } from '../io.js';
-import { layoutIn } from '../up/layout.js';
+import { readLocalLayout } from '../up/layout.js';
 
 const POLL_MS = 200;
 const CHUNK_BYTES = 256 * 1024;
@@ -61,7 +61,7 @@ class LogFile {
   }
 }
 
-function lastOf(lines: Iterable<string>, count: number): string[] {
+function takeLast(lines: Iterable<string>, count: number): string[] {
   const kept: string[] = [];
   for (const line of lines) {
     kept.push(line);
@@ -93,7 +93,7 @@ export function addLogsCommand(program: Command, { io }: CliContext): void {
     .option('-f, --follow', 'keep printing new lines until Ctrl-C')
     .addHelpText('after', '\nExamples:\n  $ quoin logs\n  $ quoin logs n2 --lines 100\n  $ quoin logs -f')
     .action(async (ids: string[], options: LogsOptions) => {
-      const { nodes } = layoutIn(options.dir);
+      const { nodes } = readLocalLayout(options.dir);
       const unknown = ids.find((id) => !nodes.some((node) => node.id === id));
       if (unknown !== undefined)
         throw new QuoinError(
@@ -104,7 +104,7 @@ export function addLogsCommand(program: Command, { io }: CliContext): void {
         .filter(({ id }) => ids.length === 0 || ids.includes(id))
         .map(({ id, logPath }) => new LogFile(logPath, `${id} | `));
       for (const file of files)
-        for (const line of lastOf(file.read(), options.lines)) printLine(io.stdout, line);
+        for (const line of takeLast(file.read(), options.lines)) printLine(io.stdout, line);
       if (options.follow === true) await follow(files, io);
     });
 }

@@ -3,16 +3,16 @@ import type { Command } from 'commander';
 import { formatAddress, parseAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
 import type { Login } from '../../client/transport/login.js';
-import { askNode } from '../../client/transport/single-request.js';
-import { tlsFilesOf } from '../connection.js';
-import { failureLine } from '../failure.js';
+import { queryNode } from '../../client/transport/single-request.js';
+import { readTlsFiles } from '../connection.js';
+import { formatFailure } from '../failure.js';
 import { readHttpAddress } from '../http-address.js';
 import { type CliContext, type CliIo, printJson, printLine } from '../io.js';
 import { textLogger } from '../logger.js';
 import { openProxy, type ProxyCertificate } from '../open-proxy.js';
 
 /** If no coordinator has answered after this time, the command says why. */
-const SILENCE_MS = 2000;
+const NO_COORDINATOR_WARNING_MS = 2000;
 
 interface ProxyCommandOptions {
   readonly listen: string;
@@ -43,7 +43,7 @@ function listOption(text: string, before: readonly string[] = []): readonly stri
  * Returns the addresses of the nodes and the TLS settings. A scheme or --ca decides whether TLS is used, or else the environment,
  * if it names TLS files.
  */
-function seedsOf({ nodes, ca }: ProxyCommandOptions, io: CliIo) {
+function parseSeeds({ nodes, ca }: ProxyCommandOptions, io: CliIo) {
   if (nodes.length === 0) throw new QuoinError('USAGE', '--nodes: must name at least one node');
   const typed = nodes.map((node) => readHttpAddress('--nodes', node));
   const schemes = new Set(typed.flatMap(({ scheme }) => scheme ?? []));
@@ -51,11 +51,11 @@ function seedsOf({ nodes, ca }: ProxyCommandOptions, io: CliIo) {
     throw new QuoinError('USAGE', '--nodes: must all begin with https://, or none of them');
   const seeds = typed.map(({ address }) => address);
   if (schemes.has('http') && ca === undefined) return { seeds, tls: undefined };
-  const files = tlsFilesOf(ca === undefined ? {} : { ca }, io);
+  const files = readTlsFiles(ca === undefined ? {} : { ca }, io);
   return { seeds, tls: schemes.has('https') ? (files ?? {}) : files };
 }
 
-function certificateOf(
+function toProxyCertificate(
   { listenCert: cert, listenKey: key = cert }: ProxyCommandOptions,
   io: CliIo,
 ): ProxyCertificate | undefined {
@@ -66,10 +66,10 @@ function certificateOf(
 }
 
 /** Reports that no coordinator answers, with the reason if one of the nodes gives it. */
-async function explainSilence(io: CliIo, seeds: readonly string[], login: Login): Promise<void> {
+async function reportNoCoordinator(io: CliIo, seeds: readonly string[], login: Login): Promise<void> {
   printLine(io.stderr, `no coordinator answers yet; tried${seeds.join(', ')}`);
-  const asked = seeds.map((seed) => askNode(seed, '/v1/cluster', SILENCE_MS, { login }));
-  await Promise.all(asked).catch((error: unknown) => printLine(io.stderr, failureLine(error)));
+  const probes = seeds.map((seed) => queryNode(seed, '/v1/cluster', NO_COORDINATOR_WARNING_MS, { login }));
+  await Promise.all(probes).catch((error: unknown) => printLine(io.stderr, formatFailure(error)));
 }
 
 export function addProxyCommand(program: Command, { io }: CliContext): void {
@@ -99,27 +99,30 @@ export function addProxyCommand(program: Command, { io }: CliContext): void {
       const listenAt = parseAddress(listen);
       if (listenAt === undefined)
         throw new QuoinError('USAGE', `--listen ${listen}: must be an address host:port`);
-      const { seeds, tls } = seedsOf(options, io);
+      const { seeds, tls } = parseSeeds(options, io);
       const login = { username, password: io.environment.QUOIN_PASSWORD ?? '', tls };
-      const certificate = certificateOf(options, io);
-      let askedToStop = (): void => undefined;
-      const stopAsked = new Promise<boolean>((resolve) => {
-        askedToStop = () => resolve(false);
+      const certificate = toProxyCertificate(options, io);
+      let requestStop = (): void => undefined;
+      const stopRequested = new Promise<boolean>((resolve) => {
+        requestStop = () => resolve(false);
       });
-      const forgetSignals = io.onStop(() => askedToStop());
+      const forgetSignals = io.onStop(() => requestStop());
       try {
         const proxy = await openProxy({ listen: listenAt, seeds, login, certificate });
         try {
           const healthy = proxy.until((rotation) => rotation.healthy).then(() => true);
-          const waiting = setTimeout(() => void explainSilence(io, seeds, login), SILENCE_MS);
-          const isHealthy = await Promise.race([healthy, stopAsked]);
+          const waiting = setTimeout(
+            () => void reportNoCoordinator(io, seeds, login),
+            NO_COORDINATOR_WARNING_MS,
+          );
+          const isHealthy = await Promise.race([healthy, stopRequested]);
           clearTimeout(waiting);
           if (!isHealthy) return;
           const http = formatAddress(listenAt.host, proxy.port);
           const coordinators = proxy.rotation.entries().map(({ id, state }) => ({ id, state }));
           if (json === true) printJson(io, { ready: true, pid: process.pid, http, coordinators });
           else printLine(io.stdout, `quoin proxy ready: http ${http}, ${coordinators.length} coordinators`);
-          await stopAsked;
+          await stopRequested;
         } finally {
           await proxy.close();
         }

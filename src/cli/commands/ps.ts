@@ -2,10 +2,10 @@
 import type { Command } from 'commander';
 import { type CliContext, printJson, printLine, shortPath } from '../io.js';
 import { formatTable } from '../table.js';
-import { layoutIn } from '../up/layout.js';
+import { readLocalLayout } from '../up/layout.js';
 import { runningNodes } from '../up/listeners.js';
-import { serves } from '../up/probe.js';
-import { supervisorOf } from '../up/state.js';
+import { isServing } from '../up/probe.js';
+import { findSupervisor } from '../up/state.js';
 
 const PROBE_TIMEOUT_MS = 2000;
 
@@ -22,18 +22,18 @@ export function addPsCommand(program: Command, { io }: CliContext): void {
     .option('--json', 'print a JSON object')
     .addHelpText('after', '\nExamples:\n  $ quoin ps\n  $ quoin ps --dir /tmp/five --json')
     .action(async ({ dir, json }: PsOptions) => {
-      const layout = layoutIn(dir);
+      const layout = readLocalLayout(dir);
       const pids = runningNodes(layout);
       const nodes = await Promise.all(
         layout.nodes.map(async (node) => {
           const { id, resp, http, grpc, logPath } = node;
           const pid = pids.get(id) ?? null;
-          const ready = pid !== null && (await serves(node, PROBE_TIMEOUT_MS));
+          const ready = pid !== null && (await isServing(node, PROBE_TIMEOUT_MS));
           const state = pid === null ? 'stopped' : ready ? 'serving' : 'waiting';
           return { id, state, pid, resp, http, grpc, log: logPath };
         }),
       );
-      const pid = supervisorOf(layout.dir)?.pid ?? null;
+      const pid = findSupervisor(layout.dir)?.pid ?? null;
       if (json === true) {
         printJson(io, { dir: layout.dir, pid, nodes });
         return;

@@ -4,7 +4,7 @@ import { QuoinError } from '../../base/errors.js';
 import { type ConnectionOptions, durationOption, withBucket, withKeyStore } from '../connection.js';
 import { type CliContext, printJson, printLine, readStdin } from '../io.js';
 import type { PutCondition } from '../key-store.js';
-import { jsonValue, type KeyOptions, keyOf, withKeys } from '../keys.js';
+import { jsonValue, type KeyOptions, parseKeyArgument, withKeys } from '../keys.js';
 
 interface PutOptions extends ConnectionOptions, KeyOptions {
   readonly ttl?: number;
@@ -20,7 +20,7 @@ Examples:
   $ quoin put photo - < photo.jpg          the value from stdin, any bytes
   $ quoin put number -- -5                 a value that looks like an option`;
 
-function conditionOf({ ifAbsent, ifPresent }: PutOptions): PutCondition {
+function toPutCondition({ ifAbsent, ifPresent }: PutOptions): PutCondition {
   if (ifAbsent === true) return 'absent';
   return ifPresent === true ? 'present' : undefined;
 }
@@ -38,10 +38,10 @@ export function addPutCommand(program: Command, { io }: CliContext): void {
     .action(async (typed: string, value: string, options: PutOptions) => {
       if (options.ifAbsent === true && options.ifPresent === true)
         throw new QuoinError('USAGE', 'give --if-absent or --if-present, not both');
-      const key = keyOf(typed, options);
+      const key = parseKeyArgument(typed, options);
       const bytes = value === '-' ? await readStdin(io) : Buffer.from(value);
       const written = await withKeyStore(options, io, (keys) =>
-        keys.put(key, bytes, options.ttl, conditionOf(options)),
+        keys.put(key, bytes, options.ttl, toPutCondition(options)),
       );
       if (options.json === true) printJson(io, { key: jsonValue(key), written });
       if (!written) {

@@ -5,7 +5,7 @@ import type { DirectoryLock } from '../../env/env.js';
 import { lockDirectory } from '../../env/real/directory-lock.js';
 import { durationWithDefault } from '../connection.js';
 import { type CliContext, printJson, printLine, shortPath } from '../io.js';
-import { layoutIn, type NodeLayout } from '../up/layout.js';
+import { type NodeLayout, readLocalLayout } from '../up/layout.js';
 import { startProgress } from '../up/progress.js';
 import { type Restarted, RollingRestart } from '../up/rolling-restart.js';
 import { checkSupervisor } from '../up/state.js';
@@ -27,7 +27,7 @@ interface RestartOptions {
   readonly json?: boolean;
 }
 
-function chosenOf(nodes: readonly NodeLayout[], ids: readonly string[]): readonly NodeLayout[] {
+function selectNodes(nodes: readonly NodeLayout[], ids: readonly string[]): readonly NodeLayout[] {
   if (ids.length === 0) return nodes;
   return [...new Set(ids)].map((id) => {
     const node = nodes.find((known) => known.id === id);
@@ -60,8 +60,8 @@ export function addRestartCommand(program: Command, { io }: CliContext): void {
     .option('--json', 'print {"restarted":[{"id","pid"}]}')
     .addHelpText('after', HELP)
     .action(async (ids: readonly string[], { dir, timeout, json = false }: RestartOptions) => {
-      const layout = layoutIn(dir);
-      const nodes = chosenOf(layout.nodes, ids);
+      const layout = readLocalLayout(dir);
+      const nodes = selectNodes(layout.nodes, ids);
       checkSupervisor(layout.dir);
       const lock = lockCluster(layout.dir);
       const restarted: Restarted[] = [];

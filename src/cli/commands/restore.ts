@@ -3,8 +3,8 @@ import type { Command } from 'commander';
 import { splitAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
 import { asList, asObject } from '../../base/json-values.js';
-import type { SeedAnswer } from '../../client/discovery/seeds.js';
-import { keysText, momentText } from '../backup/amounts.js';
+import type { SeedResponse } from '../../client/discovery/seeds.js';
+import { formatKeyCount, formatUtcTime } from '../backup/amounts.js';
 import { restoreFile } from '../backup/restoring.js';
 import { momentOption } from '../backup/time.js';
 import type { ClusterClient } from '../clients/cluster-client.js';
@@ -22,17 +22,19 @@ interface RestoreOptions extends NodeOptions {
 }
 
 /** Makes a client for the Redis protocol that knows all nodes. The one that the user named comes first. */
-function commandsFor(client: ClusterClient, answer: SeedAnswer | undefined, timeoutMs: number): Commands {
-  const { username, password, tls } = answer?.seed ?? client.login;
+function commandsFor(client: ClusterClient, response: SeedResponse | undefined, timeoutMs: number): Commands {
+  const { username, password, tls } = response?.seed ?? client.login;
   const named = asList(client.map.nodes)
     .map(asObject)
     .filter(({ resp, roles }) => typeof resp === 'string' && asList(roles).includes('coordinator'))
     .map(({ resp }) => ({ ...splitAddress(String(resp)), username, password, tls }));
-  const others = named.filter(({ host, port }) => host !== answer?.seed.host || port !== answer.seed.port);
-  const [first, ...rest] = answer === undefined ? others : [answer.seed, ...others];
+  const others = named.filter(
+    ({ host, port }) => host !== response?.seed.host || port !== response.seed.port,
+  );
+  const [first, ...rest] = response === undefined ? others : [response.seed, ...others];
   if (first === undefined) throw new QuoinError('UNREACHABLE', 'no node of the cluster answers clients');
   const clusterId = typeof client.map.id === 'string' ? client.map.id : undefined;
-  return new Commands({ seeds: [first, ...rest], clusterId, timeoutMs, goesRound: true });
+  return new Commands({ seeds: [first, ...rest], clusterId, timeoutMs, roundRobin: true });
 }
 
 export function addRestoreCommand(program: Command, { io }: CliContext): void {
@@ -60,8 +62,8 @@ export function addRestoreCommand(program: Command, { io }: CliContext): void {
       const { json = false, replace: replaces = false, nearest: takesNearest = false } = options;
       if (takesNearest && options.at === undefined)
         throw new QuoinError('USAGE', '--nearest: --at must say to which moment');
-      const restored = await withCluster(options, io, async (client, answer) => {
-        const commands = commandsFor(client, answer, options.timeout);
+      const restored = await withCluster(options, io, async (client, response) => {
+        const commands = commandsFor(client, response, options.timeout);
         try {
           return await restoreFile(file, io, {
             client,
@@ -83,12 +85,12 @@ export function addRestoreCommand(program: Command, { io }: CliContext): void {
         printJson(io, { file, at: new Date(atMs).toISOString(), keys, expired, skipped, buckets });
         return;
       }
-      const left = expired === 0 ? '' : `; ${keysText(expired)} had expired`;
-      const unusable = skipped === 0 ? '' : `; ${keysText(skipped)} left out`;
+      const left = expired === 0 ? '' : `; ${formatKeyCount(expired)} had expired`;
+      const unusable = skipped === 0 ? '' : `; ${formatKeyCount(skipped)} left out`;
       const names = buckets.map(({ name }) => name).join(', ');
       printLine(
         io.stdout,
-        `restored ${keysText(keys)} as of ${momentText(atMs)} into ${names}${left}${unusable}`,
+        `restored ${formatKeyCount(keys)} as of ${formatUtcTime(atMs)} into ${names}${left}${unusable}`,
       );
     });
 }

@@ -5,7 +5,7 @@ import { openListedCollection, writeCollectionJson } from '../collections.js';
 import { type ConnectionOptions, integerOption, withBucket, withKeyStore } from '../connection.js';
 import type { CliContext, Output } from '../io.js';
 import type { KeyStore } from '../key-store.js';
-import { jsonValue, type KeyOptions, keyLine, keyOf, withKeys } from '../keys.js';
+import { formatKeyLine, jsonValue, type KeyOptions, parseKeyArgument, withKeys } from '../keys.js';
 
 interface ScanOptions extends ConnectionOptions, KeyOptions {
   readonly from?: string;
@@ -30,7 +30,12 @@ async function* find(bucket: KeyStore, prefix: Buffer, options: ScanOptions): As
     for await (const key of bucket.scanBytes({ prefix })) yield { key };
     return;
   }
-  const range = { from: keyOf(from ?? '', options), to: keyOf(to ?? '', options), prefix, reverse };
+  const range = {
+    from: parseKeyArgument(from ?? '', options),
+    to: parseKeyArgument(to ?? '', options),
+    prefix,
+    reverse,
+  };
   const entries = bucket.entries({ ...range, keysOnly: !values, ...(limit && { limit }) });
   for await (const { keyBytes: key, value, version } of entries)
     yield values ? { key, value, version } : { key };
@@ -71,7 +76,7 @@ Examples:
   $ quoin scan --values --from 2026-12-01 --to 2027`,
     )
     .action(async (typed: string, options: ScanOptions) => {
-      const prefix = keyOf(typed, options);
+      const prefix = parseKeyArgument(typed, options);
       await withKeyStore(options, io, async (bucket) => {
         const { json, limit = Number.POSITIVE_INFINITY } = options;
         let printed = 0;
@@ -81,10 +86,10 @@ Examples:
             if (printed > 0) io.stdout.write(',');
             await writeJson(io.stdout, bucket, found);
           } else {
-            io.stdout.write(keyLine(found.key, options));
+            io.stdout.write(formatKeyLine(found.key, options));
             if (found.value !== undefined) {
               io.stdout.write('\t');
-              io.stdout.write(keyLine(found.value, options));
+              io.stdout.write(formatKeyLine(found.value, options));
             }
             io.stdout.write('\n');
           }

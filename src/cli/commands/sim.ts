@@ -29,8 +29,8 @@ export function addSimCommand(program: Command, context: CliContext): void {
     .allowUnknownOption()
     .configureHelp({ visibleArguments: () => [], visibleOptions: () => [] })
     .addHelpText('after', OPTIONS)
-    .action(async (words: string[]) => {
+    .action(async (args: string[]) => {
       const { runSimCommand } = await loadTool('sim');
-      context.exitCode = await runSimCommand(words);
+      context.exitCode = await runSimCommand(args);
     });
 }

@@ -4,12 +4,12 @@ import { parseAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
 import { toPeerAddress } from '../../embed/rejoin.js';
 import type { ServedNode } from '../../embed/serve.js';
-import type { NodeChoice, NodeConfiguration } from '../../server/configuration/index.js';
+import type { NodeConfiguration, NodeSelection } from '../../server/configuration/index.js';
 import { isRepairable } from '../../server/damaged-store.js';
 import type { NodeServer } from '../../server/types.js';
-import { isPlace } from '../../store/skipped-commands.js';
+import { isCommandLocation } from '../../store/skipped-commands.js';
 import { loadConfiguration } from '../configuration.js';
-import { failureLine } from '../failure.js';
+import { formatFailure } from '../failure.js';
 import { type CliContext, printJson, printLine } from '../io.js';
 import { createLogger } from '../logger.js';
 import { runWithRejoin } from '../rejoin.js';
@@ -48,13 +48,13 @@ Examples:
 const SERVING_POLL_MS = 20;
 /**
  * A node that finds damage in its files restarts itself to repair them. This is the limit of such restarts, unless the node has
- * run for `LONG_MS` in between.
+ * run for `REPAIR_COUNT_RESET_MS` in between.
  */
-const MOST_REPAIRS = 10;
-const LONG_MS = 10 * 60_000;
+const MAX_REPAIRS = 10;
+const REPAIR_COUNT_RESET_MS = 10 * 60_000;
 
 /** Returns the addresses of `--join`. */
-function contactsOf({ join }: StartOptions): readonly string[] | undefined {
+function parseJoinAddresses({ join }: StartOptions): readonly string[] | undefined {
   const addresses = join?.split(',').map((address) => address.trim());
   const wrong = addresses?.find((address) => parseAddress(address) === undefined);
   if (wrong !== undefined)
@@ -66,7 +66,7 @@ function contactsOf({ join }: StartOptions): readonly string[] | undefined {
 }
 
 function parseSkippedCommands({ skipCommand }: StartOptions): ReadonlySet<string> | undefined {
-  const wrong = skipCommand?.find((place) => !isPlace(place));
+  const wrong = skipCommand?.find((position) => !isCommandLocation(position));
   if (wrong !== undefined)
     throw new QuoinError(
       'USAGE',
@@ -76,9 +76,9 @@ function parseSkippedCommands({ skipCommand }: StartOptions): ReadonlySet<string
 }
 
 /** Translates options into keys of the configuration. `--set` takes precedence for the same key. */
-function overridesOf(options: StartOptions): string[] {
+function toConfigOverrides(options: StartOptions): string[] {
   const { spare, dbLocation, set = [] } = options;
-  const addresses = contactsOf(options);
+  const addresses = parseJoinAddresses(options);
   return [
     ...(addresses === undefined ? [] : [`cluster.join=${JSON.stringify(addresses)}`]),
     ...(spare === true ? ['node.spare=true'] : []),
@@ -88,20 +88,20 @@ function overridesOf(options: StartOptions): string[] {
 }
 
 /** `--replica=true` is accepted as another form of `--replica` without an address. */
-function choiceOf({ shard, replica, httpAddress, dbType: engine }: StartOptions): NodeChoice {
+function toNodeChoice({ shard, replica, httpAddress, dbType: engine }: StartOptions): NodeSelection {
   const isSwitch = replica === 'true' || replica === 'false';
   return { shard, replica: isSwitch ? replica === 'true' || undefined : replica, httpAddress, engine };
 }
 
 /** Returns the configuration file. With a join token, missing files are made first. */
-async function fileOf(options: StartOptions): Promise<string | undefined> {
-  const { config, configFile = config, token, set: overrides = [] } = options;
-  if (token === undefined) return configFile;
-  const contacts = contactsOf(options);
+async function resolveConfigFile(options: StartOptions): Promise<string | undefined> {
+  const { config, configFile = config, token: joinToken, set: overrides = [] } = options;
+  if (joinToken === undefined) return configFile;
+  const contacts = parseJoinAddresses(options);
   if (contacts === undefined)
     throw new QuoinError('USAGE', '--token: --join must say where a node of the cluster listens');
   const { joinCluster } = await import('../joining.js');
-  return await joinCluster({ file: configFile, contacts, token, overrides });
+  return await joinCluster({ file: configFile, contacts, joinToken, overrides });
 }
 
 /** Rejects a `--join` with the node's own address, because the node would start a cluster of its own. */
@@ -118,7 +118,7 @@ function checkJoin(configuration: NodeConfiguration): void {
  * Waits until the node has left the starting phase or has ended. A joining node may have to wait until the cluster admits it; its
  * log shows the reason.
  */
-async function untilServing(node: Pick<NodeServer, 'status'>, ending: Promise<unknown>): Promise<void> {
+async function waitUntilServing(node: Pick<NodeServer, 'status'>, ending: Promise<unknown>): Promise<void> {
   let hasEnded = false;
   const ended = ending.then(() => {
     hasEnded = true;
@@ -160,7 +160,10 @@ export function addStartCommand(program: Command, context: CliContext): void {
       '--rejoin <instance>',
       'if the node was removed while it ran as another instance, such as a pod with another UID: move its data aside and join as a new node',
     )
-    .option('--spare', 'start as a spare, which stores nothing until it replaces a node (quoin cluster replace)')
+    .option(
+      '--spare',
+      'start as a spare, which stores nothing until it replaces a node (quoin cluster replace)',
+    )
     .option(
       '--accept-copy',
       'take over a copy of the data directory of another node; the keys of this node come from there as they are now',
@@ -170,35 +173,32 @@ export function addStartCommand(program: Command, context: CliContext): void {
       'do not apply a logged command that stops every node; give all nodes the position from their error message',
     )
     .option('--set <key=value...>', 'change a key of the configuration')
-    .option(
-      '--restart',
-      'run the node in a child process with server settings, and restart it after a crash',
-    )
+    .option('--restart', 'run the node in a child process with server settings, and restart it after a crash')
     .option('--json', 'print the ready line as JSON')
     .addHelpText('after', EXAMPLES)
     .action(async (options: StartOptions) => {
       const skippedCommands = parseSkippedCommands(options);
       const { configuration, warnings } = loadConfiguration(
-        await fileOf(options),
-        overridesOf(options),
-        choiceOf(options),
+        await resolveConfigFile(options),
+        toConfigOverrides(options),
+        toNodeChoice(options),
       );
       if (options.join !== undefined) checkJoin(configuration);
       const logger = createLogger(configuration, io.stderr);
       if (options.restart === true) {
-        const args = process.argv.slice(2).filter((word) => word !== '--restart');
+        const args = process.argv.slice(2).filter((arg) => arg !== '--restart');
         const { dataDir: dataDirectory } = configuration.node;
         const warn = (message: string): void => logger.warn({}, message);
         context.exitCode = await superviseNode({ io, dataDirectory, args, warn });
         return;
       }
       for (const warning of warnings) logger.warn({}, warning);
-      let askedToStop = (): void => undefined;
-      const stopAsked = new Promise<undefined>((resolve) => {
-        askedToStop = () => resolve(undefined);
+      let requestStop = (): void => undefined;
+      const stopRequested = new Promise<undefined>((resolve) => {
+        requestStop = () => resolve(undefined);
       });
       const forgetSignals = io.onStop((again) => {
-        askedToStop();
+        requestStop();
         // After the first signal the node finishes open requests. A second signal ends the process at once. `process.exit` would
         // wait for the thread that writes to LMDB, which may in turn wait for this one.
         if (again) process.kill(process.pid, 'SIGKILL');
@@ -210,8 +210,12 @@ export function addStartCommand(program: Command, context: CliContext): void {
       const run = async (current: NodeConfiguration): Promise<void> => {
         const { serveNode } = await import('../../embed/serve.js');
         const serve = async (acceptsCopy = false): Promise<ServedNode | undefined> => {
-          const starting = serveNode(current, logger, { acceptsCopy, waitsForRoom: true, skippedCommands });
-          const started = await Promise.race([starting, stopAsked]);
+          const starting = serveNode(current, logger, {
+            acceptsCopy,
+            waitsForFreeSpace: true,
+            skippedCommands,
+          });
+          const started = await Promise.race([starting, stopRequested]);
           // When the command is asked to stop during the start, the node is stopped as soon as it has started, if the process
           // still exists then.
           if (started === undefined) starting.then((late) => late.stop()).catch(() => undefined);
@@ -220,7 +224,7 @@ export function addStartCommand(program: Command, context: CliContext): void {
         service = await serve(options.acceptCopy === true);
         if (service === undefined) return;
         if (options.join !== undefined)
-          await untilServing(service.node, Promise.race([service.ended, stopAsked]));
+          await waitUntilServing(service.node, Promise.race([service.ended, stopRequested]));
         const { id, dataDir } = configuration.node;
         const { resp, http, grpc } = service.addresses;
         if (options.join === undefined || service.node.status.state().phase === 'serving') {
@@ -232,16 +236,16 @@ export function addStartCommand(program: Command, context: CliContext): void {
               `quoin ${id} ready: resp ${resp}, http ${http}, grpc ${grpc}, data in ${dataDir}`,
             );
         }
-        let failure = await Promise.race([service.ended, stopAsked]);
+        let failure = await Promise.race([service.ended, stopRequested]);
         await service.stop();
-        for (let repairs = 0; isRepairable(failure) && repairs < MOST_REPAIRS; repairs++) {
+        for (let repairs = 0; isRepairable(failure) && repairs < MAX_REPAIRS; repairs++) {
           logger.warn({ reason: failure?.message }, 'the node starts again to repair its files');
           const startedAtMs = performance.now();
           service = await serve();
           if (service === undefined) return;
-          failure = await Promise.race([service.ended, stopAsked]);
+          failure = await Promise.race([service.ended, stopRequested]);
           await service.stop();
-          if (performance.now() - startedAtMs > LONG_MS) repairs = 0;
+          if (performance.now() - startedAtMs > REPAIR_COUNT_RESET_MS) repairs = 0;
         }
         if (failure !== undefined) throw failure;
       };
@@ -253,7 +257,7 @@ export function addStartCommand(program: Command, context: CliContext): void {
       } catch (error) {
         // The node has left the cluster as intended, perhaps while it was stopped. The exit code is 0, so that service managers do not restart it.
         if (error instanceof QuoinError && error.code === 'NODE_REMOVED')
-          printLine(io.stderr, failureLine(error, options.json));
+          printLine(io.stderr, formatFailure(error, options.json));
         else throw withListeners(error);
       } finally {
         forgetSignals();

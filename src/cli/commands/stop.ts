@@ -3,9 +3,9 @@ import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { QuoinError } from '../../base/errors.js';
 import { type CliContext, printJson, printLine, shortPath } from '../io.js';
-import { layoutIn } from '../up/layout.js';
+import { readLocalLayout } from '../up/layout.js';
 import { runningNodes } from '../up/listeners.js';
-import { supervisorOf, terminate } from '../up/state.js';
+import { findSupervisor, terminate } from '../up/state.js';
 
 const POLL_MS = 50;
 /** Longer than the time after which `quoin up` kills its nodes. */
@@ -36,8 +36,8 @@ export function addStopCommand(program: Command, { io }: CliContext): void {
     .option('--json', 'print {"stopped"}')
     .addHelpText('after', '\nExamples:\n  $ quoin stop\n  $ quoin stop --dir /tmp/five')
     .action(async ({ dir, json }: StopOptions) => {
-      const layout = layoutIn(dir);
-      const running = supervisorOf(layout.dir);
+      const layout = readLocalLayout(dir);
+      const running = findSupervisor(layout.dir);
       const supervisor = (): number[] => (running?.isAlive() === true ? [running.pid] : []);
       const nodes = (): number[] => [...runningNodes(layout).values()];
       const stopped = supervisor().length + nodes().length > 0;

@@ -62,12 +62,12 @@ async function serve(options: SupervisorOptions, io: CliIo): Promise<void> {
     configuration === undefined || users.length === 0 ? undefined : await configuredUsers(configuration);
   const access = new AccessControl(() => known);
   const supervisor = new Supervisor(resolve(options.dir), (line) => printLine(io.stderr, line));
-  let askedToStop = (): void => undefined;
-  const stopAsked = new Promise<void>((resolveStop) => {
-    askedToStop = resolveStop;
+  let requestStop = (): void => undefined;
+  const stopRequested = new Promise<void>((resolveStop) => {
+    requestStop = resolveStop;
   });
   const forgetSignals = io.onStop((again) => {
-    askedToStop();
+    requestStop();
     if (again) supervisor.killAll();
   });
   try {
@@ -76,7 +76,7 @@ async function serve(options: SupervisorOptions, io: CliIo): Promise<void> {
     try {
       if (options.json === true) printJson(io, { ready: true, pid: process.pid, grpc: server.address });
       else printLine(io.stdout, `quoin supervisor ready: grpc ${server.address}`);
-      await stopAsked;
+      await stopRequested;
     } finally {
       server.close();
       await supervisor.close();

@@ -2,8 +2,8 @@
 import type { Command } from 'commander';
 import { type ConnectionOptions, durationWithDefault, withCluster, withHttp } from '../connection.js';
 import { type CliContext, printJson } from '../io.js';
-import { ClusterFigures } from '../top/figures.js';
-import { drawTop, PLAIN } from '../top/picture.js';
+import { ClusterStats } from '../top/figures.js';
+import { drawTop, PLAIN_MARKS } from '../top/picture.js';
 import { showUntilStopped } from '../top/screen.js';
 
 interface TopOptions extends ConnectionOptions {
@@ -32,12 +32,12 @@ Examples:
     )
     .action(async (options: TopOptions) => {
       await withCluster(options, io, async (cluster) => {
-        const figures = new ClusterFigures(cluster);
+        const figures = new ClusterStats(cluster);
         await figures.update();
         if (options.json === true) printJson(io, figures.json);
         else if (io.terminalSize === undefined)
           io.stdout.write(
-            `${drawTop(figures, { columns: PRINTED_COLUMNS, rows: UNBOUNDED_ROWS }, PLAIN).join('\n')}\n`,
+            `${drawTop(figures, { columns: PRINTED_COLUMNS, rows: UNBOUNDED_ROWS }, PLAIN_MARKS).join('\n')}\n`,
           );
         else await showUntilStopped(io, io.terminalSize, figures, options.every);
       });

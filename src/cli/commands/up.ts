@@ -5,7 +5,7 @@ import { integerOption } from '../connection.js';
 import type { CliContext } from '../io.js';
 import { DEFAULT_RESP_PORT } from '../secure-node.js';
 import { runInBackground } from '../up/detach.js';
-import { BASE_PORTS, completedOptions, DEFAULT_PRESET, type GivenOptions } from '../up/layout.js';
+import { BASE_PORTS, completeOptions, DEFAULT_PRESET, type GivenOptions } from '../up/layout.js';
 import { PRESET_HELP } from '../up/presets.js';
 import { runUp, type UpSwitches } from '../up/supervise.js';
 
@@ -52,10 +52,7 @@ export function addUpCommand(program: Command, { io }: CliContext): void {
       `Redis port of the first node (default: ${DEFAULT_RESP_PORT})`,
       integerOption(BASE_PORTS.min, BASE_PORTS.max),
     )
-    .option(
-      '--tls',
-      'encrypt all connections and require a login; certificates are stored beside the data',
-    )
+    .option('--tls', 'encrypt all connections and require a login; certificates are stored beside the data')
     .option('--ephemeral', 'keep the data in a temporary directory that is removed at the end')
     .option('--detach', 'return when all nodes serve and leave them running; see ps, logs and stop')
     .addOption(new Option('--remove-data').hideHelp())
@@ -64,7 +61,7 @@ export function addUpCommand(program: Command, { io }: CliContext): void {
     .option('--json', 'print one line of JSON when all nodes serve')
     .addHelpText('after', EXAMPLES)
     .action((given: GivenOptions & UpSwitches, command: Command) => {
-      const options = completedOptions(given);
+      const options = completeOptions(given);
       if (options.ephemeral === true && command.getOptionValueSource('dir') !== 'default')
         throw new QuoinError('USAGE', '--ephemeral keeps no data: leave out --dir');
       return options.detach === true ? runInBackground(options, io) : runUp(options, io);

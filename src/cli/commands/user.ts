@@ -2,17 +2,17 @@
 import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { type Command, Option } from 'commander';
-import { DEFAULT_USER, USUAL_COMMANDS, USUAL_RULES } from '../../access/user.js';
-import { LOCAL_ADMINISTRATOR, noNodeIn, readLocalAccess } from '../../api/access/local-login.js';
-import { digestOf, storePassword } from '../../api/access/passwords.js';
+import { DEFAULT_COMMANDS, DEFAULT_RULES, DEFAULT_USER } from '../../access/user.js';
+import { LOCAL_ADMINISTRATOR, noRunningNodeError, readLocalAccess } from '../../api/access/local-login.js';
+import { digestPassword, hashPassword } from '../../api/access/passwords.js';
 import { splitAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
 import type { Seed } from '../../client/discovery/seeds.js';
 import type { RespValue } from '../../client/transport/resp-reader.js';
 import { Commands } from '../clients/resp-commands.js';
-import { type NodeOptions, tlsFilesOf, withCommands, withConnection } from '../connection.js';
+import { type NodeOptions, readTlsFiles, withCommands, withConnection } from '../connection.js';
 import { type CliContext, type CliIo, printJson, printLine, readStdin } from '../io.js';
-import { passwordIn } from '../password-file.js';
+import { parsePassword } from '../password-file.js';
 import { formatTable } from '../table.js';
 
 interface UserOptions extends NodeOptions {
@@ -39,7 +39,7 @@ const PASSWORD_BYTES = 24;
 function localNode(dataDir: string, options: NodeOptions, io: CliIo): Seed {
   const { address, isEncrypted, password } = readLocalAccess(dataDir);
   // The certificate need not contain the address that this machine uses, so it is not checked.
-  const tls = isEncrypted ? { ...tlsFilesOf(options, io), rejectUnauthorized: false } : undefined;
+  const tls = isEncrypted ? { ...readTlsFiles(options, io), rejectUnauthorized: false } : undefined;
   return { ...splitAddress(address), username: LOCAL_ADMINISTRATOR, password, tls };
 }
 
@@ -56,7 +56,8 @@ async function withAcl<Result>(
     return await action(commands);
   } catch (error) {
     // The port now belongs to another node.
-    if (error instanceof QuoinError && error.code === 'NOT_AUTHENTICATED') throw noNodeIn(dataDir, error);
+    if (error instanceof QuoinError && error.code === 'NOT_AUTHENTICATED')
+      throw noRunningNodeError(dataDir, error);
     throw error;
   } finally {
     commands.close();
@@ -68,17 +69,17 @@ function withUsers(command: Command): Command {
   return withConnection(command).addOption(
     new Option(
       '--data-dir <dir>',
-      "connect to the local node that runs in this directory; read access to its files replaces the login",
+      'connect to the local node that runs in this directory; read access to its files replaces the login',
     ).conflicts(['url', 'user']),
   );
 }
 
 /** Parses a line of `ACL LIST`: `user NAME on nopass sanitize-payload #HASH ~* +@all`. */
-function userIn(line: RespValue): ListedUser {
-  const [, name = '', state, ...words] = String(line).split(' ');
-  const isOpen = words.includes('nopass');
-  const hasPassword = words.some((word) => word.startsWith('#'));
-  const rules = words.filter((word) => !/^(#.*|nopass|sanitize-payload)$/.test(word)).join(' ');
+function parseAclLine(line: RespValue): ListedUser {
+  const [, name = '', state, ...fields] = String(line).split(' ');
+  const isOpen = fields.includes('nopass');
+  const hasPassword = fields.some((field) => field.startsWith('#'));
+  const rules = fields.filter((field) => !/^(#.*|nopass|sanitize-payload)$/.test(field)).join(' ');
   return {
     name,
     login: state === 'on' && (isOpen || hasPassword) ? (isOpen ? 'open' : 'password') : 'off',
@@ -88,13 +89,13 @@ function userIn(line: RespValue): ListedUser {
 
 async function listUsers(commands: Commands): Promise<ListedUser[]> {
   const lines = await commands.read('ACL', 'LIST');
-  return Array.isArray(lines) ? lines.map(userIn) : [];
+  return Array.isArray(lines) ? lines.map(parseAclLine) : [];
 }
 
 async function passwordFor({ passwordFile }: Pick<AddOptions, 'passwordFile'>, io: CliIo): Promise<string> {
   if (passwordFile === undefined) return randomBytes(PASSWORD_BYTES).toString('hex');
-  if (passwordFile === '-') return passwordIn(await readStdin(io), 'standard input');
-  return passwordIn(await readPassword(passwordFile), passwordFile);
+  if (passwordFile === '-') return parsePassword(await readStdin(io), 'standard input');
+  return parsePassword(await readPassword(passwordFile), passwordFile);
 }
 
 async function readPassword(file: string): Promise<Buffer> {
@@ -106,10 +107,10 @@ async function readPassword(file: string): Promise<Buffer> {
 }
 
 /** Returns the user's rules. If the given rules name no commands, the usual commands are added. */
-function rulesOf(rules: readonly string[]): readonly string[] {
-  if (rules.length === 0) return USUAL_RULES;
+function withDefaultRules(rules: readonly string[]): readonly string[] {
+  if (rules.length === 0) return DEFAULT_RULES;
   const nameCommands = rules.some((rule) => /^([+-]|allcommands|nocommands|\()/i.test(rule));
-  return nameCommands ? rules : [...USUAL_COMMANDS, ...rules];
+  return nameCommands ? rules : [...DEFAULT_COMMANDS, ...rules];
 }
 
 async function addUser(
@@ -122,7 +123,7 @@ async function addUser(
   if (admin && rules.length > 0)
     throw new QuoinError('USAGE', '--admin means all rights: give no rules with it');
   const password = await passwordFor(options, io);
-  const wanted = admin ? ALL_RULES : rulesOf(rules);
+  const wanted = admin ? ALL_RULES : withDefaultRules(rules);
   const isOpen = await withAcl(options, io, async (commands) => {
     const users = await listUsers(commands);
     if (!replace && name !== DEFAULT_USER && users.some((user) => user.name === name))
@@ -162,7 +163,7 @@ async function removeUsers(names: readonly string[], options: UserOptions, io: C
 
 async function printHash(options: Pick<AddOptions, 'passwordFile'>, io: CliIo): Promise<void> {
   const password = await passwordFor({ passwordFile: '-', ...options }, io);
-  printLine(io.stdout, await storePassword(digestOf(password)));
+  printLine(io.stdout, await hashPassword(digestPassword(password)));
 }
 
 export function addUserCommand(program: Command, { io }: CliContext): void {

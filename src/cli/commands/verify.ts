@@ -9,7 +9,7 @@ import { openUnlessDamaged } from '../../engine/rebuild-stores.js';
 import { RealClock } from '../../env/real/clock.js';
 import { RealDisk } from '../../env/real/disk.js';
 import { requireReadable } from '../../server/identity.js';
-import { type DamagedPlace, verify } from '../../server/verification.js';
+import { type DamageFinding, verify } from '../../server/verification.js';
 import { type CliContext, printJson, printLine } from '../io.js';
 
 /** RocksDB never changes files of this type after they are written. */
@@ -23,7 +23,7 @@ function copyDirectory(from: string, to: string): void {
     else copyFileSync(join(from, name), join(to, name));
 }
 
-async function verifyDirectory(disk: RealDisk, directory: string): Promise<readonly DamagedPlace[]> {
+async function verifyDirectory(disk: RealDisk, directory: string): Promise<readonly DamageFinding[]> {
   const scratch = new TemporaryDirectory('quoin-verify-');
   try {
     return await verify({

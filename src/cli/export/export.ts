@@ -4,7 +4,7 @@ import { QuoinError } from '../../base/errors.js';
 import { RespError } from '../../client/transport/resp-reader.js';
 import { encodeDump } from '../../store/dump/dump.js';
 import { RDB_TYPE } from '../../store/dump/value-codec.js';
-import { Amounts, keysText } from '../backup/amounts.js';
+import { formatKeyCount, TransferProgress } from '../backup/amounts.js';
 import type { CliIo } from '../io.js';
 import { RdbFileWriter } from '../rdb/file-writer.js';
 import { listChunks, readDumpValue } from '../rdb/values.js';
@@ -46,10 +46,10 @@ export async function chooseBuckets(
     });
   const buckets: ExportedBucket[] = [];
   for (const choice of given.length === 0 ? quoin.buckets.values() : given) {
-    const [, word, number] = /^([^=]+)(?:=(\d{1,9}))?$/.exec(choice) ?? [];
-    if (word === undefined)
+    const [, nameOrNumber, number] = /^([^=]+)(?:=(\d{1,9}))?$/.exec(choice) ?? [];
+    if (nameOrNumber === undefined)
       throw new QuoinError('USAGE', `--bucket ${choice}: write NAME, or NAME=DATABASE such as sessions=3`);
-    const name = quoin.buckets.get(Number(word)) ?? word;
+    const name = quoin.buckets.get(Number(nameOrNumber)) ?? nameOrNumber;
     const keys = Number(await connection.call(name, 'DBSIZE'));
     if (keys === 0 && given.length === 0) continue;
     const [id = Number.POSITIVE_INFINITY] = [...quoin.buckets].find(([, known]) => known === name) ?? [];
@@ -85,7 +85,7 @@ type Copy = (database: number, key: Buffer, dump: Buffer, expiresAtMs: number) =
 async function copyBuckets(job: ExportJob, buckets: readonly ExportedBucket[], copy: Copy): Promise<void> {
   const reader = new KeyReader(job.connections.open(job.quoin));
   const expectedKeys = buckets.reduce((sum, { keys }) => sum + keys, 0);
-  const amounts = new Amounts(job.io, job.isQuiet, 'exporting');
+  const amounts = new TransferProgress(job.io, job.isQuiet, 'exporting');
   try {
     for (const bucket of buckets) {
       bucket.keys = 0;
@@ -155,7 +155,7 @@ async function prepareDatabases(
       );
     if (keys > 0 && !replaces)
       job.warn(
-        `database ${database} already has ${keysText(keys)}; keys that Quoin lacks stay, unless you add --replace`,
+        `database ${database} already has ${formatKeyCount(keys)}; keys that Quoin lacks stay, unless you add --replace`,
       );
   }
   if (replaces)

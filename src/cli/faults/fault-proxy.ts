@@ -5,7 +5,7 @@
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { formatAddress, type HostAndPort, splitAddress } from '../../base/address.js';
 import { asError, QuoinError } from '../../base/errors.js';
-import { closeAll, listenAt, takenHost } from '../../base/listening.js';
+import { closeAll, formatTakenHost, listenOnHost } from '../../base/listening.js';
 import type { Faults } from './faults.js';
 import { FaultyPipe } from './faulty-pipe.js';
 
@@ -30,12 +30,12 @@ class ProxiedConnection {
         onClose();
       });
     }
-    this.#endLater(faults);
+    this.#scheduleClose(faults);
   }
 
   set faults(faults: Faults) {
     for (const pipe of this.#pipes) pipe.faults = faults;
-    this.#endLater(faults);
+    this.#scheduleClose(faults);
   }
 
   reset(): void {
@@ -46,7 +46,7 @@ class ProxiedConnection {
     for (const socket of this.#sockets) socket.destroy();
   }
 
-  #endLater({ resetAfterMs, timeoutMs = 0 }: Faults): void {
+  #scheduleClose({ resetAfterMs, timeoutMs = 0 }: Faults): void {
     clearTimeout(this.#ending);
     if (resetAfterMs !== undefined) this.#ending = setTimeout(() => this.reset(), resetAfterMs);
     else if (timeoutMs > 0) this.#ending = setTimeout(() => this.close(), timeoutMs);
@@ -90,14 +90,14 @@ export class FaultProxy {
     const proxy = new FaultProxy(options);
     const { listen } = options;
     try {
-      const { servers, address } = await listenAt(listen, () =>
+      const { servers, address } = await listenOnHost(listen, () =>
         createServer(SOCKET_OPTIONS, (client) => proxy.#accept(client)),
       );
       proxy.#servers = servers;
       proxy.address = address;
       return proxy;
     } catch (error) {
-      throw listenFailure(formatAddress(listen.host, listen.port), error);
+      throw toListenError(formatAddress(listen.host, listen.port), error);
     }
   }
 
@@ -120,11 +120,11 @@ export class FaultProxy {
 
   #accept(client: Socket): void {
     const server = connect({ ...this.#to, ...SOCKET_OPTIONS });
-    const refused = (error: Error): void => this.#reached(error);
+    const refused = (error: Error): void => this.#reportReachability(error);
     server.once('error', refused);
     server.once('connect', () => {
       server.off('error', refused);
-      this.#reached(undefined);
+      this.#reportReachability(undefined);
     });
     const connection = new ProxiedConnection(client, server, this.#faults, () =>
       this.#connections.delete(connection),
@@ -132,7 +132,7 @@ export class FaultProxy {
     this.#connections.add(connection);
   }
 
-  #reached(problem: Error | undefined): void {
+  #reportReachability(problem: Error | undefined): void {
     const isReachable = problem === undefined;
     if (isReachable === this.#isReachable) return;
     this.#isReachable = isReachable;
@@ -140,10 +140,10 @@ export class FaultProxy {
   }
 }
 
-function listenFailure(address: string, thrown: unknown): QuoinError {
+function toListenError(address: string, thrown: unknown): QuoinError {
   const error = asError(thrown);
   if ('code' in error && error.code === 'EADDRINUSE')
-    return new QuoinError('ADDRESS_IN_USE', `${address} is in use${takenHost(address, error)}`, {
+    return new QuoinError('ADDRESS_IN_USE', `${address} is in use${formatTakenHost(address, error)}`, {
       cause: error,
     });
   return new QuoinError('CONFIG_INVALID', `cannot listen at ${address}: ${error.message}`, {

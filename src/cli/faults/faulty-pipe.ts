@@ -13,7 +13,7 @@ const MAX_QUEUED_BYTES = 1024 * 1024;
 /** With limited bandwidth, each write carries this many milliseconds' worth of data. Writing whole chunks would cause long pauses. */
 const BANDWIDTH_STEP_MS = 20;
 
-interface Piece {
+interface QueuedChunk {
   /** Undefined if the source has ended its side of the connection. */
   readonly bytes: Buffer | undefined;
   readonly dueMs: number;
@@ -23,7 +23,7 @@ export class FaultyPipe {
   readonly #source: Socket;
   readonly #target: Socket;
   #faults: Faults;
-  readonly #queue: Piece[] = [];
+  readonly #queue: QueuedChunk[] = [];
   #queuedBytes = 0;
   /** When the last queued chunk is due. Later chunks are due no earlier, so that none overtakes it. */
   #lastDueMs = 0;
@@ -66,20 +66,20 @@ export class FaultyPipe {
   #send(): void {
     clearTimeout(this.#timer);
     while (this.#faults.timeoutMs === undefined && !this.#target.writableNeedDrain) {
-      const piece = this.#queue[0];
-      if (piece === undefined) return;
+      const chunk = this.#queue[0];
+      if (chunk === undefined) return;
       const now = performance.now();
-      const waitMs = Math.max(piece.dueMs, this.#freeMs) - now;
+      const waitMs = Math.max(chunk.dueMs, this.#freeMs) - now;
       if (waitMs > 0) {
         this.#timer = setTimeout(() => this.#send(), Math.ceil(waitMs));
         return;
       }
-      if (piece.bytes === undefined) {
+      if (chunk.bytes === undefined) {
         this.#queue.shift();
         this.#target.end();
         return;
       }
-      this.#sendPart(piece.bytes, piece.dueMs, now);
+      this.#sendPart(chunk.bytes, chunk.dueMs, now);
     }
   }
 

@@ -1,6 +1,6 @@
 /** `quoin import --check`: compares the source with Quoin, and writes nothing. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { Amounts } from '../backup/amounts.js';
+import { TransferProgress } from '../backup/amounts.js';
 import { KeyReader } from '../redis/key-reader.js';
 import type { RedisServer } from '../redis/servers.js';
 import { compareKeys, type DifferingKey, LiveComparison } from './comparison.js';
@@ -59,7 +59,7 @@ export async function checkServer(job: ImportJob, source: RedisServer): Promise<
   const result = new CheckResult();
   const comparison = new LiveComparison(job, source);
   const databases = await comparison.listDatabases();
-  const amounts = new Amounts(job.io, job.isQuiet, 'comparing');
+  const amounts = new TransferProgress(job.io, job.isQuiet, 'comparing');
   try {
     for (const database of databases)
       for await (const differing of comparison.compareDatabase(database)) {

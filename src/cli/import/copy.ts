@@ -2,10 +2,10 @@
 import { existsSync, statSync } from 'node:fs';
 import { QuoinError } from '../../base/errors.js';
 import { withoutLogin } from '../../client/discovery/url-credentials.js';
-import { keysText, sizeText } from '../backup/amounts.js';
-import { bytesOf } from '../backup/reading.js';
+import { formatByteCount, formatKeyCount } from '../backup/amounts.js';
+import { readFileBytes } from '../backup/reading.js';
 import type { CliIo } from '../io.js';
-import { DiskFile } from '../rdb/disk-file.js';
+import { RandomAccessFile } from '../rdb/disk-file.js';
 import { isTransient } from '../redis/connection.js';
 import { FullSyncNeeded, ReplicationLink, ReplicationRefused } from '../redis/replication-link.js';
 import type { RedisServer } from '../redis/servers.js';
@@ -28,9 +28,9 @@ export async function withSnapshotFile<Result>(
       remedy: 'Name an RDB file, or a server as redis://host:port.',
     });
   const isRegular = path !== '-' && statSync(path).isFile();
-  const input = isRegular ? new DiskFile(path, 'r') : DiskFile.createTemporary();
+  const input = isRegular ? new RandomAccessFile(path, 'r') : RandomAccessFile.createTemporary();
   try {
-    if (!isRegular) for await (const bytes of bytesOf(path, io)) input.write(bytes);
+    if (!isRegular) for await (const bytes of readFileBytes(path, io)) input.write(bytes);
     return await use({ name: path === '-' ? 'the input' : path, input });
   } finally {
     input.close();
@@ -44,7 +44,7 @@ async function receiveSnapshot(
   const progress = startProgress({ ...io, stdout: io.stderr }, isQuiet);
   const show = (): void => {
     const { sizeBytes } = link.snapshot;
-    const state = sizeBytes === 0 ? 'waiting for' : `received ${sizeText(sizeBytes)} of`;
+    const state = sizeBytes === 0 ? 'waiting for' : `received ${formatByteCount(sizeBytes)} of`;
     progress.update(`${state} the snapshot of ${link.address}`);
   };
   const timer = setInterval(show, io.interactive ? PROGRESS_EVERY_MS : LOGGED_EVERY_MS);
@@ -123,7 +123,7 @@ async function write(job: ImportJob, copy: PreparedCopy): Promise<CopyResult> {
     if (job.replaces) await connection.call(bucket, 'FLUSHDB');
     else if (count > 0)
       job.warn(
-        `the bucket ${name} already has ${keysText(count)}; keys that the source lacks stay, unless you add --replace`,
+        `the bucket ${name} already has ${formatKeyCount(count)}; keys that the source lacks stay, unless you add --replace`,
       );
   }
   return await copy.write();

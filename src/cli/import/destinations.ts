@@ -115,7 +115,7 @@ export function checkKeyType(key: Buffer, isString: boolean, destination: Destin
 }
 
 /** Like `checkKeyType`, but also checks the value. This consumes the chunks of a chunked value. */
-export function checkKey({ key, value }: RdbKey, destination: Destination): string | undefined {
+export function checkImportableKey({ key, value }: RdbKey, destination: Destination): string | undefined {
   if (value.type === 'unsupported') return `with ${value.reason}`;
   for (const chunk of listChunks(value))
     if (listNames(chunk).some(({ length }) => length > LIMITS.maxKeyBytes))

@@ -9,8 +9,8 @@
  */
 
 import type { RespValue } from '../../client/transport/resp-reader.js';
-import type { Words } from '../../client/transport/resp-transport.js';
-import { isWord } from '../../store/arguments.js';
+import type { CommandArgv } from '../../client/transport/resp-transport.js';
+import { isKeyword } from '../../store/arguments.js';
 import type { DumpedValue } from '../../store/dump/value-codec.js';
 import type { RdbKey } from '../rdb/values.js';
 import { KeyFilter } from './key-filter.js';
@@ -29,14 +29,14 @@ const OVERWRITES = /^(del|unlink|getdel|mset|msetnx|setnx|p?setex|getset)$/;
 const SETS_EXPIRY = /^(p?setex|p?expire(at)?|getex|hp?expire(at)?|h[gs]etex|eval(sha)?)$/;
 const LISTS_FIELDS = /^(hp?expire(at)?|hpersist|h[gs]etex)$/;
 
-function hasOption({ words }: ReplicatedCommand, pattern: RegExp): boolean {
-  return words.slice(3).some((word) => pattern.test(word.toString('latin1')));
+function hasOption({ argv }: ReplicatedCommand, pattern: RegExp): boolean {
+  return argv.slice(3).some((arg) => pattern.test(arg.toString('latin1')));
 }
 
-function listFields({ name, words }: ReplicatedCommand): readonly Buffer[] {
-  if (name === 'hincrby' || name === 'hincrbyfloat') return words.slice(2, 3);
+function listFields({ name, argv }: ReplicatedCommand): readonly Buffer[] {
+  if (name === 'hincrby' || name === 'hincrbyfloat') return argv.slice(2, 3);
   if (!LISTS_FIELDS.test(name)) return [];
-  const listed = words.slice(words.findIndex((word, at) => at > 1 && isWord(word, 'FIELDS')) + 2);
+  const listed = argv.slice(argv.findIndex((arg, at) => at > 1 && isKeyword(arg, 'FIELDS')) + 2);
   return name === 'hsetex' ? listed.filter((_, at) => at % 2 === 0) : listed;
 }
 
@@ -77,12 +77,12 @@ export class ExpiringKeys {
   }
 
   /** Returns the probes that must precede a command, and notes the TTLs that it sets. */
-  prepare(command: ReplicatedCommand, keys: readonly Buffer[]): Words[] {
+  prepare(command: ReplicatedCommand, keys: readonly Buffer[]): CommandArgv[] {
     const { name } = command;
     const filter = this.#filter;
     const overwrites = name === 'set' ? !hasOption(command, /^(xx|keepttl)$/i) : OVERWRITES.test(name);
     const expiring = overwrites ? [] : keys.filter((key) => filter.has(key));
-    const probes: Words[] = expiring.map((key) => ['PTTL', key]);
+    const probes: CommandArgv[] = expiring.map((key) => ['PTTL', key]);
     const fields = listFields(command);
     const expiringFields = expiring.length === 0 ? [] : fields.filter((field) => filter.has(field, FIELDS));
     if (expiringFields.length > 0)

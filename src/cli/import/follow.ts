@@ -18,9 +18,9 @@ import { LiveComparison } from './comparison.js';
 import { checkSlots, inspectSnapshots, withLinks } from './copy.js';
 import { type Destination, describeMissingBucket } from './destinations.js';
 import { ExpiringKeys } from './expiring-keys.js';
-import { Follower } from './follower.js';
+import { StreamFollower } from './follower.js';
 import type { CopyResult, ImportJob } from './job.js';
-import { Mirror } from './mirror.js';
+import { MirroredBuckets } from './mirror.js';
 import { admitKey, prepareScanCopy } from './scan-copy.js';
 
 const STATUS_EVERY_MS = 1000;
@@ -48,7 +48,7 @@ function pause(durationMs: number, signal: AbortSignal): Promise<void> {
   return delay(durationMs, undefined, { signal }).catch(() => undefined);
 }
 
-class Following {
+class FollowSession {
   readonly #job: ImportJob;
   readonly #listener: FollowListener;
   /** The first stop request aborts `#stop`, which lets the import catch up. The second aborts `#abort`, which ends it at once. */
@@ -99,7 +99,7 @@ class Following {
     try {
       const source = await RedisServer.find(seed, job.quoin, connections, this.#masters);
       this.#masters = source.isCluster ? source.masters : [];
-      const mirror = new Mirror(job, source, this.#claimed);
+      const mirror = new MirroredBuckets(job, source, this.#claimed);
       await withLinks(
         job,
         source,
@@ -119,7 +119,7 @@ class Following {
   async #replicate(
     job: ImportJob,
     source: RedisServer,
-    mirror: Mirror,
+    mirror: MirroredBuckets,
     links: readonly ReplicationLink[],
     round: AbortController,
   ): Promise<void> {
@@ -138,7 +138,7 @@ class Following {
 
     const followers = source.connect(job.connections).map((connection, index) => {
       const [link, streamDatabase] = [links[index]!, copy.streamDatabases[index]!];
-      return new Follower({
+      return new StreamFollower({
         job,
         mirror,
         expiring,
@@ -162,7 +162,7 @@ class Following {
   async #monitor(
     job: ImportJob,
     source: RedisServer,
-    followers: readonly Follower[],
+    followers: readonly StreamFollower[],
     ended: AbortSignal,
   ): Promise<void> {
     const masters = source.connect(job.connections);
@@ -189,7 +189,7 @@ class Following {
   }
 
   /** Without replication, compares all keys again and again. The last pass begins after the request to stop. */
-  async #poll(job: ImportJob, source: RedisServer, mirror: Mirror): Promise<void> {
+  async #poll(job: ImportJob, source: RedisServer, mirror: MirroredBuckets): Promise<void> {
     const copy = await prepareScanCopy(job, source);
     await mirror.reset(copy.databases);
     const result = await copy.write();
@@ -232,7 +232,7 @@ async function checkReadRights(job: ImportJob, source: RedisServer): Promise<voi
 }
 
 interface Pass {
-  readonly mirror: Mirror;
+  readonly mirror: MirroredBuckets;
   readonly comparison: LiveComparison;
   readonly writer: KeyWriter;
 }
@@ -270,8 +270,8 @@ async function copyDifferences(
 }
 
 /** Resolves when the process was asked to stop and Quoin has all that the source had then. */
-export async function follow(job: ImportJob, seed: Seed, listener: FollowListener): Promise<void> {
-  const following = new Following(job, listener);
-  const forgetSignals = job.io.onStop((again) => following.stop(again));
-  await following.run(seed).finally(forgetSignals);
+export async function followSource(job: ImportJob, seed: Seed, listener: FollowListener): Promise<void> {
+  const session = new FollowSession(job, listener);
+  const forgetSignals = job.io.onStop((again) => session.stop(again));
+  await session.run(seed).finally(forgetSignals);
 }

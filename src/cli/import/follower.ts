@@ -4,8 +4,8 @@
  * Invariant: the acknowledged offset covers only writes that Quoin has, so WAIT on the source waits for Quoin.
  */
 import { QuoinError } from '../../base/errors.js';
-import type { Words } from '../../client/transport/resp-transport.js';
-import { isWord } from '../../store/arguments.js';
+import type { CommandArgv } from '../../client/transport/resp-transport.js';
+import { isKeyword } from '../../store/arguments.js';
 import { asArray, type Connection, isTransient } from '../redis/connection.js';
 import { KeyReader, parsePosition, type ReplicationPosition } from '../redis/key-reader.js';
 import { KeyWriter } from '../redis/key-writer.js';
@@ -14,9 +14,9 @@ import { UnsupportedKeys } from '../redis/report.js';
 import { type Destination, describeMissingBucket } from './destinations.js';
 import type { ExpiringKeys } from './expiring-keys.js';
 import type { ImportJob } from './job.js';
-import type { Mirror } from './mirror.js';
+import type { MirroredBuckets } from './mirror.js';
 import { RepairList } from './repair-list.js';
-import { listKeys, ReplayBatch } from './replay.js';
+import { listReplicatedKeys, ReplayBatch } from './replay.js';
 import { type ReplicatedCommand, ReplicationStream } from './replication-stream.js';
 import { admitKey } from './scan-copy.js';
 
@@ -25,9 +25,9 @@ const BATCH_COMMANDS = 1000;
 const IDLE_MS = 100;
 const NO_LONGER_FOLLOWED = 'the source is no longer followed';
 
-export interface FollowerOptions {
+export interface StreamFollowerOptions {
   readonly job: ImportJob;
-  readonly mirror: Mirror;
+  readonly mirror: MirroredBuckets;
   readonly expiring: ExpiringKeys;
   readonly link: ReplicationLink;
   /** An ordinary connection to the same master. */
@@ -36,12 +36,12 @@ export interface FollowerOptions {
   readonly streamDatabase: number;
 }
 
-export class Follower {
+export class StreamFollower {
   readonly link: ReplicationLink;
   /** The offset up to which Quoin has all writes. */
   appliedOffset: number;
   commandCount = 0;
-  readonly #options: FollowerOptions;
+  readonly #options: StreamFollowerOptions;
   readonly #stream: ReplicationStream;
   readonly #source: KeyReader;
   readonly #quoin: Connection;
@@ -50,9 +50,9 @@ export class Follower {
   readonly #batches = new Map<number, ReplayBatch>();
   readonly #connections = new Map<number, Connection>();
   /** Commands without keys, such as PUBLISH, that follow the batches. */
-  readonly #forwarded: Words[] = [];
+  readonly #forwarded: CommandArgv[] = [];
 
-  constructor(options: FollowerOptions) {
+  constructor(options: StreamFollowerOptions) {
     const { job, link, source, streamDatabase } = options;
     this.#options = options;
     this.link = link;
@@ -65,11 +65,11 @@ export class Follower {
   /** Resolves once Quoin has all writes that the master had made when `stop` was aborted. */
   async run(stop: AbortSignal): Promise<void> {
     let finalOffset: number | undefined;
-    let hasAsked = false;
+    let hasRequestedPosition = false;
     for (;;) {
       const isIdle = !(await this.#step());
-      if (stop.aborted && (!hasAsked || isIdle)) {
-        hasAsked = true;
+      if (stop.aborted && (!hasRequestedPosition || isIdle)) {
+        hasRequestedPosition = true;
         const position = await this.#requestPosition();
         if (position !== undefined && this.#isOfStream(position)) finalOffset ??= position.offset;
         if (position === undefined && isIdle && !this.link.hasBytes)
@@ -119,7 +119,7 @@ export class Follower {
   }
 
   async #apply(command: ReplicatedCommand): Promise<void> {
-    const { database, name, words } = command;
+    const { database, name, argv } = command;
     const { job, isCluster } = this.#options;
     this.commandCount++;
     if (name === 'swapdb') throw new FullSyncNeeded('the source has swapped two databases');
@@ -127,15 +127,15 @@ export class Follower {
     if (name === 'flushall' || name === 'flushdb') {
       if (isCluster) throw new FullSyncNeeded(`${this.link.address} was flushed`);
       await this.#flush(name === 'flushdb' ? database : undefined);
-    } else if (name === 'publish' || name === 'spublish' || name === 'script') this.#forwarded.push(words);
+    } else if (name === 'publish' || name === 'spublish' || name === 'script') this.#forwarded.push(argv);
     else if (name === 'move') {
-      for (const changed of [database, Number(String(words[2]))])
-        await this.#markStale(changed, words.slice(1, 2));
-    } else if (name === 'copy' && words.slice(3).some((word) => isWord(word, 'DB'))) {
-      const target = words[words.findLastIndex((word) => isWord(word, 'DB')) + 1];
-      await this.#markStale(Number(String(target)), words.slice(2, 3));
+      for (const changed of [database, Number(String(argv[2]))])
+        await this.#markStale(changed, argv.slice(1, 2));
+    } else if (name === 'copy' && argv.slice(3).some((arg) => isKeyword(arg, 'DB'))) {
+      const target = argv[argv.findLastIndex((arg) => isKeyword(arg, 'DB')) + 1];
+      await this.#markStale(Number(String(target)), argv.slice(2, 3));
     } else if (job.destinations.includes(database)) {
-      const keys = listKeys(command);
+      const keys = listReplicatedKeys(command);
       if (keys === undefined) await this.#markStale(database, await this.#requestKeys(command));
       else await this.#replay(command, keys);
     }
@@ -196,8 +196,8 @@ export class Follower {
   }
 
   /** Asks the source for the keys of a command that Quoin does not have. */
-  async #requestKeys({ name, words }: ReplicatedCommand): Promise<Buffer[]> {
-    const [reply] = await this.#source.connection.retry('0', [['COMMAND', 'GETKEYS', ...words]]);
+  async #requestKeys({ name, argv }: ReplicatedCommand): Promise<Buffer[]> {
+    const [reply] = await this.#source.connection.retry('0', [['COMMAND', 'GETKEYS', ...argv]]);
     const keys = asArray(reply).filter((key) => Buffer.isBuffer(key));
     if (keys.length > 0) return keys;
     // These commands remove the keys of whole slots.

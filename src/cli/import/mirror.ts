@@ -34,7 +34,7 @@ function readState(path: string | undefined): JsonObject[] {
   }
 }
 
-export class Mirror {
+export class MirroredBuckets {
   /** The claimed buckets by the source's database. They stay claimed from one full copy to the next. */
   readonly claimed: Map<number, Destination>;
   readonly #job: ImportJob;

@@ -6,9 +6,9 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import { RespError, type RespValue } from '../../client/transport/resp-reader.js';
-import type { Words } from '../../client/transport/resp-transport.js';
-import { isWord } from '../../store/arguments.js';
-import { keyCount, keyIndex, shapeOf } from '../../store/command-keys.js';
+import type { CommandArgv } from '../../client/transport/resp-transport.js';
+import { isKeyword } from '../../store/arguments.js';
+import { keyCount, keyIndex, resolveKeyShape } from '../../store/command-keys.js';
 import { commandByName } from '../../store/registry.js';
 import { asArray, type Connection, isTransient } from '../redis/connection.js';
 import type { Destination } from './destinations.js';
@@ -20,23 +20,23 @@ import type { ReplicatedCommand } from './replication-stream.js';
 const COPIED = /^(restore|sort|georadius(bymember)?|geosearchstore|pf(add|merge|count))$/;
 
 /** Returns undefined if Quoin does not have the command. */
-export function listKeys({ name, words }: ReplicatedCommand): Buffer[] | undefined {
+export function listReplicatedKeys({ name, argv }: ReplicatedCommand): Buffer[] | undefined {
   // Redis replicates scripts as their effects from 5.0 on, and as their source before.
-  if (name === 'eval' || name === 'evalsha') return words.slice(3, 3 + Number(String(words[2])));
+  if (name === 'eval' || name === 'evalsha') return argv.slice(3, 3 + Number(String(argv[2])));
   const definition = commandByName(name);
   if (definition === undefined) return undefined;
-  const args = words.slice(1);
-  const shape = shapeOf(definition, args);
+  const args = argv.slice(1);
+  const shape = resolveKeyShape(definition, args);
   return Array.from({ length: keyCount(shape, args.length) }, (_, n) => args[keyIndex(shape, n)]!);
 }
 
 /** A master makes an approximate trim exact and leaves its LIMIT in place, which only replicas accept. */
-function withoutTrimLimit({ name, words }: ReplicatedCommand): readonly Buffer[] {
-  if (name !== 'xadd' && name !== 'xtrim') return words;
-  const at = words[2] !== undefined && isWord(words[2], 'NOMKSTREAM') ? 4 : 3;
-  const limit = words[at + 2];
-  const isTrim = /^(maxlen|minid)$/i.test(String(words[at - 1])) && String(words[at]) === '=';
-  return isTrim && limit !== undefined && isWord(limit, 'LIMIT') ? words.toSpliced(at + 2, 2) : words;
+function withoutTrimLimit({ name, argv }: ReplicatedCommand): readonly Buffer[] {
+  if (name !== 'xadd' && name !== 'xtrim') return argv;
+  const at = argv[2] !== undefined && isKeyword(argv[2], 'NOMKSTREAM') ? 4 : 3;
+  const limit = argv[at + 2];
+  const isTrim = /^(maxlen|minid)$/i.test(String(argv[at - 1])) && String(argv[at]) === '=';
+  return isTrim && limit !== undefined && isKeyword(limit, 'LIMIT') ? argv.toSpliced(at + 2, 2) : argv;
 }
 
 interface SentCommand {
@@ -50,7 +50,7 @@ export class ReplayBatch {
   readonly #destination: Destination;
   readonly #repairs: RepairList;
   readonly #expiring: ExpiringKeys;
-  readonly #pipeline: Words[] = [];
+  readonly #pipeline: CommandArgv[] = [];
   readonly #sent: SentCommand[] = [];
 
   constructor(database: number, destination: Destination, repairs: RepairList, expiring: ExpiringKeys) {

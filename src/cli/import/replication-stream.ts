@@ -7,7 +7,7 @@ export interface ReplicatedCommand {
   /** In lower case. */
   readonly name: string;
   /** The name and the arguments. */
-  readonly words: readonly Buffer[];
+  readonly argv: readonly Buffer[];
   /** The offset of the stream at the end of the command. */
   readonly offset: number;
   /** Whether it continues the transaction of the command before it. */
@@ -40,23 +40,23 @@ export class ReplicationStream {
     return complete;
   }
 
-  #add(words: RespValue): void {
-    if (!Array.isArray(words) || words.length === 0 || !words.every((word) => Buffer.isBuffer(word)))
+  #add(argv: RespValue): void {
+    if (!Array.isArray(argv) || argv.length === 0 || !argv.every((arg) => Buffer.isBuffer(arg)))
       throw new QuoinError('PROTOCOL_ERROR', 'the replication stream has something other than a command', {
         remedy: 'Import with --scan.',
       });
-    this.#parsedOffset += words.reduce(
+    this.#parsedOffset += argv.reduce(
       (sum, { length }) => sum + lineBytes(length) + length + 2,
-      lineBytes(words.length),
+      lineBytes(argv.length),
     );
-    const name = words[0]!.toString('latin1').toLowerCase();
+    const name = argv[0]!.toString('latin1').toLowerCase();
     const commands = this.#commands;
     if (name === 'multi') this.#transactionStart = commands.length;
     else if (name === 'exec') this.#transactionStart = undefined;
-    else if (name === 'select') this.#database = Number(String(words[1]));
+    else if (name === 'select') this.#database = Number(String(argv[1]));
     else if (name !== 'ping' && name !== 'replconf') {
       const continues = commands.length > (this.#transactionStart ?? commands.length);
-      commands.push({ database: this.#database, name, words, offset: this.#parsedOffset, continues });
+      commands.push({ database: this.#database, name, argv, offset: this.#parsedOffset, continues });
     }
     if (this.#transactionStart === undefined) this.offset = this.#parsedOffset;
   }

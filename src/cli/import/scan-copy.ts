@@ -2,14 +2,14 @@
  * Imports with SCAN and DUMP, from a server that does not allow replication. Each key is copied in the state that it has when it
  * is read.
  */
-import { Amounts } from '../backup/amounts.js';
+import { TransferProgress } from '../backup/amounts.js';
 import type { RdbKey } from '../rdb/values.js';
 import { asArray } from '../redis/connection.js';
 import { type DumpedKey, decodeKey, KeyReader } from '../redis/key-reader.js';
 import { KeyWriter } from '../redis/key-writer.js';
 import { UnsupportedKeys } from '../redis/report.js';
 import type { RedisServer } from '../redis/servers.js';
-import { checkKey, checkKeyType, type Destination, describeMissingBucket } from './destinations.js';
+import { checkImportableKey, checkKeyType, type Destination, describeMissingBucket } from './destinations.js';
 import { CopyResult, type ImportJob, type PreparedCopy } from './job.js';
 
 const KNOWN_TYPE = /^(string|hash|list|set|zset|stream|none)$/;
@@ -21,7 +21,7 @@ export function admitKey(
   unsupported: UnsupportedKeys,
 ): RdbKey | undefined {
   const key = decodeKey(dumped);
-  const reason = key && checkKey(key, destination);
+  const reason = key && checkImportableKey(key, destination);
   if (reason !== undefined) {
     unsupported.add(reason, dumped.key);
     return undefined;
@@ -57,7 +57,7 @@ export async function prepareScanCopy(job: ImportJob, source: RedisServer): Prom
   const quoin = job.connections.open(job.quoin);
   const unsupported = new UnsupportedKeys();
   const parts: ScanPart[] = [];
-  const amounts = new Amounts(job.io, job.isQuiet, 'reading');
+  const amounts = new TransferProgress(job.io, job.isQuiet, 'reading');
   try {
     for (const reader of readers) {
       await warnOfFunctions(job, reader);
@@ -112,7 +112,7 @@ async function copyParts(
   const result = new CopyResult();
   const writer = new KeyWriter(job.connections.open(job.quoin));
   const unsupported = new UnsupportedKeys();
-  const amounts = new Amounts(job.io, job.isQuiet, 'importing');
+  const amounts = new TransferProgress(job.io, job.isQuiet, 'importing');
   try {
     for (const { reader, database, destination } of parts)
       for await (const keys of reader.scan(String(database)))

@@ -1,14 +1,14 @@
 /** Imports RDB files in two passes. The first one reads and checks all of them, so nothing is written from a file that is damaged. */
 
 import { setImmediate as nextTick } from 'node:timers/promises';
-import { Amounts } from '../backup/amounts.js';
+import { TransferProgress } from '../backup/amounts.js';
 import { hasExpired } from '../backup/collections.js';
 import type { RdbInput } from '../rdb/cursor.js';
 import { RdbFileReader } from '../rdb/file-reader.js';
 import type { RdbKey } from '../rdb/values.js';
 import { KeyWriter } from '../redis/key-writer.js';
 import { UnsupportedKeys } from '../redis/report.js';
-import { checkKey, type Destination, describeMissingBucket } from './destinations.js';
+import { checkImportableKey, type Destination, describeMissingBucket } from './destinations.js';
 import type { ExpiringKeys } from './expiring-keys.js';
 import { CopyResult, type ImportJob, type PreparedCopy } from './job.js';
 
@@ -35,7 +35,7 @@ export async function visitKeys(
 ): Promise<RdbFileReader> {
   const reader = new RdbFileReader(input, name);
   const connection = job.connections.open(job.quoin);
-  const amounts = new Amounts(job.io, job.isQuiet, verb);
+  const amounts = new TransferProgress(job.io, job.isQuiet, verb);
   let database: number | undefined;
   let destination: Destination | undefined;
   try {
@@ -105,7 +105,8 @@ export class SnapshotCopy implements PreparedCopy {
 
   #inspectKey(key: RdbKey, database: number, destination: Destination | undefined): void {
     this.keyCount++;
-    const reason = destination === undefined ? describeMissingBucket(database) : checkKey(key, destination);
+    const reason =
+      destination === undefined ? describeMissingBucket(database) : checkImportableKey(key, destination);
     if (reason === undefined) this.databases.add(database);
     else if (!hasExpired(key)) {
       this.#unsupported.add(reason, key.key);
@@ -134,6 +135,6 @@ export class SnapshotCopy implements PreparedCopy {
 
   #isRejected(key: RdbKey, database: number, destination: Destination): boolean {
     if (key.value.type === 'chunked') return this.#rejected.has(`${database}:${key.key.toString('latin1')}`);
-    return checkKey(key, destination) !== undefined;
+    return checkImportableKey(key, destination) !== undefined;
   }
 }

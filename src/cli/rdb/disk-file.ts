@@ -18,7 +18,7 @@ import type { RdbInput } from './cursor.js';
 const REMEDY = 'Check the path, its permissions and the free space of the disk.';
 const TEMPORARY_REMEDY = 'Set TMPDIR to a writable directory with enough free space.';
 
-export class DiskFile implements RdbInput {
+export class RandomAccessFile implements RdbInput {
   sizeBytes: number;
   readonly #path: string;
   readonly #remedy: string;
@@ -33,9 +33,9 @@ export class DiskFile implements RdbInput {
   }
 
   /** Creates a file without a name, which disappears with the process even if that is killed. */
-  static createTemporary(): DiskFile {
+  static createTemporary(): RandomAccessFile {
     const path = join(tmpdir(), `quoin-import-${randomUUID()}`);
-    const file = new DiskFile(path, 'wx+', TEMPORARY_REMEDY);
+    const file = new RandomAccessFile(path, 'wx+', TEMPORARY_REMEDY);
     unlinkSync(path);
     return file;
   }

@@ -4,8 +4,8 @@ import { dirname } from 'node:path';
 import { ByteWriter } from '../../base/bytes.js';
 import { syncDirectory } from '../../env/real/sync-directory.js';
 import { writeInt64, writeLength, writeStrings } from '../../store/dump/dump-writer.js';
-import { failureOfFile } from '../backup/writing.js';
-import { DiskFile } from './disk-file.js';
+import { toFileError } from '../backup/writing.js';
+import { RandomAccessFile } from './disk-file.js';
 import { computeChecksum, OPCODE } from './file-reader.js';
 import { DUMP_FOOTER_BYTES, readDumpVersion } from './values.js';
 
@@ -18,14 +18,14 @@ export class RdbFileWriter {
   version = LOWEST_VERSION;
   readonly #path: string;
   readonly #partialPath: string;
-  readonly #file: DiskFile;
+  readonly #file: RandomAccessFile;
   #buffer = new ByteWriter(BUFFER_BYTES);
   #database: number | undefined;
 
   constructor(path: string) {
     this.#path = path;
     this.#partialPath = `${path}.part`;
-    this.#file = new DiskFile(this.#partialPath, 'w+');
+    this.#file = new RandomAccessFile(this.#partialPath, 'w+');
     this.#buffer.raw(this.#header);
   }
 
@@ -65,7 +65,7 @@ export class RdbFileWriter {
       renameSync(this.#partialPath, this.#path);
       await syncDirectory(dirname(this.#path));
     } catch (error) {
-      throw failureOfFile(this.#path, error);
+      throw toFileError(this.#path, error);
     }
   }
 

@@ -7,11 +7,11 @@ import { LIMITS } from '../../base/limits.js';
 import { EMPTY } from '../../store/arguments.js';
 import type { DumpReader } from '../../store/dump/dump-reader.js';
 import { writeLength } from '../../store/dump/dump-writer.js';
-import { readEntries, readStream } from '../../store/dump/stream-dump.js';
+import { readStream, readStreamEntries } from '../../store/dump/stream-dump.js';
 import {
   type DumpedValue,
   RDB_TYPE,
-  readValue,
+  readDumpedValue,
   STREAM_EDITIONS,
   VALKEY_VERSION,
 } from '../../store/dump/value-codec.js';
@@ -146,7 +146,7 @@ function* readStreamChunks(cursor: RdbCursor, edition: number): Generator<Dumped
   const end = cursor.position;
   yield { type: 'stream', stream: metadata };
   cursor.position = start;
-  for (const entries of readCounted(cursor, EMPTY, readEntries)) {
+  for (const entries of readCounted(cursor, EMPTY, readStreamEntries)) {
     missingEntries -= entries.length;
     yield { type: 'stream', stream: { ...metadata, entries, groups: [] } };
   }
@@ -175,7 +175,7 @@ export function readRdbValue(cursor: RdbCursor, rdbType: number, version: number
     return { type: 'unsupported', reason: 'the type array' };
   }
   const decode = (reader: DumpReader): DumpedValue =>
-    readValue(reader, rdbType, Math.min(version, VALKEY_VERSION));
+    readDumpedValue(reader, rdbType, Math.min(version, VALKEY_VERSION));
   const small = cursor.tryRead(decode, CHUNK_BYTES);
   if (small !== undefined) return small;
   const edition = STREAM_EDITIONS.get(rdbType);

@@ -7,9 +7,9 @@ import { formatAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
 import type { Seed } from '../../client/discovery/seeds.js';
 import { RespClient } from '../../client/transport/resp-client.js';
-import { failureOf } from '../../client/transport/resp-errors.js';
+import { parseErrorReply } from '../../client/transport/resp-errors.js';
 import { RespError, type RespValue } from '../../client/transport/resp-reader.js';
-import type { Words } from '../../client/transport/resp-transport.js';
+import type { CommandArgv } from '../../client/transport/resp-transport.js';
 
 export interface RetryPolicy {
   /** The timeout for a connection attempt, and for each reply. */
@@ -55,7 +55,7 @@ export function unreachableRedis(message: string, cause?: unknown): QuoinError {
   return new QuoinError('UNREACHABLE', message, { cause, remedy: REDIS_REMEDIES.address });
 }
 
-export function authCommand({ username, password }: Seed): Words | undefined {
+export function authCommand({ username, password }: Seed): CommandArgv | undefined {
   if (password === '') return undefined;
   return username === '' ? ['AUTH', password] : ['AUTH', username, password];
 }
@@ -68,14 +68,14 @@ export function toLoginError(address: string, reply: RespError): QuoinError {
   return new QuoinError('NOT_AUTHENTICATED', `${address} ${reason}`, { remedy: REDIS_REMEDIES.login });
 }
 
-function pipeline(client: RespClient, commands: readonly Words[]): Promise<RespValue[]> {
+function pipeline(client: RespClient, commands: readonly CommandArgv[]): Promise<RespValue[]> {
   return new Promise((resolve, reject) => {
     const replies: RespValue[] = [];
     const collect = (error: QuoinError | undefined, reply: RespValue): void => {
       if (error !== undefined) reject(error);
       else if (replies.push(reply) === commands.length) resolve(replies);
     };
-    for (const words of commands) client.send(words, collect);
+    for (const argv of commands) client.send(argv, collect);
     if (commands.length === 0) resolve(replies);
   });
 }
@@ -102,11 +102,11 @@ export class Connection {
   }
 
   toError(reply: RespError): QuoinError {
-    return this.#server.isQuoin ? failureOf(reply) : toRedisError(this.address, reply);
+    return this.#server.isQuoin ? parseErrorReply(reply) : toRedisError(this.address, reply);
   }
 
   /** Sends a pipeline once. Error replies are returned; if the call rejects, the commands may have run. */
-  async send(database: string, commands: readonly Words[]): Promise<RespValue[]> {
+  async send(database: string, commands: readonly CommandArgv[]): Promise<RespValue[]> {
     this.#policy.signal.throwIfAborted();
     try {
       const client = this.#client?.usable === true ? this.#client : await this.#connect();
@@ -127,7 +127,7 @@ export class Connection {
   }
 
   /** Sends an idempotent pipeline, and retries until none of its replies is a transient error. Other error replies are returned. */
-  async retry(database: string, commands: readonly Words[]): Promise<RespValue[]> {
+  async retry(database: string, commands: readonly CommandArgv[]): Promise<RespValue[]> {
     let failingSinceMs: number | undefined;
     for (;;) {
       try {
@@ -146,8 +146,8 @@ export class Connection {
   }
 
   /** Runs one idempotent command with retries, and rejects if its reply is an error. */
-  async call(database: string, ...words: Words): Promise<RespValue> {
-    const [reply = null] = await this.retry(database, [words]);
+  async call(database: string, ...argv: CommandArgv): Promise<RespValue> {
+    const [reply = null] = await this.retry(database, [argv]);
     if (reply instanceof RespError) throw this.toError(reply);
     return reply;
   }

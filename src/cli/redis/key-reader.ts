@@ -1,9 +1,9 @@
 /** Reads the keys of a running Redis or Quoin with SCAN and DUMP. */
 import { DecodeError } from '../../base/bytes.js';
 import { QuoinError } from '../../base/errors.js';
-import { slotOf } from '../../base/slots.js';
+import { computeSlot } from '../../base/slots.js';
 import { RespError, type RespValue } from '../../client/transport/resp-reader.js';
-import type { Words } from '../../client/transport/resp-transport.js';
+import type { CommandArgv } from '../../client/transport/resp-transport.js';
 import { type RdbKey, readDumpValue } from '../rdb/values.js';
 import { asArray, type Connection, findInfoField } from './connection.js';
 import { FullSyncNeeded } from './replication-link.js';
@@ -108,7 +108,7 @@ export class KeyReader {
     keys: readonly Buffer[],
     isCluster: boolean,
   ): AsyncGenerator<{ readonly keys: DumpedKey[]; readonly position: ReplicationPosition }, void, undefined> {
-    const findSlot = (key: Buffer): number => (isCluster ? slotOf(key) : 0);
+    const findSlot = (key: Buffer): number => (isCluster ? computeSlot(key) : 0);
     const sorted = keys.toSorted((left, right) => findSlot(left) - findSlot(right));
     for (let at = 0; at < sorted.length; ) {
       const groups = new Map<number, Buffer[]>();
@@ -116,7 +116,7 @@ export class KeyReader {
         if (groups.get(findSlot(key))?.push(key) === undefined) groups.set(findSlot(key), [key]);
         at++;
       }
-      const commands: Words[] = [];
+      const commands: CommandArgv[] = [];
       for (const group of groups.values())
         commands.push(['MULTI'], ['INFO', 'replication'], ...(await this.#buildReads(database, group)), [
           'EXEC',
@@ -131,7 +131,7 @@ export class KeyReader {
     }
   }
 
-  async #buildReads(database: string, keys: readonly Buffer[]): Promise<Words[]> {
+  async #buildReads(database: string, keys: readonly Buffer[]): Promise<CommandArgv[]> {
     if (this.#expiryCommand === undefined) {
       const [reply] = await this.connection.retry(database, [['PEXPIRETIME', keys[0]!]]);
       this.#expiryCommand = reply instanceof RespError ? 'PTTL' : 'PEXPIRETIME';

@@ -5,9 +5,9 @@
  */
 import { QuoinError } from '../../base/errors.js';
 import { RespError } from '../../client/transport/resp-reader.js';
-import type { Words } from '../../client/transport/resp-transport.js';
-import { scoreText } from '../../store/collections/scores.js';
-import { idText } from '../../store/collections/stream-id.js';
+import type { CommandArgv } from '../../client/transport/resp-transport.js';
+import { formatScore } from '../../store/collections/scores.js';
+import { formatStreamId } from '../../store/collections/stream-id.js';
 import { encodeDump } from '../../store/dump/dump.js';
 import type { DumpedStream } from '../../store/dump/stream-dump.js';
 import { type DumpedValue, listNames } from '../../store/dump/value-codec.js';
@@ -18,7 +18,7 @@ import { quoteKey } from './key-reader.js';
 const PIPELINE_COMMANDS = 2000;
 /** Size limit of a pipeline. Each argument counts 32 bytes besides its length, which also bounds the number of elements. */
 const PIPELINE_BYTES = 1024 * 1024;
-const WORD_OVERHEAD_BYTES = 32;
+const ARG_OVERHEAD_BYTES = 32;
 /** Maximum number of elements in one command, because a node serves nothing else while it runs a command. */
 const COMMAND_ELEMENTS = 1000;
 /** Redis allows later expiry times than Quoin can store. They are capped at this one, which is after the year 250,000. */
@@ -41,7 +41,7 @@ function fitsOneRestore(value: DumpedValue): boolean {
 export class KeyWriter {
   readonly #connection: Connection;
   #database = '0';
-  #commands: Words[] = [];
+  #commands: CommandArgv[] = [];
   #sizeBytes = 0;
 
   constructor(connection: Connection) {
@@ -94,9 +94,9 @@ export class KeyWriter {
     this.#database = database;
   }
 
-  #add(words: Words): void {
-    this.#commands.push(words);
-    for (const { length } of words) this.#sizeBytes += length + WORD_OVERHEAD_BYTES;
+  #add(argv: CommandArgv): void {
+    this.#commands.push(argv);
+    for (const { length } of argv) this.#sizeBytes += length + ARG_OVERHEAD_BYTES;
   }
 
   async #writeChunks(key: Buffer, chunks: Iterable<DumpedValue>): Promise<void> {
@@ -127,11 +127,11 @@ export class KeyWriter {
     this.#add([
       'XSETID',
       key,
-      idText(lastId),
+      formatStreamId(lastId),
       'ENTRIESADDED',
       String(entriesAdded),
       'MAXDELETEDID',
-      idText(maxDeletedId),
+      formatStreamId(maxDeletedId),
     ]);
   }
 
@@ -140,7 +140,7 @@ export class KeyWriter {
       for (const members of slice(chunk.members)) this.#add(['SADD', key, ...members]);
     else if (chunk.type === 'zset')
       for (const scored of slice(chunk.scored))
-        this.#add(['ZADD', key, ...scored.flatMap(({ member, score }) => [scoreText(score), member])]);
+        this.#add(['ZADD', key, ...scored.flatMap(({ member, score }) => [formatScore(score), member])]);
     else if (chunk.type === 'hash')
       for (const fields of slice(chunk.fields)) {
         this.#add(['HSET', key, ...fields.flatMap(({ field, value }) => [field, value])]);
@@ -161,7 +161,7 @@ export class KeyWriter {
   async #writeEntries(key: Buffer, stream: DumpedStream): Promise<void> {
     for (const entries of slice(stream.entries)) {
       this.#add(['MULTI']);
-      for (const { id, fields } of entries) this.#add(['XADD', key, idText(id), ...fields]);
+      for (const { id, fields } of entries) this.#add(['XADD', key, formatStreamId(id), ...fields]);
       this.#add(['EXEC']);
       await this.flush();
     }

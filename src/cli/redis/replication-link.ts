@@ -11,14 +11,14 @@ import { formatAddress } from '../../base/address.js';
 import { asError, QuoinError } from '../../base/errors.js';
 import type { Seed } from '../../client/discovery/seeds.js';
 import { RespError } from '../../client/transport/resp-reader.js';
-import type { Words } from '../../client/transport/resp-transport.js';
+import type { CommandArgv } from '../../client/transport/resp-transport.js';
 import { connectionProblem, serverName } from '../../client/transport/tls.js';
 import { EMPTY } from '../../store/arguments.js';
-import { DiskFile } from '../rdb/disk-file.js';
+import { RandomAccessFile } from '../rdb/disk-file.js';
 import { authCommand, isTransient, toLoginError, toRedisError, unreachableRedis } from './connection.js';
 
 /** Redis's default `repl-timeout`. A master sends a newline or a PING more often than that. */
-const SILENCE_MS = 60_000;
+const REPL_TIMEOUT_MS = 60_000;
 const ACK_EVERY_MS = 1000;
 const RECONNECT_PAUSE_MS = 500;
 /** When this much of the stream is buffered on disk, the socket is not read until all of it has been consumed. */
@@ -52,16 +52,16 @@ class MasterSocket {
     this.#chunks = this.#socket[Symbol.asyncIterator]() as AsyncIterator<Buffer, undefined>;
   }
 
-  send(words: Words): void {
-    const encoded = words.map((word) => `$${Buffer.byteLength(word)}\r\n${word.toString()}\r\n`);
-    this.#socket.write(`*${words.length}\r\n${encoded.join('')}`);
+  send(argv: CommandArgv): void {
+    const encoded = argv.map((arg) => `$${Buffer.byteLength(arg)}\r\n${arg.toString()}\r\n`);
+    this.#socket.write(`*${argv.length}\r\n${encoded.join('')}`);
   }
 
   async read(): Promise<Buffer> {
     const unread = this.#unread;
     this.#unread = EMPTY;
     if (unread.length > 0) return unread;
-    const timer = setTimeout(() => this.#socket.destroy(new Error('the master is silent')), SILENCE_MS);
+    const timer = setTimeout(() => this.#socket.destroy(new Error('the master is silent')), REPL_TIMEOUT_MS);
     try {
       const { value } = await this.#chunks.next();
       if (value === undefined) throw new Error('the master has closed the connection');
@@ -92,8 +92,8 @@ class MasterSocket {
     throw new ReplicationRefused('its reply is too long');
   }
 
-  request(...words: Words): Promise<string> {
-    this.send(words);
+  request(...argv: CommandArgv): Promise<string> {
+    this.send(argv);
     return this.readLine();
   }
 
@@ -104,14 +104,14 @@ class MasterSocket {
 
 export class ReplicationLink {
   readonly address: string;
-  readonly snapshot = DiskFile.createTemporary();
+  readonly snapshot = RandomAccessFile.createTemporary();
   replicationId = '?';
   /** The offset of the stream that the snapshot reflects. */
   snapshotOffset = 0;
   /** Why the link is being reconnected, or undefined while it is up. */
   outage: string | undefined;
   readonly #seed: Seed;
-  readonly #backlog = DiskFile.createTemporary();
+  readonly #backlog = RandomAccessFile.createTemporary();
   #takenBytes = 0;
   #receivedOffset = 0;
   #acknowledgedOffset = 0;
@@ -209,7 +209,7 @@ export class ReplicationLink {
   }
 
   /** Throws if the link is closed: bytes can still arrive then, when the file descriptors may already belong to other files. */
-  #store(file: DiskFile, bytes: Buffer): void {
+  #store(file: RandomAccessFile, bytes: Buffer): void {
     if (this.#isClosed) throw new QuoinError('CLOSED', 'the replication link is closed');
     file.write(bytes);
   }
@@ -284,8 +284,8 @@ export class ReplicationLink {
 
   async #resume(): Promise<void> {
     const reply = await this.#requestSync(await this.#connect(), String(this.#receivedOffset + 1));
-    const [word, id = this.replicationId] = reply.split(' ');
-    if (word !== '+CONTINUE')
+    const [status, id = this.replicationId] = reply.split(' ');
+    if (status !== '+CONTINUE')
       throw new FullSyncNeeded(`${this.address} no longer has the writes since the link broke`);
     this.replicationId = id;
     this.outage = undefined;

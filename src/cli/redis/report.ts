@@ -1,7 +1,7 @@
 /** The warnings of an import or export, and the keys that it cannot copy. */
 import { QuoinError } from '../../base/errors.js';
 import { visibleLine } from '../../base/visible-text.js';
-import { keysText } from '../backup/amounts.js';
+import { formatKeyCount } from '../backup/amounts.js';
 import { type CliIo, printLine } from '../io.js';
 import { quoteKey } from './key-reader.js';
 
@@ -42,7 +42,7 @@ export class UnsupportedKeys {
   enforce(policy: SkipPolicy, outcome: string): void {
     const reasons = [...this.#byReason].map(
       ([reason, { count, example }]) =>
-        `${keysText(count)} ${reason} (${count > 1 ? 'such as ' : ''}${example})`,
+        `${formatKeyCount(count)} ${reason} (${count > 1 ? 'such as ' : ''}${example})`,
     );
     if (policy.skipsUnsupported) for (const reason of reasons) policy.warn(`leaving out ${reason}`);
     else if (reasons.length > 0) {

@@ -2,12 +2,12 @@
 import type { Command } from 'commander';
 import { formatAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
-import { SLOT_COUNT, slotOf } from '../../base/slots.js';
+import { computeSlot, SLOT_COUNT } from '../../base/slots.js';
 import type { Seed } from '../../client/discovery/seeds.js';
 import { ENCODED_LOGIN, isLoginCut, withoutLogin } from '../../client/discovery/url-credentials.js';
-import { loginIn } from '../../client/transport/login.js';
+import { parseUrlLogin } from '../../client/transport/login.js';
 import { RespError, type RespValue } from '../../client/transport/resp-reader.js';
-import { findSeeds, type NodeOptions, tlsFilesOf } from '../connection.js';
+import { findSeeds, type NodeOptions, readTlsFiles } from '../connection.js';
 import type { CliIo } from '../io.js';
 import {
   asArray,
@@ -55,13 +55,13 @@ export function parseRedisUrl(text: string, options: RedisOptions, io: CliIo): R
       `'${shown}' must have the form redis://user:password@host:port/database, or begin with rediss://`,
     );
   }
-  const typed = loginIn(url);
+  const typed = parseUrlLogin(url);
   // REDISCLI_AUTH is not used, because the client.env of a secure cluster puts the password of Quoin there.
   const password = typed.password || (io.environment.QUOIN_REDIS_PASSWORD ?? '');
   // As in redis-cli, a login without a colon before the @ is the password.
   const login = password === '' ? { username: '', password: typed.username } : { ...typed, password };
   const { redisCa: ca = '', redisCert: cert = '', redisKey: key = cert } = options;
-  const files = tlsFilesOf({ ca, cert, key }, io, '--redis-');
+  const files = readTlsFiles({ ca, cert, key }, io, '--redis-');
   const isSecure = /^(redis|valkey)s:$/.test(url.protocol);
   if (files !== undefined && !isSecure)
     throw new QuoinError(
@@ -164,7 +164,7 @@ export class RedisServer {
 
   /** Returns the index of the master that has a key. */
   findMaster(key: Buffer): number {
-    return this.isCluster ? this.#owners[slotOf(key)]! : 0;
+    return this.isCluster ? this.#owners[computeSlot(key)]! : 0;
   }
 
   /** Compares a reply to CLUSTER SLOTS with the slots that the masters had when they were found. */

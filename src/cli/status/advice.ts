@@ -6,16 +6,16 @@ const BUSY_SHARE = 0.9;
 /** A bucket whose keys are kept together counts as the cause if it gets this share of the node's requests. */
 const CAUSE_SHARE = 0.5;
 
-function busyShareOf({ load }: NodeStatus): number {
+function getBusyShare({ load }: NodeStatus): number {
   return load?.busyShare ?? 0;
 }
 
-export function adviceIn({ nodes, groups, buckets }: ClusterStatus): string[] {
-  const [busiest] = nodes.toSorted((left, right) => busyShareOf(right) - busyShareOf(left));
+export function listAdvice({ nodes, groups, buckets }: ClusterStatus): string[] {
+  const [busiest] = nodes.toSorted((left, right) => getBusyShare(right) - getBusyShare(left));
   const { hottestSlot } = busiest?.load ?? {};
   const isSingle = groups.filter(({ slots }) => slots > 0).length < 2;
   if (isSingle || busiest === undefined || hottestSlot === undefined) return [];
-  if (busyShareOf(busiest) < BUSY_SHARE || hottestSlot.share < CAUSE_SHARE) return [];
+  if (getBusyShare(busiest) < BUSY_SHARE || hottestSlot.share < CAUSE_SHARE) return [];
   const bucket = buckets.find(({ slot }) => slot === hottestSlot.slot);
   if (bucket === undefined) return [];
   const name = String(bucket.name);

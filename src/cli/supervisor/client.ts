@@ -19,13 +19,13 @@ import type { Supervisor } from './supervisor.js';
 
 const Stub = makeGenericClientConstructor(serviceDefinition('quoin.v1.Supervisor'), 'Supervisor');
 /** Longer than the time that a node may take to stop. */
-const ANSWER_TIMEOUT_MS = 30_000;
+const RESPONSE_TIMEOUT_MS = 30_000;
 
 type NodeList = Awaited<ReturnType<Supervisor['list']>>;
 export type SupervisorReport = Awaited<ReturnType<Supervisor['report']>>;
 
 /** TLS allows only host names as server names, not addresses (RFC 6066, 3). The certificate is still checked for the address. */
-const NAME_OF_ADDRESSES = { 'grpc.ssl_target_name_override': 'supervisor' };
+const SERVER_NAME_OVERRIDE = { 'grpc.ssl_target_name_override': 'supervisor' };
 
 function secureChannel(host: string, { ca }: TlsOptions): ChannelCredentials {
   return credentials.createSsl(ca === undefined ? null : Buffer.from(ca), null, null, {
@@ -47,7 +47,7 @@ export class SupervisorClient {
     this.#stub =
       tls === undefined
         ? new Stub(address, credentials.createInsecure())
-        : new Stub(address, secureChannel(host, tls), isIP(host) === 0 ? {} : NAME_OF_ADDRESSES);
+        : new Stub(address, secureChannel(host, tls), isIP(host) === 0 ? {} : SERVER_NAME_OVERRIDE);
     for (const [name, value] of Object.entries(loginHeaders(login))) this.#metadata.set(name, value);
   }
 
@@ -89,7 +89,7 @@ export class SupervisorClient {
 
   #call<Reply>(method: string, request: object): Promise<Reply> {
     return new Promise((resolve, reject) => {
-      const options = { deadline: Date.now() + ANSWER_TIMEOUT_MS };
+      const options = { deadline: Date.now() + RESPONSE_TIMEOUT_MS };
       const call = Reflect.get(this.#stub, method) as (
         request: object,
         metadata: Metadata,
@@ -97,12 +97,12 @@ export class SupervisorClient {
         callback: (error: ServiceError | null, reply: Reply) => void,
       ) => void;
       call.call(this.#stub, request, this.#metadata, options, (error, reply) =>
-        error === null ? resolve(reply) : reject(this.#failureOf(error)),
+        error === null ? resolve(reply) : reject(this.#toQuoinError(error)),
       );
     });
   }
 
-  #failureOf(error: ServiceError): QuoinError {
+  #toQuoinError(error: ServiceError): QuoinError {
     const [code = ''] = error.metadata.get('quoin-code').map(String);
     const message = `supervisor ${this.address}: ${error.details}`;
     if (Object.hasOwn(ERRORS, code)) return new QuoinError(code as ErrorCode, message, { cause: error });

@@ -10,7 +10,7 @@ const STOP_GRACE_MS = 10_000;
 const MESSAGE_KEPT_CHARACTERS = 1000;
 
 /** A report of the process, with the fields of `Load` in `supervisor.proto`. */
-export interface LoadNews {
+export interface LoadProgress {
   readonly seconds: number;
   readonly measured: readonly {
     readonly kind: string;
@@ -19,7 +19,7 @@ export interface LoadNews {
   }[];
 }
 
-export interface LoadReport extends LoadNews {
+export interface LoadReport extends LoadProgress {
   readonly id: string;
   readonly running: boolean;
   readonly problem: string;
@@ -30,22 +30,22 @@ export class LoadProcess {
   readonly #child: ChildProcess;
   readonly #ended: Promise<void>;
   #running = true;
-  #news: LoadNews = { seconds: 0, measured: [] };
+  #progress: LoadProgress = { seconds: 0, measured: [] };
   #problem = '';
 
   constructor(id: string, options: readonly string[]) {
     this.id = id;
     // `--supervised` comes first, so that no option can select another benchmark.
-    const words = ['bench', '--supervised', ...options];
-    this.#child = spawn(process.execPath, [...process.execArgv, entryPath(), ...words], {
+    const args = ['bench', '--supervised', ...options];
+    this.#child = spawn(process.execPath, [...process.execArgv, entryPath(), ...args], {
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
       serialization: 'advanced',
     });
     this.#child.stderr?.on('data', (chunk: Buffer) => {
       this.#problem = (this.#problem + chunk.toString()).slice(-MESSAGE_KEPT_CHARACTERS);
     });
-    this.#child.on('message', (news) => {
-      this.#news = news as LoadNews;
+    this.#child.on('message', (progress) => {
+      this.#progress = progress as LoadProgress;
     });
     this.#ended = new Promise((resolve) => {
       const ended = (): void => {
@@ -61,7 +61,7 @@ export class LoadProcess {
   }
 
   report(): LoadReport {
-    return { ...this.#news, id: this.id, running: this.#running, problem: this.#problem.trim() };
+    return { ...this.#progress, id: this.id, running: this.#running, problem: this.#problem.trim() };
   }
 
   /** Resolves with the last report when the process has ended. */

@@ -1,7 +1,7 @@
 /** Counts the commands that a node has executed across restarts, because the counter of each process starts at 0. */
 import { isWildcardHost, splitAddress } from '../../base/address.js';
 
-const ANSWER_TIMEOUT_MS = 2000;
+const RESPONSE_TIMEOUT_MS = 2000;
 
 export class ServedCommands {
   readonly #url: string;
@@ -24,10 +24,10 @@ export class ServedCommands {
   }
 
   /** Asks the node for its counter. If it does not answer, or demands a password, the last known number remains. */
-  async look(): Promise<void> {
+  async poll(): Promise<void> {
     try {
-      const answer = await fetch(this.#url, { signal: AbortSignal.timeout(ANSWER_TIMEOUT_MS) });
-      const [, count] = /^quoin_commands_total(?:\{[^}]*\})? (\d+)/m.exec(await answer.text()) ?? [];
+      const response = await fetch(this.#url, { signal: AbortSignal.timeout(RESPONSE_TIMEOUT_MS) });
+      const [, count] = /^quoin_commands_total(?:\{[^}]*\})? (\d+)/m.exec(await response.text()) ?? [];
       if (count !== undefined) this.#last = Number(count);
     } catch {
       // The node has ended, or does not serve yet.

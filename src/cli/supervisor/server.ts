@@ -7,7 +7,7 @@ import {
 } from '@grpc/grpc-js';
 import type { AccessControl } from '../../api/access/access-control.js';
 import { GrpcAdmission } from '../../api/grpc/admission.js';
-import { serviceErrorOf } from '../../api/grpc/failures.js';
+import { toServiceError } from '../../api/grpc/failures.js';
 import { serviceDefinition } from '../../api/grpc/schema.js';
 import { formatAddress, type HostAndPort } from '../../base/address.js';
 import { asError, QuoinError } from '../../base/errors.js';
@@ -27,18 +27,18 @@ export interface SupervisorServerOptions {
 }
 
 function unary<Request>(
-  carryOut: (request: Request) => object | Promise<object>,
+  handler: (request: Request) => object | Promise<object>,
 ): handleUnaryCall<Request, object> {
   return ({ request }, callback) => {
-    const answer = async (): Promise<object> => carryOut(request);
-    answer().then(
+    const respond = async (): Promise<object> => handler(request);
+    respond().then(
       (reply) => callback(null, reply),
-      (error: unknown) => callback(serviceErrorOf(error)),
+      (error: unknown) => callback(toServiceError(error)),
     );
   };
 }
 
-function methodsOf(supervisor: Supervisor): UntypedServiceImplementation {
+function createHandlers(supervisor: Supervisor): UntypedServiceImplementation {
   return {
     Start: unary((request: Parameters<Supervisor['start']>[0]) => supervisor.start(request)),
     Stop: unary((request: Parameters<Supervisor['stop']>[0]) => supervisor.stop(request)),
@@ -50,7 +50,7 @@ function methodsOf(supervisor: Supervisor): UntypedServiceImplementation {
   };
 }
 
-function channelOf(credentials: Credentials | undefined): ServerCredentials {
+function toServerCredentials(credentials: Credentials | undefined): ServerCredentials {
   if (credentials === undefined) return ServerCredentials.createInsecure();
   const pair = { cert_chain: Buffer.from(credentials.chain), private_key: Buffer.from(credentials.key) };
   return ServerCredentials.createSsl(null, [pair]);
@@ -71,20 +71,20 @@ export async function startSupervisorServer({
 }: SupervisorServerOptions): Promise<RunningSupervisorServer> {
   const admission = new GrpcAdmission({ access: () => access });
   const server = new Server({ interceptors: [admission.intercept], 'grpc.enable_channelz': 0 });
-  const methods = methodsOf(supervisor);
+  const methods = createHandlers(supervisor);
   for (const name of Object.keys(methods)) admission.add(`${SERVICE}/${name}`, { needs: RIGHT });
   server.addService(serviceDefinition(SERVICE), methods);
   const address = formatAddress(host, port);
   const bound = await new Promise<number>((resolve, reject) => {
-    server.bindAsync(address, channelOf(credentials), (error, boundPort) => {
+    server.bindAsync(address, toServerCredentials(credentials), (error, boundPort) => {
       if (error === null) resolve(boundPort);
-      else reject(listenFailure(address, error));
+      else reject(toListenError(address, error));
     });
   });
   return { address: formatAddress(host, bound), close: () => server.forceShutdown() };
 }
 
-function listenFailure(address: string, thrown: unknown): QuoinError {
+function toListenError(address: string, thrown: unknown): QuoinError {
   const cause = asError(thrown);
   return cause.message.includes('EADDRINUSE')
     ? new QuoinError('ADDRESS_IN_USE', `--listen: ${address} is in use`, { cause })

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { parse, stringify } from 'yaml';
 import { asError, QuoinError } from '../../base/errors.js';
 import { checkConfiguration } from '../../server/configuration/index.js';
-import { KeptNodes } from '../up/kept-nodes.js';
+import { NodeProcessPool } from '../up/kept-nodes.js';
 import type { NodeLayout } from '../up/layout.js';
 import { describeDeath, type NodeProcess } from '../up/node-process.js';
 import { LoadProcess, type LoadReport } from './load-process.js';
@@ -25,52 +25,52 @@ interface SupervisedNode {
 
 export class Supervisor {
   readonly #directory: string;
-  readonly #say: (line: string) => void;
+  readonly #print: (line: string) => void;
   readonly #nodes = new Map<string, SupervisedNode>();
-  readonly #kept: KeptNodes;
+  readonly #processes: NodeProcessPool;
   readonly #loads = new Map<string, LoadProcess>();
 
-  /** `directory` is for the nodes' data. `say` prints a line for users. */
-  constructor(directory: string, say: (line: string) => void) {
+  /** `directory` is for the nodes' data. `print` prints a line for users. */
+  constructor(directory: string, print: (line: string) => void) {
     this.#directory = directory;
-    this.#say = say;
-    this.#kept = new KeptNodes([], (child, backoffMs) => this.#onDeath(child, backoffMs));
+    this.#print = print;
+    this.#processes = new NodeProcessPool([], (child, backoffMs) => this.#onDeath(child, backoffMs));
   }
 
   /** Starts a node with a new configuration, or a known node by its id. */
   start({ configuration, id }: { readonly configuration: string; readonly id: string }) {
-    const node = configuration === '' ? this.#nodeNamed(id) : this.#layOut(configuration);
+    const node = configuration === '' ? this.#getNode(id) : this.#layOut(configuration);
     this.#checkEnded(node.layout.id);
     this.#nodes.set(node.layout.id, node);
-    this.#kept.start(node.layout);
-    this.#say(`node ${node.layout.id} started, log ${node.layout.logPath}`);
+    this.#processes.start(node.layout);
+    this.#print(`node ${node.layout.id} started, log ${node.layout.logPath}`);
     return { node: this.#describe(node) };
   }
 
   async stop({ id, removeData }: { readonly id: string; readonly removeData: boolean }): Promise<object> {
-    const node = this.#nodeNamed(id);
-    await node.served.look();
-    await this.#kept.stop(id);
+    const node = this.#getNode(id);
+    await node.served.poll();
+    await this.#processes.stop(id);
     node.served.processEnded();
-    this.#say(`node ${id} stopped`);
+    this.#print(`node ${id} stopped`);
     if (!removeData) return {};
-    this.#kept.forget(id);
+    this.#processes.forget(id);
     this.#nodes.delete(id);
-    rmSync(this.#directoryOf(id), { recursive: true, force: true });
+    rmSync(this.#getNodeDirectory(id), { recursive: true, force: true });
     return {};
   }
 
   async kill({ id }: { readonly id: string }): Promise<object> {
-    const node = this.#nodeNamed(id);
-    await node.served.look();
-    await this.#kept.kill(id);
+    const node = this.#getNode(id);
+    await node.served.poll();
+    await this.#processes.kill(id);
     node.served.processEnded();
-    this.#say(`node ${id} killed`);
+    this.#print(`node ${id} killed`);
     return {};
   }
 
   async list() {
-    await this.#lookAtAll();
+    await this.#pollAll();
     return { nodes: [...this.#nodes.values()].map((node) => this.#describe(node)) };
   }
 
@@ -83,7 +83,7 @@ export class Supervisor {
     if (this.#loads.size >= MAX_LOADS)
       throw new QuoinError('OVERLOADED', `${MAX_LOADS} loads run on this machine already`);
     this.#loads.set(id, new LoadProcess(id, options));
-    this.#say(`load ${id} started`);
+    this.#print(`load ${id} started`);
     return {};
   }
 
@@ -92,12 +92,12 @@ export class Supervisor {
     if (load === undefined) throw new QuoinError('NOT_FOUND', `there is no load '${id}'`);
     const report = await load.stop();
     this.#loads.delete(id);
-    this.#say(`load ${id} stopped`);
+    this.#print(`load ${id} stopped`);
     return report;
   }
 
   async report() {
-    await this.#lookAtAll();
+    await this.#pollAll();
     const served = [...this.#nodes.values()].reduce((sum, node) => sum + node.served.count, 0);
     return { served, loads: [...this.#loads.values()].map((load) => load.report()) };
   }
@@ -105,23 +105,23 @@ export class Supervisor {
   /** Ends all loads and stops all nodes. */
   async close(): Promise<void> {
     await Promise.all([...this.#loads.values()].map((load) => load.stop()));
-    await this.#kept.stopAll();
+    await this.#processes.stopAll();
   }
 
   killAll(): void {
-    this.#kept.killAll();
+    this.#processes.killAll();
   }
 
-  async #lookAtAll(): Promise<void> {
-    await Promise.all([...this.#nodes.values()].map(({ served }) => served.look()));
+  async #pollAll(): Promise<void> {
+    await Promise.all([...this.#nodes.values()].map(({ served }) => served.poll()));
   }
 
-  #directoryOf(id: string): string {
+  #getNodeDirectory(id: string): string {
     return join(this.#directory, id);
   }
 
   #isRunning(id: string): boolean {
-    const child = this.#kept.get(id);
+    const child = this.#processes.get(id);
     return child !== undefined && child.exit === undefined;
   }
 
@@ -131,7 +131,7 @@ export class Supervisor {
     throw new QuoinError('NODE_EXISTS', `node ${id} runs here already`, { remedy });
   }
 
-  #nodeNamed(id: string): SupervisedNode {
+  #getNode(id: string): SupervisedNode {
     const node = this.#nodes.get(id);
     if (node === undefined) throw new QuoinError('NOT_FOUND', `no node '${id}' was started here`);
     return node;
@@ -151,7 +151,7 @@ export class Supervisor {
     const { node, listen } = checkConfiguration(document, 'configuration');
     const { id, roles } = node;
     this.#checkEnded(id);
-    const directory = this.#directoryOf(id);
+    const directory = this.#getNodeDirectory(id);
     const dir = join(directory, 'data');
     const configurationPath = join(directory, 'quoin.yaml');
     const typed = document as { readonly node?: object };
@@ -167,7 +167,7 @@ export class Supervisor {
 
   #describe({ layout: { id, resp, http, grpc }, served, restarts }: SupervisedNode) {
     const running = this.#isRunning(id);
-    const pid = this.#kept.get(id)?.pid ?? 0;
+    const pid = this.#processes.get(id)?.pid ?? 0;
     return { id, pid, running, restarts, resp, http, grpc, served: served.count };
   }
 
@@ -176,8 +176,8 @@ export class Supervisor {
     node?.served.processEnded();
     // With exit code 0 the node was asked to stop in another way, such as SHUTDOWN. A node that has left its cluster is not
     // needed any more.
-    const isCrash = child.exit?.code !== 0 && child.lastWords().code !== 'NODE_REMOVED';
-    this.#say(`${describeDeath(child)}${isCrash ? `; back in ${backoffMs} ms` : ''}`);
+    const isCrash = child.exit?.code !== 0 && child.exitReason().code !== 'NODE_REMOVED';
+    this.#print(`${describeDeath(child)}${isCrash ? `; back in ${backoffMs} ms` : ''}`);
     if (isCrash && node !== undefined) node.restarts++;
     return isCrash;
   }

@@ -11,7 +11,7 @@ function unlessForbidden(error: unknown): undefined {
   if (!(error instanceof QuoinError) || error.code !== 'NOT_PERMITTED') throw error;
 }
 
-export class ClusterFigures {
+export class ClusterStats {
   readonly #cluster: Pick<ClusterClient, 'request'>;
   #overview: Overview | undefined;
   #rates: Rates | undefined;

@@ -1,8 +1,8 @@
 /** Redraws the display periodically on the terminal's alternate screen, and restores the terminal afterwards. */
 import { asError } from '../../base/errors.js';
 import type { CliIo, TerminalSize } from '../io.js';
-import type { ClusterFigures } from './figures.js';
-import { COLOURED, drawTop, PLAIN } from './picture.js';
+import type { ClusterStats } from './figures.js';
+import { COLOURED_MARKS, drawTop, PLAIN_MARKS } from './picture.js';
 
 /** Escape sequences that enter the alternate screen and hide the cursor, and that undo both. */
 const ENTER = '\u001b[?1049h\u001b[?25l';
@@ -15,10 +15,10 @@ const CLEAR_BELOW = '\u001b[J';
 export async function showUntilStopped(
   io: CliIo,
   sizeNow: () => TerminalSize,
-  figures: ClusterFigures,
+  stats: ClusterStats,
   everyMs: number,
 ): Promise<void> {
-  const marks = (io.environment.NO_COLOR ?? '') === '' ? COLOURED : PLAIN;
+  const marks = (io.environment.NO_COLOR ?? '') === '' ? COLOURED_MARKS : PLAIN_MARKS;
   let isStopped = false;
   let stop = (): void => undefined;
   const stopped = new Promise<void>((resolve) => {
@@ -38,15 +38,15 @@ export async function showUntilStopped(
   io.stdout.write(ENTER);
   try {
     while (!isStopped) {
-      const lines = drawTop(figures, sizeNow(), marks);
+      const lines = drawTop(stats, sizeNow(), marks);
       io.stdout.write(`${TO_TOP}${lines.join(`${CLEAR_REST_OF_LINE}\n`)}${CLEAR_REST_OF_LINE}${CLEAR_BELOW}`);
       await pause();
       if (isStopped) break;
-      const updated = figures.update().then(
+      const updated = stats.update().then(
         () => '',
         (error: unknown) => asError(error).message,
       );
-      figures.failure = (await Promise.race([updated, stopped])) ?? '';
+      stats.failure = (await Promise.race([updated, stopped])) ?? '';
     }
   } finally {
     io.stdout.write(LEAVE);

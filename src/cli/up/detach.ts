@@ -24,7 +24,7 @@ function environmentWithoutNpm(): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('npm_')));
 }
 
-function failureIn(output: string): QuoinError {
+function parseFailure(output: string): QuoinError {
   const line = output.split('\n').findLast((one) => one.startsWith('{"error"')) ?? '';
   try {
     const { error, message, remedy } = JSON.parse(line) as Readonly<Record<string, string>>;
@@ -37,7 +37,7 @@ function failureIn(output: string): QuoinError {
 }
 
 /** Returns the options for the process in the background. The directory exists by then, even a temporary one. */
-function wordsOf(options: UpOptions, dir: string): string[] {
+function toUpArguments(options: UpOptions, dir: string): string[] {
   const { nodes, preset, basePort, coordinators, logNodes, ephemeral, tls, restart, set = [] } = options;
   return [
     ...['--dir', dir, '--preset', preset, '--base-port', `${basePort}`],
@@ -57,7 +57,7 @@ export async function runInBackground(options: UpOptions, io: CliIo): Promise<vo
   await checkPorts(options);
   const layout = await prepareCluster(options);
   try {
-    const ready = await startDetached(layout.dir, wordsOf(options, layout.dir), io);
+    const ready = await startDetached(layout.dir, toUpArguments(options, layout.dir), io);
     if (ready === undefined) return;
     // Nodes that had left the cluster were not started.
     const nodes = layout.nodes.filter(({ id }) => ready.nodes.some((node) => node.id === id));
@@ -76,7 +76,7 @@ export async function runInBackground(options: UpOptions, io: CliIo): Promise<vo
 /** Resolves to the ready line, or to undefined when the command was asked to stop first. Rejects with the error of `quoin up`. */
 async function startDetached(
   dir: string,
-  words: readonly string[],
+  args: readonly string[],
   io: CliIo,
 ): Promise<ReadyLine | undefined> {
   const path = join(dir, UP_LOG);
@@ -84,7 +84,7 @@ async function startDetached(
   const startBytes = fstatSync(log).size;
   const output = (): string => readFileSync(path).subarray(startBytes).toString('utf8');
   try {
-    const child = spawn(process.execPath, [...process.execArgv, entryPath(), 'up', '--json', ...words], {
+    const child = spawn(process.execPath, [...process.execArgv, entryPath(), 'up', '--json', ...args], {
       detached: true,
       env: environmentWithoutNpm(),
       stdio: ['ignore', log, log],
@@ -93,9 +93,9 @@ async function startDetached(
       child.once('exit', () => resolve(true));
       child.once('error', () => resolve(true));
     });
-    let stopAsked = false;
+    let stopRequested = false;
     const forgetSignals = io.onStop((again) => {
-      stopAsked = true;
+      stopRequested = true;
       child.kill(again ? 'SIGINT' : 'SIGTERM');
     });
     try {
@@ -106,9 +106,9 @@ async function startDetached(
           .split('\n')
           .slice(0, -1)
           .find((line) => line.startsWith('{"ready":true'));
-        if (stopAsked && hasEnded) return undefined;
-        if (hasEnded) throw failureIn(output());
-        if (ready !== undefined && !stopAsked) return JSON.parse(ready) as ReadyLine;
+        if (stopRequested && hasEnded) return undefined;
+        if (hasEnded) throw parseFailure(output());
+        if (ready !== undefined && !stopRequested) return JSON.parse(ready) as ReadyLine;
       }
     } finally {
       forgetSignals();

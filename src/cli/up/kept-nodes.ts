@@ -15,7 +15,7 @@ const STEADY_MS = 60_000;
 /** Called when a node has exited although this class did not stop it. Returns whether to restart it after `backoffMs`. */
 export type OnDeath = (child: NodeProcess, backoffMs: number) => boolean;
 
-export class KeptNodes {
+export class NodeProcessPool {
   readonly #overrides: readonly string[];
   readonly #onDeath: OnDeath;
   /** The current or last process of each node. */

@@ -23,28 +23,28 @@ import { stringify } from 'yaml';
 import { QuoinError } from '../../base/errors.js';
 import type { NodeRole } from '../../cluster/map.js';
 import { RealDisk } from '../../env/real/disk.js';
-import { systemErrorOf } from '../../env/system-errors.js';
+import { findSystemError } from '../../env/system-errors.js';
 import { parseConfiguration } from '../../server/configuration/index.js';
-import { nodesOf, type ShardDescription } from '../../topology/static/shards.js';
+import { listShardNodes, type ShardDescription } from '../../topology/static/shards.js';
 import { Drafts } from '../drafts.js';
-import { shellWord, shortPath } from '../io.js';
-import { writtenPath } from '../paths.js';
+import { quoteForShell, shortPath } from '../io.js';
+import { escapePath } from '../paths.js';
 import { AUTHORITY_FILE, DEFAULT_RESP_PORT } from '../secure-node.js';
-import { presetNamed } from './presets.js';
+import { getPreset } from './presets.js';
 import {
   type Addition,
   changeRoster,
+  formatRoster,
   modeOfConfiguration,
   modeOfRoster,
   type Roster,
   readRoster,
   rosterPath,
-  textOfRoster,
   withAdded,
   withSet,
 } from './roster.js';
 import { makeSecurity, securitySection, writeCertificate } from './secured.js';
-import { pairedShards, SHARD_FILE, shardFileOf } from './sharded.js';
+import { formatLocalShardFile, pairedShards, SHARD_FILE } from './sharded.js';
 
 export interface LayoutOptions {
   /** Number of storage nodes. Defaults to that of the preset. */
@@ -105,7 +105,7 @@ export type GivenOptions = Omit<LayoutOptions, 'preset' | 'basePort'> &
   Partial<Pick<LayoutOptions, 'preset' | 'basePort'>>;
 
 /** Completes the options with those that the directory was made with. */
-export function completedOptions<Given extends GivenOptions>(
+export function completeOptions<Given extends GivenOptions>(
   given: Given,
 ): Given & Pick<LayoutOptions, 'preset' | 'basePort'> {
   const defaults = { preset: DEFAULT_PRESET, basePort: DEFAULT_RESP_PORT };
@@ -123,11 +123,11 @@ export function completedOptions<Given extends GivenOptions>(
 }
 
 function coordinatorCount(options: LayoutOptions): number {
-  return options.coordinators ?? presetNamed(options.preset).coordinators;
+  return options.coordinators ?? getPreset(options.preset).coordinators;
 }
 
 /** Returns the cluster that a directory was made for. Throws NOT_FOUND when it was made for none. */
-export function layoutIn(dir: string): LocalLayout {
+export function readLocalLayout(dir: string): LocalLayout {
   const path = resolve(dir);
   let roster: Roster;
   try {
@@ -138,22 +138,22 @@ export function layoutIn(dir: string): LocalLayout {
       remedy: 'Start one with `quoin up`, or name its directory with --dir.',
     });
   }
-  return layoutOf(path, roster);
+  return toLayout(path, roster);
 }
 
-function layoutOf(dir: string, roster: Roster): LocalLayout {
+function toLayout(dir: string, roster: Roster): LocalLayout {
   const { shards } = roster;
   return {
-    ...{ dir, nodes: nodesIn(dir, roster), proxy: proxyAddress(roster) },
+    ...{ dir, nodes: listNodeLayouts(dir, roster), proxy: proxyAddress(roster) },
     ...(shards === undefined ? {} : { shards }),
   };
 }
 
 /** Returns the roster that these options describe, with the changes that the cluster in the directory has seen since. */
-function rosterOf(options: LayoutOptions): Roster {
+function buildRoster(options: LayoutOptions): Roster {
   const { basePort, preset, dir, ephemeral, logNodes = 0, tls: hasTls = false } = options;
   const coordinators = coordinatorCount(options);
-  const { isSharded = false, nodes: usual } = presetNamed(preset);
+  const { isSharded = false, nodes: usual } = getPreset(preset);
   const { nodes = usual } = options;
   if (isSharded && coordinators + logNodes > 0)
     throw new QuoinError(
@@ -177,11 +177,11 @@ function rosterOf(options: LayoutOptions): Roster {
   };
   if (ephemeral === true || !existsSync(rosterPath(dir))) return wanted;
   try {
-    const { added, removed, shards: present, tls: presentTls } = readRoster(dir);
+    const { added, removed, shards: currentShards, tls: currentTls } = readRoster(dir);
     return {
       ...{ ...wanted, added, removed },
-      ...(isSharded && present !== undefined ? { shards: present } : {}),
-      ...(presentTls === undefined ? {} : { tls: presentTls }),
+      ...(isSharded && currentShards !== undefined ? { shards: currentShards } : {}),
+      ...(currentTls === undefined ? {} : { tls: currentTls }),
     };
   } catch {
     // `checkRoster` reports the problem.
@@ -191,7 +191,7 @@ function rosterOf(options: LayoutOptions): Roster {
 
 /** Returns a command that makes the requested cluster in another directory. */
 function otherCluster(dir: string, flag: string, value: string | number): string {
-  return `quoin up ${flag} ${value} --dir ${shellWord(`${shortPath(dir)}-${value}`)}`;
+  return `quoin up ${flag} ${value} --dir ${quoteForShell(`${shortPath(dir)}-${value}`)}`;
 }
 
 /** Returns the roster of the directory, which is written when there is none yet. */
@@ -204,8 +204,8 @@ async function checkRoster(dir: string, wanted: Roster, overrides: readonly stri
         'FOREIGN_DIRECTORY',
         `--dir ${dir} holds other files (${otherFiles.slice(0, 3).join(', ')}) and was not made by quoin up`,
       );
-    const roster = wanted.tls === undefined ? wanted : await secured(dir, wanted, overrides);
-    writeFileSync(path, textOfRoster(roster), { mode: modeOfRoster(roster) });
+    const roster = wanted.tls === undefined ? wanted : await addSecurity(dir, wanted, overrides);
+    writeFileSync(path, formatRoster(roster), { mode: modeOfRoster(roster) });
     return roster;
   }
   let found: Roster;
@@ -243,8 +243,8 @@ async function checkRoster(dir: string, wanted: Roster, overrides: readonly stri
 }
 
 /** Makes the files that all nodes and their clients share, and returns the roster with the password. */
-async function secured(dir: string, roster: Roster, overrides: readonly string[]): Promise<Roster> {
-  const nodes = nodesIn(dir, roster);
+async function addSecurity(dir: string, roster: Roster, overrides: readonly string[]): Promise<Roster> {
+  const nodes = listNodeLayouts(dir, roster);
   const { cluster } = parseConfiguration(configurationText(nodes[0]!, roster), 'n1.yaml', overrides);
   const clients = nodes.filter(({ roles }) => roles.includes('coordinator'));
   const passwordHash = await makeSecurity(
@@ -260,7 +260,7 @@ export const httpAt =
   (index: number): string =>
     `${HOST}:${basePort + HTTP_OFFSET + index}`;
 
-function filesOf(
+function getNodePaths(
   dir: string,
   id: string,
   { tls }: Pick<Roster, 'tls'>,
@@ -274,14 +274,14 @@ function filesOf(
 }
 
 /** The current nodes of the cluster, in the order of their ports. */
-export function nodesIn(dir: string, roster: Roster): NodeLayout[] {
+export function listNodeLayouts(dir: string, roster: Roster): NodeLayout[] {
   const { nodes: count, basePort, coordinators, logNodes, added, removed, shards } = roster;
   if (shards !== undefined)
-    return nodesOf(shards)
+    return listShardNodes(shards)
       .filter(({ id }) => !removed.includes(id))
       .map(({ id, resp, http, grpc }) => ({
         ...{ id, roles: STORING, spare: false, resp, http, grpc },
-        ...filesOf(dir, id, roster),
+        ...getNodePaths(dir, id, roster),
       }));
   const layout = (id: string, index: number, roles: readonly NodeRole[], spare = false): NodeLayout => ({
     id,
@@ -290,7 +290,7 @@ export function nodesIn(dir: string, roster: Roster): NodeLayout[] {
     resp: `${HOST}:${basePort + index}`,
     http: httpAt(basePort)(index),
     grpc: `${HOST}:${basePort + GRPC_OFFSET + index}`,
-    ...filesOf(dir, id, roster),
+    ...getNodePaths(dir, id, roster),
   });
   return [
     ...Array.from({ length: count }, (_, index) => layout(`n${index + 1}`, index, STORING)),
@@ -307,62 +307,62 @@ export function nodesIn(dir: string, roster: Roster): NodeLayout[] {
 }
 
 function proxyAddress({ preset, basePort }: Pick<Roster, 'preset' | 'basePort'>): string | undefined {
-  return presetNamed(preset).proxy ? `${HOST}:${basePort + PROXY_OFFSET}` : undefined;
+  return getPreset(preset).proxy ? `${HOST}:${basePort + PROXY_OFFSET}` : undefined;
 }
 
 /**
  * Returns the addresses for `cluster.join`: those of all initial nodes, or, for a node that was added later, those of all other
  * nodes.
  */
-function contactsOf({ id, grpc }: NodeLayout, roster: Roster): string[] {
-  const first = nodesIn('.', { ...roster, added: [], removed: [] });
+function listJoinAddresses({ id, grpc }: NodeLayout, roster: Roster): string[] {
+  const first = listNodeLayouts('.', { ...roster, added: [], removed: [] });
   const isFirst = first.some((node) => node.id === id);
   // If the only initial node lost its disk, it would start a new cluster of its own. Once there are other nodes, it therefore
   // joins them.
   if (isFirst && (first.length > 1 || roster.added.length === 0))
     return first.length === 1 ? [] : first.map((node) => node.grpc);
-  return nodesIn('.', roster)
+  return listNodeLayouts('.', roster)
     .map((node) => node.grpc)
     .filter((address) => address !== grpc);
 }
 
 /** Returns the section `security` of a node's configuration. */
-function securityOf({ id }: NodeLayout, roster: Roster): object {
+function buildSecurityConfig({ id }: NodeLayout, roster: Roster): object {
   const { tls } = roster;
   if (tls === undefined) return {};
-  return { security: securitySection(id, nodesIn('.', roster)[0]?.id === id, tls.passwordHash) };
+  return { security: securitySection(id, listNodeLayouts('.', roster)[0]?.id === id, tls.passwordHash) };
 }
 
 function configurationText(node: NodeLayout, roster: Roster): string {
   const { shards } = roster;
   if (shards !== undefined)
     return stringify({
-      node: { id: node.id, dataDir: writtenPath(node.dir) },
+      node: { id: node.id, dataDir: escapePath(node.dir) },
       cluster: { topology: 'static', shards },
-      ...securityOf(node, roster),
+      ...buildSecurityConfig(node, roster),
       log: { format: 'json' },
     });
-  const { buckets, topology, databases } = presetNamed(roster.preset);
+  const { buckets, topology, databases } = getPreset(roster.preset);
   return stringify({
     node: {
       id: node.id,
-      dataDir: writtenPath(node.dir),
+      dataDir: escapePath(node.dir),
       roles: node.roles,
       ...(node.spare ? { spare: true } : {}),
     },
     listen: { resp: node.resp, http: node.http, grpc: node.grpc },
     advertise: HOST,
     // `stringify` leaves out the keys that are undefined.
-    cluster: { topology, databases, join: contactsOf(node, roster) },
+    cluster: { topology, databases, join: listJoinAddresses(node, roster) },
     buckets,
-    ...securityOf(node, roster),
+    ...buildSecurityConfig(node, roster),
     log: { format: 'json' },
   });
 }
 
 /** Checks the values of `--set` before any file is written, so that a mistake is reported once and not by every node. */
 function checkOverrides(roster: Roster, overrides: readonly string[]): void {
-  for (const node of nodesIn('.', roster))
+  for (const node of listNodeLayouts('.', roster))
     parseConfiguration(configurationText(node, roster), `${node.id}.yaml`, overrides);
 }
 
@@ -376,7 +376,7 @@ export function draftConfigurations(nodes: readonly NodeLayout[], roster: Roster
       modeOfConfiguration(roster),
     );
   if (roster.shards !== undefined)
-    drafts.add(join(dirname(nodes[0]!.configurationPath), SHARD_FILE), shardFileOf(roster.shards));
+    drafts.add(join(dirname(nodes[0]!.configurationPath), SHARD_FILE), formatLocalShardFile(roster.shards));
   return drafts;
 }
 
@@ -386,10 +386,10 @@ export function writeCertificates(nodes: readonly NodeLayout[], { tls }: Roster)
 }
 
 /** Returns every address that the cluster needs. */
-export function addressesOf(options: LayoutOptions): string[] {
-  const roster = rosterOf(options);
+export function listRequiredAddresses(options: LayoutOptions): string[] {
+  const roster = buildRoster(options);
   const proxy = proxyAddress(roster);
-  const nodes = nodesIn('.', roster).flatMap(({ resp, http, grpc }) => [resp, http, grpc]);
+  const nodes = listNodeLayouts('.', roster).flatMap(({ resp, http, grpc }) => [resp, http, grpc]);
   return proxy === undefined ? nodes : [...nodes, proxy];
 }
 
@@ -397,12 +397,12 @@ export function addressesOf(options: LayoutOptions): string[] {
 export function portsTaken({ nodes, coordinators, logNodes, added, shards = [] }: Roster): number {
   return Math.max(
     nodes + coordinators + logNodes,
-    nodesOf(shards).length,
+    listShardNodes(shards).length,
     ...added.map(({ index }) => index + 1),
   );
 }
 
-export function checkRange(roster: Roster): void {
+export function checkPortRange(roster: Roster): void {
   const { basePort } = roster;
   const count = portsTaken(roster);
   if (basePort + GRPC_OFFSET + count - 1 > MAX_PORT)
@@ -414,8 +414,8 @@ export function checkRange(roster: Roster): void {
 
 /** Throws when the options cannot be laid out. Changes nothing. */
 export function checkLayout(options: LayoutOptions): void {
-  const roster = rosterOf(options);
-  checkRange(roster);
+  const roster = buildRoster(options);
+  checkPortRange(roster);
   checkOverrides(roster, options.set ?? []);
 }
 
@@ -424,15 +424,15 @@ export async function prepareCluster(options: LayoutOptions): Promise<LocalLayou
   try {
     const dir = options.ephemeral === true ? mkdtempSync(join(tmpdir(), 'quoin-')) : resolve(options.dir);
     new RealDisk().makeDirectory(dir);
-    const roster = await checkRoster(dir, rosterOf({ ...options, dir }), options.set ?? []);
-    const layout = layoutOf(dir, roster);
+    const roster = await checkRoster(dir, buildRoster({ ...options, dir }), options.set ?? []);
+    const layout = toLayout(dir, roster);
     writeCertificates(layout.nodes, roster);
-    draftConfigurations(layout.nodes, roster).place();
+    draftConfigurations(layout.nodes, roster).commit();
     return layout;
   } catch (error) {
     if (error instanceof QuoinError) throw error;
     const reason = error instanceof Error ? error.message : String(error);
-    const code = systemErrorOf(error)?.code ?? 'DISK_FAILED';
+    const code = findSystemError(error)?.code ?? 'DISK_FAILED';
     throw new QuoinError(code, `--dir ${options.dir}: ${reason}`, { cause: error });
   }
 }
@@ -453,13 +453,13 @@ export async function addToLayout(
         remedy: 'Double the number of shards with `quoin cluster reshard`.',
       });
     const roster = withAdded(before, addition);
-    checkRange(roster);
-    const added = nodesIn(dir, roster).filter(
+    checkPortRange(roster);
+    const added = listNodeLayouts(dir, roster).filter(
       (node) => roster.added.some(({ id }) => id === node.id) && isNew(before, node),
     );
     await check(added);
     writeCertificates(added, roster);
-    draftConfigurations(added, roster).place();
+    draftConfigurations(added, roster).commit();
     return { roster, result: added };
   });
 }

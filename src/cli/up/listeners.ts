@@ -8,7 +8,7 @@ import { existsSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
 import { splitAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
-import { holderOf } from '../../env/real/directory-lock.js';
+import { findLockHolder } from '../../env/real/directory-lock.js';
 import { shortPath } from '../io.js';
 import type { LocalLayout } from './layout.js';
 import { rosterPath } from './roster.js';
@@ -30,10 +30,10 @@ const TOOL: ExecFileSyncOptionsWithStringEncoding = {
 };
 
 /** Returns the ports by the inodes of their listening sockets. */
-function socketsOf(ports: ReadonlySet<number>): Map<string, number> {
+function findListeningSockets(ports: ReadonlySet<number>): Map<string, number> {
   const sockets = new Map<string, number>();
   for (const table of ['/proc/net/tcp', '/proc/net/tcp6'])
-    for (const line of linesOf(table)) {
+    for (const line of readLines(table)) {
       const [, local = '', , state, , , , , , inode = ''] = line.trim().split(/\s+/);
       const [address = '', port = ''] = local.split(':');
       if (state === LISTENING && LOCAL_ADDRESSES.test(address) && ports.has(Number.parseInt(port, 16)))
@@ -42,7 +42,7 @@ function socketsOf(ports: ReadonlySet<number>): Map<string, number> {
   return sockets;
 }
 
-function linesOf(path: string): string[] {
+function readLines(path: string): string[] {
   try {
     return readFileSync(path, 'utf8').split('\n');
   } catch {
@@ -50,25 +50,26 @@ function linesOf(path: string): string[] {
   }
 }
 
-function commandOf(pid: number): string[] {
-  const words = linesOf(`/proc/${pid}/cmdline`).join('\n').split('\0').slice(0, -1);
+function readCommandLine(pid: number): string[] {
+  const args = readLines(`/proc/${pid}/cmdline`).join('\n').split('\0').slice(0, -1);
   try {
     const directory = readlinkSync(`/proc/${pid}/cwd`);
-    return words.map((word) => (/^[\w.][^=]*\.yaml$/.test(word) ? resolve(directory, word) : word));
+    return args.map((arg) => (/^[\w.][^=]*\.yaml$/.test(arg) ? resolve(directory, arg) : arg));
   } catch {
-    return words;
+    return args;
   }
 }
 
 function listenersInProc(ports: ReadonlySet<number>): Map<number, PortOwner> {
-  const sockets = socketsOf(ports);
+  const sockets = findListeningSockets(ports);
   const found = new Map<number, PortOwner>();
   if (sockets.size === 0) return found;
   for (const name of readdirSync('/proc').filter((entry) => /^\d+$/.test(entry)))
     try {
       for (const descriptor of readdirSync(`/proc/${name}/fd`)) {
         const port = sockets.get(readlinkSync(`/proc/${name}/fd/${descriptor}`));
-        if (port !== undefined) found.set(port, { pid: Number(name), command: commandOf(Number(name)) });
+        if (port !== undefined)
+          found.set(port, { pid: Number(name), command: readCommandLine(Number(name)) });
       }
     } catch {
       // The process has ended, or belongs to another user.
@@ -76,7 +77,7 @@ function listenersInProc(ports: ReadonlySet<number>): Map<number, PortOwner> {
   return found;
 }
 
-/** Replaces `commandOf` on systems without `/proc`. */
+/** Replaces `readCommandLine` on systems without `/proc`. */
 function commandByPs(pid: number): string[] {
   return execFileSync('ps', ['-o', 'command=', '-p', String(pid)], TOOL)
     .trim()
@@ -98,34 +99,34 @@ function listenersByLsof(ports: ReadonlySet<number>): Map<number, PortOwner> {
 }
 
 /** Finds the processes that listen on these ports of the loopback interface. */
-export function listenersOn(ports: readonly number[]): ReadonlyMap<number, PortOwner> {
+export function findListeners(ports: readonly number[]): ReadonlyMap<number, PortOwner> {
   const wanted = new Set(ports);
   return process.platform === 'linux' ? listenersInProc(wanted) : listenersByLsof(wanted);
 }
 
 /** Returns the configuration file in the command of a process, if the process is a node of a local cluster. */
-function configurationOf({ command }: PortOwner): string | undefined {
-  return command.find((word) => /\/[^/]+\.yaml$/.test(word) && existsSync(rosterPath(dirname(word))));
+function findConfigurationPath({ command }: PortOwner): string | undefined {
+  return command.find((arg) => /\/[^/]+\.yaml$/.test(arg) && existsSync(rosterPath(dirname(arg))));
 }
 
 /** Returns the directory of the local cluster to which a process belongs as a node. */
-export function clusterOf(listener: PortOwner): string | undefined {
-  const path = configurationOf(listener);
+export function findClusterDirectory(listener: PortOwner): string | undefined {
+  const path = findConfigurationPath(listener);
   return path === undefined ? undefined : dirname(path);
 }
 
 /** Returns the directory of the local cluster to which the node with this HTTP address belongs. */
 export function localClusterAt(http: string): string | undefined {
-  const [listener] = listenersOn([splitAddress(http).port]).values();
-  return listener === undefined ? undefined : clusterOf(listener);
+  const [listener] = findListeners([splitAddress(http).port]).values();
+  return listener === undefined ? undefined : findClusterDirectory(listener);
 }
 
 /** Returns the process that uses a data directory, or undefined if there is none or this user may not inspect it. */
-function userOf(directory: string): PortOwner | undefined {
-  const pid = holderOf(directory);
+function findDirectoryUser(directory: string): PortOwner | undefined {
+  const pid = findLockHolder(directory);
   if (pid === undefined) return undefined;
   try {
-    return { pid, command: process.platform === 'linux' ? commandOf(pid) : commandByPs(pid) };
+    return { pid, command: process.platform === 'linux' ? readCommandLine(pid) : commandByPs(pid) };
   } catch {
     // The process has ended.
     return undefined;
@@ -139,14 +140,15 @@ function userOf(directory: string): PortOwner | undefined {
 export function runningNodes({ nodes }: LocalLayout): ReadonlyMap<string, number> {
   const ports = new Map(nodes.map((node) => [splitAddress(node.resp).port, node]));
   const pids = new Map<string, number>();
-  for (const [port, listener] of listenersOn([...ports.keys()])) {
+  for (const [port, listener] of findListeners([...ports.keys()])) {
     const node = ports.get(port);
-    if (node !== undefined && configurationOf(listener) === node.configurationPath)
+    if (node !== undefined && findConfigurationPath(listener) === node.configurationPath)
       pids.set(node.id, listener.pid);
   }
   for (const node of nodes) {
-    const user = pids.has(node.id) ? undefined : userOf(node.dir);
-    if (user !== undefined && configurationOf(user) === node.configurationPath) pids.set(node.id, user.pid);
+    const user = pids.has(node.id) ? undefined : findDirectoryUser(node.dir);
+    if (user !== undefined && findConfigurationPath(user) === node.configurationPath)
+      pids.set(node.id, user.pid);
   }
   return pids;
 }
@@ -154,13 +156,13 @@ export function runningNodes({ nodes }: LocalLayout): ReadonlyMap<string, number
 /** Describes a process: `redis-server`, or `node server.js` for a program that an interpreter runs, or `node n1 of .quoin` for a node. */
 export function describeListener(listener: PortOwner): string {
   const { pid, command } = listener;
-  const path = configurationOf(listener);
+  const path = findConfigurationPath(listener);
   if (path !== undefined)
     return `node ${basename(path, '.yaml')} of ${shortPath(dirname(path))} (pid ${pid})`;
   const [program = 'unknown', ...rest] = command;
   // Some programs replace their name by a whole line of text.
   const name = basename(program.split(/[\s:]/, 1)[0] ?? program);
-  const script = rest.find((word) => !word.startsWith('-'));
+  const script = rest.find((arg) => !arg.startsWith('-'));
   const isInterpreter = /^(node|python[\d.]*|ruby|java|deno|bun)$/.test(name);
   return `${name}${isInterpreter && script !== undefined ? ` ${basename(script)}` : ''} (pid ${pid})`;
 }
@@ -169,7 +171,7 @@ export function describeListener(listener: PortOwner): string {
 export function withListeners(error: unknown): unknown {
   if (!(error instanceof QuoinError) || error.code !== 'ADDRESS_IN_USE') return error;
   const ports = [...error.message.matchAll(/:(\d{1,5})\b/g)].map(([, port]) => Number(port));
-  const names = [...listenersOn(ports).values()].map(describeListener);
+  const names = [...findListeners(ports).values()].map(describeListener);
   if (names.length === 0) return error;
   return new QuoinError(error.code, `${error.message} by ${names.join(', ')}`, {
     cause: error,

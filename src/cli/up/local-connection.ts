@@ -5,7 +5,7 @@ import { readNodeUrls } from '../../client/discovery/node-urls.js';
 import type { ClusterClient } from '../clients/cluster-client.js';
 import { type NodeOptions, withCluster } from '../connection.js';
 import { type CliIo, shortPath } from '../io.js';
-import { type LocalLayout, layoutIn } from './layout.js';
+import { type LocalLayout, readLocalLayout } from './layout.js';
 import { localLogin } from './secured.js';
 
 /** A command takes a limited number of addresses, and one node that answers is enough. */
@@ -38,7 +38,7 @@ export async function withLocalCluster<Result>(
   action: (cluster: ClusterClient) => Promise<Result>,
 ): Promise<Result> {
   if (options.dir === undefined) return await withCluster(options, io, action);
-  const layout = layoutIn(options.dir);
+  const layout = readLocalLayout(options.dir);
   const environment = options.url === undefined ? toEnvironment(layout, io.environment) : io.environment;
   return await withCluster(options, { ...io, environment }, async (cluster) => {
     if (hasPort(layout, splitAddress(cluster.address))) return await action(cluster);

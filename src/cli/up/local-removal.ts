@@ -1,28 +1,30 @@
 /** Removes a node that has left its cluster from the roster of a local cluster at once, even if its process had already ended. */
 import { parseAddress } from '../../base/address.js';
-import { holderOf } from '../../env/real/directory-lock.js';
-import { layoutIn } from './layout.js';
-import { clusterOf, listenersOn } from './listeners.js';
-import { strikeNode } from './roster.js';
+import { findLockHolder } from '../../env/real/directory-lock.js';
+import { readLocalLayout } from './layout.js';
+import { findClusterDirectory, findListeners } from './listeners.js';
+import { markNodeRemoved } from './roster.js';
 
 const POLL_MS = 50;
 const RELEASE_TIMEOUT_MS = 10_000;
 
 /** `others` are the HTTP addresses of running nodes. The directory of the local cluster is found through their processes. */
-export async function strikeLocalNode(id: string, http: string, others: readonly string[]): Promise<void> {
+export async function removeLocalNode(id: string, http: string, others: readonly string[]): Promise<void> {
   const ports = others.flatMap((address) => parseAddress(address)?.port ?? []);
-  const [dir] = [...listenersOn(ports).values()].flatMap((listener) => clusterOf(listener) ?? []);
+  const [dir] = [...findListeners(ports).values()].flatMap(
+    (listener) => findClusterDirectory(listener) ?? [],
+  );
   if (dir === undefined) return;
   // The processes may belong to another cluster that uses the same ports on another address.
-  const leaver = layoutIn(dir).nodes.find((node) => node.id === id && node.http === http);
+  const leaver = readLocalLayout(dir).nodes.find((node) => node.id === id && node.http === http);
   if (leaver === undefined) return;
-  await strikeNode(dir, id);
-  await untilReleased(leaver.dir);
+  await markNodeRemoved(dir, id);
+  await waitUntilReleased(leaver.dir);
 }
 
 /** A node that has left closes its files shortly after it has stopped answering. Only then may its directory be removed. */
-export async function untilReleased(directory: string): Promise<void> {
+export async function waitUntilReleased(directory: string): Promise<void> {
   const deadline = performance.now() + RELEASE_TIMEOUT_MS;
-  while (performance.now() < deadline && holderOf(directory) !== undefined)
+  while (performance.now() < deadline && findLockHolder(directory) !== undefined)
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
 }

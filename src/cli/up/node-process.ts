@@ -52,7 +52,7 @@ const MAPPED_BUFFERS = `glibc.malloc.mmap_threshold=${64 * 1024}`;
 const MEMORY_SETTINGS = `${LARGE_PAGES}:${MAPPED_BUFFERS}`;
 
 /** The parent's environment, with these settings for glibc. The parent's own settings come last, and so take precedence. */
-export function environmentOfNode(): NodeJS.ProcessEnv {
+export function buildNodeEnvironment(): NodeJS.ProcessEnv {
   const { GLIBC_TUNABLES: given } = process.env;
   return {
     ...process.env,
@@ -71,12 +71,12 @@ export class NodeProcess {
     if (existsSync(layout.logPath) && statSync(layout.logPath).size > MAX_LOG_BYTES)
       renameSync(layout.logPath, `${layout.logPath}.1`);
     const log = openSync(layout.logPath, 'a');
-    const words = ['start', '--config', layout.configurationPath];
-    if (overrides.length > 0) words.push('--set', ...overrides);
+    const args = ['start', '--config', layout.configurationPath];
+    if (overrides.length > 0) args.push('--set', ...overrides);
     try {
-      this.#child = spawn(process.execPath, [...process.execArgv, ...NODE_FLAGS, entryPath(), ...words], {
+      this.#child = spawn(process.execPath, [...process.execArgv, ...NODE_FLAGS, entryPath(), ...args], {
         detached: true,
-        env: environmentOfNode(),
+        env: buildNodeEnvironment(),
         stdio: ['ignore', log, log, 'ipc'],
       });
     } finally {
@@ -108,16 +108,16 @@ export class NodeProcess {
   }
 
   /** Returns why the node ended: the last error that it printed, or its last line, or the usual cause of a signal. */
-  lastWords(): { readonly code: ErrorCode; readonly message: string } {
-    const lines = endOfLog(this.layout.logPath);
+  exitReason(): { readonly code: ErrorCode; readonly message: string } {
+    const lines = readLogTail(this.layout.logPath);
     const signal = this.#exit?.signal ?? undefined;
     if (signal !== undefined) return { code: 'INTERNAL', message: causeOfSignal(signal, lines) };
-    return failureIn(lines) ?? { code: 'INTERNAL', message: lines.at(-1) ?? 'it left no log' };
+    return findLoggedError(lines) ?? { code: 'INTERNAL', message: lines.at(-1) ?? 'it left no log' };
   }
 }
 
 /** Returns the last lines of a node's log. */
-export function endOfLog(logPath: string): string[] {
+export function readLogTail(logPath: string): string[] {
   try {
     const bytes = readFileSync(logPath);
     return bytes
@@ -136,12 +136,12 @@ export function describeDeath(child: NodeProcess): string {
   // With exit code 0 the node was asked to stop (SHUTDOWN, SIGTERM), so there is no error to show.
   const stopped = exit?.code === 0;
   const how = `${stopped ? 'stopped' : 'died'}, ${exit === undefined ? 'unknown' : describeExit(exit)}`;
-  const lastWords = stopped ? '' : `: ${child.lastWords().message.replace(/\.$/, '')}`;
-  return `node ${layout.id} (pid ${pid}) ${how}${lastWords}`;
+  const reason = stopped ? '' : `: ${child.exitReason().message.replace(/\.$/, '')}`;
+  return `node ${layout.id} (pid ${pid}) ${how}${reason}`;
 }
 
 /** Finds the last error in the lines of a node's log. */
-export function failureIn(
+export function findLoggedError(
   lines: readonly string[],
 ): { readonly code: ErrorCode; readonly message: string } | undefined {
   const printed = lines.findLast((line) => line.startsWith('quoin: '));

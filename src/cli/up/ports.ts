@@ -6,8 +6,8 @@ import { join, resolve } from 'node:path';
 import { parseAddress, splitAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
 import { shortPath } from '../io.js';
-import { addressesOf, BASE_PORTS, type LayoutOptions } from './layout.js';
-import { clusterOf, describeListener, listenersOn } from './listeners.js';
+import { BASE_PORTS, type LayoutOptions, listRequiredAddresses } from './layout.js';
+import { describeListener, findClusterDirectory, findListeners } from './listeners.js';
 
 /** Distance between suggested base ports, which leaves room for the ports of any cluster. */
 const SUGGESTION_STEP = 10_000;
@@ -38,7 +38,7 @@ async function otherCommand(options: LayoutOptions): Promise<string | undefined>
   for (let basePort = options.basePort; ; ) {
     basePort += SUGGESTION_STEP;
     if (basePort > BASE_PORTS.max) return undefined;
-    const taken = await takenAmong(addressesOf({ ...options, basePort })).catch(() => ['']);
+    const taken = await takenAmong(listRequiredAddresses({ ...options, basePort })).catch(() => ['']);
     if (taken.length > 0) continue;
     const command = `quoin up --base-port ${basePort}`;
     if (options.ephemeral === true) return `${command} --ephemeral`;
@@ -51,7 +51,7 @@ async function otherCommand(options: LayoutOptions): Promise<string | undefined>
 export async function checkFree(addresses: readonly string[]): Promise<void> {
   const taken = await takenAmong(addresses);
   if (taken.length === 0) return;
-  const listeners = [...listenersOn(taken.map((address) => splitAddress(address).port)).values()];
+  const listeners = [...findListeners(taken.map((address) => splitAddress(address).port)).values()];
   const by = listeners.length === 0 ? '' : ` by ${[...new Set(listeners.map(describeListener))].join(', ')}`;
   throw new QuoinError(
     'ADDRESS_IN_USE',
@@ -62,11 +62,11 @@ export async function checkFree(addresses: readonly string[]): Promise<void> {
 
 /** Throws ADDRESS_IN_USE with every address that is taken and the processes that listen there. */
 export async function checkPorts(options: LayoutOptions): Promise<void> {
-  const taken = await takenAmong(addressesOf(options));
+  const taken = await takenAmong(listRequiredAddresses(options));
   if (taken.length === 0) return;
-  const listeners = [...listenersOn(taken.map((address) => splitAddress(address).port)).values()];
+  const listeners = [...findListeners(taken.map((address) => splitAddress(address).port)).values()];
   const dir = resolve(options.dir);
-  const own = listeners.filter((listener) => clusterOf(listener) === dir);
+  const own = listeners.filter((listener) => findClusterDirectory(listener) === dir);
   const are = `${taken.join(', ')} ${taken.length === 1 ? 'is' : 'are'} in use`;
   const names = [...new Set(listeners.map(describeListener))].join(', ');
   const by = names === '' ? '' : ` by ${names}`;

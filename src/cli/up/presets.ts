@@ -2,7 +2,7 @@
 import { REDIS_DATABASES } from '../../base/databases.js';
 import { QuoinError } from '../../base/errors.js';
 import { DEFAULT_ENGINE } from '../../engine/engines.js';
-import { nearest } from '../../server/configuration/index.js';
+import { findNearestWord } from '../../server/configuration/index.js';
 import type { TopologyName } from '../../topology/names.js';
 
 export interface Preset {
@@ -83,10 +83,10 @@ export const PRESET_HELP = Object.entries(PRESETS)
   .map(([name, { summary }]) => `${name} (${summary})`)
   .join('; ');
 
-export function presetNamed(name: string): Preset {
+export function getPreset(name: string): Preset {
   if (Object.hasOwn(PRESETS, name)) return PRESETS[name]!;
   const names = Object.keys(PRESETS);
-  const guess = nearest(name, names);
+  const guess = findNearestWord(name, names);
   const hint = guess === undefined ? `this version has ${names.join(', ')}` : `did you mean ${guess}?`;
   throw new QuoinError('USAGE', `--preset ${name}: unknown preset; ${hint}`);
 }

@@ -2,8 +2,8 @@
 import { readFileSync } from 'node:fs';
 import type { JsonObject } from '../../base/json-values.js';
 import { parseNodeUrl } from '../../client/discovery/node-choice.js';
-import { jsonObjectOf } from '../../client/transport/http-errors.js';
-import { NOBODY } from '../../client/transport/login.js';
+import { parseJsonObject } from '../../client/transport/http-errors.js';
+import { ANONYMOUS_LOGIN } from '../../client/transport/login.js';
 import { getOnce } from '../../client/transport/single-request.js';
 import { httpScheme } from '../../client/transport/tls.js';
 import type { NodeLayout } from './layout.js';
@@ -11,12 +11,12 @@ import type { NodeLayout } from './layout.js';
 type Probed = Pick<NodeLayout, 'http' | 'ca'>;
 
 /** Resolves with the response of `/readyz`, or with an empty object if there is none. */
-async function readinessOf({ http, ca }: Probed, timeoutMs: number): Promise<JsonObject> {
+async function fetchReadiness({ http, ca }: Probed, timeoutMs: number): Promise<JsonObject> {
   try {
     const tls = ca === undefined ? undefined : { ca: readFileSync(ca) };
     const node = parseNodeUrl(`${httpScheme(tls)}://${http}`);
-    const { status, body } = await getOnce(node, '/readyz', { ...NOBODY, tls }, timeoutMs);
-    return { ...jsonObjectOf(body), ready: status === 200 };
+    const { status, body } = await getOnce(node, '/readyz', { ...ANONYMOUS_LOGIN, tls }, timeoutMs);
+    return { ...parseJsonObject(body), ready: status === 200 };
   } catch {
     // The node is unreachable, or the file with the authority's certificate is missing or damaged.
     return {};
@@ -24,14 +24,14 @@ async function readinessOf({ http, ca }: Probed, timeoutMs: number): Promise<Jso
 }
 
 /** Resolves with whether the node is ready, or other nodes serve whatever it still lacks. Never rejects. */
-export async function serves(node: Probed, timeoutMs: number): Promise<boolean> {
-  const { ready, covered } = await readinessOf(node, timeoutMs);
+export async function isServing(node: Probed, timeoutMs: number): Promise<boolean> {
+  const { ready, covered } = await fetchReadiness(node, timeoutMs);
   return ready === true || covered === true;
 }
 
 /** Resolves with the reason for which the node is not ready, or with undefined when it is. Never rejects. */
-export async function obstacleOf(node: Probed, timeoutMs: number): Promise<string | undefined> {
-  const { ready, detail } = await readinessOf(node, timeoutMs);
+export async function fetchReadinessReason(node: Probed, timeoutMs: number): Promise<string | undefined> {
+  const { ready, detail } = await fetchReadiness(node, timeoutMs);
   if (ready === true) return undefined;
   return typeof detail === 'string' ? detail : 'it does not answer';
 }

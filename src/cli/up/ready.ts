@@ -1,7 +1,7 @@
 /** Prints the output of `quoin up` when all nodes serve: the addresses, process and log of each node, and commands to try next. */
 import { join } from 'node:path';
 import { splitAddress } from '../../base/address.js';
-import { type CliIo, printJson, printLine, shellWord, shortPath } from '../io.js';
+import { type CliIo, printJson, printLine, quoteForShell, shortPath } from '../io.js';
 import { ADMINISTRATOR } from '../secure-node.js';
 import { formatTable } from '../table.js';
 import type { LayoutOptions, LocalLayout } from './layout.js';
@@ -32,7 +32,7 @@ function describeProgram({ environment }: CliIo): string {
   return environment.npm_command === undefined ? 'quoin' : 'npx quoin';
 }
 
-function closingWords({ detach, ephemeral }: ReadyOptions, dir: string, program: string): string {
+function formatStopHint({ detach, ephemeral }: ReadyOptions, dir: string, program: string): string {
   const kept = ephemeral === true ? 'and removes its data' : 'and keeps its data';
   if (detach !== true) return `Ctrl-C stops the cluster ${kept}.`;
   const option = dirOption(dir);
@@ -43,7 +43,7 @@ export function printReady(
   io: CliIo,
   options: ReadyOptions,
   layout: LocalLayout,
-  pidOf: (id: string) => number,
+  getPid: (id: string) => number,
 ): void {
   const { nodes, proxy, dir } = layout;
   const ca = nodes[0]?.ca;
@@ -51,7 +51,7 @@ export function printReady(
     printJson(io, {
       ready: true,
       nodes: nodes.map(({ id, roles, resp, http, grpc, dir: dataDir, logPath }) => ({
-        ...{ id, pid: pidOf(id), roles, resp, http, grpc, dir: dataDir, log: logPath },
+        ...{ id, pid: getPid(id), roles, resp, http, grpc, dir: dataDir, log: logPath },
       })),
       ...(ca === undefined ? {} : { ca, environment: join(dir, CLIENT_ENVIRONMENT) }),
       ...(proxy === undefined ? {} : { proxy }),
@@ -62,7 +62,7 @@ export function printReady(
   const clientFacing = nodes.filter(({ roles }) => roles.includes('coordinator'));
   const [first, last] = [clientFacing[0], clientFacing.at(-1)];
   const count = nodes.length === 1 ? 'One node is' : `${nodes.length} nodes are`;
-  const login = ca === undefined ? '' : ` --cacert ${shellWord(shortPath(ca))}`;
+  const login = ca === undefined ? '' : ` --cacert ${quoteForShell(shortPath(ca))}`;
   const redis = `  redis-cli${ca === undefined ? '' : ` --tls${login} --user ${ADMINISTRATOR}`}`;
   const curl = `  curl${ca === undefined ? '' : `${login} -u ${ADMINISTRATOR}:$QUOIN_PASSWORD`}`;
   const scheme = ca === undefined ? 'http' : 'https';
@@ -70,7 +70,7 @@ export function printReady(
   const examples = [
     ...(ca === undefined
       ? []
-      : [`  . ${shellWord(environmentPath(dir))}    (this shell is the administrator from then on)`]),
+      : [`  . ${quoteForShell(environmentPath(dir))}    (this shell is the administrator from then on)`]),
     `${redis} -p ${port(first?.resp)} set greeting hello`,
     `${redis} -p ${port(last?.resp)} get greeting`,
     `${curl} ${scheme}://${last?.http}/v1/kv/default/greeting`,
@@ -82,7 +82,7 @@ export function printReady(
   const table = formatTable(
     ['node', 'pid', 'roles', 'Redis clients', 'HTTP', 'peers', 'log'],
     nodes.map(({ id, roles, resp, http, grpc, logPath }) => [
-      ...[id, pidOf(id), roles.join(', '), resp, http, grpc, shortPath(logPath)],
+      ...[id, getPid(id), roles.join(', '), resp, http, grpc, shortPath(logPath)],
     ]),
   );
   printLine(
@@ -94,6 +94,6 @@ ${table}
 Try in another terminal:
 ${examples.join('\n')}
 
-${closingWords(options, dir, describeProgram(io))}`,
+${formatStopHint(options, dir, describeProgram(io))}`,
   );
 }

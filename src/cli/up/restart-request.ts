@@ -14,7 +14,7 @@ export class RestartRequest {
   }
 
   /** Whether the request is made and not answered yet. */
-  get isOpen(): boolean {
+  get isPending(): boolean {
     return this.#read() === '';
   }
 
@@ -23,11 +23,11 @@ export class RestartRequest {
     return Number(this.#read()) || undefined;
   }
 
-  make(): void {
+  create(): void {
     this.#write('');
   }
 
-  answer(pid: number): void {
+  respond(pid: number): void {
     this.#write(String(pid));
   }
 

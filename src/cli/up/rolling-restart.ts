@@ -4,13 +4,13 @@
  * Invariant: a node is stopped only while all other nodes are ready. So a restart that fails or is interrupted takes one node
  * down at most.
  */
-import { are } from '../../api/status/words.js';
+import { describeState } from '../../api/status/words.js';
 import { QuoinError } from '../../base/errors.js';
-import { holderOf } from '../../env/real/directory-lock.js';
+import { findLockHolder } from '../../env/real/directory-lock.js';
 import { formatDuration } from '../../server/configuration/units.js';
 import type { LocalLayout, NodeLayout } from './layout.js';
-import { endOfLog, failureIn } from './node-process.js';
-import { obstacleOf } from './probe.js';
+import { findLoggedError, readLogTail } from './node-process.js';
+import { fetchReadinessReason } from './probe.js';
 import type { ProgressLine } from './progress.js';
 import { RestartRequest } from './restart-request.js';
 import { handOverShard } from './shard-handover.js';
@@ -25,11 +25,12 @@ export interface Restarted {
   readonly pid: number;
 }
 
-const isDown = ({ dir }: NodeLayout): boolean => holderOf(dir) === undefined;
+const isDown = ({ dir }: NodeLayout): boolean => findLockHolder(dir) === undefined;
 
 /** Returns the error with which the node's process has ended. */
-function failureOf({ id, logPath }: NodeLayout): QuoinError {
-  const { code = 'INTERNAL', message = 'it left no reason' } = failureIn(endOfLog(logPath).slice(-1)) ?? {};
+function readFailure({ id, logPath }: NodeLayout): QuoinError {
+  const { code = 'INTERNAL', message = 'it left no reason' } =
+    findLoggedError(readLogTail(logPath).slice(-1)) ?? {};
   return new QuoinError(code, `node ${id} ended before it was ready: ${message}`, {
     remedy: `${NO_FURTHER} Its log is ${logPath}.`,
   });
@@ -52,11 +53,11 @@ export class RollingRestart {
     // Nodes that are down start first and together, because one may need another to become ready.
     const down = nodes.filter(isDown);
     const pids = await Promise.all(down.map((node) => this.#replaceProcess(node)));
-    for (const [index, node] of down.entries()) yield await this.#untilBack(node, pids[index]!);
+    for (const [index, node] of down.entries()) yield await this.#waitUntilReady(node, pids[index]!);
     for (const node of nodes) {
       if (down.includes(node)) continue;
       await this.#prepareStop(node);
-      yield await this.#untilBack(node, await this.#replaceProcess(node));
+      yield await this.#waitUntilReady(node, await this.#replaceProcess(node));
     }
   }
 
@@ -66,24 +67,26 @@ export class RollingRestart {
     if (down.length > 0)
       throw new QuoinError(
         'CONDITION_FAILED',
-        `${node.id} is not stopped while ${are(down, 'down').join('')}`,
+        `${node.id} is not stopped while ${describeState(down, 'down').join('')}`,
         {
           remedy: `Start with \`quoin restart ${down.join(' ')}\`.`,
         },
       );
     for (const other of others)
-      await this.#until(`${other.id} is not ready`, () => obstacleOf(other, PROBE_TIMEOUT_MS));
+      await this.#pollUntilClear(`${other.id} is not ready`, () =>
+        fetchReadinessReason(other, PROBE_TIMEOUT_MS),
+      );
     if (this.#layout.shards !== undefined) await handOverShard(node);
   }
 
   /** Stops the node's process, which may have been started by `quoin start`. Resolves with the pid of its replacement. */
   async #replaceProcess(node: NodeLayout): Promise<number> {
     const request = new RestartRequest(node);
-    request.make();
+    request.create();
     let stopped: number | undefined;
-    await this.#until(`${node.id} has not started`, async () => {
+    await this.#pollUntilClear(`${node.id} has not started`, async () => {
       // The directory's holder is read before the response of `quoin up`, so that this is never the new process.
-      const pid = holderOf(node.dir);
+      const pid = findLockHolder(node.dir);
       if (request.pid !== undefined) return undefined;
       if (pid === undefined) return 'it waits for quoin up';
       // A second signal would end the node at once.
@@ -96,18 +99,18 @@ export class RollingRestart {
     return pid;
   }
 
-  async #untilBack(node: NodeLayout, pid: number): Promise<Restarted> {
-    await this.#until(`${node.id} is not ready`, async () => {
-      if (!isRunning(pid)) throw failureOf(node);
-      return await obstacleOf(node, PROBE_TIMEOUT_MS);
+  async #waitUntilReady(node: NodeLayout, pid: number): Promise<Restarted> {
+    await this.#pollUntilClear(`${node.id} is not ready`, async () => {
+      if (!isRunning(pid)) throw readFailure(node);
+      return await fetchReadinessReason(node, PROBE_TIMEOUT_MS);
     });
     return { id: node.id, pid };
   }
 
-  /** Polls until `obstacle` resolves with undefined. */
-  async #until(state: string, obstacle: () => Promise<string | undefined>): Promise<void> {
+  /** Polls until `getReason` resolves with undefined. */
+  async #pollUntilClear(state: string, getReason: () => Promise<string | undefined>): Promise<void> {
     const deadline = performance.now() + this.#timeoutMs;
-    for (let reason = await obstacle(); reason !== undefined; reason = await obstacle()) {
+    for (let reason = await getReason(); reason !== undefined; reason = await getReason()) {
       checkSupervisor(this.#layout.dir);
       if (performance.now() > deadline)
         throw new QuoinError('TIMEOUT', `${state} after ${formatDuration(this.#timeoutMs)}: ${reason}`, {

@@ -57,7 +57,7 @@ export function readRoster(dir: string): Roster {
   return { ...written, coordinators, logNodes, added, removed };
 }
 
-export function textOfRoster(roster: Roster): string {
+export function formatRoster(roster: Roster): string {
   return `${JSON.stringify(roster)}\n`;
 }
 
@@ -75,9 +75,9 @@ export function modeOfConfiguration({ tls }: Roster): number {
 
 /** Merges assignments. Later ones replace earlier ones of the same key. */
 export function withSet(before: readonly string[] = [], given: readonly string[] = []): readonly string[] {
-  const keyOf = (assignment: string): string => assignment.split('=', 1)[0]!;
+  const parseKey = (assignment: string): string => assignment.split('=', 1)[0]!;
   const all = [...before, ...given];
-  return all.filter((one, index) => !all.slice(index + 1).some((later) => keyOf(later) === keyOf(one)));
+  return all.filter((one, index) => !all.slice(index + 1).some((later) => parseKey(later) === parseKey(one)));
 }
 
 export interface RosterChange<Result> {
@@ -98,7 +98,7 @@ export async function changeRoster<Result>(
   try {
     const { roster, result, confirm } = await change(readRoster(dir));
     if (modeOfRoster(roster) === PRIVATE) chmodSync(next, PRIVATE);
-    writeFileSync(next, textOfRoster(roster), { flush: true });
+    writeFileSync(next, formatRoster(roster), { flush: true });
     await confirm?.();
     renameSync(next, path);
     return result;
@@ -109,7 +109,7 @@ export async function changeRoster<Result>(
 }
 
 /** Records that a node has left the cluster, so that the next `quoin up` does not start it. */
-export async function strikeNode(dir: string, id: string): Promise<void> {
+export async function markNodeRemoved(dir: string, id: string): Promise<void> {
   await changeRoster(dir, async (roster) => ({
     roster: { ...roster, removed: [...new Set([...roster.removed, id])] },
     result: undefined,

@@ -10,11 +10,11 @@
 import { randomBytes } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { digestOf, storePassword } from '../../api/access/passwords.js';
+import { digestPassword, hashPassword } from '../../api/access/passwords.js';
 import { SILENT_LOGGER } from '../../base/logger.js';
 import type { Login } from '../../client/transport/login.js';
 import { Authority, writeSecret } from '../../security/authority.js';
-import { shellWord } from '../io.js';
+import { quoteForShell } from '../io.js';
 import type { ProxyCertificate } from '../open-proxy.js';
 import {
   ADMINISTRATOR,
@@ -37,7 +37,7 @@ export async function makeSecurity(
 ): Promise<string> {
   const password = randomBytes(PASSWORD_BYTES).toString('hex');
   // Hashing takes a moment. If `quoin up` is stopped meanwhile, the directory is still empty.
-  const passwordHash = await storePassword(digestOf(password));
+  const passwordHash = await hashPassword(digestPassword(password));
   const authority = Authority.create(join(dir, AUTHORITY_DIRECTORY), clusterName);
   const ca = resolve(dir, AUTHORITY_FILE);
   writeFileSync(ca, authority.certificate);
@@ -45,8 +45,8 @@ export async function makeSecurity(
   writeSecret(
     join(dir, CLIENT_ENVIRONMENT),
     `# Written by quoin up. A shell that reads this (. ${CLIENT_ENVIRONMENT}) is the administrator of the cluster.
-export QUOIN_URL=${shellWord(urls)}
-export QUOIN_CA=${shellWord(ca)}
+export QUOIN_URL=${quoteForShell(urls)}
+export QUOIN_CA=${quoteForShell(ca)}
 export QUOIN_PASSWORD=${password}
 # For redis-cli --tls --cacert "$QUOIN_CA" --user ${ADMINISTRATOR}
 export REDISCLI_AUTH=${password}

@@ -3,19 +3,19 @@ import { rmSync } from 'node:fs';
 import { QuoinError } from '../../base/errors.js';
 import type { ShardDescription } from '../../topology/static/shards.js';
 import {
-  checkRange,
+  checkPortRange,
   draftConfigurations,
   httpAt,
+  listNodeLayouts,
   type NodeLayout,
-  nodesIn,
   portsTaken,
   writeCertificates,
 } from './layout.js';
-import { untilReleased } from './local-removal.js';
+import { waitUntilReleased } from './local-removal.js';
 import { changeRoster, type Roster } from './roster.js';
 import { doubledShards } from './sharded.js';
 
-function shardsIn({ shards }: Roster): readonly ShardDescription[] {
+function requireShards({ shards }: Roster): readonly ShardDescription[] {
   if (shards !== undefined) return shards;
   throw new QuoinError(
     'NOT_SUPPORTED',
@@ -34,32 +34,35 @@ export async function doubleLayout(
   begin: (shards: readonly ShardDescription[]) => Promise<unknown>,
 ): Promise<readonly ShardDescription[]> {
   return await changeRoster(dir, async (before) => {
-    const shards = doubledShards(shardsIn(before), portsTaken(before), httpAt(before.basePort));
+    const shards = doubledShards(requireShards(before), portsTaken(before), httpAt(before.basePort));
     // `removed` is cleared, because the nodes of shards that were removed earlier may have had the same names as the new ones.
     const roster = { ...before, shards, removed: [] };
-    checkRange(roster);
-    const nodes = nodesIn(dir, roster);
-    const present = new Set(nodesIn(dir, before).map(({ id }) => id));
-    const added = nodes.filter(({ id }) => !present.has(id));
+    checkPortRange(roster);
+    const nodes = listNodeLayouts(dir, roster);
+    const existing = new Set(listNodeLayouts(dir, before).map(({ id }) => id));
+    const added = nodes.filter(({ id }) => !existing.has(id));
     await check(added);
     writeCertificates(added, roster);
     const drafts = draftConfigurations(nodes, roster);
-    return { roster, result: shards, confirm: () => drafts.placeAfter(() => begin(shards)) };
+    return { roster, result: shards, confirm: () => drafts.commitAfter(() => begin(shards)) };
   });
 }
 
 /** Keeps the first shards, and removes the files of the nodes of all others, which have left the store. */
 export async function shortenLayout(dir: string, count: number): Promise<void> {
   const gone = await changeRoster(dir, async (before) => {
-    const shards = shardsIn(before);
+    const shards = requireShards(before);
     const roster = { ...before, shards: shards.slice(0, count), removed: [] };
-    const nodes = nodesIn(dir, roster);
+    const nodes = listNodeLayouts(dir, roster);
     const staying = new Set(nodes.map(({ id }) => id));
-    draftConfigurations(nodes, roster).place();
-    return { roster, result: nodesIn(dir, { ...before, removed: [] }).filter(({ id }) => !staying.has(id)) };
+    draftConfigurations(nodes, roster).commit();
+    return {
+      roster,
+      result: listNodeLayouts(dir, { ...before, removed: [] }).filter(({ id }) => !staying.has(id)),
+    };
   });
   for (const node of gone) {
-    await untilReleased(node.dir);
+    await waitUntilReleased(node.dir);
     for (const path of [node.dir, node.configurationPath]) rmSync(path, { recursive: true, force: true });
   }
 }

@@ -7,7 +7,7 @@ import { LOCAL_ADMINISTRATOR, readLocalAccess } from '../../api/access/local-log
 import { asList, asObject } from '../../base/json-values.js';
 import { JsonCall } from '../../client/calls/json-call.js';
 import { parseNodeUrl } from '../../client/discovery/node-choice.js';
-import { Caller } from '../../client/transport/caller.js';
+import { CallDispatcher } from '../../client/transport/caller.js';
 import { httpScheme } from '../../client/transport/tls.js';
 import type { NodeLayout } from './layout.js';
 
@@ -21,7 +21,7 @@ export async function handOverShard({ id, http, dir, ca }: NodeLayout): Promise<
   // This login is valid only at this node, so no other node is contacted.
   const login = { username: LOCAL_ADMINISTRATOR, password: readLocalAccess(dir).password, tls };
   const nodes = [parseNodeUrl(`${httpScheme(tls)}://${http}`)];
-  const caller = new Caller({ nodes, login, timeoutMs: TIMEOUT_MS, linksLeaders: false });
+  const caller = new CallDispatcher({ nodes, login, timeoutMs: TIMEOUT_MS, connectsToLeaders: false });
   try {
     const { primaries } = await caller.run(new JsonCall('GET', PRIMARIES, undefined));
     for (const { group, primary, members } of asList(primaries).map(asObject)) {

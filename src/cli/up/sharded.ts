@@ -2,7 +2,7 @@
  * The shards of a local store (`quoin up --preset simple`). Nodes form pairs of a primary and its replica, on consecutive ports.
  * `DIR/shards.yaml` has the same shards in the form that `quoin start --config shards.yaml --shard shard0` accepts.
  */
-import { shardFileText } from '../../server/configuration/index.js';
+import { formatShardFile } from '../../server/configuration/index.js';
 import type { ShardDescription } from '../../topology/static/shards.js';
 
 const NODES_PER_SHARD = 2;
@@ -40,6 +40,6 @@ export function doubledShards(
 /** Name of the file in the cluster's directory. */
 export const SHARD_FILE = 'shards.yaml';
 
-export function shardFileOf(shards: readonly ShardDescription[]): string {
-  return `# Written by quoin up.\n${shardFileText(shards)}`;
+export function formatLocalShardFile(shards: readonly ShardDescription[]): string {
+  return `# Written by quoin up.\n${formatShardFile(shards)}`;
 }

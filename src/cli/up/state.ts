@@ -8,10 +8,10 @@ import { join } from 'node:path';
 import { QuoinError } from '../../base/errors.js';
 import { shortPath } from '../io.js';
 
-const fileIn = (dir: string): string => join(dir, 'up.json');
+const getStatePath = (dir: string): string => join(dir, 'up.json');
 
 /** Returns the start time of a process in the notation of the system, or undefined when the process does not exist. */
-function beginningOf(pid: number): string | undefined {
+function readStartTime(pid: number): string | undefined {
   try {
     if (process.platform !== 'linux')
       return execFileSync('ps', ['-o', 'lstart=', '-p', String(pid)], { encoding: 'utf8' }).trim();
@@ -26,33 +26,36 @@ function beginningOf(pid: number): string | undefined {
 }
 
 export function isRunning(pid: number): boolean {
-  return beginningOf(pid) !== undefined;
+  return readStartTime(pid) !== undefined;
 }
 
 /** Records that this process runs the cluster in `dir`. */
 export function recordSupervisor(dir: string): void {
-  writeFileSync(fileIn(dir), `${JSON.stringify({ pid: process.pid, began: beginningOf(process.pid) })}\n`);
+  writeFileSync(
+    getStatePath(dir),
+    `${JSON.stringify({ pid: process.pid, began: readStartTime(process.pid) })}\n`,
+  );
 }
 
 export function forgetSupervisor(dir: string): void {
-  rmSync(fileIn(dir), { force: true });
+  rmSync(getStatePath(dir), { force: true });
 }
 
-export interface Supervisor {
+export interface UpProcess {
   readonly pid: number;
   /** May still be true when the file is gone, because the process removes the file before it ends. */
   isAlive(): boolean;
 }
 
 /** Returns the `quoin up` that runs the cluster in `dir`, or undefined when there is none. */
-export function supervisorOf(dir: string): Supervisor | undefined {
+export function findSupervisor(dir: string): UpProcess | undefined {
   try {
-    const { pid, began } = JSON.parse(readFileSync(fileIn(dir), 'utf8')) as {
+    const { pid, began } = JSON.parse(readFileSync(getStatePath(dir), 'utf8')) as {
       pid?: unknown;
       began?: unknown;
     };
     if (typeof pid !== 'number' || began === undefined) return undefined;
-    const isAlive = (): boolean => beginningOf(pid) === began;
+    const isAlive = (): boolean => readStartTime(pid) === began;
     return isAlive() ? { pid, isAlive } : undefined;
   } catch {
     return undefined;
@@ -61,7 +64,7 @@ export function supervisorOf(dir: string): Supervisor | undefined {
 
 /** Throws when no `quoin up` is running to start the nodes. */
 export function checkSupervisor(dir: string): void {
-  if (supervisorOf(dir) !== undefined) return;
+  if (findSupervisor(dir) !== undefined) return;
   throw new QuoinError('NOT_FOUND', `no quoin up runs the cluster in ${shortPath(dir)}`, {
     remedy: 'Start it with `quoin up`. docs/operating.md says what to do in a cluster on other machines.',
   });

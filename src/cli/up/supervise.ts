@@ -11,26 +11,26 @@
 import { type FSWatcher, rmSync, statSync, watch } from 'node:fs';
 import { parseAddress } from '../../base/address.js';
 import { asError, QuoinError } from '../../base/errors.js';
-import { holderOf } from '../../env/real/directory-lock.js';
+import { findLockHolder } from '../../env/real/directory-lock.js';
 import type { RunningProxy } from '../../proxy/server.js';
-import { type CliIo, printLine, shellWord, shortPath } from '../io.js';
+import { type CliIo, printLine, quoteForShell, shortPath } from '../io.js';
 import { openProxy } from '../open-proxy.js';
-import { KeptNodes } from './kept-nodes.js';
+import { NodeProcessPool } from './kept-nodes.js';
 import {
   checkLayout,
   type LayoutOptions,
   type LocalLayout,
-  layoutIn,
   type NodeLayout,
   prepareCluster,
+  readLocalLayout,
 } from './layout.js';
 import { describeDeath, describeExit, type NodeProcess } from './node-process.js';
 import { checkPorts } from './ports.js';
-import { serves } from './probe.js';
+import { isServing } from './probe.js';
 import { startProgress } from './progress.js';
 import { printReady } from './ready.js';
 import { RestartRequest } from './restart-request.js';
-import { rosterPath, strikeNode } from './roster.js';
+import { markNodeRemoved, rosterPath } from './roster.js';
 import { localLogin, proxyCertificate } from './secured.js';
 import { forgetSupervisor, recordSupervisor } from './state.js';
 
@@ -48,7 +48,7 @@ export type UpOptions = LayoutOptions & UpSwitches;
 const READY_TIMEOUT_MS = 120_000;
 const READY_POLL_MS = 40;
 const PROBE_TIMEOUT_MS = 2000;
-const PROXY_WHOLE_MS = 5000;
+const PROXY_READY_TIMEOUT_MS = 5000;
 /** How often the roster is checked on file systems that do not report changes. */
 const ROSTER_POLL_MS = 1000;
 
@@ -63,7 +63,7 @@ class LocalCluster {
   #nodes: readonly NodeLayout[];
   readonly #options: UpOptions;
   readonly #io: CliIo;
-  readonly #processes: KeptNodes;
+  readonly #processes: NodeProcessPool;
   #stopping = false;
   #formed = false;
   #rosterTimer: NodeJS.Timeout | undefined;
@@ -75,7 +75,9 @@ class LocalCluster {
     this.#nodes = layout.nodes;
     this.#options = options;
     this.#io = io;
-    this.#processes = new KeptNodes(options.set ?? [], (child, backoffMs) => this.#onDeath(child, backoffMs));
+    this.#processes = new NodeProcessPool(options.set ?? [], (child, backoffMs) =>
+      this.#onDeath(child, backoffMs),
+    );
   }
 
   startAll(): void {
@@ -98,12 +100,12 @@ class LocalCluster {
   #startIfRequested(node: NodeLayout): boolean {
     const request = new RestartRequest(node);
     // A process started by `quoin start` may hold the directory's lock.
-    const isDown = this.#processes.get(node.id)?.exit !== undefined && holderOf(node.dir) === undefined;
-    if (this.#stopping || !isDown || !request.isOpen) return false;
+    const isDown = this.#processes.get(node.id)?.exit !== undefined && findLockHolder(node.dir) === undefined;
+    if (this.#stopping || !isDown || !request.isPending) return false;
     this.#processes.start(node);
-    this.#say(`Node ${node.id} starts again: pid ${this.pidOf(node.id)}`);
+    this.#print(`Node ${node.id} starts again: pid ${this.getPid(node.id)}`);
     try {
-      request.answer(this.pidOf(node.id));
+      request.respond(this.getPid(node.id));
     } catch (error) {
       request.remove();
       printLine(this.#io.stderr, asError(error).message);
@@ -113,24 +115,24 @@ class LocalCluster {
 
   /** From now on, starts nodes that are added to the roster or that `quoin restart` asks for. */
   followRoster(): void {
-    const look = (): void => {
+    const poll = (): void => {
       for (const node of this.#nodes) this.#startIfRequested(node);
       const changedMs = this.#rosterTimeMs();
       if (changedMs === this.#rosterChangedMs || changedMs === 0) return;
       this.#rosterChangedMs = changedMs;
-      const { nodes } = layoutIn(this.#dir);
+      const { nodes } = readLocalLayout(this.#dir);
       this.#nodes = nodes;
       for (const node of nodes) {
         if (this.#processes.get(node.id) !== undefined) continue;
         this.#processes.start(node);
-        this.#say(
-          `Node ${node.id} joins the cluster: pid ${this.pidOf(node.id)}, log ${shortPath(node.logPath)}`,
+        this.#print(
+          `Node ${node.id} joins the cluster: pid ${this.getPid(node.id)}, log ${shortPath(node.logPath)}`,
         );
       }
     };
-    this.#rosterTimer = setInterval(look, ROSTER_POLL_MS);
+    this.#rosterTimer = setInterval(poll, ROSTER_POLL_MS);
     try {
-      this.#rosterWatcher = watch(this.#dir, look).unref();
+      this.#rosterWatcher = watch(this.#dir, poll).unref();
       this.#rosterWatcher.on('error', () => this.#rosterWatcher?.close());
     } catch {
       // Some file systems do not report changes.
@@ -138,17 +140,17 @@ class LocalCluster {
   }
 
   /** Prints a text for users. With `--json` the ready line is the only output. */
-  #say(text: string): void {
+  #print(text: string): void {
     if (this.#options.json !== true) printLine(this.#io.stdout, text);
   }
 
   /** Removes a node that has left the cluster from the roster. Other nodes have taken over its data. */
-  async #strike({ id, dir }: NodeLayout): Promise<void> {
+  async #markRemoved({ id, dir }: NodeLayout): Promise<void> {
     this.#nodes = this.#nodes.filter((node) => node.id !== id);
     // The node of a shard that is added later may reuse the name.
     this.#processes.forget(id);
-    this.#say(`Node ${id} has left the cluster; its data in ${shortPath(dir)} is not needed any more`);
-    await strikeNode(this.#dir, id);
+    this.#print(`Node ${id} has left the cluster; its data in ${shortPath(dir)} is not needed any more`);
+    await markNodeRemoved(this.#dir, id);
   }
 
   /** Handles the end of a node. Returns whether the node is to be started again after the back-off. */
@@ -157,7 +159,7 @@ class LocalCluster {
     if (!this.#formed) return false;
     const { layout } = child;
     if (hasLeft(child)) {
-      this.#strike(layout).catch((error: unknown) => printLine(this.#io.stderr, asError(error).message));
+      this.#markRemoved(layout).catch((error: unknown) => printLine(this.#io.stderr, asError(error).message));
       return false;
     }
     if (this.#startIfRequested(layout)) return false;
@@ -171,10 +173,10 @@ class LocalCluster {
 
   /** Returns the shell command that starts a node as it was. */
   #startCommand(layout: NodeLayout): string {
-    const words = ['npx', 'quoin', 'start', '--config', shortPath(layout.configurationPath)];
+    const args = ['npx', 'quoin', 'start', '--config', shortPath(layout.configurationPath)];
     const { set = [] } = this.#options;
-    if (set.length > 0) words.push('--set', ...set);
-    return words.map(shellWord).join(' ');
+    if (set.length > 0) args.push('--set', ...set);
+    return args.map(quoteForShell).join(' ');
   }
 
   /** Resolves to true when every node serves, and to false when the cluster is stopped first. Rejects when a node dies first. */
@@ -186,10 +188,10 @@ class LocalCluster {
       for (const child of this.#processes.all()) {
         if (child.exit === undefined) continue;
         if (hasLeft(child)) {
-          await this.#strike(child.layout);
+          await this.#markRemoved(child.layout);
           continue;
         }
-        const { code, message } = child.lastWords();
+        const { code, message } = child.exitReason();
         throw new QuoinError(
           code,
           `node ${child.layout.id} ended before it was ready (${describeExit(child.exit)}): ${message}`,
@@ -198,7 +200,7 @@ class LocalCluster {
         );
       }
       const waiting = this.#nodes.filter((node) => !ready.has(node.id));
-      const outcomes = await Promise.all(waiting.map((node) => serves(node, PROBE_TIMEOUT_MS)));
+      const outcomes = await Promise.all(waiting.map((node) => isServing(node, PROBE_TIMEOUT_MS)));
       waiting.forEach((node, index) => {
         if (outcomes[index] === true) ready.add(node.id);
       });
@@ -223,7 +225,7 @@ class LocalCluster {
     return `Its log is ${path}.`;
   }
 
-  pidOf(id: string): number {
+  getPid(id: string): number {
     return this.#processes.get(id)?.pid ?? 0;
   }
 
@@ -242,14 +244,17 @@ class LocalCluster {
 }
 
 function hasLeft(child: NodeProcess): boolean {
-  return child.exit?.signal === null && child.lastWords().code === 'NODE_REMOVED';
+  return child.exit?.signal === null && child.exitReason().code === 'NODE_REMOVED';
 }
 
 /**
  * Starts the preset's proxy, and waits until it has seen all coordinators ready. The proxy runs in this process, which is
  * otherwise idle.
  */
-async function proxyOf(layout: LocalLayout, stopAsked: Promise<void>): Promise<RunningProxy | undefined> {
+async function startPresetProxy(
+  layout: LocalLayout,
+  stopRequested: Promise<void>,
+): Promise<RunningProxy | undefined> {
   const listen = layout.proxy === undefined ? undefined : parseAddress(layout.proxy);
   if (listen === undefined) return undefined;
   const [secure] = layout.nodes.filter(({ ca }) => ca !== undefined);
@@ -260,11 +265,11 @@ async function proxyOf(layout: LocalLayout, stopAsked: Promise<void>): Promise<R
     certificate: secure && proxyCertificate(layout.dir, secure.id),
   });
   const coordinators = layout.nodes.filter(({ roles }) => roles.includes('coordinator')).length;
-  const whole = proxy.until(
+  const allReady = proxy.until(
     (rotation) => rotation.entries().filter(({ state }) => state === 'ready').length === coordinators,
   );
   // The wait ends early when the user stops the command, and after a while when a coordinator does not become ready.
-  await Promise.race([whole, stopAsked, delay(PROXY_WHOLE_MS)]);
+  await Promise.race([allReady, stopRequested, delay(PROXY_READY_TIMEOUT_MS)]);
   return proxy;
 }
 
@@ -278,12 +283,12 @@ export async function runUp(options: UpOptions, io: CliIo): Promise<void> {
   const cluster = new LocalCluster(layout, options, io);
   const removesData = options.ephemeral === true || options.removeData === true;
   let proxy: RunningProxy | undefined;
-  let askedToStop = (): void => undefined;
-  const stopAsked = new Promise<void>((resolve) => {
-    askedToStop = resolve;
+  let requestStop = (): void => undefined;
+  const stopRequested = new Promise<void>((resolve) => {
+    requestStop = resolve;
   });
   const forgetSignals = io.onStop((again) => {
-    askedToStop();
+    requestStop();
     if (again) cluster.killAll();
   });
   try {
@@ -295,20 +300,20 @@ export async function runUp(options: UpOptions, io: CliIo): Promise<void> {
         if (ids.length > 0) progress.update(`ready: ${ids.join(', ')} of ${layout.nodes.length}`);
       });
       // When the command is asked to stop early, `waitUntilReady` returns once the cluster stops.
-      const outcome = await Promise.race([ready, stopAsked.then(() => false)]);
+      const outcome = await Promise.race([ready, stopRequested.then(() => false)]);
       progress.end();
       if (!outcome) {
         await cluster.stop();
         await ready;
         return;
       }
-      proxy = await proxyOf(layout, stopAsked);
+      proxy = await startPresetProxy(layout, stopRequested);
     } finally {
       progress.end();
     }
     cluster.followRoster();
-    printReady(io, options, { ...layout, nodes: cluster.nodes }, (id) => cluster.pidOf(id));
-    await stopAsked;
+    printReady(io, options, { ...layout, nodes: cluster.nodes }, (id) => cluster.getPid(id));
+    await stopRequested;
     if (options.json !== true)
       printLine(
         io.stdout,

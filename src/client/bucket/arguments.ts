@@ -39,28 +39,28 @@ const BUCKET_OPTIONS = new KnownOptions<ReadOptions & WriteOptions & EntriesOpti
 );
 
 /** An application may pass a held lock, `{ signal, token }`, to every call, and one `{ r, w }` to every call on a key. */
-const OF_CALL = ['signal', 'token'];
-const OF_KEY = [...OF_CALL, 'r', 'w'];
-const OF_RANGE = [...OF_CALL, 'prefix', 'pageSize', 'from', 'to', 'reverse', 'limit'];
+const CALL_OPTIONS = ['signal', 'token'];
+const KEY_OPTIONS = [...CALL_OPTIONS, 'r', 'w'];
+const RANGE_OPTIONS = [...CALL_OPTIONS, 'prefix', 'pageSize', 'from', 'to', 'reverse', 'limit'];
 const METHOD_OPTIONS = {
-  get: [...OF_KEY, 'maxStalenessMs'],
-  has: OF_KEY,
-  set: [...OF_KEY, 'ttlMs'],
-  delete: OF_KEY,
-  increment: [...OF_KEY, 'ttlMs'],
-  touch: OF_KEY,
-  getAndDelete: OF_KEY,
-  getOrSet: [...OF_KEY, 'ttlMs'],
-  transaction: OF_KEY,
+  get: [...KEY_OPTIONS, 'maxStalenessMs'],
+  has: KEY_OPTIONS,
+  set: [...KEY_OPTIONS, 'ttlMs'],
+  delete: KEY_OPTIONS,
+  increment: [...KEY_OPTIONS, 'ttlMs'],
+  touch: KEY_OPTIONS,
+  getAndDelete: KEY_OPTIONS,
+  getOrSet: [...KEY_OPTIONS, 'ttlMs'],
+  transaction: KEY_OPTIONS,
   'tx.set': ['ttlMs'],
-  scan: [...OF_CALL, 'prefix', 'pageSize'],
-  entries: [...OF_RANGE, 'keysOnly'],
-  'json().entries': OF_RANGE,
-  watch: [...OF_CALL, 'prefix', 'after'],
+  scan: [...CALL_OPTIONS, 'prefix', 'pageSize'],
+  entries: [...RANGE_OPTIONS, 'keysOnly'],
+  'json().entries': RANGE_OPTIONS,
+  watch: [...CALL_OPTIONS, 'prefix', 'after'],
 } satisfies Record<string, readonly string[]>;
 
 /** Warns of options that the method ignores. Never throws. */
-export function checkOptions(method: keyof typeof METHOD_OPTIONS, options: object | undefined): void {
+export function checkBucketOptions(method: keyof typeof METHOD_OPTIONS, options: object | undefined): void {
   if (options !== undefined) BUCKET_OPTIONS.checkFor(method, METHOD_OPTIONS[method], options);
 }
 
@@ -80,11 +80,11 @@ export function checkBucketName(name: string): string {
 
 const POSITION = /^[\w-]+$/;
 
-export function watchOf(options: WatchOptions): {
+export function parseWatchOptions(options: WatchOptions): {
   readonly prefix: Buffer;
   readonly after: string | undefined;
 } {
-  checkOptions('watch', options);
+  checkBucketOptions('watch', options);
   const { prefix = '', after } = options;
   if (after === undefined || (typeof after === 'string' && POSITION.test(after)))
     return { prefix: toBuffer(prefix), after };
@@ -95,27 +95,28 @@ export function watchOf(options: WatchOptions): {
 }
 
 /** Returns the TTL in milliseconds, or undefined for the bucket's default. */
-export function ttlOf(options: ExpiryOptions | undefined): number | undefined {
+export function parseTtl(options: ExpiryOptions | undefined): number | undefined {
   const ttlMs = options?.ttlMs;
   if (ttlMs === undefined || (Number.isInteger(ttlMs) && ttlMs >= 0 && ttlMs <= MAX_TTL_MS)) return ttlMs;
   throw new QuoinError('WRONG_ARGUMENTS', 'ttlMs must be a whole number of milliseconds, 0 for none');
 }
 
 /** Returns the fencing token of a lock, or undefined if the call has none. */
-export function tokenOf(options: ChangeOptions | undefined): number | undefined {
-  const token = options?.token;
-  if (token === undefined || (Number.isSafeInteger(token) && token > 0)) return token;
+export function parseFencingToken(options: ChangeOptions | undefined): number | undefined {
+  const fencingToken = options?.token;
+  if (fencingToken === undefined || (Number.isSafeInteger(fencingToken) && fencingToken > 0))
+    return fencingToken;
   throw new QuoinError('WRONG_ARGUMENTS', 'token must be a fencing token issued by a lock');
 }
 
 /** Validates the amount that `increment` adds. */
-export function incrementOf(by: number): number {
+export function checkIncrement(by: number): number {
   if (Number.isSafeInteger(by)) return by;
   throw new QuoinError('WRONG_ARGUMENTS', 'an increment must be a whole number, below 2^53');
 }
 
 /** Returns the quorum size for one call, or undefined for the bucket's default. The node checks it against the bucket's n. */
-export function replicasOf(
+export function parseQuorumSize(
   name: 'r' | 'w',
   options: (ReadOptions & WriteOptions) | undefined,
 ): number | undefined {
@@ -125,14 +126,14 @@ export function replicasOf(
 }
 
 /** Returns the maximum staleness of a read, in milliseconds. */
-export function stalenessOf({ maxStalenessMs }: ReadOptions = {}): number | undefined {
+export function parseMaxStaleness({ maxStalenessMs }: ReadOptions = {}): number | undefined {
   if (maxStalenessMs === undefined || (Number.isSafeInteger(maxStalenessMs) && maxStalenessMs >= 0))
     return maxStalenessMs;
   throw new QuoinError('WRONG_ARGUMENTS', 'maxStalenessMs must be a whole number of milliseconds');
 }
 
 /** The version that a compare-and-set expects. */
-export function expectedOf(expected: number | 'absent'): number | 'absent' {
+export function checkExpectedVersion(expected: number | 'absent'): number | 'absent' {
   if (expected === 'absent' || (Number.isSafeInteger(expected) && expected > 0)) return expected;
   throw new QuoinError(
     'WRONG_ARGUMENTS',
@@ -140,8 +141,8 @@ export function expectedOf(expected: number | 'absent'): number | 'absent' {
   );
 }
 
-export function pageSizeOf(options: ScanOptions): number {
-  checkOptions('scan', options);
+export function parsePageSize(options: ScanOptions): number {
+  checkBucketOptions('scan', options);
   return checkPageSize(options.pageSize);
 }
 
@@ -164,7 +165,7 @@ export function checkLimit(limit: number | undefined): number {
  * `EntriesOptions` with defaults applied. The bytes are copies, because the caller may modify its buffers before the last page is
  * read.
  */
-export interface EntriesQuestion {
+export interface EntriesRequest {
   readonly from: Buffer;
   readonly to: Buffer;
   readonly prefix: Buffer;
@@ -174,15 +175,15 @@ export interface EntriesQuestion {
   readonly pageSize: number;
 }
 
-export function entriesQuestionOf(options: EntriesOptions = {}): EntriesQuestion {
-  checkOptions('entries', options);
+export function toEntriesRequest(options: EntriesOptions = {}): EntriesRequest {
+  checkBucketOptions('entries', options);
   const pageSize = checkPageSize(options.pageSize);
   const { from = '', to = '', prefix = '', reverse = false, limit, keysOnly = false } = options;
-  const copyOf = (bytes: Bytes): Buffer => Buffer.from(toBuffer(bytes));
+  const copyBytes = (bytes: Bytes): Buffer => Buffer.from(toBuffer(bytes));
   return {
-    from: copyOf(from),
-    to: copyOf(to),
-    prefix: copyOf(prefix),
+    from: copyBytes(from),
+    to: copyBytes(to),
+    prefix: copyBytes(prefix),
     isReverse: reverse,
     limit: checkLimit(limit),
     keysOnly,

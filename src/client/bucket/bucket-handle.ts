@@ -4,9 +4,9 @@
  */
 import { QuoinError } from '../../base/errors.js';
 import type { PlainReply } from '../../base/plain-reply.js';
-import { TEXT } from '../collections/codecs.js';
+import { TEXT_CODEC } from '../collections/codecs.js';
 import { CollectionKey } from '../collections/collection-key.js';
-import type { CollectionCommand, CommandRunner, CommandWords } from '../collections/command.js';
+import type { CollectionCommand, CollectionCommandRunner, EncodedCommand } from '../collections/command.js';
 import { BucketHash } from '../collections/hash.js';
 import { BucketList } from '../collections/list.js';
 import { BucketSet } from '../collections/set.js';
@@ -20,20 +20,21 @@ import { type Job, Schedule } from '../locks/schedule.js';
 import { untilAborted } from '../signals.js';
 import type { ApplicationClock } from '../timers.js';
 import {
-  checkOptions,
-  entriesQuestionOf,
-  expectedOf,
-  incrementOf,
-  pageSizeOf,
-  replicasOf,
-  stalenessOf,
-  tokenOf,
-  ttlOf,
-  watchOf,
+  checkBucketOptions,
+  checkExpectedVersion,
+  checkIncrement,
+  parseFencingToken,
+  parseMaxStaleness,
+  parsePageSize,
+  parseQuorumSize,
+  parseTtl,
+  parseWatchOptions,
+  toEntriesRequest,
 } from './arguments.js';
 import {
   type Bytes,
   type ChangeOptions,
+  copyToBuffer,
   type DeleteOptions,
   type EntriesOptions,
   type Entry,
@@ -41,7 +42,6 @@ import {
   type HasOptions,
   type JsonBucket,
   type KeyedEntry,
-  ownBytes,
   type ReadOptions,
   type ScanOptions,
   type Transaction,
@@ -61,7 +61,7 @@ import type { StandardSchema } from './standard-schema.js';
 import { runTransaction, type TransactionalBucket, type TransactionStep } from './transaction.js';
 
 /** Calls that one `getMany` or `setMany` has in flight: enough to keep a connection busy. */
-const MANY_AT_ONCE = 1000;
+const MAX_CONCURRENT_CALLS = 1000;
 
 /** Rejects with the first failure, after all calls in flight have settled. */
 async function forEach<Item, Result>(
@@ -81,14 +81,14 @@ async function forEach<Item, Result>(
       }
     }
   };
-  await Promise.all(Array.from({ length: Math.min(items.length, MANY_AT_ONCE) }, runner));
+  await Promise.all(Array.from({ length: Math.min(items.length, MAX_CONCURRENT_CALLS) }, runner));
   if (failures.length > 0) throw failures[0];
   return results;
 }
 
 function parseReadOptions(options: ReadOptions | undefined): KeyCallOptions {
-  checkOptions('get', options);
-  return { r: replicasOf('r', options), maxStalenessMs: stalenessOf(options) };
+  checkBucketOptions('get', options);
+  return { r: parseQuorumSize('r', options), maxStalenessMs: parseMaxStaleness(options) };
 }
 
 /** Resolves to undefined if the write fails with CONDITION_FAILED. */
@@ -101,7 +101,7 @@ async function unlessConditionFails<Result>(write: Promise<Result>): Promise<Res
   }
 }
 
-export class BucketHandle implements TransactionalBucket, CommandRunner {
+export class BucketHandle implements TransactionalBucket, CollectionCommandRunner {
   readonly name: string;
   readonly transport: BucketTransport;
   /** The `getOrSet` computations running in this process, shared by all handles of one client. */
@@ -126,39 +126,44 @@ export class BucketHandle implements TransactionalBucket, CommandRunner {
   }
 
   async has(key: Bytes, options?: HasOptions): Promise<boolean> {
-    checkOptions('has', options);
-    return await this.transport.call('has', key, { r: replicasOf('r', options) }, options?.signal);
+    checkBucketOptions('has', options);
+    return await this.transport.call('has', key, { r: parseQuorumSize('r', options) }, options?.signal);
   }
 
   async set(key: Bytes, value: Bytes, options?: WriteOptions): Promise<number> {
-    checkOptions('set', options);
-    const args = { value, ttlMs: ttlOf(options), w: replicasOf('w', options), token: tokenOf(options) };
+    checkBucketOptions('set', options);
+    const args = {
+      value,
+      ttlMs: parseTtl(options),
+      w: parseQuorumSize('w', options),
+      token: parseFencingToken(options),
+    };
     return await this.write('set', key, args, options?.signal);
   }
 
   async delete(key: Bytes, options?: DeleteOptions): Promise<boolean> {
-    checkOptions('delete', options);
-    const args = { w: replicasOf('w', options), token: tokenOf(options) };
+    checkBucketOptions('delete', options);
+    const args = { w: parseQuorumSize('w', options), token: parseFencingToken(options) };
     return await this.write('delete', key, args, options?.signal);
   }
 
   async increment(key: Bytes, by = 1, options?: ExpiryOptions): Promise<number> {
-    checkOptions('increment', options);
-    const args = { by: incrementOf(by), ttlMs: ttlOf(options), token: tokenOf(options) };
+    checkBucketOptions('increment', options);
+    const args = { by: checkIncrement(by), ttlMs: parseTtl(options), token: parseFencingToken(options) };
     return await this.write('increment', key, args, options?.signal);
   }
 
   async touch(key: Bytes, ttlMs: number, options?: ChangeOptions): Promise<boolean> {
-    checkOptions('touch', options);
-    const args = { ttlMs: ttlOf({ ttlMs }), token: tokenOf(options) };
+    checkBucketOptions('touch', options);
+    const args = { ttlMs: parseTtl({ ttlMs }), token: parseFencingToken(options) };
     const isChanged = await this.write('touch', key, args, options?.signal);
     // Removing the TTL reports no change for a key that has none, so check whether the key exists.
     return isChanged || (ttlMs === 0 && (await this.has(key, options)));
   }
 
   async getAndDelete(key: Bytes, options?: ChangeOptions): Promise<Buffer | undefined> {
-    checkOptions('getAndDelete', options);
-    return await this.write('getAndDelete', key, { token: tokenOf(options) }, options?.signal);
+    checkBucketOptions('getAndDelete', options);
+    return await this.write('getAndDelete', key, { token: parseFencingToken(options) }, options?.signal);
   }
 
   async compareAndSet(
@@ -167,8 +172,8 @@ export class BucketHandle implements TransactionalBucket, CommandRunner {
     value: Bytes,
     options?: ExpiryOptions,
   ): Promise<number | undefined> {
-    checkOptions('set', options);
-    return await this.#setIf(expectedOf(expected), key, value, options);
+    checkBucketOptions('set', options);
+    return await this.#setIf(checkExpectedVersion(expected), key, value, options);
   }
 
   /** Writes only when the key exists. Returns the new version, or undefined when it does not. */
@@ -185,10 +190,10 @@ export class BucketHandle implements TransactionalBucket, CommandRunner {
     // The node rejects options that are not valid for a conditional write.
     const args = {
       value,
-      ttlMs: ttlOf(options),
-      w: replicasOf('w', options),
+      ttlMs: parseTtl(options),
+      w: parseQuorumSize('w', options),
       expected,
-      token: tokenOf(options),
+      token: parseFencingToken(options),
     };
     return unlessConditionFails(this.write('set', key, args, options?.signal));
   }
@@ -205,22 +210,24 @@ export class BucketHandle implements TransactionalBucket, CommandRunner {
 
   async commit(steps: readonly TransactionStep[], options: ChangeOptions): Promise<boolean> {
     return (
-      (await unlessConditionFails(this.transport.commit(steps, tokenOf(options), options.signal))) ?? false
+      (await unlessConditionFails(
+        this.transport.commit(steps, parseFencingToken(options), options.signal),
+      )) ?? false
     );
   }
 
   async runCommand(command: CollectionCommand, options: ChangeOptions | undefined): Promise<PlainReply> {
-    const token = command.isWrite ? tokenOf(options) : undefined;
-    return await this.transport.runCommand(command, token, options?.signal);
+    const fencingToken = command.isWrite ? parseFencingToken(options) : undefined;
+    return await this.transport.runCommand(command, fencingToken, options?.signal);
   }
 
-  awaitTurn(command: CommandWords, waitMs: number, signal: AbortSignal): Promise<boolean> {
-    return this.transport.awaitTurn(command, waitMs, signal);
+  waitUntilReady(command: EncodedCommand, waitMs: number, signal: AbortSignal): Promise<boolean> {
+    return this.transport.waitUntilReady(command, waitMs, signal);
   }
 
   async *scanBytes(options: ScanOptions = {}): AsyncIterable<Buffer> {
-    const prefix = ownBytes(options.prefix ?? '');
-    const limit = pageSizeOf(options);
+    const prefix = copyToBuffer(options.prefix ?? '');
+    const limit = parsePageSize(options);
     let cursor: string | undefined;
     do {
       const page = await this.transport.listKeys(prefix, limit, cursor, options.signal);
@@ -230,7 +237,7 @@ export class BucketHandle implements TransactionalBucket, CommandRunner {
   }
 
   async *entries(options?: EntriesOptions): AsyncIterable<KeyedEntry> {
-    const query = entriesQuestionOf(options);
+    const query = toEntriesRequest(options);
     let left = query.limit;
     let cursor: string | undefined;
     do {
@@ -243,7 +250,7 @@ export class BucketHandle implements TransactionalBucket, CommandRunner {
   }
 
   watch(options: WatchOptions = {}): Changes {
-    const { prefix, after } = watchOf(options);
+    const { prefix, after } = parseWatchOptions(options);
     return new ChangeIterator(
       (position, signal) => this.transport.readChanges(prefix, position, signal),
       after,
@@ -257,7 +264,7 @@ export class BucketHandle implements TransactionalBucket, CommandRunner {
 
   async getMany(keys: Iterable<Bytes>, options?: ReadOptions): Promise<(Buffer | undefined)[]> {
     options?.signal?.throwIfAborted();
-    return await forEach(Array.from(keys, ownBytes), (key) => this.get(key, options));
+    return await forEach(Array.from(keys, copyToBuffer), (key) => this.get(key, options));
   }
 
   async setMany(
@@ -265,7 +272,7 @@ export class BucketHandle implements TransactionalBucket, CommandRunner {
     options?: WriteOptions,
   ): Promise<number[]> {
     options?.signal?.throwIfAborted();
-    const own = Array.from(entries, ([key, value]) => [ownBytes(key), ownBytes(value)] as const);
+    const own = Array.from(entries, ([key, value]) => [copyToBuffer(key), copyToBuffer(value)] as const);
     return await forEach(own, ([key, value]) => this.set(key, value, options));
   }
 
@@ -285,23 +292,23 @@ export class BucketHandle implements TransactionalBucket, CommandRunner {
   }
 
   hash(key: Bytes): HashHandle {
-    return new BucketHash(new CollectionKey(this, key), TEXT);
+    return new BucketHash(new CollectionKey(this, key), TEXT_CODEC);
   }
 
   list(key: Bytes): ListHandle {
-    return new BucketList(new CollectionKey(this, key), TEXT);
+    return new BucketList(new CollectionKey(this, key), TEXT_CODEC);
   }
 
   setOf(key: Bytes): SetHandle {
-    return new BucketSet(new CollectionKey(this, key), TEXT);
+    return new BucketSet(new CollectionKey(this, key), TEXT_CODEC);
   }
 
   sortedSet(key: Bytes): SortedSetHandle {
-    return new BucketSortedSet(new CollectionKey(this, key), TEXT);
+    return new BucketSortedSet(new CollectionKey(this, key), TEXT_CODEC);
   }
 
   stream(key: Bytes): StreamHandle {
-    return new BucketStream(new CollectionKey(this, key), TEXT);
+    return new BucketStream(new CollectionKey(this, key), TEXT_CODEC);
   }
 
   async lock<Result>(name: Bytes, work: Work<Result>, options?: LockOptions): Promise<Result> {

@@ -6,12 +6,12 @@
  * value of `call` before it returns, because they are the application's own. Its methods may throw instead of rejecting.
  */
 import type { PlainReply } from '../../base/plain-reply.js';
-import type { CollectionCommand, CommandRunner } from '../collections/command.js';
-import type { LockPlaces } from '../locks/lock-queue.js';
-import type { ChangedKeys } from '../near-cache/changed-keys.js';
-import type { EntriesQuestion } from './arguments.js';
+import type { CollectionCommand, CollectionCommandRunner } from '../collections/command.js';
+import type { LockQueues } from '../locks/lock-queue.js';
+import type { InvalidationBatch } from '../near-cache/changed-keys.js';
+import type { EntriesRequest } from './arguments.js';
 import type { Bytes, Entry, KeyedEntry } from './bucket.js';
-import type { ChangesRead } from './changes.js';
+import type { ChangesPage } from './changes.js';
 import type { TransactionStep } from './transaction.js';
 
 /** The validated options of a call on one key. Undefined fields use the bucket's defaults. */
@@ -52,7 +52,7 @@ export interface Page<Item> {
   readonly cursor: string | null;
 }
 
-export interface BucketTransport extends LockPlaces, Pick<CommandRunner, 'awaitTurn'> {
+export interface BucketTransport extends LockQueues, Pick<CollectionCommandRunner, 'waitUntilReady'> {
   /** The name of the bucket. */
   readonly name: string;
   call<Name extends KeyCallName>(
@@ -61,20 +61,20 @@ export interface BucketTransport extends LockPlaces, Pick<CommandRunner, 'awaitT
     args: KeyCallArguments<Name>,
     signal?: AbortSignal,
   ): Promise<KeyCallResult<Name>>;
-  runCommand(command: CollectionCommand, token?: number, signal?: AbortSignal): Promise<PlainReply>;
+  runCommand(command: CollectionCommand, fencingToken?: number, signal?: AbortSignal): Promise<PlainReply>;
   /** Applies all steps atomically. Rejects with CONDITION_FAILED if a key does not have the expected version. */
-  commit(steps: readonly TransactionStep[], token?: number, signal?: AbortSignal): Promise<true>;
+  commit(steps: readonly TransactionStep[], fencingToken?: number, signal?: AbortSignal): Promise<true>;
   /** Reads a page of keys; without a cursor, the first one. */
   listKeys(prefix: Buffer, limit: number, cursor?: string, signal?: AbortSignal): Promise<Page<Buffer>>;
   /** Reads a page of entries in key order; without a cursor, the first one. */
   listEntries(
-    query: EntriesQuestion,
+    query: EntriesRequest,
     limit: number,
     cursor?: string,
     signal?: AbortSignal,
   ): Promise<Page<KeyedEntry>>;
   /** Waits for changes after a position. Without a position it only returns where a new watch starts. */
-  readChanges(prefix: Buffer, after: string | undefined, signal: AbortSignal): Promise<ChangesRead>;
+  readChanges(prefix: Buffer, after: string | undefined, signal: AbortSignal): Promise<ChangesPage>;
   /** Returns the keys that have changed after a position. Near caches use it. */
-  changedKeys(after: string | undefined, waitMs: number): Promise<ChangedKeys>;
+  changedKeys(after: string | undefined, waitMs: number): Promise<InvalidationBatch>;
 }

@@ -258,6 +258,6 @@ export function toBuffer(bytes: Bytes): Buffer {
 }
 
 /** Returns a copy, because the caller may modify its buffer as soon as the method has returned. */
-export function ownBytes(bytes: Bytes): Buffer {
+export function copyToBuffer(bytes: Bytes): Buffer {
   return typeof bytes === 'string' ? Buffer.from(bytes, 'utf8') : Buffer.from(toBuffer(bytes));
 }

@@ -3,7 +3,7 @@
  * change that it received.
  */
 import { QuoinError } from '../../base/errors.js';
-import { onAbort, pause } from '../signals.js';
+import { abortableDelay, onAbort } from '../signals.js';
 import type { CallOptions } from './inputs.js';
 
 export interface WatchOptions extends CallOptions {
@@ -41,19 +41,19 @@ export interface Changes<Item = Change> extends AsyncIterableIterator<Item> {
 }
 
 /** One response of a watch. */
-export interface ChangesRead {
+export interface ChangesPage {
   readonly changes: readonly Change[];
   readonly position: string;
 }
 
 /** Waits for changes after a position. Without a position it only returns where a new watch starts. */
-export type ReadChanges = (after: string | undefined, signal: AbortSignal) => Promise<ChangesRead>;
+export type ReadChanges = (after: string | undefined, signal: AbortSignal) => Promise<ChangesPage>;
 
 const NO_BYTES = Buffer.alloc(0);
 /** The delay before retrying after a transient failure. */
 const PAUSE_MS = 100;
 
-export function changeOf(
+export function createChange(
   type: string,
   key: Buffer = NO_BYTES,
   value: Buffer | undefined,
@@ -73,7 +73,7 @@ export class ChangeIterator implements Changes {
   #changes: readonly Change[] = [];
   #next = 0;
   /** Serializes calls of `next`. */
-  #turn: Promise<unknown>;
+  #lastNext: Promise<unknown>;
 
   constructor(read: ReadChanges, after: string | undefined, signal?: AbortSignal) {
     this.#read = read;
@@ -81,8 +81,8 @@ export class ChangeIterator implements Changes {
     this.#forgetSignal = signal && onAbort(signal, () => this.#end());
     if (signal?.aborted === true) this.#end();
     this.#position = after;
-    this.begun = after === undefined || signal?.aborted === true ? this.#ask() : Promise.resolve();
-    this.#turn = this.begun;
+    this.begun = after === undefined || signal?.aborted === true ? this.#fetchChanges() : Promise.resolve();
+    this.#lastNext = this.begun;
     // Avoid an unhandled rejection. The iteration, if there is one, reports the error.
     this.begun.catch(() => {});
   }
@@ -92,8 +92,8 @@ export class ChangeIterator implements Changes {
   }
 
   next(): Promise<IteratorResult<Change, undefined>> {
-    const result = this.#turn.then(() => this.#take());
-    this.#turn = result.catch(() => {});
+    const result = this.#lastNext.then(() => this.#take());
+    this.#lastNext = result.catch(() => {});
     return result;
   }
 
@@ -114,16 +114,16 @@ export class ChangeIterator implements Changes {
       if (signal.aborted) return { done: true, value: undefined };
       if (this.#next < this.#changes.length) return { done: false, value: this.#changes[this.#next++]! };
       try {
-        await this.#ask();
+        await this.#fetchChanges();
       } catch (error) {
         if (signal.aborted) continue;
         if (!(error instanceof QuoinError) || !error.retriable) throw error;
-        await pause(PAUSE_MS, signal);
+        await abortableDelay(PAUSE_MS, signal);
       }
     }
   }
 
-  async #ask(): Promise<void> {
+  async #fetchChanges(): Promise<void> {
     this.#signal?.throwIfAborted();
     const reading = this.#read(this.#position, this.#ending.signal);
     const { changes, position } = await reading.finally(() => this.#signal?.throwIfAborted());

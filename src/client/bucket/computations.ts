@@ -8,16 +8,16 @@
  * Eventual buckets have no compare-and-set, so there each process computes the value independently.
  */
 import { QuoinError } from '../../base/errors.js';
-import { pause, unlessAborted } from '../signals.js';
-import { checkOptions } from './arguments.js';
-import { type Bucket, type Bytes, ownBytes, type WriteOptions } from './bucket.js';
+import { abortableDelay, unlessAborted } from '../signals.js';
+import { checkBucketOptions } from './arguments.js';
+import { type Bucket, type Bytes, copyToBuffer, type WriteOptions } from './bucket.js';
 
 /** The suffix that turns a value's key into its marker's key. A suffix keeps the marker accessible to the same users. */
 const MARKER = Buffer.from(':computing');
 const MARKER_TTL_MS = 5000;
 const RENEWAL_MS = 1000;
-const FIRST_PAUSE_MS = 10;
-const LONGEST_PAUSE_MS = 200;
+const INITIAL_BACKOFF_MS = 10;
+const MAX_BACKOFF_MS = 200;
 const NEVER = new AbortController().signal;
 
 type Compute = () => Bytes | Promise<Bytes>;
@@ -27,11 +27,11 @@ export class Computations {
   readonly #running = new Map<string, Promise<Buffer>>();
 
   async getOrSet(bucket: Bucket, key: Bytes, compute: Compute, options: WriteOptions = {}): Promise<Buffer> {
-    checkOptions('getOrSet', options);
-    const own = ownBytes(key);
+    checkBucketOptions('getOrSet', options);
+    const own = copyToBuffer(key);
     const { signal = NEVER, ...others } = options;
-    const present = await bucket.get(own, { signal });
-    if (present !== undefined) return present;
+    const existing = await bucket.get(own, { signal });
+    if (existing !== undefined) return existing;
     const name = `${bucket.name} ${own.toString('latin1')}`;
     let running = this.#running.get(name);
     if (running === undefined) {
@@ -61,13 +61,13 @@ class Computation {
   }
 
   async run(): Promise<Buffer> {
-    for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(LONGEST_PAUSE_MS, pauseMs * 2)) {
+    for (let pauseMs = INITIAL_BACKOFF_MS; ; pauseMs = Math.min(MAX_BACKOFF_MS, pauseMs * 2)) {
       const isMine = await this.#mark();
       if (isMine === undefined) return await this.#computeAlone();
       if (isMine) return await this.#computeForAll();
-      const present = await this.#bucket.get(this.#key);
-      if (present !== undefined) return present;
-      await pause(pauseMs, NEVER);
+      const existing = await this.#bucket.get(this.#key);
+      if (existing !== undefined) return existing;
+      await abortableDelay(pauseMs, NEVER);
     }
   }
 
@@ -83,7 +83,7 @@ class Computation {
   }
 
   async #computeAlone(): Promise<Buffer> {
-    const value = ownBytes(await this.#compute());
+    const value = copyToBuffer(await this.#compute());
     await this.#bucket.set(this.#key, value, this.#options);
     return value;
   }
@@ -98,7 +98,7 @@ class Computation {
       // The marker's previous owner may have written the value just before releasing it.
       let value = await this.#bucket.get(this.#key);
       if (value !== undefined) return value;
-      const computed = ownBytes(await this.#compute());
+      const computed = copyToBuffer(await this.#compute());
       while (value === undefined) {
         const version = await this.#bucket.compareAndSet(this.#key, 'absent', computed, this.#options);
         value = version === undefined ? await this.#bucket.get(this.#key) : computed;

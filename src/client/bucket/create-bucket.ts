@@ -2,7 +2,7 @@
 import { QuoinError } from '../../base/errors.js';
 import type { JsonObject } from '../../base/json-values.js';
 import { JsonCall } from '../calls/json-call.js';
-import type { Caller } from '../transport/caller.js';
+import type { CallDispatcher } from '../transport/caller.js';
 import { checkBucketName } from './arguments.js';
 import type { Bucket, CallOptions } from './bucket.js';
 
@@ -65,18 +65,18 @@ export function toPolicyJson(policy: BucketOptions): JsonObject {
 }
 
 class EnsureBucketCall extends JsonCall {
-  override get isRepeatable(): boolean {
+  override get isIdempotent(): boolean {
     return true;
   }
 
   /** The request is idempotent, so a node that does not respond can be abandoned for another. */
-  override get isPatient(): boolean {
+  override get usesFullTimeout(): boolean {
     return false;
   }
 }
 
 export async function requestBucket(
-  caller: Caller,
+  caller: CallDispatcher,
   policy: BucketOptions,
   signal: AbortSignal | undefined,
 ): Promise<void> {

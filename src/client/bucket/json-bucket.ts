@@ -1,24 +1,24 @@
 /** A bucket whose values are JSON. */
 
-import { checkLimit, checkOptions, DEFAULT_PAGE_SIZE } from './arguments.js';
+import { checkBucketOptions, checkLimit, DEFAULT_PAGE_SIZE } from './arguments.js';
 import {
   type Bucket,
   type Bytes,
+  copyToBuffer,
   type EntriesOptions,
   type ExpiryOptions,
   type JsonBucket,
   type JsonChange,
   type JsonEntry,
   type JsonKeyedEntry,
-  ownBytes,
   type ReadOptions,
   type WriteOptions,
 } from './bucket.js';
 import type { Changes, WatchOptions } from './changes.js';
-import { jsonOf, valueInJson } from './json-text.js';
+import { decodeCheckedJson, encodeCheckedJson } from './json-text.js';
 import type { StandardSchema } from './standard-schema.js';
 
-function nameOf(key: Bytes): string {
+function formatKey(key: Bytes): string {
   return typeof key === 'string' ? key : Buffer.from(key).toString('utf8');
 }
 
@@ -56,7 +56,7 @@ export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, O
   }
 
   async set(key: Bytes, value: Input, options?: WriteOptions): Promise<number> {
-    const own = ownBytes(key);
+    const own = copyToBuffer(key);
     return await this.bucket.set(own, await this.#encode(own, value), options);
   }
 
@@ -65,7 +65,7 @@ export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, O
     options?: WriteOptions,
   ): Promise<number[]> {
     const encoded = [...entries].map(async ([key, value]) => {
-      const own = ownBytes(key);
+      const own = copyToBuffer(key);
       return [own, await this.#encode(own, value)] as const;
     });
     return await this.bucket.setMany(await Promise.all(encoded), options);
@@ -77,18 +77,18 @@ export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, O
     value: Input,
     options?: ExpiryOptions,
   ): Promise<number | undefined> {
-    const own = ownBytes(key);
+    const own = copyToBuffer(key);
     return await this.bucket.compareAndSet(own, expected, await this.#encode(own, value), options);
   }
 
   async getOrSet(key: Bytes, compute: () => Input | Promise<Input>, options?: WriteOptions): Promise<Output> {
-    const own = ownBytes(key);
+    const own = copyToBuffer(key);
     const encode = async (): Promise<string> => await this.#encode(own, await compute());
     return await this.#decode(own, await this.bucket.getOrSet(own, encode, options));
   }
 
   async *entries(options: Omit<EntriesOptions, 'keysOnly'> = {}): AsyncIterable<JsonKeyedEntry<Output>> {
-    checkOptions('json().entries', options);
+    checkBucketOptions('json().entries', options);
     const { limit, ...range } = options;
     let left = checkLimit(limit);
     // The limit is applied here, because skipped internal entries must not count.
@@ -131,10 +131,10 @@ export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, O
   }
 
   #encode(key: Bytes, value: Input): Promise<string> {
-    return jsonOf(value, this.#schema, `the value for key '${nameOf(key)}'`);
+    return encodeCheckedJson(value, this.#schema, `the value for key '${formatKey(key)}'`);
   }
 
   #decode(key: Bytes, bytes: Buffer): Promise<Output> {
-    return valueInJson(bytes, this.#schema, `the value of key '${nameOf(key)}'`);
+    return decodeCheckedJson(bytes, this.#schema, `the value of key '${formatKey(key)}'`);
   }
 }

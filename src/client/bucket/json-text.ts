@@ -6,7 +6,7 @@ import { asError, QuoinError } from '../../base/errors.js';
 import { type StandardSchema, validated } from './standard-schema.js';
 
 /** `subject` describes the value in error messages. Rejects with WRONG_ARGUMENTS. */
-export async function jsonOf<Input>(
+export async function encodeCheckedJson<Input>(
   value: Input,
   schema: StandardSchema<Input, unknown> | undefined,
   subject: string,
@@ -25,7 +25,7 @@ export async function jsonOf<Input>(
 }
 
 /** Rejects with WRONG_TYPE. */
-export async function valueInJson<Output>(
+export async function decodeCheckedJson<Output>(
   bytes: Buffer,
   schema: StandardSchema<unknown, Output> | undefined,
   subject: string,

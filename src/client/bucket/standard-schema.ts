@@ -19,18 +19,18 @@ interface Issue {
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
 }
 
-function textOf({ message, path = [] }: Issue): string {
+function formatIssue({ message, path = [] }: Issue): string {
   const keys = path.map((part) => String(typeof part === 'object' ? part.key : part));
   return keys.length === 0 ? message : `${keys.join('.')}: ${message}`;
 }
 
-/** Returns the schema's output for a value. If validation fails, throws the error that `refusal` builds from the issues. */
+/** Returns the schema's output for a value. If validation fails, throws the error that `createError` builds from the issues. */
 export async function validated<Output>(
   schema: StandardSchema<unknown, Output>,
   value: unknown,
-  refusal: (complaints: string) => Error,
+  createError: (issues: string) => Error,
 ): Promise<Output> {
   const outcome = await schema['~standard'].validate(value);
   if (outcome.issues === undefined) return outcome.value;
-  throw refusal(outcome.issues.map(textOf).join('; '));
+  throw createError(outcome.issues.map(formatIssue).join('; '));
 }

@@ -6,21 +6,21 @@
  */
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { pause, unlessAborted } from '../signals.js';
-import { checkOptions, ttlOf } from './arguments.js';
+import { abortableDelay, unlessAborted } from '../signals.js';
+import { checkBucketOptions, parseTtl } from './arguments.js';
 import {
   type Bucket,
   type Bytes,
   type CallOptions,
   type ChangeOptions,
+  copyToBuffer,
   type ExpiryOptions,
-  ownBytes,
   type Transaction,
 } from './bucket.js';
 
-const MOST_ATTEMPTS = 100;
-const FIRST_PAUSE_MS = 1;
-const LONGEST_PAUSE_MS = 100;
+const MAX_ATTEMPTS = 100;
+const INITIAL_BACKOFF_MS = 1;
+const MAX_BACKOFF_MS = 100;
 
 /** The condition and the write that a transaction commits for one key. */
 export interface TransactionStep {
@@ -49,7 +49,7 @@ class OptimisticTransaction implements Transaction {
   }
 
   async get(key: Bytes): Promise<Buffer | undefined> {
-    const step = this.#stepOf(key);
+    const step = this.#getStep(key);
     if (step.write === 'delete') return undefined;
     if (step.write !== undefined) return Buffer.from(step.write.value);
     const name = step.key.toString('latin1');
@@ -64,12 +64,12 @@ class OptimisticTransaction implements Transaction {
   }
 
   set(key: Bytes, value: Bytes, options?: Pick<ExpiryOptions, 'ttlMs'>): void {
-    checkOptions('tx.set', options);
-    this.#stepOf(key).write = { value: ownBytes(value), ttlMs: ttlOf(options) };
+    checkBucketOptions('tx.set', options);
+    this.#getStep(key).write = { value: copyToBuffer(value), ttlMs: parseTtl(options) };
   }
 
   delete(key: Bytes): void {
-    this.#stepOf(key).write = 'delete';
+    this.#getStep(key).write = 'delete';
   }
 
   /** The steps to commit. */
@@ -79,8 +79,8 @@ class OptimisticTransaction implements Transaction {
     );
   }
 
-  #stepOf(key: Bytes): TransactionStep {
-    const own = ownBytes(key);
+  #getStep(key: Bytes): TransactionStep {
+    const own = copyToBuffer(key);
     const name = own.toString('latin1');
     const known = this.#steps.get(name);
     if (known !== undefined) return known;
@@ -107,10 +107,10 @@ export async function runTransaction<Result>(
   work: (tx: Transaction) => Promise<Result>,
   options: ChangeOptions,
 ): Promise<Result> {
-  checkOptions('transaction', options);
+  checkBucketOptions('transaction', options);
   const signal = options.signal ?? new AbortController().signal;
-  let pauseMs = FIRST_PAUSE_MS;
-  for (let attempt = 1; attempt <= MOST_ATTEMPTS; attempt++) {
+  let pauseMs = INITIAL_BACKOFF_MS;
+  for (let attempt = 1; attempt <= MAX_ATTEMPTS; attempt++) {
     signal.throwIfAborted();
     const tx = new OptimisticTransaction(bucket, { signal: options.signal });
     const result = await unlessAborted(Promise.resolve(work(tx)), signal);
@@ -119,12 +119,12 @@ export async function runTransaction<Result>(
     const isRead = steps.every(({ write }) => write === undefined) && steps.length < 2;
     if (isRead || (await bucket.commit(steps, options))) return result;
     // Back off for a random time, so that two transactions do not collide again.
-    await pause(pauseMs * Math.random(), signal);
-    pauseMs = Math.min(LONGEST_PAUSE_MS, pauseMs * 2);
+    await abortableDelay(pauseMs * Math.random(), signal);
+    pauseMs = Math.min(MAX_BACKOFF_MS, pauseMs * 2);
   }
   throw new QuoinError(
     'CONDITION_FAILED',
-    `others have changed what the transaction reads, in each of ${MOST_ATTEMPTS} attempts`,
+    `others have changed what the transaction reads, in each of ${MAX_ATTEMPTS} attempts`,
     { remedy: 'Write these keys less often at the same time, or fewer of them in one transaction.' },
   );
 }

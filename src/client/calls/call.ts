@@ -1,9 +1,9 @@
 /** A call that `Caller` (`../transport/caller.ts`) sends to the cluster. */
 import { QuoinError } from '../../base/errors.js';
-import type { NodeChoice } from '../discovery/node-choice.js';
+import type { NodeSelector } from '../discovery/node-choice.js';
 import type { Attempt } from '../transport/attempts.js';
-import { errorIn } from '../transport/http-errors.js';
-import type { HttpAnswer, HttpRequest } from '../transport/http-exchange.js';
+import { parseProblemResponse } from '../transport/http-errors.js';
+import type { HttpRequest, HttpResponse } from '../transport/http-exchange.js';
 import type { HttpTransport } from '../transport/http-transport.js';
 import type { RedisTransport } from '../transport/resp-transport.js';
 
@@ -13,7 +13,7 @@ export interface Transports {
   readonly redis: RedisTransport;
 }
 
-export abstract class Call<Result> {
+export abstract class ClientCall<Result> {
   abstract get isWrite(): boolean;
   /** The memory that the call holds. */
   abstract get sizeBytes(): number;
@@ -32,48 +32,48 @@ export abstract class Call<Result> {
   }
 
   /** Whether the write is idempotent. */
-  get isRepeatable(): boolean {
+  get isIdempotent(): boolean {
     return false;
   }
 
   /** Whether a single attempt may use the call's whole timeout. */
-  get isPatient(): boolean {
+  get usesFullTimeout(): boolean {
     return false;
   }
 
   /** How long to wait for one node to send anything, or undefined for the default attempt timeout. */
-  get silenceMs(): number | undefined {
+  get idleTimeoutMs(): number | undefined {
     return undefined;
   }
 
   /** Returns the nodes that can serve the call. */
-  abstract nodesAmong(transports: Transports): NodeChoice;
-  /** Rejects with a `QuoinError` if the node returns an error, and with `NoAnswer` if it does not respond. */
+  abstract selectNodes(transports: Transports): NodeSelector;
+  /** Rejects with a `QuoinError` if the node returns an error, and with `NoResponseError` if it does not respond. */
   abstract attempt(transports: Transports, attempt: Attempt): Promise<Result>;
 }
 
 /** A call to the HTTP API (`docs/http.md`). */
-export abstract class HttpCall<Result> extends Call<Result> {
+export abstract class HttpApiCall<Result> extends ClientCall<Result> {
   abstract request(): HttpRequest;
   /** Decodes the response, which is either a success or the 404 for a missing key. `url` is the node's address. */
-  abstract resultOfAnswer(answer: HttpAnswer, url: string): Result;
+  abstract decodeResponse(response: HttpResponse, url: string): Result;
 
-  override nodesAmong({ http }: Transports): NodeChoice {
+  override selectNodes({ http }: Transports): NodeSelector {
     return http.nodes;
   }
 
-  async attempt({ http }: Transports, { node, silenceMs, signal, stamp }: Attempt): Promise<Result> {
+  async attempt({ http }: Transports, { node, idleTimeoutMs, signal, requestId }: Attempt): Promise<Result> {
     const request = this.request();
-    const headers = { ...request.headers, ...stamp?.headers() };
-    const answer = await http.send(node, { ...request, headers }, silenceMs, signal);
-    if (answer.status >= 300) {
-      const problem = errorIn(answer, node.url);
+    const headers = { ...request.headers, ...requestId?.headers() };
+    const response = await http.send(node, { ...request, headers }, idleTimeoutMs, signal);
+    if (response.status >= 300) {
+      const problem = parseProblemResponse(response, node.url);
       if (problem.code !== 'NOT_FOUND') throw problem;
     }
-    return this.resultOfAnswer(answer, node.url);
+    return this.decodeResponse(response, node.url);
   }
 }
 
-export function unexpectedAnswer(what: string): QuoinError {
+export function unexpectedResponse(what: string): QuoinError {
   return new QuoinError('PROTOCOL_ERROR', `the node's answer has ${what}`);
 }

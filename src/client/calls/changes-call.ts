@@ -1,18 +1,18 @@
 /** Requests the changes of a bucket after a position. A watch sends one such request after another. */
 
-import { type Change, type ChangesRead, changeOf } from '../bucket/changes.js';
-import { jsonObjectOf } from '../transport/http-errors.js';
-import type { HttpAnswer, HttpRequest } from '../transport/http-exchange.js';
-import { HttpCall, unexpectedAnswer } from './call.js';
-import { keyIn, percentEncode, queryOf } from './http-encoding.js';
+import { type Change, type ChangesPage, createChange } from '../bucket/changes.js';
+import { parseJsonObject } from '../transport/http-errors.js';
+import type { HttpRequest, HttpResponse } from '../transport/http-exchange.js';
+import { HttpApiCall, unexpectedResponse } from './call.js';
+import { decodeJsonBytes, formatQuery, percentEncode } from './http-encoding.js';
 
-export class ChangesCall extends HttpCall<ChangesRead> {
+export class ChangesCall extends HttpApiCall<ChangesPage> {
   readonly #path: string;
 
   constructor(bucket: string, prefix: Buffer, after: string | undefined, waitMs: number) {
     super();
     const query = { prefix: percentEncode(prefix), after, wait: `${waitMs}ms` };
-    this.#path = `/v1/watch/${bucket}${queryOf(query)}`;
+    this.#path = `/v1/watch/${bucket}${formatQuery(query)}`;
   }
 
   get isWrite(): boolean {
@@ -24,7 +24,7 @@ export class ChangesCall extends HttpCall<ChangesRead> {
   }
 
   /** This is a long poll: the node responds when there are changes. */
-  override get isPatient(): boolean {
+  override get usesFullTimeout(): boolean {
     return true;
   }
 
@@ -32,20 +32,21 @@ export class ChangesCall extends HttpCall<ChangesRead> {
     return { method: 'GET', path: this.#path, headers: {}, body: undefined, waits: true };
   }
 
-  resultOfAnswer({ body }: HttpAnswer): ChangesRead {
-    const { changes, position } = jsonObjectOf(body) ?? {};
-    if (!Array.isArray(changes) || typeof position !== 'string') throw unexpectedAnswer('no list of changes');
-    return { changes: changes.map(changeIn), position };
+  decodeResponse({ body }: HttpResponse): ChangesPage {
+    const { changes, position } = parseJsonObject(body) ?? {};
+    if (!Array.isArray(changes) || typeof position !== 'string')
+      throw unexpectedResponse('no list of changes');
+    return { changes: changes.map(parseChange), position };
   }
 }
 
-function changeIn(json: unknown): Change {
+function parseChange(json: unknown): Change {
   const { type, key, value, version, position } = json as Readonly<Record<string, unknown>>;
-  if (typeof type !== 'string' || typeof position !== 'string') throw unexpectedAnswer('an unknown change');
-  return changeOf(
+  if (typeof type !== 'string' || typeof position !== 'string') throw unexpectedResponse('an unknown change');
+  return createChange(
     type,
-    key === undefined ? undefined : keyIn(key),
-    value === undefined ? undefined : keyIn(value),
+    key === undefined ? undefined : decodeJsonBytes(key),
+    value === undefined ? undefined : decodeJsonBytes(value),
     Number(version ?? 0),
     position,
   );

@@ -1,29 +1,34 @@
 /** One page of a bucket's entries, in key order. `Bucket.entries` requests one page after another. */
-import type { EntriesQuestion } from '../bucket/arguments.js';
+import type { EntriesRequest } from '../bucket/arguments.js';
 import type { KeyedEntry } from '../bucket/bucket.js';
 import type { Page } from '../bucket/bucket-transport.js';
-import { jsonObjectOf } from '../transport/http-errors.js';
-import type { HttpAnswer, HttpRequest } from '../transport/http-exchange.js';
-import { HttpCall, unexpectedAnswer } from './call.js';
-import { keyIn, percentEncode, queryOf } from './http-encoding.js';
+import { parseJsonObject } from '../transport/http-errors.js';
+import type { HttpRequest, HttpResponse } from '../transport/http-exchange.js';
+import { HttpApiCall, unexpectedResponse } from './call.js';
+import { decodeJsonBytes, formatQuery, percentEncode } from './http-encoding.js';
 
-function entryIn(item: unknown): KeyedEntry {
+function parseEntry(item: unknown): KeyedEntry {
   const { key, value = '', version } = (item ?? {}) as Readonly<Record<string, unknown>>;
-  const keyBytes = keyIn(key);
-  const entry = { key: keyBytes.toString('utf8'), keyBytes, value: keyIn(value), version: Number(version) };
-  if (!Number.isSafeInteger(entry.version)) throw unexpectedAnswer('an entry without a version');
+  const keyBytes = decodeJsonBytes(key);
+  const entry = {
+    key: keyBytes.toString('utf8'),
+    keyBytes,
+    value: decodeJsonBytes(value),
+    version: Number(version),
+  };
+  if (!Number.isSafeInteger(entry.version)) throw unexpectedResponse('an entry without a version');
   return entry;
 }
 
-export class EntriesCall extends HttpCall<Page<KeyedEntry>> {
+export class EntriesCall extends HttpApiCall<Page<KeyedEntry>> {
   readonly #bucket: string;
   readonly #path: string;
 
-  constructor(bucket: string, question: EntriesQuestion, limit: number, cursor: string | undefined) {
+  constructor(bucket: string, request: EntriesRequest, limit: number, cursor: string | undefined) {
     super();
     this.#bucket = bucket;
-    const { from, to, prefix, isReverse, keysOnly } = question;
-    const query = queryOf({
+    const { from, to, prefix, isReverse, keysOnly } = request;
+    const query = formatQuery({
       from: percentEncode(from),
       to: percentEncode(to),
       prefix: percentEncode(prefix),
@@ -48,7 +53,7 @@ export class EntriesCall extends HttpCall<Page<KeyedEntry>> {
   }
 
   /** In a large bucket a page takes seconds. */
-  override get isPatient(): boolean {
+  override get usesFullTimeout(): boolean {
     return true;
   }
 
@@ -60,10 +65,10 @@ export class EntriesCall extends HttpCall<Page<KeyedEntry>> {
     return { method: 'GET', path: this.#path, headers: {}, body: undefined };
   }
 
-  resultOfAnswer({ body }: HttpAnswer): Page<KeyedEntry> {
-    const { entries, cursor } = jsonObjectOf(body) ?? {};
-    if (!Array.isArray(entries)) throw unexpectedAnswer('no list of entries');
-    if (cursor !== null && typeof cursor !== 'string') throw unexpectedAnswer('no cursor');
-    return { items: entries.map(entryIn), cursor };
+  decodeResponse({ body }: HttpResponse): Page<KeyedEntry> {
+    const { entries, cursor } = parseJsonObject(body) ?? {};
+    if (!Array.isArray(entries)) throw unexpectedResponse('no list of entries');
+    if (cursor !== null && typeof cursor !== 'string') throw unexpectedResponse('no cursor');
+    return { items: entries.map(parseEntry), cursor };
   }
 }

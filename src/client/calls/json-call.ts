@@ -1,11 +1,11 @@
 /** A request about the cluster or its buckets, in JSON. */
 import type { JsonObject } from '../../base/json-values.js';
-import type { HttpAnswer, HttpRequest } from '../transport/http-exchange.js';
-import { jsonOf } from '../transport/single-request.js';
-import { HttpCall } from './call.js';
+import type { HttpRequest, HttpResponse } from '../transport/http-exchange.js';
+import { parseJsonResponse } from '../transport/single-request.js';
+import { HttpApiCall } from './call.js';
 
 /** Resolves to the JSON of the response, or to an empty object if it has none. */
-export class JsonCall extends HttpCall<JsonObject> {
+export class JsonCall extends HttpApiCall<JsonObject> {
   readonly #request: HttpRequest;
 
   constructor(method: HttpRequest['method'], path: string, body?: JsonObject) {
@@ -23,7 +23,7 @@ export class JsonCall extends HttpCall<JsonObject> {
   }
 
   /** Cluster changes may take long and cannot be retried once they may have been applied, so they get the full timeout. */
-  override get isPatient(): boolean {
+  override get usesFullTimeout(): boolean {
     return this.isWrite;
   }
 
@@ -35,7 +35,7 @@ export class JsonCall extends HttpCall<JsonObject> {
     return this.#request;
   }
 
-  resultOfAnswer(answer: HttpAnswer, url: string): JsonObject {
-    return jsonOf(answer, url);
+  decodeResponse(response: HttpResponse, url: string): JsonObject {
+    return parseJsonResponse(response, url);
   }
 }

@@ -6,21 +6,21 @@
 import { QuoinError } from '../../base/errors.js';
 import { toExpiryDate } from '../../base/expiry-date.js';
 import { LIMITS } from '../../base/limits.js';
-import { slotOf } from '../../base/slots.js';
-import { type Bytes, type Entry, ownBytes } from '../bucket/bucket.js';
+import { computeSlot } from '../../base/slots.js';
+import { type Bytes, copyToBuffer, type Entry } from '../bucket/bucket.js';
 import type { KeyCallOptions } from '../bucket/bucket-transport.js';
-import type { HttpAnswer, HttpRequest } from '../transport/http-exchange.js';
+import type { HttpRequest, HttpResponse } from '../transport/http-exchange.js';
 import type { RespValue } from '../transport/resp-reader.js';
-import { encodedWord, type RequestWriter } from '../transport/resp-writer.js';
-import { STAMP_WORDS, type WriteStamp } from '../transport/write-sessions.js';
-import { HttpCall } from './call.js';
-import { expiryOf, percentEncode, queryOf, versionOf } from './http-encoding.js';
+import { encodeBulkString, type RequestWriter } from '../transport/resp-writer.js';
+import { REQUEST_ID_ARG_COUNT, type WriteRequestId } from '../transport/write-sessions.js';
+import { HttpApiCall } from './call.js';
+import { formatQuery, parseExpiryHeader, parseVersionHeader, percentEncode } from './http-encoding.js';
 
 /** The result when the node returns only the length of a long value. The value is then fetched over HTTP, on a separate connection. */
-export const TOO_LONG: unique symbol = Symbol('too long');
+export const VALUE_TOO_LONG: unique symbol = Symbol('too long');
 
 /** Command names followed by the bucket name, RESP-encoded once per bucket. */
-export class BucketWords {
+export class EncodedBucketArgs {
   readonly name: string;
   /** The encoded bucket name without a command. */
   readonly bucket: Buffer;
@@ -32,41 +32,41 @@ export class BucketWords {
 
   constructor(name: string) {
     this.name = name;
-    this.bucket = encodedWord(name);
-    const words = (command: string): Buffer => Buffer.concat([encodedWord(command), this.bucket]);
-    this.read = words('QUOIN.READ');
-    this.entry = words('QUOIN.ENTRY');
-    this.write = words('QUOIN.WRITE');
-    this.remove = words('QUOIN.REMOVE');
-    this.call = words('QUOIN.CALL');
+    this.bucket = encodeBulkString(name);
+    const encode = (command: string): Buffer => Buffer.concat([encodeBulkString(command), this.bucket]);
+    this.read = encode('QUOIN.READ');
+    this.entry = encode('QUOIN.ENTRY');
+    this.write = encode('QUOIN.WRITE');
+    this.remove = encode('QUOIN.REMOVE');
+    this.call = encode('QUOIN.CALL');
   }
 }
 
-export const R = encodedWord('R');
-const W = encodedWord('W');
-export const TTL = encodedWord('TTL');
-export const TOKEN = encodedWord('TOKEN');
-const IF = encodedWord('IF');
-const ABSENT = encodedWord('absent');
+export const R_OPTION = encodeBulkString('R');
+const W_OPTION = encodeBulkString('W');
+export const TTL_OPTION = encodeBulkString('TTL');
+export const TOKEN_OPTION = encodeBulkString('TOKEN');
+const IF_OPTION = encodeBulkString('IF');
+const ABSENT = encodeBulkString('absent');
 
 function unexpected(): QuoinError {
   return new QuoinError('PROTOCOL_ERROR', "the node's answer has an unexpected form");
 }
 
-export abstract class KeyCall<Result> extends HttpCall<Result> {
-  readonly words: BucketWords;
+export abstract class KeyCall<Result> extends HttpApiCall<Result> {
+  readonly bucketArgs: EncodedBucketArgs;
   readonly key: Buffer;
   readonly slot: number;
 
-  constructor(words: BucketWords, key: Bytes) {
+  constructor(bucketArgs: EncodedBucketArgs, key: Bytes) {
     super();
-    this.words = words;
-    this.key = ownBytes(key);
-    this.slot = slotOf(this.key);
+    this.bucketArgs = bucketArgs;
+    this.key = copyToBuffer(key);
+    this.slot = computeSlot(this.key);
   }
 
   override get bucket(): string {
-    return this.words.name;
+    return this.bucketArgs.name;
   }
 
   get sizeBytes(): number {
@@ -79,9 +79,9 @@ export abstract class KeyCall<Result> extends HttpCall<Result> {
   }
 
   /** Writes the whole request of the Redis protocol. */
-  abstract write(writer: RequestWriter, stamp: WriteStamp | undefined): void;
+  abstract write(writer: RequestWriter, requestId: WriteRequestId | undefined): void;
   /** Decodes the RESP reply. Throws PROTOCOL_ERROR if it is malformed. */
-  abstract resultOf(value: RespValue): Result | typeof TOO_LONG;
+  abstract decodeReply(value: RespValue): Result | typeof VALUE_TOO_LONG;
 
   protected httpRequest(
     method: HttpRequest['method'],
@@ -89,7 +89,7 @@ export abstract class KeyCall<Result> extends HttpCall<Result> {
     headers: Readonly<Record<string, string>> = {},
     body?: Buffer,
   ): HttpRequest {
-    const path = `/v1/kv/${this.words.name}/${percentEncode(this.key)}${queryOf(query)}`;
+    const path = `/v1/kv/${this.bucketArgs.name}/${percentEncode(this.key)}${formatQuery(query)}`;
     return { method, path, headers, body };
   }
 }
@@ -97,8 +97,8 @@ export abstract class KeyCall<Result> extends HttpCall<Result> {
 abstract class ReadingCall<Result> extends KeyCall<Result> {
   readonly #choice: KeyCallOptions;
 
-  constructor(words: BucketWords, key: Bytes, choice: KeyCallOptions) {
-    super(words, key);
+  constructor(bucketArgs: EncodedBucketArgs, key: Bytes, choice: KeyCallOptions) {
+    super(bucketArgs, key);
     this.#choice = choice;
   }
 
@@ -123,7 +123,7 @@ abstract class ReadingCall<Result> extends KeyCall<Result> {
     writer.encoded(this.command);
     writer.bytes(this.key);
     if (r === undefined) return;
-    writer.encoded(R);
+    writer.encoded(R_OPTION);
     writer.number(r);
   }
 
@@ -135,48 +135,52 @@ abstract class ReadingCall<Result> extends KeyCall<Result> {
   }
 }
 
-function entryIn(answer: HttpAnswer): Entry | undefined {
-  if (answer.status === 404) return undefined;
-  return { value: answer.body, version: versionOf(answer), expiresAt: expiryOf(answer) };
+function decodeEntry(response: HttpResponse): Entry | undefined {
+  if (response.status === 404) return undefined;
+  return {
+    value: response.body,
+    version: parseVersionHeader(response),
+    expiresAt: parseExpiryHeader(response),
+  };
 }
 
 export class ReadCall extends ReadingCall<Buffer | undefined> {
   protected get command(): Buffer {
-    return this.words.read;
+    return this.bucketArgs.read;
   }
 
-  resultOf(value: RespValue): Buffer | undefined | typeof TOO_LONG {
+  decodeReply(value: RespValue): Buffer | undefined | typeof VALUE_TOO_LONG {
     if (value === null) return undefined;
-    if (typeof value === 'number') return TOO_LONG;
+    if (typeof value === 'number') return VALUE_TOO_LONG;
     if (!Buffer.isBuffer(value)) throw unexpected();
     return value;
   }
 
-  resultOfAnswer(answer: HttpAnswer): Buffer | undefined {
-    return entryIn(answer)?.value;
+  decodeResponse(response: HttpResponse): Buffer | undefined {
+    return decodeEntry(response)?.value;
   }
 }
 
 export class EntryCall extends ReadingCall<Entry | undefined> {
   protected get command(): Buffer {
-    return this.words.entry;
+    return this.bucketArgs.entry;
   }
 
-  resultOf(answer: RespValue): Entry | undefined | typeof TOO_LONG {
-    if (answer === null) return undefined;
-    const [value, version, expiresAtMs] = Array.isArray(answer) ? answer : [];
-    if (typeof value === 'number') return TOO_LONG;
+  decodeReply(response: RespValue): Entry | undefined | typeof VALUE_TOO_LONG {
+    if (response === null) return undefined;
+    const [value, version, expiresAtMs] = Array.isArray(response) ? response : [];
+    if (typeof value === 'number') return VALUE_TOO_LONG;
     if (!Buffer.isBuffer(value) || typeof version !== 'number' || typeof expiresAtMs !== 'number')
       throw unexpected();
     return { value, version, expiresAt: toExpiryDate(expiresAtMs) };
   }
 
-  resultOfAnswer(answer: HttpAnswer): Entry | undefined {
-    return entryIn(answer);
+  decodeResponse(response: HttpResponse): Entry | undefined {
+    return decodeEntry(response);
   }
 }
 
-function conditionOf({ expected }: KeyCallOptions): Readonly<Record<string, string>> {
+function toConditionHeaders({ expected }: KeyCallOptions): Readonly<Record<string, string>> {
   if (expected === undefined) return {};
   if (expected === 'absent') return { 'if-none-match': '*' };
   return { 'if-match': expected === 'present' ? '*' : `"${expected}"` };
@@ -187,9 +191,9 @@ export class WriteCall extends KeyCall<number> {
   readonly #value: Buffer;
   readonly #choice: KeyCallOptions;
 
-  constructor(words: BucketWords, key: Bytes, value: Bytes, choice: KeyCallOptions) {
-    super(words, key);
-    this.#value = ownBytes(value);
+  constructor(bucketArgs: EncodedBucketArgs, key: Bytes, value: Bytes, choice: KeyCallOptions) {
+    super(bucketArgs, key);
+    this.#value = copyToBuffer(value);
     this.#choice = choice;
   }
 
@@ -209,65 +213,70 @@ export class WriteCall extends KeyCall<number> {
     return super.isPipelined && this.#choice.expected !== 'present';
   }
 
-  write(writer: RequestWriter, stamp: WriteStamp | undefined): void {
-    const { ttlMs, w, expected, token } = this.#choice;
-    const options = [ttlMs, w, expected, token].reduce<number>(
-      (words, option) => (option === undefined ? words : words + 2),
+  write(writer: RequestWriter, requestId: WriteRequestId | undefined): void {
+    const { ttlMs, w, expected, token: fencingToken } = this.#choice;
+    const options = [ttlMs, w, expected, fencingToken].reduce<number>(
+      (count, option) => (option === undefined ? count : count + 2),
       0,
     );
-    writer.begin(4 + options + (stamp === undefined ? 0 : STAMP_WORDS));
-    writer.encoded(this.words.write);
+    writer.begin(4 + options + (requestId === undefined ? 0 : REQUEST_ID_ARG_COUNT));
+    writer.encoded(this.bucketArgs.write);
     writer.bytes(this.key);
     writer.bytes(this.#value);
     if (options > 0) this.#writeOptions(writer);
-    stamp?.write(writer);
+    requestId?.write(writer);
   }
 
   #writeOptions(writer: RequestWriter): void {
-    const { ttlMs, w, expected, token } = this.#choice;
+    const { ttlMs, w, expected, token: fencingToken } = this.#choice;
     if (ttlMs !== undefined) {
-      writer.encoded(TTL);
+      writer.encoded(TTL_OPTION);
       writer.number(ttlMs);
     }
     if (w !== undefined) {
-      writer.encoded(W);
+      writer.encoded(W_OPTION);
       writer.number(w);
     }
-    if (token !== undefined) {
-      writer.encoded(TOKEN);
-      writer.number(token);
+    if (fencingToken !== undefined) {
+      writer.encoded(TOKEN_OPTION);
+      writer.number(fencingToken);
     }
     if (expected === undefined) return;
-    writer.encoded(IF);
+    writer.encoded(IF_OPTION);
     if (typeof expected === 'number') writer.number(expected);
     else writer.encoded(ABSENT);
   }
 
-  resultOf(value: RespValue): number {
+  decodeReply(value: RespValue): number {
     if (typeof value !== 'number') throw unexpected();
     return value;
   }
 
   request(): HttpRequest {
-    const { ttlMs, w, token } = this.#choice;
+    const { ttlMs, w, token: fencingToken } = this.#choice;
     const ttl = ttlMs === undefined ? undefined : `${ttlMs}ms`;
-    return this.httpRequest('PUT', { ttl, w, token }, conditionOf(this.#choice), this.#value);
+    return this.httpRequest(
+      'PUT',
+      { ttl, w, token: fencingToken },
+      toConditionHeaders(this.#choice),
+      this.#value,
+    );
   }
 
-  resultOfAnswer(answer: HttpAnswer): number {
-    return versionOf(answer);
+  decodeResponse(response: HttpResponse): number {
+    return parseVersionHeader(response);
   }
 }
 
 /** Resolves to whether there was something to remove. */
 export class RemoveCall extends KeyCall<boolean> {
   readonly #w: number | undefined;
-  readonly #token: number | undefined;
+  readonly #fencingToken: number | undefined;
 
-  constructor(words: BucketWords, key: Bytes, { w, token }: KeyCallOptions) {
-    super(words, key);
+  constructor(bucketArgs: EncodedBucketArgs, key: Bytes, { w, token: fencingToken }: KeyCallOptions) {
+    super(bucketArgs, key);
     this.#w = w;
-    this.#token = token;
+    this.#fencingToken = fencingToken;
   }
 
   override get operation(): string {
@@ -278,32 +287,32 @@ export class RemoveCall extends KeyCall<boolean> {
     return true;
   }
 
-  write(writer: RequestWriter, stamp: WriteStamp | undefined): void {
-    const optionWords = (this.#w === undefined ? 0 : 2) + (this.#token === undefined ? 0 : 2);
-    writer.begin(3 + optionWords + (stamp === undefined ? 0 : STAMP_WORDS));
-    writer.encoded(this.words.remove);
+  write(writer: RequestWriter, requestId: WriteRequestId | undefined): void {
+    const optionArgCount = (this.#w === undefined ? 0 : 2) + (this.#fencingToken === undefined ? 0 : 2);
+    writer.begin(3 + optionArgCount + (requestId === undefined ? 0 : REQUEST_ID_ARG_COUNT));
+    writer.encoded(this.bucketArgs.remove);
     writer.bytes(this.key);
     if (this.#w !== undefined) {
-      writer.encoded(W);
+      writer.encoded(W_OPTION);
       writer.number(this.#w);
     }
-    if (this.#token !== undefined) {
-      writer.encoded(TOKEN);
-      writer.number(this.#token);
+    if (this.#fencingToken !== undefined) {
+      writer.encoded(TOKEN_OPTION);
+      writer.number(this.#fencingToken);
     }
-    stamp?.write(writer);
+    requestId?.write(writer);
   }
 
-  resultOf(value: RespValue): boolean {
+  decodeReply(value: RespValue): boolean {
     if (value !== 0 && value !== 1) throw unexpected();
     return value === 1;
   }
 
   request(): HttpRequest {
-    return this.httpRequest('DELETE', { w: this.#w, token: this.#token });
+    return this.httpRequest('DELETE', { w: this.#w, token: this.#fencingToken });
   }
 
-  resultOfAnswer({ status }: HttpAnswer): boolean {
+  decodeResponse({ status }: HttpResponse): boolean {
     return status !== 404;
   }
 }

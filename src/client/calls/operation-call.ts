@@ -5,14 +5,14 @@
 import type { JsonObject } from '../../base/json-values.js';
 import type { Bytes } from '../bucket/bucket.js';
 import type { KeyCallOptions } from '../bucket/bucket-transport.js';
-import { jsonObjectOf } from '../transport/http-errors.js';
-import type { HttpAnswer, HttpRequest } from '../transport/http-exchange.js';
+import { parseJsonObject } from '../transport/http-errors.js';
+import type { HttpRequest, HttpResponse } from '../transport/http-exchange.js';
 import type { RespValue } from '../transport/resp-reader.js';
-import { encodedWord, type RequestWriter } from '../transport/resp-writer.js';
-import { STAMP_WORDS, type WriteStamp } from '../transport/write-sessions.js';
-import { unexpectedAnswer } from './call.js';
-import { jsonBytes, keyIn, queryOf } from './http-encoding.js';
-import { type BucketWords, KeyCall, R, TOKEN, TTL } from './key-call.js';
+import { encodeBulkString, type RequestWriter } from '../transport/resp-writer.js';
+import { REQUEST_ID_ARG_COUNT, type WriteRequestId } from '../transport/write-sessions.js';
+import { unexpectedResponse } from './call.js';
+import { decodeJsonBytes, encodeJsonBytes, formatQuery } from './http-encoding.js';
+import { type EncodedBucketArgs, KeyCall, R_OPTION, TOKEN_OPTION, TTL_OPTION } from './key-call.js';
 
 /** Builds the request for a list of operations, which linearizable buckets apply atomically. */
 export function operationsRequest(
@@ -20,19 +20,19 @@ export function operationsRequest(
   operations: readonly JsonObject[],
   choice: Pick<KeyCallOptions, 'r' | 'token'> = {},
 ): HttpRequest {
-  const { r, token } = choice;
+  const { r, token: fencingToken } = choice;
   return {
     method: 'POST',
-    path: `/v1/kv/${bucket}${queryOf({ r, token })}`,
+    path: `/v1/kv/${bucket}${formatQuery({ r, token: fencingToken })}`,
     headers: { 'content-type': 'application/json' },
     body: Buffer.from(JSON.stringify(operations)),
   };
 }
 
 /** The results of the operations, in their order. */
-export function resultsIn({ body }: HttpAnswer): readonly JsonObject[] {
-  const results = jsonObjectOf(body)?.results;
-  if (!Array.isArray(results)) throw unexpectedAnswer('no list of results');
+export function parseResults({ body }: HttpResponse): readonly JsonObject[] {
+  const results = parseJsonObject(body)?.results;
+  if (!Array.isArray(results)) throw unexpectedResponse('no list of results');
   return results as readonly JsonObject[];
 }
 
@@ -43,45 +43,45 @@ interface KeyOperation<Result> {
   readonly command: Buffer;
   readonly isWrite: boolean;
   /** Returns the JSON fields of the operation, except for its key. `argument` is the command argument after the key. */
-  fieldsOf(argument: number | undefined): JsonObject;
-  resultOf(value: RespValue): Result;
-  resultIn(result: JsonObject): Result;
+  toJsonFields(argument: number | undefined): JsonObject;
+  decodeReply(value: RespValue): Result;
+  decodeJsonResult(result: JsonObject): Result;
 }
 
 export const HAS: KeyOperation<boolean> = {
   name: 'has',
-  command: encodedWord('QUOIN.HAS'),
+  command: encodeBulkString('QUOIN.HAS'),
   isWrite: false,
-  fieldsOf: () => ({ op: 'has' }),
-  resultOf: (value) => value === 1,
-  resultIn: ({ found }) => found === true,
+  toJsonFields: () => ({ op: 'has' }),
+  decodeReply: (value) => value === 1,
+  decodeJsonResult: ({ found }) => found === true,
 };
 
 export const INCREMENT: KeyOperation<number> = {
   name: 'increment',
-  command: encodedWord('QUOIN.INCREMENT'),
+  command: encodeBulkString('QUOIN.INCREMENT'),
   isWrite: true,
-  fieldsOf: (by) => ({ op: 'increment', by }),
-  resultOf: Number,
-  resultIn: ({ value }) => Number(value),
+  toJsonFields: (by) => ({ op: 'increment', by }),
+  decodeReply: Number,
+  decodeJsonResult: ({ value }) => Number(value),
 };
 
 export const TAKE: KeyOperation<Buffer | undefined> = {
   name: 'getAndDelete',
-  command: encodedWord('QUOIN.TAKE'),
+  command: encodeBulkString('QUOIN.TAKE'),
   isWrite: true,
-  fieldsOf: () => ({ op: 'take' }),
-  resultOf: (value) => (Buffer.isBuffer(value) ? value : undefined),
-  resultIn: ({ found, value }) => (found === true ? keyIn(value) : undefined),
+  toJsonFields: () => ({ op: 'take' }),
+  decodeReply: (value) => (Buffer.isBuffer(value) ? value : undefined),
+  decodeJsonResult: ({ found, value }) => (found === true ? decodeJsonBytes(value) : undefined),
 };
 
 export const TOUCH: KeyOperation<boolean> = {
   name: 'touch',
-  command: encodedWord('QUOIN.TOUCH'),
+  command: encodeBulkString('QUOIN.TOUCH'),
   isWrite: true,
-  fieldsOf: (ttlMs) => ({ op: 'touch', ttl: `${ttlMs}ms` }),
-  resultOf: (value) => value === 1,
-  resultIn: ({ changed }) => changed === true,
+  toJsonFields: (ttlMs) => ({ op: 'touch', ttl: `${ttlMs}ms` }),
+  decodeReply: (value) => value === 1,
+  decodeJsonResult: ({ changed }) => changed === true,
 };
 
 export class OperationCall<Result> extends KeyCall<Result> {
@@ -89,22 +89,22 @@ export class OperationCall<Result> extends KeyCall<Result> {
   readonly #argument: number | undefined;
   readonly #ttlMs: number | undefined;
   readonly #r: number | undefined;
-  readonly #token: number | undefined;
+  readonly #fencingToken: number | undefined;
 
   /** `argument` follows the key in the command. `ttlMs` is the time to live of a counter that an increment creates. */
   constructor(
-    words: BucketWords,
+    bucketArgs: EncodedBucketArgs,
     operation: KeyOperation<Result>,
     key: Bytes,
-    { ttlMs, r, token }: KeyCallOptions,
+    { ttlMs, r, token: fencingToken }: KeyCallOptions,
     argument?: number,
   ) {
-    super(words, key);
+    super(bucketArgs, key);
     this.#operation = operation;
     this.#argument = argument;
     this.#ttlMs = ttlMs;
     this.#r = r;
-    this.#token = token;
+    this.#fencingToken = fencingToken;
   }
 
   override get operation(): string {
@@ -115,45 +115,49 @@ export class OperationCall<Result> extends KeyCall<Result> {
     return this.#operation.isWrite;
   }
 
-  write(writer: RequestWriter, stamp: WriteStamp | undefined): void {
-    const optionWords =
+  write(writer: RequestWriter, requestId: WriteRequestId | undefined): void {
+    const optionArgCount =
       (this.#ttlMs === undefined ? 0 : 2) +
       (this.#r === undefined ? 0 : 2) +
-      (this.#token === undefined ? 0 : 2) +
-      (stamp === undefined ? 0 : STAMP_WORDS);
-    writer.begin(3 + (this.#argument === undefined ? 0 : 1) + optionWords);
+      (this.#fencingToken === undefined ? 0 : 2) +
+      (requestId === undefined ? 0 : REQUEST_ID_ARG_COUNT);
+    writer.begin(3 + (this.#argument === undefined ? 0 : 1) + optionArgCount);
     writer.encoded(this.#operation.command);
-    writer.encoded(this.words.bucket);
+    writer.encoded(this.bucketArgs.bucket);
     writer.bytes(this.key);
-    if (this.#argument !== undefined) writer.word(String(this.#argument));
+    if (this.#argument !== undefined) writer.arg(String(this.#argument));
     if (this.#ttlMs !== undefined) {
-      writer.encoded(TTL);
+      writer.encoded(TTL_OPTION);
       writer.number(this.#ttlMs);
     }
     if (this.#r !== undefined) {
-      writer.encoded(R);
+      writer.encoded(R_OPTION);
       writer.number(this.#r);
     }
-    if (this.#token !== undefined) {
-      writer.encoded(TOKEN);
-      writer.number(this.#token);
+    if (this.#fencingToken !== undefined) {
+      writer.encoded(TOKEN_OPTION);
+      writer.number(this.#fencingToken);
     }
-    stamp?.write(writer);
+    requestId?.write(writer);
   }
 
-  resultOf(value: RespValue): Result {
-    return this.#operation.resultOf(value);
+  decodeReply(value: RespValue): Result {
+    return this.#operation.decodeReply(value);
   }
 
   request(): HttpRequest {
     const ttl = this.#ttlMs === undefined ? {} : { ttl: `${this.#ttlMs}ms` };
-    const operation = { ...this.#operation.fieldsOf(this.#argument), ...ttl, key: jsonBytes(this.key) };
-    return operationsRequest(this.words.name, [operation], { r: this.#r, token: this.#token });
+    const operation = {
+      ...this.#operation.toJsonFields(this.#argument),
+      ...ttl,
+      key: encodeJsonBytes(this.key),
+    };
+    return operationsRequest(this.bucketArgs.name, [operation], { r: this.#r, token: this.#fencingToken });
   }
 
-  resultOfAnswer(answer: HttpAnswer): Result {
-    const [result] = resultsIn(answer);
-    if (result === undefined) throw unexpectedAnswer('no result');
-    return this.#operation.resultIn(result);
+  decodeResponse(response: HttpResponse): Result {
+    const [result] = parseResults(response);
+    if (result === undefined) throw unexpectedResponse('no result');
+    return this.#operation.decodeJsonResult(result);
   }
 }

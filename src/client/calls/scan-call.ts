@@ -1,11 +1,11 @@
 /** One page of a bucket's keys. A scan requests one page after another. */
 import type { Page } from '../bucket/bucket-transport.js';
-import { jsonObjectOf } from '../transport/http-errors.js';
-import type { HttpAnswer, HttpRequest } from '../transport/http-exchange.js';
-import { HttpCall, unexpectedAnswer } from './call.js';
-import { keyIn, percentEncode } from './http-encoding.js';
+import { parseJsonObject } from '../transport/http-errors.js';
+import type { HttpRequest, HttpResponse } from '../transport/http-exchange.js';
+import { HttpApiCall, unexpectedResponse } from './call.js';
+import { decodeJsonBytes, percentEncode } from './http-encoding.js';
 
-export class PageCall extends HttpCall<Page<Buffer>> {
+export class PageCall extends HttpApiCall<Page<Buffer>> {
   readonly #bucket: string;
   readonly #path: string;
 
@@ -35,10 +35,10 @@ export class PageCall extends HttpCall<Page<Buffer>> {
     return { method: 'GET', path: this.#path, headers: {}, body: undefined };
   }
 
-  resultOfAnswer({ body }: HttpAnswer): Page<Buffer> {
-    const { keys, cursor } = jsonObjectOf(body) ?? {};
-    if (!Array.isArray(keys)) throw unexpectedAnswer('no list of keys');
-    if (cursor !== null && typeof cursor !== 'string') throw unexpectedAnswer('no cursor');
-    return { items: keys.map(keyIn), cursor };
+  decodeResponse({ body }: HttpResponse): Page<Buffer> {
+    const { keys, cursor } = parseJsonObject(body) ?? {};
+    if (!Array.isArray(keys)) throw unexpectedResponse('no list of keys');
+    if (cursor !== null && typeof cursor !== 'string') throw unexpectedResponse('no cursor');
+    return { items: keys.map(decodeJsonBytes), cursor };
   }
 }

@@ -9,15 +9,15 @@
 import { asError, QuoinError } from '../../base/errors.js';
 import { type Bytes, type CallOptions, toBuffer } from '../bucket/bucket.js';
 import { KnownOptions } from '../known-options.js';
-import { pause, unlessAborted } from '../signals.js';
+import { abortableDelay, unlessAborted } from '../signals.js';
 import type { MessageListener, RespClient } from '../transport/resp-client.js';
-import { failureOf } from '../transport/resp-errors.js';
+import { parseErrorReply } from '../transport/resp-errors.js';
 import { RespError, type RespValue } from '../transport/resp-reader.js';
-import type { ChannelPlaces } from './connector.js';
+import type { ChannelConnector } from './connector.js';
 import { ChannelSubscription, type SubscribeOptions, type Subscription } from './subscription.js';
 
-const FIRST_PAUSE_MS = 50;
-const LONGEST_PAUSE_MS = 2000;
+const INITIAL_BACKOFF_MS = 50;
+const MAX_BACKOFF_MS = 2000;
 /** The interval between pings. A connection that does not answer a ping is closed. */
 const PING_INTERVAL_MS = 4000;
 
@@ -37,8 +37,8 @@ function checkedChannel(channel: unknown): string {
   throw new QuoinError('WRONG_ARGUMENTS', `a channel is text, not ${typeof channel}`);
 }
 
-export class Channels implements Messaging, MessageListener {
-  readonly #places: ChannelPlaces;
+export class ClientChannels implements Messaging, MessageListener {
+  readonly #connector: ChannelConnector;
   readonly #timeoutMs: number;
   readonly #subscriptions = new Map<string, Set<ChannelSubscription>>();
   readonly #ending = new AbortController();
@@ -54,8 +54,8 @@ export class Channels implements Messaging, MessageListener {
   #pinging: NodeJS.Timeout | undefined;
 
   /** `timeoutMs`: how long a call may wait for a connection. */
-  constructor(places: ChannelPlaces, timeoutMs: number) {
-    this.#places = places;
+  constructor(connector: ChannelConnector, timeoutMs: number) {
+    this.#connector = connector;
     this.#timeoutMs = timeoutMs;
   }
 
@@ -70,7 +70,7 @@ export class Channels implements Messaging, MessageListener {
     try {
       return Number(await unlessAborted(client.command('PUBLISH', name, payload), signal));
     } catch (error) {
-      throw error instanceof RespError ? failureOf(error) : error;
+      throw error instanceof RespError ? parseErrorReply(error) : error;
     }
   }
 
@@ -87,7 +87,7 @@ export class Channels implements Messaging, MessageListener {
       this.#pinging ??= setInterval(() => {
         this.#client?.command('PING').catch(() => undefined);
       }, PING_INTERVAL_MS);
-      void this.#keep(subscription);
+      void this.#maintainSubscription(subscription);
     }
     return subscription;
   }
@@ -106,7 +106,7 @@ export class Channels implements Messaging, MessageListener {
   }
 
   /** Subscribes, and resubscribes after each lost connection, until the subscription ends. Never rejects. */
-  async #keep(subscription: ChannelSubscription): Promise<void> {
+  async #maintainSubscription(subscription: ChannelSubscription): Promise<void> {
     try {
       let client = await this.#connected();
       while (!subscription.isOver) {
@@ -123,7 +123,7 @@ export class Channels implements Messaging, MessageListener {
   #begin(subscription: ChannelSubscription, client: RespClient): Promise<void> {
     return new Promise((resolve, reject) => {
       client.send(['SUBSCRIBE', subscription.channel], (error, value) => {
-        const failure = value instanceof RespError ? failureOf(value) : undefined;
+        const failure = value instanceof RespError ? parseErrorReply(value) : undefined;
         if (failure?.retriable === false) reject(failure);
         else {
           // Reconnect, since another node may accept the subscription.
@@ -163,17 +163,17 @@ export class Channels implements Messaging, MessageListener {
   }
 
   #connect(): Promise<RespClient> {
-    this.#connecting ??= this.#reach();
+    this.#connecting ??= this.#connectWithRetry();
     return this.#connecting;
   }
 
   /** Retries until a connection is made or is no longer needed. */
-  async #reach(): Promise<RespClient> {
+  async #connectWithRetry(): Promise<RespClient> {
     const { signal } = this.#ending;
-    for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(LONGEST_PAUSE_MS, 2 * pauseMs)) {
+    for (let pauseMs = INITIAL_BACKOFF_MS; ; pauseMs = Math.min(MAX_BACKOFF_MS, 2 * pauseMs)) {
       try {
         signal.throwIfAborted();
-        const client = await this.#places.connect(this);
+        const client = await this.#connector.connect(this);
         this.#client = client;
         this.#problem = undefined;
         void client.ended.then(() => {
@@ -191,7 +191,7 @@ export class Channels implements Messaging, MessageListener {
           throw this.#problem;
         }
       }
-      await pause(pauseMs, signal);
+      await abortableDelay(pauseMs, signal);
     }
   }
 }

@@ -3,28 +3,28 @@ import { asError, QuoinError } from '../../base/errors.js';
 import type { KnownNodes } from '../discovery/known-nodes.js';
 import { builtinModule } from '../platform.js';
 import type { Login } from '../transport/login.js';
-import { greet } from '../transport/node-link.js';
+import { handshake } from '../transport/node-link.js';
 import { type MessageListener, RespClient } from '../transport/resp-client.js';
 
-export interface ChannelPlaces {
+export interface ChannelConnector {
   /** Makes a connection that speaks RESP3. Rejects with `QuoinError`. */
   connect(listener: MessageListener): Promise<RespClient>;
 }
 
-export class ClusterPlaces implements ChannelPlaces {
+export class ClusterChannelConnector implements ChannelConnector {
   readonly #nodes: KnownNodes;
   readonly #login: Login;
-  readonly #silenceMs: number;
-  readonly #isPatient: boolean;
+  readonly #idleTimeoutMs: number;
+  readonly #toleratesLateReplies: boolean;
   /** The index of the node to try next. It starts at random, so that clients spread over the nodes. */
-  #turn = Math.floor(Math.random() * 1024);
+  #nextNodeIndex = Math.floor(Math.random() * 1024);
 
-  /** If `isPatient` is true, a late response does not close the connection. */
-  constructor(nodes: KnownNodes, login: Login, silenceMs: number, isPatient = false) {
+  /** If `toleratesLateReplies` is true, a late response does not close the connection. */
+  constructor(nodes: KnownNodes, login: Login, idleTimeoutMs: number, toleratesLateReplies = false) {
     this.#nodes = nodes;
     this.#login = login;
-    this.#silenceMs = silenceMs;
-    this.#isPatient = isPatient;
+    this.#idleTimeoutMs = idleTimeoutMs;
+    this.#toleratesLateReplies = toleratesLateReplies;
   }
 
   async connect(listener: MessageListener): Promise<RespClient> {
@@ -34,11 +34,11 @@ export class ClusterPlaces implements ChannelPlaces {
         'channels need a connection to the Redis port of a node, and this runtime has no TCP connections',
         { remedy: 'Publish and subscribe in a service that runs on Node.js.' },
       );
-    const view = await this.#nodes.look();
+    const view = await this.#nodes.fetchView();
     if (view === undefined) throw new QuoinError('UNREACHABLE', 'no node answers');
     let failure = new QuoinError('UNREACHABLE', 'no node has a Redis port that can be reached');
     for (let step = 0; step < view.nodes.length; step++) {
-      const node = view.nodes[this.#turn++ % view.nodes.length]!;
+      const node = view.nodes[this.#nextNodeIndex++ % view.nodes.length]!;
       for (const address of node.resp) {
         try {
           return await this.#open({ ...address, listener }, view.clusterId);
@@ -60,12 +60,12 @@ export class ClusterPlaces implements ChannelPlaces {
     const client = await RespClient.connect({
       ...address,
       tls: login.tls,
-      timeoutMs: this.#silenceMs,
+      timeoutMs: this.#idleTimeoutMs,
       holdsProcess: false,
-      isPatient: this.#isPatient,
+      toleratesLateReplies: this.#toleratesLateReplies,
     });
     try {
-      await greet(client, clusterId, login);
+      await handshake(client, clusterId, login);
       await client.command('HELLO', '3');
       return client;
     } catch (error) {

@@ -1,25 +1,25 @@
 /** How the values of a typed handle become bytes, and back. */
 import type { PlainReply } from '../../base/plain-reply.js';
-import { type Bytes, ownBytes } from '../bucket/bucket.js';
-import { jsonOf, valueInJson } from '../bucket/json-text.js';
+import { type Bytes, copyToBuffer } from '../bucket/bucket.js';
+import { decodeCheckedJson, encodeCheckedJson } from '../bucket/json-text.js';
 import type { StandardSchema } from '../bucket/standard-schema.js';
-import { bytesIn, textIn } from './command.js';
+import { decodeBytesReply, decodeTextReply } from './command.js';
 
 /** `encode` captures the value before it returns, so the caller may modify it afterwards. */
-export interface Codec<Value, Input> {
+export interface ValueCodec<Value, Input> {
   encode(value: Input): Buffer | Promise<Buffer>;
   decode(reply: PlainReply | undefined): Value | Promise<Value>;
 }
 
 /** A codec for text or bytes. Set members support only these, since members are compared by their bytes. */
-export interface PlainCodec<Value> extends Codec<Value, Bytes> {
+export interface PlainCodec<Value> extends ValueCodec<Value, Bytes> {
   decode(reply: PlainReply | undefined): Value;
 }
 
-export const TEXT: PlainCodec<string> = { encode: ownBytes, decode: textIn };
-export const BYTES: PlainCodec<Buffer> = { encode: ownBytes, decode: bytesIn };
+export const TEXT_CODEC: PlainCodec<string> = { encode: copyToBuffer, decode: decodeTextReply };
+export const BYTES_CODEC: PlainCodec<Buffer> = { encode: copyToBuffer, decode: decodeBytesReply };
 
-export class JsonCodec<Value, Input> implements Codec<Value, Input> {
+export class JsonCodec<Value, Input> implements ValueCodec<Value, Input> {
   readonly #schema: StandardSchema<Input, Value> | undefined;
   readonly #subject: string;
 
@@ -29,16 +29,16 @@ export class JsonCodec<Value, Input> implements Codec<Value, Input> {
   }
 
   async encode(value: Input): Promise<Buffer> {
-    return Buffer.from(await jsonOf(value, this.#schema, this.#subject));
+    return Buffer.from(await encodeCheckedJson(value, this.#schema, this.#subject));
   }
 
   decode(reply: PlainReply | undefined): Promise<Value> {
-    return valueInJson(bytesIn(reply), this.#schema, this.#subject);
+    return decodeCheckedJson(decodeBytesReply(reply), this.#schema, this.#subject);
   }
 }
 
 export async function decodeAll<Value>(
-  codec: Codec<Value, never>,
+  codec: ValueCodec<Value, never>,
   replies: readonly PlainReply[],
 ): Promise<Value[]> {
   const values: Value[] = [];

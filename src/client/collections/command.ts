@@ -4,24 +4,24 @@
  */
 import type { PlainReply } from '../../base/plain-reply.js';
 import type { Bucket, ChangeOptions } from '../bucket/bucket.js';
-import { unexpectedAnswer } from '../calls/call.js';
+import { unexpectedResponse } from '../calls/call.js';
 import type { ApplicationClock } from '../timers.js';
 
-export interface CommandWords {
+export interface EncodedCommand {
   /** In capitals, as traces show it. */
   readonly name: string;
   /** The arguments after the name, including the key. They are no longer modified. */
   readonly args: readonly Buffer[];
 }
 
-export interface CollectionCommand extends CommandWords {
+export interface CollectionCommand extends EncodedCommand {
   readonly key: Buffer;
   readonly isWrite: boolean;
   /** The reply may be large, so other calls should not wait behind it. */
   readonly isBulky?: boolean;
 }
 
-export interface CommandRunner extends Pick<Bucket, 'delete'> {
+export interface CollectionCommandRunner extends Pick<Bucket, 'delete'> {
   readonly clock: ApplicationClock;
   /** The fencing token in `options` applies only to writes. */
   runCommand(command: CollectionCommand, options: ChangeOptions | undefined): Promise<PlainReply>;
@@ -29,39 +29,40 @@ export interface CommandRunner extends Pick<Bucket, 'delete'> {
    * Waits until a blocking command would get something, without running it. Returns false after `waitMs`, or after the longest
    * time that one request may wait.
    */
-  awaitTurn(command: CommandWords, waitMs: number, signal: AbortSignal): Promise<boolean>;
+  waitUntilReady(command: EncodedCommand, waitMs: number, signal: AbortSignal): Promise<boolean>;
 }
 
-export function bytesIn(reply: PlainReply | undefined): Buffer {
+export function decodeBytesReply(reply: PlainReply | undefined): Buffer {
   if (Buffer.isBuffer(reply)) return reply;
-  throw unexpectedAnswer('something else in place of bytes');
+  throw unexpectedResponse('something else in place of bytes');
 }
 
-export function textIn(reply: PlainReply | undefined): string {
-  return bytesIn(reply).toString('utf8');
+export function decodeTextReply(reply: PlainReply | undefined): string {
+  return decodeBytesReply(reply).toString('utf8');
 }
 
-export function integerIn(reply: PlainReply | undefined): number {
+export function decodeIntegerReply(reply: PlainReply | undefined): number {
   if (typeof reply === 'number') return reply;
-  throw unexpectedAnswer('something else in place of a number');
+  throw unexpectedResponse('something else in place of a number');
 }
 
 /** Parses a number that is sent as text. */
-export function floatIn(reply: PlainReply | undefined): number {
-  return Number(textIn(reply).replace('inf', 'Infinity'));
+export function decodeFloatReply(reply: PlainReply | undefined): number {
+  return Number(decodeTextReply(reply).replace('inf', 'Infinity'));
 }
 
 /** Null counts as an empty list. */
-export function itemsIn(reply: PlainReply | undefined): readonly PlainReply[] {
+export function decodeListReply(reply: PlainReply | undefined): readonly PlainReply[] {
   if (reply === null) return [];
   if (Array.isArray(reply)) return reply as readonly PlainReply[];
-  throw unexpectedAnswer('something else in place of a list');
+  throw unexpectedResponse('something else in place of a list');
 }
 
 /** Splits a flat list into pairs. */
-export function pairsIn(reply: PlainReply | undefined): (readonly [Buffer, Buffer])[] {
-  const items = itemsIn(reply);
+export function decodePairsReply(reply: PlainReply | undefined): (readonly [Buffer, Buffer])[] {
+  const items = decodeListReply(reply);
   const pairs: (readonly [Buffer, Buffer])[] = [];
-  for (let at = 0; at < items.length; at += 2) pairs.push([bytesIn(items[at]), bytesIn(items[at + 1])]);
+  for (let at = 0; at < items.length; at += 2)
+    pairs.push([decodeBytesReply(items[at]), decodeBytesReply(items[at + 1])]);
   return pairs;
 }

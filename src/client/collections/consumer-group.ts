@@ -2,12 +2,12 @@
 import { QuoinError } from '../../base/errors.js';
 import type { PlainReply } from '../../base/plain-reply.js';
 import { checkLimit } from '../bucket/arguments.js';
-import { type Bytes, type CallOptions, type ChangeOptions, ownBytes } from '../bucket/bucket.js';
-import type { Codec } from './codecs.js';
+import { type Bytes, type CallOptions, type ChangeOptions, copyToBuffer } from '../bucket/bucket.js';
+import type { ValueCodec } from './codecs.js';
 import type { CollectionKey } from './collection-key.js';
-import { integerIn, itemsIn, textIn } from './command.js';
-import { arrayOf, FIRST_ID, idWord, integerWord } from './command-arguments.js';
-import { entryIn } from './fields.js';
+import { decodeIntegerReply, decodeListReply, decodeTextReply } from './command.js';
+import { FIRST_ID, toCheckedArray, toIntegerArg, toStreamIdArg } from './command-arguments.js';
+import { decodeStreamEntry } from './fields.js';
 import type {
   ClaimOptions,
   ConsumerGroup,
@@ -23,16 +23,16 @@ const GROUP_EXISTS = 'Consumer Group name already exists';
 export class BucketConsumerGroup<Value> implements ConsumerGroup<Value> {
   readonly #key: CollectionKey;
   readonly #name: Buffer;
-  readonly #codec: Codec<Value, never>;
+  readonly #codec: ValueCodec<Value, never>;
 
-  constructor(key: CollectionKey, name: Buffer, codec: Codec<Value, never>) {
+  constructor(key: CollectionKey, name: Buffer, codec: ValueCodec<Value, never>) {
     this.#key = key;
     this.#name = name;
     this.#codec = codec;
   }
 
   async create(options?: CreateGroupOptions): Promise<boolean> {
-    const after = idWord('after', options?.after ?? FIRST_ID);
+    const after = toStreamIdArg('after', options?.after ?? FIRST_ID);
     try {
       await this.#key.run(XGROUP, ['CREATE', this.#key.bytes, this.#name, after, 'MKSTREAM'], options);
       return true;
@@ -44,13 +44,19 @@ export class BucketConsumerGroup<Value> implements ConsumerGroup<Value> {
 
   async read(consumer: Bytes, options?: GroupReadOptions): Promise<StreamEntry<Value>[]> {
     const name = 'XREADGROUP';
-    const head = ['GROUP', this.#name, ownBytes(consumer), 'COUNT', String(checkLimit(options?.limit ?? 1))];
+    const leadingArgs = [
+      'GROUP',
+      this.#name,
+      copyToBuffer(consumer),
+      'COUNT',
+      String(checkLimit(options?.limit ?? 1)),
+    ];
     const tail = ['STREAMS', this.#key.bytes, '>'];
-    const waiting = { name, words: [...head, 'BLOCK', '0', ...tail] };
-    const [stream = null] = itemsIn(
-      await this.#key.take({ name, words: [...head, ...tail] }, waiting, options),
+    const waiting = { name, args: [...leadingArgs, 'BLOCK', '0', ...tail] };
+    const [stream = null] = decodeListReply(
+      await this.#key.take({ name, args: [...leadingArgs, ...tail] }, waiting, options),
     );
-    return await this.#entriesIn(itemsIn(stream)[1] ?? null);
+    return await this.#decodeEntries(decodeListReply(stream)[1] ?? null);
   }
 
   async acknowledge(id: string, options?: ChangeOptions): Promise<boolean> {
@@ -58,37 +64,39 @@ export class BucketConsumerGroup<Value> implements ConsumerGroup<Value> {
   }
 
   async acknowledgeMany(ids: Iterable<string>, options?: ChangeOptions): Promise<number> {
-    const words = arrayOf(ids).map((id) => idWord('an id', id));
+    const args = toCheckedArray(ids).map((id) => toStreamIdArg('an id', id));
     options?.signal?.throwIfAborted();
-    return words.length === 0 ? 0 : integerIn(await this.#key.write('XACK', [this.#name, ...words], options));
+    return args.length === 0
+      ? 0
+      : decodeIntegerReply(await this.#key.write('XACK', [this.#name, ...args], options));
   }
 
   async claim(consumer: Bytes, options: ClaimOptions): Promise<StreamEntry<Value>[]> {
-    const head = [this.#name, ownBytes(consumer), integerWord('minIdleMs', options?.minIdleMs)];
+    const leadingArgs = [this.#name, copyToBuffer(consumer), toIntegerArg('minIdleMs', options?.minIdleMs)];
     const count = String(checkLimit(options.limit ?? 1));
     let cursor = FIRST_ID;
     // One command looks at ten times as many pending entries as it may return.
     for (;;) {
-      const [next, claimed] = itemsIn(
-        await this.#key.write('XAUTOCLAIM', [...head, cursor, 'COUNT', count], options),
+      const [next, claimed] = decodeListReply(
+        await this.#key.write('XAUTOCLAIM', [...leadingArgs, cursor, 'COUNT', count], options),
       );
-      const entries = await this.#entriesIn(claimed);
-      cursor = textIn(next);
+      const entries = await this.#decodeEntries(claimed);
+      cursor = decodeTextReply(next);
       if (entries.length > 0 || cursor === FIRST_ID) return entries;
     }
   }
 
   async pendingCount(options?: CallOptions): Promise<number> {
-    return integerIn(itemsIn(await this.#key.read('XPENDING', [this.#name], options))[0]);
+    return decodeIntegerReply(decodeListReply(await this.#key.read('XPENDING', [this.#name], options))[0]);
   }
 
   async destroy(options?: ChangeOptions): Promise<boolean> {
     return (await this.#key.run(XGROUP, ['DESTROY', this.#key.bytes, this.#name], options)) === 1;
   }
 
-  async #entriesIn(reply: PlainReply | undefined): Promise<StreamEntry<Value>[]> {
+  async #decodeEntries(reply: PlainReply | undefined): Promise<StreamEntry<Value>[]> {
     const entries: StreamEntry<Value>[] = [];
-    for (const item of itemsIn(reply)) entries.push(await entryIn(item, this.#codec));
+    for (const item of decodeListReply(reply)) entries.push(await decodeStreamEntry(item, this.#codec));
     return entries;
   }
 }

@@ -3,23 +3,23 @@ import { checkPageSize } from '../bucket/arguments.js';
 import type { Bytes, CallOptions, ChangeOptions } from '../bucket/bucket.js';
 import type { StandardSchema } from '../bucket/standard-schema.js';
 import { untilAborted } from '../signals.js';
-import { BYTES, type Codec, decodeAll, JsonCodec } from './codecs.js';
+import { BYTES_CODEC, decodeAll, JsonCodec, type ValueCodec } from './codecs.js';
 import type { CollectionKey } from './collection-key.js';
-import { integerIn, itemsIn } from './command.js';
-import { arrayOf, checkOptions, integerWord, sliceWords } from './command-arguments.js';
+import { decodeIntegerReply, decodeListReply } from './command.js';
+import { checkCollectionOptions, toCheckedArray, toIntegerArg, toSliceArgs } from './command-arguments.js';
 import type { ListHandle, PageOptions, TakeOptions } from './types.js';
 
 export class BucketList<Value, Input> implements ListHandle<Value, Input> {
   readonly #key: CollectionKey;
-  readonly #codec: Codec<Value, Input>;
+  readonly #codec: ValueCodec<Value, Input>;
 
-  constructor(key: CollectionKey, codec: Codec<Value, Input>) {
+  constructor(key: CollectionKey, codec: ValueCodec<Value, Input>) {
     this.#key = key;
     this.#codec = codec;
   }
 
   async length(options?: CallOptions): Promise<number> {
-    return integerIn(await this.#key.read('LLEN', [], options));
+    return decodeIntegerReply(await this.#key.read('LLEN', [], options));
   }
 
   push(value: Input, options?: ChangeOptions): Promise<number> {
@@ -27,7 +27,7 @@ export class BucketList<Value, Input> implements ListHandle<Value, Input> {
   }
 
   async pushMany(values: Iterable<Input>, options?: ChangeOptions): Promise<number> {
-    return await this.#add('RPUSH', arrayOf(values), options);
+    return await this.#add('RPUSH', toCheckedArray(values), options);
   }
 
   unshift(value: Input, options?: ChangeOptions): Promise<number> {
@@ -35,13 +35,13 @@ export class BucketList<Value, Input> implements ListHandle<Value, Input> {
   }
 
   async unshiftMany(values: Iterable<Input>, options?: ChangeOptions): Promise<number> {
-    return await this.#add('LPUSH', arrayOf(values).reverse(), options);
+    return await this.#add('LPUSH', toCheckedArray(values).reverse(), options);
   }
 
   async #add(name: string, values: readonly Input[], options: ChangeOptions | undefined): Promise<number> {
     if (values.length === 0) return await this.length(options);
-    const words = values.map((value) => this.#codec.encode(value));
-    return integerIn(await this.#key.write(name, words, options));
+    const args = values.map((value) => this.#codec.encode(value));
+    return decodeIntegerReply(await this.#key.write(name, args, options));
   }
 
   pop(options?: TakeOptions): Promise<Value | undefined> {
@@ -58,25 +58,25 @@ export class BucketList<Value, Input> implements ListHandle<Value, Input> {
   }
 
   async at(index: number, options?: CallOptions): Promise<Value | undefined> {
-    const reply = await this.#key.read('LINDEX', [integerWord('an index', index)], options);
+    const reply = await this.#key.read('LINDEX', [toIntegerArg('an index', index)], options);
     return reply === null ? undefined : await this.#codec.decode(reply);
   }
 
   async set(index: number, value: Input, options?: ChangeOptions): Promise<void> {
-    await this.#key.write('LSET', [integerWord('an index', index), this.#codec.encode(value)], options);
+    await this.#key.write('LSET', [toIntegerArg('an index', index), this.#codec.encode(value)], options);
   }
 
   async slice(start?: number, end?: number, options?: CallOptions): Promise<Value[]> {
-    const reply = await this.#key.read('LRANGE', sliceWords(start, end), options);
-    return await decodeAll(this.#codec, itemsIn(reply));
+    const reply = await this.#key.read('LRANGE', toSliceArgs(start, end), options);
+    return await decodeAll(this.#codec, decodeListReply(reply));
   }
 
   async trim(start: number, end?: number, options?: ChangeOptions): Promise<void> {
-    await this.#key.write('LTRIM', sliceWords(start, end), options);
+    await this.#key.write('LTRIM', toSliceArgs(start, end), options);
   }
 
   async indexOf(value: Input, options?: CallOptions): Promise<number> {
-    return integerIn((await this.#key.read('LPOS', [this.#codec.encode(value)], options)) ?? -1);
+    return decodeIntegerReply((await this.#key.read('LPOS', [this.#codec.encode(value)], options)) ?? -1);
   }
 
   async includes(value: Input, options?: CallOptions): Promise<boolean> {
@@ -84,7 +84,7 @@ export class BucketList<Value, Input> implements ListHandle<Value, Input> {
   }
 
   async remove(value: Input, options?: ChangeOptions): Promise<number> {
-    return integerIn(await this.#key.write('LREM', ['0', this.#codec.encode(value)], options));
+    return decodeIntegerReply(await this.#key.write('LREM', ['0', this.#codec.encode(value)], options));
   }
 
   clear(options?: ChangeOptions): Promise<void> {
@@ -92,10 +92,12 @@ export class BucketList<Value, Input> implements ListHandle<Value, Input> {
   }
 
   async *values(options?: PageOptions): AsyncGenerator<Value> {
-    checkOptions('a loop over a hash, list or set', options);
+    checkCollectionOptions('a loop over a hash, list or set', options);
     const pageSize = checkPageSize(options?.pageSize);
     for (let start = 0; ; start += pageSize) {
-      const page = itemsIn(await this.#key.readBulk('LRANGE', sliceWords(start, start + pageSize), options));
+      const page = decodeListReply(
+        await this.#key.readBulk('LRANGE', toSliceArgs(start, start + pageSize), options),
+      );
       for (const reply of untilAborted(page, options?.signal)) yield await this.#codec.decode(reply);
       if (page.length < pageSize) return;
     }
@@ -106,7 +108,7 @@ export class BucketList<Value, Input> implements ListHandle<Value, Input> {
   }
 
   bytes(): ListHandle<Buffer, Bytes> {
-    return new BucketList(this.#key, BYTES);
+    return new BucketList(this.#key, BYTES_CODEC);
   }
 
   json<Written, Read = Written>(schema?: StandardSchema<Written, Read>): ListHandle<Read, Written> {

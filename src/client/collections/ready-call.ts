@@ -1,20 +1,23 @@
 /** Waits until a blocking command would get something: `POST /v1/commands/{bucket}/ready`. */
-import { HttpCall, unexpectedAnswer } from '../calls/call.js';
-import { errorIn, jsonObjectOf } from '../transport/http-errors.js';
-import type { HttpAnswer, HttpRequest } from '../transport/http-exchange.js';
-import type { CommandWords } from './command.js';
-import { postOf } from './command-call.js';
+import { HttpApiCall, unexpectedResponse } from '../calls/call.js';
+import { parseJsonObject, parseProblemResponse } from '../transport/http-errors.js';
+import type { HttpRequest, HttpResponse } from '../transport/http-exchange.js';
+import type { EncodedCommand } from './command.js';
+import { toCommandRequest } from './command-call.js';
 
 /** If a node has not responded this long after the wait has ended, the call is retried on another node. */
 const GRACE_MS = 1000;
 
-export class TurnCall extends HttpCall<boolean> {
+export class ReadyCall extends HttpApiCall<boolean> {
   readonly #request: HttpRequest;
   readonly #waitMs: number;
 
-  constructor(bucket: string, command: CommandWords, waitMs: number) {
+  constructor(bucket: string, command: EncodedCommand, waitMs: number) {
     super();
-    this.#request = { ...postOf(`/v1/commands/${bucket}/ready?wait=${waitMs}ms`, command), waits: true };
+    this.#request = {
+      ...toCommandRequest(`/v1/commands/${bucket}/ready?wait=${waitMs}ms`, command),
+      waits: true,
+    };
     this.#waitMs = waitMs;
   }
 
@@ -26,7 +29,7 @@ export class TurnCall extends HttpCall<boolean> {
     return this.#request.body?.length ?? 0;
   }
 
-  override get silenceMs(): number {
+  override get idleTimeoutMs(): number {
     return this.#waitMs + GRACE_MS;
   }
 
@@ -34,10 +37,10 @@ export class TurnCall extends HttpCall<boolean> {
     return this.#request;
   }
 
-  resultOfAnswer(answer: HttpAnswer, url: string): boolean {
-    if (answer.status === 404) throw errorIn(answer, url);
-    const ready = jsonObjectOf(answer.body)?.ready;
-    if (typeof ready !== 'boolean') throw unexpectedAnswer('no result of the wait');
+  decodeResponse(response: HttpResponse, url: string): boolean {
+    if (response.status === 404) throw parseProblemResponse(response, url);
+    const ready = parseJsonObject(response.body)?.ready;
+    if (typeof ready !== 'boolean') throw unexpectedResponse('no result of the wait');
     return ready;
   }
 }

@@ -9,19 +9,19 @@ import type { PlainReply } from '../../base/plain-reply.js';
 import { checkLimit, checkPageSize } from '../bucket/arguments.js';
 import { untilAborted } from '../signals.js';
 import type { CollectionKey } from './collection-key.js';
-import { floatIn, pairsIn } from './command.js';
-import { checkOptions, floatWord } from './command-arguments.js';
+import { decodeFloatReply, decodePairsReply } from './command.js';
+import { checkCollectionOptions, toFloatArg } from './command-arguments.js';
 import type { RangeOptions, ScoredMember, ScoreRange } from './types.js';
 
 type Scored = ScoredMember<Buffer>;
 
 /** `reply` is a flat list of alternating members and scores. */
-export function scoredIn(reply: PlainReply | undefined): Scored[] {
-  return pairsIn(reply).map(([member, score]) => ({ member, score: floatIn(score) }));
+export function decodeScoredMembers(reply: PlainReply | undefined): Scored[] {
+  return decodePairsReply(reply).map(([member, score]) => ({ member, score: decodeFloatReply(score) }));
 }
 
-export function scoreWords({ min = -Infinity, max = Infinity }: ScoreRange): [min: string, max: string] {
-  return [floatWord('min', min), floatWord('max', max)];
+export function toScoreArgs({ min = -Infinity, max = Infinity }: ScoreRange): [min: string, max: string] {
+  return [toFloatArg('min', min), toFloatArg('max', max)];
 }
 
 export class ScoreWalk {
@@ -40,7 +40,7 @@ export class ScoreWalk {
   }
 
   async *members(): AsyncIterable<Scored> {
-    checkOptions('a loop over a sorted set', this.#options);
+    checkCollectionOptions('a loop over a sorted set', this.#options);
     const pageSize = checkPageSize(this.#options.pageSize);
     let left = checkLimit(this.#options.limit);
     while (left > 0) {
@@ -74,13 +74,13 @@ export class ScoreWalk {
   }
 
   async #page(count: number): Promise<Scored[]> {
-    const [min, max] = scoreWords(this.#options);
+    const [min, max] = toScoreArgs(this.#options);
     const [from, to] = this.#isReverse ? [max, min] : [min, max];
-    const words = [
-      ...[this.#last === undefined ? from : floatWord('a score', this.#last.score), to, 'BYSCORE'],
+    const args = [
+      ...[this.#last === undefined ? from : toFloatArg('a score', this.#last.score), to, 'BYSCORE'],
       ...(this.#isReverse ? ['REV'] : []),
       ...['LIMIT', String(this.#offset), String(count), 'WITHSCORES'],
     ];
-    return scoredIn(await this.#key.readBulk('ZRANGE', words, this.#options));
+    return decodeScoredMembers(await this.#key.readBulk('ZRANGE', args, this.#options));
   }
 }

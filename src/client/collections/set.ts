@@ -1,10 +1,10 @@
 /** A set of a bucket. Its methods are described in `types.ts`. */
-import { type Bytes, type CallOptions, type ChangeOptions, ownBytes } from '../bucket/bucket.js';
+import { type Bytes, type CallOptions, type ChangeOptions, copyToBuffer } from '../bucket/bucket.js';
 import { untilAborted } from '../signals.js';
-import { BYTES, type PlainCodec } from './codecs.js';
+import { BYTES_CODEC, type PlainCodec } from './codecs.js';
 import type { CollectionKey } from './collection-key.js';
-import { integerIn, itemsIn } from './command.js';
-import { arrayOf } from './command-arguments.js';
+import { decodeIntegerReply, decodeListReply } from './command.js';
+import { toCheckedArray } from './command-arguments.js';
 import type { PageOptions, SetHandle } from './types.js';
 
 export class BucketSet<Value> implements SetHandle<Value, Bytes> {
@@ -17,11 +17,11 @@ export class BucketSet<Value> implements SetHandle<Value, Bytes> {
   }
 
   async size(options?: CallOptions): Promise<number> {
-    return integerIn(await this.#key.read('SCARD', [], options));
+    return decodeIntegerReply(await this.#key.read('SCARD', [], options));
   }
 
   async has(member: Bytes, options?: CallOptions): Promise<boolean> {
-    return (await this.#key.read('SISMEMBER', [ownBytes(member)], options)) === 1;
+    return (await this.#key.read('SISMEMBER', [copyToBuffer(member)], options)) === 1;
   }
 
   async add(member: Bytes, options?: ChangeOptions): Promise<boolean> {
@@ -29,7 +29,7 @@ export class BucketSet<Value> implements SetHandle<Value, Bytes> {
   }
 
   async addMany(members: Iterable<Bytes>, options?: ChangeOptions): Promise<number> {
-    return await this.#key.writeMany('SADD', arrayOf(members).map(ownBytes), options);
+    return await this.#key.writeMany('SADD', toCheckedArray(members).map(copyToBuffer), options);
   }
 
   async delete(member: Bytes, options?: ChangeOptions): Promise<boolean> {
@@ -37,7 +37,7 @@ export class BucketSet<Value> implements SetHandle<Value, Bytes> {
   }
 
   async deleteMany(members: Iterable<Bytes>, options?: ChangeOptions): Promise<number> {
-    return await this.#key.writeMany('SREM', arrayOf(members).map(ownBytes), options);
+    return await this.#key.writeMany('SREM', toCheckedArray(members).map(copyToBuffer), options);
   }
 
   async pop(options?: ChangeOptions): Promise<Value | undefined> {
@@ -50,7 +50,9 @@ export class BucketSet<Value> implements SetHandle<Value, Bytes> {
   }
 
   async toArray(options?: CallOptions): Promise<Value[]> {
-    return itemsIn(await this.#key.read('SMEMBERS', [], options)).map((reply) => this.#codec.decode(reply));
+    return decodeListReply(await this.#key.read('SMEMBERS', [], options)).map((reply) =>
+      this.#codec.decode(reply),
+    );
   }
 
   async *values(options?: PageOptions): AsyncGenerator<Value> {
@@ -63,6 +65,6 @@ export class BucketSet<Value> implements SetHandle<Value, Bytes> {
   }
 
   bytes(): SetHandle<Buffer, Bytes> {
-    return new BucketSet(this.#key, BYTES);
+    return new BucketSet(this.#key, BYTES_CODEC);
   }
 }

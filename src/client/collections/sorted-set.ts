@@ -1,11 +1,11 @@
 /** A sorted set of a bucket. Its methods are described in `types.ts`. */
 import { QuoinError } from '../../base/errors.js';
-import { type Bytes, type CallOptions, type ChangeOptions, ownBytes } from '../bucket/bucket.js';
-import { BYTES, type PlainCodec } from './codecs.js';
+import { type Bytes, type CallOptions, type ChangeOptions, copyToBuffer } from '../bucket/bucket.js';
+import { BYTES_CODEC, type PlainCodec } from './codecs.js';
 import type { CollectionKey } from './collection-key.js';
-import { floatIn, integerIn } from './command.js';
-import { arrayOf, floatWord, pairsOf, sliceWords } from './command-arguments.js';
-import { ScoreWalk, scoredIn, scoreWords } from './score-iterator.js';
+import { decodeFloatReply, decodeIntegerReply } from './command.js';
+import { toCheckedArray, toCheckedPairs, toFloatArg, toSliceArgs } from './command-arguments.js';
+import { decodeScoredMembers, ScoreWalk, toScoreArgs } from './score-iterator.js';
 import type {
   OrderOptions,
   RangeOptions,
@@ -25,7 +25,7 @@ export class BucketSortedSet<Value> implements SortedSetHandle<Value, Bytes> {
   }
 
   async size(options?: CallOptions): Promise<number> {
-    return integerIn(await this.#key.read('ZCARD', [], options));
+    return decodeIntegerReply(await this.#key.read('ZCARD', [], options));
   }
 
   async has(member: Bytes, options?: CallOptions): Promise<boolean> {
@@ -33,14 +33,14 @@ export class BucketSortedSet<Value> implements SortedSetHandle<Value, Bytes> {
   }
 
   async score(member: Bytes, options?: CallOptions): Promise<number | undefined> {
-    const reply = await this.#key.read('ZSCORE', [ownBytes(member)], options);
-    return reply === null ? undefined : floatIn(reply);
+    const reply = await this.#key.read('ZSCORE', [copyToBuffer(member)], options);
+    return reply === null ? undefined : decodeFloatReply(reply);
   }
 
   async rank(member: Bytes, options?: OrderOptions): Promise<number | undefined> {
     const name = options?.reverse === true ? 'ZREVRANK' : 'ZRANK';
-    const reply = await this.#key.read(name, [ownBytes(member)], options);
-    return reply === null ? undefined : integerIn(reply);
+    const reply = await this.#key.read(name, [copyToBuffer(member)], options);
+    return reply === null ? undefined : decodeIntegerReply(reply);
   }
 
   async add(member: Bytes, score: number, options?: ChangeOptions): Promise<boolean> {
@@ -51,16 +51,16 @@ export class BucketSortedSet<Value> implements SortedSetHandle<Value, Bytes> {
     members: Iterable<readonly [member: Bytes, score: number]>,
     options?: ChangeOptions,
   ): Promise<number> {
-    const words = pairsOf(members).flatMap(([member, score]) => [
-      floatWord('a score', score),
-      ownBytes(member),
+    const args = toCheckedPairs(members).flatMap(([member, score]) => [
+      toFloatArg('a score', score),
+      copyToBuffer(member),
     ]);
-    return await this.#key.writeMany('ZADD', words, options);
+    return await this.#key.writeMany('ZADD', args, options);
   }
 
   async increment(member: Bytes, by = 1, options?: ChangeOptions): Promise<number> {
-    return floatIn(
-      await this.#key.write('ZINCRBY', [floatWord('an increment', by), ownBytes(member)], options),
+    return decodeFloatReply(
+      await this.#key.write('ZINCRBY', [toFloatArg('an increment', by), copyToBuffer(member)], options),
     );
   }
 
@@ -69,18 +69,18 @@ export class BucketSortedSet<Value> implements SortedSetHandle<Value, Bytes> {
   }
 
   async deleteMany(members: Iterable<Bytes>, options?: ChangeOptions): Promise<number> {
-    return await this.#key.writeMany('ZREM', arrayOf(members).map(ownBytes), options);
+    return await this.#key.writeMany('ZREM', toCheckedArray(members).map(copyToBuffer), options);
   }
 
   async deleteRange(range: ScoreRange & ChangeOptions = {}): Promise<number> {
     // Otherwise a misspelled option would remove all members.
     if (range.min === undefined && range.max === undefined)
       throw new QuoinError('WRONG_ARGUMENTS', 'the range needs min or max; clear() removes all members');
-    return integerIn(await this.#key.write('ZREMRANGEBYSCORE', scoreWords(range), range));
+    return decodeIntegerReply(await this.#key.write('ZREMRANGEBYSCORE', toScoreArgs(range), range));
   }
 
   async count(range: ScoreRange & CallOptions = {}): Promise<number> {
-    return integerIn(await this.#key.read('ZCOUNT', scoreWords(range), range));
+    return decodeIntegerReply(await this.#key.read('ZCOUNT', toScoreArgs(range), range));
   }
 
   pop(options?: TakeOptions): Promise<ScoredMember<Value> | undefined> {
@@ -92,7 +92,7 @@ export class BucketSortedSet<Value> implements SortedSetHandle<Value, Bytes> {
   }
 
   async #take(name: string, options: TakeOptions | undefined): Promise<ScoredMember<Value> | undefined> {
-    const [taken] = scoredIn(await this.#key.pop(name, options));
+    const [taken] = decodeScoredMembers(await this.#key.pop(name, options));
     return taken && this.#decode(taken);
   }
 
@@ -101,8 +101,8 @@ export class BucketSortedSet<Value> implements SortedSetHandle<Value, Bytes> {
   }
 
   async slice(start?: number, end?: number, options?: OrderOptions): Promise<ScoredMember<Value>[]> {
-    const words = [...sliceWords(start, end), ...(options?.reverse === true ? ['REV'] : []), 'WITHSCORES'];
-    return scoredIn(await this.#key.read('ZRANGE', words, options)).map((one) => this.#decode(one));
+    const args = [...toSliceArgs(start, end), ...(options?.reverse === true ? ['REV'] : []), 'WITHSCORES'];
+    return decodeScoredMembers(await this.#key.read('ZRANGE', args, options)).map((one) => this.#decode(one));
   }
 
   async *entries(options: ScoreRange & RangeOptions = {}): AsyncGenerator<ScoredMember<Value>> {
@@ -114,7 +114,7 @@ export class BucketSortedSet<Value> implements SortedSetHandle<Value, Bytes> {
   }
 
   bytes(): SortedSetHandle<Buffer, Bytes> {
-    return new BucketSortedSet(this.#key, BYTES);
+    return new BucketSortedSet(this.#key, BYTES_CODEC);
   }
 
   #decode({ member, score }: ScoredMember<Buffer>): ScoredMember<Value> {

@@ -2,15 +2,21 @@
 import { QuoinError } from '../../base/errors.js';
 import type { PlainReply } from '../../base/plain-reply.js';
 import { checkLimit, checkPageSize } from '../bucket/arguments.js';
-import { type Bytes, type CallOptions, type ChangeOptions, ownBytes } from '../bucket/bucket.js';
+import { type Bytes, type CallOptions, type ChangeOptions, copyToBuffer } from '../bucket/bucket.js';
 import type { StandardSchema } from '../bucket/standard-schema.js';
 import { untilAborted } from '../signals.js';
-import { BYTES, type Codec, JsonCodec } from './codecs.js';
+import { BYTES_CODEC, JsonCodec, type ValueCodec } from './codecs.js';
 import type { CollectionKey } from './collection-key.js';
-import { integerIn, itemsIn, textIn } from './command.js';
-import { arrayOf, checkOptions, FIRST_ID, idWord, integerWord } from './command-arguments.js';
+import { decodeIntegerReply, decodeListReply, decodeTextReply } from './command.js';
+import {
+  checkCollectionOptions,
+  FIRST_ID,
+  toCheckedArray,
+  toIntegerArg,
+  toStreamIdArg,
+} from './command-arguments.js';
 import { BucketConsumerGroup } from './consumer-group.js';
-import { entryIn, type Fields, fieldWords } from './fields.js';
+import { decodeStreamEntry, type FieldsInput, toFieldArgs } from './fields.js';
 import type {
   AddOptions,
   ConsumerGroup,
@@ -25,37 +31,37 @@ import { pauseAfter } from './waiting.js';
 
 export class BucketStream<Value, Input> implements StreamHandle<Value, Input> {
   readonly #key: CollectionKey;
-  readonly #codec: Codec<Value, Input>;
+  readonly #codec: ValueCodec<Value, Input>;
 
-  constructor(key: CollectionKey, codec: Codec<Value, Input>) {
+  constructor(key: CollectionKey, codec: ValueCodec<Value, Input>) {
     this.#key = key;
     this.#codec = codec;
   }
 
   async length(options?: CallOptions): Promise<number> {
-    return integerIn(await this.#key.read('XLEN', [], options));
+    return decodeIntegerReply(await this.#key.read('XLEN', [], options));
   }
 
-  async add(fields: Fields<Input>, options: AddOptions = {}): Promise<string> {
+  async add(fields: FieldsInput<Input>, options: AddOptions = {}): Promise<string> {
     const { id, maxLength } = options;
-    const head = [
-      ...(maxLength === undefined ? [] : ['MAXLEN', integerWord('maxLength', maxLength)]),
-      id === undefined ? '*' : idWord('id', id),
+    const leadingArgs = [
+      ...(maxLength === undefined ? [] : ['MAXLEN', toIntegerArg('maxLength', maxLength)]),
+      id === undefined ? '*' : toStreamIdArg('id', id),
     ];
-    const words = fieldWords(fields, this.#codec);
-    if (words.length === 0) throw new QuoinError('WRONG_ARGUMENTS', 'an entry needs at least one field');
-    return textIn(await this.#key.write('XADD', [...head, ...words], options));
+    const args = toFieldArgs(fields, this.#codec);
+    if (args.length === 0) throw new QuoinError('WRONG_ARGUMENTS', 'an entry needs at least one field');
+    return decodeTextReply(await this.#key.write('XADD', [...leadingArgs, ...args], options));
   }
 
   async get(id: string, options?: CallOptions): Promise<Record<string, Value> | undefined> {
-    const word = idWord('an id', id);
-    const [reply] = itemsIn(await this.#key.read('XRANGE', [word, word], options));
-    return reply === undefined ? undefined : (await entryIn(reply, this.#codec)).fields;
+    const arg = toStreamIdArg('an id', id);
+    const [reply] = decodeListReply(await this.#key.read('XRANGE', [arg, arg], options));
+    return reply === undefined ? undefined : (await decodeStreamEntry(reply, this.#codec)).fields;
   }
 
   async lastId(options?: CallOptions): Promise<string> {
-    const [reply] = itemsIn(await this.#key.read('XREVRANGE', ['+', '-', 'COUNT', '1'], options));
-    return reply === undefined ? FIRST_ID : textIn(itemsIn(reply)[0]);
+    const [reply] = decodeListReply(await this.#key.read('XREVRANGE', ['+', '-', 'COUNT', '1'], options));
+    return reply === undefined ? FIRST_ID : decodeTextReply(decodeListReply(reply)[0]);
   }
 
   async delete(id: string, options?: ChangeOptions): Promise<boolean> {
@@ -63,16 +69,16 @@ export class BucketStream<Value, Input> implements StreamHandle<Value, Input> {
   }
 
   async deleteMany(ids: Iterable<string>, options?: ChangeOptions): Promise<number> {
-    const words = arrayOf(ids).map((id) => idWord('an id', id));
-    return await this.#key.writeMany('XDEL', words, options);
+    const args = toCheckedArray(ids).map((id) => toStreamIdArg('an id', id));
+    return await this.#key.writeMany('XDEL', args, options);
   }
 
   async trim(options: TrimOptions = {}): Promise<number> {
     const { maxLength, minId } = options;
     if (maxLength !== undefined && minId === undefined)
-      return await this.#key.writeMany('XTRIM', ['MAXLEN', integerWord('maxLength', maxLength)], options);
+      return await this.#key.writeMany('XTRIM', ['MAXLEN', toIntegerArg('maxLength', maxLength)], options);
     if (minId !== undefined && maxLength === undefined)
-      return await this.#key.writeMany('XTRIM', ['MINID', idWord('minId', minId)], options);
+      return await this.#key.writeMany('XTRIM', ['MINID', toStreamIdArg('minId', minId)], options);
     throw new QuoinError('WRONG_ARGUMENTS', 'trim needs either maxLength or minId');
   }
 
@@ -81,17 +87,17 @@ export class BucketStream<Value, Input> implements StreamHandle<Value, Input> {
   }
 
   async *entries(options: IdRange & RangeOptions = {}): AsyncGenerator<StreamEntry<Value>> {
-    checkOptions('a loop over a stream', options);
+    checkCollectionOptions('a loop over a stream', options);
     const { from, to, reverse = false } = options;
-    const first = from === undefined ? '-' : idWord('from', from);
-    const last = to === undefined ? '+' : `(${idWord('to', to)}`;
+    const first = from === undefined ? '-' : toStreamIdArg('from', from);
+    const last = to === undefined ? '+' : `(${toStreamIdArg('to', to)}`;
     const pageSize = checkPageSize(options.pageSize);
     let start = reverse ? last : first;
     for (let left = checkLimit(options.limit); left > 0; left -= pageSize) {
-      const words = [start, reverse ? first : last, 'COUNT', String(Math.min(left, pageSize))];
-      const page = itemsIn(await this.#key.readBulk(reverse ? 'XREVRANGE' : 'XRANGE', words, options));
+      const args = [start, reverse ? first : last, 'COUNT', String(Math.min(left, pageSize))];
+      const page = decodeListReply(await this.#key.readBulk(reverse ? 'XREVRANGE' : 'XRANGE', args, options));
       for (const reply of untilAborted(page, options.signal)) {
-        const entry = await entryIn(reply, this.#codec);
+        const entry = await decodeStreamEntry(reply, this.#codec);
         start = `(${entry.id}`;
         yield entry;
       }
@@ -100,26 +106,28 @@ export class BucketStream<Value, Input> implements StreamHandle<Value, Input> {
   }
 
   async *follow(options: FollowOptions = {}): AsyncIterable<StreamEntry<Value>> {
-    checkOptions('follow', options);
+    checkCollectionOptions('follow', options);
     const pageSize = checkPageSize(options.pageSize);
-    let after = idWord('after', options.after ?? FIRST_ID);
+    let after = toStreamIdArg('after', options.after ?? FIRST_ID);
     for (;;) {
       const page = await this.#pageAfter(after, pageSize, options);
       for (const reply of untilAborted(page, options.signal)) {
-        const entry = await entryIn(reply, this.#codec);
+        const entry = await decodeStreamEntry(reply, this.#codec);
         after = entry.id;
         yield entry;
       }
       if (page.length === pageSize) continue;
-      const words = ['BLOCK', '0', 'STREAMS', this.#key.bytes, after];
-      await this.#key.awaitTurn({ name: 'XREAD', words }, Number.POSITIVE_INFINITY, options.signal);
+      const args = ['BLOCK', '0', 'STREAMS', this.#key.bytes, after];
+      await this.#key.waitUntilReady({ name: 'XREAD', args }, Number.POSITIVE_INFINITY, options.signal);
     }
   }
 
   /** Returns an empty page after a transient failure. */
   async #pageAfter(id: string, pageSize: number, options: FollowOptions): Promise<readonly PlainReply[]> {
     try {
-      return itemsIn(await this.#key.readBulk('XRANGE', [`(${id}`, '+', 'COUNT', String(pageSize)], options));
+      return decodeListReply(
+        await this.#key.readBulk('XRANGE', [`(${id}`, '+', 'COUNT', String(pageSize)], options),
+      );
     } catch (error) {
       await pauseAfter(error, options.signal);
       return [];
@@ -127,7 +135,7 @@ export class BucketStream<Value, Input> implements StreamHandle<Value, Input> {
   }
 
   group(name: Bytes): ConsumerGroup<Value> {
-    return new BucketConsumerGroup(this.#key, ownBytes(name), this.#codec);
+    return new BucketConsumerGroup(this.#key, copyToBuffer(name), this.#codec);
   }
 
   [Symbol.asyncIterator](): AsyncIterator<StreamEntry<Value>> {
@@ -135,7 +143,7 @@ export class BucketStream<Value, Input> implements StreamHandle<Value, Input> {
   }
 
   bytes(): StreamHandle<Buffer, Bytes> {
-    return new BucketStream(this.#key, BYTES);
+    return new BucketStream(this.#key, BYTES_CODEC);
   }
 
   json<Written, Read = Written>(schema?: StandardSchema<Written, Read>): StreamHandle<Read, Written> {

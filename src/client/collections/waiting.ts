@@ -1,6 +1,6 @@
 /** Helpers for the blocking methods, which keep retrying through transient failures. */
 import { QuoinError } from '../../base/errors.js';
-import { pause } from '../signals.js';
+import { abortableDelay } from '../signals.js';
 
 const PAUSE_MS = 100;
 export const NEVER: AbortSignal = new AbortController().signal;
@@ -9,5 +9,5 @@ export const NEVER: AbortSignal = new AbortController().signal;
 export async function pauseAfter(error: unknown, signal = NEVER): Promise<void> {
   signal.throwIfAborted();
   if (!(error instanceof QuoinError) || !error.retriable) throw error;
-  await pause(PAUSE_MS, signal);
+  await abortableDelay(PAUSE_MS, signal);
 }

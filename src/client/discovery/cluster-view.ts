@@ -22,7 +22,7 @@ export interface ClusterView {
   /** The slots of buckets whose keys live together, by the buckets' names. */
   readonly bucketSlots: ReadonlyMap<string, number>;
   /** Whether every slot currently has a leader. */
-  readonly isLed: boolean;
+  readonly hasAllLeaders: boolean;
 }
 
 type Json = Readonly<Record<string, unknown>>;
@@ -32,7 +32,7 @@ function objects(value: unknown): readonly Json[] {
   return all.filter((one): one is Json => typeof one === 'object' && one !== null);
 }
 
-function nodeIn(json: Json, asked: NodeAddress): NodeView | undefined {
+function parseNodeView(json: Json, responder: NodeAddress): NodeView | undefined {
   const { id, resp, http, roles, self, leaving } = json;
   if (typeof id !== 'string' || !Array.isArray(roles) || !roles.includes('coordinator') || leaving === true)
     return undefined;
@@ -41,30 +41,32 @@ function nodeIn(json: Json, asked: NodeAddress): NodeView | undefined {
   // The address that a node reports may be unreachable from here (a tunnel, a container), but the host that just responded is
   // reachable.
   if (self === true && reported !== undefined) {
-    const { host, port } = isRedisAddress(asked) ? asked : { host: asked.host, port: reported.port };
+    const { host, port } = isRedisAddress(responder)
+      ? responder
+      : { host: responder.host, port: reported.port };
     if (host !== reported.host || port !== reported.port) addresses.push({ host, port });
   }
   // Assume that all nodes use TLS if the responding node does.
-  const url = `${/^(https|rediss):/.test(asked.url) ? 'https' : 'http'}://${String(http)}`;
+  const url = `${/^(https|rediss):/.test(responder.url) ? 'https' : 'http'}://${String(http)}`;
   return { id, resp: addresses, http: URL.canParse(url) ? parseNodeUrl(url) : undefined };
 }
 
-/** Returns undefined if the JSON does not describe a cluster. `asked` is the node that responded. */
-export function clusterViewIn(json: Json | undefined, asked: NodeAddress): ClusterView | undefined {
+/** Returns undefined if the JSON does not describe a cluster. `responder` is the node that responded. */
+export function parseClusterView(json: Json | undefined, responder: NodeAddress): ClusterView | undefined {
   if (typeof json?.id !== 'string') return undefined;
-  const nodes = objects(json.nodes).flatMap((node) => nodeIn(node, asked) ?? []);
+  const nodes = objects(json.nodes).flatMap((node) => parseNodeView(node, responder) ?? []);
   const leaders = new Int16Array(SLOT_COUNT).fill(-1);
-  let isLed = true;
+  let hasAllLeaders = true;
   for (const { leader, slots } of objects(json.groups)) {
-    const place = nodes.findIndex(({ id }) => id === leader);
+    const leaderIndex = nodes.findIndex(({ id }) => id === leader);
     for (const { from, to } of objects(slots)) {
-      if (typeof leader !== 'string') isLed = false;
-      if (typeof from === 'number' && typeof to === 'number') leaders.fill(place, from, to + 1);
+      if (typeof leader !== 'string') hasAllLeaders = false;
+      if (typeof from === 'number' && typeof to === 'number') leaders.fill(leaderIndex, from, to + 1);
     }
   }
   const bucketSlots = new Map<string, number>();
   for (const { name, slot } of objects(json.buckets))
     if (typeof name === 'string' && typeof slot === 'number') bucketSlots.set(name, slot);
   const timeMs = typeof json.timeMs === 'number' ? json.timeMs : undefined;
-  return { clusterId: json.id, timeMs, nodes, leaders, bucketSlots, isLed };
+  return { clusterId: json.id, timeMs, nodes, leaders, bucketSlots, hasAllLeaders };
 }

@@ -3,16 +3,16 @@
  * fallback when no configured node responds.
  */
 
-import { jsonObjectOf } from '../transport/http-errors.js';
-import { type HttpRequest, NoAnswer } from '../transport/http-exchange.js';
+import { parseJsonObject } from '../transport/http-errors.js';
+import { type HttpRequest, NoResponseError } from '../transport/http-exchange.js';
 import type { HttpTransport } from '../transport/http-transport.js';
 import type { VersionClock } from '../transport/version-clock.js';
-import { type ClusterView, clusterViewIn } from './cluster-view.js';
+import { type ClusterView, parseClusterView } from './cluster-view.js';
 import type { NodeAddress } from './node-choice.js';
 
 /** How long a node may take to describe the cluster. */
-const LOOK_MS = 2000;
-const LOOK: HttpRequest = {
+const VIEW_TIMEOUT_MS = 2000;
+const VIEW_REQUEST: HttpRequest = {
   method: 'GET',
   path: '/v1/cluster',
   headers: {},
@@ -23,7 +23,7 @@ const LOOK: HttpRequest = {
 export class KnownNodes {
   readonly #http: HttpTransport;
   readonly #versions: VersionClock;
-  readonly #silenceMs: number;
+  readonly #idleTimeoutMs: number;
   readonly #ending = new AbortController();
   #others: readonly NodeAddress[] = [];
   #clusterId: string | undefined;
@@ -32,19 +32,19 @@ export class KnownNodes {
   constructor(http: HttpTransport, versions: VersionClock, attemptTimeoutMs: number) {
     this.#http = http;
     this.#versions = versions;
-    this.#silenceMs = Math.min(attemptTimeoutMs, LOOK_MS);
+    this.#idleTimeoutMs = Math.min(attemptTimeoutMs, VIEW_TIMEOUT_MS);
   }
 
   /**
    * Fetches the cluster view from the first node that responds, trying each once. Returns undefined if none responds. Does not
    * keep the process alive.
    */
-  async look(): Promise<ClusterView | undefined> {
+  async fetchView(): Promise<ClusterView | undefined> {
     const { nodes } = this.#http;
     const others = this.#others.filter(({ url }) => nodes.all.every((node) => node.url !== url));
     for (const node of [...nodes.all, ...others]) {
       if (this.#ending.signal.aborted) return undefined;
-      const view = await this.#lookAt(node);
+      const view = await this.#fetchViewFrom(node);
       // An address that a node reports may lead to another cluster from here.
       if (view === undefined || (this.#clusterId !== undefined && view.clusterId !== this.#clusterId))
         continue;
@@ -61,15 +61,16 @@ export class KnownNodes {
     this.#ending.abort();
   }
 
-  async #lookAt(node: NodeAddress): Promise<ClusterView | undefined> {
+  async #fetchViewFrom(node: NodeAddress): Promise<ClusterView | undefined> {
     try {
-      const askedAtMs = performance.now();
-      const answer = await this.#http.send(node, LOOK, this.#silenceMs, this.#ending.signal);
-      const view = answer.status === 200 ? clusterViewIn(jsonObjectOf(answer.body), node) : undefined;
-      if (view?.timeMs !== undefined) this.#versions.learn(view.timeMs, askedAtMs, performance.now());
+      const sentAtMs = performance.now();
+      const response = await this.#http.send(node, VIEW_REQUEST, this.#idleTimeoutMs, this.#ending.signal);
+      const view =
+        response.status === 200 ? parseClusterView(parseJsonObject(response.body), node) : undefined;
+      if (view?.timeMs !== undefined) this.#versions.learn(view.timeMs, sentAtMs, performance.now());
       return view;
     } catch (error) {
-      if (error instanceof NoAnswer) return undefined;
+      if (error instanceof NoResponseError) return undefined;
       throw error;
     }
   }

@@ -8,7 +8,7 @@ import { QuoinError } from '../../base/errors.js';
 import { ENCODED_LOGIN, isLoginCut, withoutLogin } from './url-credentials.js';
 
 /** How long a failed node is avoided. */
-const ASIDE_MS = 1000;
+const AVOID_FAILED_MS = 1000;
 
 export interface NodeAddress {
   /** `http://host:port` or `https://host:port`; `redis://` or `rediss://` where the Redis port alone is known. */
@@ -22,7 +22,7 @@ export function isRedisAddress({ url }: NodeAddress): boolean {
 }
 
 /** Returns the `NodeAddress` of a node's Redis port. */
-export function redisAddressOf({ host, port }: HostAndPort): NodeAddress {
+export function toRedisAddress({ host, port }: HostAndPort): NodeAddress {
   return { url: `redis://${formatAddress(host, port)}`, host, port };
 }
 
@@ -45,17 +45,17 @@ export function parseNodeUrl(text: string): NodeAddress {
   };
 }
 
-export class NodeChoice {
+export class NodeSelector {
   readonly #nodes: NodeAddress[];
-  readonly #asideUntilMs: number[];
-  readonly #goesRound: boolean;
-  #turn = 0;
+  readonly #avoidUntilMs: number[];
+  readonly #roundRobin: boolean;
+  #nextIndex = 0;
 
-  /** If `goesRound` is false, nodes are used in the order of `nodes`, each until it fails, instead of round-robin. */
-  constructor(nodes: readonly NodeAddress[], goesRound = true) {
-    this.#goesRound = goesRound;
+  /** If `roundRobin` is false, nodes are used in the order of `nodes`, each until it fails, instead of round-robin. */
+  constructor(nodes: readonly NodeAddress[], roundRobin = true) {
+    this.#roundRobin = roundRobin;
     this.#nodes = [...nodes];
-    this.#asideUntilMs = nodes.map(() => 0);
+    this.#avoidUntilMs = nodes.map(() => 0);
   }
 
   get all(): readonly NodeAddress[] {
@@ -66,33 +66,33 @@ export class NodeChoice {
   add(node: NodeAddress): void {
     if (this.#nodes.some(({ url }) => url === node.url)) return;
     this.#nodes.push(node);
-    this.#asideUntilMs.push(0);
+    this.#avoidUntilMs.push(0);
   }
 
   /** A node that is not among `tried`; undefined when all are. */
   next(tried: ReadonlySet<NodeAddress>, nowMs: number): NodeAddress | undefined {
     let fallback: number | undefined;
     for (let step = 0; step < this.#nodes.length; step++) {
-      const index = (this.#turn + step) % this.#nodes.length;
+      const index = (this.#nextIndex + step) % this.#nodes.length;
       if (tried.has(this.#nodes[index]!)) continue;
-      if (this.#asideUntilMs[index]! <= nowMs) return this.#take(index);
+      if (this.#avoidUntilMs[index]! <= nowMs) return this.#take(index);
       fallback ??= index;
     }
     return fallback === undefined ? undefined : this.#take(fallback);
   }
 
   #take(index: number): NodeAddress {
-    if (this.#goesRound) this.#turn = index + 1;
+    if (this.#roundRobin) this.#nextIndex = index + 1;
     return this.#nodes[index]!;
   }
 
-  putAside(node: NodeAddress, nowMs: number): void {
+  markFailed(node: NodeAddress, nowMs: number): void {
     const index = this.#nodes.indexOf(node);
-    this.#asideUntilMs[index] = nowMs + ASIDE_MS;
-    if (!this.#goesRound) this.#turn = index + 1;
+    this.#avoidUntilMs[index] = nowMs + AVOID_FAILED_MS;
+    if (!this.#roundRobin) this.#nextIndex = index + 1;
   }
 
-  welcomeBack(node: NodeAddress): void {
-    this.#asideUntilMs[this.#nodes.indexOf(node)] = 0;
+  markHealthy(node: NodeAddress): void {
+    this.#avoidUntilMs[this.#nodes.indexOf(node)] = 0;
   }
 }

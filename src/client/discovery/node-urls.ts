@@ -4,7 +4,7 @@
  */
 import { formatAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
-import { loginIn } from '../transport/login.js';
+import { parseUrlLogin } from '../transport/login.js';
 import type { NodeAddress } from './node-choice.js';
 import { ENCODED_LOGIN, isLoginCut, withoutLogin } from './url-credentials.js';
 
@@ -20,12 +20,12 @@ export interface TypedNode extends NodeAddress {
   readonly bucket: string | undefined;
 }
 
-function refusal(text: string, problem: string): QuoinError {
+function invalidUrl(text: string, problem: string): QuoinError {
   return new QuoinError('WRONG_ARGUMENTS', `'${withoutLogin(text)}' ${problem}`);
 }
 
 /** A comma separates addresses, except in the password of an HTTP address that is the only address. */
-function partsOf(text: string): readonly string[] {
+function splitUrls(text: string): readonly string[] {
   if (/^https?:\/\/[^/?#\\]*@[^,]*$/i.test(text)) return [text];
   return text
     .split(',')
@@ -46,15 +46,15 @@ function withScheme(text: string, isSecure: boolean): string {
   return text.includes('://') ? text : `${isSecure ? 'rediss' : 'redis'}://${text}`;
 }
 
-function nodeOf(text: string, isSecure: boolean): TypedNode {
+function parseTypedNode(text: string, isSecure: boolean): TypedNode {
   const typed = withScheme(text, isSecure);
-  if (!URL.canParse(typed)) throw refusal(text, 'is not a valid address, such as redis://127.0.0.1:7001');
+  if (!URL.canParse(typed)) throw invalidUrl(text, 'is not a valid address, such as redis://127.0.0.1:7001');
   const url = new URL(typed);
   const { protocol, hostname, pathname, search, hash } = url;
-  if (!/^(rediss?|quoin|https?):$/.test(protocol)) throw refusal(text, `must begin with ${SCHEMES}`);
+  if (!/^(rediss?|quoin|https?):$/.test(protocol)) throw invalidUrl(text, `must begin with ${SCHEMES}`);
   const isHttp = protocol.startsWith('http');
   if (isHttp && (pathname !== '/' || search !== '' || hash !== ''))
-    throw refusal(text, 'must end with the port: an HTTP address has no path here');
+    throw invalidUrl(text, 'must end with the port: an HTTP address has no path here');
   const isEncrypted = protocol === 'rediss:' || protocol === 'https:';
   const path = decodeURIComponent(pathname.replace(/^\//, ''));
   // An IPv6 address has brackets in a URL, but nowhere else.
@@ -65,7 +65,7 @@ function nodeOf(text: string, isSecure: boolean): TypedNode {
     url: isHttp ? url.origin : `${isEncrypted ? 'rediss' : 'redis'}://${formatAddress(host, port)}`,
     host,
     port,
-    ...loginIn(url),
+    ...parseUrlLogin(url),
     isHttp,
     isSecure: isEncrypted,
     bucket: path === '' ? undefined : path,
@@ -74,7 +74,7 @@ function nodeOf(text: string, isSecure: boolean): TypedNode {
 
 /** `isSecure` makes addresses without a scheme use TLS. Throws WRONG_ARGUMENTS. */
 export function readNodeUrls(text: string, isSecure: boolean): readonly TypedNode[] {
-  const parts = partsOf(text);
+  const parts = splitUrls(text);
   checkLogins(parts);
-  return parts.map((part) => nodeOf(part, isSecure));
+  return parts.map((part) => parseTypedNode(part, isSecure));
 }

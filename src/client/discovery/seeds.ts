@@ -7,13 +7,13 @@
  */
 import { formatAddress, type HostAndPort, parseAddress } from '../../base/address.js';
 import { asError, QuoinError } from '../../base/errors.js';
-import { type Login, logIn } from '../transport/login.js';
+import { authenticateConnection, type Login } from '../transport/login.js';
 import { type RespArgument, RespClient } from '../transport/resp-client.js';
-import { failureOf } from '../transport/resp-errors.js';
+import { parseErrorReply } from '../transport/resp-errors.js';
 import { RespError, type RespValue } from '../transport/resp-reader.js';
 import { findNode } from '../transport/single-request.js';
 import { httpScheme } from '../transport/tls.js';
-import { clusterViewIn } from './cluster-view.js';
+import { parseClusterView } from './cluster-view.js';
 import { parseNodeUrl } from './node-choice.js';
 
 export interface Seed extends HostAndPort, Login {}
@@ -25,7 +25,7 @@ export interface TypedSeed extends Seed {
 }
 
 /** What a node reports about itself. */
-export interface NodeFacts {
+export interface SeedNodeInfo {
   /** `host:port`; undefined when the node is starting and does not report it yet. */
   readonly http: string | undefined;
   /** Undefined when the node does not report it. */
@@ -34,45 +34,48 @@ export interface NodeFacts {
   readonly serves: boolean;
 }
 
-export interface SeedAnswer extends NodeFacts {
+export interface SeedResponse extends SeedNodeInfo {
   readonly seed: Seed;
   /** The reply to the piggybacked command. Undefined if the node rejected it or did not reply in time. */
   readonly reply?: RespValue | undefined;
 }
 
-const SILENCE_MS = 250;
+const NEXT_SEED_DELAY_MS = 250;
 /** The timeout for the piggybacked command. */
 const REPLY_MS = 1000;
 /** The distance from a node's Redis port to its HTTP port, as `quoin up` assigns them. */
 const HTTP_PORT_OFFSET = 1000;
 const UNKNOWN_SUBCOMMAND = /^ERR unknown subcommand/i;
 
-function factIn(information: string, name: string): string | undefined {
+function parseInfoField(information: string, name: string): string | undefined {
   return new RegExp(`^${name}:(\\S+)\\s*$`, 'm').exec(information)?.[1];
 }
 
 /** Uses a command that every user may run. Nodes of version 0.1 report the same facts only in INFO, which many users may not run. */
-export async function askFacts(client: RespClient): Promise<NodeFacts> {
-  const answer = await client.command('CLIENT', 'NODE').catch((error: unknown) => {
+export async function fetchNodeInfo(client: RespClient): Promise<SeedNodeInfo> {
+  const response = await client.command('CLIENT', 'NODE').catch((error: unknown) => {
     if (error instanceof RespError && UNKNOWN_SUBCOMMAND.test(error.message)) return null;
     throw error;
   });
-  const [, id = '', address, phase] = Array.isArray(answer) ? answer.map(String) : [];
+  const [, id = '', address, phase] = Array.isArray(response) ? response.map(String) : [];
   if (phase !== undefined)
     return { http: address || undefined, clusterId: id || undefined, serves: phase === 'serving' };
   const text = String(await client.command('INFO', 'server', 'cluster'));
   return {
-    http: factIn(text, 'quoin_http_address'),
-    clusterId: factIn(text, 'quoin_cluster_id'),
-    serves: factIn(text, 'quoin_phase') === 'serving',
+    http: parseInfoField(text, 'quoin_http_address'),
+    clusterId: parseInfoField(text, 'quoin_cluster_id'),
+    serves: parseInfoField(text, 'quoin_phase') === 'serving',
   };
 }
 
 /** Resolves to undefined when there is no reply in time. */
-function replyTo(client: RespClient, question: readonly RespArgument[]): Promise<RespValue | undefined> {
+function sendWithTimeout(
+  client: RespClient,
+  request: readonly RespArgument[],
+): Promise<RespValue | undefined> {
   return new Promise((resolve) => {
     const late = setTimeout(resolve, REPLY_MS, undefined);
-    client.send(question, (error, value) => {
+    client.send(request, (error, value) => {
       clearTimeout(late);
       resolve(error !== undefined || value instanceof RespError ? undefined : value);
     });
@@ -80,37 +83,37 @@ function replyTo(client: RespClient, question: readonly RespArgument[]): Promise
 }
 
 /** The result for a node that rejects the commands that ask for its information. */
-const NO_FACTS: NodeFacts = { http: undefined, clusterId: undefined, serves: false };
+const NO_NODE_INFO: SeedNodeInfo = { http: undefined, clusterId: undefined, serves: false };
 
 /**
- * The connection is kept in `open` until the response arrives, so that the caller can close it. `question` is a read command to
+ * The connection is kept in `open` until the response arrives, so that the caller can close it. `request` is a read command to
  * piggyback on the same connection.
  */
-export async function askSeed(
+export async function querySeed(
   seed: Seed,
   timeoutMs: number,
   open: Set<RespClient>,
   holdsProcess = true,
-  question?: readonly RespArgument[],
-): Promise<SeedAnswer> {
+  request?: readonly RespArgument[],
+): Promise<SeedResponse> {
   const { host, port, tls } = seed;
   const client = await RespClient.connect({ host, port, tls, timeoutMs, holdsProcess });
   open.add(client);
   try {
-    const facts = await logIn(client, seed)
-      .then(() => askFacts(client))
+    const info = await authenticateConnection(client, seed)
+      .then(() => fetchNodeInfo(client))
       .catch((error: unknown) => {
-        const failure = error instanceof RespError ? failureOf(error) : error;
+        const failure = error instanceof RespError ? parseErrorReply(error) : error;
         if (!(failure instanceof QuoinError)) throw error;
         const { code, message, remedy } = failure;
         if (code === 'NOT_AUTHENTICATED') throw failure;
         if (code === 'UNREACHABLE')
           throw new QuoinError(code, `${host}:${port}: ${message}`, { cause: error, remedy });
         // A starting node may reject both the login and the request for its information, and still respond over HTTP.
-        if (error instanceof RespError || code === 'STARTING') return NO_FACTS;
+        if (error instanceof RespError || code === 'STARTING') return NO_NODE_INFO;
         throw error;
       });
-    return { ...facts, seed, reply: question && (await replyTo(client, question)) };
+    return { ...info, seed, reply: request && (await sendWithTimeout(client, request)) };
   } catch (error) {
     // No write was sent, so the outcome cannot be unknown.
     if (error instanceof QuoinError && error.code === 'OUTCOME_UNKNOWN')
@@ -131,7 +134,7 @@ export async function askSeed(
  * Returns candidate addresses of the node's HTTP server: the reported one, the same port on the host that the user typed (a
  * tunnel, a container), and the port derived from the Redis port.
  */
-export function httpAddressesOf({ http, seed }: SeedAnswer): string[] {
+export function listHttpAddresses({ http, seed }: SeedResponse): string[] {
   const reported = http === undefined ? undefined : parseAddress(http);
   const derived = formatAddress(seed.host, seed.port + HTTP_PORT_OFFSET);
   if (reported === undefined) return [derived];
@@ -139,25 +142,25 @@ export function httpAddressesOf({ http, seed }: SeedAnswer): string[] {
   return [...new Set([formatAddress(host, port), formatAddress(seed.host, port), derived])];
 }
 
-/** Like `askSeed`, for the HTTP address of a node or a proxy. */
-async function askHttpSeed(seed: TypedSeed, timeoutMs: number): Promise<SeedAnswer> {
+/** Like `querySeed`, for the HTTP address of a node or a proxy. */
+async function queryHttpSeed(seed: TypedSeed, timeoutMs: number): Promise<SeedResponse> {
   const { host, port, username, password, tls } = seed;
   const login = { username, password, tls };
   const search = { addresses: [formatAddress(host, port)], login, searchMs: timeoutMs };
   const { address, map } = await findNode(search);
-  const asked = parseNodeUrl(`${httpScheme(tls)}://${address}`);
-  const view = clusterViewIn(map, asked);
+  const responder = parseNodeUrl(`${httpScheme(tls)}://${address}`);
+  const view = parseClusterView(map, responder);
   const resp = view?.nodes.find(({ id }) => id === map.self)?.resp.at(-1);
   return {
     http: address,
     clusterId: view?.clusterId,
-    seed: { ...(resp ?? { host: asked.host, port: asked.port - HTTP_PORT_OFFSET }), ...login },
+    seed: { ...(resp ?? { host: responder.host, port: responder.port - HTTP_PORT_OFFSET }), ...login },
     serves: map.phase === 'serving',
   };
 }
 
 /** Combines all failures into one error, or returns the failure that all nodes have in common. */
-function noAnswer(errors: readonly Error[]): Error {
+function combineErrors(errors: readonly Error[]): Error {
   const messages = [...new Set(errors.map(({ message }) => message))];
   if (messages.length === 1) return errors[0]!;
   const remedies = new Set(errors.map((error) => (error instanceof QuoinError ? error.remedy : undefined)));
@@ -167,46 +170,49 @@ function noAnswer(errors: readonly Error[]): Error {
 
 /**
  * Resolves to the first response of a serving node, or else of a starting one. Rejects with all failures if no node responds.
- * `question` is a read command to piggyback: a process that has only this command then needs no further connection, and only a
+ * `request` is a read command to piggyback: a process that has only this command then needs no further connection, and only a
  * small part of the client.
  */
-export function askSeeds(
+export function querySeeds(
   seeds: readonly TypedSeed[],
   timeoutMs: number,
-  question?: readonly RespArgument[],
-): Promise<SeedAnswer> {
+  request?: readonly RespArgument[],
+): Promise<SeedResponse> {
   return new Promise((resolve, reject) => {
     const errors: Error[] = [];
     const open = new Set<RespClient>();
-    let starting: SeedAnswer | undefined;
+    let starting: SeedResponse | undefined;
     let left = seeds.length;
     let next = 0;
-    let silence: NodeJS.Timeout | undefined;
-    const settle = (answer: SeedAnswer | undefined): void => {
-      clearTimeout(silence);
+    let nextSeedTimer: NodeJS.Timeout | undefined;
+    const settle = (response: SeedResponse | undefined): void => {
+      clearTimeout(nextSeedTimer);
       next = seeds.length;
-      if (answer === undefined) reject(noAnswer(errors));
-      else resolve(answer);
+      if (response === undefined) reject(combineErrors(errors));
+      else resolve(response);
       for (const client of open) client.close();
     };
-    const askNext = (): void => {
-      clearTimeout(silence);
+    const queryNext = (): void => {
+      clearTimeout(nextSeedTimer);
       const seed = seeds[next++];
       if (seed === undefined) return;
-      silence = setTimeout(askNext, SILENCE_MS);
-      (seed.isHttp === true ? askHttpSeed(seed, timeoutMs) : askSeed(seed, timeoutMs, open, true, question))
+      nextSeedTimer = setTimeout(queryNext, NEXT_SEED_DELAY_MS);
+      (seed.isHttp === true
+        ? queryHttpSeed(seed, timeoutMs)
+        : querySeed(seed, timeoutMs, open, true, request)
+      )
         .then(
-          (answer) => {
-            if (answer.serves) settle(answer);
-            else starting ??= answer;
+          (response) => {
+            if (response.serves) settle(response);
+            else starting ??= response;
           },
           (error: unknown) => errors.push(asError(error)),
         )
         .finally(() => {
           if (--left === 0) settle(starting);
-          else askNext();
+          else queryNext();
         });
     };
-    askNext();
+    queryNext();
   });
 }

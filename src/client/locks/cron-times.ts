@@ -5,7 +5,7 @@ import { asError, QuoinError } from '../../base/errors.js';
 /** The initial span of the backward search for the latest time. It doubles until a time is found. */
 const FIRST_SPAN_MS = 60_000;
 
-export class Times {
+export class CronTimes {
   readonly #cron: Cron;
 
   /** Throws WRONG_ARGUMENTS. */

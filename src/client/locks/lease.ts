@@ -8,23 +8,23 @@
  * - a lost lock is never held again under the same token.
  */
 import { asError, QuoinError } from '../../base/errors.js';
-import { onAbort, pause } from '../signals.js';
-import type { LockPlaces } from './lock-queue.js';
+import { abortableDelay, onAbort } from '../signals.js';
+import type { LockQueues } from './lock-queue.js';
 
 /** The fraction of a lease during which the lock counts as held. The rest is a safety margin. */
-export const USED_SHARE = 0.8;
+export const USABLE_LEASE_FRACTION = 0.8;
 const RENEWALS_PER_LEASE = 3;
 /** The delay before retrying a renewal that failed. */
 const RETRY_MS = 100;
 
 /** Returns whether the error may be transient, so that the next attempt may succeed. */
-export function mayPass(error: unknown): boolean {
+export function isTransientError(error: unknown): boolean {
   return error instanceof QuoinError && (error.retriable || error.code === 'OUTCOME_UNKNOWN');
 }
 
 export class Lease {
   readonly token: number;
-  readonly #places: LockPlaces;
+  readonly #queues: LockQueues;
   readonly #name: Buffer;
   readonly #ttlMs: number;
   readonly #interruption = new AbortController();
@@ -36,15 +36,15 @@ export class Lease {
   loss: QuoinError | undefined;
 
   /** `sentAtMs` is the send time of the request whose response granted the lock. */
-  constructor(places: LockPlaces, name: Buffer, token: number, ttlMs: number, sentAtMs: number) {
-    this.#places = places;
+  constructor(queues: LockQueues, name: Buffer, fencingToken: number, ttlMs: number, sentAtMs: number) {
+    this.#queues = queues;
     this.#name = name;
-    this.token = token;
+    this.token = fencingToken;
     this.#ttlMs = ttlMs;
-    const { closing } = places;
+    const { closing } = queues;
     this.#forgetClosing = closing && onAbort(closing, () => this.#lose('the client was closed'));
     this.#renewed(sentAtMs);
-    void this.#keep(sentAtMs);
+    void this.#renewLoop(sentAtMs);
   }
 
   get signal(): AbortSignal {
@@ -59,7 +59,7 @@ export class Lease {
   /** Releases the lock. Never rejects. */
   async end(): Promise<void> {
     this.#stop();
-    const leaving = this.#places.leavePlace(this.#name, this.token).catch(() => undefined);
+    const leaving = this.#queues.leaveLockQueue(this.#name, this.token).catch(() => undefined);
     // Do not wait if the lock was lost, since the cluster may be unreachable.
     if (this.loss === undefined) await leaving;
   }
@@ -80,29 +80,29 @@ export class Lease {
   #renewed(sentAtMs: number): void {
     if (this.#ending.signal.aborted) return;
     this.#cancelDeadline?.();
-    const { clock } = this.#places;
-    const leftMs = sentAtMs + this.#ttlMs * USED_SHARE - clock.monotonicMs();
+    const { clock } = this.#queues;
+    const leftMs = sentAtMs + this.#ttlMs * USABLE_LEASE_FRACTION - clock.monotonicMs();
     const lose = (): void => this.#lose('the cluster did not renew it in time');
     if (leftMs > 0) this.#cancelDeadline = clock.startTimer(leftMs, lose);
     else lose();
   }
 
-  async #keep(heldSinceMs: number): Promise<void> {
+  async #renewLoop(heldSinceMs: number): Promise<void> {
     const { signal } = this.#ending;
-    const { clock } = this.#places;
-    const wish = { token: this.token, ttlMs: this.#ttlMs, waitMs: 0 };
+    const { clock } = this.#queues;
+    const queueRequest = { token: this.token, ttlMs: this.#ttlMs, waitMs: 0 };
     let nextAtMs = heldSinceMs + this.#ttlMs / RENEWALS_PER_LEASE;
     for (;;) {
-      await pause(Math.max(0, nextAtMs - clock.monotonicMs()), signal, clock.startTimer);
+      await abortableDelay(Math.max(0, nextAtMs - clock.monotonicMs()), signal, clock.startTimer);
       if (signal.aborted) return;
       const sentAtMs = clock.monotonicMs();
       try {
-        await this.#places.takePlace(this.#name, wish, signal);
+        await this.#queues.joinLockQueue(this.#name, queueRequest, signal);
         this.#renewed(sentAtMs);
         nextAtMs = sentAtMs + this.#ttlMs / RENEWALS_PER_LEASE;
       } catch (error) {
         if (signal.aborted) return;
-        if (!mayPass(error)) this.#lose(asError(error).message, error);
+        if (!isTransientError(error)) this.#lose(asError(error).message, error);
         nextAtMs = clock.monotonicMs() + RETRY_MS;
       }
     }

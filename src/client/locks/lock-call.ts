@@ -1,14 +1,14 @@
 /** Requests that join, renew or leave the wait queue of a lock (`docs/http.md`). */
-import { HttpCall, unexpectedAnswer } from '../calls/call.js';
-import { percentEncode, queryOf } from '../calls/http-encoding.js';
-import { jsonObjectOf } from '../transport/http-errors.js';
-import type { HttpAnswer, HttpRequest } from '../transport/http-exchange.js';
-import type { LockPlace, PlaceWish } from './lock-queue.js';
+import { HttpApiCall, unexpectedResponse } from '../calls/call.js';
+import { formatQuery, percentEncode } from '../calls/http-encoding.js';
+import { parseJsonObject } from '../transport/http-errors.js';
+import type { HttpRequest, HttpResponse } from '../transport/http-exchange.js';
+import type { LockQueueRequest, LockTicket } from './lock-queue.js';
 
 /** Each attempt gets this fraction of the lease, so that several nodes can be tried before it expires. */
 const ATTEMPTS_PER_LEASE = 5;
 
-abstract class PlaceCall<Result> extends HttpCall<Result> {
+abstract class LockQueueCall<Result> extends HttpApiCall<Result> {
   readonly #bucket: string;
   readonly #name: Buffer;
 
@@ -30,57 +30,62 @@ abstract class PlaceCall<Result> extends HttpCall<Result> {
     return this.#name.length;
   }
 
-  protected requestWith(method: 'POST' | 'DELETE', query: Parameters<typeof queryOf>[0]): HttpRequest {
-    const path = `/v1/locks/${this.#bucket}${queryOf({ key: percentEncode(this.#name), ...query })}`;
+  protected requestWith(method: 'POST' | 'DELETE', query: Parameters<typeof formatQuery>[0]): HttpRequest {
+    const path = `/v1/locks/${this.#bucket}${formatQuery({ key: percentEncode(this.#name), ...query })}`;
     return { method, path, headers: {}, body: undefined, waits: true };
   }
 }
 
-export class TakePlaceCall extends PlaceCall<LockPlace> {
-  readonly #wish: PlaceWish;
+export class JoinLockQueueCall extends LockQueueCall<LockTicket> {
+  readonly #queueRequest: LockQueueRequest;
 
-  constructor(bucket: string, name: Buffer, wish: PlaceWish) {
+  constructor(bucket: string, name: Buffer, queueRequest: LockQueueRequest) {
     super(bucket, name);
-    this.#wish = wish;
+    this.#queueRequest = queueRequest;
   }
 
   /** Renewing an existing queue entry is idempotent. */
-  override get isRepeatable(): boolean {
-    return this.#wish.token !== 0;
+  override get isIdempotent(): boolean {
+    return this.#queueRequest.token !== 0;
   }
 
-  override get silenceMs(): number {
-    return this.#wish.waitMs + this.#wish.ttlMs / ATTEMPTS_PER_LEASE;
+  override get idleTimeoutMs(): number {
+    return this.#queueRequest.waitMs + this.#queueRequest.ttlMs / ATTEMPTS_PER_LEASE;
   }
 
   request(): HttpRequest {
-    const { token, ttlMs, waitMs } = this.#wish;
+    const { token: fencingToken, ttlMs, waitMs } = this.#queueRequest;
     const wait = waitMs === 0 ? undefined : `${waitMs}ms`;
-    return this.requestWith('POST', { ttl: `${ttlMs}ms`, wait, token: token === 0 ? undefined : token });
+    return this.requestWith('POST', {
+      ttl: `${ttlMs}ms`,
+      wait,
+      token: fencingToken === 0 ? undefined : fencingToken,
+    });
   }
 
-  resultOfAnswer({ body }: HttpAnswer): LockPlace {
-    const { token, held } = jsonObjectOf(body) ?? {};
-    if (typeof token !== 'number' || typeof held !== 'boolean') throw unexpectedAnswer('no place in a queue');
-    return { token, isHeld: held };
+  decodeResponse({ body }: HttpResponse): LockTicket {
+    const { token: fencingToken, held } = parseJsonObject(body) ?? {};
+    if (typeof fencingToken !== 'number' || typeof held !== 'boolean')
+      throw unexpectedResponse('no place in a queue');
+    return { token: fencingToken, isHeld: held };
   }
 }
 
-export class LeavePlaceCall extends PlaceCall<void> {
-  readonly #token: number;
+export class LeaveLockQueueCall extends LockQueueCall<void> {
+  readonly #fencingToken: number;
 
-  constructor(bucket: string, name: Buffer, token: number) {
+  constructor(bucket: string, name: Buffer, fencingToken: number) {
     super(bucket, name);
-    this.#token = token;
+    this.#fencingToken = fencingToken;
   }
 
-  override get isRepeatable(): boolean {
+  override get isIdempotent(): boolean {
     return true;
   }
 
   request(): HttpRequest {
-    return this.requestWith('DELETE', { token: this.#token });
+    return this.requestWith('DELETE', { token: this.#fencingToken });
   }
 
-  resultOfAnswer(): void {}
+  decodeResponse(): void {}
 }

@@ -1,7 +1,7 @@
 /** The client's interface to the wait queue of a lock in the cluster. Its guarantees are described in `src/store/locks.ts`. */
 import type { ApplicationClock } from '../timers.js';
 
-export interface PlaceWish {
+export interface LockQueueRequest {
   /** The token of the queue entry to renew, or 0 to add a new entry at the end of the queue. */
   readonly token: number;
   /** How long the queue entry is kept without a renewal. */
@@ -10,15 +10,15 @@ export interface PlaceWish {
   readonly waitMs: number;
 }
 
-export interface LockPlace {
+export interface LockTicket {
   readonly token: number;
   readonly isHeld: boolean;
 }
 
-export interface LockPlaces {
+export interface LockQueues {
   /** Joins the queue or renews an entry. Rejects with LOCK_LOST if the token is no longer in the queue. */
-  takePlace(name: Buffer, wish: PlaceWish, signal: AbortSignal): Promise<LockPlace>;
-  leavePlace(name: Buffer, token: number): Promise<void>;
+  joinLockQueue(name: Buffer, queueRequest: LockQueueRequest, signal: AbortSignal): Promise<LockTicket>;
+  leaveLockQueue(name: Buffer, fencingToken: number): Promise<void>;
   /** Aborted when the client is closed. If it is undefined, the next renewal detects the closing. */
   readonly closing: AbortSignal | undefined;
   readonly clock: ApplicationClock;

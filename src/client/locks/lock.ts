@@ -1,15 +1,15 @@
 /** Implements `Bucket.lock` and `Bucket.elect`: waits for a lock, and runs work while holding it. */
 import { QuoinError } from '../../base/errors.js';
-import { type Bytes, ownBytes } from '../bucket/bucket.js';
-import { onAbort, pause, unlessAborted } from '../signals.js';
-import { Lease, mayPass, USED_SHARE } from './lease.js';
-import type { LockPlace, LockPlaces } from './lock-queue.js';
+import { type Bytes, copyToBuffer } from '../bucket/bucket.js';
+import { abortableDelay, onAbort, unlessAborted } from '../signals.js';
+import { isTransientError, Lease, USABLE_LEASE_FRACTION } from './lease.js';
+import type { LockQueues, LockTicket } from './lock-queue.js';
 import {
   type ElectionOptions,
   type HeldLock,
-  type LockChoice,
   type LockOptions,
-  lockChoiceOf,
+  type LockSettings,
+  parseLockOptions,
 } from './options.js';
 
 /** Wait requests per lease. Each one also renews the queue entry. */
@@ -25,61 +25,62 @@ function isLoss(error: unknown): boolean {
   return error instanceof QuoinError && error.code === 'LOCK_LOST';
 }
 
-class Waiting {
-  readonly #places: LockPlaces;
+class LockWaiter {
+  readonly #queues: LockQueues;
   readonly #name: Buffer;
-  readonly #choice: LockChoice;
+  readonly #choice: LockSettings;
   readonly #untilMs: number;
   /** The token of this waiter's queue entry, or 0 if it has none. */
-  #token = 0;
+  #fencingToken = 0;
 
-  constructor(places: LockPlaces, name: Buffer, choice: LockChoice) {
-    this.#places = places;
+  constructor(queues: LockQueues, name: Buffer, choice: LockSettings) {
+    this.#queues = queues;
     this.#name = name;
     this.#choice = choice;
-    this.#untilMs = places.clock.monotonicMs() + choice.waitMs;
+    this.#untilMs = queues.clock.monotonicMs() + choice.waitMs;
   }
 
   /** Resolves when the lock is held. */
-  async end(): Promise<Lease> {
+  async acquire(): Promise<Lease> {
     const { signal, ttlMs, waitMs } = this.#choice;
-    const { clock } = this.#places;
+    const { clock } = this.#queues;
     let wasLate = false;
     try {
       for (;;) {
         signal.throwIfAborted();
         const sentAtMs = clock.monotonicMs();
-        const place = await this.#ask();
-        this.#token = place?.token ?? 0;
-        if (place?.isHeld === true) {
+        const entry = await this.#joinOrRenew();
+        this.#fencingToken = entry?.token ?? 0;
+        if (entry?.isHeld === true) {
           // A lease that was granted during a pause of this process is renewed once, so that the work does not start without it.
-          const isLate = clock.monotonicMs() - sentAtMs >= ttlMs * USED_SHARE;
-          if (!isLate || wasLate) return new Lease(this.#places, this.#name, place.token, ttlMs, sentAtMs);
+          const isLate = clock.monotonicMs() - sentAtMs >= ttlMs * USABLE_LEASE_FRACTION;
+          if (!isLate || wasLate) return new Lease(this.#queues, this.#name, entry.token, ttlMs, sentAtMs);
           wasLate = true;
         } else if (clock.monotonicMs() >= this.#untilMs)
           throw new QuoinError('TIMEOUT', `others have held the lock for ${waitMs} ms`);
       }
     } catch (error) {
-      if (this.#token !== 0) this.#places.leavePlace(this.#name, this.#token).catch(() => undefined);
+      if (this.#fencingToken !== 0)
+        this.#queues.leaveLockQueue(this.#name, this.#fencingToken).catch(() => undefined);
       signal.throwIfAborted();
       throw error;
     }
   }
 
   /** Joins the queue or renews the entry. Returns undefined if the entry was lost; the waiter then rejoins at the end of the queue. */
-  async #ask(): Promise<LockPlace | undefined> {
+  async #joinOrRenew(): Promise<LockTicket | undefined> {
     const { signal, ttlMs } = this.#choice;
-    const token = this.#token;
-    if (token === 0) return await this.#join();
-    const leftMs = Math.ceil(this.#untilMs - this.#places.clock.monotonicMs());
+    const fencingToken = this.#fencingToken;
+    if (fencingToken === 0) return await this.#join();
+    const leftMs = Math.ceil(this.#untilMs - this.#queues.clock.monotonicMs());
     const waitMs = Math.max(0, Math.min(Math.floor(ttlMs / WAITS_PER_LEASE), leftMs));
     try {
-      return await this.#places.takePlace(this.#name, { token, ttlMs, waitMs }, signal);
+      return await this.#queues.joinLockQueue(this.#name, { token: fencingToken, ttlMs, waitMs }, signal);
     } catch (error) {
       if (isLoss(error)) return undefined;
-      if (signal.aborted || !mayPass(error)) throw error;
-      await pause(PAUSE_MS, signal);
-      return { token, isHeld: false };
+      if (signal.aborted || !isTransientError(error)) throw error;
+      await abortableDelay(PAUSE_MS, signal);
+      return { token: fencingToken, isHeld: false };
     }
   }
 
@@ -87,20 +88,22 @@ class Waiting {
    * Joins the queue without waiting for the lock, so that the token is known and the entry can be removed even if the application
    * aborts.
    */
-  async #join(): Promise<LockPlace> {
+  async #join(): Promise<LockTicket> {
     const { signal, ttlMs } = this.#choice;
-    const joining = this.#places.takePlace(this.#name, { token: 0, ttlMs, waitMs: 0 }, NEVER);
+    const joining = this.#queues.joinLockQueue(this.#name, { token: 0, ttlMs, waitMs: 0 }, NEVER);
     try {
       return await unlessAborted(joining, signal);
     } catch (error) {
       if (signal.aborted)
-        joining.then(({ token }) => this.#places.leavePlace(this.#name, token)).catch(() => undefined);
+        joining
+          .then(({ token: fencingToken }) => this.#queues.leaveLockQueue(this.#name, fencingToken))
+          .catch(() => undefined);
       throw error;
     }
   }
 }
 
-async function workUnder<Result>(lease: Lease, work: Work<Result>, signal: AbortSignal): Promise<Result> {
+async function runWithLease<Result>(lease: Lease, work: Work<Result>, signal: AbortSignal): Promise<Result> {
   const forget = onAbort(signal, () => lease.interrupt(signal.reason));
   try {
     signal.throwIfAborted();
@@ -114,35 +117,39 @@ async function workUnder<Result>(lease: Lease, work: Work<Result>, signal: Abort
 }
 
 export async function withLock<Result>(
-  places: LockPlaces,
+  queues: LockQueues,
   name: Bytes,
   work: Work<Result>,
   options: LockOptions | undefined,
 ): Promise<Result> {
-  const choice = lockChoiceOf('lock', options);
-  return await workUnder(await new Waiting(places, ownBytes(name), choice).end(), work, choice.signal);
+  const choice = parseLockOptions('lock', options);
+  return await runWithLease(
+    await new LockWaiter(queues, copyToBuffer(name), choice).acquire(),
+    work,
+    choice.signal,
+  );
 }
 
 export async function elect<Result>(
-  places: LockPlaces,
+  queues: LockQueues,
   name: Bytes,
   work: Work<Result>,
   options: ElectionOptions | undefined,
 ): Promise<Result> {
-  const own = ownBytes(name);
-  const choice = lockChoiceOf('elect', options);
+  const own = copyToBuffer(name);
+  const choice = parseLockOptions('elect', options);
   const { signal } = choice;
   for (;;) {
     let lease: Lease;
     try {
-      lease = await new Waiting(places, own, choice).end();
+      lease = await new LockWaiter(queues, own, choice).acquire();
     } catch (error) {
-      if (signal.aborted || !mayPass(error)) throw error;
-      await pause(PAUSE_MS, signal);
+      if (signal.aborted || !isTransientError(error)) throw error;
+      await abortableDelay(PAUSE_MS, signal);
       continue;
     }
     try {
-      return await workUnder(lease, work, signal);
+      return await runWithLease(lease, work, signal);
     } catch (error) {
       // Work that is interrupted may end with any error.
       if (signal.aborted || (lease.loss === undefined && !isLoss(error))) throw error;

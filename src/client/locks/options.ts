@@ -60,7 +60,7 @@ export interface ScheduledJob {
   stop(): Promise<void>;
 }
 
-export interface LockChoice {
+export interface LockSettings {
   readonly ttlMs: number;
   readonly waitMs: number;
   readonly signal: AbortSignal;
@@ -70,7 +70,10 @@ const OPTIONS = new KnownOptions<LockOptions>('a lock', { ttlMs: true, waitMs: t
 const METHOD_OPTIONS = { lock: ['ttlMs', 'waitMs', 'signal'], elect: ['ttlMs', 'signal'] };
 
 /** Throws WRONG_ARGUMENTS. */
-export function lockChoiceOf(method: keyof typeof METHOD_OPTIONS, options: LockOptions = {}): LockChoice {
+export function parseLockOptions(
+  method: keyof typeof METHOD_OPTIONS,
+  options: LockOptions = {},
+): LockSettings {
   OPTIONS.checkFor(method, METHOD_OPTIONS[method], options);
   const { ttlMs = DEFAULT_TTL_MS, waitMs = Number.POSITIVE_INFINITY } = options;
   if (!(Number.isInteger(ttlMs) && ttlMs >= SHORTEST_TTL_MS && ttlMs <= LONGEST_TTL_MS))

@@ -5,8 +5,8 @@
  * Invariant: this process closes the connection only when it holds no locks, or has told the node that they do not depend on it.
  * The connection is therefore never closed because responses are late.
  */
-import type { ChannelPlaces } from '../channels/connector.js';
-import { pause } from '../signals.js';
+import type { ChannelConnector } from '../channels/connector.js';
+import { abortableDelay } from '../signals.js';
 import type { RespClient } from '../transport/resp-client.js';
 
 /** The delay between connection attempts while all nodes are unreachable or reject them. */
@@ -20,15 +20,15 @@ interface Held {
 
 const NO_LISTENER = { received: (): void => {} };
 
-export class Presence {
-  readonly #nodes: ChannelPlaces;
+export class LockPresence {
+  readonly #nodes: ChannelConnector;
   readonly #held = new Map<string, Held>();
   readonly #closing = new AbortController();
   #client: RespClient | undefined;
-  #isKept = false;
+  #isMaintaining = false;
 
   /** The connections that `nodes` opens must not time out on late responses. */
-  constructor(nodes: ChannelPlaces) {
+  constructor(nodes: ChannelConnector) {
     this.#nodes = nodes;
   }
 
@@ -38,13 +38,13 @@ export class Presence {
   }
 
   hold(held: Held): void {
-    this.#held.set(nameOf(held), held);
-    if (this.#client?.usable === true) this.#tell(this.#client, held);
-    else if (!this.#isKept) void this.#keep();
+    this.#held.set(toHeldKey(held), held);
+    if (this.#client?.usable === true) this.#reportHeld(this.#client, held);
+    else if (!this.#isMaintaining) void this.#maintainConnection();
   }
 
   forget(held: Held): void {
-    if (!this.#held.delete(nameOf(held))) return;
+    if (!this.#held.delete(toHeldKey(held))) return;
     // After the client is closed, closing the connection releases whatever it still held.
     if (!this.closing.aborted) this.#send(this.#client, held, 'OFF');
     else if (this.#held.size === 0) this.#client?.close();
@@ -57,31 +57,31 @@ export class Presence {
   }
 
   /** Opens the connection, and reopens it when it is lost. */
-  async #keep(): Promise<void> {
-    this.#isKept = true;
+  async #maintainConnection(): Promise<void> {
+    this.#isMaintaining = true;
     while (this.#held.size > 0 && !this.closing.aborted) {
       const client = await this.#nodes.connect(NO_LISTENER).catch(() => undefined);
       if (client !== undefined) {
         this.#client = client;
         if (this.closing.aborted && this.#held.size === 0) client.close();
-        for (const held of this.#held.values()) this.#tell(client, held);
+        for (const held of this.#held.values()) this.#reportHeld(client, held);
         await client.ended;
       }
-      await pause(PAUSE_MS, this.closing);
+      await abortableDelay(PAUSE_MS, this.closing);
     }
-    this.#isKept = false;
+    this.#isMaintaining = false;
   }
 
-  #tell(client: RespClient, held: Held): void {
+  #reportHeld(client: RespClient, held: Held): void {
     this.#send(client, held, client.localAddress);
   }
 
-  #send(client: RespClient | undefined, { bucket, name, token }: Held, address: string): void {
+  #send(client: RespClient | undefined, { bucket, name, token: fencingToken }: Held, address: string): void {
     // If the node rejects this, the lock is still released when its lease expires.
-    client?.command('QUOIN.HOLD', bucket, name, String(token), address).catch(() => undefined);
+    client?.command('QUOIN.HOLD', bucket, name, String(fencingToken), address).catch(() => undefined);
   }
 }
 
-function nameOf({ bucket, token }: Held): string {
-  return `${bucket} ${token}`;
+function toHeldKey({ bucket, token: fencingToken }: Held): string {
+  return `${bucket} ${fencingToken}`;
 }

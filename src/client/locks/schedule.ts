@@ -9,15 +9,15 @@
 import { asError, QuoinError } from '../../base/errors.js';
 import type { Bucket } from '../bucket/bucket.js';
 import { KnownOptions } from '../known-options.js';
-import { linkSignals, pause } from '../signals.js';
-import { Times } from './cron-times.js';
-import { mayPass } from './lease.js';
+import { abortableDelay, linkSignals } from '../signals.js';
+import { CronTimes } from './cron-times.js';
+import { isTransientError } from './lease.js';
 import { withLock } from './lock.js';
-import type { LockPlaces } from './lock-queue.js';
+import type { LockQueues } from './lock-queue.js';
 import type { HeldLock, JobOptions, JobRun, ScheduledJob } from './options.js';
 
 /** The longest sleep between checks of the wall clock, which may be adjusted while the job waits. */
-const LONGEST_PAUSE_MS = 30_000;
+const MAX_BACKOFF_MS = 30_000;
 /** The delay between retries while the cluster does not respond. */
 const RETRY_MS = 1000;
 
@@ -40,9 +40,9 @@ function warn(error: unknown): void {
 
 export class Schedule implements ScheduledJob {
   readonly #bucket: Bucket;
-  readonly #locks: LockPlaces;
+  readonly #locks: LockQueues;
   readonly #key: string;
-  readonly #times: Times;
+  readonly #times: CronTimes;
   readonly #job: Job;
   readonly #options: JobOptions;
   readonly #stopping = new AbortController();
@@ -53,7 +53,7 @@ export class Schedule implements ScheduledJob {
   /** Throws WRONG_ARGUMENTS. */
   constructor(
     bucket: Bucket,
-    locks: LockPlaces,
+    locks: LockQueues,
     name: string,
     times: string,
     job: Job,
@@ -67,7 +67,7 @@ export class Schedule implements ScheduledJob {
     this.#locks = locks;
     this.#settledMs = this.#nowMs;
     this.#key = `${name}:last`;
-    this.#times = new Times(times, timeZone);
+    this.#times = new CronTimes(times, timeZone);
     this.#job = job;
     this.#options = options;
     this.#signal = this.#stopping.signal;
@@ -96,11 +96,11 @@ export class Schedule implements ScheduledJob {
         await this.#waitUntil(nextMs);
       } catch (error) {
         if (signal.aborted) return;
-        if (!mayPass(error) && !(error instanceof QuoinError && error.code === 'LOCK_LOST')) {
+        if (!isTransientError(error) && !(error instanceof QuoinError && error.code === 'LOCK_LOST')) {
           this.#report(error);
           return;
         }
-        await pause(RETRY_MS, signal);
+        await abortableDelay(RETRY_MS, signal);
       }
     }
   }
@@ -108,7 +108,7 @@ export class Schedule implements ScheduledJob {
   async #waitUntil(timeMs: number): Promise<void> {
     const { startTimer } = this.#locks.clock;
     while (this.#nowMs < timeMs && !this.#signal.aborted)
-      await pause(Math.min(timeMs - this.#nowMs, LONGEST_PAUSE_MS), this.#signal, startTimer);
+      await abortableDelay(Math.min(timeMs - this.#nowMs, MAX_BACKOFF_MS), this.#signal, startTimer);
   }
 
   get #nowMs(): number {
@@ -122,32 +122,32 @@ export class Schedule implements ScheduledJob {
     if (entry === undefined) {
       // This is the first process ever to schedule the job, so earlier times do not count.
       const nowMs = this.#nowMs;
-      await this.#note('absent', nowMs);
+      await this.#recordTime('absent', nowMs);
       return nowMs;
     }
-    if (this.#dueSince(entry.value) === undefined) return timeIn(entry.value, this.#nowMs);
+    if (this.#dueSince(entry.value) === undefined) return parseSettledTime(entry.value, this.#nowMs);
     const { ttlMs } = this.#options;
-    return await withLock(this.#locks, this.#key, (held) => this.#settleAlone(held), { signal, ttlMs });
+    return await withLock(this.#locks, this.#key, (held) => this.#settleUnderLock(held), { signal, ttlMs });
   }
 
-  async #settleAlone(held: HeldLock): Promise<number> {
+  async #settleUnderLock(held: HeldLock): Promise<number> {
     const entry = await this.#bucket.getEntry(this.#key, { signal: this.#signal });
     if (entry === undefined) return this.#nowMs;
     const dueMs = this.#dueSince(entry.value);
-    if (dueMs === undefined) return timeIn(entry.value, this.#nowMs);
+    if (dueMs === undefined) return parseSettledTime(entry.value, this.#nowMs);
     const { runs, maxDelayMs = Number.POSITIVE_INFINITY } = this.#options;
     const isTooLate = this.#nowMs - dueMs > maxDelayMs;
     if (isTooLate || runs === 'at-most-once') {
-      const isNoted = await this.#note(entry.version, dueMs);
+      const isNoted = await this.#recordTime(entry.version, dueMs);
       if (isNoted && !isTooLate) await this.#work(held, dueMs);
-    } else if (await this.#work(held, dueMs)) await this.#note(entry.version, dueMs);
+    } else if (await this.#work(held, dueMs)) await this.#recordTime(entry.version, dueMs);
     return dueMs;
   }
 
   /** Runs the job. Returns false if it was interrupted. */
-  async #work({ signal, token }: HeldLock, timeMs: number): Promise<boolean> {
+  async #work({ signal, token: fencingToken }: HeldLock, timeMs: number): Promise<boolean> {
     try {
-      await this.#job({ signal, token, time: new Date(timeMs) });
+      await this.#job({ signal, token: fencingToken, time: new Date(timeMs) });
       return true;
     } catch (error) {
       if (signal.aborted) return false;
@@ -158,11 +158,11 @@ export class Schedule implements ScheduledJob {
   }
 
   #dueSince(value: Buffer): number | undefined {
-    return this.#times.latestBetween(timeIn(value, this.#nowMs), this.#nowMs);
+    return this.#times.latestBetween(parseSettledTime(value, this.#nowMs), this.#nowMs);
   }
 
   /** Records a settled time. Returns false if another process has recorded one in the meantime. */
-  async #note(expected: number | 'absent', timeMs: number): Promise<boolean> {
+  async #recordTime(expected: number | 'absent', timeMs: number): Promise<boolean> {
     const value = new Date(timeMs).toISOString();
     return (await this.#bucket.compareAndSet(this.#key, expected, value, { ttlMs: 0 })) !== undefined;
   }
@@ -173,7 +173,7 @@ export class Schedule implements ScheduledJob {
 }
 
 /** Parses a settled time. A value that is not a time, such as one written by hand, counts as now. */
-function timeIn(value: Buffer, nowMs: number): number {
+function parseSettledTime(value: Buffer, nowMs: number): number {
   const timeMs = Date.parse(value.toString('utf8'));
   return Number.isNaN(timeMs) ? nowMs : timeMs;
 }

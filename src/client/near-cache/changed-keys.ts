@@ -1,17 +1,17 @@
 /** The request for the keys that have changed, and its response (`src/api/operations/changed-keys.ts`). */
-import { HttpCall, unexpectedAnswer } from '../calls/call.js';
-import { keyIn, queryOf } from '../calls/http-encoding.js';
-import { jsonObjectOf } from '../transport/http-errors.js';
-import type { HttpAnswer, HttpRequest } from '../transport/http-exchange.js';
+import { HttpApiCall, unexpectedResponse } from '../calls/call.js';
+import { decodeJsonBytes, formatQuery } from '../calls/http-encoding.js';
+import { parseJsonObject } from '../transport/http-errors.js';
+import type { HttpRequest, HttpResponse } from '../transport/http-exchange.js';
 
-export interface ChangedKey {
+export interface KeyInvalidation {
   readonly key: Buffer;
   /** The version of the key's last change. */
   readonly version: number;
 }
 
-export interface ChangedKeys {
-  readonly keys: readonly ChangedKey[];
+export interface InvalidationBatch {
+  readonly keys: readonly KeyInvalidation[];
   /** The position to send with the next request. */
   readonly position: string;
   /** Whether the responses so far cover every write that was acknowledged before this request. */
@@ -20,18 +20,18 @@ export interface ChangedKeys {
   readonly isReset: boolean;
 }
 
-function keyOf(json: unknown): ChangedKey {
+function parseChangedKey(json: unknown): KeyInvalidation {
   const { key, version } = json as Readonly<Record<string, unknown>>;
-  return { key: keyIn(key), version: Number(version) };
+  return { key: decodeJsonBytes(key), version: Number(version) };
 }
 
-export class ChangedKeysCall extends HttpCall<ChangedKeys> {
+export class ChangedKeysCall extends HttpApiCall<InvalidationBatch> {
   readonly #path: string;
 
   /** Without a position, the call only returns the position from which to follow changes. */
   constructor(bucket: string, after: string | undefined, waitMs: number) {
     super();
-    this.#path = `/v1/changed/${bucket}${queryOf({ after, wait: `${waitMs}ms` })}`;
+    this.#path = `/v1/changed/${bucket}${formatQuery({ after, wait: `${waitMs}ms` })}`;
   }
 
   get isWrite(): boolean {
@@ -46,10 +46,15 @@ export class ChangedKeysCall extends HttpCall<ChangedKeys> {
     return { method: 'GET', path: this.#path, headers: {}, body: undefined, isInBackground: true };
   }
 
-  resultOfAnswer({ body }: HttpAnswer): ChangedKeys {
-    const { keys, position, complete, reset } = jsonObjectOf(body) ?? {};
+  decodeResponse({ body }: HttpResponse): InvalidationBatch {
+    const { keys, position, complete, reset } = parseJsonObject(body) ?? {};
     if (!Array.isArray(keys) || typeof position !== 'string')
-      throw unexpectedAnswer('no list of changed keys');
-    return { keys: keys.map(keyOf), position, isComplete: complete === true, isReset: reset === true };
+      throw unexpectedResponse('no list of changed keys');
+    return {
+      keys: keys.map(parseChangedKey),
+      position,
+      isComplete: complete === true,
+      isReset: reset === true,
+    };
   }
 }

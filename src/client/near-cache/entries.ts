@@ -20,7 +20,7 @@ export interface NearEntry {
 /** Memory for an entry besides its name and value. */
 const OVERHEAD_BYTES = 300;
 
-function sizeOf({ name, value }: NearEntry): number {
+function measureEntry({ name, value }: NearEntry): number {
   return name.length + (value?.length ?? 0) + OVERHEAD_BYTES;
 }
 
@@ -41,10 +41,10 @@ export class NearEntries {
 
   set(entry: NearEntry): void {
     this.delete(entry.name);
-    const sizeBytes = sizeOf(entry);
+    const sizeBytes = measureEntry(entry);
     if (sizeBytes > this.#maxBytes) return;
     this.sizeBytes += sizeBytes;
-    this.#makeRoom();
+    this.#evictToFit();
     this.#entries.set(entry.name, entry);
   }
 
@@ -52,7 +52,7 @@ export class NearEntries {
     const entry = this.#entries.get(name);
     if (entry === undefined) return;
     this.#entries.delete(name);
-    this.sizeBytes -= sizeOf(entry);
+    this.sizeBytes -= measureEntry(entry);
   }
 
   clear(): void {
@@ -60,7 +60,7 @@ export class NearEntries {
     this.sizeBytes = 0;
   }
 
-  #makeRoom(): void {
+  #evictToFit(): void {
     while (this.sizeBytes > this.#maxBytes) {
       const { value: entry } = this.#hand.next();
       if (entry === undefined) this.#hand = this.#entries.values();

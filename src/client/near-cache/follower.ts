@@ -5,11 +5,11 @@
  * It does not keep the process alive.
  */
 import { type ErrorCode, QuoinError } from '../../base/errors.js';
-import type { ChangedKeys } from './changed-keys.js';
+import type { InvalidationBatch } from './changed-keys.js';
 import type { NearCache } from './near-cache.js';
 
 /** Waits for changes after a position. Without a position it only returns where to start. Rejects with `QuoinError`. */
-type AskChangedKeys = (after: string | undefined, waitMs: number) => Promise<ChangedKeys>;
+type FetchChangedKeys = (after: string | undefined, waitMs: number) => Promise<InvalidationBatch>;
 
 /**
  * The fraction of `maxStalenessMs` that one request waits. The next response must arrive before the cache goes stale, from
@@ -17,12 +17,12 @@ type AskChangedKeys = (after: string | undefined, waitMs: number) => Promise<Cha
  */
 const WAIT_SHARE = 1 / 3;
 /** The longest duration of one long poll. Proxies may close idle connections after half a minute. */
-const LONGEST_WAIT_MS = 10_000;
+const MAX_LONG_POLL_MS = 10_000;
 /** A cache that has not been used for this long is emptied, and polling stops. */
 const IDLE_MS = 60_000;
 const PAUSE_MS = 100;
 /** How long the first read waits for polling to start. After that it goes to the cluster anyway, and its result is not cached. */
-const LONGEST_BEGINNING_MS = 1000;
+const MAX_STARTUP_WAIT_MS = 1000;
 
 function pause(): Promise<void> {
   return new Promise((resolve) => {
@@ -36,37 +36,37 @@ function pause(): Promise<void> {
 type Outcome = 'answered' | 'failed' | 'over';
 
 /** Errors that make a near cache impossible. They are reported to the application. */
-const REFUSALS: ReadonlySet<ErrorCode> = new Set(['NOT_SUPPORTED', 'NOT_PERMITTED']);
+const FATAL_CODES: ReadonlySet<ErrorCode> = new Set(['NOT_SUPPORTED', 'NOT_PERMITTED']);
 
 export class NearCacheFollower {
   readonly #cache: NearCache;
-  readonly #ask: AskChangedKeys;
+  readonly #fetchChanges: FetchChangedKeys;
   readonly #maxStalenessMs: number;
   #position: string | undefined;
   #isRunning = false;
   #firstOutcome: Promise<unknown> | undefined;
   #hasBegun = false;
   /** Why the changes of the bucket cannot be followed. */
-  #refusal: QuoinError | undefined;
+  #rejection: QuoinError | undefined;
 
-  constructor(cache: NearCache, maxStalenessMs: number, ask: AskChangedKeys) {
+  constructor(cache: NearCache, maxStalenessMs: number, fetchChanges: FetchChangedKeys) {
     this.#cache = cache;
     this.#maxStalenessMs = maxStalenessMs;
-    this.#ask = ask;
+    this.#fetchChanges = fetchChanges;
   }
 
   /** Called on each cache miss. The first one waits until polling has started, so that its result can be cached. */
   async follow(): Promise<void> {
     if (!this.#isRunning) void this.#run();
     if (!this.#hasBegun) await this.#begin();
-    if (this.#refusal !== undefined) throw this.#refusal;
+    if (this.#rejection !== undefined) throw this.#rejection;
   }
 
   async #begin(): Promise<void> {
     let timer: ReturnType<typeof setTimeout> | undefined;
     // This timer also keeps the process alive, which the background request does not.
     const late = new Promise((resolve) => {
-      timer = setTimeout(resolve, LONGEST_BEGINNING_MS);
+      timer = setTimeout(resolve, MAX_STARTUP_WAIT_MS);
     });
     await Promise.race([this.#firstOutcome, late]);
     clearTimeout(timer);
@@ -76,9 +76,9 @@ export class NearCacheFollower {
   async #run(): Promise<void> {
     this.#isRunning = true;
     for (let outcome: Outcome = 'answered'; outcome !== 'over'; ) {
-      const asked = this.#askOnce();
-      this.#firstOutcome ??= asked;
-      outcome = await asked;
+      const polling = this.#pollOnce();
+      this.#firstOutcome ??= polling;
+      outcome = await polling;
       if (outcome === 'failed') await pause();
       if (performance.now() - this.#cache.usedAtMs >= IDLE_MS) outcome = 'over';
     }
@@ -87,13 +87,13 @@ export class NearCacheFollower {
     this.#isRunning = false;
   }
 
-  async #askOnce(): Promise<Outcome> {
-    const askedAtMs = performance.now();
+  async #pollOnce(): Promise<Outcome> {
+    const sentAtMs = performance.now();
     try {
-      const changed = await this.#ask(this.#position, this.#waitMs);
+      const changed = await this.#fetchChanges(this.#position, this.#waitMs);
       this.#position = changed.isReset ? undefined : changed.position;
-      this.#refusal = undefined;
-      this.#cache.take(changed, askedAtMs);
+      this.#rejection = undefined;
+      this.#cache.take(changed, sentAtMs);
       return 'answered';
     } catch (error) {
       return this.#failed(error instanceof QuoinError ? error : new QuoinError('INTERNAL', String(error)));
@@ -103,16 +103,16 @@ export class NearCacheFollower {
   /** How long the next request may wait for changes: 0 while the cache is too stale to serve reads. */
   get #waitMs(): number {
     if (this.#position === undefined || this.#cache.stalenessMs >= this.#maxStalenessMs) return 0;
-    return Math.min(LONGEST_WAIT_MS, Math.floor(this.#maxStalenessMs * WAIT_SHARE));
+    return Math.min(MAX_LONG_POLL_MS, Math.floor(this.#maxStalenessMs * WAIT_SHARE));
   }
 
   #failed(cause: QuoinError): Outcome {
     const { code, message, remedy } = cause;
-    const isRefused = REFUSALS.has(code);
+    const isRefused = FATAL_CODES.has(code);
     // Another node may respond soon. If none does, the cache stops serving reads once it is too stale.
     if (!isRefused && code !== 'CLOSED') return 'failed';
     if (isRefused)
-      this.#refusal = new QuoinError(code, `there can be no near cache: ${message}`, { cause, remedy });
+      this.#rejection = new QuoinError(code, `there can be no near cache: ${message}`, { cause, remedy });
     return 'over';
   }
 }

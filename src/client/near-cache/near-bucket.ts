@@ -1,12 +1,12 @@
 /** A bucket whose reads are answered from memory while the cluster says that nothing has changed. */
 import type { PlainReply } from '../../base/plain-reply.js';
-import { checkOptions, stalenessOf } from '../bucket/arguments.js';
+import { checkBucketOptions, parseMaxStaleness } from '../bucket/arguments.js';
 import {
   type Bytes,
   type ChangeOptions,
+  copyToBuffer,
   type Entry,
   type HasOptions,
-  ownBytes,
   type ReadOptions,
   type Transaction,
   toBuffer,
@@ -28,13 +28,13 @@ import type { NearCache } from './near-cache.js';
 const BEYOND_ASCII = /[\u0080-\uffff]/;
 
 /** The bytes of a key as latin-1 text; for most keys that is the key itself. */
-function nameOf(key: Bytes): string {
+function toCacheKey(key: Bytes): string {
   if (typeof key === 'string' && !BEYOND_ASCII.test(key)) return key;
   return toBuffer(key).toString('latin1');
 }
 
 /** A copy, since the application may change what it gets. */
-function ownValueOf({ value }: NearEntry): Buffer | undefined {
+function copyValue({ value }: NearEntry): Buffer | undefined {
   return value && Buffer.from(value);
 }
 
@@ -56,7 +56,7 @@ export class NearBucket extends BucketHandle {
   /** Not `async`, so that a cache hit costs only one Promise. */
   override get(key: Bytes, options?: ReadOptions): Promise<Buffer | undefined> {
     const found = this.#find(key, options);
-    return found === undefined ? this.#read(key, options) : Promise.resolve(ownValueOf(found));
+    return found === undefined ? this.#read(key, options) : Promise.resolve(copyValue(found));
   }
 
   override getText(key: Bytes, options?: ReadOptions): Promise<string | undefined> {
@@ -67,7 +67,7 @@ export class NearBucket extends BucketHandle {
   /** The fast path for a string key without options. All other calls are validated first. */
   #find(key: Bytes, options: ReadOptions | undefined): NearEntry | undefined {
     if (options !== undefined || typeof key !== 'string') return undefined;
-    return this.#cache.find(nameOf(key), this.#maxStalenessMs);
+    return this.#cache.find(toCacheKey(key), this.#maxStalenessMs);
   }
 
   async #read(key: Bytes, options: ReadOptions | undefined): Promise<Buffer | undefined> {
@@ -75,16 +75,16 @@ export class NearBucket extends BucketHandle {
   }
 
   override async getEntry(key: Bytes, options: ReadOptions = {}): Promise<Entry | undefined> {
-    checkOptions('get', options);
+    checkBucketOptions('get', options);
     const { r, signal } = options;
     // Pass the call on, so that the node rejects `r` and explains why.
     if (r !== undefined) return await this.#source.getEntry(key, options);
     signal?.throwIfAborted();
-    const name = nameOf(key);
-    const maxStalenessMs = Math.min(this.#maxStalenessMs, stalenessOf(options) ?? this.#maxStalenessMs);
+    const name = toCacheKey(key);
+    const maxStalenessMs = Math.min(this.#maxStalenessMs, parseMaxStaleness(options) ?? this.#maxStalenessMs);
     const found = this.#cache.find(name, maxStalenessMs);
     if (found === undefined) {
-      const own = ownBytes(key);
+      const own = copyToBuffer(key);
       const following = this.#follower.follow();
       await (signal === undefined ? following : unlessAborted(following, signal));
       return await this.#cache.read(name, () => this.#source.getEntry(own, { signal }));
@@ -112,14 +112,14 @@ export class NearBucket extends BucketHandle {
     compute: () => Bytes | Promise<Bytes>,
     options?: WriteOptions,
   ): Promise<Buffer> {
-    const own = ownBytes(key);
-    const present = await this.get(own, { signal: options?.signal });
-    return present ?? (await this.#invalidate(own, () => this.#source.getOrSet(own, compute, options)));
+    const own = copyToBuffer(key);
+    const existing = await this.get(own, { signal: options?.signal });
+    return existing ?? (await this.#invalidate(own, () => this.#source.getOrSet(own, compute, options)));
   }
 
   /** Runs a write, and keeps its key out of the cache until the outcome is known. */
   async #invalidate<Result>(key: Bytes, work: () => Promise<Result>): Promise<Result> {
-    return await this.#cache.write([nameOf(key)], work);
+    return await this.#cache.write([toCacheKey(key)], work);
   }
 
   /** Transactions read from the cluster, because stale cached values would only make them fail. */
@@ -135,7 +135,7 @@ export class NearBucket extends BucketHandle {
   }
 
   override async commit(steps: readonly TransactionStep[], options: ChangeOptions): Promise<boolean> {
-    const written = steps.filter(({ write }) => write !== undefined).map(({ key }) => nameOf(key));
+    const written = steps.filter(({ write }) => write !== undefined).map(({ key }) => toCacheKey(key));
     return await this.#cache.write(written, () => this.#source.commit(steps, options));
   }
 

@@ -15,7 +15,7 @@
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Entry } from '../bucket/bucket.js';
-import type { ChangedKeys } from './changed-keys.js';
+import type { InvalidationBatch } from './changed-keys.js';
 import { NearEntries, type NearEntry } from './entries.js';
 
 /**
@@ -26,9 +26,9 @@ const DOUBT_MS = 3 * LIMITS.requestTimeoutMs;
 const NEVER = Number.POSITIVE_INFINITY;
 
 /** A read that is in flight. */
-interface Reading {
+interface PendingRead {
   /** The lowest version that may be cached. It is raised when the key changes during the read. */
-  leastVersion: number;
+  minVersion: number;
 }
 
 export class NearCache {
@@ -36,10 +36,10 @@ export class NearCache {
   usedAtMs = 0;
   readonly #entries: NearEntries;
   /** The cache reflects every write that was acknowledged before this time. */
-  #rightAtMs = Number.NEGATIVE_INFINITY;
+  #validAsOfMs = Number.NEGATIVE_INFINITY;
   /** Whether invalidations are being received. Nothing can be cached without them. */
   #isFollowing = false;
-  readonly #reading = new Map<string, Set<Reading>>();
+  readonly #reading = new Map<string, Set<PendingRead>>();
   /** Number of writes in flight, by key. */
   readonly #writing = new Map<string, number>();
   /** Keys whose last write may still be applied, mapped to the time when that doubt ends; oldest first. */
@@ -53,7 +53,7 @@ export class NearCache {
   find(name: string, maxStalenessMs: number): NearEntry | undefined {
     const nowMs = performance.now();
     this.usedAtMs = nowMs;
-    if (nowMs - this.#rightAtMs >= maxStalenessMs) return undefined;
+    if (nowMs - this.#validAsOfMs >= maxStalenessMs) return undefined;
     const entry = this.#entries.get(name);
     if (entry === undefined || entry.expiresAtMs <= nowMs) return undefined;
     entry.isUsed = true;
@@ -62,18 +62,18 @@ export class NearCache {
 
   /** The time since the cache was last known to be current. */
   get stalenessMs(): number {
-    return performance.now() - this.#rightAtMs;
+    return performance.now() - this.#validAsOfMs;
   }
 
   /** Reads from the cluster, and caches the result if that is safe. */
-  async read(name: string, ask: () => Promise<Entry | undefined>): Promise<Entry | undefined> {
-    if (!this.#isFollowing || this.#writing.has(name) || this.#doubtful.has(name)) return await ask();
-    const reading: Reading = { leastVersion: 0 };
+  async read(name: string, fetchEntry: () => Promise<Entry | undefined>): Promise<Entry | undefined> {
+    if (!this.#isFollowing || this.#writing.has(name) || this.#doubtful.has(name)) return await fetchEntry();
+    const reading: PendingRead = { minVersion: 0 };
     const all = this.#reading.get(name) ?? new Set();
     this.#reading.set(name, all.add(reading));
     try {
-      const entry = await ask();
-      if ((entry?.version ?? 0) >= reading.leastVersion) this.#keep(name, entry);
+      const entry = await fetchEntry();
+      if ((entry?.version ?? 0) >= reading.minVersion) this.#keep(name, entry);
       return entry;
     } finally {
       all.delete(reading);
@@ -130,17 +130,17 @@ export class NearCache {
     this.#doubtful.set(name, performance.now() + DOUBT_MS);
   }
 
-  /** Applies the response to a changed-keys request that was sent at `askedAtMs`. */
-  take({ keys, isComplete, isReset }: ChangedKeys, askedAtMs: number): void {
+  /** Applies the response to a changed-keys request that was sent at `sentAtMs`. */
+  take({ keys, isComplete, isReset }: InvalidationBatch, sentAtMs: number): void {
     if (isReset) {
       this.clear();
       return;
     }
     for (const { key, version } of keys) this.#drop(key.toString('latin1'), version);
     this.#isFollowing = true;
-    if (isComplete) this.#rightAtMs = askedAtMs;
+    if (isComplete) this.#validAsOfMs = sentAtMs;
     for (const [name, untilMs] of this.#doubtful) {
-      if (untilMs > askedAtMs) break;
+      if (untilMs > sentAtMs) break;
       this.#doubtful.delete(name);
     }
   }
@@ -150,15 +150,14 @@ export class NearCache {
     const entry = this.#entries.get(name);
     if (entry !== undefined && entry.version < version) this.#entries.delete(name);
     for (const reading of this.#reading.get(name) ?? [])
-      reading.leastVersion = Math.max(reading.leastVersion, version);
+      reading.minVersion = Math.max(reading.minVersion, version);
   }
 
   clear(): void {
     this.#entries.clear();
-    for (const readings of this.#reading.values())
-      for (const reading of readings) reading.leastVersion = NEVER;
+    for (const readings of this.#reading.values()) for (const reading of readings) reading.minVersion = NEVER;
     this.#isFollowing = false;
-    this.#rightAtMs = Number.NEGATIVE_INFINITY;
+    this.#validAsOfMs = Number.NEGATIVE_INFINITY;
   }
 }
 

@@ -5,7 +5,7 @@ import type { BucketHandle } from '../bucket/bucket-handle.js';
 import { NearCacheFollower } from './follower.js';
 import { NearBucket } from './near-bucket.js';
 import { NearCache } from './near-cache.js';
-import { type HandleOptions, nearCacheOf } from './options.js';
+import { type HandleOptions, parseNearCacheOptions } from './options.js';
 
 interface SharedCache {
   readonly maxStalenessMs: number;
@@ -18,8 +18,8 @@ export class NearCaches {
   readonly #byBucket = new Map<string, SharedCache>();
 
   /** Returns the bucket with a near cache, if the options ask for one. Throws WRONG_ARGUMENTS. */
-  handleOf(bucket: BucketHandle, options: HandleOptions | undefined): Bucket {
-    const wanted = nearCacheOf(options);
+  getHandle(bucket: BucketHandle, options: HandleOptions | undefined): Bucket {
+    const wanted = parseNearCacheOptions(options);
     if (wanted === undefined) return bucket;
     const { maxStalenessMs, maxBytes } = wanted;
     let shared = this.#byBucket.get(bucket.name);

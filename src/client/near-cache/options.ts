@@ -25,7 +25,7 @@ const CACHE_OPTIONS = new KnownOptions<NearCacheOptions>('nearCache', {
   maxStalenessMs: true,
   maxBytes: true,
 });
-const LEAST_STALENESS_MS = 100;
+const MIN_STALENESS_MS = 100;
 
 function checked(name: keyof NearCacheOptions, value: number, least: number): number {
   if (Number.isSafeInteger(value) && value >= least) return value;
@@ -33,7 +33,7 @@ function checked(name: keyof NearCacheOptions, value: number, least: number): nu
 }
 
 /** Returns undefined if the handle has no near cache. Throws WRONG_ARGUMENTS. */
-export function nearCacheOf(options: HandleOptions | undefined): NearCacheSettings | undefined {
+export function parseNearCacheOptions(options: HandleOptions | undefined): NearCacheSettings | undefined {
   HANDLE_OPTIONS.check(options);
   const chosen = options?.nearCache;
   if (chosen === undefined) return undefined;
@@ -42,7 +42,7 @@ export function nearCacheOf(options: HandleOptions | undefined): NearCacheSettin
   CACHE_OPTIONS.check(chosen);
   const { maxStalenessMs = 1000, maxBytes = 64 * 1024 * 1024 } = chosen;
   return {
-    maxStalenessMs: checked('maxStalenessMs', maxStalenessMs, LEAST_STALENESS_MS),
+    maxStalenessMs: checked('maxStalenessMs', maxStalenessMs, MIN_STALENESS_MS),
     maxBytes: checked('maxBytes', maxBytes, 1),
   };
 }

@@ -2,15 +2,15 @@
  * Tracks the outcomes of a call's attempts and decides whether it may be retried. The HTTP and RESP transports both report to it.
  *
  * Reads can always be retried. A write is retried if it definitely had no effect, or if a retry is harmless: either the node
- * recognizes it by its idempotency key (`stamp`), or the write is idempotent. A write that is abandoned while one of its attempts
+ * recognizes it by its idempotency key (`requestId`), or the write is idempotent. A write that is abandoned while one of its attempts
  * may have taken effect fails with OUTCOME_UNKNOWN, whatever the last node responded.
  */
 import { type ErrorCode, QuoinError } from '../../base/errors.js';
 import type { NodeAddress } from '../discovery/node-choice.js';
-import type { WriteStamp } from './write-sessions.js';
+import type { WriteRequestId } from './write-sessions.js';
 
 /** Errors caused by the node rather than by the request, so that another node may succeed. */
-const TROUBLE_OF_THE_NODE: ReadonlySet<ErrorCode> = new Set([
+const NODE_FAULT_CODES: ReadonlySet<ErrorCode> = new Set([
   'STARTING',
   'SHUTTING_DOWN',
   'SYNC_FAILED',
@@ -19,12 +19,12 @@ const TROUBLE_OF_THE_NODE: ReadonlySet<ErrorCode> = new Set([
   'LOST_DISK',
 ]);
 
-export function isTroubleOfNode({ code }: QuoinError): boolean {
-  return TROUBLE_OF_THE_NODE.has(code);
+export function isNodeFault({ code }: QuoinError): boolean {
+  return NODE_FAULT_CODES.has(code);
 }
 
 /** Parses the newer version that an OVERTAKEN error reports. */
-function newerVersionIn({ message }: QuoinError): number {
+function parseNewerVersion({ message }: QuoinError): number {
   return Number(/\d+/.exec(message)?.[0] ?? 0);
 }
 
@@ -32,50 +32,51 @@ function newerVersionIn({ message }: QuoinError): number {
 export interface Attempt {
   readonly node: NodeAddress;
   /** How long to wait for the node to send anything before the attempt times out. */
-  readonly silenceMs: number;
+  readonly idleTimeoutMs: number;
   /** Aborts the attempt. */
   readonly signal: AbortSignal;
   /** The idempotency key by which the node recognizes a retried write. */
-  readonly stamp: WriteStamp | undefined;
+  readonly requestId: WriteRequestId | undefined;
 }
 
 export class Attempts {
   readonly isWrite: boolean;
-  /** Whether the write is idempotent, even without a `stamp`. */
-  readonly isRepeatable: boolean;
+  /** Whether the write is idempotent, even without a `requestId`. */
+  readonly isIdempotent: boolean;
   /** The idempotency key, shared by all attempts. If it is undefined, nodes cannot recognize a retry. */
-  stamp: WriteStamp | undefined;
+  requestId: WriteRequestId | undefined;
   /** The error of a failed attempt that may still have taken effect, or undefined if there was no such attempt. */
-  doubt: QuoinError | undefined;
+  ambiguousFailure: QuoinError | undefined;
   /** The error of the latest attempt. */
   last: QuoinError | undefined;
   /** Whether an attempt failed with OVERTAKEN. Some replicas may then have stored a version that a newer one hides. */
   #isOvertaken = false;
 
-  constructor({ isWrite, isRepeatable }: { readonly isWrite: boolean; readonly isRepeatable: boolean }) {
+  constructor({ isWrite, isIdempotent }: { readonly isWrite: boolean; readonly isIdempotent: boolean }) {
     this.isWrite = isWrite;
-    this.isRepeatable = isRepeatable;
+    this.isIdempotent = isIdempotent;
   }
 
   /** Records that a node rejected the call. Returns the final error, or undefined if the call may be retried. */
-  refused(failure: QuoinError): QuoinError | undefined {
+  recordRejection(failure: QuoinError): QuoinError | undefined {
     this.last = failure;
-    if (failure.code === 'OVERTAKEN' && this.stamp !== undefined) return this.#overtaken(failure, this.stamp);
+    if (failure.code === 'OVERTAKEN' && this.requestId !== undefined)
+      return this.#handleOvertaken(failure, this.requestId);
     if (this.isWrite && !failure.definite) {
-      this.doubt = failure;
+      this.ambiguousFailure = failure;
       if (!this.#mayRepeat) return failure;
     }
-    const mayHelp = failure.retriable || failure.code === 'OUTCOME_UNKNOWN' || isTroubleOfNode(failure);
-    return mayHelp ? undefined : failure;
+    const canRetry = failure.retriable || failure.code === 'OUTCOME_UNKNOWN' || isNodeFault(failure);
+    return canRetry ? undefined : failure;
   }
 
-  /** Records that a node did not respond. `mayHaveArrived` means that it may have executed the call. Returns the same as `refused`. */
-  unanswered(failure: QuoinError, mayHaveArrived: boolean): QuoinError | undefined {
+  /** Records that a node did not respond. `mayHaveArrived` means that it may have executed the call. Returns the same as `recordRejection`. */
+  recordNoResponse(failure: QuoinError, mayHaveArrived: boolean): QuoinError | undefined {
     this.last = failure;
     if (!this.isWrite || !mayHaveArrived) return undefined;
     const text = `${failure.message}; the write may have happened`;
-    this.doubt = this.last = new QuoinError('OUTCOME_UNKNOWN', text, { cause: failure });
-    return this.#mayRepeat ? undefined : this.doubt;
+    this.ambiguousFailure = this.last = new QuoinError('OUTCOME_UNKNOWN', text, { cause: failure });
+    return this.#mayRepeat ? undefined : this.ambiguousFailure;
   }
 
   /**
@@ -83,31 +84,31 @@ export class Attempts {
    * included, since it is more informative than `reason`. `isPending` means that an attempt has reached a node that has not
    * responded.
    */
-  givenUp(reason: QuoinError, isPending: boolean): QuoinError {
+  toFinalError(reason: QuoinError, isPending: boolean): QuoinError {
     const { last } = this;
     const text = last === undefined ? reason.message : `${reason.message}; the last attempt: ${last.message}`;
     const cause = last ?? reason;
-    if (this.doubt !== undefined || this.#isOvertaken || (this.isWrite && isPending))
+    if (this.ambiguousFailure !== undefined || this.#isOvertaken || (this.isWrite && isPending))
       return new QuoinError('OUTCOME_UNKNOWN', text, { cause });
     if (reason.code !== 'TIMEOUT') return new QuoinError(reason.code, text, { cause });
     return new QuoinError(cause.code, text, { cause, remedy: cause.remedy });
   }
 
   get #mayRepeat(): boolean {
-    return this.isRepeatable || this.stamp !== undefined;
+    return this.isIdempotent || this.requestId !== undefined;
   }
 
   /**
    * Handles an eventual bucket that has a newer version of the key. The write is retried with a higher version, unless an earlier
    * attempt may have taken effect: the newer version may then have been written after it.
    */
-  #overtaken(failure: QuoinError, stamp: WriteStamp): QuoinError | undefined {
-    const { doubt } = this;
-    if (doubt !== undefined) {
-      const text = `${doubt.message}; the key has been written since, so it is not sent again`;
-      return new QuoinError('OUTCOME_UNKNOWN', text, { cause: doubt });
+  #handleOvertaken(failure: QuoinError, requestId: WriteRequestId): QuoinError | undefined {
+    const { ambiguousFailure } = this;
+    if (ambiguousFailure !== undefined) {
+      const text = `${ambiguousFailure.message}; the key has been written since, so it is not sent again`;
+      return new QuoinError('OUTCOME_UNKNOWN', text, { cause: ambiguousFailure });
     }
-    stamp.putAbove(newerVersionIn(failure));
+    requestId.putAbove(parseNewerVersion(failure));
     this.#isOvertaken = true;
     return undefined;
   }

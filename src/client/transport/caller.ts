@@ -7,30 +7,30 @@
  * when a node could not serve them.
  *
  * Invariants: every call settles at its deadline or soon after; the calls in flight, the queued calls and their total bytes are
- * bounded; a write keeps its idempotency key (`stamp`) across all attempts and both transports, so it is applied once.
+ * bounded; a write keeps its idempotency key (`requestId`) across all attempts and both transports, so it is applied once.
  */
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { Call, Transports } from '../calls/call.js';
-import { KeyCall, TOO_LONG } from '../calls/key-call.js';
-import { ClusterPlaces } from '../channels/connector.js';
+import type { ClientCall, Transports } from '../calls/call.js';
+import { KeyCall, VALUE_TOO_LONG } from '../calls/key-call.js';
+import { ClusterChannelConnector } from '../channels/connector.js';
 import { KnownNodes } from '../discovery/known-nodes.js';
 import type { NodeAddress } from '../discovery/node-choice.js';
-import { Presence } from '../locks/presence.js';
+import { LockPresence } from '../locks/presence.js';
 import { builtinModule } from '../platform.js';
 import { onAbort, unlessAborted } from '../signals.js';
 import { Attempts } from './attempts.js';
-import { NoAnswer, unreachable } from './http-exchange.js';
+import { NoResponseError, unreachable } from './http-exchange.js';
 import { HttpTransport } from './http-transport.js';
 import { LeaderLinks } from './leader-links.js';
 import type { Login } from './login.js';
-import type { PendingRequest } from './resp-client.js';
-import { failureOf } from './resp-errors.js';
+import type { PendingRespRequest } from './resp-client.js';
+import { parseErrorReply } from './resp-errors.js';
 import { RespError, type RespValue } from './resp-reader.js';
 import { RedisTransport, type RedisTransportOptions } from './resp-transport.js';
-import { Rounds } from './retries.js';
+import { RetryLoop } from './retries.js';
 import { runTraced, tracerProvider } from './tracing.js';
-import { WriteSessions, type WriteStamp } from './write-sessions.js';
+import { type WriteRequestId, WriteSessions } from './write-sessions.js';
 
 /** How many times a call is sent over the Redis protocol before it falls back to HTTP, which backs off between attempts. */
 const MAX_PIPELINED_ATTEMPTS = 3;
@@ -38,18 +38,18 @@ const MAX_PIPELINED_ATTEMPTS = 3;
 const COMPACTED_LENGTH = 1024;
 
 /** The longest duration of one long poll. Proxies may close idle connections after half a minute. */
-const LONGEST_WAIT_MS = 10_000;
+const MAX_LONG_POLL_MS = 10_000;
 
 const DEFAULT_ATTEMPT_TIMEOUT_MS = 4000;
 /** Equal to the number of outstanding writes that a session allows. */
 export const MAX_INFLIGHT = 1024;
 const DEFAULT_HTTP_INFLIGHT = 64;
 
-export interface CallerOptions {
+export interface CallDispatcherOptions {
   /** HTTP addresses, or those of the Redis protocol. */
   readonly nodes: readonly NodeAddress[];
   /** The RESP addresses of nodes, for calls that are Redis commands. Undefined if there are no such calls. */
-  readonly redis?: Pick<RedisTransportOptions, 'places' | 'clusterId' | 'goesRound'>;
+  readonly redis?: Pick<RedisTransportOptions, 'addresses' | 'clusterId' | 'roundRobin'>;
   readonly login: Login;
   /** The timeout of a call, including all its attempts. */
   readonly timeoutMs: number;
@@ -59,13 +59,13 @@ export interface CallerOptions {
   /** Whether writes carry idempotency keys, by which nodes recognize a retry. Default: true. */
   readonly exactlyOnce?: boolean;
   /** Whether to connect to all leaders. That is not worth its cost for a client that makes only a few calls. Default: true. */
-  readonly linksLeaders?: boolean;
+  readonly connectsToLeaders?: boolean;
 }
 
-class CallInFlight<Result> implements PendingRequest {
+class CallInFlight<Result> implements PendingRespRequest {
   sentAtMs = 0;
-  readonly #caller: Caller;
-  readonly #call: Call<Result>;
+  readonly #caller: CallDispatcher;
+  readonly #call: ClientCall<Result>;
   readonly #attempts: Attempts;
   readonly #deadlineMs: number;
   readonly #resolve: (result: Result) => void;
@@ -77,8 +77,8 @@ class CallInFlight<Result> implements PendingRequest {
   #isDone = false;
 
   constructor(
-    caller: Caller,
-    call: Call<Result>,
+    caller: CallDispatcher,
+    call: ClientCall<Result>,
     deadlineMs: number,
     resolve: (result: Result) => void,
     reject: (error: unknown) => void,
@@ -111,7 +111,7 @@ class CallInFlight<Result> implements PendingRequest {
       return;
     }
     const { isWrite, bucket } = this.#call;
-    if (isWrite && bucket !== undefined) this.#attempts.stamp = this.#caller.newStamp();
+    if (isWrite && bucket !== undefined) this.#attempts.requestId = this.#caller.newRequestId();
     this.#send(nowMs);
   }
 
@@ -121,31 +121,31 @@ class CallInFlight<Result> implements PendingRequest {
     if (call instanceof KeyCall && call.isPipelined && this.#pipelinedAttempts++ < MAX_PIPELINED_ATTEMPTS) {
       const connection = this.#caller.links?.choose(call, nowMs);
       if (connection !== undefined) {
-        call.write(connection.begin(this), this.#attempts.stamp);
+        call.write(connection.begin(this), this.#attempts.requestId);
         return;
       }
     }
-    this.#askNodes();
+    this.#tryNodes();
   }
 
-  answered(value: RespValue): void {
+  onReply(value: RespValue): void {
     if (this.#isDone) return;
     if (value instanceof RespError) {
-      const failure = failureOf(value);
-      const final = this.#attempts.refused(failure);
+      const failure = parseErrorReply(value);
+      const final = this.#attempts.recordRejection(failure);
       if (final !== undefined) this.#fail(final);
       else if (failure.code === 'OVERTAKEN') this.#send(performance.now());
-      else this.#askNodes();
+      else this.#tryNodes();
       return;
     }
-    let result: Result | typeof TOO_LONG;
+    let result: Result | typeof VALUE_TOO_LONG;
     try {
-      result = (this.#call as KeyCall<Result>).resultOf(value);
+      result = (this.#call as KeyCall<Result>).decodeReply(value);
     } catch (error) {
       this.#fail(error);
       return;
     }
-    if (result === TOO_LONG) this.#askNodes();
+    if (result === VALUE_TOO_LONG) this.#tryNodes();
     else this.#succeed(result);
   }
 
@@ -153,25 +153,26 @@ class CallInFlight<Result> implements PendingRequest {
     if (this.#isDone) return;
     const { isClosed, links } = this.#caller;
     const { isWrite } = this.#call;
-    const final = this.#attempts.unanswered(new QuoinError('UNREACHABLE', message, { cause }), true);
-    if (isClosed) this.#fail(this.#attempts.doubt ?? new QuoinError('CLOSED', 'the client was closed'));
+    const final = this.#attempts.recordNoResponse(new QuoinError('UNREACHABLE', message, { cause }), true);
+    if (isClosed)
+      this.#fail(this.#attempts.ambiguousFailure ?? new QuoinError('CLOSED', 'the client was closed'));
     else if (final !== undefined) this.#fail(final);
     else {
-      links?.noteTrouble();
+      links?.scheduleRefresh();
       // Whether a write without a version may be retried depends on the bucket, which is looked up over HTTP.
-      if (isWrite && this.#attempts.stamp?.hasVersion !== true) this.#askNodes();
+      if (isWrite && this.#attempts.requestId?.hasVersion !== true) this.#tryNodes();
       else this.#send(performance.now());
     }
   }
 
   isOver(nowMs: number): boolean {
     if (this.#isDone || nowMs < this.#deadlineMs) return this.#isDone;
-    this.#fail(this.#attempts.givenUp(this.#caller.timeout(), this.sentAtMs > 0));
+    this.#fail(this.#attempts.toFinalError(this.#caller.timeout(), this.sentAtMs > 0));
     return true;
   }
 
-  #askNodes(): void {
-    this.#caller.askNodes(this.#call, this.#attempts, this.#deadlineMs, this.#signal).then(
+  #tryNodes(): void {
+    this.#caller.tryNodes(this.#call, this.#attempts, this.#deadlineMs, this.#signal).then(
       (result) => this.#succeed(result),
       (error: unknown) => this.#fail(error),
     );
@@ -198,26 +199,26 @@ class CallInFlight<Result> implements PendingRequest {
     if (this.#isDone) return;
     this.#isDone = true;
     this.#forgetSignal?.();
-    this.#attempts.stamp?.end();
+    this.#attempts.requestId?.end();
     this.#caller.ended(this);
   }
 }
 
-export class Caller implements Transports {
-  /** Undefined if the runtime has no TCP connections, or `linksLeaders` is false. */
+export class CallDispatcher implements Transports {
+  /** Undefined if the runtime has no TCP connections, or `connectsToLeaders` is false. */
   readonly links: LeaderLinks | undefined;
-  /** Undefined if the runtime has no TCP connections, or `linksLeaders` is false. */
-  readonly presence: Presence | undefined;
+  /** Undefined if the runtime has no TCP connections, or `connectsToLeaders` is false. */
+  readonly presence: LockPresence | undefined;
   isClosed = false;
-  readonly #options: CallerOptions;
+  readonly #options: CallDispatcherOptions;
   readonly attemptTimeoutMs: number;
   readonly #maxInflight: number;
   readonly #sessions = new WriteSessions();
   readonly http: HttpTransport;
   readonly redis: RedisTransport;
   readonly nodes: KnownNodes;
-  /** The abort controllers of the calls in `askNodes` and `askInBackground`. */
-  readonly #endings = new Set<AbortController>();
+  /** The abort controllers of the calls in `tryNodes` and `sendInBackground`. */
+  readonly #abortControllers = new Set<AbortController>();
   /** The node that serves background requests. */
   #backgroundNode: NodeAddress | undefined;
   #inFlight = 0;
@@ -227,42 +228,42 @@ export class Caller implements Transports {
   #first = 0;
   #isStarting = false;
 
-  constructor(options: CallerOptions) {
+  constructor(options: CallDispatcherOptions) {
     const { nodes, redis, login, timeoutMs, maxInflight } = options;
     this.#options = options;
     this.attemptTimeoutMs = options.attemptTimeoutMs ?? Math.min(DEFAULT_ATTEMPT_TIMEOUT_MS, timeoutMs);
     this.#maxInflight = maxInflight ?? MAX_INFLIGHT;
-    const silenceMs = this.attemptTimeoutMs;
+    const idleTimeoutMs = this.attemptTimeoutMs;
     this.http = new HttpTransport({
       nodes,
       login,
       maxInflight: maxInflight ?? DEFAULT_HTTP_INFLIGHT,
-      searchMs: silenceMs,
+      searchMs: idleTimeoutMs,
     });
-    const { places = [], clusterId, goesRound = false } = redis ?? {};
+    const { addresses = [], clusterId, roundRobin = false } = redis ?? {};
     this.redis = new RedisTransport({
-      places,
+      addresses,
       clusterId,
-      goesRound,
+      roundRobin,
       login,
       timeoutMs,
-      attemptTimeoutMs: silenceMs,
+      attemptTimeoutMs: idleTimeoutMs,
     });
-    this.nodes = new KnownNodes(this.http, this.#sessions.versions, silenceMs);
-    if (options.linksLeaders === false || builtinModule('node:net') === undefined) return;
-    this.links = new LeaderLinks({ nodes: this.nodes, login, silenceMs });
-    this.presence = new Presence(new ClusterPlaces(this.nodes, login, silenceMs, true));
+    this.nodes = new KnownNodes(this.http, this.#sessions.versions, idleTimeoutMs);
+    if (options.connectsToLeaders === false || builtinModule('node:net') === undefined) return;
+    this.links = new LeaderLinks({ nodes: this.nodes, login, idleTimeoutMs });
+    this.presence = new LockPresence(new ClusterChannelConnector(this.nodes, login, idleTimeoutMs, true));
   }
 
   /** Rejects with `QuoinError`, or with the reason of the signal. */
-  run<Result>(call: Call<Result>, signal?: AbortSignal): Promise<Result> {
+  run<Result>(call: ClientCall<Result>, signal?: AbortSignal): Promise<Result> {
     const provider = tracerProvider();
     return provider === undefined
       ? this.#run(call, signal)
       : runTraced(provider, call, () => this.#run(call, signal));
   }
 
-  #run<Result>(call: Call<Result>, signal: AbortSignal | undefined): Promise<Result> {
+  #run<Result>(call: ClientCall<Result>, signal: AbortSignal | undefined): Promise<Result> {
     return new Promise((resolve, reject) => {
       const { sizeBytes } = call;
       const waiting = this.#queue.length - this.#first;
@@ -290,54 +291,55 @@ export class Caller implements Transports {
     this.isClosed = true;
     this.presence?.close();
     this.links?.close();
-    for (const ending of this.#endings) ending.abort(new QuoinError('CLOSED', 'the client was closed'));
+    for (const ending of this.#abortControllers)
+      ending.abort(new QuoinError('CLOSED', 'the client was closed'));
     this.nodes.close();
     this.http.close();
     this.redis.close();
   }
 
   /** Returns the idempotency key for a new write, or undefined if writes must not be sent twice. */
-  newStamp(): WriteStamp | undefined {
+  newRequestId(): WriteRequestId | undefined {
     return this.#options.exactlyOnce === false ? undefined : this.#sessions.begin();
   }
 
   /** Runs a long poll, which does not take an in-flight slot. The `waitMs` passed to `callFor` is shorter than the call timeout. */
-  async wait<Result>(callFor: (waitMs: number) => Call<Result>, signal: AbortSignal): Promise<Result> {
+  async wait<Result>(callFor: (waitMs: number) => ClientCall<Result>, signal: AbortSignal): Promise<Result> {
     signal.throwIfAborted();
     if (this.isClosed) throw new QuoinError('CLOSED', 'the client is closed');
     const { timeoutMs } = this.#options;
-    const call = callFor(Math.min(LONGEST_WAIT_MS, Math.floor(timeoutMs / 2)));
-    const asking = this.askNodes(call, new Attempts(call), performance.now() + timeoutMs, signal);
-    return await unlessAborted(asking, signal);
+    const call = callFor(Math.min(MAX_LONG_POLL_MS, Math.floor(timeoutMs / 2)));
+    const pending = this.tryNodes(call, new Attempts(call), performance.now() + timeoutMs, signal);
+    return await unlessAborted(pending, signal);
   }
 
   /**
    * Sends a call to one node, allowing it `waitMs` more than the usual attempt timeout. The request does not keep the process
    * alive. On failure it rejects with `QuoinError`, and the next call uses another node.
    */
-  async askInBackground<Result>(call: Call<Result>, waitMs: number): Promise<Result> {
+  async sendInBackground<Result>(call: ClientCall<Result>, waitMs: number): Promise<Result> {
     if (this.isClosed) throw new QuoinError('CLOSED', 'the client is closed');
-    const nodes = call.nodesAmong(this);
+    const nodes = call.selectNodes(this);
     // Pick a random node, so that clients spread over all nodes.
     const node = this.#backgroundNode ?? nodes.all[Math.floor(Math.random() * nodes.all.length)]!;
     this.#backgroundNode = node;
     const ending = new AbortController();
-    this.#endings.add(ending);
+    this.#abortControllers.add(ending);
     try {
-      const silenceMs = waitMs + this.attemptTimeoutMs;
-      return await call.attempt(this, { node, silenceMs, signal: ending.signal, stamp: undefined });
+      const idleTimeoutMs = waitMs + this.attemptTimeoutMs;
+      return await call.attempt(this, { node, idleTimeoutMs, signal: ending.signal, requestId: undefined });
     } catch (error) {
       if (this.isClosed) throw new QuoinError('CLOSED', 'the client was closed', { cause: error });
       this.#backgroundNode = nodes.next(new Set([node]), performance.now());
-      throw error instanceof NoAnswer ? unreachable(node, error) : error;
+      throw error instanceof NoResponseError ? unreachable(node, error) : error;
     } finally {
-      this.#endings.delete(ending);
+      this.#abortControllers.delete(ending);
     }
   }
 
   /** Tries the call on one node after another until it has an outcome or times out. Rejects with `QuoinError`. */
-  async askNodes<Result>(
-    call: Call<Result>,
+  async tryNodes<Result>(
+    call: ClientCall<Result>,
     attempts: Attempts,
     deadlineMs: number,
     signal: AbortSignal | undefined,
@@ -347,17 +349,19 @@ export class Caller implements Transports {
     const forgetSignal = signal && onAbort(signal, abort);
     const leftMs = Math.max(0, deadlineMs - performance.now());
     const deadline = setTimeout(() => ending.abort(this.timeout()), leftMs);
-    this.#endings.add(ending);
+    this.#abortControllers.add(ending);
     try {
-      return await new Rounds(call, attempts, {
+      return await new RetryLoop(call, attempts, {
         transports: this,
-        silenceMs: call.isPatient ? this.#options.timeoutMs : (call.silenceMs ?? this.attemptTimeoutMs),
+        idleTimeoutMs: call.usesFullTimeout
+          ? this.#options.timeoutMs
+          : (call.idleTimeoutMs ?? this.attemptTimeoutMs),
         signal: ending.signal,
       }).run();
     } finally {
       clearTimeout(deadline);
       forgetSignal?.();
-      this.#endings.delete(ending);
+      this.#abortControllers.delete(ending);
     }
   }
 

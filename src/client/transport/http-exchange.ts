@@ -23,14 +23,14 @@ export interface HttpRequest {
   readonly waits?: boolean;
 }
 
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
   readonly body: Buffer;
 }
 
 /** The error for a request that got no response. */
-export class NoAnswer extends Error {
+export class NoResponseError extends Error {
   override readonly name = 'NoAnswer';
   /** If false, the node definitely has not seen the request. */
   readonly mayHaveArrived: boolean;
@@ -42,7 +42,7 @@ export class NoAnswer extends Error {
 }
 
 /** Returns the error for an unanswered request that had no effect or was a read. */
-export function unreachable(node: NodeAddress, error: NoAnswer): QuoinError {
+export function unreachable(node: NodeAddress, error: NoResponseError): QuoinError {
   const { cause } = error;
   const remedy = cause instanceof QuoinError ? cause.remedy : cause instanceof Error && tlsRemedy(cause);
   const options = { cause: error, remedy: remedy || undefined };
@@ -59,58 +59,58 @@ export function createAgent(tls?: TlsOptions): Agent | undefined {
 }
 
 /**
- * Rejects only with `NoAnswer`. `silenceMs` is how long the connection may go without progress, including while it is being
+ * Rejects only with `NoResponseError`. `idleTimeoutMs` is how long the connection may go without progress, including while it is being
  * established. The signal aborts the request immediately.
  */
 export function exchange(
   agent: Agent | undefined,
   node: NodeAddress,
   call: HttpRequest,
-  silenceMs: number,
+  idleTimeoutMs: number,
   signal: AbortSignal,
-): Promise<HttpAnswer> {
+): Promise<HttpResponse> {
   const http = builtinModule(node.url.startsWith('https:') ? 'node:https' : 'node:http');
   return http === undefined || agent === undefined
-    ? fetchAnswer(node, call, silenceMs, signal)
-    : requestAnswer(http.request, agent, node, call, silenceMs, signal);
+    ? sendWithFetch(node, call, idleTimeoutMs, signal)
+    : sendWithNodeHttp(http.request, agent, node, call, idleTimeoutMs, signal);
 }
 
 /** For runtimes without `node:http`. */
-async function fetchAnswer(
+async function sendWithFetch(
   node: NodeAddress,
   { method, path, headers, body }: HttpRequest,
-  silenceMs: number,
+  idleTimeoutMs: number,
   signal: AbortSignal,
-): Promise<HttpAnswer> {
+): Promise<HttpResponse> {
   const url = node.url + path;
   // A URL parser treats a key `.` or `..` as a relative path segment, even when it is percent-encoded.
   if (new URL(url).pathname !== path.split('?', 1)[0])
-    throw new NoAnswer(`this runtime cannot send the path ${path}`, false, undefined);
+    throw new NoResponseError(`this runtime cannot send the path ${path}`, false, undefined);
   const ending = new AbortController();
-  const unlink = linkSignals(ending, [signal, AbortSignal.timeout(silenceMs)]);
+  const unlink = linkSignals(ending, [signal, AbortSignal.timeout(idleTimeoutMs)]);
   try {
-    const answer = await fetch(url, { method, headers, signal: ending.signal, ...(body && { body }) });
-    const received = Buffer.from(await answer.arrayBuffer());
-    return { status: answer.status, headers: Object.fromEntries(answer.headers), body: received };
+    const response = await fetch(url, { method, headers, signal: ending.signal, ...(body && { body }) });
+    const received = Buffer.from(await response.arrayBuffer());
+    return { status: response.status, headers: Object.fromEntries(response.headers), body: received };
   } catch (error) {
-    throw new NoAnswer(error instanceof Error ? connectionProblem(error) : String(error), true, error);
+    throw new NoResponseError(error instanceof Error ? connectionProblem(error) : String(error), true, error);
   } finally {
     unlink();
   }
 }
 
-function requestAnswer(
+function sendWithNodeHttp(
   request: typeof import('node:http').request,
   agent: Agent,
   node: NodeAddress,
   call: HttpRequest,
-  silenceMs: number,
+  idleTimeoutMs: number,
   signal: AbortSignal,
-): Promise<HttpAnswer> {
+): Promise<HttpResponse> {
   return new Promise((resolve, reject) => {
     let mayHaveArrived = false;
     const fail = (error: Error): void =>
-      reject(new NoAnswer(connectionProblem(error), mayHaveArrived, error));
+      reject(new NoResponseError(connectionProblem(error), mayHaveArrived, error));
     const { method, path, body } = call;
     const headers: Record<string, string> = { ...call.headers };
     if (body !== undefined) headers['content-length'] = String(body.length);
@@ -122,7 +122,7 @@ function requestAnswer(
       path,
       headers,
       signal,
-      timeout: silenceMs,
+      timeout: idleTimeoutMs,
     });
     outgoing.on('socket', (socket) => {
       if (call.isInBackground === true) socket.unref();
@@ -130,7 +130,7 @@ function requestAnswer(
       if (!socket.connecting) mayHaveArrived = true;
       else socket.once(connected, () => (mayHaveArrived = true));
     });
-    outgoing.on('timeout', () => outgoing.destroy(new Error(`silent for ${silenceMs} ms`)));
+    outgoing.on('timeout', () => outgoing.destroy(new Error(`silent for ${idleTimeoutMs} ms`)));
     outgoing.on('error', fail);
     outgoing.on('response', (response) => {
       receive(response).then((received) => {
@@ -142,7 +142,7 @@ function requestAnswer(
 }
 
 /** Large enough for the largest value in base64, as a watch sends it. */
-const MAX_ANSWER_BYTES = 2 * LIMITS.maxRequestBytes;
+const MAX_RESPONSE_BYTES = 2 * LIMITS.maxRequestBytes;
 
 /** Reads the whole body. Rejects if the response is truncated, or larger than any that a node sends. */
 function receive(response: IncomingMessage): Promise<Buffer> {
@@ -152,7 +152,7 @@ function receive(response: IncomingMessage): Promise<Buffer> {
     response.on('data', (chunk: Buffer) => {
       chunks.push(chunk);
       sizeBytes += chunk.length;
-      if (sizeBytes > MAX_ANSWER_BYTES) response.destroy(new Error('the answer is too large'));
+      if (sizeBytes > MAX_RESPONSE_BYTES) response.destroy(new Error('the answer is too large'));
     });
     response.on('error', reject);
     response.on('end', () => resolve(chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks, sizeBytes)));

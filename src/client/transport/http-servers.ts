@@ -4,9 +4,9 @@
  */
 import { QuoinError } from '../../base/errors.js';
 import { type NodeAddress, parseNodeUrl } from '../discovery/node-choice.js';
-import { askSeed, httpAddressesOf } from '../discovery/seeds.js';
+import { listHttpAddresses, querySeed } from '../discovery/seeds.js';
 import { unlessAborted } from '../signals.js';
-import { NoAnswer } from './http-exchange.js';
+import { NoResponseError } from './http-exchange.js';
 import type { Login } from './login.js';
 import type { RespClient } from './resp-client.js';
 import { findNode } from './single-request.js';
@@ -25,7 +25,7 @@ export class HttpServers {
     this.#searchMs = searchMs;
   }
 
-  /** Rejects with `NoAnswer` if the node is unreachable, with the `QuoinError` that it returned, or with the signal's reason. */
+  /** Rejects with `NoResponseError` if the node is unreachable, with the `QuoinError` that it returned, or with the signal's reason. */
   of(node: NodeAddress, signal: AbortSignal): Promise<NodeAddress> {
     let found = this.#found.get(node);
     if (found === undefined) {
@@ -49,13 +49,14 @@ export class HttpServers {
     const login = this.#login;
     const searchMs = this.#searchMs;
     try {
-      const answer = await askSeed({ host, port, ...login }, searchMs, this.#connections, false);
-      const { clusterId } = answer;
-      const search = { addresses: httpAddressesOf(answer), clusterId, login, searchMs };
+      const response = await querySeed({ host, port, ...login }, searchMs, this.#connections, false);
+      const { clusterId } = response;
+      const search = { addresses: listHttpAddresses(response), clusterId, login, searchMs };
       const { address } = await findNode(search, this.#ending.signal);
       return parseNodeUrl(`${httpScheme(login.tls)}://${address}`);
     } catch (error) {
-      if (error instanceof QuoinError && error.retriable) throw new NoAnswer(error.message, false, error);
+      if (error instanceof QuoinError && error.retriable)
+        throw new NoResponseError(error.message, false, error);
       throw error;
     }
   }

@@ -3,12 +3,18 @@
  * HTTP server is looked up first. If it is a proxy, its redirects are followed.
  */
 
-import { isRedisAddress, type NodeAddress, NodeChoice } from '../discovery/node-choice.js';
-import { createAgent, exchange, type HttpAnswer, type HttpRequest, NoAnswer } from './http-exchange.js';
+import { isRedisAddress, type NodeAddress, NodeSelector } from '../discovery/node-choice.js';
+import {
+  createAgent,
+  exchange,
+  type HttpRequest,
+  type HttpResponse,
+  NoResponseError,
+} from './http-exchange.js';
 import { HttpServers } from './http-servers.js';
 import { type Login, loginHeaders } from './login.js';
 import { Coordinators } from './proxy-redirects.js';
-import { Gate } from './semaphore.js';
+import { Semaphore } from './semaphore.js';
 
 export interface HttpTransportOptions {
   /** HTTP addresses, or those of the Redis protocol. */
@@ -21,40 +27,40 @@ export interface HttpTransportOptions {
 }
 
 export class HttpTransport {
-  readonly nodes: NodeChoice;
+  readonly nodes: NodeSelector;
   readonly #login: Login;
   readonly #loginHeaders: Readonly<Record<string, string>>;
-  readonly #gate: Gate;
+  readonly #semaphore: Semaphore;
   readonly #servers: HttpServers;
   readonly #coordinators = new Coordinators();
   /** Created on the first request, because creating it loads the HTTP modules. */
   #agent: ReturnType<typeof createAgent> | undefined;
 
   constructor({ nodes, login, maxInflight, searchMs }: HttpTransportOptions) {
-    this.nodes = new NodeChoice(nodes);
+    this.nodes = new NodeSelector(nodes);
     this.#login = login;
     this.#loginHeaders = loginHeaders(login);
-    this.#gate = new Gate(maxInflight);
+    this.#semaphore = new Semaphore(maxInflight);
     this.#servers = new HttpServers(login, searchMs);
   }
 
   /**
-   * Rejects with `NoAnswer` if there is no response, and with `QuoinError` if the address leads to no node. `silenceMs` is how
+   * Rejects with `NoResponseError` if there is no response, and with `QuoinError` if the address leads to no node. `idleTimeoutMs` is how
    * long to wait for the node to send anything.
    */
   async send(
     node: NodeAddress,
     request: HttpRequest,
-    silenceMs: number,
+    idleTimeoutMs: number,
     signal: AbortSignal,
-  ): Promise<HttpAnswer> {
-    const work = (): Promise<HttpAnswer> => this.#send(node, request, silenceMs, signal);
+  ): Promise<HttpResponse> {
+    const work = (): Promise<HttpResponse> => this.#send(node, request, idleTimeoutMs, signal);
     try {
-      const takesTurn = request.isInBackground !== true && request.waits !== true;
-      return await (takesTurn ? this.#gate.run(signal, work) : work());
+      const needsSlot = request.isInBackground !== true && request.waits !== true;
+      return await (needsSlot ? this.#semaphore.run(signal, work) : work());
     } catch (error) {
       if (error !== signal.reason) throw error;
-      throw new NoAnswer('the call has ended', false, error);
+      throw new NoResponseError('the call has ended', false, error);
     }
   }
 
@@ -66,15 +72,15 @@ export class HttpTransport {
   async #send(
     node: NodeAddress,
     request: HttpRequest,
-    silenceMs: number,
+    idleTimeoutMs: number,
     signal: AbortSignal,
-  ): Promise<HttpAnswer> {
+  ): Promise<HttpResponse> {
     const server = isRedisAddress(node) ? await this.#servers.of(node, signal) : node;
     this.#agent ??= createAgent(this.#login.tls);
     try {
       return await this.#coordinators.send(server, request, (to, one) => {
         const headers = { ...one.headers, ...this.#loginHeaders };
-        return exchange(this.#agent, to, { ...one, headers }, silenceMs, signal);
+        return exchange(this.#agent, to, { ...one, headers }, idleTimeoutMs, signal);
       });
     } catch (error) {
       this.#servers.forget(node);

@@ -12,7 +12,7 @@ import { NodeLink } from './node-link.js';
 import type { RespClient } from './resp-client.js';
 
 /** The refresh interval while all slots have leaders. */
-const LOOK_INTERVAL_MS = 10_000;
+const REFRESH_INTERVAL_MS = 10_000;
 /** The refresh interval after a connection was lost. It doubles until all slots have leaders again. */
 const FIRST_INTERVAL_MS = 100;
 
@@ -20,11 +20,11 @@ export interface LeaderLinksOptions {
   readonly nodes: KnownNodes;
   readonly login: Login;
   /** How long a request may go without an answer. */
-  readonly silenceMs: number;
+  readonly idleTimeoutMs: number;
 }
 
 /** A call on one key. */
-export interface PlacedCall {
+export interface RoutedCall {
   readonly bucket: string;
   /** The key's slot. It is ignored if the bucket keeps its keys together. */
   readonly slot: number;
@@ -42,36 +42,36 @@ export class LeaderLinks {
   #nodes: readonly LinkedNode[] = [];
   #leaders: Int16Array | undefined;
   #bucketSlots: ReadonlyMap<string, number> = new Map();
-  #nextLookMs = 0;
+  #nextRefreshMs = 0;
   #intervalMs = FIRST_INTERVAL_MS;
-  #isLooking = false;
+  #isRefreshing = false;
   #isClosed = false;
-  #turn = 0;
+  #roundRobinIndex = 0;
 
   constructor(options: LeaderLinksOptions) {
     this.#options = options;
   }
 
   /** Returns the connection for a call: to the leader of its key, or else to any node. Returns undefined if none is available. */
-  choose({ bucket, slot, isWrite }: PlacedCall, nowMs: number): RespClient | undefined {
-    if (nowMs >= this.#nextLookMs && !this.#isLooking) void this.#look();
+  choose({ bucket, slot, isWrite }: RoutedCall, nowMs: number): RespClient | undefined {
+    if (nowMs >= this.#nextRefreshMs && !this.#isRefreshing) void this.#refresh();
     const leader = this.#nodes[this.#leaders?.[this.#bucketSlots.get(bucket) ?? slot] ?? -1];
     return leader?.link.connection(isWrite, nowMs) ?? this.#any(isWrite, nowMs);
   }
 
   #any(isWrite: boolean, nowMs: number): RespClient | undefined {
     for (let step = 0; step < this.#nodes.length; step++) {
-      this.#turn = (this.#turn + 1) % this.#nodes.length;
-      const connection = this.#nodes[this.#turn]!.link.connection(isWrite, nowMs);
+      this.#roundRobinIndex = (this.#roundRobinIndex + 1) % this.#nodes.length;
+      const connection = this.#nodes[this.#roundRobinIndex]!.link.connection(isWrite, nowMs);
       if (connection !== undefined) return connection;
     }
     return undefined;
   }
 
   /** Schedules an early refresh after a lost connection, since its node may no longer be a leader. */
-  noteTrouble(): void {
+  scheduleRefresh(): void {
     this.#intervalMs = FIRST_INTERVAL_MS;
-    this.#nextLookMs = Math.min(this.#nextLookMs, performance.now() + FIRST_INTERVAL_MS);
+    this.#nextRefreshMs = Math.min(this.#nextRefreshMs, performance.now() + FIRST_INTERVAL_MS);
   }
 
   close(): void {
@@ -80,24 +80,26 @@ export class LeaderLinks {
     this.#nodes = [];
   }
 
-  async #look(): Promise<void> {
-    this.#isLooking = true;
-    const view = await this.#options.nodes.look().catch(() => undefined);
-    this.#isLooking = false;
+  async #refresh(): Promise<void> {
+    this.#isRefreshing = true;
+    const view = await this.#options.nodes.fetchView().catch(() => undefined);
+    this.#isRefreshing = false;
     if (this.#isClosed) return;
     this.#intervalMs =
-      view?.isLed === true ? LOOK_INTERVAL_MS : Math.min(LOOK_INTERVAL_MS, this.#intervalMs * 2);
-    this.#nextLookMs = performance.now() + this.#intervalMs;
-    if (view !== undefined) this.#follow(view);
+      view?.hasAllLeaders === true
+        ? REFRESH_INTERVAL_MS
+        : Math.min(REFRESH_INTERVAL_MS, this.#intervalMs * 2);
+    this.#nextRefreshMs = performance.now() + this.#intervalMs;
+    if (view !== undefined) this.#applyView(view);
   }
 
-  #follow(view: ClusterView): void {
+  #applyView(view: ClusterView): void {
     const known = new Map(this.#nodes.map((node) => [node.key, node]));
     this.#nodes = view.nodes.map((node) => {
       const key = JSON.stringify([view.clusterId, node.id, node.resp]);
-      const present = known.get(key);
+      const existing = known.get(key);
       known.delete(key);
-      return present ?? { key, link: this.#linkTo(node, view.clusterId) };
+      return existing ?? { key, link: this.#linkTo(node, view.clusterId) };
     });
     this.#leaders = view.leaders;
     this.#bucketSlots = view.bucketSlots;
@@ -105,8 +107,8 @@ export class LeaderLinks {
   }
 
   #linkTo({ resp }: NodeView, clusterId: string): NodeLink {
-    const { login, silenceMs } = this.#options;
-    const link = new NodeLink({ addresses: resp, clusterId, login, silenceMs });
+    const { login, idleTimeoutMs } = this.#options;
+    const link = new NodeLink({ addresses: resp, clusterId, login, idleTimeoutMs });
     // Start connecting now, before the first call needs the link.
     link.connection(false, performance.now());
     return link;

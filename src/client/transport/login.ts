@@ -1,7 +1,7 @@
 /** The credentials that a client uses on every node. HTTP sends them with each request, the Redis protocol once per connection. */
 import { QuoinError } from '../../base/errors.js';
 import type { RespClient } from './resp-client.js';
-import { failureOf } from './resp-errors.js';
+import { parseErrorReply } from './resp-errors.js';
 import { RespError } from './resp-reader.js';
 import type { TlsOptions } from './tls.js';
 
@@ -14,7 +14,7 @@ export interface Login {
   readonly tls?: TlsOptions | undefined;
 }
 
-export const NOBODY: Login = { username: '', password: '' };
+export const ANONYMOUS_LOGIN: Login = { username: '', password: '' };
 
 const REMEDY = 'Check the user name and the password.';
 
@@ -28,7 +28,7 @@ function decoded(text: string): string {
 }
 
 /** The login in a URL's `user:password@`. */
-export function loginIn({ username, password }: URL): Login {
+export function parseUrlLogin({ username, password }: URL): Login {
   return { username: decoded(username), password: decoded(password) };
 }
 
@@ -40,13 +40,16 @@ export function loginHeaders({ username, password }: Login): Readonly<Record<str
 }
 
 /** Does nothing for a user without a password. */
-export async function logIn(client: RespClient, { username, password }: Login): Promise<void> {
+export async function authenticateConnection(
+  client: RespClient,
+  { username, password }: Login,
+): Promise<void> {
   if (password === '') return;
   try {
     await client.command('AUTH', ...(username === '' ? [] : [username]), password);
   } catch (error) {
     if (!(error instanceof RespError)) throw error;
-    const failure = failureOf(error);
+    const failure = parseErrorReply(error);
     // The node does not know its users yet, has too many logins to check, or needs TLS: the password may be right.
     if (failure.retriable) throw failure;
     throw new QuoinError('NOT_AUTHENTICATED', error.message.replace(/^[A-Z]+ /, ''), {

@@ -6,14 +6,14 @@
  * here, an address that a node reports may lead to another cluster).
  */
 import type { HostAndPort } from '../../base/address.js';
-import { type Login, logIn } from './login.js';
+import { authenticateConnection, type Login } from './login.js';
 import { RespClient } from './resp-client.js';
 import { RespError } from './resp-reader.js';
 
-const FIRST_PAUSE_MS = 100;
-const LONGEST_PAUSE_MS = 5000;
+const INITIAL_BACKOFF_MS = 100;
+const MAX_BACKOFF_MS = 5000;
 /** The reconnect delay for a node that responds but is unusable, which is unlikely to change soon. */
-const UNFIT_PAUSE_MS = 30_000;
+const UNUSABLE_BACKOFF_MS = 30_000;
 
 export interface NodeLinkOptions {
   /** Candidate addresses of the node, most likely first. */
@@ -21,21 +21,21 @@ export interface NodeLinkOptions {
   readonly clusterId: string;
   readonly login: Login;
   /** How long a request may go without an answer. */
-  readonly silenceMs: number;
+  readonly idleTimeoutMs: number;
 }
 
-class Unfit extends Error {}
+class UnusableNodeError extends Error {}
 
 /** Logs in and checks the node. Throws if the connection is unusable for calls on keys; a node of version 0.1 causes a `RespError`. */
-export async function greet(client: RespClient, clusterId: string, login: Login): Promise<void> {
-  await logIn(client, login);
+export async function handshake(client: RespClient, clusterId: string, login: Login): Promise<void> {
+  await authenticateConnection(client, login);
   const [, node] = await Promise.all([
     client.command('CLIENT', 'ERRORS', 'CODES'),
     // Every user may ask this.
     client.command('CLIENT', 'NODE'),
   ]);
   if (!Array.isArray(node) || String(node[1]) !== clusterId)
-    throw new Unfit('the node belongs to another cluster');
+    throw new UnusableNodeError('the node belongs to another cluster');
 }
 
 export class NodeLink {
@@ -45,7 +45,7 @@ export class NodeLink {
   #isConnecting = false;
   #isClosed = false;
   #nextTryMs = 0;
-  #pauseMs = FIRST_PAUSE_MS;
+  #pauseMs = INITIAL_BACKOFF_MS;
 
   constructor(options: NodeLinkOptions) {
     this.#options = options;
@@ -75,16 +75,16 @@ export class NodeLink {
   async #connect(): Promise<void> {
     this.#isConnecting = true;
     let pauseMs = this.#pauseMs;
-    this.#pauseMs = Math.min(LONGEST_PAUSE_MS, pauseMs * 2);
+    this.#pauseMs = Math.min(MAX_BACKOFF_MS, pauseMs * 2);
     for (const address of this.#options.addresses) {
       try {
         if (this.#reads?.usable !== true) this.#reads = await this.#open(address);
         if (this.#writes?.usable !== true) this.#writes = await this.#open(address);
-        this.#pauseMs = FIRST_PAUSE_MS;
+        this.#pauseMs = INITIAL_BACKOFF_MS;
         break;
       } catch (error) {
         // Calls go over HTTP meanwhile, which reports what is wrong.
-        if (error instanceof Unfit || error instanceof RespError) pauseMs = UNFIT_PAUSE_MS;
+        if (error instanceof UnusableNodeError || error instanceof RespError) pauseMs = UNUSABLE_BACKOFF_MS;
       }
     }
     this.#nextTryMs = performance.now() + pauseMs;
@@ -93,15 +93,15 @@ export class NodeLink {
   }
 
   async #open(address: HostAndPort): Promise<RespClient> {
-    const { clusterId, login, silenceMs } = this.#options;
+    const { clusterId, login, idleTimeoutMs } = this.#options;
     const client = await RespClient.connect({
       ...address,
       tls: login.tls,
-      timeoutMs: silenceMs,
+      timeoutMs: idleTimeoutMs,
       holdsProcess: false,
     });
     try {
-      await greet(client, clusterId, login);
+      await handshake(client, clusterId, login);
       return client;
     } catch (error) {
       client.close();

@@ -4,9 +4,9 @@
  */
 import { QuoinError } from '../../base/errors.js';
 import { type NodeAddress, parseNodeUrl } from '../discovery/node-choice.js';
-import { type HttpAnswer, type HttpRequest, NoAnswer } from './http-exchange.js';
+import { type HttpRequest, type HttpResponse, NoResponseError } from './http-exchange.js';
 
-type Send = (node: NodeAddress, call: HttpRequest) => Promise<HttpAnswer>;
+type Send = (node: NodeAddress, call: HttpRequest) => Promise<HttpResponse>;
 
 const REDIRECT = 307;
 /**
@@ -14,13 +14,16 @@ const REDIRECT = 307;
  * arrived.
  */
 const LONG_BODY_BYTES = 16 * 1024;
-const WHO_IS_THERE: HttpRequest = { method: 'GET', path: '/v1/cluster', headers: {}, body: undefined };
+const PROBE_REQUEST: HttpRequest = { method: 'GET', path: '/v1/cluster', headers: {}, body: undefined };
 
 /**
  * Returns the node that a response redirects to, or undefined if it is no redirect. Throws WRONG_ARGUMENTS if the redirect
  * changes between HTTP and HTTPS.
  */
-export function redirectOf({ url }: NodeAddress, { status, headers }: HttpAnswer): NodeAddress | undefined {
+export function parseRedirect(
+  { url }: NodeAddress,
+  { status, headers }: HttpResponse,
+): NodeAddress | undefined {
   const { location = '' } = headers;
   if (status !== REDIRECT || !URL.canParse(location)) return undefined;
   const { origin, protocol } = new URL(location);
@@ -34,41 +37,41 @@ export function redirectOf({ url }: NodeAddress, { status, headers }: HttpAnswer
 }
 
 export class Coordinators {
-  readonly #ofProxy = new Map<NodeAddress, NodeAddress>();
+  readonly #coordinatorByProxy = new Map<NodeAddress, NodeAddress>();
   readonly #nodes = new Set<NodeAddress>();
 
-  /** Sends a request to a node, or to the coordinator that its proxy has chosen. Rejects with `NoAnswer`. */
-  async send(address: NodeAddress, call: HttpRequest, send: Send): Promise<HttpAnswer> {
-    const isKnown = this.#nodes.has(address) || this.#ofProxy.has(address);
+  /** Sends a request to a node, or to the coordinator that its proxy has chosen. Rejects with `NoResponseError`. */
+  async send(address: NodeAddress, call: HttpRequest, send: Send): Promise<HttpResponse> {
+    const isKnown = this.#nodes.has(address) || this.#coordinatorByProxy.has(address);
     if (!isKnown && call.body !== undefined && call.body.length > LONG_BODY_BYTES)
-      await this.send(address, WHO_IS_THERE, send).catch((error: unknown) => {
-        throw error instanceof NoAnswer ? new NoAnswer(error.message, false, error) : error;
+      await this.send(address, PROBE_REQUEST, send).catch((error: unknown) => {
+        throw error instanceof NoResponseError ? new NoResponseError(error.message, false, error) : error;
       });
-    const known = this.#ofProxy.get(address);
-    if (known !== undefined) return this.#sendOn(address, known, call, send);
-    const answer = await send(address, call);
-    const coordinator = redirectOf(address, answer);
+    const known = this.#coordinatorByProxy.get(address);
+    if (known !== undefined) return this.#sendToCoordinator(address, known, call, send);
+    const response = await send(address, call);
+    const coordinator = parseRedirect(address, response);
     if (coordinator === undefined) {
       this.#nodes.add(address);
-      return answer;
+      return response;
     }
-    this.#ofProxy.set(address, coordinator);
-    return this.#sendOn(address, coordinator, call, send);
+    this.#coordinatorByProxy.set(address, coordinator);
+    return this.#sendToCoordinator(address, coordinator, call, send);
   }
 
-  async #sendOn(
+  async #sendToCoordinator(
     proxy: NodeAddress,
     coordinator: NodeAddress,
     call: HttpRequest,
     send: Send,
-  ): Promise<HttpAnswer> {
+  ): Promise<HttpResponse> {
     const forget = (): void => {
-      if (this.#ofProxy.get(proxy) === coordinator) this.#ofProxy.delete(proxy);
+      if (this.#coordinatorByProxy.get(proxy) === coordinator) this.#coordinatorByProxy.delete(proxy);
     };
     try {
-      const answer = await send(coordinator, call);
-      if (answer.status >= 500) forget();
-      return answer;
+      const response = await send(coordinator, call);
+      if (response.status >= 500) forget();
+      return response;
     } catch (error) {
       forget();
       throw error;

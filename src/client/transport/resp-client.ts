@@ -24,7 +24,7 @@ export interface RespClientOptions {
   /** Whether the connection keeps the process alive while it is idle. Default: true. */
   readonly holdsProcess?: boolean;
   /** If true, a late reply does not close the connection. Default: false. */
-  readonly isPatient?: boolean;
+  readonly toleratesLateReplies?: boolean;
   /** Receives pub/sub messages on a RESP3 connection. */
   readonly listener?: MessageListener;
 }
@@ -35,32 +35,32 @@ export interface MessageListener {
 }
 
 /** A request that was sent and waits for its reply. */
-export interface PendingRequest {
+export interface PendingRespRequest {
   /** Set when it is sent, by the clock of `performance.now`. */
   sentAtMs: number;
-  answered(value: RespValue): void;
+  onReply(value: RespValue): void;
   /** The connection has ended; the request may have been carried out. */
   failed(error: QuoinError): void;
   /** Returns whether the request has ended, so that its reply is no longer needed. It is polled periodically, oldest request first. */
   isOver(nowMs: number): boolean;
 }
 
-type Answer = (error: QuoinError | undefined, value: RespValue) => void;
+type ReplyCallback = (error: QuoinError | undefined, value: RespValue) => void;
 
-class PendingAnswer implements PendingRequest {
+class CallbackRequest implements PendingRespRequest {
   sentAtMs = 0;
-  readonly #answer: Answer;
+  readonly #callback: ReplyCallback;
 
-  constructor(answer: Answer) {
-    this.#answer = answer;
+  constructor(callback: ReplyCallback) {
+    this.#callback = callback;
   }
 
-  answered(value: RespValue): void {
-    this.#answer(undefined, value);
+  onReply(value: RespValue): void {
+    this.#callback(undefined, value);
   }
 
   failed(error: QuoinError): void {
-    this.#answer(error, null);
+    this.#callback(error, null);
   }
 
   isOver(): boolean {
@@ -87,12 +87,12 @@ export class RespClient {
   readonly #holdsProcess: boolean;
   readonly #listener: MessageListener | undefined;
   /** Requests in the order sent. Those before `#first` have been answered. */
-  #waiting: PendingRequest[] = [];
+  #waiting: PendingRespRequest[] = [];
   #first = 0;
   readonly #writer = new RequestWriter();
   #failure: QuoinError | undefined;
   #isEnding = false;
-  readonly #lateness: NodeJS.Timeout | undefined;
+  readonly #timeoutCheck: NodeJS.Timeout | undefined;
   readonly #flush = (): void => {
     if (this.#failure === undefined) this.#writer.sendTo(this.#socket);
   };
@@ -108,16 +108,16 @@ export class RespClient {
     this.#listener = options.listener;
     socket.on('error', (error) => this.#fail(this.#lost(error.message)));
     socket.on('close', () => this.#fail(this.#lost('the connection was closed')));
-    if (options.isPatient === true) {
+    if (options.toleratesLateReplies === true) {
       // TCP keep-alive detects a node that has vanished.
       socket.setKeepAlive(true, options.timeoutMs);
       return;
     }
-    this.#lateness = setInterval(
-      () => this.#checkLateness(),
+    this.#timeoutCheck = setInterval(
+      () => this.#checkTimeouts(),
       Math.max(1, options.timeoutMs / CHECKS_PER_TIMEOUT),
     );
-    this.#lateness.unref();
+    this.#timeoutCheck.unref();
   }
 
   /** Connects; rejects with UNREACHABLE or TIMEOUT. */
@@ -197,7 +197,7 @@ export class RespClient {
    * Begins a request on a usable connection. The caller must immediately write the whole request to the returned writer. Requests
    * of one loop iteration are sent in one write.
    */
-  begin(request: PendingRequest): RequestWriter {
+  begin(request: PendingRespRequest): RequestWriter {
     request.sentAtMs = performance.now();
     if (this.#waiting.length === 0 && !this.#holdsProcess) this.#socket.ref();
     this.#waiting.push(request);
@@ -206,15 +206,15 @@ export class RespClient {
   }
 
   /** Sends one request. */
-  send(args: readonly RespArgument[], answer: Answer): void {
+  send(args: readonly RespArgument[], callback: ReplyCallback): void {
     if (this.#failure !== undefined) {
       const failure = this.#failure;
-      defer(() => answer(failure, null));
+      defer(() => callback(failure, null));
       return;
     }
-    const writer = this.begin(new PendingAnswer(answer));
+    const writer = this.begin(new CallbackRequest(callback));
     writer.begin(args.length);
-    for (const argument of args) writer.word(argument);
+    for (const argument of args) writer.arg(argument);
   }
 
   /** One request as a Promise. An error reply is thrown as `RespError`. */
@@ -267,11 +267,11 @@ export class RespClient {
       this.#waiting = this.#waiting.slice(this.#first);
       this.#first = 0;
     }
-    request.answered(value);
+    request.onReply(value);
     if (this.#isEnding && this.pending === 0) this.close();
   }
 
-  #checkLateness(): void {
+  #checkTimeouts(): void {
     const nowMs = performance.now();
     const oldest = this.#waiting[this.#first];
     if (oldest === undefined) return;
@@ -289,7 +289,7 @@ export class RespClient {
   #fail(error: QuoinError): void {
     if (this.#failure !== undefined) return;
     this.#failure = error;
-    clearInterval(this.#lateness);
+    clearInterval(this.#timeoutCheck);
     this.#socket.destroy();
     const waiting = this.#waiting.slice(this.#first);
     this.#waiting = [];

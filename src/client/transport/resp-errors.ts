@@ -8,7 +8,7 @@ import { isErrorCode } from './http-errors.js';
 import type { RespError } from './resp-reader.js';
 
 /** Error prefixes that map to one code, or to several codes that the caller can treat alike. */
-const CODES_BY_WORD: Readonly<Record<string, ErrorCode>> = {
+const CODES_BY_PREFIX: Readonly<Record<string, ErrorCode>> = {
   WRONGTYPE: 'WRONG_TYPE',
   CROSSSLOT: 'CROSS_SLOT',
   CLUSTERDOWN: 'NO_LEADER',
@@ -28,13 +28,13 @@ const TLS_REMEDY =
   'Begin the address with rediss://, and name the files that are needed with the options ca, cert and key.';
 const UNNAMED = 'The message says what was wrong; a node of this version also names the error.';
 
-export function failureOf(error: RespError): QuoinError {
+export function parseErrorReply(error: RespError): QuoinError {
   const [, needsTls] = NEEDS_TLS.exec(error.message) ?? [];
   if (needsTls !== undefined)
     return new QuoinError('UNREACHABLE', needsTls, { cause: error, remedy: TLS_REMEDY });
-  const [, word = '', message = '', code] = /^(\S+) ?(.*?)(?: \[([A-Z_]+)\])?$/s.exec(error.message) ?? [];
+  const [, prefix = '', message = '', code] = /^(\S+) ?(.*?)(?: \[([A-Z_]+)\])?$/s.exec(error.message) ?? [];
   if (isErrorCode(code)) return new QuoinError(code, message, { cause: error });
-  const likely = CODES_BY_WORD[word];
+  const likely = CODES_BY_PREFIX[prefix];
   if (likely !== undefined) return new QuoinError(likely, message, { cause: error });
   return new QuoinError('INTERNAL', message, { cause: error, remedy: UNNAMED });
 }

@@ -6,32 +6,32 @@
  */
 import { type HostAndPort, splitAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
-import { type NodeAddress, NodeChoice, redisAddressOf } from '../discovery/node-choice.js';
-import { askFacts } from '../discovery/seeds.js';
+import { type NodeAddress, NodeSelector, toRedisAddress } from '../discovery/node-choice.js';
+import { fetchNodeInfo } from '../discovery/seeds.js';
 import { linkSignals, unlessAborted } from '../signals.js';
 import type { Attempt } from './attempts.js';
-import { NoAnswer } from './http-exchange.js';
-import { type Login, logIn } from './login.js';
+import { NoResponseError } from './http-exchange.js';
+import { authenticateConnection, type Login } from './login.js';
 import { type RespArgument, RespClient } from './resp-client.js';
-import { failureOf } from './resp-errors.js';
+import { parseErrorReply } from './resp-errors.js';
 import { RespError, type RespValue } from './resp-reader.js';
 
 /** Nodes that disagree on who leads may send a command round in circles. */
 const MAX_REDIRECTIONS = 5;
 
 /** A command with its arguments. */
-export type Words = readonly RespArgument[];
+export type CommandArgv = readonly RespArgument[];
 
 export interface RedisTransportOptions {
   /** The RESP addresses of nodes, most likely first. */
-  readonly places: readonly HostAndPort[];
+  readonly addresses: readonly HostAndPort[];
   /** The expected cluster id. If it is undefined, the id is not checked. */
   readonly clusterId: string | undefined;
   /**
    * Whether to spread calls over all nodes. Otherwise the first node that responds gets all of them, since the addresses that
    * others report may be unreachable from here.
    */
-  readonly goesRound: boolean;
+  readonly roundRobin: boolean;
   readonly login: Login;
   /** The timeout of a call, including all its attempts. */
   readonly timeoutMs: number;
@@ -40,30 +40,30 @@ export interface RedisTransportOptions {
 }
 
 /** Ignores error replies to handshake commands, which a starting node or an older version may reject. */
-function tolerated(error: unknown): null {
+function ignoreErrorReply(error: unknown): null {
   if (error instanceof RespError) return null;
   throw error;
 }
 
 /** Returns whether a failure to open a connection means that the node was reached, but rejected the client or its bucket. */
-function isRefusal(error: unknown): boolean {
+function isRejection(error: unknown): boolean {
   if (error instanceof RespError) return true;
   return error instanceof QuoinError && error.code !== 'UNREACHABLE' && error.code !== 'OUTCOME_UNKNOWN';
 }
 
 /** Returns the node that a MOVED reply redirects to. */
-function redirectionIn({ message }: RespError): NodeAddress | undefined {
+function parseMoved({ message }: RespError): NodeAddress | undefined {
   const [, moved] = /^MOVED \d+ (\S+)/.exec(message) ?? [];
-  return moved === undefined ? undefined : redisAddressOf(splitAddress(moved));
+  return moved === undefined ? undefined : toRedisAddress(splitAddress(moved));
 }
 
-function answersTo(client: RespClient, commands: readonly Words[]): Promise<readonly RespValue[]> {
+function sendPipeline(client: RespClient, commands: readonly CommandArgv[]): Promise<readonly RespValue[]> {
   return new Promise((resolve, reject) => {
-    const answers: RespValue[] = [];
-    for (const words of commands)
-      client.send(words, (error, value) => {
+    const replies: RespValue[] = [];
+    for (const argv of commands)
+      client.send(argv, (error, value) => {
         if (error !== undefined) reject(error);
-        else if (answers.push(value) === commands.length) resolve(answers);
+        else if (replies.push(value) === commands.length) resolve(replies);
       });
   });
 }
@@ -87,85 +87,89 @@ async function select(client: RespClient, bucket: string): Promise<void> {
 }
 
 export class RedisTransport {
-  readonly nodes: NodeChoice;
+  readonly nodes: NodeSelector;
   readonly #options: RedisTransportOptions;
   readonly #connections = new Map<string, Promise<RespClient>>();
 
   constructor(options: RedisTransportOptions) {
-    this.nodes = new NodeChoice(options.places.map(redisAddressOf), options.goesRound);
+    this.nodes = new NodeSelector(options.addresses.map(toRedisAddress), options.roundRobin);
     this.#options = options;
   }
 
   /**
    * Sends a command to a node and follows redirects. `bucket` is the argument for SELECT, or undefined for the default bucket.
-   * Rejects with `QuoinError` for an error reply, and with `NoAnswer` if there is no reply.
+   * Rejects with `QuoinError` for an error reply, and with `NoResponseError` if there is no reply.
    */
-  async send(command: Words, bucket: string | undefined, attempt: Attempt): Promise<RespValue> {
+  async send(command: CommandArgv, bucket: string | undefined, attempt: Attempt): Promise<RespValue> {
     let { node } = attempt;
     for (let redirections = 0; ; redirections++) {
-      const [answer = null] = await this.#sendTo(node, [command], bucket, attempt);
-      if (!(answer instanceof RespError)) return answer;
-      const moved = redirectionIn(answer);
-      if (moved === undefined || redirections === MAX_REDIRECTIONS) throw failureOf(answer);
+      const [reply = null] = await this.#sendTo(node, [command], bucket, attempt);
+      if (!(reply instanceof RespError)) return reply;
+      const moved = parseMoved(reply);
+      if (moved === undefined || redirections === MAX_REDIRECTIONS) throw parseErrorReply(reply);
       node = moved;
     }
   }
 
   /** Like `send`, for many pipelined commands. Resolves when all have succeeded. */
-  async sendAll(commands: readonly Words[], bucket: string | undefined, attempt: Attempt): Promise<void> {
-    const answers = await this.#sendTo(attempt.node, commands, bucket, attempt);
-    for (const [index, answer] of answers.entries()) {
-      if (!(answer instanceof RespError)) continue;
-      if (redirectionIn(answer) === undefined) throw failureOf(answer);
+  async sendAll(
+    commands: readonly CommandArgv[],
+    bucket: string | undefined,
+    attempt: Attempt,
+  ): Promise<void> {
+    const replies = await this.#sendTo(attempt.node, commands, bucket, attempt);
+    for (const [index, reply] of replies.entries()) {
+      if (!(reply instanceof RespError)) continue;
+      if (parseMoved(reply) === undefined) throw parseErrorReply(reply);
       await this.send(commands[index]!, bucket, attempt);
     }
   }
 
   close(): void {
-    for (const [place, connection] of this.#connections) this.#disconnect(place, connection);
+    for (const [connectionKey, connection] of this.#connections) this.#disconnect(connectionKey, connection);
   }
 
   /** Returns the replies, some of which may be errors. Rejects if the node does not respond or rejects the client. */
   async #sendTo(
     node: NodeAddress,
-    commands: readonly Words[],
+    commands: readonly CommandArgv[],
     bucket: string | undefined,
-    { silenceMs, signal }: Attempt,
+    { idleTimeoutMs, signal }: Attempt,
   ): Promise<readonly RespValue[]> {
-    const place = `${node.url}/${bucket ?? ''}`;
-    const connection = this.#connections.get(place) ?? this.#connect(place, node, bucket);
-    const isBrief = silenceMs < this.#options.timeoutMs;
+    const connectionKey = `${node.url}/${bucket ?? ''}`;
+    const connection = this.#connections.get(connectionKey) ?? this.#connect(connectionKey, node, bucket);
+    const isBrief = idleTimeoutMs < this.#options.timeoutMs;
     const limit = new AbortController();
-    const unlink = linkSignals(limit, [signal, isBrief ? AbortSignal.timeout(silenceMs) : undefined]);
+    const unlink = linkSignals(limit, [signal, isBrief ? AbortSignal.timeout(idleTimeoutMs) : undefined]);
     const ending = limit.signal;
     let isSent = false;
     try {
       const client = await unlessAborted(connection, ending);
       if (!client.usable) throw new QuoinError('UNREACHABLE', 'the connection was closed');
       isSent = true;
-      return await unlessAborted(answersTo(client, commands), ending);
+      return await unlessAborted(sendPipeline(client, commands), ending);
     } catch (error) {
-      this.#disconnect(place, connection);
-      if (!isSent && !ending.aborted && isRefusal(error))
-        throw error instanceof RespError ? failureOf(error) : error;
+      this.#disconnect(connectionKey, connection);
+      if (!isSent && !ending.aborted && isRejection(error))
+        throw error instanceof RespError ? parseErrorReply(error) : error;
       const reason = error instanceof QuoinError ? error.message : 'silent for too long';
-      throw new NoAnswer(reason, isSent, error);
+      throw new NoResponseError(reason, isSent, error);
     } finally {
       unlink();
     }
   }
 
-  #connect(place: string, node: NodeAddress, bucket: string | undefined): Promise<RespClient> {
+  #connect(connectionKey: string, node: NodeAddress, bucket: string | undefined): Promise<RespClient> {
     const opening = this.#open(node, bucket);
     const connection = unlessAborted(opening, AbortSignal.timeout(this.#options.attemptTimeoutMs));
     connection.catch(() => closeLater(opening));
-    this.#connections.set(place, connection);
+    this.#connections.set(connectionKey, connection);
     return connection;
   }
 
   /** Closes a connection, but keeps any newer one that other calls have opened to the node since. */
-  #disconnect(place: string, connection: Promise<RespClient>): void {
-    if (this.#connections.get(place) === connection) this.#connections.delete(place);
+  #disconnect(connectionKey: string, connection: Promise<RespClient>): void {
+    if (this.#connections.get(connectionKey) === connection) this.#connections.delete(connectionKey);
     closeLater(connection);
   }
 
@@ -174,12 +178,12 @@ export class RedisTransport {
     const { clusterId, login, timeoutMs } = this.#options;
     const client = await RespClient.connect({ host, port, tls: login.tls, timeoutMs });
     try {
-      await logIn(client, login);
-      const [, facts] = await Promise.all([
-        client.command('CLIENT', 'ERRORS', 'CODES').catch(tolerated),
-        askFacts(client).catch(tolerated),
+      await authenticateConnection(client, login);
+      const [, info] = await Promise.all([
+        client.command('CLIENT', 'ERRORS', 'CODES').catch(ignoreErrorReply),
+        fetchNodeInfo(client).catch(ignoreErrorReply),
       ]);
-      const found = facts?.clusterId;
+      const found = info?.clusterId;
       if (clusterId !== undefined && found !== undefined && found !== clusterId)
         throw new QuoinError('UNREACHABLE', `${url} belongs to another cluster`);
       if (bucket !== undefined) await select(client, bucket);

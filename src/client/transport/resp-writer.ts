@@ -19,8 +19,8 @@ const DOLLAR = 0x24;
 const ASTERISK = 0x2a;
 
 /** Encodes one argument as a bulk string, for arguments that are sent often. */
-export function encodedWord(word: string): Buffer {
-  return Buffer.from(`$${Buffer.byteLength(word)}\r\n${word}\r\n`);
+export function encodeBulkString(arg: string): Buffer {
+  return Buffer.from(`$${Buffer.byteLength(arg)}\r\n${arg}\r\n`);
 }
 
 export class RequestWriter {
@@ -32,34 +32,34 @@ export class RequestWriter {
   }
 
   /** Begins a request with this number of arguments, counting the command name. */
-  begin(words: number): void {
+  begin(argCount: number): void {
     this.#reserve(LINE_BYTES);
-    this.#line(ASTERISK, words);
+    this.#line(ASTERISK, argCount);
   }
 
-  word(word: string | Buffer): void {
-    this.bytes(typeof word === 'string' ? Buffer.from(word) : word);
+  arg(arg: string | Buffer): void {
+    this.bytes(typeof arg === 'string' ? Buffer.from(arg) : arg);
   }
 
-  bytes(word: Buffer): void {
-    this.#reserve(word.length + LINE_BYTES + 2);
-    this.#line(DOLLAR, word.length);
-    this.#copy(word);
+  bytes(arg: Buffer): void {
+    this.#reserve(arg.length + LINE_BYTES + 2);
+    this.#line(DOLLAR, arg.length);
+    this.#copy(arg);
     this.#lineEnd();
   }
 
   /** Writes a non-negative integer as a bulk string. */
   number(value: number): void {
     this.#reserve(2 * LINE_BYTES);
-    this.#line(DOLLAR, digitsOf(value));
+    this.#line(DOLLAR, countDigits(value));
     this.#digits(value);
     this.#lineEnd();
   }
 
   /** Appends arguments that are already encoded. */
-  encoded(words: Buffer): void {
-    this.#reserve(words.length);
-    this.#copy(words);
+  encoded(args: Buffer): void {
+    this.#reserve(args.length);
+    this.#copy(args);
   }
 
   /** Gives all that was written to the socket. */
@@ -95,7 +95,7 @@ export class RequestWriter {
 
   #digits(value: number): void {
     let rest = value;
-    const end = this.#length + digitsOf(value);
+    const end = this.#length + countDigits(value);
     for (let at = end - 1; at >= this.#length; at--) {
       const shorter = Math.floor(rest / 10);
       this.#buffer[at] = ZERO + rest - shorter * 10;
@@ -110,7 +110,7 @@ export class RequestWriter {
   }
 }
 
-function digitsOf(value: number): number {
+function countDigits(value: number): number {
   let digits = 1;
   for (let power = 10; power <= value; power *= 10) digits++;
   return digits;

@@ -4,13 +4,13 @@ interface Waiting {
   readonly admit: () => void;
 }
 
-export class Gate {
-  readonly #maxInside: number;
+export class Semaphore {
+  readonly #maxRunning: number;
   readonly #queue = new Set<Waiting>();
-  #inside = 0;
+  #running = 0;
 
-  constructor(maxInside: number) {
-    this.#maxInside = maxInside;
+  constructor(maxRunning: number) {
+    this.#maxRunning = maxRunning;
   }
 
   get waiting(): number {
@@ -19,18 +19,18 @@ export class Gate {
 
   /** Runs `work` once a slot is free. Rejects with the signal's reason if it is aborted before that. */
   async run<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
-    await this.#enter(signal);
+    await this.#acquire(signal);
     try {
       return await work();
     } finally {
-      this.#leave();
+      this.#release();
     }
   }
 
-  #enter(signal: AbortSignal): Promise<void> | undefined {
+  #acquire(signal: AbortSignal): Promise<void> | undefined {
     signal.throwIfAborted();
-    if (this.#inside < this.#maxInside) {
-      this.#inside++;
+    if (this.#running < this.#maxRunning) {
+      this.#running++;
       return undefined;
     }
     return new Promise((resolve, reject) => {
@@ -50,12 +50,12 @@ export class Gate {
   }
 
   /** Passes the slot to the next waiting task, if there is one. */
-  #leave(): void {
+  #release(): void {
     for (const next of this.#queue) {
       this.#queue.delete(next);
       next.admit();
       return;
     }
-    this.#inside--;
+    this.#running--;
   }
 }

@@ -4,41 +4,43 @@ import { QuoinError } from '../../base/errors.js';
 import type { JsonObject } from '../../base/json-values.js';
 import { type NodeAddress, parseNodeUrl } from '../discovery/node-choice.js';
 import { linkSignals } from '../signals.js';
-import { errorIn, jsonObjectOf, NO_NODE } from './http-errors.js';
+import { NOT_A_NODE_REMEDY, parseJsonObject, parseProblemResponse } from './http-errors.js';
 import {
   createAgent,
   exchange,
-  type HttpAnswer,
   type HttpRequest,
-  NoAnswer,
+  type HttpResponse,
+  NoResponseError,
   unreachable,
 } from './http-exchange.js';
-import { type Login, loginHeaders, NOBODY } from './login.js';
-import { redirectOf } from './proxy-redirects.js';
+import { ANONYMOUS_LOGIN, type Login, loginHeaders } from './login.js';
+import { parseRedirect } from './proxy-redirects.js';
 import { httpScheme } from './tls.js';
 
-export function jsonOf(answer: HttpAnswer, url: string): JsonObject {
-  if (answer.status >= 300) throw errorIn(answer, url);
-  const json = answer.body.length === 0 ? {} : jsonObjectOf(answer.body);
+export function parseJsonResponse(response: HttpResponse, url: string): JsonObject {
+  if (response.status >= 300) throw parseProblemResponse(response, url);
+  const json = response.body.length === 0 ? {} : parseJsonObject(response.body);
   if (json === undefined)
-    throw new QuoinError('PROTOCOL_ERROR', `${url} answered something other than JSON`, { remedy: NO_NODE });
+    throw new QuoinError('PROTOCOL_ERROR', `${url} answered something other than JSON`, {
+      remedy: NOT_A_NODE_REMEDY,
+    });
   return json;
 }
 
-interface AskOptions {
+interface QueryOptions {
   readonly login?: Login;
   /** Aborts the request. */
   readonly signal?: AbortSignal;
 }
 
-interface Answered {
+interface NodeResponse {
   /** The node that responded. It differs from the requested address when that belongs to a proxy. */
   readonly node: NodeAddress;
   readonly json: JsonObject;
 }
 
 /**
- * Sends one GET request to one server on a dedicated connection. Rejects with `NoAnswer` if there is no response. `signal` aborts
+ * Sends one GET request to one server on a dedicated connection. Rejects with `NoResponseError` if there is no response. `signal` aborts
  * the request.
  */
 export async function getOnce(
@@ -47,7 +49,7 @@ export async function getOnce(
   login: Login,
   timeoutMs: number,
   signal = AbortSignal.timeout(timeoutMs),
-): Promise<HttpAnswer> {
+): Promise<HttpResponse> {
   const agent = createAgent(login.tls);
   const request: HttpRequest = { method: 'GET', path, headers: loginHeaders(login), body: undefined };
   try {
@@ -57,25 +59,25 @@ export async function getOnce(
   }
 }
 
-async function ask(
+async function getJson(
   address: string,
   path: string,
   timeoutMs: number,
-  { login = NOBODY, signal }: AskOptions,
-): Promise<Answered> {
+  { login = ANONYMOUS_LOGIN, signal }: QueryOptions,
+): Promise<NodeResponse> {
   let node = parseNodeUrl(`${httpScheme(login.tls)}://${address}`);
   const ending = new AbortController();
   const unlink = linkSignals(ending, [AbortSignal.timeout(timeoutMs), signal]);
   try {
-    let answer = await getOnce(node, path, login, timeoutMs, ending.signal);
-    const coordinator = redirectOf(node, answer);
+    let response = await getOnce(node, path, login, timeoutMs, ending.signal);
+    const coordinator = parseRedirect(node, response);
     if (coordinator !== undefined) {
       node = coordinator;
-      answer = await getOnce(node, path, login, timeoutMs, ending.signal);
+      response = await getOnce(node, path, login, timeoutMs, ending.signal);
     }
-    return { node, json: jsonOf(answer, node.url) };
+    return { node, json: parseJsonResponse(response, node.url) };
   } catch (error) {
-    if (!(error instanceof NoAnswer)) throw error;
+    if (!(error instanceof NoResponseError)) throw error;
     throw unreachable(node, error);
   } finally {
     unlink();
@@ -83,13 +85,13 @@ async function ask(
 }
 
 /** Sends one request to one node. `address` is the `host:port` of its HTTP server or of a proxy. */
-export async function askNode(
+export async function queryNode(
   address: string,
   path: string,
   timeoutMs: number,
-  options: AskOptions = {},
+  options: QueryOptions = {},
 ): Promise<JsonObject> {
-  return (await ask(address, path, timeoutMs, options)).json;
+  return (await getJson(address, path, timeoutMs, options)).json;
 }
 
 export interface NodeSearch {
@@ -117,7 +119,7 @@ export async function findNode(
   const unlink = linkSignals(found, [ending]);
   const { signal } = found;
   const attempts = addresses.map(async (address) => {
-    const { node, json: map } = await ask(address, '/v1/cluster', searchMs, { login, signal });
+    const { node, json: map } = await getJson(address, '/v1/cluster', searchMs, { login, signal });
     if (clusterId !== undefined && typeof map.id === 'string' && map.id !== clusterId)
       throw new QuoinError('UNREACHABLE', `${address} belongs to another cluster`);
     return { address: formatAddress(node.host, node.port), map };

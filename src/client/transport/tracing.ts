@@ -8,7 +8,7 @@
  * one lookup of that symbol.
  */
 import { QuoinError } from '../../base/errors.js';
-import type { Call } from '../calls/call.js';
+import type { ClientCall } from '../calls/call.js';
 
 /** The parts of OpenTelemetry's API, version 1, that are used here. */
 interface Span {
@@ -46,7 +46,7 @@ export function tracerProvider(): TracerProvider | undefined {
 /** Runs a call within a span, which covers all its attempts. */
 export async function runTraced<Result>(
   provider: TracerProvider,
-  { operation, bucket }: Call<Result>,
+  { operation, bucket }: ClientCall<Result>,
   run: () => Promise<Result>,
 ): Promise<Result> {
   if (operation === undefined) return await run();

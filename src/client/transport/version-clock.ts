@@ -9,8 +9,8 @@
 import { VERSION_EPOCH_MS, VERSIONS_PER_MS } from '../../base/eventual-version.js';
 
 /** Versions that a client can assign per millisecond. The remaining low bits distinguish clients. */
-const TURNS_PER_MS = 128;
-const CLIENTS = VERSIONS_PER_MS / TURNS_PER_MS;
+const CLIENT_VERSIONS_PER_MS = 128;
+const CLIENTS = VERSIONS_PER_MS / CLIENT_VERSIONS_PER_MS;
 
 export class VersionClock {
   readonly #client = Math.floor(Math.random() * CLIENTS);
@@ -19,10 +19,10 @@ export class VersionClock {
   /** The last version assigned, without the client's bits. */
   #latest = 0;
 
-  /** Records that the cluster time was `timeMs` at some point between `askedAtMs` and `answeredAtMs`, both by `performance.now`. */
-  learn(timeMs: number, askedAtMs: number, answeredAtMs: number): void {
-    const least = timeMs - answeredAtMs;
-    const most = timeMs - askedAtMs;
+  /** Records that the cluster time was `timeMs` at some point between `sentAtMs` and `receivedAtMs`, both by `performance.now`. */
+  learn(timeMs: number, sentAtMs: number, receivedAtMs: number): void {
+    const least = timeMs - receivedAtMs;
+    const most = timeMs - sentAtMs;
     const known = this.#aheadMs;
     // Contradictory reports prove that a clock was set or has stood still. The latest report then wins.
     const agrees = known !== undefined && least <= known.most && known.least <= most;
@@ -36,7 +36,11 @@ export class VersionClock {
     if (this.#aheadMs === undefined) return undefined;
     const { least, most } = this.#aheadMs;
     const nowMs = Math.floor(performance.now() + (least + most) / 2) - VERSION_EPOCH_MS;
-    this.#latest = Math.max(nowMs * TURNS_PER_MS, this.#latest + 1, Math.floor(above / CLIENTS) + 1);
+    this.#latest = Math.max(
+      nowMs * CLIENT_VERSIONS_PER_MS,
+      this.#latest + 1,
+      Math.floor(above / CLIENTS) + 1,
+    );
     return this.#latest * CLIENTS + this.#client;
   }
 }

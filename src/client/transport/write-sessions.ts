@@ -15,24 +15,24 @@
  * session. The old session ends when its last write does.
  */
 import { LIMITS } from '../../base/limits.js';
-import { encodedWord, type RequestWriter } from './resp-writer.js';
+import { encodeBulkString, type RequestWriter } from './resp-writer.js';
 import { VersionClock } from './version-clock.js';
 
-/** The number of arguments that a `WriteStamp` adds to a RESP request. */
-export const STAMP_WORDS = 5;
+/** The number of arguments that a `WriteRequestId` adds to a RESP request. */
+export const REQUEST_ID_ARG_COUNT = 5;
 const SESSION_BYTES = 8;
-const NOBODY = '0'.repeat(2 * SESSION_BYTES);
+const NO_SESSION = '0'.repeat(2 * SESSION_BYTES);
 
 function randomSession(): string {
   const bytes = crypto.getRandomValues(new Uint8Array(SESSION_BYTES));
   const id = Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
-  return id === NOBODY ? randomSession() : id;
+  return id === NO_SESSION ? randomSession() : id;
 }
 
 class WriteSession {
   readonly id = randomSession();
   /** The encoded start of the STAMP option of `QUOIN.WRITE` and `QUOIN.REMOVE`: everything before the sequence number. */
-  readonly option = Buffer.concat([encodedWord('STAMP'), encodedWord(this.id)]);
+  readonly option = Buffer.concat([encodeBulkString('STAMP'), encodeBulkString(this.id)]);
   #next = 1;
   /** The outstanding sequence numbers. Insertion order is ascending order. */
   readonly #open = new Set<number>();
@@ -58,7 +58,7 @@ class WriteSession {
 }
 
 /** The idempotency key of one write: its session, its sequence number and its version for eventual buckets. */
-export class WriteStamp {
+export class WriteRequestId {
   readonly #session: WriteSession;
   readonly #sequence: number;
   readonly #versions: VersionClock;
@@ -91,7 +91,7 @@ export class WriteStamp {
     };
   }
 
-  /** Writes the request id as `STAMP_WORDS` arguments of a RESP request. */
+  /** Writes the request id as `REQUEST_ID_ARG_COUNT` arguments of a RESP request. */
   write(writer: RequestWriter): void {
     writer.encoded(this.#session.option);
     writer.number(this.#sequence);
@@ -109,8 +109,8 @@ export class WriteSessions {
   readonly versions = new VersionClock();
   #current = new WriteSession();
 
-  begin(): WriteStamp {
+  begin(): WriteRequestId {
     if (this.#current.full) this.#current = new WriteSession();
-    return new WriteStamp(this.#current, this.versions);
+    return new WriteRequestId(this.#current, this.versions);
   }
 }

@@ -1,11 +1,15 @@
 /** Chooses the bucket of a view. */
 import type { ComponentChildren } from 'preact';
-import type { Bucket } from '../../api/status/overview.js';
+import type { BucketOverview } from '../../api/status/overview.js';
 import { overview } from '../cluster.js';
 import { linkTo, route } from '../route.js';
 
 /** `children` renders the view for the chosen bucket. */
-export function BucketSelect({ children }: { readonly children: (bucket: Bucket) => ComponentChildren }) {
+export function BucketSelect({
+  children,
+}: {
+  readonly children: (bucket: BucketOverview) => ComponentChildren;
+}) {
   const buckets = overview.value?.buckets ?? [];
   const { view, bucket: name = 'default' } = route.value;
   const bucket = buckets.find((one) => one.name === name);

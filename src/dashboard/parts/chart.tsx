@@ -36,7 +36,7 @@ darkness.addEventListener('change', () => {
   isDark.value = darkness.matches;
 });
 
-const colourOf = (name: string): string =>
+const readThemeColour = (name: string): string =>
   getComputedStyle(document.documentElement).getPropertyValue(`--${name}`).trim();
 
 const formatTime = (seconds: number, hasSeconds: boolean): string =>
@@ -48,15 +48,18 @@ function mean(values: readonly (number | null)[]): number | null {
 }
 
 /** Averages steps into points. The groups of steps are aligned to absolute time, so that lines scroll and do not flicker. */
-function dataOf({ series, fromMs, stepMs }: ChartProps): [number[], ...(number | null)[][]] {
+function toPlotData({ series, fromMs, stepMs }: ChartProps): [number[], ...(number | null)[][]] {
   const length = series[0]?.values.length ?? 0;
   const stepsPerPoint = Math.max(1, Math.ceil(length / MAX_POINTS));
   const first = (stepsPerPoint - (Math.round(fromMs / stepMs) % stepsPerPoint)) % stepsPerPoint;
-  const places: number[] = [];
-  for (let place = first; place + stepsPerPoint <= length; place += stepsPerPoint) places.push(place);
+  const startIndexes: number[] = [];
+  for (let startIndex = first; startIndex + stepsPerPoint <= length; startIndex += stepsPerPoint)
+    startIndexes.push(startIndex);
   return [
-    places.map((place) => (fromMs + place * stepMs) / 1000),
-    ...series.map(({ values }) => places.map((place) => mean(values.slice(place, place + stepsPerPoint)))),
+    startIndexes.map((startIndex) => (fromMs + startIndex * stepMs) / 1000),
+    ...series.map(({ values }) =>
+      startIndexes.map((startIndex) => mean(values.slice(startIndex, startIndex + stepsPerPoint))),
+    ),
   ];
 }
 
@@ -66,7 +69,7 @@ function optionsFor(
   onMove: (index: number | undefined) => void,
 ): uPlot.Options {
   const font = '11px system-ui, sans-serif';
-  const axis = { stroke: colourOf('muted'), font, ticks: { show: false } };
+  const axis = { stroke: readThemeColour('muted'), font, ticks: { show: false } };
   return {
     width,
     height: HEIGHT,
@@ -95,19 +98,19 @@ function optionsFor(
         ...axis,
         size: 52,
         space: TICK_SPACE,
-        grid: { stroke: colourOf('line'), width: 1 },
+        grid: { stroke: readThemeColour('line'), width: 1 },
         values: (_, values) => values.map((value) => format(value)),
       },
     ],
     series: [
       {},
       ...series.map(({ colour }) => ({
-        stroke: colourOf(colour),
+        stroke: readThemeColour(colour),
         width: 1.5,
         // A single point makes no line.
         points: { show: ({ data }: uPlot) => data[0].length === 1 },
         spanGaps: true,
-        ...(colour === 'accent' ? { fill: colourOf('accent-soft') } : {}),
+        ...(colour === 'accent' ? { fill: readThemeColour('accent-soft') } : {}),
       })),
     ],
     hooks: { setCursor: [({ cursor }) => onMove(cursor.idx ?? undefined)] },
@@ -116,20 +119,20 @@ function optionsFor(
 
 export function Chart(props: ChartProps) {
   const { title, series, format } = props;
-  const place = useRef<HTMLDivElement>(null);
+  const container = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | undefined>(undefined);
   const pointed = useSignal<number | undefined>(undefined);
   const dark = isDark.value;
 
   // The plot is recreated when the colour scheme or the number of series changes. New data only updates it.
   useEffect(() => {
-    const element = place.current;
+    const element = container.current;
     if (element === null) return;
     const made = new uPlot(
       optionsFor(props, element.clientWidth, (index) => {
         pointed.value = index;
       }),
-      dataOf(props),
+      toPlotData(props),
       element,
     );
     plot.current = made;
@@ -141,9 +144,9 @@ export function Chart(props: ChartProps) {
     };
   }, [dark, series.length]);
 
-  useEffect(() => plot.current?.setData(dataOf(props)));
+  useEffect(() => plot.current?.setData(toPlotData(props)));
 
-  const [times, ...lines] = dataOf(props);
+  const [times, ...lines] = toPlotData(props);
   const shown = Math.min(pointed.value ?? times.length, times.length - 1);
   return (
     <figure class="card chart">
@@ -158,7 +161,7 @@ export function Chart(props: ChartProps) {
           ))}
         </ul>
       </figcaption>
-      <div ref={place} aria-hidden="true" />
+      <div ref={container} aria-hidden="true" />
     </figure>
   );
 }

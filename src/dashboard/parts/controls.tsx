@@ -2,9 +2,9 @@
 import { type Signal, useSignal } from '@preact/signals';
 import { useEffect } from 'preact/hooks';
 import type { JsonBytes } from '../../api/status/key-details.js';
-import type { Bucket } from '../../api/status/overview.js';
+import type { BucketOverview } from '../../api/status/overview.js';
 import { toLatin1 } from '../bytes.js';
-import { type Follower, followKeys } from '../follow.js';
+import { followKeys, type KeyChangeListener } from '../follow.js';
 
 interface FieldProps {
   readonly label: string;
@@ -54,10 +54,10 @@ export function Checkbox({
 interface FollowProps {
   readonly label: string;
   readonly isOn: Signal<boolean>;
-  readonly bucket: Bucket;
+  readonly bucket: BucketOverview;
   readonly prefix: JsonBytes;
   /** Following starts again when this function changes, so the caller must keep it stable. */
-  readonly onChange: Follower['onChange'];
+  readonly onChange: KeyChangeListener['onChange'];
 }
 
 export function FollowSwitch({ label, isOn, bucket, prefix, onChange }: FollowProps) {
@@ -96,13 +96,13 @@ interface DeleteProps {
 
 /** Deleting takes a second press, since it cannot be undone. */
 export function DeleteButton({ label, isBusy, onDelete }: DeleteProps) {
-  const isAsking = useSignal(false);
-  const ask = (wanted: boolean): void => {
-    isAsking.value = wanted;
+  const isConfirming = useSignal(false);
+  const setConfirming = (wanted: boolean): void => {
+    isConfirming.value = wanted;
   };
-  if (!isAsking.value)
+  if (!isConfirming.value)
     return (
-      <button type="button" class="quiet" onClick={() => ask(true)}>
+      <button type="button" class="quiet" onClick={() => setConfirming(true)}>
         {label}
       </button>
     );
@@ -112,11 +112,11 @@ export function DeleteButton({ label, isBusy, onDelete }: DeleteProps) {
         type="button"
         class="danger"
         disabled={isBusy}
-        onClick={() => void onDelete().then(() => ask(false))}
+        onClick={() => void onDelete().then(() => setConfirming(false))}
       >
         Delete permanently
       </button>
-      <button type="button" class="quiet" onClick={() => ask(false)}>
+      <button type="button" class="quiet" onClick={() => setConfirming(false)}>
         Keep
       </button>
     </>

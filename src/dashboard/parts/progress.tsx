@@ -6,7 +6,7 @@ interface ProgressProps {
   readonly detail: string;
 }
 
-export function Progress({ label, share, detail }: ProgressProps) {
+export function ProgressBar({ label, share, detail }: ProgressProps) {
   return (
     <div class="progress">
       <div>

@@ -3,11 +3,11 @@ import { useId } from 'preact/hooks';
 import { formatAge, formatBytes } from '../../api/status/figures.js';
 import type { Preview } from '../../api/status/key-details.js';
 import { visibleValue } from '../bytes.js';
-import { COLLECTIONS, isCollectionType } from '../collection.js';
+import { COLLECTIONS, isCollectionKind } from '../collection.js';
 import type { Draft, Form } from '../draft.js';
 import { formatJson } from '../json-text.js';
-import type { KeyFacts } from '../keys.js';
-import { isWhole } from '../opened-element.js';
+import type { KeyMetadataView } from '../keys.js';
+import { isCompletePreview } from '../opened-element.js';
 
 const FORMS: readonly (readonly [Form, string])[] = [
   ['json', 'JSON'],
@@ -15,13 +15,13 @@ const FORMS: readonly (readonly [Form, string])[] = [
   ['hex', 'Bytes'],
 ];
 
-export function formatSize({ type, size }: KeyFacts): string {
+export function formatKeySize({ type, size }: KeyMetadataView): string {
   if (size === undefined) return '';
-  if (!isCollectionType(type)) return formatBytes(size);
+  if (!isCollectionKind(type)) return formatBytes(size);
   return `${size.toLocaleString('en')} ${COLLECTIONS[type][size === 1 ? 'one' : 'many']}`;
 }
 
-export function formatTtl({ expiresAtMs }: KeyFacts): string {
+export function formatTtl({ expiresAtMs }: KeyMetadataView): string {
   if (expiresAtMs === undefined) return '';
   if (expiresAtMs === null) return '–';
   return expiresAtMs < Date.now() ? 'expired' : formatAge(expiresAtMs - Date.now());
@@ -45,7 +45,7 @@ export function ValueText({
     <>
       <span class={isFormatted ? 'value formatted' : 'value'}>{visibleValue(json ?? start)}</span>
       {sizeBytes === 0 && <em class="muted">empty</em>}
-      {!isWhole(preview) && <small>{formatBytes(sizeBytes)} in all</small>}
+      {!isCompletePreview(preview) && <small>{formatBytes(sizeBytes)} in all</small>}
     </>
   );
 }

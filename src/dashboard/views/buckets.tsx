@@ -2,7 +2,7 @@
 
 import { formatBytes, formatCount } from '../../api/status/figures.js';
 import type { BucketUsage } from '../../api/status/key-details.js';
-import type { Bucket } from '../../api/status/overview.js';
+import type { BucketOverview } from '../../api/status/overview.js';
 import { overview, rates } from '../cluster.js';
 import { usePolling } from '../polling.js';
 import { linkTo } from '../route.js';
@@ -44,7 +44,7 @@ function valueText(option: string, value: unknown): string {
 /** An empty eventual bucket still has the bytes of its tombstones, so the number of keys decides where it is known. */
 const isInUse = ({ keys, dataBytes = 0 }: BucketUsage): boolean => (keys ?? dataBytes) > 0;
 
-function BucketCard({ bucket, usage }: { readonly bucket: Bucket; readonly usage: BucketUsage }) {
+function BucketCard({ bucket, usage }: { readonly bucket: BucketOverview; readonly usage: BucketUsage }) {
   const { name, replication, linearizable, engine, keys } = bucket;
   const ability = overview.value?.verdict.buckets.find((one) => one.name === name)?.ability ?? '';
   const rate = rates.value?.buckets.find((one) => one.name === name);

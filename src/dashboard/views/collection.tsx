@@ -2,7 +2,7 @@
 import { useSignal } from '@preact/signals';
 import type { ElementJson } from '../../api/status/key-details.js';
 import { parseKey, shorten, visibleKey, visibleValue } from '../bytes.js';
-import { COLLECTIONS, type CollectionType, PAGE_ELEMENTS } from '../collection.js';
+import { COLLECTIONS, type CollectionKind, PAGE_ELEMENTS } from '../collection.js';
 import type { OpenedCollection } from '../opened-collection.js';
 import { OpenedElement } from '../opened-element.js';
 import type { OpenedKey } from '../opened-key.js';
@@ -11,7 +11,7 @@ import { ValueText } from '../parts/value.js';
 import { ElementEditor } from './element-editor.js';
 import { StreamGroups } from './stream-groups.js';
 
-const COLUMNS: Readonly<Record<CollectionType, readonly string[]>> = {
+const COLUMNS: Readonly<Record<CollectionKind, readonly string[]>> = {
   hash: ['Field', 'Value'],
   list: ['Index', 'Value'],
   set: ['Member'],
@@ -19,7 +19,7 @@ const COLUMNS: Readonly<Record<CollectionType, readonly string[]>> = {
   stream: ['ID', 'Fields'],
 };
 
-const ORDERS: Readonly<Partial<Record<CollectionType, readonly [forward: string, reverse: string]>>> = {
+const ORDERS: Readonly<Partial<Record<CollectionKind, readonly [forward: string, reverse: string]>>> = {
   zset: ['Lowest first', 'Highest first'],
   stream: ['Oldest first', 'Newest first'],
 };
@@ -162,7 +162,7 @@ function Elements(props: CollectionProps) {
 function Pager({ owner, opened }: CollectionProps) {
   const { isIndexed, firstIndex } = opened;
   const { elements = [], cursor = null } = opened.page.value ?? {};
-  const size = owner.facts.value?.size;
+  const size = owner.metadata.value?.size;
   const isFirst = opened.cursors.value.length === 0;
   // A full page has a cursor even when it is the last one.
   const isLast =

@@ -1,7 +1,7 @@
 /** Sends Redis commands as the user who has logged in, and shows the replies as `redis-cli` does. */
 import { useSignal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
-import type { Bucket } from '../../api/status/overview.js';
+import type { BucketOverview } from '../../api/status/overview.js';
 import { shorten, visibleValue } from '../bytes.js';
 import { overview } from '../cluster.js';
 import { clearConsole, exchanges, isSending, send, transaction } from '../console-session.js';
@@ -32,7 +32,7 @@ function Log() {
   );
 }
 
-function Prompt({ bucket }: { readonly bucket: Bucket }) {
+function Prompt({ bucket }: { readonly bucket: BucketOverview }) {
   const line = useSignal('');
   /** How many lines the user has gone back with the arrow keys. */
   const stepsBack = useRef(0);

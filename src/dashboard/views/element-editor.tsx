@@ -2,7 +2,7 @@
 import { useEffect, useRef } from 'preact/hooks';
 import type { ElementJson } from '../../api/status/key-details.js';
 import { shorten, visibleKey } from '../bytes.js';
-import { COLLECTIONS, type CollectionType } from '../collection.js';
+import { COLLECTIONS, type CollectionKind } from '../collection.js';
 import type { OpenedCollection } from '../opened-collection.js';
 import type { OpenedElement } from '../opened-element.js';
 import type { OpenedKey } from '../opened-key.js';
@@ -47,7 +47,7 @@ function Inputs({
   type,
   element: { element, draft, extra },
 }: {
-  readonly type: CollectionType;
+  readonly type: CollectionKind;
   readonly element: OpenedElement;
 }) {
   const isNew = element === undefined;

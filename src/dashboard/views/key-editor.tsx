@@ -2,13 +2,13 @@
 import { useSignal } from '@preact/signals';
 import { useCallback, useEffect, useMemo } from 'preact/hooks';
 import type { JsonBytes } from '../../api/status/key-details.js';
-import type { Bucket } from '../../api/status/overview.js';
-import { jsonOf, shorten } from '../bytes.js';
-import { areEqual, COLLECTIONS } from '../collection.js';
+import type { BucketOverview } from '../../api/status/overview.js';
+import { shorten, toJsonBytes } from '../bytes.js';
+import { areBytesEqual, COLLECTIONS } from '../collection.js';
 import { OpenedKey, type StringContent } from '../opened-key.js';
 import { Alert, DeleteButton, FollowSwitch, TextField } from '../parts/controls.js';
-import { formatSize, formatTtl, TypeBadge, ValueField, ValueText } from '../parts/value.js';
-import { select } from '../route.js';
+import { formatKeySize, formatTtl, TypeBadge, ValueField, ValueText } from '../parts/value.js';
+import { updateSelection } from '../route.js';
 import { CollectionView } from './collection.js';
 
 /** Larger values are not editable, because a text field would block the page for seconds. */
@@ -19,19 +19,19 @@ interface KeyProps {
   readonly opened: OpenedKey;
 }
 
-function Facts({ opened }: KeyProps) {
-  const [facts, content] = [opened.facts.value, opened.content.value];
-  if (facts === undefined) return null;
+function Metadata({ opened }: KeyProps) {
+  const [metadata, content] = [opened.metadata.value, opened.content.value];
+  if (metadata === undefined) return null;
   const version = content.is === 'string' ? content.stored?.version : undefined;
   const parts = [
-    formatSize(facts),
+    formatKeySize(metadata),
     version ? `version ${version}` : '',
-    typeof facts.expiresAtMs === 'number' ? `expires in ${formatTtl(facts)}` : '',
-    facts.expiresAtMs === null ? 'does not expire' : '',
+    typeof metadata.expiresAtMs === 'number' ? `expires in ${formatTtl(metadata)}` : '',
+    metadata.expiresAtMs === null ? 'does not expire' : '',
   ];
   return (
     <p class="muted facts">
-      <TypeBadge type={facts.type} /> {parts.filter((part) => part !== '').join(', ')}
+      <TypeBadge type={metadata.type} /> {parts.filter((part) => part !== '').join(', ')}
     </p>
   );
 }
@@ -94,8 +94,8 @@ function KeyActions({ opened }: KeyProps) {
 
 /** Drops a UTF-8 character that the end of a preview cuts in two, so that text is still shown as text. */
 function decodeStart(start: Uint8Array): JsonBytes {
-  const candidates = [0, 1, 2, 3].map((cut) => jsonOf(start.subarray(0, start.length - cut)));
-  return candidates.find((one) => typeof one === 'string') ?? jsonOf(start);
+  const candidates = [0, 1, 2, 3].map((cut) => toJsonBytes(start.subarray(0, start.length - cut)));
+  return candidates.find((one) => typeof one === 'string') ?? toJsonBytes(start);
 }
 
 function StringView({ opened, content }: KeyProps & { readonly content: StringContent }) {
@@ -167,7 +167,7 @@ function KeyContent({ opened }: KeyProps) {
 }
 
 interface EditorProps {
-  readonly bucket: Bucket;
+  readonly bucket: BucketOverview;
   readonly name: JsonBytes;
   /** Called after the user has changed the key. */
   readonly onChange: (name: JsonBytes) => void;
@@ -186,19 +186,19 @@ export function KeyEditor({ bucket, name, onChange }: EditorProps) {
   }, []);
   // The key is followed as a prefix, so changes of longer keys with that prefix are filtered out.
   const refresh = useCallback(async (keys: readonly JsonBytes[] | undefined) => {
-    if (keys?.some((key) => areEqual(key, opened.name)) !== false) await opened.refresh();
+    if (keys?.some((key) => areBytesEqual(key, opened.name)) !== false) await opened.refresh();
   }, []);
   const { isFailure, text } = opened.action.outcome.value;
   return (
     <section class="card editor stack" aria-label={`Key ${shorten(opened.title)}`}>
       <div class="head">
         <h2>{opened.title === '' ? 'The empty key' : shorten(opened.title, 2000)}</h2>
-        <button type="button" class="quiet" onClick={() => select({ key: undefined })}>
+        <button type="button" class="quiet" onClick={() => updateSelection({ key: undefined })}>
           Close
         </button>
       </div>
       <div class="head options">
-        {opened.exists ? <Facts opened={opened} /> : <NewKey opened={opened} />}
+        {opened.exists ? <Metadata opened={opened} /> : <NewKey opened={opened} />}
         <FollowSwitch
           label="Follow this key"
           isOn={isFollowing}

@@ -2,10 +2,10 @@
 import { fromLatin1, parseKey, shorten, toLatin1, visibleKey } from '../bytes.js';
 import type { KeyRow } from '../key-folders.js';
 import type { KeySearch } from '../key-search.js';
-import type { KeyFacts } from '../keys.js';
+import type { KeyMetadataView } from '../keys.js';
 import { Alert } from '../parts/controls.js';
-import { formatSize, formatTtl, TypeBadge } from '../parts/value.js';
-import { select } from '../route.js';
+import { formatKeySize, formatTtl, TypeBadge } from '../parts/value.js';
+import { updateSelection } from '../route.js';
 
 const MAX_BREADCRUMBS = 8;
 const MAX_SHOWN_BYTES = 200;
@@ -23,14 +23,14 @@ export function Breadcrumbs({ prefix }: { readonly prefix: string }) {
   if (folders.length === 0) return null;
   return (
     <div class="crumbs">
-      <button type="button" onClick={() => select({ prefix: '' })}>
+      <button type="button" onClick={() => updateSelection({ prefix: '' })}>
         All keys
       </button>
       {folders.map((folder, index) => (
         <button
           type="button"
           key={index}
-          onClick={() => select({ prefix: `${folders.slice(0, index + 1).join(':')}:` })}
+          onClick={() => updateSelection({ prefix: `${folders.slice(0, index + 1).join(':')}:` })}
         >
           {shorten(folder, 30)}:
         </button>
@@ -43,17 +43,17 @@ interface RowProps {
   readonly row: KeyRow;
   /** The breadcrumbs show this many bytes of the name. */
   readonly hiddenBytes: number;
-  readonly facts: KeyFacts | undefined;
+  readonly metadata: KeyMetadataView | undefined;
   readonly isOpened: boolean;
 }
 
-function Row({ row: { name, count, isPartial }, hiddenBytes, facts, isOpened }: RowProps) {
+function Row({ row: { name, count, isPartial }, hiddenBytes, metadata, isOpened }: RowProps) {
   const label = formatName(name.slice(hiddenBytes) || name);
   if (count !== undefined)
     return (
       <tr class="folder">
         <td colSpan={2}>
-          <button type="button" onClick={() => select({ prefix: toVisible(name) })}>
+          <button type="button" onClick={() => updateSelection({ prefix: toVisible(name) })}>
             {label}
           </button>
         </td>
@@ -71,16 +71,16 @@ function Row({ row: { name, count, isPartial }, hiddenBytes, facts, isOpened }: 
           type="button"
           aria-current={isOpened}
           title={formatName(name)}
-          onClick={() => select({ key: toVisible(name) })}
+          onClick={() => updateSelection({ key: toVisible(name) })}
         >
           {name === '' ? <em>the empty key</em> : label}
         </button>
       </td>
       <td>
-        <TypeBadge type={facts?.type} />
+        <TypeBadge type={metadata?.type} />
       </td>
-      <td class="number muted">{facts && formatSize(facts)}</td>
-      <td class="number muted">{facts && formatTtl(facts)}</td>
+      <td class="number muted">{metadata && formatKeySize(metadata)}</td>
+      <td class="number muted">{metadata && formatTtl(metadata)}</td>
     </tr>
   );
 }
@@ -93,7 +93,7 @@ interface ListProps {
 }
 
 export function KeyList({ search, isFolded, opened }: ListProps) {
-  const { rows, facts, isBusy, failure, hasMore, prefix } = search;
+  const { rows, metadata, isBusy, failure, hasMore, prefix } = search;
   const openedName = opened === undefined ? undefined : toLatin1(parseKey(opened));
   const hiddenBytes = isFolded ? prefix.lastIndexOf(':') + 1 : 0;
   const isEmpty = !isBusy.value && !hasMore.value && failure.value === '' && rows.value.length === 0;
@@ -119,7 +119,7 @@ export function KeyList({ search, isFolded, opened }: ListProps) {
                 <Row
                   key={`${row.count === undefined} ${row.name}`}
                   {...{ row, hiddenBytes }}
-                  facts={facts.value.get(row.name)}
+                  metadata={metadata.value.get(row.name)}
                   isOpened={row.name === openedName}
                 />
               ))}

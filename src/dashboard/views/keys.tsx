@@ -2,13 +2,13 @@
 import { useSignal } from '@preact/signals';
 import { useCallback, useEffect, useMemo, useRef } from 'preact/hooks';
 import type { JsonBytes } from '../../api/status/key-details.js';
-import type { Bucket } from '../../api/status/overview.js';
+import type { BucketOverview } from '../../api/status/overview.js';
 import { parseKey, shorten, visibleKey } from '../bytes.js';
 import { KeySearch } from '../key-search.js';
 import { BucketSelect } from '../parts/bucket-select.js';
 import { Checkbox, FollowSwitch } from '../parts/controls.js';
-import { formatSize, TypeBadge } from '../parts/value.js';
-import { route, select } from '../route.js';
+import { formatKeySize, TypeBadge } from '../parts/value.js';
+import { route, updateSelection } from '../route.js';
 import { KeyEditor } from './key-editor.js';
 import { Breadcrumbs, KeyList } from './key-list.js';
 
@@ -23,18 +23,18 @@ function Changes({ search }: { readonly search: KeySearch }) {
       {changes.length === 0 && <p class="empty">No key has changed yet.</p>}
       <table class="rows changed">
         <tbody>
-          {changes.map(({ key, atMs, facts }, index) => (
+          {changes.map(({ key, atMs, metadata }, index) => (
             <tr key={index}>
               <td class="muted">{new Date(atMs).toLocaleTimeString()}</td>
               <td>
-                <button type="button" onClick={() => select({ key: visibleKey(key) })}>
+                <button type="button" onClick={() => updateSelection({ key: visibleKey(key) })}>
                   {shorten(visibleKey(key))}
                 </button>
               </td>
               <td>
-                <TypeBadge type={facts.type} />
+                <TypeBadge type={metadata.type} />
               </td>
-              <td class="number muted">{formatSize(facts)}</td>
+              <td class="number muted">{formatKeySize(metadata)}</td>
             </tr>
           ))}
         </tbody>
@@ -50,7 +50,7 @@ function SearchForm({ prefix }: { readonly prefix: string }) {
         class="find"
         onSubmit={(event) => {
           event.preventDefault();
-          select({ key: visibleKey(parseKey(prefix)) });
+          updateSelection({ key: visibleKey(parseKey(prefix)) });
         }}
       >
         <input
@@ -60,7 +60,7 @@ function SearchForm({ prefix }: { readonly prefix: string }) {
           autocapitalize="off"
           spellcheck={false}
           value={prefix}
-          onInput={({ currentTarget }) => select({ prefix: currentTarget.value }, 'replace')}
+          onInput={({ currentTarget }) => updateSelection({ prefix: currentTarget.value }, 'replace')}
         />
         <button type="submit" title="Open exactly this key, even if it does not exist yet">
           Open
@@ -71,7 +71,7 @@ function SearchForm({ prefix }: { readonly prefix: string }) {
 }
 
 /** An instance serves one bucket, so the parent must create a new one when the bucket changes. */
-function Browser({ bucket }: { readonly bucket: Bucket }) {
+function Browser({ bucket }: { readonly bucket: BucketOverview }) {
   const { prefix, key } = route.value;
   const isFolded = useSignal(true);
   const isFollowing = useSignal(false);

@@ -1,11 +1,11 @@
 /** The login form. The password is kept only in the page's memory. */
 import { useSignal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
-import { Failure, logIn, messageOf } from '../http.js';
+import { getErrorMessage, logInUser, RequestFailure } from '../http.js';
 
 function explain(error: unknown): string {
-  if (error instanceof Failure && error.status === 401) return 'The name or the password is wrong.';
-  return `${messageOf(error)}.`;
+  if (error instanceof RequestFailure && error.status === 401) return 'The name or the password is wrong.';
+  return `${getErrorMessage(error)}.`;
 }
 
 export function LoginView() {
@@ -21,7 +21,7 @@ export function LoginView() {
     isBusy.value = true;
     failure.value = '';
     try {
-      await logIn(user.value, password.value);
+      await logInUser(user.value, password.value);
     } catch (error) {
       failure.value = explain(error);
     } finally {

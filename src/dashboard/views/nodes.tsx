@@ -1,9 +1,9 @@
 /** All nodes: what each does, and what it holds. Those that need attention come first. */
 import { useSignal } from '@preact/signals';
 import { formatAge, formatBytes, formatCount } from '../../api/status/figures.js';
-import { nodeStateOf } from '../../api/status/node-state.js';
+import { getNodeState } from '../../api/status/node-state.js';
 import type { NodeStatus } from '../../api/status/summary.js';
-import { figures, overview } from '../cluster.js';
+import { nodeStats, overview } from '../cluster.js';
 
 /** With more nodes than this, which no longer fit on a screen, a search field is shown. */
 const MANY_NODES = 12;
@@ -13,16 +13,16 @@ interface Row {
   readonly state: string;
 }
 
-const isWell = (state: string): boolean => state === 'serving' || state === 'spare';
+const isHealthy = (state: string): boolean => state === 'serving' || state === 'spare';
 
-function matches({ node, state }: Row, words: readonly string[]): boolean {
+function matches({ node, state }: Row, terms: readonly string[]): boolean {
   const text = [node.id, state, node.zone, node.http, node.resp, ...node.roles].join(' ').toLowerCase();
-  return words.every((word) => text.includes(word));
+  return terms.every((term) => text.includes(term));
 }
 
 function NodeRow({ node, state }: Row) {
   const { id, leads, roles, zone, http, resp } = node;
-  const { requests, rssBytes, dataBytes, connections, disk, startedAtMs } = figures.value.get(id) ?? {};
+  const { requests, rssBytes, dataBytes, connections, disk, startedAtMs } = nodeStats.value.get(id) ?? {};
   const used = disk?.totalBytes === undefined ? undefined : 1 - (disk.freeBytes ?? 0) / disk.totalBytes;
   const isRunning = node.phase === 'serving';
   return (
@@ -32,7 +32,7 @@ function NodeRow({ node, state }: Row) {
         {zone !== undefined && zone !== '' && zone !== 'default' && <small>{zone}</small>}
       </th>
       <td>
-        <span class={`state ${isWell(state) ? 'good' : node.up ? 'waiting' : 'bad'}`}>{state}</span>
+        <span class={`state ${isHealthy(state) ? 'good' : node.up ? 'waiting' : 'bad'}`}>{state}</span>
       </td>
       <td data-name="Roles">{roles.join(', ')}</td>
       <td data-name="Leads" class="number">
@@ -71,11 +71,11 @@ export function NodesView() {
   const search = useSignal('');
   const { value } = overview;
   if (value === undefined) return null;
-  const rows = value.nodes.map((node) => ({ node, state: nodeStateOf(node, value) }));
-  const words = search.value.toLowerCase().split(/\s+/);
+  const rows = value.nodes.map((node) => ({ node, state: getNodeState(node, value) }));
+  const terms = search.value.toLowerCase().split(/\s+/);
   const found = rows
-    .filter((row) => matches(row, words))
-    .toSorted((left, right) => Number(isWell(left.state)) - Number(isWell(right.state)));
+    .filter((row) => matches(row, terms))
+    .toSorted((left, right) => Number(isHealthy(left.state)) - Number(isHealthy(right.state)));
   return (
     <section class="card">
       <div class="head">

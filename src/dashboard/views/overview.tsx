@@ -1,18 +1,18 @@
 /** The cluster at a glance: problems and their remedies, request rates and latencies, slot ownership, and operations in progress. */
 import { useSignal } from '@preact/signals';
-import { describeAbilities } from '../../api/status/abilities.js';
+import { describeAvailability } from '../../api/status/abilities.js';
 import { formatBytes, formatCount, formatMs, plural } from '../../api/status/figures.js';
 import { type GroupMember, listMembers } from '../../api/status/member-states.js';
 import type { Overview } from '../../api/status/overview.js';
 import { describeMoving } from '../../api/status/progress.js';
 import { countStepsBeforeStart } from '../../api/status/rate-series.js';
-import { overview, rates, ratesRefusal } from '../cluster.js';
+import { overview, rates, ratesError } from '../cluster.js';
 import { Chart } from '../parts/chart.js';
 import { Notice, WithCommands } from '../parts/notice.js';
-import { Progress } from '../parts/progress.js';
+import { ProgressBar } from '../parts/progress.js';
 import { chooseHue, Ring } from '../parts/ring.js';
 
-function Troubles({ verdict, remarks }: Overview) {
+function Problems({ verdict, remarks: warnings }: Overview) {
   return (
     <>
       {!verdict.healthy && (
@@ -32,14 +32,14 @@ function Troubles({ verdict, remarks }: Overview) {
             ))}
           </ul>
           {verdict.troubles.length === 0 && <p>{verdict.text}</p>}
-          <p>Currently {describeAbilities(verdict.buckets)}.</p>
+          <p>Currently {describeAvailability(verdict.buckets)}.</p>
         </Notice>
       )}
-      {remarks.length > 0 && (
+      {warnings.length > 0 && (
         <details class="remarks">
-          <summary>{plural(remarks.length, 'warning')} from the nodes</summary>
+          <summary>{plural(warnings.length, 'warning')} from the nodes</summary>
           <ul>
-            {remarks.map(({ node, text }) => (
+            {warnings.map(({ node, text }) => (
               <li key={`${node} ${text}`}>
                 <strong>{node}</strong> {text}
               </li>
@@ -51,7 +51,7 @@ function Troubles({ verdict, remarks }: Overview) {
   );
 }
 
-function Figure({
+function Stat({
   name,
   value,
   detail,
@@ -73,23 +73,23 @@ function Figure({
 
 const latest = (values: readonly (number | null)[] = []): number | undefined => values.at(-1) ?? undefined;
 
-function Figures({ nodes, buckets }: Overview) {
+function Stats({ nodes, buckets }: Overview) {
   const up = nodes.filter(({ up: isUp }) => isUp).length;
   const { reads, writes, errors, readMs, writeMs, nodes: reports = [] } = rates.value ?? {};
   const requests = reads === undefined ? undefined : (latest(reads) ?? 0) + (latest(writes) ?? 0);
   const bytes = reports.reduce((sum, { dataBytes = 0 }) => sum + dataBytes, 0);
   return (
     <dl class="figures card">
-      <Figure
+      <Stat
         name="Nodes"
         value={`${up}`}
         detail={up === nodes.length ? 'all are up' : `of ${nodes.length} are up`}
       />
-      <Figure name="Requests" value={formatCount(requests)} detail="a second" />
-      <Figure name="Read latency" value={formatMs(latest(readMs?.p99))} detail="99th percentile" />
-      <Figure name="Write latency" value={formatMs(latest(writeMs?.p99))} detail="99th percentile" />
-      <Figure name="Errors" value={formatCount(latest(errors))} detail="a second" />
-      <Figure
+      <Stat name="Requests" value={formatCount(requests)} detail="a second" />
+      <Stat name="Read latency" value={formatMs(latest(readMs?.p99))} detail="99th percentile" />
+      <Stat name="Write latency" value={formatMs(latest(writeMs?.p99))} detail="99th percentile" />
+      <Stat name="Errors" value={formatCount(latest(errors))} detail="a second" />
+      <Stat
         name="Data"
         value={rates.value === undefined ? '–' : formatBytes(bytes)}
         detail={`in ${plural(buckets.length, 'bucket')}, all copies`}
@@ -101,7 +101,7 @@ function Figures({ nodes, buckets }: Overview) {
 function Charts() {
   const { value } = rates;
   if (value === undefined)
-    return ratesRefusal.value === '' ? null : (
+    return ratesError.value === '' ? null : (
       <p class="muted card">
         <WithCommands text="Your user may not see rates and durations: that needs `+info`." />
       </p>
@@ -226,14 +226,10 @@ function Changes({ verdict, moves, backups }: Overview) {
         <p key={change}>{change}</p>
       ))}
       {moving !== undefined && (
-        <Progress
-          label="Slot migration"
-          share={movedSlots / (movedSlots + movingSlots)}
-          detail={moving}
-        />
+        <ProgressBar label="Slot migration" share={movedSlots / (movedSlots + movingSlots)} detail={moving} />
       )}
       {backups.map(({ node, buckets, doneShare, isFollowing }, index) => (
-        <Progress
+        <ProgressBar
           key={index}
           label={`Backup of ${buckets?.join(', ') ?? 'all buckets'}`}
           share={isFollowing ? undefined : doneShare}
@@ -251,8 +247,8 @@ export function OverviewView() {
   if (value === undefined) return null;
   return (
     <>
-      <Troubles {...value} />
-      <Figures {...value} />
+      <Problems {...value} />
+      <Stats {...value} />
       <Charts />
       <div class="columns">
         <Groups {...value} />

@@ -5,7 +5,7 @@ import { formatAge } from '../../api/status/figures.js';
 import type { JsonBytes } from '../../api/status/key-details.js';
 import { shorten, visibleKey } from '../bytes.js';
 import { toBytes } from '../collection.js';
-import { messageOf } from '../http.js';
+import { getErrorMessage } from '../http.js';
 import { type OpenedCollection, parseStreamInfo, type StreamInfo } from '../opened-collection.js';
 import { Alert } from '../parts/controls.js';
 
@@ -82,7 +82,7 @@ function Consumers({ opened, group }: { readonly opened: OpenedCollection; reado
   useEffect(() => {
     void opened.collection
       .run('XINFO CONSUMERS', group)
-      .then(parseStreamInfo, messageOf)
+      .then(parseStreamInfo, getErrorMessage)
       .then((rows) => {
         consumers.value = rows;
       });

@@ -62,13 +62,13 @@ export class ElementOrder extends KeyOrder implements KeyRanks {
   }
 
   protected override clearOne(slot: number): void {
-    if (this.isBegun)
+    if (this.isStarted)
       this.attempt(() => this.tree.removeRange({ from: slotPrefix(slot), to: slotPrefix(slot + 1) }));
   }
 
   /** Adds a few thousand more keys to the tree. Returns whether more remain. */
   advance(): boolean {
-    this.buildOn();
+    this.advanceBuild();
     return !this.isBuilt;
   }
 
@@ -80,7 +80,7 @@ export class ElementOrder extends KeyOrder implements KeyRanks {
     this.#isChecked = true;
     // A store that was rebuilt may have lost records.
     this.attempt(() => {
-      if (this.tree.keyCount !== this.#engine.keyCount()) this.startAgain();
+      if (this.tree.keyCount !== this.#engine.keyCount()) this.restartBuild();
     });
     while (this.advance());
   }
@@ -100,18 +100,18 @@ export class ElementOrder extends KeyOrder implements KeyRanks {
     }
   }
 
-  rankOf(key: Buffer): number {
-    return this.#ask(() => this.tree.rankOf(key));
+  findRank(key: Buffer): number {
+    return this.#query(() => this.tree.findRank(key));
   }
 
   keyAt(rank: number): Buffer | undefined {
-    return this.#ask(() => this.tree.keyAt(rank));
+    return this.#query(() => this.tree.keyAt(rank));
   }
 
-  #ask<Answer>(question: () => Answer): Answer {
-    const answers: Answer[] = [];
+  #query<Result>(read: () => Result): Result {
+    const results: Result[] = [];
     do this.#finish();
-    while (!this.attempt(() => answers.push(question())));
-    return answers[0]!;
+    while (!this.attempt(() => results.push(read())));
+    return results[0]!;
   }
 }

@@ -6,11 +6,11 @@
  * Invariant: a complete tree has every key of the engine. It may have others, so readers look each key up.
  */
 import type { KeyRange } from '../../base/key-range.js';
-import { hash32, TOKEN_END, TOKENS_PER_SLOT } from '../../base/slots.js';
-import { wholeRecord } from '../damage.js';
+import { hash32, KEY_HASH_END, KEY_HASHES_PER_SLOT } from '../../base/slots.js';
+import { getIntactRecord } from '../damage.js';
 import type { Engine, OrderedKeys, OrderVisitor } from '../types.js';
 import { KeyTree } from './key-tree.js';
-import { LostPage, PageCache } from './page-cache.js';
+import { LostPageError, PageCache } from './page-cache.js';
 
 /** Keys that one read adds to an incomplete tree: some milliseconds of work. */
 const ADDED_KEYS = 2000;
@@ -25,17 +25,17 @@ export class KeyOrder implements OrderedKeys {
   constructor(engine: Engine, pages: Engine, cache = new PageCache()) {
     this.#engine = engine;
     this.tree = new KeyTree(pages, cache);
-    if (this.tree.isComplete) this.#builtTo = TOKEN_END;
+    if (this.tree.isComplete) this.#builtTo = KEY_HASH_END;
     else if (engine.keyCount() === 0 && engine.damage.size === 0) this.clear();
   }
 
   /** Called when the engine gets a new key. */
   add(key: Buffer): void {
-    if (this.isBegun) this.attempt(() => this.tree.add(key));
+    if (this.isStarted) this.attempt(() => this.tree.add(key));
   }
 
   remove(key: Buffer): void {
-    if (this.isBegun) this.attempt(() => this.tree.remove(key));
+    if (this.isStarted) this.attempt(() => this.tree.remove(key));
   }
 
   /** Returns true when the order proves that the engine lacks this key. It changes nothing, so a walk's visitor may call it. */
@@ -43,7 +43,7 @@ export class KeyOrder implements OrderedKeys {
     try {
       return this.isBuilt && !this.tree.has(key);
     } catch (error) {
-      if (error instanceof LostPage) return false;
+      if (error instanceof LostPageError) return false;
       throw error;
     }
   }
@@ -52,7 +52,7 @@ export class KeyOrder implements OrderedKeys {
   clear(): void {
     this.tree.begin();
     this.tree.complete();
-    this.#builtTo = TOKEN_END;
+    this.#builtTo = KEY_HASH_END;
   }
 
   /** Called when the engine has cleared a slot that had keys. */
@@ -63,25 +63,25 @@ export class KeyOrder implements OrderedKeys {
 
   /** Removes the keys of one slot while other slots still have keys. By default this rebuilds the whole tree. */
   protected clearOne(_slot: number): void {
-    this.startAgain();
+    this.restartBuild();
   }
 
   walk(range: KeyRange, isReverse: boolean, visitor: OrderVisitor): boolean {
-    this.buildOn();
+    this.advanceBuild();
     return this.isBuilt && this.attempt(() => this.tree.walk(range, isReverse, visitor));
   }
 
   /** Whether the tree has all keys. */
   protected get isBuilt(): boolean {
-    return this.#builtTo >= TOKEN_END;
+    return this.#builtTo >= KEY_HASH_END;
   }
 
   /** Whether building the tree has begun. */
-  protected get isBegun(): boolean {
+  protected get isStarted(): boolean {
     return this.#builtTo > 0;
   }
 
-  protected buildOn(): void {
+  protected advanceBuild(): void {
     if (!this.isBuilt) this.attempt(() => this.#build());
   }
 
@@ -91,13 +91,13 @@ export class KeyOrder implements OrderedKeys {
       use();
       return true;
     } catch (error) {
-      if (!(error instanceof LostPage)) throw error;
-      this.startAgain();
+      if (!(error instanceof LostPageError)) throw error;
+      this.restartBuild();
       return false;
     }
   }
 
-  protected startAgain(): void {
+  protected restartBuild(): void {
     this.tree.begin();
     this.#builtTo = 0;
   }
@@ -110,24 +110,25 @@ export class KeyOrder implements OrderedKeys {
   /** Adds the next keys, in key hash order. */
   #build(): void {
     if (this.#builtTo === 0) this.tree.begin();
-    const keys: { readonly token: number; readonly key: Buffer }[] = [];
-    let reached = TOKEN_END;
-    let lastToken = -1;
-    this.#engine.scanVersions(this.#builtTo, TOKEN_END, (token, key) => {
-      if (keys.length >= ADDED_KEYS && token !== lastToken) {
-        reached = token;
+    const keys: { readonly keyHash: number; readonly key: Buffer }[] = [];
+    let reached = KEY_HASH_END;
+    let lastKeyHash = -1;
+    this.#engine.scanVersions(this.#builtTo, KEY_HASH_END, (keyHash, key) => {
+      if (keys.length >= ADDED_KEYS && keyHash !== lastKeyHash) {
+        reached = keyHash;
         return false;
       }
-      lastToken = token;
-      keys.push({ token, key });
+      lastKeyHash = keyHash;
+      keys.push({ keyHash, key });
       return true;
     });
-    for (const { token, key } of keys) {
+    for (const { keyHash, key } of keys) {
       // The scan does not verify keys, and `excludes` relies on them. Reading the record reports a key that damage has changed.
-      if (this.hashKey(key) * 4 !== token % TOKENS_PER_SLOT) wholeRecord(this.#engine, token, key);
+      if (this.hashKey(key) * 4 !== keyHash % KEY_HASHES_PER_SLOT)
+        getIntactRecord(this.#engine, keyHash, key);
       this.tree.add(key);
     }
     this.#builtTo = reached;
-    if (reached === TOKEN_END) this.tree.complete();
+    if (reached === KEY_HASH_END) this.tree.complete();
   }
 }

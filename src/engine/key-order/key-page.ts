@@ -26,7 +26,7 @@ const LIST_FACTOR = 4;
 const NO_KEY = Buffer.alloc(0);
 
 /** The position at which a key is in a page, or would be inserted. It is valid until the page changes. */
-export interface Place {
+export interface PagePosition {
   readonly isFound: boolean;
   /** Number of entries before the key. */
   readonly index: number;
@@ -64,7 +64,7 @@ function skipEntry(bytes: Buffer, at: number): number {
   return at;
 }
 
-export class KeyPage {
+export class KeyTreePage {
   readonly number: number;
   /** Number of entries. */
   count = 0;
@@ -113,7 +113,7 @@ export class KeyPage {
     return readVarint(bytes, readVarint(bytes, position) + position);
   }
 
-  find(key: Buffer): Place {
+  find(key: Buffer): PagePosition {
     const bookmark = this.#bookmark;
     const matched = bookmark.match(key);
     return matched < 0
@@ -122,7 +122,7 @@ export class KeyPage {
   }
 
   /** Searches from the entry with this position and index on. The key shares `matched` bytes with the entry at `before`. */
-  #search(key: Buffer, matched: number, before: number, at: number, index: number): Place {
+  #search(key: Buffer, matched: number, before: number, at: number, index: number): PagePosition {
     const bytes = this.#bytes;
     const { sizeBytes } = this;
     const firstIndex = index;
@@ -204,7 +204,7 @@ export class KeyPage {
   }
 
   /** Like `add`, for a caller that has the result of `find` for the key. */
-  insert({ at, sharedBefore, sharedAfter }: Place, key: Buffer, child: number): void {
+  insert({ at, sharedBefore, sharedAfter }: PagePosition, key: Buffer, child: number): void {
     const length = key.length - sharedBefore;
     const entryBytes = varintBytes(sharedBefore) + varintBytes(length) + length + varintBytes(child);
     if (at === this.sizeBytes) this.#resize(at, at, entryBytes);
@@ -223,7 +223,7 @@ export class KeyPage {
   }
 
   /** Removes a key that the page has. `place` is the result of `find` for it. */
-  remove({ at, sharedBefore }: Place, key: Buffer): void {
+  remove({ at, sharedBefore }: PagePosition, key: Buffer): void {
     this.#removeEntries(at, skipEntry(this.#bytes, at), sharedBefore, key);
     this.count--;
   }
@@ -271,7 +271,7 @@ export class KeyPage {
   }
 
   /** Moves the entries from this index on to the end of another page, whose keys all come before them. */
-  moveTo(target: KeyPage, index: number): void {
+  moveTo(target: KeyTreePage, index: number): void {
     const key = this.keyAt(index);
     const { at, child } = this.find(key);
     target.add(key, child);

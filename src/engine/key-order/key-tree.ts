@@ -14,7 +14,7 @@ import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import type { KeyRange } from '../../base/key-range.js';
 import { compareBytes, countSharedBytes } from '../../base/short-bytes.js';
 import type { Engine, OrderVisitor } from '../types.js';
-import { KeyPage, type Place } from './key-page.js';
+import { KeyTreePage, type PagePosition } from './key-page.js';
 import { type PageCache, TreePages } from './page-cache.js';
 
 /** A larger page is split, unless it has few entries. */
@@ -23,14 +23,14 @@ const MIN_SPLIT_ENTRIES = 4;
 /** A smaller page is merged with the next one if the result fills at most half a page. */
 const MIN_PAGE_BYTES = MAX_PAGE_BYTES / 8;
 /** The record that stores the number of the next new page. It is absent while the tree is incomplete. */
-const HEAD = 0;
+const METADATA_PAGE = 0;
 const ROOT = 1;
 const NOTHING = Buffer.alloc(0);
 
 /** A page on the path to a key, and the key's position in it. */
 interface Step {
-  readonly page: KeyPage;
-  readonly place: Place;
+  readonly page: KeyTreePage;
+  readonly location: PagePosition;
 }
 
 export class KeyTree {
@@ -44,9 +44,9 @@ export class KeyTree {
   constructor(pages: Engine, cache: PageCache) {
     this.#cache = cache;
     this.#pages = new TreePages(pages, cache);
-    const head = this.#pages.readRecord(HEAD);
-    if (head === undefined) return;
-    this.#nextNumber = new ByteReader(head).varint();
+    const metadata = this.#pages.readRecord(METADATA_PAGE);
+    if (metadata === undefined) return;
+    this.#nextNumber = new ByteReader(metadata).varint();
     this.#isComplete = true;
   }
 
@@ -61,12 +61,12 @@ export class KeyTree {
     this.#isComplete = false;
     this.#nextNumber = ROOT + 1;
     this.#counts = undefined;
-    this.#pages.save(new KeyPage(ROOT));
+    this.#pages.save(new KeyTreePage(ROOT));
   }
 
   complete(): void {
     this.#isComplete = true;
-    this.#writeHead();
+    this.#writeMetadata();
   }
 
   has(key: Buffer): boolean {
@@ -81,7 +81,7 @@ export class KeyTree {
   add(key: Buffer): void {
     this.#cache.trim();
     const path = this.#pathTo(key);
-    if (path[path.length - 1]!.place.isFound) return;
+    if (path[path.length - 1]!.location.isFound) return;
     this.#recount(path, 1);
     this.#insert(path, key, 0);
   }
@@ -90,31 +90,31 @@ export class KeyTree {
   remove(key: Buffer): void {
     this.#cache.trim();
     const path = this.#pathTo(key);
-    const { page, place } = path[path.length - 1]!;
-    if (!place.isFound) return;
+    const { page, location } = path[path.length - 1]!;
+    if (!location.isFound) return;
     this.#recount(path, -1);
     path.pop();
-    page.remove(place, key);
+    page.remove(location, key);
     this.#shrink(path, page);
   }
 
   #recount(path: readonly Step[], change: number): void {
     const counts = this.#counts;
     if (counts === undefined) return;
-    for (const { page, place } of path) {
+    for (const { page, location } of path) {
       counts.set(page.number, counts.get(page.number)! + change);
-      if (page.childCounts !== undefined) page.childCounts[toChildIndex(place)]! += change;
+      if (page.childCounts !== undefined) page.childCounts[toChildIndex(location)]! += change;
     }
   }
 
   /** Returns the number of keys below each child of an inner page. The keys must have been counted. */
-  #countChildren(page: KeyPage): readonly number[] {
+  #countChildren(page: KeyTreePage): readonly number[] {
     page.childCounts ??= page.children.map((child) => this.#counts!.get(child)!);
     return page.childCounts;
   }
 
   /** Saves a page that has gained or lost entries, and updates its key count. Its children must already be counted. */
-  #saveCounted(page: KeyPage): void {
+  #saveCounted(page: KeyTreePage): void {
     this.#pages.save(page);
     this.#counts?.set(page.number, page.isLeaf ? page.count : sum(this.#countChildren(page), page.count));
   }
@@ -141,15 +141,15 @@ export class KeyTree {
   }
 
   /** Returns the number of keys before `key`, which need not exist. */
-  rankOf(key: Buffer): number {
+  findRank(key: Buffer): number {
     let rank = 0;
     if (this.keyCount === 0) return rank;
     for (let number = ROOT; ; ) {
       const page = this.#pages.read(number);
-      const place = page.find(key);
-      if (place.child === 0) return rank + place.index;
-      rank += sum(this.#countChildren(page), toChildIndex(place));
-      number = place.child;
+      const location = page.find(key);
+      if (location.child === 0) return rank + location.index;
+      rank += sum(this.#countChildren(page), toChildIndex(location));
+      number = location.child;
     }
   }
 
@@ -176,7 +176,7 @@ export class KeyTree {
   }
 
   /** Removes a range from a page and all below it. The caller saves or removes the page. */
-  #cut(page: KeyPage, range: KeyRange): void {
+  #cut(page: KeyTreePage, range: KeyRange): void {
     const { from, to } = range;
     const { isLeaf } = page;
     const end = to === undefined ? page.count : page.find(to).index;
@@ -227,56 +227,57 @@ export class KeyTree {
     const path: Step[] = [];
     for (let number = ROOT; ; ) {
       const page = this.#pages.read(number);
-      const place = page.find(key);
-      path.push({ page, place });
+      const location = page.find(key);
+      path.push({ page, location });
       // Leaves have no children.
-      if (place.child === 0) return path;
-      number = place.child;
+      if (location.child === 0) return path;
+      number = location.child;
     }
   }
 
   /** Adds an entry to the last page of a path. */
   #insert(path: Step[], key: Buffer, child: number): void {
-    const { page, place } = path.pop()!;
-    const isLast = place.index === page.count;
-    page.insert(place, key, child);
+    const { page, location } = path.pop()!;
+    const isLast = location.index === page.count;
+    page.insert(location, key, child);
     if (page.sizeBytes <= MAX_PAGE_BYTES || page.count < MIN_SPLIT_ENTRIES) this.#pages.save(page);
     // An append splits off only the last entry, so that keys inserted in ascending order leave full pages.
     else this.#split(path, page, isLast ? page.count - 1 : page.count >>> 1);
   }
 
   /** Moves the entries from `middle` on to a new page. `path` leads to the parent. */
-  #split(path: Step[], page: KeyPage, middle: number): void {
-    const behind = this.#createPage();
-    let border = page.keyAt(middle);
-    page.moveTo(behind, middle);
-    if (page.isLeaf) border = border.subarray(0, countSharedBytes(page.keyAt(middle - 1), border) + 1);
-    else behind.replaceFirstKey(NOTHING);
-    this.#saveCounted(behind);
+  #split(path: Step[], page: KeyTreePage, middle: number): void {
+    const right = this.#createPage();
+    let separator = page.keyAt(middle);
+    page.moveTo(right, middle);
+    if (page.isLeaf)
+      separator = separator.subarray(0, countSharedBytes(page.keyAt(middle - 1), separator) + 1);
+    else right.replaceFirstKey(NOTHING);
+    this.#saveCounted(right);
     const parent = path.pop()?.page;
     if (parent !== undefined) {
       this.#saveCounted(page);
-      path.push({ page: parent, place: parent.find(border) });
-      this.#insert(path, border, behind.number);
+      path.push({ page: parent, location: parent.find(separator) });
+      this.#insert(path, separator, right.number);
       return;
     }
     const before = this.#createPage();
     page.moveTo(before, 0);
     this.#saveCounted(before);
     page.add(NOTHING, before.number);
-    page.add(border, behind.number);
+    page.add(separator, right.number);
     this.#pages.save(page);
   }
 
   /** Saves a page that has become smaller, or removes it. `path` leads to its parent. */
-  #shrink(path: Step[], page: KeyPage): void {
+  #shrink(path: Step[], page: KeyTreePage): void {
     const step = path.pop();
     if (step === undefined || page.sizeBytes >= MIN_PAGE_BYTES) {
       this.#pages.save(page);
       return;
     }
     const parent = step.page;
-    const index = toChildIndex(step.place);
+    const index = toChildIndex(step.location);
     if (page.count === 0) this.#removeChild(parent, index);
     else {
       const next = index + 1 < parent.count ? this.#pages.read(parent.children[index + 1]!) : undefined;
@@ -293,7 +294,7 @@ export class KeyTree {
   }
 
   /** Removes an empty page. The caller saves or removes the parent. */
-  #removeChild(parent: KeyPage, index: number): void {
+  #removeChild(parent: KeyTreePage, index: number): void {
     const number = parent.children[index]!;
     this.#counts?.delete(number);
     this.#pages.remove(number);
@@ -301,21 +302,21 @@ export class KeyTree {
     if (index === 0 && parent.count > 0) parent.replaceFirstKey(NOTHING);
   }
 
-  #createPage(): KeyPage {
-    const page = new KeyPage(this.#nextNumber++);
-    if (this.#isComplete) this.#writeHead();
+  #createPage(): KeyTreePage {
+    const page = new KeyTreePage(this.#nextNumber++);
+    if (this.#isComplete) this.#writeMetadata();
     return page;
   }
 
-  #writeHead(): void {
+  #writeMetadata(): void {
     const writer = new ByteWriter(8);
     writer.varint(this.#nextNumber);
-    this.#pages.writeRecord(HEAD, writer.view());
+    this.#pages.writeRecord(METADATA_PAGE, writer.view());
   }
 }
 
 /** Returns the index of the entry of an inner page whose child may have the key. */
-function toChildIndex({ isFound, index }: Place): number {
+function toChildIndex({ isFound, index }: PagePosition): number {
   return isFound ? index : index - 1;
 }
 

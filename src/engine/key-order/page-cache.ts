@@ -9,19 +9,19 @@
 import { LIMITS } from '../../base/limits.js';
 import { hash32 } from '../../base/slots.js';
 import type { Engine } from '../types.js';
-import { KeyPage } from './key-page.js';
+import { KeyTreePage } from './key-page.js';
 
 /** One eviction frees this fraction of the limit, so that evictions are rare and reads, which cannot evict, find free space. */
 const EVICTED_SHARE = 1 / 16;
 const PAGE_KEY_BYTES = 6;
 
 /** A page of the tree cannot be read. */
-export class LostPage extends Error {
+export class LostPageError extends Error {
   override readonly name = 'LostPage';
 }
 
 interface CachedPage {
-  readonly page: KeyPage;
+  readonly page: KeyTreePage;
   /** The memory of the page when it was last counted. */
   memoryBytes: number;
   isDirty: boolean;
@@ -79,22 +79,22 @@ export class TreePages {
     this.#cache = cache;
   }
 
-  /** Throws `LostPage`. A caller that changes the page must `save` it before it reads the same number again. */
-  read(number: number): KeyPage {
+  /** Throws `LostPageError`. A caller that changes the page must `save` it before it reads the same number again. */
+  read(number: number): KeyTreePage {
     const cached = this.#cached.get(number);
     if (cached !== undefined) {
       cached.isUsed = true;
       return cached.page;
     }
     const stored = this.readRecord(number);
-    if (stored === undefined) throw new LostPage(`page ${number} of a key tree is lost`);
-    const page = new KeyPage(number, stored);
+    if (stored === undefined) throw new LostPageError(`page ${number} of a key tree is lost`);
+    const page = new KeyTreePage(number, stored);
     if (!this.#cache.isFull) this.#add(page);
     return page;
   }
 
   /** Notes that a page is new or has changed. */
-  save(page: KeyPage): void {
+  save(page: KeyTreePage): void {
     let cached = this.#cached.get(page.number);
     if (cached?.page !== page) {
       if (cached !== undefined) this.#forget(cached);
@@ -148,7 +148,7 @@ export class TreePages {
     this.#engine.put(hash32(key) * 4, key, bytes, 1, 0);
   }
 
-  #add(page: KeyPage): CachedPage {
+  #add(page: KeyTreePage): CachedPage {
     const cached = { page, memoryBytes: page.memoryBytes, isDirty: false, isUsed: false };
     this.#cache.include(this);
     this.#cached.set(page.number, cached);

@@ -8,17 +8,17 @@
  * directories are no longer read.
  */
 
-import { TOKEN_END } from '../../base/slots.js';
+import { KEY_HASH_END } from '../../base/slots.js';
 import type { EngineRecord } from '../record.js';
 import { REDO } from '../redo-codec.js';
 import type { SideWrite } from '../side-store.js';
 import type { DamageVisitor, DiskStore, DiskWrite, EngineKind } from '../types.js';
 
 /** Bounds for reading the table in one step. */
-const GATHERED_RECORDS = 256;
-const GATHERED_BYTES = 1 << 20;
+const BUFFERED_RECORDS = 256;
+const BUFFERED_BYTES = 1 << 20;
 
-const TOKEN_AT = 1;
+const KEY_HASH_AT = 1;
 const NAME_LENGTH_AT = 7;
 const NAME_AT = 8;
 
@@ -34,7 +34,7 @@ export function decodeRedo(key: Buffer, { value, version, expiresAtMs }: EngineR
   return {
     kind: name.slice(0, slash),
     table: name.slice(slash + 1),
-    token: key.readUIntBE(TOKEN_AT, 6),
+    keyHash: key.readUIntBE(KEY_HASH_AT, 6),
     key: key.subarray(keyAt),
     value: key[0] === 1 ? undefined : value,
     version,
@@ -50,22 +50,22 @@ export function* readRedoTable(
 ): Generator<SideWrite> {
   const table = home.openTable(REDO);
   for (let next = 0; ; ) {
-    const gathered: SideWrite[] = [];
+    const buffered: SideWrite[] = [];
     const from = next;
     let bytes = 0;
     table.scan(
       from,
-      TOKEN_END,
-      (token, key, record) => {
-        next = token + 1;
+      KEY_HASH_END,
+      (keyHash, key, record) => {
+        next = keyHash + 1;
         const write = decodeRedo(key, record);
-        if (write.kind === kind) gathered.push(write);
+        if (write.kind === kind) buffered.push(write);
         bytes += key.length + record.value.length;
-        return next - from < GATHERED_RECORDS && bytes < GATHERED_BYTES;
+        return next - from < BUFFERED_RECORDS && bytes < BUFFERED_BYTES;
       },
       onDamaged,
     );
     if (next === from) return;
-    yield* gathered;
+    yield* buffered;
   }
 }

@@ -5,8 +5,8 @@
  *
  * Legacy: this file can go when no data directory that Quoin 0.3 has written to is read any more.
  */
-import { placesOf, SPREAD } from '../../base/key-places.js';
-import { slotOfToken } from '../../base/slots.js';
+import { getKeyMapping, SPREAD } from '../../base/key-places.js';
+import { keyHashToSlot } from '../../base/slots.js';
 
 /** The length of a key in memory has 17 bits. */
 export const KEY_LENGTH_END = 2 ** 17;
@@ -14,7 +14,9 @@ export const KEY_LENGTH_END = 2 ** 17;
 const HASHED_KEY_BYTES = 1901;
 
 /** Returns whether an undamaged key of a bucket is only the beginning of the key that has this key hash. */
-export function isTruncatedKey(token: number, key: Buffer): boolean {
+export function isTruncatedKey(keyHash: number, key: Buffer): boolean {
   if (key.length < HASHED_KEY_BYTES) return false;
-  return [SPREAD, placesOf({ slot: slotOfToken(token) })].every((places) => places.tokenOf(key) !== token);
+  return [SPREAD, getKeyMapping({ slot: keyHashToSlot(keyHash) })].every(
+    (keyMapping) => keyMapping.computeKeyHash(key) !== keyHash,
+  );
 }

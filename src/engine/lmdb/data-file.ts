@@ -9,7 +9,7 @@
  */
 import { QuoinError } from '../../base/errors.js';
 import type { Disk, DiskFile } from '../../env/env.js';
-import { isDiskFull, systemErrorOf } from '../../env/system-errors.js';
+import { findSystemError, isDiskFull } from '../../env/system-errors.js';
 import type { DataFile } from './pages.js';
 
 const MAGIC = 0xbeefc0de;
@@ -30,7 +30,7 @@ export function dataFilePath(directory: string): string {
 }
 
 /** The data file as one of its meta pages describes it. */
-export interface Head extends DataFile {
+export interface MetaPage extends DataFile {
   /** The records of the free list and of the list of tables. */
   readonly trees: Buffer;
 }
@@ -39,12 +39,12 @@ export interface Head extends DataFile {
  * Returns the newest meta page, or undefined if the file is empty, in which case LMDB creates a new one. Throws unless the file
  * is an LMDB data file.
  */
-export function readHead(file: DiskFile): Head | undefined {
+export function readMetaPage(file: DiskFile): MetaPage | undefined {
   const { path } = file;
   const sizeBytes = file.sizeBytes();
   if (sizeBytes === 0) return undefined;
   const first = file.readAt(0, META_BYTES);
-  if (first.length < META_BYTES) throw cutShort(path, sizeBytes);
+  if (first.length < META_BYTES) throw truncatedError(path, sizeBytes);
   const pageBytes = first.readUInt32LE(PAGE_SIZE_AT);
   if (first.readUInt32LE(MAGIC_AT) !== MAGIC)
     throw new QuoinError('FOREIGN_DIRECTORY', `${path} is not a data file of LMDB`);
@@ -52,7 +52,7 @@ export function readHead(file: DiskFile): Head | undefined {
     throw new QuoinError('FOREIGN_DIRECTORY', `${path} is a data file of another version of LMDB`);
   if (pageBytes < MIN_PAGE_BYTES || pageBytes > MAX_PAGE_BYTES || (pageBytes & (pageBytes - 1)) !== 0)
     throw new QuoinError('CHECKPOINT_DAMAGED', `${path} is damaged: its page size is ${pageBytes}`);
-  if (sizeBytes < 2 * pageBytes) throw cutShort(path, sizeBytes);
+  if (sizeBytes < 2 * pageBytes) throw truncatedError(path, sizeBytes);
   const second = file.readAt(pageBytes, META_BYTES);
   if (second.readUInt32LE(MAGIC_AT) !== MAGIC)
     throw new QuoinError(
@@ -67,14 +67,14 @@ export function readHead(file: DiskFile): Head | undefined {
 }
 
 /** Returns the valid meta pages of a damaged file, newest first. */
-export function headsOf(file: DiskFile): Head[] {
+export function listMetaPages(file: DiskFile): MetaPage[] {
   const sizeBytes = file.sizeBytes();
   const sizes = [file.readAt(PAGE_SIZE_AT, 4), file.readAt(4096 + PAGE_SIZE_AT, 4)];
   const pageBytes = sizes
     .map((bytes) => (bytes.length < 4 ? 0 : bytes.readUInt32LE(0)))
     .find((size) => size >= MIN_PAGE_BYTES && size <= MAX_PAGE_BYTES && (size & (size - 1)) === 0);
   if (pageBytes === undefined) return [];
-  const heads = [0, pageBytes].flatMap((at) => {
+  const metaPages = [0, pageBytes].flatMap((at) => {
     const bytes = file.readAt(at, META_BYTES);
     if (bytes.length < META_BYTES || bytes.readUInt32LE(MAGIC_AT) !== MAGIC) return [];
     // A file that was cut short still has some of the pages.
@@ -85,16 +85,16 @@ export function headsOf(file: DiskFile): Head[] {
     const transaction = Number(bytes.readBigUInt64LE(TRANSACTION_AT));
     return [{ file, pageBytes, pages, transaction, trees: bytes.subarray(PAGE_SIZE_AT, LAST_PAGE_AT) }];
   });
-  return heads.sort((left, right) => right.transaction - left.transaction);
+  return metaPages.sort((left, right) => right.transaction - left.transaction);
 }
 
 /** Throws when the file ends before the last page in use. */
 export function checkLength({ file, pageBytes, pages }: DataFile): void {
   const sizeBytes = file.sizeBytes();
-  if (sizeBytes < pages * pageBytes) throw cutShort(file.path, sizeBytes);
+  if (sizeBytes < pages * pageBytes) throw truncatedError(file.path, sizeBytes);
 }
 
-function cutShort(path: string, sizeBytes: number): QuoinError {
+function truncatedError(path: string, sizeBytes: number): QuoinError {
   return new QuoinError('CHECKPOINT_DAMAGED', `${path} has been cut short: it holds ${sizeBytes} bytes`);
 }
 
@@ -102,7 +102,7 @@ function cutShort(path: string, sizeBytes: number): QuoinError {
  * True when the disk has no space for the writes of a commit. LMDB reports an incomplete write as an input or output error,
  * whatever the reason; so this writes a test file of the same length beside the data file.
  */
-export function lacksRoom(disk: Disk, directory: string, furtherBytes = 0): boolean {
+export function isOutOfSpace(disk: Disk, directory: string, furtherBytes = 0): boolean {
   const path = `${directory}/probe`;
   try {
     const data = disk.open(dataFilePath(directory), { create: false });
@@ -126,6 +126,6 @@ export function lacksRoom(disk: Disk, directory: string, furtherBytes = 0): bool
  * Returns whether a commit failed with EFBIG although the system allows far larger files. That means LMDB has used a damaged page
  * number.
  */
-export function leadsTooFar(cause: unknown, disk: Disk, directory: string): boolean {
-  return systemErrorOf(cause)?.name === 'EFBIG' && !lacksRoom(disk, directory, FAR_BYTES);
+export function isBadPageNumberError(cause: unknown, disk: Disk, directory: string): boolean {
+  return findSystemError(cause)?.name === 'EFBIG' && !isOutOfSpace(disk, directory, FAR_BYTES);
 }

@@ -1,10 +1,10 @@
 /** Reads the whole of a store that is not open, and names the damage. Nothing is changed. */
-import { slotOfToken } from '../../base/slots.js';
+import { keyHashToSlot } from '../../base/slots.js';
 import type { Disk } from '../../env/env.js';
-import { shownKey } from '../damage.js';
+import { formatKey } from '../damage.js';
 import { dataFilePath } from './data-file.js';
 import { NOTE_COPIES_TABLE, NOTES } from './lmdb-disk-store.js';
-import { databaseOfTable } from './lmdb-table.js';
+import { toDatabaseName } from './lmdb-table.js';
 import { SalvagedFile } from './salvage.js';
 
 /** A note of a store that is not open; undefined also when it cannot be read. */
@@ -25,14 +25,14 @@ export function findDamage(disk: Disk, directory: string): string[] {
   const file = new SalvagedFile(disk, directory);
   const found: string[] = [];
   try {
-    if (!file.notes(NOTES).isWhole) found.push('notes of the last checkpoint');
+    if (!file.notes(NOTES).isIntact) found.push('notes of the last checkpoint');
     for (const table of file.tables()) {
       if (table === NOTE_COPIES_TABLE) continue;
-      const records = file.records(table, databaseOfTable(table), {
-        onRecord: ({ key }) => found.push(`table ${table}: the record of key ${shownKey(key)}`),
-        onRange: ({ fromToken, toToken }) =>
+      const records = file.records(table, toDatabaseName(table), {
+        onRecord: ({ key }) => found.push(`table ${table}: the record of key ${formatKey(key)}`),
+        onRange: ({ fromKeyHash, toKeyHash }) =>
           found.push(
-            `table ${table}: records of slots ${slotOfToken(fromToken)} to ${slotOfToken(toToken - 1)}`,
+            `table ${table}: records of slots ${keyHashToSlot(fromKeyHash)} to ${keyHashToSlot(toKeyHash - 1)}`,
           ),
       });
       while (records.next().done !== true);

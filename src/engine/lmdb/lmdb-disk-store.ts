@@ -18,16 +18,23 @@
 import { type Database, open, type RootDatabase } from 'lmdb';
 import { invariant, QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { TOKEN_END } from '../../base/slots.js';
+import { KEY_HASH_END } from '../../base/slots.js';
 import type { Clock, Disk } from '../../env/env.js';
-import { mayPass } from '../../env/system-errors.js';
-import type { TokenRange } from '../record.js';
-import { decodeNote, diskKey, encodeNote, encodeRecord, MAX_HEAD_BYTES, tokenKey } from '../record-codec.js';
+import { isTransientDiskError } from '../../env/system-errors.js';
+import type { KeyHashRange } from '../record.js';
+import {
+  decodeNote,
+  diskKey,
+  encodeKeyHash,
+  encodeNote,
+  encodeRecord,
+  MAX_RECORD_HEADER_BYTES,
+} from '../record-codec.js';
 import type { DiskBatch, DiskStore, DiskTable, EngineKind } from '../types.js';
 import { SLICE_BYTES, WriteSlices } from '../write-slices.js';
-import { lacksRoom, leadsTooFar } from './data-file.js';
+import { isBadPageNumberError, isOutOfSpace } from './data-file.js';
 import { lmdbError } from './lmdb-errors.js';
-import { databaseOfTable, LmdbTable, tableOfDatabase } from './lmdb-table.js';
+import { LmdbTable, parseDatabaseName, toDatabaseName } from './lmdb-table.js';
 import { checkDataFile, type PageGuard } from './page-guard.js';
 import { PageSearch } from './page-search.js';
 
@@ -68,7 +75,7 @@ export class LmdbDiskStore implements DiskStore {
   readonly #notes: Binary;
   readonly #tables = new Map<string, LmdbTable>();
   /** Tables that the next commit removes. */
-  readonly #doomed = new Set<string>();
+  readonly #pendingDrops = new Set<string>();
   #committing = false;
   /** Slices of the commit in flight. */
   #slices: WriteSlices | undefined;
@@ -106,7 +113,7 @@ export class LmdbDiskStore implements DiskStore {
 
   #openAll(directory: string): Binary {
     const names = [...this.#root.getKeys({ start: FIRST_KEY })].map(databaseName);
-    const foreign = names.find((name) => name !== NOTES && tableOfDatabase(name) === undefined);
+    const foreign = names.find((name) => name !== NOTES && parseDatabaseName(name) === undefined);
     if (foreign !== undefined || (names.length > 0 && !names.includes(NOTES)))
       throw new QuoinError('FOREIGN_DIRECTORY', `${directory} holds the data of another program`);
     const notes = this.#root.openDB<Buffer, Buffer>(NOTES, BINARY);
@@ -121,7 +128,7 @@ export class LmdbDiskStore implements DiskStore {
         `${directory} has the format ${JSON.stringify(format)}, not ${FORMAT}`,
       );
     for (const name of names) {
-      const table = tableOfDatabase(name);
+      const table = parseDatabaseName(name);
       if (table === undefined) continue;
       const database = this.#root.openDB<Buffer, Buffer>(name, BINARY);
       this.#tables.set(table, new LmdbTable(table, database, this.#guard, this.#search));
@@ -145,7 +152,7 @@ export class LmdbDiskStore implements DiskStore {
   }
 
   dropTable(name: string): void {
-    if (this.#tables.has(name)) this.#doomed.add(name);
+    if (this.#tables.has(name)) this.#pendingDrops.add(name);
   }
 
   /** Damage that was found in the background. */
@@ -177,26 +184,26 @@ export class LmdbDiskStore implements DiskStore {
   #finish(error: Error | undefined, onDurable: (error: Error | undefined) => void): void {
     this.#committing = false;
     this.#slices = undefined;
-    if (!mayPass(error)) this.#failure ??= error;
+    if (!isTransientDiskError(error)) this.#failure ??= error;
     this.#whenIdle?.();
     onDurable(error);
   }
 
   async #commit(batch: DiskBatch): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
-    const doomed = [...this.#doomed];
-    this.#doomed.clear();
-    for (const name of doomed)
+    const pendingDrops = [...this.#pendingDrops];
+    this.#pendingDrops.clear();
+    for (const name of pendingDrops)
       invariant(
         !batch.tables.has(name) && batch.cleared?.has(name) !== true,
         'a dropped table is written to',
       );
     const opened = new Map<string, Binary>();
     try {
-      await this.#root.childTransaction(() => this.#write(batch, doomed, opened));
+      await this.#root.childTransaction(() => this.#write(batch, pendingDrops, opened));
     } catch (error) {
-      const failure = this.#failureOf(await causeOf(error));
-      if (mayPass(failure)) for (const name of doomed) this.#doomed.add(name);
+      const failure = this.#toCommitError(await resolveCause(error));
+      if (isTransientDiskError(failure)) for (const name of pendingDrops) this.#pendingDrops.add(name);
       throw failure;
     }
     this.#root.resetReadTxn();
@@ -204,12 +211,12 @@ export class LmdbDiskStore implements DiskStore {
     this.#search.committed();
     for (const [name, database] of opened) this.#table(name).database = database;
     // The table itself stays, empty: a caller that has opened it meanwhile may write to it again.
-    for (const name of doomed) this.#table(name).database = undefined;
+    for (const name of pendingDrops) this.#table(name).database = undefined;
   }
 
-  #failureOf(cause: unknown): QuoinError {
+  #toCommitError(cause: unknown): QuoinError {
     const error = lmdbError(cause, 'cannot commit', 'DISK_FAILED');
-    if (leadsTooFar(cause, this.#disk, this.#directory))
+    if (isBadPageNumberError(cause, this.#disk, this.#directory))
       return new QuoinError(
         'CHECKPOINT_DAMAGED',
         'cannot commit: the data file refers to an impossible page',
@@ -217,7 +224,7 @@ export class LmdbDiskStore implements DiskStore {
           cause,
         },
       );
-    if (error.code !== 'SYNC_FAILED' || !lacksRoom(this.#disk, this.#directory)) return error;
+    if (error.code !== 'SYNC_FAILED' || !isOutOfSpace(this.#disk, this.#directory)) return error;
     return new QuoinError(
       'DISK_FULL',
       `cannot commit: no space is left for the data file in ${this.#directory}`,
@@ -231,33 +238,37 @@ export class LmdbDiskStore implements DiskStore {
     return table;
   }
 
-  async #write(batch: DiskBatch, doomed: readonly string[], opened: Map<string, Binary>): Promise<void> {
+  async #write(
+    batch: DiskBatch,
+    pendingDrops: readonly string[],
+    opened: Map<string, Binary>,
+  ): Promise<void> {
     // LMDB's writer may hold a second promise for this commit, which no code awaits: an unhandled rejection of it would end the
     // process before the error is reported.
     void this.#root.committed.then(ignore, ignore);
-    const slices = new WriteSlices(this.#clock, batch.pace);
+    const slices = new WriteSlices(this.#clock, batch.throttle);
     this.#slices = slices;
-    if (this.#closed) slices.hurry();
+    if (this.#closed) slices.disableThrottle();
     const guard = this.#guard;
     const pause = (): Promise<void> => slices.pause();
-    for (const name of doomed) {
+    for (const name of pendingDrops) {
       const database = this.#table(name).database;
       if (database === undefined) continue;
-      await guard?.beforeClear(databaseOfTable(name), pause);
+      await guard?.beforeClear(toDatabaseName(name), pause);
       database.dropSync();
     }
-    const databaseOf = (name: string): Binary => {
-      const present = this.#table(name).database ?? opened.get(name);
-      if (present !== undefined) return present;
-      const made = this.#root.openDB<Buffer, Buffer>(databaseOfTable(name), BINARY);
+    const getOrCreateDatabase = (name: string): Binary => {
+      const existing = this.#table(name).database ?? opened.get(name);
+      if (existing !== undefined) return existing;
+      const made = this.#root.openDB<Buffer, Buffer>(toDatabaseName(name), BINARY);
       opened.set(name, made);
       return made;
     };
     for (const [name, ranges] of batch.cleared ?? []) {
-      const database = databaseOf(name);
+      const database = getOrCreateDatabase(name);
       for (const range of ranges) {
         if (isEverything(range)) {
-          await guard?.beforeClear(databaseOfTable(name), pause);
+          await guard?.beforeClear(toDatabaseName(name), pause);
           database.clearSync();
         } else await this.#clearRange(name, database, range, slices);
       }
@@ -265,10 +276,10 @@ export class LmdbDiskStore implements DiskStore {
     let written = 0;
     const large = new LargeRecordBuffer();
     for (const [name, writes] of batch.tables) {
-      const database = databaseOf(name);
-      const databaseName = databaseOfTable(name);
+      const database = getOrCreateDatabase(name);
+      const databaseName = toDatabaseName(name);
       for (const write of writes) {
-        const key = diskKey(write.token, write.key);
+        const key = diskKey(write.keyHash, write.key);
         const record =
           write.value === undefined
             ? undefined
@@ -285,19 +296,19 @@ export class LmdbDiskStore implements DiskStore {
       }
     }
     const notes = new Map(batch.notes);
-    if (opened.size > 0 || doomed.length > 0) {
-      const names = [...this.tables().filter((name) => !doomed.includes(name)), ...opened.keys()];
+    if (opened.size > 0 || pendingDrops.length > 0) {
+      const names = [...this.tables().filter((name) => !pendingDrops.includes(name)), ...opened.keys()];
       notes.set(TABLES_NOTE, Buffer.from(JSON.stringify(names)));
     }
     if (notes.size === 0) return;
     this.openTable(NOTE_COPIES_TABLE);
-    const copies = databaseOf(NOTE_COPIES_TABLE);
+    const copies = getOrCreateDatabase(NOTE_COPIES_TABLE);
     for (const [name, bytes] of notes) {
       const key = Buffer.from(name);
       guard?.beforeWrite(NOTES, key);
-      guard?.beforeWrite(databaseOfTable(NOTE_COPIES_TABLE), key);
+      guard?.beforeWrite(toDatabaseName(NOTE_COPIES_TABLE), key);
       this.#search.requireHeaders(NOTES, key, bytes === undefined);
-      this.#search.requireHeaders(databaseOfTable(NOTE_COPIES_TABLE), key, bytes === undefined);
+      this.#search.requireHeaders(toDatabaseName(NOTE_COPIES_TABLE), key, bytes === undefined);
       const stored = bytes === undefined ? undefined : encodeNote(bytes);
       for (const database of [this.#notes, copies])
         if (stored === undefined) database.removeSync(key);
@@ -306,11 +317,11 @@ export class LmdbDiskStore implements DiskStore {
     }
   }
 
-  async #clearRange(name: string, database: Binary, range: TokenRange, slices: WriteSlices): Promise<void> {
-    const databaseName = databaseOfTable(name);
-    let start = tokenKey(range.fromToken);
+  async #clearRange(name: string, database: Binary, range: KeyHashRange, slices: WriteSlices): Promise<void> {
+    const databaseName = toDatabaseName(name);
+    let start = encodeKeyHash(range.fromKeyHash);
     this.#guard?.beforeWrite(databaseName, start);
-    const bound = range.toToken >= TOKEN_END ? {} : { end: tokenKey(range.toToken) };
+    const bound = range.toKeyHash >= KEY_HASH_END ? {} : { end: encodeKeyHash(range.toKeyHash) };
     for (;;) {
       const keys: Buffer[] = [];
       for (const key of database.getKeys({ start, ...bound, limit: CLEAR_STEP })) {
@@ -326,8 +337,8 @@ export class LmdbDiskStore implements DiskStore {
   }
 
   /** Returns whether the disk has space for a small commit. */
-  hasRoom(): boolean {
-    return !lacksRoom(this.#disk, this.#directory);
+  hasFreeSpace(): boolean {
+    return !isOutOfSpace(this.#disk, this.#directory);
   }
 
   async copyTo(directory: string): Promise<void> {
@@ -342,7 +353,7 @@ export class LmdbDiskStore implements DiskStore {
     if (this.#closed) return;
     this.#closed = true;
     if (this.#committing) {
-      this.#slices?.hurry();
+      this.#slices?.disableThrottle();
       await new Promise<void>((resolve) => {
         this.#whenIdle = resolve;
       });
@@ -363,15 +374,15 @@ class LargeRecordBuffer {
   /** Returns a buffer for a record of this size, or undefined for a small record. */
   for(dataBytes: number): Buffer | undefined {
     if (dataBytes < SLICE_BYTES) return undefined;
-    const sizeBytes = MAX_HEAD_BYTES + dataBytes;
+    const sizeBytes = MAX_RECORD_HEADER_BYTES + dataBytes;
     if (this.#buffer === undefined || this.#buffer.length < sizeBytes)
       this.#buffer = Buffer.allocUnsafeSlow(sizeBytes);
     return this.#buffer;
   }
 }
 
-function isEverything({ fromToken, toToken }: TokenRange): boolean {
-  return fromToken <= 0 && toToken >= TOKEN_END;
+function isEverything({ fromKeyHash, toKeyHash }: KeyHashRange): boolean {
+  return fromKeyHash <= 0 && toKeyHash >= KEY_HASH_END;
 }
 
 function ignore(): void {}
@@ -382,7 +393,7 @@ function databaseName(key: Buffer): string {
 }
 
 /** The error of a failed commit does not name the cause, which is in a promise that it carries. */
-async function causeOf(error: unknown): Promise<unknown> {
+async function resolveCause(error: unknown): Promise<unknown> {
   if (!(error instanceof Error) || !('commitError' in error)) return error;
   try {
     await error.commitError;

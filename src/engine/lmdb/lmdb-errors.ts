@@ -1,6 +1,6 @@
 /** The meaning of LMDB's error numbers: its own (lmdb.h) are negative, those from the system are positive. */
 import { type ErrorCode, QuoinError } from '../../base/errors.js';
-import { systemErrorOf } from '../../env/system-errors.js';
+import { findSystemError } from '../../env/system-errors.js';
 
 const MEANINGS: ReadonlyMap<number, readonly [ErrorCode, string]> = new Map([
   [-30796, ['CHECKPOINT_DAMAGED', 'a page of the data file is damaged']],
@@ -25,7 +25,7 @@ export function lmdbError(error: unknown, doing: string, otherwise: ErrorCode): 
   const code = error instanceof Error && 'code' in error ? error.code : undefined;
   const meaning = typeof code === 'number' ? MEANINGS.get(code) : undefined;
   if (meaning !== undefined) return new QuoinError(meaning[0], `${doing}: ${meaning[1]}`, { cause: error });
-  const found = systemErrorOf(error);
+  const found = findSystemError(error);
   const reason = found?.reason ?? (error instanceof Error ? error.message : String(error));
   return new QuoinError(found?.code ?? otherwise, `${doing}: ${reason}`, { cause: error });
 }

@@ -2,9 +2,9 @@
 import type { Database } from 'lmdb';
 import { SPREAD } from '../../base/key-places.js';
 import { sliceBytes } from '../../base/short-bytes.js';
-import { diskKey, leadingBytesOf, tokenOfDiskKey } from '../record-codec.js';
-import { type HeadVisitor, StoredTable, type StoredVisitor } from '../stored-table.js';
-import { placesOfTable } from '../table-names.js';
+import { decodeKeyHash, diskKey, getMaxLeadingBytes } from '../record-codec.js';
+import { type HeaderVisitor, StoredTable, type StoredVisitor } from '../stored-table.js';
+import { getTableKeyMapping } from '../table-names.js';
 import { lmdbError } from './lmdb-errors.js';
 import type { PageGuard } from './page-guard.js';
 import type { PageSearch } from './page-search.js';
@@ -13,12 +13,12 @@ const TABLE_PREFIX = 'table/';
 const UNGUARDED = Number.POSITIVE_INFINITY;
 
 /** The name of a table's database. */
-export function databaseOfTable(table: string): string {
+export function toDatabaseName(table: string): string {
   return `${TABLE_PREFIX}${table}`;
 }
 
 /** The name of the table in a database; undefined when it is not a table's database. */
-export function tableOfDatabase(database: string): string | undefined {
+export function parseDatabaseName(database: string): string | undefined {
   return database.startsWith(TABLE_PREFIX) ? database.slice(TABLE_PREFIX.length) : undefined;
 }
 
@@ -38,12 +38,12 @@ export class LmdbTable extends StoredTable {
     super(name);
     this.#search = search;
     this.database = database;
-    this.#databaseName = databaseOfTable(name);
+    this.#databaseName = toDatabaseName(name);
     this.#guard = guard;
   }
 
   protected read(storedKey: Buffer): Buffer | undefined {
-    const shared = this.look(storedKey);
+    const shared = this.peek(storedKey);
     if (shared === undefined) return undefined;
     // LMDB's own `getBinary` allocates memory for each record, which costs as much as finding a small one. The shared buffer is
     // longer than its `length` says, so it must not be copied as a whole.
@@ -51,7 +51,7 @@ export class LmdbTable extends StoredTable {
   }
 
   /** LMDB can return large values without a copy. Copying a hundred megabytes blocks the event loop for as long as writing them does. */
-  protected override look(storedKey: Buffer): Uint8Array | undefined {
+  protected override peek(storedKey: Buffer): Uint8Array | undefined {
     this.#guard?.beforeGet(this.#databaseName, storedKey);
     try {
       return this.database?.getBinaryFast(storedKey);
@@ -60,17 +60,17 @@ export class LmdbTable extends StoredTable {
     }
   }
 
-  checkAbsence(token: number, key: Buffer): void {
+  checkAbsence(keyHash: number, key: Buffer): void {
     if (this.database === undefined) return;
-    const places = placesOfTable(this.name) ?? SPREAD;
-    this.#search.requireAbsent(this.#databaseName, diskKey(token, key), places);
+    const keyMapping = getTableKeyMapping(this.name) ?? SPREAD;
+    this.#search.requireAbsent(this.#databaseName, diskKey(keyHash, key), keyMapping);
   }
 
   protected walk(start: Buffer, end: Buffer | undefined, visit: StoredVisitor): void {
     const range = { start, ...(end === undefined ? {} : { end }) };
-    const look = this.#lookAheadFrom(start);
+    const guardKey = this.#lookAheadFrom(start);
     for (const { key, value } of this.database?.getRange(range) ?? []) {
-      look(key);
+      guardKey(key);
       if (!visit(key, value)) return;
     }
   }
@@ -79,17 +79,17 @@ export class LmdbTable extends StoredTable {
    * Reads only the record headers: a walk over whole records copies each one, and a few hundred megabytes would block the event
    * loop.
    */
-  protected override walkHeads(start: Buffer, end: Buffer | undefined, visit: HeadVisitor): void {
+  protected override walkHeaders(start: Buffer, end: Buffer | undefined, visit: HeaderVisitor): void {
     const { database } = this;
     if (database === undefined) return;
-    const look = this.#lookAheadFrom(start);
+    const guardKey = this.#lookAheadFrom(start);
     for (const key of database.getKeys({ start, ...(end === undefined ? {} : { end }) })) {
-      look(key);
+      guardKey(key);
       const stored = database.getBinaryFast(key);
       if (stored === undefined) continue;
       const sizeBytes = stored.length;
-      const head = Buffer.from(stored.subarray(0, Math.min(sizeBytes, leadingBytesOf(key))));
-      if (!visit(key, head, sizeBytes)) return;
+      const header = Buffer.from(stored.subarray(0, Math.min(sizeBytes, getMaxLeadingBytes(key))));
+      if (!visit(key, header, sizeBytes)) return;
     }
   }
 
@@ -97,11 +97,11 @@ export class LmdbTable extends StoredTable {
   #lookAheadFrom(start: Buffer): (storedKey: Buffer) => void {
     const guard = this.#guard;
     if (guard === undefined || this.database === undefined) return () => {};
-    let looks = 0;
-    let guardedTo = guard.beforeScan(this.#databaseName, start, looks++);
+    let checkCount = 0;
+    let guardedTo = guard.beforeScan(this.#databaseName, start, checkCount++);
     return (storedKey) => {
-      if (guardedTo !== UNGUARDED && tokenOfDiskKey(storedKey) >= guardedTo)
-        guardedTo = guard.beforeScan(this.#databaseName, storedKey, looks++);
+      if (guardedTo !== UNGUARDED && decodeKeyHash(storedKey) >= guardedTo)
+        guardedTo = guard.beforeScan(this.#databaseName, storedKey, checkCount++);
     };
   }
 }

@@ -9,9 +9,9 @@
 import { QuoinError } from '../../base/errors.js';
 import {
   checkPage,
-  Damage,
   type DataFile,
   LIST_OF_TABLES,
+  PageDamageError,
   readPage,
   TREE_BYTES,
   type Tree,
@@ -35,7 +35,7 @@ class Walk {
   /** Visits the pages of a tree; leaves are read only when `onLeaf` is given. */
   visit(tree: Tree, onLeaf: ((page: TreePage) => void) | undefined): void {
     if (tree.depth < 1 || tree.depth > MAX_DEPTH)
-      throw new Damage(`${tree.name} has a depth of ${tree.depth}`);
+      throw new PageDamageError(`${tree.name} has a depth of ${tree.depth}`);
     let entries = 0;
     const countLeaf = (page: TreePage): void => {
       entries += page.nodeCount;
@@ -43,7 +43,7 @@ class Walk {
     };
     this.#visit(tree, tree.root, 1, onLeaf === undefined ? undefined : countLeaf);
     if (onLeaf !== undefined && entries !== tree.entries)
-      throw new Damage(`${tree.name} has ${entries} entries instead of ${tree.entries}`);
+      throw new PageDamageError(`${tree.name} has ${entries} entries instead of ${tree.entries}`);
   }
 
   #visit(tree: Tree, number: number, level: number, onLeaf: ((page: TreePage) => void) | undefined): void {
@@ -51,7 +51,7 @@ class Walk {
     const { pages } = this.#from;
     // The first two pages are never part of a tree, and no page occurs twice.
     if (number < 2 || number >= pages || ++this.#visited > pages)
-      throw new Damage(`${tree.name} refers to page ${number}, which is impossible`);
+      throw new PageDamageError(`${tree.name} refers to page ${number}, which is impossible`);
     if (isLeaf && onLeaf === undefined) return;
     const bytes = readPage(this.#from, number);
     checkPage(this.#from, tree, number, bytes, isLeaf);
@@ -64,11 +64,11 @@ class Walk {
 }
 
 /** Runs a check of pages; throws CHECKPOINT_DAMAGED, naming file and page, when one is damaged. */
-export function reportingDamage<Result>(from: DataFile, look: () => Result): Result {
+export function reportingDamage<Result>(from: DataFile, check: () => Result): Result {
   try {
-    return look();
+    return check();
   } catch (error) {
-    if (!(error instanceof Damage)) throw error;
+    if (!(error instanceof PageDamageError)) throw error;
     throw new QuoinError('CHECKPOINT_DAMAGED', `${from.file.path} is damaged: ${error.message}`);
   }
 }
@@ -83,7 +83,7 @@ export function databaseTrees(from: DataFile, trees: Buffer, names = new Set<str
       // LMDB stores the name with a zero byte at its end.
       const name = page.key(node).toString('utf8').replace(/\0$/, '');
       names.add(name);
-      const tree = page.treeIn(node, `'${name}'`);
+      const tree = page.readTree(node, `'${name}'`);
       if (tree !== undefined) found.set(name, tree);
     }
   });

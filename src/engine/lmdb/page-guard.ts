@@ -9,8 +9,8 @@
  * - the guard walks the trees of the last commit that the store has reported. A commit in flight overwrites no page of them.
  */
 import type { Clock, Disk, DiskFile, Timer } from '../../env/env.js';
-import { tokenOfDiskKey } from '../record-codec.js';
-import { checkLength, dataFilePath, type Head, readHead } from './data-file.js';
+import { decodeKeyHash } from '../record-codec.js';
+import { checkLength, dataFilePath, type MetaPage, readMetaPage } from './data-file.js';
 import { checkTrees, databaseTrees, reportingDamage } from './page-check.js';
 import { checkPage, readPage, type Tree, TreePage } from './pages.js';
 
@@ -41,7 +41,7 @@ export class PageGuard {
   /** A bit for each page that existed at the start. */
   readonly #seen: Uint8Array;
   readonly #pagesAtStart: number;
-  #from: Head;
+  #from: MetaPage;
   #trees = new Map<string, Tree>();
   readonly #branches = new Map<number, TreePage>();
   #timer: Timer | undefined;
@@ -50,43 +50,43 @@ export class PageGuard {
   /** The first damage that was found. */
   failure: Error | undefined;
 
-  constructor(file: DiskFile, head: Head, clock: Clock) {
+  constructor(file: DiskFile, metaPage: MetaPage, clock: Clock) {
     this.#file = file;
     this.#clock = clock;
-    this.#from = head;
-    this.#pagesAtStart = head.pages;
-    this.#seen = new Uint8Array(Math.ceil(head.pages / 8));
-    this.#take(head);
+    this.#from = metaPage;
+    this.#pagesAtStart = metaPage.pages;
+    this.#seen = new Uint8Array(Math.ceil(metaPage.pages / 8));
+    this.#useMetaPage(metaPage);
     this.#work(this.#leavesInBackground());
   }
 
-  #take(head: Head): void {
-    this.#from = head;
-    this.#trees = databaseTrees(head, head.trees);
+  #useMetaPage(metaPage: MetaPage): void {
+    this.#from = metaPage;
+    this.#trees = databaseTrees(metaPage, metaPage.trees);
     this.#branches.clear();
   }
 
   /** Called when a commit is durable, and no other is in flight. */
   committed(): void {
-    if (!this.isDone) this.#guarded(() => this.#takeNewest());
+    if (!this.isDone) this.#guarded(() => this.#useNewestMetaPage());
   }
 
   /** Switches to the newest meta page. Returns false if there is no newer one. */
-  #takeNewest(): boolean {
-    const head = readHead(this.#file);
-    if (head === undefined || head.trees.equals(this.#from.trees)) return false;
-    this.#take(head);
+  #useNewestMetaPage(): boolean {
+    const metaPage = readMetaPage(this.#file);
+    if (metaPage === undefined || metaPage.trees.equals(this.#from.trees)) return false;
+    this.#useMetaPage(metaPage);
     return true;
   }
 
   /** To be called before the key is looked up. Here and below, damage throws CHECKPOINT_DAMAGED. */
   beforeGet(database: string, key: Buffer): void {
-    if (!this.isDone) this.#look(database, key, 1, false);
+    if (!this.isDone) this.#checkLeaves(database, key, 1, false);
   }
 
   /** To be called before the key is written or removed: LMDB may then merge its leaf with the previous or the next one. */
   beforeWrite(database: string, key: Buffer): void {
-    if (!this.isDone) this.#look(database, key, 3, true);
+    if (!this.isDone) this.#checkLeaves(database, key, 3, true);
   }
 
   /**
@@ -95,35 +95,40 @@ export class PageGuard {
    */
   beforeScan(database: string, key: Buffer, times: number): number {
     if (this.isDone) return Number.POSITIVE_INFINITY;
-    const end = this.#look(database, key, Math.min(MAX_AHEAD, FIRST_AHEAD << Math.min(times, 8)), false);
-    return end === undefined ? Number.POSITIVE_INFINITY : tokenOfDiskKey(end);
+    const end = this.#checkLeaves(
+      database,
+      key,
+      Math.min(MAX_AHEAD, FIRST_AHEAD << Math.min(times, 8)),
+      false,
+    );
+    return end === undefined ? Number.POSITIVE_INFINITY : decodeKeyHash(end);
   }
 
   /** To be called before a whole database is removed at once. `pause` yields to the event loop. */
   async beforeClear(database: string, pause: () => Promise<void>): Promise<void> {
-    for (const _step of this.#leavesOf(database)) await pause();
+    for (const _step of this.#checkAllLeaves(database)) await pause();
   }
 
   /**
    * Checks this many leaves, beginning with the key's leaf; `fromBefore`: beginning with the one before it, if both have the same
    * parent. Returns the lowest possible key of the last of them; undefined when there are no more.
    */
-  #look(database: string, key: Buffer, leaves: number, fromBefore: boolean): Buffer | undefined {
-    const look = (): Buffer | undefined => {
+  #checkLeaves(database: string, key: Buffer, leaves: number, fromBefore: boolean): Buffer | undefined {
+    const checkLeaves = (): Buffer | undefined => {
       const tree = this.#trees.get(database);
       if (tree === undefined) return undefined;
       const walk: Walk = { left: leaves, lastKey: NO_KEY };
-      if (tree.depth === 1) this.#lookAtLeaf(tree, tree.root);
+      if (tree.depth === 1) this.#checkLeaf(tree, tree.root);
       else this.#descend(tree, tree.root, 1, key, NO_KEY, fromBefore, walk);
       return tree.depth === 1 || walk.left > 0 ? undefined : walk.lastKey;
     };
     return this.#guarded(() => {
       try {
-        return look();
+        return checkLeaves();
       } catch (error) {
         // Pages of older trees may have been reused.
-        if (!this.#takeNewest()) throw error;
-        return look();
+        if (!this.#useNewestMetaPage()) throw error;
+        return checkLeaves();
       }
     });
   }
@@ -139,12 +144,12 @@ export class PageGuard {
   ): void {
     const page = this.#branch(number);
     const aboveLeaves = level + 1 === tree.depth;
-    const first = page.childIndexOf(key);
+    const first = page.findChildIndex(key);
     const begin = fromBefore && aboveLeaves && first > 0 ? first - 1 : first;
     for (let index = begin; index < page.nodeCount && walk.left > 0; index++) {
       const child = page.child(index);
       if (aboveLeaves) {
-        this.#lookAtLeaf(tree, child);
+        this.#checkLeaf(tree, child);
         if (--walk.left === 0) walk.lastKey = index === 0 ? lowestKey : page.key(index);
       } else {
         const lowest = index === 0 ? lowestKey : page.key(index);
@@ -164,7 +169,7 @@ export class PageGuard {
     return page;
   }
 
-  #lookAtLeaf(tree: Tree, number: number): void {
+  #checkLeaf(tree: Tree, number: number): void {
     if (number >= this.#pagesAtStart) return;
     const bit = 1 << (number & 7);
     if ((this.#seen[number >>> 3]! & bit) !== 0) return;
@@ -172,9 +177,9 @@ export class PageGuard {
     this.#seen[number >>> 3]! |= bit;
   }
 
-  #guarded<Result>(look: () => Result): Result {
+  #guarded<Result>(checkLeaves: () => Result): Result {
     try {
-      return reportingDamage(this.#from, look);
+      return reportingDamage(this.#from, checkLeaves);
     } catch (error) {
       this.failure ??= error instanceof Error ? error : new Error(String(error));
       throw error;
@@ -183,15 +188,15 @@ export class PageGuard {
 
   *#leavesInBackground(): Generator<void> {
     // Databases created later have only pages written since the start.
-    for (const database of [...this.#trees.keys()]) yield* this.#leavesOf(database);
+    for (const database of [...this.#trees.keys()]) yield* this.#checkAllLeaves(database);
   }
 
   /** Checks all leaves of a database, several in each step. */
-  *#leavesOf(database: string): Generator<void> {
+  *#checkAllLeaves(database: string): Generator<void> {
     const leaves = STEP_LEAVES;
     let key = NO_KEY;
     while (!this.isDone) {
-      const next = this.#look(database, key, leaves, false);
+      const next = this.#checkLeaves(database, key, leaves, false);
       if (next === undefined) return;
       key = next;
       yield;
@@ -235,10 +240,10 @@ export function checkDataFile(disk: Disk, directory: string, clock: Clock): Page
   const file = disk.open(path, { create: false });
   let guard: PageGuard | undefined;
   try {
-    const head = readHead(file);
-    if (head === undefined) return undefined;
-    checkLength(head);
-    if (!checkTrees(head, head.trees)) guard = new PageGuard(file, head, clock);
+    const metaPage = readMetaPage(file);
+    if (metaPage === undefined) return undefined;
+    checkLength(metaPage);
+    if (!checkTrees(metaPage, metaPage.trees)) guard = new PageGuard(file, metaPage, clock);
     return guard;
   } finally {
     if (guard === undefined) file.close();

@@ -10,13 +10,21 @@
  * Pages written by the last reported commit are not overwritten by the next one.
  */
 import { QuoinError } from '../../base/errors.js';
-import type { KeyPlaces } from '../../base/key-places.js';
+import type { KeyMapping } from '../../base/key-places.js';
 import { compareBytes } from '../../base/short-bytes.js';
 import type { Disk, DiskFile } from '../../env/env.js';
-import { isStoredKeyWhole } from '../record-codec.js';
-import { dataFilePath, type Head, readHead } from './data-file.js';
+import { isStoredKeyIntact } from '../record-codec.js';
+import { dataFilePath, type MetaPage, readMetaPage } from './data-file.js';
 import { databaseTrees } from './page-check.js';
-import { checkHeader, checkPage, Damage, HEADER_BYTES, readPage, type Tree, TreePage } from './pages.js';
+import {
+  checkHeader,
+  checkPage,
+  HEADER_BYTES,
+  PageDamageError,
+  readPage,
+  type Tree,
+  TreePage,
+} from './pages.js';
 
 /** Branch pages kept until the next commit: 16 MiB. */
 const MAX_BRANCHES = 4096;
@@ -36,7 +44,7 @@ export class PageSearch {
   readonly #directory: string;
   #file: DiskFile | undefined;
   /** The meta page of the last commit, or undefined if it has not been read since that commit. */
-  #head: Head | undefined;
+  #metaPage: MetaPage | undefined;
   #trees: ReadonlyMap<string, Tree> = new Map();
   readonly #branches = new Map<number, TreePage>();
   /** Writes come in the order of their keys, so the next one is usually below the same branch. */
@@ -50,18 +58,18 @@ export class PageSearch {
   }
 
   committed(): void {
-    this.#head = undefined;
+    this.#metaPage = undefined;
     this.#branches.clear();
     this.#parent = undefined;
     this.#checkedRoot = undefined;
   }
 
   /**
-   * Throws CHECKPOINT_DAMAGED if the key exists after all, or if damage makes that uncertain. `places` maps the database's keys
+   * Throws CHECKPOINT_DAMAGED if the key exists after all, or if damage makes that uncertain. `keyMapping` maps the database's keys
    * to their key hashes.
    */
-  requireAbsent(database: string, storedKey: Buffer, places: KeyPlaces): void {
-    this.#reporting(() => this.#requireAbsent(database, storedKey, places));
+  requireAbsent(database: string, storedKey: Buffer, keyMapping: KeyMapping): void {
+    this.#reporting(() => this.#requireAbsent(database, storedKey, keyMapping));
   }
 
   /**
@@ -72,11 +80,11 @@ export class PageSearch {
     this.#reporting(() => this.#requireHeaders(database, storedKey, isRemoval));
   }
 
-  #reporting(look: () => void): void {
+  #reporting(check: () => void): void {
     try {
-      look();
+      check();
     } catch (error) {
-      if (!(error instanceof Damage) && !(error instanceof RangeError)) throw error;
+      if (!(error instanceof PageDamageError) && !(error instanceof RangeError)) throw error;
       throw new QuoinError(
         'CHECKPOINT_DAMAGED',
         `${dataFilePath(this.#directory)} is damaged: ${error.message}`,
@@ -85,80 +93,88 @@ export class PageSearch {
   }
 
   #requireHeaders(database: string, storedKey: Buffer, isRemoval: boolean): void {
-    const head = this.#newestHead();
+    const metaPage = this.#readNewestMetaPage();
     const tree = this.#trees.get(database);
-    if (head === undefined || tree === undefined) return;
+    if (metaPage === undefined || tree === undefined) return;
     if (tree.depth <= 1) {
-      if (this.#checkedRoot !== tree) this.#checkLeaf(head, tree, tree.root);
+      if (this.#checkedRoot !== tree) this.#checkLeaf(metaPage, tree, tree.root);
       this.#checkedRoot = tree;
       return;
     }
     if (this.#parent === undefined || !leadsTo(this.#parent, database, storedKey))
-      this.#parent = this.#findParent(head, tree, database, storedKey);
+      this.#parent = this.#findParent(metaPage, tree, database, storedKey);
     const { page, checked } = this.#parent;
-    const index = page.childIndexOf(storedKey);
+    const index = page.findChildIndex(storedKey);
     // After a removal the leaf may be merged with an adjacent one.
     const reach = isRemoval ? 1 : 0;
     const last = Math.min(index + reach, page.nodeCount - 1);
     for (let leaf = Math.max(0, index - reach); leaf <= last; leaf++) {
-      if (checked[leaf] === 0) this.#checkLeaf(head, tree, page.child(leaf));
+      if (checked[leaf] === 0) this.#checkLeaf(metaPage, tree, page.child(leaf));
       checked[leaf] = 1;
     }
   }
 
-  #findParent(head: Head, tree: Tree, database: string, storedKey: Buffer): LeafParent {
-    let page = this.#branch(head, tree, tree.root);
+  #findParent(metaPage: MetaPage, tree: Tree, database: string, storedKey: Buffer): LeafParent {
+    let page = this.#branch(metaPage, tree, tree.root);
     let from: Buffer | undefined;
     let to: Buffer | undefined;
     for (let level = 2; level < tree.depth; level++) {
-      const index = page.childIndexOf(storedKey);
+      const index = page.findChildIndex(storedKey);
       if (index > 0) from = page.key(index);
       if (index + 1 < page.nodeCount) to = page.key(index + 1);
-      page = this.#branch(head, tree, page.child(index));
+      page = this.#branch(metaPage, tree, page.child(index));
     }
     return { database, page, from, to, checked: new Uint8Array(page.nodeCount) };
   }
 
-  #branch(head: Head, tree: Tree, number: number): TreePage {
+  #branch(metaPage: MetaPage, tree: Tree, number: number): TreePage {
     let page = this.#branches.get(number);
     if (page === undefined) {
       if (this.#branches.size >= MAX_BRANCHES) this.#branches.clear();
-      page = checkedPage(head, tree, number, false);
+      page = checkedPage(metaPage, tree, number, false);
       this.#branches.set(number, page);
     }
     return page;
   }
 
-  #checkLeaf(head: Head, tree: Tree, number: number): void {
-    checkHeader(head, tree, number, head.file.readAt(number * head.pageBytes, HEADER_BYTES), true);
+  #checkLeaf(metaPage: MetaPage, tree: Tree, number: number): void {
+    checkHeader(
+      metaPage,
+      tree,
+      number,
+      metaPage.file.readAt(number * metaPage.pageBytes, HEADER_BYTES),
+      true,
+    );
   }
 
-  #requireAbsent(database: string, storedKey: Buffer, places: KeyPlaces): void {
-    const head = this.#newestHead();
+  #requireAbsent(database: string, storedKey: Buffer, keyMapping: KeyMapping): void {
+    const metaPage = this.#readNewestMetaPage();
     const tree = this.#trees.get(database);
-    if (head === undefined || tree === undefined) return;
+    if (metaPage === undefined || tree === undefined) return;
     let number = tree.root;
     let from: Buffer | undefined;
     let to: Buffer | undefined;
     for (let level = 1; ; level++) {
       const isLeaf = level === tree.depth;
-      if (number < 2 || number >= head.pages) throw new Damage(`${database} refers to page ${number}`);
+      if (number < 2 || number >= metaPage.pages)
+        throw new PageDamageError(`${database} refers to page ${number}`);
       // Cached branches are safe to use: if one is damaged after it was cached, only LMDB is misled, and this search finds the
       // hidden key.
-      const page = isLeaf ? checkedPage(head, tree, number, true) : this.#branch(head, tree, number);
-      const index = page.childIndexOf(storedKey);
+      const page = isLeaf ? checkedPage(metaPage, tree, number, true) : this.#branch(metaPage, tree, number);
+      const index = page.findChildIndex(storedKey);
       // The first key of a branch counts as the lowest, and is empty.
       for (let beside = isLeaf ? index : Math.max(1, index); beside <= index + 1; beside++)
-        if (beside < page.nodeCount && !isStoredKeyWhole(page.key(beside), places))
-          throw new Damage(`a key on page ${number} of ${database} has changed`);
+        if (beside < page.nodeCount && !isStoredKeyIntact(page.key(beside), keyMapping))
+          throw new PageDamageError(`a key on page ${number} of ${database} has changed`);
       const first = isLeaf ? 0 : 1;
       if (
         (from !== undefined && first < page.nodeCount && page.key(first).compare(from) < 0) ||
         (to !== undefined && page.key(page.nodeCount - 1).compare(to) >= 0)
       )
-        throw new Damage(`page ${number} of ${database} has the keys of another page`);
+        throw new PageDamageError(`page ${number} of ${database} has the keys of another page`);
       if (isLeaf) {
-        if (page.key(index).equals(storedKey)) throw new Damage(`${database} hides a key on page ${number}`);
+        if (page.key(index).equals(storedKey))
+          throw new PageDamageError(`${database} hides a key on page ${number}`);
         return;
       }
       if (index > 0) from = page.key(index);
@@ -167,13 +183,14 @@ export class PageSearch {
     }
   }
 
-  #newestHead(): Head | undefined {
-    if (this.#head === undefined) {
+  #readNewestMetaPage(): MetaPage | undefined {
+    if (this.#metaPage === undefined) {
       this.#file ??= this.#disk.open(dataFilePath(this.#directory), { create: false });
-      this.#head = readHead(this.#file);
-      this.#trees = this.#head === undefined ? new Map() : databaseTrees(this.#head, this.#head.trees);
+      this.#metaPage = readMetaPage(this.#file);
+      this.#trees =
+        this.#metaPage === undefined ? new Map() : databaseTrees(this.#metaPage, this.#metaPage.trees);
     }
-    return this.#head;
+    return this.#metaPage;
   }
 
   close(): void {
@@ -190,8 +207,8 @@ function leadsTo(parent: LeafParent, database: string, storedKey: Buffer): boole
   );
 }
 
-function checkedPage(head: Head, tree: Tree, number: number, isLeaf: boolean): TreePage {
-  const bytes = readPage(head, number);
-  checkPage(head, tree, number, bytes, isLeaf);
+function checkedPage(metaPage: MetaPage, tree: Tree, number: number, isLeaf: boolean): TreePage {
+  const bytes = readPage(metaPage, number);
+  checkPage(metaPage, tree, number, bytes, isLeaf);
   return new TreePage(bytes);
 }

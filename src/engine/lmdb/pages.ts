@@ -28,9 +28,9 @@ const NODE_BYTES = 8;
 const KEY_LENGTH_AT = 6;
 const NODE_FLAGS_AT = 4;
 /** The data is on overflow pages. */
-const ELSEWHERE = 0x01;
-const PLACE_BYTES = 24;
-const PLACE_PAGES_AT = 16;
+const OVERFLOW = 0x01;
+const OVERFLOW_REFERENCE_BYTES = 24;
+const OVERFLOW_PAGES_AT = 16;
 /** The data is the record of a tree. */
 const TREE = 0x02;
 
@@ -65,7 +65,7 @@ export interface DataFile {
 }
 
 /** Describes the damage of a page, without the file's name. */
-export class Damage extends Error {}
+export class PageDamageError extends Error {}
 
 export function treeAt(name: string, bytes: Buffer, at: number): Tree | undefined {
   const root = bytes.readBigUInt64LE(at + ROOT_AT);
@@ -106,7 +106,7 @@ export class TreePage {
   }
 
   /** For a branch page: returns the index of the child that covers `key`. The first node's key counts as the lowest possible. */
-  childIndexOf(key: Buffer): number {
+  findChildIndex(key: Buffer): number {
     const { bytes } = this;
     let low = 0;
     let high = this.nodeCount;
@@ -126,18 +126,19 @@ export class TreePage {
     const node = this.#node(index);
     const dataBytes = this.bytes.readUInt32LE(node);
     const dataAt = node + NODE_BYTES + this.bytes.readUInt16LE(node + KEY_LENGTH_AT);
-    if ((this.bytes.readUInt16LE(node + NODE_FLAGS_AT) & ELSEWHERE) === 0)
+    if ((this.bytes.readUInt16LE(node + NODE_FLAGS_AT) & OVERFLOW) === 0)
       return this.bytes.subarray(dataAt, dataAt + dataBytes);
     const first = Number(this.bytes.readBigUInt64LE(dataAt));
     return file.readAt(first * pageBytes + HEADER_BYTES, dataBytes);
   }
 
   /** For a leaf: the tree of that name whose record is in a node; undefined when the node holds something else, or an empty tree. */
-  treeIn(index: number, name: string): Tree | undefined {
+  readTree(index: number, name: string): Tree | undefined {
     const node = this.#node(index);
     if ((this.bytes.readUInt16LE(node + NODE_FLAGS_AT) & TREE) === 0) return undefined;
     const dataAt = node + NODE_BYTES + this.key(index).length;
-    if (dataAt + TREE_BYTES > this.bytes.length) throw new Damage(`the record of ${name} is cut short`);
+    if (dataAt + TREE_BYTES > this.bytes.length)
+      throw new PageDamageError(`the record of ${name} is cut short`);
     return treeAt(name, this.bytes, dataAt);
   }
 }
@@ -146,11 +147,11 @@ export function readPage({ file, pageBytes }: DataFile, number: number): Buffer 
   return file.readAt(number * pageBytes, pageBytes);
 }
 
-/** Throws `Damage` unless the page is a leaf or a branch with that number, and all its nodes are intact. */
+/** Throws `PageDamageError` unless the page is a leaf or a branch with that number, and all its nodes are intact. */
 export function checkPage(from: DataFile, tree: Tree, number: number, page: Buffer, isLeaf: boolean): void {
-  const nodeFlags = tree.name === LIST_OF_TABLES ? TREE : ELSEWHERE;
-  if (!isWhole(from, number, page, isLeaf, tree.hasBytes, nodeFlags))
-    throw new Damage(`page ${number} of ${tree.name} is damaged`);
+  const nodeFlags = tree.name === LIST_OF_TABLES ? TREE : OVERFLOW;
+  if (!isIntact(from, number, page, isLeaf, tree.hasBytes, nodeFlags))
+    throw new PageDamageError(`page ${number} of ${tree.name} is damaged`);
 }
 
 /** `checkPage` for the header alone, which LMDB uses when it changes the page. */
@@ -161,24 +162,24 @@ export function checkHeader(
   header: Buffer,
   isLeaf: boolean,
 ): void {
-  if (header.length < HEADER_BYTES || !isHeaderWhole(from, number, header, isLeaf))
-    throw new Damage(`the header of page ${number} of ${tree.name} is damaged`);
+  if (header.length < HEADER_BYTES || !isHeaderIntact(from, number, header, isLeaf))
+    throw new PageDamageError(`the header of page ${number} of ${tree.name} is damaged`);
 }
 
-function isHeaderWhole({ transaction }: DataFile, number: number, header: Buffer, isLeaf: boolean): boolean {
+function isHeaderIntact({ transaction }: DataFile, number: number, header: Buffer, isLeaf: boolean): boolean {
   return (
-    readWhole(header, 0) === number &&
-    readWhole(header, TRANSACTION_AT) <= transaction &&
+    readU64(header, 0) === number &&
+    readU64(header, TRANSACTION_AT) <= transaction &&
     (header.readUInt16LE(FLAGS_AT) & LAYOUT) === (isLeaf ? LEAF : BRANCH)
   );
 }
 
 /** Reads a u64. Returns infinity, which exceeds any number in use, if the two highest bytes are not zero. */
-function readWhole(bytes: Buffer, at: number): number {
+function readU64(bytes: Buffer, at: number): number {
   return bytes.readUInt16LE(at + 6) === 0 ? bytes.readUIntLE(at, 6) : Number.POSITIVE_INFINITY;
 }
 
-function isWhole(
+function isIntact(
   from: DataFile,
   number: number,
   page: Buffer,
@@ -187,7 +188,7 @@ function isWhole(
   nodeFlags: number,
 ): boolean {
   const { pageBytes, pages } = from;
-  if (page.length < pageBytes || !isHeaderWhole(from, number, page, isLeaf)) return false;
+  if (page.length < pageBytes || !isHeaderIntact(from, number, page, isLeaf)) return false;
   const lower = page.readUInt16LE(LOWER_AT);
   const upper = page.readUInt16LE(UPPER_AT);
   if (lower === 0 || lower % 2 !== 0 || lower > upper) return false;
@@ -206,22 +207,22 @@ function isWhole(
     lastKeyAt = keyAt;
     lastKeyEnd = dataAt;
     if (!isLeaf) {
-      nodesBytes += evenly(dataAt - node);
+      nodesBytes += roundUpToEven(dataAt - node);
       continue;
     }
     const dataBytes = page.readUInt32LE(node);
     const flags = page.readUInt16LE(node + NODE_FLAGS_AT);
     // LMDB would misinterpret the data.
     if ((flags & ~nodeFlags) !== 0) return false;
-    if ((flags & ELSEWHERE) === 0) {
+    if ((flags & OVERFLOW) === 0) {
       if (dataAt + dataBytes > pageBytes) return false;
-      nodesBytes += evenly(dataAt + dataBytes - node);
+      nodesBytes += roundUpToEven(dataAt + dataBytes - node);
       continue;
     }
-    if (dataAt + PLACE_BYTES > pageBytes) return false;
-    nodesBytes += evenly(dataAt + PLACE_BYTES - node);
+    if (dataAt + OVERFLOW_REFERENCE_BYTES > pageBytes) return false;
+    nodesBytes += roundUpToEven(dataAt + OVERFLOW_REFERENCE_BYTES - node);
     const first = Number(page.readBigUInt64LE(dataAt));
-    const count = Number(page.readBigUInt64LE(dataAt + PLACE_PAGES_AT));
+    const count = Number(page.readBigUInt64LE(dataAt + OVERFLOW_PAGES_AT));
     if (first < 2 || first + count > pages || HEADER_BYTES + dataBytes > count * pageBytes) return false;
   }
   return HEADER_BYTES + upper + nodesBytes === pageBytes;
@@ -241,6 +242,6 @@ function compareRanges(
   return end - at - (otherEnd - otherAt);
 }
 
-function evenly(bytes: number): number {
+function roundUpToEven(bytes: number): number {
   return bytes + (bytes & 1);
 }

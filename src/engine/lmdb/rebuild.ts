@@ -4,21 +4,21 @@
  * Invariant: until the new data file is whole and durable the old one stays in place. Then it is kept beside the new one.
  */
 
-import { TOKEN_END } from '../../base/slots.js';
+import { KEY_HASH_END } from '../../base/slots.js';
 import type { Clock, Disk } from '../../env/env.js';
 import { copySalvaged, type RebuildReport, type SalvagedStore } from '../salvaged-store.js';
 import { dataFilePath } from './data-file.js';
 import { LmdbDiskStore, NOTE_COPIES_TABLE, NOTES, TABLES_NOTE } from './lmdb-disk-store.js';
-import { databaseOfTable } from './lmdb-table.js';
+import { toDatabaseName } from './lmdb-table.js';
 import { SalvagedFile } from './salvage.js';
 
-export interface RebuildOptions {
+export interface LmdbRebuildOptions {
   readonly directory: string;
   readonly clock: Clock;
   readonly disk: Disk;
 }
 
-export async function rebuildLmdb(options: RebuildOptions): Promise<RebuildReport> {
+export async function rebuildLmdb(options: LmdbRebuildOptions): Promise<RebuildReport> {
   const { directory, disk, clock } = options;
   const fresh = `${directory}/rebuilt`;
   const path = dataFilePath(directory);
@@ -26,7 +26,7 @@ export async function rebuildLmdb(options: RebuildOptions): Promise<RebuildRepor
   // Completes a rebuild that a crash has interrupted between the two moves at its end.
   if (!disk.exists(path) && disk.exists(aside)) disk.move(aside, path);
   // The whole store is missing. The log shows what it must have had.
-  if (!disk.exists(path)) return { records: 0, damagedParts: 0, lacksNotes: true };
+  if (!disk.exists(path)) return { records: 0, damagedParts: 0, hasMissingNotes: true };
   disk.removeDirectory(fresh);
   disk.makeDirectory(fresh);
   const old = new SalvagedFile(disk, directory);
@@ -51,19 +51,19 @@ export async function rebuildLmdb(options: RebuildOptions): Promise<RebuildRepor
 
 function salvagedStore(old: SalvagedFile): SalvagedStore {
   const originals = old.notes(NOTES);
-  const copies = old.notes(databaseOfTable(NOTE_COPIES_TABLE));
+  const copies = old.notes(toDatabaseName(NOTE_COPIES_TABLE));
   const notes = new Map([...copies.found, ...originals.found]);
-  const present = old.tables().filter((table) => table !== NOTE_COPIES_TABLE);
+  const existing = old.tables().filter((table) => table !== NOTE_COPIES_TABLE);
   const listed = notes.get(TABLES_NOTE);
   // The new store creates its own list.
   notes.delete(TABLES_NOTE);
   return {
-    notes: () => ({ found: notes, isWhole: originals.isWhole || copies.isWhole }),
+    notes: () => ({ found: notes, isIntact: originals.isIntact || copies.isIntact }),
     // Stores of earlier versions have no list.
-    tables: () => (listed === undefined ? present : (JSON.parse(listed.toString()) as string[])),
+    tables: () => (listed === undefined ? existing : (JSON.parse(listed.toString()) as string[])),
     records: (table, damage) => {
-      if (!present.includes(table)) damage.onRange({ fromToken: 0, toToken: TOKEN_END });
-      return old.records(table, databaseOfTable(table), damage);
+      if (!existing.includes(table)) damage.onRange({ fromKeyHash: 0, toKeyHash: KEY_HASH_END });
+      return old.records(table, toDatabaseName(table), damage);
     },
   };
 }

@@ -11,22 +11,22 @@
  *   key hashes between the readable records.
  */
 import { QuoinError } from '../../base/errors.js';
-import { TOKEN_END } from '../../base/slots.js';
+import { KEY_HASH_END } from '../../base/slots.js';
 import type { Disk, DiskFile } from '../../env/env.js';
 import { RecordDamaged } from '../damage.js';
-import { decodeNote, decodeRecord, isKeyWhole, tokenOfDiskKey } from '../record-codec.js';
+import { decodeKeyHash, decodeNote, decodeRecord, isKeyIntact } from '../record-codec.js';
 import type { TableDamage } from '../salvaged-store.js';
-import { placesOfTable } from '../table-names.js';
+import { getTableKeyMapping } from '../table-names.js';
 import type { DiskWrite } from '../types.js';
-import { dataFilePath, type Head, headsOf } from './data-file.js';
+import { dataFilePath, listMetaPages, type MetaPage } from './data-file.js';
 import { NOTE_COPIES_TABLE, NOTES } from './lmdb-disk-store.js';
-import { databaseOfTable, tableOfDatabase } from './lmdb-table.js';
+import { parseDatabaseName, toDatabaseName } from './lmdb-table.js';
 import { databaseTrees } from './page-check.js';
-import { checkPage, Damage, readPage, type Tree, TreePage } from './pages.js';
+import { checkPage, PageDamageError, readPage, type Tree, TreePage } from './pages.js';
 
 /** The depth limit of LMDB's cursors. */
 const MAX_DEPTH = 32;
-const TOKEN_BYTES = 6;
+const KEY_HASH_BYTES = 6;
 
 /**
  * Signals that all pages are intact but the entry count is wrong: some page is stale or belongs to another table, so it is
@@ -41,18 +41,18 @@ interface StoredNode {
 
 /** The content that one meta page refers to. */
 interface Content {
-  readonly head: Head;
+  readonly metaPage: MetaPage;
   readonly trees: ReadonlyMap<string, Tree>;
   readonly databases: ReadonlySet<string>;
 }
 
 /** Returns undefined if the list of tables is damaged. */
-function contentOf(head: Head): Content | undefined {
+function readContent(metaPage: MetaPage): Content | undefined {
   const databases = new Set<string>();
   try {
-    return { head, trees: databaseTrees(head, head.trees, databases), databases };
+    return { metaPage, trees: databaseTrees(metaPage, metaPage.trees, databases), databases };
   } catch (error) {
-    if (!(error instanceof Damage) && !(error instanceof RangeError)) throw error;
+    if (!(error instanceof PageDamageError) && !(error instanceof RangeError)) throw error;
     return undefined;
   }
 }
@@ -63,7 +63,7 @@ export class SalvagedFile {
 
   constructor(disk: Disk, directory: string) {
     this.#file = disk.open(dataFilePath(directory), { create: false });
-    const contents = headsOf(this.#file).flatMap((head) => contentOf(head) ?? []);
+    const contents = listMetaPages(this.#file).flatMap((metaPage) => readContent(metaPage) ?? []);
     // Prefers a state with intact notes. Without them it is unknown which log entries the state reflects, so the previous state
     // plus the log is more useful.
     this.#content = contents.find((content) => this.#hasNotes(content)) ?? contents[0];
@@ -71,49 +71,49 @@ export class SalvagedFile {
 
   #hasNotes(content: Content): boolean {
     this.#content = content;
-    return this.notes(NOTES).isWhole || this.notes(databaseOfTable(NOTE_COPIES_TABLE)).isWhole;
+    return this.notes(NOTES).isIntact || this.notes(toDatabaseName(NOTE_COPIES_TABLE)).isIntact;
   }
 
   tables(): string[] {
-    return [...(this.#content?.databases ?? [])].flatMap((database) => tableOfDatabase(database) ?? []);
+    return [...(this.#content?.databases ?? [])].flatMap((database) => parseDatabaseName(database) ?? []);
   }
 
   /** The readable notes of a database, and whether these are all. */
-  notes(database: string): { readonly found: Map<string, Buffer>; readonly isWhole: boolean } {
+  notes(database: string): { readonly found: Map<string, Buffer>; readonly isIntact: boolean } {
     const found = new Map<string, Buffer>();
-    let isWhole = this.#content?.trees.has(database) === true;
+    let isIntact = this.#content?.trees.has(database) === true;
     for (const part of this.#walk(database)) {
       if (part === MISCOUNTED) {
-        isWhole = false;
+        isIntact = false;
         continue;
       }
       const name = part?.key.toString() ?? '';
       // The store's own note of its format, which a new store already has.
       if (name.startsWith('\0')) continue;
       try {
-        if (part === undefined) isWhole = false;
+        if (part === undefined) isIntact = false;
         else found.set(name, Buffer.from(decodeNote(name, part.data())));
       } catch (error) {
         if (!(error instanceof QuoinError)) throw error;
-        isWhole = false;
+        isIntact = false;
       }
     }
-    return { found, isWhole };
+    return { found, isIntact };
   }
 
   /** Yields the records of a table in key hash order. */
   *records(table: string, database: string, { onRecord, onRange }: TableDamage): Generator<DiskWrite> {
     // Records are missing from this key hash on.
     let gapFrom: number | undefined;
-    let nextToken = 0;
-    const places = placesOfTable(table);
+    let nextKeyHash = 0;
+    const keyMapping = getTableKeyMapping(table);
     for (const part of this.#walk(database)) {
       if (part === MISCOUNTED) {
-        onRange({ fromToken: 0, toToken: TOKEN_END });
+        onRange({ fromKeyHash: 0, toKeyHash: KEY_HASH_END });
         return;
       }
       if (part === undefined) {
-        gapFrom ??= nextToken;
+        gapFrom ??= nextKeyHash;
         continue;
       }
       let write: DiskWrite;
@@ -123,51 +123,56 @@ export class SalvagedFile {
           Buffer.from(part.key),
           Buffer.from(part.data()),
         );
-        write = { token: tokenOfDiskKey(part.key), key, ...record };
+        write = { keyHash: decodeKeyHash(part.key), key, ...record };
         // No checksum protects the key hash.
-        if (isTruncated !== true && places !== undefined && places.tokenOf(key) !== write.token) {
-          gapFrom ??= nextToken;
+        if (
+          isTruncated !== true &&
+          keyMapping !== undefined &&
+          keyMapping.computeKeyHash(key) !== write.keyHash
+        ) {
+          gapFrom ??= nextKeyHash;
           continue;
         }
       } catch (error) {
         if (!(error instanceof RecordDamaged)) throw error;
-        if (isKeyWhole(error, places)) onRecord(error);
-        else gapFrom ??= nextToken;
+        if (isKeyIntact(error, keyMapping)) onRecord(error);
+        else gapFrom ??= nextKeyHash;
         continue;
       }
-      if (gapFrom !== undefined) onRange({ fromToken: gapFrom, toToken: Math.max(write.token, gapFrom + 1) });
+      if (gapFrom !== undefined)
+        onRange({ fromKeyHash: gapFrom, toKeyHash: Math.max(write.keyHash, gapFrom + 1) });
       gapFrom = undefined;
-      nextToken = write.token + 1;
+      nextKeyHash = write.keyHash + 1;
       yield write;
     }
-    if (gapFrom !== undefined) onRange({ fromToken: gapFrom, toToken: TOKEN_END });
+    if (gapFrom !== undefined) onRange({ fromKeyHash: gapFrom, toKeyHash: KEY_HASH_END });
   }
 
   /** The nodes of a database's leaves; undefined for each unreadable part. */
   *#walk(database: string): Generator<StoredNode | typeof MISCOUNTED | undefined> {
-    const { head, trees } = this.#content ?? {};
+    const { metaPage, trees } = this.#content ?? {};
     const tree = trees?.get(database);
-    if (head === undefined || tree === undefined) return;
+    if (metaPage === undefined || tree === undefined) return;
     if (tree.depth < 1 || tree.depth > MAX_DEPTH) {
       yield undefined;
       return;
     }
     let entries = 0;
-    let isWhole = true;
-    for (const page of leavesOf(head, tree, tree.root, 1)) {
+    let isIntact = true;
+    for (const page of walkLeaves(metaPage, tree, tree.root, 1)) {
       if (page === undefined) {
-        isWhole = false;
+        isIntact = false;
         yield undefined;
         continue;
       }
       entries += page.nodeCount;
       for (let index = 0; index < page.nodeCount; index++) {
         const key = page.key(index);
-        if (database.startsWith('table/') && key.length < TOKEN_BYTES) yield undefined;
-        else yield { key, data: () => page.data(index, head) };
+        if (database.startsWith('table/') && key.length < KEY_HASH_BYTES) yield undefined;
+        else yield { key, data: () => page.data(index, metaPage) };
       }
     }
-    if (isWhole && entries !== tree.entries) yield MISCOUNTED;
+    if (isIntact && entries !== tree.entries) yield MISCOUNTED;
   }
 
   close(): void {
@@ -175,21 +180,26 @@ export class SalvagedFile {
   }
 }
 
-function* leavesOf(head: Head, tree: Tree, number: number, level: number): Generator<TreePage | undefined> {
+function* walkLeaves(
+  metaPage: MetaPage,
+  tree: Tree,
+  number: number,
+  level: number,
+): Generator<TreePage | undefined> {
   const isLeaf = level === tree.depth;
   let page: TreePage;
   try {
-    if (number < 2 || number >= head.pages) throw new Damage('no such page');
-    const bytes = readPage(head, number);
-    checkPage(head, tree, number, bytes, isLeaf);
+    if (number < 2 || number >= metaPage.pages) throw new PageDamageError('no such page');
+    const bytes = readPage(metaPage, number);
+    checkPage(metaPage, tree, number, bytes, isLeaf);
     page = new TreePage(bytes);
   } catch (error) {
-    if (!(error instanceof Damage)) throw error;
+    if (!(error instanceof PageDamageError)) throw error;
     yield undefined;
     return;
   }
   if (isLeaf) yield page;
   else
     for (let index = 0; index < page.nodeCount; index++)
-      yield* leavesOf(head, tree, page.child(index), level + 1);
+      yield* walkLeaves(metaPage, tree, page.child(index), level + 1);
 }

@@ -49,10 +49,10 @@ const MINUTE_SHIFT = 16;
 /** The share of the keys that counts as cold: those with the lowest counters. */
 const COLD_SHARE = 1 / 16;
 /** Records examined for each evicted one, at least. */
-const MIN_LOOKS = 16;
+const MIN_PROBES = 16;
 /** Bounds on the records examined in one call. The minimum gets past a run of hot records; the maximum keeps pauses short. */
-const MIN_LOOKS_PER_CALL = 1024;
-const MAX_LOOKS_PER_CALL = 8192;
+const MIN_PROBES_PER_CALL = 1024;
+const MAX_PROBES_PER_CALL = 8192;
 
 interface Order {
   head: number;
@@ -81,7 +81,7 @@ export class AccessOrder {
   #timeMs = 0;
   #minute = 0;
   /** State of a xorshift generator: the randomness for growing counters need not be good, but must be reproducible. */
-  #chance = 0x9e3779b9;
+  #randomState = 0x9e3779b9;
 
   constructor(records: RecordStore) {
     this.#records = records;
@@ -108,25 +108,25 @@ export class AccessOrder {
     this.#minute = Math.floor(timeMs / DECAY_MS) & 0xffff;
   }
 
-  countOf(order: number): number {
+  countInOrder(order: number): number {
     return this.#orders[order]?.count ?? 0;
   }
 
   /**
-   * Moves slots into an order, with their records (`referencesOf`), which keep time and frequency. Takes time in proportion to
+   * Moves slots into an order, with their records (`visitReferences`), which keep time and frequency. Takes time in proportion to
    * the records of the order.
    */
   separate(
     number: number,
     slots: Iterable<number>,
-    referencesOf: (slot: number, visit: (reference: number) => void) => void,
+    visitReferences: (slot: number, visit: (reference: number) => void) => void,
   ): void {
     invariant(number >= 0 && number < 0x10000, 'the number of an order exceeds 16 bits');
     this.#orders[number] ??= newOrder();
     const joining: number[] = [];
     for (const slot of slots) {
       if (this.#orderOfSlot[slot] === number) continue;
-      referencesOf(slot, (reference) => {
+      visitReferences(slot, (reference) => {
         joining.push(reference);
         this.remove(slot, reference);
       });
@@ -137,24 +137,24 @@ export class AccessOrder {
       joining.push(reference);
       return true;
     });
-    this.#count -= this.countOf(number);
+    this.#count -= this.countInOrder(number);
     const order = newOrder();
     this.#orders[number] = order;
     joining.sort((left, right) => this.usedAtMs(left) - this.usedAtMs(right));
     for (const reference of joining) this.#addKnown(order, reference);
   }
 
-  /** Moves slots into an order. Their records (`referencesOf`) count as used now, so the cost depends only on their number. */
+  /** Moves slots into an order. Their records (`visitReferences`) count as used now, so the cost depends only on their number. */
   join(
     number: number,
     slots: Iterable<number>,
-    referencesOf: (slot: number, visit: (reference: number) => void) => void,
+    visitReferences: (slot: number, visit: (reference: number) => void) => void,
   ): void {
     this.#orders[number] ??= newOrder();
     for (const slot of slots) {
       if (this.#orderOfSlot[slot] === number) continue;
       const joining: number[] = [];
-      referencesOf(slot, (reference) => {
+      visitReferences(slot, (reference) => {
         joining.push(reference);
         this.remove(slot, reference);
       });
@@ -170,9 +170,9 @@ export class AccessOrder {
   /** Adds a new record, which counts as used now, for the first time. */
   add(slot: number, reference: number): void {
     const order = this.#order(slot);
-    const words = this.#records.wordsOf(reference);
+    const words = this.#records.getWords(reference);
     const word = wordIndex(reference);
-    this.#stamp(words, word, INITIAL_FREQUENCY);
+    this.#recordUse(words, word, INITIAL_FREQUENCY);
     order.histogram[INITIAL_FREQUENCY]!++;
     this.#putFirst(order, reference, words, word);
     order.count++;
@@ -181,9 +181,9 @@ export class AccessOrder {
 
   /** Adds a record that was used no earlier than all others in the order, with its time and frequency. */
   #addKnown(order: Order, reference: number): void {
-    const words = this.#records.wordsOf(reference);
+    const words = this.#records.getWords(reference);
     const word = wordIndex(reference);
-    order.histogram[frequencyIn(words, word)]!++;
+    order.histogram[readFrequency(words, word)]!++;
     this.#putFirst(order, reference, words, word);
     order.count++;
     this.#count++;
@@ -192,9 +192,9 @@ export class AccessOrder {
   /** Removes a record before it is freed. */
   remove(slot: number, reference: number): void {
     const order = this.#order(slot);
-    const words = this.#records.wordsOf(reference);
+    const words = this.#records.getWords(reference);
     const word = wordIndex(reference);
-    order.histogram[frequencyIn(words, word)]!--;
+    order.histogram[readFrequency(words, word)]!--;
     this.#unlink(order, reference, words, word);
     order.count--;
     this.#count--;
@@ -203,7 +203,7 @@ export class AccessOrder {
   /** Updates the neighbours of a record that was moved together with its words. */
   moved(slot: number, from: number, to: number): void {
     const order = this.#order(slot);
-    const words = this.#records.wordsOf(to);
+    const words = this.#records.getWords(to);
     const word = wordIndex(to);
     const later = words[word + TO_HEAD]!;
     const earlier = words[word + TO_TAIL]!;
@@ -214,19 +214,19 @@ export class AccessOrder {
     if (order.hand === from) order.hand = to;
   }
 
-  /** Moves a used record to the head. Its counter is at least `leastFrequency` from then on. */
-  touch(slot: number, reference: number, leastFrequency = 0): void {
+  /** Moves a used record to the head. Its counter is at least `minFrequency` from then on. */
+  touch(slot: number, reference: number, minFrequency = 0): void {
     const order = this.#order(slot);
-    const words = this.#records.wordsOf(reference);
+    const words = this.#records.getWords(reference);
     const word = wordIndex(reference);
-    const before = frequencyIn(words, word);
+    const before = readFrequency(words, word);
     const grown = this.#grown(this.#decayed(words, word));
-    const frequency = grown < leastFrequency ? Math.min(leastFrequency, MAX_FREQUENCY) : grown;
+    const frequency = grown < minFrequency ? Math.min(minFrequency, MAX_FREQUENCY) : grown;
     if (frequency !== before) {
       order.histogram[before]!--;
       order.histogram[frequency]!++;
     }
-    this.#stamp(words, word, frequency);
+    this.#recordUse(words, word, frequency);
     if (order.head === reference) return;
     this.#unlink(order, reference, words, word);
     this.#putFirst(order, reference, words, word);
@@ -239,13 +239,13 @@ export class AccessOrder {
 
   /** Time of the last use, since the first reading. */
   usedAtMs(reference: number): number {
-    const words = this.#records.wordsOf(reference);
+    const words = this.#records.getWords(reference);
     const word = wordIndex(reference);
     return (words[word + TIME_HIGH]! & 0xff) * TWO_TO_32 + words[word + TIME_LOW]!;
   }
 
   frequency(reference: number): number {
-    return this.#decayed(this.#records.wordsOf(reference), wordIndex(reference));
+    return this.#decayed(this.#records.getWords(reference), wordIndex(reference));
   }
 
   clear(): void {
@@ -277,15 +277,15 @@ export class AccessOrder {
   leastUsed(number: number, maxKeys: number, visitor: ReferenceVisitor): void {
     const order = this.#orders[number];
     if (order === undefined || order.count === 0) return;
-    const looks = Math.min(
+    const probes = Math.min(
       order.count,
-      MAX_LOOKS_PER_CALL,
-      Math.max(maxKeys * MIN_LOOKS, MIN_LOOKS_PER_CALL),
+      MAX_PROBES_PER_CALL,
+      Math.max(maxKeys * MIN_PROBES, MIN_PROBES_PER_CALL),
     );
     const cold = this.#coldFrequency(order);
     const passedOver: { readonly reference: number; readonly frequency: number }[] = [];
     let given = 0;
-    for (let look = 0; look < looks && given < maxKeys; look++) {
+    for (let probe = 0; probe < probes && given < maxKeys; probe++) {
       const reference = order.hand === 0 ? order.tail : order.hand;
       order.hand = this.#towardsHead(reference);
       const frequency = this.#settle(order, reference);
@@ -315,9 +315,9 @@ export class AccessOrder {
 
   /** Stores a record's decayed counter, and returns it. */
   #settle(order: Order, reference: number): number {
-    const words = this.#records.wordsOf(reference);
+    const words = this.#records.getWords(reference);
     const word = wordIndex(reference);
-    const before = frequencyIn(words, word);
+    const before = readFrequency(words, word);
     const frequency = this.#decayed(words, word);
     if (frequency !== before) {
       order.histogram[before]!--;
@@ -338,15 +338,15 @@ export class AccessOrder {
   #grown(frequency: number): number {
     if (frequency >= MAX_FREQUENCY) return frequency;
     const above = Math.max(0, frequency - INITIAL_FREQUENCY);
-    let chance = this.#chance;
-    chance ^= chance << 13;
-    chance ^= chance >>> 17;
-    chance ^= chance << 5;
-    this.#chance = chance;
-    return (chance >>> 0) * (above * GROWTH_FACTOR + 1) < TWO_TO_32 ? frequency + 1 : frequency;
+    let randomState = this.#randomState;
+    randomState ^= randomState << 13;
+    randomState ^= randomState >>> 17;
+    randomState ^= randomState << 5;
+    this.#randomState = randomState;
+    return (randomState >>> 0) * (above * GROWTH_FACTOR + 1) < TWO_TO_32 ? frequency + 1 : frequency;
   }
 
-  #stamp(words: Uint32Array, word: number, frequency: number): void {
+  #recordUse(words: Uint32Array, word: number, frequency: number): void {
     const timeMs = this.#timeMs;
     words[word + TIME_LOW] = timeMs >>> 0;
     words[word + TIME_HIGH] =
@@ -354,11 +354,11 @@ export class AccessOrder {
   }
 
   #towardsHead(reference: number): number {
-    return this.#records.wordsOf(reference)[wordIndex(reference) + TO_HEAD]!;
+    return this.#records.getWords(reference)[wordIndex(reference) + TO_HEAD]!;
   }
 
   #link(reference: number, direction: number, to: number): void {
-    this.#records.wordsOf(reference)[wordIndex(reference) + direction] = to;
+    this.#records.getWords(reference)[wordIndex(reference) + direction] = to;
   }
 
   #putFirst(order: Order, reference: number, words: Uint32Array, word: number): void {
@@ -380,6 +380,6 @@ export class AccessOrder {
   }
 }
 
-function frequencyIn(words: Uint32Array, word: number): number {
+function readFrequency(words: Uint32Array, word: number): number {
   return (words[word + TIME_HIGH]! >>> FREQUENCY_SHIFT) & 0xff;
 }

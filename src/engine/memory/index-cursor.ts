@@ -2,14 +2,14 @@
 import { SLOT_COUNT } from '../../base/slots.js';
 import type { RecordStore } from './record-store.js';
 import {
-  firstTokenOf,
-  homeOf,
+  computeHome,
+  computeTag,
+  getFirstKeyHash,
   ROOT_DEPTH,
   ROOT_SLOTS,
   type Root,
   type Segment,
   SLOT_SCALE,
-  tagOf,
 } from './segment.js';
 
 export class IndexCursor {
@@ -21,20 +21,20 @@ export class IndexCursor {
   /** The current entry's reference; 0 past the end. */
   reference = 0;
   /** The current entry's key hash. */
-  token = 0;
+  keyHash = 0;
 
-  constructor(roots: readonly (Root | undefined)[], records: RecordStore, fromToken: number) {
+  constructor(roots: readonly (Root | undefined)[], records: RecordStore, fromKeyHash: number) {
     this.#roots = roots;
     this.#records = records;
-    this.#nextSlot = Math.min(SLOT_COUNT, Math.floor(Math.max(0, fromToken) * SLOT_SCALE));
+    this.#nextSlot = Math.min(SLOT_COUNT, Math.floor(Math.max(0, fromKeyHash) * SLOT_SCALE));
     this.#enterNextSegment();
     const segment = this.#segment;
-    if (segment !== undefined && fromToken > firstTokenOf(segment)) {
+    if (segment !== undefined && fromKeyHash > getFirstKeyHash(segment)) {
       // Entries are at their home position or right of it: none before this one can have the key hash or a later one.
-      this.#at = (homeOf(tagOf(segment, fromToken), segment.capacity) << 1) - 2;
+      this.#at = (computeHome(computeTag(segment, fromKeyHash), segment.capacity) << 1) - 2;
     }
     this.next();
-    while (this.reference !== 0 && this.token < fromToken) this.next();
+    while (this.reference !== 0 && this.keyHash < fromKeyHash) this.next();
   }
 
   #enterNextSegment(): void {
@@ -63,15 +63,15 @@ export class IndexCursor {
         this.#at = at;
         this.reference = reference;
         const lowSpan = 1 << (segment.depth + 2);
-        this.token =
-          firstTokenOf(segment) +
+        this.keyHash =
+          getFirstKeyHash(segment) +
           entries[at]! * lowSpan +
-          (this.#records.tokenBits(reference) & (lowSpan - 1));
+          (this.#records.keyHashBits(reference) & (lowSpan - 1));
         return;
       }
       this.#enterNextSegment();
     }
     this.reference = 0;
-    this.token = Number.POSITIVE_INFINITY;
+    this.keyHash = Number.POSITIVE_INFINITY;
   }
 }

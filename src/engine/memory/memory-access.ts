@@ -3,15 +3,15 @@
  * The contract is `AccessTracker`.
  */
 import { invariant } from '../../base/errors.js';
-import type { KeyPlaces } from '../../base/key-places.js';
-import { firstTokenOfSlot, slotOfToken } from '../../base/slots.js';
+import type { KeyMapping } from '../../base/key-places.js';
+import { keyHashToSlot, slotToFirstKeyHash } from '../../base/slots.js';
 import type { AccessPolicy, AccessTracker, AccessVisitor } from '../types.js';
 import type { AccessOrder } from './access-order.js';
 import type { RecordTable } from './record-table.js';
 
 /** The parts of the engine that the tracker uses. */
 export interface TrackedEngine {
-  readonly places: KeyPlaces;
+  readonly keyMapping: KeyMapping;
   /** Returns the current table, which is replaced when the engine starts to track access order. */
   table(): RecordTable;
   /** Reference of the record that the last `get` found, 0 when none. */
@@ -65,43 +65,43 @@ export class MemoryAccess implements AccessTracker {
   }
 
   #visitSlot(slot: number, visit: (reference: number) => void): void {
-    const end = firstTokenOfSlot(slot + 1);
-    const cursor = this.#table.cursor(firstTokenOfSlot(slot));
-    for (; cursor.reference !== 0 && cursor.token < end; cursor.next()) visit(cursor.reference);
+    const end = slotToFirstKeyHash(slot + 1);
+    const cursor = this.#table.cursor(slotToFirstKeyHash(slot));
+    for (; cursor.reference !== 0 && cursor.keyHash < end; cursor.next()) visit(cursor.reference);
   }
 
-  countOf(order: number): number {
-    return this.#order?.countOf(order) ?? 0;
+  countInOrder(order: number): number {
+    return this.#order?.countInOrder(order) ?? 0;
   }
 
   get count(): number {
     return this.#order?.count ?? 0;
   }
 
-  touch(token: number, key: Buffer, leastFrequency = 0): boolean {
-    const reference = this.#table.find(token, key);
+  touch(keyHash: number, key: Buffer, minFrequency = 0): boolean {
+    const reference = this.#table.find(keyHash, key);
     if (reference === 0) return false;
-    this.#kept().touch(slotOfToken(token), reference, leastFrequency);
+    this.#kept().touch(keyHashToSlot(keyHash), reference, minFrequency);
     return true;
   }
 
-  idleMsOf(token: number, key: Buffer): number | undefined {
-    const reference = this.#table.find(token, key);
+  getIdleMs(keyHash: number, key: Buffer): number | undefined {
+    const reference = this.#table.find(keyHash, key);
     return reference === 0 ? undefined : this.#kept().idleMs(reference);
   }
 
-  frequencyOf(token: number, key: Buffer): number | undefined {
-    const reference = this.#table.find(token, key);
+  getFrequency(keyHash: number, key: Buffer): number | undefined {
+    const reference = this.#table.find(keyHash, key);
     return reference === 0 ? undefined : this.#kept().frequency(reference);
   }
 
-  touchFound(token: number): void {
+  touchFound(keyHash: number): void {
     const reference = this.#engine.found();
     invariant(reference !== 0, 'no record was found');
-    this.#kept().touch(slotOfToken(token), reference);
+    this.#kept().touch(keyHashToSlot(keyHash), reference);
   }
 
-  idleMsOfFound(): number {
+  getFoundIdleMs(): number {
     const reference = this.#engine.found();
     invariant(reference !== 0, 'no record was found');
     return this.#kept().idleMs(reference);
@@ -159,6 +159,6 @@ export class MemoryAccess implements AccessTracker {
   }
 
   compact(maxRecords: number): number {
-    return this.#table.compact(maxRecords, this.#engine.places);
+    return this.#table.compact(maxRecords, this.#engine.keyMapping);
   }
 }

@@ -2,10 +2,10 @@
  * The memory engine: one bucket's records in a `RecordTable`, with counts and digests by slot. Nothing is durable;
  * `PersistentMemoryEngine` adds that.
  */
-import { type KeyPlaces, SPREAD } from '../../base/key-places.js';
-import { firstTokenOfSlot, SLOT_COUNT, slotOfToken } from '../../base/slots.js';
+import { type KeyMapping, SPREAD } from '../../base/key-places.js';
+import { keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../../base/slots.js';
 import { recordChecksum, recordDigest } from '../checksum.js';
-import { Damage } from '../damage.js';
+import { DamageTracker } from '../damage.js';
 import type { KeyOrder } from '../key-order/key-order.js';
 import type { EngineRecord } from '../record.js';
 import { SlotStatistics } from '../slot-statistics.js';
@@ -25,7 +25,7 @@ import { RecordTable } from './record-table.js';
 export class MemoryEngine implements Engine {
   readonly kind: EngineKind = 'memory';
   /** Records that are on the disk, damaged, and so not in memory. */
-  readonly damage = new Damage();
+  readonly damage = new DamageTracker();
   #table = new RecordTable();
   readonly #statistics = new SlotStatistics();
   /** The record that the last `get` found; valid until the next write. */
@@ -36,72 +36,78 @@ export class MemoryEngine implements Engine {
   /** Set once, before any write, by the host of a bucket whose keys are kept in order. */
   keyOrder: KeyOrder | undefined;
 
-  protected readonly places: KeyPlaces;
+  protected readonly keyMapping: KeyMapping;
 
-  constructor(places = SPREAD) {
-    this.places = places;
+  constructor(keyMapping = SPREAD) {
+    this.keyMapping = keyMapping;
     this.access = new MemoryAccess({
       table: () => this.#table,
       found: () => this.#found,
-      places,
+      keyMapping,
       // Not `memoryBytes`, to which subclasses add other memory than that of the records.
       memoryBytes: () => this.#recordBytes(),
       keepOrder: () => this.#keepOrder(),
     });
   }
 
-  prefetch(tokens: Float64Array, from: number, to: number): void {
-    this.#table.prefetch(tokens, from, to);
+  prefetch(keyHashes: Float64Array, from: number, to: number): void {
+    this.#table.prefetch(keyHashes, from, to);
   }
 
-  get(token: number, key: Buffer): EngineRecord | undefined {
-    if (this.damage.size > 0) this.damage.check(token, key);
-    const reference = this.#table.find(token, key);
+  get(keyHash: number, key: Buffer): EngineRecord | undefined {
+    if (this.damage.size > 0) this.damage.check(keyHash, key);
+    const reference = this.#table.find(keyHash, key);
     this.#found = reference;
     return reference === 0 ? undefined : this.#table.record(reference);
   }
 
   /** The record in memory, ignoring damage on the disk. */
-  stored(token: number, key: Buffer): EngineRecord | undefined {
-    const reference = this.#table.find(token, key);
+  stored(keyHash: number, key: Buffer): EngineRecord | undefined {
+    const reference = this.#table.find(keyHash, key);
     return reference === 0 ? undefined : this.#table.record(reference);
   }
 
-  put(token: number, key: Buffer, value: Buffer, version: number, expiresAtMs: number): void {
-    this.putChecked(token, key, value, version, expiresAtMs, recordChecksum(key, value));
+  put(keyHash: number, key: Buffer, value: Buffer, version: number, expiresAtMs: number): void {
+    this.putChecked(keyHash, key, value, version, expiresAtMs, recordChecksum(key, value));
   }
 
   /** `put` for a caller that has the record's checksum already. */
   putChecked(
-    token: number,
+    keyHash: number,
     key: Buffer,
     value: Buffer,
     version: number,
     expiresAtMs: number,
     checksum: number,
   ): void {
-    if (this.damage.size > 0) this.damage.heal(token, key);
+    if (this.damage.size > 0) this.damage.heal(keyHash, key);
     const table = this.#table;
     let digest = recordDigest(checksum, key.length, version, expiresAtMs);
     let bytes = key.length + value.length;
     let keys = 1;
-    if (table.put(token, key, value, version, expiresAtMs, checksum)) {
+    if (table.put(keyHash, key, value, version, expiresAtMs, checksum)) {
       digest -= table.replacedDigest;
       bytes -= table.replacedBytes;
       keys = 0;
     }
-    this.#statistics.add(slotOfToken(token), keys, digest, bytes);
+    this.#statistics.add(keyHashToSlot(keyHash), keys, digest, bytes);
     if (keys > 0) this.keyOrder?.add(key);
   }
 
-  merge(token: number, key: Buffer, value: Buffer, version: number, expiresAtMs: number): EngineMergeResult {
+  merge(
+    keyHash: number,
+    key: Buffer,
+    value: Buffer,
+    version: number,
+    expiresAtMs: number,
+  ): EngineMergeResult {
     const table = this.#table;
-    if (this.damage.size > 0 && this.#isOlderThanDamaged(token, key, version)) return 'older';
-    const result = table.merge(token, key, value, version, expiresAtMs);
+    if (this.damage.size > 0 && this.#isOlderThanDamaged(keyHash, key, version)) return 'older';
+    const result = table.merge(keyHash, key, value, version, expiresAtMs);
     if (result !== 'applied') return result;
     const digest = table.mergedDigest;
     const bytes = key.length + value.length;
-    const slot = slotOfToken(token);
+    const slot = keyHashToSlot(keyHash);
     if (table.foundRecord)
       this.#statistics.add(slot, 0, digest - table.replacedDigest, bytes - table.replacedBytes);
     else {
@@ -112,15 +118,15 @@ export class MemoryEngine implements Engine {
   }
 
   /** Returns whether the key has a damaged record with a known, newer version. A record that is at least as new repairs the damage. */
-  #isOlderThanDamaged(token: number, key: Buffer, version: number): boolean {
+  #isOlderThanDamaged(keyHash: number, key: Buffer, version: number): boolean {
     this.#previousDamagedVersion = 0;
-    const damaged = this.damage.find(token, key);
+    const damaged = this.damage.find(keyHash, key);
     if (damaged === undefined || damaged.version === 0) return false;
     if (version < damaged.version) {
       this.#previousDamagedVersion = damaged.version;
       return true;
     }
-    this.damage.heal(token, key);
+    this.damage.heal(keyHash, key);
     return false;
   }
 
@@ -134,54 +140,54 @@ export class MemoryEngine implements Engine {
     return this.#table.foundExpiresAtMs;
   }
 
-  versionOf(token: number, key: Buffer): number {
+  getVersion(keyHash: number, key: Buffer): number {
     if (this.damage.size > 0) {
-      const damaged = this.damage.find(token, key);
+      const damaged = this.damage.find(keyHash, key);
       if (damaged !== undefined && damaged.version > 0) return damaged.version;
     }
-    const reference = this.#table.find(token, key);
+    const reference = this.#table.find(keyHash, key);
     return reference === 0 ? 0 : this.#table.version(reference);
   }
 
-  remove(token: number, key: Buffer): boolean {
+  remove(keyHash: number, key: Buffer): boolean {
     const table = this.#table;
-    const isDamaged = this.damage.size > 0 && this.damage.find(token, key) !== undefined;
-    if (isDamaged) this.damage.heal(token, key);
-    if (!table.remove(token, key)) return isDamaged;
-    this.#statistics.add(slotOfToken(token), -1, -table.replacedDigest, -table.replacedBytes);
+    const isDamaged = this.damage.size > 0 && this.damage.find(keyHash, key) !== undefined;
+    if (isDamaged) this.damage.heal(keyHash, key);
+    if (!table.remove(keyHash, key)) return isDamaged;
+    this.#statistics.add(keyHashToSlot(keyHash), -1, -table.replacedDigest, -table.replacedBytes);
     this.keyOrder?.remove(key);
     return true;
   }
 
-  discardDamaged(token: number, key: Buffer): void {
-    this.remove(token, key);
+  discardDamaged(keyHash: number, key: Buffer): void {
+    this.remove(keyHash, key);
   }
 
-  scan(fromToken: number, toToken: number, visitor: ScanVisitor): void {
+  scan(fromKeyHash: number, toKeyHash: number, visitor: ScanVisitor): void {
     const table = this.#table;
-    const cursor = table.cursor(fromToken);
-    for (; cursor.reference !== 0 && cursor.token < toToken; cursor.next()) {
-      if (!visitor(cursor.token, table.key(cursor.reference), table.record(cursor.reference))) return;
+    const cursor = table.cursor(fromKeyHash);
+    for (; cursor.reference !== 0 && cursor.keyHash < toKeyHash; cursor.next()) {
+      if (!visitor(cursor.keyHash, table.key(cursor.reference), table.record(cursor.reference))) return;
     }
   }
 
-  scanVersions(fromToken: number, toToken: number, visitor: VersionVisitor): void {
+  scanVersions(fromKeyHash: number, toKeyHash: number, visitor: VersionVisitor): void {
     const table = this.#table;
-    const cursor = table.cursor(fromToken);
-    for (; cursor.reference !== 0 && cursor.token < toToken; cursor.next()) {
-      const { token, reference } = cursor;
+    const cursor = table.cursor(fromKeyHash);
+    for (; cursor.reference !== 0 && cursor.keyHash < toKeyHash; cursor.next()) {
+      const { keyHash, reference } = cursor;
       const version = table.version(reference);
       const expiresAtMs = table.expiresAtMs(reference);
-      if (!visitor(token, table.key(reference), version, expiresAtMs, table.digest(reference))) return;
+      if (!visitor(keyHash, table.key(reference), version, expiresAtMs, table.digest(reference))) return;
     }
   }
 
-  digestOfRange(fromToken: number, toToken: number): RangeDigest {
+  digestOfRange(fromKeyHash: number, toKeyHash: number): RangeDigest {
     const table = this.#table;
-    const cursor = table.cursor(fromToken);
+    const cursor = table.cursor(fromKeyHash);
     let digest = 0;
     let count = 0;
-    for (; cursor.reference !== 0 && cursor.token < toToken; cursor.next()) {
+    for (; cursor.reference !== 0 && cursor.keyHash < toKeyHash; cursor.next()) {
       digest = (digest + table.digest(cursor.reference)) >>> 0;
       count++;
     }
@@ -189,30 +195,30 @@ export class MemoryEngine implements Engine {
   }
 
   /**
-   * Copies records from `fromToken` on into a list of writes, up to about this number and size, but never separates keys with
+   * Copies records from `fromKeyHash` on into a list of writes, up to about this number and size, but never separates keys with
    * equal key hashes. Returns the key hash to continue with.
    */
-  gatherWrites(
-    fromToken: number,
-    toToken: number,
+  collectWrites(
+    fromKeyHash: number,
+    toKeyHash: number,
     maxRecords: number,
     maxBytes: number,
     into: DiskWrite[],
   ): number {
     const table = this.#table;
-    const cursor = table.cursor(fromToken);
+    const cursor = table.cursor(fromKeyHash);
     let bytes = 0;
-    let lastToken = -1;
-    for (; cursor.reference !== 0 && cursor.token < toToken; cursor.next()) {
-      const { token, reference } = cursor;
-      if ((into.length >= maxRecords || bytes >= maxBytes) && token !== lastToken) return token;
-      lastToken = token;
+    let lastKeyHash = -1;
+    for (; cursor.reference !== 0 && cursor.keyHash < toKeyHash; cursor.next()) {
+      const { keyHash, reference } = cursor;
+      if ((into.length >= maxRecords || bytes >= maxBytes) && keyHash !== lastKeyHash) return keyHash;
+      lastKeyHash = keyHash;
       const { value, version, expiresAtMs } = table.record(reference);
       const key = table.key(reference);
       bytes += key.length + value.length;
-      into.push({ token, key, value, version, expiresAtMs, checksum: table.checksum(reference) });
+      into.push({ keyHash, key, value, version, expiresAtMs, checksum: table.checksum(reference) });
     }
-    return toToken;
+    return toKeyHash;
   }
 
   keyCount(): number {
@@ -232,7 +238,7 @@ export class MemoryEngine implements Engine {
   }
 
   clearSlot(slot: number): void {
-    this.damage.clearRange(firstTokenOfSlot(slot), firstTokenOfSlot(slot + 1));
+    this.damage.clearRange(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
     if (this.#statistics.keysInSlot(slot) === 0) return;
     this.#table.removeSlot(slot);
     this.#statistics.clearSlot(slot);
@@ -252,12 +258,12 @@ export class MemoryEngine implements Engine {
     const fresh = new RecordTable({ keepsOrder: true });
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (this.#statistics.keysInSlot(slot) === 0) continue;
-      const end = firstTokenOfSlot(slot + 1);
-      const cursor = old.cursor(firstTokenOfSlot(slot));
-      for (; cursor.reference !== 0 && cursor.token < end; cursor.next()) {
-        const { token, reference } = cursor;
+      const end = slotToFirstKeyHash(slot + 1);
+      const cursor = old.cursor(slotToFirstKeyHash(slot));
+      for (; cursor.reference !== 0 && cursor.keyHash < end; cursor.next()) {
+        const { keyHash, reference } = cursor;
         const { value, version, expiresAtMs } = old.record(reference);
-        fresh.put(token, old.key(reference), value, version, expiresAtMs, old.checksum(reference));
+        fresh.put(keyHash, old.key(reference), value, version, expiresAtMs, old.checksum(reference));
       }
       old.removeSlot(slot);
     }

@@ -12,14 +12,16 @@
  *
  * The key hash's bits below an entry's tag are in the record; `segment.ts` has the invariants of a segment.
  */
-import { TOKENS_PER_SLOT } from '../../base/slots.js';
+import { KEY_HASHES_PER_SLOT } from '../../base/slots.js';
 import { IndexCursor } from './index-cursor.js';
 import type { RecordStore } from './record-store.js';
 import {
+  collectEntries,
+  computeHome,
+  computeTag,
   EMPTY_TAGS,
   FULL_ARRAY_LENGTH,
-  gather,
-  homeOf,
+  getSegmentBytes,
   layOut,
   MIN_CAPACITY,
   ROOT_COUNT,
@@ -28,9 +30,7 @@ import {
   type Root,
   type Segment,
   SLOT_SCALE,
-  sizeOf,
   TAG_SPAN,
-  tagOf,
 } from './segment.js';
 
 /** A segment of more than one slot splits beyond this. */
@@ -45,7 +45,7 @@ const MIN_LOAD = 0.25;
 /** Arrays of grown segments kept for the next split, instead of being left to the garbage collector. */
 const MAX_SPARE_ARRAYS = 4;
 /** The reason why `#insertAt` could not insert an entry, or `none` if it did. */
-type Obstacle = 'none' | 'large' | 'full' | 'crowded' | 'tail';
+type InsertResult = 'none' | 'large' | 'full' | 'crowded' | 'tail';
 
 export class OrderedIndex {
   readonly #records: RecordStore;
@@ -71,26 +71,26 @@ export class OrderedIndex {
     return this.#memoryBytes + this.#spareArrays.length * FULL_ARRAY_LENGTH * 4;
   }
 
-  #segmentOf(token: number): Segment | undefined {
-    const slot = (token * SLOT_SCALE) | 0;
+  #findSegment(keyHash: number): Segment | undefined {
+    const slot = (keyHash * SLOT_SCALE) | 0;
     const root = this.#roots[slot >>> ROOT_DEPTH];
     return root === undefined ? undefined : root.segments[(slot & (ROOT_SLOTS - 1)) >>> root.shift];
   }
 
   /** The reference stored for a key hash and key; 0 when there is none. */
-  find(token: number, key: Uint8Array): number {
-    const segment = this.#segmentOf(token);
+  find(keyHash: number, key: Uint8Array): number {
+    const segment = this.#findSegment(keyHash);
     if (segment === undefined) return 0;
     const entries = segment.entries;
-    const tag = tagOf(segment, token);
-    let at = homeOf(tag, segment.capacity) << 1;
+    const tag = computeTag(segment, keyHash);
+    let at = computeHome(tag, segment.capacity) << 1;
     for (;;) {
       const reference = entries[at + 1]!;
       if (reference === 0) return 0;
       const entryTag = entries[at]!;
       if (entryTag >= tag) {
         if (entryTag > tag) return 0;
-        const order = this.#records.compare(reference, token, key);
+        const order = this.#records.compare(reference, keyHash, key);
         if (order === 0) return reference;
         if (order > 0) return 0;
       }
@@ -99,22 +99,22 @@ export class OrderedIndex {
   }
 
   /** See `Engine.prefetch`. It takes two walks, so that within each no load waits for the one before it. */
-  prefetch(tokens: Float64Array, from: number, to: number): void {
+  prefetch(keyHashes: Float64Array, from: number, to: number): void {
     let read = 0;
     for (let i = from; i < to; i++) {
-      const token = tokens[i]!;
-      const segment = this.#segmentOf(token);
+      const keyHash = keyHashes[i]!;
+      const segment = this.#findSegment(keyHash);
       if (segment === undefined) continue;
-      const tag = tagOf(segment, token);
-      read ^= segment.entries[homeOf(tag, segment.capacity) << 1]!;
+      const tag = computeTag(segment, keyHash);
+      read ^= segment.entries[computeHome(tag, segment.capacity) << 1]!;
     }
     for (let i = from; i < to; i++) {
-      const token = tokens[i]!;
-      const segment = this.#segmentOf(token);
+      const keyHash = keyHashes[i]!;
+      const segment = this.#findSegment(keyHash);
       if (segment === undefined) continue;
       const entries = segment.entries;
-      const tag = tagOf(segment, token);
-      let at = homeOf(tag, segment.capacity) << 1;
+      const tag = computeTag(segment, keyHash);
+      let at = computeHome(tag, segment.capacity) << 1;
       while (entries[at]! < tag && entries[at + 1] !== 0) at += 2;
       const reference = entries[at + 1]!;
       if (reference !== 0 && entries[at] === tag) read ^= this.#records.touch(reference);
@@ -123,22 +123,22 @@ export class OrderedIndex {
   }
 
   /**
-   * Finds a key hash and key and remembers the position for the following call of `replaceFound`, `removeFound` or `insertSought`.
+   * Finds a key hash and key and remembers the position for the following call of `replaceFound`, `removeFound` or `insertAtSeek`.
    * Returns the reference; 0 when there is none.
    */
-  seek(token: number, key: Uint8Array): number {
-    const segment = this.#segmentOf(token);
+  seek(keyHash: number, key: Uint8Array): number {
+    const segment = this.#findSegment(keyHash);
     this.#segment = segment;
     if (segment === undefined) return 0;
     const entries = segment.entries;
-    const tag = tagOf(segment, token);
-    let at = homeOf(tag, segment.capacity) << 1;
+    const tag = computeTag(segment, keyHash);
+    let at = computeHome(tag, segment.capacity) << 1;
     for (;;) {
       const reference = entries[at + 1]!;
       const entryTag = entries[at]!;
       if (reference === 0 || entryTag > tag) break;
       if (entryTag === tag) {
-        const order = this.#records.compare(reference, token, key);
+        const order = this.#records.compare(reference, keyHash, key);
         if (order === 0) {
           this.#position = at >>> 1;
           return reference;
@@ -157,21 +157,21 @@ export class OrderedIndex {
   }
 
   /** Inserts a reference at the position where `seek` found none. Key hash and key must be the ones passed to `seek`. */
-  insertSought(token: number, key: Uint8Array, reference: number): void {
-    let segment = this.#segment ?? this.#newRoot(token);
+  insertAtSeek(keyHash: number, key: Uint8Array, reference: number): void {
+    let segment = this.#segment ?? this.#newRoot(keyHash);
     for (;;) {
-      const obstacle = this.#insertAt(segment, this.#position, token, reference);
-      if (obstacle === 'none') break;
-      this.#makeRoom(segment, obstacle);
-      this.seek(token, key);
+      const reason = this.#insertAt(segment, this.#position, keyHash, reference);
+      if (reason === 'none') break;
+      this.#growSegment(segment, reason);
+      this.seek(keyHash, key);
       segment = this.#segment!;
     }
     segment.count++;
     this.#count++;
   }
 
-  #newRoot(token: number): Segment {
-    const slot = (token * SLOT_SCALE) | 0;
+  #newRoot(keyHash: number): Segment {
+    const slot = (keyHash * SLOT_SCALE) | 0;
     const rootIndex = slot >>> ROOT_DEPTH;
     const segment = this.#layOut(
       rootIndex * ROOT_SLOTS,
@@ -184,13 +184,13 @@ export class OrderedIndex {
     );
     this.#roots[rootIndex] = { shift: ROOT_DEPTH, segments: [segment] };
     this.#segment = segment;
-    const tag = tagOf(segment, token);
-    this.#position = homeOf(tag, segment.capacity);
+    const tag = computeTag(segment, keyHash);
+    this.#position = computeHome(tag, segment.capacity);
     return segment;
   }
 
   /** Shifts the rest of the run right by one and writes the entry, or returns the reason why it cannot. */
-  #insertAt(segment: Segment, position: number, token: number, reference: number): Obstacle {
+  #insertAt(segment: Segment, position: number, keyHash: number, reference: number): InsertResult {
     if (segment.depth > 0 && segment.count >= SPLIT_ENTRIES) return 'large';
     if (segment.count >= segment.capacity * MAX_LOAD) return 'full';
     const entries = segment.entries;
@@ -203,7 +203,7 @@ export class OrderedIndex {
     // Keys with almost equal hashes cannot be spread further: moving many entries is then the better choice.
     if (gap - at > MAX_SHIFT_IN_SLOT * 2 && segment.count * 4 > segment.capacity) return 'crowded';
     if (gap > at) entries.copyWithin(at + 2, at, gap);
-    entries[at] = tagOf(segment, token);
+    entries[at] = computeTag(segment, keyHash);
     entries[at + 1] = reference;
     return 'none';
   }
@@ -215,7 +215,7 @@ export class OrderedIndex {
     const { capacity } = segment;
     let hole = this.#position;
     const first = hole;
-    while (entries[hole * 2 + 3] !== 0 && homeOf(entries[hole * 2 + 2]!, capacity) <= hole) hole++;
+    while (entries[hole * 2 + 3] !== 0 && computeHome(entries[hole * 2 + 2]!, capacity) <= hole) hole++;
     if (hole > first) entries.copyWithin(first * 2, first * 2 + 2, hole * 2 + 2);
     entries[hole * 2 + 1] = 0;
     segment.count--;
@@ -224,30 +224,30 @@ export class OrderedIndex {
       this.#rebuild(segment);
   }
 
-  #makeRoom(segment: Segment, obstacle: Obstacle): void {
-    if (obstacle === 'large') this.#split(segment);
-    else if (obstacle === 'full') this.#rebuild(segment);
-    else this.#rebuild(segment, obstacle === 'crowded' ? segment.capacity * 2 : segment.capacity);
+  #growSegment(segment: Segment, reason: InsertResult): void {
+    if (reason === 'large') this.#split(segment);
+    else if (reason === 'full') this.#rebuild(segment);
+    else this.#rebuild(segment, reason === 'crowded' ? segment.capacity * 2 : segment.capacity);
   }
 
   #split(segment: Segment): void {
-    const { tags, references } = gather(segment);
+    const { tags, references } = collectEntries(segment);
     const depth = segment.depth - 1;
     const count = segment.count;
     // The upper half begins where the tag's top bit is set. The range is halved, so every tag gains one bit from below.
     let middle = 0;
     while (middle < count && tags[middle]! < 0x80000000) middle++;
     for (let i = 0; i < count; i++) {
-      const bit = (this.#records.tokenBits(references[i]!) >>> (depth + 2)) & 1;
+      const bit = (this.#records.keyHashBits(references[i]!) >>> (depth + 2)) & 1;
       tags[i] = (tags[i]! << 1) | bit;
     }
     const lower = this.#layOut(segment.firstSlot, depth, 0, tags, references, 0, middle);
     const upper = this.#layOut(segment.firstSlot + (1 << depth), depth, 0, tags, references, middle, count);
-    this.#memoryBytes -= sizeOf(segment);
+    this.#memoryBytes -= getSegmentBytes(segment);
     this.#reuseArray(segment.entries);
     const root = this.#roots[segment.firstSlot >>> ROOT_DEPTH]!;
     if (root.shift > depth) {
-      root.segments = root.segments.flatMap((place) => [place, place]);
+      root.segments = root.segments.flatMap((entry) => [entry, entry]);
       root.shift--;
     }
     for (let i = 0; i < root.segments.length; i++) {
@@ -259,16 +259,16 @@ export class OrderedIndex {
   }
 
   #rebuild(segment: Segment, capacity = 0): void {
-    const { tags, references } = gather(segment);
-    this.#adopt(
+    const { tags, references } = collectEntries(segment);
+    this.#replaceLayout(
       segment,
       this.#layOut(segment.firstSlot, segment.depth, capacity, tags, references, 0, segment.count),
     );
   }
 
   /** Replaces a segment's entries with a new layout of the same range. */
-  #adopt(segment: Segment, fresh: Segment): void {
-    this.#memoryBytes -= sizeOf(segment);
+  #replaceLayout(segment: Segment, fresh: Segment): void {
+    this.#memoryBytes -= getSegmentBytes(segment);
     this.#reuseArray(segment.entries);
     segment.entries = fresh.entries;
     segment.capacity = fresh.capacity;
@@ -285,7 +285,7 @@ export class OrderedIndex {
     to: number,
   ): Segment {
     const segment = layOut(this.#newArray, firstSlot, depth, capacity, tags, references, from, to);
-    this.#memoryBytes += sizeOf(segment);
+    this.#memoryBytes += getSegmentBytes(segment);
     return segment;
   }
 
@@ -306,18 +306,18 @@ export class OrderedIndex {
   }
 
   /** Returns whether the slot has a segment of its own that holds all entries of the index. */
-  isAllIn(slot: number): boolean {
-    const segment = this.#segmentOf(slot * TOKENS_PER_SLOT);
+  holdsOnlySlot(slot: number): boolean {
+    const segment = this.#findSegment(slot * KEY_HASHES_PER_SLOT);
     return segment?.depth === 0 && segment.count === this.#count;
   }
 
   /** Removes every entry of a slot; `removed` gets the references in order. */
   removeSlot(slot: number, removed: (reference: number) => void): void {
-    const segment = this.#segmentOf(slot * TOKENS_PER_SLOT);
+    const segment = this.#findSegment(slot * KEY_HASHES_PER_SLOT);
     if (segment === undefined || segment.count === 0) return;
     const slotTags = TAG_SPAN / (1 << segment.depth);
     const firstTag = (slot - segment.firstSlot) * slotTags;
-    const { tags, references } = gather(segment);
+    const { tags, references } = collectEntries(segment);
     let kept = 0;
     for (let i = 0; i < segment.count; i++) {
       const tag = tags[i]!;
@@ -331,7 +331,10 @@ export class OrderedIndex {
     }
     if (kept === segment.count) return;
     this.#count -= segment.count - kept;
-    this.#adopt(segment, this.#layOut(segment.firstSlot, segment.depth, 0, tags, references, 0, kept));
+    this.#replaceLayout(
+      segment,
+      this.#layOut(segment.firstSlot, segment.depth, 0, tags, references, 0, kept),
+    );
   }
 
   clear(): void {
@@ -342,8 +345,8 @@ export class OrderedIndex {
     this.#segment = undefined;
   }
 
-  /** A cursor at the first entry of `fromToken` or later. Valid until the next write. */
-  cursor(fromToken: number): IndexCursor {
-    return new IndexCursor(this.#roots, this.#records, fromToken);
+  /** A cursor at the first entry of `fromKeyHash` or later. Valid until the next write. */
+  cursor(fromKeyHash: number): IndexCursor {
+    return new IndexCursor(this.#roots, this.#records, fromKeyHash);
   }
 }

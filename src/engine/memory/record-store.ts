@@ -45,7 +45,7 @@ invariant(LIMITS.maxKeyBytes <= 0x10000, 'the length of a key exceeds its 17 bit
 const EXPIRY_TOP_BIT = 21;
 const KEY_LENGTH_BIT = 1 << 22;
 const VERSION_HIGH_MASK = (1 << 21) - 1;
-const TOKEN_SHIFT = 23;
+const KEY_HASH_SHIFT = 23;
 const TWO_TO_32 = 2 ** 32;
 const MAX_LARGE_RECORDS = TWO_TO_32 - LARGE;
 const HIGH_WORD = 2 ** -32;
@@ -111,7 +111,7 @@ export class RecordStore {
 
   /** Stores a new record and returns its reference. The key is copied, and so is the value, except for a very large one. */
   allocate(
-    token: number,
+    keyHash: number,
     key: Uint8Array,
     value: Uint8Array,
     version: number,
@@ -124,15 +124,15 @@ export class RecordStore {
     const sizeBytes = this.#headerBytes + key.length + copied.length;
     let reference = own !== undefined || sizeBytes > MAX_CELL_BYTES ? 0 : this.#cells.allocate(sizeBytes);
     if (reference === 0) reference = this.#allocateLarge(sizeBytes, own);
-    this.#fill(reference, token, key, copied, version, expiresAtMs, checksum, tombstone);
-    if (own !== undefined) this.wordsOf(reference)[4]! |= own.length;
+    this.#fill(reference, keyHash, key, copied, version, expiresAtMs, checksum, tombstone);
+    if (own !== undefined) this.getWords(reference)[4]! |= own.length;
     return reference;
   }
 
   /** Replaces a record of the same key hash and key, in place when it fits its cell exactly; returns its reference. */
   replace(
     reference: number,
-    token: number,
+    keyHash: number,
     key: Uint8Array,
     value: Uint8Array,
     version: number,
@@ -143,11 +143,11 @@ export class RecordStore {
     if (reference < LARGE) {
       const sizeBytes = this.#headerBytes + key.length + value.length;
       if (sizeBytes <= MAX_CELL_BYTES && this.#cells.fits(reference, sizeBytes)) {
-        this.#fill(reference, token, key, value, version, expiresAtMs, checksum, tombstone);
+        this.#fill(reference, keyHash, key, value, version, expiresAtMs, checksum, tombstone);
         return reference;
       }
     }
-    const fresh = this.allocate(token, key, value, version, expiresAtMs, checksum, tombstone);
+    const fresh = this.allocate(keyHash, key, value, version, expiresAtMs, checksum, tombstone);
     this.#copyOwnWords(reference, fresh);
     this.free(reference);
     return fresh;
@@ -155,8 +155,8 @@ export class RecordStore {
 
   #copyOwnWords(from: number, to: number): void {
     if (this.#headerWords === HEADER_WORDS) return;
-    const source = this.wordsOf(from);
-    const target = this.wordsOf(to);
+    const source = this.getWords(from);
+    const target = this.getWords(to);
     const sourceWord = wordIndex(from);
     const targetWord = wordIndex(to);
     for (let i = HEADER_WORDS; i < this.#headerWords; i++) target[targetWord + i] = source[sourceWord + i]!;
@@ -164,7 +164,7 @@ export class RecordStore {
 
   #fill(
     reference: number,
-    token: number,
+    keyHash: number,
     key: Uint8Array,
     value: Uint8Array,
     version: number,
@@ -172,8 +172,8 @@ export class RecordStore {
     checksum: number,
     tombstone: boolean,
   ): void {
-    const bytes = this.#bytesOf(reference);
-    const words = this.wordsOf(reference);
+    const bytes = this.#getBytes(reference);
+    const words = this.getWords(reference);
     const word = wordIndex(reference);
     const keyLength = key.length;
     const valueLength = value.length;
@@ -183,7 +183,7 @@ export class RecordStore {
       Math.floor(version * HIGH_WORD) |
       ((expiryHigh >>> 20) << EXPIRY_TOP_BIT) |
       (keyLength & 0x10000 ? KEY_LENGTH_BIT : 0) |
-      ((token >>> 0) << TOKEN_SHIFT);
+      ((keyHash >>> 0) << KEY_HASH_SHIFT);
     words[word + 2] = expiresAtMs >>> 0;
     words[word + 3] = (expiryHigh & 0xffff) | ((keyLength & 0xffff) << 16);
     words[word + 4] = (tombstone ? TOMBSTONE_LENGTH : valueLength) | ((expiryHigh >>> 16) << 28);
@@ -245,37 +245,37 @@ export class RecordStore {
     this.#outsideSlabs = 0;
   }
 
-  #bytesOf(reference: number): Buffer {
-    return reference < LARGE ? this.#cells.bytesOf(reference) : this.#large[reference - LARGE]!;
+  #getBytes(reference: number): Buffer {
+    return reference < LARGE ? this.#cells.getBytes(reference) : this.#large[reference - LARGE]!;
   }
 
   /** The words of the slab or buffer with this record; its first word is at `wordIndex(reference)`. Valid until the record is freed. */
-  wordsOf(reference: number): Uint32Array {
-    return reference < LARGE ? this.#cells.wordsOf(reference) : this.#largeWords[reference - LARGE]!;
+  getWords(reference: number): Uint32Array {
+    return reference < LARGE ? this.#cells.getWords(reference) : this.#largeWords[reference - LARGE]!;
   }
 
   /** Reads a record's first word, so that the processor fetches it. The result means nothing. */
   touch(reference: number): number {
-    return this.wordsOf(reference)[wordIndex(reference)]!;
+    return this.getWords(reference)[wordIndex(reference)]!;
   }
 
   /** The low nine bits of the key hash, as given when the record was stored. */
-  tokenBits(reference: number): number {
-    return this.wordsOf(reference)[wordIndex(reference) + 1]! >>> TOKEN_SHIFT;
+  keyHashBits(reference: number): number {
+    return this.getWords(reference)[wordIndex(reference) + 1]! >>> KEY_HASH_SHIFT;
   }
 
   isTombstone(reference: number): boolean {
-    return (this.wordsOf(reference)[wordIndex(reference) + 4]! & TOMBSTONE_LENGTH) === TOMBSTONE_LENGTH;
+    return (this.getWords(reference)[wordIndex(reference) + 4]! & TOMBSTONE_LENGTH) === TOMBSTONE_LENGTH;
   }
 
   version(reference: number): number {
-    const words = this.wordsOf(reference);
+    const words = this.getWords(reference);
     const word = wordIndex(reference);
     return (words[word + 1]! & VERSION_HIGH_MASK) * TWO_TO_32 + words[word]!;
   }
 
   expiresAtMs(reference: number): number {
-    const words = this.wordsOf(reference);
+    const words = this.getWords(reference);
     const word = wordIndex(reference);
     const high =
       (words[word + 3]! & 0xffff) |
@@ -285,33 +285,33 @@ export class RecordStore {
   }
 
   checksum(reference: number): number {
-    return this.wordsOf(reference)[wordIndex(reference) + 5]!;
+    return this.getWords(reference)[wordIndex(reference) + 5]!;
   }
 
   keyBytes(reference: number): number {
-    return keyLengthAt(this.wordsOf(reference), wordIndex(reference));
+    return keyLengthAt(this.getWords(reference), wordIndex(reference));
   }
 
   valueBytes(reference: number): number {
-    return valueLengthAt(this.wordsOf(reference), wordIndex(reference));
+    return valueLengthAt(this.getWords(reference), wordIndex(reference));
   }
 
   /** A copy of the key. */
   key(reference: number): Buffer {
     const word = wordIndex(reference);
     const start = (word + this.#headerWords) << 2;
-    return copyOut(this.#bytesOf(reference), start, keyLengthAt(this.wordsOf(reference), word));
+    return copyOut(this.#getBytes(reference), start, keyLengthAt(this.getWords(reference), word));
   }
 
   /** The value: a copy, or a view of a large record, which never changes. */
   value(reference: number): Buffer {
     const own = reference < LARGE ? undefined : this.#ownValues[reference - LARGE];
     if (own !== undefined) return own;
-    const words = this.wordsOf(reference);
+    const words = this.getWords(reference);
     const word = wordIndex(reference);
     const start = ((word + this.#headerWords) << 2) + keyLengthAt(words, word);
     const length = valueLengthAt(words, word);
-    const bytes = this.#bytesOf(reference);
+    const bytes = this.#getBytes(reference);
     return reference < LARGE ? copyOut(bytes, start, length) : bytes.subarray(start, start + length);
   }
 
@@ -319,13 +319,13 @@ export class RecordStore {
    * Compares a record with a key hash and key, where both key hashes have the same high bits: by the low bits of the key hash,
    * then by the key's bytes. The result is negative when the record comes first.
    */
-  compare(reference: number, token: number, key: Uint8Array): number {
-    const words = this.wordsOf(reference);
+  compare(reference: number, keyHash: number, key: Uint8Array): number {
+    const words = this.getWords(reference);
     const word = wordIndex(reference);
-    const tokenOrder = (words[word + 1]! >>> TOKEN_SHIFT) - ((token >>> 0) & 0x1ff);
-    if (tokenOrder !== 0) return tokenOrder;
+    const keyHashOrder = (words[word + 1]! >>> KEY_HASH_SHIFT) - ((keyHash >>> 0) & 0x1ff);
+    if (keyHashOrder !== 0) return keyHashOrder;
     const length = keyLengthAt(words, word);
-    const bytes = this.#bytesOf(reference);
+    const bytes = this.#getBytes(reference);
     const start = (word + this.#headerWords) << 2;
     const common = Math.min(length, key.length);
     for (let i = 0; i < common; i++) {

@@ -5,8 +5,8 @@
  * Invariant: a reference is valid until the next write to the table.
  */
 import { invariant } from '../../base/errors.js';
-import type { KeyPlaces } from '../../base/key-places.js';
-import { slotOfToken } from '../../base/slots.js';
+import type { KeyMapping } from '../../base/key-places.js';
+import { keyHashToSlot } from '../../base/slots.js';
 import { recordChecksum, recordDigest } from '../checksum.js';
 import { mergeOrder } from '../merge-order.js';
 import type { EngineRecord } from '../record.js';
@@ -67,13 +67,13 @@ export class RecordTable {
   }
 
   /** The reference of a record or tombstone; 0 when there is neither. */
-  find(token: number, key: Uint8Array): number {
-    return this.#index.find(token, key);
+  find(keyHash: number, key: Uint8Array): number {
+    return this.#index.find(keyHash, key);
   }
 
   /** See `Engine.prefetch`. */
-  prefetch(tokens: Float64Array, from: number, to: number): void {
-    this.#index.prefetch(tokens, from, to);
+  prefetch(keyHashes: Float64Array, from: number, to: number): void {
+    this.#index.prefetch(keyHashes, from, to);
   }
 
   isTombstone(reference: number): boolean {
@@ -82,7 +82,7 @@ export class RecordTable {
 
   /** Inserts or replaces. True when there was an entry; then `replacedDigest` and `replacedBytes` describe it. */
   put(
-    token: number,
+    keyHash: number,
     key: Uint8Array,
     value: Uint8Array,
     version: number,
@@ -90,17 +90,25 @@ export class RecordTable {
     checksum: number,
     tombstone = false,
   ): boolean {
-    const found = this.#index.seek(token, key);
+    const found = this.#index.seek(keyHash, key);
     if (found === 0) {
-      const reference = this.#records.allocate(token, key, value, version, expiresAtMs, checksum, tombstone);
-      this.#index.insertSought(token, key, reference);
-      this.order?.add(slotOfToken(token), reference);
+      const reference = this.#records.allocate(
+        keyHash,
+        key,
+        value,
+        version,
+        expiresAtMs,
+        checksum,
+        tombstone,
+      );
+      this.#index.insertAtSeek(keyHash, key, reference);
+      this.order?.add(keyHashToSlot(keyHash), reference);
       return false;
     }
     this.#noteReplaced(found);
     const reference = this.#records.replace(
       found,
-      token,
+      keyHash,
       key,
       value,
       version,
@@ -109,7 +117,7 @@ export class RecordTable {
       tombstone,
     );
     if (reference !== found) this.#index.replaceFound(reference);
-    if (this.order !== undefined) this.#noteUse(this.order, slotOfToken(token), found, reference);
+    if (this.order !== undefined) this.#noteUse(this.order, keyHashToSlot(keyHash), found, reference);
     return true;
   }
 
@@ -118,22 +126,22 @@ export class RecordTable {
    * tombstones. When it replaces a record (`foundRecord`), `replacedDigest` and `replacedBytes` describe that one.
    */
   merge(
-    token: number,
+    keyHash: number,
     key: Uint8Array,
     value: Uint8Array,
     version: number,
     expiresAtMs: number,
   ): EngineMergeResult {
-    const found = this.#index.seek(token, key);
+    const found = this.#index.seek(keyHash, key);
     if (found === 0) {
       this.foundRecord = false;
       this.foundVersion = 0;
       this.foundExpiresAtMs = 0;
       const checksum = recordChecksum(key, value);
       this.mergedDigest = recordDigest(checksum, key.length, version, expiresAtMs);
-      const reference = this.#records.allocate(token, key, value, version, expiresAtMs, checksum, false);
-      this.#index.insertSought(token, key, reference);
-      this.order?.add(slotOfToken(token), reference);
+      const reference = this.#records.allocate(keyHash, key, value, version, expiresAtMs, checksum, false);
+      this.#index.insertAtSeek(keyHash, key, reference);
+      this.order?.add(keyHashToSlot(keyHash), reference);
       return 'applied';
     }
     const records = this.#records;
@@ -152,18 +160,18 @@ export class RecordTable {
     this.replacedDigest = recordDigest(foundChecksum, key.length, foundVersion, foundExpiresAtMs);
     this.replacedBytes = key.length + records.valueBytes(found);
     this.mergedDigest = recordDigest(checksum, key.length, version, expiresAtMs);
-    const reference = records.replace(found, token, key, value, version, expiresAtMs, checksum, false);
+    const reference = records.replace(found, keyHash, key, value, version, expiresAtMs, checksum, false);
     if (reference !== found) this.#index.replaceFound(reference);
-    if (this.order !== undefined) this.#noteUse(this.order, slotOfToken(token), found, reference);
+    if (this.order !== undefined) this.#noteUse(this.order, keyHashToSlot(keyHash), found, reference);
     return 'applied';
   }
 
   /** Removes an entry completely. True when there was one; then `replacedDigest` and `replacedBytes` describe it. */
-  remove(token: number, key: Uint8Array): boolean {
-    const found = this.#index.seek(token, key);
+  remove(keyHash: number, key: Uint8Array): boolean {
+    const found = this.#index.seek(keyHash, key);
     if (found === 0) return false;
     this.#noteReplaced(found);
-    this.order?.remove(slotOfToken(token), found);
+    this.order?.remove(keyHashToSlot(keyHash), found);
     this.#index.removeFound();
     this.#records.free(found);
     return true;
@@ -182,7 +190,7 @@ export class RecordTable {
 
   removeSlot(slot: number): void {
     // In a bucket whose keys live together, the slot is the whole table, so its memory can be freed without visiting each record.
-    if (this.#index.isAllIn(slot)) {
+    if (this.#index.holdsOnlySlot(slot)) {
       this.clear();
       return;
     }
@@ -194,18 +202,18 @@ export class RecordTable {
 
   /**
    * Moves up to `maxRecords` records out of sparse slabs to free their memory; returns the number of moved records. Every
-   * record's key hash must be derivable from its key with `places`.
+   * record's key hash must be derivable from its key with `keyMapping`.
    */
-  compact(maxRecords: number, places: KeyPlaces): number {
+  compact(maxRecords: number, keyMapping: KeyMapping): number {
     return this.#records.compact(maxRecords, (from, to) => {
       const key = this.#records.key(to);
-      const token = places.tokenOf(key);
+      const keyHash = keyMapping.computeKeyHash(key);
       invariant(
-        this.#index.seek(token, key) === from,
+        this.#index.seek(keyHash, key) === from,
         'a record is not at the position that follows from its key',
       );
       this.#index.replaceFound(to);
-      this.order?.moved(slotOfToken(token), from, to);
+      this.order?.moved(keyHashToSlot(keyHash), from, to);
     });
   }
 
@@ -246,8 +254,8 @@ export class RecordTable {
     return this.#records.expiresAtMs(reference);
   }
 
-  compare(reference: number, token: number, key: Uint8Array): number {
-    return this.#records.compare(reference, token, key);
+  compare(reference: number, keyHash: number, key: Uint8Array): number {
+    return this.#records.compare(reference, keyHash, key);
   }
 
   record(reference: number): EngineRecord {
@@ -259,8 +267,8 @@ export class RecordTable {
     };
   }
 
-  /** A cursor at the first entry of `fromToken` or later; valid until the next write. */
-  cursor(fromToken: number): IndexCursor {
-    return this.#index.cursor(fromToken);
+  /** A cursor at the first entry of `fromKeyHash` or later; valid until the next write. */
+  cursor(fromKeyHash: number): IndexCursor {
+    return this.#index.cursor(fromKeyHash);
   }
 }

@@ -9,7 +9,7 @@
  * - the last position is always empty, so that every walk ends.
  */
 import { invariant } from '../../base/errors.js';
-import { SLOT_COUNT, TOKENS_PER_SLOT } from '../../base/slots.js';
+import { KEY_HASHES_PER_SLOT, SLOT_COUNT } from '../../base/slots.js';
 
 /** Slots of one root segment: 2^7, because records keep nine low key hash bits (seven and the two below the hash). */
 export const ROOT_DEPTH = 7;
@@ -18,7 +18,7 @@ export const ROOT_COUNT = SLOT_COUNT / ROOT_SLOTS;
 /** Number of different tags. */
 export const TAG_SPAN = 2 ** 32;
 /** A key hash multiplied by this and rounded down is its slot. */
-export const SLOT_SCALE = 1 / TOKENS_PER_SLOT;
+export const SLOT_SCALE = 1 / KEY_HASHES_PER_SLOT;
 
 export const MIN_CAPACITY = 10;
 /** Number of home positions in a grown segment: enough to keep the load below MAX_LOAD until it splits. */
@@ -47,17 +47,17 @@ export interface Segment {
 const TAG_SCALES = Float64Array.from({ length: ROOT_DEPTH + 1 }, (_, depth) => 2 ** -(depth + 2));
 const HOME_SCALE = 1 / TAG_SPAN;
 
-export function firstTokenOf(segment: Segment): number {
-  return segment.firstSlot * TOKENS_PER_SLOT;
+export function getFirstKeyHash(segment: Segment): number {
+  return segment.firstSlot * KEY_HASHES_PER_SLOT;
 }
 
 /** The tag of a key hash in the segment's range. */
-export function tagOf(segment: Segment, token: number): number {
-  return ((token - firstTokenOf(segment)) * TAG_SCALES[segment.depth]!) >>> 0;
+export function computeTag(segment: Segment, keyHash: number): number {
+  return ((keyHash - getFirstKeyHash(segment)) * TAG_SCALES[segment.depth]!) >>> 0;
 }
 
 /** The home position of a tag in a segment with this capacity. */
-export function homeOf(tag: number, capacity: number): number {
+export function computeHome(tag: number, capacity: number): number {
   return (tag * capacity * HOME_SCALE) >>> 0;
 }
 
@@ -70,12 +70,12 @@ export interface Root {
 export const EMPTY_TAGS = new Uint32Array(0);
 
 /** Positions right of the last home position, for entries that overflow. */
-function tailOf(capacity: number): number {
+function computeTailLength(capacity: number): number {
   return 8 + (capacity >>> 6);
 }
 
 /** Length of a grown segment's array, unless entries have overflowed far. */
-export const FULL_ARRAY_LENGTH = (FULL_CAPACITY + tailOf(FULL_CAPACITY) + 1) * 2;
+export const FULL_ARRAY_LENGTH = (FULL_CAPACITY + computeTailLength(FULL_CAPACITY) + 1) * 2;
 
 /** Capacities double up to that of a grown segment, which splits; the capacity of a single slot's segment then grows in smaller steps. */
 function capacityFor(count: number): number {
@@ -86,12 +86,12 @@ function capacityFor(count: number): number {
 }
 
 /** Memory that a segment takes. */
-export function sizeOf(segment: Segment): number {
+export function getSegmentBytes(segment: Segment): number {
   return segment.entries.byteLength + SEGMENT_OBJECT_BYTES;
 }
 
 /** The entries of a segment, in order. */
-export function gather(segment: Segment): { tags: Uint32Array; references: Uint32Array } {
+export function collectEntries(segment: Segment): { tags: Uint32Array; references: Uint32Array } {
   const tags = new Uint32Array(segment.count);
   const references = new Uint32Array(segment.count);
   const entries = segment.entries;
@@ -123,12 +123,12 @@ export function layOut(
   const count = to - from;
   const capacity = wantedCapacity > 0 ? wantedCapacity : capacityFor(count);
   let end = 0;
-  for (let i = from; i < to; i++) end = Math.max(end, homeOf(tags[i]!, capacity)) + 1;
-  const tail = tailOf(capacity) + (Math.max(0, end - capacity) >>> 2);
+  for (let i = from; i < to; i++) end = Math.max(end, computeHome(tags[i]!, capacity)) + 1;
+  const tail = computeTailLength(capacity) + (Math.max(0, end - capacity) >>> 2);
   const entries = newArray((Math.max(capacity, end) + tail + 1) * 2);
   let next = 0;
   for (let i = from; i < to; i++) {
-    const position = Math.max(next, homeOf(tags[i]!, capacity));
+    const position = Math.max(next, computeHome(tags[i]!, capacity));
     entries[position * 2] = tags[i]!;
     entries[position * 2 + 1] = references[i]!;
     next = position + 1;

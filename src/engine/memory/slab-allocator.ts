@@ -8,7 +8,7 @@
  *
  * Invariants:
  * - a slab holds cells of one size class only; a slab whose last cell is freed is released;
- * - a slab is in its class's `room` list exactly when it has a free cell, except for the one that `compact` empties.
+ * - a slab is in its class's `partialSlabs` list exactly when it has a free cell, except for the one that `compact` empties.
  *
  * Differences from memcached: slabs of a class start small and grow up to 1 MiB, so that a small bucket stays small. When memory
  * is bounded they grow in smaller steps, and `compact` moves the cells of a sparse slab to others of its class, so that memory
@@ -100,16 +100,16 @@ interface Slab {
   live: number;
   /** First freed cell, as units + 1; 0 = none. A freed cell's first word is the next one. */
   freeHead: number;
-  /** Index in its class's `room` list; -1 if it is not listed, -2 while `compact` empties it. */
-  roomIndex: number;
+  /** Index in its class's `partialSlabs` list; -1 if it is not listed, -2 while `compact` empties it. */
+  partialIndex: number;
 }
 
-const NO_ROOM = -1;
+const NOT_PARTIAL = -1;
 const EMPTYING = -2;
 
 interface SizeClass {
   /** Slabs with a free cell; allocations use the last one. */
-  readonly room: Slab[];
+  readonly partialSlabs: Slab[];
   /** Bytes of all slabs of the class. */
   slabBytes: number;
   /** Number of cells in all its slabs, and of cells in use. */
@@ -158,12 +158,12 @@ export class SlabAllocator {
     return spareSlabs < LIMITS.reservedSlabs;
   }
 
-  bytesOf(reference: number): Buffer {
+  getBytes(reference: number): Buffer {
     return this.#slabs[reference >>> UNIT_BITS]!.bytes;
   }
 
   /** The words of the slab with this cell; the cell's first word is at `cellWordIndex(reference)`. Valid until the cell is freed. */
-  wordsOf(reference: number): Uint32Array {
+  getWords(reference: number): Uint32Array {
     return this.#slabs[reference >>> UNIT_BITS]!.words;
   }
 
@@ -179,18 +179,19 @@ export class SlabAllocator {
 
   /** Allocates a cell for this many bytes, at most `MAX_CELL_BYTES`; 0 when that needs another slab and no number is left. */
   allocate(sizeBytes: number): number {
-    return this.#allocateIn(classOfBytes(sizeBytes));
+    return this.#allocateFromClass(classOfBytes(sizeBytes));
   }
 
-  #allocateIn(classIndex: number): number {
+  #allocateFromClass(classIndex: number): number {
     let sizeClass = this.#classes[classIndex];
     if (sizeClass === undefined) {
-      sizeClass = { room: [], slabBytes: 0, cells: 0, live: 0 };
+      sizeClass = { partialSlabs: [], slabBytes: 0, cells: 0, live: 0 };
       this.#classes[classIndex] = sizeClass;
     }
-    const room = sizeClass.room;
-    if (room.length === 0 && this.#taken >= MAX_SLABS) return 0;
-    const slab = room.length > 0 ? room[room.length - 1]! : this.#newSlab(classIndex, sizeClass);
+    const partialSlabs = sizeClass.partialSlabs;
+    if (partialSlabs.length === 0 && this.#taken >= MAX_SLABS) return 0;
+    const slab =
+      partialSlabs.length > 0 ? partialSlabs[partialSlabs.length - 1]! : this.#newSlab(classIndex, sizeClass);
     let unit: number;
     if (slab.freeHead !== 0) {
       unit = slab.freeHead - 1;
@@ -204,8 +205,8 @@ export class SlabAllocator {
     sizeClass.live++;
     this.#freeBytes -= slab.cellUnits * UNIT_BYTES;
     if (slab.freeHead === 0 && slab.touched === slab.cellLimit) {
-      room.pop();
-      slab.roomIndex = NO_ROOM;
+      partialSlabs.pop();
+      slab.partialIndex = NOT_PARTIAL;
     }
     return ((slab.number << UNIT_BITS) | unit) >>> 0;
   }
@@ -229,10 +230,10 @@ export class SlabAllocator {
       touched: 0,
       live: 0,
       freeHead: 0,
-      roomIndex: sizeClass.room.length,
+      partialIndex: sizeClass.partialSlabs.length,
     };
     this.#slabs[number] = slab;
-    sizeClass.room.push(slab);
+    sizeClass.partialSlabs.push(slab);
     sizeClass.slabBytes += bytes.length;
     sizeClass.cells += cellLimit;
     this.#freeBytes += cellLimit * cellBytes;
@@ -249,22 +250,22 @@ export class SlabAllocator {
     sizeClass.live--;
     this.#freeBytes += slab.cellUnits * UNIT_BYTES;
     if (slab.live === 0) {
-      this.#giveBack(slab, sizeClass);
+      this.#release(slab, sizeClass);
       return;
     }
     slab.words[unit * 2] = slab.freeHead;
     slab.freeHead = unit + 1;
-    if (slab.roomIndex === NO_ROOM) {
-      slab.roomIndex = sizeClass.room.length;
-      sizeClass.room.push(slab);
+    if (slab.partialIndex === NOT_PARTIAL) {
+      slab.partialIndex = sizeClass.partialSlabs.length;
+      sizeClass.partialSlabs.push(slab);
     }
   }
 
-  #giveBack(slab: Slab, sizeClass: SizeClass): void {
-    this.#leaveRoom(slab, sizeClass);
+  #release(slab: Slab, sizeClass: SizeClass): void {
+    this.#removeFromPartial(slab, sizeClass);
     if (this.#emptying?.slab === slab) this.#emptying = undefined;
     this.#slabs[slab.number] = undefined;
-    this.#chunks.giveBack(slab.bytes);
+    this.#chunks.release(slab.bytes);
     this.#freeSlabNumbers.push(slab.number);
     sizeClass.slabBytes -= slab.bytes.length;
     sizeClass.cells -= slab.cellLimit;
@@ -272,12 +273,12 @@ export class SlabAllocator {
     this.#memoryBytes -= slab.bytes.length + OBJECT_BYTES;
   }
 
-  #leaveRoom(slab: Slab, sizeClass: SizeClass): void {
-    if (slab.roomIndex < 0) return;
-    const last = sizeClass.room.pop()!;
+  #removeFromPartial(slab: Slab, sizeClass: SizeClass): void {
+    if (slab.partialIndex < 0) return;
+    const last = sizeClass.partialSlabs.pop()!;
     if (last === slab) return;
-    sizeClass.room[slab.roomIndex] = last;
-    last.roomIndex = slab.roomIndex;
+    sizeClass.partialSlabs[slab.partialIndex] = last;
+    last.partialIndex = slab.partialIndex;
   }
 
   /**
@@ -309,33 +310,33 @@ export class SlabAllocator {
       }
     }
     if (best === undefined) return undefined;
-    this.#leaveRoom(best, this.#classes[best.sizeClass]!);
-    best.roomIndex = EMPTYING;
+    this.#removeFromPartial(best, this.#classes[best.sizeClass]!);
+    best.partialIndex = EMPTYING;
     return { slab: best, nextCell: 0 };
   }
 
   /** Moves cells out of a slab until it is released, the others are full, or `left` cells are moved; returns how many are left to move. */
   #empty(emptying: Emptying, left: number, moved: (from: number, to: number) => void): number {
     const { slab } = emptying;
-    const { room } = this.#classes[slab.sizeClass]!;
+    const { partialSlabs } = this.#classes[slab.sizeClass]!;
     const isFree = new Uint8Array(slab.touched);
     const first = slab.number === 0 ? 1 : 0;
     for (let next = slab.freeHead; next !== 0; next = slab.words[(next - 1) * 2]!)
       isFree[(next - 1 - first) / slab.cellUnits] = 1;
     for (; emptying.nextCell < slab.touched && left > 0; emptying.nextCell++) {
       if (isFree[emptying.nextCell] === 1) continue;
-      if (room.length === 0) {
+      if (partialSlabs.length === 0) {
         // The others have filled up in the meantime: this slab is used again.
         this.#emptying = undefined;
-        slab.roomIndex = room.length;
-        room.push(slab);
+        slab.partialIndex = partialSlabs.length;
+        partialSlabs.push(slab);
         return left;
       }
       const unit = emptying.nextCell * slab.cellUnits + first;
       const from = ((slab.number << UNIT_BITS) | unit) >>> 0;
-      const to = this.#allocateIn(slab.sizeClass);
+      const to = this.#allocateFromClass(slab.sizeClass);
       const words = slab.cellUnits * 2;
-      this.wordsOf(to).set(slab.words.subarray(unit * 2, unit * 2 + words), cellWordIndex(to));
+      this.getWords(to).set(slab.words.subarray(unit * 2, unit * 2 + words), cellWordIndex(to));
       moved(from, to);
       this.free(from);
       left--;

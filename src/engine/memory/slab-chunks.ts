@@ -19,7 +19,7 @@ export class SlabChunks {
   readonly #slabBytes: number;
   readonly #byBuffer = new Map<ArrayBufferLike, Chunk>();
   /** Chunks with free positions; the last one is used first. */
-  #room: Chunk[] = [];
+  #partialChunks: Chunk[] = [];
 
   constructor(slabBytes: number) {
     this.#slabBytes = slabBytes;
@@ -28,33 +28,36 @@ export class SlabChunks {
   /** Memory for a slab, with arbitrary content. */
   take(sizeBytes: number): Buffer {
     invariant(sizeBytes <= this.#slabBytes, 'a slab is larger than its place');
-    const chunk = this.#room.at(-1) ?? this.#add();
+    const chunk = this.#partialChunks.at(-1) ?? this.#add();
     const start = chunk.free.pop()! * this.#slabBytes;
-    if (chunk.free.length === 0) this.#room.pop();
+    if (chunk.free.length === 0) this.#partialChunks.pop();
     return chunk.bytes.subarray(start, start + sizeBytes);
   }
 
   #add(): Chunk {
     const bytes = Buffer.allocUnsafeSlow(CHUNK_SLABS * this.#slabBytes);
-    const chunk = { bytes, free: Array.from({ length: CHUNK_SLABS }, (_, place) => CHUNK_SLABS - 1 - place) };
+    const chunk = {
+      bytes,
+      free: Array.from({ length: CHUNK_SLABS }, (_, position) => CHUNK_SLABS - 1 - position),
+    };
     this.#byBuffer.set(bytes.buffer, chunk);
-    this.#room.push(chunk);
+    this.#partialChunks.push(chunk);
     return chunk;
   }
 
   /** Takes back memory that `take` returned; ignores other memory. */
-  giveBack(slab: Buffer): void {
+  release(slab: Buffer): void {
     const chunk = this.#byBuffer.get(slab.buffer);
     if (chunk === undefined) return;
-    if (chunk.free.length === 0) this.#room.push(chunk);
+    if (chunk.free.length === 0) this.#partialChunks.push(chunk);
     chunk.free.push(slab.byteOffset / this.#slabBytes);
     if (chunk.free.length < CHUNK_SLABS) return;
     this.#byBuffer.delete(slab.buffer);
-    this.#room = this.#room.filter((other) => other !== chunk);
+    this.#partialChunks = this.#partialChunks.filter((other) => other !== chunk);
   }
 
   clear(): void {
     this.#byBuffer.clear();
-    this.#room = [];
+    this.#partialChunks = [];
   }
 }

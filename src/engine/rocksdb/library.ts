@@ -5,7 +5,7 @@
 import { createRequire } from 'node:module';
 import { type ErrorCode, QuoinError } from '../../base/errors.js';
 import type { Disk } from '../../env/env.js';
-import { systemErrorIn } from '../../env/system-errors.js';
+import { findSystemErrorByText } from '../../env/system-errors.js';
 
 export interface RocksBatch {
   _put(key: Buffer, value: Buffer, options: object): void;
@@ -95,7 +95,9 @@ export function rocksDbError(error: unknown, doing: string): QuoinError {
   const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
   const text = cause instanceof Error ? cause.message : String(cause);
   const isDamage = cause instanceof Error && 'code' in cause && cause.code === 'LEVEL_CORRUPTION';
-  const code: ErrorCode = isDamage ? 'CHECKPOINT_DAMAGED' : (systemErrorIn(text)?.code ?? 'DISK_FAILED');
+  const code: ErrorCode = isDamage
+    ? 'CHECKPOINT_DAMAGED'
+    : (findSystemErrorByText(text)?.code ?? 'DISK_FAILED');
   return new QuoinError(code, `${doing}: ${text}`, { cause: error });
 }
 
@@ -103,6 +105,6 @@ export function rocksDbError(error: unknown, doing: string): QuoinError {
  * RocksDB recovers from a full disk by itself, once there is space again. After any other failed write it accepts none until it
  * is opened again.
  */
-export function mayTakeWritesAgain({ code, message }: QuoinError): boolean {
-  return code === 'DISK_FULL' && systemErrorIn(message)?.name === 'ENOSPC';
+export function canRecoverFromError({ code, message }: QuoinError): boolean {
+  return code === 'DISK_FULL' && findSystemErrorByText(message)?.name === 'ENOSPC';
 }

@@ -10,17 +10,17 @@
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import { invariant } from '../../base/errors.js';
-import { TOKEN_END } from '../../base/slots.js';
+import { KEY_HASH_END } from '../../base/slots.js';
 import type { Clock, Disk } from '../../env/env.js';
-import type { TokenRange } from '../record.js';
-import { diskKey, encodeRecord, tokenKey } from '../record-codec.js';
+import type { KeyHashRange } from '../record.js';
+import { diskKey, encodeKeyHash, encodeRecord } from '../record-codec.js';
 import type { SideBatch, SideStore } from '../side-store.js';
 import { StoredTable, type StoredVisitor } from '../stored-table.js';
 import type { DiskTable, EngineKind } from '../types.js';
 import { WriteSlices } from '../write-slices.js';
 import {
+  canRecoverFromError,
   loadRocksDb,
-  mayTakeWritesAgain,
   type RocksBatch,
   type RocksDatabase,
   type RocksRange,
@@ -152,23 +152,23 @@ export class RocksDbStore implements SideStore {
   apply(batch: SideBatch): Promise<void> {
     this.#applying = this.#apply(batch).catch((error: unknown) => {
       const reason = rocksDbError(error, `cannot write to ${this.#directory}`);
-      if (!mayTakeWritesAgain(reason)) this.failure ??= reason;
+      if (!canRecoverFromError(reason)) this.failure ??= reason;
       throw reason;
     });
     return this.#applying;
   }
 
-  async #apply({ number, dropped, cleared, writes, pace }: SideBatch): Promise<void> {
+  async #apply({ number, dropped, cleared, writes, throttle }: SideBatch): Promise<void> {
     const isNext = number === this.applied + 1 || this.applied === 0;
     invariant(this.#isOpen && isNext, 'a batch is applied out of order');
     for (const table of dropped) await this.#clear(tableRange(table));
     for (const [table, ranges] of cleared)
-      for (const range of ranges) await this.#clear(tokenRange(table, range));
-    const slices = new WriteSlices(this.#clock, pace);
+      for (const range of ranges) await this.#clear(keyHashRange(table, range));
+    const slices = new WriteSlices(this.#clock, throttle);
     let batch = this.#database._chainedBatch();
     let written = 0;
     for (const write of writes) {
-      const key = Buffer.concat([prefixOf(write.table), diskKey(write.token, write.key)]);
+      const key = Buffer.concat([toTablePrefix(write.table), diskKey(write.keyHash, write.key)]);
       const record = write.value === undefined ? undefined : encodeRecord(write, write.value);
       if (record === undefined) batch._del(key, {});
       else batch._put(key, record, {});
@@ -223,7 +223,7 @@ class RocksDbTable extends StoredTable {
   constructor(name: string, store: RocksDbStore) {
     super(name);
     this.#store = store;
-    this.#prefix = prefixOf(name);
+    this.#prefix = toTablePrefix(name);
   }
 
   protected read(storedKey: Buffer): Buffer | undefined {
@@ -232,7 +232,7 @@ class RocksDbTable extends StoredTable {
 
   protected walk(start: Buffer, end: Buffer | undefined, visit: StoredVisitor): void {
     const prefix = this.#prefix;
-    const range = { gte: Buffer.concat([prefix, start]), lt: endOf(prefix, end) };
+    const range = { gte: Buffer.concat([prefix, start]), lt: toRangeEnd(prefix, end) };
     this.#store.walk(range, (key, bytes) => visit(key.subarray(prefix.length), bytes));
   }
 }
@@ -245,7 +245,7 @@ function writeOut(batch: RocksBatch, sync: boolean): void {
   }
 }
 
-function prefixOf(table: string): Buffer {
+function toTablePrefix(table: string): Buffer {
   const name = Buffer.from(table);
   return Buffer.concat([Buffer.from([name.length]), name]);
 }
@@ -258,17 +258,17 @@ function pastTable(prefix: Buffer): Buffer {
 }
 
 /** The end of a range: a stored key (not included), or the end of the table. */
-function endOf(prefix: Buffer, end: Buffer | undefined): Buffer {
+function toRangeEnd(prefix: Buffer, end: Buffer | undefined): Buffer {
   return end === undefined ? pastTable(prefix) : Buffer.concat([prefix, end]);
 }
 
 function tableRange(table: string): Required<RocksRange> {
-  const prefix = prefixOf(table);
+  const prefix = toTablePrefix(table);
   return { gte: prefix, lt: pastTable(prefix) };
 }
 
-function tokenRange(table: string, { fromToken, toToken }: TokenRange): Required<RocksRange> {
-  const prefix = prefixOf(table);
-  const end = toToken >= TOKEN_END ? undefined : tokenKey(toToken);
-  return { gte: Buffer.concat([prefix, tokenKey(fromToken)]), lt: endOf(prefix, end) };
+function keyHashRange(table: string, { fromKeyHash, toKeyHash }: KeyHashRange): Required<RocksRange> {
+  const prefix = toTablePrefix(table);
+  const end = toKeyHash >= KEY_HASH_END ? undefined : encodeKeyHash(toKeyHash);
+  return { gte: Buffer.concat([prefix, encodeKeyHash(fromKeyHash)]), lt: toRangeEnd(prefix, end) };
 }

@@ -19,12 +19,12 @@
  * `record-codec.ts`; for removals and damaged records the flag is added to it by exclusive or.
  */
 import { crc32 } from 'node:zlib';
-import type { KeyPlaces } from '../../base/key-places.js';
+import type { KeyMapping } from '../../base/key-places.js';
 import { recordChecksum, recordDigest } from '../checksum.js';
 import type { DiskWrite, RecordSink } from '../types.js';
 
 export const BLOCK_ALIGNMENT = 512;
-export const HEAD_BYTES = 64;
+export const BLOCK_HEADER_BYTES = 64;
 const MAGIC = 0x31424d51;
 const CHECKED_FROM = 8;
 
@@ -48,13 +48,13 @@ const NO_BYTES = Buffer.alloc(0);
 
 /** The properties of a block that the next block's header repeats. */
 export interface BlockSpan {
-  readonly firstToken: number;
+  readonly firstKeyHash: number;
   /** Inclusive. */
-  readonly lastToken: number;
+  readonly lastKeyHash: number;
   readonly payloadBytes: number;
 }
 
-export interface BlockHead extends BlockSpan {
+export interface BlockHeader extends BlockSpan {
   readonly kind: number;
   readonly payloadChecksum: number;
   readonly records: number;
@@ -63,7 +63,7 @@ export interface BlockHead extends BlockSpan {
 
 /** Size of a block with this payload, up to the beginning of the next one. */
 export function blockBytes(payloadBytes: number): number {
-  return Math.ceil((HEAD_BYTES + payloadBytes) / BLOCK_ALIGNMENT) * BLOCK_ALIGNMENT;
+  return Math.ceil((BLOCK_HEADER_BYTES + payloadBytes) / BLOCK_ALIGNMENT) * BLOCK_ALIGNMENT;
 }
 
 function writeInteger(bytes: Buffer, value: number, at: number): void {
@@ -75,35 +75,35 @@ function readInteger(bytes: Buffer, at: number): number {
   return bytes.readUInt32LE(at + 4) * TWO_TO_32 + bytes.readUInt32LE(at);
 }
 
-export function writeHead(bytes: Buffer, head: BlockHead): void {
+export function writeBlockHeader(bytes: Buffer, header: BlockHeader): void {
   bytes.writeUInt32LE(MAGIC, 0);
-  bytes.writeUInt32LE(head.payloadBytes, 8);
-  bytes.writeUInt32LE(head.payloadChecksum, 12);
-  bytes.writeUInt32LE(head.records, 16);
-  bytes.writeUInt32LE(head.kind, 20);
-  writeInteger(bytes, head.firstToken, 24);
-  writeInteger(bytes, head.lastToken, 32);
-  writeInteger(bytes, head.before.firstToken, 40);
-  writeInteger(bytes, head.before.lastToken, 48);
-  bytes.writeUInt32LE(head.before.payloadBytes, 56);
+  bytes.writeUInt32LE(header.payloadBytes, 8);
+  bytes.writeUInt32LE(header.payloadChecksum, 12);
+  bytes.writeUInt32LE(header.records, 16);
+  bytes.writeUInt32LE(header.kind, 20);
+  writeInteger(bytes, header.firstKeyHash, 24);
+  writeInteger(bytes, header.lastKeyHash, 32);
+  writeInteger(bytes, header.before.firstKeyHash, 40);
+  writeInteger(bytes, header.before.lastKeyHash, 48);
+  bytes.writeUInt32LE(header.before.payloadBytes, 56);
   bytes.writeUInt32LE(0, 60);
-  bytes.writeUInt32LE(crc32(bytes.subarray(CHECKED_FROM, HEAD_BYTES)), 4);
+  bytes.writeUInt32LE(crc32(bytes.subarray(CHECKED_FROM, BLOCK_HEADER_BYTES)), 4);
 }
 
 /** Decodes a block header. Returns undefined if it is not valid. */
-export function readHead(bytes: Buffer): BlockHead | undefined {
-  if (bytes.length < HEAD_BYTES || bytes.readUInt32LE(0) !== MAGIC) return undefined;
-  if (crc32(bytes.subarray(CHECKED_FROM, HEAD_BYTES)) !== bytes.readUInt32LE(4)) return undefined;
+export function readBlockHeader(bytes: Buffer): BlockHeader | undefined {
+  if (bytes.length < BLOCK_HEADER_BYTES || bytes.readUInt32LE(0) !== MAGIC) return undefined;
+  if (crc32(bytes.subarray(CHECKED_FROM, BLOCK_HEADER_BYTES)) !== bytes.readUInt32LE(4)) return undefined;
   return {
     payloadBytes: bytes.readUInt32LE(8),
     payloadChecksum: bytes.readUInt32LE(12),
     records: bytes.readUInt32LE(16),
     kind: bytes.readUInt32LE(20),
-    firstToken: readInteger(bytes, 24),
-    lastToken: readInteger(bytes, 32),
+    firstKeyHash: readInteger(bytes, 24),
+    lastKeyHash: readInteger(bytes, 32),
     before: {
-      firstToken: readInteger(bytes, 40),
-      lastToken: readInteger(bytes, 48),
+      firstKeyHash: readInteger(bytes, 40),
+      lastKeyHash: readInteger(bytes, 48),
       payloadBytes: bytes.readUInt32LE(56),
     },
   };
@@ -118,8 +118,8 @@ export function maxRecordBytes(key: Buffer): number {
  * Writes a record without its value; returns its end. `isDamaged`: the record could not be read, and only its key and version are
  * known.
  */
-export function writeRecord(bytes: Buffer, start: number, write: DiskWrite, isDamaged = false): number {
-  const { token, key, value = NO_BYTES } = write;
+export function writeBlockRecord(bytes: Buffer, start: number, write: DiskWrite, isDamaged = false): number {
+  const { keyHash, key, value = NO_BYTES } = write;
   const checksum = write.checksum ?? recordChecksum(key, value);
   let flags = isDamaged ? DAMAGED : write.value === undefined ? REMOVED : 0;
   const version = flags === REMOVED ? 0 : write.version;
@@ -127,8 +127,8 @@ export function writeRecord(bytes: Buffer, start: number, write: DiskWrite, isDa
   let at = start + 1;
   bytes.writeUInt32LE(checksum, at);
   bytes.writeUInt32LE((recordDigest(checksum, key.length, version, expiresAtMs) ^ flags) >>> 0, at + 4);
-  bytes.writeUInt32LE(token >>> 0, at + 8);
-  bytes.writeUInt16LE(Math.floor(token * HIGH_WORD), at + 12);
+  bytes.writeUInt32LE(keyHash >>> 0, at + 8);
+  bytes.writeUInt16LE(Math.floor(keyHash * HIGH_WORD), at + 12);
   bytes.writeUInt32LE(version >>> 0, at + 14);
   at += 18;
   if (version < TWO_TO_48) {
@@ -163,22 +163,27 @@ export function writeRecord(bytes: Buffer, start: number, write: DiskWrite, isDa
 
 /**
  * Passes a block's records to the sink. The payload is verified as a whole; when that fails each record is verified, and damaged
- * records with intact keys are reported one by one. `places` maps the table's keys to their key hashes.
+ * records with intact keys are reported one by one. `keyMapping` maps the table's keys to their key hashes.
  */
-export function readRecords(head: BlockHead, payload: Buffer, places: KeyPlaces, sink: RecordSink): void {
-  if (payload.length === head.payloadBytes && crc32(payload) === head.payloadChecksum) {
+export function readRecords(
+  header: BlockHeader,
+  payload: Buffer,
+  keyMapping: KeyMapping,
+  sink: RecordSink,
+): void {
+  if (payload.length === header.payloadBytes && crc32(payload) === header.payloadChecksum) {
     for (let at = 0; at < payload.length; ) at = readRecord(payload, at, sink);
     return;
   }
   const found: (() => void)[] = [];
-  if (salvage(payload, head.records, places, sink, found)) for (const tell of found) tell();
-  else sink.unreadable(head.firstToken, head.lastToken + 1);
+  if (salvage(payload, header.records, keyMapping, sink, found)) for (const deliver of found) deliver();
+  else sink.unreadable(header.firstKeyHash, header.lastKeyHash + 1);
 }
 
 function readRecord(bytes: Buffer, start: number, sink: RecordSink): number {
   const flags = bytes[start]!;
   const checksum = bytes.readUInt32LE(start + 1);
-  const token = bytes.readUInt32LE(start + 9) + bytes.readUInt16LE(start + 13) * TWO_TO_32;
+  const keyHash = bytes.readUInt32LE(start + 9) + bytes.readUInt16LE(start + 13) * TWO_TO_32;
   let version = bytes.readUInt32LE(start + 15);
   let at = start + 19;
   if (flags & LONG_VERSION) {
@@ -201,9 +206,9 @@ function readRecord(bytes: Buffer, start: number, sink: RecordSink): number {
   at += flags & LONG_VALUE ? 4 : 1;
   const valueAt = at + keyBytes;
   const key = bytes.subarray(at, valueAt);
-  if (flags & DAMAGED) sink.damaged(token, Buffer.from(key), version);
-  else if (flags & REMOVED) sink.remove(token, key);
-  else sink.put(token, key, bytes.subarray(valueAt, valueAt + valueBytes), version, expiresAtMs, checksum);
+  if (flags & DAMAGED) sink.damaged(keyHash, Buffer.from(key), version);
+  else if (flags & REMOVED) sink.remove(keyHash, key);
+  else sink.put(keyHash, key, bytes.subarray(valueAt, valueAt + valueBytes), version, expiresAtMs, checksum);
   return valueAt + valueBytes;
 }
 
@@ -211,26 +216,26 @@ function readRecord(bytes: Buffer, start: number, sink: RecordSink): number {
 function salvage(
   payload: Buffer,
   records: number,
-  places: KeyPlaces,
+  keyMapping: KeyMapping,
   sink: RecordSink,
   found: (() => void)[],
 ): boolean {
   let at = 0;
-  let isWhole = true;
+  let isIntact = true;
   const check = (
     start: number,
     end: number,
     isRemoval: boolean,
     own: Parameters<RecordSink['put']>,
   ): void => {
-    const [token, key, value, version, expiresAtMs, checksum] = own;
+    const [keyHash, key, value, version, expiresAtMs, checksum] = own;
     const digest = recordDigest(checksum, key.length, version, expiresAtMs);
-    const hasHead = payload.readUInt32LE(start + 5) === (digest ^ (isRemoval ? REMOVED : 0)) >>> 0;
+    const hasHeader = payload.readUInt32LE(start + 5) === (digest ^ (isRemoval ? REMOVED : 0)) >>> 0;
     // No other checksum protects the key hash.
-    if (end > payload.length || places.tokenOf(key) !== token) isWhole = false;
-    else if (!hasHead || recordChecksum(key, value) !== checksum)
-      found.push(() => sink.damaged(token, Buffer.from(key), hasHead ? version : 0));
-    else found.push(() => (isRemoval ? sink.remove(token, key) : sink.put(...own)));
+    if (end > payload.length || keyMapping.computeKeyHash(key) !== keyHash) isIntact = false;
+    else if (!hasHeader || recordChecksum(key, value) !== checksum)
+      found.push(() => sink.damaged(keyHash, Buffer.from(key), hasHeader ? version : 0));
+    else found.push(() => (isRemoval ? sink.remove(keyHash, key) : sink.put(...own)));
   };
   try {
     for (let count = 0; count < records; count++) {
@@ -242,19 +247,19 @@ function salvage(
         put: (...record) => {
           own = record;
         },
-        remove: (token, key) => {
+        remove: (keyHash, key) => {
           isRemoval = true;
-          own = [token, key, NO_BYTES, 0, 0, payload.readUInt32LE(start + 1)];
+          own = [keyHash, key, NO_BYTES, 0, 0, payload.readUInt32LE(start + 1)];
         },
-        damaged: (token, key, version) => {
+        damaged: (keyHash, key, version) => {
           isDamaged = true;
-          found.push(() => sink.damaged(token, key, version));
+          found.push(() => sink.damaged(keyHash, key, version));
         },
         clear: () => {},
         unreadable: () => {},
       });
       if (!isDamaged && own !== undefined) check(start, at, isRemoval, own);
-      if (!isWhole) return false;
+      if (!isIntact) return false;
     }
   } catch (error) {
     // A damaged length points outside the payload.

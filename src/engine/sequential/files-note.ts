@@ -4,8 +4,8 @@
  * first slot, end slot, bytes].
  */
 import type { Disk } from '../../env/env.js';
-import { placesOfTable } from '../table-names.js';
-import { Part, type SlotRange } from './part.js';
+import { getTableKeyMapping } from '../table-names.js';
+import { Part, type PartSlotRange } from './part.js';
 
 export const FILES_NOTE = 'stores/memory';
 
@@ -40,22 +40,22 @@ export function decodeFilesNote(
   const parts = Object.entries(tables).map(([name, stored]): [string, Part[]] => [
     name,
     stored.map(([file, fromSlot, toSlot, sizeBytes]) =>
-      partOf(disk, directory, name, file, { fromSlot, toSlot }, sizeBytes),
+      createPart(disk, directory, name, file, { fromSlot, toSlot }, sizeBytes),
     ),
   ]);
   return { next, tables: new Map(parts) };
 }
 
-export function partOf(
+export function createPart(
   disk: Disk,
   directory: string,
   table: string,
   file: number,
-  slots: SlotRange,
+  slots: PartSlotRange,
   sizeBytes: number,
 ): Part {
   const path = `${directory}/${fileName(table, file)}`;
-  return new Part(disk, file, path, slots, sizeBytes, placesOfTable(table));
+  return new Part(disk, file, path, slots, sizeBytes, getTableKeyMapping(table));
 }
 
 /** The file name includes the table's name, for human readers and for recovery if the note is lost. */

@@ -1,7 +1,7 @@
 /** Reads all files of memory engines that are not open, and names the damage. Nothing is changed. */
-import { slotOfToken, TOKEN_END } from '../../base/slots.js';
+import { KEY_HASH_END, keyHashToSlot } from '../../base/slots.js';
 import type { Disk } from '../../env/env.js';
-import { shownKey } from '../damage.js';
+import { formatKey } from '../damage.js';
 import { decodeFilesNote } from './files-note.js';
 import { SequentialTable } from './sequential-table.js';
 
@@ -16,10 +16,10 @@ export function findFileDamage(
     for (const part of parts) {
       const table = new SequentialTable(name);
       table.parts = [part];
-      for (const { damage } of table.gather(0, TOKEN_END))
-        for (const { fromToken, toToken, key } of damage.partsIn(0, TOKEN_END)) {
-          const slots = `records of slots ${slotOfToken(fromToken)} to ${slotOfToken(toToken - 1)}`;
-          const what = key === undefined ? slots : `the record of key ${shownKey(key)}`;
+      for (const { damage } of table.collect(0, KEY_HASH_END))
+        for (const { fromKeyHash, toKeyHash, key } of damage.listParts(0, KEY_HASH_END)) {
+          const slots = `records of slots ${keyHashToSlot(fromKeyHash)} to ${keyHashToSlot(toKeyHash - 1)}`;
+          const what = key === undefined ? slots : `the record of key ${formatKey(key)}`;
           found.push({ path: part.path, concerns: `table ${name}: ${what}` });
         }
     }

@@ -1,77 +1,77 @@
 /** The content of a range of key hashes, collected from files in which later records replace earlier ones. */
-import { firstTokenOfSlot, SLOT_COUNT, slotOfToken } from '../../base/slots.js';
-import { Damage } from '../damage.js';
+import { keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../../base/slots.js';
+import { DamageTracker } from '../damage.js';
 import { RecordTable } from '../memory/record-table.js';
 import type { RecordSink } from '../types.js';
 
-export class Gathered implements RecordSink {
+export class RangeContent implements RecordSink {
   readonly records = new RecordTable();
-  readonly damage = new Damage();
-  readonly #fromToken: number;
-  readonly #toToken: number;
+  readonly damage = new DamageTracker();
+  readonly #fromKeyHash: number;
+  readonly #toKeyHash: number;
 
-  constructor(fromToken: number, toToken: number) {
-    this.#fromToken = fromToken;
-    this.#toToken = toToken;
+  constructor(fromKeyHash: number, toKeyHash: number) {
+    this.#fromKeyHash = fromKeyHash;
+    this.#toKeyHash = toKeyHash;
   }
 
-  #isOutside(token: number): boolean {
-    return token < this.#fromToken || token >= this.#toToken;
+  #isOutside(keyHash: number): boolean {
+    return keyHash < this.#fromKeyHash || keyHash >= this.#toKeyHash;
   }
 
   put(
-    token: number,
+    keyHash: number,
     key: Buffer,
     value: Buffer,
     version: number,
     expiresAtMs: number,
     checksum: number,
   ): void {
-    if (this.#isOutside(token)) return;
-    if (this.damage.size > 0) this.damage.heal(token, key);
-    this.records.put(token, key, value, version, expiresAtMs, checksum);
+    if (this.#isOutside(keyHash)) return;
+    if (this.damage.size > 0) this.damage.heal(keyHash, key);
+    this.records.put(keyHash, key, value, version, expiresAtMs, checksum);
   }
 
-  remove(token: number, key: Buffer): void {
-    if (this.#isOutside(token)) return;
-    if (this.damage.size > 0) this.damage.heal(token, key);
-    this.records.remove(token, key);
+  remove(keyHash: number, key: Buffer): void {
+    if (this.#isOutside(keyHash)) return;
+    if (this.damage.size > 0) this.damage.heal(keyHash, key);
+    this.records.remove(keyHash, key);
   }
 
-  clear(fromToken: number, toToken: number): void {
-    this.damage.clearRange(fromToken, toToken);
-    this.#removeBetween(fromToken, toToken);
+  clear(fromKeyHash: number, toKeyHash: number): void {
+    this.damage.clearRange(fromKeyHash, toKeyHash);
+    this.#removeBetween(fromKeyHash, toKeyHash);
   }
 
-  damaged(token: number, key: Buffer, version: number): void {
-    if (this.#isOutside(token)) return;
-    this.records.remove(token, key);
-    this.damage.add(token, key, version);
+  damaged(keyHash: number, key: Buffer, version: number): void {
+    if (this.#isOutside(keyHash)) return;
+    this.records.remove(keyHash, key);
+    this.damage.add(keyHash, key, version);
   }
 
-  unreadable(fromToken: number, toToken: number): void {
-    const from = Math.max(fromToken, this.#fromToken);
-    const to = Math.min(toToken, this.#toToken);
+  unreadable(fromKeyHash: number, toKeyHash: number): void {
+    const from = Math.max(fromKeyHash, this.#fromKeyHash);
+    const to = Math.min(toKeyHash, this.#toKeyHash);
     if (from >= to) return;
     this.#removeBetween(from, to);
     this.damage.addRange(from, to);
   }
 
-  #removeBetween(fromToken: number, toToken: number): void {
+  #removeBetween(fromKeyHash: number, toKeyHash: number): void {
     if (this.records.count === 0) return;
     const { records } = this;
-    const lastSlot = Math.min(SLOT_COUNT - 1, slotOfToken(Math.min(toToken, this.#toToken) - 1));
-    for (let slot = slotOfToken(Math.max(fromToken, this.#fromToken)); slot <= lastSlot; slot++) {
-      const [first, end] = [firstTokenOfSlot(slot), firstTokenOfSlot(slot + 1)];
-      if (fromToken <= first && toToken >= end) {
+    const lastSlot = Math.min(SLOT_COUNT - 1, keyHashToSlot(Math.min(toKeyHash, this.#toKeyHash) - 1));
+    for (let slot = keyHashToSlot(Math.max(fromKeyHash, this.#fromKeyHash)); slot <= lastSlot; slot++) {
+      const [first, end] = [slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1)];
+      if (fromKeyHash <= first && toKeyHash >= end) {
         records.removeSlot(slot);
         continue;
       }
-      const found: { readonly token: number; readonly key: Buffer }[] = [];
-      const cursor = records.cursor(Math.max(first, fromToken));
-      for (; cursor.reference !== 0 && cursor.token < Math.min(end, toToken); cursor.next())
-        found.push({ token: cursor.token, key: records.key(cursor.reference) });
-      for (const { token, key } of found) records.remove(token, key);
+      const found: { readonly keyHash: number; readonly key: Buffer }[] = [];
+      const cursor = records.cursor(Math.max(first, fromKeyHash));
+      for (; cursor.reference !== 0 && cursor.keyHash < Math.min(end, toKeyHash); cursor.next())
+        found.push({ keyHash: cursor.keyHash, key: records.key(cursor.reference) });
+      for (const { keyHash, key } of found) records.remove(keyHash, key);
     }
   }
 }

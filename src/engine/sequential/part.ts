@@ -5,22 +5,22 @@
  * overwritten.
  */
 import { crc32 } from 'node:zlib';
-import { type KeyPlaces, SPREAD } from '../../base/key-places.js';
-import { firstTokenOfSlot } from '../../base/slots.js';
+import { type KeyMapping, SPREAD } from '../../base/key-places.js';
+import { slotToFirstKeyHash } from '../../base/slots.js';
 import type { Disk, DiskFile } from '../../env/env.js';
 import type { DiskWrite, RecordSink } from '../types.js';
 import {
   BLOCK_ALIGNMENT,
-  type BlockHead,
+  BLOCK_HEADER_BYTES,
+  type BlockHeader,
   BlockKind,
   type BlockSpan,
   blockBytes,
-  HEAD_BYTES,
   maxRecordBytes,
-  readHead,
+  readBlockHeader,
   readRecords,
-  writeHead,
-  writeRecord,
+  writeBlockHeader,
+  writeBlockRecord,
 } from './blocks.js';
 
 /** A block is closed when it has grown past this. */
@@ -33,17 +33,17 @@ const REUSED_BUFFER_BYTES = 4 * FULL_BLOCK_BYTES;
 /** Bytes read in one step in search of the next block after a damaged header. */
 const SEARCHED_BYTES = 1 << 20;
 
-export interface SlotRange {
+export interface PartSlotRange {
   readonly fromSlot: number;
   /** Exclusive. */
   readonly toSlot: number;
 }
 
-interface Block extends BlockHead {
+interface Block extends BlockHeader {
   readonly position: number;
 }
 
-export class Part implements SlotRange {
+export class Part implements PartSlotRange {
   /** The number of the file. */
   readonly file: number;
   readonly path: string;
@@ -52,21 +52,21 @@ export class Part implements SlotRange {
   /** The committed length of the file. */
   sizeBytes: number;
   readonly #disk: Disk;
-  readonly #places: KeyPlaces;
+  readonly #keyMapping: KeyMapping;
   /** In the order of the file; undefined until they are first needed. */
   #blocks: Block[] | undefined;
 
-  /** `places` maps the table's keys to their key hashes. */
+  /** `keyMapping` maps the table's keys to their key hashes. */
   constructor(
     disk: Disk,
     file: number,
     path: string,
-    { fromSlot, toSlot }: SlotRange,
+    { fromSlot, toSlot }: PartSlotRange,
     sizeBytes: number,
-    places = SPREAD,
+    keyMapping = SPREAD,
   ) {
     this.#disk = disk;
-    this.#places = places;
+    this.#keyMapping = keyMapping;
     this.file = file;
     this.path = path;
     this.fromSlot = fromSlot;
@@ -75,12 +75,12 @@ export class Part implements SlotRange {
     if (sizeBytes === 0) this.#blocks = [];
   }
 
-  get fromToken(): number {
-    return firstTokenOfSlot(this.fromSlot);
+  get fromKeyHash(): number {
+    return slotToFirstKeyHash(this.fromSlot);
   }
 
-  get toToken(): number {
-    return firstTokenOfSlot(this.toSlot);
+  get toKeyHash(): number {
+    return slotToFirstKeyHash(this.toSlot);
   }
 
   /** Called when appended blocks are durable and a checkpoint has recorded them. */
@@ -92,18 +92,18 @@ export class Part implements SlotRange {
   /** Description of the last block, which the next one repeats. */
   get lastSpan(): BlockSpan {
     const last = this.#blocks?.at(-1);
-    return last === undefined ? this.#span() : spanOf(last);
+    return last === undefined ? this.#span() : toBlockSpan(last);
   }
 
   #span(): BlockSpan {
-    return { firstToken: this.fromToken, lastToken: this.toToken - 1, payloadBytes: 0 };
+    return { firstKeyHash: this.fromKeyHash, lastKeyHash: this.toKeyHash - 1, payloadBytes: 0 };
   }
 
   /** Size of the blocks that may have records with these key hashes. */
-  bytesBetween(fromToken: number, toToken: number): number {
+  bytesBetween(fromKeyHash: number, toKeyHash: number): number {
     let bytes = 0;
     for (const block of this.#index())
-      if (block.firstToken < toToken && block.lastToken >= fromToken) bytes += block.payloadBytes;
+      if (block.firstKeyHash < toKeyHash && block.lastKeyHash >= fromKeyHash) bytes += block.payloadBytes;
     return bytes;
   }
 
@@ -111,29 +111,34 @@ export class Part implements SlotRange {
    * Passes all blocks that overlap this key hash range to the sink, in order. Blocks are passed whole, so they may include other
    * key hashes.
    */
-  read(fromToken: number, toToken: number, sink: RecordSink): void {
-    const blocks = this.blocks(fromToken, toToken, sink);
+  read(fromKeyHash: number, toKeyHash: number, sink: RecordSink): void {
+    const blocks = this.blocks(fromKeyHash, toKeyHash, sink);
     while (blocks.next().done !== true);
   }
 
   /** `read`, one block at a time; yields the size of each. */
-  *blocks(fromToken: number, toToken: number, sink: RecordSink): Generator<number, void> {
+  *blocks(fromKeyHash: number, toKeyHash: number, sink: RecordSink): Generator<number, void> {
     if (this.sizeBytes === 0) return;
     const file = this.#open();
     if (file === undefined) {
-      sink.unreadable(this.fromToken, this.toToken);
+      sink.unreadable(this.fromKeyHash, this.toKeyHash);
       return;
     }
     const reused = Buffer.allocUnsafeSlow(REUSED_BUFFER_BYTES);
     try {
       for (const block of this.#index(file)) {
-        const { firstToken, lastToken, kind, payloadBytes, position } = block;
-        if (firstToken >= toToken || lastToken < fromToken) continue;
+        const { firstKeyHash, lastKeyHash, kind, payloadBytes, position } = block;
+        if (firstKeyHash >= toKeyHash || lastKeyHash < fromKeyHash) continue;
         if (kind === BlockKind.records) {
           const into = payloadBytes <= REUSED_BUFFER_BYTES ? reused : undefined;
-          readRecords(block, file.readAt(position + HEAD_BYTES, payloadBytes, into), this.#places, sink);
-        } else if (kind === BlockKind.cleared) sink.clear(firstToken, lastToken + 1);
-        else sink.unreadable(firstToken, lastToken + 1);
+          readRecords(
+            block,
+            file.readAt(position + BLOCK_HEADER_BYTES, payloadBytes, into),
+            this.#keyMapping,
+            sink,
+          );
+        } else if (kind === BlockKind.cleared) sink.clear(firstKeyHash, lastKeyHash + 1);
+        else sink.unreadable(firstKeyHash, lastKeyHash + 1);
         yield payloadBytes;
       }
     } finally {
@@ -161,19 +166,19 @@ export class Part implements SlotRange {
     const blocks: Block[] = [];
     let position = 0;
     while (position < this.sizeBytes) {
-      const head = this.#headAt(file, position);
-      if (head !== undefined) {
-        blocks.push({ ...head, position });
-        position += blockBytes(head.payloadBytes);
+      const header = this.#readHeaderAt(file, position);
+      if (header !== undefined) {
+        blocks.push({ ...header, position });
+        position += blockBytes(header.payloadBytes);
         continue;
       }
       const next = this.#search(file, position + BLOCK_ALIGNMENT);
-      const before = next?.head.before;
+      const before = next?.header.before;
       const isNeighbour =
         before !== undefined && next!.position - blockBytes(before.payloadBytes) === position;
-      const { firstToken, lastToken } = isNeighbour ? before : this.#span();
+      const { firstKeyHash, lastKeyHash } = isNeighbour ? before : this.#span();
       blocks.push({
-        ...{ kind: BlockKind.unreadable, firstToken, lastToken, position },
+        ...{ kind: BlockKind.unreadable, firstKeyHash, lastKeyHash, position },
         ...{ payloadBytes: 0, payloadChecksum: 0, records: 0, before: this.#span() },
       });
       position = next?.position ?? this.sizeBytes;
@@ -181,28 +186,31 @@ export class Part implements SlotRange {
     return blocks;
   }
 
-  #headAt(file: DiskFile, position: number): BlockHead | undefined {
-    const head = readHead(file.readAt(position, HEAD_BYTES));
-    return head !== undefined && position + blockBytes(head.payloadBytes) <= this.sizeBytes
-      ? head
+  #readHeaderAt(file: DiskFile, position: number): BlockHeader | undefined {
+    const header = readBlockHeader(file.readAt(position, BLOCK_HEADER_BYTES));
+    return header !== undefined && position + blockBytes(header.payloadBytes) <= this.sizeBytes
+      ? header
       : undefined;
   }
 
   /** Finds the next valid block header. */
-  #search(file: DiskFile, from: number): { readonly position: number; readonly head: BlockHead } | undefined {
+  #search(
+    file: DiskFile,
+    from: number,
+  ): { readonly position: number; readonly header: BlockHeader } | undefined {
     for (let start = from; start < this.sizeBytes; start += SEARCHED_BYTES) {
       const bytes = file.readAt(start, Math.min(SEARCHED_BYTES, this.sizeBytes - start));
       for (let at = 0; at < bytes.length; at += BLOCK_ALIGNMENT) {
-        const head = readHead(bytes.subarray(at, at + HEAD_BYTES));
-        if (head !== undefined) return { position: start + at, head };
+        const header = readBlockHeader(bytes.subarray(at, at + BLOCK_HEADER_BYTES));
+        if (header !== undefined) return { position: start + at, header };
       }
     }
     return undefined;
   }
 }
 
-function spanOf({ firstToken, lastToken, payloadBytes }: BlockSpan): BlockSpan {
-  return { firstToken, lastToken, payloadBytes };
+function toBlockSpan({ firstKeyHash, lastKeyHash, payloadBytes }: BlockSpan): BlockSpan {
+  return { firstKeyHash, lastKeyHash, payloadBytes };
 }
 
 /** Appends to a part. The appended data takes effect once `finish` has made it durable and `grow` has been called on the part. */
@@ -216,10 +224,10 @@ export class PartWriter {
   #position: number;
   #before: BlockSpan;
   #buffer: Buffer | undefined;
-  #length = HEAD_BYTES;
+  #length = BLOCK_HEADER_BYTES;
   #records = 0;
-  #firstToken = Number.POSITIVE_INFINITY;
-  #lastToken = 0;
+  #firstKeyHash = Number.POSITIVE_INFINITY;
+  #lastKeyHash = 0;
 
   constructor(disk: Disk, part: Part) {
     this.part = part;
@@ -235,16 +243,16 @@ export class PartWriter {
 
   /** Returns the approximate size of the written record. */
   add(write: DiskWrite, isDamaged = false): number {
-    const { token, key, value } = write;
+    const { keyHash, key, value } = write;
     const isLarge = value !== undefined && value.length >= LARGE_VALUE_BYTES;
     if (isLarge) this.#flush();
     const neededBytes = maxRecordBytes(key) + (value === undefined || isLarge ? 0 : value.length);
-    const buffer = this.#room(neededBytes);
+    const buffer = this.#reserve(neededBytes);
     const start = this.#length;
-    this.#length = writeRecord(buffer, start, write, isDamaged);
+    this.#length = writeBlockRecord(buffer, start, write, isDamaged);
     this.#records++;
-    if (token < this.#firstToken) this.#firstToken = token;
-    if (token > this.#lastToken) this.#lastToken = token;
+    if (keyHash < this.#firstKeyHash) this.#firstKeyHash = keyHash;
+    if (keyHash > this.#lastKeyHash) this.#lastKeyHash = keyHash;
     if (isLarge) this.#flush(value);
     else if (value !== undefined) {
       buffer.set(value, this.#length);
@@ -255,7 +263,7 @@ export class PartWriter {
     return sizeBytes;
   }
 
-  #room(neededBytes: number): Buffer {
+  #reserve(neededBytes: number): Buffer {
     const length = this.#length + neededBytes;
     if (this.#buffer !== undefined && this.#buffer.length >= length) return this.#buffer;
     const grown = Buffer.allocUnsafeSlow(
@@ -269,13 +277,13 @@ export class PartWriter {
   /** Marks whole slots as cleared, or a range as unreadable. */
   mark(
     kind: typeof BlockKind.cleared | typeof BlockKind.unreadable,
-    fromToken: number,
-    toToken: number,
+    fromKeyHash: number,
+    toKeyHash: number,
   ): void {
     this.#flush();
-    this.#room(0);
-    this.#firstToken = fromToken;
-    this.#lastToken = toToken - 1;
+    this.#reserve(0);
+    this.#firstKeyHash = fromKeyHash;
+    this.#lastKeyHash = toKeyHash - 1;
     this.#write(kind);
   }
 
@@ -285,38 +293,38 @@ export class PartWriter {
 
   #write(kind: number, largeValue?: Buffer): void {
     const buffer = this.#buffer!;
-    const payload = buffer.subarray(HEAD_BYTES, this.#length);
+    const payload = buffer.subarray(BLOCK_HEADER_BYTES, this.#length);
     const checksum = crc32(payload);
-    const head = {
+    const header = {
       kind,
       payloadBytes: payload.length + (largeValue?.length ?? 0),
       payloadChecksum: largeValue === undefined ? checksum : crc32(largeValue, checksum),
       records: this.#records,
-      firstToken: this.#firstToken,
-      lastToken: this.#lastToken,
+      firstKeyHash: this.#firstKeyHash,
+      lastKeyHash: this.#lastKeyHash,
       before: this.#before,
     };
-    writeHead(buffer, head);
+    writeBlockHeader(buffer, header);
     this.#file.writeAt(this.#position, buffer.subarray(0, this.#length));
     if (largeValue !== undefined) this.#file.writeAt(this.#position + this.#length, largeValue);
-    this.blocks.push({ ...head, position: this.#position });
-    this.#position += blockBytes(head.payloadBytes);
-    this.#before = spanOf(head);
-    this.#length = HEAD_BYTES;
+    this.blocks.push({ ...header, position: this.#position });
+    this.#position += blockBytes(header.payloadBytes);
+    this.#before = toBlockSpan(header);
+    this.#length = BLOCK_HEADER_BYTES;
     this.#records = 0;
-    this.#firstToken = Number.POSITIVE_INFINITY;
-    this.#lastToken = 0;
+    this.#firstKeyHash = Number.POSITIVE_INFINITY;
+    this.#lastKeyHash = 0;
   }
 
   /** Writes the buffered records to the file, because no more follow for now. */
-  rest(): void {
+  flushBuffer(): void {
     this.#flush();
     this.#buffer = undefined;
   }
 
   /** Makes all appended data durable. */
   finish(): Promise<void> {
-    this.rest();
+    this.flushBuffer();
     return new Promise((resolve, reject) => {
       this.#file.sync((error) => {
         this.close();

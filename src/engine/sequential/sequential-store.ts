@@ -13,22 +13,22 @@
 import { asError, invariant } from '../../base/errors.js';
 import { SLOT_COUNT } from '../../base/slots.js';
 import type { Clock, Disk } from '../../env/env.js';
-import { mayPass } from '../../env/system-errors.js';
+import { isTransientDiskError } from '../../env/system-errors.js';
 import { copyFiles } from '../copy-files.js';
 import { LOST_NOTES_NOTE } from '../engine-host.js';
-import type { BatchPace, DiskBatch, DiskStore, DiskTable, EngineKind } from '../types.js';
-import { restOfPace, WriteSlices } from '../write-slices.js';
+import type { BatchThrottle, DiskBatch, DiskStore, DiskTable, EngineKind } from '../types.js';
+import { throttleForRemainder, WriteSlices } from '../write-slices.js';
 import {
+  createPart,
   decodeFilesNote,
   encodeFilesNote,
   FILES_NOTE,
-  partOf,
   type SizedPart,
   tableOfFile,
 } from './files-note.js';
-import type { Part, SlotRange } from './part.js';
+import type { Part, PartSlotRange } from './part.js';
 import { SequentialTable } from './sequential-table.js';
-import { type ChangeOptions, PacedWrites, TableChange } from './table-change.js';
+import { TableChange, type TableChangeOptions, ThrottledWrites } from './table-change.js';
 import { UnsyncedFiles } from './unsynced-files.js';
 
 const SLACK_BYTES = 256 * 1024;
@@ -48,12 +48,12 @@ export class SequentialStore implements DiskStore {
   readonly #directory: string;
   readonly #clock: Clock;
   readonly #disk: Disk;
-  readonly #changes: ChangeOptions;
+  readonly #changes: TableChangeOptions;
   readonly #tables = new Map<string, SequentialTable>();
   /** The number of the next file. */
   #next = 1;
   #isRead = false;
-  #doomed = new Set<string>();
+  #pendingDrops = new Set<string>();
   #failure: Error | undefined;
   #committing: Promise<void> | undefined;
   #slices: WriteSlices | undefined;
@@ -69,7 +69,7 @@ export class SequentialStore implements DiskStore {
     this.#directory = directory;
     this.#clock = clock;
     this.#disk = disk;
-    const newPart = (table: string, slots: SlotRange): Part => this.#part(table, this.#next++, slots, 0);
+    const newPart = (table: string, slots: PartSlotRange): Part => this.#part(table, this.#next++, slots, 0);
     this.#changes = { disk, slackBytes, newPart };
   }
 
@@ -77,8 +77,8 @@ export class SequentialStore implements DiskStore {
     return this.#failure ?? this.#home.failure;
   }
 
-  get refusal(): Error | undefined {
-    return this.#home.refusal;
+  get blockingError(): Error | undefined {
+    return this.#home.blockingError;
   }
 
   stopWaiting(): void {
@@ -100,7 +100,7 @@ export class SequentialStore implements DiskStore {
     this.#isRead = true;
     const note = this.#home.note(FILES_NOTE);
     if (note === undefined) {
-      if (this.#home.note(LOST_NOTES_NOTE) !== undefined) this.#takeLost();
+      if (this.#home.note(LOST_NOTES_NOTE) !== undefined) this.#markTablesLost();
       return;
     }
     const { next, tables } = decodeFilesNote(note, this.#disk, this.#directory);
@@ -109,14 +109,14 @@ export class SequentialStore implements DiskStore {
   }
 
   /** Handles a lost note: the content of all tables that have files is unknown. */
-  #takeLost(): void {
+  #markTablesLost(): void {
     for (const name of this.#disk.list(this.#directory)) {
-      const present = tableOfFile(name);
-      if (present === undefined) continue;
-      this.#next = Math.max(this.#next, present.file + 1);
+      const existing = tableOfFile(name);
+      if (existing === undefined) continue;
+      this.#next = Math.max(this.#next, existing.file + 1);
       // No file has the number 0, and a missing file counts as unreadable.
-      const lost = this.#part(present.table, 0, { fromSlot: 0, toSlot: SLOT_COUNT }, 1);
-      this.#addTable(present.table).parts = [lost];
+      const lost = this.#part(existing.table, 0, { fromSlot: 0, toSlot: SLOT_COUNT }, 1);
+      this.#addTable(existing.table).parts = [lost];
     }
   }
 
@@ -126,8 +126,8 @@ export class SequentialStore implements DiskStore {
     return table;
   }
 
-  #part(table: string, file: number, slots: SlotRange, sizeBytes: number): Part {
-    return partOf(this.#disk, this.#directory, table, file, slots, sizeBytes);
+  #part(table: string, file: number, slots: PartSlotRange, sizeBytes: number): Part {
+    return createPart(this.#disk, this.#directory, table, file, slots, sizeBytes);
   }
 
   #isStored(name: string): boolean {
@@ -142,17 +142,17 @@ export class SequentialStore implements DiskStore {
   openTable(name: string, kind?: EngineKind): DiskTable {
     this.#readNote();
     if (kind !== 'memory') return this.#home.openTable(name, kind);
-    const present = this.#tables.get(name);
-    if (present !== undefined) return present;
+    const existing = this.#tables.get(name);
+    if (existing !== undefined) return existing;
     const table = this.#addTable(name);
     // Earlier versions had the table in the home store; it moves with the next checkpoint that writes to it.
-    if (this.#home.tables().includes(name)) table.earlier = this.#home.openTable(name);
+    if (this.#home.tables().includes(name)) table.legacyTable = this.#home.openTable(name);
     return table;
   }
 
   dropTable(name: string): void {
     this.#readNote();
-    if (this.#isStored(name)) this.#doomed.add(name);
+    if (this.#isStored(name)) this.#pendingDrops.add(name);
     else this.#home.dropTable(name);
   }
 
@@ -163,7 +163,7 @@ export class SequentialStore implements DiskStore {
   commit(batch: DiskBatch, onDurable: (error: Error | undefined) => void): void {
     invariant(this.#committing === undefined, 'a commit begins while another one is in flight');
     this.#readNote();
-    const names = new Set([...batch.tables.keys(), ...(batch.cleared?.keys() ?? []), ...this.#doomed]);
+    const names = new Set([...batch.tables.keys(), ...(batch.cleared?.keys() ?? []), ...this.#pendingDrops]);
     const own = [...names].flatMap((name) => this.#tables.get(name) ?? []);
     if (own.length === 0 && this.#failure === undefined) {
       this.#home.commit(batch, (error) => {
@@ -177,11 +177,11 @@ export class SequentialStore implements DiskStore {
       .catch((error: unknown) => {
         failure = asError(error);
         // A retry of the whole commit may find space.
-        if (!mayPass(failure)) this.#failure ??= failure;
+        if (!isTransientDiskError(failure)) this.#failure ??= failure;
       })
       .then(() => {
         this.#committing = undefined;
-        // Holding on to the slices' `pace` would keep all written records in memory.
+        // Holding on to the slices' `throttle` would keep all written records in memory.
         this.#slices = undefined;
         onDurable(failure);
       });
@@ -189,8 +189,8 @@ export class SequentialStore implements DiskStore {
 
   async #commit(batch: DiskBatch, own: readonly SequentialTable[]): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
-    const dropped = this.#doomed;
-    this.#doomed = new Set();
+    const dropped = this.#pendingDrops;
+    this.#pendingDrops = new Set();
     if (!this.#disk.exists(this.#directory)) this.#disk.makeDirectory(this.#directory);
     const firstNew = this.#next;
     const changes = own.flatMap((table) =>
@@ -203,32 +203,37 @@ export class SequentialStore implements DiskStore {
             this.#changes,
           ),
     );
-    const { pace } = batch;
+    const { throttle } = batch;
     const copiedRecords = changes.reduce((sum, change) => sum + change.copiedRecords, 0);
-    const ownPace = pace && {
-      writeCount: pace.writeCount + copiedRecords,
-      dueShare: (doneShare?: number) => pace.dueShare(doneShare),
+    const ownThrottle = throttle && {
+      writeCount: throttle.writeCount + copiedRecords,
+      dueShare: (doneShare?: number) => throttle.dueShare(doneShare),
     };
-    this.#slices = new WriteSlices(this.#clock, ownPace);
-    if (this.#isClosed) this.#slices.hurry();
-    const paced = new PacedWrites(this.#slices);
+    this.#slices = new WriteSlices(this.#clock, ownThrottle);
+    if (this.#isClosed) this.#slices.disableThrottle();
+    const throttled = new ThrottledWrites(this.#slices);
     const unsynced = new UnsyncedFiles();
     let isDeciding = false;
     try {
       for (const change of changes) {
-        await change.write(batch.tables.get(change.table.name) ?? [], paced);
+        await change.write(batch.tables.get(change.table.name) ?? [], throttled);
         await unsynced.add(change, change.parts.length);
       }
       await unsynced.sync();
       if (this.#next > firstNew) this.#disk.syncDirectory(this.#directory);
       isDeciding = true;
-      await this.#decide(batch, changes, dropped, ownPace && restOfPace(ownPace, paced.written));
+      await this.#decide(
+        batch,
+        changes,
+        dropped,
+        ownThrottle && throttleForRemainder(ownThrottle, throttled.written),
+      );
     } catch (error) {
       // A commit rejected for lack of space has changed nothing. After any other failure of the home store it is unknown whether
       // the changes were committed.
-      if (!isDeciding || (mayPass(error) && this.#home.failure === undefined)) {
+      if (!isDeciding || (isTransientDiskError(error) && this.#home.failure === undefined)) {
         for (const change of changes) change.abandon();
-        for (const name of dropped) this.#doomed.add(name);
+        for (const name of dropped) this.#pendingDrops.add(name);
       }
       throw error;
     }
@@ -256,7 +261,7 @@ export class SequentialStore implements DiskStore {
     batch: DiskBatch,
     changes: readonly TableChange[],
     dropped: ReadonlySet<string>,
-    pace: BatchPace | undefined,
+    throttle: BatchThrottle | undefined,
   ): Promise<void> {
     const parts = new Map<string, readonly SizedPart[]>();
     for (const [name, table] of this.#tables)
@@ -267,14 +272,14 @@ export class SequentialStore implements DiskStore {
         );
     for (const { table, parts: changed } of changes) {
       parts.set(table.name, changed);
-      if (table.earlier !== undefined) this.#home.dropTable(table.name);
+      if (table.legacyTable !== undefined) this.#home.dropTable(table.name);
     }
     const isOthers = ([name]: readonly [string, unknown]): boolean => !this.#tables.has(name);
     const rest: DiskBatch = {
       tables: new Map([...batch.tables].filter(isOthers)),
       cleared: new Map([...(batch.cleared ?? [])].filter(isOthers)),
       notes: new Map(batch.notes).set(FILES_NOTE, encodeFilesNote(this.#next, parts)),
-      ...(pace && { pace }),
+      ...(throttle && { throttle }),
     };
     await new Promise<void>((resolve, reject) => {
       this.#home.commit(rest, (error) => (error === undefined ? resolve() : reject(error)));
@@ -316,7 +321,7 @@ export class SequentialStore implements DiskStore {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.#slices?.hurry();
+    this.#slices?.disableThrottle();
     await this.#committing;
     await this.#home.close();
   }

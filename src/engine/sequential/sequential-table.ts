@@ -3,25 +3,25 @@
  * sequentially (`load`). All other reads collect the records of a range of key hashes: only code that verifies the files needs
  * them, and they cost more.
  */
-import { TOKEN_END, TOKENS_PER_SLOT } from '../../base/slots.js';
+import { KEY_HASH_END, KEY_HASHES_PER_SLOT } from '../../base/slots.js';
 import { recordChecksum } from '../checksum.js';
-import { RecordDamaged, shownKey } from '../damage.js';
+import { formatKey, RecordDamaged } from '../damage.js';
 import type { EngineRecord } from '../record.js';
 import type { DamageVisitor, DiskTable, RecordSink, RecordSummary, ScanVisitor } from '../types.js';
-import { Gathered } from './gathered.js';
+import { RangeContent } from './gathered.js';
 import type { Part } from './part.js';
 
 /** Approximate bytes collected in one step. */
-const GATHERED_BYTES = 8 << 20;
+const COLLECTED_BYTES = 8 << 20;
 /** Key hashes collected in one step from a table of an earlier version, where the positions of the records are unknown. */
-const EARLIER_TOKENS = 16 * TOKENS_PER_SLOT;
+const LEGACY_STEP_KEY_HASHES = 16 * KEY_HASHES_PER_SLOT;
 
 export class SequentialTable implements DiskTable {
   readonly name: string;
   /** In the order of their slots; together they cover all slots. Empty: nothing was written yet. */
   parts: readonly Part[] = [];
   /** The table in which an earlier version stored the records, until the next checkpoint that writes to this table. */
-  earlier: DiskTable | undefined;
+  legacyTable: DiskTable | undefined;
 
   constructor(name: string) {
     this.name = name;
@@ -32,14 +32,14 @@ export class SequentialTable implements DiskTable {
    * caller must use `scan` instead.
    */
   load(sink: RecordSink): Iterable<number> | undefined {
-    return this.earlier === undefined ? this.#load(sink) : undefined;
+    return this.legacyTable === undefined ? this.#load(sink) : undefined;
   }
 
   *#load(sink: RecordSink): Generator<number> {
     const sizeBytes = this.parts.reduce((sum, part) => sum + part.sizeBytes, 0);
     let readBytes = 0;
     for (const part of this.parts) {
-      for (const blockBytes of part.blocks(0, TOKEN_END, sink)) {
+      for (const blockBytes of part.blocks(0, KEY_HASH_END, sink)) {
         readBytes += blockBytes;
         yield readBytes / sizeBytes;
       }
@@ -47,72 +47,73 @@ export class SequentialTable implements DiskTable {
   }
 
   /** Yields the content of this key hash range in batches. */
-  *gather(fromToken: number, toToken: number): Generator<Gathered> {
-    if (this.earlier !== undefined) {
-      for (let from = fromToken; from < toToken; from += EARLIER_TOKENS)
-        yield gatherFrom(this.earlier, from, Math.min(from + EARLIER_TOKENS, toToken));
+  *collect(fromKeyHash: number, toKeyHash: number): Generator<RangeContent> {
+    if (this.legacyTable !== undefined) {
+      for (let from = fromKeyHash; from < toKeyHash; from += LEGACY_STEP_KEY_HASHES)
+        yield collectFrom(this.legacyTable, from, Math.min(from + LEGACY_STEP_KEY_HASHES, toKeyHash));
       return;
     }
     for (const part of this.parts) {
-      const end = Math.min(part.toToken, toToken);
-      for (let from = Math.max(part.fromToken, fromToken); from < end; ) {
-        const to = stepOf(part, from, end);
-        const gathered = new Gathered(from, to);
-        part.read(from, to, gathered);
-        yield gathered;
+      const end = Math.min(part.toKeyHash, toKeyHash);
+      for (let from = Math.max(part.fromKeyHash, fromKeyHash); from < end; ) {
+        const to = findStepEnd(part, from, end);
+        const content = new RangeContent(from, to);
+        part.read(from, to, content);
+        yield content;
         from = to;
       }
     }
   }
 
-  get(token: number, key: Buffer): EngineRecord | undefined {
-    if (this.earlier !== undefined) return this.earlier.get(token, key);
-    for (const { records, damage } of this.gather(token, token + 1)) {
-      const damaged = damage.find(token, key);
-      if (damaged !== undefined) throw this.#damaged(token, key, damaged.version);
-      const reference = records.find(token, key);
+  get(keyHash: number, key: Buffer): EngineRecord | undefined {
+    if (this.legacyTable !== undefined) return this.legacyTable.get(keyHash, key);
+    for (const { records, damage } of this.collect(keyHash, keyHash + 1)) {
+      const damaged = damage.find(keyHash, key);
+      if (damaged !== undefined) throw this.#damaged(keyHash, key, damaged.version);
+      const reference = records.find(keyHash, key);
       if (reference !== 0) return records.record(reference);
     }
     return undefined;
   }
 
-  summary(token: number, key: Buffer): RecordSummary | undefined {
+  summary(keyHash: number, key: Buffer): RecordSummary | undefined {
     let found: RecordSummary | undefined;
-    this.scanSummaries(token, token + 1, (_token, own, summary) => {
+    this.scanSummaries(keyHash, keyHash + 1, (_keyHash, own, summary) => {
       if (own.equals(key)) found = summary;
       return found === undefined;
     });
     return found;
   }
 
-  scan(fromToken: number, toToken: number, visitor: ScanVisitor, onDamaged?: DamageVisitor): void {
-    if (this.earlier !== undefined) {
-      this.earlier.scan(fromToken, toToken, visitor, onDamaged);
+  scan(fromKeyHash: number, toKeyHash: number, visitor: ScanVisitor, onDamaged?: DamageVisitor): void {
+    if (this.legacyTable !== undefined) {
+      this.legacyTable.scan(fromKeyHash, toKeyHash, visitor, onDamaged);
       return;
     }
     this.#visit(
-      fromToken,
-      toToken,
-      ({ records }, token, reference) => visitor(token, records.key(reference), records.record(reference)),
+      fromKeyHash,
+      toKeyHash,
+      ({ records }, keyHash, reference) =>
+        visitor(keyHash, records.key(reference), records.record(reference)),
       onDamaged,
     );
   }
 
   scanSummaries(
-    fromToken: number,
-    toToken: number,
-    visitor: (token: number, key: Buffer, summary: RecordSummary) => boolean,
+    fromKeyHash: number,
+    toKeyHash: number,
+    visitor: (keyHash: number, key: Buffer, summary: RecordSummary) => boolean,
     onDamaged?: DamageVisitor,
   ): void {
-    if (this.earlier !== undefined) {
-      this.earlier.scanSummaries(fromToken, toToken, visitor, onDamaged);
+    if (this.legacyTable !== undefined) {
+      this.legacyTable.scanSummaries(fromKeyHash, toKeyHash, visitor, onDamaged);
       return;
     }
     this.#visit(
-      fromToken,
-      toToken,
-      ({ records }, token, reference) =>
-        visitor(token, records.key(reference), {
+      fromKeyHash,
+      toKeyHash,
+      ({ records }, keyHash, reference) =>
+        visitor(keyHash, records.key(reference), {
           digest: records.digest(reference),
           dataBytes: records.dataBytes(reference),
           version: records.version(reference),
@@ -124,52 +125,52 @@ export class SequentialTable implements DiskTable {
   }
 
   #visit(
-    fromToken: number,
-    toToken: number,
-    visit: (gathered: Gathered, token: number, reference: number) => boolean,
+    fromKeyHash: number,
+    toKeyHash: number,
+    visit: (content: RangeContent, keyHash: number, reference: number) => boolean,
     onDamaged: DamageVisitor | undefined,
   ): void {
-    for (const gathered of this.gather(Math.max(0, fromToken), Math.min(toToken, TOKEN_END))) {
-      for (const { fromToken: token, key, version } of gathered.damage.partsIn(0, TOKEN_END)) {
-        const damaged = this.#damaged(token, key, version);
+    for (const content of this.collect(Math.max(0, fromKeyHash), Math.min(toKeyHash, KEY_HASH_END))) {
+      for (const { fromKeyHash: keyHash, key, version } of content.damage.listParts(0, KEY_HASH_END)) {
+        const damaged = this.#damaged(keyHash, key, version);
         if (onDamaged === undefined) throw damaged;
         onDamaged(damaged);
       }
-      const cursor = gathered.records.cursor(0);
+      const cursor = content.records.cursor(0);
       for (; cursor.reference !== 0; cursor.next())
-        if (!visit(gathered, cursor.token, cursor.reference)) return;
+        if (!visit(content, cursor.keyHash, cursor.reference)) return;
     }
   }
 
-  #damaged(token: number, key: Buffer | undefined, version: number): RecordDamaged {
-    const what = key === undefined ? 'a block' : `the value of key ${shownKey(key)}`;
+  #damaged(keyHash: number, key: Buffer | undefined, version: number): RecordDamaged {
+    const what = key === undefined ? 'a block' : `the value of key ${formatKey(key)}`;
     return new RecordDamaged(`${what} in table ${this.name} fails its checksum`, {
-      token,
+      keyHash,
       key: key ?? Buffer.alloc(0),
       version,
     });
   }
 }
 
-function gatherFrom(table: DiskTable, fromToken: number, toToken: number): Gathered {
-  const gathered = new Gathered(fromToken, toToken);
+function collectFrom(table: DiskTable, fromKeyHash: number, toKeyHash: number): RangeContent {
+  const content = new RangeContent(fromKeyHash, toKeyHash);
   table.scan(
-    fromToken,
-    toToken,
-    (token, key, { value, version, expiresAtMs }) => {
-      gathered.put(token, key, value, version, expiresAtMs, recordChecksum(key, value));
+    fromKeyHash,
+    toKeyHash,
+    (keyHash, key, { value, version, expiresAtMs }) => {
+      content.put(keyHash, key, value, version, expiresAtMs, recordChecksum(key, value));
       return true;
     },
-    ({ token, key, version }) => gathered.damaged(token, key, version),
+    ({ keyHash, key, version }) => content.damaged(keyHash, key, version),
   );
-  return gathered;
+  return content;
 }
 
 /** Returns the end of the next batch from `from` on, so that little is in memory at once. */
-function stepOf(part: Part, from: number, end: number): number {
+function findStepEnd(part: Part, from: number, end: number): number {
   let to = end;
   let bytes = part.bytesBetween(from, to);
-  while (bytes > GATHERED_BYTES && to - from > 1) {
+  while (bytes > COLLECTED_BYTES && to - from > 1) {
     const half = from + Math.ceil((to - from) / 2);
     const halfBytes = part.bytesBetween(from, half);
     // The records have few key hashes, or no order: a smaller range would read as much.

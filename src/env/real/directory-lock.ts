@@ -42,16 +42,16 @@ const KERNEL_MARK = 'kernel';
 const STATE = 0;
 const START = 19;
 
-function statOf(pid: number): readonly string[] {
+function readProcessStat(pid: number): readonly string[] {
   const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
   // The command's name stands in parentheses and may contain spaces.
   return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
 }
 
 /** Returns the boot id and the start time of a process, or '' if the system does not report them. */
-function startOf(pid: number): string {
+function readProcessStart(pid: number): string {
   try {
-    return `${readBootId()}/${statOf(pid)[START] ?? ''}`;
+    return `${readBootId()}/${readProcessStat(pid)[START] ?? ''}`;
   } catch {
     return '';
   }
@@ -61,7 +61,7 @@ function startOf(pid: number): string {
 function hasEnded(pid: number): boolean {
   try {
     // The first thread may end before the others, which may still be writing.
-    return statOf(pid)[STATE] === 'Z' && readdirSync(`/proc/${pid}/task`).length === 1;
+    return readProcessStat(pid)[STATE] === 'Z' && readdirSync(`/proc/${pid}/task`).length === 1;
   } catch {
     return false;
   }
@@ -81,11 +81,11 @@ function liveHolder(text: string): number | undefined {
   const [first = '', start = ''] = text.split('\n');
   const pid = Number(first);
   if (!Number.isSafeInteger(pid) || pid <= 0 || !exists(pid) || hasEnded(pid)) return undefined;
-  const actual = startOf(pid);
+  const actual = readProcessStart(pid);
   return start !== '' && actual !== '' && start !== actual ? undefined : pid;
 }
 
-function readIfThere(path: string): string | undefined {
+function readIfExists(path: string): string | undefined {
   try {
     return readFileSync(path, 'utf8');
   } catch (error) {
@@ -113,7 +113,7 @@ function removeStale(path: string, text: string, aside: string): void {
     if (systemCode(error) === 'ENOENT') return;
     throw diskError(error, 'lock', path);
   }
-  if (readIfThere(aside) !== text) tryLink(aside, path); // another process had just put a fresh lock there: put it back
+  if (readIfExists(aside) !== text) tryLink(aside, path); // another process had just put a fresh lock there: put it back
   rmSync(aside, { force: true });
 }
 
@@ -121,7 +121,7 @@ function removeStale(path: string, text: string, aside: string): void {
 function takeLockFile(directory: string, hasKernelLock: boolean): DirectoryLock {
   const path = `${directory}/${LOCK_FILE}`;
   const own = `${path}.${randomBytes(8).toString('hex')}`;
-  let text = `${process.pid}\n${startOf(process.pid)}\n${own}\n${hasKernelLock ? `${KERNEL_MARK}\n` : ''}`;
+  let text = `${process.pid}\n${readProcessStart(process.pid)}\n${own}\n${hasKernelLock ? `${KERNEL_MARK}\n` : ''}`;
   try {
     try {
       writeFileSync(own, text, { flag: 'wx' });
@@ -136,11 +136,11 @@ function takeLockFile(directory: string, hasKernelLock: boolean): DirectoryLock 
       if (tryLink(own, path)) {
         return {
           release: () => {
-            if (readIfThere(path) === text) rmSync(path, { force: true });
+            if (readIfExists(path) === text) rmSync(path, { force: true });
           },
         };
       }
-      const found = readIfThere(path);
+      const found = readIfExists(path);
       if (found === undefined) continue;
       const isStale = hasKernelLock && found.split('\n')[3] === KERNEL_MARK;
       const holder = isStale ? undefined : liveHolder(found);
@@ -161,13 +161,13 @@ function takeLockFile(directory: string, hasKernelLock: boolean): DirectoryLock 
  * The live process that uses a data directory. Undefined when there is none, or when it cannot be identified: process ids of
  * another PID namespace mean nothing here.
  */
-export function holderOf(directory: string): number | undefined {
-  return liveHolder(readIfThere(`${directory}/${LOCK_FILE}`) ?? '');
+export function findLockHolder(directory: string): number | undefined {
+  return liveHolder(readIfExists(`${directory}/${LOCK_FILE}`) ?? '');
 }
 
 /** Names the process that holds the kernel's lock. */
 function describeHolder(directory: string): string {
-  const holder = holderOf(directory);
+  const holder = findLockHolder(directory);
   return holder === undefined
     ? 'another process, which may run in another container'
     : `the process with id ${holder}`;
@@ -200,6 +200,7 @@ export function lockDirectory(directory: string): DirectoryLock {
  */
 export function freeLockOfDeadThread(directory: string): void {
   const path = `${directory}/${LOCK_FILE}`;
-  const text = readIfThere(path);
-  if (text?.startsWith(`${process.pid}\n${startOf(process.pid)}\n`) === true) rmSync(path, { force: true });
+  const text = readIfExists(path);
+  if (text?.startsWith(`${process.pid}\n${readProcessStart(process.pid)}\n`) === true)
+    rmSync(path, { force: true });
 }

@@ -1,6 +1,6 @@
 /** Turns errors of the file system into Quoin's errors, which name path and cause. */
 import { QuoinError } from '../../base/errors.js';
-import { systemErrorOf } from '../system-errors.js';
+import { findSystemError } from '../system-errors.js';
 
 /** The system's error code ('ENOENT', ...), or '' when the error has none. */
 export function systemCode(error: unknown): string {
@@ -11,7 +11,7 @@ export function systemCode(error: unknown): string {
 /** The Quoin error for a failed `action` ('read', 'write', ...) on `path`. */
 export function diskError(error: unknown, action: string, path: string): QuoinError {
   if (error instanceof QuoinError) return error;
-  const found = systemErrorOf(error);
+  const found = findSystemError(error);
   const reason = found?.reason ?? (error instanceof Error ? error.message : String(error));
   const name = found?.name ?? systemCode(error);
   const code = found?.code ?? 'DISK_FAILED';

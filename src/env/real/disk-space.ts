@@ -29,8 +29,8 @@ export class DiskSpaceMeter {
   }
 
   #withBlockBytes(path: string, found: StatsFs, callback: (blockBytes: number) => void): void {
-    const told = 'frsize' in found && typeof found.frsize === 'number' ? found.frsize : undefined;
-    const known = told ?? this.#blockBytes.get(path);
+    const reported = 'frsize' in found && typeof found.frsize === 'number' ? found.frsize : undefined;
+    const known = reported ?? this.#blockBytes.get(path);
     if (known !== undefined || process.platform !== 'linux') {
       callback(known ?? found.bsize);
       return;

@@ -39,7 +39,7 @@ class RealFile implements DiskFile {
   readonly path: string;
   readonly #descriptor: number;
   /** Number of writes and syncs in the background. */
-  #underWay = 0;
+  #inFlight = 0;
   #closed = false;
 
   constructor(path: string, descriptor: number) {
@@ -89,7 +89,7 @@ class RealFile implements DiskFile {
     callback: (error: Error | undefined) => void,
   ): void {
     this.#checkOpen();
-    this.#underWay++;
+    this.#inFlight++;
     let part = 0;
     let done = 0;
     let at = position;
@@ -129,7 +129,7 @@ class RealFile implements DiskFile {
 
   sync(callback: (error: Error | undefined) => void): void {
     this.#checkOpen();
-    this.#underWay++;
+    this.#inFlight++;
     fdatasync(this.#descriptor, (error) => {
       this.#ended();
       callback(error === null ? undefined : diskError(error, 'sync', this.path));
@@ -148,12 +148,12 @@ class RealFile implements DiskFile {
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
-    if (this.#underWay === 0) closeSync(this.#descriptor);
+    if (this.#inFlight === 0) closeSync(this.#descriptor);
   }
 
   #ended(): void {
-    this.#underWay--;
-    if (this.#closed && this.#underWay === 0) closeSync(this.#descriptor);
+    this.#inFlight--;
+    if (this.#closed && this.#inFlight === 0) closeSync(this.#descriptor);
   }
 
   #checkOpen(): void {
@@ -304,7 +304,7 @@ export class RealDisk implements Disk {
    * The file's creation time, where it is recorded (elsewhere Node.js gives 0, or the last change of the file's attributes), and
    * its inode with the inode of its directory. Device numbers change when the machine restarts, so they are left out.
    */
-  marksOf(path: string): readonly string[] {
+  readFileIdentity(path: string): readonly string[] {
     try {
       const { birthtimeNs, ctimeNs, ino } = statSync(path, { bigint: true });
       const inode = `inode ${ino} in ${statSync(dirname(path), { bigint: true }).ino}`;

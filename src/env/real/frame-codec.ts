@@ -10,22 +10,22 @@ import { ByteReader, DecodeError } from '../../base/bytes.js';
 const PAYLOAD_TAG = 0x0a;
 const EMPTY = Buffer.alloc(0);
 
-/** Returns the encoded message, preceded by `roomBytes` bytes for the caller to fill. */
-export function encodeFrame(payload: Uint8Array, roomBytes: number): Buffer {
-  const message = encodeFrameStart(payload.length, roomBytes, payload.length);
+/** Returns the encoded message, preceded by `headroomBytes` bytes for the caller to fill. */
+export function encodeFrame(payload: Uint8Array, headroomBytes: number): Buffer {
+  const message = encodeFrameStart(payload.length, headroomBytes, payload.length);
   message.set(payload, message.length - payload.length);
   return message;
 }
 
 /**
- * Encodes the prefix for a payload of `length` bytes, leaving `roomBytes` before it and `spareBytes` after it for the caller to
+ * Encodes the prefix for a payload of `length` bytes, leaving `headroomBytes` before it and `spareBytes` after it for the caller to
  * fill.
  */
-export function encodeFrameStart(length: number, roomBytes: number, spareBytes = 0): Buffer {
-  let prefix = roomBytes + 2;
+export function encodeFrameStart(length: number, headroomBytes: number, spareBytes = 0): Buffer {
+  let prefix = headroomBytes + 2;
   for (let rest = length; rest >= 0x80; rest >>>= 7) prefix++;
   const message = Buffer.allocUnsafe(prefix + spareBytes);
-  let position = roomBytes;
+  let position = headroomBytes;
   message[position++] = PAYLOAD_TAG;
   let rest = length;
   for (; rest >= 0x80; rest >>>= 7) message[position++] = (rest & 0x7f) | 0x80;

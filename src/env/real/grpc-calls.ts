@@ -25,17 +25,17 @@ type EndOfCall = Parameters<ServerInterceptingCall['sendStatus']>[0];
 export interface OpenCalls {
   readonly intercept: ServerInterceptor;
   /** Whether a unary call is waiting for its response. Streams do not count, since they last as long as their clients want. */
-  readonly isAnswering: boolean;
+  readonly hasPendingCalls: boolean;
   /**
    * Tells all clients to send further calls elsewhere (GOAWAY), and returns whether any client is connected. The connections stay
    * open: a client whose connection closes before it has read the GOAWAY cannot know which calls were accepted.
    */
-  sendAway(): boolean;
+  sendGoAway(): boolean;
   /** Ends all calls because the node stops. Responses that were already sent still arrive. */
   end(): void;
 }
 
-function refusal(code: status, quoinCode: ErrorCode, details: string): EndOfCall {
+function rejection(code: status, quoinCode: ErrorCode, details: string): EndOfCall {
   const metadata = new Metadata();
   metadata.set('quoin-code', quoinCode);
   return { code, details, metadata };
@@ -56,7 +56,7 @@ export function watchCalls(limitBytes: number = LIMITS.maxGrpcReceivedBytes): Op
   const unary = new Set<ServerInterceptingCall>();
   const sessions = new Set<Http2Session>();
   let totalBytes = 0;
-  let isSendingAway = false;
+  let hasSentGoAway = false;
 
   const intercept: ServerInterceptor = ({ requestStream, responseStream }, call) => {
     const stream: unknown = Reflect.get(call, 'stream');
@@ -67,9 +67,9 @@ export function watchCalls(limitBytes: number = LIMITS.maxGrpcReceivedBytes): Op
       session.once('close', () => sessions.delete(session));
       session.settings({ initialWindowSize: STREAM_WINDOW_BYTES });
       session.setLocalWindowSize(CONNECTION_WINDOW_BYTES);
-      if (isSendingAway) session.goaway();
+      if (hasSentGoAway) session.goaway();
     }
-    if (isSendingAway) return refuse(call, stream as ServerHttp2Stream);
+    if (hasSentGoAway) return refuse(call, stream as ServerHttp2Stream);
     let partBytes = 0;
     let isOver = false;
     const release = (): void => {
@@ -82,7 +82,7 @@ export function watchCalls(limitBytes: number = LIMITS.maxGrpcReceivedBytes): Op
       totalBytes += chunk.length;
       if (totalBytes <= limitBytes) return;
       call.sendStatus(
-        refusal(status.RESOURCE_EXHAUSTED, 'OVERLOADED', 'too many large messages arrive at one time'),
+        rejection(status.RESOURCE_EXHAUSTED, 'OVERLOADED', 'too many large messages arrive at one time'),
       );
     });
     const watched = new ServerInterceptingCall(call, {
@@ -107,18 +107,18 @@ export function watchCalls(limitBytes: number = LIMITS.maxGrpcReceivedBytes): Op
   };
   return {
     intercept,
-    get isAnswering() {
+    get hasPendingCalls() {
       return unary.size > 0;
     },
-    sendAway: () => {
+    sendGoAway: () => {
       // A second GOAWAY would name a later call, which is an error of the protocol.
-      if (!isSendingAway) for (const session of sessions) if (!session.destroyed) session.goaway();
-      isSendingAway = true;
+      if (!hasSentGoAway) for (const session of sessions) if (!session.destroyed) session.goaway();
+      hasSentGoAway = true;
       return sessions.size > 0;
     },
     end: () => {
       for (const call of open)
-        call.sendStatus(refusal(status.UNAVAILABLE, 'SHUTTING_DOWN', 'the node is stopping'));
+        call.sendStatus(rejection(status.UNAVAILABLE, 'SHUTTING_DOWN', 'the node is stopping'));
     },
   };
 }

@@ -97,8 +97,8 @@ export class GrpcClientServer {
   /** Sends clients to other nodes. Resolves when the calls in flight are answered or the drain timeout expires. */
   async drain(): Promise<void> {
     const deadline = performance.now() + DRAIN_MS;
-    if (this.#calls.sendAway()) await delay(NOTICE_MS);
-    while (this.#calls.isAnswering && performance.now() < deadline) await delay(DRAIN_POLL_MS);
+    if (this.#calls.sendGoAway()) await delay(NOTICE_MS);
+    while (this.#calls.hasPendingCalls && performance.now() < deadline) await delay(DRAIN_POLL_MS);
   }
 
   /** Ends the calls that do not end by themselves, and closes the connections. */

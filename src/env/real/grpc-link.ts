@@ -18,7 +18,7 @@ export interface FrameStream {
 
 export class GrpcLink implements Link {
   readonly remoteAddress: string;
-  readonly speaksFor: (node: string) => boolean;
+  readonly isAuthorizedFor: (node: string) => boolean;
   readonly #stream: FrameStream;
   #events: LinkEvents | undefined;
   #closed = false;
@@ -29,10 +29,10 @@ export class GrpcLink implements Link {
   #wantsDrain = false;
   readonly #written = (): void => this.#frameLeft();
 
-  constructor(remoteAddress: string, stream: FrameStream, speaksFor: (node: string) => boolean) {
+  constructor(remoteAddress: string, stream: FrameStream, isAuthorizedFor: (node: string) => boolean) {
     this.remoteAddress = remoteAddress;
     this.#stream = stream;
-    this.speaksFor = speaksFor;
+    this.isAuthorizedFor = isAuthorizedFor;
   }
 
   /** Sets the receiver of events; to be called before any event can happen. */

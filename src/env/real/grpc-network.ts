@@ -13,7 +13,7 @@ import type { PeerSecurity } from '../../base/connection-security.js';
 import { isBeyond } from '../../base/descriptors.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { closeAll, listenAt, takenHost } from '../../base/listening.js';
+import { closeAll, formatTakenHost, listenOnHost } from '../../base/listening.js';
 import { SharedReads } from '../../base/shared-reads.js';
 import type { Link, LinkEvents, Listener, Network } from '../env.js';
 import type { AddServices, GrpcClientServer } from './grpc-clients.js';
@@ -29,7 +29,7 @@ const TLS_HANDSHAKE = 0x16;
 /** How long the connections of a closed listener may take to send their remaining data. */
 const LINGER_MS = 1_000;
 
-function partsOf(address: string): HostAndPort {
+function parseHostAndPort(address: string): HostAndPort {
   const { host, port } = splitAddress(address);
   if (host === '' || !Number.isInteger(port) || port < 0 || port > 65535)
     throw new QuoinError('CONFIG_INVALID', `'${address}' is not an address host:port`);
@@ -40,7 +40,7 @@ function listenError(address: string, error: NodeJS.ErrnoException): QuoinError 
   if (error.code === 'EADDRINUSE')
     return new QuoinError(
       'ADDRESS_IN_USE',
-      `cannot listen on ${address}: the port is in use${takenHost(address, error)}`,
+      `cannot listen on ${address}: the port is in use${formatTakenHost(address, error)}`,
       {
         cause: error,
       },
@@ -48,7 +48,7 @@ function listenError(address: string, error: NodeJS.ErrnoException): QuoinError 
   return new QuoinError('CONFIG_INVALID', `cannot listen on ${address}: ${error.message}`, { cause: error });
 }
 
-function speaksFor(security: PeerSecurity | undefined, socket: Socket, node: string): boolean {
+function isAuthorizedFor(security: PeerSecurity | undefined, socket: Socket, node: string): boolean {
   return security?.speaksFor(socket, node) ?? true;
 }
 
@@ -58,7 +58,7 @@ class GrpcListener implements Listener {
   readonly #accept: (link: Link) => LinkEvents;
   readonly #links = new Set<GrpcLink>();
   readonly #sockets = new Set<Socket>();
-  readonly #offer: ClientOffer | undefined;
+  readonly #offer: ClientServices | undefined;
   readonly #security: PeerSecurity | undefined;
   /** The server for clients other than nodes, loaded when the first such client connects. */
   #clientServer: Promise<GrpcClientServer> | undefined;
@@ -70,7 +70,7 @@ class GrpcListener implements Listener {
   constructor(
     reads: SharedReads,
     accept: (link: Link) => LinkEvents,
-    offer: ClientOffer | undefined,
+    offer: ClientServices | undefined,
     security: PeerSecurity | undefined,
   ) {
     this.#reads = reads;
@@ -92,7 +92,7 @@ class GrpcListener implements Listener {
         else accept(accepted);
       });
     try {
-      const listening = await listenAt(partsOf(address), create);
+      const listening = await listenOnHost(parseHostAndPort(address), create);
       this.#servers = listening.servers;
       this.#address = listening.address;
     } catch (error) {
@@ -124,7 +124,7 @@ class GrpcListener implements Listener {
   #greet(accepted: Socket): void {
     let read: Buffer = Buffer.alloc(0);
     let stream: GrpcStream | undefined;
-    const socket = this.#reads.adopt(accepted, (bytes) => {
+    const socket = this.#reads.attach(accepted, (bytes) => {
       if (stream !== undefined) {
         stream.read(bytes);
         return;
@@ -170,7 +170,7 @@ class GrpcListener implements Listener {
       onEnd: (reason) => events.onEnd(reason),
     });
     const events = this.#acceptStream(`${socket.remoteAddress}:${socket.remotePort}`, stream, (node) =>
-      speaksFor(this.#security, socket, node),
+      isAuthorizedFor(this.#security, socket, node),
     );
     return stream;
   }
@@ -227,7 +227,7 @@ class GrpcListener implements Listener {
 }
 
 /** The services for clients other than nodes. */
-export interface ClientOffer {
+export interface ClientServices {
   /** Called when the first such client connects. */
   readonly loadServices: () => Promise<AddServices>;
   /** Connections beyond this number are rejected. */
@@ -241,10 +241,10 @@ export interface ClientOffer {
 export class GrpcNetwork implements Network {
   readonly #reads = new SharedReads();
   #listener: GrpcListener | undefined;
-  readonly #offer: ClientOffer | undefined;
+  readonly #offer: ClientServices | undefined;
   readonly #security: PeerSecurity | undefined;
 
-  constructor(offer?: ClientOffer, security?: PeerSecurity) {
+  constructor(offer?: ClientServices, security?: PeerSecurity) {
     this.#offer = offer;
     this.#security = security;
   }
@@ -267,7 +267,7 @@ export class GrpcNetwork implements Network {
   dial(address: string, events: LinkEvents): Link {
     const security = this.#security;
     const tls = security?.dialOptions(address);
-    const socket = this.#reads.connect(partsOf(address), (bytes) => stream.read(bytes), tls);
+    const socket = this.#reads.connect(parseHostAndPort(address), (bytes) => stream.read(bytes), tls);
     if (tls !== undefined) socket.on('error', (error) => security?.dialFailed(address, error));
     const stream = new GrpcStream(socket, true, {
       onOpen: () => {
@@ -281,7 +281,7 @@ export class GrpcNetwork implements Network {
       },
     });
     const timer = setTimeout(() => stream.abort('unreachable'), DIAL_TIMEOUT_MS);
-    const link = new GrpcLink(address, stream, (node) => speaksFor(security, socket, node));
+    const link = new GrpcLink(address, stream, (node) => isAuthorizedFor(security, socket, node));
     link.attach(events);
     return link;
   }

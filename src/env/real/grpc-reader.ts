@@ -29,7 +29,7 @@ interface Cursor {
 }
 
 /** Gathers runs of a known length that may arrive in parts. */
-class Gatherer {
+class ByteAccumulator {
   #parts: Buffer | undefined;
   #filled = 0;
 
@@ -58,10 +58,10 @@ class Gatherer {
 
 export class GrpcReader {
   readonly #events: GrpcReaderEvents;
-  readonly #frameHeader = new Gatherer();
-  readonly #control = new Gatherer();
-  readonly #messageHeader = new Gatherer();
-  readonly #message = new Gatherer();
+  readonly #frameHeader = new ByteAccumulator();
+  readonly #control = new ByteAccumulator();
+  readonly #messageHeader = new ByteAccumulator();
+  readonly #message = new ByteAccumulator();
   /** Type of the frame being read; -1: a frame header comes next. */
   #type = -1;
   #flags = 0;

@@ -29,7 +29,7 @@ import {
   isAccepted,
   LARGEST_FRAME_BYTES,
   PING,
-  pingAnswer,
+  pingAck,
   RESET,
   resetStream,
   SERVER_OPENING,
@@ -47,8 +47,8 @@ const HEADERS_BYTES = FRAME_HEADER_BYTES + MESSAGE_HEADER_BYTES;
 const UNCOPIED_FROM_BYTES = 32 * 1024;
 const TICK_MS = 5_000;
 /** Silent ticks after which the other side is pinged, and after which the connection is given up. */
-const ASKED_AT_TICK = 2;
-const GONE_AT_TICK = 4;
+const PING_AT_TICK = 2;
+const TIMEOUT_AT_TICK = 4;
 /** How long frames sent before `end()` may take to leave. */
 const LINGER_MS = 1_000;
 /** Bytes received before this side opens its windows again. */
@@ -78,7 +78,7 @@ export class GrpcStream implements FrameStream, GrpcReaderEvents {
   /** `end()` has been called, or the other side has ended. */
   #ending = false;
   /** This side's last frame has been sent. */
-  #saidLast = false;
+  #sentLast = false;
   #over = false;
   #failure: LinkCloseReason = 'reset';
   /** What the other side accepts: bytes in one frame, on the connection, on the stream, and on a new stream. */
@@ -105,7 +105,7 @@ export class GrpcStream implements FrameStream, GrpcReaderEvents {
     this.#ticker = setInterval(() => this.#tick(), TICK_MS).unref();
     socket.setNoDelay(true);
     socket.on('error', (error: NodeJS.ErrnoException) => {
-      this.#failure = reasonOf(error);
+      this.#failure = toCloseReason(error);
     });
     socket.on('close', () => this.#finish(this.#failure));
     socket.write(dials ? CLIENT_OPENING : SERVER_OPENING);
@@ -116,7 +116,7 @@ export class GrpcStream implements FrameStream, GrpcReaderEvents {
     const buffer = encodeFrame(frame, HEADERS_BYTES);
     const lengthBytes = buffer.length - FRAME_HEADER_BYTES;
     writeMessageHeader(buffer, buffer.length - HEADERS_BYTES);
-    if (this.#held.length === 0 && lengthBytes <= this.#roomBytes()) {
+    if (this.#held.length === 0 && lengthBytes <= this.#sendableBytes()) {
       this.#spend(lengthBytes);
       writeFrameHeader(buffer, lengthBytes, FRAME.data, 0, STREAM);
       this.#socket.write(buffer, written);
@@ -133,7 +133,7 @@ export class GrpcStream implements FrameStream, GrpcReaderEvents {
   #writeUncopied(frame: Uint8Array, written: () => void): boolean {
     const start = encodeFrameStart(frame.length, HEADERS_BYTES);
     const lengthBytes = start.length - FRAME_HEADER_BYTES + frame.length;
-    if (this.#held.length > 0 || lengthBytes > this.#roomBytes()) return false;
+    if (this.#held.length > 0 || lengthBytes > this.#sendableBytes()) return false;
     this.#spend(lengthBytes);
     writeMessageHeader(start, lengthBytes - MESSAGE_HEADER_BYTES);
     writeFrameHeader(start, lengthBytes, FRAME.data, 0, STREAM);
@@ -158,12 +158,12 @@ export class GrpcStream implements FrameStream, GrpcReaderEvents {
   }
 
   /** Returns how many payload bytes fit into the next frame. */
-  #roomBytes(): number {
+  #sendableBytes(): number {
     return Math.min(this.#frameBytes, this.#connectionWindow, this.#streamWindow);
   }
 
   /** Sends a control frame, unless this side of the socket has ended. */
-  #say(frame: Buffer): void {
+  #sendControl(frame: Buffer): void {
     if (!this.#socket.writableEnded) this.#socket.write(frame);
   }
 
@@ -175,7 +175,7 @@ export class GrpcStream implements FrameStream, GrpcReaderEvents {
   /** Sends queued frames as far as the flow control windows allow, and then the end of the stream if it is due. */
   #sendHeld(): void {
     for (let first = this.#held[0]; first !== undefined; first = this.#held[0]) {
-      const lengthBytes = Math.min(first.rest.length, this.#roomBytes());
+      const lengthBytes = Math.min(first.rest.length, this.#sendableBytes());
       if (lengthBytes <= 0) return;
       const header = Buffer.allocUnsafe(FRAME_HEADER_BYTES);
       writeFrameHeader(header, lengthBytes, FRAME.data, 0, STREAM);
@@ -189,8 +189,8 @@ export class GrpcStream implements FrameStream, GrpcReaderEvents {
         first.rest = first.rest.subarray(lengthBytes);
       }
     }
-    if (!this.#ending || this.#saidLast) return;
-    this.#saidLast = true;
+    if (!this.#ending || this.#sentLast) return;
+    this.#sentLast = true;
     this.#socket.write(this.#dials ? END_OF_DATA : TRAILERS);
     // The accepting side ends the connection.
     if (!this.#dials || this.#over) this.#socket.end();
@@ -215,8 +215,8 @@ export class GrpcStream implements FrameStream, GrpcReaderEvents {
   onData(lengthBytes: number, isLast: boolean): void {
     this.#takenBytes += lengthBytes;
     if (this.#takenBytes >= REOPENED_AFTER_BYTES) {
-      this.#say(windowUpdate(0, this.#takenBytes));
-      this.#say(windowUpdate(STREAM, this.#takenBytes));
+      this.#sendControl(windowUpdate(0, this.#takenBytes));
+      this.#sendControl(windowUpdate(STREAM, this.#takenBytes));
       this.#takenBytes = 0;
     }
     if (isLast) this.#endOfPeer('closed');
@@ -234,8 +234,8 @@ export class GrpcStream implements FrameStream, GrpcReaderEvents {
         return;
       case FRAME.settings:
         if ((flags & ACK) !== 0) return;
-        this.#adopt(payload);
-        this.#say(SETTINGS_ACK);
+        this.#applySettings(payload);
+        this.#sendControl(SETTINGS_ACK);
         this.#sendHeld();
         return;
       case FRAME.windowUpdate:
@@ -245,7 +245,7 @@ export class GrpcStream implements FrameStream, GrpcReaderEvents {
         this.#sendHeld();
         return;
       case FRAME.ping:
-        if ((flags & ACK) === 0) this.#say(pingAnswer(payload));
+        if ((flags & ACK) === 0) this.#sendControl(pingAck(payload));
         return;
       case FRAME.resetStream: {
         const code = payload.length === 4 ? payload.readUInt32BE() : RESET.internal;
@@ -258,7 +258,7 @@ export class GrpcStream implements FrameStream, GrpcReaderEvents {
   }
 
   /** Applies the other side's settings. */
-  #adopt(payload: Buffer): void {
+  #applySettings(payload: Buffer): void {
     if (payload.length % 6 !== 0) throw new DecodeError('a setting must have 6 bytes');
     for (let at = 0; at < payload.length; at += 6) {
       const value = payload.readUInt32BE(at + 2);
@@ -278,7 +278,7 @@ export class GrpcStream implements FrameStream, GrpcReaderEvents {
     this.#finish(reason);
     this.#held = [];
     this.#ending = true;
-    if (this.#saidLast) this.#socket.end();
+    if (this.#sentLast) this.#socket.end();
     else this.#sendHeld();
   }
 
@@ -290,8 +290,8 @@ export class GrpcStream implements FrameStream, GrpcReaderEvents {
 
   #tick(): void {
     this.#silentTicks++;
-    if (this.#silentTicks >= GONE_AT_TICK) this.abort('unreachable');
-    else if (this.#silentTicks >= ASKED_AT_TICK) this.#say(PING);
+    if (this.#silentTicks >= TIMEOUT_AT_TICK) this.abort('unreachable');
+    else if (this.#silentTicks >= PING_AT_TICK) this.#sendControl(PING);
   }
 
   /** Destroys the socket soon, whether or not the other side closes it. */
@@ -315,7 +315,7 @@ function writeMessageHeader(buffer: Buffer, lengthBytes: number): void {
 }
 
 /** The close reason for an error of a socket. */
-function reasonOf(error: NodeJS.ErrnoException): LinkCloseReason {
+function toCloseReason(error: NodeJS.ErrnoException): LinkCloseReason {
   if (error.code === 'ECONNREFUSED') return 'refused';
   if (error.code === 'ENOTFOUND' || error.code === 'EAI_AGAIN') return 'unresolved';
   // OpenSSL's names for certificate errors: CERT_HAS_EXPIRED, UNABLE_TO_GET_ISSUER_CERT_LOCALLY, INVALID_PURPOSE, ...

@@ -68,7 +68,7 @@ export const windowUpdate = (stream: number, bytes: number): Buffer =>
 
 export const resetStream = (code: number): Buffer => frame(FRAME.resetStream, 0, STREAM, u32(code));
 
-export const pingAnswer = (payload: Buffer): Buffer => frame(FRAME.ping, ACK, 0, payload);
+export const pingAck = (payload: Buffer): Buffer => frame(FRAME.ping, ACK, 0, payload);
 
 export const PING = frame(FRAME.ping, 0, 0, Buffer.alloc(8));
 export const SETTINGS_ACK = frame(FRAME.settings, ACK, 0, Buffer.alloc(0));

@@ -3,13 +3,13 @@ import type { PeerSecurity } from '../../base/connection-security.js';
 import type { Env } from '../env.js';
 import { RealClock } from './clock.js';
 import { RealDisk } from './disk.js';
-import { type ClientOffer, GrpcNetwork } from './grpc-network.js';
+import { type ClientServices, GrpcNetwork } from './grpc-network.js';
 import { RealRandom } from './random.js';
 import { RealWatchdog } from './watchdog.js';
 
 /** `offer`: services for gRPC clients on the port that nodes use among themselves. `security`: TLS between nodes. */
 export function realEnv(
-  offer?: ClientOffer,
+  offer?: ClientServices,
   security?: PeerSecurity,
 ): Env & { readonly network: GrpcNetwork } {
   return {

@@ -45,7 +45,7 @@ export function descriptorBounds(): DescriptorBounds {
 }
 
 /** Returns how many more client connections can be opened now. */
-export function roomForClients(): number {
+export function countFreeClientDescriptors(): number {
   let open = USUALLY_OPEN;
   try {
     open = readdirSync('/proc/self/fd').length;

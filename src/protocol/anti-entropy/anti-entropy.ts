@@ -8,7 +8,7 @@
  *
  * Invariants:
  * - a node has one session of its own at a time, rate-limited in bytes per second; it responds to any number of sessions;
- * - every session ends: done, unanswered for `answerTimeoutMs`, or with the peer unreachable;
+ * - every session ends: done, unanswered for `responseTimeoutMs`, or with the peer unreachable;
  * - merging is by version, so lost, repeated and late messages do no harm.
  *
  * Differences from the paper: Dynamo keeps a tree for each key range up to date; here only the leaves are kept (the slots'
@@ -21,14 +21,14 @@ import type { NodeId } from '../quorum/types.js';
 import { repairMessage } from './codec.js';
 import { PurgeDriver } from './purge.js';
 import { RemovalKnowledge } from './removal-knowledge.js';
-import { type RepairedBucket, type RepairGroup, repairPeersIn } from './repair-groups.js';
+import { listRepairPeers, type RepairedBucket, type RepairGroup } from './repair-groups.js';
 import { RepairOutbox } from './repair-outbox.js';
 import { RepairResponder } from './responder.js';
-import { type Allowance, MAX_RECORD_BYTES, RepairSession } from './session.js';
+import { type ByteBudget, MAX_RECORD_BYTES, RepairSession } from './session.js';
 import type { AntiEntropyEffects, AntiEntropyOptions, AntiEntropyStatistics } from './types.js';
 
 /** The burst window of the rate limit: short enough for an even load, long enough for a coarse tick. */
-const ALLOWANCE_MS = 250;
+const BURST_WINDOW_MS = 250;
 /** The maximum delay before comparing with a peer that has come back. The delay lets its hints go first. */
 const SOON_MS = 1000;
 /** Delay before a node that is being filled tries again, when it could not compare everything. */
@@ -39,7 +39,7 @@ interface Pair {
   readonly group: RepairGroup;
   readonly peer: NodeId;
   /** Whether this node initiates the comparison, according to the group's order. */
-  readonly asks: boolean;
+  readonly initiates: boolean;
   /** When the next comparison is due. If undefined, the next tick schedules it. */
   dueMs: number | undefined;
 }
@@ -56,13 +56,13 @@ export class AntiEntropy {
   readonly #responder: RepairResponder;
   readonly #purge: PurgeDriver;
   readonly #reachable = new Set<NodeId>();
-  readonly #allowance: Allowance = { bytes: 0 };
+  readonly #budget: ByteBudget = { bytes: 0 };
   #groups = new Map<number, KnownGroup>();
   #pairs: Pair[] = [];
   #session: RepairSession | undefined;
   /** The pair that the session compares. */
   #sessionPair: Pair | undefined;
-  /** The layout and buckets that the current session compares (`#scopeOf`). */
+  /** The layout and buckets that the current session compares (`#computeScope`). */
   #sessionScope = '';
   #nextId: number;
   readonly #nextRequestId = (): number => this.#nextId++;
@@ -111,12 +111,12 @@ export class AntiEntropy {
       if (position === -1) continue;
       own.push(group);
       const former = formerGroups.get(group.group);
-      this.#groups.set(group.group, former?.group === group ? former : { group, layout: layoutOf(group) });
+      this.#groups.set(group.group, former?.group === group ? former : { group, layout: hashLayout(group) });
       group.members.forEach((peer, index) => {
         if (peer === self) return;
-        const pair: Pair = { group, peer, asks: position < index, dueMs: undefined };
+        const pair: Pair = { group, peer, initiates: position < index, dueMs: undefined };
         const known = before.get(pairName(pair));
-        if (known?.asks === pair.asks) pair.dueMs = known.dueMs;
+        if (known?.initiates === pair.initiates) pair.dueMs = known.dueMs;
         this.#pairs.push(pair);
       });
     }
@@ -133,19 +133,19 @@ export class AntiEntropy {
     const before = this.#sessionPair;
     if (before === undefined) return;
     const pair = this.#pairs.find((one) => pairName(one) === pairName(before));
-    if (pair !== undefined && this.#scopeOf(pair) === this.#sessionScope) this.#sessionPair = pair;
+    if (pair !== undefined && this.#computeScope(pair) === this.#sessionScope) this.#sessionPair = pair;
     else this.#endSession();
   }
 
-  #scopeOf({ group, peer }: Pair): string {
-    return JSON.stringify([this.#groups.get(group.group)?.layout, this.#bucketsOf(group, peer)]);
+  #computeScope({ group, peer }: Pair): string {
+    return JSON.stringify([this.#groups.get(group.group)?.layout, this.#listSharedBuckets(group, peer)]);
   }
 
   setReachable(peer: NodeId, reachable: boolean): void {
     if (reachable === this.#reachable.has(peer)) return;
     if (reachable) {
       this.#reachable.add(peer);
-      for (const pair of this.#pairs) if (pair.peer === peer && pair.asks) this.#makeDue(pair);
+      for (const pair of this.#pairs) if (pair.peer === peer && pair.initiates) this.#makeDue(pair);
       return;
     }
     this.#reachable.delete(peer);
@@ -192,10 +192,10 @@ export class AntiEntropy {
       case 'want':
       case 'push':
       case 'purge-query':
-        this.#responder.answer(from, message, timeMs);
+        this.#responder.respond(from, message, timeMs);
         return;
       case 'purge':
-        this.#purge.carryOut(message.bucketId, message.throughMs, message.slots, message.digests);
+        this.#purge.execute(message.bucketId, message.throughMs, message.slots, message.digests);
         return;
       case 'compared':
       case 'compared-answer':
@@ -205,28 +205,28 @@ export class AntiEntropy {
         this.#removals?.refused(from, message.bucketId, message.unusedMs, message.records);
         return;
       case 'purge-answer':
-        this.#purge.answer(from, message.id, message.equal);
+        this.#purge.handleResponse(from, message.id, message.equal);
         return;
       default:
         if (this.#session?.peer !== from) return;
-        this.#session.answer(message, body.length, nowMs, timeMs);
+        this.#session.handleResponse(message, body.length, nowMs, timeMs);
         if (this.#session.isDone) this.#closeSession(nowMs);
     }
   }
 
   tick(nowMs: number, timeMs: number): void {
-    const { maxBytesPerSecond, answerTimeoutMs } = this.#options;
+    const { maxBytesPerSecond, responseTimeoutMs } = this.#options;
     const elapsedMs = this.#lastTickMs === 0 ? 0 : Math.max(0, nowMs - this.#lastTickMs);
     this.#lastTickMs = nowMs;
     this.#removals?.noteTime(nowMs);
-    this.#allowance.bytes = Math.min(
-      this.#allowance.bytes + (maxBytesPerSecond * elapsedMs) / 1000,
-      (maxBytesPerSecond * ALLOWANCE_MS) / 1000,
+    this.#budget.bytes = Math.min(
+      this.#budget.bytes + (maxBytesPerSecond * elapsedMs) / 1000,
+      (maxBytesPerSecond * BURST_WINDOW_MS) / 1000,
     );
     const session = this.#session;
     if (session !== undefined) {
-      if (nowMs - session.waitingSinceMs >= answerTimeoutMs) session.abandon();
-      else session.pump(nowMs);
+      if (nowMs - session.waitingSinceMs >= responseTimeoutMs) session.abandon();
+      else session.sendRequests(nowMs);
       if (session.isDone) this.#closeSession(nowMs);
     }
     this.#options.filling?.tick(nowMs, (peer) => this.#reachable.has(peer));
@@ -236,7 +236,7 @@ export class AntiEntropy {
   }
 
   /** Whether no comparison, purge or fill is in progress. */
-  get isAtRest(): boolean {
+  get isIdle(): boolean {
     return (
       this.#session === undefined && !this.#purge.isSweeping && this.#options.filling?.isFilling() !== true
     );
@@ -246,7 +246,7 @@ export class AntiEntropy {
     let due: Pair | undefined;
     let earliestMs = nowMs;
     for (const pair of this.#pairs) {
-      pair.dueMs ??= pair.asks
+      pair.dueMs ??= pair.initiates
         ? nowMs + this.#options.random() * this.#options.intervalMs
         : Number.POSITIVE_INFINITY;
       if (this.#fills(pair) && pair.dueMs > nowMs + FILL_AGAIN_MS) pair.dueMs = nowMs;
@@ -256,7 +256,7 @@ export class AntiEntropy {
     }
     if (due === undefined) return;
     const { group, peer } = due;
-    const buckets = this.#bucketsOf(group, peer);
+    const buckets = this.#listSharedBuckets(group, peer);
     if (buckets.length === 0) {
       due.dueMs = this.#nextDueMs(due, nowMs);
       return;
@@ -271,24 +271,24 @@ export class AntiEntropy {
       contents,
       outbox: this.#outbox,
       responder: this.#responder,
-      allowance: this.#allowance,
+      budget: this.#budget,
       salt: Math.floor(random() * 2 ** 32),
       nextId: this.#nextRequestId,
     });
     this.#sessionPair = due;
-    this.#sessionScope = this.#scopeOf(due);
+    this.#sessionScope = this.#computeScope(due);
     this.#outbox.counters.sessions++;
     this.#session.start(nowMs);
-    this.#removals?.begun(group.group, peer, this.#session.id);
+    this.#removals?.comparisonStarted(group.group, peer, this.#session.id);
   }
 
   /** Buckets for which both nodes are replicas. */
-  #bucketsOf(group: RepairGroup, peer: NodeId): readonly RepairedBucket[] {
+  #listSharedBuckets(group: RepairGroup, peer: NodeId): readonly RepairedBucket[] {
     const { filling, refill, contents, self } = this.#options;
     const isWanted = filling?.isFilling() === true || refill?.wants(group.group, peer) === true;
     return contents.buckets().filter((bucket) => {
       if (!bucket.antiEntropy && !isWanted) return false;
-      const replicas = repairPeersIn(group, bucket);
+      const replicas = listRepairPeers(group, bucket);
       return replicas.includes(self) && replicas.includes(peer);
     });
   }
@@ -302,7 +302,7 @@ export class AntiEntropy {
   /** About an interval from now, with some randomness, so that pairs do not stay in step. */
   #nextDueMs(pair: Pair, nowMs: number): number {
     if (this.#fills(pair)) return nowMs + Math.min(FILL_AGAIN_MS, this.#options.intervalMs);
-    if (!pair.asks) return Number.POSITIVE_INFINITY;
+    if (!pair.initiates) return Number.POSITIVE_INFINITY;
     return nowMs + this.#options.intervalMs * (0.75 + 0.5 * this.#options.random());
   }
 
@@ -353,7 +353,7 @@ function pairName(pair: { readonly group: RepairGroup; readonly peer: NodeId }):
 }
 
 /** A hash on which both sides of a comparison must agree. */
-function layoutOf(group: RepairGroup): number {
+function hashLayout(group: RepairGroup): number {
   const step = group.changing === undefined ? '' : `@${group.changing.since}`;
   let hash = hash32(Buffer.from(group.members.join(',') + step));
   for (const slot of group.slots) hash = mix32(hash + slot);

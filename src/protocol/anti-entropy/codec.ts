@@ -16,17 +16,17 @@ import {
 } from '../../base/codec.js';
 import { SLOT_COUNT } from '../../base/slots.js';
 import { mutationBatch, readVersion, VERSION_BYTES, writeVersion } from '../quorum/codec.js';
-import { childrenOf, offsetBytes, rangesAt, rangeWidth, TOKEN_LEVEL } from './merkle.js';
+import { countChildren, KEY_HASH_LEVEL, offsetBytes, rangesAt, rangeWidth } from './merkle.js';
 import {
-  type ComparedAnswer,
   type ComparedRange,
+  type ComparedResponse,
   type ListedRange,
   type NamedRecord,
   type PurgeNote,
-  type RangeAnswer,
   type RangeName,
   type RemovalState,
   type RepairMessage,
+  type RepairRangeResponse,
   type RootOfBucket,
   WHOLE,
 } from './messages.js';
@@ -52,39 +52,39 @@ const root: Codec<RootOfBucket> = record({ bucketId: varint, flushedThrough: var
 const comparedRange: Codec<ComparedRange> = checked(
   record({ bucketId: varint, level: u8, index: varint, digests: listOf(u32) }),
   ({ level, index, digests }) =>
-    level < TOKEN_LEVEL && index < rangesAt(level) && digests.length === childrenOf(level),
+    level < KEY_HASH_LEVEL && index < rangesAt(level) && digests.length === countChildren(level),
   'there is no such range to compare',
 );
 
 /** Key hashes are multiples of 4. */
-const skippedTokens = mapped(
+const skippedKeyHashes = mapped(
   varint,
   (skip: number) => skip / 4,
   (sent) => sent * 4,
 );
 
 const range: Codec<RangeName> = checked(
-  record({ bucketId: varint, level: u8, index: varint, skip: skippedTokens }),
-  ({ level, index, skip }) => level <= TOKEN_LEVEL && index < rangesAt(level) && skip < rangeWidth(level),
+  record({ bucketId: varint, level: u8, index: varint, skip: skippedKeyHashes }),
+  ({ level, index, skip }) => level <= KEY_HASH_LEVEL && index < rangesAt(level) && skip < rangeWidth(level),
   'there is no such range',
 );
 
 /** Key hashes and versions of thousands of records, in as few bytes as the level of the range allows. */
 const listedRange: Codec<ListedRange> = {
-  leastBytes: range.leastBytes + 5,
+  minBytes: range.minBytes + 5,
   write: writeListed,
   read: readListed,
 };
 
 function writeListed(writer: ByteWriter, listed: ListedRange): void {
-  const { tokens, versions } = listed;
+  const { keyHashes, versions } = listed;
   const { level, index } = listed.range;
   range.write(writer, listed.range);
-  writer.varint(tokens.length);
-  const fromToken = index * rangeWidth(level);
+  writer.varint(keyHashes.length);
+  const fromKeyHash = index * rangeWidth(level);
   const size = offsetBytes(level);
-  for (let i = 0; i < tokens.length; i++) {
-    let offset = (tokens[i]! - fromToken) / 4;
+  for (let i = 0; i < keyHashes.length; i++) {
+    let offset = (keyHashes[i]! - fromKeyHash) / 4;
     for (let byte = 0; byte < size; byte++) {
       writer.u8(offset % 256);
       offset = Math.floor(offset / 256);
@@ -101,7 +101,7 @@ function readListed(reader: ByteReader): ListedRange {
   const count = reader.varint();
   if (count * (size + VERSION_BYTES) > reader.remainingBytes)
     throw new DecodeError(`the message is too short for ${count} records`);
-  const tokens: number[] = [];
+  const keyHashes: number[] = [];
   const versions: number[] = [];
   let previous = name.skip / 4;
   for (let i = 0; i < count; i++) {
@@ -110,28 +110,28 @@ function readListed(reader: ByteReader): ListedRange {
     if (offset < previous || offset * 4 >= width)
       throw new DecodeError('the key hashes of a list ascend within its range');
     previous = offset;
-    tokens.push(name.index * width + offset * 4);
+    keyHashes.push(name.index * width + offset * 4);
     versions.push(readVersion(reader));
   }
-  return { range: name, tokens, versions, digest: reader.u32() };
+  return { range: name, keyHashes, versions, digest: reader.u32() };
 }
 
-const comparedAnswer: Codec<ComparedAnswer> = checked(
+const comparedResponse: Codec<ComparedResponse> = checked(
   record({ differing: u16, counts: listOf(varint) }),
-  ({ differing, counts }) => counts.length === 0 || counts.length === bitsIn(differing),
+  ({ differing, counts }) => counts.length === 0 || counts.length === countBits(differing),
   'each child that differs has a count, or none has',
 );
 
-function bitsIn(bits: number): number {
+function countBits(bits: number): number {
   let count = 0;
   for (let left = bits; left !== 0; left &= left - 1) count++;
   return count;
 }
 
-const rangeAnswer: Codec<RangeAnswer> = record({
+const rangeResponse: Codec<RepairRangeResponse> = record({
   resume: mapped(
     varint,
-    (tokens: number) => (tokens === WHOLE ? 0 : tokens / 4 + 1),
+    (keyHashes: number) => (keyHashes === WHOLE ? 0 : keyHashes / 4 + 1),
     (sent) => (sent === 0 ? WHOLE : (sent - 1) * 4),
   ),
   wanted: ascending,
@@ -159,8 +159,8 @@ export const repairMessage: Codec<RepairMessage> = checked(
       17,
       { id: varint, agreed: flag, filling: flag, differing: ascending, skipped: ascending },
     ],
-    'compare-answer': [18, { id: varint, ranges: listOf(comparedAnswer) }],
-    records: [19, { id: varint, batch: mutationBatch, ranges: listOf(rangeAnswer) }],
+    'compare-answer': [18, { id: varint, ranges: listOf(comparedResponse) }],
+    records: [19, { id: varint, batch: mutationBatch, ranges: listOf(rangeResponse) }],
     pushed: [20, { id: varint, notes }],
     'purge-answer': [21, { id: varint, equal: ascending }],
     purge: [32, { bucketId: varint, throughMs: varint, ...slotDigests }],

@@ -28,7 +28,7 @@
  * (`claims`).
  *
  * A replica that has lost only its latest records, in a power failure, is filled by the same rule, but with a time limit: after
- * that timeout the reachable replicas are enough (`patienceMs`).
+ * that timeout the reachable replicas are enough (`timeoutMs`).
  *
  * The state needs no progress on disk: a node whose map entry says that it has lost its promises is being filled until a
  * checkpoint records the end (`QuorumStore.filled`). After a crash in the middle it compares from the beginning, which costs
@@ -53,11 +53,11 @@ export interface FillingOptions {
   /** After this time a write that was in flight when the disk was lost has been acknowledged or has failed. */
   readonly settledMs: number;
   /** The timeout after which the reachable replicas are enough. Undefined means no timeout. */
-  readonly patienceMs?: number | undefined;
+  readonly timeoutMs?: number | undefined;
   /** Returns whether the bucket still exists. */
   readonly knowsBucket: (bucketId: number) => boolean;
   /** Returns the current number of replicas of a bucket, which may have changed since the node came back. */
-  readonly nOf?: (bucketId: number) => number | undefined;
+  readonly getReplicaCount?: (bucketId: number) => number | undefined;
   /** Called once, when the node is filled. */
   readonly filled: () => void;
 }
@@ -102,7 +102,7 @@ export class Filling implements FillingState {
   #hasGroups = false;
   readonly #claims = new Map<NodeId, Claim>();
   #settledAtMs: number | undefined;
-  #isPatient = true;
+  #isBeforeTimeout = true;
 
   constructor(options: FillingOptions) {
     this.#options = options;
@@ -114,7 +114,7 @@ export class Filling implements FillingState {
 
   /** Sets the groups of the cluster map. Comparisons in a group that has changed no longer count. */
   setGroups(groups: readonly RepairGroup[]): void {
-    const before = new Map(this.#tasks.map((task) => [nameOf(task), task]));
+    const before = new Map(this.#tasks.map((task) => [formatKey(task), task]));
     const { self, buckets } = this.#options;
     this.#tasks = [];
     this.#hasGroups = true;
@@ -122,12 +122,13 @@ export class Filling implements FillingState {
       for (const { bucketId, n, w, evicts } of buckets) {
         // During a replica change, the old replicas hold all the data.
         const replicas =
-          changing?.buckets.get(bucketId)?.before ?? members.slice(0, this.#options.nOf?.(bucketId) ?? n);
+          changing?.buckets.get(bucketId)?.before ??
+          members.slice(0, this.#options.getReplicaCount?.(bucketId) ?? n);
         if (!replicas.includes(self)) continue;
         const others = replicas.filter((member) => member !== self);
         const need = replicas.length - Math.max(w, 2) + 1;
         const task = { group, bucketId, others, evicts, need, compared: new Set<NodeId>() };
-        this.#tasks.push(before.get(nameOf(task)) ?? task);
+        this.#tasks.push(before.get(formatKey(task)) ?? task);
       }
     }
   }
@@ -171,8 +172,8 @@ export class Filling implements FillingState {
     if (!this.#isFilling) return;
     this.#settledAtMs ??= nowMs + this.#options.settledMs;
     if (!this.#hasGroups || nowMs < this.#settledAtMs) return;
-    const { patienceMs = Number.POSITIVE_INFINITY } = this.#options;
-    this.#isPatient = nowMs < this.#settledAtMs + patienceMs;
+    const { timeoutMs = Number.POSITIVE_INFINITY } = this.#options;
+    this.#isBeforeTimeout = nowMs < this.#settledAtMs + timeoutMs;
     for (const task of this.#tasks) {
       if (!this.#options.knowsBucket(task.bucketId)) continue;
       if (!this.isEnough(task, isReachable)) return;
@@ -193,12 +194,12 @@ export class Filling implements FillingState {
       if (claim !== undefined) claims.push(claim);
       else if (isReachable(peer)) return false;
     }
-    if (compared.size >= need || !this.#isPatient) return true;
+    if (compared.size >= need || !this.#isBeforeTimeout) return true;
     return compared.size >= others.length - claims.length && areSimultaneous(claims);
   }
 }
 
-function nameOf({ group, bucketId, others, need }: Task): string {
+function formatKey({ group, bucketId, others, need }: Task): string {
   return `${group}/${bucketId}/${need}/${others.join(',')}`;
 }
 

@@ -15,7 +15,7 @@
  *   that two replicas with the same records have the same digests, whatever else they know;
  * - above the slots a digest depends on the session's salt: two different states that look alike in one session do not in the next.
  */
-import { mix32, TOKENS_PER_SLOT } from '../../base/slots.js';
+import { KEY_HASHES_PER_SLOT, mix32 } from '../../base/slots.js';
 import type { ReplicaContents } from './types.js';
 
 const WIDTH_BITS = [48, 44, 40, 36, 34, 30, 26, 22, 18, 14, 10, 6, 2] as const;
@@ -23,7 +23,7 @@ const WIDTH_BITS = [48, 44, 40, 36, 34, 30, 26, 22, 18, 14, 10, 6, 2] as const;
 /** The level whose ranges are slots. */
 export const SLOT_LEVEL = 4;
 /** The level whose ranges are single key hashes. */
-export const TOKEN_LEVEL = WIDTH_BITS.length - 1;
+export const KEY_HASH_LEVEL = WIDTH_BITS.length - 1;
 
 /** Number of key hashes in a range of this level. */
 export function rangeWidth(level: number): number {
@@ -36,7 +36,7 @@ export function rangesAt(level: number): number {
 }
 
 /** Number of ranges of the next level in one range of this level. */
-export function childrenOf(level: number): number {
+export function countChildren(level: number): number {
   return 2 ** (WIDTH_BITS[level]! - WIDTH_BITS[level + 1]!);
 }
 
@@ -66,7 +66,7 @@ function saltedDigest(digest: number, slot: number, salt: number): number {
 }
 
 /** Returns the digest of the slots from `fromSlot` up to, but not including, `toSlot`. */
-function digestOfSlots(
+function computeSlotsDigest(
   contents: ReplicaContents,
   bucketId: number,
   slots: readonly number[],
@@ -118,15 +118,15 @@ export function childDigests(
   index: number,
   salt: number,
 ): ChildDigests {
-  const children = childrenOf(level);
+  const children = countChildren(level);
   if (level + 1 > SLOT_LEVEL) return digestsBelowSlot(contents, bucketId, level, index, children);
   const digests: number[] = [];
   const counts: number[] = [];
-  const slotsPerChild = rangeWidth(level + 1) / TOKENS_PER_SLOT;
+  const slotsPerChild = rangeWidth(level + 1) / KEY_HASHES_PER_SLOT;
   for (let child = 0; child < children; child++) {
     const fromSlot = (index * children + child) * slotsPerChild;
     if (level + 1 < SLOT_LEVEL) {
-      digests.push(digestOfSlots(contents, bucketId, slots, fromSlot, fromSlot + slotsPerChild, salt));
+      digests.push(computeSlotsDigest(contents, bucketId, slots, fromSlot, fromSlot + slotsPerChild, salt));
     } else {
       const held = holdsSlot(slots, fromSlot);
       digests.push(held ? contents.digestOfSlot(bucketId, fromSlot) : 0);
@@ -147,12 +147,17 @@ function digestsBelowSlot(
   const counts = new Array<number>(children).fill(0);
   const width = rangeWidth(level);
   const childWidth = rangeWidth(level + 1);
-  const fromToken = index * width;
-  contents.scanVersions(bucketId, fromToken, fromToken + width, (token, _key, _version, _expiry, digest) => {
-    const child = Math.floor((token - fromToken) / childWidth);
-    digests[child] = (digests[child]! + digest) >>> 0;
-    counts[child]!++;
-    return true;
-  });
+  const fromKeyHash = index * width;
+  contents.scanVersions(
+    bucketId,
+    fromKeyHash,
+    fromKeyHash + width,
+    (keyHash, _key, _version, _expiry, digest) => {
+      const child = Math.floor((keyHash - fromKeyHash) / childWidth);
+      digests[child] = (digests[child]! + digest) >>> 0;
+      counts[child]!++;
+      return true;
+    },
+  );
   return { digests, counts };
 }

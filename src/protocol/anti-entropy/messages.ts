@@ -45,7 +45,7 @@ export interface ComparedRange {
   readonly digests: readonly number[];
 }
 
-export interface ComparedAnswer {
+export interface ComparedResponse {
   /** A bit mask in which bit i is set if child i differs. */
   readonly differing: number;
   /** The responder's record count in each differing child, in order. Empty above the slot level. */
@@ -54,16 +54,16 @@ export interface ComparedAnswer {
 
 export interface ListedRange {
   readonly range: RangeName;
-  readonly tokens: readonly number[];
+  readonly keyHashes: readonly number[];
   readonly versions: readonly number[];
   /** Sum of the digests of the listed records. */
   readonly digest: number;
 }
 
-/** Value of `RangeAnswer.resume` when nothing is left. */
+/** Value of `RepairRangeResponse.resume` when nothing is left. */
 export const WHOLE = -1;
 
-export interface RangeAnswer {
+export interface RepairRangeResponse {
   /** Indexes, in the initiator's list of key hashes, of the records that the responder wants. */
   readonly wanted: readonly number[];
   /**
@@ -107,7 +107,7 @@ export type RepairRequest =
       readonly digests: readonly number[];
     };
 
-export type RepairAnswer =
+export type RepairResponse =
   /**
    * `differing` and `skipped` are indexes into the request's buckets. A bucket is skipped if the responder does not know it, or
    * knows a different flush of it. `agreed` is false if the responder has another map. `filling` is true if the responder has
@@ -122,12 +122,12 @@ export type RepairAnswer =
       readonly differing: readonly number[];
     }
   /** `ranges` has one entry for each requested range, or none if the responder has another map. */
-  | { readonly kind: 'compare-answer'; readonly id: number; readonly ranges: readonly ComparedAnswer[] }
+  | { readonly kind: 'compare-answer'; readonly id: number; readonly ranges: readonly ComparedResponse[] }
   | {
       readonly kind: 'records';
       readonly id: number;
       readonly batch: MutationBatch;
-      readonly ranges: readonly RangeAnswer[];
+      readonly ranges: readonly RepairRangeResponse[];
     }
   | { readonly kind: 'pushed'; readonly id: number; readonly notes: readonly PurgeNote[] }
   /** `equal` has the indexes of the query's slots whose digests match. */
@@ -170,4 +170,4 @@ export interface ReplacedMessage {
   readonly records: readonly NamedRecord[];
 }
 
-export type RepairMessage = RepairRequest | RepairAnswer | PurgeOrder | ComparedMessage | ReplacedMessage;
+export type RepairMessage = RepairRequest | RepairResponse | PurgeOrder | ComparedMessage | ReplacedMessage;

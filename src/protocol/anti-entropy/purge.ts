@@ -89,8 +89,8 @@ export class PurgeDriver {
 
   /** Returns the time up to which records are purged, rounded down to whole seconds so that it is compact. */
   #throughMs(timeMs: number): number {
-    const { graceMs, maxClockDriftMs, answerTimeoutMs } = this.#options;
-    const marginMs = 2 * maxClockDriftMs + answerTimeoutMs;
+    const { graceMs, maxClockDriftMs, responseTimeoutMs } = this.#options;
+    const marginMs = 2 * maxClockDriftMs + responseTimeoutMs;
     return Math.max(0, Math.floor((timeMs - graceMs - marginMs) / 1000) * 1000);
   }
 
@@ -109,7 +109,7 @@ export class PurgeDriver {
       if (nowMs < this.#nextSweepMs) return;
       this.#begin();
     }
-    this.#look(nowMs, this.#throughMs(timeMs));
+    this.#scan(nowMs, this.#throughMs(timeMs));
     if (this.#sweeps.length === 0 && this.#round === undefined) this.#endSweep(nowMs);
   }
 
@@ -138,10 +138,10 @@ export class PurgeDriver {
    * Scans further slots until the tick's budget is used up or a bucket ends with purgeable slots, and queries the other replicas
    * about those.
    */
-  #look(nowMs: number, throughMs: number): void {
+  #scan(nowMs: number, throughMs: number): void {
     let walks = 0;
     const slots: number[] = [];
-    for (let looked = 0; looked < SLOTS_PER_TICK && walks < WALKS_PER_TICK; looked++) {
+    for (let scanned = 0; scanned < SLOTS_PER_TICK && walks < WALKS_PER_TICK; scanned++) {
       const sweep = this.#sweeps[0];
       if (sweep === undefined) return;
       const slot = sweep.group.slots[this.#position];
@@ -159,11 +159,11 @@ export class PurgeDriver {
       if (this.#contents.deadBefore(bucketId, slot, throughMs)) slots.push(slot);
     }
     const sweep = this.#sweeps[0];
-    if (slots.length > 0 && sweep !== undefined) this.#ask(sweep, slots, throughMs, nowMs);
+    if (slots.length > 0 && sweep !== undefined) this.#sendQuery(sweep, slots, throughMs, nowMs);
   }
 
-  #ask(sweep: Sweep, slots: readonly number[], throughMs: number, nowMs: number): void {
-    const { outbox, answerTimeoutMs, nextId } = this.#options;
+  #sendQuery(sweep: Sweep, slots: readonly number[], throughMs: number, nowMs: number): void {
+    const { outbox, responseTimeoutMs, nextId } = this.#options;
     const { bucketId } = sweep.bucket;
     const { others } = sweep;
     const id = nextId();
@@ -177,7 +177,7 @@ export class PurgeDriver {
       digests,
       agreeing: slots.map(() => 0),
       waiting: new Set(others),
-      deadlineMs: nowMs + answerTimeoutMs,
+      deadlineMs: nowMs + responseTimeoutMs,
     };
     for (const peer of others)
       outbox.sendAfterPersist(peer, { kind: 'purge-query', id, bucketId, slots, digests });
@@ -185,7 +185,7 @@ export class PurgeDriver {
   }
 
   /** Handles a response to the current query, and ignores any other. */
-  answer(from: NodeId, id: number, equal: readonly number[]): void {
+  handleResponse(from: NodeId, id: number, equal: readonly number[]): void {
     const round = this.#round;
     if (round === undefined || round.id !== id || !round.waiting.delete(from)) return;
     for (const position of equal) if (position < round.agreeing.length) round.agreeing[position]!++;
@@ -217,7 +217,7 @@ export class PurgeDriver {
     if (slots.length === 0) return;
     for (const peer of others)
       this.#options.outbox.send(peer, { kind: 'purge', bucketId, throughMs, slots, digests });
-    this.carryOut(bucketId, throughMs, slots, digests);
+    this.execute(bucketId, throughMs, slots, digests);
   }
 
   /** True when all n replicas, this one and the others, have reported the same digest. */
@@ -226,7 +226,7 @@ export class PurgeDriver {
   }
 
   /** Drops the dead records of slots whose digest is still the reported one. */
-  carryOut(bucketId: number, throughMs: number, slots: readonly number[], digests: readonly number[]): void {
+  execute(bucketId: number, throughMs: number, slots: readonly number[], digests: readonly number[]): void {
     for (let i = 0; i < slots.length; i++) {
       const dropped = this.#contents.purge(bucketId, slots[i]!, digests[i], throughMs);
       if (dropped > 0) this.#options.outbox.counters.purged += dropped;

@@ -8,7 +8,7 @@
  * - a batch is journaled as it arrived, once any of it was applied, except for records that were refused though a replay would
  *   accept them.
  */
-import { slotOfToken, tokenOf } from '../../base/slots.js';
+import { computeKeyHash, keyHashToSlot } from '../../base/slots.js';
 import { forEachMutation, MutationEncoder } from '../quorum/codec.js';
 import type { MutationBatch } from '../quorum/types.js';
 import { highestVersionAt } from '../time/hybrid-clock.js';
@@ -33,21 +33,21 @@ export function rangeEnd(range: RangeName): number {
 
 /** Returns the key hashes and versions of a range's records, and the sum of their digests. */
 export function listRange(contents: ReplicaContents, range: RangeName): Omit<ListedRange, 'range'> {
-  const tokens: number[] = [];
+  const keyHashes: number[] = [];
   const versions: number[] = [];
   let digest = 0;
   contents.scanVersions(
     range.bucketId,
     rangeStart(range),
     rangeEnd(range),
-    (token, _key, version, _expiry, added) => {
-      tokens.push(token);
+    (keyHash, _key, version, _expiry, added) => {
+      keyHashes.push(keyHash);
       versions.push(version);
       digest = (digest + added) >>> 0;
       return true;
     },
   );
-  return { tokens, versions, digest };
+  return { keyHashes, versions, digest };
 }
 
 /** Gathers records into one batch of bounded size. */
@@ -70,19 +70,19 @@ export class RecordPacker {
   }
 
   /**
-   * Adds the records from `fromToken` up to, but not including, `toToken`, until the batch is full. Returns the key hash to
-   * continue from, or `toToken` if all were added.
+   * Adds the records from `fromKeyHash` up to, but not including, `toKeyHash`, until the batch is full. Returns the key hash to
+   * continue from, or `toKeyHash` if all were added.
    */
-  addRange(bucketId: number, fromToken: number, toToken: number): number {
+  addRange(bucketId: number, fromKeyHash: number, toKeyHash: number): number {
     const encoder = this.#encoder;
     let last = -1;
-    let resume = toToken;
-    this.#contents.scanRange(bucketId, fromToken, toToken, (token, key, record) => {
-      if (token !== last && this.isFull) {
-        resume = token;
+    let resume = toKeyHash;
+    this.#contents.scanRange(bucketId, fromKeyHash, toKeyHash, (keyHash, key, record) => {
+      if (keyHash !== last && this.isFull) {
+        resume = keyHash;
         return false;
       }
-      last = token;
+      last = keyHash;
       encoder.add(bucketId, key, record.value, record.version, record.expiresAtMs);
       return true;
     });
@@ -153,12 +153,12 @@ export function mergeRecords(
       rejected.add(position);
       const records = replaced.get(bucketId) ?? { slots: new Set(), records: [] };
       replaced.set(bucketId, records);
-      records.slots.add(slotOfToken(tokenOf(key)));
+      records.slots.add(keyHashToSlot(computeKeyHash(key)));
       records.records.push({ key, version });
     }
     if (result !== 'purged') return;
     refusedPurged++;
-    const slot = slotOfToken(tokenOf(key));
+    const slot = keyHashToSlot(computeKeyHash(key));
     const name = `${bucketId}/${slot}`;
     if (noted.has(name)) return;
     noted.add(name);
@@ -168,7 +168,7 @@ export function mergeRecords(
 }
 
 /** The part of a batch that is journaled. */
-export function journaledOf(batch: MutationBatch, { rejected }: MergeOutcome): MutationBatch {
+export function filterJournaled(batch: MutationBatch, { rejected }: MergeOutcome): MutationBatch {
   if (rejected.size === 0) return batch;
   const encoder = new MutationEncoder();
   forEachMutation(batch.bytes, (bucketId, key, value, version, expiresAtMs, position) => {

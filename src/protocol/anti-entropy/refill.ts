@@ -19,7 +19,7 @@
  * longer count: because they were down when they were told to leave, by an operator who gives up the data that only they have, or
  * because they were told before and have been unreachable for `GONE_MS` since. `waitsFor` names them.
  *
- * Complete slots wait at most `PATIENCE_MS` for the incomplete ones, and are then reported separately.
+ * Complete slots wait at most `PARTIAL_REPORT_DELAY_MS` for the incomplete ones, and are then reported separately.
  */
 import type { NodeId } from '../quorum/types.js';
 import type { FinishedComparison } from './filling.js';
@@ -29,7 +29,7 @@ import type { RepairGroup } from './repair-groups.js';
 const GIVEN_UP_MS = 10_000;
 /** How long to wait for a node that was told to leave. It may only be disconnected, and hold writes that no other node has. */
 const GONE_MS = 600_000;
-const PATIENCE_MS = 3000;
+const PARTIAL_REPORT_DELAY_MS = 3000;
 
 export interface RefillOptions {
   readonly self: NodeId;
@@ -116,7 +116,7 @@ export class Refill {
     }
   }
 
-  /** Reports the filled slots once all are complete, or once some have been complete for `PATIENCE_MS`. */
+  /** Reports the filled slots once all are complete, or once some have been complete for `PARTIAL_REPORT_DELAY_MS`. */
   tick(nowMs: number, isReachable: (peer: NodeId) => boolean): void {
     const open = [...this.#tasks.values()].filter(({ isReported }) => !isReported);
     const concerned = new Set(open.flatMap(({ others }) => others));
@@ -130,7 +130,7 @@ export class Refill {
     if (lacking.length === open.length) return;
     if (lacking.length > 0) {
       this.#partlySinceMs ??= nowMs;
-      if (nowMs - this.#partlySinceMs < PATIENCE_MS) return;
+      if (nowMs - this.#partlySinceMs < PARTIAL_REPORT_DELAY_MS) return;
     }
     this.#partlySinceMs = undefined;
     for (const task of open) task.isReported = !lacking.includes(task);

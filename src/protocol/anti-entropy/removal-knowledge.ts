@@ -26,7 +26,7 @@
 import type { NodeId } from '../quorum/types.js';
 import { COUNTERS_PER_MS, MAX_ORDINALS } from '../time/hybrid-clock.js';
 import type { NamedRecord, RemovalState } from './messages.js';
-import { type RepairGroup, repairPeersIn } from './repair-groups.js';
+import { listRepairPeers, type RepairGroup } from './repair-groups.js';
 import type { RepairOutbox } from './repair-outbox.js';
 import type { RemovalContents, RemovingBucket } from './types.js';
 
@@ -50,7 +50,7 @@ interface Known {
 }
 
 /** The latest comparison, begun by either side. */
-interface Begun {
+interface StartedComparison {
   readonly id: number;
   readonly atMs: number;
   /** The highest versions here at that time, by bucket. */
@@ -61,7 +61,7 @@ interface Pair {
   readonly group: RepairGroup;
   readonly peer: NodeId;
   readonly known: Map<number, Known>;
-  begun: Begun | undefined;
+  begun: StartedComparison | undefined;
 }
 
 export interface RemovalKnowledgeOptions {
@@ -69,7 +69,7 @@ export interface RemovalKnowledgeOptions {
   readonly contents: RemovalContents;
   readonly outbox: RepairOutbox;
   readonly intervalMs: number;
-  readonly answerTimeoutMs: number;
+  readonly responseTimeoutMs: number;
   readonly maxClockDriftMs: number;
 }
 
@@ -91,13 +91,13 @@ export class RemovalKnowledge {
 
   setGroups(groups: readonly RepairGroup[]): void {
     const { self } = this.#options;
-    const before = new Map(this.#pairs.map((pair) => [nameOf(pair), pair]));
+    const before = new Map(this.#pairs.map((pair) => [formatKey(pair), pair]));
     this.#pairs = [];
     for (const group of groups) {
       if (!group.members.includes(self)) continue;
       for (const peer of group.members) {
         if (peer === self) continue;
-        const known = before.get(nameOf({ group, peer }))?.known ?? new Map<number, Known>();
+        const known = before.get(formatKey({ group, peer }))?.known ?? new Map<number, Known>();
         this.#pairs.push({ group, peer, known, begun: undefined });
       }
     }
@@ -114,7 +114,7 @@ export class RemovalKnowledge {
     this.#applyAll();
   }
 
-  #knownOf(pair: Pair, bucketId: number): Known {
+  #getKnown(pair: Pair, bucketId: number): Known {
     let known = pair.known.get(bucketId);
     if (known === undefined) {
       known = { seenMs: NEVER_MS, learnedMs: NEVER_MS, learnedVersion: 0, doubtedMs: NEVER_MS };
@@ -126,7 +126,7 @@ export class RemovalKnowledge {
   // Comparisons
 
   /** A comparison begins, requested by this node or by the peer. */
-  begun(group: number, peer: NodeId, id: number): void {
+  comparisonStarted(group: number, peer: NodeId, id: number): void {
     const pair = this.#pairs.find((one) => one.group.group === group && one.peer === peer);
     if (pair === undefined) return;
     const { contents } = this.#options;
@@ -139,23 +139,23 @@ export class RemovalKnowledge {
 
   /** A comparison requested by this node is complete for these buckets. */
   ended(peer: NodeId, id: number, bucketIds: readonly number[]): void {
-    const pair = this.#pairBegun(peer, id);
+    const pair = this.#findStartedPair(peer, id);
     if (pair === undefined) return;
-    const states = this.#statesOf(pair, new Set(bucketIds));
+    const states = this.#listStates(pair, new Set(bucketIds));
     if (states.length > 0)
       this.#options.outbox.sendAfterPersist(peer, { kind: 'compared', id, buckets: states });
   }
 
   /**
-   * Handles the peer's report of what it learned from a comparison. If `answers` is true, the peer initiated the comparison and
+   * Handles the peer's report of what it learned from a comparison. If `mustReply` is true, the peer initiated the comparison and
    * expects the same report in return.
    */
-  compared(peer: NodeId, id: number, buckets: readonly RemovalState[], answers: boolean): void {
-    const pair = this.#pairBegun(peer, id);
+  compared(peer: NodeId, id: number, buckets: readonly RemovalState[], mustReply: boolean): void {
+    const pair = this.#findStartedPair(peer, id);
     if (pair?.begun === undefined) return;
     const { atMs } = pair.begun;
     const own = new Map(
-      this.#statesOf(pair, new Set(buckets.map(({ bucketId }) => bucketId))).map((state) => [
+      this.#listStates(pair, new Set(buckets.map(({ bucketId }) => bucketId))).map((state) => [
         state.bucketId,
         state,
       ]),
@@ -163,13 +163,13 @@ export class RemovalKnowledge {
     for (const { bucketId, hasLearned, version } of buckets) {
       const state = own.get(bucketId);
       if (state === undefined) continue;
-      const known = this.#knownOf(pair, bucketId);
+      const known = this.#getKnown(pair, bucketId);
       if (hasLearned) known.seenMs = atMs;
       if (!state.hasLearned) continue;
       known.learnedMs = atMs;
       known.learnedVersion = Math.max(known.learnedVersion, version);
     }
-    if (answers)
+    if (mustReply)
       this.#options.outbox.sendAfterPersist(peer, {
         kind: 'compared-answer',
         id,
@@ -179,22 +179,22 @@ export class RemovalKnowledge {
     this.#applyAll();
   }
 
-  #pairBegun(peer: NodeId, id: number): Pair | undefined {
+  #findStartedPair(peer: NodeId, id: number): Pair | undefined {
     return this.#pairs.find((pair) => pair.peer === peer && pair.begun?.id === id);
   }
 
   /** What this node has learned by the latest comparison. */
-  #statesOf(pair: Pair, bucketIds: ReadonlySet<number>): RemovalState[] {
-    const { begun } = pair;
-    if (begun === undefined) return [];
+  #listStates(pair: Pair, bucketIds: ReadonlySet<number>): RemovalState[] {
+    const { begun: comparisonStarted } = pair;
+    if (comparisonStarted === undefined) return [];
     const states: RemovalState[] = [];
-    for (const [bucketId, version] of begun.versions) {
+    for (const [bucketId, version] of comparisonStarted.versions) {
       if (!bucketIds.has(bucketId)) continue;
       const sinceMs = Math.max(
-        this.#knownOf(pair, bucketId).doubtedMs,
+        this.#getKnown(pair, bucketId).doubtedMs,
         this.#options.contents.takenLateMs(bucketId),
       );
-      states.push({ bucketId, hasLearned: sinceMs < begun.atMs, version });
+      states.push({ bucketId, hasLearned: sinceMs < comparisonStarted.atMs, version });
     }
     return states;
   }
@@ -206,7 +206,7 @@ export class RemovalKnowledge {
 
   #doubt(peer: NodeId, bucketId: number): void {
     for (const pair of this.#pairs)
-      if (pair.peer === peer) this.#knownOf(pair, bucketId).doubtedMs = this.#nowMs;
+      if (pair.peer === peer) this.#getKnown(pair, bucketId).doubtedMs = this.#nowMs;
   }
 
   #applyAll(): void {
@@ -217,11 +217,11 @@ export class RemovalKnowledge {
   #apply(bucket: RemovingBucket): void {
     const { bucketId } = bucket;
     let learnedVersion = Number.POSITIVE_INFINITY;
-    for (const { group } of this.#pairsOf(bucket)) {
-      const versions = this.#pairsOf(bucket)
+    for (const { group } of this.#listPairs(bucket)) {
+      const versions = this.#listPairs(bucket)
         .filter((pair) => pair.group === group)
-        .map((pair) => this.#knownOf(pair, bucketId).learnedVersion);
-      learnedVersion = Math.min(learnedVersion, nthHighest(versions, spareOf(bucket, group)) ?? 0);
+        .map((pair) => this.#getKnown(pair, bucketId).learnedVersion);
+      learnedVersion = Math.min(learnedVersion, nthHighest(versions, countMissable(bucket, group)) ?? 0);
     }
     if (learnedVersion === Number.POSITIVE_INFINITY) learnedVersion = 0;
     // Writes in progress may have a version from a clock that is behind.
@@ -229,20 +229,22 @@ export class RemovalKnowledge {
     this.#options.contents.noteKnowledge(bucketId, {
       seenByAllMs: this.#seenByAllMs(bucket),
       learnedVersion: Math.max(0, learnedVersion - margin),
-      isBeingCompared: this.#pairsOf(bucket).some(({ begun }) => begun !== undefined),
+      isBeingCompared: this.#listPairs(bucket).some(
+        ({ begun: comparisonStarted }) => comparisonStarted !== undefined,
+      ),
     });
   }
 
-  #pairsOf(bucket: RemovingBucket): Pair[] {
+  #listPairs(bucket: RemovingBucket): Pair[] {
     const { self } = this.#options;
     return this.#pairs.filter(({ group, peer }) => {
-      const replicas = repairPeersIn(group, bucket);
+      const replicas = listRepairPeers(group, bucket);
       return replicas.includes(self) && replicas.includes(peer);
     });
   }
 
   #seenByAllMs(bucket: RemovingBucket): number {
-    const times = this.#pairsOf(bucket).map((pair) => this.#knownOf(pair, bucket.bucketId).seenMs);
+    const times = this.#listPairs(bucket).map((pair) => this.#getKnown(pair, bucket.bucketId).seenMs);
     return Math.min(...times);
   }
 
@@ -255,9 +257,9 @@ export class RemovalKnowledge {
   seenMs(peer: NodeId, bucketId: number): number {
     const bucket = this.#removing(bucketId);
     if (bucket === undefined) return Number.POSITIVE_INFINITY;
-    const pairs = this.#pairsOf(bucket).filter((pair) => pair.peer === peer);
-    if (pairs.some(({ group }) => spareOf(bucket, group) > 1)) return this.#seenByAllMs(bucket);
-    return Math.min(...pairs.map((pair) => this.#knownOf(pair, bucketId).seenMs));
+    const pairs = this.#listPairs(bucket).filter((pair) => pair.peer === peer);
+    if (pairs.some(({ group }) => countMissable(bucket, group) > 1)) return this.#seenByAllMs(bucket);
+    return Math.min(...pairs.map((pair) => this.#getKnown(pair, bucketId).seenMs));
   }
 
   #removing(bucketId: number): RemovingBucket | undefined {
@@ -280,11 +282,11 @@ export class RemovalKnowledge {
   refused(peer: NodeId, bucketId: number, unusedMs: number, records: readonly NamedRecord[]): void {
     const bucket = this.#removing(bucketId);
     if (bucket === undefined) return;
-    const { contents, intervalMs, answerTimeoutMs } = this.#options;
+    const { contents, intervalMs, responseTimeoutMs } = this.#options;
     const learnedMs = this.#learnedFromOthersMs(bucket, peer);
-    if (learnedMs > this.#nowMs - unusedMs + answerTimeoutMs) return;
+    if (learnedMs > this.#nowMs - unusedMs + responseTimeoutMs) return;
     if (learnedMs > this.#nowMs - REGULAR_INTERVALS * intervalMs) this.#doubt(peer, bucketId);
-    else for (const { key, version } of records) contents.giveUp(bucketId, key, version);
+    else for (const { key, version } of records) contents.dropRecord(bucketId, key, version);
   }
 
   /**
@@ -293,21 +295,21 @@ export class RemovalKnowledge {
    */
   #learnedFromOthersMs(bucket: RemovingBucket, peer: NodeId): number {
     const { bucketId } = bucket;
-    const pairs = this.#pairsOf(bucket);
+    const pairs = this.#listPairs(bucket);
     let learnedMs = Number.POSITIVE_INFINITY;
     for (const { group } of pairs.filter((pair) => pair.peer === peer)) {
       const times = pairs
         .filter((pair) => pair.group === group && pair.peer !== peer)
-        .map((pair) => this.#knownOf(pair, bucketId).learnedMs);
-      learnedMs = Math.min(learnedMs, nthHighest(times, spareOf(bucket, group)) ?? NEVER_MS);
+        .map((pair) => this.#getKnown(pair, bucketId).learnedMs);
+      learnedMs = Math.min(learnedMs, nthHighest(times, countMissable(bucket, group)) ?? NEVER_MS);
     }
     return learnedMs > this.#options.contents.takenLateMs(bucketId) ? learnedMs : NEVER_MS;
   }
 }
 
 /** Number of replicas in a group that an acknowledged write may have missed. */
-function spareOf(bucket: RemovingBucket, group: RepairGroup): number {
-  const replicas = repairPeersIn(group, bucket).length;
+function countMissable(bucket: RemovingBucket, group: RepairGroup): number {
+  const replicas = listRepairPeers(group, bucket).length;
   return replicas - Math.min(bucket.w, replicas);
 }
 
@@ -317,6 +319,6 @@ function nthHighest(values: readonly number[], nth: number): number | undefined 
   return [...values].sort((one, other) => other - one)[nth - 1];
 }
 
-function nameOf({ group, peer }: Pick<Pair, 'group' | 'peer'>): string {
+function formatKey({ group, peer }: Pick<Pair, 'group' | 'peer'>): string {
   return `${group.group}/${group.members.join(',')}/${peer}`;
 }

@@ -52,7 +52,7 @@ export interface ReplicasOfBucket {
 }
 
 /** All replicas that hold the bucket's records of these slots. */
-export function repairPeersIn(
+export function listRepairPeers(
   { members, changing }: RepairGroup,
   { bucketId, n }: Pick<RepairedBucket, 'bucketId' | 'n'>,
 ): readonly NodeId[] {

@@ -10,17 +10,17 @@
 import type { MutationBatch, NodeId } from '../quorum/types.js';
 import { childDigests, rootDigest } from './merkle.js';
 import {
-  type ComparedAnswer,
+  type ComparedResponse,
   type ListedRange,
   type PurgeNote,
-  type RangeAnswer,
   type RangeName,
+  type RepairRangeResponse,
   type RepairRequest,
   type RootOfBucket,
   WHOLE,
 } from './messages.js';
 import {
-  journaledOf,
+  filterJournaled,
   listRange,
   type MergeOutcome,
   mergeRecords,
@@ -36,14 +36,14 @@ import type { AntiEntropyOptions, ReplicaContents } from './types.js';
 const NOTHING_COMPARED = { differing: [], skipped: [] };
 
 /** Finds the slots of a group, if this node has the same layout. */
-export type SlotsOf = (group: number, layout: number) => readonly number[] | undefined;
+export type SlotLookup = (group: number, layout: number) => readonly number[] | undefined;
 
 export class RepairResponder {
   readonly #contents: ReplicaContents;
   readonly #removals: RemovalKnowledge | undefined;
   readonly #maxClockDriftMs: number;
   readonly #outbox: RepairOutbox;
-  readonly #slotsOf: SlotsOf;
+  readonly #findSlots: SlotLookup;
   readonly #maxRecordBytes: number;
   readonly #isFilling: () => boolean;
 
@@ -51,24 +51,24 @@ export class RepairResponder {
     options: AntiEntropyOptions,
     outbox: RepairOutbox,
     removals: RemovalKnowledge | undefined,
-    slotsOf: SlotsOf,
+    findSlots: SlotLookup,
     maxRecordBytes: number,
   ) {
     this.#removals = removals;
     this.#contents = options.contents;
     this.#maxClockDriftMs = options.maxClockDriftMs;
     this.#outbox = outbox;
-    this.#slotsOf = slotsOf;
+    this.#findSlots = findSlots;
     this.#maxRecordBytes = maxRecordBytes;
     this.#isFilling = () => options.filling?.isFilling() ?? false;
   }
 
-  answer(from: NodeId, request: RepairRequest, timeMs: number): void {
+  respond(from: NodeId, request: RepairRequest, timeMs: number): void {
     const { id } = request;
     switch (request.kind) {
       case 'roots': {
-        this.#removals?.begun(request.group, from, id);
-        const slots = this.#slotsOf(request.group, request.layout);
+        this.#removals?.comparisonStarted(request.group, from, id);
+        const slots = this.#findSlots(request.group, request.layout);
         const filling = this.#isFilling();
         const agreed = slots !== undefined;
         const compared = agreed ? this.#compareRoots(slots, request) : NOTHING_COMPARED;
@@ -76,20 +76,20 @@ export class RepairResponder {
         return;
       }
       case 'compare': {
-        const slots = this.#slotsOf(request.group, request.layout);
+        const slots = this.#findSlots(request.group, request.layout);
         const ranges = slots === undefined ? [] : this.#compare(slots, request);
         this.#outbox.send(from, { kind: 'compare-answer', id, ranges });
         return;
       }
       case 'list': {
         const packer = new RecordPacker(this.#contents, this.#maxRecordBytes);
-        const ranges = request.ranges.map((listed) => this.#answerList(listed, packer));
+        const ranges = request.ranges.map((listed) => this.#respondToList(listed, packer));
         this.#outbox.send(from, { kind: 'records', id, batch: packer.take(), ranges });
         return;
       }
       case 'want': {
         const packer = new RecordPacker(this.#contents, this.#maxRecordBytes);
-        const ranges = request.ranges.map((range) => answerWant(range, packer));
+        const ranges = request.ranges.map((range) => respondToWant(range, packer));
         this.#outbox.send(from, { kind: 'records', id, batch: packer.take(), ranges });
         return;
       }
@@ -118,7 +118,7 @@ export class RepairResponder {
       timeMs,
       (bucketId) => removals?.seenMs(from, bucketId) ?? Number.POSITIVE_INFINITY,
     );
-    if (outcome.applied > 0) this.#outbox.journal(journaledOf(batch, outcome));
+    if (outcome.applied > 0) this.#outbox.journal(filterJournaled(batch, outcome));
     this.#outbox.counters.keysMended += outcome.applied;
     this.#outbox.counters.refusedPurged += outcome.refusedPurged;
     for (const bucketId of outcome.ahead) removals?.missed(from, bucketId);
@@ -155,7 +155,10 @@ export class RepairResponder {
     return { differing, skipped };
   }
 
-  #compare(slots: readonly number[], request: Extract<RepairRequest, { kind: 'compare' }>): ComparedAnswer[] {
+  #compare(
+    slots: readonly number[],
+    request: Extract<RepairRequest, { kind: 'compare' }>,
+  ): ComparedResponse[] {
     return request.ranges.map(({ bucketId, level, index, digests }) => {
       const own = childDigests(this.#contents, bucketId, slots, level, index, request.salt);
       let differing = 0;
@@ -174,26 +177,26 @@ export class RepairResponder {
    * newer there are requested. Keys with the same hash are told apart only by their versions: when these differ, all of them go
    * both ways.
    */
-  #answerList(listed: ListedRange, packer: RecordPacker): RangeAnswer {
-    const { range, tokens, versions } = listed;
+  #respondToList(listed: ListedRange, packer: RecordPacker): RepairRangeResponse {
+    const { range, keyHashes, versions } = listed;
     const { bucketId } = range;
-    const toToken = rangeEnd(range);
+    const toKeyHash = rangeEnd(range);
     const own = listRange(this.#contents, range);
     const wanted: number[] = [];
     let different = false;
     let theirs = 0;
     let ours = 0;
-    while (theirs < tokens.length || ours < own.tokens.length) {
-      const token = Math.min(tokens[theirs] ?? toToken, own.tokens[ours] ?? toToken);
+    while (theirs < keyHashes.length || ours < own.keyHashes.length) {
+      const keyHash = Math.min(keyHashes[theirs] ?? toKeyHash, own.keyHashes[ours] ?? toKeyHash);
       let theirEnd = theirs;
-      while (tokens[theirEnd] === token) theirEnd++;
+      while (keyHashes[theirEnd] === keyHash) theirEnd++;
       let ourEnd = ours;
-      while (own.tokens[ourEnd] === token) ourEnd++;
-      const needs = compareToken(versions, theirs, theirEnd, own.versions, ours, ourEnd);
+      while (own.keyHashes[ourEnd] === keyHash) ourEnd++;
+      const needs = compareKeyHash(versions, theirs, theirEnd, own.versions, ours, ourEnd);
       if (needs !== NEITHER) different = true;
       if (needs === OURS || needs === BOTH) {
-        if (packer.isFull) return { wanted, resume: token - rangeBegin(range) };
-        packer.addRange(bucketId, token, token + 4);
+        if (packer.isFull) return { wanted, resume: keyHash - rangeBegin(range) };
+        packer.addRange(bucketId, keyHash, keyHash + 4);
       }
       if (needs === THEIRS || needs === BOTH)
         for (let position = theirs; position < theirEnd; position++) wanted.push(position);
@@ -211,7 +214,7 @@ const THEIRS = 2;
 const BOTH = 3;
 
 /** Returns whose records of one key hash must be sent to the other side, judging by their versions (both in key order). */
-function compareToken(
+function compareKeyHash(
   theirs: readonly number[],
   theirStart: number,
   theirEnd: number,
@@ -235,18 +238,18 @@ function compareToken(
 }
 
 /** All versions are equal but the records are not: both sides exchange theirs, and merging decides. */
-function exchangeAll(listed: ListedRange, packer: RecordPacker): RangeAnswer {
-  const { range, tokens } = listed;
-  const toToken = rangeEnd(range);
-  const next = packer.addRange(range.bucketId, rangeStart(range), toToken);
+function exchangeAll(listed: ListedRange, packer: RecordPacker): RepairRangeResponse {
+  const { range, keyHashes } = listed;
+  const toKeyHash = rangeEnd(range);
+  const next = packer.addRange(range.bucketId, rangeStart(range), toKeyHash);
   const wanted: number[] = [];
-  for (let position = 0; position < tokens.length && tokens[position]! < next; position++)
+  for (let position = 0; position < keyHashes.length && keyHashes[position]! < next; position++)
     wanted.push(position);
-  return { wanted, resume: next === toToken ? WHOLE : next - rangeBegin(range) };
+  return { wanted, resume: next === toKeyHash ? WHOLE : next - rangeBegin(range) };
 }
 
-function answerWant(range: RangeName, packer: RecordPacker): RangeAnswer {
-  const toToken = rangeEnd(range);
-  const next = packer.addRange(range.bucketId, rangeStart(range), toToken);
-  return { wanted: [], resume: next === toToken ? WHOLE : next - rangeBegin(range) };
+function respondToWant(range: RangeName, packer: RecordPacker): RepairRangeResponse {
+  const toKeyHash = rangeEnd(range);
+  const next = packer.addRange(range.bucketId, rangeStart(range), toKeyHash);
+  return { wanted: [], resume: next === toKeyHash ? WHOLE : next - rangeBegin(range) };
 }

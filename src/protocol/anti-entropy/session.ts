@@ -8,12 +8,18 @@
  *
  * Invariants:
  * - at most `WINDOW` requests are in flight, each bounded in bytes and in scanned records;
- * - sent and received bytes count against the node's rate limit (`Allowance`); when that is used up the session waits.
+ * - sent and received bytes count against the node's rate limit (`ByteBudget`); when that is used up the session waits.
  */
 import { LIMITS } from '../../base/limits.js';
 import type { MutationBatch, NodeId } from '../quorum/types.js';
-import { childDigests, childrenOf, rangeWidth, rootDigest, SLOT_LEVEL, TOKEN_LEVEL } from './merkle.js';
-import { type PurgeNote, type RangeName, type RepairAnswer, type RepairRequest, WHOLE } from './messages.js';
+import { childDigests, countChildren, KEY_HASH_LEVEL, rangeWidth, rootDigest, SLOT_LEVEL } from './merkle.js';
+import {
+  type PurgeNote,
+  type RangeName,
+  type RepairRequest,
+  type RepairResponse,
+  WHOLE,
+} from './messages.js';
 import { listRange, RecordPacker, rangeBegin, rangeEnd, rangeStart } from './records.js';
 import type { RepairedBucket } from './repair-groups.js';
 import type { RepairOutbox } from './repair-outbox.js';
@@ -33,7 +39,7 @@ const MAX_WANTED_RANGES = 1024;
 /** Up to this number of records on both sides a list costs no more than sixteen digests. */
 const LIST_RECORDS = 8;
 /** Key hashes with more records than this are exchanged without a list. */
-const MAX_TOKEN_RECORDS = 1024;
+const MAX_KEY_HASH_RECORDS = 1024;
 
 /** Bytes of records in one message: half a frame, so that the message fits into one. A single larger record is sent alone. */
 export const MAX_RECORD_BYTES = LIMITS.maxFrameBytes / 2;
@@ -48,7 +54,7 @@ interface Differing {
 }
 
 /** A request that awaits its response. */
-type Asked =
+type PendingRequest =
   | { readonly kind: 'roots'; readonly sentAtMs: number; readonly bucketIds: readonly number[] }
   | {
       readonly kind: 'compare';
@@ -61,13 +67,13 @@ type Asked =
       readonly kind: 'list';
       readonly sentAtMs: number;
       readonly ranges: readonly RangeName[];
-      readonly tokens: readonly (readonly number[])[];
+      readonly keyHashes: readonly (readonly number[])[];
     }
   | { readonly kind: 'want'; readonly sentAtMs: number; readonly ranges: readonly RangeName[] }
   | { readonly kind: 'push'; readonly sentAtMs: number };
 
 /** Bytes that a node's sessions may still transfer; the owner of the session refills it over time. */
-export interface Allowance {
+export interface ByteBudget {
   bytes: number;
 }
 
@@ -81,7 +87,7 @@ export interface SessionOptions {
   readonly outbox: RepairOutbox;
   /** Merges the received records. */
   readonly responder: RepairResponder;
-  readonly allowance: Allowance;
+  readonly budget: ByteBudget;
   readonly salt: number;
   /** Returns the id for the next request. */
   readonly nextId: () => number;
@@ -96,7 +102,7 @@ export class RepairSession {
   /** Identifies the comparison at both replicas. */
   id = 0;
   readonly #options: SessionOptions;
-  readonly #asked = new Map<number, Asked>();
+  readonly #pending = new Map<number, PendingRequest>();
   readonly #compares: Differing[] = [];
   readonly #lists: RangeName[] = [];
   readonly #wants: RangeName[] = [];
@@ -116,7 +122,7 @@ export class RepairSession {
 
   /** True once all differences have been dealt with. */
   get isDone(): boolean {
-    return this.#abandoned || (this.#asked.size === 0 && !this.#hasWork());
+    return this.#abandoned || (this.#pending.size === 0 && !this.#hasWork());
   }
 
   get wasAbandoned(): boolean {
@@ -142,7 +148,7 @@ export class RepairSession {
   /** When the oldest request in flight was sent, or Infinity if there is none. */
   get waitingSinceMs(): number {
     let since = Number.POSITIVE_INFINITY;
-    for (const asked of this.#asked.values()) since = Math.min(since, asked.sentAtMs);
+    for (const pending of this.#pending.values()) since = Math.min(since, pending.sentAtMs);
     return since;
   }
 
@@ -156,55 +162,60 @@ export class RepairSession {
     }));
     const id = this.#options.nextId();
     this.id = id;
-    this.#asked.set(id, { kind: 'roots', sentAtMs: nowMs, bucketIds: roots.map((root) => root.bucketId) });
+    this.#pending.set(id, { kind: 'roots', sentAtMs: nowMs, bucketIds: roots.map((root) => root.bucketId) });
     this.#sendCompared({ kind: 'roots', id, group, layout, salt, buckets: roots });
   }
 
   abandon(): void {
     this.#abandoned = true;
-    this.#asked.clear();
+    this.#pending.clear();
   }
 
   /** Handles a response. Returns false if it does not belong to a request of this session. */
-  answer(message: RepairAnswer, sizeBytes: number, nowMs: number, timeMs: number): boolean {
-    const asked = this.#asked.get(message.id);
-    if (asked === undefined) return false;
-    this.#asked.delete(message.id);
+  handleResponse(message: RepairResponse, sizeBytes: number, nowMs: number, timeMs: number): boolean {
+    const pending = this.#pending.get(message.id);
+    if (pending === undefined) return false;
+    this.#pending.delete(message.id);
     const { counters } = this.#options.outbox;
-    this.#options.allowance.bytes -= sizeBytes;
+    this.#options.budget.bytes -= sizeBytes;
     counters.bytesMoved += sizeBytes;
     counters.bytesCompared += sizeBytes;
-    if (message.kind === 'roots-answer' && asked.kind === 'roots') {
+    if (message.kind === 'roots-answer' && pending.kind === 'roots') {
       if (!message.agreed) {
         this.abandon();
         return true;
       }
       this.peerIsFilling = message.filling;
       for (const position of message.skipped) {
-        const bucketId = asked.bucketIds[position];
+        const bucketId = pending.bucketIds[position];
         if (bucketId !== undefined) this.#incomplete.add(bucketId);
       }
       this.#foundDifferences = message.differing.length > 0;
       for (const position of message.differing) {
-        const bucketId = asked.bucketIds[position];
+        const bucketId = pending.bucketIds[position];
         if (bucketId !== undefined) this.#compares.push({ bucketId, level: 0, index: 0, ownCount: 0 });
       }
-    } else if (message.kind === 'compare-answer' && asked.kind === 'compare') {
-      if (message.ranges.length !== asked.ranges.length) {
+    } else if (message.kind === 'compare-answer' && pending.kind === 'compare') {
+      if (message.ranges.length !== pending.ranges.length) {
         this.abandon();
         return true;
       }
-      message.ranges.forEach((answer, position) => {
-        this.#descend(asked.ranges[position]!, asked.counts[position]!, answer.differing, answer.counts);
+      message.ranges.forEach((handleResponse, position) => {
+        this.#descend(
+          pending.ranges[position]!,
+          pending.counts[position]!,
+          handleResponse.differing,
+          handleResponse.counts,
+        );
       });
-    } else if (message.kind === 'records' && (asked.kind === 'list' || asked.kind === 'want')) {
+    } else if (message.kind === 'records' && (pending.kind === 'list' || pending.kind === 'want')) {
       counters.bytesCompared -= message.batch.bytes.length;
       this.#merge(message.batch, timeMs);
-      this.#resume(asked, message);
-    } else if (message.kind === 'pushed' && asked.kind === 'push') {
+      this.#resume(pending, message);
+    } else if (message.kind === 'pushed' && pending.kind === 'push') {
       this.#options.responder.applyNotes(message.notes);
     }
-    this.pump(nowMs);
+    this.sendRequests(nowMs);
     return true;
   }
 
@@ -224,7 +235,7 @@ export class RepairSession {
   ): void {
     const { bucketId } = range;
     const level = range.level + 1;
-    const children = childrenOf(range.level);
+    const children = countChildren(range.level);
     let next = 0;
     for (let child = 0; child < children; child++) {
       if ((differing & (1 << child)) === 0) continue;
@@ -238,10 +249,10 @@ export class RepairSession {
       const name = { bucketId, level, index, skip: 0 };
       if (theirCount === 0) this.#pushes.push(name);
       else if (ownCount === 0) this.#wants.push(name);
-      else if (level === TOKEN_LEVEL && Math.max(ownCount, theirCount) > MAX_TOKEN_RECORDS) {
+      else if (level === KEY_HASH_LEVEL && Math.max(ownCount, theirCount) > MAX_KEY_HASH_RECORDS) {
         this.#pushes.push(name);
         this.#wants.push(name);
-      } else if (level === TOKEN_LEVEL || Math.max(ownCount, theirCount) <= LIST_RECORDS)
+      } else if (level === KEY_HASH_LEVEL || Math.max(ownCount, theirCount) <= LIST_RECORDS)
         this.#lists.push(name);
       else this.#compares.push({ bucketId, level, index, ownCount });
     }
@@ -249,32 +260,36 @@ export class RepairSession {
 
   /** Records that the other side wants are pushed; unfinished ranges are requested again from where they ended. */
   #resume(
-    asked: Extract<Asked, { kind: 'list' | 'want' }>,
-    message: Extract<RepairAnswer, { kind: 'records' }>,
+    pending: Extract<PendingRequest, { kind: 'list' | 'want' }>,
+    message: Extract<RepairResponse, { kind: 'records' }>,
   ): void {
-    message.ranges.forEach((answer, position) => {
-      const range = asked.ranges[position];
+    message.ranges.forEach((handleResponse, position) => {
+      const range = pending.ranges[position];
       if (range === undefined) return;
-      if (asked.kind === 'list') {
-        for (const wanted of answer.wanted) {
-          const token = asked.tokens[position]![wanted];
-          if (token !== undefined) this.#pushToken(range.bucketId, token);
+      if (pending.kind === 'list') {
+        for (const wanted of handleResponse.wanted) {
+          const keyHash = pending.keyHashes[position]![wanted];
+          if (keyHash !== undefined) this.#pushKeyHash(range.bucketId, keyHash);
         }
       }
-      if (answer.resume === WHOLE || answer.resume < range.skip || answer.resume >= rangeWidth(range.level))
+      if (
+        handleResponse.resume === WHOLE ||
+        handleResponse.resume < range.skip ||
+        handleResponse.resume >= rangeWidth(range.level)
+      )
         return;
-      const rest = { ...range, skip: answer.resume };
-      if (asked.kind === 'list') this.#lists.push(rest);
+      const rest = { ...range, skip: handleResponse.resume };
+      if (pending.kind === 'list') this.#lists.push(rest);
       else this.#wants.push(rest);
     });
   }
 
-  #pushToken(bucketId: number, token: number): void {
-    const index = token / 4;
+  #pushKeyHash(bucketId: number, keyHash: number): void {
+    const index = keyHash / 4;
     const last = this.#pushes.at(-1);
     // Keys with the same hash are adjacent in the list and are pushed together.
-    if (last?.level === TOKEN_LEVEL && last.index === index && last.bucketId === bucketId) return;
-    this.#pushes.push({ bucketId, level: TOKEN_LEVEL, index, skip: 0 });
+    if (last?.level === KEY_HASH_LEVEL && last.index === index && last.bucketId === bucketId) return;
+    this.#pushes.push({ bucketId, level: KEY_HASH_LEVEL, index, skip: 0 });
   }
 
   #hasWork(): boolean {
@@ -288,11 +303,11 @@ export class RepairSession {
   }
 
   /** Sends as many requests as the window and the rate limit permit. */
-  pump(nowMs: number): void {
+  sendRequests(nowMs: number): void {
     while (
       !this.#abandoned &&
-      this.#asked.size < WINDOW &&
-      this.#options.allowance.bytes > 0 &&
+      this.#pending.size < WINDOW &&
+      this.#options.budget.bytes > 0 &&
       this.#hasWork()
     ) {
       if (this.#pushes.length > 0 || this.#notes.length > 0) this.#sendPush(nowMs);
@@ -304,12 +319,12 @@ export class RepairSession {
 
   /** Sends a request that carries only digests, range names or versions. */
   #sendCompared(request: RepairRequest): void {
-    const { outbox, allowance } = this.#options;
+    const { outbox, budget } = this.#options;
     const sizeBytes = outbox.send(this.peer, request);
     outbox.counters.rounds++;
     outbox.counters.bytesMoved += sizeBytes;
     outbox.counters.bytesCompared += sizeBytes;
-    allowance.bytes -= sizeBytes;
+    budget.bytes -= sizeBytes;
   }
 
   #sendCompare(nowMs: number): void {
@@ -331,14 +346,14 @@ export class RepairSession {
       compared.push({ bucketId, level, index, digests: children.digests });
     }
     const id = this.#options.nextId();
-    this.#asked.set(id, { kind: 'compare', sentAtMs: nowMs, ranges, counts });
+    this.#pending.set(id, { kind: 'compare', sentAtMs: nowMs, ranges, counts });
     this.#sendCompared({ kind: 'compare', id, group, layout, salt, ranges: compared });
   }
 
   #sendList(nowMs: number): void {
     const { contents } = this.#options;
     const ranges: RangeName[] = [];
-    const tokens: (readonly number[])[] = [];
+    const keyHashes: (readonly number[])[] = [];
     const lists = [];
     let listed = 0;
     while (listed < MAX_LISTED_RECORDS) {
@@ -346,44 +361,44 @@ export class RepairSession {
       if (range === undefined) break;
       const list = listRange(contents, range);
       // A range that has been emptied in the meantime counts too, because its name is sent.
-      listed += list.tokens.length + 1;
+      listed += list.keyHashes.length + 1;
       ranges.push(range);
-      tokens.push(list.tokens);
+      keyHashes.push(list.keyHashes);
       lists.push({ range, ...list });
     }
     const id = this.#options.nextId();
-    this.#asked.set(id, { kind: 'list', sentAtMs: nowMs, ranges, tokens });
+    this.#pending.set(id, { kind: 'list', sentAtMs: nowMs, ranges, keyHashes });
     this.#sendCompared({ kind: 'list', id, ranges: lists });
   }
 
   #sendWant(nowMs: number): void {
     const ranges = this.#wants.splice(-MAX_WANTED_RANGES);
     const id = this.#options.nextId();
-    this.#asked.set(id, { kind: 'want', sentAtMs: nowMs, ranges });
+    this.#pending.set(id, { kind: 'want', sentAtMs: nowMs, ranges });
     this.#sendCompared({ kind: 'want', id, ranges });
   }
 
   #sendPush(nowMs: number): void {
-    const { contents, outbox, allowance } = this.#options;
+    const { contents, outbox, budget } = this.#options;
     const packer = new RecordPacker(contents, MAX_RECORD_BYTES);
     while (!packer.isFull) {
       const range = this.#pushes.pop();
       if (range === undefined) break;
-      const toToken = rangeEnd(range);
-      const next = packer.addRange(range.bucketId, rangeStart(range), toToken);
-      if (next < toToken) this.#pushes.push({ ...range, skip: next - rangeBegin(range) });
+      const toKeyHash = rangeEnd(range);
+      const next = packer.addRange(range.bucketId, rangeStart(range), toKeyHash);
+      if (next < toKeyHash) this.#pushes.push({ ...range, skip: next - rangeBegin(range) });
     }
     const notes = this.#notes;
     this.#notes = [];
     if (packer.count === 0 && notes.length === 0) return;
     const id = this.#options.nextId();
-    this.#asked.set(id, { kind: 'push', sentAtMs: nowMs });
+    this.#pending.set(id, { kind: 'push', sentAtMs: nowMs });
     const batch = packer.take();
     const sizeBytes = outbox.send(this.peer, { kind: 'push', id, batch, notes });
     outbox.counters.rounds++;
     outbox.counters.keysMoved += batch.count;
     outbox.counters.bytesMoved += sizeBytes;
     outbox.counters.bytesCompared += sizeBytes - batch.bytes.length;
-    allowance.bytes -= sizeBytes;
+    budget.bytes -= sizeBytes;
   }
 }

@@ -18,7 +18,7 @@ export type RepairMergeResult = MergeResult | 'purged' | 'replaced';
 
 /** Return false to stop. */
 export type RepairVersionVisitor = (
-  token: number,
+  keyHash: number,
   key: Buffer,
   version: number,
   expiresAtMs: number,
@@ -27,7 +27,7 @@ export type RepairVersionVisitor = (
 ) => boolean;
 
 /** Return false to stop. The visitor may keep the record's buffers. */
-export type RecordVisitor = (token: number, key: Buffer, record: QuorumRecord) => boolean;
+export type RepairRecordVisitor = (keyHash: number, key: Buffer, record: QuorumRecord) => boolean;
 
 /** A node's records from the point of view of anti-entropy. A dropped bucket counts as empty. */
 export interface ReplicaContents {
@@ -38,9 +38,9 @@ export interface ReplicaContents {
   /** Number of records in a slot, including dead ones; the call is cheap. */
   keyCountInSlot(bucketId: number, slot: number): number;
   /** Visits in key hash order without reading the values. The key may be a view that is valid only during the call. */
-  scanVersions(bucketId: number, fromToken: number, toToken: number, visitor: RepairVersionVisitor): void;
+  scanVersions(bucketId: number, fromKeyHash: number, toKeyHash: number, visitor: RepairVersionVisitor): void;
   /** Visits whole records in key hash order. */
-  scanRange(bucketId: number, fromToken: number, toToken: number, visitor: RecordVisitor): void;
+  scanRange(bucketId: number, fromKeyHash: number, toKeyHash: number, visitor: RepairRecordVisitor): void;
   /**
    * Merges a record of another replica, as `QuorumStore.merge` does, except for records of absent keys in a slot that has been
    * purged: a dead one that the purge covers (`max(version's time, expiry) <= purgedThroughMs`) is `purged`, a live one is taken.
@@ -97,7 +97,7 @@ export interface RemovalContents {
   takenLateMs(bucketId: number): number;
   noteKnowledge(bucketId: number, knowledge: ReplicaKnowledge): void;
   /** Removes a record that is not newer than `version`, unless it marks a deletion. */
-  giveUp(bucketId: number, key: Buffer, version: number): void;
+  dropRecord(bucketId: number, key: Buffer, version: number): void;
 }
 
 /** One encoded message (`codec.ts`) to one peer. */
@@ -130,7 +130,7 @@ export interface AntiEntropyOptions {
   /** The rate limit for the sessions that this node starts, counting both sent and received bytes. */
   readonly maxBytesPerSecond: number;
   /** A session ends when a request has been unanswered for this time. */
-  readonly answerTimeoutMs: number;
+  readonly responseTimeoutMs: number;
   /** Dead records are kept for at least this time. It exceeds the maximum age of hints and the timeout of any request. */
   readonly graceMs: number;
   /** A version further ahead of this node's time is refused. */

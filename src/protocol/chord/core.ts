@@ -17,14 +17,14 @@
 import { distance, isBetween } from './circle.js';
 import { Fingers } from './fingers.js';
 import { Lookup } from './lookup.js';
-import { Place } from './place.js';
+import { MemberNeighbours } from './place.js';
 import type {
   ChordMessage,
   ChordTiming,
   Located,
-  RingAnswer,
   RingMember,
-  RingPlace,
+  RingNeighbours,
+  RingResponse,
   SentMessage,
 } from './types.js';
 
@@ -43,23 +43,23 @@ export interface ChordOptions {
   readonly nowMs: number;
 }
 
-interface Question {
+interface PendingRequest {
   readonly to: RingMember;
   readonly deadlineMs: number;
-  readonly answered: (answer: RingAnswer) => void;
+  readonly onResponse: (response: RingResponse) => void;
   readonly failed: () => void;
 }
 
 export class ChordCore {
   readonly self: RingMember;
   readonly #options: ChordOptions;
-  readonly #place: Place;
+  readonly #neighbours: MemberNeighbours;
   readonly #fingers: Fingers;
-  readonly #questions = new Map<number, Question>();
+  readonly #pendingRequests = new Map<number, PendingRequest>();
   #sent: SentMessage[] = [];
   #nextRequest = 1;
   #nowMs: number;
-  #nextUpkeepMs: number;
+  #nextMaintenanceMs: number;
   #isStabilizing = false;
   #isRenewing = false;
   /** The members through which to join the ring. Empty once this member has joined. */
@@ -69,29 +69,29 @@ export class ChordCore {
     const { self, size, successors, timing, random, nowMs } = options;
     this.self = self;
     this.#options = options;
-    this.#place = new Place(self, successors);
+    this.#neighbours = new MemberNeighbours(self, successors);
     this.#fingers = new Fingers(self.position, size);
     this.#nowMs = nowMs;
-    this.#nextUpkeepMs = nowMs + timing.periodMs * random();
+    this.#nextMaintenanceMs = nowMs + timing.periodMs * random();
   }
 
   /** Starts as one of the first members of the ring. */
   begin(members: readonly RingMember[]): void {
-    this.#place.begin(members, this.#options.size);
+    this.#neighbours.begin(members, this.#options.size);
   }
 
   /** Joins a ring through some of its members. Repeated until one of them answers. */
   join(contacts: readonly RingMember[]): void {
     this.#contacts = contacts;
-    this.#nextUpkeepMs = this.#nowMs;
+    this.#nextMaintenanceMs = this.#nowMs;
   }
 
   get isMember(): boolean {
     return this.#contacts.length === 0;
   }
 
-  get place(): RingPlace {
-    const { predecessor, successors } = this.#place;
+  get neighbours(): RingNeighbours {
+    const { predecessor, successors } = this.#neighbours;
     return { predecessor, successors };
   }
 
@@ -102,7 +102,7 @@ export class ChordCore {
 
   /** Announces the departure, so that the neighbours need not detect it. */
   leave(): void {
-    const { predecessor, successors } = this.#place;
+    const { predecessor, successors } = this.#neighbours;
     for (const neighbour of [successors[0], predecessor])
       if (neighbour !== undefined) this.#send(neighbour, { kind: 'leave', predecessor });
   }
@@ -110,22 +110,22 @@ export class ChordCore {
   /** Finds the member that is responsible for a position. `done` gets undefined when none was found. */
   locate(target: number, done: (located: Located | undefined) => void): void {
     const lookup = new Lookup(target, this.#options.size);
-    lookup.begin(this.self, this.#answerFor(target));
+    lookup.begin(this.self, this.#buildResponse(target));
     this.#follow(lookup, done);
   }
 
   tick(nowMs: number): void {
     this.#nowMs = nowMs;
-    for (const [request, question] of this.#questions) {
-      if (nowMs < question.deadlineMs) continue;
-      this.#questions.delete(request);
-      this.#fingers.drop(question.to.position);
-      question.failed();
+    for (const [request, pending] of this.#pendingRequests) {
+      if (nowMs < pending.deadlineMs) continue;
+      this.#pendingRequests.delete(request);
+      this.#fingers.drop(pending.to.position);
+      pending.failed();
     }
-    if (nowMs < this.#nextUpkeepMs) return;
+    if (nowMs < this.#nextMaintenanceMs) return;
     const { timing, random } = this.#options;
-    this.#nextUpkeepMs = nowMs + timing.periodMs * (0.75 + random() / 2);
-    if (!this.isMember) this.#seekPlace();
+    this.#nextMaintenanceMs = nowMs + timing.periodMs * (0.75 + random() / 2);
+    if (!this.isMember) this.#findJoinPosition();
     else {
       if (!this.#isStabilizing) this.#stabilize();
       if (!this.#isRenewing) this.#renewFinger();
@@ -135,17 +135,17 @@ export class ChordCore {
   receive(from: RingMember, message: ChordMessage, nowMs: number): void {
     this.#nowMs = nowMs;
     if (message.kind === 'answer') {
-      const question = this.#questions.get(message.request);
-      if (question?.to.position !== from.position) return;
-      this.#questions.delete(message.request);
-      question.answered(message.answer);
+      const pending = this.#pendingRequests.get(message.request);
+      if (pending?.to.position !== from.position) return;
+      this.#pendingRequests.delete(message.request);
+      pending.onResponse(message.response);
       return;
     }
     // A member that has not joined the ring yet knows nothing useful.
     if (!this.isMember) return;
     if (message.kind === 'ask') {
-      const answer = this.#answerFor(message.target);
-      this.#send(from, { kind: 'answer', request: message.request, answer });
+      const response = this.#buildResponse(message.target);
+      this.#send(from, { kind: 'answer', request: message.request, response });
     } else if (message.kind === 'notify') this.#rectify(from);
     else this.#lose(from, message.predecessor);
   }
@@ -164,19 +164,19 @@ export class ChordCore {
     this.#sent.push({ to, message });
   }
 
-  #ask(
+  #sendRequest(
     to: RingMember,
     target: number,
-    answered: (answer: RingAnswer) => void,
+    onResponse: (response: RingResponse) => void,
     failed: () => void = () => {},
   ): void {
     const request = this.#nextRequest++;
     const deadlineMs = this.#nowMs + this.#options.timing.timeoutMs;
-    this.#questions.set(request, { to, deadlineMs, answered, failed });
+    this.#pendingRequests.set(request, { to, deadlineMs, onResponse, failed });
     this.#send(to, { kind: 'ask', request, target });
   }
 
-  #answerFor(target: number): RingAnswer {
+  #buildResponse(target: number): RingResponse {
     const { size } = this.#options;
     const { position } = this.self;
     const closer = this.#fingers
@@ -184,7 +184,7 @@ export class ChordCore {
       .filter((finger) => isBetween(position, finger.position, target))
       .sort((a, b) => distance(a.position, target, size) - distance(b.position, target, size))
       .slice(0, CLOSER_MEMBERS);
-    return { ...this.place, closer };
+    return { ...this.neighbours, closer };
   }
 
   #follow(lookup: Lookup, done: (located: Located | undefined) => void): void {
@@ -193,12 +193,12 @@ export class ChordCore {
       done(step?.found);
       return;
     }
-    const { ask: member } = step;
-    this.#ask(
+    const { next: member } = step;
+    this.#sendRequest(
       member,
       lookup.target,
-      (answer) => {
-        lookup.answered(member, answer);
+      (response) => {
+        lookup.onResponse(member, response);
         this.#follow(lookup, done);
       },
       () => {
@@ -208,48 +208,48 @@ export class ChordCore {
     );
   }
 
-  #seekPlace(): void {
+  #findJoinPosition(): void {
     const lookup = new Lookup(this.self.position, this.#options.size, this.#contacts);
     // Some members may still know this one from an earlier time.
     lookup.exclude(this.self);
     this.#follow(lookup, (located) => {
-      if (located !== undefined) this.#enterBehind(located.predecessor ?? located.owner);
+      if (located !== undefined) this.#enterAfter(located.predecessor ?? located.owner);
     });
   }
 
-  #enterBehind(before: RingMember): void {
+  #enterAfter(before: RingMember): void {
     const { position } = this.self;
-    this.#ask(before, position, ({ successors }) => {
+    this.#sendRequest(before, position, ({ successors }) => {
       if (this.isMember) return;
-      if (this.#place.enter(before, successors)) {
+      if (this.#neighbours.enter(before, successors)) {
         this.#contacts = [];
         this.#stabilize();
         return;
       }
       const nearer = successors.findLast((other) => isBetween(before.position, other.position, position));
-      if (nearer !== undefined) this.#enterBehind(nearer);
+      if (nearer !== undefined) this.#enterAfter(nearer);
     });
   }
 
   /** Takes over the successor's list of successors, and announces this member to it. */
   #stabilize(): void {
-    const successor = this.#place.successors[0];
+    const successor = this.#neighbours.successors[0];
     if (successor === undefined) {
       // There is no known successor: this member was alone, and any new member is also its successor; or more members have died
       // at once than the list is long.
-      const next = this.#fingers.list()[0] ?? this.#place.predecessor;
+      const next = this.#fingers.list()[0] ?? this.#neighbours.predecessor;
       if (next !== undefined) this.#followNearer(next);
       return;
     }
     this.#isStabilizing = true;
-    this.#ask(
+    this.#sendRequest(
       successor,
       this.self.position,
       ({ predecessor, successors }) => {
         this.#isStabilizing = false;
         if (!this.#isFirst(successor)) return;
-        this.#place.follow(successor, successors);
-        if (this.#place.isNearerSuccessor(predecessor)) this.#followNearer(predecessor);
+        this.#neighbours.follow(successor, successors);
+        if (this.#neighbours.isNearerSuccessor(predecessor)) this.#followNearer(predecessor);
         else this.#send(successor, { kind: 'notify' });
       },
       () => {
@@ -265,44 +265,45 @@ export class ChordCore {
    */
   #followNearer(member: RingMember): void {
     this.#isStabilizing = true;
-    this.#ask(
+    this.#sendRequest(
       member,
       this.self.position,
       ({ successors }) => {
         this.#isStabilizing = false;
-        if (!this.#place.isNearerSuccessor(member)) return;
-        this.#place.follow(member, successors);
+        if (!this.#neighbours.isNearerSuccessor(member)) return;
+        this.#neighbours.follow(member, successors);
         this.#send(member, { kind: 'notify' });
       },
       () => {
         this.#isStabilizing = false;
-        const successor = this.#place.successors[0];
+        const successor = this.#neighbours.successors[0];
         if (successor !== undefined) this.#send(successor, { kind: 'notify' });
-        else if (this.#place.predecessor?.position === member.position) this.#place.predecessor = undefined;
+        else if (this.#neighbours.predecessor?.position === member.position)
+          this.#neighbours.predecessor = undefined;
       },
     );
   }
 
   #isFirst({ position }: RingMember): boolean {
-    return this.#place.successors[0]?.position === position;
+    return this.#neighbours.successors[0]?.position === position;
   }
 
   #dropSuccessor(successor: RingMember): void {
     if (!this.#isFirst(successor)) return;
-    this.#place.dropFirst();
+    this.#neighbours.dropFirst();
     this.#stabilize();
   }
 
   /** Handles a notification from a member that has this one as its successor. */
   #rectify(member: RingMember): void {
-    const before = this.#place.predecessor;
-    if (this.#place.precede(member) || before === undefined) return;
-    this.#ask(
+    const before = this.#neighbours.predecessor;
+    if (this.#neighbours.precede(member) || before === undefined) return;
+    this.#sendRequest(
       before,
       this.self.position,
       () => {},
       () => {
-        if (this.#place.predecessor === before) this.#place.predecessor = member;
+        if (this.#neighbours.predecessor === before) this.#neighbours.predecessor = member;
       },
     );
   }
@@ -311,13 +312,14 @@ export class ChordCore {
   #lose(member: RingMember, itsPredecessor: RingMember | undefined): void {
     const { position } = member;
     this.#fingers.drop(position);
-    if (this.#place.predecessor?.position === position)
-      this.#place.predecessor = itsPredecessor?.position === this.self.position ? undefined : itsPredecessor;
+    if (this.#neighbours.predecessor?.position === position)
+      this.#neighbours.predecessor =
+        itsPredecessor?.position === this.self.position ? undefined : itsPredecessor;
     if (!this.#isStabilizing) this.#dropSuccessor(member);
   }
 
   #renewFinger(): void {
-    const wanted = this.#fingers.renew(this.#place.successors);
+    const wanted = this.#fingers.renew(this.#neighbours.successors);
     if (wanted === undefined) return;
     this.#isRenewing = true;
     this.locate(wanted.target, (located) => {

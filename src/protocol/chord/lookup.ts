@@ -7,15 +7,15 @@
  */
 import type { NodeId } from '../log-core.js';
 import { distance, isBetween } from './circle.js';
-import type { Located, RingAnswer, RingMember, RingPlace } from './types.js';
+import type { Located, RingMember, RingNeighbours, RingResponse } from './types.js';
 
 /** The member to query next, or the result. Undefined if no remaining member could help. */
-export type LookupStep = { readonly ask: RingMember } | { readonly found: Located } | undefined;
+export type LookupStep = { readonly next: RingMember } | { readonly found: Located } | undefined;
 
 export class Lookup {
   readonly target: number;
   readonly #size: number;
-  readonly #answers = new Map<number, RingPlace>();
+  readonly #responses = new Map<number, RingNeighbours>();
   readonly #dead = new Set<number>();
   /** Members before the target that were named in responses. */
   readonly #before = new Map<number, RingMember>();
@@ -32,9 +32,9 @@ export class Lookup {
   }
 
   /** Adds the searcher's own knowledge, if it is a member of the ring. */
-  begin(self: RingMember, answer: RingAnswer): void {
+  begin(self: RingMember, response: RingResponse): void {
     this.#searcher = self.node;
-    this.#learn(self, answer);
+    this.#learn(self, response);
   }
 
   /** Excludes a member from the search. */
@@ -42,9 +42,9 @@ export class Lookup {
     this.#dead.add(position);
   }
 
-  answered(member: RingMember, answer: RingAnswer): void {
+  onResponse(member: RingMember, response: RingResponse): void {
     if (member.node !== this.#searcher) this.#hops++;
-    this.#learn(member, answer);
+    this.#learn(member, response);
   }
 
   failed(member: RingMember): void {
@@ -55,26 +55,26 @@ export class Lookup {
   step(): LookupStep {
     for (const owner of this.#from) {
       if (this.#dead.has(owner.position)) continue;
-      const place = this.#answers.get(owner.position);
-      if (place === undefined) return { ask: owner };
-      return { found: { owner, ...place, hops: this.#hops } };
+      const neighbours = this.#responses.get(owner.position);
+      if (neighbours === undefined) return { next: owner };
+      return { found: { owner, ...neighbours, hops: this.#hops } };
     }
     let nearest: RingMember | undefined;
     let least = this.#size;
     for (const member of this.#before.values()) {
       const { position } = member;
       const away = distance(position, this.target, this.#size);
-      if (away >= least || this.#dead.has(position) || this.#answers.has(position)) continue;
+      if (away >= least || this.#dead.has(position) || this.#responses.has(position)) continue;
       nearest = member;
       least = away;
     }
-    return nearest === undefined ? undefined : { ask: nearest };
+    return nearest === undefined ? undefined : { next: nearest };
   }
 
-  #learn(member: RingMember, { predecessor, successors, closer }: RingAnswer): void {
-    this.#answers.set(member.position, { predecessor, successors });
+  #learn(member: RingMember, { predecessor, successors, closer }: RingResponse): void {
+    this.#responses.set(member.position, { predecessor, successors });
     const isAlone = predecessor === undefined && successors.length === 0;
-    if (isAlone || (predecessor !== undefined && this.#isIn(predecessor, member))) {
+    if (isAlone || (predecessor !== undefined && this.#isTargetBetween(predecessor, member))) {
       this.#from = [member, ...successors];
       return;
     }
@@ -86,7 +86,7 @@ export class Lookup {
     }
     let previous = member;
     for (const [index, successor] of successors.entries()) {
-      if (this.#isIn(previous, successor)) {
+      if (this.#isTargetBetween(previous, successor)) {
         this.#from = successors.slice(index);
         break;
       }
@@ -97,7 +97,7 @@ export class Lookup {
   }
 
   /** Returns whether the target is after the first member and not after the second. */
-  #isIn(first: RingMember, second: RingMember): boolean {
+  #isTargetBetween(first: RingMember, second: RingMember): boolean {
     return this.target === second.position || isBetween(first.position, this.target, second.position);
   }
 }

@@ -48,7 +48,7 @@ export class ChordNode {
     for (const position of positions) {
       this.#cores.get(position)?.leave();
       // Delivers the message to this node's next position now, so that it knows its new predecessor before it leaves too.
-      this.#carryOut();
+      this.#deliverMessages();
       this.#cores = new Map([...this.#cores].filter(([other]) => other !== position));
     }
   }
@@ -58,20 +58,20 @@ export class ChordNode {
     const start = this.#nearest(target);
     if (start === undefined) done(undefined);
     else start.locate(target, done);
-    this.#carryOut();
+    this.#deliverMessages();
   }
 
   tick(nowMs: number): void {
     this.#nowMs = nowMs;
     for (const core of this.members) core.tick(nowMs);
-    this.#carryOut();
+    this.#deliverMessages();
   }
 
   /** Delivers a message to this node's member at position `to`. */
   receive(from: RingMember, to: number, message: ChordMessage, nowMs: number): void {
     this.#nowMs = nowMs;
     this.#cores.get(to)?.receive(from, message, nowMs);
-    this.#carryOut();
+    this.#deliverMessages();
   }
 
   takeMessages(): readonly RingMessage[] {
@@ -99,7 +99,7 @@ export class ChordNode {
     for (const core of this.members) {
       if (!core.isMember) continue;
       const { position } = core.self;
-      const before = core.place.predecessor;
+      const before = core.neighbours.predecessor;
       if (before !== undefined && isBetween(before.position, target, position)) return core;
       const away = distance(position, target, this.#options.size);
       if (away >= least) continue;
@@ -109,15 +109,15 @@ export class ChordNode {
     return nearest;
   }
 
-  #carryOut(): void {
-    for (let isSpeaking = true; isSpeaking; ) {
-      isSpeaking = false;
+  #deliverMessages(): void {
+    for (let hasDelivered = true; hasDelivered; ) {
+      hasDelivered = false;
       for (const core of this.members) {
         if (!core.hasMessages()) continue;
         for (const { to, message } of core.takeMessages()) {
           if (to.node !== this.node) this.#sent.push({ from: core.self, to, message });
           else {
-            isSpeaking = true;
+            hasDelivered = true;
             this.#cores.get(to.position)?.receive(core.self, message, this.#nowMs);
           }
         }

@@ -17,9 +17,9 @@
  */
 import type { NodeId } from '../log-core.js';
 import { distance, isBetween } from './circle.js';
-import type { RingMember, RingPlace } from './types.js';
+import type { RingMember, RingNeighbours } from './types.js';
 
-export class Place implements RingPlace {
+export class MemberNeighbours implements RingNeighbours {
   predecessor: RingMember | undefined;
   successors: readonly RingMember[] = [];
   readonly #node: NodeId;
@@ -38,7 +38,7 @@ export class Place implements RingPlace {
     const others = members
       .filter(({ position }) => position !== this.#self)
       .sort((a, b) => distance(this.#self, a.position, size) - distance(this.#self, b.position, size));
-    this.successors = this.#listOf(others);
+    this.successors = this.#truncateList(others);
     this.predecessor = others.at(-1);
   }
 
@@ -46,14 +46,14 @@ export class Place implements RingPlace {
   enter(before: RingMember, successors: readonly RingMember[]): boolean {
     const next = successors[0] ?? before;
     if (!isBetween(before.position, this.#self, next.position)) return false;
-    this.successors = this.#listOf(successors.length === 0 ? [before] : successors);
+    this.successors = this.#truncateList(successors.length === 0 ? [before] : successors);
     this.predecessor = before;
     return true;
   }
 
   /** Adopts a member that has responded as the first successor, followed by its own successors. */
   follow(successor: RingMember, successors: readonly RingMember[]): void {
-    this.successors = this.#listOf([successor, ...successors]);
+    this.successors = this.#truncateList([successor, ...successors]);
   }
 
   /** Drops the first successor, which is dead. */
@@ -80,7 +80,7 @@ export class Place implements RingPlace {
   }
 
   /** Cuts a list after the last needed node, and after one round of the ring at most. */
-  #listOf(members: readonly RingMember[]): readonly RingMember[] {
+  #truncateList(members: readonly RingMember[]): readonly RingMember[] {
     const others = new Set<NodeId>();
     let length = 0;
     for (const { position, node } of members) {

@@ -9,21 +9,21 @@ export interface RingMember {
 }
 
 /** A member's view of its neighbours on the ring. */
-export interface RingPlace {
+export interface RingNeighbours {
   readonly predecessor: RingMember | undefined;
   /** The next members clockwise, the nearest first and without a gap; without the member itself. */
   readonly successors: readonly RingMember[];
 }
 
 /** A member's response to a lookup of a position. */
-export interface RingAnswer extends RingPlace {
+export interface RingResponse extends RingNeighbours {
   /** Known members before the requested position, the nearest first. */
   readonly closer: readonly RingMember[];
 }
 
 export type ChordMessage =
   | { readonly kind: 'ask'; readonly request: number; readonly target: number }
-  | { readonly kind: 'answer'; readonly request: number; readonly answer: RingAnswer }
+  | { readonly kind: 'answer'; readonly request: number; readonly response: RingResponse }
   /** The sender has the receiver as its successor. */
   | { readonly kind: 'notify' }
   /** The sender leaves the ring. */
@@ -47,7 +47,7 @@ export interface ChordTiming {
 }
 
 /** The member that is responsible for a position, and its neighbours. Its successors hold the replicas. */
-export interface Located extends RingPlace {
+export interface Located extends RingNeighbours {
   readonly owner: RingMember;
   /** Number of members of other nodes that were asked. */
   readonly hops: number;

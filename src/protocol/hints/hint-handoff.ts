@@ -36,11 +36,11 @@ const RETRY_MS = 1000;
 /** The interval at which the hints for unreachable nodes are scanned for expired ones. */
 const SWEEP_INTERVAL_MS = 60_000;
 /** The burst window of the rate limit, long enough for a coarse tick. */
-const ALLOWANCE_MS = 250;
+const BURST_WINDOW_MS = 250;
 
 const NOTHING: HandoffEffects = { changes: [], replays: [], lacking: [] };
 
-interface UnderWay {
+interface InFlightBatch {
   readonly id: number;
   readonly names: readonly HintName[];
   readonly next: number;
@@ -49,7 +49,7 @@ interface UnderWay {
 
 /** The progress of the handoff to one node. */
 interface Target {
-  underWay: UnderWay | undefined;
+  inFlight: InFlightBatch | undefined;
   /** Beginning of the next page; 0: the first hint. */
   from: number;
   /** No batch is sent before this time. */
@@ -68,7 +68,7 @@ export class HintHandoff {
   #nextId: number;
   #nowMs = 0;
   #timeMs = 0;
-  #allowanceBytes = 0;
+  #budgetBytes = 0;
   #nextSweepMs = 0;
   readonly #counters: { -readonly [name in keyof HandoffStatistics]: number } = {
     kept: 0,
@@ -134,8 +134,8 @@ export class HintHandoff {
   /** The link to this peer broke or the peer restarted: a batch in flight may be lost. */
   peerReset(peer: NodeId): void {
     const target = this.#targets.get(peer);
-    if (target?.underWay === undefined) return;
-    target.underWay = undefined;
+    if (target?.inFlight === undefined) return;
+    target.inFlight = undefined;
     this.#counters.failedReplays++;
   }
 
@@ -153,24 +153,24 @@ export class HintHandoff {
    */
   replayed(target: NodeId, id: number, notTaken: readonly number[]): void {
     const state = this.#targets.get(target);
-    const underWay = state?.underWay;
-    if (state === undefined || underWay?.id !== id) return;
+    const inFlight = state?.inFlight;
+    if (state === undefined || inFlight?.id !== id) return;
     const kept = new Set(notTaken);
-    const names = underWay.names.filter((_name, position) => !kept.has(position));
+    const names = inFlight.names.filter((_name, position) => !kept.has(position));
     this.#remove(target, names);
     this.#counters.replayed += names.length;
-    state.underWay = undefined;
-    state.from = underWay.next;
+    state.inFlight = undefined;
+    state.from = inFlight.next;
     // Hints that remain after a whole round were rejected, so they are not offered again at once.
-    if (underWay.next === 0) state.notBeforeMs = this.#nowMs + RETRY_MS;
+    if (inFlight.next === 0) state.notBeforeMs = this.#nowMs + RETRY_MS;
     else this.#send(target, state);
   }
 
   /** The target will not acknowledge this batch. */
   failed(target: NodeId, id: number): void {
     const state = this.#targets.get(target);
-    if (state?.underWay?.id !== id) return;
-    state.underWay = undefined;
+    if (state?.inFlight?.id !== id) return;
+    state.inFlight = undefined;
     state.notBeforeMs = this.#nowMs + RETRY_MS;
     this.#counters.failedReplays++;
   }
@@ -186,25 +186,25 @@ export class HintHandoff {
     const elapsedMs = this.#nowMs === 0 ? 0 : Math.max(0, nowMs - this.#nowMs);
     this.#nowMs = nowMs;
     this.#timeMs = timeMs;
-    this.#allowanceBytes = Math.min(
-      this.#allowanceBytes + (maxBytesPerSecond * elapsedMs) / 1000,
-      (maxBytesPerSecond * ALLOWANCE_MS) / 1000,
+    this.#budgetBytes = Math.min(
+      this.#budgetBytes + (maxBytesPerSecond * elapsedMs) / 1000,
+      (maxBytesPerSecond * BURST_WINDOW_MS) / 1000,
     );
     const sweeps = nowMs >= this.#nextSweepMs;
     if (sweeps) this.#nextSweepMs = nowMs + SWEEP_INTERVAL_MS;
     for (const target of store.targets()) {
-      const state = this.#stateOf(target);
-      if (state.underWay !== undefined && nowMs >= state.underWay.deadlineMs)
-        this.failed(target, state.underWay.id);
+      const state = this.#getTargetState(target);
+      if (state.inFlight !== undefined && nowMs >= state.inFlight.deadlineMs)
+        this.failed(target, state.inFlight.id);
       if (this.#reachable.has(target)) this.#send(target, state);
       else if (sweeps || state.sweepFrom > 0) this.#sweep(target, state);
     }
   }
 
-  #stateOf(target: NodeId): Target {
+  #getTargetState(target: NodeId): Target {
     let state = this.#targets.get(target);
     if (state === undefined) {
-      state = { underWay: undefined, from: 0, notBeforeMs: 0, sweepFrom: 0 };
+      state = { inFlight: undefined, from: 0, notBeforeMs: 0, sweepFrom: 0 };
       this.#targets.set(target, state);
     }
     return state;
@@ -212,8 +212,8 @@ export class HintHandoff {
 
   /** Sends the next page, unless one is in flight. */
   #send(target: NodeId, state: Target): void {
-    if (state.underWay !== undefined || this.#nowMs < state.notBeforeMs || this.#allowanceBytes <= 0) return;
-    const { store, answerTimeoutMs } = this.#options;
+    if (state.inFlight !== undefined || this.#nowMs < state.notBeforeMs || this.#budgetBytes <= 0) return;
+    const { store, responseTimeoutMs } = this.#options;
     const page = store.page(target, state.from, MAX_REPLAY_BYTES, this.#minVersion(this.#timeMs));
     if (page === undefined) {
       state.from = 0;
@@ -224,9 +224,9 @@ export class HintHandoff {
       state.from = page.next;
       return;
     }
-    this.#allowanceBytes -= page.batch.bytes.length;
+    this.#budgetBytes -= page.batch.bytes.length;
     const id = this.#nextId++;
-    state.underWay = { id, names: page.names, next: page.next, deadlineMs: this.#nowMs + answerTimeoutMs };
+    state.inFlight = { id, names: page.names, next: page.next, deadlineMs: this.#nowMs + responseTimeoutMs };
     this.#replays.push({ id, target, batch: page.batch });
   }
 

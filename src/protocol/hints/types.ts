@@ -82,7 +82,7 @@ export interface HandoffOptions {
   /** Bytes sent per second, over all nodes. */
   readonly maxBytesPerSecond: number;
   /** A batch without an acknowledgement for this time has failed. */
-  readonly answerTimeoutMs: number;
+  readonly responseTimeoutMs: number;
 }
 
 /** Counters since the start, for metrics and tests. */

@@ -24,7 +24,7 @@ export interface Sync {
   /** This member's instances are reserved up to here. */
   readonly reserved: number;
   readonly toSelf: readonly InstanceMessage[];
-  readonly begunAtMs: number;
+  readonly startedAtMs: number;
 }
 
 export class AcceptedLog {
@@ -60,7 +60,7 @@ export class AcceptedLog {
     return entry.payload;
   }
 
-  payloadOf(index: number): Buffer {
+  readPayload(index: number): Buffer {
     return withoutDoubt(this.#read(index));
   }
 
@@ -76,7 +76,7 @@ export class AcceptedLog {
   }
 
   /** The decided value. */
-  valueOf(index: number): ArchivedValue {
+  readValue(index: number): ArchivedValue {
     if (index <= this.wholeFrom || index < this.#log.firstIndex()) return 'gone';
     const payload = this.#read(index);
     if (isUnreadable(payload)) return 'unreadable';
@@ -89,11 +89,11 @@ export class AcceptedLog {
 
   /** How long the oldest sync has been in progress. */
   waitedMs(nowMs: number): number {
-    return nowMs - (this.#syncs[0]?.begunAtMs ?? nowMs);
+    return nowMs - (this.#syncs[0]?.startedAtMs ?? nowMs);
   }
 
   /** The last index up to which everything is decided and durable. */
-  doneOf(decided: number): number {
+  getDoneIndex(decided: number): number {
     return this.#syncs.reduce((index, { first }) => Math.min(index, first - 1), Math.min(decided, this.last));
   }
 
@@ -103,7 +103,7 @@ export class AcceptedLog {
     let last = this.extends ? Math.max(this.last, decided) : this.last;
     this.extends = false;
     for (const index of changed) {
-      const isEmpty = instances.contentOf(index).length === 0;
+      const isEmpty = instances.getContent(index).length === 0;
       if (index <= this.handed || (isEmpty && index > this.last)) continue;
       first = Math.min(first, index);
       last = Math.max(last, index);
@@ -113,7 +113,7 @@ export class AcceptedLog {
     this.last = last;
     const entries: LogEntry[] = [];
     for (let index = first; index <= last; index++)
-      entries.push({ index, term: TERM, payload: instances.contentOf(index) });
+      entries.push({ index, term: TERM, payload: instances.getContent(index) });
     return entries;
   }
 
@@ -139,9 +139,9 @@ export class AcceptedLog {
 
   /** Returns the next batch of entries to apply. */
   takeCommitted(decided: number): readonly LogEntry[] {
-    const done = this.doneOf(decided);
+    const done = this.getDoneIndex(decided);
     if (done <= this.handed) return NO_ENTRIES;
-    const committed = this.#log.entries(this.handed + 1, done + 1, LIMITS.maxCommittedBytesPerTurn);
+    const committed = this.#log.entries(this.handed + 1, done + 1, LIMITS.maxCommittedBytesPerIteration);
     this.handed += committed.length;
     return committed;
   }

@@ -28,21 +28,21 @@ export const SILENT = 0x7fff_ffff;
 export const BALLOTS_SKIPPED = 2 ** 20;
 
 /** A member's report of how far its instances and ballots reach. */
-export interface Extent {
+export interface LogExtent {
   /** The last instance that the member knows of. It has accepted no later one. */
   readonly reach: number;
   readonly highestBallot: number;
 }
 
-export class Amnesia {
-  readonly #extents = new Map<NodeId, Extent>();
+export class PromiseRecovery {
+  readonly #extents = new Map<NodeId, LogExtent>();
 
-  heard(from: NodeId, extent: Extent): void {
+  heard(from: NodeId, extent: LogExtent): void {
     this.#extents.set(from, extent);
   }
 
   /** Returns the bound on what this member may have forgotten, or undefined until all others have reported their extent. */
-  boundFor(others: readonly NodeId[], own: Extent): Forgotten | undefined {
+  boundFor(others: readonly NodeId[], own: LogExtent): Forgotten | undefined {
     const extents = [own];
     for (const other of others) {
       const extent = this.#extents.get(other);

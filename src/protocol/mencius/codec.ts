@@ -14,7 +14,7 @@
  */
 import { type ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
-import { indexesOf, type Turns } from './turns.js';
+import { type InstanceRange, iterateIndexes } from './turns.js';
 import {
   type AcceptedValue,
   DECIDED,
@@ -46,20 +46,20 @@ const KINDS = {
 const PARTIAL_PROMISE = 12;
 
 /** The maximum number of instances in one range. */
-const MAX_TURNS = 65_536;
+const MAX_RANGE_INSTANCES = 65_536;
 
-function writeTurns(writer: ByteWriter, { from, through, step }: Turns): void {
+function writeRange(writer: ByteWriter, { from, through, step }: InstanceRange): void {
   writer.varint(from);
   writer.varint((through - from) / step);
   writer.varint(step);
 }
 
-function readTurns(reader: ByteReader): Turns {
+function readRange(reader: ByteReader): InstanceRange {
   const from = reader.varint();
   const more = reader.varint();
   const step = reader.varint();
   const through = from + more * step;
-  if (from === 0 || step === 0 || step > LIMITS.maxReplicas || more >= MAX_TURNS)
+  if (from === 0 || step === 0 || step > LIMITS.maxReplicas || more >= MAX_RANGE_INSTANCES)
     throw new DecodeError('a range of instances is invalid');
   if (through > Number.MAX_SAFE_INTEGER / 2) throw new DecodeError('an instance number is too large');
   return { from, through, step };
@@ -94,14 +94,14 @@ function writePart(writer: ByteWriter, part: MenciusPart, payloads: Buffer[]): v
   writer.u8(part.kind === 'promise' && part.isPartial ? PARTIAL_PROMISE : KINDS[part.kind]);
   if (part.kind === 'read' || part.kind === 'read-answer') {
     writer.varint(part.id);
-    if (part.kind === 'read') writer.varint(part.nextTurn);
+    if (part.kind === 'read') writer.varint(part.nextInstance);
     else {
       writer.varint(part.index);
       writer.u8(part.isRevoked ? 1 : 0);
     }
     return;
   }
-  writeTurns(writer, part.turns);
+  writeRange(writer, part.range);
   if ('ballot' in part) writer.varint(part.ballot + 1);
   if ('after' in part) writer.varint(part.after);
   if (part.kind === 'prepare' || part.kind === 'ask') writeIndexes(writer, part.held);
@@ -112,7 +112,7 @@ function writePart(writer: ByteWriter, part: MenciusPart, payloads: Buffer[]): v
   }
 }
 
-function writeHead(writer: ByteWriter, message: MenciusMessage): Buffer[] {
+function writeHeader(writer: ByteWriter, message: MenciusMessage): Buffer[] {
   const payloads: Buffer[] = [];
   writer.u8(message.kind === 'parts' ? PARTS : HEARTBEAT);
   writer.varint(message.order);
@@ -133,7 +133,7 @@ function writeHead(writer: ByteWriter, message: MenciusMessage): Buffer[] {
 }
 
 export function encodeMenciusMessage(writer: ByteWriter, message: MenciusMessage): void {
-  for (const payload of writeHead(writer, message)) writer.raw(payload);
+  for (const payload of writeHeader(writer, message)) writer.raw(payload);
 }
 
 /** The message in parts, without copies of its values; undefined when it fits into a frame. */
@@ -145,9 +145,9 @@ export function encodeLargeMenciusMessage(message: MenciusMessage): readonly Buf
     for (const { payload } of values) sizeBytes += payload?.length ?? 0;
   }
   if (sizeBytes <= LIMITS.maxFrameBytes) return undefined;
-  const head = new ByteWriter(1024);
-  const payloads = writeHead(head, message);
-  return [head.take(), ...payloads];
+  const header = new ByteWriter(1024);
+  const payloads = writeHeader(header, message);
+  return [header.take(), ...payloads];
 }
 
 /** A value whose bytes are at the end of the message. */
@@ -167,25 +167,25 @@ function readValues(reader: ByteReader, announced: Announced[]): Announced[] {
 }
 
 function readPart(reader: ByteReader, kind: number, announced: Announced[]): MenciusPart {
-  if (kind === KINDS.read) return { kind: 'read', id: reader.varint(), nextTurn: reader.varint() };
+  if (kind === KINDS.read) return { kind: 'read', id: reader.varint(), nextInstance: reader.varint() };
   if (kind === KINDS['read-answer'])
     return { kind: 'read-answer', id: reader.varint(), index: reader.varint(), isRevoked: reader.u8() === 1 };
-  const turns = readTurns(reader);
+  const range = readRange(reader);
   switch (kind) {
     case KINDS.accept:
       return {
         kind: 'accept',
-        turns,
+        range,
         ballot: readBallot(reader),
         after: reader.varint(),
         values: readValues(reader, announced),
       };
     case KINDS.accepted:
-      return { kind: 'accepted', turns, ballot: readBallot(reader) };
+      return { kind: 'accepted', range, ballot: readBallot(reader) };
     case KINDS.refused:
-      return { kind: 'refused', turns, ballot: readBallot(reader) };
+      return { kind: 'refused', range, ballot: readBallot(reader) };
     case KINDS.prepare:
-      return { kind: 'prepare', turns, ballot: readBallot(reader), held: readIndexes(reader) };
+      return { kind: 'prepare', range, ballot: readBallot(reader), held: readIndexes(reader) };
     case KINDS.promise:
     case PARTIAL_PROMISE: {
       const ballot = readBallot(reader);
@@ -193,16 +193,16 @@ function readPart(reader: ByteReader, kind: number, announced: Announced[]): Men
       const accepted: AcceptedValue[] = values.map((value) =>
         Object.assign(value, { ballot: readAccepted(reader) }),
       );
-      return { kind: 'promise', turns, ballot, accepted, isPartial: kind === PARTIAL_PROMISE };
+      return { kind: 'promise', range, ballot, accepted, isPartial: kind === PARTIAL_PROMISE };
     }
     case KINDS.decided:
-      return { kind: 'decided', turns, ballot: readBallot(reader) };
+      return { kind: 'decided', range, ballot: readBallot(reader) };
     case KINDS.skipped:
-      return { kind: 'skipped', turns };
+      return { kind: 'skipped', range };
     case KINDS.ask:
-      return { kind: 'ask', turns, held: readIndexes(reader) };
+      return { kind: 'ask', range, held: readIndexes(reader) };
     case KINDS.chosen:
-      return { kind: 'chosen', turns, values: readValues(reader, announced) };
+      return { kind: 'chosen', range, values: readValues(reader, announced) };
     default:
       throw new DecodeError(`no part of a Mencius message has kind ${kind}`);
   }
@@ -247,13 +247,13 @@ export function decodeMenciusMessage(reader: ByteReader): MenciusMessage {
   for (let next = reader.u8(); next !== END; next = reader.u8())
     parts.push(readPart(reader, next, announced));
   for (const value of announced) value.payload = reader.raw(value.sizeBytes);
-  for (const part of parts) if ('values' in part) requireInside(part.turns, part.values);
+  for (const part of parts) if ('values' in part) requireInside(part.range, part.values);
   return { kind: 'parts', order, done, parts };
 }
 
-function requireInside(turns: Turns, values: readonly InstanceValue[]): void {
+function requireInside(range: InstanceRange, values: readonly InstanceValue[]): void {
   if (values.length === 0) return;
-  const indexes = new Set(indexesOf(turns));
+  const indexes = new Set(iterateIndexes(range));
   if (!values.every(({ index }) => indexes.has(index)))
     throw new DecodeError('a value is outside the range of instances');
 }

@@ -56,7 +56,7 @@ export class Configurations {
   }
 
   /** Returns the members that own instances after `index`. */
-  votersBehind(index: number): readonly NodeId[] {
+  votersAfter(index: number): readonly NodeId[] {
     const { voters, outgoing } = this.at(index);
     return outgoing.length > 0 ? outgoing : voters;
   }
@@ -64,14 +64,14 @@ export class Configurations {
   /** Processes a decided instance. Returns whether it changes the members. */
   decided(index: number, payload: Buffer): boolean {
     if (!isConfigurationPayload(payload) || index <= this.latestIndex) return false;
-    const present = this.at(index).voters;
+    const current = this.at(index).voters;
     // When the change takes effect depends on the previous members, which must be learned first (`MenciusCore.foundMembers`).
-    if (present.length === 0) return false;
+    if (current.length === 0) return false;
     const { voters, learners } = decodeConfiguration(payload);
-    if (areSame(voters, present)) this.#add(index, { voters, outgoing: [], learners });
+    if (areSame(voters, current)) this.#add(index, { voters, outgoing: [], learners });
     else {
       this.boundary = index + CHANGE_DISTANCE;
-      this.#add(index, { voters, outgoing: present, learners });
+      this.#add(index, { voters, outgoing: current, learners });
       this.#add(this.boundary, { voters, outgoing: [], learners });
     }
     return true;

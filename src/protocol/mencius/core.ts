@@ -40,16 +40,16 @@ import type {
 } from '../log-core.js';
 import type { LogCoreOptions } from '../log-core-options.js';
 import { AcceptedLog } from './accepted-log.js';
-import { Amnesia, type Extent, SILENT } from './amnesia.js';
+import { type LogExtent, PromiseRecovery, SILENT } from './amnesia.js';
 import { CHANGE_DISTANCE, Configurations } from './configurations.js';
 import { decodeState, encodeState, TERM, withForgotten, withFormerState } from './durable-state.js';
 import { Instances } from './instances.js';
 import { MemberChanges } from './member-changes.js';
-import { Outbox } from './outbox.js';
-import { OwnTurns } from './own-turns.js';
-import { Presence } from './presence.js';
+import { MenciusOutbox } from './outbox.js';
+import { OwnInstances } from './own-turns.js';
+import { MemberLiveness } from './presence.js';
 import { Promises } from './promises.js';
-import { Reads } from './reads.js';
+import { MenciusReads } from './reads.js';
 import type {
   InstanceMessage,
   MenciusEffects,
@@ -58,7 +58,7 @@ import type {
   MenciusPart,
   MenciusParts,
 } from './types.js';
-import { Vigil } from './vigil.js';
+import { StallDetector } from './vigil.js';
 
 /** The decided index is persisted at this interval, in instances. After a restart, later instances are requested from other members. */
 const NOTED_INSTANCES = 256;
@@ -78,16 +78,16 @@ export class MenciusCore implements LogCore, SharedLog {
   /** Always 0, because members accept entries even during a leadership transfer. */
   readonly uncommittedBytes = 0;
   readonly #options: LogCoreOptions;
-  readonly #outbox = new Outbox();
-  readonly #presence: Presence;
-  readonly #reads: Reads;
+  readonly #outbox = new MenciusOutbox();
+  readonly #liveness: MemberLiveness;
+  readonly #reads: MenciusReads;
   readonly #log: AcceptedLog;
-  readonly #turns: OwnTurns;
-  readonly #vigil: Vigil;
+  readonly #own: OwnInstances;
+  readonly #stallDetector: StallDetector;
   readonly #configurations: Configurations;
   readonly #memberChanges: MemberChanges;
   #instances: Instances;
-  readonly #amnesia = new Amnesia();
+  readonly #promiseRecovery = new PromiseRecovery();
   /** Identifies the order of members. It is equal on members that assign instances in the same way. */
   #orderTag = 0;
   #nowMs: number;
@@ -105,10 +105,10 @@ export class MenciusCore implements LogCore, SharedLog {
   #decidedAtBeat = 0;
   #decidedBeforeBeat = 0;
   #configurationChanged = false;
-  #toldRole: Role = 'follower';
-  #toldTerm = 0;
-  #toldLeader: NodeId | undefined;
-  #toldAccepts = false;
+  #reportedRole: Role = 'follower';
+  #reportedTerm = 0;
+  #reportedLeader: NodeId | undefined;
+  #reportedAccepts = false;
   #isDisplaced = false;
 
   constructor(options: LogCoreOptions) {
@@ -128,7 +128,7 @@ export class MenciusCore implements LogCore, SharedLog {
     const changedAt = Math.max(0, ...this.#changes.filter((index) => index <= appliedIndex));
     this.#configurations = new Configurations(configuration, changedAt);
     this.#followChanges(appliedIndex);
-    this.#presence = new Presence(
+    this.#liveness = new MemberLiveness(
       {
         id,
         electionTimeoutMs,
@@ -145,28 +145,28 @@ export class MenciusCore implements LogCore, SharedLog {
       random,
       electionTimeoutMs,
       heartbeatIntervalMs,
-      presence: this.#presence,
+      liveness: this.#liveness,
       instances: () => this.#instances,
       decided: () => this.#decided,
       horizon: () => this.#horizon,
-      formerThrough: () => this.#turns.formerThrough,
+      formerThrough: () => this.#own.formerThrough,
     };
-    this.#turns = new OwnTurns(host, promises.areUnknown ? undefined : state.reserved, this.#decided);
-    this.#vigil = new Vigil(host, nowMs);
+    this.#own = new OwnInstances(host, promises.areUnknown ? undefined : state.reserved, this.#decided);
+    this.#stallDetector = new StallDetector(host, nowMs);
     this.#memberChanges = new MemberChanges({
-      presence: this.#presence,
+      liveness: this.#liveness,
       instances: () => this.#instances,
-      doneOf: (member) => (member === id ? this.#done : this.#instances.doneOf(member)),
+      getDoneIndex: (member) => (member === id ? this.#done : this.#instances.getDoneIndex(member)),
       accepts: () => this.accepts,
-      ask: () => this.#reads.request(OWN_READ, this.#nowMs),
+      startRead: () => this.#reads.request(OWN_READ, this.#nowMs),
     });
-    this.#reads = new Reads({
+    this.#reads = new MenciusReads({
       id,
       random,
       members: () => this.#instances.order.members,
       send: (to, message) => this.#outbox.send(to, message),
-      nextTurn: () => this.#turns.next,
-      answer: (reader, nextTurn) => this.#answerRead(reader, nextTurn),
+      nextInstance: () => this.#own.next,
+      buildResponse: (reader, nextInstance) => this.#respondToRead(reader, nextInstance),
       latestChange: () => (this.#configurations.boundary > 0 ? undefined : this.#configurations.latestIndex),
       retryMs: this.#retryMs,
       giveUpMs: electionTimeoutMs * 4,
@@ -176,7 +176,7 @@ export class MenciusCore implements LogCore, SharedLog {
   /** Replays the membership changes that the log has after `index`. */
   #followChanges(index: number): void {
     for (const change of this.#changes)
-      if (change > index) this.#configurations.decided(change, this.#log.payloadOf(change));
+      if (change > index) this.#configurations.decided(change, this.#log.readPayload(change));
     if (this.#configurations.boundary <= this.#decided) this.#configurations.boundary = 0;
   }
 
@@ -184,7 +184,7 @@ export class MenciusCore implements LogCore, SharedLog {
   #recoverInstances(promises: Promises): Instances {
     const instances = this.#makeInstances(promises);
     for (let index = this.#decided + 1; index <= this.#log.last; index++)
-      instances.recover(index, this.#log.payloadOf(index), this.#log.isCertain(index));
+      instances.recover(index, this.#log.readPayload(index), this.#log.isCertain(index));
     const { forgotten } = promises;
     if (forgotten !== undefined && !promises.areUnknown) instances.noteHighest(forgotten.through);
     return instances;
@@ -192,9 +192,9 @@ export class MenciusCore implements LogCore, SharedLog {
 
   #makeInstances(promises: Promises): Instances {
     const { id, random, maxAppendBytes } = this.#options;
-    const members = this.#configurations.votersBehind(this.#decided);
-    this.#presence.follow(members);
-    this.#orderTag = tagOf(members);
+    const members = this.#configurations.votersAfter(this.#decided);
+    this.#liveness.follow(members);
+    this.#orderTag = computeOrderTag(members);
     const instances = new Instances({
       id,
       members,
@@ -203,13 +203,13 @@ export class MenciusCore implements LogCore, SharedLog {
       maxBytes: maxAppendBytes,
       retryMs: this.#retryMs,
       archive: this.#log,
-      mail: {
+      sender: {
         send: (to, message) => this.#outbox.send(to, message),
         sendAfterPersist: (to, message) => this.#outbox.sendAfterPersist(to, message),
         sendWithNext: (to, message) => this.#outbox.sendWithNext(to, message),
       },
     });
-    instances.letGo(this.#decided);
+    instances.dropThrough(this.#decided);
     return instances;
   }
 
@@ -223,7 +223,7 @@ export class MenciusCore implements LogCore, SharedLog {
   step(from: NodeId, message: MenciusMessage, nowMs: number): void {
     this.#advanceTime(nowMs);
     if (message.kind === 'heartbeat')
-      this.#presence.heard(from, this.#countsAlike(message.order), this.#nowMs);
+      this.#liveness.heard(from, this.#sharesOrder(message.order), this.#nowMs);
     this.#instances.heardDone(from, message.done);
     if (message.kind === 'heartbeat') this.#heardHeartbeat(from, message);
     else for (const part of message.parts) this.#stepPart(from, message, part);
@@ -231,7 +231,7 @@ export class MenciusCore implements LogCore, SharedLog {
   }
 
   /** Returns whether this member can decide anything together with members that have this order tag. */
-  #countsAlike(order: number): boolean {
+  #sharesOrder(order: number): boolean {
     return order === this.#orderTag && !this.#instances.promises.areUnknown;
   }
 
@@ -239,36 +239,36 @@ export class MenciusCore implements LogCore, SharedLog {
     from: NodeId,
     { leader, leads, lacksState, term, highest, takenThrough, order, extent }: MenciusHeartbeat,
   ): void {
-    this.#presence.noteAbility(from, !lacksState);
+    this.#liveness.noteAbility(from, !lacksState);
     if (this.#instances.promises.areUnknown && (order === this.#orderTag || order === SILENT))
-      this.#recollect(from, extent);
-    this.#presence.told(leader === '' ? undefined : leader, term);
+      this.#recoverPromises(from, extent);
+    this.#liveness.onLeaderReport(leader === '' ? undefined : leader, term);
     // Reply to the leader, which would not otherwise learn a non-voter's progress, since non-voters send no heartbeats of their
     // own.
     if (!this.isVoter && leads) this.#sendHeartbeat(from);
-    if (!this.#countsAlike(order) || !this.isVoter) {
-      if (this.#instances.order.size > 0 && this.#instances.doneOf(from) > this.#decided)
-        this.#vigil.ask(from, this.#nowMs);
+    if (!this.#sharesOrder(order) || !this.isVoter) {
+      if (this.#instances.order.size > 0 && this.#instances.getDoneIndex(from) > this.#decided)
+        this.#stallDetector.requestMissing(from, this.#nowMs);
       return;
     }
-    this.#turns.taken(takenThrough);
-    this.#turns.skipBefore(highest);
+    this.#own.taken(takenThrough);
+    this.#own.skipBefore(highest);
   }
 
   /** Records another member's extent, and resumes participation once the forgotten promises can be bounded. */
-  #recollect(from: NodeId, extent: Extent): void {
+  #recoverPromises(from: NodeId, extent: LogExtent): void {
     const { order, promises } = this.#instances;
-    this.#amnesia.heard(from, extent);
+    this.#promiseRecovery.heard(from, extent);
     const others = order.members.filter((member) => member !== this.#options.id);
-    const forgotten = this.#amnesia.boundFor(others, this.#extent);
+    const forgotten = this.#promiseRecovery.boundFor(others, this.#extent);
     if (forgotten === undefined) return;
     promises.bound(forgotten);
-    this.#turns.usedAtMost(forgotten.through);
+    this.#own.usedAtMost(forgotten.through);
     // This makes all members decide every instance up to the bound.
     this.#instances.noteHighest(forgotten.through);
   }
 
-  get #extent(): Extent {
+  get #extent(): LogExtent {
     const { promises } = this.#instances;
     return {
       reach: Math.max(this.#log.last, this.#decided, this.#highest, promises.reach),
@@ -278,39 +278,40 @@ export class MenciusCore implements LogCore, SharedLog {
 
   #stepPart(from: NodeId, { order }: MenciusParts, part: MenciusPart): void {
     if (part.kind === 'read' || part.kind === 'read-answer') {
-      if (this.#countsAlike(order)) this.#reads.step(from, part, this.#nowMs);
+      if (this.#sharesOrder(order)) this.#reads.step(from, part, this.#nowMs);
       return;
     }
     const isAboutDecided = part.kind === 'ask' || part.kind === 'chosen';
-    if (!isAboutDecided && !this.#countsAlike(order)) return;
+    if (!isAboutDecided && !this.#sharesOrder(order)) return;
     // A sender this far ahead may assign instances by another order, and will repeat its message.
-    if (part.kind !== 'ask' && part.turns.through > this.#decided + 2 * CHANGE_DISTANCE) return;
+    if (part.kind !== 'ask' && part.range.through > this.#decided + 2 * CHANGE_DISTANCE) return;
     this.#instances.step(from, part, this.#nowMs);
     if (part.kind !== 'chosen') return;
     const before = this.#decided;
     this.#settle();
-    if (this.#decided > before) this.#vigil.askOn(from, this.#nowMs);
+    if (this.#decided > before) this.#stallDetector.requestMore(from, this.#nowMs);
   }
 
   #advanceTime(nowMs: number): void {
     if (nowMs <= this.#nowMs) return;
-    const { pace } = this.#options;
-    const awakeUntilMs = pace === undefined ? nowMs : Math.max(this.#nowMs, pace.nextTickMs + LATENESS_MS);
+    const { schedule } = this.#options;
+    const awakeUntilMs =
+      schedule === undefined ? nowMs : Math.max(this.#nowMs, schedule.nextTickMs + LATENESS_MS);
     this.#nowMs = nowMs;
-    if (nowMs > awakeUntilMs) this.#presence.stoodStill(nowMs - awakeUntilMs);
+    if (nowMs > awakeUntilMs) this.#liveness.discountStall(nowMs - awakeUntilMs);
   }
 
   tick(nowMs: number): void {
     this.#advanceTime(nowMs);
-    const { pace, heartbeatIntervalMs } = this.#options;
+    const { schedule, heartbeatIntervalMs } = this.#options;
     const lateMs = this.#nowMs - this.#lastTickMs - LONGEST_TICK_MS;
-    if (pace === undefined && lateMs > 0) this.#presence.stoodStill(lateMs);
+    if (schedule === undefined && lateMs > 0) this.#liveness.discountStall(lateMs);
     this.#lastTickMs = this.#nowMs;
     const beatMs =
-      pace?.latest(this.#nowMs) ?? Math.floor(this.#nowMs / heartbeatIntervalMs) * heartbeatIntervalMs;
+      schedule?.latest(this.#nowMs) ?? Math.floor(this.#nowMs / heartbeatIntervalMs) * heartbeatIntervalMs;
     const { isBusy } = this.#options;
-    if (isBusy !== undefined) this.#presence.excuse(isBusy, this.#nowMs);
-    const hasTakenOver = this.#presence.tick(
+    if (isBusy !== undefined) this.#liveness.excuse(isBusy, this.#nowMs);
+    const hasTakenOver = this.#liveness.tick(
       this.#nowMs,
       this.isVoter && !this.#isStuck && !this.#lacksState,
     );
@@ -321,7 +322,7 @@ export class MenciusCore implements LogCore, SharedLog {
     this.#settle();
     this.#log.extends = this.#decided > this.#log.last;
     const awaited = Math.max(this.#highest, this.#reads.highestIndex, this.#configurations.boundary);
-    this.#vigil.tick(awaited, this.#nowMs);
+    this.#stallDetector.tick(awaited, this.#nowMs);
     this.#settle();
   }
 
@@ -333,13 +334,13 @@ export class MenciusCore implements LogCore, SharedLog {
     if (!this.isVoter || this.#isStuck) return;
     const { members } = this.#instances.order;
     const { voters, learners } = this.#configurations.at(this.#decided);
-    const others = new Set(this.#presence.isLeader ? [...members, ...voters, ...learners] : members);
+    const others = new Set(this.#liveness.isLeader ? [...members, ...voters, ...learners] : members);
     others.delete(this.#options.id);
     for (const to of others) this.#sendHeartbeat(to);
   }
 
   #sendHeartbeat(to: NodeId): void {
-    const { isLeader, term, leader = '' } = this.#presence;
+    const { isLeader, term, leader = '' } = this.#liveness;
     this.#outbox.heartbeat(to, {
       kind: 'heartbeat',
       order: this.#ownOrder,
@@ -361,7 +362,7 @@ export class MenciusCore implements LogCore, SharedLog {
   get droppableIndex(): number {
     const { id } = this.#options;
     const { members } = this.#instances.order;
-    const done = members.map((member) => (member === id ? this.#done : this.#instances.doneOf(member)));
+    const done = members.map((member) => (member === id ? this.#done : this.#instances.getDoneIndex(member)));
     done.sort((a, b) => b - a);
     return (done[Math.floor(members.length / 2)] ?? 0) - KEPT_INSTANCES;
   }
@@ -385,7 +386,7 @@ export class MenciusCore implements LogCore, SharedLog {
     const { count, sizeBytes } = this.#instances.pending;
     if (count > 0 && sizeBytes + payload.length > this.#options.maxUncommittedBytes)
       return { accepted: false, reason: 'overloaded' };
-    const index = this.#turns.use();
+    const index = this.#own.use();
     // The rejection is temporary: an instance will be available in a moment.
     if (index === undefined) return { accepted: false, reason: 'not-leader' };
     this.#instances.start(index, payload, this.#nowMs);
@@ -400,8 +401,8 @@ export class MenciusCore implements LogCore, SharedLog {
       !this.#isStuck &&
       !this.#lacksState &&
       this.#configurations.boundary === 0 &&
-      this.#turns.isReady &&
-      this.#presence.hearsMajority
+      this.#own.isReady &&
+      this.#liveness.hearsMajority
     );
   }
 
@@ -417,7 +418,7 @@ export class MenciusCore implements LogCore, SharedLog {
 
   /** Advances the decided index over newly decided instances, and acts on them. */
   #settle(): void {
-    this.#turns.skipBefore(Math.max(this.#instances.max(), this.#configurations.boundary + 1));
+    this.#own.skipBefore(Math.max(this.#instances.max(), this.#configurations.boundary + 1));
     const { boundary } = this.#configurations;
     // Once the boundary has been handed out for applying, everything decided before it is written.
     if (boundary > 0 && this.#log.handed >= boundary) this.#changeMembers(boundary);
@@ -425,7 +426,7 @@ export class MenciusCore implements LogCore, SharedLog {
     const before = this.#decided;
     while (this.#decided < limit && this.#instances.isDecided(this.#decided + 1)) {
       this.#decided++;
-      const payload = this.#instances.contentOf(this.#decided);
+      const payload = this.#instances.getContent(this.#decided);
       if (isConfigurationPayload(payload) && this.#configurations.decided(this.#decided, payload)) {
         // Entries that are no longer in the log are reflected by a durable state.
         const keptFrom = this.#log.firstIndex - CHANGE_DISTANCE;
@@ -439,7 +440,7 @@ export class MenciusCore implements LogCore, SharedLog {
     }
     this.#reads.proceed(this.#decided, this.#nowMs);
     if (this.#decided === before) return;
-    this.#vigil.progressed(this.#nowMs);
+    this.#stallDetector.progressed(this.#nowMs);
     if (this.#memberChanges.changing <= this.#decided) this.#memberChanges.changing = 0;
     if (this.#decided === limit) this.#log.extends = true;
     // There may be further entries after a change.
@@ -454,8 +455,8 @@ export class MenciusCore implements LogCore, SharedLog {
     const former = this.#instances;
     this.#instances = this.#makeInstances(new Promises([], highestBallot, forgotten));
     for (const member of this.#instances.order.members)
-      this.#instances.heardDone(member, former.doneOf(member));
-    this.#turns.taken(boundary);
+      this.#instances.heardDone(member, former.getDoneIndex(member));
+    this.#own.taken(boundary);
     this.#isStateDirty = true;
     this.#configurationChanged = true;
   }
@@ -469,7 +470,7 @@ export class MenciusCore implements LogCore, SharedLog {
 
   /** The last index that is decided and durable here. */
   get #done(): number {
-    return this.#log.doneOf(this.#decided);
+    return this.#log.getDoneIndex(this.#decided);
   }
 
   hasEffects(): boolean {
@@ -483,12 +484,12 @@ export class MenciusCore implements LogCore, SharedLog {
       this.#configurationChanged ||
       this.#isDisplaced ||
       this.#hasLeadershipChanged() ||
-      (this.isVoter && this.#turns.needsReserve)
+      (this.isVoter && this.#own.needsReserve)
     );
   }
 
   takeEffects(): MenciusEffects {
-    const { changed, displaced, latecomers, toSelf } = this.#instances.takeChanges();
+    const { changed, displaced, laggards, toSelf } = this.#instances.takeChanges();
     if (displaced.length > 0) this.#isDisplaced = true;
     const { messages, messagesAfterPersist } = this.#outbox.take(this.#ownOrder, this.#done);
     const entries = this.#log.takeEntries(this.#instances, changed, this.#decided);
@@ -496,22 +497,22 @@ export class MenciusCore implements LogCore, SharedLog {
     if (hardState !== undefined || entries.length > 0 || messagesAfterPersist.length > 0)
       this.#log.begin({
         first: entries[0]?.index ?? Number.POSITIVE_INFINITY,
-        reserved: hardState === undefined ? 0 : this.#turns.takeReserve(),
+        reserved: hardState === undefined ? 0 : this.#own.takeReserve(),
         toSelf,
-        begunAtMs: this.#nowMs,
+        startedAtMs: this.#nowMs,
       });
     // These messages need no new write, but must wait until all earlier writes are durable.
     else if (toSelf.length > 0 && !this.#log.leave(toSelf)) this.#stepOwn(toSelf);
     const committed = this.#log.takeCommitted(this.#decided);
-    if (committed.length > 0) this.#instances.letGo(this.#log.handed);
+    if (committed.length > 0) this.#instances.dropThrough(this.#log.handed);
     if (this.#log.handed === this.#configurations.boundary) this.#settle();
     const leadershipChanged = this.#hasLeadershipChanged();
-    const { term, leader } = this.#presence;
-    this.#toldRole = this.#role;
-    this.#toldTerm = term;
-    this.#toldLeader = leader;
-    const proposalsLost = this.#isDisplaced || (this.#toldAccepts && !this.accepts);
-    this.#toldAccepts = this.accepts;
+    const { term, leader } = this.#liveness;
+    this.#reportedRole = this.#role;
+    this.#reportedTerm = term;
+    this.#reportedLeader = leader;
+    const proposalsLost = this.#isDisplaced || (this.#reportedAccepts && !this.accepts);
+    this.#reportedAccepts = this.accepts;
     this.#isDisplaced = false;
     const configurationChanged = this.#configurationChanged;
     this.#configurationChanged = false;
@@ -522,7 +523,7 @@ export class MenciusCore implements LogCore, SharedLog {
       messagesAfterPersist,
       committed,
       readsReady: this.#takeReads(),
-      snapshotsWanted: latecomers,
+      snapshotsNeeded: laggards,
       leadershipChanged,
       configurationChanged,
       proposalsLost,
@@ -538,14 +539,14 @@ export class MenciusCore implements LogCore, SharedLog {
     const isDue =
       this.#isStateDirty ||
       this.#instances.promises.isChanged ||
-      (this.isVoter && this.#turns.needsReserve) ||
+      (this.isVoter && this.#own.needsReserve) ||
       done >= this.#notedDecided + NOTED_INSTANCES;
     if (!isDue) return undefined;
     this.#isStateDirty = false;
     this.#notedDecided = Math.max(done, this.#notedDecided);
     const { ranges, highestBallot, forgotten } = this.#instances.promises.take();
     return encodeState({
-      reserved: this.#turns.takeReserve(),
+      reserved: this.#own.takeReserve(),
       wholeFrom: this.#log.wholeFrom,
       doubtfulThrough: this.#log.doubtfulThrough,
       decided: this.#notedDecided,
@@ -558,7 +559,7 @@ export class MenciusCore implements LogCore, SharedLog {
 
   persisted(): void {
     const { reserved, toSelf } = this.#log.end();
-    this.#turns.reserved(reserved);
+    this.#own.reserved(reserved);
     this.#stepOwn(toSelf);
     this.#settle();
   }
@@ -591,11 +592,14 @@ export class MenciusCore implements LogCore, SharedLog {
     this.#reads.request(id, this.#nowMs);
   }
 
-  #answerRead(reader: NodeId, nextTurn: number): { readonly index: number; readonly isRevoked: boolean } {
+  #respondToRead(
+    reader: NodeId,
+    nextInstance: number,
+  ): { readonly index: number; readonly isRevoked: boolean } {
     const { order, promises } = this.#instances;
     const isTaken =
-      this.#instances.isDecided(nextTurn) ||
-      promises.over({ from: nextTurn, through: nextTurn, step: order.size }) >= 0;
+      this.#instances.isDecided(nextInstance) ||
+      promises.highestPromised({ from: nextInstance, through: nextInstance, step: order.size }) >= 0;
     return { index: this.#highest, isRevoked: isTaken && order.members.includes(reader) };
   }
 
@@ -607,11 +611,11 @@ export class MenciusCore implements LogCore, SharedLog {
 
   get isMember(): boolean {
     const { learners } = this.#configurations.at(this.#decided);
-    return this.isVoter || (this.#presence.leader !== undefined && learners.includes(this.#options.id));
+    return this.isVoter || (this.#liveness.leader !== undefined && learners.includes(this.#options.id));
   }
 
   changeMembers(members: GroupMembers, nowMs: number): ChangeOutcome {
-    const reason = this.#memberChanges.refusalOf(members);
+    const reason = this.#memberChanges.checkChange(members);
     if (reason !== undefined) return { accepted: false, reason };
     const outcome = this.propose(encodeConfiguration({ ...members, outgoing: [] }), nowMs);
     if (!outcome.accepted) return { accepted: false, reason: 'not-leader' };
@@ -636,18 +640,18 @@ export class MenciusCore implements LogCore, SharedLog {
 
   foundMembers(known: KnownMembers, from: NodeId, nowMs: number): void {
     this.#advanceTime(nowMs);
-    this.#takePart(known, known.changeEndsAt);
+    this.#resumeParticipation(known, known.changeEndsAt);
     // The others may be waiting for instances that this member does not know to be decided, and the member that reported the
     // membership may no longer own instances.
     this.#instances.heardDone(from, known.index);
-    this.#vigil.ask(from, this.#nowMs);
+    this.#stallDetector.requestMissing(from, this.#nowMs);
   }
 
   /**
    * Resumes participation now that the members are known. This member may have been a voter before it lost its state, so it keeps
    * its promises and accepted values.
    */
-  #takePart(known: ConfigurationAt, boundary = 0): void {
+  #resumeParticipation(known: ConfigurationAt, boundary = 0): void {
     const { promises, order } = this.#instances;
     invariant(order.size === 0, 'members are reported to a member that knows its voters');
     this.#configurations.restore(known, boundary);
@@ -662,8 +666,8 @@ export class MenciusCore implements LogCore, SharedLog {
 
   transferLeadership(to: NodeId, nowMs: number): boolean {
     this.#advanceTime(nowMs);
-    if (!this.#presence.isLeader || !this.#presence.mayLead(to)) return false;
-    this.#presence.appoint(to);
+    if (!this.#liveness.isLeader || !this.#liveness.mayLead(to)) return false;
+    this.#liveness.appoint(to);
     this.#beat();
     return true;
   }
@@ -678,13 +682,13 @@ export class MenciusCore implements LogCore, SharedLog {
 
   peerConnectionLost(peer: NodeId, nowMs: number): void {
     this.#advanceTime(nowMs);
-    this.#presence.connectionLost(peer);
+    this.#liveness.connectionLost(peer);
   }
 
   get nextElectionMs(): number {
     const isWaiting =
       this.#decided < this.#highest || !this.#reads.isIdle || this.#instances.pending.count > 0;
-    return isWaiting ? this.#nowMs : this.#presence.nextSilenceMs;
+    return isWaiting ? this.#nowMs : this.#liveness.nextSilenceMs;
   }
 
   // Snapshots
@@ -712,50 +716,50 @@ export class MenciusCore implements LogCore, SharedLog {
     invariant(configuration.outgoing.length === 0, 'a snapshot is as of a change that has not ended');
     this.#decided = Math.max(this.#decided, index);
     if (!knowsMembers) {
-      this.#takePart({ index, configuration });
+      this.#resumeParticipation({ index, configuration });
       this.#settle();
       return;
     }
     this.#configurations.restore({ index, configuration });
     const { members } = this.#instances.order;
-    const voters = this.#configurations.votersBehind(index);
+    const voters = this.#configurations.votersAfter(index);
     if (voters.length !== members.length || voters.some((voter, rank) => voter !== members[rank]))
       this.#changeMembers(0);
-    this.#instances.letGo(index);
+    this.#instances.dropThrough(index);
     this.#settle();
   }
 
   // Status
 
   get #role(): Role {
-    return this.#presence.isLeader && this.isVoter ? 'leader' : 'follower';
+    return this.#liveness.isLeader && this.isVoter ? 'leader' : 'follower';
   }
 
   #hasLeadershipChanged(): boolean {
-    const { term, leader } = this.#presence;
+    const { term, leader } = this.#liveness;
     return (
-      this.#role !== this.#toldRole ||
-      term !== this.#toldTerm ||
-      leader !== this.#toldLeader ||
-      this.accepts !== this.#toldAccepts
+      this.#role !== this.#reportedRole ||
+      term !== this.#reportedTerm ||
+      leader !== this.#reportedLeader ||
+      this.accepts !== this.#reportedAccepts
     );
   }
 
   status(): LogStatus {
     const { id } = this.#options;
-    const { term, leader } = this.#presence;
+    const { term, leader } = this.#liveness;
     const configuration = this.#configurations.at(this.#decided);
     const { voters, outgoing, learners } = configuration;
-    const relieved = this.#memberChanges.relievedVoters;
+    const relieved = this.#memberChanges.formerVoters;
     // Report no match indexes during a change, because a snapshot would not include the index at which the new members take over.
     const isChanging = outgoing.length + this.#configurations.at(this.#applied).outgoing.length > 0;
     const isKnown = this.#role !== 'leader' || this.#memberChanges.areKnown(this.#nowMs);
     const matchIndexes = new Map<NodeId, number>();
     const activePeers = new Set<NodeId>();
     for (const member of new Set([...voters, ...outgoing, ...learners])) {
-      if (this.#presence.isPresent(member)) activePeers.add(member);
+      if (this.#liveness.isAlive(member)) activePeers.add(member);
       if (member === id || isChanging) continue;
-      const done = this.#instances.doneOf(member);
+      const done = this.#instances.getDoneIndex(member);
       matchIndexes.set(member, done >= this.#decidedBeforeBeat ? Math.max(done, this.#committable) : done);
     }
     return {
@@ -775,7 +779,7 @@ export class MenciusCore implements LogCore, SharedLog {
   }
 }
 
-function tagOf(members: readonly NodeId[]): number {
+function computeOrderTag(members: readonly NodeId[]): number {
   let tag = 0;
   for (const character of members.join('\n'))
     tag = (tag * 31 + (character.codePointAt(0) ?? 0)) % 0x7fff_ffff;

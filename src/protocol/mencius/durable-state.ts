@@ -8,7 +8,7 @@
 import { invariant } from '../../base/errors.js';
 import type { HardState } from '../log-core.js';
 import { BALLOTS_SKIPPED } from './amnesia.js';
-import { ALL_FORGOTTEN, type Forgotten, type PromisedTurns } from './promises.js';
+import { ALL_FORGOTTEN, type Forgotten, type PromisedRange } from './promises.js';
 
 /** The only term: no entry is ever replaced by one of a later leader. */
 export const TERM = 1;
@@ -21,7 +21,7 @@ export interface DurableState {
   /** The indexes, up to `decided`, of the entries that change the members, for as long as they are needed. */
   readonly changes: readonly number[];
   readonly highestBallot: number;
-  readonly promises: readonly PromisedTurns[];
+  readonly promises: readonly PromisedRange[];
   /** Absent if no promise was ever lost, or the affected instances are decided. */
   readonly forgotten?: Forgotten | undefined;
   /** The log may have doubtful entries up to here (`doubtful-entry.ts`). Default: 0. */
@@ -48,7 +48,7 @@ export function encodeState(state: DurableState): HardState {
     forgotten,
     doubtfulThrough = 0,
   } = state;
-  const ranges = promises.map(({ turns: { from, through, step }, promised, accepted }) => [
+  const ranges = promises.map(({ range: { from, through, step }, promised, accepted }) => [
     from,
     through,
     step,
@@ -85,7 +85,7 @@ export function decodeState({ votedFor }: HardState): DurableState {
   invariant(areNumbers(lost) && areNumbers(doubtful), 'the range of forgotten promises has no end');
   const [reserved = 0, wholeFrom = 0, decided = 0, highestBallot = 0] = numbers;
   const promises = ranges.map(([from = 0, through = 0, step = 1, promised = 0, accepted = 0]) => ({
-    turns: { from, through, step },
+    range: { from, through, step },
     promised,
     accepted,
   }));
@@ -99,7 +99,7 @@ export function decodeState({ votedFor }: HardState): DurableState {
  * Returns the state with which a damaged log continues after `appliedIndex`, given the last surviving state (`amnesia.ts`). Lost
  * entries are replaced by doubtful ones up to that index, and by empty ones after it.
  */
-export function stateOfDamagedLog(left: HardState, appliedIndex: number): HardState {
+export function toDamagedLogState(left: HardState, appliedIndex: number): HardState {
   const { highestBallot, changes, wholeFrom } = decodeState(left);
   return encodeState({
     ...NOTHING,
@@ -113,7 +113,7 @@ export function stateOfDamagedLog(left: HardState, appliedIndex: number): HardSt
 }
 
 /**
- * Like `stateOfDamagedLog`, for a member whose applied state has been rolled back to an index from which the log cannot continue.
+ * Like `toDamagedLogState`, for a member whose applied state has been rolled back to an index from which the log cannot continue.
  * Decided values are requested from other members, and promises before the complete part of the log count as forgotten.
  */
 export function withFormerState(state: DurableState, appliedIndex: number): DurableState {

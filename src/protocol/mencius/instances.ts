@@ -14,7 +14,7 @@ import { invariant } from '../../base/errors.js';
 import type { NodeId } from '../log-core.js';
 import { NONE, Promises } from './promises.js';
 import { NO_OP, Proposer } from './proposer.js';
-import { behind, indexesOf, Order, type Turns, upTo } from './turns.js';
+import { type InstanceRange, iterateIndexes, MemberOrder, sliceAfter, sliceThrough } from './turns.js';
 import {
   type AcceptedValue,
   DECIDED,
@@ -24,7 +24,7 @@ import {
 } from './types.js';
 
 /** The ways to send a message, which differ in when it leaves. */
-export interface Mail {
+export interface MessageSender {
   /** Sends the message at once. */
   send(to: NodeId, message: InstanceMessage): void;
   /** Sends the message once all changes so far are durable. */
@@ -41,13 +41,13 @@ export type ArchivedValue = Buffer | 'gone' | 'lost' | 'unreadable';
 
 /** Holds decided instances that a member has dropped. */
 export interface Archive {
-  valueOf(index: number): ArchivedValue;
+  readValue(index: number): ArchivedValue;
 }
 
 export interface InstancesOptions {
   readonly id: NodeId;
   readonly members: readonly NodeId[];
-  readonly mail: Mail;
+  readonly sender: MessageSender;
   readonly retryMs: number;
   readonly random: () => number;
   readonly archive?: Archive;
@@ -76,28 +76,28 @@ interface Instance {
 }
 
 /** A member asks for the outcome of an instance after this multiple of its owner's retry time. */
-const PATIENCE = 4;
+const OUTCOME_WAIT_FACTOR = 4;
 
 /** For this multiple of the retry time, a member may request a lost instance from others. After that it gets a snapshot instead. */
-const PATIENCE_WITH_LOSS = 20;
+const LOST_WAIT_FACTOR = 20;
 
 /** The maximum number of out-of-order proposals that are buffered. Further ones are dropped, and their senders repeat them. */
 const MAX_EARLY = 64;
 
 /** Local changes, in addition to messages. */
-export interface Changes {
+export interface InstanceChanges {
   /** Instances with a new content. */
   readonly changed: ReadonlySet<number>;
   /** Instances that were started here and have ended with another value. */
   readonly displaced: readonly number[];
   /** Members that need instances which were dropped here. */
-  readonly latecomers: readonly NodeId[];
+  readonly laggards: readonly NodeId[];
   /** To be handled here, as if received from this member itself, when everything is durable. */
   readonly toSelf: readonly InstanceMessage[];
 }
 
 export class Instances {
-  readonly order: Order;
+  readonly order: MemberOrder;
   readonly promises: Promises;
   readonly #options: InstancesOptions;
   readonly #proposer: Proposer;
@@ -109,21 +109,21 @@ export class Instances {
   /** For each member, the index up to which it has finished all instances. */
   readonly #done = new Map<NodeId, number>();
   /** Instances up to here have been dropped. */
-  #letGo = 0;
+  #dropThrough = 0;
   #highest = 0;
   #nowMs = 0;
   readonly #toSelfNow: InstanceMessage[] = [];
   #toSelf: InstanceMessage[] = [];
   #changed = new Set<number>();
   #displaced: number[] = [];
-  #latecomers: NodeId[] = [];
+  #laggards: NodeId[] = [];
   /** For each member, the first lost instance that it is requesting, and since when. */
-  readonly #askedForLost = new Map<NodeId, { readonly index: number; readonly sinceMs: number }>();
+  readonly #lostRequests = new Map<NodeId, { readonly index: number; readonly sinceMs: number }>();
 
   constructor(options: InstancesOptions) {
     const { id, members, retryMs, random, isPlainPaxos = false, promises = new Promises() } = options;
     this.#options = options;
-    this.order = new Order(members);
+    this.order = new MemberOrder(members);
     this.promises = promises;
     this.#proposer = new Proposer({
       id,
@@ -133,7 +133,7 @@ export class Instances {
       random,
       isPlainPaxos,
       isDecided: (index) => this.isDecided(index),
-      contentOf: (index) => this.contentOf(index),
+      getContent: (index) => this.getContent(index),
       hasVoted: (index, rank) => {
         const instance = this.#instances.get(index);
         return instance?.votedBallot === OWNERS_BALLOT && (instance.votes & (1 << rank)) !== 0;
@@ -147,15 +147,15 @@ export class Instances {
   start(index: number, payload: Buffer, nowMs: number): void {
     const { id, isPlainPaxos = false } = this.#options;
     if (this.isDecided(index) || this.#proposer.hasStarted(index)) return;
-    if (!isPlainPaxos && this.order.ownerOf(index) !== id) return;
+    if (!isPlainPaxos && this.order.getOwner(index) !== id) return;
     this.noteHighest(index);
     this.#proposer.start(index, payload, nowMs);
-    this.#answerSelf(nowMs);
+    this.#handleOwnMessages(nowMs);
   }
 
   status(index: number): InstanceStatus {
-    if (index <= this.#letGo) {
-      const payload = this.#options.archive?.valueOf(index) ?? 'gone';
+    if (index <= this.#dropThrough) {
+      const payload = this.#options.archive?.readValue(index) ?? 'gone';
       if (payload === 'gone') return { kind: 'forgotten' };
       if (payload === 'lost') return { kind: 'lost' };
       return { kind: 'decided', payload: payload === 'unreadable' ? undefined : payload };
@@ -178,23 +178,23 @@ export class Instances {
 
   /** Returns the lowest instance that some member has not finished. */
   min(): number {
-    return 1 + Math.min(...this.order.members.map((member) => this.doneOf(member)));
+    return 1 + Math.min(...this.order.members.map((member) => this.getDoneIndex(member)));
   }
 
   /**
    * Makes the members decide instances of one member, whatever their state: with the owner's values where these are found,
    * otherwise with no-ops.
    */
-  revoke(turns: Turns, nowMs: number): void {
-    const open = behind(turns, this.#letGo);
+  revoke(range: InstanceRange, nowMs: number): void {
+    const open = sliceAfter(range, this.#dropThrough);
     if (open !== undefined) this.#proposer.revoke(open, nowMs);
-    this.#answerSelf(nowMs);
+    this.#handleOwnMessages(nowMs);
   }
 
   /** Skips instances of this member that it will not use. */
-  skip(turns: Turns): void {
-    for (const index of indexesOf(turns)) this.#decide(index, NO_OP);
-    this.#toOthers((to) => this.#options.mail.sendWithNext(to, { kind: 'skipped', turns }));
+  skip(range: InstanceRange): void {
+    for (const index of iterateIndexes(range)) this.#decide(index, NO_OP);
+    this.#toOthers((to) => this.#options.sender.sendWithNext(to, { kind: 'skipped', range }));
   }
 
   /** Restores an instance that was in the log when this member started. If `isCertain` is false, it must be written again. */
@@ -209,39 +209,39 @@ export class Instances {
   }
 
   /** Drops instances up to `index`. */
-  letGo(index: number): void {
-    if (index <= this.#letGo) return;
-    if (index - this.#letGo < this.#instances.size)
-      for (let gone = this.#letGo + 1; gone <= index; gone++) this.#instances.delete(gone);
+  dropThrough(index: number): void {
+    if (index <= this.#dropThrough) return;
+    if (index - this.#dropThrough < this.#instances.size)
+      for (let gone = this.#dropThrough + 1; gone <= index; gone++) this.#instances.delete(gone);
     else for (const known of this.#instances.keys()) if (known <= index) this.#instances.delete(known);
     for (const awaited of this.#awaited.keys()) if (awaited <= index) this.#awaited.delete(awaited);
     for (const after of this.#early.keys()) if (after <= index) this.#early.delete(after);
-    this.#letGo = index;
+    this.#dropThrough = index;
     this.promises.forget(index);
     this.#proposer.forget(index);
   }
 
   heardDone(member: NodeId, index: number): void {
-    if (index <= this.doneOf(member)) return;
+    if (index <= this.getDoneIndex(member)) return;
     this.#done.set(member, index);
-    if (this.#options.archive === undefined) this.letGo(this.min() - 1);
+    if (this.#options.archive === undefined) this.dropThrough(this.min() - 1);
   }
 
-  doneOf(member: NodeId): number {
+  getDoneIndex(member: NodeId): number {
     return this.#done.get(member) ?? 0;
   }
 
   isDecided(index: number): boolean {
-    return index <= this.#letGo || this.#instances.get(index)?.isDecided === true;
+    return index <= this.#dropThrough || this.#instances.get(index)?.isDecided === true;
   }
 
   /** The accepted or decided value; a no-op if there is none. */
-  contentOf(index: number): Buffer {
+  getContent(index: number): Buffer {
     return this.#instances.get(index)?.payload ?? NO_OP;
   }
 
-  isRevoking(turns: Turns): boolean {
-    return this.#proposer.isRevoking(turns);
+  isRevoking(range: InstanceRange): boolean {
+    return this.#proposer.isRevoking(range);
   }
 
   /** The number and size of the instances started here whose outcome is not known yet. */
@@ -251,7 +251,7 @@ export class Instances {
 
   /** Returns the last instance of a member that has been promised to others, as far as is known here. */
   takenThrough(member: NodeId): number {
-    const taken = this.promises.takenThrough(this.order.nextTurn(member, 0), this.order.size);
+    const taken = this.promises.takenThrough(this.order.nextInstance(member, 0), this.order.size);
     return member === this.#options.id ? Math.max(taken, this.#proposer.takenThrough) : taken;
   }
 
@@ -260,115 +260,116 @@ export class Instances {
       this.#changed.size > 0 ||
       this.promises.isChanged ||
       this.#displaced.length > 0 ||
-      this.#latecomers.length > 0 ||
+      this.#laggards.length > 0 ||
       this.#toSelf.length > 0
     );
   }
 
   /** The changes since the last call. Changed promises are taken separately. */
-  takeChanges(): Changes {
+  takeChanges(): InstanceChanges {
     const changes = {
       changed: this.#changed,
       displaced: this.#displaced,
-      latecomers: this.#latecomers,
+      laggards: this.#laggards,
       toSelf: this.#toSelf,
     };
     this.#changed = new Set();
     this.#displaced = [];
-    this.#latecomers = [];
+    this.#laggards = [];
     this.#toSelf = [];
     return changes;
   }
 
   /** Asks a member for the values of these instances. */
-  ask(member: NodeId, turns: Turns): void {
+  requestValues(member: NodeId, range: InstanceRange): void {
     const held: number[] = [];
     if (this.#options.isPlainPaxos !== true)
-      for (const index of indexesOf(turns)) if (this.contentOf(index).length > 0) held.push(index);
-    this.#send(member, { kind: 'ask', turns, held });
+      for (const index of iterateIndexes(range)) if (this.getContent(index).length > 0) held.push(index);
+    this.#send(member, { kind: 'ask', range, held });
   }
 
   tick(nowMs: number): void {
     this.#nowMs = nowMs;
     this.#proposer.tick(nowMs);
-    for (const [index, askAtMs] of this.#awaited) if (nowMs >= askAtMs) this.#askForOutcome(index, undefined);
-    this.#answerSelf(nowMs);
+    for (const [index, requestAtMs] of this.#awaited)
+      if (nowMs >= requestAtMs) this.#requestOutcome(index, undefined);
+    this.#handleOwnMessages(nowMs);
   }
 
   step(from: NodeId, message: InstanceMessage, nowMs: number): void {
     this.#nowMs = nowMs;
     this.#handle(from, message);
-    this.#answerSelf(nowMs);
+    this.#handleOwnMessages(nowMs);
   }
 
   #handle(from: NodeId, message: InstanceMessage): void {
     if (message.kind === 'ask') {
-      this.#tell(from, message.turns, message.held);
+      this.#sendChosen(from, message.range, message.held);
       return;
     }
     if (message.kind === 'chosen') {
-      this.#chosen(message.turns, message.values);
+      this.#chosen(message.range, message.values);
       return;
     }
     // Non-members take no part in decisions.
     if (!this.order.members.includes(from)) return;
-    const { turns } = message;
+    const { range } = message;
     switch (message.kind) {
       case 'accept':
         if (message.after === 0 || this.#holds(message.after))
-          this.#accept(from, message.ballot, turns, message.values);
+          this.#accept(from, message.ballot, range, message.values);
         else if (this.#early.size < MAX_EARLY) this.#early.set(message.after, { from, message });
         return;
       case 'accepted':
-        this.#countVotes(from, message.ballot, turns);
+        this.#countVotes(from, message.ballot, range);
         return;
       case 'refused':
-        this.#proposer.refused(message.ballot, turns);
+        this.#proposer.refused(message.ballot, range);
         return;
       case 'prepare':
-        this.#promise(from, message.ballot, turns, message.held);
+        this.#promise(from, message.ballot, range, message.held);
         return;
       case 'promise':
-        this.#proposer.promised(from, message.ballot, turns, message.accepted, message.isPartial);
+        this.#proposer.promised(from, message.ballot, range, message.accepted, message.isPartial);
         return;
       case 'decided':
-        for (const index of indexesOf(turns))
-          if (!this.#learn(index, message.ballot)) this.#askForOutcome(index, from);
+        for (const index of iterateIndexes(range))
+          if (!this.#learn(index, message.ballot)) this.#requestOutcome(index, from);
         return;
       case 'skipped':
-        if (this.#isOwner(from, turns)) for (const index of indexesOf(turns)) this.#decide(index, NO_OP);
+        if (this.#isOwner(from, range)) for (const index of iterateIndexes(range)) this.#decide(index, NO_OP);
         return;
     }
   }
 
-  #accept(from: NodeId, ballot: number, asked: Turns, values: readonly InstanceValue[]): void {
-    if (ballot === OWNERS_BALLOT && !this.#isOwner(from, asked)) return;
-    const turns = this.#openPartOf(from, asked);
-    if (turns === undefined || this.#isRefused(from, ballot, turns)) return;
-    if (ballot === OWNERS_BALLOT && this.isDecided(turns.from)) {
-      this.#tell(from, turns, []);
+  #accept(from: NodeId, ballot: number, requested: InstanceRange, values: readonly InstanceValue[]): void {
+    if (ballot === OWNERS_BALLOT && !this.#isOwner(from, requested)) return;
+    const range = this.#trimDropped(from, requested);
+    if (range === undefined || this.#isRefused(from, ballot, range)) return;
+    if (ballot === OWNERS_BALLOT && this.isDecided(range.from)) {
+      this.#sendChosen(from, range, []);
       return;
     }
     const payloads = new Map<number, Buffer>();
-    for (const { index, payload = this.contentOf(index) } of values) {
+    for (const { index, payload = this.getContent(index) } of values) {
       // The held value has since been replaced by a no-op.
       if (payload.length === 0 && !this.isDecided(index)) return;
       payloads.set(index, payload);
     }
-    for (const index of indexesOf(turns)) this.#acceptAt(index, ballot, payloads.get(index) ?? NO_OP);
-    if (ballot > OWNERS_BALLOT) this.promises.accept(turns, ballot);
-    const next = this.#early.get(turns.through);
-    this.#early.delete(turns.through);
+    for (const index of iterateIndexes(range)) this.#acceptAt(index, ballot, payloads.get(index) ?? NO_OP);
+    if (ballot > OWNERS_BALLOT) this.promises.accept(range, ballot);
+    const next = this.#early.get(range.through);
+    this.#early.delete(range.through);
     if (next !== undefined) this.#handle(next.from, next.message);
-    const answer: InstanceMessage = { kind: 'accepted', ballot, turns };
-    this.#sendAfterPersist(from, answer);
+    const response: InstanceMessage = { kind: 'accepted', ballot, range };
+    this.#sendAfterPersist(from, response);
     if (this.#options.archive === undefined) return;
-    for (const member of this.#waitingOwners()) if (member !== from) this.#sendAfterPersist(member, answer);
+    for (const member of this.#waitingOwners()) if (member !== from) this.#sendAfterPersist(member, response);
   }
 
   #holds(index: number): boolean {
     const status = this.status(index);
-    if (status.kind !== 'decided') return this.contentOf(index).length > 0;
+    if (status.kind !== 'decided') return this.getContent(index).length > 0;
     return status.payload === undefined || status.payload.length > 0;
   }
 
@@ -377,7 +378,7 @@ export class Instances {
     if (payload.length > 0) this.noteHighest(index);
     if (instance.isDecided) return;
     instance.accepted = ballot;
-    this.#awaited.set(index, this.#nowMs + PATIENCE * this.#options.retryMs);
+    this.#awaited.set(index, this.#nowMs + OUTCOME_WAIT_FACTOR * this.#options.retryMs);
     this.#hold(index, instance, payload);
     if (instance.votedBallot === ballot && this.order.isMajority(instance.votes))
       this.#decide(index, payload);
@@ -393,20 +394,20 @@ export class Instances {
   #waitingOwners(): ReadonlySet<NodeId> {
     const owners = new Set<NodeId>();
     for (const [index, { isDecided, payload }] of this.#instances)
-      if (!isDecided && payload.length > 0) owners.add(this.order.ownerOf(index));
+      if (!isDecided && payload.length > 0) owners.add(this.order.getOwner(index));
     owners.delete(this.#options.id);
     return owners;
   }
 
-  #promise(from: NodeId, ballot: number, asked: Turns, held: readonly number[]): void {
-    const turns = this.#openPartOf(from, asked);
-    if (turns === undefined || this.#isRefused(from, ballot, turns)) return;
+  #promise(from: NodeId, ballot: number, requested: InstanceRange, held: readonly number[]): void {
+    const range = this.#trimDropped(from, requested);
+    if (range === undefined || this.#isRefused(from, ballot, range)) return;
     // The proposer has been sent the outcome of the dropped instances, and will prepare the rest again.
-    if (turns.from !== asked.from) return;
-    this.promises.promise(turns, ballot);
+    if (range.from !== requested.from) return;
+    this.promises.promise(range, ballot);
     const known = new Set(this.#options.isPlainPaxos === true ? [] : held);
     const accepted: AcceptedValue[] = [];
-    for (const index of indexesOf(turns)) {
+    for (const index of iterateIndexes(range)) {
       const instance = this.#instances.get(index);
       if (instance === undefined || (instance.accepted === NONE && !instance.isDecided)) continue;
       const { payload } = instance;
@@ -416,32 +417,32 @@ export class Instances {
         payload: payload.length > 0 && known.has(index) ? undefined : payload,
       });
     }
-    const isPartial = this.promises.arePartial(turns);
-    this.#sendAfterPersist(from, { kind: 'promise', ballot, turns, accepted, isPartial });
+    const isPartial = this.promises.arePartial(range);
+    this.#sendAfterPersist(from, { kind: 'promise', ballot, range, accepted, isPartial });
   }
 
   /** Returns the instances that this member has not dropped, and sends the outcome of the others to the requester. */
-  #openPartOf(from: NodeId, turns: Turns): Turns | undefined {
-    const settled = upTo(turns, this.#letGo);
-    if (settled !== undefined) this.#tell(from, settled, []);
-    return behind(turns, this.#letGo);
+  #trimDropped(from: NodeId, range: InstanceRange): InstanceRange | undefined {
+    const settled = sliceThrough(range, this.#dropThrough);
+    if (settled !== undefined) this.#sendChosen(from, settled, []);
+    return sliceAfter(range, this.#dropThrough);
   }
 
-  #isRefused(from: NodeId, ballot: number, turns: Turns): boolean {
-    const promised = this.promises.over(turns);
+  #isRefused(from: NodeId, ballot: number, range: InstanceRange): boolean {
+    const promised = this.promises.highestPromised(range);
     if (promised <= ballot) return false;
-    const through = Math.max(turns.through, this.promises.takenThrough(turns.from, turns.step));
-    this.#send(from, { kind: 'refused', ballot: promised, turns: { ...turns, through } });
+    const through = Math.max(range.through, this.promises.takenThrough(range.from, range.step));
+    this.#send(from, { kind: 'refused', ballot: promised, range: { ...range, through } });
     return true;
   }
 
-  #isOwner(member: NodeId, { from, step }: Turns): boolean {
-    return step === this.order.size && this.order.ownerOf(from) === member;
+  #isOwner(member: NodeId, { from, step }: InstanceRange): boolean {
+    return step === this.order.size && this.order.getOwner(from) === member;
   }
 
-  #countVotes(from: NodeId, ballot: number, turns: Turns): void {
+  #countVotes(from: NodeId, ballot: number, range: InstanceRange): void {
     const vote = 1 << this.order.members.indexOf(from);
-    for (const index of indexesOf(turns)) {
+    for (const index of iterateIndexes(range)) {
       if (this.isDecided(index)) continue;
       const instance = this.#get(index);
       if (ballot < instance.votedBallot) continue;
@@ -451,19 +452,19 @@ export class Instances {
       if (!this.order.isMajority(instance.votes)) continue;
       const isOwn = ballot === OWNERS_BALLOT && this.#proposer.hasStarted(index);
       if (this.#learn(index, ballot) && isOwn)
-        this.#announce(ballot, { ...turns, from: index, through: index });
+        this.#announce(ballot, { ...range, from: index, through: index });
     }
-    if (this.#proposer.hasEnded(ballot, turns))
-      this.#toOthers((to) => this.#options.mail.send(to, { kind: 'decided', ballot, turns }));
+    if (this.#proposer.hasEnded(ballot, range))
+      this.#toOthers((to) => this.#options.sender.send(to, { kind: 'decided', ballot, range }));
   }
 
   /** Announces a decision: at once to members that have proposed a value and may be waiting for it, piggybacked to the others. */
-  #announce(ballot: number, turns: Turns): void {
+  #announce(ballot: number, range: InstanceRange): void {
     const waiting = this.#waitingOwners();
-    const message: InstanceMessage = { kind: 'decided', ballot, turns };
+    const message: InstanceMessage = { kind: 'decided', ballot, range };
     this.#toOthers((to) => {
-      if (waiting.has(to)) this.#options.mail.send(to, message);
-      else this.#options.mail.sendWithNext(to, message);
+      if (waiting.has(to)) this.#options.sender.send(to, message);
+      else this.#options.sender.sendWithNext(to, message);
     });
   }
 
@@ -479,17 +480,17 @@ export class Instances {
     return true;
   }
 
-  #askForOutcome(index: number, member: NodeId | undefined): void {
+  #requestOutcome(index: number, member: NodeId | undefined): void {
     const { members, size } = this.order;
     const { id, retryMs, random } = this.#options;
     const others = members.filter((other) => other !== id);
-    const asked = member ?? others[Math.floor(random() * others.length)];
+    const requested = member ?? others[Math.floor(random() * others.length)];
     this.#awaited.set(index, this.#nowMs + retryMs);
-    if (asked !== undefined) this.ask(asked, { from: index, through: index, step: size });
+    if (requested !== undefined) this.requestValues(requested, { from: index, through: index, step: size });
   }
 
   #decide(index: number, payload: Buffer): void {
-    if (index <= this.#letGo) return;
+    if (index <= this.#dropThrough) return;
     const instance = this.#get(index);
     if (instance.isDecided) {
       invariant(instance.payload.equals(payload), `instance ${index} is decided twice with different values`);
@@ -503,27 +504,27 @@ export class Instances {
   }
 
   /** Sends the values of these instances, up to the first that is not decided. Other members may know instances that are lost here. */
-  #tell(to: NodeId, turns: Turns, held: readonly number[]): void {
+  #sendChosen(to: NodeId, range: InstanceRange, held: readonly number[]): void {
     const { maxBytes = Number.POSITIVE_INFINITY } = this.#options;
     const known = new Set(held);
     let values: InstanceValue[] = [];
-    let { from } = turns;
+    let { from } = range;
     let through = 0;
     let sizeBytes = 0;
     const send = (): void => {
-      if (through >= from) this.#send(to, { kind: 'chosen', turns: { ...turns, from, through }, values });
+      if (through >= from) this.#send(to, { kind: 'chosen', range: { ...range, from, through }, values });
       values = [];
     };
-    for (const index of indexesOf(turns)) {
+    for (const index of iterateIndexes(range)) {
       const status = this.status(index);
       const isUnreadable = status.kind === 'decided' && status.payload === undefined && !known.has(index);
       if (status.kind === 'lost' || isUnreadable) {
         send();
-        from = index + turns.step;
-        if (index === turns.from && this.#isAskedForTooLong(to, index)) this.#latecomers.push(to);
+        from = index + range.step;
+        if (index === range.from && this.#isRequestedTooLong(to, index)) this.#laggards.push(to);
         continue;
       }
-      if (status.kind === 'forgotten') this.#latecomers.push(to);
+      if (status.kind === 'forgotten') this.#laggards.push(to);
       if (status.kind !== 'decided') break;
       const payload = known.has(index) ? undefined : status.payload;
       sizeBytes += payload?.length ?? 0;
@@ -535,19 +536,19 @@ export class Instances {
   }
 
   /** Returns whether `member` has been requesting this lost instance for too long, which means that no other member has supplied it. */
-  #isAskedForTooLong(member: NodeId, index: number): boolean {
-    const asked = this.#askedForLost.get(member);
-    if (asked?.index === index)
-      return this.#nowMs - asked.sinceMs > PATIENCE_WITH_LOSS * this.#options.retryMs;
-    this.#askedForLost.set(member, { index, sinceMs: this.#nowMs });
+  #isRequestedTooLong(member: NodeId, index: number): boolean {
+    const requested = this.#lostRequests.get(member);
+    if (requested?.index === index)
+      return this.#nowMs - requested.sinceMs > LOST_WAIT_FACTOR * this.#options.retryMs;
+    this.#lostRequests.set(member, { index, sinceMs: this.#nowMs });
     return false;
   }
 
-  #chosen(turns: Turns, values: readonly InstanceValue[]): void {
+  #chosen(range: InstanceRange, values: readonly InstanceValue[]): void {
     const payloads = new Map(
-      values.map(({ index, payload = this.contentOf(index) }) => [index, payload] as const),
+      values.map(({ index, payload = this.getContent(index) }) => [index, payload] as const),
     );
-    for (const index of indexesOf(turns)) {
+    for (const index of iterateIndexes(range)) {
       const payload = payloads.get(index);
       // A value that was held when the request was sent may have been dropped since. It is then requested again.
       if (payload === undefined) this.#decide(index, NO_OP);
@@ -575,15 +576,15 @@ export class Instances {
 
   #send(to: NodeId, message: InstanceMessage): void {
     if (to === this.#options.id) this.#toSelfNow.push(message);
-    else this.#options.mail.send(to, message);
+    else this.#options.sender.send(to, message);
   }
 
   #sendAfterPersist(to: NodeId, message: InstanceMessage): void {
     if (to === this.#options.id) this.#toSelf.push(message);
-    else this.#options.mail.sendAfterPersist(to, message);
+    else this.#options.sender.sendAfterPersist(to, message);
   }
 
-  #answerSelf(nowMs: number): void {
+  #handleOwnMessages(nowMs: number): void {
     this.#nowMs = nowMs;
     for (let message = this.#toSelfNow.shift(); message !== undefined; message = this.#toSelfNow.shift())
       this.#handle(this.#options.id, message);

@@ -6,21 +6,21 @@
  * change.
  */
 import { LIMITS } from '../../base/limits.js';
-import type { ChangeRefusal, GroupMembers, NodeId } from '../log-core.js';
+import type { ChangeRejection, GroupMembers, NodeId } from '../log-core.js';
 import type { Instances } from './instances.js';
-import type { Presence } from './presence.js';
+import type { MemberLiveness } from './presence.js';
 
 /** A member that has not confirmed the members for this time does not report them as settled. */
 const MEMBERS_KNOWN_MS = 3000;
 
 export interface MemberChangesHost {
-  readonly presence: Presence;
+  readonly liveness: MemberLiveness;
   readonly instances: () => Instances;
   /** The last instance up to which the member has finished everything, durably. */
-  readonly doneOf: (member: NodeId) => number;
+  readonly getDoneIndex: (member: NodeId) => number;
   readonly accepts: () => boolean;
   /** Starts a linearizable read of the log. When it completes, this member knows of all changes and calls `confirmed`. */
-  readonly ask: () => void;
+  readonly startRead: () => void;
 }
 
 export class MemberChanges {
@@ -29,22 +29,22 @@ export class MemberChanges {
   changing = 0;
   #relieved: { readonly boundary: number; readonly voters: readonly NodeId[] } | undefined;
   #knownSinceMs = Number.NEGATIVE_INFINITY;
-  #askedMs = Number.NEGATIVE_INFINITY;
+  #requestedMs = Number.NEGATIVE_INFINITY;
 
   constructor(host: MemberChangesHost) {
     this.#host = host;
   }
 
-  refusalOf({ voters, learners }: GroupMembers): ChangeRefusal | undefined {
-    const { presence, accepts } = this.#host;
-    if (!presence.isLeader || !accepts()) return 'not-leader';
-    if (this.changing > 0 || this.relievedVoters !== undefined) return 'changing';
+  checkChange({ voters, learners }: GroupMembers): ChangeRejection | undefined {
+    const { liveness, accepts } = this.#host;
+    if (!liveness.isLeader || !accepts()) return 'not-leader';
+    if (this.changing > 0 || this.formerVoters !== undefined) return 'changing';
     if (voters.length === 0) return 'no-voters';
     const all = [...voters, ...learners];
     if (new Set(all).size !== all.length || all.includes('') || all.length > LIMITS.maxReplicas)
       return 'invalid-members';
-    const present = voters.filter((member) => presence.isPresent(member));
-    return present.length * 2 > voters.length ? undefined : 'voters-behind';
+    const alive = voters.filter((member) => liveness.isAlive(member));
+    return alive.length * 2 > voters.length ? undefined : 'voters-behind';
   }
 
   /** Records that new members have replaced these voters from `boundary` on. */
@@ -53,24 +53,24 @@ export class MemberChanges {
   }
 
   /** The previous members, as long as they are needed. */
-  get relievedVoters(): readonly NodeId[] | undefined {
+  get formerVoters(): readonly NodeId[] | undefined {
     if (this.#relieved === undefined) return undefined;
     const { boundary, voters } = this.#relieved;
     const { order } = this.#host.instances();
-    const informed = order.members.filter((member) => this.#host.doneOf(member) >= boundary);
+    const informed = order.members.filter((member) => this.#host.getDoneIndex(member) >= boundary);
     if (informed.length * 2 <= order.size) return voters;
     this.#relieved = undefined;
     return undefined;
   }
 
   confirm(nowMs: number): void {
-    if (!this.#host.presence.isLeader || nowMs - this.#askedMs < MEMBERS_KNOWN_MS / 3) return;
-    this.#askedMs = nowMs;
-    this.#host.ask();
+    if (!this.#host.liveness.isLeader || nowMs - this.#requestedMs < MEMBERS_KNOWN_MS / 3) return;
+    this.#requestedMs = nowMs;
+    this.#host.startRead();
   }
 
   confirmed(): void {
-    this.#knownSinceMs = this.#askedMs;
+    this.#knownSinceMs = this.#requestedMs;
   }
 
   areKnown(nowMs: number): boolean {

@@ -18,7 +18,7 @@ function add(to: NodeId, part: MenciusPart, box: Map<NodeId, MenciusPart[]>): vo
   else parts.push(part);
 }
 
-export class Outbox {
+export class MenciusOutbox {
   readonly #now = new Map<NodeId, MenciusPart[]>();
   readonly #afterPersist = new Map<NodeId, MenciusPart[]>();
   readonly #withNext = new Map<NodeId, MenciusPart[]>();
@@ -59,9 +59,9 @@ export class Outbox {
     const pack = (box: Map<NodeId, MenciusPart[]>): OutgoingMenciusMessage[] => {
       const messages: OutgoingMenciusMessage[] = [];
       for (const [to, parts] of box) {
-        const riders = this.#withNext.get(to) ?? [];
+        const piggybacked = this.#withNext.get(to) ?? [];
         this.#withNext.delete(to);
-        messages.push({ to, message: { kind: 'parts', order, done, parts: [...riders, ...parts] } });
+        messages.push({ to, message: { kind: 'parts', order, done, parts: [...piggybacked, ...parts] } });
       }
       box.clear();
       return messages;

@@ -10,7 +10,7 @@ import type { Instances } from './instances.js';
 /** The number of log indexes that one reservation covers. After a restart, that many may have to be decided by full Paxos. */
 const RESERVED_INSTANCES = 256;
 
-export interface OwnTurnsHost {
+export interface OwnInstancesHost {
   readonly id: NodeId;
   readonly instances: () => Instances;
   /** All instances up to here are decided. */
@@ -19,10 +19,10 @@ export interface OwnTurnsHost {
   readonly horizon: () => number;
 }
 
-export class OwnTurns {
+export class OwnInstances {
   /** Own instances up to here may have been used before this member started. */
   formerThrough: number;
-  readonly #host: OwnTurnsHost;
+  readonly #host: OwnInstancesHost;
   /** Whether this member knows which instances it has used. */
   #areKnown: boolean;
   #reserved: number;
@@ -33,7 +33,7 @@ export class OwnTurns {
   #skipThrough = 0;
 
   /** `reserved` is undefined if the reservation was lost. */
-  constructor(host: OwnTurnsHost, reserved: number | undefined, usedThrough: number) {
+  constructor(host: OwnInstancesHost, reserved: number | undefined, usedThrough: number) {
     this.#host = host;
     this.#areKnown = reserved !== undefined;
     this.#reserved = reserved ?? 0;
@@ -61,7 +61,7 @@ export class OwnTurns {
     const { id, instances, decided } = this.#host;
     const { order } = instances();
     const usedThrough = Math.max(this.#usedThrough, decided(), instances().takenThrough(id));
-    let next = order.nextTurn(id, usedThrough);
+    let next = order.nextInstance(id, usedThrough);
     while (instances().isDecided(next)) next += order.size;
     return next;
   }
@@ -86,10 +86,10 @@ export class OwnTurns {
     const { order } = instances();
     if (!order.members.includes(id) || !this.#areKnown) return;
     const through = Math.min(this.#skipThrough, this.#reserved, horizon());
-    const turns = order.turnsOf(id, this.#usedThrough, through);
-    if (turns === undefined) return;
-    this.#usedThrough = turns.through;
-    instances().skip(turns);
+    const range = order.findOwnedRange(id, this.#usedThrough, through);
+    if (range === undefined) return;
+    this.#usedThrough = range.through;
+    instances().skip(range);
   }
 
   get needsReserve(): boolean {

@@ -6,9 +6,9 @@
  * Members take over leadership in the order of the configuration. The new leader uses a higher term than any known.
  */
 import type { NodeId } from '../log-core.js';
-import { Patience } from '../raft/patience.js';
+import { AdaptiveTimeout } from '../raft/patience.js';
 
-export interface PresenceOptions {
+export interface MemberLivenessOptions {
   readonly id: NodeId;
   readonly electionTimeoutMs: number;
   readonly leaderSilenceMs: number;
@@ -17,9 +17,9 @@ export interface PresenceOptions {
   readonly isReserve: (member: NodeId) => boolean;
 }
 
-export class Presence {
-  readonly #options: PresenceOptions;
-  readonly #patience: Patience;
+export class MemberLiveness {
+  readonly #options: MemberLivenessOptions;
+  readonly #silenceTimeout: AdaptiveTimeout;
   readonly #heardMs = new Map<NodeId, number>();
   /** When each member with the same order of members was last heard from. Nothing can be decided with the other members. */
   readonly #peersMs = new Map<NodeId, number>();
@@ -32,10 +32,10 @@ export class Presence {
   term = 0;
   #leader: NodeId | undefined;
 
-  constructor(options: PresenceOptions, nowMs: number) {
+  constructor(options: MemberLivenessOptions, nowMs: number) {
     const { leaderSilenceMs, electionTimeoutMs, heartbeatIntervalMs } = options;
     this.#options = options;
-    this.#patience = new Patience({
+    this.#silenceTimeout = new AdaptiveTimeout({
       leastMs: leaderSilenceMs,
       mostMs: Math.max(leaderSilenceMs, electionTimeoutMs),
       heartbeatIntervalMs,
@@ -51,11 +51,11 @@ export class Presence {
     this.#followedMs = this.#nowMs;
   }
 
-  heard(member: NodeId, countsAlike: boolean, nowMs: number): void {
+  heard(member: NodeId, sharesOrder: boolean, nowMs: number): void {
     this.#nowMs = Math.max(this.#nowMs, nowMs);
-    if (countsAlike) this.#peersMs.set(member, nowMs);
+    if (sharesOrder) this.#peersMs.set(member, nowMs);
     const beforeMs = this.#heardMs.get(member);
-    if (beforeMs !== undefined) this.#patience.ended(nowMs - beforeMs, nowMs);
+    if (beforeMs !== undefined) this.#silenceTimeout.ended(nowMs - beforeMs, nowMs);
     this.#heardMs.set(member, nowMs);
   }
 
@@ -67,7 +67,7 @@ export class Presence {
 
   /** Returns whether the member may become the leader. */
   mayLead(member: NodeId): boolean {
-    return this.isPresent(member) && !this.#unable.has(member);
+    return this.isAlive(member) && !this.#unable.has(member);
   }
 
   /**
@@ -75,7 +75,7 @@ export class Presence {
    * be heard from again.
    */
   connectionLost(member: NodeId): void {
-    const latestMs = this.#nowMs - this.#patience.limitMs + this.#options.heartbeatIntervalMs;
+    const latestMs = this.#nowMs - this.#silenceTimeout.limitMs + this.#options.heartbeatIntervalMs;
     for (const heard of [this.#heardMs, this.#peersMs]) {
       const heardMs = heard.get(member);
       if (heardMs !== undefined) heard.set(member, Math.min(heardMs, latestMs));
@@ -83,7 +83,7 @@ export class Presence {
   }
 
   /** Discounts the time for which the event loop was blocked, since messages from others are still unread. */
-  stoodStill(durationMs: number): void {
+  discountStall(durationMs: number): void {
     for (const heard of [this.#heardMs, this.#peersMs])
       for (const [member, heardMs] of heard) heard.set(member, heardMs + durationMs);
   }
@@ -94,14 +94,14 @@ export class Presence {
       for (const member of heard.keys()) if (isBusy(member)) heard.set(member, nowMs);
   }
 
-  isPresent(member: NodeId): boolean {
+  isAlive(member: NodeId): boolean {
     return this.#isHeard(member, this.#heardMs);
   }
 
   #isHeard(member: NodeId, heard: ReadonlyMap<NodeId, number>): boolean {
     if (member === this.#options.id) return true;
     const heardMs = heard.get(member);
-    return heardMs !== undefined && this.#nowMs - heardMs < this.#patience.limitMs;
+    return heardMs !== undefined && this.#nowMs - heardMs < this.#silenceTimeout.limitMs;
   }
 
   /**
@@ -110,7 +110,7 @@ export class Presence {
    */
   isMissed(member: NodeId): boolean {
     const sinceMs = this.#peersMs.get(member) ?? this.#followedMs;
-    return !this.#isHeard(member, this.#peersMs) && this.#nowMs - sinceMs >= this.#patience.limitMs;
+    return !this.#isHeard(member, this.#peersMs) && this.#nowMs - sinceMs >= this.#silenceTimeout.limitMs;
   }
 
   /** Whether enough members are heard from to decide anything. */
@@ -122,7 +122,7 @@ export class Presence {
   /** The leader, or undefined if none is known. */
   get leader(): NodeId | undefined {
     const leader = this.#leader;
-    if (leader === undefined || !this.isPresent(leader)) return undefined;
+    if (leader === undefined || !this.isAlive(leader)) return undefined;
     // A member that owns no instances hears only from the leader.
     if (!this.#members.includes(this.#options.id)) return leader;
     return this.hearsMajority && this.#members.includes(leader) ? leader : undefined;
@@ -133,17 +133,18 @@ export class Presence {
   }
 
   /** Handles another member's report of who the leader is. */
-  told(leader: NodeId | undefined, term: number): void {
+  onLeaderReport(leader: NodeId | undefined, term: number): void {
     if (leader === undefined) return;
-    const present = this.leader;
-    const isLater = term > this.term || (term === this.term && this.#rankOf(leader) < this.#rankOf(present));
+    const current = this.leader;
+    const isLater =
+      term > this.term || (term === this.term && this.#getRank(leader) < this.#getRank(current));
     // While no leader is known any report is accepted.
-    if (present !== undefined && !isLater) return;
+    if (current !== undefined && !isLater) return;
     this.term = Math.max(this.term, term);
     this.#leader = leader;
   }
 
-  #rankOf(member: NodeId | undefined): number {
+  #getRank(member: NodeId | undefined): number {
     const rank = member === undefined ? -1 : this.#members.indexOf(member);
     return rank < 0 ? Number.POSITIVE_INFINITY : rank;
   }
@@ -159,8 +160,8 @@ export class Presence {
     this.#nowMs = Math.max(this.#nowMs, nowMs);
     const { id, isReserve } = this.#options;
     if (!this.hearsMajority || this.leader !== undefined || !isAble) return false;
-    const present = this.#members.filter((member) => this.mayLead(member));
-    const first = present.find((member) => !isReserve(member)) ?? present[0];
+    const candidates = this.#members.filter((member) => this.mayLead(member));
+    const first = candidates.find((member) => !isReserve(member)) ?? candidates[0];
     if (first !== id) return false;
     this.appoint(id);
     return true;
@@ -171,8 +172,8 @@ export class Presence {
     let nextMs = Number.POSITIVE_INFINITY;
     for (const member of this.#members) {
       const heardMs = this.#heardMs.get(member);
-      if (heardMs !== undefined && this.isPresent(member))
-        nextMs = Math.min(nextMs, heardMs + this.#patience.limitMs);
+      if (heardMs !== undefined && this.isAlive(member))
+        nextMs = Math.min(nextMs, heardMs + this.#silenceTimeout.limitMs);
     }
     return nextMs;
   }

@@ -7,13 +7,13 @@
  *
  * An acceptor whose log was damaged has forgotten promises (`amnesia.ts`): it assumes the highest possible ones.
  */
-import { behind, includes, overlap, type Turns } from './turns.js';
+import { type InstanceRange, includes, overlap, sliceAfter } from './turns.js';
 
 /** Nothing was promised or accepted. */
 export const NONE = -1;
 
-export interface PromisedTurns {
-  readonly turns: Turns;
+export interface PromisedRange {
+  readonly range: InstanceRange;
   readonly promised: number;
   /** The ballot in which these instances were accepted, or `NONE` if in none except perhaps the owner's. */
   readonly accepted: number;
@@ -28,19 +28,19 @@ export interface Forgotten {
 /** Stands for forgotten promises whose extent is not known yet. */
 export const ALL_FORGOTTEN: Forgotten = { through: Number.MAX_SAFE_INTEGER, ballot: 0 };
 
-function covers(outer: Turns, inner: Turns): boolean {
+function covers(outer: InstanceRange, inner: InstanceRange): boolean {
   return outer.step === inner.step && includes(outer, inner.from) && includes(outer, inner.through);
 }
 
 export class Promises {
-  #ranges: readonly PromisedTurns[];
+  #ranges: readonly PromisedRange[];
   /** The highest known ballot. */
   #highestBallot: number;
   /** Whether there is a change that must become durable. */
   #isChanged = false;
   #forgotten: Forgotten | undefined;
 
-  constructor(ranges: readonly PromisedTurns[] = [], highestBallot = 0, forgotten?: Forgotten) {
+  constructor(ranges: readonly PromisedRange[] = [], highestBallot = 0, forgotten?: Forgotten) {
     this.#ranges = ranges;
     this.#highestBallot = highestBallot;
     this.#forgotten = forgotten;
@@ -64,10 +64,10 @@ export class Promises {
   }
 
   /** Returns whether the acceptor may have accepted one of these instances and forgotten it. */
-  arePartial(turns: Turns): boolean {
+  arePartial(range: InstanceRange): boolean {
     const forgotten = this.#forgotten;
-    if (forgotten === undefined || turns.from > forgotten.through) return false;
-    return !this.#ranges.some((range) => range.accepted > forgotten.ballot && covers(range.turns, turns));
+    if (forgotten === undefined || range.from > forgotten.through) return false;
+    return !this.#ranges.some((record) => record.accepted > forgotten.ballot && covers(record.range, range));
   }
 
   get highestBallot(): number {
@@ -76,7 +76,7 @@ export class Promises {
 
   /** The last instance that was promised. */
   get reach(): number {
-    return this.#ranges.reduce((reach, { turns }) => Math.max(reach, turns.through), 0);
+    return this.#ranges.reduce((reach, { range }) => Math.max(reach, range.through), 0);
   }
 
   get isChanged(): boolean {
@@ -95,50 +95,50 @@ export class Promises {
   }
 
   /** Returns the highest ballot that was promised for any of these instances. */
-  over(turns: Turns): number {
+  highestPromised(range: InstanceRange): number {
     const forgotten = this.#forgotten;
-    let highest = forgotten !== undefined && turns.from <= forgotten.through ? forgotten.ballot : NONE;
-    for (const range of this.#ranges)
-      if (range.promised > highest && overlap(range.turns, turns)) highest = range.promised;
+    let highest = forgotten !== undefined && range.from <= forgotten.through ? forgotten.ballot : NONE;
+    for (const record of this.#ranges)
+      if (record.promised > highest && overlap(record.range, range)) highest = record.promised;
     return highest;
   }
 
   /** The highest ballot except the owner's in which this instance was accepted. */
   acceptedAt(index: number): number {
     let highest = NONE;
-    for (const range of this.#ranges)
-      if (range.accepted > highest && includes(range.turns, index)) highest = range.accepted;
+    for (const record of this.#ranges)
+      if (record.accepted > highest && includes(record.range, index)) highest = record.accepted;
     return highest;
   }
 
   /** Returns the last instance of the owner of `index` that was promised to others, or 0 if there is none. */
   takenThrough(index: number, step: number): number {
     let taken = 0;
-    for (const { turns } of this.#ranges)
-      if (turns.step === step && (index - turns.from) % step === 0) taken = Math.max(taken, turns.through);
+    for (const { range } of this.#ranges)
+      if (range.step === step && (index - range.from) % step === 0) taken = Math.max(taken, range.through);
     return taken;
   }
 
-  promise(turns: Turns, ballot: number): void {
-    this.#add({ turns, promised: ballot, accepted: NONE });
+  promise(range: InstanceRange, ballot: number): void {
+    this.#add({ range, promised: ballot, accepted: NONE });
   }
 
-  accept(turns: Turns, ballot: number): void {
-    this.#add({ turns, promised: ballot, accepted: ballot });
+  accept(range: InstanceRange, ballot: number): void {
+    this.#add({ range, promised: ballot, accepted: ballot });
   }
 
-  #add(range: PromisedTurns): void {
+  #add(record: PromisedRange): void {
     const isKnown = this.#ranges.some(
-      ({ turns, promised, accepted }) =>
-        covers(turns, range.turns) && promised >= range.promised && accepted >= range.accepted,
+      ({ range, promised, accepted }) =>
+        covers(range, record.range) && promised >= record.promised && accepted >= record.accepted,
     );
     if (isKnown) return;
     // Older ranges within the new one are dropped, unless they record an accepted ballot and the new one does not.
     const others = this.#ranges.filter(
-      ({ turns, accepted }) => !covers(range.turns, turns) || accepted > range.accepted,
+      ({ range, accepted }) => !covers(record.range, range) || accepted > record.accepted,
     );
-    this.#ranges = [...others, range];
-    this.noteBallot(range.promised);
+    this.#ranges = [...others, record];
+    this.noteBallot(record.promised);
     this.#isChanged = true;
   }
 
@@ -148,16 +148,16 @@ export class Promises {
       this.#forgotten = undefined;
       this.#isChanged = true;
     }
-    if (!this.#ranges.some(({ turns }) => turns.from <= index)) return;
-    this.#ranges = this.#ranges.flatMap((range) => {
-      const turns = behind(range.turns, index);
-      return turns === undefined ? [] : [{ ...range, turns }];
+    if (!this.#ranges.some(({ range }) => range.from <= index)) return;
+    this.#ranges = this.#ranges.flatMap((record) => {
+      const range = sliceAfter(record.range, index);
+      return range === undefined ? [] : [{ ...record, range }];
     });
   }
 
   /** All promises, to be made durable. */
   take(): {
-    readonly ranges: readonly PromisedTurns[];
+    readonly ranges: readonly PromisedRange[];
     readonly highestBallot: number;
     readonly forgotten: Forgotten | undefined;
   } {

@@ -9,14 +9,14 @@
  */
 import type { NodeId } from '../log-core.js';
 import { NONE, type Promises } from './promises.js';
-import { behind, indexesOf, type Order, type Turns } from './turns.js';
+import { type InstanceRange, iterateIndexes, type MemberOrder, sliceAfter } from './turns.js';
 import { type AcceptedValue, type InstanceMessage, type InstanceValue, OWNERS_BALLOT } from './types.js';
 
 export const NO_OP = Buffer.alloc(0);
 
 export interface ProposerHost {
   readonly id: NodeId;
-  readonly order: Order;
+  readonly order: MemberOrder;
   readonly promises: Promises;
   /** The time without a response after which a message is repeated. */
   readonly retryMs: number;
@@ -25,7 +25,7 @@ export interface ProposerHost {
   readonly isPlainPaxos: boolean;
   readonly isDecided: (index: number) => boolean;
   /** The value held here, whether it is decided or not. */
-  readonly contentOf: (index: number) => Buffer;
+  readonly getContent: (index: number) => Buffer;
   /** Returns whether the member is known to have accepted the instance in the owner's ballot. */
   readonly hasVoted: (index: number, rank: number) => boolean;
   readonly send: (to: NodeId, message: InstanceMessage) => void;
@@ -41,7 +41,7 @@ interface Start {
 
 /** Consecutive ballots for some instances of one owner. */
 interface Round {
-  turns: Turns;
+  range: InstanceRange;
   ballot: number;
   tries: number;
   retryAtMs: number;
@@ -90,15 +90,15 @@ export class Proposer {
     return { count: this.#starts.size, sizeBytes };
   }
 
-  revoke(turns: Turns, nowMs: number): void {
+  revoke(range: InstanceRange, nowMs: number): void {
     this.#nowMs = nowMs;
-    if (!this.isRevoking(turns)) this.#begin(turns);
+    if (!this.isRevoking(range)) this.#begin(range);
   }
 
   /** Returns whether a round is in progress for the first of these instances. */
-  isRevoking({ from }: Turns): boolean {
-    for (const { turns } of this.#rounds)
-      if (turns.from <= from && turns.through >= from && this.#isOfSameOwner(turns.from, from)) return true;
+  isRevoking({ from }: InstanceRange): boolean {
+    for (const { range } of this.#rounds)
+      if (range.from <= from && range.through >= from && this.#isOfSameOwner(range.from, from)) return true;
     return false;
   }
 
@@ -112,7 +112,7 @@ export class Proposer {
   /** Instances up to `index` are no longer needed. */
   forget(index: number): void {
     for (const started of this.#starts.keys()) if (started <= index) this.#starts.delete(started);
-    for (const round of this.#rounds) if (round.turns.through <= index) this.#rounds.delete(round);
+    for (const round of this.#rounds) if (round.range.through <= index) this.#rounds.delete(round);
   }
 
   tick(nowMs: number): void {
@@ -127,7 +127,7 @@ export class Proposer {
     for (const round of this.#rounds) if (nowMs >= round.retryAtMs) this.#prepare(round);
   }
 
-  #one(index: number): Turns {
+  #one(index: number): InstanceRange {
     return { from: index, through: index, step: this.#host.order.size };
   }
 
@@ -143,16 +143,16 @@ export class Proposer {
       kind: 'accept',
       ballot: OWNERS_BALLOT,
       after,
-      turns: this.#one(index),
+      range: this.#one(index),
       values: payload.length > 0 ? [{ index, payload }] : [],
     };
     for (const [rank, member] of this.#host.order.members.entries())
       if (isAddressed(rank)) this.#host.send(member, message);
   }
 
-  #begin(turns: Turns): void {
+  #begin(range: InstanceRange): void {
     const round: Round = {
-      turns,
+      range,
       ballot: NONE,
       tries: 0,
       retryAtMs: 0,
@@ -165,45 +165,46 @@ export class Proposer {
   }
 
   #prepare(round: Round): void {
-    const { id, order, promises, contentOf } = this.#host;
-    const open = this.#undecided(round.turns);
+    const { id, order, promises, getContent } = this.#host;
+    const open = this.#undecided(round.range);
     if (open === undefined) {
       this.#rounds.delete(round);
       return;
     }
-    round.turns = open;
+    round.range = open;
     round.ballot = promises.nextBallot(order.size, order.members.indexOf(id));
     round.retryAtMs = this.#retryAt(round.tries++, 0);
     round.promises.clear();
     round.partial = 0;
     round.isAccepting = false;
-    const held = [...indexesOf(open)].filter((index) => contentOf(index).length > 0);
-    const message: InstanceMessage = { kind: 'prepare', ballot: round.ballot, turns: open, held };
+    const held = [...iterateIndexes(open)].filter((index) => getContent(index).length > 0);
+    const message: InstanceMessage = { kind: 'prepare', ballot: round.ballot, range: open, held };
     for (const member of order.members)
       if (member === id) this.#host.send(member, message);
       else this.#host.sendAfterPersist(member, message);
   }
 
   /** Returns the part of the range that begins with the first instance without a known outcome. */
-  #undecided(turns: Turns): Turns | undefined {
-    for (const index of indexesOf(turns)) if (!this.#host.isDecided(index)) return behind(turns, index - 1);
+  #undecided(range: InstanceRange): InstanceRange | undefined {
+    for (const index of iterateIndexes(range))
+      if (!this.#host.isDecided(index)) return sliceAfter(range, index - 1);
     return undefined;
   }
 
   #retryAt(tries: number, sizeBytes: number): number {
     const { retryMs, random } = this.#host;
-    const patienceMs = retryMs * 2 ** Math.min(tries, MAX_DOUBLINGS) * (1 + random());
-    return this.#nowMs + patienceMs + sizeBytes / RETRY_BYTES_PER_MS;
+    const timeoutMs = retryMs * 2 ** Math.min(tries, MAX_DOUBLINGS) * (1 + random());
+    return this.#nowMs + timeoutMs + sizeBytes / RETRY_BYTES_PER_MS;
   }
 
   promised(
     from: NodeId,
     ballot: number,
-    turns: Turns,
+    range: InstanceRange,
     accepted: readonly AcceptedValue[],
     isPartial: boolean,
   ): void {
-    const round = this.#roundOf(ballot, turns);
+    const round = this.#findRound(ballot, range);
     if (round === undefined || round.isAccepting || round.promises.has(from)) return;
     const { order, send, isPlainPaxos } = this.#host;
     round.promises.set(from, accepted);
@@ -221,15 +222,15 @@ export class Proposer {
         kind: 'accept',
         ballot,
         after: 0,
-        turns: round.turns,
+        range: round.range,
         values: values.map((value) => (held.has(value.index) ? { ...value, payload: undefined } : value)),
       });
     }
   }
 
-  #roundOf(ballot: number, { from, through }: Turns): Round | undefined {
+  #findRound(ballot: number, { from, through }: InstanceRange): Round | undefined {
     for (const round of this.#rounds)
-      if (round.ballot === ballot && round.turns.from === from && round.turns.through === through)
+      if (round.ballot === ballot && round.range.from === from && round.range.through === through)
         return round;
     return undefined;
   }
@@ -238,17 +239,17 @@ export class Proposer {
    * Returns the values that the round must propose, without no-ops. Returns undefined if a value is no longer here, so that the
    * round must be repeated.
    */
-  #valuesFor({ turns, promises }: Round): readonly InstanceValue[] | undefined {
+  #valuesFor({ range, promises }: Round): readonly InstanceValue[] | undefined {
     const highest = new Map<number, AcceptedValue>();
     for (const accepted of promises.values())
       for (const value of accepted)
         if (value.ballot > (highest.get(value.index)?.ballot ?? NONE)) highest.set(value.index, value);
     const values: InstanceValue[] = [];
-    for (const index of indexesOf(turns)) {
+    for (const index of iterateIndexes(range)) {
       const found = highest.get(index);
       const isHere = found !== undefined && found.payload === undefined;
       const payload = isHere
-        ? this.#host.contentOf(index)
+        ? this.#host.getContent(index)
         : (found?.payload ?? this.#starts.get(index)?.payload ?? NO_OP);
       if (isHere && payload.length === 0) return undefined;
       if (payload.length > 0) values.push({ index, payload });
@@ -257,24 +258,24 @@ export class Proposer {
   }
 
   /** Records that a member has promised a later ballot for instances of the same owner, up to the end of the range. */
-  refused(ballot: number, turns: Turns): void {
+  refused(ballot: number, range: InstanceRange): void {
     const { id, order, promises } = this.#host;
     promises.noteBallot(ballot);
-    if (order.ownerOf(turns.from) === id) this.takenThrough = Math.max(this.takenThrough, turns.through);
+    if (order.getOwner(range.from) === id) this.takenThrough = Math.max(this.takenThrough, range.through);
     // The member with that ballot may be about to finish.
     for (const round of this.#rounds)
-      if (round.ballot < ballot && this.#isOfSameOwner(round.turns.from, turns.from))
+      if (round.ballot < ballot && this.#isOfSameOwner(round.range.from, range.from))
         round.retryAtMs = Math.min(round.retryAtMs, this.#retryAt(0, 0));
-    const start = this.#starts.get(turns.from);
+    const start = this.#starts.get(range.from);
     if (start === undefined || start.tries >= OWNERS_TRIES) return;
     start.tries = OWNERS_TRIES;
     start.retryAtMs = this.#retryAt(0, 0);
   }
 
   /** Called when members have accepted in this ballot. Returns whether that ends one of this member's rounds. */
-  hasEnded(ballot: number, turns: Turns): boolean {
-    const round = this.#roundOf(ballot, turns);
-    if (round === undefined || this.#undecided(turns) !== undefined) return false;
+  hasEnded(ballot: number, range: InstanceRange): boolean {
+    const round = this.#findRound(ballot, range);
+    if (round === undefined || this.#undecided(range) !== undefined) return false;
     this.#rounds.delete(round);
     return true;
   }

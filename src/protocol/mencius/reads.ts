@@ -18,16 +18,16 @@
 import type { NodeId, ReadReady } from '../log-core.js';
 import type { ReadMessage } from './types.js';
 
-export interface ReadsHost {
+export interface MenciusReadsHost {
   readonly id: NodeId;
   readonly members: () => readonly NodeId[];
   readonly send: (to: NodeId, message: ReadMessage) => void;
   /** The first instance of this member that it has neither used nor skipped. */
-  readonly nextTurn: () => number;
+  readonly nextInstance: () => number;
   /** The highest instance with a value that this member knows, and whether the reader's next instance is taken. */
-  readonly answer: (
+  readonly buildResponse: (
     reader: NodeId,
-    nextTurn: number,
+    nextInstance: number,
   ) => { readonly index: number; readonly isRevoked: boolean };
   /**
    * Returns the index of the latest decided membership change known here, or undefined while the new members are about to take
@@ -41,20 +41,20 @@ export interface ReadsHost {
 
 interface Round {
   readonly ids: readonly number[];
-  readonly nextTurn: number;
+  readonly nextInstance: number;
   readonly latestChange: number;
-  readonly answers: Map<NodeId, { readonly index: number; readonly isRevoked: boolean }>;
-  readonly begunAtMs: number;
-  askedAtMs: number;
+  readonly responses: Map<NodeId, { readonly index: number; readonly isRevoked: boolean }>;
+  readonly startedAtMs: number;
+  requestedAtMs: number;
 }
 
 /** Reads that arrive while this number of rounds is in flight share the next one. */
 const MAX_ROUNDS = 4;
 
-export class Reads {
-  readonly #host: ReadsHost;
+export class MenciusReads {
+  readonly #host: MenciusReadsHost;
   readonly #rounds = new Map<number, Round>();
-  #gathered: number[] = [];
+  #buffered: number[] = [];
   /** Reads for which the required index is known. */
   #informed: { readonly ids: readonly number[]; readonly index: number; readonly latestChange: number }[] =
     [];
@@ -64,7 +64,7 @@ export class Reads {
   /** A read waits until the log is applied up to here. */
   highestIndex = 0;
 
-  constructor(host: ReadsHost) {
+  constructor(host: MenciusReadsHost) {
     this.#host = host;
     this.#nextRound = Math.floor(host.random() * 2 ** 32);
   }
@@ -74,7 +74,7 @@ export class Reads {
   }
 
   get isIdle(): boolean {
-    return this.#rounds.size === 0 && this.#gathered.length === 0 && this.#informed.length === 0;
+    return this.#rounds.size === 0 && this.#buffered.length === 0 && this.#informed.length === 0;
   }
 
   takeReady(): readonly ReadReady[] {
@@ -84,7 +84,7 @@ export class Reads {
   }
 
   request(id: number, nowMs: number): void {
-    this.#gathered.push(id);
+    this.#buffered.push(id);
     this.#begin(nowMs);
   }
 
@@ -94,52 +94,52 @@ export class Reads {
 
   #begin(nowMs: number): void {
     const latestChange = this.#host.latestChange();
-    if (this.#gathered.length === 0 || this.#rounds.size >= MAX_ROUNDS || latestChange === undefined) return;
-    const { id, answer } = this.#host;
+    if (this.#buffered.length === 0 || this.#rounds.size >= MAX_ROUNDS || latestChange === undefined) return;
+    const { id, buildResponse } = this.#host;
     if (!this.#host.members().includes(id)) {
-      for (const refused of this.#gathered.splice(0)) this.refuse(refused);
+      for (const refused of this.#buffered.splice(0)) this.refuse(refused);
       return;
     }
-    const nextTurn = this.#host.nextTurn();
+    const nextInstance = this.#host.nextInstance();
     const number = this.#nextRound++;
     const round: Round = {
-      ids: this.#gathered,
-      nextTurn,
+      ids: this.#buffered,
+      nextInstance,
       latestChange,
-      answers: new Map([[id, answer(id, nextTurn)]]),
-      begunAtMs: nowMs,
-      askedAtMs: nowMs,
+      responses: new Map([[id, buildResponse(id, nextInstance)]]),
+      startedAtMs: nowMs,
+      requestedAtMs: nowMs,
     };
-    this.#gathered = [];
+    this.#buffered = [];
     this.#rounds.set(number, round);
-    this.#ask(number, round);
+    this.#sendRequests(number, round);
     this.#finish(number, round, nowMs);
   }
 
-  #ask(number: number, { answers, nextTurn }: Round): void {
+  #sendRequests(number: number, { responses, nextInstance }: Round): void {
     for (const member of this.#host.members())
-      if (!answers.has(member)) this.#host.send(member, { kind: 'read', id: number, nextTurn });
+      if (!responses.has(member)) this.#host.send(member, { kind: 'read', id: number, nextInstance });
   }
 
   step(from: NodeId, message: ReadMessage, nowMs: number): void {
     if (message.kind === 'read') {
-      const { id, nextTurn } = message;
-      this.#host.send(from, { kind: 'read-answer', id, ...this.#host.answer(from, nextTurn) });
+      const { id, nextInstance } = message;
+      this.#host.send(from, { kind: 'read-answer', id, ...this.#host.buildResponse(from, nextInstance) });
       return;
     }
     const round = this.#rounds.get(message.id);
     if (round === undefined) return;
-    round.answers.set(from, { index: message.index, isRevoked: message.isRevoked });
+    round.responses.set(from, { index: message.index, isRevoked: message.isRevoked });
     this.#finish(message.id, round, nowMs);
   }
 
-  #finish(number: number, { ids, nextTurn, latestChange, answers }: Round, nowMs: number): void {
+  #finish(number: number, { ids, nextInstance, latestChange, responses }: Round, nowMs: number): void {
     const members = this.#host.members();
-    const known = members.flatMap((member) => answers.get(member) ?? []);
+    const known = members.flatMap((member) => responses.get(member) ?? []);
     if (known.length * 2 <= members.length) return;
     this.#rounds.delete(number);
     const highest = Math.max(...known.map(({ index }) => index));
-    const index = known.some(({ isRevoked }) => isRevoked) ? highest : Math.min(highest, nextTurn - 1);
+    const index = known.some(({ isRevoked }) => isRevoked) ? highest : Math.min(highest, nextInstance - 1);
     this.highestIndex = Math.max(this.highestIndex, index);
     this.#informed.push({ ids, index, latestChange });
     this.#begin(nowMs);
@@ -151,7 +151,7 @@ export class Reads {
     const latestChange = this.#host.latestChange();
     const isInTime = ({ index }: { readonly index: number }): boolean => index <= decided;
     for (const read of this.#informed.filter(isInTime))
-      if (read.latestChange !== latestChange) this.#gathered.push(...read.ids);
+      if (read.latestChange !== latestChange) this.#buffered.push(...read.ids);
       else for (const id of read.ids) this.#ready.push({ id, index: read.index });
     this.#informed = this.#informed.filter((read) => !isInTime(read));
     this.#begin(nowMs);
@@ -160,12 +160,12 @@ export class Reads {
   tick(nowMs: number): void {
     const { retryMs, giveUpMs } = this.#host;
     for (const [number, round] of this.#rounds) {
-      if (nowMs - round.begunAtMs >= giveUpMs) {
+      if (nowMs - round.startedAtMs >= giveUpMs) {
         this.#rounds.delete(number);
         for (const id of round.ids) this.refuse(id);
-      } else if (nowMs - round.askedAtMs >= retryMs) {
-        round.askedAtMs = nowMs;
-        this.#ask(number, round);
+      } else if (nowMs - round.requestedAtMs >= retryMs) {
+        round.requestedAtMs = nowMs;
+        this.#sendRequests(number, round);
       }
     }
     this.#begin(nowMs);

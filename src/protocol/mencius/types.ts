@@ -18,8 +18,8 @@
  * | `accepted` | value and ballot that were accepted |
  */
 import type { LogEffects, NodeId, OutgoingMessage } from '../log-core.js';
-import type { Extent } from './amnesia.js';
-import type { Turns } from './turns.js';
+import type { LogExtent } from './amnesia.js';
+import type { InstanceRange } from './turns.js';
 
 /** The ballot of an instance's owner. A later ballot belongs to the member whose rank is the ballot modulo the number of members. */
 export const OWNERS_BALLOT = 0;
@@ -47,39 +47,39 @@ export type InstanceMessage =
       readonly kind: 'accept';
       readonly ballot: number;
       readonly after: number;
-      readonly turns: Turns;
+      readonly range: InstanceRange;
       readonly values: readonly InstanceValue[];
     }
-  | { readonly kind: 'accepted'; readonly ballot: number; readonly turns: Turns }
+  | { readonly kind: 'accepted'; readonly ballot: number; readonly range: InstanceRange }
   /** The sender has promised `ballot`, for instances of the same owner up to the end of the range. */
-  | { readonly kind: 'refused'; readonly ballot: number; readonly turns: Turns }
+  | { readonly kind: 'refused'; readonly ballot: number; readonly range: InstanceRange }
   /** `held`: the instances for which the sender knows the owner's value. */
   | {
       readonly kind: 'prepare';
       readonly ballot: number;
-      readonly turns: Turns;
+      readonly range: InstanceRange;
       readonly held: readonly number[];
     }
   | {
       readonly kind: 'promise';
       readonly ballot: number;
-      readonly turns: Turns;
+      readonly range: InstanceRange;
       readonly accepted: readonly AcceptedValue[];
       /** The sender may have accepted more, without knowing it (`amnesia.ts`). */
       readonly isPartial: boolean;
     }
   /** Values accepted in this ballot, or a later one, are decided. */
-  | { readonly kind: 'decided'; readonly ballot: number; readonly turns: Turns }
+  | { readonly kind: 'decided'; readonly ballot: number; readonly range: InstanceRange }
   /** The owner of these instances will not use them. */
-  | { readonly kind: 'skipped'; readonly turns: Turns }
+  | { readonly kind: 'skipped'; readonly range: InstanceRange }
   /** Asks for the values of these instances. */
-  | { readonly kind: 'ask'; readonly turns: Turns; readonly held: readonly number[] }
+  | { readonly kind: 'ask'; readonly range: InstanceRange; readonly held: readonly number[] }
   /** All these instances are decided: those not listed in `values` have no-ops. */
-  | { readonly kind: 'chosen'; readonly turns: Turns; readonly values: readonly InstanceValue[] };
+  | { readonly kind: 'chosen'; readonly range: InstanceRange; readonly values: readonly InstanceValue[] };
 
 /** A linearizable read (`reads.ts`). */
 export type ReadMessage =
-  | { readonly kind: 'read'; readonly id: number; readonly nextTurn: number }
+  | { readonly kind: 'read'; readonly id: number; readonly nextInstance: number }
   | {
       readonly kind: 'read-answer';
       readonly id: number;
@@ -89,7 +89,7 @@ export type ReadMessage =
 
 export type MenciusPart = InstanceMessage | ReadMessage;
 
-interface Head {
+interface MessageHeader {
   /** Identifies the order of members by which the sender assigns instances. */
   readonly order: number;
   /** The sender has all instances up to here, durably. */
@@ -97,12 +97,12 @@ interface Head {
 }
 
 /** Everything that one member has for another one at a time is sent in one message. */
-export interface MenciusParts extends Head {
+export interface MenciusParts extends MessageHeader {
   readonly kind: 'parts';
   readonly parts: readonly MenciusPart[];
 }
 
-export interface MenciusHeartbeat extends Head {
+export interface MenciusHeartbeat extends MessageHeader {
   readonly kind: 'heartbeat';
   /** The leader as far as the sender knows ('' if none), and its term. */
   readonly term: number;
@@ -116,7 +116,7 @@ export interface MenciusHeartbeat extends Head {
   /** Instances of the receiver up to here are taken: others have decided them, or will. */
   readonly takenThrough: number;
   /** How far the sender's instances and ballots reach, for members that have forgotten their promises (`amnesia.ts`). */
-  readonly extent: Extent;
+  readonly extent: LogExtent;
 }
 
 export type MenciusMessage = MenciusParts | MenciusHeartbeat;

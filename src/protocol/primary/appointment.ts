@@ -24,8 +24,8 @@ const EPOCHS_SKIPPED = 2 ** 10;
 const FORGOTTEN = '?';
 
 /** Returns the hard state with which a member continues after losing the stored one. `newest` is the newest known epoch. */
-export function stateOfLostNote(newest: number): HardState {
-  const end = (rangeOf(newest) + 1) * EPOCHS_OF_MEMBER;
+export function toRecoveredHardState(newest: number): HardState {
+  const end = (toEpochRange(newest) + 1) * EPOCHS_OF_MEMBER;
   return {
     term: Math.max(newest, Math.min(newest + EPOCHS_SKIPPED, end - EPOCHS_SKIPPED)),
     votedFor: FORGOTTEN,
@@ -33,12 +33,12 @@ export function stateOfLostNote(newest: number): HardState {
 }
 
 /** Returns the number of an epoch's range, which is the same for all epochs that a member gets by one appointment. */
-function rangeOf(epoch: number): number {
+function toEpochRange(epoch: number): number {
   return Math.floor(epoch / EPOCHS_OF_MEMBER);
 }
 
 /** The owner of an epoch, among the voters at that time. */
-function ownerOf(epoch: number, voters: readonly NodeId[]): NodeId | undefined {
+function getEpochOwner(epoch: number, voters: readonly NodeId[]): NodeId | undefined {
   return voters[Math.floor((epoch % EPOCHS_OF_GENERATION) / EPOCHS_OF_MEMBER)];
 }
 
@@ -53,10 +53,10 @@ export class Appointment {
     this.#state = state;
     this.#roles = roles;
     const { id, term, votedFor, options, configurations, nowMs } = state;
-    this.#range = rangeOf(term);
+    this.#range = toEpochRange(term);
     const { voters } = configurations.latest;
     const isFirst = term === 0 && voters[0] === id;
-    const wasPrimary = votedFor === FORGOTTEN ? ownerOf(term, voters) === id : votedFor === id;
+    const wasPrimary = votedFor === FORGOTTEN ? getEpochOwner(term, voters) === id : votedFor === id;
     if (isFirst) this.#resumesAtMs = nowMs;
     // A member without a state does not know the members either, and cannot lead.
     else if (wasPrimary && voters.includes(id)) this.#resumesAtMs = nowMs + options.electionTimeoutMs;
@@ -65,8 +65,8 @@ export class Appointment {
   tick(): void {
     const state = this.#state;
     // An epoch may be known before its primary leads: continuing above it would use epochs of another member.
-    if (rangeOf(state.term) !== this.#range) state.dismiss();
-    this.#range = rangeOf(state.term);
+    if (toEpochRange(state.term) !== this.#range) state.dismiss();
+    this.#range = toEpochRange(state.term);
     if (state.leader !== undefined) this.#resumesAtMs = Number.POSITIVE_INFINITY;
     if (state.nowMs < this.#resumesAtMs) return;
     this.#resumesAtMs = Number.POSITIVE_INFINITY;
@@ -83,7 +83,7 @@ export class Appointment {
     if (seat < 0 || state.diskHangs || state.isContradicted) return false;
     const generation = Math.floor(state.term / EPOCHS_OF_GENERATION) + 1;
     this.#roles.becomeFollower(generation * EPOCHS_OF_GENERATION + seat * EPOCHS_OF_MEMBER, undefined);
-    this.#range = rangeOf(state.term);
+    this.#range = toEpochRange(state.term);
     state.appoint(state.id);
     return true;
   }

@@ -6,7 +6,7 @@
  *
  * A primary leads for one epoch (the term), and is elected like a Raft leader: members promise to follow no primary of an
  * older epoch, and only one whose log is as long as theirs. A client that waits for replicas waits for enough that each majority
- * has one of them (`witnessesOf`): so the next primary has every write that was acknowledged.
+ * has one of them (`countWitnesses`): so the next primary has every write that was acknowledged.
  *
  * The successor may lack entries that only the former primary had committed. When that one returns, its log contradicts the
  * others' at a point that its state already reflects: it drops both (`ToleratedLosses`).
@@ -16,11 +16,11 @@ import type { LogCoreOptions } from '../log-core-options.js';
 import { RaftCore, type RaftParts } from '../raft/core.js';
 import type { RaftMessage } from '../raft/types.js';
 import { Appointment } from './appointment.js';
-import { Pull } from './pull.js';
+import { FetchingFollower } from './pull.js';
 import { PrimaryState } from './state.js';
-import { Supply } from './supply.js';
+import { FetchServer } from './supply.js';
 
-const PARTS: RaftParts = { State: PrimaryState, Leader: Supply, Follower: Pull };
+const PARTS: RaftParts = { State: PrimaryState, Leader: FetchServer, Follower: FetchingFollower };
 
 export class PrimaryCore extends RaftCore implements PrimaryLog {
   readonly primary = this;
@@ -31,7 +31,7 @@ export class PrimaryCore extends RaftCore implements PrimaryLog {
 
   constructor(options: LogCoreOptions) {
     super({ ...options, mayForget: true }, PARTS);
-    if (options.isDecidedByHand === true) this.#appointment = new Appointment(this.state, this.roles);
+    if (options.hasManualFailover === true) this.#appointment = new Appointment(this.state, this.roles);
   }
 
   override step(from: NodeId, message: RaftMessage, nowMs: number): void {

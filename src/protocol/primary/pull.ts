@@ -5,13 +5,13 @@
  * on disk.
  */
 import type { NodeId } from '../log-core.js';
-import { Follower } from '../raft/follower.js';
+import { RaftFollower } from '../raft/follower.js';
 import type { RaftMessage } from '../raft/types.js';
 import type { PrimaryState } from './state.js';
 
 type Append = Extract<RaftMessage, { kind: 'append-request' }>;
 
-export class Pull extends Follower {
+export class FetchingFollower extends RaftFollower {
   declare protected readonly state: PrimaryState;
 
   override handleAppend(from: NodeId, message: Append): void {

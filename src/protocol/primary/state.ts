@@ -7,7 +7,7 @@ import { RaftState } from '../raft/state.js';
  * A majority elects a primary. With this number of further voters that have an entry, each majority includes one that has it: one
  * of three or four voters, two of five.
  */
-export function witnessesOf(voters: number): number {
+export function countWitnesses(voters: number): number {
   return (voters - 1) >>> 1;
 }
 
@@ -32,7 +32,7 @@ export class PrimaryState extends RaftState {
    * primary has it too.
    */
   leastReplicas(voters: number): number {
-    return this.options.isDecidedByHand === true ? 0 : witnessesOf(voters);
+    return this.options.hasManualFailover === true ? 0 : countWitnesses(voters);
   }
 
   /** An operator has made this member the primary; it needs no votes. */
@@ -51,12 +51,12 @@ export class PrimaryState extends RaftState {
 
   override recognizeLeader(leader: NodeId): void {
     super.recognizeLeader(leader);
-    if (this.options.isDecidedByHand === true) this.appoint(leader);
+    if (this.options.hasManualFailover === true) this.appoint(leader);
   }
 
-  override voterSetOf(configuration: Configuration): VoterSet {
+  override createVoterSet(configuration: Configuration): VoterSet {
     // The base class calls this before the fields of this class exist.
-    if (!(#appointed in this) || this.#appointed === undefined) return super.voterSetOf(configuration);
+    if (!(#appointed in this) || this.#appointed === undefined) return super.createVoterSet(configuration);
     return new VoterSet(configuration.voters, configuration.outgoing, this.#appointed);
   }
 
@@ -67,7 +67,7 @@ export class PrimaryState extends RaftState {
   }
 
   override get mayCampaign(): boolean {
-    return this.options.isDecidedByHand === true ? this.#appointed === this.id : super.mayCampaign;
+    return this.options.hasManualFailover === true ? this.#appointed === this.id : super.mayCampaign;
   }
 
   override forgetState(): void {

@@ -12,13 +12,13 @@ import type { Progress } from '../raft/progress.js';
 import { type AppendResponse, type Fetch, Replication } from '../raft/replication.js';
 import type { PrimaryState } from './state.js';
 
-export class Supply extends Replication {
+export class FetchServer extends Replication {
   declare protected readonly state: PrimaryState;
   /** The pending fetch request of each follower. */
   readonly #open = new Map<NodeId, Fetch>();
 
   override tick(mayStepDown: boolean): void {
-    if (this.state.diskHangs && this.#standsAside()) return;
+    if (this.state.diskHangs && this.#tryStepDown()) return;
     super.tick(mayStepDown);
   }
 
@@ -26,19 +26,19 @@ export class Supply extends Replication {
    * Hands leadership to another member while this disk hangs, since nothing can be committed. If there are enough others, they
    * continue without the entries that it has not written. Returns whether it has stepped down.
    */
-  #standsAside(): boolean {
+  #tryStepDown(): boolean {
     const { state } = this;
     const isUp = (id: NodeId): boolean => {
       const progress = state.progress.get(id);
       return progress !== undefined && state.isActive(progress);
     };
     if (!state.isElectedBy(isUp)) return false;
-    const heirs = [...state.progress.values()].filter(
+    const successors = [...state.progress.values()].filter(
       ({ id }) => isUp(id) && state.mayLead(id) && !state.isReserve(id),
     );
-    const [heir] = heirs.sort((a, b) => b.matchIndex - a.matchIndex);
-    if (heir === undefined) return false;
-    state.outbox.send(heir.id, { kind: 'timeout-now', term: state.term });
+    const [successor] = successors.sort((a, b) => b.matchIndex - a.matchIndex);
+    if (successor === undefined) return false;
+    state.outbox.send(successor.id, { kind: 'timeout-now', term: state.term });
     this.roles.becomeFollower(state.term, undefined);
     return true;
   }
@@ -54,23 +54,24 @@ export class Supply extends Replication {
 
   /** Drops the pending request of a follower that has since received a snapshot, and so has more than it reported then. */
   override handleAppendResponse(from: NodeId, message: AppendResponse): void {
-    const asked = this.#open.get(from);
-    if (message.success && asked !== undefined && asked.nextIndex <= message.index) this.#open.delete(from);
+    const request = this.#open.get(from);
+    if (message.success && request !== undefined && request.nextIndex <= message.index)
+      this.#open.delete(from);
     super.handleAppendResponse(from, message);
   }
 
   protected override replicateTo(progress: Progress): void {
     if (progress.mode === 'snapshot') return;
     const { state } = this;
-    const asked = this.#open.get(progress.id);
-    if (asked !== undefined && asked.term === state.term && this.#answer(progress, asked)) return;
+    const request = this.#open.get(progress.id);
+    if (request !== undefined && request.term === state.term && this.#respond(progress, request)) return;
     // A request, a response or an acknowledgement was lost, or the epoch has just begun.
-    const isMissed = asked?.term !== state.term || progress.matchIndex < state.persistedIndex;
-    if (isMissed && state.nowMs >= progress.retryAtMs) this.askAgain(progress);
+    const isMissed = request?.term !== state.term || progress.matchIndex < state.persistedIndex;
+    if (isMissed && state.nowMs >= progress.retryAtMs) this.sendProbe(progress);
   }
 
   /** Responds to a fetch request. Returns false if there is nothing to send yet. */
-  #answer(progress: Progress, { nextIndex, previousTerm }: Fetch): boolean {
+  #respond(progress: Progress, { nextIndex, previousTerm }: Fetch): boolean {
     const { log, persistedIndex, options, nowMs } = this.state;
     let previousIndex = nextIndex - 1;
     if (previousIndex < log.firstIndex() - 1) {
@@ -105,7 +106,7 @@ export class Supply extends Replication {
   override advanceCommit(): void {
     const { state } = this;
     if (state.role !== 'leader') return;
-    const index = state.voters.committedIndex(this.matchOf);
+    const index = state.voters.committedIndex(this.getMatchIndex);
     if (index <= state.settledIndex || !this.mayCommit(index)) return;
     state.settle(index);
     this.reads.release();

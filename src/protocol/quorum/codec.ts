@@ -27,8 +27,8 @@ import {
   type MutationNote,
   type MutationPurpose,
   type QuorumMessage,
-  type ReadAnswer,
   type ReadQuery,
+  type ReadResponse,
 } from './types.js';
 
 const TWO_32 = 2 ** 32;
@@ -182,14 +182,14 @@ const HOLDS_NOTHING = 0;
 const VERSION_ALONE = 1;
 const HOLDS = 2;
 
-const ANSWER_NONE = 0;
-const ANSWER_SAME = 1;
-const ANSWER_VERSION = 2;
-const ANSWER_RECORD = 3;
-const ANSWER_UNKNOWN_BUCKET = 4;
-const ANSWER_FILLING = 5;
-const ANSWER_REMOVED = 6;
-const ANSWER_DAMAGED = 7;
+const RESPONSE_NONE = 0;
+const RESPONSE_SAME = 1;
+const RESPONSE_VERSION = 2;
+const RESPONSE_RECORD = 3;
+const RESPONSE_UNKNOWN_BUCKET = 4;
+const RESPONSE_FILLING = 5;
+const RESPONSE_REMOVED = 6;
+const RESPONSE_DAMAGED = 7;
 
 /** Most writes replace a live record, so these notes are shared objects: none is created for each write. */
 const LIVED_NOTES: MutationNote[] = [];
@@ -203,11 +203,11 @@ export function livedNote(position: number): MutationNote {
   return LIVED_NOTES[position]!;
 }
 
-const NONE: ReadAnswer = { what: 'none' };
-const SAME: ReadAnswer = { what: 'same' };
-const UNKNOWN_BUCKET: ReadAnswer = { what: 'unknown-bucket' };
-const FILLING: ReadAnswer = { what: 'filling' };
-const DAMAGED: ReadAnswer = { what: 'damaged' };
+const NONE: ReadResponse = { what: 'none' };
+const SAME: ReadResponse = { what: 'same' };
+const UNKNOWN_BUCKET: ReadResponse = { what: 'unknown-bucket' };
+const FILLING: ReadResponse = { what: 'filling' };
+const DAMAGED: ReadResponse = { what: 'damaged' };
 
 export function encodeQuorumMessage(writer: ByteWriter, message: QuorumMessage): void {
   switch (message.kind) {
@@ -231,8 +231,8 @@ export function encodeQuorumMessage(writer: ByteWriter, message: QuorumMessage):
     case 'records':
       writer.u8(RECORDS);
       writer.varint(message.id);
-      writer.varint(message.answers.length);
-      for (const answer of message.answers) encodeAnswer(writer, answer);
+      writer.varint(message.responses.length);
+      for (const response of message.responses) encodeResponse(writer, response);
       return;
   }
 }
@@ -258,38 +258,38 @@ function encodeQuery(writer: ByteWriter, query: ReadQuery): void {
   writer.bytes(query.key);
 }
 
-function encodeAnswer(writer: ByteWriter, answer: ReadAnswer): void {
-  switch (answer.what) {
+function encodeResponse(writer: ByteWriter, response: ReadResponse): void {
+  switch (response.what) {
     case 'none':
-      writer.u8(ANSWER_NONE);
+      writer.u8(RESPONSE_NONE);
       return;
     case 'same':
-      writer.u8(ANSWER_SAME);
+      writer.u8(RESPONSE_SAME);
       return;
     case 'unknown-bucket':
-      writer.u8(ANSWER_UNKNOWN_BUCKET);
+      writer.u8(RESPONSE_UNKNOWN_BUCKET);
       return;
     case 'filling':
-      writer.u8(ANSWER_FILLING);
+      writer.u8(RESPONSE_FILLING);
       return;
     case 'damaged':
-      writer.u8(ANSWER_DAMAGED);
+      writer.u8(RESPONSE_DAMAGED);
       return;
     case 'removed':
-      writer.u8(ANSWER_REMOVED);
-      writeVersion(writer, answer.version);
+      writer.u8(RESPONSE_REMOVED);
+      writeVersion(writer, response.version);
       return;
     case 'version':
-      encodeAnswerHead(writer, ANSWER_VERSION, answer.version, answer.expiresAtMs);
+      encodeResponseHeader(writer, RESPONSE_VERSION, response.version, response.expiresAtMs);
       return;
     case 'record':
-      encodeAnswerHead(writer, ANSWER_RECORD, answer.record.version, answer.record.expiresAtMs);
-      writer.bytes(answer.record.value);
+      encodeResponseHeader(writer, RESPONSE_RECORD, response.record.version, response.record.expiresAtMs);
+      writer.bytes(response.record.value);
       return;
   }
 }
 
-function encodeAnswerHead(writer: ByteWriter, kind: number, version: number, expiresAtMs: number): void {
+function encodeResponseHeader(writer: ByteWriter, kind: number, version: number, expiresAtMs: number): void {
   const expiry = expiryKind(expiresAtMs);
   writer.u8(kind | (expiry << 4));
   writeVersion(writer, version);
@@ -298,21 +298,21 @@ function encodeAnswerHead(writer: ByteWriter, kind: number, version: number, exp
 
 /** Throws `DecodeError` on anything that `encodeQuorumMessage` does not write. */
 export function decodeQuorumMessage(reader: ByteReader): QuorumMessage {
-  const head = reader.u8();
-  const kind = head & KIND_MASK;
-  if (kind !== MUTATE && head !== kind) throw new DecodeError(`no such quorum message: ${head}`);
+  const header = reader.u8();
+  const kind = header & KIND_MASK;
+  if (kind !== MUTATE && header !== kind) throw new DecodeError(`no such quorum message: ${header}`);
   const id = reader.varint();
   const count = reader.varint();
   switch (kind) {
     case MUTATE: {
-      if (head > (DURABLE | 0x3f)) throw new DecodeError(`no such quorum message: ${head}`);
+      if (header > (DURABLE | 0x3f)) throw new DecodeError(`no such quorum message: ${header}`);
       const bytes = reader.bytes();
       if (countMutations(bytes) !== count) throw new DecodeError('a batch of another count');
       return {
         kind: 'mutate',
         id,
-        purpose: PURPOSES[(head >>> 4) & 3]!,
-        durable: (head & DURABLE) !== 0,
+        purpose: PURPOSES[(header >>> 4) & 3]!,
+        durable: (header & DURABLE) !== 0,
         batch: { count, bytes },
       };
     }
@@ -324,12 +324,12 @@ export function decodeQuorumMessage(reader: ByteReader): QuorumMessage {
       return { kind: 'read', id, queries };
     }
     case RECORDS: {
-      const answers: ReadAnswer[] = [];
-      for (let i = 0; i < count; i++) answers.push(decodeAnswer(reader));
-      return { kind: 'records', id, answers };
+      const responses: ReadResponse[] = [];
+      for (let i = 0; i < count; i++) responses.push(decodeResponse(reader));
+      return { kind: 'records', id, responses };
     }
     default:
-      throw new DecodeError(`no such quorum message: ${head}`);
+      throw new DecodeError(`no such quorum message: ${header}`);
   }
 }
 
@@ -337,9 +337,9 @@ function decodeNotes(reader: ByteReader, count: number): MutationNote[] {
   const notes: MutationNote[] = [];
   let position = 0;
   for (let i = 0; i < count; i++) {
-    const head = reader.varint();
-    const kind = head % 4;
-    const step = Math.floor(head / 4);
+    const header = reader.varint();
+    const kind = header % 4;
+    const step = Math.floor(header / 4);
     if (i > 0 && step === 0) throw new DecodeError('two notes on one position');
     position += step;
     if (kind === LIVED) notes.push(livedNote(position));
@@ -363,26 +363,27 @@ function decodeQuery(reader: ByteReader): ReadQuery {
   return { bucketId, key: reader.bytes(), knownVersion };
 }
 
-function decodeAnswer(reader: ByteReader): ReadAnswer {
-  const head = reader.u8();
-  switch (head) {
-    case ANSWER_NONE:
+function decodeResponse(reader: ByteReader): ReadResponse {
+  const header = reader.u8();
+  switch (header) {
+    case RESPONSE_NONE:
       return NONE;
-    case ANSWER_SAME:
+    case RESPONSE_SAME:
       return SAME;
-    case ANSWER_UNKNOWN_BUCKET:
+    case RESPONSE_UNKNOWN_BUCKET:
       return UNKNOWN_BUCKET;
-    case ANSWER_FILLING:
+    case RESPONSE_FILLING:
       return FILLING;
-    case ANSWER_DAMAGED:
+    case RESPONSE_DAMAGED:
       return DAMAGED;
-    case ANSWER_REMOVED:
+    case RESPONSE_REMOVED:
       return { what: 'removed', version: readVersion(reader) };
   }
-  const kind = head & KIND_MASK;
-  if (kind !== ANSWER_VERSION && kind !== ANSWER_RECORD) throw new DecodeError(`no such response: ${head}`);
+  const kind = header & KIND_MASK;
+  if (kind !== RESPONSE_VERSION && kind !== RESPONSE_RECORD)
+    throw new DecodeError(`no such response: ${header}`);
   const version = readVersion(reader);
-  const expiresAtMs = readExpiry(reader, head >>> 4);
-  if (kind === ANSWER_VERSION) return { what: 'version', version, expiresAtMs };
+  const expiresAtMs = readExpiry(reader, header >>> 4);
+  if (kind === RESPONSE_VERSION) return { what: 'version', version, expiresAtMs };
   return { what: 'record', record: { value: reader.bytes(), version, expiresAtMs } };
 }

@@ -19,7 +19,7 @@ import { COUNTERS_PER_MS, composeVersion, MAX_ORDINALS, versionOrdinal } from '.
 import { QuorumContext } from './context.js';
 import { fetchAhead } from './fetch-ahead.js';
 import { Participant } from './participant.js';
-import { Reads } from './reads.js';
+import { QuorumReads } from './reads.js';
 import type {
   NodeId,
   QuorumCoreContract,
@@ -30,7 +30,7 @@ import type {
   QuorumStatistics,
   QuorumWrite,
 } from './types.js';
-import { Writes } from './writes.js';
+import { QuorumWrites } from './writes.js';
 
 /** Ticks normally come more often than this. After a longer gap, timeouts are checked before a response is handled. */
 const LATE_TICK_MS = 100;
@@ -39,16 +39,16 @@ const LAST_COUNTER = COUNTERS_PER_MS - 1;
 
 export class QuorumCore implements QuorumCoreContract {
   readonly #context: QuorumContext;
-  readonly #writes: Writes;
-  readonly #reads: Reads;
+  readonly #writes: QuorumWrites;
+  readonly #reads: QuorumReads;
   readonly #participant: Participant;
   #tickedMs = 0;
 
   constructor(options: QuorumCoreOptions) {
     this.#context = new QuorumContext(options);
-    this.#writes = new Writes(this.#context);
+    this.#writes = new QuorumWrites(this.#context);
     this.#context.closeWrites = () => this.#writes.closeOpen();
-    this.#reads = new Reads(this.#context);
+    this.#reads = new QuorumReads(this.#context);
     this.#participant = new Participant(this.#context);
   }
 
@@ -58,26 +58,26 @@ export class QuorumCore implements QuorumCoreContract {
   }
 
   submit(requests: readonly QuorumRequest[], nowMs: number, timeMs: number): void {
-    let begun = 0;
-    while (begun < requests.length) {
-      const tokens = fetchAhead(this.#context.store, requests, begun);
-      for (let i = 0; i < tokens.length; i++) {
+    let started = 0;
+    while (started < requests.length) {
+      const keyHashes = fetchAhead(this.#context.store, requests, started);
+      for (let i = 0; i < keyHashes.length; i++) {
         // A callback may submit further requests, which set a time of their own.
         this.#setTime(nowMs, timeMs);
-        const request = requests[begun + i]!;
-        if (request.kind === 'read') this.#reads.read(request, tokens[i]!);
-        else this.#write(request, tokens[i]!);
+        const request = requests[started + i]!;
+        if (request.kind === 'read') this.#reads.read(request, keyHashes[i]!);
+        else this.#write(request, keyHashes[i]!);
       }
-      begun += tokens.length;
+      started += keyHashes.length;
     }
   }
 
-  #write(write: QuorumWrite, token: number): void {
-    if (this.#reads.mayAskFor(write.key)) {
+  #write(write: QuorumWrite, keyHash: number): void {
+    if (this.#reads.mayHaveOpenQuery(write.key)) {
       this.#writes.closeOpen();
       this.#reads.closeOpen();
     }
-    this.#writes.write(write, token);
+    this.#writes.write(write, keyHash);
   }
 
   step(from: NodeId, message: QuorumMessage, nowMs: number, timeMs: number): void {
@@ -94,12 +94,12 @@ export class QuorumCore implements QuorumCoreContract {
         if (peer === undefined) return;
         if (nowMs - this.#tickedMs > LATE_TICK_MS) this.tick(nowMs, timeMs);
         if (!this.#writes.acknowledged(peer, message.id, message.notes))
-          this.#reads.mended(peer, message.id, message.notes);
+          this.#reads.onRepairAcknowledged(peer, message.id, message.notes);
         return;
       }
       case 'records': {
         const peer = this.#context.peers.known(from);
-        if (peer !== undefined) this.#reads.answered(peer, message.id, message.answers);
+        if (peer !== undefined) this.#reads.onResponse(peer, message.id, message.responses);
         return;
       }
     }
@@ -134,8 +134,8 @@ export class QuorumCore implements QuorumCoreContract {
     this.#reads.lost(peer);
   }
 
-  persisted(token: number): void {
-    this.#writes.persisted(token);
+  persisted(persistId: number): void {
+    this.#writes.persisted(persistId);
   }
 
   /**

@@ -5,13 +5,13 @@
  * It only changes when memory is read. (Chen et al., "Improving hash join performance through prefetching", ICDE 2004: group
  * prefetching.)
  */
-import { tokenOf } from '../../base/slots.js';
+import { computeKeyHash } from '../../base/slots.js';
 import type { VersionedRecords } from './types.js';
 
 /** The maximum number of records prefetched at a time. More would evict each other from the CPU cache. */
-const MOST_TOGETHER = 128;
+const MAX_PREFETCH = 128;
 /** The minimum number of records for which prefetching is worth the extra pass. */
-const LEAST_TOGETHER = 4;
+const MIN_PREFETCH = 4;
 
 interface KeyOfBucket {
   readonly bucketId: number;
@@ -24,15 +24,15 @@ export function fetchAhead(
   items: readonly KeyOfBucket[],
   from: number,
 ): Float64Array {
-  const count = Math.min(items.length - from, MOST_TOGETHER);
-  const tokens = new Float64Array(count);
+  const count = Math.min(items.length - from, MAX_PREFETCH);
+  const keyHashes = new Float64Array(count);
   let first = 0;
   for (let i = 0; i < count; i++) {
     const { bucketId, key } = items[from + i]!;
-    tokens[i] = tokenOf(key);
+    keyHashes[i] = computeKeyHash(key);
     if (i + 1 < count && items[from + i + 1]!.bucketId === bucketId) continue;
-    if (i + 1 - first >= LEAST_TOGETHER) store.prefetch(bucketId, tokens, first, i + 1);
+    if (i + 1 - first >= MIN_PREFETCH) store.prefetch(bucketId, keyHashes, first, i + 1);
     first = i + 1;
   }
-  return tokens;
+  return keyHashes;
 }

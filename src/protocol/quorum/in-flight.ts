@@ -6,7 +6,7 @@
 
 import type { MutationEncoder } from './codec.js';
 import { Latency } from './latency.js';
-import { bitOf, SELF, spareOf } from './replica-parts.js';
+import { quorumMargin, SELF, toMemberBit } from './replica-parts.js';
 import type {
   MutationBatch,
   NodeId,
@@ -28,13 +28,13 @@ export class ReplicaPeer {
   load = 0;
   /** Sent and unanswered messages by id, oldest first. */
   readonly writes = new Map<number, WriteBatch>();
-  readonly mends = new Map<number, MendBatch>();
+  readonly repairs = new Map<number, RepairBatch>();
   readonly queries = new Map<number, QueryBatch>();
   /** The batches being collected in this loop iteration. */
   openQueries: QueryBatch | undefined = undefined;
-  openMends: MendBatch | undefined = undefined;
+  openRepairs: RepairBatch | undefined = undefined;
   /** When the peer was last queried, or first considered for a query. Undefined before that. */
-  lastAskedMs: number | undefined = undefined;
+  lastQueriedMs: number | undefined = undefined;
 
   constructor(id: NodeId) {
     this.id = id;
@@ -42,8 +42,8 @@ export class ReplicaPeer {
 
   /** Returns whether the peer has not been queried for at least `afterMs`. */
   isForgotten(nowMs: number, afterMs: number): boolean {
-    this.lastAskedMs ??= nowMs;
-    return nowMs - this.lastAskedMs >= afterMs;
+    this.lastQueriedMs ??= nowMs;
+    return nowMs - this.lastQueriedMs >= afterMs;
   }
 
   /** Returns the expected response time. */
@@ -85,16 +85,16 @@ export class KnownSet {
     this.#orderedAtMs = Number.NEGATIVE_INFINITY;
   }
 
-  /** Returns whether a quorum is reachable. If `answersSelf` is true, this node counts, provided that it is a member. */
-  canReach(count: 'r' | 'w', wanted: number, answersSelf = true): boolean {
+  /** Returns whether a quorum is reachable. If `countsSelf` is true, this node counts, provided that it is a member. */
+  canReach(count: 'r' | 'w', wanted: number, countsSelf = true): boolean {
     const { parts, includesSelf } = this.set;
     if (parts === undefined)
-      return (answersSelf || !includesSelf ? this.reachableMembers : this.reachableMembers - 1) >= wanted;
-    let reachable = includesSelf && answersSelf ? SELF : 0;
+      return (countsSelf || !includesSelf ? this.reachableMembers : this.reachableMembers - 1) >= wanted;
+    let reachable = includesSelf && countsSelf ? SELF : 0;
     this.peers.forEach((peer, position) => {
-      if (peer.reachable) reachable |= bitOf(position);
+      if (peer.reachable) reachable |= toMemberBit(position);
     });
-    return spareOf(parts, reachable, count, wanted) >= 0;
+    return quorumMargin(parts, reachable, count, wanted) >= 0;
   }
 
   /** Returns indexes into `peers`, reachable ones first, and among them the fastest first. Recomputed at most once per millisecond. */
@@ -141,7 +141,7 @@ export interface PendingWrite {
   /** For a write with a client-supplied version, the newest version that a replica holds instead, or 0 if none does. */
   newerVersion: number;
   /** Whether a replica has or may have accepted the write, with this version or an earlier one. */
-  mayStand: boolean;
+  mayBeApplied: boolean;
   restamped: boolean;
 }
 
@@ -195,16 +195,16 @@ export class WriteBatch {
    * Returns how many more members than needed have accepted a write; a negative result is the number that are missing. With
    * `orMay`, members that may still accept it count too.
    */
-  spareOf({ write, misses, missed }: PendingWrite, orMay: boolean): number {
+  quorumMargin({ write, misses, missed }: PendingWrite, orMay: boolean): number {
     const { parts } = this.known.set;
     if (parts === undefined) return this.acknowledged - misses + (orMay ? this.awaited : 0) - write.w;
-    return spareOf(parts, (this.taken & ~missed) | (orMay ? this.#awaitedBits() : 0), 'w', write.w);
+    return quorumMargin(parts, (this.taken & ~missed) | (orMay ? this.#awaitedBits() : 0), 'w', write.w);
   }
 
   #awaitedBits(): number {
     let bits = this.awaitsSync ? SELF : 0;
     this.known.peers.forEach((peer, position) => {
-      if (peer.writes.get(this.messageIds[position] ?? 0) === this) bits |= bitOf(position);
+      if (peer.writes.get(this.messageIds[position] ?? 0) === this) bits |= toMemberBit(position);
     });
     return bits;
   }
@@ -216,16 +216,16 @@ export class WriteBatch {
 }
 
 /** State of one other member: the version that it holds (0: none), or one of these. */
-export const UNASKED = -1;
+export const NOT_QUERIED = -1;
 
 /** The member was queried and has not responded yet. */
-export const ASKED = -2;
+export const QUERIED = -2;
 
 /** The member did not answer, or its answer was of no use. */
 export const FAILED = -3;
 
 /** The member answered with a stale version, and the newest record was sent to it. */
-export const MENDING = -4;
+export const REPAIRING = -4;
 
 /** A read in progress: the response of each replica, and the newest record so far. */
 export class PendingRead {
@@ -234,7 +234,7 @@ export class PendingRead {
   readonly deadlineMs: number;
   /** The state of each of the set's other members, by index. */
   readonly members: number[];
-  /** The version held here, or `UNASKED` if this node is not a replica. */
+  /** The version held here, or `NOT_QUERIED` if this node is not a replica. */
   localVersion: number;
   /** The newest record so far. */
   record: QuorumRecord | undefined;
@@ -253,12 +253,12 @@ export class PendingRead {
   /** The index in the list of pending reads, or -1 once the read has ended. */
   index = -1;
 
-  // Counts as of the last `count`. While replicas change `answered` and `current` describe the part with the fewest to spare.
+  // Counts as of the last `count`. While replicas change `responded` and `current` describe the part with the fewest to spare.
   /** Members that have answered, including this node. */
-  answered = 0;
+  responded = 0;
   /** Members that were asked and have not answered yet. */
   awaited = 0;
-  mending = 0;
+  repairing = 0;
   /** The newest version known from any replica or from `record`. */
   newest = 0;
   /** Replicas known to hold the newest version. */
@@ -277,7 +277,7 @@ export class PendingRead {
     this.localVersion = localVersion;
     this.record = record;
     this.members = [];
-    for (let member = 0; member < known.peers.length; member++) this.members.push(UNASKED);
+    for (let member = 0; member < known.peers.length; member++) this.members.push(NOT_QUERIED);
   }
 
   get heldVersion(): number {
@@ -290,19 +290,22 @@ export class PendingRead {
   }
 
   /** Whether enough members can still respond. */
-  get canAnswer(): boolean {
+  get canReachQuorum(): boolean {
     const { parts } = this.read.replicas;
-    if (parts === undefined) return this.answered + this.awaited >= this.read.r;
-    return this.#tally(parts, (state) => state >= 0 || state === MENDING || state === ASKED) >= this.read.r;
+    if (parts === undefined) return this.responded + this.awaited >= this.read.r;
+    return (
+      this.#tally(parts, (state) => state >= 0 || state === REPAIRING || state === QUERIED) >= this.read.r
+    );
   }
 
   /** Whether enough members can still get the newest record. */
   get canBeCurrent(): boolean {
     const { parts } = this.read.replicas;
-    if (parts === undefined) return this.current + this.mending + this.awaited >= this.read.r;
+    if (parts === undefined) return this.current + this.repairing + this.awaited >= this.read.r;
     const { newest } = this;
     return (
-      this.#tally(parts, (state) => state >= newest || state === MENDING || state === ASKED) >= this.read.r
+      this.#tally(parts, (state) => state >= newest || state === REPAIRING || state === QUERIED) >=
+      this.read.r
     );
   }
 
@@ -310,36 +313,36 @@ export class PendingRead {
   #tally(parts: readonly ReplicaPart[], counts: (state: number) => boolean): number {
     let members = this.localVersion >= 0 && counts(this.localVersion) ? SELF : 0;
     for (let member = 0; member < this.members.length; member++)
-      if (counts(this.members[member]!)) members |= bitOf(member);
-    return this.read.r + spareOf(parts, members, 'r', this.read.r);
+      if (counts(this.members[member]!)) members |= toMemberBit(member);
+    return this.read.r + quorumMargin(parts, members, 'r', this.read.r);
   }
 
   /** Updates the counts. */
   count(): void {
     let newest = Math.max(this.heldVersion, this.localVersion, 0);
-    let answered = this.localVersion >= 0 ? 1 : 0;
+    let responded = this.localVersion >= 0 ? 1 : 0;
     let awaited = 0;
-    let mending = 0;
+    let repairing = 0;
     for (const state of this.members) {
       if (state >= 0) {
-        answered++;
+        responded++;
         if (state > newest) newest = state;
-      } else if (state === ASKED) awaited++;
-      else if (state === MENDING) {
-        answered++;
-        mending++;
+      } else if (state === QUERIED) awaited++;
+      else if (state === REPAIRING) {
+        responded++;
+        repairing++;
       }
     }
     let current = this.localVersion >= newest ? 1 : 0;
     for (const state of this.members) if (state >= newest) current++;
     this.newest = newest;
-    this.answered = answered;
+    this.responded = responded;
     this.awaited = awaited;
-    this.mending = mending;
+    this.repairing = repairing;
     this.current = current;
     const { parts } = this.read.replicas;
     if (parts === undefined) return;
-    this.answered = this.#tally(parts, (state) => state >= 0 || state === MENDING);
+    this.responded = this.#tally(parts, (state) => state >= 0 || state === REPAIRING);
     this.current = this.#tally(parts, (state) => state >= newest);
   }
 }
@@ -357,7 +360,7 @@ export class QueryBatch {
 }
 
 /** The repairs of one message, with the reads that wait for them: three arrays of equal length. */
-export class MendBatch {
+export class RepairBatch {
   readonly encoder: MutationEncoder;
   readonly reads: PendingRead[] = [];
   /** For each read, the peer's index in its replica set. */

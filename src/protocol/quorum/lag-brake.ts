@@ -22,7 +22,7 @@ interface Held {
   readonly untilMs: number;
 }
 
-export class LagBrake {
+export class LagThrottle {
   #held: Held[] = [];
 
   /** Returns whether the response to the next write must be held. */
@@ -42,17 +42,17 @@ export class LagBrake {
   tick(nowMs: number): void {
     let due = 0;
     while (due < this.#held.length && this.#held[due]!.untilMs <= nowMs) due++;
-    if (due > 0) this.#answer(this.#held.splice(0, due));
+    if (due > 0) this.#respond(this.#held.splice(0, due));
   }
 
   /** Delivers all held responses. */
   release(): void {
     const held = this.#held;
     this.#held = [];
-    this.#answer(held);
+    this.#respond(held);
   }
 
-  #answer(held: readonly Held[]): void {
+  #respond(held: readonly Held[]): void {
     for (const { write, version, existed } of held) write.written({ ok: true, version, existed });
   }
 }

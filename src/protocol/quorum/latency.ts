@@ -15,7 +15,7 @@ const HALVED_AT = 512;
 /** The weight of one response in the moving average. A peer that has recovered is trusted again after about ten responses. */
 const WEIGHT = 0.15;
 
-function bucketOf(latencyMs: number): number {
+function toBucket(latencyMs: number): number {
   if (latencyMs <= SMALLEST_MS) return 0;
   return Math.min(BUCKETS - 1, Math.ceil(Math.log2(latencyMs / SMALLEST_MS) * BUCKETS_PER_DOUBLING));
 }
@@ -36,7 +36,7 @@ export class Latency {
     this.#samples++;
     // The first responses have equal weight, so that the average does not start at zero.
     this.#meanMs += (sampleMs - this.#meanMs) * Math.max(WEIGHT, 1 / this.#samples);
-    const bucket = bucketOf(sampleMs);
+    const bucket = toBucket(sampleMs);
     this.#counts[bucket] = this.#counts[bucket]! + 1;
     if (++this.#total >= HALVED_AT) this.#halve();
   }

@@ -7,18 +7,18 @@
 import { LIMITS } from '../../base/limits.js';
 import { MutationEncoder } from './codec.js';
 import type { QuorumContext } from './context.js';
-import { MendBatch, type PendingRead, type ReplicaPeer } from './in-flight.js';
+import { type PendingRead, RepairBatch, type ReplicaPeer } from './in-flight.js';
 import type { QuorumRecord } from './types.js';
 
 /** The outcome of repairs. */
-export interface MendEvents {
+export interface RepairEvents {
   /** The acknowledgement is late: ask one more replica. */
   late(read: PendingRead, member: number): void;
   /** No acknowledgement will come. */
-  unmended(read: PendingRead, member: number): void;
+  onRepairLost(read: PendingRead, member: number): void;
 }
 
-export class Mending {
+export class ReadRepair {
   readonly #context: QuorumContext;
   readonly #open: ReplicaPeer[] = [];
   readonly #spareEncoders: MutationEncoder[] = [];
@@ -33,12 +33,12 @@ export class Mending {
     return this.#open.length > 0 || this.#local.count > 0;
   }
 
-  mend(peer: ReplicaPeer, read: PendingRead, member: number, record: QuorumRecord): void {
-    let batch = peer.openMends;
+  repair(peer: ReplicaPeer, read: PendingRead, member: number, record: QuorumRecord): void {
+    let batch = peer.openRepairs;
     if (batch === undefined) {
-      batch = new MendBatch(this.#spareEncoders.pop() ?? new MutationEncoder());
+      batch = new RepairBatch(this.#spareEncoders.pop() ?? new MutationEncoder());
       batch.sentMs = this.#context.nowMs;
-      peer.openMends = batch;
+      peer.openRepairs = batch;
       this.#open.push(peer);
     }
     const { bucketId, key } = read.read;
@@ -53,7 +53,7 @@ export class Mending {
   }
 
   /** Merges the record into this node's store. */
-  mendHere(read: PendingRead, record: QuorumRecord): void {
+  repairLocally(read: PendingRead, record: QuorumRecord): void {
     const { store, timeMs } = this.#context;
     const { bucketId, key } = read.read;
     const result = store.merge(bucketId, key, record.value, record.version, record.expiresAtMs, timeMs);
@@ -69,14 +69,14 @@ export class Mending {
   }
 
   #close(peer: ReplicaPeer): void {
-    const batch = peer.openMends;
+    const batch = peer.openRepairs;
     if (batch === undefined) return;
-    peer.openMends = undefined;
+    peer.openRepairs = undefined;
     const { speculationQuantile, minSpeculationMs } = this.#context.timing;
     const usualMs = peer.latency.quantileMs(speculationQuantile);
     batch.lateMs = batch.sentMs + Math.max(usualMs, minSpeculationMs);
     const id = this.#context.nextMessageId();
-    peer.mends.set(id, batch);
+    peer.repairs.set(id, batch);
     const mutations = batch.encoder.take();
     this.#spareEncoders.push(batch.encoder);
     this.#context.outbox.send(peer.id, {
@@ -89,30 +89,30 @@ export class Mending {
   }
 
   /** The repairs that an acknowledgement belongs to; returned only once. */
-  acknowledged(peer: ReplicaPeer, id: number): MendBatch | undefined {
-    const batch = peer.mends.get(id);
-    if (batch !== undefined) peer.mends.delete(id);
+  acknowledged(peer: ReplicaPeer, id: number): RepairBatch | undefined {
+    const batch = peer.repairs.get(id);
+    if (batch !== undefined) peer.repairs.delete(id);
     return batch;
   }
 
-  lost(peer: ReplicaPeer, events: MendEvents): void {
-    const lost = [...peer.mends.values()];
-    peer.mends.clear();
-    if (peer.openMends !== undefined) {
-      lost.push(peer.openMends);
-      peer.openMends = undefined;
+  lost(peer: ReplicaPeer, events: RepairEvents): void {
+    const lost = [...peer.repairs.values()];
+    peer.repairs.clear();
+    if (peer.openRepairs !== undefined) {
+      lost.push(peer.openRepairs);
+      peer.openRepairs = undefined;
       this.#open.splice(this.#open.indexOf(peer), 1);
     }
-    for (const batch of lost) this.#unmended(batch, events);
+    for (const batch of lost) this.#notifyLost(batch, events);
   }
 
-  tick(events: MendEvents): void {
+  tick(events: RepairEvents): void {
     const { nowMs, timing } = this.#context;
     for (const peer of this.#context.peers.all()) {
-      for (const [id, batch] of peer.mends) {
+      for (const [id, batch] of peer.repairs) {
         if (nowMs >= batch.sentMs + timing.timeoutMs) {
-          peer.mends.delete(id);
-          this.#unmended(batch, events);
+          peer.repairs.delete(id);
+          this.#notifyLost(batch, events);
         } else if (!batch.late && nowMs >= batch.lateMs) {
           batch.late = true;
           for (let i = 0; i < batch.reads.length; i++) events.late(batch.reads[i]!, batch.members[i]!);
@@ -121,7 +121,7 @@ export class Mending {
     }
   }
 
-  #unmended(batch: MendBatch, events: MendEvents): void {
-    for (let i = 0; i < batch.reads.length; i++) events.unmended(batch.reads[i]!, batch.members[i]!);
+  #notifyLost(batch: RepairBatch, events: RepairEvents): void {
+    for (let i = 0; i < batch.reads.length; i++) events.onRepairLost(batch.reads[i]!, batch.members[i]!);
   }
 }

@@ -18,7 +18,7 @@ const NOTHING: QuorumEffects = {
   messages: NO_MESSAGES,
   messagesAfterPersist: NO_MESSAGES,
   hints: NO_HINTS,
-  persistToken: 0,
+  persistId: 0,
 };
 
 export class QuorumOutbox {
@@ -26,7 +26,7 @@ export class QuorumOutbox {
   #messages: OutgoingQuorumMessage[] = [];
   #afterPersist: OutgoingQuorumMessage[] = [];
   #hints: Hint[] = [];
-  #token = 0;
+  #persistId = 0;
   #awaited = false;
 
   get isEmpty(): boolean {
@@ -56,7 +56,7 @@ export class QuorumOutbox {
   journalAwaited(batch: MutationBatch): number {
     this.#journal.push(batch);
     this.#awaited = true;
-    return this.#token + 1;
+    return this.#persistId + 1;
   }
 
   hint(target: NodeId, batch: MutationBatch): void {
@@ -65,9 +65,9 @@ export class QuorumOutbox {
 
   take(): QuorumEffects {
     if (this.isEmpty) return NOTHING;
-    let persistToken = 0;
+    let persistId = 0;
     if (this.#awaited) {
-      persistToken = ++this.#token;
+      persistId = ++this.#persistId;
       this.#awaited = false;
     }
     const effects = {
@@ -75,7 +75,7 @@ export class QuorumOutbox {
       messages: this.#messages.length > 0 ? this.#messages : NO_MESSAGES,
       messagesAfterPersist: this.#afterPersist.length > 0 ? this.#afterPersist : NO_MESSAGES,
       hints: this.#hints.length > 0 ? this.#hints : NO_HINTS,
-      persistToken,
+      persistId,
     };
     if (this.#journal.length > 0) this.#journal = [];
     if (this.#messages.length > 0) this.#messages = [];

@@ -22,15 +22,15 @@ import {
   type MutationNote,
   type NodeId,
   type QuorumMessage,
-  type ReadAnswer,
   type ReadQuery,
+  type ReadResponse,
   UNREADABLE,
 } from './types.js';
 
-const NONE: ReadAnswer = { what: 'none' };
-const SAME: ReadAnswer = { what: 'same' };
-const FILLING: ReadAnswer = { what: 'filling' };
-const DAMAGED: ReadAnswer = { what: 'damaged' };
+const NONE: ReadResponse = { what: 'none' };
+const SAME: ReadResponse = { what: 'same' };
+const FILLING: ReadResponse = { what: 'filling' };
+const DAMAGED: ReadResponse = { what: 'damaged' };
 const NO_NOTES: readonly MutationNote[] = [];
 
 export class Participant {
@@ -62,24 +62,25 @@ export class Participant {
     const mutations = decodeMutations(message.batch);
     let merged = 0;
     while (merged < mutations.length) {
-      const tokens = fetchAhead(this.#context.store, mutations, merged);
-      for (let i = 0; i < tokens.length; i++) this.#merge(mutations[merged + i]!, merged + i, tokens[i]!);
-      merged += tokens.length;
+      const keyHashes = fetchAhead(this.#context.store, mutations, merged);
+      for (let i = 0; i < keyHashes.length; i++)
+        this.#merge(mutations[merged + i]!, merged + i, keyHashes[i]!);
+      merged += keyHashes.length;
     }
     if (this.#highestSeen > 0) clock.observe(this.#highestSeen, timeMs);
     if (this.#applied > 0) {
       if (this.#rejected.length === 0) outbox.journal(message.batch);
       else {
-        outbox.journal(this.#takenOf(mutations));
+        outbox.journal(this.#encodeAccepted(mutations));
       }
     }
     const notes = this.#notes.length > 0 ? this.#notes : NO_NOTES;
-    const answer = { kind: 'mutated' as const, id: message.id, notes };
-    if (message.durable) outbox.sendAfterPersist(from, answer);
-    else outbox.send(from, answer);
+    const buildResponse = { kind: 'mutated' as const, id: message.id, notes };
+    if (message.durable) outbox.sendAfterPersist(from, buildResponse);
+    else outbox.send(from, buildResponse);
   }
 
-  #merge(mutation: Mutation, position: number, token: number): void {
+  #merge(mutation: Mutation, position: number, keyHash: number): void {
     const { bucketId, key, value, version, expiresAtMs } = mutation;
     if (version > this.#highestAllowed) {
       this.#notes.push({ position, what: 'ahead', version: 0 });
@@ -88,11 +89,11 @@ export class Participant {
     }
     const { store, timeMs } = this.#context;
     if (version > this.#highestSeen) this.#highestSeen = version;
-    if (this.#isHint && store.isOvertaken(bucketId, key, version, token)) {
+    if (this.#isHint && store.isSuperseded(bucketId, key, version, keyHash)) {
       this.#rejected.push(position);
       return;
     }
-    switch (store.merge(bucketId, key, value, version, expiresAtMs, timeMs, token)) {
+    switch (store.merge(bucketId, key, value, version, expiresAtMs, timeMs, keyHash)) {
       case 'applied':
         this.#applied++;
         if (!this.#isWrite) return;
@@ -117,7 +118,7 @@ export class Participant {
   }
 
   /** Returns the current batch without the rejected mutations. */
-  #takenOf(mutations: readonly Mutation[]): MutationBatch {
+  #encodeAccepted(mutations: readonly Mutation[]): MutationBatch {
     const rejected = new Set(this.#rejected);
     mutations.forEach(({ bucketId, key, value, version, expiresAtMs }, position) => {
       if (!rejected.has(position)) this.#encoder.add(bucketId, key, value, version, expiresAtMs);
@@ -127,35 +128,35 @@ export class Participant {
 
   read(from: NodeId, message: QuorumMessage & { readonly kind: 'read' }): void {
     const { queries } = message;
-    const answers: ReadAnswer[] = [];
+    const responses: ReadResponse[] = [];
     let recordBytes = 0;
     const isFilling = this.#context.isFilling();
-    while (answers.length < queries.length) {
-      const first = answers.length;
-      const tokens = fetchAhead(this.#context.store, queries, first);
-      for (let i = 0; i < tokens.length; i++) {
+    while (responses.length < queries.length) {
+      const first = responses.length;
+      const keyHashes = fetchAhead(this.#context.store, queries, first);
+      for (let i = 0; i < keyHashes.length; i++) {
         if (isFilling) {
-          answers.push(FILLING);
+          responses.push(FILLING);
           continue;
         }
         // The first record is always sent, so that a repeated request makes progress.
-        const versionAlone = recordBytes > LIMITS.maxQuorumAnswerBytes;
-        const answer = this.#answer(queries[first + i]!, tokens[i]!, versionAlone);
-        if (answer.what === 'record') recordBytes += answer.record.value.length;
-        answers.push(answer);
+        const versionAlone = recordBytes > LIMITS.maxQuorumResponseBytes;
+        const buildResponse = this.#buildResponse(queries[first + i]!, keyHashes[i]!, versionAlone);
+        if (buildResponse.what === 'record') recordBytes += buildResponse.record.value.length;
+        responses.push(buildResponse);
       }
     }
-    this.#context.outbox.send(from, { kind: 'records', id: message.id, answers });
+    this.#context.outbox.send(from, { kind: 'records', id: message.id, responses });
   }
 
-  #answer(query: ReadQuery, token: number, versionAlone: boolean): ReadAnswer {
+  #buildResponse(query: ReadQuery, keyHash: number, versionAlone: boolean): ReadResponse {
     const { store } = this.#context;
     const { bucketId, key, knownVersion } = query;
-    if (knownVersion > 0 && store.versionOf(bucketId, key, token) === knownVersion) return SAME;
-    const record = store.read(bucketId, key, token);
+    if (knownVersion > 0 && store.readVersion(bucketId, key, keyHash) === knownVersion) return SAME;
+    const record = store.read(bucketId, key, keyHash);
     if (record === UNREADABLE) return DAMAGED;
     if (record === undefined) {
-      const version = store.hiddenBelow(bucketId, key, token);
+      const version = store.hiddenBelow(bucketId, key, keyHash);
       return version === 0 ? NONE : { what: 'removed', version };
     }
     if (knownVersion < 0 || record.version < knownVersion || versionAlone)

@@ -11,14 +11,14 @@ export interface QueryEvents {
   /** The response is late, so one more replica should be queried. */
   late(read: PendingRead, member: number): void;
   /** No response will come. */
-  unanswered(read: PendingRead, member: number): void;
+  onNoResponse(read: PendingRead, member: number): void;
 }
 
 /** The size of the filter for the keys of one loop iteration, large enough that few of them share a bit. */
 const FILTER_BITS = 16_384;
 
 /** Hashes only the length and the last bytes of a key, where keys differ most. */
-function filterBitOf(key: Buffer): number {
+function toFilterBit(key: Buffer): number {
   const { length } = key;
   let hash = length;
   for (let position = Math.max(0, length - 5); position < length; position++)
@@ -30,7 +30,7 @@ export class Queries {
   readonly #context: QuorumContext;
   readonly #open: ReplicaPeer[] = [];
   /** One bit for each key that an open batch asks for. */
-  readonly #asked = new Uint8Array(FILTER_BITS / 8);
+  readonly #keyFilter = new Uint8Array(FILTER_BITS / 8);
 
   constructor(context: QuorumContext) {
     this.#context = context;
@@ -40,18 +40,18 @@ export class Queries {
     return this.#open.length > 0;
   }
 
-  ask(peer: ReplicaPeer, read: PendingRead, member: number, knownVersion: number): void {
+  query(peer: ReplicaPeer, read: PendingRead, member: number, knownVersion: number): void {
     let batch = peer.openQueries;
     if (batch === undefined) {
       batch = new QueryBatch();
       batch.sentMs = this.#context.nowMs;
       peer.openQueries = batch;
-      peer.lastAskedMs = this.#context.nowMs;
+      peer.lastQueriedMs = this.#context.nowMs;
       this.#open.push(peer);
     }
     const { bucketId, key } = read.read;
-    const bit = filterBitOf(key);
-    this.#asked[bit >> 3]! |= 1 << (bit & 7);
+    const bit = toFilterBit(key);
+    this.#keyFilter[bit >> 3]! |= 1 << (bit & 7);
     batch.queries.push({ bucketId, key, knownVersion });
     batch.reads.push(read);
     batch.members.push(member);
@@ -63,17 +63,17 @@ export class Queries {
   }
 
   /** Returns whether there may be an unsent query for this key. */
-  mayAskFor(key: Buffer): boolean {
+  mayHaveOpenQuery(key: Buffer): boolean {
     if (this.#open.length === 0) return false;
-    const bit = filterBitOf(key);
-    return (this.#asked[bit >> 3]! & (1 << (bit & 7))) !== 0;
+    const bit = toFilterBit(key);
+    return (this.#keyFilter[bit >> 3]! & (1 << (bit & 7))) !== 0;
   }
 
   closeOpen(): void {
     if (this.#open.length === 0) return;
     for (const peer of this.#open) this.#close(peer);
     this.#open.length = 0;
-    this.#asked.fill(0);
+    this.#keyFilter.fill(0);
   }
 
   #close(peer: ReplicaPeer): void {
@@ -91,7 +91,7 @@ export class Queries {
   }
 
   /** Removes and returns the batch of queries that a response belongs to. */
-  answered(peer: ReplicaPeer, id: number): QueryBatch | undefined {
+  onResponse(peer: ReplicaPeer, id: number): QueryBatch | undefined {
     const batch = peer.queries.get(id);
     if (batch === undefined) return undefined;
     peer.queries.delete(id);
@@ -100,7 +100,7 @@ export class Queries {
   }
 
   /** Treats all queries to this peer as late, so that no read waits for them. */
-  hurry(peer: ReplicaPeer): void {
+  markLate(peer: ReplicaPeer): void {
     for (const batch of peer.queries.values()) batch.lateMs = this.#context.nowMs;
   }
 
@@ -113,7 +113,7 @@ export class Queries {
       peer.openQueries = undefined;
       this.#open.splice(this.#open.indexOf(peer), 1);
     }
-    for (const batch of lost) this.#unanswered(batch, events);
+    for (const batch of lost) this.#notifyNoResponse(batch, events);
   }
 
   tick(events: QueryEvents): void {
@@ -124,7 +124,7 @@ export class Queries {
         if (nowMs >= batch.sentMs + timing.timeoutMs) {
           peer.queries.delete(id);
           peer.latency.record(timing.timeoutMs);
-          this.#unanswered(batch, events);
+          this.#notifyNoResponse(batch, events);
         } else if (!batch.late && nowMs >= batch.lateMs) {
           batch.late = true;
           for (let i = 0; i < batch.reads.length; i++) events.late(batch.reads[i]!, batch.members[i]!);
@@ -133,8 +133,8 @@ export class Queries {
     }
   }
 
-  #unanswered(batch: QueryBatch, events: QueryEvents): void {
-    for (let i = 0; i < batch.reads.length; i++) events.unanswered(batch.reads[i]!, batch.members[i]!);
+  #notifyNoResponse(batch: QueryBatch, events: QueryEvents): void {
+    for (let i = 0; i < batch.reads.length; i++) events.onNoResponse(batch.reads[i]!, batch.members[i]!);
   }
 
   /** Returns when the next response becomes late, or Infinity if none is expected. */

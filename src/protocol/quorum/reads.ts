@@ -31,8 +31,8 @@
 import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { QuorumContext } from './context.js';
-import { ASKED, FAILED, MENDING, PendingRead, type ReplicaPeer, UNASKED } from './in-flight.js';
-import { type MendEvents, Mending } from './mending.js';
+import { FAILED, NOT_QUERIED, PendingRead, QUERIED, REPAIRING, type ReplicaPeer } from './in-flight.js';
+import { ReadRepair, type RepairEvents } from './mending.js';
 import { Queries, type QueryEvents } from './queries.js';
 import {
   DELETED_MS,
@@ -40,71 +40,71 @@ import {
   type QuorumFailure,
   type QuorumRead,
   type QuorumRecord,
-  type ReadAnswer,
+  type ReadResponse,
   UNREADABLE,
 } from './types.js';
 
 /** A peer that has not been asked for this time is asked once in addition to the others. */
 const PROBE_AFTER_MS = 100;
 /** The window for rate-limiting read repair queries to further replicas. It is short, so that they do not come in bursts. */
-const LOOKS_INTERVAL_MS = 100;
+const CHECK_WINDOW_MS = 100;
 /** Sent in place of a known version to request only the version, without the record. */
 const VERSION_ALONE = -1;
 
 const NO_VALUE = Buffer.alloc(0);
 
-export class Reads implements QueryEvents, MendEvents {
+export class QuorumReads implements QueryEvents, RepairEvents {
   readonly #context: QuorumContext;
   readonly #queries: Queries;
-  readonly #mending: Mending;
+  readonly #readRepair: ReadRepair;
   readonly #pending: PendingRead[] = [];
   /** The number of read repair checks in the current window, and the start of that window. */
-  #looks = 0;
-  #looksSinceMs = Number.NEGATIVE_INFINITY;
+  #checks = 0;
+  #checksSinceMs = Number.NEGATIVE_INFINITY;
   /**
    * Reads that were served locally and chosen for read repair. The other replicas are queried at the next tick, in one message
    * for all these reads.
    */
-  #toLookAt: QuorumRead[] = [];
+  #toCheck: QuorumRead[] = [];
 
   constructor(context: QuorumContext) {
     this.#context = context;
     this.#queries = new Queries(context);
-    this.#mending = new Mending(context);
+    this.#readRepair = new ReadRepair(context);
   }
 
   get hasOpen(): boolean {
-    return this.#queries.hasOpen || this.#mending.hasOpen;
+    return this.#queries.hasOpen || this.#readRepair.hasOpen;
   }
 
-  /** Starts a read. `token` is the hash of its key. */
-  read(read: QuorumRead, token: number): void {
+  /** Starts a read. `keyHash` is the hash of its key. */
+  read(read: QuorumRead, keyHash: number): void {
     const context = this.#context;
     const set = read.replicas;
     invariant(read.r >= 1 && read.r <= set.members.length, 'r is not between 1 and the number of replicas');
     context.reads++;
     const known = context.peers.set(set);
-    let isAnswer = set.includesSelf && !context.isFilling();
-    if (context.stopped || !known.canReach('r', read.r, isAnswer)) {
+    let countsLocally = set.includesSelf && !context.isFilling();
+    if (context.stopped || !known.canReach('r', read.r, countsLocally)) {
       read.failed('unreachable');
       return;
     }
     let record: QuorumRecord | undefined;
-    let localVersion = UNASKED;
-    const held = isAnswer ? context.store.read(read.bucketId, read.key, token) : undefined;
+    let localVersion = NOT_QUERIED;
+    const held = countsLocally ? context.store.read(read.bucketId, read.key, keyHash) : undefined;
     if (held === UNREADABLE) {
-      isAnswer = false;
+      countsLocally = false;
       if (!known.canReach('r', read.r, false)) {
         read.failed('damaged');
         return;
       }
     }
-    if (isAnswer) {
+    if (countsLocally) {
       record = held === UNREADABLE ? undefined : held;
       localVersion = record === undefined ? 0 : record.version;
       if (read.r === 1 && set.parts === undefined && (record !== undefined || read.firstFound !== true)) {
         context.localReads++;
-        if (this.#looksFurther(read)) this.#toLookAt.push(read);
+        if (this.#shouldCheckOthers(read)) this.#toCheck.push(read);
         read.found(record);
         return;
       }
@@ -119,7 +119,7 @@ export class Reads implements QueryEvents, MendEvents {
       this.#advance(pending);
       return;
     }
-    let needed = isAnswer ? read.r - 1 : read.r;
+    let needed = countsLocally ? read.r - 1 : read.r;
     if (read.firstFound === true) needed = known.peers.length;
     let knownVersion = pending.heldVersion;
     for (const member of known.order(context.nowMs)) {
@@ -127,10 +127,10 @@ export class Reads implements QueryEvents, MendEvents {
       if (!peer.reachable) continue;
       if (needed > 0) {
         needed--;
-        this.#ask(pending, member, knownVersion);
+        this.#query(pending, member, knownVersion);
         // One record is enough: the others are asked for theirs when it turns out to be newer.
         if (knownVersion === 0) knownVersion = VERSION_ALONE;
-      } else if (peer.isForgotten(context.nowMs, PROBE_AFTER_MS)) this.#ask(pending, member, knownVersion);
+      } else if (peer.isForgotten(context.nowMs, PROBE_AFTER_MS)) this.#query(pending, member, knownVersion);
     }
   }
 
@@ -144,24 +144,24 @@ export class Reads implements QueryEvents, MendEvents {
     return pending;
   }
 
-  #ask(pending: PendingRead, member: number, knownVersion: number): void {
-    pending.members[member] = ASKED;
+  #query(pending: PendingRead, member: number, knownVersion: number): void {
+    pending.members[member] = QUERIED;
     pending.awaited++;
-    this.#queries.ask(pending.known.peers[member]!, pending, member, knownVersion);
+    this.#queries.query(pending.known.peers[member]!, pending, member, knownVersion);
   }
 
   /** Queries one more member. Returns false if none is left. */
-  #askFurther(pending: PendingRead): boolean {
+  #queryNextMember(pending: PendingRead): boolean {
     for (const member of pending.known.order(this.#context.nowMs)) {
-      if (pending.members[member] !== UNASKED || !pending.known.peers[member]!.reachable) continue;
-      this.#ask(pending, member, pending.heldVersion);
+      if (pending.members[member] !== NOT_QUERIED || !pending.known.peers[member]!.reachable) continue;
+      this.#query(pending, member, pending.heldVersion);
       return true;
     }
     return false;
   }
 
   /** Decides whether the remaining replicas are checked for repair after this read. */
-  #looksFurther(read: QuorumRead): boolean {
+  #shouldCheckOthers(read: QuorumRead): boolean {
     const { timing, nowMs, options } = this.#context;
     const isChosen =
       read.repair &&
@@ -170,45 +170,45 @@ export class Reads implements QueryEvents, MendEvents {
       this.#pending.length < LIMITS.maxPendingQuorumReads / 2 &&
       options.random() < timing.readRepairChance;
     if (!isChosen) return false;
-    if (nowMs - this.#looksSinceMs >= LOOKS_INTERVAL_MS) {
-      this.#looksSinceMs = nowMs;
-      this.#looks = 0;
+    if (nowMs - this.#checksSinceMs >= CHECK_WINDOW_MS) {
+      this.#checksSinceMs = nowMs;
+      this.#checks = 0;
     }
-    return ++this.#looks <= (LIMITS.maxReadRepairLooksPerSecond * LOOKS_INTERVAL_MS) / 1000;
+    return ++this.#checks <= (LIMITS.maxReadRepairChecksPerSecond * CHECK_WINDOW_MS) / 1000;
   }
 
   /** Compares the current local records with the other replicas, for reads that were served locally. */
-  #lookAtOthers(): void {
-    if (this.#toLookAt.length === 0) return;
-    const reads = this.#toLookAt;
-    this.#toLookAt = [];
+  #checkLocalReads(): void {
+    if (this.#toCheck.length === 0) return;
+    const reads = this.#toCheck;
+    this.#toCheck = [];
     if (this.#context.isFilling()) return;
     for (const read of reads) {
       const record = this.#context.store.read(read.bucketId, read.key);
       if (record === UNREADABLE) continue;
-      this.#lookFurther(this.#begin(read, record?.version ?? 0, record));
+      this.#checkOthers(this.#begin(read, record?.version ?? 0, record));
     }
   }
 
   /** Asks all members that were not asked yet, only for repair. */
-  #lookFurther(pending: PendingRead): void {
+  #checkOthers(pending: PendingRead): void {
     pending.replied = true;
-    while (this.#askFurther(pending));
+    while (this.#queryNextMember(pending));
     if (pending.awaited === 0) this.#drop(pending);
   }
 
   // Responses
 
-  answered(peer: ReplicaPeer, id: number, answers: readonly ReadAnswer[]): void {
-    const batch = this.#queries.answered(peer, id);
+  onResponse(peer: ReplicaPeer, id: number, responses: readonly ReadResponse[]): void {
+    const batch = this.#queries.onResponse(peer, id);
     if (batch === undefined) return;
     for (let i = 0; i < batch.reads.length; i++) {
       const pending = batch.reads[i]!;
       if (pending.index < 0) continue;
-      const answer = answers[i];
+      const response = responses[i];
       const version =
-        answer === undefined ? FAILED : this.#take(pending, answer, batch.queries[i]!.knownVersion);
-      if (answer !== undefined) peer.isFilling = answer.what === 'filling';
+        response === undefined ? FAILED : this.#take(pending, response, batch.queries[i]!.knownVersion);
+      if (response !== undefined) peer.isFilling = response.what === 'filling';
       const member = batch.members[i]!;
       if (pending.fetchingFrom === member) pending.fetchingFrom = -1;
       pending.members[member] = version;
@@ -217,26 +217,26 @@ export class Reads implements QueryEvents, MendEvents {
   }
 
   /** Processes a response. Returns the version that the member holds, or `FAILED` if the response does not say. */
-  #take(pending: PendingRead, answer: ReadAnswer, knownVersion: number): number {
+  #take(pending: PendingRead, response: ReadResponse, knownVersion: number): number {
     const { clock, timeMs } = this.#context;
-    switch (answer.what) {
+    switch (response.what) {
       case 'none':
         return 0;
       case 'removed':
-        pending.hiddenBelow = Math.max(pending.hiddenBelow, answer.version);
+        pending.hiddenBelow = Math.max(pending.hiddenBelow, response.version);
         return 0;
       case 'same':
         return knownVersion > 0 ? knownVersion : FAILED;
       case 'version':
-        if (!clock.observe(answer.version, timeMs)) return this.#tooFarAhead(pending);
+        if (!clock.observe(response.version, timeMs)) return this.#tooFarAhead(pending);
         // The record of a deletion has no content, so it need not be sent.
-        if (answer.expiresAtMs === DELETED_MS && answer.version > pending.heldVersion)
-          pending.record = { value: NO_VALUE, version: answer.version, expiresAtMs: DELETED_MS };
-        return answer.version;
+        if (response.expiresAtMs === DELETED_MS && response.version > pending.heldVersion)
+          pending.record = { value: NO_VALUE, version: response.version, expiresAtMs: DELETED_MS };
+        return response.version;
       case 'record':
-        if (!clock.observe(answer.record.version, timeMs)) return this.#tooFarAhead(pending);
-        if (answer.record.version > pending.heldVersion) pending.record = answer.record;
-        return answer.record.version;
+        if (!clock.observe(response.record.version, timeMs)) return this.#tooFarAhead(pending);
+        if (response.record.version > pending.heldVersion) pending.record = response.record;
+        return response.record.version;
       case 'damaged':
         pending.damaged = true;
         return FAILED;
@@ -252,29 +252,29 @@ export class Reads implements QueryEvents, MendEvents {
   }
 
   /** Handles an acknowledgement of mutations, if it belongs to repairs of this node's reads. */
-  mended(peer: ReplicaPeer, id: number, notes: readonly MutationNote[]): void {
-    const batch = this.#mending.acknowledged(peer, id);
+  onRepairAcknowledged(peer: ReplicaPeer, id: number, notes: readonly MutationNote[]): void {
+    const batch = this.#readRepair.acknowledged(peer, id);
     if (batch === undefined) return;
     const ahead = notes.filter(({ what }) => what === 'ahead').map(({ position }) => position);
     for (let i = 0; i < batch.reads.length; i++) {
       const pending = batch.reads[i]!;
       const member = batch.members[i]!;
-      if (pending.index < 0 || pending.members[member] !== MENDING) continue;
+      if (pending.index < 0 || pending.members[member] !== REPAIRING) continue;
       pending.members[member] = ahead.includes(i) ? this.#tooFarAhead(pending) : batch.versions[i]!;
       this.#advance(pending);
     }
   }
 
-  unmended(pending: PendingRead, member: number): void {
-    if (pending.index < 0 || pending.members[member] !== MENDING) return;
+  onRepairLost(pending: PendingRead, member: number): void {
+    if (pending.index < 0 || pending.members[member] !== REPAIRING) return;
     pending.members[member] = FAILED;
     this.#advance(pending);
   }
 
-  unanswered(pending: PendingRead, member: number): void {
+  onNoResponse(pending: PendingRead, member: number): void {
     if (pending.index < 0) return;
     if (pending.fetchingFrom === member) pending.fetchingFrom = -1;
-    else if (pending.members[member] !== ASKED) return;
+    else if (pending.members[member] !== QUERIED) return;
     pending.members[member] = FAILED;
     this.#advance(pending);
   }
@@ -289,8 +289,8 @@ export class Reads implements QueryEvents, MendEvents {
         this.#fetchFrom(pending, other);
         return;
       }
-    } else if (state !== ASKED && state !== MENDING) return;
-    if (this.#askFurther(pending)) this.#context.speculativeReads++;
+    } else if (state !== QUERIED && state !== REPAIRING) return;
+    if (this.#queryNextMember(pending)) this.#context.speculativeReads++;
   }
 
   // Advancing reads
@@ -299,19 +299,19 @@ export class Reads implements QueryEvents, MendEvents {
     const { read } = pending;
     pending.count();
     if (read.firstFound === true && !pending.replied && pending.newest === 0) {
-      while (this.#askFurther(pending));
+      while (this.#queryNextMember(pending));
       if (pending.awaited > 0) return;
     }
-    if (!pending.replied && pending.answered < read.r) {
-      while (!pending.canAnswer) {
-        if (this.#askFurther(pending)) continue;
-        this.#fail(pending, reasonOf(pending));
+    if (!pending.replied && pending.responded < read.r) {
+      while (!pending.canReachQuorum) {
+        if (this.#queryNextMember(pending)) continue;
+        this.#fail(pending, toFailure(pending));
         return;
       }
       return;
     }
     if (pending.isHidden) {
-      if (!pending.replied && (this.#askFurther(pending) || pending.awaited > 0)) return;
+      if (!pending.replied && (this.#queryNextMember(pending) || pending.awaited > 0)) return;
       this.#hide(pending);
       return;
     }
@@ -319,15 +319,15 @@ export class Reads implements QueryEvents, MendEvents {
       this.#fetch(pending);
       return;
     }
-    if (read.repair) this.#mend(pending);
+    if (read.repair) this.#repair(pending);
     if (!pending.replied) {
       if (!read.repair || pending.current >= read.r) {
         this.#reply(pending);
         return;
       }
       while (!pending.canBeCurrent) {
-        if (this.#askFurther(pending)) continue;
-        this.#fail(pending, reasonOf(pending));
+        if (this.#queryNextMember(pending)) continue;
+        this.#fail(pending, toFailure(pending));
         return;
       }
       return;
@@ -344,7 +344,7 @@ export class Reads implements QueryEvents, MendEvents {
   }
 
   #isQuiet(pending: PendingRead): boolean {
-    return pending.awaited === 0 && pending.mending === 0 && pending.fetchingFrom < 0;
+    return pending.awaited === 0 && pending.repairing === 0 && pending.fetchingFrom < 0;
   }
 
   /** Returns a reachable member that holds the newest version, or -1 if there is none. */
@@ -357,7 +357,7 @@ export class Reads implements QueryEvents, MendEvents {
 
   #fetchFrom(pending: PendingRead, member: number): void {
     pending.fetchingFrom = member;
-    this.#queries.ask(pending.known.peers[member]!, pending, member, pending.heldVersion);
+    this.#queries.query(pending.known.peers[member]!, pending, member, pending.heldVersion);
   }
 
   /** Asks for the record whose version is known. */
@@ -376,11 +376,11 @@ export class Reads implements QueryEvents, MendEvents {
   }
 
   /** Sends the newest record to all members that have answered with an older one. */
-  #mend(pending: PendingRead): void {
+  #repair(pending: PendingRead): void {
     const { members, newest, record } = pending;
-    if (record === undefined || pending.current === pending.answered) return;
+    if (record === undefined || pending.current === pending.responded) return;
     if (pending.localVersion >= 0 && pending.localVersion < newest) {
-      this.#mending.mendHere(pending, record);
+      this.#readRepair.repairLocally(pending, record);
       pending.localVersion = newest;
       this.#context.readRepairs++;
     }
@@ -389,8 +389,8 @@ export class Reads implements QueryEvents, MendEvents {
       if (version < 0 || version >= newest) continue;
       const peer = pending.known.peers[member]!;
       if (peer.reachable) {
-        this.#mending.mend(peer, pending, member, record);
-        members[member] = MENDING;
+        this.#readRepair.repair(peer, pending, member, record);
+        members[member] = REPAIRING;
         this.#context.readRepairs++;
       } else members[member] = FAILED;
     }
@@ -399,7 +399,7 @@ export class Reads implements QueryEvents, MendEvents {
 
   #reply(pending: PendingRead): void {
     const { read, record } = pending;
-    if (this.#looksFurther(read)) this.#lookFurther(pending);
+    if (this.#shouldCheckOthers(read)) this.#checkOthers(pending);
     else pending.replied = true;
     if (pending.index >= 0 && (!read.repair || this.#isQuiet(pending))) this.#drop(pending);
     read.found(record);
@@ -407,7 +407,7 @@ export class Reads implements QueryEvents, MendEvents {
 
   /** Ends all reads: their keys may have other replicas now. */
   restartAll(): void {
-    this.#toLookAt = [];
+    this.#toCheck = [];
     for (const pending of [...this.#pending]) this.#fail(pending, 'moved');
   }
 
@@ -434,12 +434,12 @@ export class Reads implements QueryEvents, MendEvents {
   // Time and links
 
   /** Returns whether there may be an unsent query for this key. */
-  mayAskFor(key: Buffer): boolean {
-    return this.#queries.mayAskFor(key);
+  mayHaveOpenQuery(key: Buffer): boolean {
+    return this.#queries.mayHaveOpenQuery(key);
   }
 
   closeOpen(): void {
-    this.#mending.closeOpen();
+    this.#readRepair.closeOpen();
     this.#queries.closeOpen();
   }
 
@@ -451,12 +451,12 @@ export class Reads implements QueryEvents, MendEvents {
       // A read that has its quorum, and was only waiting in case another member had a record, reports the key as absent.
       const { r, firstFound } = pending.read;
       const isAbsent = pending.isHidden || (firstFound === true && pending.newest === 0);
-      if (pending.answered >= r && isAbsent) this.#hide(pending);
+      if (pending.responded >= r && isAbsent) this.#hide(pending);
       else this.#fail(pending, 'timeout');
     }
     this.#queries.tick(this);
-    this.#mending.tick(this);
-    this.#lookAtOthers();
+    this.#readRepair.tick(this);
+    this.#checkLocalReads();
   }
 
   nextDeadlineMs(): number {
@@ -465,12 +465,12 @@ export class Reads implements QueryEvents, MendEvents {
 
   /** Stops waiting for the responses of a peer that has become unreachable. */
   unreachable(peer: ReplicaPeer): void {
-    this.#queries.hurry(peer);
+    this.#queries.markLate(peer);
   }
 
   lost(peer: ReplicaPeer): void {
     this.#queries.lost(peer, this);
-    this.#mending.lost(peer, this);
+    this.#readRepair.lost(peer, this);
   }
 
   stop(): void {
@@ -479,7 +479,7 @@ export class Reads implements QueryEvents, MendEvents {
 }
 
 /** Why too few replicas have answered. */
-function reasonOf({ ahead, damaged }: PendingRead): QuorumFailure {
+function toFailure({ ahead, damaged }: PendingRead): QuorumFailure {
   if (ahead) return 'clock';
   return damaged ? 'damaged' : 'unreachable';
 }

@@ -7,11 +7,11 @@ import type { ReplicaPart, ReplicaSet } from './types.js';
 
 export const SELF = 1;
 
-export function bitOf(other: number): number {
+export function toMemberBit(other: number): number {
   return 2 << other;
 }
 
-function countOf(bits: number): number {
+function countBits(bits: number): number {
   let count = 0;
   for (let left = bits; left !== 0; left &= left - 1) count++;
   return count;
@@ -21,7 +21,7 @@ function countOf(bits: number): number {
  * Returns by how many `members` exceed the quorum, in the part with the fewest to spare. A negative result is the number that are
  * missing. If the replicas are not changing, the set itself is the only part.
  */
-export function spareOf(
+export function quorumMargin(
   parts: readonly ReplicaPart[],
   members: number,
   count: 'r' | 'w',
@@ -30,7 +30,7 @@ export function spareOf(
   let least = Number.POSITIVE_INFINITY;
   for (const part of parts) {
     const needed = Math.min(part.size, part[count] ?? wanted);
-    least = Math.min(least, countOf(members & part.members) - needed);
+    least = Math.min(least, countBits(members & part.members) - needed);
   }
   return least;
 }
@@ -46,7 +46,7 @@ export function jointSet(self: string, now: PartMembers, before: PartMembers): R
   const members = [...new Set([...now.members, ...before.members])];
   const others = members.filter((member) => member !== self);
   const parts = [now, before].map(({ members: some, r, w }) => ({
-    members: some.reduce((bits, id) => bits | (id === self ? SELF : bitOf(others.indexOf(id))), 0),
+    members: some.reduce((bits, id) => bits | (id === self ? SELF : toMemberBit(others.indexOf(id))), 0),
     size: some.length,
     r,
     w,

@@ -51,24 +51,24 @@ export type MergeResult = 'applied' | 'equal' | 'older' | 'refused';
  */
 export interface VersionedRecords {
   /**
-   * Prefetches from main memory the records for `tokens[from]` up to, but not including, `tokens[to]`. It is only a hint, and
+   * Prefetches from main memory the records for `keyHashes[from]` up to, but not including, `keyHashes[to]`. It is only a hint, and
    * changes nothing.
    */
-  prefetch(bucketId: number, tokens: Float64Array, from: number, to: number): void;
+  prefetch(bucketId: number, keyHashes: Float64Array, from: number, to: number): void;
   /** Returns the stored record, dead or alive. Here and below, `token` is the key's hash (`tokenOf`), if the caller knows it. */
-  read(bucketId: number, key: Buffer, token?: number): QuorumRecord | typeof UNREADABLE | undefined;
+  read(bucketId: number, key: Buffer, keyHash?: number): QuorumRecord | typeof UNREADABLE | undefined;
   /** The stored version of a key, 0 when there is none. */
-  versionOf(bucketId: number, key: Buffer, token?: number): number;
+  readVersion(bucketId: number, key: Buffer, keyHash?: number): number;
   /**
    * For a key that `read` does not find, returns the version below which another replica's record may have been replaced by one
    * that was removed here without a tombstone. Returns 0 if there is no such version.
    */
-  hiddenBelow(bucketId: number, key: Buffer, token?: number): number;
+  hiddenBelow(bucketId: number, key: Buffer, keyHash?: number): number;
   /**
    * Returns whether the key is absent although this replica has learned, through comparisons, of every write acknowledged up to
    * this version. If so, the record was removed, or replaced by one that was, and a late hint must not bring it back.
    */
-  isOvertaken(bucketId: number, key: Buffer, version: number, token?: number): boolean;
+  isSuperseded(bucketId: number, key: Buffer, version: number, keyHash?: number): boolean;
   /**
    * Puts the record when it is newer than the stored one (of equal versions the one with the greater checksum wins, so that all
    * replicas choose alike). `refused`: the bucket is gone, was flushed after this version, has no memory left, or the key was
@@ -84,7 +84,7 @@ export interface VersionedRecords {
     version: number,
     expiresAtMs: number,
     nowMs: number,
-    token?: number,
+    keyHash?: number,
   ): MergeResult;
   /** The version that was stored before the last merge, 0 when there was none. */
   readonly previousVersion: number;
@@ -213,7 +213,7 @@ export type QuorumMessage =
       readonly notes: readonly MutationNote[];
     }
   | { readonly kind: 'read'; readonly id: number; readonly queries: readonly ReadQuery[] }
-  | { readonly kind: 'records'; readonly id: number; readonly answers: readonly ReadAnswer[] };
+  | { readonly kind: 'records'; readonly id: number; readonly responses: readonly ReadResponse[] };
 
 export interface MutationNote {
   readonly position: number;
@@ -244,7 +244,7 @@ export interface ReadQuery {
  * - `filling`: it has lost its disk and cannot serve reads before it is filled (`../anti-entropy/filling.ts`);
  * - `damaged`: it cannot read the record.
  */
-export type ReadAnswer =
+export type ReadResponse =
   | { readonly what: 'none' }
   | { readonly what: 'removed'; readonly version: number }
   | { readonly what: 'same' }
@@ -270,7 +270,7 @@ export interface QuorumEffects {
   /** Writes that peers missed: to be kept durably for them. */
   readonly hints: readonly { readonly target: NodeId; readonly batch: MutationBatch }[];
   /** Unless it is 0, pass this to `persisted` once the journal, with the batches above, is synced. */
-  readonly persistToken: number;
+  readonly persistId: number;
 }
 
 export interface QuorumTiming {
@@ -302,7 +302,7 @@ export interface QuorumCoreOptions {
   /** Bytes of writes in flight (sent, not acknowledged by all) above which new ones are refused as `overloaded`. */
   readonly maxUnackedBytes: number;
   /** Returns false if this peer's disk is full, so that it accepts only deletions. */
-  readonly hasRoom?: (peer: NodeId) => boolean;
+  readonly hasFreeSpace?: (peer: NodeId) => boolean;
 }
 
 /** Counters since the start, for metrics and tests. */
@@ -336,7 +336,7 @@ export interface QuorumCoreContract {
   setReachable(peer: NodeId, reachable: boolean): void;
   /** The link to this peer broke or the peer restarted: unacknowledged messages may be lost. */
   peerReset(peer: NodeId): void;
-  persisted(token: number): void;
+  persisted(persistId: number): void;
   /**
    * Ends all requests in flight as `moved`, because some keys have other replicas now. Replicas that learned of the change
    * earlier have been rejecting this node's requests, for any key.

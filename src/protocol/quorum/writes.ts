@@ -24,18 +24,18 @@ import { LIMITS } from '../../base/limits.js';
 import { MutationEncoder } from './codec.js';
 import type { QuorumContext } from './context.js';
 import { type KnownSet, type PendingWrite, type ReplicaPeer, WriteBatch } from './in-flight.js';
-import { LagBrake } from './lag-brake.js';
-import { bitOf, SELF } from './replica-parts.js';
+import { LagThrottle } from './lag-brake.js';
+import { SELF, toMemberBit } from './replica-parts.js';
 import type { MutationNote, QuorumFailure, QuorumWrite, WriteOutcome } from './types.js';
 import { isDead, needsMemoryAlone } from './types.js';
 
 /** Approximate size of a mutation without key and value. */
-const MUTATION_HEAD_BYTES = 24;
+const MUTATION_HEADER_BYTES = 24;
 /**
  * The maximum number of attempts to assign a version. A store rejects a version once for each bound that it has, and a writer
  * that cannot get above three bounds gives up.
  */
-const MAX_PLACINGS = 4;
+const MAX_VERSION_ATTEMPTS = 4;
 
 const FAILURES: Readonly<Record<QuorumFailure, WriteOutcome>> = {
   unreachable: { ok: false, reason: 'unreachable' },
@@ -47,16 +47,16 @@ const FAILURES: Readonly<Record<QuorumFailure, WriteOutcome>> = {
   damaged: { ok: false, reason: 'damaged' },
 };
 
-export class Writes {
+export class QuorumWrites {
   readonly #context: QuorumContext;
   readonly #open: WriteBatch[] = [];
   /** Closed batches that wait for peers, the journal or a time-out. */
   readonly #closed: WriteBatch[] = [];
   /** Batches whose local copy waits for the journal, with the id for `persisted`; oldest first. */
-  #unsynced: { readonly batch: WriteBatch; readonly token: number }[] = [];
+  #unsynced: { readonly batch: WriteBatch; readonly persistId: number }[] = [];
   readonly #spareEncoders: MutationEncoder[] = [];
-  readonly #brake = new LagBrake();
-  /** Why the last `#place` assigned no version. */
+  readonly #throttle = new LagThrottle();
+  /** Why the last `#assignVersion` assigned no version. */
   #failure: QuorumFailure = 'refused';
 
   constructor(context: QuorumContext) {
@@ -68,7 +68,7 @@ export class Writes {
   }
 
   /** Starts a write. `token` is the hash of its key. */
-  write(write: QuorumWrite, token: number): void {
+  write(write: QuorumWrite, keyHash: number): void {
     const context = this.#context;
     const set = write.replicas;
     invariant(write.w >= 1 && write.w <= set.members.length, 'w is not between 1 and the number of replicas');
@@ -78,23 +78,24 @@ export class Writes {
       write.written(FAILURES.unreachable);
       return;
     }
-    const sizeBytes = write.key.length + write.value.length + MUTATION_HEAD_BYTES;
+    const sizeBytes = write.key.length + write.value.length + MUTATION_HEADER_BYTES;
     // One write is accepted when nothing is in flight, however large.
     if (context.unackedBytes > 0 && context.unackedBytes + sizeBytes > context.options.maxUnackedBytes) {
       write.written(FAILURES.overloaded);
       return;
     }
-    const version = write.version ?? this.#place(write, 0, token);
-    const refusal = write.version === undefined ? undefined : this.#refusalOf(write, version, token);
-    if (version === 0 || refusal !== undefined) {
-      write.written(refusal ?? FAILURES[this.#failure]);
+    const version = write.version ?? this.#assignVersion(write, 0, keyHash);
+    const rejection =
+      write.version === undefined ? undefined : this.#checkClientVersion(write, version, keyHash);
+    if (version === 0 || rejection !== undefined) {
+      write.written(rejection ?? FAILURES[this.#failure]);
       return;
     }
     const existed = set.includesSelf && context.store.previousLive;
     if (needsMemoryAlone(write)) {
-      const isHeld = this.#brake.isOn(context.unackedBytes);
+      const isHeld = this.#throttle.isOn(context.unackedBytes);
       this.#append(write, version, known, undefined);
-      if (isHeld) this.#brake.hold(write, version, existed, context.nowMs);
+      if (isHeld) this.#throttle.hold(write, version, existed, context.nowMs);
       else write.written({ ok: true, version, existed });
       return;
     }
@@ -107,7 +108,7 @@ export class Writes {
       missed: 0,
       ahead: false,
       newerVersion: 0,
-      mayStand: set.includesSelf,
+      mayBeApplied: set.includesSelf,
       restamped: false,
     });
   }
@@ -116,12 +117,12 @@ export class Writes {
    * Checks a write with a client-supplied version, and merges it if this node is a replica. Returns the failure, or undefined if
    * the write may be sent to the others.
    */
-  #refusalOf(write: QuorumWrite, version: number, token: number): WriteOutcome | undefined {
+  #checkClientVersion(write: QuorumWrite, version: number, keyHash: number): WriteOutcome | undefined {
     const { clock, store, timeMs } = this.#context;
     if (!clock.observe(version, timeMs)) return FAILURES.clock;
     if (!write.replicas.includesSelf) return undefined;
     const { bucketId, key, value, expiresAtMs } = write;
-    const result = store.merge(bucketId, key, value, version, expiresAtMs, timeMs, token);
+    const result = store.merge(bucketId, key, value, version, expiresAtMs, timeMs, keyHash);
     const { previousVersion } = store;
     // An earlier attempt of the same write may already have stored the record.
     if (result === 'equal' || (result === 'applied' && previousVersion !== version)) return undefined;
@@ -133,11 +134,11 @@ export class Writes {
    * Assigns a version above `above` to a write, and merges it locally if this node is a replica. Returns 0 on failure, with the
    * reason in `#failure`.
    */
-  #place(write: QuorumWrite, above: number, token?: number): number {
+  #assignVersion(write: QuorumWrite, above: number, keyHash?: number): number {
     const { clock, store, timeMs } = this.#context;
     const { includesSelf } = write.replicas;
     let floor = above;
-    for (let placing = 0; placing < MAX_PLACINGS; placing++) {
+    for (let attempt = 0; attempt < MAX_VERSION_ATTEMPTS; attempt++) {
       // When the key already has the latest version the merge shows it, and the write gets a higher one.
       const version = includesSelf && floor === 0 ? clock.nextOrLatest(timeMs) : clock.next(timeMs, floor);
       if (version === 0) {
@@ -146,7 +147,7 @@ export class Writes {
       }
       if (!includesSelf) return version;
       const { bucketId, key, value, expiresAtMs } = write;
-      const result = store.merge(bucketId, key, value, version, expiresAtMs, timeMs, token);
+      const result = store.merge(bucketId, key, value, version, expiresAtMs, timeMs, keyHash);
       // A key never gets one version for two values, although the greater of them would win.
       if (result === 'equal' || (result === 'applied' && store.previousVersion !== version)) return version;
       // A newer version has bypassed this clock, or all versions so far were flushed or purged.
@@ -201,7 +202,7 @@ export class Writes {
     if (known.set.includesSelf) {
       if (durable) {
         batch.awaitsSync = true;
-        this.#unsynced.push({ batch, token: context.outbox.journalAwaited(mutations) });
+        this.#unsynced.push({ batch, persistId: context.outbox.journalAwaited(mutations) });
       } else {
         context.outbox.journal(mutations);
         batch.acknowledged = 1;
@@ -210,7 +211,7 @@ export class Writes {
     }
     for (const peer of known.peers) {
       let id = 0;
-      if (peer.reachable && (!batch.grows || context.options.hasRoom?.(peer.id) !== false)) {
+      if (peer.reachable && (!batch.grows || context.options.hasFreeSpace?.(peer.id) !== false)) {
         id = context.nextMessageId();
         peer.writes.set(id, batch);
         batch.awaitedPeers++;
@@ -241,7 +242,7 @@ export class Writes {
     peer.writes.delete(id);
     batch.awaitedPeers--;
     batch.acknowledged++;
-    const member = batch.known.set.parts === undefined ? 0 : bitOf(batch.known.peers.indexOf(peer));
+    const member = batch.known.set.parts === undefined ? 0 : toMemberBit(batch.known.peers.indexOf(peer));
     batch.taken |= member;
     for (const note of notes) {
       if (note.what === 'newer') this.#context.clock.observe(note.version, this.#context.timeMs);
@@ -256,7 +257,7 @@ export class Writes {
           pending.misses++;
           pending.missed |= member;
           // If the replica has received two records with the same version, it may have kept this one.
-          if (note.version === pending.version) pending.mayStand = true;
+          if (note.version === pending.version) pending.mayBeApplied = true;
           if (pending.write.version === undefined) this.#restamp(batch, note.position, pending, note.version);
           else pending.newerVersion = Math.max(pending.newerVersion, note.version);
           break;
@@ -278,7 +279,7 @@ export class Writes {
 
   #restamp(batch: WriteBatch, position: number, pending: PendingWrite, above: number): void {
     const context = this.#context;
-    const version = this.#place(pending.write, above);
+    const version = this.#assignVersion(pending.write, above);
     if (version === 0 && this.#failure === 'clock') {
       // The replica's record is too far ahead to be replaced. The other replicas may still accept this version.
       pending.ahead = true;
@@ -286,7 +287,7 @@ export class Writes {
     }
     batch.pending[position] = undefined;
     batch.unended--;
-    if (this.#stands(batch, pending)) pending.mayStand = true;
+    if (this.#mayBeAccepted(batch, pending)) pending.mayBeApplied = true;
     if (version === 0) {
       this.#fail(pending, this.#failure);
       return;
@@ -301,7 +302,7 @@ export class Writes {
   }
 
   /** Returns whether a replica has accepted this version, may have without this node knowing, or will get it as a hint. */
-  #stands(batch: WriteBatch, pending: PendingWrite): boolean {
+  #mayBeAccepted(batch: WriteBatch, pending: PendingWrite): boolean {
     if (batch.acknowledged - pending.misses > 0) return true;
     return batch.awaitedPeers > 0 || batch.lostPeers > 0 || batch.leavesHints;
   }
@@ -313,11 +314,14 @@ export class Writes {
     for (let position = 0; position < pending.length; position++) {
       const one = pending[position];
       if (one === undefined) continue;
-      if (batch.spareOf(one, false) >= 0) {
+      if (batch.quorumMargin(one, false) >= 0) {
         pending[position] = undefined;
         batch.unended--;
         one.write.written({ ok: true, version: one.version, existed: one.existed });
-      } else if (batch.spareOf(one, true) < 0 && (awaited === 0 || one.mayStand || batch.lostPeers > 0)) {
+      } else if (
+        batch.quorumMargin(one, true) < 0 &&
+        (awaited === 0 || one.mayBeApplied || batch.lostPeers > 0)
+      ) {
         // A write that no replica has accepted waits for the last responses, which show whether it certainly did not happen.
         pending[position] = undefined;
         batch.unended--;
@@ -334,14 +338,14 @@ export class Writes {
       write.written({ ok: false, reason: 'overtaken', newerVersion });
       return;
     }
-    if (this.#stands(batch, pending)) pending.mayStand = true;
+    if (this.#mayBeAccepted(batch, pending)) pending.mayBeApplied = true;
     this.#fail(pending, pending.ahead ? 'clock' : 'refused');
   }
 
   #fail(pending: PendingWrite, reason: QuorumFailure): void {
-    const told = pending.mayStand ? 'timeout' : reason;
-    if (told === 'timeout') this.#context.timeouts++;
-    pending.write.written(FAILURES[told]);
+    const reported = pending.mayBeApplied ? 'timeout' : reason;
+    if (reported === 'timeout') this.#context.timeouts++;
+    pending.write.written(FAILURES[reported]);
   }
 
   /** Ends all writes: their keys may have other replicas now. Sent batches are still acknowledged, or become hints. */
@@ -360,7 +364,7 @@ export class Writes {
       // A replica may have accepted this version, so the next one must be above it. That is impossible where this node's time was set back.
       if (clock.observe(pending.version, timeMs)) pending.write.written(FAILURES.moved);
       else {
-        pending.mayStand = true;
+        pending.mayBeApplied = true;
         this.#fail(pending, 'clock');
       }
     }
@@ -375,7 +379,7 @@ export class Writes {
     }
     batch.index = -1;
     this.#context.unackedBytes -= batch.sizeBytes;
-    this.#brake.eased(this.#context.unackedBytes);
+    this.#throttle.eased(this.#context.unackedBytes);
   }
 
   /** Messages that this peer has not acknowledged may be lost. */
@@ -394,10 +398,10 @@ export class Writes {
     this.#dropWhenDone(batch);
   }
 
-  persisted(token: number): void {
+  persisted(persistId: number): void {
     let synced = 0;
     const unsynced = this.#unsynced;
-    while (synced < unsynced.length && unsynced[synced]!.token <= token) synced++;
+    while (synced < unsynced.length && unsynced[synced]!.persistId <= persistId) synced++;
     if (synced === 0) return;
     this.#unsynced = unsynced.slice(synced);
     for (let i = 0; i < synced; i++) {
@@ -418,7 +422,7 @@ export class Writes {
       const batch = this.#closed[i];
       if (batch !== undefined && batch.nextCheckMs <= nowMs) this.#expire(batch);
     }
-    this.#brake.tick(nowMs);
+    this.#throttle.tick(nowMs);
   }
 
   #expire(batch: WriteBatch): void {
@@ -443,7 +447,7 @@ export class Writes {
       }
       batch.pending[position] = undefined;
       batch.unended--;
-      pending.mayStand = true;
+      pending.mayBeApplied = true;
       this.#fail(pending, 'timeout');
     }
     this.#dropWhenDone(batch);
@@ -451,7 +455,7 @@ export class Writes {
 
   /** Ends all writes; batches that peers have not acknowledged become hints. */
   stop(): void {
-    this.#brake.release();
+    this.#throttle.release();
     this.closeOpen();
     for (const peer of this.#context.peers.all()) this.lost(peer);
     this.#unsynced = [];

@@ -117,7 +117,7 @@ export function encodeRaftMessage(writer: ByteWriter, message: RaftMessage): voi
  * Writes an append with one entry, without the entry's payload. The payload comes last in a message, so the caller can send a large
  * one without copying it.
  */
-export function encodeAppendHead(writer: ByteWriter, message: AppendRequest, entry: LogEntry): void {
+export function encodeAppendHeader(writer: ByteWriter, message: AppendRequest, entry: LogEntry): void {
   writer.u8(APPEND_REQUEST);
   writer.varint(message.term);
   writer.varint(message.previousIndex);
@@ -130,10 +130,10 @@ export function encodeAppendHead(writer: ByteWriter, message: AppendRequest, ent
 
 /** Throws `DecodeError` on anything that `encodeRaftMessage` does not write. */
 export function decodeRaftMessage(reader: ByteReader): RaftMessage {
-  const head = reader.u8();
-  const flag = (head & FLAG) !== 0;
+  const header = reader.u8();
+  const flag = (header & FLAG) !== 0;
   const term = reader.varint();
-  switch (head) {
+  switch (header) {
     case APPEND_REQUEST:
       return decodeAppendRequest(reader, term);
     case APPEND_RESPONSE:
@@ -193,7 +193,7 @@ export function decodeRaftMessage(reader: ByteReader): RaftMessage {
     case FETCH:
       return { kind: 'fetch', term, nextIndex: reader.varint(), previousTerm: reader.varint() };
     default:
-      throw new DecodeError(`no raft message has kind ${head}`);
+      throw new DecodeError(`no raft message has kind ${header}`);
   }
 }
 

@@ -8,7 +8,7 @@
 import { invariant } from '../../base/errors.js';
 import { decodeConfiguration, isConfigurationPayload } from '../configuration-codec.js';
 import type { Configuration, ConfigurationAt, LogEntry, NodeId } from '../log-core.js';
-import type { LogView } from './log-view.js';
+import type { RaftLogView } from './log-view.js';
 
 /** Returns whether a change is in progress, so that majorities of both the old and the new voters are needed. */
 export function isJoint(configuration: Configuration): boolean {
@@ -16,7 +16,7 @@ export function isJoint(configuration: Configuration): boolean {
 }
 
 /** All members that are replicated to, each once. */
-export function membersOf({ voters, outgoing, learners }: Configuration): NodeId[] {
+export function listAllMembers({ voters, outgoing, learners }: Configuration): NodeId[] {
   return [...new Set([...voters, ...outgoing, ...learners])];
 }
 
@@ -73,7 +73,7 @@ export class ConfigurationHistory {
   }
 
   /** Searches the log for configurations after the known one. */
-  readFrom(log: LogView): void {
+  readFrom(log: RaftLogView): void {
     let next = this.latestIndex + 1;
     invariant(next >= log.firstIndex(), 'the log begins after the known configuration');
     while (next <= log.lastIndex) {

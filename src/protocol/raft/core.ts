@@ -29,14 +29,14 @@ import type {
 } from '../log-core.js';
 import type { LogCoreOptions } from '../log-core-options.js';
 import { Election } from './election.js';
-import { Follower } from './follower.js';
-import { Members } from './members.js';
+import { RaftFollower } from './follower.js';
+import { MembershipChanger } from './members.js';
 import { NO_ENTRIES } from './outbox.js';
 import { ForwardedReads, LeaderReads } from './reads.js';
 import { Replication } from './replication.js';
 import { Roles } from './roles.js';
 import { RaftState } from './state.js';
-import { Transfer } from './transfer.js';
+import { RaftLeadershipTransfer } from './transfer.js';
 import type { RaftEffects, RaftMessage } from './types.js';
 
 /** Without a shared heartbeat schedule, ticks come at least this often. */
@@ -52,43 +52,43 @@ const REMOVED_ELECTION_TIMEOUTS = 10;
 export interface RaftParts {
   readonly State: typeof RaftState;
   readonly Leader: typeof Replication;
-  readonly Follower: typeof Follower;
+  readonly Follower: typeof RaftFollower;
 }
 
-const RAFT: RaftParts = { State: RaftState, Leader: Replication, Follower };
+const RAFT: RaftParts = { State: RaftState, Leader: Replication, Follower: RaftFollower };
 
 export class RaftCore implements LogCore {
   protected readonly state: RaftState;
   readonly #reads: LeaderReads;
   readonly #forwarded: ForwardedReads;
-  readonly #transfer: Transfer;
+  readonly #transfer: RaftLeadershipTransfer;
   protected readonly roles: Roles;
   readonly #election: Election;
   readonly #replication: Replication;
-  readonly #follower: Follower;
-  readonly #members: Members;
+  readonly #follower: RaftFollower;
+  readonly #members: MembershipChanger;
   #beatMs: number | undefined;
   #lastTickMs: number;
   #stalled = false;
   #wasStalled = false;
   #graceUntilMs = Number.NEGATIVE_INFINITY;
   // State as of the last effects
-  #toldRole: Role = 'follower';
-  #toldTerm: number;
-  #toldLeader: NodeId | undefined = undefined;
+  #reportedRole: Role = 'follower';
+  #reportedTerm: number;
+  #reportedLeader: NodeId | undefined = undefined;
 
   constructor(options: LogCoreOptions, parts = RAFT) {
     this.state = new parts.State(options);
     this.#reads = new LeaderReads(this.state);
     this.#forwarded = new ForwardedReads(this.state);
-    this.#transfer = new Transfer(this.state, this.#reads);
+    this.#transfer = new RaftLeadershipTransfer(this.state, this.#reads);
     this.roles = new Roles(this.state, this.#reads, this.#forwarded, this.#transfer);
     this.#election = new Election(this.state, this.roles);
-    this.#members = new Members(this.state, this.roles, this.#transfer);
+    this.#members = new MembershipChanger(this.state, this.roles, this.#transfer);
     this.#replication = new parts.Leader(this.state, this.roles, this.#reads, this.#transfer, this.#members);
     this.#follower = new parts.Follower(this.state, this.roles);
     this.#lastTickMs = options.nowMs;
-    this.#toldTerm = this.state.term;
+    this.#reportedTerm = this.state.term;
   }
 
   /** Handles one message. Late, repeated and reordered ones are harmless. */
@@ -115,7 +115,7 @@ export class RaftCore implements LogCore {
         this.#readRequested(from, message.id);
         break;
       case 'read-index-response':
-        this.#forwarded.answered(message.id, message.index);
+        this.#forwarded.onResponse(message.id, message.index);
         break;
       case 'pre-vote-request':
         if (this.#election.isSticky(message.force) && this.#members.hasRemoved(from))
@@ -237,7 +237,7 @@ export class RaftCore implements LogCore {
     const state = this.state;
     const { electionTimeoutMs, heartbeatIntervalMs } = state.options;
     // With a heartbeat schedule, a node announces its next tick, which may be late; otherwise ticks are regular.
-    if (state.options.pace === undefined)
+    if (state.options.schedule === undefined)
       this.#noteDelay(this.#lastTickMs + Math.min(electionTimeoutMs / 2, LONGEST_TICK_MS));
     // The grace period is not renewed on consecutive stalls: an event loop that is always this slow must still act on timeouts.
     if (this.#stalled && !this.#wasStalled) this.#graceUntilMs = state.nowMs + heartbeatIntervalMs;
@@ -245,14 +245,14 @@ export class RaftCore implements LogCore {
     this.#stalled = false;
     this.#lastTickMs = state.nowMs;
     const mayTimeOut = state.nowMs >= this.#graceUntilMs;
-    const beatMs = state.options.pace?.latest(state.nowMs);
-    if (beatMs !== this.#beatMs) state.outbox.sendPatient();
+    const beatMs = state.options.schedule?.latest(state.nowMs);
+    if (beatMs !== this.#beatMs) state.outbox.flushDeferred();
     this.#beatMs = beatMs;
     if (state.role === 'leader') this.#replication.tick(mayTimeOut);
     else {
       this.#forwarded.expire();
       if (state.leader !== undefined && state.options.isBusy?.(state.leader) === true)
-        state.stoodStill(Math.max(0, state.nowMs - state.lastLeaderContactMs));
+        state.discountStall(Math.max(0, state.nowMs - state.lastLeaderContactMs));
       if (mayTimeOut) this.#election.tick();
     }
   }
@@ -286,7 +286,7 @@ export class RaftCore implements LogCore {
     return this.state.isContradicted;
   }
 
-  /** Always false, because the beginning of the log is on the disks of a majority (`Settlement`). */
+  /** Always false, because the beginning of the log is on the disks of a majority (`DurableIndexTracker`). */
   get isLogVoid(): boolean {
     return false;
   }
@@ -379,7 +379,7 @@ export class RaftCore implements LogCore {
     if (state.leader !== peer) return;
     state.leader = undefined;
     this.#forwarded.refuseAll();
-    let campaignAtMs = state.nowMs + state.hasteMs();
+    let campaignAtMs = state.nowMs + state.fastElectionMs();
     // With leases the promise not to vote holds whatever happens to the connection: the leader may be alive.
     if (state.options.leaseReads)
       campaignAtMs = Math.max(campaignAtMs, state.lastLeaderContactMs + state.promisedMs);
@@ -467,15 +467,15 @@ export class RaftCore implements LogCore {
 
   /** Returns the pending effects. They must be carried out in the order that `LogEffects` requires. */
   takeEffects(): RaftEffects {
-    this.#replication.pump();
+    this.#replication.sendDueMessages();
     const state = this.state;
     const committed = state.handedIndex < state.applicableIndex ? this.#takeCommitted() : NO_ENTRIES;
     const entries = state.log.hasTail ? state.log.takeTail() : NO_ENTRIES;
     const leadershipChanged = this.#leadershipChanged();
     if (leadershipChanged) {
-      this.#toldRole = state.role;
-      this.#toldTerm = state.term;
-      this.#toldLeader = state.leader;
+      this.#reportedRole = state.role;
+      this.#reportedTerm = state.term;
+      this.#reportedLeader = state.leader;
     }
     const { configurationChanged } = state;
     state.configurationChanged = false;
@@ -494,7 +494,7 @@ export class RaftCore implements LogCore {
     const committed = state.log.entries(
       state.handedIndex + 1,
       state.applicableIndex + 1,
-      LIMITS.maxCommittedBytesPerTurn,
+      LIMITS.maxCommittedBytesPerIteration,
     );
     state.handedIndex += committed.length;
     return committed;
@@ -503,7 +503,9 @@ export class RaftCore implements LogCore {
   #leadershipChanged(): boolean {
     const state = this.state;
     return (
-      state.role !== this.#toldRole || state.term !== this.#toldTerm || state.leader !== this.#toldLeader
+      state.role !== this.#reportedRole ||
+      state.term !== this.#reportedTerm ||
+      state.leader !== this.#reportedLeader
     );
   }
 
@@ -532,8 +534,9 @@ export class RaftCore implements LogCore {
   #advanceTime(nowMs: number): void {
     const state = this.state;
     if (nowMs <= state.nowMs) return;
-    const { pace } = state.options;
-    const awakeUntilMs = pace === undefined ? nowMs : Math.max(state.nowMs, pace.nextTickMs + LATENESS_MS);
+    const { schedule } = state.options;
+    const awakeUntilMs =
+      schedule === undefined ? nowMs : Math.max(state.nowMs, schedule.nextTickMs + LATENESS_MS);
     state.nowMs = nowMs;
     this.#noteDelay(awakeUntilMs);
   }
@@ -543,6 +546,6 @@ export class RaftCore implements LogCore {
     const { nowMs } = this.state;
     if (nowMs <= sinceMs) return;
     this.#stalled = true;
-    this.state.stoodStill(nowMs - sinceMs);
+    this.state.discountStall(nowMs - sinceMs);
   }
 }

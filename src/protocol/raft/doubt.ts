@@ -15,7 +15,7 @@
  * - or the log is itself up to date with all others;
  * - or the members that are not in doubt are not a majority. Nothing is guaranteed then. The others get a moment to respond, so
  *   that the longest log wins;
- * - or a timeout (`patienceMs`) expires: a member that is gone for good must not stop the group forever.
+ * - or a timeout (`timeoutMs`) expires: a member that is gone for good must not stop the group forever.
  */
 
 import type { LastEntry, NodeId, OtherLog } from '../log-core.js';
@@ -29,7 +29,7 @@ export interface DoubtOptions {
   readonly voters: () => VoterSet;
   /** The term in which the member stopped. */
   readonly term: number;
-  readonly patienceMs: number;
+  readonly timeoutMs: number;
   readonly electionTimeoutMs: number;
   readonly nowMs: number;
 }
@@ -43,7 +43,7 @@ export class Doubt {
 
   constructor(options: DoubtOptions) {
     this.#options = options;
-    this.#untilMs = options.nowMs + options.patienceMs;
+    this.#untilMs = options.nowMs + options.timeoutMs;
   }
 
   /** Another member has reported the end of its log. */

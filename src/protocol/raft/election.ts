@@ -157,13 +157,13 @@ export class Election {
       if (isBehind && !this.isSticky(message.force)) {
         const canCatchUp = !state.contradicts(message.lastIndex, message.lastTerm);
         if (canCatchUp && !state.isReserve(from)) this.#neededAtMs = state.nowMs;
-        state.isNeeded();
+        state.campaignSoonIfReserve();
       }
       state.outbox.send(from, { kind: 'pre-vote-response', term: state.term, granted: false });
       return;
     }
     if (state.role === 'pre-candidate') this.#roles.becomeFollower(state.term, undefined);
-    state.electionDeadlineMs = Math.max(state.electionDeadlineMs, state.nowMs + state.hasteMs());
+    state.electionDeadlineMs = Math.max(state.electionDeadlineMs, state.nowMs + state.fastElectionMs());
     state.outbox.send(from, { kind: 'pre-vote-response', term: message.term, granted: true });
   }
 
@@ -178,7 +178,7 @@ export class Election {
   }
 
   handleVoteResponse(from: NodeId, message: VoteResponse): void {
-    if (!this.#answersQuestion(message)) return;
+    if (!this.#belongsToCampaign(message)) return;
     const state = this.#state;
     if (!this.#votes.has(from)) this.#votes.set(from, message.granted);
     if (state.isElectedBy(this.#granted)) {
@@ -188,7 +188,7 @@ export class Election {
   }
 
   /** Returns whether this response belongs to the current campaign, rather than to an earlier one. */
-  #answersQuestion(message: VoteResponse): boolean {
+  #belongsToCampaign(message: VoteResponse): boolean {
     const state = this.#state;
     if (message.kind === 'vote-response') return state.role === 'candidate' && message.term === state.term;
     // A pre-vote is granted for the next term and refused in the voter's own, which may be behind.
@@ -199,8 +199,8 @@ export class Election {
   #lost(): void {
     const state = this.#state;
     const retryAtMs = state.electionDeadlineMs;
-    const asked = state.role;
+    const formerRole = state.role;
     this.#roles.becomeFollower(state.term, undefined);
-    if (asked === 'pre-candidate') state.electionDeadlineMs = retryAtMs;
+    if (formerRole === 'pre-candidate') state.electionDeadlineMs = retryAtMs;
   }
 }

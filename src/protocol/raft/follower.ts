@@ -16,11 +16,11 @@ import type { RaftMessage } from './types.js';
 type AppendRequest = Extract<RaftMessage, { kind: 'append-request' }>;
 type Heartbeat = Extract<RaftMessage, { kind: 'heartbeat' }>;
 
-export class Follower {
+export class RaftFollower {
   protected readonly state: RaftState;
   readonly #roles: Roles;
   /** The latest heartbeat that was responded to. Only the response to a new read round is urgent, because reads wait for it. */
-  #answered = { term: 0, readRound: 0 };
+  #lastResponded = { term: 0, readRound: 0 };
 
   constructor(state: RaftState, roles: Roles) {
     this.state = state;
@@ -32,7 +32,7 @@ export class Follower {
     const state = this.state;
     invariant(state.role !== 'leader', 'a term has two leaders');
     if (state.role !== 'follower' || state.leader !== from) this.#roles.becomeFollower(state.term, from);
-    else state.patience.ended(state.nowMs - state.lastLeaderContactMs, state.nowMs);
+    else state.leaderTimeout.ended(state.nowMs - state.lastLeaderContactMs, state.nowMs);
     state.lastLeaderContactMs = state.nowMs;
     state.awaitLeader();
   }
@@ -43,10 +43,10 @@ export class Follower {
     this.followTo(message.commitIndex);
     const { term, readRound } = message;
     const response = { kind: 'heartbeat-response', term: state.term, readRound } as const;
-    const isAwaited = readRound > this.#answered.readRound || term !== this.#answered.term;
-    if (isAwaited || !state.mayAnswerLater) state.outbox.send(from, response);
+    const isAwaited = readRound > this.#lastResponded.readRound || term !== this.#lastResponded.term;
+    if (isAwaited || !state.mayDelayResponse) state.outbox.send(from, response);
     else state.outbox.sendWithNext(from, response);
-    this.#answered = { term, readRound };
+    this.#lastResponded = { term, readRound };
   }
 
   handleAppend(from: NodeId, message: AppendRequest): void {

@@ -13,7 +13,7 @@ export interface TermSpan {
   readonly term: number;
 }
 
-export interface LogOutline {
+export interface RaftLogSummary {
   /** Entries up to here were dropped: they are committed, and in the state of the member that dropped them. */
   readonly baseIndex: number;
   readonly baseTerm: number;
@@ -26,18 +26,18 @@ export interface LogOutline {
 }
 
 /** The term of an entry, or of the base; undefined: unknown. */
-export function termAt({ baseIndex, baseTerm, spans }: LogOutline, index: number): number | undefined {
+export function termAt({ baseIndex, baseTerm, spans }: RaftLogSummary, index: number): number | undefined {
   if (index === baseIndex) return baseTerm;
   return spans.find(({ first, last }) => first <= index && index <= last)?.term;
 }
 
-export function lastOf({ baseIndex, baseTerm, spans }: LogOutline): LastEntry {
+export function getLastEntry({ baseIndex, baseTerm, spans }: RaftLogSummary): LastEntry {
   const last = spans.at(-1);
   return last === undefined ? { index: baseIndex, term: baseTerm } : { index: last.last, term: last.term };
 }
 
 /** Treats all entries up to here as missing. */
-export function withGapTo(log: LogOutline, index: number): LogOutline {
+export function withGapTo(log: RaftLogSummary, index: number): RaftLogSummary {
   const spans = log.spans.flatMap((span) =>
     span.last > index ? [{ ...span, first: Math.max(span.first, index + 1) }] : [],
   );
@@ -45,7 +45,7 @@ export function withGapTo(log: LogOutline, index: number): LogOutline {
 }
 
 /** Returns the index from which the log has no gaps. */
-export function startOf({ baseIndex, spans }: LogOutline): number {
+export function findContiguousStart({ baseIndex, spans }: RaftLogSummary): number {
   let start = (spans.at(-1)?.last ?? baseIndex) + 1;
   for (let i = spans.length - 1; i >= 0 && spans[i]!.last === start - 1; i--) start = spans[i]!.first;
   return start;

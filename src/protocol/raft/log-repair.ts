@@ -22,22 +22,22 @@ import type { LastEntry } from '../log-core.js';
 import {
   addKnown,
   bridged,
-  type LogOutline,
-  lastOf,
-  startOf,
+  findContiguousStart,
+  getLastEntry,
+  type RaftLogSummary,
   type TermSpan,
   termAt,
   withGapTo,
 } from './log-outline.js';
 
 export interface RepairInput {
-  readonly own: LogOutline;
+  readonly own: RaftLogSummary;
   /** The last entry that the member's state durably reflects, or the base of its log if its state is missing. */
   readonly state: LastEntry;
   /** The logs that other members have reported. */
-  readonly others: readonly LogOutline[];
+  readonly others: readonly RaftLogSummary[];
   /** Whether all other members have responded. */
-  readonly areAllHere: boolean;
+  readonly haveAllResponded: boolean;
   /** No member could send these entries, although some may report them; the latest requested one comes last. */
   readonly missing?: readonly LastEntry[];
   /** Whether an entry that only one member has may be committed. */
@@ -52,24 +52,29 @@ export type RepairPlan =
   | {
       readonly kind: 'found';
       /** The right content of the log, without gaps. */
-      readonly log: LogOutline;
+      readonly log: RaftLogSummary;
       readonly isWeak: boolean;
       /** Whether some entries of the log exist on no member and must be replaced. */
       readonly hasHoles: boolean;
     };
 
 export function planRepair(input: RepairInput): RepairPlan {
-  const { areAllHere, keepsAll = false } = input;
+  const { haveAllResponded, keepsAll = false } = input;
   const needed = withoutReflected(input);
-  const { own, state, others, missing = [] } = areAllHere && !keepsAll ? withoutUncommitted(needed) : needed;
-  const isBehindState = state.index > lastOf(own).index;
-  let known: LogOutline = isBehindState
+  const {
+    own,
+    state,
+    others,
+    missing = [],
+  } = haveAllResponded && !keepsAll ? withoutUncommitted(needed) : needed;
+  const isBehindState = state.index > getLastEntry(own).index;
+  let known: RaftLogSummary = isBehindState
     ? { ...own, baseIndex: state.index, baseTerm: state.term, spans: [] }
     : own;
   let isWeak = false;
   if (!own.isEndKnown) {
-    if (!areAllHere) return { kind: 'waits' };
-    if (others.length === 0 && !keepsAll) return { kind: 'lost', index: lastOf(known).index + 1 };
+    if (!haveAllResponded) return { kind: 'waits' };
+    if (others.length === 0 && !keepsAll) return { kind: 'lost', index: getLastEntry(known).index + 1 };
     known = withDropped(mostUpToDate([known, ...others]), [own, ...others]);
     const majority = Math.floor((others.length + 1) / 2) + 1;
     isWeak =
@@ -77,23 +82,23 @@ export function planRepair(input: RepairInput): RepairPlan {
       others.filter(({ isEndKnown }) => isEndKnown).length + majority <= others.length + 1;
   }
   const unavailable = missing.at(-1);
-  const hasUnavailable = (log: LogOutline): boolean =>
+  const hasUnavailable = (log: RaftLogSummary): boolean =>
     unavailable !== undefined && termAt(log, unavailable.index) === unavailable.term;
   for (;;) {
     known = completed(known, [own, ...others], state);
-    const start = Math.max(startOf(known), hasUnavailable(known) ? unavailable!.index + 1 : 0);
+    const start = Math.max(findContiguousStart(known), hasUnavailable(known) ? unavailable!.index + 1 : 0);
     if (start <= state.index + 1)
       return { kind: 'found', log: trimmed(known, state), isWeak, hasHoles: false };
     const base = baseFrom(known, start, others);
     if (base !== undefined) return { kind: 'found', log: base, isWeak, hasHoles: false };
-    if (!areAllHere) return { kind: 'waits' };
+    if (!haveAllResponded) return { kind: 'waits' };
     if (keepsAll) {
-      const log = allThatIsLeft(known, { state, others, missing });
+      const log = keepAllRemaining(known, { state, others, missing });
       return log === undefined
         ? { kind: 'lost', index: known.baseIndex }
         : { kind: 'found', log, isWeak, hasHoles: true };
     }
-    if (others.length === 0 || !others.every(isWhole) || others.some(hasUnavailable))
+    if (others.length === 0 || !others.every(isLogComplete) || others.some(hasUnavailable))
       return { kind: 'lost', index: start - 1 };
     // No other member has the entries after the gap.
     const below = known.spans.filter(({ last }) => last < start);
@@ -101,8 +106,8 @@ export function planRepair(input: RepairInput): RepairPlan {
   }
 }
 
-function mostUpToDate(logs: readonly LogOutline[]): LogOutline {
-  return logs.reduce((best, log) => (isAhead(lastOf(log), lastOf(best)) ? log : best));
+function mostUpToDate(logs: readonly RaftLogSummary[]): RaftLogSummary {
+  return logs.reduce((best, log) => (isAhead(getLastEntry(log), getLastEntry(best)) ? log : best));
 }
 
 /** Treats unavailable entries that the state already reflects as a gap, since they are not needed. */
@@ -125,7 +130,7 @@ function withoutUncommitted(input: RepairInput): RepairInput {
   const isGivenUp = (entry: LastEntry): boolean => !mayBeCommitted(entry, logs);
   const { missing = [] } = input;
   const givenUp = missing.filter(isGivenUp);
-  const shorten = (log: LogOutline): LogOutline => givenUp.reduce(without, log);
+  const shorten = (log: RaftLogSummary): RaftLogSummary => givenUp.reduce(without, log);
   return {
     ...input,
     own: shorten(input.own),
@@ -135,18 +140,18 @@ function withoutUncommitted(input: RepairInput): RepairInput {
 }
 
 /** Returns whether a majority may have had this entry. */
-function mayBeCommitted({ index, term }: LastEntry, logs: readonly LogOutline[]): boolean {
+function mayBeCommitted({ index, term }: LastEntry, logs: readonly RaftLogSummary[]): boolean {
   const holders = logs.filter((log) => {
     if (index <= log.baseIndex) return true;
     const found = termAt(log, index);
     if (found !== undefined) return found === term;
-    return !log.isEndKnown || index < lastOf(log).index;
+    return !log.isEndKnown || index < getLastEntry(log).index;
   });
   return 2 * holders.length > logs.length;
 }
 
 /** The log without an entry and all later ones. */
-function without(log: LogOutline, { index, term }: LastEntry): LogOutline {
+function without(log: RaftLogSummary, { index, term }: LastEntry): RaftLogSummary {
   if (termAt(log, index) !== term || index <= log.baseIndex) return log;
   const spans = log.spans.flatMap((span) =>
     span.first < index ? [{ ...span, last: Math.min(span.last, index - 1) }] : [],
@@ -155,7 +160,7 @@ function without(log: LogOutline, { index, term }: LastEntry): LogOutline {
 }
 
 /** Adds entries that the log itself has dropped, from another log that has the last dropped one: up to there the two are the same. */
-function withDropped(log: LogOutline, sources: readonly LogOutline[]): LogOutline {
+function withDropped(log: RaftLogSummary, sources: readonly RaftLogSummary[]): RaftLogSummary {
   const { baseIndex, baseTerm, spans } = log;
   const source = sources.find(
     (other) => other.baseIndex < baseIndex && termAt(other, baseIndex) === baseTerm,
@@ -172,12 +177,16 @@ function isAhead(one: LastEntry, other: LastEntry): boolean {
 }
 
 /** Returns whether the log has lost no entry. */
-export function isWhole(log: LogOutline): boolean {
-  return log.isEndKnown && startOf(log) === log.baseIndex + 1;
+export function isLogComplete(log: RaftLogSummary): boolean {
+  return log.isEndKnown && findContiguousStart(log) === log.baseIndex + 1;
 }
 
 /** Adds entries of other logs below a common entry, until there are no more. */
-function completed(known: LogOutline, sources: readonly LogOutline[], state: LastEntry): LogOutline {
+function completed(
+  known: RaftLogSummary,
+  sources: readonly RaftLogSummary[],
+  state: LastEntry,
+): RaftLogSummary {
   const { baseIndex: index, baseTerm: term } = known;
   const below = index >= state.index ? { index, term } : state;
   const withBridges = (spans: readonly TermSpan[]): readonly TermSpan[] => [
@@ -187,7 +196,7 @@ function completed(known: LogOutline, sources: readonly LogOutline[], state: Las
       below,
     ),
   ];
-  let now: LogOutline = { ...known, spans: withBridges(known.spans) };
+  let now: RaftLogSummary = { ...known, spans: withBridges(known.spans) };
   for (let isGrowing = true; isGrowing; ) {
     isGrowing = false;
     for (const source of sources) {
@@ -206,7 +215,7 @@ function completed(known: LogOutline, sources: readonly LogOutline[], state: Las
  * The last entry that both logs have or had: all entries of one term come from one leader, so a member with a later entry of a
  * term has had the earlier ones.
  */
-function lastCommon(one: LogOutline, other: LogOutline): number | undefined {
+function lastCommon(one: RaftLogSummary, other: RaftLogSummary): number | undefined {
   for (const a of [...one.spans].reverse()) {
     const b = other.spans.findLast(({ term }) => term === a.term);
     if (b !== undefined) return Math.min(a.last, b.last);
@@ -218,7 +227,11 @@ function lastCommon(one: LogOutline, other: LogOutline): number | undefined {
  * Where others have dropped the missing entries, the log begins after their dropped part, and the state comes from them. Their
  * logs must lead up to the entries that are known here.
  */
-function baseFrom(known: LogOutline, start: number, others: readonly LogOutline[]): LogOutline | undefined {
+function baseFrom(
+  known: RaftLogSummary,
+  start: number,
+  others: readonly RaftLogSummary[],
+): RaftLogSummary | undefined {
   const { baseIndex, baseTerm } = known;
   const candidates = others.filter(
     (other) =>
@@ -230,10 +243,10 @@ function baseFrom(known: LogOutline, start: number, others: readonly LogOutline[
   if (baseIndex === start - 1 && others.length > 0) candidates.push({ ...known, baseIndex, baseTerm });
   if (candidates.length === 0) return undefined;
   const lowest = candidates.reduce((best, log) => (log.baseIndex < best.baseIndex ? log : best));
-  return behind(known, lowest.baseIndex, lowest.baseTerm);
+  return sliceAfter(known, lowest.baseIndex, lowest.baseTerm);
 }
 
-function behind(known: LogOutline, baseIndex: number, baseTerm: number): LogOutline {
+function sliceAfter(known: RaftLogSummary, baseIndex: number, baseTerm: number): RaftLogSummary {
   const spans = known.spans.flatMap((span) =>
     span.last <= baseIndex ? [] : [{ ...span, first: Math.max(span.first, baseIndex + 1) }],
   );
@@ -244,10 +257,10 @@ function behind(known: LogOutline, baseIndex: number, baseTerm: number): LogOutl
  * The known log, with gaps filled by entries of the following term. It begins after this member's state, or after the dropped
  * part of another member whose state reflects some of the missing entries. Undefined: no member has the state that it needs.
  */
-function allThatIsLeft(
-  known: LogOutline,
+function keepAllRemaining(
+  known: RaftLogSummary,
   { state, others, missing }: Required<Pick<RepairInput, 'state' | 'others' | 'missing'>>,
-): LogOutline | undefined {
+): RaftLogSummary | undefined {
   const isBehindState = known.baseIndex <= state.index;
   const holes = [...missing.map(({ index }) => index), ...(isBehindState ? [] : [known.baseIndex])];
   let reached = Math.max(state.index, known.baseIndex);
@@ -259,10 +272,10 @@ function allThatIsLeft(
     const log = baseFrom(known, hole + 1, others);
     if (log !== undefined) return withoutGaps(log);
   }
-  return isBehindState ? withoutGaps(behind(known, state.index, state.term)) : undefined;
+  return isBehindState ? withoutGaps(sliceAfter(known, state.index, state.term)) : undefined;
 }
 
-function withoutGaps(log: LogOutline): LogOutline {
+function withoutGaps(log: RaftLogSummary): RaftLogSummary {
   let next = log.baseIndex + 1;
   const spans = log.spans.map((span) => {
     const first = next;
@@ -273,20 +286,22 @@ function withoutGaps(log: LogOutline): LogOutline {
 }
 
 /** The part of a log with gaps that can serve others: the member's state reflects the missing entries below. */
-export function outlineWithState(own: LogOutline, state: LastEntry): LogOutline {
-  if (isWhole(own) || state.index <= own.baseIndex) return own;
-  return startOf(own) <= state.index + 1 ? trimmed(own, state) : behind(own, state.index, state.term);
+export function summarizeWithState(own: RaftLogSummary, state: LastEntry): RaftLogSummary {
+  if (isLogComplete(own) || state.index <= own.baseIndex) return own;
+  return findContiguousStart(own) <= state.index + 1
+    ? trimmed(own, state)
+    : sliceAfter(own, state.index, state.term);
 }
 
 /** Removes entries below a gap that the state covers. */
-function trimmed(known: LogOutline, state: LastEntry): LogOutline {
-  const start = startOf(known);
-  if (start === known.baseIndex + 1) return behind(known, known.baseIndex, known.baseTerm);
-  if (state.index === start - 1) return behind(known, state.index, state.term);
-  if (start === 1) return behind(known, 0, 0);
+function trimmed(known: RaftLogSummary, state: LastEntry): RaftLogSummary {
+  const start = findContiguousStart(known);
+  if (start === known.baseIndex + 1) return sliceAfter(known, known.baseIndex, known.baseTerm);
+  if (state.index === start - 1) return sliceAfter(known, state.index, state.term);
+  if (start === 1) return sliceAfter(known, 0, 0);
   const term = termAt(known, start) ?? 0;
   const earlier = known.spans.findLast(({ last }) => last < start)?.term ?? Math.max(known.baseTerm, 1);
   // The base is the entry before the first known one, if its neighbours have the same term. Otherwise its term is unknown, and
   // the first known entry becomes the base instead.
-  return behind(known, earlier === term ? start - 1 : start, term);
+  return sliceAfter(known, earlier === term ? start - 1 : start, term);
 }

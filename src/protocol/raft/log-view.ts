@@ -8,7 +8,7 @@
 import { invariant } from '../../base/errors.js';
 import type { LogEntry, LogReader } from '../log-core.js';
 
-export class LogView {
+export class RaftLogView {
   readonly #log: LogReader;
   #tail: LogEntry[] = [];
   #tailFirst: number;
@@ -59,12 +59,12 @@ export class LogView {
     );
     if (to <= tailFirst || from + stable.length !== tailFirst) return stable;
     const joined = stable.slice();
-    let room = maxBytes;
-    for (const entry of stable) room -= entry.payload.length;
+    let remainingBytes = maxBytes;
+    for (const entry of stable) remainingBytes -= entry.payload.length;
     for (let index = tailFirst; index < to; index++) {
       const entry = this.#tail[index - tailFirst]!;
-      room -= entry.payload.length;
-      if (room < 0) break;
+      remainingBytes -= entry.payload.length;
+      if (remainingBytes < 0) break;
       joined.push(entry);
     }
     return joined;

@@ -12,16 +12,16 @@
  */
 
 import { LIMITS } from '../../base/limits.js';
-import { NO_MEMBERS } from '../configuration-codec.js';
-import type { ChangeOutcome, ChangeRefusal, GroupMembers, NodeId } from '../log-core.js';
+import { EMPTY_CONFIGURATION } from '../configuration-codec.js';
+import type { ChangeOutcome, ChangeRejection, GroupMembers, NodeId } from '../log-core.js';
 import type { Roles } from './roles.js';
 import type { RaftState } from './state.js';
-import type { Transfer } from './transfer.js';
+import type { RaftLeadershipTransfer } from './transfer.js';
 
-export class Members {
+export class MembershipChanger {
   readonly #state: RaftState;
   readonly #roles: Roles;
-  readonly #transfer: Transfer;
+  readonly #transfer: RaftLeadershipTransfer;
   /** The index of the joint configuration in which a leadership transfer was attempted. It is attempted only once. */
   #triedToLeaveAt = 0;
   readonly #keepsUp = (id: NodeId): boolean => {
@@ -30,22 +30,22 @@ export class Members {
     return progress?.mode === 'replicate' && this.#state.isActive(progress);
   };
 
-  constructor(state: RaftState, roles: Roles, transfer: Transfer) {
+  constructor(state: RaftState, roles: Roles, transfer: RaftLeadershipTransfer) {
     this.#state = state;
     this.#roles = roles;
     this.#transfer = transfer;
   }
 
   change(change: GroupMembers): ChangeOutcome {
-    const reason = this.#refusal(change);
+    const reason = this.#checkChange(change);
     if (reason !== undefined) return { accepted: false, reason };
     const state = this.#state;
     const { voters, learners } = change;
-    const index = state.appendConfiguration({ voters, outgoing: this.outgoingOf(voters), learners });
+    const index = state.appendConfiguration({ voters, outgoing: this.computeOutgoing(voters), learners });
     return { accepted: true, index, term: state.term };
   }
 
-  #refusal({ voters, learners }: GroupMembers): ChangeRefusal | undefined {
+  #checkChange({ voters, learners }: GroupMembers): ChangeRejection | undefined {
     const state = this.#state;
     if (state.role !== 'leader') return 'not-leader';
     if (this.#transfer.target !== undefined) return 'transferring';
@@ -53,15 +53,15 @@ export class Members {
     if (state.isJoint || !this.isCommitted()) return 'changing';
     if (voters.length === 0) return 'no-voters';
     if (!isValid(voters, learners)) return 'invalid-members';
-    const next = state.voterSetOf({ voters, outgoing: NO_MEMBERS.outgoing, learners });
+    const next = state.createVoterSet({ voters, outgoing: EMPTY_CONFIGURATION.outgoing, learners });
     return next.hasMajority(this.#keepsUp) ? undefined : 'voters-behind';
   }
 
   /** The voters whose majority is needed in addition during a change to `voters`: none when exactly these already vote. */
-  outgoingOf(voters: readonly NodeId[]): readonly NodeId[] {
-    const present = this.#state.configurations.latest.voters;
-    const isSame = present.length === voters.length && voters.every((id) => present.includes(id));
-    return isSame ? NO_MEMBERS.outgoing : present;
+  computeOutgoing(voters: readonly NodeId[]): readonly NodeId[] {
+    const current = this.#state.configurations.latest.voters;
+    const isSame = current.length === voters.length && voters.every((id) => current.includes(id));
+    return isSame ? EMPTY_CONFIGURATION.outgoing : current;
   }
 
   /**
@@ -81,7 +81,7 @@ export class Members {
     const { latest, latestIndex } = state.configurations;
     if (!state.isJoint) this.#leave();
     else if (state.mayLead(state.id) || !this.#handOver(latestIndex))
-      state.appendConfiguration({ ...latest, outgoing: NO_MEMBERS.outgoing });
+      state.appendConfiguration({ ...latest, outgoing: EMPTY_CONFIGURATION.outgoing });
   }
 
   /** Returns whether the active configuration is committed, as far as this leader can know. */
@@ -93,29 +93,30 @@ export class Members {
   #handOver(jointIndex: number): boolean {
     if (this.#triedToLeaveAt === jointIndex) return false;
     this.#triedToLeaveAt = jointIndex;
-    const heir = this.#heir();
-    return heir !== undefined && this.#transfer.start(heir);
+    const pickSuccessor = this.#pickSuccessor();
+    return pickSuccessor !== undefined && this.#transfer.start(pickSuccessor);
   }
 
   /** The new voter with the longest log. */
-  #heir(): NodeId | undefined {
+  #pickSuccessor(): NodeId | undefined {
     const { configurations, progress } = this.#state;
-    let heir: NodeId | undefined;
+    let pickSuccessor: NodeId | undefined;
     let longest = -1;
     for (const id of configurations.latest.voters) {
       const matchIndex = progress.get(id)?.matchIndex ?? -1;
       if (!this.#keepsUp(id) || this.#state.isReserve(id) || matchIndex <= longest) continue;
-      heir = id;
+      pickSuccessor = id;
       longest = matchIndex;
     }
-    return heir;
+    return pickSuccessor;
   }
 
   /** Asks the member with the longest log to campaign, so that the group need not wait an election time-out for the next leader. */
   #leave(): void {
     const state = this.#state;
-    const heir = this.#heir();
-    if (heir !== undefined) state.outbox.send(heir, { kind: 'timeout-now', term: state.term });
+    const pickSuccessor = this.#pickSuccessor();
+    if (pickSuccessor !== undefined)
+      state.outbox.send(pickSuccessor, { kind: 'timeout-now', term: state.term });
     this.#roles.becomeFollower(state.term, undefined);
   }
 }

@@ -18,15 +18,15 @@ const NOTHING: RaftEffects = {
   messagesAfterPersist: NO_MESSAGES,
   committed: NO_ENTRIES,
   readsReady: NO_READS,
-  snapshotsWanted: NO_PEERS,
+  snapshotsNeeded: NO_PEERS,
   leadershipChanged: false,
   configurationChanged: false,
 };
 
-export class Outbox {
+export class RaftOutbox {
   #messages: OutgoingRaftMessage[] = [];
   /** Non-urgent messages, which are sent along with others or with the next heartbeats. */
-  #patient: OutgoingRaftMessage[] = [];
+  #deferred: OutgoingRaftMessage[] = [];
   #afterPersist: OutgoingRaftMessage[] = [];
   #reads: ReadReady[] = [];
   #snapshots: NodeId[] = [];
@@ -47,14 +47,14 @@ export class Outbox {
 
   /** Queues a message that is not urgent. */
   sendWithNext(to: NodeId, message: RaftMessage): void {
-    this.#patient.push({ to, message });
+    this.#deferred.push({ to, message });
   }
 
   /** Sends the messages that are not urgent. */
-  sendPatient(): void {
-    if (this.#patient.length === 0) return;
-    this.#messages = [...this.#patient, ...this.#messages];
-    this.#patient = [];
+  flushDeferred(): void {
+    if (this.#deferred.length === 0) return;
+    this.#messages = [...this.#deferred, ...this.#messages];
+    this.#deferred = [];
   }
 
   /** Sends a message that promises durability. It leaves only once everything handed out with it is durable. */
@@ -86,7 +86,7 @@ export class Outbox {
       !configurationChanged
     )
       return NOTHING;
-    this.sendPatient();
+    this.flushDeferred();
     let messages = NO_MESSAGES;
     if (this.#messages.length > 0) {
       messages = this.#messages;
@@ -102,9 +102,9 @@ export class Outbox {
       readsReady = this.#reads;
       this.#reads = [];
     }
-    let snapshotsWanted = NO_PEERS;
+    let snapshotsNeeded = NO_PEERS;
     if (this.#snapshots.length > 0) {
-      snapshotsWanted = this.#snapshots;
+      snapshotsNeeded = this.#snapshots;
       this.#snapshots = [];
     }
     return {
@@ -114,7 +114,7 @@ export class Outbox {
       messagesAfterPersist,
       committed,
       readsReady,
-      snapshotsWanted,
+      snapshotsNeeded,
       leadershipChanged,
       configurationChanged,
     };

@@ -53,7 +53,7 @@ export class Progress {
   }
 
   /** Whether an append was sent and is still awaiting its response. */
-  get awaitsAnswer(): boolean {
+  get awaitsResponse(): boolean {
     return this.mode === 'probe' ? this.probeSent : this.#inflight.size > 0;
   }
 
@@ -76,8 +76,8 @@ export class Progress {
 
   /** Records that the member holds this log up to `index`. Returns false if that was already known. */
   acknowledge(index: number): boolean {
-    const news = index > this.matchIndex;
-    if (news) this.matchIndex = index;
+    const isNew = index > this.matchIndex;
+    if (isNew) this.matchIndex = index;
     if (this.nextIndex <= this.matchIndex) this.nextIndex = this.matchIndex + 1;
     for (
       let first = this.#inflight.peek();
@@ -89,7 +89,7 @@ export class Progress {
     }
     // Even an old acknowledgement proves that the entries after matchIndex will be accepted.
     if (this.mode === 'probe' && index >= this.matchIndex) this.becomeReplicate();
-    return news;
+    return isNew;
   }
 
   /**

@@ -77,11 +77,11 @@ export class LeaderReads {
     const index = Math.max(state.commitIndex, state.termStartIndex);
     this.#lastReadMs = state.nowMs;
     if (this.#knowsCommitted() && (state.selfIsQuorum || this.leaseHolds())) {
-      this.#answer(id, from, index);
+      this.#respond(id, from, index);
       return;
     }
     if (this.#queue.length >= LIMITS.maxPendingReads) {
-      this.#answer(id, from, -1);
+      this.#respond(id, from, -1);
       return;
     }
     this.#queue.push({ id, from, index, lastIndex: state.log.lastIndex, round: undefined });
@@ -130,7 +130,7 @@ export class LeaderReads {
     if (count === 0) return;
     const released = this.#queue.splice(0, count);
     this.#assigned = Math.max(0, this.#assigned - count);
-    for (const read of released) this.#answer(read.id, read.from, read.index);
+    for (const read of released) this.#respond(read.id, read.from, read.index);
   }
 
   /** True while no other leader can have been elected, because the followers have promised not to vote. */
@@ -177,7 +177,7 @@ export class LeaderReads {
     this.#leaseUntilMs = Number.NEGATIVE_INFINITY;
     this.#leaseForfeited = false;
     this.#lastReadMs = this.#state.nowMs;
-    for (const read of refused) this.#answer(read.id, read.from, -1);
+    for (const read of refused) this.#respond(read.id, read.from, -1);
   }
 
   /**
@@ -188,7 +188,7 @@ export class LeaderReads {
     return this.#state.commitIndex >= this.#state.termStartIndex;
   }
 
-  #answer(id: number, from: NodeId | undefined, index: number): void {
+  #respond(id: number, from: NodeId | undefined, index: number): void {
     const state = this.#state;
     if (from === undefined) {
       state.outbox.readReady(id, index);
@@ -235,7 +235,7 @@ export class ForwardedReads {
     state.outbox.send(state.leader, { kind: 'read-index-request', term: state.term, id: wireId });
   }
 
-  answered(wireId: number, index: number): void {
+  onResponse(wireId: number, index: number): void {
     const read = this.#pending.get(wireId);
     if (read === undefined) return;
     this.#pending.delete(wireId);

@@ -11,15 +11,15 @@
  * heartbeat, an empty append asks for the follower's progress, and its rejection says where to continue.
  */
 import { invariant } from '../../base/errors.js';
-import { HeartbeatPace } from '../heartbeat-pace.js';
+import { HeartbeatSchedule } from '../heartbeat-pace.js';
 import type { LogEntry, NodeId, ProposeOutcome } from '../log-core.js';
-import type { Members } from './members.js';
+import type { MembershipChanger } from './members.js';
 import { NO_ENTRIES } from './outbox.js';
 import type { Progress } from './progress.js';
 import type { LeaderReads } from './reads.js';
 import type { Roles } from './roles.js';
 import type { RaftState } from './state.js';
-import type { Transfer } from './transfer.js';
+import type { RaftLeadershipTransfer } from './transfer.js';
 import type { RaftMessage } from './types.js';
 
 export type AppendResponse = Extract<RaftMessage, { kind: 'append-response' }>;
@@ -30,27 +30,33 @@ export class Replication {
   protected readonly state: RaftState;
   protected readonly roles: Roles;
   protected readonly reads: LeaderReads;
-  readonly #transfer: Transfer;
-  protected readonly members: Members;
-  readonly #pace: HeartbeatPace;
+  readonly #transfer: RaftLeadershipTransfer;
+  protected readonly members: MembershipChanger;
+  readonly #schedule: HeartbeatSchedule;
   #beatMs = Number.NEGATIVE_INFINITY;
-  protected readonly matchOf = (id: NodeId): number =>
+  protected readonly getMatchIndex = (id: NodeId): number =>
     id === this.state.id ? this.state.persistedIndex : (this.state.progress.get(id)?.matchIndex ?? 0);
   readonly #isHeard = (id: NodeId): boolean => {
     if (id === this.state.id) return true;
-    const { progress, nowMs, patienceAsLeader, options } = this.state;
+    const { progress, nowMs, followerTimeout, options } = this.state;
     const silentMs = nowMs - (progress.get(id)?.lastHeardMs ?? Number.NEGATIVE_INFINITY);
-    const { limitMs } = patienceAsLeader;
+    const { limitMs } = followerTimeout;
     return silentMs < limitMs || (options.silentMs !== undefined && options.silentMs(id) < limitMs);
   };
 
-  constructor(state: RaftState, roles: Roles, reads: LeaderReads, transfer: Transfer, members: Members) {
+  constructor(
+    state: RaftState,
+    roles: Roles,
+    reads: LeaderReads,
+    transfer: RaftLeadershipTransfer,
+    members: MembershipChanger,
+  ) {
     this.state = state;
     this.roles = roles;
     this.reads = reads;
     this.#transfer = transfer;
     this.members = members;
-    this.#pace = state.options.pace ?? new HeartbeatPace(state.options.heartbeatIntervalMs);
+    this.#schedule = state.options.schedule ?? new HeartbeatSchedule(state.options.heartbeatIntervalMs);
   }
 
   propose(payload: Buffer): ProposeOutcome {
@@ -67,7 +73,7 @@ export class Replication {
   }
 
   /** Sends due messages to followers. Called before effects are taken. */
-  pump(): void {
+  sendDueMessages(): void {
     const state = this.state;
     if (!state.sendPending) return;
     state.sendPending = false;
@@ -99,7 +105,7 @@ export class Replication {
       }
       const entries =
         next <= log.lastIndex ? log.entries(next, log.lastIndex + 1, options.maxAppendBytes) : NO_ENTRIES;
-      if (!progress.awaitsAnswer) progress.retryAtMs = this.state.nowMs + options.heartbeatIntervalMs;
+      if (!progress.awaitsResponse) progress.retryAtMs = this.state.nowMs + options.heartbeatIntervalMs;
       this.sendAppend(progress, next - 1, previousTerm, entries);
       let payloadBytes = 0;
       for (const { payload } of entries) payloadBytes += payload.length;
@@ -138,7 +144,7 @@ export class Replication {
   handleFetch(_from: NodeId, _message: Fetch): void {}
 
   /** Asks for the follower's progress: earlier messages may have been lost. */
-  protected askAgain(progress: Progress): void {
+  protected sendProbe(progress: Progress): void {
     const state = this.state;
     progress.retryAtMs = state.nowMs + state.options.heartbeatIntervalMs;
     const previousIndex = progress.nextIndex - 1;
@@ -199,11 +205,11 @@ export class Replication {
   #accepted(progress: Progress, index: number): void {
     const state = this.state;
     invariant(index <= state.log.lastIndex, 'a follower acknowledges entries that its leader does not have');
-    const news = progress.acknowledge(index);
+    const isNew = progress.acknowledge(index);
     if (progress.mode === 'snapshot' && progress.matchIndex + 1 >= state.log.firstIndex())
       progress.becomeReplicate();
     state.sendPending = true;
-    if (!news) return;
+    if (!isNew) return;
     progress.retryAtMs = state.nowMs + state.options.heartbeatIntervalMs;
     if (progress.voter) this.advanceCommit();
     this.#transfer.proceed();
@@ -232,7 +238,7 @@ export class Replication {
   advanceCommit(): void {
     const state = this.state;
     if (state.role !== 'leader') return;
-    const index = state.voters.committedIndex(this.matchOf);
+    const index = state.voters.committedIndex(this.getMatchIndex);
     const before = state.commitIndex;
     if (index <= before || !this.mayCommit(index)) return;
     state.commitTo(index);
@@ -262,7 +268,7 @@ export class Replication {
     }
     this.#transfer.tick();
     if (!this.#termIsDurable()) return;
-    const beatMs = this.#pace.latest(state.nowMs);
+    const beatMs = this.#schedule.latest(state.nowMs);
     const beat = beatMs !== this.#beatMs;
     this.#beatMs = beatMs;
     // Repeats a round when one was lost, and maintains the lease.
@@ -274,12 +280,12 @@ export class Replication {
 
   #tickPeer(progress: Progress, beat: boolean): void {
     const state = this.state;
-    const { heartbeatIntervalMs, pace } = state.options;
+    const { heartbeatIntervalMs, schedule } = state.options;
     // With shared heartbeats the threshold is halved, since a follower that is skipped now would be quiet for up to two intervals
     // by the next one.
-    const intervalMs = pace === undefined ? heartbeatIntervalMs : heartbeatIntervalMs / 2;
+    const intervalMs = schedule === undefined ? heartbeatIntervalMs : heartbeatIntervalMs / 2;
     if (progress.mode === 'replicate' && !state.isActive(progress)) this.#suspect(progress);
-    if (progress.awaitsAnswer && state.nowMs >= progress.retryAtMs) this.askAgain(progress);
+    if (progress.awaitsResponse && state.nowMs >= progress.retryAtMs) this.sendProbe(progress);
     const isQuiet =
       state.nowMs - progress.lastSentMs >= intervalMs || state.nowMs - progress.lastHeardMs >= intervalMs;
     // A silent follower gets heartbeats even while appends are sent to it, because it responds to appends only after its disk has

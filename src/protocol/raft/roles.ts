@@ -15,9 +15,9 @@ import { invariant } from '../../base/errors.js';
 import type { NodeId, Role } from '../log-core.js';
 import type { ForwardedReads, LeaderReads } from './reads.js';
 import type { RaftState } from './state.js';
-import type { Transfer } from './transfer.js';
+import type { RaftLeadershipTransfer } from './transfer.js';
 
-const PASSAGES: Readonly<Record<Role, readonly Role[]>> = {
+const TRANSITIONS: Readonly<Record<Role, readonly Role[]>> = {
   follower: ['follower', 'pre-candidate', 'candidate'],
   'pre-candidate': ['follower', 'pre-candidate', 'candidate'],
   candidate: ['follower', 'pre-candidate', 'leader'],
@@ -30,18 +30,23 @@ export class Roles {
   readonly #state: RaftState;
   readonly #reads: LeaderReads;
   readonly #forwarded: ForwardedReads;
-  readonly #transfer: Transfer;
+  readonly #transfer: RaftLeadershipTransfer;
 
-  constructor(state: RaftState, reads: LeaderReads, forwarded: ForwardedReads, transfer: Transfer) {
+  constructor(
+    state: RaftState,
+    reads: LeaderReads,
+    forwarded: ForwardedReads,
+    transfer: RaftLeadershipTransfer,
+  ) {
     this.#state = state;
     this.#reads = reads;
     this.#forwarded = forwarded;
     this.#transfer = transfer;
   }
 
-  #pass(to: Role): void {
+  #transition(to: Role): void {
     const state = this.#state;
-    invariant(PASSAGES[state.role].includes(to), `there is no transition from ${state.role} to ${to}`);
+    invariant(TRANSITIONS[state.role].includes(to), `there is no transition from ${state.role} to ${to}`);
     state.role = to;
   }
 
@@ -50,7 +55,7 @@ export class Roles {
     const state = this.#state;
     const before = state.role;
     const leaderBefore = state.leader;
-    this.#pass('follower');
+    this.#transition('follower');
     // Reads are refused in the term in which they were requested.
     if (before === 'leader') this.#leaveLeadership();
     if (term > state.term) state.advanceTerm(term);
@@ -62,7 +67,7 @@ export class Roles {
 
   /** Starts a pre-vote, which tests whether this node would be elected without opening a new term. */
   becomePreCandidate(): void {
-    this.#pass('pre-candidate');
+    this.#transition('pre-candidate');
     this.#state.leader = undefined;
     this.#forwarded.refuseAll();
   }
@@ -71,7 +76,7 @@ export class Roles {
   becomeCandidate(): void {
     const state = this.#state;
     invariant(state.mayCampaign, 'a node without a vote campaigns');
-    this.#pass('candidate');
+    this.#transition('candidate');
     state.leader = undefined;
     this.#forwarded.refuseAll();
     state.advanceTerm(state.term + 1);
@@ -82,7 +87,7 @@ export class Roles {
   /** Becomes the leader and opens its term with a no-op (section 8). */
   becomeLeader(): void {
     const state = this.#state;
-    this.#pass('leader');
+    this.#transition('leader');
     state.recognizeLeader(state.id);
     state.progress.clear();
     const next = state.log.lastIndex + 1;

@@ -8,21 +8,21 @@
  * - applied <= handed out <= commit <= last index, and handed out <= durable here: a state on disk is never ahead of its log.
  */
 import { invariant } from '../../base/errors.js';
-import { areEqual, encodeConfiguration } from '../configuration-codec.js';
+import { areConfigurationsEqual, encodeConfiguration } from '../configuration-codec.js';
 import type { Configuration, ConfigurationAt, LogEntry, NodeId, Role } from '../log-core.js';
 import type { LogCoreOptions } from '../log-core-options.js';
-import { ConfigurationHistory, isJoint, membersOf } from './configuration.js';
+import { ConfigurationHistory, isJoint, listAllMembers } from './configuration.js';
 import { Doubt } from './doubt.js';
-import { LogView } from './log-view.js';
-import { Outbox } from './outbox.js';
-import { Patience } from './patience.js';
+import { RaftLogView } from './log-view.js';
+import { RaftOutbox } from './outbox.js';
+import { AdaptiveTimeout } from './patience.js';
 import { Progress } from './progress.js';
 import { VoterSet } from './quorum.js';
 import { UncommittedBytes } from './uncommitted.js';
 
 /** After the leader's connection broke, followers campaign within this span, at different times, so that one is first. */
-const HASTE_MIN_MS = 5;
-const HASTE_SPAN_MS = 35;
+const FAST_ELECTION_MIN_MS = 5;
+const FAST_ELECTION_SPAN_MS = 35;
 /** The silence, in election timeouts, after which a reserve member campaigns even though it is not known to be needed. */
 const RESERVE_ELECTION_TIMEOUTS = 3;
 
@@ -30,7 +30,7 @@ const RESERVE_ELECTION_TIMEOUTS = 3;
  * The minimum election timeout, in heartbeat intervals, for delaying responses. A delayed response is one or two intervals older
  * than others.
  */
-const LATER_ANSWER_INTERVALS = 6;
+const DELAYED_RESPONSE_INTERVALS = 6;
 
 export class RaftState {
   readonly options: LogCoreOptions;
@@ -48,12 +48,12 @@ export class RaftState {
   isRemoved = false;
   /** The configuration has changed since the last effects. */
   configurationChanged = false;
-  readonly log: LogView;
-  readonly outbox = new Outbox();
+  readonly log: RaftLogView;
+  readonly outbox = new RaftOutbox();
   /** A follower's adaptive timeout for the leader's silence. */
-  readonly patience: Patience;
+  readonly leaderTimeout: AdaptiveTimeout;
   /** A leader's adaptive timeout for the silence of the others. */
-  readonly patienceAsLeader: Patience;
+  readonly followerTimeout: AdaptiveTimeout;
 
   role: Role = 'follower';
   leader: NodeId | undefined = undefined;
@@ -95,9 +95,9 @@ export class RaftState {
     this.id = options.id;
     const { electionTimeoutMs, leaderSilenceMs, heartbeatIntervalMs } = options;
     const mostMs = leaderSilenceMs === undefined ? electionTimeoutMs : 2 * electionTimeoutMs;
-    this.patience = new Patience({ leastMs: this.promisedMs, mostMs, heartbeatIntervalMs });
-    this.patienceAsLeader = new Patience({ leastMs: electionTimeoutMs, mostMs, heartbeatIntervalMs });
-    this.log = new LogView(options.log);
+    this.leaderTimeout = new AdaptiveTimeout({ leastMs: this.promisedMs, mostMs, heartbeatIntervalMs });
+    this.followerTimeout = new AdaptiveTimeout({ leastMs: electionTimeoutMs, mostMs, heartbeatIntervalMs });
+    this.log = new RaftLogView(options.log);
     this.configurations = new ConfigurationHistory(options.configuration);
     this.configurations.readFrom(this.log);
     this.followConfiguration();
@@ -117,12 +117,12 @@ export class RaftState {
     // A log that was started after a snapshot may be ahead of the term on disk. No vote was given in that term: it would have
     // become durable before it was sent.
     if (this.log.lastTerm > this.#term) this.advanceTerm(this.log.lastTerm);
-    if (options.doubtPatienceMs !== undefined)
+    if (options.doubtTimeoutMs !== undefined)
       this.#doubt = new Doubt({
         self: options.id,
         voters: () => this.voters,
         term: this.#term,
-        patienceMs: options.doubtPatienceMs,
+        timeoutMs: options.doubtTimeoutMs,
         electionTimeoutMs: options.electionTimeoutMs,
         nowMs: options.nowMs,
       });
@@ -274,20 +274,20 @@ export class RaftState {
     const before = this.configurations.latest;
     this.configurations.restart(start);
     this.configurations.cutFrom(this.log.lastIndex + 1);
-    if (!areEqual(before, this.configurations.latest)) this.followConfiguration();
+    if (!areConfigurationsEqual(before, this.configurations.latest)) this.followConfiguration();
   }
 
-  voterSetOf({ voters, outgoing }: Configuration): VoterSet {
+  createVoterSet({ voters, outgoing }: Configuration): VoterSet {
     return new VoterSet(voters, outgoing);
   }
 
   protected followConfiguration(): void {
     const configuration = this.configurations.latest;
-    this.voters = this.voterSetOf(configuration);
+    this.voters = this.createVoterSet(configuration);
     this.isVoter = this.voters.has(this.id);
     this.isJoint = isJoint(configuration);
     this.selfIsQuorum = this.voters.hasMajority((id) => id === this.id);
-    this.peers = new Set(membersOf(configuration).filter((id) => id !== this.id));
+    this.peers = new Set(listAllMembers(configuration).filter((id) => id !== this.id));
     this.configurationChanged = true;
     if (this.role === 'leader') this.followPeers();
   }
@@ -350,40 +350,43 @@ export class RaftState {
    * Makes a reserve member campaign soon, because a candidate lacks entries of this log, and only a leader that has them can send
    * them.
    */
-  isNeeded(): void {
+  campaignSoonIfReserve(): void {
     if (this.role !== 'follower' || !this.isReserve(this.id)) return;
-    this.electionDeadlineMs = Math.min(this.electionDeadlineMs, this.nowMs + HASTE_MIN_MS);
+    this.electionDeadlineMs = Math.min(this.electionDeadlineMs, this.nowMs + FAST_ELECTION_MIN_MS);
   }
 
   /** Called when the leader was heard: determines how long it may be silent from now on. */
   awaitLeader(): void {
     const { leaderSilenceMs, heartbeatIntervalMs, random } = this.options;
     if (leaderSilenceMs === undefined) this.resetElectionDeadline();
-    else this.electionDeadlineMs = this.nowMs + this.patience.limitMs + random() * heartbeatIntervalMs;
+    else this.electionDeadlineMs = this.nowMs + this.leaderTimeout.limitMs + random() * heartbeatIntervalMs;
   }
 
   /** This process was blocked, so it could not hear others: the time does not count as a leader's silence. */
-  stoodStill(durationMs: number): void {
+  discountStall(durationMs: number): void {
     if (this.role === 'leader') return;
     this.electionDeadlineMs += durationMs;
     this.lastLeaderContactMs += durationMs;
   }
 
   /** A short wait, different on every node, so that followers that lose their leader at the same time do not collide. */
-  hasteMs(): number {
+  fastElectionMs(): number {
     if (this.isReserve(this.id)) return RESERVE_ELECTION_TIMEOUTS * this.options.electionTimeoutMs;
-    return Math.min(HASTE_MIN_MS + this.options.random() * HASTE_SPAN_MS, this.options.electionTimeoutMs / 2);
+    return Math.min(
+      FAST_ELECTION_MIN_MS + this.options.random() * FAST_ELECTION_SPAN_MS,
+      this.options.electionTimeoutMs / 2,
+    );
   }
 
   /** Returns whether the leader was heard from within the timeout. */
   heardLeaderLately(): boolean {
-    return this.nowMs - this.lastLeaderContactMs < this.patience.limitMs;
+    return this.nowMs - this.lastLeaderContactMs < this.leaderTimeout.limitMs;
   }
 
   /** Whether this node's responses may wait for the next heartbeats without the leader noticing a silence. */
-  get mayAnswerLater(): boolean {
-    const { pace, electionTimeoutMs, heartbeatIntervalMs } = this.options;
-    return pace !== undefined && electionTimeoutMs >= LATER_ANSWER_INTERVALS * heartbeatIntervalMs;
+  get mayDelayResponse(): boolean {
+    const { schedule, electionTimeoutMs, heartbeatIntervalMs } = this.options;
+    return schedule !== undefined && electionTimeoutMs >= DELAYED_RESPONSE_INTERVALS * heartbeatIntervalMs;
   }
 
   /** How long a member votes for no other one after hearing from a leader. */
@@ -394,7 +397,7 @@ export class RaftState {
 
   /** On the leader, records that a message from a member has arrived. */
   heard(progress: Progress): void {
-    this.patienceAsLeader.ended(this.nowMs - progress.lastHeardMs, this.nowMs);
+    this.followerTimeout.ended(this.nowMs - progress.lastHeardMs, this.nowMs);
     progress.lastHeardMs = this.nowMs;
   }
 

@@ -12,7 +12,7 @@ import type { NodeId } from '../log-core.js';
 import type { LeaderReads } from './reads.js';
 import type { RaftState } from './state.js';
 
-export class Transfer {
+export class RaftLeadershipTransfer {
   readonly #state: RaftState;
   readonly #reads: LeaderReads;
   #target: NodeId | undefined = undefined;
@@ -22,7 +22,7 @@ export class Transfer {
    * The earliest time for the next handover because of a hanging disk. An attempt blocks proposals, so waiting ones are let
    * through between attempts.
    */
-  #standsAsideAtMs = Number.NEGATIVE_INFINITY;
+  #nextHandOverMs = Number.NEGATIVE_INFINITY;
   readonly #keepsUp = (id: NodeId): boolean => {
     const { progress, log, persistedIndex } = this.#state;
     const other = progress.get(id);
@@ -69,23 +69,23 @@ export class Transfer {
   tick(): void {
     const state = this.#state;
     if (this.#target === undefined) {
-      if (state.diskHangs && state.nowMs >= this.#standsAsideAtMs) this.#standAside();
+      if (state.diskHangs && state.nowMs >= this.#nextHandOverMs) this.#handOver();
     } else if (state.nowMs >= this.#deadlineMs) {
       this.clear();
-      this.#standsAsideAtMs = state.nowMs + state.options.electionTimeoutMs;
+      this.#nextHandOverMs = state.nowMs + state.options.electionTimeoutMs;
     } else this.proceed();
   }
 
   /** Hands over to the member with the longest log, if the others can continue without this node. */
-  #standAside(): void {
+  #handOver(): void {
     const { voters, progress, options } = this.#state;
     if (!voters.hasMajority(this.#keepsUp)) return;
-    const heirs = this.#state.configurations.latest.voters.filter(
+    const successors = this.#state.configurations.latest.voters.filter(
       (id) => this.#keepsUp(id) && !this.#state.isReserve(id),
     );
-    if (heirs.length === 0) return;
-    const longest = Math.max(...heirs.map((id) => progress.get(id)!.matchIndex));
-    const best = heirs.filter((id) => progress.get(id)!.matchIndex === longest);
+    if (successors.length === 0) return;
+    const longest = Math.max(...successors.map((id) => progress.get(id)!.matchIndex));
+    const best = successors.filter((id) => progress.get(id)!.matchIndex === longest);
     // Pick at random among equals: in a quiet group nothing shows whose disk works.
     this.start(best[Math.floor(options.random() * best.length)]!);
   }

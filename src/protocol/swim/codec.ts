@@ -44,12 +44,12 @@ const load: Codec<MemberLoad> = record({
   }),
 });
 
-const head = { sequence: varint, incarnation };
-const news = { updates: listOf(update), loads: listOf(load) };
+const header = { sequence: varint, incarnation };
+const gossip = { updates: listOf(update), loads: listOf(load) };
 
 export const swimMessage: Codec<SwimMessage> = variants('kind', {
-  ping: [1, { ...head, ...news }],
-  'ping-request': [2, { ...head, target: member, ...news }],
-  ack: [3, { ...head, ...news }],
-  nack: [4, { ...head, ...news }],
+  ping: [1, { ...header, ...gossip }],
+  'ping-request': [2, { ...header, target: member, ...gossip }],
+  ack: [3, { ...header, ...gossip }],
+  nack: [4, { ...header, ...gossip }],
 });

@@ -19,7 +19,7 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import { Dissemination } from './dissemination.js';
-import { wholeDigest } from './load-digest.js';
+import { roundDigest } from './load-digest.js';
 import { AwakeClock, LocalHealth } from './local-health.js';
 import { MAX_INCARNATION, type Member, MemberTable, supersedes } from './members.js';
 import type { SwimOptions, SwimTiming } from './options.js';
@@ -53,7 +53,7 @@ export class SwimCore {
   readonly #order: ProbeOrder;
   readonly #prober: Prober;
   readonly #suspicions = new Suspicions();
-  readonly #news = new Dissemination<MemberUpdate>();
+  readonly #gossip = new Dissemination<MemberUpdate>();
   readonly #loads = new Dissemination<MemberLoad>();
   #incarnation: number;
   #load: MemberLoad | undefined;
@@ -68,7 +68,7 @@ export class SwimCore {
   #refutations = 0;
 
   constructor(options: SwimOptions) {
-    const { self, random, nowMs, firstIncarnation, timing, isHeard, isNear, isAtRest } = options;
+    const { self, random, nowMs, firstIncarnation, timing, isHeard, isNear, isIdle } = options;
     this.#self = self;
     this.#timing = timing;
     this.#startedMs = nowMs;
@@ -82,16 +82,16 @@ export class SwimCore {
       },
       requestPing: (proxy: NodeId, sequence: number, target: NodeId) =>
         this.#requestPing(proxy, sequence, target),
-      answer: (asker: NodeId, kind: 'ack' | 'nack', sequence: number, about: NodeId | undefined) =>
-        this.#send(asker, kind, sequence, about === undefined ? undefined : this.#table.get(about)),
-      stateOf: (member: NodeId) => this.#table.get(member)?.state,
+      reply: (requester: NodeId, kind: 'ack' | 'nack', sequence: number, about: NodeId | undefined) =>
+        this.#send(requester, kind, sequence, about === undefined ? undefined : this.#table.get(about)),
+      getState: (member: NodeId) => this.#table.get(member)?.state,
       accused: (maximum: number) => this.#suspicions.accusedBy(self, maximum),
       missed: (member: NodeId) => this.#missed(member),
       isNear: (member: NodeId) => isNear?.(member) ?? true,
       needsNoPing: (member: NodeId) =>
         isHeard?.(member) === true &&
-        this.#news.isEmpty &&
-        (this.#loads.isEmpty || (isAtRest?.() === true && this.#clock.awakeMs < this.#nextLoadsMs)),
+        this.#gossip.isEmpty &&
+        (this.#loads.isEmpty || (isIdle?.() === true && this.#clock.awakeMs < this.#nextLoadsMs)),
     };
     // Late responses to an earlier process must not be mistaken for responses to this one.
     const firstSequence = Math.floor(random() * 2 ** 31);
@@ -110,7 +110,7 @@ export class SwimCore {
       this.#order.add(id);
     }
     const sends = Math.ceil(this.#timing.disseminationMultiplier * Math.log(this.#table.size + 2));
-    this.#news.maxSends = sends;
+    this.#gossip.maxSends = sends;
     this.#loads.maxSends = sends;
   }
 
@@ -164,7 +164,7 @@ export class SwimCore {
 
   /** Whether no response is expected and no member is suspected. */
   get isQuiet(): boolean {
-    return !this.#prober.isAsking && this.#suspicions.nextDeadlineMs === Number.POSITIVE_INFINITY;
+    return !this.#prober.isProbing && this.#suspicions.nextDeadlineMs === Number.POSITIVE_INFINITY;
   }
 
   /** Declares a member dead without a suspicion, because there is proof that its process is gone. */
@@ -185,12 +185,12 @@ export class SwimCore {
     this.#load = {
       member: this.#self,
       version: Math.min(version, MAX_INCARNATION),
-      digest: wholeDigest(digest),
+      digest: roundDigest(digest),
     };
     this.#loads.offer(this.#self, this.#load);
   }
 
-  stateOf(member: NodeId): MemberState | undefined {
+  getState(member: NodeId): MemberState | undefined {
     return member === this.#self ? 'alive' : this.#table.get(member)?.state;
   }
 
@@ -200,7 +200,7 @@ export class SwimCore {
     return known?.state === 'dead' ? known.sinceMs : undefined;
   }
 
-  loadOf(member: NodeId): LoadDigest | undefined {
+  getLoad(member: NodeId): LoadDigest | undefined {
     return member === this.#self ? this.#load?.digest : this.#table.get(member)?.load;
   }
 
@@ -257,7 +257,7 @@ export class SwimCore {
     this.#table.remove(id);
     this.#order.remove(id);
     this.#suspicions.end(id);
-    this.#news.forget(id);
+    this.#gossip.forget(id);
     this.#loads.forget(id);
   }
 
@@ -286,7 +286,7 @@ export class SwimCore {
     const changed = this.#table.change(member, update, this.#clock.nowMs);
     if (update.state === 'suspect') this.#beginSuspicion(member.id, update.accuser);
     else this.#suspicions.end(member.id);
-    this.#news.offer(member.id, update);
+    this.#gossip.offer(member.id, update);
     if (!changed) return;
     if (update.state === 'dead') this.#deaths++;
     this.#events.push({ kind: update.state, node: member.id });
@@ -314,14 +314,14 @@ export class SwimCore {
    * are corrected.
    */
   #correct(member: Member, { state }: MemberUpdate): void {
-    if (state !== 'alive' && !this.#news.has(member.id)) this.#news.offer(member.id, newsOf(member));
+    if (state !== 'alive' && !this.#gossip.has(member.id)) this.#gossip.offer(member.id, toUpdate(member));
   }
 
   /** Handles a suspicion that is already known, perhaps from another accuser. In any other state it is outdated. */
   #confirm(member: Member, update: MemberUpdate): void {
     if (!this.#suspicions.confirm(member.id, update.accuser)) return;
     member.accuser = update.accuser;
-    this.#news.offer(member.id, update);
+    this.#gossip.offer(member.id, update);
   }
 
   #missed(id: NodeId): void {
@@ -350,8 +350,8 @@ export class SwimCore {
         this.#refutations++;
         this.#health.worse(1);
       }
-    } else if (this.#news.has(this.#self)) return;
-    this.#news.offer(this.#self, {
+    } else if (this.#gossip.has(this.#self)) return;
+    this.#gossip.offer(this.#self, {
       member: this.#self,
       state: 'alive',
       incarnation: this.#incarnation,
@@ -373,11 +373,11 @@ export class SwimCore {
   }
 
   #relay(
-    asker: NodeId,
+    requester: NodeId,
     { sequence, target, updates }: SwimMessage & { readonly kind: 'ping-request' },
   ): void {
     const isSuspected = updates.some(({ member, state }) => member === target && state !== 'alive');
-    this.#prober.relay(asker, sequence, target, isSuspected, this.#clock.awakeMs);
+    this.#prober.relay(requester, sequence, target, isSuspected, this.#clock.awakeMs);
   }
 
   #requestPing(proxy: NodeId, sequence: number, target: NodeId): void {
@@ -391,7 +391,7 @@ export class SwimCore {
   }
 
   /**
-   * Sends a message. `about` is the member that it concerns. `tellKnown` is true if the receiver has shown an older incarnation
+   * Sends a message. `about` is the member that it concerns. `includeKnown` is true if the receiver has shown an older incarnation
    * than others know, and must be told what is known about it.
    */
   #send(
@@ -399,9 +399,9 @@ export class SwimCore {
     kind: 'ping' | 'ack' | 'nack',
     sequence: number,
     about?: Member,
-    tellKnown = false,
+    includeKnown = false,
   ): void {
-    const { incarnation, updates, loads } = this.#compose(to, about, tellKnown);
+    const { incarnation, updates, loads } = this.#compose(to, about, includeKnown);
     this.#post(to, { kind, sequence, incarnation, updates, loads });
   }
 
@@ -413,21 +413,21 @@ export class SwimCore {
   #compose(
     to: NodeId,
     about: Member | undefined,
-    tellKnown: boolean,
+    includeKnown: boolean,
   ): Pick<SwimMessage, 'incarnation' | 'updates' | 'loads'> {
     const updates: MemberUpdate[] = [];
     const loads: MemberLoad[] = [];
     const receiver = this.#table.get(to);
-    if (receiver !== undefined && (receiver.state !== 'alive' || tellKnown)) {
-      updates.push(newsOf(receiver));
-      if (tellKnown && receiver.load !== undefined)
+    if (receiver !== undefined && (receiver.state !== 'alive' || includeKnown)) {
+      updates.push(toUpdate(receiver));
+      if (includeKnown && receiver.load !== undefined)
         loads.push({ member: to, version: receiver.loadVersion, digest: receiver.load });
     }
-    if (about !== undefined) updates.push(newsOf(about));
-    this.#news.take(updates, LIMITS.maxSwimUpdates);
+    if (about !== undefined) updates.push(toUpdate(about));
+    this.#gossip.take(updates, LIMITS.maxSwimUpdates);
     if (updates.length < LIMITS.maxSwimUpdates) {
       const dead = this.#table.nextDead();
-      if (dead !== undefined && dead !== receiver && dead !== about) updates.push(newsOf(dead));
+      if (dead !== undefined && dead !== receiver && dead !== about) updates.push(toUpdate(dead));
     }
     this.#loads.take(loads, LIMITS.maxSwimLoads);
     const own = this.#load;
@@ -436,6 +436,6 @@ export class SwimCore {
   }
 }
 
-function newsOf({ id, state, incarnation, accuser }: Member): MemberUpdate {
+function toUpdate({ id, state, incarnation, accuser }: Member): MemberUpdate {
   return { member: id, state, incarnation, accuser };
 }

@@ -8,7 +8,7 @@ export const HUNDREDTHS = 100;
 /** Greatest figure, in its smallest unit: larger ones would lose their hundredths. */
 export const MAX_FIGURE = 2 ** 48;
 
-export function wholeDigest(digest: LoadDigest): LoadDigest {
+export function roundDigest(digest: LoadDigest): LoadDigest {
   return {
     loopLagMs: whole(digest.loopLagMs),
     requestsPerSecond: whole(digest.requestsPerSecond),

@@ -54,5 +54,5 @@ export interface SwimOptions {
    */
   readonly isNear?: (member: NodeId) => boolean;
   /** Returns whether this node has no requests, so that load digests are not urgent. */
-  readonly isAtRest?: () => boolean;
+  readonly isIdle?: () => boolean;
 }

@@ -18,17 +18,17 @@ export class ProbeOrder {
   }
 
   add(id: NodeId): void {
-    const place = this.#integer(this.#order.length + 1);
-    this.#order.splice(place, 0, id);
+    const position = this.#integer(this.#order.length + 1);
+    this.#order.splice(position, 0, id);
     // Members before the cursor have already been probed in this round.
-    if (place < this.#next) this.#next++;
+    if (position < this.#next) this.#next++;
   }
 
   remove(id: NodeId): void {
-    const place = this.#order.indexOf(id);
-    if (place < 0) return;
-    this.#order.splice(place, 1);
-    if (place < this.#next) this.#next--;
+    const position = this.#order.indexOf(id);
+    if (position < 0) return;
+    this.#order.splice(position, 1);
+    if (position < this.#next) this.#next--;
   }
 
   /** The next member; undefined when there is none. */

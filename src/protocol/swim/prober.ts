@@ -19,15 +19,15 @@ import type { ProbeOrder } from './probe-order.js';
 import type { MemberState, NodeId } from './types.js';
 
 /** Suspects that are pinged in one period, in addition to the probe. */
-const MAX_APPEALS = 3;
+const MAX_SUSPECT_PINGS = 3;
 
 /** The parts of the core that probes use. */
 export interface ProberHost {
   ping(to: NodeId, sequence: number): void;
   requestPing(proxy: NodeId, sequence: number, target: NodeId): void;
   /** Sends the requester the outcome of an indirect probe, with the state of the member `about`, if given. */
-  answer(asker: NodeId, kind: 'ack' | 'nack', sequence: number, about: NodeId | undefined): void;
-  stateOf(member: NodeId): MemberState | undefined;
+  reply(requester: NodeId, kind: 'ack' | 'nack', sequence: number, about: NodeId | undefined): void;
+  getState(member: NodeId): MemberState | undefined;
   /** The suspects that this node itself has missed. */
   accused(maximum: number): readonly NodeId[];
   /** Returns whether this node communicates with this member on its own initiative. */
@@ -47,12 +47,12 @@ interface Probe {
   proxies: readonly NodeId[] | undefined;
   /** The proxies that have not responded at all. */
   readonly silent: Set<NodeId>;
-  answered: boolean;
+  isAcknowledged: boolean;
 }
 
 interface Relay {
-  readonly asker: NodeId;
-  readonly askerSequence: number;
+  readonly requester: NodeId;
+  readonly requesterSequence: number;
   readonly target: NodeId;
   /** Whether the requester considers the target suspect, and so needs the target's refutation. */
   readonly isSuspected: boolean;
@@ -95,8 +95,8 @@ export class Prober {
     return deadlineMs;
   }
 
-  get isAsking(): boolean {
-    return this.#probe?.answered === false || this.#relays.size > 0;
+  get isProbing(): boolean {
+    return this.#probe?.isAcknowledged === false || this.#relays.size > 0;
   }
 
   tick(awakeMs: number): void {
@@ -105,7 +105,7 @@ export class Prober {
       this.#endPeriod();
       this.#beginPeriod(awakeMs);
     } else if (this.#isWaiting(this.#probe) && awakeMs >= this.#probe.indirectAtMs) {
-      this.#askOthers(this.#probe);
+      this.#probeIndirectly(this.#probe);
     }
   }
 
@@ -114,12 +114,18 @@ export class Prober {
     this.#host.ping(member, this.#sequence());
   }
 
-  /** Pings `target` on behalf of `asker`, as an indirect probe. */
-  relay(asker: NodeId, askerSequence: number, target: NodeId, isSuspected: boolean, awakeMs: number): void {
-    if (this.#host.stateOf(target) === undefined || this.#relays.size >= LIMITS.maxSwimRelays) return;
+  /** Pings `target` on behalf of `requester`, as an indirect probe. */
+  relay(
+    requester: NodeId,
+    requesterSequence: number,
+    target: NodeId,
+    isSuspected: boolean,
+    awakeMs: number,
+  ): void {
+    if (this.#host.getState(target) === undefined || this.#relays.size >= LIMITS.maxSwimRelays) return;
     const sequence = this.#sequence();
     const deadlineMs = awakeMs + this.#timing.pingTimeoutMs;
-    this.#relays.set(sequence, { asker, askerSequence, target, isSuspected, deadlineMs });
+    this.#relays.set(sequence, { requester, requesterSequence, target, isSuspected, deadlineMs });
     this.#host.ping(target, sequence);
   }
 
@@ -128,14 +134,14 @@ export class Prober {
     if (relay !== undefined) {
       if (relay.target !== from) return;
       this.#relays.delete(sequence);
-      const { asker, askerSequence, target, isSuspected } = relay;
-      this.#host.answer(asker, 'ack', askerSequence, isSuspected ? target : undefined);
+      const { requester, requesterSequence, target, isSuspected } = relay;
+      this.#host.reply(requester, 'ack', requesterSequence, isSuspected ? target : undefined);
       return;
     }
     const probe = this.#probe;
-    if (probe?.sequence !== sequence || probe.answered) return;
+    if (probe?.sequence !== sequence || probe.isAcknowledged) return;
     if (from !== probe.target && probe.proxies?.includes(from) !== true) return;
-    probe.answered = true;
+    probe.isAcknowledged = true;
     this.#health.better();
   }
 
@@ -144,7 +150,7 @@ export class Prober {
   }
 
   #isWaiting(probe: Probe | undefined): probe is Probe {
-    return probe !== undefined && !probe.answered && probe.proxies === undefined;
+    return probe !== undefined && !probe.isAcknowledged && probe.proxies === undefined;
   }
 
   #sequence(): number {
@@ -152,10 +158,10 @@ export class Prober {
   }
 
   #expireRelays(awakeMs: number): void {
-    for (const [sequence, { asker, askerSequence, deadlineMs }] of this.#relays) {
+    for (const [sequence, { requester, requesterSequence, deadlineMs }] of this.#relays) {
       if (deadlineMs > awakeMs) return;
       this.#relays.delete(sequence);
-      this.#host.answer(asker, 'nack', askerSequence, undefined);
+      this.#host.reply(requester, 'nack', requesterSequence, undefined);
     }
   }
 
@@ -163,7 +169,7 @@ export class Prober {
     const { periodMs, pingTimeoutMs } = this.#timing;
     const { factor } = this.#health;
     this.#periodEndMs = awakeMs + periodMs * factor;
-    for (const suspect of this.#host.accused(MAX_APPEALS)) this.ping(suspect);
+    for (const suspect of this.#host.accused(MAX_SUSPECT_PINGS)) this.ping(suspect);
     const target = this.#nextTarget();
     if (target === undefined) return;
     const sequence = this.#sequence();
@@ -174,7 +180,7 @@ export class Prober {
       indirectAtMs,
       proxies: undefined,
       silent: new Set(),
-      answered: false,
+      isAcknowledged: false,
     };
     this.#host.ping(target, sequence);
   }
@@ -186,7 +192,7 @@ export class Prober {
       const member = this.#order.next();
       if (member === undefined) return undefined;
       if (!this.#host.isNear(member)) continue;
-      const state = this.#host.stateOf(member);
+      const state = this.#host.getState(member);
       if (state === 'alive' && this.#host.needsNoPing(member)) continue;
       if (state !== 'dead') return member;
       if (!passed) this.ping(member);
@@ -195,11 +201,11 @@ export class Prober {
     return undefined;
   }
 
-  #askOthers(probe: Probe): void {
+  #probeIndirectly(probe: Probe): void {
     const proxies = this.#order.sample(
       this.#timing.indirectProbes,
       (member) =>
-        member !== probe.target && this.#host.isNear(member) && this.#host.stateOf(member) === 'alive',
+        member !== probe.target && this.#host.isNear(member) && this.#host.getState(member) === 'alive',
     );
     probe.proxies = proxies;
     for (const proxy of proxies) {
@@ -212,9 +218,9 @@ export class Prober {
   #endPeriod(): void {
     const probe = this.#probe;
     this.#probe = undefined;
-    if (probe === undefined || probe.answered) return;
+    if (probe === undefined || probe.isAcknowledged) return;
     // The target may have left the map, or may have been declared dead in the meantime.
-    const state = this.#host.stateOf(probe.target);
+    const state = this.#host.getState(probe.target);
     if (state === undefined || state === 'dead') return;
     const proxies = probe.proxies ?? [];
     // When others were silent too, this node itself may be the cause.

@@ -48,7 +48,7 @@ export interface MemberLoad {
 }
 
 /** The common part of all messages. */
-interface Carried {
+interface MessageBase {
   /** Identifies the probe. The response echoes it. */
   readonly sequence: number;
   /** The sender's own incarnation. */
@@ -62,8 +62,8 @@ interface Carried {
  * when it has not in time, so that the asking member knows at least that the third member hears it.
  */
 export type SwimMessage =
-  | (Carried & { readonly kind: 'ping' | 'ack' | 'nack' })
-  | (Carried & { readonly kind: 'ping-request'; readonly target: NodeId });
+  | (MessageBase & { readonly kind: 'ping' | 'ack' | 'nack' })
+  | (MessageBase & { readonly kind: 'ping-request'; readonly target: NodeId });
 
 export interface OutgoingSwimMessage {
   readonly to: NodeId;

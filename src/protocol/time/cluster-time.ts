@@ -148,7 +148,7 @@ export class ClusterTime {
     peer.heardAtMs = monotonicMs;
     peer.measured.note(report.monotonicMs - monotonicMs, monotonicMs);
     if (report.measuredBoot === this.#boot) peer.measuredThereMs = report.measuredMs;
-    const aheadMs = aheadOf(peer);
+    const aheadMs = computeClockOffset(peer);
     peer.offsetMs = offsetMs + aheadMs;
     peer.voteMs = voteMs + aheadMs;
     peer.isAgreed = isAgreed;
@@ -190,7 +190,7 @@ export class ClusterTime {
    */
   #areEnough(votes: number[], monotonicMs: number): boolean {
     const members = this.#members.size;
-    const needed = majorityOf(members);
+    const needed = majoritySize(members);
     if (votes.length < needed) return false;
     const isComplete = votes.length >= members || monotonicMs - this.#changedAtMs >= COMPLETE_WITHIN_MS;
     return isComplete || doAgree(votes.sort(ascending), needed);
@@ -203,7 +203,7 @@ export class ClusterTime {
 
   #follow(offsets: number[], monotonicMs: number): void {
     const own = this.#offsetMs;
-    const offsetMs = medianOf(offsets);
+    const offsetMs = computeMedian(offsets);
     if (Math.abs(offsetMs - own) < TOLERANCE_MS) {
       this.#settle(monotonicMs);
       return;
@@ -218,7 +218,7 @@ export class ClusterTime {
  * Returns the median. With an even count it is unclear which half is right, so if the two middle values are far apart the later
  * one is used: versions assigned with it would be rejected as too far ahead at the earlier one.
  */
-function medianOf(values: number[]): number {
+function computeMedian(values: number[]): number {
   values.sort(ascending);
   const lowMs = values[(values.length - 1) >> 1]!;
   const highMs = values[values.length >> 1]!;
@@ -229,11 +229,11 @@ function ascending(left: number, right: number): number {
   return left - right;
 }
 
-function majorityOf(count: number): number {
+function majoritySize(count: number): number {
   return Math.floor(count / 2) + 1;
 }
 
 /** A peer's monotonic time minus this node's. */
-function aheadOf({ measured, measuredThereMs }: Peer): number {
+function computeClockOffset({ measured, measuredThereMs }: Peer): number {
   return measuredThereMs === undefined ? measured.value : (measured.value - measuredThereMs) / 2;
 }

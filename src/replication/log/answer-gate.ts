@@ -9,11 +9,11 @@
  * - requests that are still waiting when leadership ends are rejected, because the next leader may lack their entries.
  */
 import type { LogStatus, PrimaryLog } from '../../protocol/log-core.js';
-import { witnessesOf } from '../../protocol/primary/state.js';
+import { countWitnesses } from '../../protocol/primary/state.js';
 import type { Reply } from '../../store/reply.js';
 import type { PendingRequest } from './pending.js';
 
-export interface AnswerGateOptions {
+export interface ReplyGateOptions {
   readonly log: Pick<PrimaryLog, 'storedIndex'>;
   /** Returns the number of replicas for which a write to this bucket waits. */
   readonly replicasAwaited: (bucketId: number) => number;
@@ -22,18 +22,18 @@ export interface AnswerGateOptions {
 }
 
 /** Once the required replicas have been unreachable for this long, new writes are rejected instead of waiting for them. */
-const PATIENCE_MS = 2000;
+const UNREACHABLE_TIMEOUT_MS = 2000;
 
-interface HeldAnswer {
+interface HeldReply {
   readonly index: number;
   readonly request: PendingRequest;
   readonly reply: Reply;
 }
 
-export class AnswerGate {
-  readonly #options: AnswerGateOptions;
+export class ReplyGate {
+  readonly #options: ReplyGateOptions;
   /** Held replies, keyed by the number of replicas for which they wait. */
-  readonly #held = new Map<number, HeldAnswer[]>();
+  readonly #held = new Map<number, HeldReply[]>();
   /** Entries up to this index are from before this node led. Any of them may have changed any bucket. */
   #inheritedIndex = 0;
   /** For each bucket, the last entry that changed it. */
@@ -42,7 +42,7 @@ export class AnswerGate {
   #fewerSinceMs: (number | undefined)[] = [];
   #nowMs = 0;
 
-  constructor(options: AnswerGateOptions) {
+  constructor(options: ReplyGateOptions) {
     this.#options = options;
   }
 
@@ -54,7 +54,7 @@ export class AnswerGate {
   }
 
   /** Updates the number of reachable replicas. */
-  look({ configuration, activePeers, leader }: LogStatus, nowMs: number): void {
+  updateReachability({ configuration, activePeers, leader }: LogStatus, nowMs: number): void {
     this.#nowMs = nowMs;
     const others = configuration.voters.filter((voter) => voter !== leader);
     const active = others.filter((voter) => activePeers.has(voter)).length;
@@ -67,10 +67,10 @@ export class AnswerGate {
     const { replicasAwaited, replicasToRead } = this.#options;
     const others = this.#fewerSinceMs.length;
     const wanted = replicasAwaited(bucketId);
-    const least = Math.min(wanted, replicasToRead) === 0 ? 0 : witnessesOf(others + 1);
+    const least = Math.min(wanted, replicasToRead) === 0 ? 0 : countWitnesses(others + 1);
     const awaited = Math.min(Math.max(wanted, least), others);
     const sinceMs = awaited === 0 ? undefined : this.#fewerSinceMs[awaited - 1];
-    return sinceMs !== undefined && this.#nowMs - sinceMs >= PATIENCE_MS;
+    return sinceMs !== undefined && this.#nowMs - sinceMs >= UNREACHABLE_TIMEOUT_MS;
   }
 
   /** Records that an entry has changed these buckets. */
@@ -79,7 +79,7 @@ export class AnswerGate {
   }
 
   /** Answers a request that was in the log, as soon as enough replicas have its entry. */
-  answer(request: PendingRequest, reply: Reply, index: number): void {
+  respond(request: PendingRequest, reply: Reply, index: number): void {
     const awaited = this.#options.replicasAwaited(request.bucketId);
     this.#hold(
       request,
@@ -90,23 +90,23 @@ export class AnswerGate {
   }
 
   /** Answers a read of the current state, as soon as enough replicas have that state. */
-  answerRead(request: PendingRequest, reply: Reply): void {
+  respondToRead(request: PendingRequest, reply: Reply): void {
     const index = Math.max(this.#inheritedIndex, this.#changed.get(request.bucketId) ?? 0);
     const { replicasAwaited, replicasToRead } = this.#options;
     this.#hold(request, reply, index, Math.min(replicasAwaited(request.bucketId), replicasToRead));
   }
 
   /** Answers a read by a replica that does not lead. It may have led before, and then have entries that no other member has. */
-  answerHere(request: PendingRequest, reply: Reply, appliedIndex: number): void {
+  respondAsFollower(request: PendingRequest, reply: Reply, appliedIndex: number): void {
     const { replicasAwaited, log } = this.#options;
-    if (replicasAwaited(request.bucketId) === 0 || log.storedIndex(1) >= appliedIndex) request.answer(reply);
+    if (replicasAwaited(request.bucketId) === 0 || log.storedIndex(1) >= appliedIndex) request.respond(reply);
     else request.refuse('not-leader');
   }
 
   #hold(request: PendingRequest, reply: Reply, index: number, replicas: number): void {
     const held = this.#held.get(replicas);
     if (replicas === 0 || (held === undefined && this.#options.log.storedIndex(replicas) >= index))
-      request.answer(reply);
+      request.respond(reply);
     else if (held === undefined) this.#held.set(replicas, [{ index, request, reply }]);
     else held.push({ index, request, reply });
   }
@@ -119,11 +119,11 @@ export class AnswerGate {
       if (waiting.length === held.length) continue;
       if (waiting.length === 0) this.#held.delete(replicas);
       else this.#held.set(replicas, waiting);
-      for (const { index, request, reply } of held) if (index <= storedIndex) request.answer(reply);
+      for (const { index, request, reply } of held) if (index <= storedIndex) request.respond(reply);
     }
   }
 
-  giveBack(): void {
+  rejectAll(): void {
     const held = [...this.#held.values()].flat();
     this.#held.clear();
     for (const { request } of held)

@@ -17,7 +17,7 @@ import type { Barrier } from './pending-reads.js';
  * The maximum lag of a replica that counts as caught up. It is half the request timeout, so requests would still be answered if
  * the group needed this member for its majority now.
  */
-const MOST_LATE_MS = 5000;
+const MAX_LAG_MS = 5000;
 /**
  * A replica stops counting as up to date only after lagging this long. Under high load all members may lag, and clients must not
  * be sent away from all of them.
@@ -25,18 +25,18 @@ const MOST_LATE_MS = 5000;
 const LATE_FOR_LONG_MS = 30_000;
 /** A replica that knew no leader for less than this time has missed little in the meantime. */
 const LEADERLESS_FOR_LONG_MS = 1000;
-const ASK_EVERY_MS = 5000;
-const ASK_AGAIN_MS = 100;
+const BARRIER_INTERVAL_MS = 5000;
+const BARRIER_RETRY_MS = 100;
 
-export class CatchUp implements Barrier {
+export class CatchUpTracker implements Barrier {
   readonly #clock: Clock;
-  #isOver = false;
-  #isAsking = false;
-  #askedAtMs = 0;
-  #nextAskMs = 0;
+  #isCaughtUp = false;
+  #isRequesting = false;
+  #requestedAtMs = 0;
+  #nextRequestMs = 0;
   /** The applied index at the time when the last successful barrier was requested. */
   #confirmedIndex = -1;
-  #askedIndex = -1;
+  #requestedIndex = -1;
   /** When the oldest barrier request since the last successful one was made. */
   #unconfirmedSinceMs: number | undefined;
   #leaderlessSinceMs: number | undefined;
@@ -46,8 +46,8 @@ export class CatchUp implements Barrier {
   }
 
   /** Whether the replica is up to date. */
-  get isOver(): boolean {
-    return this.#isOver && !this.#isLateForLong;
+  get isCaughtUp(): boolean {
+    return this.#isCaughtUp && !this.#isLateForLong;
   }
 
   get #isLateForLong(): boolean {
@@ -57,8 +57,8 @@ export class CatchUp implements Barrier {
 
   /** Records that the replica may miss decisions of its group from now on. */
   begin(): void {
-    this.#isOver = false;
-    this.#nextAskMs = 0;
+    this.#isCaughtUp = false;
+    this.#nextRequestMs = 0;
   }
 
   /** Records that no leader is known, because the group may continue without this member. */
@@ -71,31 +71,31 @@ export class CatchUp implements Barrier {
   /** Returns whether a barrier should be requested from the leader. */
   isDue(appliedIndex: number): boolean {
     this.#leaderlessSinceMs = undefined;
-    if (this.#isLateForLong) this.#isOver = false;
-    if (this.#isAsking || this.#clock.monotonicMs() < this.#nextAskMs) return false;
-    return !this.#isOver || appliedIndex !== this.#confirmedIndex;
+    if (this.#isLateForLong) this.#isCaughtUp = false;
+    if (this.#isRequesting || this.#clock.monotonicMs() < this.#nextRequestMs) return false;
+    return !this.#isCaughtUp || appliedIndex !== this.#confirmedIndex;
   }
 
   /** Records the request of a barrier. */
-  ask(appliedIndex: number): this {
-    this.#isAsking = true;
-    this.#askedIndex = appliedIndex;
-    this.#askedAtMs = this.#clock.monotonicMs();
-    this.#unconfirmedSinceMs ??= this.#askedAtMs;
+  noteRequested(appliedIndex: number): this {
+    this.#isRequesting = true;
+    this.#requestedIndex = appliedIndex;
+    this.#requestedAtMs = this.#clock.monotonicMs();
+    this.#unconfirmedSinceMs ??= this.#requestedAtMs;
     return this;
   }
 
   passed(): void {
     const nowMs = this.#clock.monotonicMs();
-    this.#isAsking = false;
-    this.#confirmedIndex = this.#askedIndex;
+    this.#isRequesting = false;
+    this.#confirmedIndex = this.#requestedIndex;
     this.#unconfirmedSinceMs = undefined;
-    if (nowMs - this.#askedAtMs <= MOST_LATE_MS) this.#isOver = true;
-    this.#nextAskMs = this.#isOver ? nowMs + ASK_EVERY_MS : nowMs;
+    if (nowMs - this.#requestedAtMs <= MAX_LAG_MS) this.#isCaughtUp = true;
+    this.#nextRequestMs = this.#isCaughtUp ? nowMs + BARRIER_INTERVAL_MS : nowMs;
   }
 
   refused(): void {
-    this.#isAsking = false;
-    this.#nextAskMs = this.#clock.monotonicMs() + ASK_AGAIN_MS;
+    this.#isRequesting = false;
+    this.#nextRequestMs = this.#clock.monotonicMs() + BARRIER_RETRY_MS;
   }
 }

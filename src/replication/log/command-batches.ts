@@ -16,40 +16,40 @@ import type { NodeLevel } from '../../base/node-level.js';
 import type { Env } from '../../env/env.js';
 import type { WriteAheadLog } from '../../log/types.js';
 import type { LogCore, LogEntry } from '../../protocol/log-core.js';
-import { integerText } from '../../store/arguments.js';
-import { BatchBuilder, stampAgain } from '../../store/batch.js';
+import { encodeInteger } from '../../store/arguments.js';
+import { BatchBuilder, rewriteTimestamp } from '../../store/batch.js';
 import type { CommandDefinition } from '../../store/command.js';
 import { quoinGuard, REPLY_NOT_LOGGED, TRIAL_OUTDATED } from '../../store/commands/quoin-effects.js';
 import type { Reply } from '../../store/reply.js';
 import { EFFECTS_LEVEL, mayRunScript } from '../../store/trial/runs-script.js';
-import type { Pump } from '../pump.js';
-import type { LoggedCommand } from './entry-trial.js';
+import type { Driver } from '../pump.js';
+import type { TrialCommand } from './entry-trial.js';
 import type { LogBuckets } from './log-buckets.js';
 import type { LogTime } from './log-time.js';
-import type { PendingRequest, Refusal } from './pending.js';
-import type { BatchUpkeep, RetentionUpkeep } from './retention-upkeep.js';
+import type { PendingRequest, Rejection } from './pending.js';
+import type { BatchMaintenance, RetentionMaintenance } from './retention-upkeep.js';
 import { FULL_ENTRY_MS, ScriptCosts } from './script-costs.js';
 import { ScriptQueue, type ScriptReplica } from './script-queue.js';
 import type { WriteHold } from './write-hold.js';
 
 /** The commands for one entry. */
-interface GatheredBatch {
+interface BufferedBatch {
   /** The request of each command; undefined for the node's own commands. */
   readonly requests: readonly (PendingRequest | undefined)[];
-  readonly upkeep: BatchUpkeep | undefined;
+  readonly maintenance: BatchMaintenance | undefined;
   /** Buckets that the commands change. */
   readonly bucketIds: ReadonlySet<number>;
   readonly hasScripts: boolean;
   /** For an entry from a trial, the commands behind its guard. */
-  readonly tried?: readonly LoggedCommand[] | undefined;
+  readonly tried?: readonly TrialCommand[] | undefined;
 }
 
 /** A batch that the log cannot accept until other entries are committed. */
-interface DelayedBatch extends GatheredBatch {
+interface DelayedBatch extends BufferedBatch {
   readonly payload: Buffer;
 }
 
-interface ProposedBatch extends GatheredBatch {
+interface ProposedBatch extends BufferedBatch {
   readonly index: number;
   readonly term: number;
   /** For a cut (`write-hold.ts`): called when exactly the entries before it have been applied, or with `false` when there is no cut. */
@@ -61,17 +61,17 @@ export interface BatchingReplica extends ScriptReplica {
   readonly core: Pick<LogCore, 'propose'>;
   readonly host: ScriptReplica['host'] & {
     readonly env: Pick<Env, 'clock'>;
-    readonly log: Pick<WriteAheadLog, 'awaitTurn'>;
-    readonly pump: Pick<Pump, 'markDirty'>;
+    readonly log: Pick<WriteAheadLog, 'admitLargeEntry'>;
+    readonly driver: Pick<Driver, 'markDirty'>;
   };
 }
 
 /** The components that decide when batches may enter the log, or that must be told what became of them. */
 export interface BatchParts {
-  readonly time: Pick<LogTime, 'mayStamp' | 'stamp'>;
+  readonly time: Pick<LogTime, 'canTimestamp' | 'nextTimestamp'>;
   readonly level: Pick<NodeLevel, 'inUse'>;
   readonly hold: WriteHold;
-  readonly upkeep: Pick<RetentionUpkeep, 'take' | 'settle' | 'admitEffects'>;
+  readonly maintenance: Pick<RetentionMaintenance, 'take' | 'settle' | 'admitEffects'>;
   readonly buckets: Pick<LogBuckets, 'forget'>;
 }
 
@@ -89,7 +89,7 @@ export class CommandBatches {
   #delayed: DelayedBatch[] = [];
   #delayedBytes = 0;
   /** Whether a large batch is waiting for admission to the log (`large-turns.ts`), or has been admitted. */
-  #turn: 'awaited' | 'come' | undefined;
+  #admission: 'awaited' | 'come' | undefined;
   /** Proposed batches that are not applied yet, in their order. */
   #proposed: ProposedBatch[] = [];
   #nextProposed = 0;
@@ -100,7 +100,7 @@ export class CommandBatches {
   constructor(replica: BatchingReplica, parts: BatchParts) {
     this.#replica = replica;
     this.#parts = parts;
-    this.#queue = new ScriptQueue(replica, parts.upkeep);
+    this.#queue = new ScriptQueue(replica, parts.maintenance);
   }
 
   /** Returns whether the leader runs a command in a trial, and logs its effects. */
@@ -120,7 +120,7 @@ export class CommandBatches {
       return;
     }
     this.#builder.add(
-      request.stamp,
+      request.requestId,
       bucketId,
       definition,
       this.#replica.machine.scripts.argumentsForLog(definition, args),
@@ -178,9 +178,9 @@ export class CommandBatches {
     this.#requests = [];
     this.#bucketIds = new Set();
     this.#scriptsMs = 0;
-    const payload = this.#builder.take(this.#parts.time.stamp(nowMs), this.#parts.level.inUse);
+    const payload = this.#builder.take(this.#parts.time.nextTimestamp(nowMs), this.#parts.level.inUse);
     this.#enterOrDelay(
-      { payload, requests, bucketIds, hasScripts, upkeep: this.#parts.upkeep.take() },
+      { payload, requests, bucketIds, hasScripts, maintenance: this.#parts.maintenance.take() },
       nowMs,
     );
   }
@@ -189,12 +189,12 @@ export class CommandBatches {
     const { time, hold } = this.#parts;
     const isFirst =
       this.#builder.commandCount === 0 && this.#delayed.length === 0 && this.#proposed.length === 0;
-    return isFirst && time.mayStamp(nowMs) && !hold.isHolding(nowMs);
+    return isFirst && time.canTimestamp(nowMs) && !hold.isHolding(nowMs);
   }
 
   #proposeQueued(nowMs: number): void {
     const { time, level } = this.#parts;
-    const timeMs = time.stamp(nowMs);
+    const timeMs = time.nextTimestamp(nowMs);
     // Requests that arrive from the callbacks of rejected ones must not overtake this entry.
     this.#isTrialOpen = true;
     const lengthBefore = this.#queue.length;
@@ -204,43 +204,44 @@ export class CommandBatches {
     if (commands.length === 0) {
       // A trial has taken place, and the next one need not wait for anything.
       if (guardVersion !== undefined || this.#queue.length < lengthBefore)
-        this.#replica.host.pump.markDirty(this.#replica);
+        this.#replica.host.driver.markDirty(this.#replica);
       return;
     }
     const requests: (PendingRequest | undefined)[] = [];
     const bucketIds = new Set<number>();
     if (guardVersion !== undefined) {
-      this.#builder.addControl(0, quoinGuard, [integerText(guardVersion)]);
+      this.#builder.addControl(0, quoinGuard, [encodeInteger(guardVersion)]);
       requests.push(undefined);
     }
     for (const { queued, definition, args } of commands) {
       const { request, bucketId } = queued;
       if (request === undefined) this.#builder.addControl(bucketId, definition, args);
-      else this.#builder.add(request.stamp, bucketId, definition, args);
+      else this.#builder.add(request.requestId, bucketId, definition, args);
       if (queued.definition.isWrite) bucketIds.add(bucketId);
       requests.push(request);
     }
     const payload = this.#builder.take(timeMs, level.inUse);
     // The commands of a trial may return to the queue, so each keeps its own reservation.
-    const upkeep = tried === undefined ? commands.flatMap(({ queued }) => queued.upkeep ?? []) : undefined;
-    const batch = { payload, requests, bucketIds, hasScripts: false, upkeep, tried };
+    const maintenance =
+      tried === undefined ? commands.flatMap(({ queued }) => queued.maintenance ?? []) : undefined;
+    const batch = { payload, requests, bucketIds, hasScripts: false, maintenance, tried };
     // A trial can take seconds.
     this.#enterOrDelay(batch, this.#replica.host.env.clock.monotonicMs());
   }
 
   #enterOrDelay(batch: DelayedBatch, nowMs: number): void {
     const { payload } = batch;
-    const refusal = this.#delayed.length > 0 ? 'overloaded' : this.#enter(batch, nowMs);
-    if (refusal === undefined) return;
-    if (refusal === 'overloaded' && this.#delayedBytes + payload.length <= LIMITS.maxDelayedBytes) {
+    const rejection = this.#delayed.length > 0 ? 'overloaded' : this.#enter(batch, nowMs);
+    if (rejection === undefined) return;
+    if (rejection === 'overloaded' && this.#delayedBytes + payload.length <= LIMITS.maxDelayedBytes) {
       this.#delayed.push(batch);
       this.#delayedBytes += payload.length;
-    } else this.#giveBack(batch, refusal);
+    } else this.#rejectBatch(batch, rejection);
   }
 
   /** Returns the reason when the batch was not accepted. */
-  #enter({ payload, ...batch }: DelayedBatch, nowMs: number): Refusal | undefined {
-    if (payload.length > LIMITS.maxEntryBytes && !this.#takeTurn()) return 'overloaded';
+  #enter({ payload, ...batch }: DelayedBatch, nowMs: number): Rejection | undefined {
+    if (payload.length > LIMITS.maxEntryBytes && !this.#tryAdmit()) return 'overloaded';
     const outcome = this.#replica.core.propose(payload, nowMs);
     if (!outcome.accepted) return outcome.reason === 'overloaded' ? 'overloaded' : 'not-leader';
     this.#proposed.push({ index: outcome.index, term: outcome.term, ...batch });
@@ -248,44 +249,44 @@ export class CommandBatches {
   }
 
   /** Returns whether a large batch may enter this node's log now. If not, queues it for admission. */
-  #takeTurn(): boolean {
-    if (this.#turn === undefined) {
-      this.#turn = 'awaited';
-      const { log, pump } = this.#replica.host;
-      log.awaitTurn(() => {
-        this.#turn = 'come';
-        pump.markDirty(this.#replica);
+  #tryAdmit(): boolean {
+    if (this.#admission === undefined) {
+      this.#admission = 'awaited';
+      const { log, driver } = this.#replica.host;
+      log.admitLargeEntry(() => {
+        this.#admission = 'come';
+        driver.markDirty(this.#replica);
       });
     }
-    if (this.#turn !== 'come') return false;
-    this.#turn = undefined;
+    if (this.#admission !== 'come') return false;
+    this.#admission = undefined;
     return true;
   }
 
-  #giveBack({ requests, upkeep, tried }: GatheredBatch, refusal: Refusal): void {
+  #rejectBatch({ requests, maintenance, tried }: BufferedBatch, rejection: Rejection): void {
     if (tried !== undefined) this.#isTrialOpen = false;
     // Commands that wait behind the batch must not overtake it.
-    const behind = refusal === 'overloaded' ? [] : this.#queue.remove();
+    const behind = rejection === 'overloaded' ? [] : this.#queue.remove();
     for (const reserved of [
-      upkeep,
-      ...[...(tried ?? []).map(({ queued }) => queued), ...behind].map((each) => each.upkeep),
+      maintenance,
+      ...[...(tried ?? []).map(({ queued }) => queued), ...behind].map((each) => each.maintenance),
     ])
-      if (reserved !== undefined) this.#parts.upkeep.settle(reserved);
+      if (reserved !== undefined) this.#parts.maintenance.settle(reserved);
     this.#parts.buckets.forget();
-    for (const request of [...requests, ...behind.map((each) => each.request)]) request?.refuse(refusal);
+    for (const request of [...requests, ...behind.map((each) => each.request)]) request?.refuse(rejection);
   }
 
   #proposeDelayed(nowMs: number): void {
     const { time, hold } = this.#parts;
     while (this.#delayed.length > 0) {
-      if (!time.mayStamp(nowMs) || hold.isHolding(nowMs)) return;
+      if (!time.canTimestamp(nowMs) || hold.isHolding(nowMs)) return;
       const batch = this.#delayed[0]!;
-      if (batch.tried === undefined) stampAgain(batch.payload, time.stamp(nowMs));
-      const refusal = this.#enter(batch, nowMs);
-      if (refusal === 'overloaded') return;
+      if (batch.tried === undefined) rewriteTimestamp(batch.payload, time.nextTimestamp(nowMs));
+      const rejection = this.#enter(batch, nowMs);
+      if (rejection === 'overloaded') return;
       this.#delayed.shift();
       this.#delayedBytes -= batch.payload.length;
-      if (refusal !== undefined) this.#giveBack(batch, refusal);
+      if (rejection !== undefined) this.#rejectBatch(batch, rejection);
     }
   }
 
@@ -300,16 +301,16 @@ export class CommandBatches {
     // The batch cannot take more commands, so the write hold is abandoned without a cut, and the backup retries.
     if (isFull) hold.end();
     if (commandCount === 0 || isFull) return isFull;
-    if (!time.mayStamp(nowMs) || hold.isHolding(nowMs)) return false;
+    if (!time.canTimestamp(nowMs) || hold.isHolding(nowMs)) return false;
     if (this.isFull) return true;
-    const underWay = this.#proposed.length - this.#nextProposed;
-    if (underWay === 0) return true;
-    return underWay === 1 && commandCount >= this.#proposed[this.#nextProposed]!.requests.length;
+    const inFlight = this.#proposed.length - this.#nextProposed;
+    if (inFlight === 0) return true;
+    return inFlight === 1 && commandCount >= this.#proposed[this.#nextProposed]!.requests.length;
   }
 
   /** Records that this entry is a cut. */
   addCut(index: number, term: number, cut: (isDone: boolean) => void): void {
-    const nothing = { requests: [], upkeep: undefined, bucketIds: new Set<number>(), hasScripts: false };
+    const nothing = { requests: [], maintenance: undefined, bucketIds: new Set<number>(), hasScripts: false };
     this.#proposed.push({ ...nothing, index, term, cut });
   }
 
@@ -323,8 +324,12 @@ export class CommandBatches {
    * Records that the batch of an entry has been applied, and how long that took. Also fills in the script replies that were not
    * logged and that only this node has.
    */
-  applied({ hasScripts, requests, upkeep, tried }: ProposedBatch, replies: Reply[], tookMs: number): void {
-    if (upkeep !== undefined) this.#parts.upkeep.settle(upkeep);
+  applied(
+    { hasScripts, requests, maintenance, tried }: ProposedBatch,
+    replies: Reply[],
+    tookMs: number,
+  ): void {
+    if (maintenance !== undefined) this.#parts.maintenance.settle(maintenance);
     if (hasScripts) this.#costs.note(requests, tookMs);
     if (tried !== undefined) this.#closeTrial(tried, replies);
     if (++this.#nextProposed < this.#proposed.length) return;
@@ -332,13 +337,13 @@ export class CommandBatches {
     this.#nextProposed = 0;
   }
 
-  #closeTrial(tried: readonly LoggedCommand[], replies: Reply[]): void {
+  #closeTrial(tried: readonly TrialCommand[], replies: Reply[]): void {
     this.#isTrialOpen = false;
     const outdated = [];
     for (const [i, { queued, evaluation }] of tried.entries()) {
       const reply = replies[1 + i];
       if (reply === TRIAL_OUTDATED) outdated.push(queued);
-      else if (queued.upkeep !== undefined) this.#parts.upkeep.settle(queued.upkeep);
+      else if (queued.maintenance !== undefined) this.#parts.maintenance.settle(queued.maintenance);
       if (reply === REPLY_NOT_LOGGED && evaluation !== undefined) replies[1 + i] = evaluation.reply;
     }
     this.#queue.putBack(outdated);
@@ -350,8 +355,8 @@ export class CommandBatches {
    */
   clear(): () => void {
     const batches = this.#proposed.slice(this.#nextProposed);
-    const gathered = [...this.#delayed.flatMap(({ requests }) => requests), ...this.#requests];
-    for (const { request } of this.#queue.remove()) gathered.push(request);
+    const buffered = [...this.#delayed.flatMap(({ requests }) => requests), ...this.#requests];
+    for (const { request } of this.#queue.remove()) buffered.push(request);
     this.#isTrialOpen = false;
     this.#delayed = [];
     this.#delayedBytes = 0;
@@ -366,7 +371,7 @@ export class CommandBatches {
         cut?.(false);
         for (const request of requests) request?.refuse('leadership-lost');
       }
-      for (const request of gathered) request?.refuse('not-leader');
+      for (const request of buffered) request?.refuse('not-leader');
     };
   }
 }

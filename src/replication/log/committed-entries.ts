@@ -44,7 +44,11 @@ export class CommittedEntries {
     this.#entries = NONE;
     this.#next = 0;
     if (this.#upToIndex <= appliedIndex) return false;
-    this.#entries = this.#log.entries(appliedIndex + 1, this.#upToIndex + 1, LIMITS.maxCommittedBytesPerTurn);
+    this.#entries = this.#log.entries(
+      appliedIndex + 1,
+      this.#upToIndex + 1,
+      LIMITS.maxCommittedBytesPerIteration,
+    );
     return true;
   }
 

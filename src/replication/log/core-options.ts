@@ -17,13 +17,13 @@ function foundingConfiguration(founders: readonly MemberId[]): Configuration {
 
 type CoreOptions = LogCoreOptions & Required<Pick<LogCoreOptions, 'isReserve' | 'mayForget'>>;
 
-export function coreOptionsOf(host: ReplicaHost, start: ReplicaStart, groupLog: GroupLog): CoreOptions {
+export function buildCoreOptions(host: ReplicaHost, start: ReplicaStart, groupLog: GroupLog): CoreOptions {
   const { env, log, memberIds, timing, isInDoubt } = host;
-  const { group, appliedIndex, snapshotIndex = 0, founders, isNewcomer, isDecidedByHand = false } = start;
-  const member = memberIds.memberOf(host.self);
+  const { group, appliedIndex, snapshotIndex = 0, founders, isNewcomer, hasManualFailover = false } = start;
+  const member = memberIds.getMemberId(host.self);
   const isReserve = (candidate: MemberId): boolean => group !== MAP_GROUP && memberIds.isLogMember(candidate);
   const isBusy = (candidate: MemberId): boolean => {
-    const node = memberIds.nodeOf(candidate);
+    const node = memberIds.getNodeId(candidate);
     return node !== undefined && host.busy.isBusy(node, env.clock.monotonicMs());
   };
   const mayForget = (log.syncsLater || isInDoubt) && group !== MAP_GROUP;
@@ -44,12 +44,12 @@ export function coreOptionsOf(host: ReplicaHost, start: ReplicaStart, groupLog: 
     silentMs: (candidate) => {
       // Followers answer heartbeats, so they are silent while their leader is busy.
       if (isBusy(candidate) || isBusy(member)) return 0;
-      const node = memberIds.nodeOf(candidate);
+      const node = memberIds.getNodeId(candidate);
       return node === undefined ? Number.POSITIVE_INFINITY : host.peers.undeliveredMs(node);
     },
     leaderSilenceMs: timing.leaderSilenceMs,
     heartbeatIntervalMs: timing.heartbeatIntervalMs,
-    pace: host.heartbeats,
+    schedule: host.heartbeats,
     leaseReads: timing.leaseReads,
     wallMs: () => env.clock.wallMs(),
     maxClockDrift: MAX_CLOCK_DRIFT,
@@ -58,8 +58,8 @@ export function coreOptionsOf(host: ReplicaHost, start: ReplicaStart, groupLog: 
     maxInflightAppendBytes: timing.maxInflightAppendBytes,
     maxUncommittedBytes: timing.maxUncommittedBytes,
     mayForget,
-    isDecidedByHand,
-    doubtPatienceMs: mayForget && isInDoubt && !isNewcomer ? LIMITS.powerLossPatienceMs : undefined,
+    hasManualFailover,
+    doubtTimeoutMs: mayForget && isInDoubt && !isNewcomer ? LIMITS.powerLossTimeoutMs : undefined,
     random: () => env.random.float(),
     nowMs: env.clock.monotonicMs(),
   };

@@ -6,7 +6,7 @@ import type { NodeId } from '../../protocol/log-core.js';
 import type { ClusterTime } from '../../protocol/time/cluster-time.js';
 import type { ScriptWatch } from '../script-watch.js';
 import type { ReplicaHost } from './replica-host.js';
-import type { SlotMoverHost } from './slot-moves/types.js';
+import type { SlotMigratorHost } from './slot-moves/types.js';
 
 /** Receives the results, for the node's log file. */
 export interface DivergenceListener {
@@ -19,12 +19,12 @@ export interface DivergenceListener {
 }
 
 export interface DataReplicaHost extends ReplicaHost {
-  readonly slots: SlotMoverHost;
+  readonly slots: SlotMigratorHost;
   readonly time: ClusterTime;
   readonly level: NodeLevel;
   readonly scriptWatch: ScriptWatch;
   /** The interval at which members of a group compare their slots; 0: never. */
   readonly compareIntervalMs: number;
   readonly divergence: DivergenceListener;
-  readonly known: Pick<KnownMap, 'bucketsOf' | 'nextBucketId'>;
+  readonly known: Pick<KnownMap, 'bucketsByReplication' | 'nextBucketId'>;
 }

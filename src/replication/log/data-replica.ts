@@ -15,13 +15,13 @@
 
 import { decode } from '../../base/codec.js';
 import { invariant, QuoinError } from '../../base/errors.js';
-import { ownerIdOf, placesOf } from '../../base/key-places.js';
+import { getKeyMapping, toOwnerBucketId } from '../../base/key-places.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import { withoutDoubt } from '../../protocol/doubtful-entry.js';
 import type { LogEntry, NodeId } from '../../protocol/log-core.js';
 import { encodeTick, expiryArguments } from '../../store/batch.js';
 import type { CommandDefinition } from '../../store/command.js';
-import { firstKeyIn } from '../../store/command-keys.js';
+import { findFirstKey } from '../../store/command-keys.js';
 import { TRIAL_OUTDATED } from '../../store/commands/quoin-effects.js';
 import { quoinEvalRo } from '../../store/commands/quoin-eval-ro.js';
 import { CLOCK_BEHIND, type GroupStateMachine } from '../../store/group-state-machine.js';
@@ -34,19 +34,19 @@ import {
   isComparison,
   isCut,
   isSlotEntry,
-  readAdoption,
   readSlotEntry,
+  readSlotImport,
 } from '../../store/slots/slot-entries.js';
 import { SLOT_MISSING, SLOT_MOVED } from '../../store/state-machine.js';
 import { ClockDifference, concernsTimes, translateTimes } from '../../store/times-of-day.js';
 import { isGuarded } from '../../store/trial/entry-guard.js';
 import { EFFECTS_LEVEL } from '../../store/trial/runs-script.js';
 import type { GroupNote } from '../group-note.js';
-import { AnswerGate } from './answer-gate.js';
+import { ReplyGate } from './answer-gate.js';
 import { CommandBatches } from './command-batches.js';
 import type { DataReplicaHost } from './data-replica-host.js';
-import { ExpiryUpkeep } from './expiry-upkeep.js';
-import { GroupRoom } from './group-room.js';
+import { ExpiryMaintenance } from './expiry-upkeep.js';
+import { GroupDiskSpace } from './group-room.js';
 import { LogBuckets } from './log-buckets.js';
 import { LogTime } from './log-time.js';
 import { LongWork } from './long-entries.js';
@@ -55,14 +55,14 @@ import { type PendingRequest, TranslatedRequest } from './pending.js';
 import { RecordRepair } from './record-repair.js';
 import { Replica } from './replica.js';
 import type { ReplicaStart } from './replica-host.js';
-import { type KeyAtVersion, RetentionUpkeep } from './retention-upkeep.js';
+import { type KeyAtVersion, RetentionMaintenance } from './retention-upkeep.js';
 import { readWithScript } from './script-reads.js';
 import { SlotComparison } from './slot-comparison.js';
 import { SlotFetcher } from './slot-fetcher.js';
-import { SlotGiver } from './slot-giver.js';
-import { SlotIntake } from './slot-moves/slot-intake.js';
-import { SLOT_ORDER } from './slot-moves/slot-intake-codec.js';
-import { SlotMover } from './slot-moves/slot-mover.js';
+import { SlotServer } from './slot-giver.js';
+import { SlotImporter } from './slot-moves/slot-intake.js';
+import { SLOT_FETCH_ORDER } from './slot-moves/slot-intake-codec.js';
+import { SlotMigrator } from './slot-moves/slot-mover.js';
 import { SlotWitnesses } from './slot-moves/slot-witnesses.js';
 import type { SlotReplica } from './slot-replica.js';
 import { WriteHold } from './write-hold.js';
@@ -79,25 +79,25 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   declare readonly host: DataReplicaHost;
   readonly machine: GroupStateMachine;
   /** Absent in protocols where every committed entry survives. */
-  readonly #gate: AnswerGate | undefined;
+  readonly #gate: ReplyGate | undefined;
   readonly #time: LogTime;
   readonly #aheadOfCluster = new ClockDifference();
   readonly #batches: CommandBatches;
-  #gatheredReads: PendingRequest[] = [];
+  #bufferedReads: PendingRequest[] = [];
   readonly #buckets: LogBuckets;
-  readonly #expiry: ExpiryUpkeep;
-  readonly #upkeep: RetentionUpkeep;
+  readonly #expiry: ExpiryMaintenance;
+  readonly #maintenance: RetentionMaintenance;
   /** The term in which this node was last seen to lead, and since when. */
   #ledTerm = -1;
   #leadsSinceMs = -1;
-  readonly slotMover: SlotMover;
-  readonly #slotIntake: SlotIntake;
+  readonly slotMigrator: SlotMigrator;
+  readonly #slotImporter: SlotImporter;
   readonly slotFetcher: SlotFetcher;
-  readonly #slotGiver: SlotGiver;
+  readonly #slotServer: SlotServer;
   readonly #longWork = new LongWork(this);
   readonly #hold = new WriteHold();
   readonly #openCuts: OpenCuts;
-  readonly #room: GroupRoom;
+  readonly #diskSpace: GroupDiskSpace;
   readonly slotComparison: SlotComparison;
   readonly recordRepair: RecordRepair;
   entriesApplied = 0;
@@ -114,13 +114,13 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     const { core } = this;
     const { clock } = host.env;
     if (core.primary !== undefined)
-      this.#gate = new AnswerGate({
+      this.#gate = new ReplyGate({
         // An operator who appoints a primary accepts that it lacks entries that only the previous one had.
-        replicasToRead: this.isDecidedByHand ? 0 : 1,
+        replicasToRead: this.hasManualFailover ? 0 : 1,
         log: core.primary,
         replicasAwaited: (bucketId) =>
           replicasAwaited(
-            host.known.bucketsOf(host.protocol.replication).get(bucketId) ??
+            host.known.bucketsByReplication(host.protocol.replication).get(bucketId) ??
               machine.buckets.get(bucketId) ??
               {},
           ),
@@ -128,27 +128,27 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     this.#time = new LogTime(host.time, host.env.clock.monotonicMs());
     this.#time.follow(machine.logTimeMs, host.env.clock.monotonicMs());
     this.#buckets = new LogBuckets(this);
-    this.#upkeep = new RetentionUpkeep(this);
-    this.#expiry = new ExpiryUpkeep(this);
+    this.#maintenance = new RetentionMaintenance(this);
+    this.#expiry = new ExpiryMaintenance(this);
     this.#batches = new CommandBatches(this, {
       time: this.#time,
       level: host.level,
       hold: this.#hold,
-      upkeep: this.#upkeep,
+      maintenance: this.#maintenance,
       buckets: this.#buckets,
     });
     this.#openCuts = new OpenCuts(host.env.clock);
-    this.#room = new GroupRoom(host, this);
-    this.#slotWitnesses = new SlotWitnesses(core, this.isDecidedByHand, clock);
-    this.slotMover = new SlotMover(this, this.#slotWitnesses);
-    this.#slotIntake = new SlotIntake(this);
-    this.#slotGiver = new SlotGiver(this);
+    this.#diskSpace = new GroupDiskSpace(host, this);
+    this.#slotWitnesses = new SlotWitnesses(core, this.hasManualFailover, clock);
+    this.slotMigrator = new SlotMigrator(this, this.#slotWitnesses);
+    this.#slotImporter = new SlotImporter(this);
+    this.#slotServer = new SlotServer(this);
     this.slotFetcher = new SlotFetcher(this);
     this.slotComparison = new SlotComparison(this, this.slotFetcher);
     this.recordRepair = new RecordRepair(this, this.slotFetcher);
   }
 
-  payloadOf(index: number): Buffer | undefined {
+  readPayload(index: number): Buffer | undefined {
     const { groupLog } = this;
     if (index < groupLog.firstIndex() || index > groupLog.lastIndex()) return undefined;
     try {
@@ -170,7 +170,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     if (!this.mayDiverge) return true;
     // A deposed primary may have compacted entries that its group has lost. Their term is lower than that of their replacements.
     const baseIndex = this.groupLog.firstIndex() - 1;
-    return index < baseIndex ? this.termOf(baseIndex) >= term : this.termOf(index) === term;
+    return index < baseIndex ? this.getTerm(baseIndex) >= term : this.getTerm(index) === term;
   }
 
   get areMigrationsCommitted(): boolean {
@@ -181,7 +181,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     const { memberIds } = this.host;
     return this.status()
       .configuration.voters.filter((member) => !memberIds.isLogMember(member))
-      .map((member) => memberIds.nodeOf(member));
+      .map((member) => memberIds.getNodeId(member));
   }
 
   /**
@@ -194,23 +194,23 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     const nodes = this.votersWithData;
     const connected = nodes.filter((node) => node !== undefined && (node === self || peers.connected(node)));
     const held = nodes.filter((node) => node !== undefined && holders.has(node)).length;
-    const majorityOf = (count: number): number => Math.floor(count / 2) + 1;
-    const least = majorityOf(voterCount) - (voterCount - nodes.length);
-    const needed = this.isDecidedByHand
+    const majoritySize = (count: number): number => Math.floor(count / 2) + 1;
+    const least = majoritySize(voterCount) - (voterCount - nodes.length);
+    const needed = this.hasManualFailover
       ? connected.length
-      : Math.max(least, Math.min(majorityOf(nodes.length), connected.length));
+      : Math.max(least, Math.min(majoritySize(nodes.length), connected.length));
     return holders.has(self) && held >= needed;
   }
 
   /** Handles a slot migration message from another group's leader or from a member of this group. */
   receiveSlots(from: NodeId, kind: MessageKind, body: Buffer): void {
-    if (kind === MESSAGE.slotsComing) {
-      if (!this.failed) this.guard(() => this.#slotIntake.ordered(from, decode(SLOT_ORDER, body)));
+    if (kind === MESSAGE.incomingSlots) {
+      if (!this.failed) this.guard(() => this.#slotImporter.ordered(from, decode(SLOT_FETCH_ORDER, body)));
       return;
     }
     // Messages that arrive too early are ignored, because they are repeated.
     if (this.failed || this.stateMissing || !this.leadsSlots) return;
-    this.slotMover.receive(from, kind, body, this.host.env.clock.monotonicMs());
+    this.slotMigrator.receive(from, kind, body, this.host.env.clock.monotonicMs());
   }
 
   /**
@@ -225,14 +225,14 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   receiveSlotTransfer(from: NodeId, kind: MessageKind, body: Buffer): void {
     if (this.failed) return;
     this.guard(() => {
-      if (kind === MESSAGE.slotQuestion) this.#slotGiver.asked(from, body);
+      if (kind === MESSAGE.slotRequest) this.#slotServer.handleRequest(from, body);
       else if (kind === MESSAGE.slotChunk) {
-        this.slotFetcher.chunkCame(from, body);
-        this.#slotIntake.chunkCame(from, body);
+        this.slotFetcher.onChunk(from, body);
+        this.#slotImporter.onChunk(from, body);
       } else {
-        this.#slotGiver.acknowledged(from, body);
-        this.slotFetcher.reassured(from, body);
-        this.#slotIntake.reassured(from, body);
+        this.#slotServer.acknowledged(from, body);
+        this.slotFetcher.onKeepalive(from, body);
+        this.#slotImporter.onKeepalive(from, body);
       }
     });
   }
@@ -241,13 +241,13 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     if (!this.failed) this.slotComparison.receive(from, body, this.leading);
   }
 
-  override get restOfState(): SlotFetcher {
+  override get stateRemainder(): SlotFetcher {
     return this.slotFetcher;
   }
 
-  override stateGoes(): void {
-    this.#slotGiver.endAll();
-    this.#slotWitnesses.stateGoes();
+  override onStateDiscarded(): void {
+    this.#slotServer.endAll();
+    this.#slotWitnesses.onStateDiscarded();
     this.#longWork.rejectReads();
   }
 
@@ -255,21 +255,22 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     if (!this.failed) this.guard(() => this.recordRepair.receive(from, kind, body));
   }
 
-  protected override get isWhole(): boolean {
+  protected override get isComplete(): boolean {
     return this.machine.missingSlots.size === 0;
   }
 
   override get shortfall(): string | undefined {
-    const slots = this.#slotIntake.awaitedCount + (this.isNobodyBetter ? 0 : this.machine.missingSlots.size);
+    const slots =
+      this.#slotImporter.awaitedCount + (this.hasNoBetterSource ? 0 : this.machine.missingSlots.size);
     return slots === 0 ? super.shortfall : `waits for the keys of ${slots} slots`;
   }
 
-  protected override get isNobodyBetter(): boolean {
-    return this.isWhole || this.slotFetcher.isNobodyBetter;
+  protected override get hasNoBetterSource(): boolean {
+    return this.isComplete || this.slotFetcher.hasNoBetterSource;
   }
 
-  override hasAllOf(node: NodeId): boolean {
-    return this.slotFetcher.hasAllOf(node) && this.recordRepair.hasNothingFor(node);
+  override hasAllDataFor(node: NodeId): boolean {
+    return this.slotFetcher.hasAllDataFor(node) && this.recordRepair.hasNothingFor(node);
   }
 
   /** Writes and blocked clients wait only on a member that proposes. Reads may wait on any member. */
@@ -285,7 +286,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     super.applyCommitted();
     if (this.failed) return;
     // Commands that were collected in the meantime can be proposed now.
-    if (this.appliedIndex > appliedBefore && this.#batches.isWaiting) this.host.pump.markDirty(this);
+    if (this.appliedIndex > appliedBefore && this.#batches.isWaiting) this.host.driver.markDirty(this);
     this.#gate?.release();
     if (this.#haveSlotsChanged) this.#slotsChanged();
     this.guard(() => this.slotFetcher.applied());
@@ -308,7 +309,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   #slotsChanged(): void {
     if (this.leading && !this.#slotWitnesses.isSettled) return;
     this.#haveSlotsChanged = false;
-    this.guard(() => this.slotMover.applied(this.leading));
+    this.guard(() => this.slotMigrator.applied(this.leading));
     // Members learn with the next entry that this one is committed, and requests are waiting for them.
     if (this.leading && this.machine.slotTable.hasLeaving) this.moveOn();
     this.host.slots.slotsChanged();
@@ -316,7 +317,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
 
   /** Called when a replica of this node has applied an entry about slots, which may be migrating to this group. */
   followSlots(): void {
-    if (this.isReady) this.guard(() => this.#slotIntake.tick(this.host.env.clock.monotonicMs()));
+    if (this.isReady) this.guard(() => this.#slotImporter.tick(this.host.env.clock.monotonicMs()));
   }
 
   proposeSlots(payload: Buffer): boolean {
@@ -326,7 +327,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     // Incoming slots may contain records that need the cluster's level, so the log is raised to it first.
     if (isSlotEntry(payload) && !this.#raiseLevel(nowMs)) return false;
     const { accepted } = this.core.propose(payload, nowMs);
-    this.host.pump.markDirty(this);
+    this.host.driver.markDirty(this);
     return accepted;
   }
 
@@ -338,24 +339,26 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     const { inUse } = this.host.level;
     if (this.machine.level >= inUse) return true;
     this.#nextRaiseMs = nowMs + RAISE_AGAIN_MS;
-    return this.#time.mayStamp(nowMs) && this.proposeSlots(encodeTick(this.#time.stamp(nowMs), inUse));
+    return (
+      this.#time.canTimestamp(nowMs) && this.proposeSlots(encodeTick(this.#time.nextTimestamp(nowMs), inUse))
+    );
   }
 
   protected override moveOn(): void {
     const nowMs = this.host.env.clock.monotonicMs();
-    if (this.#time.mayStamp(nowMs)) this.proposeSlots(encodeTick(this.#time.stamp(nowMs)));
+    if (this.#time.canTimestamp(nowMs)) this.proposeSlots(encodeTick(this.#time.nextTimestamp(nowMs)));
   }
 
   /** Stops proposing for `forMs` (`write-hold.ts`). Returns false if that is not possible now. */
   holdWrites(name: string, forMs: number): boolean {
     const nowMs = this.host.env.clock.monotonicMs();
-    if (!this.leading || this.failed || this.stateMissing || !this.#time.mayStamp(nowMs)) return false;
+    if (!this.leading || this.failed || this.stateMissing || !this.#time.canTimestamp(nowMs)) return false;
     return this.#hold.begin(name, nowMs, forMs);
   }
 
   /** Ends a hold without a cut. */
   releaseWrites(name: string): void {
-    if (this.#hold.take(name, this.host.env.clock.monotonicMs())) this.host.pump.markDirty(this);
+    if (this.#hold.take(name, this.host.env.clock.monotonicMs())) this.host.driver.markDirty(this);
   }
 
   /**
@@ -365,8 +368,10 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   cut(name: string, done: (aheadMs: number | undefined) => void): void {
     const nowMs = this.host.env.clock.monotonicMs();
     const isHeld = !this.failed && this.#hold.take(name, nowMs);
-    const outcome = isHeld ? this.core.propose(encodeTick(this.#time.stamp(nowMs)), nowMs) : undefined;
-    this.host.pump.markDirty(this);
+    const outcome = isHeld
+      ? this.core.propose(encodeTick(this.#time.nextTimestamp(nowMs)), nowMs)
+      : undefined;
+    this.host.driver.markDirty(this);
     if (outcome?.accepted !== true) {
       done(undefined);
       return;
@@ -387,7 +392,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
       (payload) => this.core.propose(payload, nowMs),
       (isDone) => done(isDone ? this.#aheadOfClusterMs : undefined),
     );
-    this.host.pump.markDirty(this);
+    this.host.driver.markDirty(this);
   }
 
   get isLogApplied(): boolean {
@@ -405,7 +410,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   }
 
   get pendingRequests(): number {
-    return this.#batches.requestCount + this.#gatheredReads.length;
+    return this.#batches.requestCount + this.#bufferedReads.length;
   }
 
   /** Size of the data that must be written and applied before a new request. */
@@ -414,12 +419,12 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   }
 
   /** Accepts a request for the log. It is answered or rejected later. */
-  enqueue(asked: PendingRequest): void {
+  enqueue(original: PendingRequest): void {
     if (!this.accepts) {
-      asked.refuse('not-leader');
+      original.refuse('not-leader');
       return;
     }
-    const request = this.#onLogTime(asked);
+    const request = this.#onLogTime(original);
     const { bucketId } = request;
     if (!this.machine.buckets.has(bucketId)) {
       if (!this.#buckets.open(bucketId)) {
@@ -428,18 +433,18 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
       }
       // Nothing has been written to the bucket yet, so the order of the log decides which writes the read sees.
       this.#takeForLog(request);
-    } else if (this.machine.lacksSlotOf(request)) {
+    } else if (this.machine.isSlotMissing(request)) {
       request.refuse('moved');
-    } else if (!this.#room.takes(request)) {
+    } else if (!this.#diskSpace.takes(request)) {
       request.refuse('no-room');
     } else if (request.definition.isWrite && this.#gate?.lacksReplicas(request.bucketId) === true) {
       request.refuse('no-replicas');
     } else if (request.throughLog) {
       this.#takeForLog(request);
     } else {
-      this.#gatheredReads.push(request);
+      this.#bufferedReads.push(request);
     }
-    this.host.pump.markDirty(this);
+    this.host.driver.markDirty(this);
   }
 
   /** Serves a linearizable read from this replica, whether it leads or not. */
@@ -448,8 +453,8 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
       request.refuse('not-leader');
       return;
     }
-    this.#gatheredReads.push(this.#onLogTime(request));
-    this.host.pump.markDirty(this);
+    this.#bufferedReads.push(this.#onLogTime(request));
+    this.host.driver.markDirty(this);
   }
 
   /** Difference between this log's time and cluster time. */
@@ -471,34 +476,34 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
    * Answers from this replica's state if it shows everything that was acknowledged `maxStalenessMs` ago. Only this node's clock
    * matters, because a state that has reached the leader's commit index is at least as recent as the request for that index.
    */
-  readRecent(asked: PendingRequest, maxStalenessMs: number): void {
+  readRecent(original: PendingRequest, maxStalenessMs: number): void {
     const { clock } = this.host.env;
     const [nowMs, wallMs] = [clock.monotonicMs(), clock.wallMs()];
     const { index, atMs, atWallMs } = this.#confirmed;
     // Monotonic time may stop while the machine is suspended.
     const isRecent = Math.max(nowMs - atMs, Math.abs(wallMs - atWallMs)) <= maxStalenessMs;
-    const isReady = !this.failed && !this.stateMissing && this.machine.buckets.has(asked.bucketId);
+    const isReady = !this.failed && !this.stateMissing && this.machine.buckets.has(original.bucketId);
     // A replaced state may be older than the confirmed one.
     if (isReady && isRecent && this.appliedIndex >= index) {
-      this.serveRead(this.#onLogTime(asked));
+      this.serveRead(this.#onLogTime(original));
       return;
     }
-    const { definition, args } = asked;
+    const { definition, args } = original;
     const restore = (reply: Reply): Reply => {
       if (nowMs > this.#confirmed.atMs)
         this.#confirmed = { index: this.appliedIndex, atMs: nowMs, atWallMs: wallMs };
       return reply;
     };
-    this.enqueueFollowerRead(new TranslatedRequest(asked, { definition, args, restore }));
+    this.enqueueFollowerRead(new TranslatedRequest(original, { definition, args, restore }));
   }
 
   /** Answers from the current state of this replica, regardless of its age. */
-  readStale(asked: PendingRequest): void {
-    if (this.failed || this.stateMissing || !this.machine.buckets.has(asked.bucketId)) {
-      asked.refuse('not-leader');
+  readStale(original: PendingRequest): void {
+    if (this.failed || this.stateMissing || !this.machine.buckets.has(original.bucketId)) {
+      original.refuse('not-leader');
       return;
     }
-    const request = this.#onLogTime(asked);
+    const request = this.#onLogTime(original);
     if (this.#longWork.isShort(request)) this.#serveStale(request);
     else this.#longWork.deferRead(request, () => this.#serveStale(request));
   }
@@ -506,7 +511,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   #serveStale(request: PendingRequest): void {
     const reply = this.#read(request, this.machine.logTimeMs);
     if (reply === CLOCK_BEHIND || this.#isMoved(request, reply)) request.refuse('not-leader');
-    else request.answer(reply);
+    else request.respond(reply);
   }
 
   /** Returns `CLOCK_BEHIND` when the read has to go through the log. */
@@ -517,18 +522,18 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     return readWithScript(this.machine, this.host.scriptWatch, request, nowMs);
   }
 
-  protected override proposeGathered(nowMs: number): void {
-    if (this.#gatheredReads.length > 0) {
-      const reads = this.#gatheredReads;
-      this.#gatheredReads = [];
+  protected override proposeBuffered(nowMs: number): void {
+    if (this.#bufferedReads.length > 0) {
+      const reads = this.#bufferedReads;
+      this.#bufferedReads = [];
       this.registerReads(reads, nowMs);
     }
     this.#batches.propose(nowMs);
   }
 
-  #answer(request: PendingRequest, reply: Reply, index: number): void {
-    if (this.#gate === undefined) this.#openCuts.answer(request, reply);
-    else this.#gate.answer(request, reply, index);
+  #respond(request: PendingRequest, reply: Reply, index: number): void {
+    if (this.#gate === undefined) this.#openCuts.respond(request, reply);
+    else this.#gate.respond(request, reply, index);
   }
 
   /** Returns whether the request was answered without the slots that it concerns. */
@@ -544,10 +549,10 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     const { payload } = entry;
     if (this.#longWork.hasReads) return false;
     if (!isSlotEntry(payload)) return this.#longWork.mayApply(payload, this.#batches.of(entry) !== undefined);
-    const adoption = readAdoption(payload);
-    if (adoption === undefined) return true;
-    this.#slotIntake.prepareAdoption(adoption);
-    return !this.isDecidedByHand || !this.#slotIntake.mustWaitFor(adoption);
+    const slotImport = readSlotImport(payload);
+    if (slotImport === undefined) return true;
+    this.#slotImporter.prepareSlotImport(slotImport);
+    return !this.hasManualFailover || !this.#slotImporter.mustWaitFor(slotImport);
   }
 
   protected override applyEntry(entry: LogEntry): void {
@@ -568,14 +573,14 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
       return;
     }
     const batch = this.#batches.of(entry);
-    if (this.#upkeep.isNeeded) this.#noteUseTime();
+    if (this.#maintenance.isNeeded) this.#noteUseTime();
     const { clock } = this.host.env;
     const beganMs = clock.monotonicMs();
     if (this.core.shared !== undefined && isGuarded(entry.payload)) this.noteScript(beganMs);
     const replies = this.machine.apply(entry.index, entry.payload, batch !== undefined);
     const tookMs = clock.monotonicMs() - beganMs;
     this.entriesApplied++;
-    if (this.#upkeep.isNeeded) this.#upkeep.tidy();
+    if (this.#maintenance.isNeeded) this.#maintenance.compact();
     if (batch === undefined) return;
     this.#batches.applied(batch, replies, tookMs);
     batch.cut?.(true);
@@ -587,8 +592,8 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
       if (request === undefined || replies[i] === TRIAL_OUTDATED) continue;
       if (this.#isMoved(request, replies[i]!))
         request.refuse(replies[i] === SLOT_MISSING && request.definition.isWrite ? 'missing' : 'moved');
-      else if (replies[i] === SOURCE_FORGOTTEN) this.#takeAgain(request);
-      else this.#answer(request, replies[i]!, entry.index);
+      else if (replies[i] === SOURCE_FORGOTTEN) this.#requeue(request);
+      else this.#respond(request, replies[i]!, entry.index);
     }
     this.#buckets.applied();
   }
@@ -603,27 +608,27 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     const { definition, bucketId, args } = request;
     if (!this.machine.buckets.has(bucketId)) {
       if (this.#buckets.isDropped(bucketId))
-        request.answer(ErrorReply.of('UNKNOWN_BUCKET', 'the bucket was dropped'));
+        request.respond(ErrorReply.of('UNKNOWN_BUCKET', 'the bucket was dropped'));
       else request.refuse('behind');
       return;
     }
-    if (this.#upkeep.isNeeded) this.#noteUseTime();
+    if (this.#maintenance.isNeeded) this.#noteUseTime();
     const nowMs = this.#time.at(this.host.env.clock.monotonicMs());
     const reply = this.#read(request, nowMs);
     if (reply !== CLOCK_BEHIND) {
       if (this.#isMoved(request, reply)) request.refuse('moved');
-      else if (this.#gate === undefined) this.#openCuts.answer(request, reply);
-      else if (this.leading) this.#gate.answerRead(request, reply);
-      else this.#gate.answerHere(request, reply, this.appliedIndex);
+      else if (this.#gate === undefined) this.#openCuts.respond(request, reply);
+      else if (this.leading) this.#gate.respondToRead(request, reply);
+      else this.#gate.respondAsFollower(request, reply, this.appliedIndex);
       return;
     }
     if (!this.accepts) {
       request.refuse('not-leader');
       return;
     }
-    this.#upkeep.removeIdle(bucketId, this.machine.idleMet);
+    this.#maintenance.removeIdle(bucketId, this.machine.idleKeysFound);
     this.#addToLog(request, definition, args);
-    this.host.pump.markDirty(this);
+    this.host.driver.markDirty(this);
   }
 
   override refuseRead(request: PendingRequest): void {
@@ -638,10 +643,10 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   protected override refusePending(): void {
     const refuseAll = this.#batches.clear();
     this.#buckets.forget();
-    this.#upkeep.forget();
+    this.#maintenance.forget();
     this.#hold.end();
     this.#openCuts.lost();
-    this.#gate?.giveBack();
+    this.#gate?.rejectAll();
     this.#longWork.rejectReads();
     refuseAll();
   }
@@ -650,18 +655,18 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     this.machine.release();
   }
 
-  override encodeHead(): Buffer {
-    return this.machine.encodeHead();
+  override encodeMetadata(): Buffer {
+    return this.machine.encodeMetadata();
   }
 
   override note(): GroupNote {
     const note = super.note();
-    this.machine.feed.mark(note.head);
+    this.machine.feed.mark(note.metadata);
     return note;
   }
 
-  override replaceState(head: Buffer): Fingerprints {
-    return this.machine.replaceState(head);
+  override replaceState(metadata: Buffer): Fingerprints {
+    return this.machine.replaceState(metadata);
   }
 
   protected override resetState(): void {
@@ -673,58 +678,59 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     return this.machine.slotArrivals.current !== undefined;
   }
 
-  override get isAtRest(): boolean {
-    return super.isAtRest && !this.slotFetcher.isBusy && !this.#slotIntake.isBusy && !this.#slotGiver.isBusy;
+  override get isIdle(): boolean {
+    return super.isIdle && !this.slotFetcher.isBusy && !this.#slotImporter.isBusy && !this.#slotServer.isBusy;
   }
 
   override get nextDueMs(): number {
-    const hasUpkeep = this.leading && (this.machine.mayExpire || this.#upkeep.isNeeded);
-    return hasUpkeep ? Math.min(super.nextDueMs, this.#expiry.nextDueMs) : super.nextDueMs;
+    const hasMaintenance = this.leading && (this.machine.mayExpire || this.#maintenance.isNeeded);
+    return hasMaintenance ? Math.min(super.nextDueMs, this.#expiry.nextDueMs) : super.nextDueMs;
   }
 
   override tick(nowMs: number): void {
     this.#time.follow(this.machine.logTimeMs, nowMs);
     super.tick(nowMs);
-    if (this.#upkeep.isNeeded && !this.failed && !this.stateMissing) this.guard(() => this.#upkeep.tidy());
+    if (this.#maintenance.isNeeded && !this.failed && !this.stateMissing)
+      this.guard(() => this.#maintenance.compact());
     if (this.failed) return;
-    if (this.#batches.isWaiting || this.#slotIntake.awaitedCount > 0) this.host.pump.markDirty(this);
+    if (this.#batches.isWaiting || this.#slotImporter.awaitedCount > 0) this.host.driver.markDirty(this);
     this.machine.isAlone = this.otherMembers().length === 0;
-    if (!this.leading) this.slotMover.rest();
+    if (!this.leading) this.slotMigrator.reset();
     this.guard(() => {
       this.recordRepair.tick(nowMs);
       this.slotFetcher.tick(nowMs);
-      this.#slotGiver.tick(nowMs);
-      this.#slotIntake.tick(nowMs);
+      this.#slotServer.tick(nowMs);
+      this.#slotImporter.tick(nowMs);
     });
   }
 
   protected override lead(nowMs: number): void {
     if (this.slotFetcher.shouldHandOver(nowMs)) this.handOverToAny(nowMs);
-    this.#gate?.look(this.status(), nowMs);
-    if (this.#mayMoveSlots) this.slotMover.lead(nowMs);
+    this.#gate?.updateReachability(this.status(), nowMs);
+    if (this.#mayMoveSlots) this.slotMigrator.lead(nowMs);
     this.slotComparison.lead(nowMs);
     if (nowMs >= this.#nextRaiseMs) this.#raiseLevel(nowMs);
     this.#buckets.followMap();
-    if (this.#upkeep.isNeeded) this.#upkeep.tick(this.#noteUseTime());
+    if (this.#maintenance.isNeeded) this.#maintenance.tick(this.#noteUseTime());
     this.#expiry.tick(nowMs, this.#time.at(nowMs));
   }
 
   /** Adds a command of the leader itself to the next entry. */
   addControl(bucketId: number, definition: CommandDefinition, args: readonly Buffer[]): void {
     this.#batches.addControl(bucketId, definition, args);
-    if (this.#batches.isFull) this.proposeGathered(this.host.env.clock.monotonicMs());
+    if (this.#batches.isFull) this.proposeBuffered(this.host.env.clock.monotonicMs());
   }
 
   /** `definition`: a command that removes keys when they still have their versions. */
   addRemovals(bucketId: number, definition: CommandDefinition, keys: readonly KeyAtVersion[]): void {
-    const bucket = this.machine.buckets.get(ownerIdOf(bucketId));
+    const bucket = this.machine.buckets.get(toOwnerBucketId(bucketId));
     if (bucket === undefined) return;
-    const places = placesOf({ ...bucket, id: bucketId });
-    this.addControl(bucketId, definition, expiryArguments(keys, places));
+    const placement = getKeyMapping({ ...bucket, id: bucketId });
+    this.addControl(bucketId, definition, expiryArguments(keys, placement));
   }
 
   /** Queues a script again whose source was forgotten, so that the next entry carries the source. */
-  #takeAgain(request: PendingRequest): void {
+  #requeue(request: PendingRequest): void {
     if (this.accepts) this.#takeForLog(request);
     else request.refuse('not-leader');
   }
@@ -732,11 +738,11 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   #takeForLog(request: PendingRequest): void {
     const tooLarge = this.#longWork.checkSize(request);
     if (tooLarge !== undefined) {
-      request.answer(tooLarge);
+      request.respond(tooLarge);
       return;
     }
-    if (this.#upkeep.isNeeded || this.machine.isFull(request.bucketId)) {
-      const admission = this.#upkeep.admit(
+    if (this.#maintenance.isNeeded || this.machine.isFull(request.bucketId)) {
+      const admission = this.#maintenance.admit(
         request,
         this.#noteUseTime(),
         this.#batches.isEvaluated(request.definition, request.args),
@@ -746,7 +752,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
         return;
       }
       if (admission === 'denied') {
-        const key = firstKeyIn(request.definition, request.args);
+        const key = findFirstKey(request.definition, request.args);
         this.#addToLog(request, DENY, key === undefined ? [] : [key]);
         return;
       }
@@ -773,6 +779,6 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
 
   #addToLog(request: PendingRequest, definition: CommandDefinition, args: readonly Buffer[]): void {
     this.#batches.add(request, definition, args);
-    if (this.#batches.isFull) this.proposeGathered(this.host.env.clock.monotonicMs());
+    if (this.#batches.isFull) this.proposeBuffered(this.host.env.clock.monotonicMs());
   }
 }

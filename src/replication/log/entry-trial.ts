@@ -8,7 +8,7 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import type { BucketCommand } from '../../store/command.js';
-import { firstKeyIn } from '../../store/command-keys.js';
+import { findFirstKey } from '../../store/command-keys.js';
 import { quoinEffects } from '../../store/commands/quoin-effects.js';
 import type { GroupStateMachine } from '../../store/group-state-machine.js';
 import { ErrorReply } from '../../store/reply.js';
@@ -16,8 +16,8 @@ import type { Evaluation, Trial } from '../../store/trial/trial.js';
 import { scriptEnded } from '../../store/trial/trial-state.js';
 import { sizeOfArguments } from '../request.js';
 import { type Deadline, QUICK_SCRIPT_MS, type ScriptTier, type ScriptWatch } from '../script-watch.js';
-import type { PendingRequest, Refusal } from './pending.js';
-import type { BatchUpkeep } from './retention-upkeep.js';
+import type { PendingRequest, Rejection } from './pending.js';
+import type { BatchMaintenance } from './retention-upkeep.js';
 
 /** No further command is tried after this time, because heartbeats and other groups wait. */
 const TRIAL_MS = QUICK_SCRIPT_MS / 2;
@@ -28,34 +28,34 @@ const STALLED = ErrorReply.of(
   `the script was ended because ${DID_NOT_STOP}; it has changed nothing on this node`,
 );
 
-export interface QueuedCommand extends BucketCommand {
+export interface QueuedLogCommand extends BucketCommand {
   /** A command that the node proposes itself has no request. */
   readonly request: PendingRequest | undefined;
   /** The memory that is reserved for the command, until it is applied or rejected. */
-  upkeep: BatchUpkeep | undefined;
+  maintenance: BatchMaintenance | undefined;
   readonly sizeBytes: number;
   readonly hasScript: boolean;
   tier: ScriptTier;
 }
 
 /** A queued command in the form in which it is logged. */
-export interface LoggedCommand extends Pick<BucketCommand, 'definition' | 'args'> {
-  readonly queued: QueuedCommand;
+export interface TrialCommand extends Pick<BucketCommand, 'definition' | 'args'> {
+  readonly queued: QueuedLogCommand;
   readonly evaluation?: Evaluation;
 }
 
 /** A queued command that does not enter the log. */
 export interface RejectedCommand {
-  readonly queued: QueuedCommand;
-  readonly reason: Refusal | ErrorReply;
+  readonly queued: QueuedLogCommand;
+  readonly reason: Rejection | ErrorReply;
 }
 
-export function asLogged(queued: QueuedCommand): LoggedCommand {
+export function asLogged(queued: QueuedLogCommand): TrialCommand {
   return { queued, definition: queued.definition, args: queued.args };
 }
 
 export class EntryTrial {
-  readonly logged: LoggedCommand[] = [];
+  readonly logged: TrialCommand[] = [];
   readonly rejected: RejectedCommand[] = [];
   readonly #machine: GroupStateMachine;
   readonly #watch: ScriptWatch;
@@ -82,7 +82,7 @@ export class EntryTrial {
     return this.logged.length + this.rejected.length;
   }
 
-  run(commands: readonly QueuedCommand[]): void {
+  run(commands: readonly QueuedLogCommand[]): void {
     const scriptsEnd = commands.findLastIndex(({ hasScript }) => hasScript) + 1;
     const outcome = this.#watch.run(this.#deadline, () => {
       while (this.count < scriptsEnd && this.#tryNext(commands[this.count]!));
@@ -94,16 +94,16 @@ export class EntryTrial {
   }
 
   /** Returns whether further commands can be tried. */
-  #tryNext(queued: QueuedCommand): boolean {
+  #tryNext(queued: QueuedLogCommand): boolean {
     const { request, definition, args, hasScript } = queued;
     if (!hasScript && !definition.isWrite) return this.#log(asLogged(queued));
-    const key = request && firstKeyIn(definition, args);
+    const key = request && findFirstKey(definition, args);
     if (request !== undefined && key !== undefined) {
       if (!this.#machine.servesSlot(queued)) {
         this.rejected.push({ queued, reason: 'moved' });
         return true;
       }
-      if (this.#machine.hasOutcome(request.stamp))
+      if (this.#machine.hasOutcome(request.requestId))
         return this.#log({ queued, definition: quoinEffects, args: [key] });
     }
     if (this.#deadline.restart() > TRIAL_MS && this.count > 0) return false;
@@ -114,7 +114,7 @@ export class EntryTrial {
     return this.#log(asLogged(queued)) && isKnown;
   }
 
-  #evaluate(queued: QueuedCommand, position: number): boolean {
+  #evaluate(queued: QueuedLogCommand, position: number): boolean {
     const evaluation = this.#trial.evaluate(queued, position);
     if (evaluation === undefined) {
       this.rejected.push({ queued, reason: 'moved' });
@@ -135,18 +135,18 @@ export class EntryTrial {
     return this.#logEffects(queued, evaluation) && evaluation.isComplete;
   }
 
-  #logEffects(queued: QueuedCommand, evaluation: Evaluation): boolean {
+  #logEffects(queued: QueuedLogCommand, evaluation: Evaluation): boolean {
     return this.#log({ queued, definition: quoinEffects, args: evaluation.args, evaluation });
   }
 
   /** Returns whether the entry has capacity for more. */
-  #log(command: LoggedCommand): boolean {
+  #log(command: TrialCommand): boolean {
     this.#sizeBytes += sizeOfArguments(command.args);
     this.logged.push(command);
     return this.#sizeBytes < LIMITS.maxEntryBytes;
   }
 
-  #interrupted(queued: QueuedCommand | undefined, hasHung: boolean): void {
+  #interrupted(queued: QueuedLogCommand | undefined, hasHung: boolean): void {
     this.#machine.scripts.resetEngine();
     if (queued === undefined) return;
     const hash = this.#trial.lastScript;

@@ -1,5 +1,5 @@
 /** The leader's search for keys that have expired. Their removal goes through the log. */
-import { TOKEN_END } from '../../base/slots.js';
+import { KEY_HASH_END } from '../../base/slots.js';
 import type { GroupStateMachine } from '../../store/group-state-machine.js';
 import { registeredCommand } from '../../store/registry.js';
 import type { KeyAtVersion, RemovingReplica } from './retention-upkeep.js';
@@ -9,10 +9,10 @@ const KEYS_PER_ROUND = 512;
 
 const EXPIRE = registeredCommand('quoin.expire');
 
-export class ExpiryUpkeep {
+export class ExpiryMaintenance {
   readonly #replica: RemovingReplica;
   readonly #machine: Pick<GroupStateMachine, 'findExpired'>;
-  #nextToken = 0;
+  #nextKeyHash = 0;
   nextDueMs = 0;
 
   constructor(replica: RemovingReplica) {
@@ -25,8 +25,8 @@ export class ExpiryUpkeep {
     if (nowMs < this.nextDueMs) return;
     this.nextDueMs = nowMs + INTERVAL_MS;
     const found = new Map<number, KeyAtVersion[]>();
-    this.#nextToken = this.#machine.findExpired(
-      this.#nextToken,
+    this.#nextKeyHash = this.#machine.findExpired(
+      this.#nextKeyHash,
       KEYS_PER_ROUND,
       logTimeMs,
       (bucketId, key, version) => {
@@ -35,7 +35,7 @@ export class ExpiryUpkeep {
         else keys.push({ key, version });
       },
     );
-    if (this.#nextToken >= TOKEN_END) this.#nextToken = 0;
+    if (this.#nextKeyHash >= KEY_HASH_END) this.#nextKeyHash = 0;
     for (const [bucketId, keys] of found) this.#replica.addRemovals(bucketId, EXPIRE, keys);
   }
 }

@@ -14,16 +14,16 @@ import { type Codec, decode, text, variants, varint } from '../../base/codec.js'
 import { QuoinError } from '../../base/errors.js';
 import type { KnownMap } from '../../cluster/known-map.js';
 import { keepsLogsFor } from '../../cluster/logs.js';
-import { type GroupDescription, isDecidedByHand } from '../../cluster/map.js';
+import { type GroupDescription, hasManualFailover } from '../../cluster/map.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
 import type { LastEntry, NodeId } from '../../protocol/log-core.js';
-import type { Conditions } from '../conditions.js';
-import type { Pump } from '../pump.js';
+import type { ConditionWaiter } from '../conditions.js';
+import type { Driver } from '../pump.js';
 import type { MessageReceiver } from '../runtime.js';
 import type { DataReplica } from './data-replica.js';
 import type { Leaders } from './leaders.js';
-import { logNumberOf } from './log-protocol.js';
+import { toLogNumber } from './log-protocol.js';
 import { PRIMARY } from './primary-protocol.js';
 import type { ReplicatedLogs } from './replicated-logs.js';
 
@@ -45,9 +45,9 @@ const failoverMessage: Codec<FailoverMessage> = variants('kind', {
 });
 
 /** How long members have to report the ends of their logs. */
-const ANSWER_MS = 1000;
+const RESPONSE_TIMEOUT_MS = 1000;
 /** How often members check whether their group needs a successor. */
-const LOOK_MS = 1000;
+const CHECK_INTERVAL_MS = 1000;
 /** How long a successor may take to receive missing entries and to become known as the leader. */
 const CHANGE_MS = 10_000;
 const HOLD_NAME = 'failover';
@@ -58,8 +58,8 @@ export interface FailoversHost {
   readonly known: KnownMap;
   readonly logs: ReplicatedLogs;
   readonly leaders: Leaders;
-  readonly conditions: Conditions;
-  readonly pump: Pump;
+  readonly conditions: ConditionWaiter;
+  readonly driver: Driver;
 }
 
 export class Failovers implements MessageReceiver {
@@ -67,7 +67,7 @@ export class Failovers implements MessageReceiver {
   readonly #host: FailoversHost;
   /** The log ends that were reported, by log and member. Undefined means that the member has no state. */
   readonly #ends = new Map<number, Map<NodeId, LastEntry | undefined>>();
-  #nextLookMs = 0;
+  #nextCheckMs = 0;
 
   constructor(host: FailoversHost) {
     this.#host = host;
@@ -77,59 +77,60 @@ export class Failovers implements MessageReceiver {
    * Returns the primary of a group as far as this node knows. Returns undefined if there is none, or if no bucket uses primary
    * replication.
    */
-  primaryOf(group: number): NodeId | undefined {
-    return this.#host.leaders.of(logNumberOf(PRIMARY, group));
+  getPrimary(group: number): NodeId | undefined {
+    return this.#host.leaders.of(toLogNumber(PRIMARY, group));
   }
 
   /** Resolves with the new primary of the group. Without `to`, the most up-to-date member replaces a primary that is gone. */
   async order(group: number, to?: NodeId): Promise<NodeId> {
-    const description = this.#descriptionOf(group);
+    const description = this.#getGroupDescription(group);
     const { members } = description;
     if (to !== undefined && !members.includes(to))
       throw new QuoinError(
         'WRONG_ARGUMENTS',
         `${to} does not belong to group ${group}: ${members.join(', ')}`,
       );
-    const log = logNumberOf(PRIMARY, group);
-    const present = this.#host.leaders.of(log);
-    const isUp = present !== undefined && this.#isUp(present);
-    if (!isUp || (await this.#lacksState(log, present))) {
-      if (isDecidedByHand(description))
-        this.#tell(await this.#mostUpToDate(log, members), log, { kind: 'lead' });
-      await this.#primaryAmong(log, group, (node) => node !== present || (!isUp && this.#isUp(node)));
+    const log = toLogNumber(PRIMARY, group);
+    const current = this.#host.leaders.of(log);
+    const isUp = current !== undefined && this.#isUp(current);
+    if (!isUp || (await this.#lacksState(log, current))) {
+      if (hasManualFailover(description))
+        this.#send(await this.#mostUpToDate(log, members), log, { kind: 'lead' });
+      await this.#primaryAmong(log, group, (node) => node !== current || (!isUp && this.#isUp(node)));
     } else if (to === undefined)
       throw new QuoinError(
         'CONDITION_FAILED',
-        `${present} is the primary of group ${group} and can be reached; name the node that is to replace it`,
+        `${current} is the primary of group ${group} and can be reached; name the node that is to replace it`,
         { remedy: 'On the command line with --to, over HTTP and gRPC with `to`.' },
       );
     const leading = this.#host.leaders.of(log)!;
     if (to === undefined || to === leading) return leading;
-    this.#tell(leading, log, { kind: 'hand-over', to });
+    this.#send(leading, log, { kind: 'hand-over', to });
     return await this.#primaryAmong(log, group, (node) => node === to);
   }
 
   /** Call this regularly. */
   tick(nowMs: number): void {
-    if (nowMs < this.#nextLookMs) return;
-    this.#nextLookMs = nowMs + LOOK_MS;
+    if (nowMs < this.#nextCheckMs) return;
+    this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
     for (const group of this.#host.known.current?.groups ?? []) {
-      if (!isDecidedByHand(group)) continue;
-      const log = logNumberOf(PRIMARY, group.id);
+      if (!hasManualFailover(group)) continue;
+      const log = toLogNumber(PRIMARY, group.id);
       const replica = this.#host.logs.data(log);
-      const heirs = replica === undefined || replica.failed ? undefined : replica.inquiry.heirs;
+      const successors =
+        replica === undefined || replica.failed ? undefined : replica.memberLookup.successors;
       // A failover that an operator has ordered takes precedence while it is in progress.
-      if (heirs !== undefined && !this.#ends.has(log)) void this.#succeed(log, heirs);
+      if (successors !== undefined && !this.#ends.has(log)) void this.#appointSuccessor(log, successors);
     }
   }
 
-  async #succeed(log: number, heirs: readonly NodeId[]): Promise<void> {
-    const ends = await this.#endsOf(log, heirs);
+  async #appointSuccessor(log: number, successors: readonly NodeId[]): Promise<void> {
+    const ends = await this.#fetchLogEnds(log, successors);
     const best = mostUpToDate(ends);
-    if (ends.size === heirs.length && best !== undefined) this.#tell(best, log, { kind: 'lead' });
+    if (ends.size === successors.length && best !== undefined) this.#send(best, log, { kind: 'lead' });
   }
 
-  #descriptionOf(group: number): GroupDescription {
+  #getGroupDescription(group: number): GroupDescription {
     const map = this.#host.known.current;
     if (map === undefined) throw new QuoinError('STARTING', 'this node does not know its cluster yet');
     const known = group === 0 ? undefined : map.groups.find(({ id }) => id === group);
@@ -157,7 +158,7 @@ export class Failovers implements MessageReceiver {
 
   /** Returns the most up-to-date member that can be reached. */
   async #mostUpToDate(log: number, members: readonly NodeId[]): Promise<NodeId> {
-    const ends = await this.#endsOf(
+    const ends = await this.#fetchLogEnds(
       log,
       members.filter((member) => this.#isUp(member)),
     );
@@ -168,44 +169,47 @@ export class Failovers implements MessageReceiver {
   }
 
   async #lacksState(log: number, node: NodeId): Promise<boolean> {
-    const ends = await this.#endsOf(log, [node]);
+    const ends = await this.#fetchLogEnds(log, [node]);
     return ends.has(node) && ends.get(node) === undefined;
   }
 
-  async #endsOf(log: number, asked: readonly NodeId[]): Promise<ReadonlyMap<NodeId, LastEntry | undefined>> {
+  async #fetchLogEnds(
+    log: number,
+    members: readonly NodeId[],
+  ): Promise<ReadonlyMap<NodeId, LastEntry | undefined>> {
     const ends = new Map<NodeId, LastEntry | undefined>();
     this.#ends.set(log, ends);
-    for (const member of asked) this.#tell(member, log, { kind: 'log-end-wanted' });
-    await this.#host.conditions.until(() => ends.size === asked.length, ANSWER_MS);
+    for (const member of members) this.#send(member, log, { kind: 'log-end-wanted' });
+    await this.#host.conditions.until(() => ends.size === members.length, RESPONSE_TIMEOUT_MS);
     this.#ends.delete(log);
     return ends;
   }
 
-  #tell(to: NodeId, log: number, message: FailoverMessage): void {
+  #send(to: NodeId, log: number, message: FailoverMessage): void {
     const { self, peers } = this.#host;
     if (to === self) {
-      this.#carryOut(self, log, message);
+      this.#execute(self, log, message);
       return;
     }
     const writer = peers.beginMessage(to, MESSAGE.failover, log);
     if (writer === undefined) return;
     failoverMessage.write(writer, message);
     peers.endMessage(to);
-    this.#host.pump.schedule();
+    this.#host.driver.schedule();
   }
 
   receive(from: NodeId, _kind: MessageKind, log: number, body: Buffer): void {
-    this.#carryOut(from, log, decode(failoverMessage, body));
+    this.#execute(from, log, decode(failoverMessage, body));
   }
 
-  #carryOut(from: NodeId, log: number, message: FailoverMessage): void {
+  #execute(from: NodeId, log: number, message: FailoverMessage): void {
     const { kind } = message;
     const replica = this.#host.logs.data(log);
     if (kind === 'log-end') this.#ends.get(log)?.set(from, { term: message.term, index: message.index });
     else if (kind === 'no-state') this.#ends.get(log)?.set(from, undefined);
     else if (replica === undefined || replica.failed) return;
     else if (kind === 'log-end-wanted')
-      this.#tell(
+      this.#send(
         from,
         log,
         replica.stateMissing ? { kind: 'no-state' } : { kind: 'log-end', ...replica.logEnd },

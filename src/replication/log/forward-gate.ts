@@ -10,13 +10,16 @@
 import type { NodeId } from '../../protocol/log-core.js';
 
 /** Sequence numbers that were rejected and have not been retried, in ascending order from `head` on. */
-interface GivenBack {
+interface RejectedSequences {
   sequences: number[];
   head: number;
 }
 
 export class ForwardGate {
-  readonly #peers = new Map<NodeId, { readonly boot: string; readonly logs: Map<number, GivenBack> }>();
+  readonly #peers = new Map<
+    NodeId,
+    { readonly boot: string; readonly logs: Map<number, RejectedSequences> }
+  >();
 
   /** Returns whether this request may be executed. All sequence numbers below `acknowledgedBelow` are answered. */
   admits(
@@ -27,37 +30,37 @@ export class ForwardGate {
     acknowledgedBelow: number,
   ): boolean {
     const peer = this.#peers.get(from);
-    const given = peer?.boot === boot ? peer.logs.get(logNumber) : undefined;
-    if (peer === undefined || given === undefined) return true;
-    const { sequences } = given;
-    while (given.head < sequences.length && sequences[given.head]! < acknowledgedBelow) given.head++;
-    const lowest = sequences[given.head];
+    const rejected = peer?.boot === boot ? peer.logs.get(logNumber) : undefined;
+    if (peer === undefined || rejected === undefined) return true;
+    const { sequences } = rejected;
+    while (rejected.head < sequences.length && sequences[rejected.head]! < acknowledgedBelow) rejected.head++;
+    const lowest = sequences[rejected.head];
     if (lowest !== undefined && lowest < sequence) return false;
-    if (lowest === sequence) given.head++;
-    if (given.head === sequences.length) peer.logs.delete(logNumber);
+    if (lowest === sequence) rejected.head++;
+    if (rejected.head === sequences.length) peer.logs.delete(logNumber);
     return true;
   }
 
   /** Records that a request of a peer was rejected and will be retried. */
-  gaveBack(from: NodeId, boot: string, logNumber: number, sequence: number): void {
+  noteRejected(from: NodeId, boot: string, logNumber: number, sequence: number): void {
     let peer = this.#peers.get(from);
     if (peer?.boot !== boot) {
       peer = { boot, logs: new Map() };
       this.#peers.set(from, peer);
     }
-    const given = peer.logs.get(logNumber);
-    if (given === undefined) {
+    const rejected = peer.logs.get(logNumber);
+    if (rejected === undefined) {
       peer.logs.set(logNumber, { sequences: [sequence], head: 0 });
       return;
     }
-    const { sequences } = given;
+    const { sequences } = rejected;
     // The insertion point is almost always at the end, because requests are rejected in the order in which they arrived.
     let at = sequences.length;
-    while (at > given.head && sequences[at - 1]! > sequence) at--;
-    if (at === given.head || sequences[at - 1] !== sequence) sequences.splice(at, 0, sequence);
-    if (given.head > 1024) {
-      given.sequences = sequences.slice(given.head);
-      given.head = 0;
+    while (at > rejected.head && sequences[at - 1]! > sequence) at--;
+    if (at === rejected.head || sequences[at - 1] !== sequence) sequences.splice(at, 0, sequence);
+    if (rejected.head > 1024) {
+      rejected.sequences = sequences.slice(rejected.head);
+      rejected.head = 0;
     }
   }
 }

@@ -21,9 +21,9 @@ import { commandById } from '../../store/registry.js';
 import type { Reply } from '../../store/reply.js';
 import { encodeInParts, readReply, writeReply } from '../../store/reply-codec.js';
 import { ANSWER_TOO_LARGE, isLongerThan } from '../../store/reply-parts.js';
-import type { SessionStamp } from '../../store/types.js';
+import type { RequestId } from '../../store/types.js';
 import type { ForwardGate } from './forward-gate.js';
-import type { PendingRequest, Refusal } from './pending.js';
+import type { PendingRequest, Rejection } from './pending.js';
 import type { RouteSessions } from './route-session.js';
 
 const FLAG_THROUGH_LOG = 1;
@@ -34,7 +34,7 @@ const FLAG_SLOTS_TAG = 8;
 const FLAG_OTHER_CLOCK = 16;
 
 /** The status code of each rejection. Codes are only ever added; 0 is a normal reply. */
-const STATUS_OF: Readonly<Record<Refusal, number>> = {
+const STATUS_BY_REJECTION: Readonly<Record<Rejection, number>> = {
   'not-leader': 1,
   'leadership-lost': 2,
   behind: 3,
@@ -46,7 +46,7 @@ const STATUS_OF: Readonly<Record<Refusal, number>> = {
 };
 /** The status of an interim reply: the final one has to wait until a number of bytes has been written or sent. */
 const STATUS_WAITS = 9;
-const REFUSAL_OF: readonly (Refusal | undefined)[] = [
+const REJECTION_BY_STATUS: readonly (Rejection | undefined)[] = [
   undefined,
   'not-leader',
   'leadership-lost',
@@ -64,7 +64,7 @@ export interface ForwardedRequest {
   /** See `PendingRequest.clientBehindMs`. */
   readonly clientBehindMs: number;
   readonly throughLog: boolean;
-  readonly session: SessionStamp | undefined;
+  readonly session: RequestId | undefined;
   readonly slotsTag?: number | undefined;
   readonly bucketId: number;
   readonly definition: CommandDefinition;
@@ -96,7 +96,7 @@ export function encodeForwardedRequest(writer: ByteWriter, request: ForwardedReq
 }
 
 /** Distinguishes the processes of one node by the first four bytes of their random ids. */
-function bootTagOf(boot: string): number {
+function toBootTag(boot: string): number {
   return Number.parseInt(boot.slice(0, 8), 16) || 0;
 }
 
@@ -111,11 +111,11 @@ function readSession(reader: ByteReader): string {
 export interface RemoteRequestHost {
   readonly peers: PeerHub;
   /** The message kind for replies. */
-  readonly answerKind: MessageKind;
+  readonly replyKind: MessageKind;
   readonly gate: ForwardGate;
   readonly sessions: RouteSessions;
   /** Names of large requests that are not answered yet. */
-  readonly largeInHand: Set<string>;
+  readonly largeInProgress: Set<string>;
 }
 
 /** A request from a peer, which is held until it is answered or rejected. The reply is sent with the next frame. */
@@ -123,12 +123,12 @@ export class RemoteRequest implements PendingRequest {
   readonly definition: CommandDefinition;
   readonly bucketId: number;
   readonly args: readonly Buffer[];
-  readonly stamp: SessionStamp;
+  readonly requestId: RequestId;
   readonly throughLog: boolean;
   readonly slotsTag: number | undefined;
   readonly clientBehindMs: number;
   readonly #peers: PeerHub;
-  readonly #answerKind: MessageKind;
+  readonly #replyKind: MessageKind;
   readonly #from: NodeId;
   readonly #boot: string;
   readonly #logNumber: number;
@@ -142,24 +142,24 @@ export class RemoteRequest implements PendingRequest {
    * link has lost. The reply to the first copy is enough, and a second copy would need as much memory again.
    */
   readonly isRepeat: boolean;
-  readonly #largeInHand: Set<string>;
-  /** This request's key in `largeInHand`; empty for a small request. */
-  readonly #nameInHand: string;
+  readonly #largeInProgress: Set<string>;
+  /** This request's key in `largeInProgress`; empty for a small request. */
+  readonly #inProgressKey: string;
 
   constructor(host: RemoteRequestHost, from: NodeId, logNumber: number, body: Buffer) {
-    const { peers, answerKind, gate, sessions, largeInHand } = host;
+    const { peers, replyKind, gate, sessions, largeInProgress } = host;
     const reader = new ByteReader(body);
     this.#peers = peers;
-    this.#answerKind = answerKind;
+    this.#replyKind = replyKind;
     this.#gate = gate;
     this.#from = from;
-    this.#boot = peers.bootOf(from);
+    this.#boot = peers.getBootId(from);
     this.#logNumber = logNumber;
     this.#sequence = reader.varint();
     const acknowledgedBelow = reader.varint();
     const flags = reader.u8();
     this.#knowsRepeats = (flags & FLAG_KNOWS_REPEATS) !== 0;
-    this.stamp =
+    this.requestId =
       (flags & FLAG_OWN_SESSION) === 0
         ? {
             session: sessions.of(from, this.#boot, logNumber),
@@ -180,28 +180,28 @@ export class RemoteRequest implements PendingRequest {
     for (let i = 0; i < count; i++) args.push(reader.bytes());
     this.args = args;
     const isLarge = body.length > LIMITS.maxFrameBytes;
-    this.#largeInHand = largeInHand;
-    this.#nameInHand = isLarge ? `${this.#boot} ${logNumber} ${this.#sequence}` : '';
-    this.isRepeat = isLarge && largeInHand.has(this.#nameInHand);
-    if (isLarge) largeInHand.add(this.#nameInHand);
+    this.#largeInProgress = largeInProgress;
+    this.#inProgressKey = isLarge ? `${this.#boot} ${logNumber} ${this.#sequence}` : '';
+    this.isRepeat = isLarge && largeInProgress.has(this.#inProgressKey);
+    if (isLarge) largeInProgress.add(this.#inProgressKey);
     this.isAdmitted =
       this.isRepeat || gate.admits(from, this.#boot, logNumber, this.#sequence, acknowledgedBelow);
   }
 
-  answer(reply: Reply): void {
-    if (this.#nameInHand !== '') this.#largeInHand.delete(this.#nameInHand);
+  respond(reply: Reply): void {
+    if (this.#inProgressKey !== '') this.#largeInProgress.delete(this.#inProgressKey);
     // A long reply to a read is not added to a full queue: if the queue dropped it, the read would be retried and the queue would
     // grow further. Short replies are always accepted.
     if (
       !this.definition.isWrite &&
-      this.#peers.queuedBytes(this.#from) > LIMITS.maxPeerAnswerBytes &&
-      isLongerThan(reply, LIMITS.maxShortAnswerBytes)
+      this.#peers.queuedBytes(this.#from) > LIMITS.maxPeerResponseBytes &&
+      isLongerThan(reply, LIMITS.maxShortResponseBytes)
     ) {
       this.refuse('overloaded');
       return;
     }
     if (isLongerThan(reply, LIMITS.maxFrameBytes)) {
-      this.#answerInParts(reply);
+      this.#respondInParts(reply);
       return;
     }
     const writer = this.#begin(0);
@@ -211,52 +211,52 @@ export class RemoteRequest implements PendingRequest {
     this.#peers.endMessage(this.#from, false);
   }
 
-  #answerInParts(reply: Reply): void {
+  #respondInParts(reply: Reply): void {
     if (!this.#isAwaited) return;
-    const head = new ByteWriter(64);
-    this.#writeHead(head, 0);
-    const parts = encodeInParts(head, reply, LIMITS.maxForwardedAnswerBytes, this.#knowsRepeats);
+    const header = new ByteWriter(64);
+    this.#writeHeader(header, 0);
+    const parts = encodeInParts(header, reply, LIMITS.maxForwardedResponseBytes, this.#knowsRepeats);
     if (parts === undefined) {
-      this.answer(ANSWER_TOO_LARGE);
+      this.respond(ANSWER_TOO_LARGE);
       return;
     }
     // Without this message the sender would retry while the reply is in transit, and the same bytes would be queued twice.
-    let answerBytes = 0;
-    for (const part of parts) answerBytes += part.length;
-    this.tellBacklog(this.#peers.queuedBytes(this.#from) + answerBytes);
-    this.#peers.sendLarge(this.#from, this.#answerKind, this.#logNumber, parts, false);
+    let replyBytes = 0;
+    for (const part of parts) replyBytes += part.length;
+    this.reportBacklog(this.#peers.queuedBytes(this.#from) + replyBytes);
+    this.#peers.sendLarge(this.#from, this.#replyKind, this.#logNumber, parts, false);
   }
 
   /** Tells the sender that the request was accepted, but its reply waits for this number of bytes to be written or sent. */
-  tellBacklog(backlogBytes: number): void {
+  reportBacklog(backlogBytes: number): void {
     const writer = this.#begin(STATUS_WAITS);
     if (writer === undefined) return;
     writer.varint(backlogBytes);
     this.#peers.endMessage(this.#from, false);
   }
 
-  refuse(refusal: Refusal): void {
-    this.#largeInHand.delete(this.#nameInHand);
+  refuse(rejection: Rejection): void {
+    this.#largeInProgress.delete(this.#inProgressKey);
     // Requests for other slots need not wait for a request whose slot has moved.
-    if (!['overloaded', 'moved', 'missing', 'no-room', 'no-replicas'].includes(refusal))
-      this.#gate.gaveBack(this.#from, this.#boot, this.#logNumber, this.#sequence);
-    if (this.#begin(STATUS_OF[refusal]) !== undefined) this.#peers.endMessage(this.#from, false);
+    if (!['overloaded', 'moved', 'missing', 'no-room', 'no-replicas'].includes(rejection))
+      this.#gate.noteRejected(this.#from, this.#boot, this.#logNumber, this.#sequence);
+    if (this.#begin(STATUS_BY_REJECTION[rejection]) !== undefined) this.#peers.endMessage(this.#from, false);
   }
 
   #begin(status: number): ByteWriter | undefined {
     if (!this.#isAwaited) return undefined;
-    const writer = this.#peers.beginMessage(this.#from, this.#answerKind, this.#logNumber);
-    if (writer !== undefined) this.#writeHead(writer, status);
+    const writer = this.#peers.beginMessage(this.#from, this.#replyKind, this.#logNumber);
+    if (writer !== undefined) this.#writeHeader(writer, status);
     return writer;
   }
 
   /** Whether the peer still waits for the reply, which it does not after a restart. */
   get #isAwaited(): boolean {
-    return this.#peers.bootOf(this.#from) === this.#boot;
+    return this.#peers.getBootId(this.#from) === this.#boot;
   }
 
-  #writeHead(writer: ByteWriter, status: number): void {
-    writer.u32(bootTagOf(this.#boot));
+  #writeHeader(writer: ByteWriter, status: number): void {
+    writer.u32(toBootTag(this.#boot));
     writer.varint(this.#sequence);
     writer.u8(status);
   }
@@ -264,7 +264,7 @@ export class RemoteRequest implements PendingRequest {
 
 export interface ForwardedReply {
   readonly sequence: number;
-  readonly refusal: Refusal | undefined;
+  readonly rejection: Rejection | undefined;
   /** Null if the request was rejected. */
   readonly reply: Reply;
   /** Set in an interim reply: the number of bytes that have to be written or sent before the final one. */
@@ -274,13 +274,13 @@ export interface ForwardedReply {
 /** Returns undefined for a reply to a request of an earlier process of this node. `boot` is the id of the current process. */
 export function decodeForwardedReply(body: Buffer, boot: string): ForwardedReply | undefined {
   const reader = new ByteReader(body);
-  if (reader.u32() !== bootTagOf(boot)) return undefined;
+  if (reader.u32() !== toBootTag(boot)) return undefined;
   const sequence = reader.varint();
   const status = reader.u8();
-  if (status === 0) return { sequence, refusal: undefined, reply: readReply(reader) };
+  if (status === 0) return { sequence, rejection: undefined, reply: readReply(reader) };
   if (status === STATUS_WAITS)
-    return { sequence, refusal: undefined, reply: null, backlogBytes: reader.varint() };
-  const refusal = REFUSAL_OF[status];
-  if (refusal === undefined) throw new DecodeError(`reply status ${status} is unknown`);
-  return { sequence, refusal, reply: null };
+    return { sequence, rejection: undefined, reply: null, backlogBytes: reader.varint() };
+  const rejection = REJECTION_BY_STATUS[status];
+  if (rejection === undefined) throw new DecodeError(`reply status ${status} is unknown`);
+  return { sequence, rejection, reply: null };
 }

@@ -2,17 +2,17 @@
  * Decides whether a group's leader accepts writes that make stored data grow. A majority of its members must have disk space for
  * them.
  */
-import { LARGE_WRITE_BYTES, needsRoom } from '../disk-room.js';
+import { LARGE_WRITE_BYTES, needsDiskSpace } from '../disk-room.js';
 import type { PendingRequest } from './pending.js';
 import type { Replica } from './replica.js';
 import type { ReplicaHost } from './replica-host.js';
 
-export class GroupRoom {
-  readonly #host: Pick<ReplicaHost, 'room' | 'memberIds' | 'self'>;
+export class GroupDiskSpace {
+  readonly #host: Pick<ReplicaHost, 'diskSpace' | 'memberIds' | 'self'>;
   readonly #replica: Pick<Replica<never>, 'status'>;
 
   constructor(
-    host: Pick<ReplicaHost, 'room' | 'memberIds' | 'self'>,
+    host: Pick<ReplicaHost, 'diskSpace' | 'memberIds' | 'self'>,
     replica: Pick<Replica<never>, 'status'>,
   ) {
     this.#host = host;
@@ -20,13 +20,13 @@ export class GroupRoom {
   }
 
   takes({ definition, args }: Pick<PendingRequest, 'definition' | 'args'>): boolean {
-    const { room } = this.#host;
+    const { diskSpace } = this.#host;
     const announcedBytes = definition.announcedBytes?.(args) ?? 0;
     const isLarge = announcedBytes > 0 || args.some(({ length }) => length >= LARGE_WRITE_BYTES);
-    if ((!room.isScarceAnywhere && !isLarge) || !needsRoom(definition)) return true;
-    if (isLarge && !room.hasRoomFor(args.reduce((sum, { length }) => sum + length, announcedBytes)))
+    if ((!diskSpace.isLowAnywhere && !isLarge) || !needsDiskSpace(definition)) return true;
+    if (isLarge && !diskSpace.hasSpaceFor(args.reduce((sum, { length }) => sum + length, announcedBytes)))
       return false;
-    return !room.isScarceAnywhere || this.#hasMajority();
+    return !diskSpace.isLowAnywhere || this.#hasMajority();
   }
 
   /**
@@ -34,14 +34,14 @@ export class GroupRoom {
    * these members may return soon.
    */
   #hasMajority(): boolean {
-    const { room, memberIds, self } = this.#host;
+    const { diskSpace, memberIds, self } = this.#host;
     const { configuration, activePeers } = this.#replica.status();
     return [configuration.voters, configuration.outgoing].every((voters) => {
       let full = 0;
       let ready = 0;
       for (const member of voters) {
-        const node = memberIds.nodeOf(member);
-        if (node !== undefined && !room.hasRoom(node)) full++;
+        const node = memberIds.getNodeId(member);
+        if (node !== undefined && !diskSpace.hasFreeSpace(node)) full++;
         else if (node === self || activePeers.has(member)) ready++;
       }
       return full === 0 || ready > voters.length / 2;

@@ -37,7 +37,7 @@ export interface GroupStatus extends LogView {
   readonly furtherLogs?: readonly (LogView & { readonly replication: string })[];
 }
 
-export function localStatusOf(
+export function getLocalStatus(
   replica: DataReplica | Replica<never>,
   ids: MemberIds,
 ): NonNullable<LogView['local']> {
@@ -58,7 +58,7 @@ export function localStatusOf(
     matchIndexes: Object.fromEntries(
       // A node that has lost its disk has no index until it is a member again.
       [...matchIndexes].flatMap(([member, index]) => {
-        const node = ids.nodeOf(member);
+        const node = ids.getNodeId(member);
         return node === undefined ? [] : [[node, index]];
       }),
     ),

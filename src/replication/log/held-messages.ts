@@ -1,5 +1,5 @@
 /**
- * Messages with large entries wait here until they are admitted to the log (`WriteAheadLog.awaitTurn`). Votes and heartbeats
+ * Messages with large entries wait here until they are admitted to the log (`WriteAheadLog.admitLargeEntry`). Votes and heartbeats
  * overtake them.
  *
  * Invariants:
@@ -20,7 +20,7 @@ interface HeldMessage {
 }
 
 export interface HeldMessagesOptions {
-  readonly log: Pick<WriteAheadLog, 'awaitTurn'>;
+  readonly log: Pick<WriteAheadLog, 'admitLargeEntry'>;
   readonly protocol: Pick<LogProtocol, 'isOrdered' | 'isHeartbeat'>;
   /** Called when the message is admitted. */
   readonly step: (from: NodeId, message: LogMessage) => void;
@@ -52,13 +52,13 @@ export class HeldMessages {
     if (held !== undefined) held.push({ message, sizeBytes });
     else {
       this.#held.set(from, [{ message, sizeBytes }]);
-      log.awaitTurn(() => this.#letIn(from));
+      log.admitLargeEntry(() => this.#admit(from));
     }
     return true;
   }
 
   /** Passes on the first message of a sender, and all following ones up to the next large one. */
-  #letIn(from: NodeId): void {
+  #admit(from: NodeId): void {
     const held = this.#held.get(from) ?? [];
     do {
       const { message, sizeBytes } = held.shift()!;
@@ -66,6 +66,6 @@ export class HeldMessages {
       this.#options.step(from, message);
     } while (held.length > 0 && !isLarge(held[0]!.sizeBytes));
     if (held.length === 0) this.#held.delete(from);
-    else this.#options.log.awaitTurn(() => this.#letIn(from));
+    else this.#options.log.admitLargeEntry(() => this.#admit(from));
   }
 }

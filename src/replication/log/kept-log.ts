@@ -56,7 +56,7 @@ export class KeptLog {
   reported(node: NodeId, body: Buffer): void {
     const durableIndex = new ByteReader(body).varint();
     const { env, memberIds } = this.#host;
-    this.#reports.set(memberIds.memberOf(node), { durableIndex, atMs: env.clock.monotonicMs() });
+    this.#reports.set(memberIds.getMemberId(node), { durableIndex, atMs: env.clock.monotonicMs() });
   }
 
   /** Returns the last entry that no member needs any more. `dataNodes` are the members with data. */
@@ -65,16 +65,16 @@ export class KeptLog {
     if (!hasLogReplica(configuration, memberIds)) return Number.MAX_SAFE_INTEGER;
     const reports = dataNodes
       .filter((node) => node !== self)
-      .map((node) => this.#reports.get(memberIds.memberOf(node)));
+      .map((node) => this.#reports.get(memberIds.getMemberId(node)));
     if (log.statistics().sizeBytes <= LIMITS.keptLogBytes)
       return Math.min(Number.MAX_SAFE_INTEGER, ...reports.map((report) => report?.durableIndex ?? 0));
     const sinceMs = env.clock.monotonicMs() - AWAY_MS;
-    const present = reports.filter(
+    const live = reports.filter(
       (report) => report !== undefined && report.atMs > sinceMs && report.durableIndex > 0,
     );
     // If none of the data nodes is present, a log replica has the only remaining copies of the latest writes.
-    if (present.length === 0 && memberIds.isLogNode(self)) return 0;
-    return Math.min(Number.MAX_SAFE_INTEGER, ...present.map((report) => report!.durableIndex));
+    if (live.length === 0 && memberIds.isLogNode(self)) return 0;
+    return Math.min(Number.MAX_SAFE_INTEGER, ...live.map((report) => report!.durableIndex));
   }
 }
 
@@ -111,7 +111,7 @@ export class StateReports {
 
   #report({ logNumber, stateMissing, durableIndex }: StateHolder, member: MemberId): void {
     const { peers, memberIds } = this.#host;
-    const node = memberIds.nodeOf(member);
+    const node = memberIds.getNodeId(member);
     const writer = node === undefined ? undefined : peers.beginMessage(node, MESSAGE.stateDurable, logNumber);
     if (node === undefined || writer === undefined) return;
     writer.varint(stateMissing ? 0 : durableIndex);

@@ -1,5 +1,5 @@
 /**
- * The leaders of all logs of all groups, by the numbers of the logs (`logNumberOf`), as far as this node knows. Members of a
+ * The leaders of all logs of all groups, by the numbers of the logs (`toLogNumber`), as far as this node knows. Members of a
  * group learn them from the protocol itself. Other nodes learn them from the leaders, which announce themselves when they are
  * elected, when a link opens, and once a second. A leader that is gone is forgotten: by members when their protocol times out on
  * it, and by other nodes while it cannot be reached or when it no longer names the log.
@@ -23,7 +23,7 @@ import type { PeerHub } from '../../peers/peer-hub.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { ClusterTime, TimeReport } from '../../protocol/time/cluster-time.js';
 import { timeReport } from '../../protocol/time/codec.js';
-import { groupOfLog } from './log-protocol.js';
+import { toGroupId } from './log-protocol.js';
 import type { Replica } from './replica.js';
 
 /** Announces the time of the sender, and all logs that it leads. */
@@ -42,7 +42,7 @@ const ANNOUNCE_INTERVAL_MS = 1000;
  * The shorter announcement interval of a node that has not yet agreed on the time with others. It waits for their reports, which
  * may be lost.
  */
-const ASK_INTERVAL_MS = 100;
+const UNSYNCED_INTERVAL_MS = 100;
 
 export interface LeadersOptions {
   readonly self: NodeId;
@@ -95,7 +95,7 @@ export class Leaders {
     const { self, logger } = this.#options;
     if (leader === self && this.of(logNumber) !== self) {
       this.elections++;
-      logger.info({ group: groupOfLog(logNumber), log: logNumber, term }, 'leads');
+      logger.info({ group: toGroupId(logNumber), log: logNumber, term }, 'leads');
     }
     if (this.#isMember(logNumber)) this.#know(logNumber, leader, term);
     else this.#hear(logNumber, leader, term);
@@ -106,8 +106,8 @@ export class Leaders {
   /** Handles leader information from a node that may be out of date. */
   #hear(logNumber: number, leader: NodeId | undefined, term: number): void {
     const known = this.#known.get(logNumber);
-    const present = this.of(logNumber);
-    if (known !== undefined && term < known.term && present !== undefined && present !== leader) return;
+    const current = this.of(logNumber);
+    if (known !== undefined && term < known.term && current !== undefined && current !== leader) return;
     this.#know(logNumber, leader, term);
   }
 
@@ -141,7 +141,7 @@ export class Leaders {
   tick(nowMs: number): void {
     if (nowMs < this.#nextAnnouncementMs) return;
     const { time, peers } = this.#options;
-    this.#nextAnnouncementMs = nowMs + (time.isAgreed ? ANNOUNCE_INTERVAL_MS : ASK_INTERVAL_MS);
+    this.#nextAnnouncementMs = nowMs + (time.isAgreed ? ANNOUNCE_INTERVAL_MS : UNSYNCED_INTERVAL_MS);
     this.announce(peers.linkedIds());
   }
 
@@ -171,7 +171,7 @@ export class Leaders {
       if (!led.has(logNumber) && !this.#isMember(logNumber))
         this.#know(logNumber, undefined, this.#known.get(logNumber)!.term);
     const { clock, peers, time } = this.#options;
-    time.receive(from, peers.bootOf(from), report, clock.monotonicMs());
+    time.receive(from, peers.getBootId(from), report, clock.monotonicMs());
     if (!report.isAgreed && time.isAgreed) this.announceSoon();
   }
 }

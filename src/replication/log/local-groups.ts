@@ -6,7 +6,7 @@ import type { PeerHub } from '../../peers/peer-hub.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { BusyNotices } from '../busy-notices.js';
 import type { ClientClock } from '../client-clock.js';
-import type { Pump } from '../pump.js';
+import type { Driver } from '../pump.js';
 import type { DataReplica } from './data-replica.js';
 
 export interface LocalGroups {
@@ -15,7 +15,7 @@ export interface LocalGroups {
     readonly env: { readonly clock: Pick<Clock, 'monotonicMs'> };
     readonly clientClock: Pick<ClientClock, 'behindClusterMs'>;
     readonly peers: PeerHub;
-    readonly pump: Pick<Pump, 'schedule'>;
+    readonly driver: Pick<Driver, 'schedule'>;
     readonly busy: Pick<BusyNotices, 'isBusy'>;
     readonly level: Pick<NodeLevel, 'inUse'>;
     readonly known: Pick<KnownMap, 'bucketsById'>;

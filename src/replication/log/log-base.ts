@@ -22,7 +22,7 @@ export interface LogOwner {
 }
 
 /** `knownIndex`: the member already has the log up to there. Returns undefined when a data node has to catch up first. */
-export function logBaseFor(owner: LogOwner, knownIndex: number): number | undefined {
+export function chooseLogBase(owner: LogOwner, knownIndex: number): number | undefined {
   const { memberIds } = owner.host;
   const { configuration, configurationIndex, activePeers, matchIndexes, leader } = owner.status();
   const firstIndex = owner.groupLog.firstIndex();
@@ -30,7 +30,7 @@ export function logBaseFor(owner: LogOwner, knownIndex: number): number | undefi
   const isBehind = configuration.voters.some((member) => {
     // The leader has applied all entries up to this index.
     if (member === leader) return false;
-    const node = memberIds.nodeOf(member);
+    const node = memberIds.getNodeId(member);
     if (node === undefined || memberIds.isLogNode(node) || owner.isSendingTo(node)) return false;
     return activePeers.has(member) && (matchIndexes.get(member) ?? 0) < base;
   });

@@ -8,7 +8,7 @@ import type { CommandDefinition } from '../../store/command.js';
 import type { GroupStateMachine } from '../../store/group-state-machine.js';
 import { registeredCommand } from '../../store/registry.js';
 import { isBounded } from '../../store/retention.js';
-import { type BucketDescription, FIRST_STANDING_ID } from '../../store/types.js';
+import { type BucketDescription, FIRST_BUILT_IN_ID } from '../../store/types.js';
 import type { DataReplicaHost } from './data-replica-host.js';
 
 /** The replica whose log opens the buckets. */
@@ -24,21 +24,21 @@ const UPDATE_BUCKET = registeredCommand('quoin.update-bucket');
 const DROP_BUCKET = registeredCommand('quoin.drop-bucket');
 
 /** Returns an entry that only opens these buckets. It contains no time, so it can be anywhere in a log. */
-export function entryOpening(buckets: Iterable<BucketDescription>): Buffer {
+export function encodeOpenBucketsEntry(buckets: Iterable<BucketDescription>): Buffer {
   const builder = new BatchBuilder();
   for (const bucket of buckets) builder.addControl(bucket.id, OPEN_BUCKET, [encodeBucket(bucket)]);
   return builder.take(0);
 }
 
 /** Returns whether the bucket's policy in the log equals the one in the map. The other properties of a bucket never change. */
-function hasPolicyOf(known: BucketDescription, wanted: BucketDescription): boolean {
+function hasSamePolicy(known: BucketDescription, wanted: BucketDescription): boolean {
   if (known.ttlMs !== wanted.ttlMs || known.historyBytes !== wanted.historyBytes) return false;
-  const [present, next] = [known.retention, wanted.retention];
-  if (!isBounded(present) || !isBounded(next)) return isBounded(present) === isBounded(next);
+  const [current, next] = [known.retention, wanted.retention];
+  if (!isBounded(current) || !isBounded(next)) return isBounded(current) === isBounded(next);
   return (
-    present.maxIdleMs === next.maxIdleMs &&
-    present.maxMemoryBytes === next.maxMemoryBytes &&
-    present.eviction === next.eviction
+    current.maxIdleMs === next.maxIdleMs &&
+    current.maxMemoryBytes === next.maxMemoryBytes &&
+    current.eviction === next.eviction
   );
 }
 
@@ -54,7 +54,7 @@ export class LogBuckets {
   /** Buckets of the current map whose writes are in this log. */
   get #wanted(): ReadonlyMap<number, BucketDescription> {
     const { known, protocol } = this.#replica.host;
-    return known.bucketsOf(protocol.replication);
+    return known.bucketsByReplication(protocol.replication);
   }
 
   /** Returns false when this node's map does not contain the bucket. */
@@ -72,7 +72,7 @@ export class LogBuckets {
     for (const [id, bucket] of wanted) {
       const known = machine.buckets.get(id);
       if (known === undefined) this.open(id);
-      else if (!hasPolicyOf(known, bucket) && !this.#changing.has(id)) this.#change(bucket, UPDATE_BUCKET);
+      else if (!hasSamePolicy(known, bucket) && !this.#changing.has(id)) this.#change(bucket, UPDATE_BUCKET);
     }
     for (const [id, bucket] of machine.buckets)
       if (this.isDropped(id) && !this.#changing.has(id)) this.#change(bucket, DROP_BUCKET);
@@ -81,7 +81,7 @@ export class LogBuckets {
   isDropped(id: number): boolean {
     const { host } = this.#replica;
     // A bucket that is still unknown to this node's map has not been dropped, because the log may be ahead of the map.
-    const isNewer = id >= host.known.nextBucketId && id < FIRST_STANDING_ID;
+    const isNewer = id >= host.known.nextBucketId && id < FIRST_BUILT_IN_ID;
     return !this.#wanted.has(id) && !isNewer;
   }
 

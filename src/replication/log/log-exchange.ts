@@ -1,4 +1,4 @@
-/** Messages between members when one of them has lost records of its log: summaries of logs (`LogOutline`), and entries. */
+/** Messages between members when one of them has lost records of its log: summaries of logs (`RaftLogSummary`), and entries. */
 import {
   buffer,
   type Codec,
@@ -14,26 +14,26 @@ import {
 } from '../../base/codec.js';
 import { QuoinError } from '../../base/errors.js';
 import type { LogEntry, LogReader } from '../../protocol/log-core.js';
-import type { LogOutline, TermSpan } from '../../protocol/raft/log-outline.js';
+import type { RaftLogSummary, TermSpan } from '../../protocol/raft/log-outline.js';
 
 /** Size limit of the entries in one response. */
-const MAX_GIVEN_BYTES = 4 * 1024 * 1024;
+const MAX_REPLY_BYTES = 4 * 1024 * 1024;
 
 /** A request for the entries in `span`, which share one term, or for the log's summary if `span` is undefined. */
-export interface LogWanted {
+export interface LogRequest {
   readonly id: number;
   readonly span: TermSpan | undefined;
 }
 
 /** The source from which a member serves parts of a group's log to others. */
-export interface LogDonor {
-  outline(group: number): LogOutline;
+export interface LogSource {
+  summary(group: number): RaftLogSummary;
   /** Returns as many entries as fit, but at least one, starting with the first of the span. Returns none if they do not exist here. */
   entries(group: number, span: TermSpan, maxBytes: number): readonly LogEntry[];
 }
 
-export type LogGiven =
-  | { readonly id: number; readonly kind: 'outline'; readonly outline: LogOutline }
+export type LogReply =
+  | { readonly id: number; readonly kind: 'outline'; readonly summary: RaftLogSummary }
   | { readonly id: number; readonly kind: 'entries'; readonly entries: readonly LogEntry[] };
 
 const termSpan: Codec<TermSpan> = checked(
@@ -42,14 +42,14 @@ const termSpan: Codec<TermSpan> = checked(
   'a span of entries ends before it begins',
 );
 
-export const logWanted: Codec<LogWanted> = record({ id: varint, span: optional(termSpan) });
+export const logRequest: Codec<LogRequest> = record({ id: varint, span: optional(termSpan) });
 
-export const logGiven: Codec<LogGiven> = variants('kind', {
+export const logReply: Codec<LogReply> = variants('kind', {
   outline: [
     1,
     {
       id: varint,
-      outline: record({
+      summary: record({
         baseIndex: varint,
         baseTerm: varint,
         term: varint,
@@ -61,19 +61,19 @@ export const logGiven: Codec<LogGiven> = variants('kind', {
   entries: [2, { id: varint, entries: listOf(record({ index: varint, term: varint, payload: buffer })) }],
 });
 
-/** Answers a member's request from `donor`. */
-export function answerLogWanted(donor: LogDonor, group: number, body: Buffer): Buffer {
-  const { id, span } = decode(logWanted, body);
+/** Answers a member's request from `source`. */
+export function respondToLogRequest(source: LogSource, group: number, body: Buffer): Buffer {
+  const { id, span } = decode(logRequest, body);
   return encode(
-    logGiven,
+    logReply,
     span === undefined
-      ? { id, kind: 'outline', outline: donor.outline(group) }
-      : { id, kind: 'entries', entries: donor.entries(group, span, MAX_GIVEN_BYTES) },
+      ? { id, kind: 'outline', summary: source.summary(group) }
+      : { id, kind: 'entries', entries: source.entries(group, span, MAX_REPLY_BYTES) },
   );
 }
 
 /** Returns the summary of an undamaged log. */
-export function outlineOf(log: LogReader, term: number): LogOutline {
+export function summarizeLog(log: LogReader, term: number): RaftLogSummary {
   const baseIndex = log.firstIndex() - 1;
   const spans: { first: number; last: number; term: number }[] = [];
   for (let index = baseIndex + 1; index <= log.lastIndex(); index++) {
@@ -86,7 +86,7 @@ export function outlineOf(log: LogReader, term: number): LogOutline {
 }
 
 /** Returns entries of a running member's log. */
-export function entriesOf(
+export function readEntries(
   log: LogReader,
   { first, last, term }: TermSpan,
   maxBytes: number,

@@ -8,8 +8,8 @@ import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
 import type { KnownMap } from '../../cluster/known-map.js';
-import { foundingSlotsOf, keepsLogsFor, logFoundersOf, mapReplicationOf } from '../../cluster/logs.js';
-import { type ClusterMap, type GroupDescription, isDecidedByHand, votersOf } from '../../cluster/map.js';
+import { getFoundingSlots, getLogFounders, getMapReplication, keepsLogsFor } from '../../cluster/logs.js';
+import { type ClusterMap, type GroupDescription, getVoters, hasManualFailover } from '../../cluster/map.js';
 import type { ArrivedSlots } from '../../cluster/map-change.js';
 import type { EngineHost } from '../../engine/engine-host.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
@@ -33,28 +33,28 @@ import { ForwardGate } from './forward-gate.js';
 import { decodeForwardedReply, RemoteRequest, type RemoteRequestHost } from './forwarding.js';
 import { StateReports } from './kept-log.js';
 import type { Leaders } from './leaders.js';
-import { answerLogWanted } from './log-exchange.js';
-import { groupOfLog, type LogProtocol, logNumberOf } from './log-protocol.js';
+import { respondToLogRequest } from './log-exchange.js';
+import { type LogProtocol, toGroupId, toLogNumber } from './log-protocol.js';
 import { LogReplica } from './log-replica.js';
 import { LogRoute } from './log-route.js';
 import type { MemberId, MemberIds } from './member-ids.js';
 import { type MemberStep, nextMemberStep } from './member-steps.js';
 import { recoverGroup } from './recovery.js';
 import type { Replica } from './replica.js';
-import { ReplicaDonor } from './replica-donor.js';
+import { ReplicaSource } from './replica-donor.js';
 import type { ReplicaHost, ReplicaStart } from './replica-host.js';
 import { ReplicaReads } from './replica-reads.js';
 import { RouteSessions } from './route-session.js';
-import { MoveOrder } from './slot-moves/move-order.js';
-import { SLOT_MOVE_KINDS } from './slot-moves/slot-mover.js';
-import type { SlotMoverHost } from './slot-moves/types.js';
+import { MigrationOrder } from './slot-moves/move-order.js';
+import { SLOT_MIGRATION_KINDS } from './slot-moves/slot-mover.js';
+import type { SlotMigratorHost } from './slot-moves/types.js';
 import { SLOT_TRANSFER_KINDS } from './slot-transfer-codec.js';
 
 /** How often a leader checks whether its group has the members that the map names. */
-const KEEP_MEMBERS_MS = 200;
+const RECONCILE_INTERVAL_MS = 200;
 
 /** Restores a group's state from the data on this node, and returns where its log continues. */
-export type RecoverGroup = (restoreHead: (head: Buffer) => void) => ReplicaStart;
+export type RecoverGroup = (restoreMetadata: (metadata: Buffer) => void) => ReplicaStart;
 
 /** The part of the topology (`src/topology/topology.ts`) that decides the cluster map, as far as the groups' logs use it. */
 export interface MapDecisions {
@@ -77,7 +77,7 @@ export interface LogsHost
       DataReplicaHost,
       'slots' | 'protocol' | 'memberIds' | 'onLeadership' | 'known' | 'checkpointer'
     >,
-    Pick<SlotMoverHost, 'pace' | 'rounds'> {
+    Pick<SlotMigratorHost, 'throttle' | 'rounds'> {
   readonly logger: Logger;
   readonly known: KnownMap;
   readonly checkpointer: Checkpointer;
@@ -121,9 +121,9 @@ export class LogGroups implements ReplicationRuntime {
   readonly #holders = new SlotHolders();
   readonly #remoteRequests: RemoteRequestHost;
   #map: ClusterMap | undefined;
-  #nextKeepingMs = 0;
+  #nextReconcileMs = 0;
   readonly #stateReports: StateReports;
-  readonly #donor = new ReplicaDonor((group) => this.replicas.get(group));
+  readonly #source = new ReplicaSource((group) => this.replicas.get(group));
 
   constructor(host: LogsHost, logs: SharedLogState, protocol: LogProtocol) {
     this.replication = protocol.replication;
@@ -134,14 +134,14 @@ export class LogGroups implements ReplicationRuntime {
       memberIds: logs.memberIds,
       onLeadership: (logNumber, leader, term) => this.#noteLeadership(logNumber, leader, term),
       slots: {
-        pace: host.pace,
+        throttle: host.throttle,
         rounds: host.rounds,
-        order: new MoveOrder(protocol.replication, (replication, group) =>
+        order: new MigrationOrder(protocol.replication, (replication, group) =>
           logs.findReadyReplica(replication, group),
         ),
         map: () => this.#map,
-        logOf: (group) => this.logOf(group),
-        replicaHere: (group) => this.data(group),
+        getLogNumber: (group) => this.getLogNumber(group),
+        findLocalReplica: (group) => this.data(group),
         slotsChanged: () => {
           for (const replica of this.allData()) replica.followSlots();
         },
@@ -164,16 +164,16 @@ export class LogGroups implements ReplicationRuntime {
     this.#stateReports = new StateReports(this.host);
     this.#remoteRequests = {
       peers: host.peers,
-      answerKind: MESSAGE.forwardReplies,
+      replyKind: MESSAGE.forwardReplies,
       gate: new ForwardGate(),
       sessions: new RouteSessions(),
-      largeInHand: new Set(),
+      largeInProgress: new Set(),
     };
     this.replicaReads = new ReplicaReads(this);
   }
 
   #noteLeadership(logNumber: number, leader: NodeId | undefined, term: number): void {
-    const group = groupOfLog(logNumber);
+    const group = toGroupId(logNumber);
     // A log replica does not propose client requests.
     this.routes.get(group)?.noteAcceptance(this.data(group)?.acceptsAlways === true);
     this.host.noteActivity();
@@ -200,11 +200,11 @@ export class LogGroups implements ReplicationRuntime {
   }
 
   get #member(): MemberId {
-    return this.host.memberIds.memberOf(this.host.self);
+    return this.host.memberIds.getMemberId(this.host.self);
   }
 
   #openReplica(map: ClusterMap, group: number): DataReplica | Replica<never> {
-    const recover: RecoverGroup = (restoreHead) => this.#recover(map, group, restoreHead);
+    const recover: RecoverGroup = (restoreMetadata) => this.#recover(map, group, restoreMetadata);
     const replica =
       group === 0
         ? this.host.topology.openMapReplica(this.host, recover)
@@ -221,21 +221,21 @@ export class LogGroups implements ReplicationRuntime {
   }
 
   /** Returns whether this protocol replicates a log of the group. */
-  #keepsLogOf(map: ClusterMap, group: number): boolean {
-    return group === 0 ? mapReplicationOf(map) === this.replication : keepsLogsFor(map, this.replication);
+  #keepsLogForGroup(map: ClusterMap, group: number): boolean {
+    return group === 0 ? getMapReplication(map) === this.replication : keepsLogsFor(map, this.replication);
   }
 
-  #groupsOf(map: ClusterMap): readonly GroupDescription[] {
-    return map.groups.filter(({ id }) => this.#keepsLogOf(map, id));
+  #listGroups(map: ClusterMap): readonly GroupDescription[] {
+    return map.groups.filter(({ id }) => this.#keepsLogForGroup(map, id));
   }
 
   /** Creates a replica, because the leader of a group has made this node a member. */
-  #takenIn(from: NodeId, group: number, body: Buffer): DataReplica | Replica<never> | undefined {
+  #openOnAdmission(from: NodeId, group: number, body: Buffer): DataReplica | Replica<never> | undefined {
     const map = this.#map;
     const { protocol } = this.host;
     // A sender with an older map may be addressing the member that this node was before it lost its disk.
-    if (map === undefined || this.host.peers.epochOf(from) < map.epoch) return undefined;
-    const isKnown = this.#groupsOf(map).some(({ id }) => id === group);
+    if (map === undefined || this.host.peers.getEpoch(from) < map.epoch) return undefined;
+    const isKnown = this.#listGroups(map).some(({ id }) => id === group);
     if (!isKnown || !protocol.isFromLeader(protocol.decode(new ByteReader(body)))) return undefined;
     return this.#openReplica(map, group);
   }
@@ -257,7 +257,7 @@ export class LogGroups implements ReplicationRuntime {
   tick(nowMs: number): void {
     this.host.recentReplies.expire(nowMs);
     for (const replica of this.replicas.values()) replica.tick(nowMs);
-    this.#keepMembers(nowMs);
+    this.#reconcileMembers(nowMs);
     this.#stateReports.tick(this.allData(), nowMs);
     this.replicaReads.tick(nowMs);
     for (const route of this.routes.values()) route.tick(nowMs);
@@ -268,10 +268,10 @@ export class LogGroups implements ReplicationRuntime {
     for (const replica of this.replicas.values()) replica.beat(nowMs);
   }
 
-  isAtRest(): boolean {
-    for (const replica of this.replicas.values()) if (!replica.isAtRest) return false;
-    for (const route of this.routes.values()) if (!route.isAtRest) return false;
-    return this.replicaReads.isAtRest;
+  isIdle(): boolean {
+    for (const replica of this.replicas.values()) if (!replica.isIdle) return false;
+    for (const route of this.routes.values()) if (!route.isIdle) return false;
+    return this.replicaReads.isIdle;
   }
 
   /** Returns when a replica needs the next tick if nothing happens before. */
@@ -282,18 +282,18 @@ export class LogGroups implements ReplicationRuntime {
   }
 
   /** Changes the members of the groups that this node leads by one step towards those that the map names. */
-  #keepMembers(nowMs: number): void {
+  #reconcileMembers(nowMs: number): void {
     const map = this.#map;
-    if (map === undefined || nowMs < this.#nextKeepingMs) return;
-    this.#nextKeepingMs = nowMs + KEEP_MEMBERS_MS;
+    if (map === undefined || nowMs < this.#nextReconcileMs) return;
+    this.#nextReconcileMs = nowMs + RECONCILE_INTERVAL_MS;
     const { peers } = this.host;
     // With an older map this node would revert a change that a newer map has started.
-    if (peers.peerIds().some((peer) => peers.epochOf(peer) > map.epoch)) return;
-    for (const group of this.#groupsOf(map)) {
+    if (peers.peerIds().some((peer) => peers.getEpoch(peer) > map.epoch)) return;
+    for (const group of this.#listGroups(map)) {
       const replica = this.replicas.get(group.id);
       if (replica === undefined || !replica.leading || replica.failed || replica instanceof LogReplica)
         continue;
-      if (group.departing === undefined && this.#hasMembersOf(group, replica)) continue;
+      if (group.departing === undefined && this.#hasWantedMembers(group, replica)) continue;
       replica.confirmMembers();
       const step = this.#nextStep(group, replica);
       if (typeof step === 'object') replica.changeMembers(step);
@@ -301,7 +301,7 @@ export class LogGroups implements ReplicationRuntime {
     }
   }
 
-  #hasMembersOf(group: GroupDescription, replica: Replica<never> | DataReplica): boolean {
+  #hasWantedMembers(group: GroupDescription, replica: Replica<never> | DataReplica): boolean {
     const { voters, outgoing, learners } = replica.status().configuration;
     const wanted = this.#wantedMembers(group);
     return (
@@ -313,7 +313,7 @@ export class LogGroups implements ReplicationRuntime {
 
   /** Returns the members that the map names, with and without data. */
   #wantedMembers(group: GroupDescription): readonly MemberId[] {
-    return votersOf(group).map((node) => this.host.memberIds.memberOf(node));
+    return getVoters(group).map((node) => this.host.memberIds.getMemberId(node));
   }
 
   #nextStep(group: GroupDescription, replica: Replica<never> | DataReplica): MemberStep {
@@ -321,14 +321,14 @@ export class LogGroups implements ReplicationRuntime {
     return nextMemberStep(
       this.#wantedMembers(group),
       replica.status(),
-      (member) => memberIds.nodeOf(member) === undefined,
+      (member) => memberIds.getNodeId(member) === undefined,
       (member) => group.id !== 0 && memberIds.isLogMember(member),
     );
   }
 
   /** Returns whether this group's log has exactly the members that the map names. The result is false when this node does not know. */
   isSettled(group: GroupDescription): boolean {
-    if (this.#map === undefined || !this.#keepsLogOf(this.#map, group.id)) return true;
+    if (this.#map === undefined || !this.#keepsLogForGroup(this.#map, group.id)) return true;
     const replica = this.replicas.get(group.id);
     return replica?.isMember === true && !replica.failed && this.#nextStep(group, replica) === 'settled';
   }
@@ -339,12 +339,12 @@ export class LogGroups implements ReplicationRuntime {
     this.#map = map;
     this.replicaReads.follow(map.groups);
     this.host.memberIds.follow(map);
-    for (const group of this.#groupsOf(map)) {
+    for (const group of this.#listGroups(map)) {
       if (group.id !== 0 && !this.routes.has(group.id))
-        this.routes.set(group.id, new LogRoute(this.logOf(group.id), this));
+        this.routes.set(group.id, new LogRoute(this.getLogNumber(group.id), this));
       const replica = this.replicas.get(group.id);
       if (replica !== undefined) replica.members = group.members;
-      else if (this.#isWanted(map, group.id) && this.#hasBegun(map, group)) this.#openReplica(map, group.id);
+      else if (this.#isWanted(map, group.id) && this.#hasJoined(map, group)) this.#openReplica(map, group.id);
     }
     for (const replica of this.replicas.values())
       if (!this.#isWanted(map, replica.group)) this.#retire(replica);
@@ -357,28 +357,28 @@ export class LogGroups implements ReplicationRuntime {
   }
 
   /** Returns the number of this protocol's log for a group. */
-  logOf(group: number): number {
-    return logNumberOf(this.host.protocol, group);
+  getLogNumber(group: number): number {
+    return toLogNumber(this.host.protocol, group);
   }
 
   /** Returns whether this node has a log of the group. That proves its membership also when its store is lost. */
   hasLog(group: number): boolean {
-    return this.host.log.group(this.logOf(group)).lastIndex() > 0;
+    return this.host.log.group(this.getLogNumber(group)).lastIndex() > 0;
   }
 
   /** Returns whether this node is a founder of the group or has stored data of it. If not, the group's leader makes this node a member. */
-  #hasBegun(map: ClusterMap, group: GroupDescription): boolean {
+  #hasJoined(map: ClusterMap, group: GroupDescription): boolean {
     return (
-      logFoundersOf(map, this.replication, group).includes(this.#member) ||
-      this.host.engines.note(groupNoteName(this.logOf(group.id))) !== undefined ||
+      getLogFounders(map, this.replication, group).includes(this.#member) ||
+      this.host.engines.note(groupNoteName(this.getLogNumber(group.id))) !== undefined ||
       this.hasLog(group.id)
     );
   }
 
   /** Returns whether this node may belong to the group, according to the map. */
   #isWanted(map: ClusterMap, group: number): boolean {
-    const known = this.#groupsOf(map).find(({ id }) => id === group);
-    return known !== undefined && [...votersOf(known), ...(known.departing ?? [])].includes(this.host.self);
+    const known = this.#listGroups(map).find(({ id }) => id === group);
+    return known !== undefined && [...getVoters(known), ...(known.departing ?? [])].includes(this.host.self);
   }
 
   #retire(replica: DataReplica | Replica<never>): void {
@@ -391,33 +391,33 @@ export class LogGroups implements ReplicationRuntime {
 
   /** Sends a message of any size, also to this node itself, which may lead both groups. */
   #send(to: NodeId, group: number, kind: MessageKind, body: Buffer): void {
-    const { env, peers, self, pump } = this.host;
-    const logNumber = this.logOf(group);
+    const { env, peers, self, driver } = this.host;
+    const logNumber = this.getLogNumber(group);
     if (to === self) env.clock.defer(() => this.data(group)?.receiveSlots(self, kind, body));
     else if (body.length > LIMITS.maxFrameBytes) peers.sendLarge(to, kind, logNumber, [body]);
     else peers.sendMessage(to, kind, logNumber, body);
-    pump.schedule();
+    driver.schedule();
   }
 
   /** Handles a message about the log of this group. */
   receive(from: NodeId, kind: MessageKind, group: number, body: Buffer): void {
     const replica = this.replicas.get(group);
     if (kind === MESSAGE.raft || kind === MESSAGE.heartbeat)
-      (replica ?? this.#takenIn(from, group, body))?.receive(from, body);
+      (replica ?? this.#openOnAdmission(from, group, body))?.receive(from, body);
     else if (kind === MESSAGE.forwardRequests) this.#receiveRequest(from, group, body);
     else if (kind === MESSAGE.forwardReplies) this.#receiveReply(from, group, body);
     else if (kind === MESSAGE.replicaReads) this.replicaReads.serve(from, group, body);
-    else if (kind === MESSAGE.replicaAnswers) this.replicaReads.answered(body);
-    else if (SLOT_MOVE_KINDS.includes(kind)) this.data(group)?.receiveSlots(from, kind, body);
+    else if (kind === MESSAGE.replicaReplies) this.replicaReads.handleReply(body);
+    else if (SLOT_MIGRATION_KINDS.includes(kind)) this.data(group)?.receiveSlots(from, kind, body);
     else if (SLOT_TRANSFER_KINDS.includes(kind)) this.data(group)?.receiveSlotTransfer(from, kind, body);
     else if (kind === MESSAGE.slotDigests) this.data(group)?.receiveSlotDigests(from, body);
     else if (kind === MESSAGE.stateDurable) replica?.keptLog.reported(from, body);
-    else if (kind === MESSAGE.logWanted)
-      this.#send(from, group, MESSAGE.logGiven, answerLogWanted(this.#donor, group, body));
-    else if (kind === MESSAGE.recordsWanted || kind === MESSAGE.recordsGiven)
+    else if (kind === MESSAGE.logRequest)
+      this.#send(from, group, MESSAGE.logReply, respondToLogRequest(this.#source, group, body));
+    else if (kind === MESSAGE.recordsRequest || kind === MESSAGE.recordsReply)
       this.data(group)?.receiveRecords(from, kind, body);
-    else if (kind === MESSAGE.membersWanted) replica?.inquiry.asked(from, body);
-    else if (kind === MESSAGE.membersGiven) replica?.inquiry.answered(from, body);
+    else if (kind === MESSAGE.membersRequest) replica?.memberLookup.handleRequest(from, body);
+    else if (kind === MESSAGE.membersReply) replica?.memberLookup.handleResponse(from, body);
     else if (kind === MESSAGE.snapshot) replica?.receiveSnapshot(from, body);
     else if (kind === MESSAGE.snapshotAcknowledgement) replica?.receiveSnapshotAcknowledgement(from, body);
     else replica?.snapshotRequested(from, body);
@@ -425,23 +425,23 @@ export class LogGroups implements ReplicationRuntime {
 
   /** Handles a request that a peer forwards. */
   #receiveRequest(from: NodeId, group: number, body: Buffer): void {
-    const request = new RemoteRequest(this.#remoteRequests, from, this.logOf(group), body);
+    const request = new RemoteRequest(this.#remoteRequests, from, this.getLogNumber(group), body);
     const replica = this.data(group);
     if (replica === undefined || !request.isAdmitted) request.refuse('not-leader');
     else {
       const { backlogBytes } = replica;
-      if (backlogBytes >= LIMITS.maxEntryBytes) request.tellBacklog(backlogBytes);
+      if (backlogBytes >= LIMITS.maxEntryBytes) request.reportBacklog(backlogBytes);
       if (!request.isRepeat) replica.enqueue(request);
     }
-    this.host.pump.schedule();
+    this.host.driver.schedule();
   }
 
   #receiveReply(from: NodeId, group: number, body: Buffer): void {
-    const answer = decodeForwardedReply(body, this.host.peers.boot);
-    if (answer === undefined) return;
-    const { sequence, refusal, reply, backlogBytes } = answer;
+    const response = decodeForwardedReply(body, this.host.peers.boot);
+    if (response === undefined) return;
+    const { sequence, rejection, reply, backlogBytes } = response;
     const route = this.routes.get(group);
-    if (backlogBytes === undefined) route?.replied(from, sequence, refusal, reply);
+    if (backlogBytes === undefined) route?.replied(from, sequence, rejection, reply);
     else route?.waits(sequence, backlogBytes);
   }
 
@@ -478,10 +478,10 @@ export class LogGroups implements ReplicationRuntime {
   }
 
   #openDataReplica(map: ClusterMap, group: number, recover: RecoverGroup): DataReplica {
-    const slots = foundingSlotsOf(map, this.replication, group);
+    const slots = getFoundingSlots(map, this.replication, group);
     const machine = createStateMachine({
       group,
-      logNumber: this.logOf(group),
+      logNumber: this.getLogNumber(group),
       slots,
       engines: this.host.engines,
       holders: this.#holders,
@@ -495,30 +495,32 @@ export class LogGroups implements ReplicationRuntime {
     machine.scripts.node = this.host.scriptNode;
     return new DataReplica(
       this.host,
-      recover((head) => machine.restoreHead(head)),
+      recover((metadata) => machine.restoreMetadata(metadata)),
       machine,
     );
   }
 
-  #recover(map: ClusterMap, group: number, restoreHead: (head: Buffer) => void): ReplicaStart {
+  #recover(map: ClusterMap, group: number, restoreMetadata: (metadata: Buffer) => void): ReplicaStart {
     const description = map.groups.find(({ id }) => id === group);
     invariant(description !== undefined, 'a replica is of a group of the map');
-    const isByHand = isDecidedByHand(description);
+    const isByHand = hasManualFailover(description);
     const start = recoverGroup({
       self: this.#member,
       engines: this.host.engines,
       log: this.host.log,
       group,
-      logNumber: this.logOf(group),
-      founders: logFoundersOf(map, this.replication, description),
+      logNumber: this.getLogNumber(group),
+      founders: getLogFounders(map, this.replication, description),
       members: description.members,
       wanted: this.#wantedMembers(description),
-      standing: isByHand ? description.members.map((node) => this.host.memberIds.memberOf(node)) : undefined,
-      restoreHead,
+      standing: isByHand
+        ? description.members.map((node) => this.host.memberIds.getMemberId(node))
+        : undefined,
+      restoreMetadata,
       // The snapshot metadata names the slots that the incomplete state was to have. Other groups must know them, because these
       // slots arrive with the next state.
-      ...(group === 0 ? {} : { restoreBrokenOff: restoreHead }),
+      ...(group === 0 ? {} : { restoreInterrupted: restoreMetadata }),
     });
-    return { ...start, isShard: description.name !== undefined, isDecidedByHand: isByHand };
+    return { ...start, isShard: description.name !== undefined, hasManualFailover: isByHand };
   }
 }

@@ -19,7 +19,7 @@ export interface SeenPromises {
   note(from: MemberId, message: LogMessage): void;
 }
 
-export interface OwnedPlaces {
+export interface OwnedIndexes {
   /**
    * Returns the hard state with which a log that has lost records continues after `appliedIndex`. The protocol itself completes
    * the log. `left` is the last readable state.
@@ -30,7 +30,7 @@ export interface OwnedPlaces {
 export interface LogProtocol {
   /** The replication kind of the buckets whose writes are in the log. */
   readonly replication: ReplicationName;
-  /** Logs are numbered by protocol and group (`logNumberOf`). Numbers are only ever added. */
+  /** Logs are numbered by protocol and group (`toLogNumber`). Numbers are only ever added. */
   readonly number: number;
   createCore(options: LogCoreOptions): LogCore;
   createSeenPromises(): SeenPromises;
@@ -57,7 +57,7 @@ export interface LogProtocol {
    * index. If absent, members whose entries have the same index and term agree on all earlier ones, and a damaged log is
    * completed from those members.
    */
-  readonly ownedPlaces?: OwnedPlaces;
+  readonly ownedIndexes?: OwnedIndexes;
   /**
    * Whether an entry that only the leader has may be committed. Otherwise an entry that is in no other log was never committed,
    * so a damaged log may discard it.
@@ -71,15 +71,15 @@ const GROUPS_PER_PROTOCOL = 0x10000;
  * Returns the number of a group's log. A group has one log for each protocol. The number identifies the log on disk, in the
  * frames between nodes, and in the list of leaders. For Raft it equals the number of the group.
  */
-export function logNumberOf({ number }: Pick<LogProtocol, 'number'>, group: number): number {
+export function toLogNumber({ number }: Pick<LogProtocol, 'number'>, group: number): number {
   return number * GROUPS_PER_PROTOCOL + group;
 }
 
-export function groupOfLog(logNumber: number): number {
+export function toGroupId(logNumber: number): number {
   return logNumber % GROUPS_PER_PROTOCOL;
 }
 
 /** Returns the number of the protocol that replicates this log. */
-export function protocolOfLog(logNumber: number): number {
+export function toProtocolNumber(logNumber: number): number {
   return Math.floor(logNumber / GROUPS_PER_PROTOCOL);
 }

@@ -28,7 +28,7 @@ export class LogReplica extends Replica<never> {
     this.handOver(nowMs);
   }
 
-  override encodeHead(): Buffer {
+  override encodeMetadata(): Buffer {
     return NOTHING;
   }
 
@@ -36,7 +36,7 @@ export class LogReplica extends Replica<never> {
     return new Map();
   }
 
-  protected override proposeGathered(): void {}
+  protected override proposeBuffered(): void {}
   protected override applyEntry(): void {}
   override serveRead(): void {}
   override refuseRead(): void {}

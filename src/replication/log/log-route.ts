@@ -13,24 +13,24 @@
  * - a script is not sent to a third leader after two have stopped responding while they had it, because it may be the cause.
  */
 
-import { placesOf } from '../../base/key-places.js';
+import { getKeyMapping } from '../../base/key-places.js';
 import { LIMITS } from '../../base/limits.js';
 import { PartsWriter } from '../../base/parts-writer.js';
-import { SLOT_COUNT, slotOfToken } from '../../base/slots.js';
+import { keyHashToSlot, SLOT_COUNT } from '../../base/slots.js';
 import { MESSAGE } from '../../peers/frame.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { CommandDefinition } from '../../store/command.js';
-import { slotOfKeys } from '../../store/command-keys.js';
+import { computeCommandSlot } from '../../store/command-keys.js';
 import { ErrorReply, type Reply } from '../../store/reply.js';
 import { isBounded } from '../../store/retention.js';
 import { SLOT_MOVED } from '../../store/state-machine.js';
 import { EFFECTS_LEVEL, mayRunScript } from '../../store/trial/runs-script.js';
-import type { SessionStamp } from '../../store/types.js';
+import type { RequestId } from '../../store/types.js';
 import type { Request } from '../request.js';
 import { encodeForwardedRequest, type ForwardedRequest } from './forwarding.js';
 import type { LocalGroups } from './local-groups.js';
-import { groupOfLog } from './log-protocol.js';
-import type { PendingRequest, Refusal } from './pending.js';
+import { toGroupId } from './log-protocol.js';
+import type { PendingRequest, Rejection } from './pending.js';
 import type { ReplicaReads } from './replica-reads.js';
 import { routeSession } from './route-session.js';
 
@@ -40,7 +40,7 @@ const RESEND_MS = 2000;
  * The maximum number of retries that extend a request's deadline by its transfer time. The limit ensures that the request ends,
  * even if leaders change constantly.
  */
-const MOST_REPEATS = 4;
+const MAX_RETRIES = 4;
 /** Interval at which requests whose slots are moving are tried again. */
 const MOVING_RETRY_MS = 200;
 /** The maximum by which a leader's busy notices extend the deadline of one request. The limit ensures that the request ends. */
@@ -53,7 +53,7 @@ const SILENCED_LEADERS = ErrorReply.of(
   'two leaders fell silent while they had this script; it may have run',
 );
 
-function sizeOf(args: readonly Buffer[]): number {
+function sumArgumentBytes(args: readonly Buffer[]): number {
   let sizeBytes = 0;
   for (const argument of args) sizeBytes += argument.length;
   return sizeBytes;
@@ -63,17 +63,17 @@ function sizeOf(args: readonly Buffer[]): number {
 export interface RouteGroups extends LocalGroups {
   /** Returns the route to the group that owns the slot in the current map. */
   routeOfSlot(slot: number): LogRoute | undefined;
-  readonly replicaReads: Pick<ReplicaReads, 'ask'>;
+  readonly replicaReads: Pick<ReplicaReads, 'trySend'>;
 }
 
 /** Returns the slot that a request concerns. */
-function slotOfRequest({ bucket, definition, args }: Request): number {
-  if (definition.cursorToken !== undefined)
-    return Math.min(SLOT_COUNT - 1, slotOfToken(definition.cursorToken(args)));
-  return slotOfKeys(placesOf(bucket), definition, args);
+function getRequestSlot({ bucket, definition, args }: Request): number {
+  if (definition.cursorKeyHash !== undefined)
+    return Math.min(SLOT_COUNT - 1, keyHashToSlot(definition.cursorKeyHash(args)));
+  return computeCommandSlot(getKeyMapping(bucket), definition, args);
 }
 
-class RoutedRequest implements PendingRequest, SessionStamp {
+class RoutedRequest implements PendingRequest, RequestId {
   readonly request: Request;
   readonly sequence: number;
   readonly deadlineMs: number;
@@ -120,7 +120,7 @@ class RoutedRequest implements PendingRequest, SessionStamp {
     this.sequence = sequence;
     this.session = session;
     this.deadlineMs = deadlineMs;
-    this.sizeBytes = sizeOf(request.args);
+    this.sizeBytes = sumArgumentBytes(request.args);
   }
 
   get definition(): CommandDefinition {
@@ -139,7 +139,7 @@ class RoutedRequest implements PendingRequest, SessionStamp {
     return this.#route.clientBehindMs(this.request);
   }
 
-  get stamp(): SessionStamp {
+  get requestId(): RequestId {
     return this.request.session ?? this;
   }
 
@@ -166,15 +166,15 @@ class RoutedRequest implements PendingRequest, SessionStamp {
     if (transferMs > this.transferMs) this.transferMs = transferMs;
   }
 
-  answer(reply: Reply): void {
+  respond(reply: Reply): void {
     if (this.done) return;
     this.done = true;
     this.#route.completed();
     this.request.completion.complete(reply);
   }
 
-  refuse(refusal: Refusal): void {
-    if (!this.done) this.#route.refused(this, refusal);
+  refuse(rejection: Rejection): void {
+    if (!this.done) this.#route.refused(this, rejection);
   }
 }
 
@@ -211,7 +211,7 @@ export class LogRoute {
 
   constructor(logNumber: number, groups: RouteGroups) {
     this.#logNumber = logNumber;
-    this.#group = groupOfLog(logNumber);
+    this.#group = toGroupId(logNumber);
     this.#groups = groups;
     this.#host = groups.host;
     this.#session = routeSession(groups.host.peers.boot, logNumber);
@@ -235,7 +235,8 @@ export class LogRoute {
   }
 
   submit(request: Request): void {
-    if (request.consistency !== 'linearizable' && this.#groups.replicaReads.ask(this.#group, request)) return;
+    if (request.consistency !== 'linearizable' && this.#groups.replicaReads.trySend(this.#group, request))
+      return;
     if (
       this.inflight >= LIMITS.maxInflightRequestsPerGroup ||
       this.#windowBytes >= LIMITS.maxInflightRequestBytesPerGroup
@@ -255,7 +256,7 @@ export class LogRoute {
     routed.transferMs = this.#transferMs;
     if (this.#leader !== undefined) routed.waitsBehind(this.#host.peers.queuedBytes(this.#leader));
     routed.firstTransfer = this.#leader === undefined ? this.#transfers + 1 : this.#transfers;
-    if (this.#movingSlots.size > 0 && this.#movingSlots.has(slotOfRequest(request))) {
+    if (this.#movingSlots.size > 0 && this.#movingSlots.has(getRequestSlot(request))) {
       routed.isHeld = true;
       return;
     }
@@ -269,7 +270,7 @@ export class LogRoute {
     for (let i = this.#head; i < this.#window.length; i++) {
       const routed = this.#window[i]!;
       if (routed.done || routed.isHandedOver || routed.slotsTag !== undefined) continue;
-      const slot = slotOfRequest(routed.request);
+      const slot = getRequestSlot(routed.request);
       const route = slot < 0 ? undefined : this.#groups.routeOfSlot(slot);
       if (route !== undefined && route !== this) this.#handOver(routed, route);
       else if (routed.isHeld) {
@@ -282,7 +283,7 @@ export class LogRoute {
   }
 
   #handOver(routed: RoutedRequest, route: LogRoute): void {
-    const { session, sequence, stamp, outcomeUnknown, deadlineMs, postponedMs } = routed;
+    const { session, sequence, requestId, outcomeUnknown, deadlineMs, postponedMs } = routed;
     // The target group takes over the source group's session table, so the same `acknowledgedBelow` applies to it.
     const acknowledgedBelow = this.#window[this.#head]!.sequence;
     routed.isHandedOver = true;
@@ -290,8 +291,8 @@ export class LogRoute {
     route.#submit(
       {
         ...routed.request,
-        session: stamp === routed ? { session, sequence, acknowledgedBelow } : stamp,
-        completion: { complete: (reply) => routed.answer(reply) },
+        session: requestId === routed ? { session, sequence, acknowledgedBelow } : requestId,
+        completion: { complete: (reply) => routed.respond(reply) },
       },
       this.#host.env.clock.monotonicMs(),
       deadlineMs + postponedMs,
@@ -306,7 +307,7 @@ export class LogRoute {
     this.#term = term;
     this.#leader = leader;
     if (leader !== undefined) this.#transfers++;
-    this.#sendAnew();
+    this.#sendAgain();
   }
 
   #noteSilence(leader: NodeId): void {
@@ -326,10 +327,10 @@ export class LogRoute {
   noteAcceptance(isAcceptedHere: boolean): void {
     if (isAcceptedHere === this.#isAcceptedHere) return;
     this.#isAcceptedHere = isAcceptedHere;
-    this.#sendAnew();
+    this.#sendAgain();
   }
 
-  #sendAnew(): void {
+  #sendAgain(): void {
     for (let i = this.#head; i < this.#window.length; i++) {
       const routed = this.#window[i]!;
       routed.retryAtMs = 0;
@@ -353,12 +354,12 @@ export class LogRoute {
   }
 
   /** Handles a peer's reply to, or rejection of, a request that was sent to it. */
-  replied(from: NodeId, sequence: number, refusal: Refusal | undefined, reply: Reply): void {
+  replied(from: NodeId, sequence: number, rejection: Rejection | undefined, reply: Reply): void {
     const routed = this.#find(sequence);
     if (routed === undefined || routed.done) return;
-    if (refusal === undefined) routed.answer(reply);
+    if (rejection === undefined) routed.respond(reply);
     // A former leader rejects requests that may already be on their way to the next one.
-    else if (routed.sentTo === from || !routed.isLarge) routed.refuse(refusal);
+    else if (routed.sentTo === from || !routed.isLarge) routed.refuse(rejection);
   }
 
   /** Called when the leader has the request, but the reply waits for this number of bytes to be written or sent. */
@@ -374,8 +375,8 @@ export class LogRoute {
     this.#tickedAtMs = nowMs;
     while (this.#head < this.#window.length) {
       const routed = this.#window[this.#head]!;
-      if (!routed.done && this.#endOf(routed, nowMs) > nowMs) break;
-      if (!routed.done) routed.answer(this.#expired(routed));
+      if (!routed.done && this.#computeDeadline(routed, nowMs) > nowMs) break;
+      if (!routed.done) routed.respond(this.#expired(routed));
       else this.completed();
     }
     for (let i = this.#head; i < this.#window.length; i++) {
@@ -401,17 +402,17 @@ export class LogRoute {
   }
 
   /** Returns when an unanswered request fails. */
-  #endOf(routed: RoutedRequest, nowMs: number): number {
+  #computeDeadline(routed: RoutedRequest, nowMs: number): number {
     const { transferMs, firstTransfer } = routed;
     const deadlineMs = routed.deadlineMs + routed.postponedMs;
     // Votes wait for the same disks and links, so a group without a leader gets as much additional time.
     if (nowMs - this.#ledAtMs >= LIMITS.requestTimeoutMs + transferMs) return deadlineMs;
-    const repeats = Math.min(Math.max(0, this.#transfers - firstTransfer), MOST_REPEATS);
+    const repeats = Math.min(Math.max(0, this.#transfers - firstTransfer), MAX_RETRIES);
     return deadlineMs + transferMs * (1 + repeats);
   }
 
   /** Whether no request is waiting. */
-  get isAtRest(): boolean {
+  get isIdle(): boolean {
     return this.#head >= this.#window.length && this.#movingSlots.size === 0;
   }
 
@@ -422,7 +423,7 @@ export class LogRoute {
   dissolve(): void {
     for (const routed of this.#window.slice(this.#head))
       if (!routed.isHandedOver)
-        routed.answer(routed.slotsTag === undefined ? this.#expired(routed) : SLOT_MOVED);
+        routed.respond(routed.slotsTag === undefined ? this.#expired(routed) : SLOT_MOVED);
   }
 
   /** Fails all requests in flight. No new ones may follow. */
@@ -460,45 +461,45 @@ export class LogRoute {
   #hold(routed: RoutedRequest): void {
     if (routed.slotsTag !== undefined) {
       // The router repeats a command on all groups.
-      routed.answer(SLOT_MOVED);
+      routed.respond(SLOT_MOVED);
       return;
     }
     routed.sentTo = undefined;
     routed.isHeld = true;
     if (this.#movingSlots.size === 0) this.#nextTryMs = this.#host.env.clock.monotonicMs() + MOVING_RETRY_MS;
-    this.#movingSlots.add(slotOfRequest(routed.request));
+    this.#movingSlots.add(getRequestSlot(routed.request));
   }
 
-  refused(routed: RoutedRequest, refusal: Refusal): void {
+  refused(routed: RoutedRequest, rejection: Rejection): void {
     // The rejection belongs to an old attempt, before the slot moved.
     if (routed.isHandedOver) return;
-    if (refusal === 'missing') routed.mayHaveHappened = true;
-    if (refusal === 'moved' || refusal === 'missing') {
+    if (rejection === 'missing') routed.mayHaveHappened = true;
+    if (rejection === 'moved' || rejection === 'missing') {
       this.#hold(routed);
       return;
     }
-    if (refusal === 'leadership-lost' && routed.definition.isWrite) routed.mayHaveHappened = true;
-    if (refusal === 'overloaded') {
+    if (rejection === 'leadership-lost' && routed.definition.isWrite) routed.mayHaveHappened = true;
+    if (rejection === 'overloaded') {
       // The leader had no capacity for the retry. The previous attempt may be what occupies it, and may still be answered.
       const isRepeat = routed.isRepeat || routed.mayHaveHappened;
       if (isRepeat && routed.sentTo !== undefined && routed.sentTo !== this.#host.self) return;
-      routed.answer(
+      routed.respond(
         routed.mayHaveHappened
           ? ErrorReply.of('OUTCOME_UNKNOWN', 'the group is overloaded; an earlier attempt may have happened')
           : ErrorReply.of('OVERLOADED', 'the group has too many requests in progress'),
       );
       return;
     }
-    if (refusal === 'no-room') {
-      routed.answer(
+    if (rejection === 'no-room') {
+      routed.respond(
         routed.mayHaveHappened
           ? ErrorReply.of('OUTCOME_UNKNOWN', 'the disks are full; an earlier attempt may have happened')
           : ErrorReply.of('NO_DISK_SPACE', 'the disks of too many nodes are full'),
       );
       return;
     }
-    if (refusal === 'no-replicas') {
-      routed.answer(
+    if (rejection === 'no-replicas') {
+      routed.respond(
         routed.mayHaveHappened
           ? ErrorReply.of(
               'OUTCOME_UNKNOWN',
@@ -566,11 +567,11 @@ export class LogRoute {
       const routed = this.#window[i]!;
       if (routed.done || routed.sentTo !== undefined || routed.isHeld) continue;
       // The request must not overtake an earlier one that waits for the same slot.
-      if (this.#movingSlots.size > 0 && this.#movingSlots.has(slotOfRequest(routed.request)))
+      if (this.#movingSlots.size > 0 && this.#movingSlots.has(getRequestSlot(routed.request)))
         routed.isHeld = true;
-      else if (routed.silentLeaders >= MAX_SILENT_LEADERS) routed.answer(SILENCED_LEADERS);
+      else if (routed.silentLeaders >= MAX_SILENT_LEADERS) routed.respond(SILENCED_LEADERS);
       else if (this.#host.known.bucketsById.has(routed.bucketId)) this.#dispatch(routed, nowMs);
-      else routed.answer(this.#dropped(routed));
+      else routed.respond(this.#dropped(routed));
     }
     this.#redispatching = false;
     this.completed();
@@ -611,7 +612,7 @@ export class LogRoute {
       routed.sentTo = leader;
       routed.lastSentTo = leader;
       this.#groups.requestsForwarded++;
-      this.#host.pump.schedule();
+      this.#host.driver.schedule();
       return;
     }
     // Later requests must not overtake this one.

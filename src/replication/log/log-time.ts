@@ -14,7 +14,7 @@ const AGREED_WITHIN_MS = 1000;
 export class LogTime {
   readonly #cluster: ClusterTime;
   readonly #startedAtMs: number;
-  #stampMs = 0;
+  #timestampMs = 0;
   /** Log time minus monotonic time, less the transmission time of each timestamp. */
   readonly #offset = new RecentMaximum();
 
@@ -24,26 +24,26 @@ export class LogTime {
   }
 
   /** Records the newest timestamp that was applied here. It is called often, so that a new one is noticed soon. */
-  follow(stampMs: number, monotonicMs: number): void {
-    if (stampMs <= this.#stampMs) return;
-    this.#stampMs = stampMs;
-    this.#offset.note(stampMs - monotonicMs, monotonicMs);
+  follow(timestampMs: number, monotonicMs: number): void {
+    if (timestampMs <= this.#timestampMs) return;
+    this.#timestampMs = timestampMs;
+    this.#offset.note(timestampMs - monotonicMs, monotonicMs);
   }
 
   /**
    * Returns false for a moment after the start, when this node might timestamp entries with an earlier time than its peers. Keys
    * written then would expire too early once it has learned their time.
    */
-  mayStamp(monotonicMs: number): boolean {
+  canTimestamp(monotonicMs: number): boolean {
     return this.#cluster.isAgreed || monotonicMs - this.#startedAtMs >= AGREED_WITHIN_MS;
   }
 
   /** Returns the timestamp for an entry that is proposed now. */
-  stamp(monotonicMs: number): number {
+  nextTimestamp(monotonicMs: number): number {
     const offsetMs = this.#offsetMs(monotonicMs);
     this.#offset.note(offsetMs, monotonicMs);
-    this.#stampMs = Math.floor(monotonicMs + offsetMs);
-    return this.#stampMs;
+    this.#timestampMs = Math.floor(monotonicMs + offsetMs);
+    return this.#timestampMs;
   }
 
   /** Returns the difference between this time and cluster time. */
@@ -56,8 +56,8 @@ export class LogTime {
   }
 
   #offsetMs(monotonicMs: number): number {
-    const carriedOn = Math.max(this.#offset.value, this.#stampMs - monotonicMs);
-    const isUsable = this.#cluster.isAgreed || this.#stampMs === 0;
+    const carriedOn = Math.max(this.#offset.value, this.#timestampMs - monotonicMs);
+    const isUsable = this.#cluster.isAgreed || this.#timestampMs === 0;
     return isUsable ? Math.max(carriedOn, this.#cluster.offsetMs) : carriedOn;
   }
 }

@@ -4,7 +4,7 @@
  *
  * Invariant: no entry is applied while a read waits for its notice, so the read never sees the later writes of its pipeline.
  */
-import { levelOfMark } from '../../base/levels.js';
+import { decodeLevelMarker } from '../../base/levels.js';
 import { LIMITS } from '../../base/limits.js';
 import type { NodeLevel } from '../../base/node-level.js';
 import type { GroupStateMachine } from '../../store/group-state-machine.js';
@@ -12,7 +12,7 @@ import { ErrorReply } from '../../store/reply.js';
 import { isGuarded } from '../../store/trial/entry-guard.js';
 import { needsEstimate } from '../../store/work-estimate.js';
 import type { BusyNotices } from '../busy-notices.js';
-import type { Pump, Pumped } from '../pump.js';
+import type { Driven, Driver } from '../pump.js';
 import type { PendingRequest } from './pending.js';
 
 const NOTICE_LEVEL = 2;
@@ -24,13 +24,13 @@ const MIN_NOTICE_MS = 5000;
 const SLOWEST_BYTES_PER_MS = 512;
 const SLOWEST_ELEMENTS_PER_MS = 5;
 
-export interface AnnouncingReplica extends Pumped {
+export interface AnnouncingReplica extends Driven {
   readonly machine: Pick<GroupStateMachine, 'beginEstimate' | 'hasOutcome'>;
   readonly isReady: boolean;
   readonly host: {
     readonly busy: Pick<BusyNotices, 'announce'>;
     readonly level: Pick<NodeLevel, 'inUse'>;
-    readonly pump: Pick<Pump, 'markDirty'>;
+    readonly driver: Pick<Driver, 'markDirty'>;
   };
 }
 
@@ -74,17 +74,17 @@ export class LongWork {
     const elementCount = this.#estimate(request);
     if (elementCount <= LIMITS.maxCommandElements) return undefined;
     // A retry of a write that has already happened gets the original reply, even if that write has enlarged its own input.
-    const isRepeated = request.definition.isWrite && this.#replica.machine.hasOutcome(request.stamp);
+    const isRepeated = request.definition.isWrite && this.#replica.machine.hasOutcome(request.requestId);
     return isRepeated ? undefined : tooManyElements(elementCount);
   }
 
   /**
    * Returns whether the entry may be applied now. If not, the replica is scheduled for a later loop iteration. The reads in an
-   * entry run only on the replica that `isAnswering`.
+   * entry run only on the replica that `isResponding`.
    */
-  mayApply(payload: Buffer, isAnswering: boolean): boolean {
-    if (levelOfMark(payload[0] ?? 0) === undefined) return true;
-    const elementCount = this.#replica.machine.beginEstimate().countEntry(payload, isAnswering);
+  mayApply(payload: Buffer, isResponding: boolean): boolean {
+    if (decodeLevelMarker(payload[0] ?? 0) === undefined) return true;
+    const elementCount = this.#replica.machine.beginEstimate().countEntry(payload, isResponding);
     const effectsBytes = payload.length >= LONG_EFFECTS_BYTES && isGuarded(payload) ? payload.length : 0;
     return (elementCount < LONG_ELEMENTS && effectsBytes === 0) || this.#announce(elementCount, effectsBytes);
   }
@@ -102,10 +102,10 @@ export class LongWork {
   /** Rejects a long read, or calls `serve` after its notice. */
   deferRead(request: PendingRequest, serve: () => void): void {
     const elementCount = this.#estimate(request);
-    if (elementCount > LIMITS.maxCommandElements) request.answer(tooManyElements(elementCount));
+    if (elementCount > LIMITS.maxCommandElements) request.respond(tooManyElements(elementCount));
     else {
       this.#reads.push({ request, elementCount, serve });
-      this.#replica.host.pump.markDirty(this.#replica);
+      this.#replica.host.driver.markDirty(this.#replica);
     }
   }
 
@@ -124,7 +124,7 @@ export class LongWork {
     // Rounding up lets the notice also cover most reads that arrive while it is acknowledged.
     if (!this.#announce(2 ** Math.ceil(Math.log2(elementCount)))) return;
     for (; count > 0; count--) this.#reads.shift()?.serve();
-    if (this.#reads.length > 0) this.#replica.host.pump.markDirty(this.#replica);
+    if (this.#reads.length > 0) this.#replica.host.driver.markDirty(this.#replica);
   }
 
   /** Rejects the waiting reads, so that they are retried. */

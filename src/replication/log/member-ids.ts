@@ -1,11 +1,11 @@
 /**
  * Maps nodes to the member ids that they have in the groups of this node's map. Replicas use members, and links use nodes. A node
- * that has lost its disk is another member than before (`memberIdOf`).
+ * that has lost its disk is another member than before (`toMemberId`).
  *
  * Invariant: nothing is sent to a member whose node has another data directory now.
  */
 import { isLogNode } from '../../cluster/log-replicas.js';
-import { type ClusterMap, memberIdOf, nodeIdOf } from '../../cluster/map.js';
+import { type ClusterMap, toMemberId, toNodeId } from '../../cluster/map.js';
 import type { NodeId } from '../../protocol/log-core.js';
 
 /** Identifies a node together with one data directory. */
@@ -23,7 +23,7 @@ export class MemberIds {
     this.#nodes.clear();
     this.#logNodes.clear();
     for (const node of nodes) {
-      const member = memberIdOf(node);
+      const member = toMemberId(node);
       this.#members.set(node.id, member);
       this.#nodes.set(member, node.id);
       if (isLogNode(node)) this.#logNodes.add(node.id);
@@ -31,7 +31,7 @@ export class MemberIds {
   }
 
   isLogMember(member: MemberId): boolean {
-    return this.#logNodes.has(nodeIdOf(member));
+    return this.#logNodes.has(toNodeId(member));
   }
 
   /** Returns whether the node is a log replica in every group that holds keys. */
@@ -39,12 +39,12 @@ export class MemberIds {
     return this.#logNodes.has(node);
   }
 
-  memberOf(node: NodeId): MemberId {
+  getMemberId(node: NodeId): MemberId {
     return this.#members.get(node) ?? node;
   }
 
   /** Returns undefined if that data directory is permanently gone, or its node has left the cluster. */
-  nodeOf(member: MemberId): NodeId | undefined {
+  getNodeId(member: MemberId): NodeId | undefined {
     return this.#nodes.get(member);
   }
 }

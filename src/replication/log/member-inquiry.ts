@@ -12,28 +12,28 @@ import type { GroupLog } from '../../log/types.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import { decodeConfiguration, encodeConfiguration } from '../../protocol/configuration-codec.js';
 import type { KnownMembers, LastEntry, LogCore, NodeId } from '../../protocol/log-core.js';
-import type { Pumped } from '../pump.js';
+import type { Driven } from '../pump.js';
 import type { MemberId } from './member-ids.js';
 import type { ReplicaHost } from './replica-host.js';
-import { standstillOf } from './standstill.js';
+import { explainQuorumLoss } from './standstill.js';
 
-const ASK_INTERVAL_MS = 1000;
+const REQUEST_INTERVAL_MS = 1000;
 /** After this number of election time-outs without a snapshot, there may never be one. */
-const PATIENCE_ELECTION_TIMEOUTS = 4;
+const SNAPSHOT_WAIT_ELECTION_TIMEOUTS = 4;
 /** A group without a leader for this long may never have one again. */
-const STANDSTILL_MS = 10_000;
+const QUORUM_LOSS_MS = 10_000;
 
 /** The entry before the beginning of the sender's log. */
-const membersWanted: Codec<LastEntry> = record({ index: varint, term: varint });
+const membersRequest: Codec<LastEntry> = record({ index: varint, term: varint });
 
-const membersGiven: Codec<KnownMembers> = record({
+const membersReply: Codec<KnownMembers> = record({
   index: varint,
   changeEndsAt: varint,
   configuration: mapped(buffer, encodeConfiguration, decodeConfiguration),
 });
 
 /** A replica that may have lost its state, and with it the list of members. */
-export interface InquiringReplica extends Pumped {
+export interface MemberLookupReplica extends Driven {
   readonly host: ReplicaHost;
   readonly logNumber: number;
   readonly core: LogCore;
@@ -43,40 +43,40 @@ export interface InquiringReplica extends Pumped {
   readonly members: readonly NodeId[];
   readonly stateMissing: boolean;
   readonly failed: boolean;
-  termOf(index: number): number;
+  getTerm(index: number): number;
   guard(work: () => void): void;
 }
 
-export class MemberInquiry {
-  readonly #replica: InquiringReplica;
+export class MemberLookup {
+  readonly #replica: MemberLookupReplica;
   readonly #host: ReplicaHost;
   /** When a leader that could answer was last known. */
   #ledUntilMs: number;
-  #nextAskMs: number;
+  #nextRequestMs: number;
   /** Times at which other members last asked. */
-  readonly #askedMs = new Map<NodeId, number>();
+  readonly #requestedMs = new Map<NodeId, number>();
   /** Nodes whose last request this member could not answer. */
-  readonly #unanswered = new Set<NodeId>();
+  readonly #unservedNodes = new Set<NodeId>();
 
-  constructor(replica: InquiringReplica) {
+  constructor(replica: MemberLookupReplica) {
     this.#replica = replica;
     this.#host = replica.host;
     this.#ledUntilMs = this.#host.env.clock.monotonicMs();
-    this.#nextAskMs = this.#patientUntilMs;
+    this.#nextRequestMs = this.#snapshotDeadlineMs;
   }
 
-  get #patientUntilMs(): number {
+  get #snapshotDeadlineMs(): number {
     const { env, timing } = this.#host;
-    return env.clock.monotonicMs() + PATIENCE_ELECTION_TIMEOUTS * timing.electionTimeoutMs;
+    return env.clock.monotonicMs() + SNAPSHOT_WAIT_ELECTION_TIMEOUTS * timing.electionTimeoutMs;
   }
 
   /** Delays the next request, because the leader's snapshot will name the members. */
   postpone(): void {
-    this.#nextAskMs = this.#patientUntilMs;
+    this.#nextRequestMs = this.#snapshotDeadlineMs;
   }
 
   /** Records that the group has a leader that can answer. */
-  isLed(nowMs: number): void {
+  noteLeader(nowMs: number): void {
     this.#ledUntilMs = nowMs;
   }
 
@@ -90,83 +90,85 @@ export class MemberInquiry {
   /** The last entry of the dropped part of the log. */
   get #logBase(): LastEntry {
     const index = this.#replica.groupLog.firstIndex() - 1;
-    return { index, term: this.#replica.termOf(index) };
+    return { index, term: this.#replica.getTerm(index) };
   }
 
   /**
    * Asks all other nodes at intervals while this member has no state, unless `postpone` is called. It asks also when its log names the
-   * members, because the request tells the others that its state is missing (`standstill`).
+   * members, because the request tells the others that its state is missing (`quorumLoss`).
    */
   tick(nowMs: number): void {
-    if (nowMs < this.#nextAskMs) return;
-    this.#nextAskMs = nowMs + ASK_INTERVAL_MS;
-    const question = encode(membersWanted, this.#logBase);
-    for (const node of this.#host.peers.peerIds()) this.#send(node, MESSAGE.membersWanted, question);
+    if (nowMs < this.#nextRequestMs) return;
+    this.#nextRequestMs = nowMs + REQUEST_INTERVAL_MS;
+    const request = encode(membersRequest, this.#logBase);
+    for (const node of this.#host.peers.peerIds()) this.#send(node, MESSAGE.membersRequest, request);
   }
 
   /** Answers the request of another member, which has lost its state. */
-  asked(from: NodeId, body: Buffer): void {
-    this.#askedMs.set(from, this.#host.env.clock.monotonicMs());
+  handleRequest(from: NodeId, body: Buffer): void {
+    this.#requestedMs.set(from, this.#host.env.clock.monotonicMs());
     const { failed, core } = this.#replica;
-    const known = failed ? undefined : core.membersSince(decode(membersWanted, body));
+    const known = failed ? undefined : core.membersSince(decode(membersRequest, body));
     if (known === undefined) {
-      this.#unanswered.add(from);
+      this.#unservedNodes.add(from);
       return;
     }
-    this.#unanswered.delete(from);
-    this.#send(from, MESSAGE.membersGiven, encode(membersGiven, known));
+    this.#unservedNodes.delete(from);
+    this.#send(from, MESSAGE.membersReply, encode(membersReply, known));
   }
 
   /**
    * Handles a response that names the members. This member can then take part in the group without its state, because its log has
    * all its votes and acknowledged entries.
    */
-  answered(from: NodeId, body: Buffer): void {
+  handleResponse(from: NodeId, body: Buffer): void {
     const replica = this.#replica;
-    const known = decode(membersGiven, body);
+    const known = decode(membersReply, body);
     if (replica.failed || !this.hasLostMembers || known.index < this.#logBase.index) return;
-    const { memberIds, env, pump } = this.#host;
-    replica.guard(() => replica.core.foundMembers(known, memberIds.memberOf(from), env.clock.monotonicMs()));
-    pump.markDirty(replica);
+    const { memberIds, env, driver } = this.#host;
+    replica.guard(() =>
+      replica.core.foundMembers(known, memberIds.getMemberId(from), env.clock.monotonicMs()),
+    );
+    driver.markDirty(replica);
   }
 
   /** Returns whether the node has asked for the members recently, which means that it still lacks its state. */
-  #isAskedBy(node: NodeId): boolean {
-    const askedMs = this.#askedMs.get(node) ?? Number.NEGATIVE_INFINITY;
-    return this.#host.env.clock.monotonicMs() - askedMs < 3 * ASK_INTERVAL_MS;
+  #hasRecentRequestFrom(node: NodeId): boolean {
+    const requestedMs = this.#requestedMs.get(node) ?? Number.NEGATIVE_INFINITY;
+    return this.#host.env.clock.monotonicMs() - requestedMs < 3 * REQUEST_INTERVAL_MS;
   }
 
   /**
    * The nodes that have the group's log, if its leader cannot return because a voter has lost its data directory. Undefined if
    * the group has a leader, or its leader may return.
    */
-  get heirs(): readonly NodeId[] | undefined {
+  get successors(): readonly NodeId[] | undefined {
     const { memberIds } = this.#host;
     const { leader, configuration } = this.#replica.core.status();
-    if (leader !== undefined && memberIds.nodeOf(leader) !== undefined) return undefined;
-    const nodes = configuration.voters.map((voter) => memberIds.nodeOf(voter));
+    if (leader !== undefined && memberIds.getNodeId(leader) !== undefined) return undefined;
+    const nodes = configuration.voters.map((voter) => memberIds.getNodeId(voter));
     return nodes.includes(undefined) ? nodes.filter((node) => node !== undefined) : undefined;
   }
 
   /** Explains why a group that has had no leader for some time cannot have one again by itself, and what the operator can do. */
-  get standstill(): string | undefined {
+  get quorumLoss(): string | undefined {
     const { env, memberIds, peers, self } = this.#host;
-    if (env.clock.monotonicMs() - this.#ledUntilMs < STANDSTILL_MS) return undefined;
+    if (env.clock.monotonicMs() - this.#ledUntilMs < QUORUM_LOSS_MS) return undefined;
     const { core, members, stateMissing } = this.#replica;
     const others = members.filter((node) => node !== self);
-    return standstillOf({
+    return explainQuorumLoss({
       configuration: core.status().configuration,
       memberIds,
       lacksState: stateMissing,
-      othersLackState: others.every((node) => this.#isAskedBy(node)),
-      isBehindOthers: others.length > 0 && others.every((node) => this.#unanswered.has(node)),
+      othersLackState: others.every((node) => this.#hasRecentRequestFrom(node)),
+      isBehindOthers: others.length > 0 && others.every((node) => this.#unservedNodes.has(node)),
       away: others.filter((node) => !peers.connected(node)),
     });
   }
 
   #send(to: NodeId, kind: MessageKind, body: Buffer): void {
-    const { peers, pump } = this.#host;
+    const { peers, driver } = this.#host;
     peers.sendMessage(to, kind, this.#replica.logNumber, body);
-    pump.schedule();
+    driver.schedule();
   }
 }

@@ -5,7 +5,7 @@ import {
   encodeMenciusMessage,
 } from '../../protocol/mencius/codec.js';
 import { MenciusCore } from '../../protocol/mencius/core.js';
-import { stateOfDamagedLog } from '../../protocol/mencius/durable-state.js';
+import { toDamagedLogState } from '../../protocol/mencius/durable-state.js';
 import type { MenciusMessage } from '../../protocol/mencius/types.js';
 import type { LogProtocol } from './log-protocol.js';
 
@@ -25,6 +25,6 @@ export const MENCIUS: LogProtocol = {
   isFromLeader: (message: MenciusMessage) => message.kind === 'heartbeat' && message.leads,
   // A leader that cannot fulfil its duties passes them on by itself.
   handsOver: () => false,
-  ownedPlaces: { stateOfDamagedLog },
+  ownedIndexes: { stateOfDamagedLog: toDamagedLogState },
   commitsAlone: false,
 };

@@ -11,7 +11,7 @@
 import type { Clock } from '../../env/env.js';
 import type { LogEntry, ProposeOutcome } from '../../protocol/log-core.js';
 import type { Reply } from '../../store/reply.js';
-import { encodeCut, pauseOfCut } from '../../store/slots/slot-entries.js';
+import { encodeCut, readCutPause } from '../../store/slots/slot-entries.js';
 import type { PendingRequest } from './pending.js';
 
 interface AwaitedCut {
@@ -44,7 +44,7 @@ export class OpenCuts {
 
   /** Called when any member's cut has been applied. */
   applied({ index, term, payload }: LogEntry): void {
-    const pauseMs = pauseOfCut(payload);
+    const pauseMs = readCutPause(payload);
     this.#untilMs = Math.max(this.#untilMs, this.#clock.monotonicMs() + pauseMs);
     this.#clock.setTimer(pauseMs, () => this.#release());
     const awaited = this.#awaited;
@@ -60,14 +60,14 @@ export class OpenCuts {
     awaited?.done(false);
   }
 
-  answer(request: PendingRequest, reply: Reply): void {
-    if (this.#untilMs === 0) request.answer(reply);
+  respond(request: PendingRequest, reply: Reply): void {
+    if (this.#untilMs === 0) request.respond(reply);
     else this.#held.push({ request, reply });
   }
 
   #release(): void {
     if (this.#clock.monotonicMs() < this.#untilMs) return;
     this.#untilMs = 0;
-    for (const { request, reply } of this.#held.splice(0)) request.answer(reply);
+    for (const { request, reply } of this.#held.splice(0)) request.respond(reply);
   }
 }

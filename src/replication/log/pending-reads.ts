@@ -5,7 +5,7 @@
 import type { Clock } from '../../env/env.js';
 
 /** The longest time for which reads are answered without a pause, because heartbeats, other groups and sockets have to wait. */
-const READING_MS_PER_TURN = 5;
+const READING_MS_PER_ITERATION = 5;
 
 /** A listener that is notified at the moment when a linearizable read could have been answered. */
 export interface Barrier {
@@ -78,7 +78,7 @@ export class PendingReads<Read> {
    */
   serve(appliedIndex: number): boolean {
     const clock = this.#clock;
-    const untilMs = clock.monotonicMs() + READING_MS_PER_TURN;
+    const untilMs = clock.monotonicMs() + READING_MS_PER_ITERATION;
     const ready = this.#ready;
     let isInTime = true;
     let isDone = true;

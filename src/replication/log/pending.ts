@@ -4,7 +4,7 @@
  */
 import type { CommandDefinition, TranslatedCommand } from '../../store/command.js';
 import type { Reply } from '../../store/reply.js';
-import type { SessionStamp } from '../../store/types.js';
+import type { RequestId } from '../../store/types.js';
 
 /**
  * Why a replica rejects a request. None of these is itself a reply to the client. The route turns `overloaded`, `no-room` and
@@ -15,7 +15,7 @@ import type { SessionStamp } from '../../store/types.js';
  * and the write is in the log. `no-room`: too many disks are full. `no-replicas`: fewer replicas can be reached than the bucket
  * demands, and nothing was done.
  */
-export type Refusal =
+export type Rejection =
   | 'not-leader'
   | 'leadership-lost'
   | 'behind'
@@ -29,7 +29,7 @@ export interface PendingRequest {
   readonly definition: CommandDefinition;
   readonly bucketId: number;
   readonly args: readonly Buffer[];
-  readonly stamp: SessionStamp;
+  readonly requestId: RequestId;
   /**
    * How far cluster time is ahead of the clock with which the client specifies absolute times; 0 if they agree, or if the request
    * contains none.
@@ -41,9 +41,9 @@ export interface PendingRequest {
   readonly slotsTag?: number | undefined;
   /** True once no client waits for the outcome, as far as this node knows. */
   readonly done?: boolean;
-  /** Exactly one of `answer` and `refuse` is called, once. */
-  answer(reply: Reply): void;
-  refuse(refusal: Refusal): void;
+  /** Exactly one of `respond` and `refuse` is called, once. */
+  respond(reply: Reply): void;
+  refuse(rejection: Rejection): void;
 }
 
 /**
@@ -54,7 +54,7 @@ export class TranslatedRequest implements PendingRequest {
   readonly definition: CommandDefinition;
   readonly args: readonly Buffer[];
   readonly bucketId: number;
-  readonly stamp: SessionStamp;
+  readonly requestId: RequestId;
   readonly throughLog: boolean;
   readonly slotsTag: number | undefined;
   readonly #request: PendingRequest;
@@ -64,7 +64,7 @@ export class TranslatedRequest implements PendingRequest {
     this.definition = definition;
     this.args = args;
     this.bucketId = request.bucketId;
-    this.stamp = request.stamp;
+    this.requestId = request.requestId;
     this.throughLog = request.throughLog;
     this.slotsTag = request.slotsTag;
     this.#request = request;
@@ -75,11 +75,11 @@ export class TranslatedRequest implements PendingRequest {
     return this.#request.done === true;
   }
 
-  answer(reply: Reply): void {
-    this.#request.answer(this.#restore === undefined ? reply : this.#restore(reply));
+  respond(reply: Reply): void {
+    this.#request.respond(this.#restore === undefined ? reply : this.#restore(reply));
   }
 
-  refuse(refusal: Refusal): void {
-    this.#request.refuse(refusal);
+  refuse(rejection: Rejection): void {
+    this.#request.refuse(rejection);
   }
 }

@@ -1,7 +1,7 @@
 /** The Raft protocol for replicas. */
 import { ByteWriter } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
-import { decodeRaftMessage, encodeAppendHead, encodeRaftMessage } from '../../protocol/raft/codec.js';
+import { decodeRaftMessage, encodeAppendHeader, encodeRaftMessage } from '../../protocol/raft/codec.js';
 import { RaftCore } from '../../protocol/raft/core.js';
 import type { RaftMessage } from '../../protocol/raft/types.js';
 import type { LogProtocol } from './log-protocol.js';
@@ -20,9 +20,9 @@ export const RAFT: LogProtocol = {
     if (message.kind !== 'append-request' || message.entries.length !== 1) return undefined;
     const entry = message.entries[0]!;
     if (entry.payload.length <= LIMITS.maxFrameBytes) return undefined;
-    const head = new ByteWriter(64);
-    encodeAppendHead(head, message, entry);
-    return [head.take(), entry.payload];
+    const header = new ByteWriter(64);
+    encodeAppendHeader(header, message, entry);
+    return [header.take(), entry.payload];
   },
   isHeartbeat: ({ kind }) => kind === 'heartbeat' || kind === 'heartbeat-response',
   // Messages that a former leader still has to send must not delay its votes, or its responses to the next leader.

@@ -8,28 +8,28 @@
 import { describePart } from '../../engine/damage.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { NodeId } from '../../protocol/log-core.js';
-import type { DamagedRecord, DamagedRecords, DonorState } from '../../store/damaged-records.js';
+import type { DamagedRecord, DamagedRecords, RepairSourceState } from '../../store/damaged-records.js';
 import type { DamageStatistics } from '../damage-statistics.js';
 import type { SlotFetcher } from './slot-fetcher.js';
 import type { SlotReplica } from './slot-replica.js';
 
 /** How often the store is checked for damage. */
-const LOOK_MS = 40;
+const CHECK_INTERVAL_MS = 40;
 /** While members cannot help, they are asked again after this time, which doubles with each attempt. */
 const FIRST_RETRY_MS = 50;
 const LONGEST_RETRY_MS = 2000;
 /** After this number of rounds without a repair, the slot of the record is copied. */
-const ROUNDS_ALONE = 3;
+const ROUNDS_BEFORE_SLOT_COPY = 3;
 
 export class RecordRepair implements DamageStatistics {
   readonly #replica: SlotReplica;
   readonly #fetcher: SlotFetcher;
-  #turn = 0;
+  #nextMemberIndex = 0;
   #rounds = 0;
-  #nextAskMs = 0;
-  #nextLookMs = 0;
+  #nextRequestMs = 0;
+  #nextCheckMs = 0;
   /** Members that could not supply a record, by bucket and key, with whether it is damaged there too. */
-  readonly #refusals = new Map<string, Map<NodeId, boolean>>();
+  readonly #rejections = new Map<string, Map<NodeId, boolean>>();
   /** Number of records that came from other members or from this node's log. */
   repairedRecords = 0;
   /** Number of damaged records and ranges, and of those that no member has any more. */
@@ -47,12 +47,12 @@ export class RecordRepair implements DamageStatistics {
   }
 
   /** Reads an entry of this node's log. */
-  readonly #payloadOf: DonorState['payloadOf'] = (index) => this.#replica.payloadOf(index);
+  readonly #readPayload: RepairSourceState['readPayload'] = (index) => this.#replica.readPayload(index);
 
   tick(nowMs: number): void {
     const copies = this.#copies;
-    if (!this.#replica.isReady || nowMs < this.#nextLookMs) return;
-    this.#nextLookMs = nowMs + LOOK_MS;
+    if (!this.#replica.isReady || nowMs < this.#nextCheckMs) return;
+    this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
     const records: DamagedRecord[] = [];
     const slots = new Set<number>();
     this.damagedParts = 0;
@@ -64,37 +64,39 @@ export class RecordRepair implements DamageStatistics {
       else records.push(damaged);
     }
     if (this.damagedParts === 0) {
-      this.#refusals.clear();
+      this.#rejections.clear();
       this.#rounds = 0;
-      this.#nextAskMs = 0;
+      this.#nextRequestMs = 0;
       return;
     }
     if (this.#replica.otherMembers().length === 0) {
       for (const damaged of [...copies.damaged()]) {
         if (damaged.part.isLost) continue;
-        if (copies.restoreFromLog(damaged, this.#payloadOf)) this.repairedRecords++;
+        if (copies.restoreFromLog(damaged, this.#readPayload)) this.repairedRecords++;
         else this.#lose(damaged);
       }
       return;
     }
     if (slots.size > 0) this.#fetcher.repair(slots, true);
-    if (records.length > 0 && nowMs >= this.#nextAskMs) this.#ask(records, nowMs);
+    if (records.length > 0 && nowMs >= this.#nextRequestMs) this.#requestRecords(records, nowMs);
   }
 
-  #ask(records: readonly DamagedRecord[], nowMs: number): void {
+  #requestRecords(records: readonly DamagedRecord[], nowMs: number): void {
     const { logNumber, host, appliedIndex } = this.#replica;
     const reachable = this.#replica.otherMembers().filter((node) => host.peers.connected(node));
-    const node = reachable[this.#turn++ % Math.max(1, reachable.length)];
+    const node = reachable[this.#nextMemberIndex++ % Math.max(1, reachable.length)];
     if (node === undefined) return;
-    if (this.#turn % reachable.length === 0) this.#rounds++;
-    this.#nextAskMs = nowMs + Math.min(FIRST_RETRY_MS * 2 ** this.#rounds, LONGEST_RETRY_MS);
+    if (this.#nextMemberIndex % reachable.length === 0) this.#rounds++;
+    this.#nextRequestMs = nowMs + Math.min(FIRST_RETRY_MS * 2 ** this.#rounds, LONGEST_RETRY_MS);
     // The other members have probably moved on and no longer have this version of the record, but they may have the current slot.
-    if (this.#rounds >= ROUNDS_ALONE) this.#copySlots(records);
+    if (this.#rounds >= ROUNDS_BEFORE_SLOT_COPY) this.#copySlots(records);
     // There may be more damaged records than fit into one request.
-    const unanswered = records.filter((damaged) => this.#refusals.get(nameOf(damaged))?.has(node) !== true);
-    const body = this.#copies.encodeWanted(unanswered.length > 0 ? unanswered : records, appliedIndex);
-    host.peers.sendMessage(node, MESSAGE.recordsWanted, logNumber, body);
-    host.pump.schedule();
+    const notRejected = records.filter(
+      (damaged) => this.#rejections.get(toRecordKey(damaged))?.has(node) !== true,
+    );
+    const body = this.#copies.encodeRequest(notRejected.length > 0 ? notRejected : records, appliedIndex);
+    host.peers.sendMessage(node, MESSAGE.recordsRequest, logNumber, body);
+    host.driver.schedule();
   }
 
   #copySlots(records: readonly DamagedRecord[]): void {
@@ -106,28 +108,28 @@ export class RecordRepair implements DamageStatistics {
   receive(from: NodeId, kind: MessageKind, body: Buffer): void {
     const { logNumber, host, machine, appliedIndex, isReady, hasFormerRecords } = this.#replica;
     const copies = this.#copies;
-    if (kind === MESSAGE.recordsWanted) {
-      const given = copies.encodeGiven(body, {
+    if (kind === MESSAGE.recordsRequest) {
+      const response = copies.encodeResponse(body, {
         appliedIndex: isReady ? appliedIndex : undefined,
         hasFormerRecords,
-        payloadOf: host.protocol.ownedPlaces !== undefined ? this.#payloadOf : () => undefined,
+        readPayload: host.protocol.ownedIndexes !== undefined ? this.#readPayload : () => undefined,
       });
-      host.peers.sendLarge(from, MESSAGE.recordsGiven, logNumber, [given]);
+      host.peers.sendLarge(from, MESSAGE.recordsReply, logNumber, [response]);
     } else {
       if (!isReady) return;
       const slots = new Set<number>();
       copies.restore(body, appliedIndex, (damaged, outcome) => {
         if (outcome === 'repaired' || this.#isInLogAlone(from, damaged)) {
           this.repairedRecords++;
-          this.#refusals.delete(nameOf(damaged));
-          for (const slot of copies.slotsOf(damaged.part)) slots.add(slot);
-        } else this.#noteRefusal(from, damaged, outcome === 'damaged');
+          this.#rejections.delete(toRecordKey(damaged));
+          for (const slot of copies.listSlots(damaged.part)) slots.add(slot);
+        } else this.#noteRejection(from, damaged, outcome === 'damaged');
       });
       if (slots.size > 0) machine.slotRepairs.recordsRepaired(slots);
       // The next member is asked at once.
-      this.#nextAskMs = Math.min(this.#nextAskMs, host.env.clock.monotonicMs() + FIRST_RETRY_MS);
+      this.#nextRequestMs = Math.min(this.#nextRequestMs, host.env.clock.monotonicMs() + FIRST_RETRY_MS);
     }
-    host.pump.schedule();
+    host.driver.schedule();
   }
 
   /** Returns whether this member cannot supply any of the records that are damaged here. */
@@ -136,45 +138,45 @@ export class RecordRepair implements DamageStatistics {
     for (const damaged of copies.damaged()) {
       const { part } = damaged;
       if (part.isLost) continue;
-      const isAnswered =
+      const hasResponded =
         part.key === undefined
-          ? copies.slotsOf(part).every((slot) => this.#isMissing(slot))
-          : this.#refusals.get(nameOf(damaged))?.has(node) === true;
-      if (!isAnswered) return false;
+          ? copies.listSlots(part).every((slot) => this.#isMissing(slot))
+          : this.#rejections.get(toRecordKey(damaged))?.has(node) === true;
+      if (!hasResponded) return false;
     }
     return true;
   }
 
   /** Returns whether no other member has supplied the record, while this node's log contains it. */
   #isInLogAlone(from: NodeId, damaged: DamagedRecord): boolean {
-    const refusals = this.#refusals.get(nameOf(damaged));
+    const rejections = this.#rejections.get(toRecordKey(damaged));
     return (
-      this.#replica.otherMembers().every((node) => node === from || refusals?.has(node) === true) &&
-      this.#copies.restoreFromLog(damaged, this.#payloadOf)
+      this.#replica.otherMembers().every((node) => node === from || rejections?.has(node) === true) &&
+      this.#copies.restoreFromLog(damaged, this.#readPayload)
     );
   }
 
   #isDamagedElsewhere(damaged: DamagedRecord): boolean {
-    return [...(this.#refusals.get(nameOf(damaged))?.values() ?? [])].includes(true);
+    return [...(this.#rejections.get(toRecordKey(damaged))?.values() ?? [])].includes(true);
   }
 
-  #noteRefusal(from: NodeId, damaged: DamagedRecord, isDamagedThere: boolean): void {
-    const name = nameOf(damaged);
-    const refusals = this.#refusals.get(name) ?? new Map<NodeId, boolean>();
-    this.#refusals.set(name, refusals.set(from, isDamagedThere));
-    if (!this.#replica.otherMembers().every((node) => refusals.get(node) === true)) return;
-    this.#refusals.delete(name);
+  #noteRejection(from: NodeId, damaged: DamagedRecord, isDamagedThere: boolean): void {
+    const name = toRecordKey(damaged);
+    const rejections = this.#rejections.get(name) ?? new Map<NodeId, boolean>();
+    this.#rejections.set(name, rejections.set(from, isDamagedThere));
+    if (!this.#replica.otherMembers().every((node) => rejections.get(node) === true)) return;
+    this.#rejections.delete(name);
     this.#lose(damaged);
   }
 
   #lose(damaged: DamagedRecord): void {
     const { bucketId, part } = damaged;
-    this.#copies.lose(damaged);
+    this.#copies.markLost(damaged);
     this.#replica.host.onRecordLost(bucketId, describePart(part));
   }
 
   #addSlots({ part }: DamagedRecord, slots: Set<number>): void {
-    for (const slot of this.#copies.slotsOf(part)) {
+    for (const slot of this.#copies.listSlots(part)) {
       // A restart forgets why a slot went missing.
       if (this.#isMissing(slot)) this.#replica.machine.slotRepairs.causes.markDamaged(slot);
       else slots.add(slot);
@@ -187,6 +189,6 @@ export class RecordRepair implements DamageStatistics {
   }
 }
 
-function nameOf({ bucketId, part }: DamagedRecord): string {
+function toRecordKey({ bucketId, part }: DamagedRecord): string {
   return `${bucketId}/${part.key?.toString('latin1') ?? ''}`;
 }

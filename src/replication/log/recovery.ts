@@ -3,7 +3,7 @@
 import { QuoinError } from '../../base/errors.js';
 import { type EngineHost, LOST_NOTES_NOTE } from '../../engine/engine-host.js';
 import type { WriteAheadLog } from '../../log/types.js';
-import { areEqual, NO_MEMBERS } from '../../protocol/configuration-codec.js';
+import { areConfigurationsEqual, EMPTY_CONFIGURATION } from '../../protocol/configuration-codec.js';
 import type { Configuration, NodeId } from '../../protocol/log-core.js';
 import { decodeGroupNote, type GroupNote, groupNoteName } from '../group-note.js';
 import type { MemberId } from './member-ids.js';
@@ -22,9 +22,9 @@ export interface RecoverOptions {
   /** The members of a group without elections. They are the same whatever the log says. */
   readonly standing?: readonly MemberId[] | undefined;
   /** Receives the state's metadata (everything except keys and values), if there is any. */
-  readonly restoreHead: (head: Buffer) => void;
+  readonly restoreMetadata: (metadata: Buffer) => void;
   /** Receives the metadata of a state that was being replaced when the node stopped. */
-  readonly restoreBrokenOff?: (head: Buffer) => void;
+  readonly restoreInterrupted?: (metadata: Buffer) => void;
 }
 
 export function recoverGroup(options: RecoverOptions): ReplicaStart {
@@ -43,19 +43,19 @@ export function recoverGroup(options: RecoverOptions): ReplicaStart {
     const isNewcomer = !founders.includes(self);
     const canReplay = compactedIndex === 0 && !isNewcomer && engines.note(LOST_NOTES_NOTE) === undefined;
     if (hasLog && !canReplay) return lostState(options, compactedIndex, withoutState);
-    const configuration = isNewcomer ? { index: 0, configuration: NO_MEMBERS } : undefined;
+    const configuration = isNewcomer ? { index: 0, configuration: EMPTY_CONFIGURATION } : undefined;
     return { group, founders, members, configuration, appliedIndex: 0, stateMissing: isNewcomer, isNewcomer };
   }
   const { appliedIndex, appliedTerm, snapshotIndex = appliedIndex } = note;
   // A repaired log may begin after the end of the state. The members are known all the same if they have not changed.
   const areMembersKnown =
-    appliedIndex >= compactedIndex || (members.length > 1 && isOf(wanted, note.configuration));
+    appliedIndex >= compactedIndex || (members.length > 1 && hasExactly(wanted, note.configuration));
   const configuration = note.configuration && {
     index: Math.max(appliedIndex, compactedIndex),
     configuration: note.configuration,
   };
   if (note.stateMissing) {
-    if (note.head.length > 0) options.restoreBrokenOff?.(note.head);
+    if (note.metadata.length > 0) options.restoreInterrupted?.(note.metadata);
     if (!areMembersKnown) {
       const lost = `group ${group} has no state, and a log from ${compactedIndex + 1} on`;
       return lostState(options, compactedIndex, lost);
@@ -73,8 +73,8 @@ export function recoverGroup(options: RecoverOptions): ReplicaStart {
   }
   if (appliedIndex < compactedIndex && areMembersKnown) {
     // Other members have the needed state. This member keeps voting.
-    const isKept = note.head.length > 0 && options.restoreBrokenOff !== undefined;
-    if (isKept) options.restoreBrokenOff?.(note.head);
+    const isKept = note.metadata.length > 0 && options.restoreInterrupted !== undefined;
+    if (isKept) options.restoreInterrupted?.(note.metadata);
     return {
       group,
       founders,
@@ -87,7 +87,7 @@ export function recoverGroup(options: RecoverOptions): ReplicaStart {
       isNewcomer: false,
     };
   }
-  options.restoreHead(note.head);
+  options.restoreMetadata(note.metadata);
   if (appliedIndex < compactedIndex) {
     const lost = `group ${group} has state as of index ${appliedIndex} but a log from ${compactedIndex + 1} on`;
     return lostState(options, compactedIndex, lost);
@@ -137,7 +137,7 @@ function lostState(
 }
 
 /** Returns whether the group has exactly the members that the cluster map names. */
-function isOf(wanted: readonly MemberId[], configuration: Configuration | undefined): boolean {
+function hasExactly(wanted: readonly MemberId[], configuration: Configuration | undefined): boolean {
   if (configuration === undefined || configuration.outgoing.length + configuration.learners.length > 0)
     return false;
   const { voters } = configuration;
@@ -146,5 +146,7 @@ function isOf(wanted: readonly MemberId[], configuration: Configuration | undefi
 
 /** Returns whether the note was written after the node had left the group (`Replica.retire`), or before it got its first state. */
 function isWithoutMembership({ stateMissing, configuration }: GroupNote): boolean {
-  return stateMissing && configuration !== undefined && areEqual(configuration, NO_MEMBERS);
+  return (
+    stateMissing && configuration !== undefined && areConfigurationsEqual(configuration, EMPTY_CONFIGURATION)
+  );
 }

@@ -2,13 +2,13 @@
 import type { Env } from '../../env/env.js';
 import type { WriteAheadLog } from '../../log/types.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
-import type { HeartbeatPace } from '../../protocol/heartbeat-pace.js';
+import type { HeartbeatSchedule } from '../../protocol/heartbeat-pace.js';
 import type { ConfigurationAt, LastEntry, NodeId } from '../../protocol/log-core.js';
 import type { BusyNotices } from '../busy-notices.js';
 import type { Checkpointer } from '../checkpointer.js';
-import type { DiskRoom } from '../disk-room.js';
+import type { DiskSpaceStatus } from '../disk-room.js';
 import type { DiskWatch } from '../disk-watch.js';
-import type { Pump } from '../pump.js';
+import type { Driver } from '../pump.js';
 import type { LogProtocol } from './log-protocol.js';
 import type { MemberId, MemberIds } from './member-ids.js';
 
@@ -19,15 +19,15 @@ export interface ReplicaHost {
   readonly memberIds: MemberIds;
   readonly log: WriteAheadLog;
   readonly peers: PeerHub;
-  readonly pump: Pump;
+  readonly driver: Driver;
   readonly busy: BusyNotices;
   readonly protocol: LogProtocol;
   readonly timing: LogTiming;
-  readonly heartbeats: HeartbeatPace;
+  readonly heartbeats: HeartbeatSchedule;
   /** Whether the machine has lost power, and with it possibly entries that this node has acknowledged (`src/server/starts.ts`). */
   readonly isInDoubt: boolean;
   readonly checkpointer: Pick<Checkpointer, 'mayApplyNext' | 'request'>;
-  readonly room: DiskRoom;
+  readonly diskSpace: DiskSpaceStatus;
   /** While the disk hangs, other nodes should lead. */
   readonly disk: Pick<DiskWatch, 'hangs'>;
   /** Called when a replica's role, term or known leader has changed. */
@@ -60,7 +60,7 @@ export interface ReplicaStart {
   /** Whether the group is a shard of the topology `static`. Default: false. */
   readonly isShard?: boolean;
   /** Whether only operators appoint the group's primary (`cluster/map.ts`). Default: false. */
-  readonly isDecidedByHand?: boolean;
+  readonly hasManualFailover?: boolean;
   /** The configuration that a checkpoint recorded. If undefined, the founders are the members. */
   readonly configuration: ConfigurationAt | undefined;
   readonly appliedIndex: number;

@@ -28,13 +28,13 @@ import type { LocalGroups } from './local-groups.js';
 import { RouteSessions } from './route-session.js';
 
 /** A read goes to the leader if the member has not started to reply within this time: it may hang, or may be waiting for a leader. */
-const PATIENCE_MS = 1000;
+const MEMBER_TIMEOUT_MS = 1000;
 
 /** The parts of the protocol's logs that these reads use. */
 export interface ReadGroups extends LocalGroups {
   readonly routes: ReadonlyMap<number, Route>;
   /** Returns the number of this protocol's log for a group. */
-  logOf(group: number): number;
+  getLogNumber(group: number): number;
 }
 
 interface Readers {
@@ -44,20 +44,20 @@ interface Readers {
   count: number;
 }
 
-interface ElsewhereRead {
+interface RemoteRead {
   readonly group: number;
   readonly request: Request;
   readonly maxStalenessMs: number;
 }
 
-interface AskedRead extends ElsewhereRead {
+interface SentRead extends RemoteRead {
   /** Members that were asked. The last one currently has the read. */
   readonly members: readonly NodeId[];
   untilMs: number;
 }
 
 /** Returns undefined when only the leader may answer the read. */
-function maxStalenessOf({ consistency, definition, ordered, bucket }: Request): number | undefined {
+function getMaxStaleness({ consistency, definition, ordered, bucket }: Request): number | undefined {
   // Only the leader sees every use of a bucket with limits. A key that is read elsewhere would seem idle.
   if (definition.isWrite || ordered || isBounded(bucket.retention)) return undefined;
   if (consistency === 'stale') return Number.POSITIVE_INFINITY;
@@ -73,7 +73,7 @@ export class ReplicaReads {
   #readers = new Map<number, Readers>();
   readonly #unreachable = new Set<NodeId>();
   /** Reads by number, in the order in which they were sent. */
-  readonly #asked = new Map<number, AskedRead>();
+  readonly #inFlight = new Map<number, SentRead>();
   #nextNumber = 1;
 
   constructor(groups: ReadGroups) {
@@ -82,31 +82,31 @@ export class ReplicaReads {
     this.#host = host;
     this.#remoteHost = {
       peers: host.peers,
-      answerKind: MESSAGE.replicaAnswers,
+      replyKind: MESSAGE.replicaReplies,
       gate: new ForwardGate(),
       sessions: new RouteSessions(),
-      largeInHand: new Set(),
+      largeInProgress: new Set(),
     };
   }
 
-  get isAtRest(): boolean {
-    return this.#asked.size === 0;
+  get isIdle(): boolean {
+    return this.#inFlight.size === 0;
   }
 
   /** Sends a read to a member of the group. Returns false when this node's replica or the leader has to answer it. */
-  ask(group: number, request: Request): boolean {
-    const maxStalenessMs = maxStalenessOf(request);
+  trySend(group: number, request: Request): boolean {
+    const maxStalenessMs = getMaxStaleness(request);
     if (maxStalenessMs === undefined || this.#groups.member(group) !== undefined) return false;
     return this.#send({ group, request, maxStalenessMs }, []);
   }
 
-  /** Returns false if no member other than those in `asked` can take the read now. */
-  #send({ group, request, maxStalenessMs }: ElsewhereRead, asked: readonly NodeId[]): boolean {
+  /** Returns false if no member other than those in `inFlight` can take the read now. */
+  #send({ group, request, maxStalenessMs }: RemoteRead, inFlight: readonly NodeId[]): boolean {
     const host = this.#host;
-    if (this.#asked.size >= LIMITS.maxReplicaReads) return false;
-    const member = this.#memberInTurn(group, asked);
+    if (this.#inFlight.size >= LIMITS.maxReplicaReads) return false;
+    const member = this.#pickNextMember(group, inFlight);
     if (member === undefined) return false;
-    const writer = host.peers.beginMessage(member, MESSAGE.replicaReads, this.#groups.logOf(group));
+    const writer = host.peers.beginMessage(member, MESSAGE.replicaReads, this.#groups.getLogNumber(group));
     if (writer === undefined) return false;
     const number = this.#nextNumber++;
     writer.f64(maxStalenessMs);
@@ -123,45 +123,45 @@ export class ReplicaReads {
       args: request.args,
     });
     if (!host.peers.endMessage(member, false)) return false;
-    const untilMs = host.env.clock.monotonicMs() + PATIENCE_MS;
-    this.#asked.set(number, { group, request, maxStalenessMs, members: [...asked, member], untilMs });
+    const untilMs = host.env.clock.monotonicMs() + MEMBER_TIMEOUT_MS;
+    this.#inFlight.set(number, { group, request, maxStalenessMs, members: [...inFlight, member], untilMs });
     this.#groups.requestsForwarded++;
-    host.pump.schedule();
+    host.driver.schedule();
     return true;
   }
 
-  #memberInTurn(group: number, asked: readonly NodeId[]): NodeId | undefined {
+  #pickNextMember(group: number, inFlight: readonly NodeId[]): NodeId | undefined {
     const readers = this.#readers.get(group);
     if (readers === undefined) return undefined;
     const members = readers.members.filter(
       (member) =>
-        !asked.includes(member) && !this.#unreachable.has(member) && this.#host.peers.connected(member),
+        !inFlight.includes(member) && !this.#unreachable.has(member) && this.#host.peers.connected(member),
     );
     return members[readers.count++ % members.length];
   }
 
   /** Handles a member's reply to a read, or its rejection. */
-  answered(body: Buffer): void {
-    const answer = decodeForwardedReply(body, this.#host.peers.boot);
-    if (answer === undefined) return;
-    const read = this.#asked.get(answer.sequence);
+  handleReply(body: Buffer): void {
+    const response = decodeForwardedReply(body, this.#host.peers.boot);
+    if (response === undefined) return;
+    const read = this.#inFlight.get(response.sequence);
     if (read === undefined) return;
-    if (answer.backlogBytes !== undefined) {
+    if (response.backlogBytes !== undefined) {
       // A large reply is being transferred. If the leader were asked too, it would be sent twice.
-      read.untilMs += Math.floor(answer.backlogBytes / LIMITS.slowestBytesPerMs);
+      read.untilMs += Math.floor(response.backlogBytes / LIMITS.slowestBytesPerMs);
       return;
     }
-    this.#asked.delete(answer.sequence);
-    if (answer.refusal === undefined) read.request.completion.complete(answer.reply);
+    this.#inFlight.delete(response.sequence);
+    if (response.rejection === undefined) read.request.completion.complete(response.reply);
     else this.#sendOn(read);
   }
 
   /** Sends the read to a member that was not asked yet, or else to the leader. */
-  #sendOn(read: AskedRead): void {
+  #sendOn(read: SentRead): void {
     if (!this.#send(read, read.members)) this.#giveToLeader(read);
   }
 
-  #giveToLeader({ group, request }: AskedRead): void {
+  #giveToLeader({ group, request }: SentRead): void {
     this.#groups.routes.get(group)?.submit({ ...request, consistency: 'linearizable' });
   }
 
@@ -169,13 +169,18 @@ export class ReplicaReads {
   serve(from: NodeId, group: number, body: Buffer): void {
     const reader = new ByteReader(body);
     const maxStalenessMs = reader.f64();
-    const question = reader.raw(reader.remainingBytes);
-    const request = new RemoteRequest(this.#remoteHost, from, this.#groups.logOf(group), question);
+    const encodedRequest = reader.raw(reader.remainingBytes);
+    const request = new RemoteRequest(
+      this.#remoteHost,
+      from,
+      this.#groups.getLogNumber(group),
+      encodedRequest,
+    );
     const replica = this.#groups.member(group);
     if (replica === undefined || request.throughLog) request.refuse('not-leader');
     else if (maxStalenessMs === Number.POSITIVE_INFINITY) replica.readStale(request);
     else replica.readRecent(request, maxStalenessMs);
-    this.#host.pump.schedule();
+    this.#host.driver.schedule();
   }
 
   tick(nowMs: number): void {
@@ -205,7 +210,7 @@ export class ReplicaReads {
         { members: members.filter((node) => node !== self), count: before.get(id)?.count ?? 0 },
       ]),
     );
-    const isLeft = ({ group, members }: AskedRead): boolean =>
+    const isLeft = ({ group, members }: SentRead): boolean =>
       this.#readers.get(group)?.members.includes(members.at(-1)!) !== true;
     for (const read of this.#take(isLeft)) this.#sendOn(read);
   }
@@ -216,11 +221,11 @@ export class ReplicaReads {
   }
 
   /** Removes these reads. The caller answers them or sends them on. */
-  #take(isTaken: (read: AskedRead) => boolean): AskedRead[] {
-    const taken: AskedRead[] = [];
-    for (const [number, read] of this.#asked) {
+  #take(isTaken: (read: SentRead) => boolean): SentRead[] {
+    const taken: SentRead[] = [];
+    for (const [number, read] of this.#inFlight) {
       if (!isTaken(read)) continue;
-      this.#asked.delete(number);
+      this.#inFlight.delete(number);
       taken.push(read);
     }
     return taken;

@@ -7,24 +7,24 @@
  * - a checkpoint never records an incomplete state as a complete one.
  */
 import type { GroupLog } from '../../log/types.js';
-import { NO_MEMBERS } from '../../protocol/configuration-codec.js';
+import { EMPTY_CONFIGURATION } from '../../protocol/configuration-codec.js';
 import type { LastEntry, LogCore } from '../../protocol/log-core.js';
 import type { GroupNote } from '../group-note.js';
-import type { Pumped } from '../pump.js';
+import type { Driven } from '../pump.js';
 import { CommittedEntries } from './committed-entries.js';
 import type { ReplicaHost, ReplicaStart } from './replica-host.js';
-import type { SnapshotHead } from './snapshot-codec.js';
+import type { SnapshotMetadata } from './snapshot-codec.js';
 
 /** A replica as its state uses it. */
-export interface StatefulReplica extends Pumped {
+export interface StatefulReplica extends Driven {
   readonly logNumber: number;
   readonly host: ReplicaHost;
   readonly core: LogCore;
   readonly groupLog: GroupLog;
   readonly failed: boolean;
-  termOf(index: number): number;
+  getTerm(index: number): number;
   /** Called before the state is dropped or replaced. */
-  stateGoes(): void;
+  onStateDiscarded(): void;
   guard(work: () => void): void;
 }
 
@@ -46,7 +46,7 @@ export class ReplicaState {
    */
   #unrecorded: 'yes' | 'being-recorded' | 'no';
   /** A complete snapshot in the engines that is being made durable. */
-  #installing: SnapshotHead | undefined;
+  #installing: SnapshotMetadata | undefined;
   /** The entry as of which the last snapshot replaced the state. */
   #snapshotIndex: number;
   #isDropping = false;
@@ -103,14 +103,14 @@ export class ReplicaState {
 
   /** Marks the state as missing, because another member's state begins to replace it. */
   replace(): void {
-    this.#replica.stateGoes();
+    this.#replica.onStateDiscarded();
     if (!this.#isMissing) this.hasFormerRecords = true;
     this.#isMissing = true;
     this.#old = undefined;
   }
 
   /** Makes a snapshot in the engines durable, and then continues the log from there. `done` gets whether that was possible. */
-  install(snapshot: SnapshotHead, done: (ok: boolean) => void): void {
+  install(snapshot: SnapshotMetadata, done: (ok: boolean) => void): void {
     const replica = this.#replica;
     const { host, core, logNumber } = replica;
     const { baseIndex: index, baseTerm: term } = snapshot;
@@ -133,7 +133,7 @@ export class ReplicaState {
         core.restore(index, term, snapshot.configuration);
         this.durableIndex = index;
         done(true);
-        host.pump.markDirty(replica);
+        host.driver.markDirty(replica);
       });
     });
   }
@@ -145,7 +145,7 @@ export class ReplicaState {
   drop(): void {
     const replica = this.#replica;
     const { host, core, groupLog } = replica;
-    replica.stateGoes();
+    replica.onStateDiscarded();
     this.#isDropping = true;
     this.#isMissing = true;
     this.#old = undefined;
@@ -159,13 +159,13 @@ export class ReplicaState {
         core.losses?.forgetState();
         this.appliedIndex = groupLog.firstIndex() - 1;
         this.durableIndex = this.appliedIndex;
-        host.pump.markDirty(replica);
+        host.driver.markDirty(replica);
       });
     });
   }
 
-  /** Returns the note that a checkpoint records. `head` is the state's metadata: everything except keys and values. */
-  note(head: Buffer): GroupNote {
+  /** Returns the note that a checkpoint records. `metadata` is the state's metadata: everything except keys and values. */
+  note(metadata: Buffer): GroupNote {
     const { core } = this.#replica;
     // The engines still hold this state, and a later start must know it.
     if (this.#old !== undefined)
@@ -175,15 +175,15 @@ export class ReplicaState {
         snapshotIndex: this.#snapshotIndex,
         configuration: core.configurationAt(this.appliedIndex),
         stateMissing: false,
-        head,
+        metadata,
       };
     const installed = this.#installing;
     return {
       appliedIndex: this.appliedIndex,
-      appliedTerm: installed?.baseTerm ?? this.#replica.termOf(this.appliedIndex),
+      appliedTerm: installed?.baseTerm ?? this.#replica.getTerm(this.appliedIndex),
       configuration: installed?.configuration ?? core.configurationAt(this.appliedIndex),
       stateMissing: this.#isMissing,
-      head,
+      metadata,
       snapshotIndex: installed?.baseIndex ?? this.#snapshotIndex,
     };
   }
@@ -197,6 +197,12 @@ export class ReplicaState {
 }
 
 /** The note of a node that was never a member. */
-export function noteWithoutMembership(head: Buffer): GroupNote {
-  return { appliedIndex: 0, appliedTerm: 0, configuration: NO_MEMBERS, stateMissing: true, head };
+export function noteWithoutMembership(metadata: Buffer): GroupNote {
+  return {
+    appliedIndex: 0,
+    appliedTerm: 0,
+    configuration: EMPTY_CONFIGURATION,
+    stateMissing: true,
+    metadata,
+  };
 }

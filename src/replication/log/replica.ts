@@ -32,26 +32,26 @@ import type {
 import type { Fingerprints } from '../../store/slots/fingerprints.js';
 import type { Checkpointed } from '../checkpointer.js';
 import type { GroupNote } from '../group-note.js';
-import type { Pumped } from '../pump.js';
-import { CatchUp } from './catch-up.js';
-import { coreOptionsOf, MAP_GROUP } from './core-options.js';
+import type { Driven } from '../pump.js';
+import { CatchUpTracker } from './catch-up.js';
+import { buildCoreOptions, MAP_GROUP } from './core-options.js';
 import { HeldMessages } from './held-messages.js';
 import { KeptLog } from './kept-log.js';
-import { type LogProtocol, logNumberOf, type SeenPromises } from './log-protocol.js';
+import { type LogProtocol, type SeenPromises, toLogNumber } from './log-protocol.js';
 import type { MemberId } from './member-ids.js';
-import { type InquiringReplica, MemberInquiry } from './member-inquiry.js';
+import { MemberLookup, type MemberLookupReplica } from './member-inquiry.js';
 import { type Barrier, PendingReads, type ReadServer } from './pending-reads.js';
 import type { ReplicaHost, ReplicaStart } from './replica-host.js';
 import { noteWithoutMembership, ReplicaState, type StatefulReplica } from './replica-state.js';
-import { Settlement } from './settlement.js';
-import type { SnapshotHead } from './snapshot-codec.js';
-import type { StateRest } from './snapshot-receiver.js';
+import { DurableIndexTracker } from './settlement.js';
+import type { SnapshotMetadata } from './snapshot-codec.js';
+import type { StateRemainder } from './snapshot-receiver.js';
 import { type SnapshotReplica, SnapshotTransfers } from './snapshot-transfers.js';
-import { type LeadingReplica, Succession } from './succession.js';
+import { LeadershipTransfer, type LeadingReplica } from './succession.js';
 
 const NO_DATA = Buffer.alloc(0);
 /** The longest time for which entries are applied without a pause, because heartbeats, other groups and sockets have to wait. */
-const APPLYING_MS_PER_TURN = 50;
+const APPLYING_MS_PER_ITERATION = 50;
 /** Data that one sync makes durable, with the messages (votes, acknowledgements) that may be sent only afterwards. */
 interface Unsynced {
   readonly lastIndex: number;
@@ -61,12 +61,12 @@ interface Unsynced {
 
 export abstract class Replica<Read>
   implements
-    Pumped,
+    Driven,
     Checkpointed,
     StatefulReplica,
     SnapshotReplica,
     LeadingReplica,
-    InquiringReplica,
+    MemberLookupReplica,
     ReadServer<Read>
 {
   readonly group: number;
@@ -74,7 +74,7 @@ export abstract class Replica<Read>
   /** The members in the cluster map, in order of preference for leading. `status` has the current ones. */
   members: readonly NodeId[];
   /** Whether only operators appoint the primary. */
-  protected readonly isDecidedByHand: boolean;
+  protected readonly hasManualFailover: boolean;
   /** The member id that this node has in the group, or would have. */
   readonly member: MemberId;
   readonly host: ReplicaHost;
@@ -82,7 +82,7 @@ export abstract class Replica<Read>
   readonly groupLog: GroupLog;
   readonly #protocol: LogProtocol;
   readonly #state: ReplicaState;
-  readonly #settlement: Settlement;
+  readonly #durableIndexTracker: DurableIndexTracker;
   readonly #snapshots: SnapshotTransfers;
   /** The votes and acknowledgements that this node has seen from the other members. */
   readonly seenPromises: SeenPromises;
@@ -90,12 +90,12 @@ export abstract class Replica<Read>
   readonly keptLog: KeptLog;
   /** Waiting syncs, the oldest first. */
   readonly #unsynced: Unsynced[] = [];
-  readonly #succession: Succession;
+  readonly #leadershipTransfer: LeadershipTransfer;
   /** Finds out who belongs to the group, when that was lost with the state. */
-  readonly inquiry: MemberInquiry;
+  readonly memberLookup: MemberLookup;
   readonly #heldMessages: HeldMessages;
   readonly #reads: PendingReads<Read>;
-  readonly #catchUp: CatchUp;
+  readonly #catchUp: CatchUpTracker;
   #isMember: boolean;
   /** Whether the group continues without this node, which is removing its data of the group. */
   #isRetired = false;
@@ -110,19 +110,19 @@ export abstract class Replica<Read>
     this.host = host;
     this.group = start.group;
     this.members = start.members;
-    this.isDecidedByHand = start.isDecidedByHand === true;
-    this.member = host.memberIds.memberOf(host.self);
+    this.hasManualFailover = start.hasManualFailover === true;
+    this.member = host.memberIds.getMemberId(host.self);
     this.#protocol = host.protocol;
-    this.logNumber = logNumberOf(host.protocol, start.group);
+    this.logNumber = toLogNumber(host.protocol, start.group);
     this.keptLog = new KeptLog(host);
     this.seenPromises = host.protocol.createSeenPromises();
     this.groupLog = host.log.group(this.logNumber);
     this.groupLog.readIndex = () => this.#readIndex();
     this.#state = new ReplicaState(this, start);
-    const options = coreOptionsOf(host, start, this.groupLog);
+    const options = buildCoreOptions(host, start, this.groupLog);
     this.core = host.protocol.createCore(options);
     this.core.setStateMissing(start.stateMissing);
-    this.#settlement = new Settlement({
+    this.#durableIndexTracker = new DurableIndexTracker({
       log: host.log,
       baseIndex: this.groupLog.firstIndex() - 1,
       mayForget: options.mayForget && this.core.losses !== undefined,
@@ -134,9 +134,9 @@ export abstract class Replica<Read>
       step: (from, message) => this.#take(from, message),
     });
     this.#reads = new PendingReads(host.env.clock, this);
-    this.inquiry = new MemberInquiry(this);
-    this.#catchUp = new CatchUp(host.env.clock);
-    this.#succession = new Succession(this);
+    this.memberLookup = new MemberLookup(this);
+    this.#catchUp = new CatchUpTracker(host.env.clock);
+    this.#leadershipTransfer = new LeadershipTransfer(this);
     this.#snapshots = new SnapshotTransfers(this);
   }
 
@@ -214,7 +214,7 @@ export abstract class Replica<Read>
    */
   get shortfall(): string | undefined {
     if (this.stateMissing) return 'waits for all keys';
-    return this.#catchUp.isOver ? undefined : 'waits for the latest writes';
+    return this.#catchUp.isCaughtUp ? undefined : 'waits for the latest writes';
   }
 
   get failed(): boolean {
@@ -229,7 +229,7 @@ export abstract class Replica<Read>
   beat(nowMs: number): void {
     if (this.#failed) return;
     this.guard(() => this.core.tick(nowMs));
-    if (this.core.hasEffects()) this.host.pump.markDirty(this);
+    if (this.core.hasEffects()) this.host.driver.markDirty(this);
   }
 
   tick(nowMs: number): void {
@@ -239,18 +239,20 @@ export abstract class Replica<Read>
       this.core.setStateMissing(this.#state.isPaused);
       this.core.tick(nowMs);
       this.#snapshots.tick(nowMs);
-      if (this.#leader !== undefined && !(this.#leading && this.stateMissing)) this.inquiry.isLed(nowMs);
+      if (this.#leader !== undefined && !(this.#leading && this.stateMissing))
+        this.memberLookup.noteLeader(nowMs);
       this.#keepUp(nowMs);
       if (this.stateMissing) this.#seekState(nowMs);
       else if (this.#leading) {
-        if (!this.host.room.hasRoom(this.host.self)) this.#succession.toRoom(nowMs);
+        if (!this.host.diskSpace.hasFreeSpace(this.host.self))
+          this.#leadershipTransfer.toMemberWithSpace(nowMs);
         // Primaries do not hand over to the preferred member.
-        else if (this.core.primary === undefined) this.#succession.toPreferred(this.members, nowMs);
+        else if (this.core.primary === undefined) this.#leadershipTransfer.toPreferred(this.members, nowMs);
         this.#settle(nowMs);
         this.lead(nowMs);
       }
     });
-    if (this.core.hasEffects()) this.host.pump.markDirty(this);
+    if (this.core.hasEffects()) this.host.driver.markDirty(this);
   }
 
   /** Checks whether this member is up to date. */
@@ -258,10 +260,10 @@ export abstract class Replica<Read>
     if (this.stateMissing) this.#catchUp.begin();
     else if (this.#leader === undefined) this.#catchUp.missLeader();
     else if (this.#catchUp.isDue(this.appliedIndex))
-      this.core.requestRead(this.#reads.add([], this.#catchUp.ask(this.appliedIndex)), nowMs);
+      this.core.requestRead(this.#reads.add([], this.#catchUp.noteRequested(this.appliedIndex)), nowMs);
   }
 
-  get isAtRest(): boolean {
+  get isIdle(): boolean {
     return !this.stateMissing && !this.applyBacklog;
   }
 
@@ -281,7 +283,7 @@ export abstract class Replica<Read>
     this.guard(() => {
       outcome = this.core.changeMembers(change, this.host.env.clock.monotonicMs());
     });
-    this.host.pump.markDirty(this);
+    this.host.driver.markDirty(this);
     return outcome;
   }
 
@@ -290,13 +292,13 @@ export abstract class Replica<Read>
     const { shared } = this.core;
     if (this.#failed || shared === undefined) return;
     this.guard(() => shared.confirmMembers(this.host.env.clock.monotonicMs()));
-    this.host.pump.markDirty(this);
+    this.host.driver.markDirty(this);
   }
 
   /** Hands leadership over to a member with all entries, because this node is leaving. */
   handOver(nowMs: number): void {
     if (this.#failed || !this.#leading) return;
-    if (this.#succession.toBest(nowMs)) this.host.pump.markDirty(this);
+    if (this.#leadershipTransfer.toBest(nowMs)) this.host.driver.markDirty(this);
   }
 
   /** Makes this node the next primary, as ordered by an operator. Returns false when that is not possible yet. */
@@ -305,15 +307,15 @@ export abstract class Replica<Read>
     let isAppointed = false;
     this.guard(() => {
       const nowMs = this.host.env.clock.monotonicMs();
-      isAppointed = this.core.primary?.appoint(this.host.memberIds.memberOf(node), nowMs) ?? false;
+      isAppointed = this.core.primary?.appoint(this.host.memberIds.getMemberId(node), nowMs) ?? false;
     });
-    this.host.pump.markDirty(this);
+    this.host.driver.markDirty(this);
     return isAppointed;
   }
 
   /** Whether leadership passes to another member when this node stops. */
   get mayHandOver(): boolean {
-    return this.members.length > 1 && (this.core.primary === undefined || !this.isDecidedByHand);
+    return this.members.length > 1 && (this.core.primary === undefined || !this.hasManualFailover);
   }
 
   /**
@@ -321,16 +323,16 @@ export abstract class Replica<Read>
    * the missing part is copied in the meantime.
    */
   protected handOverToAny(nowMs: number): void {
-    if (!this.isDecidedByHand) this.#succession.toAny(nowMs);
+    if (!this.hasManualFailover) this.#leadershipTransfer.toAny(nowMs);
   }
 
-  /** The part of the state that is not in its metadata (`encodeHead`). Undefined if the metadata is the whole state. */
-  get restOfState(): StateRest | undefined {
+  /** The part of the state that is not in its metadata (`encodeMetadata`). Undefined if the metadata is the whole state. */
+  get stateRemainder(): StateRemainder | undefined {
     return undefined;
   }
 
   /** Called before the state is dropped or replaced. */
-  stateGoes(): void {}
+  onStateDiscarded(): void {}
 
   /**
    * Returns the other nodes with data that belong to the group in this configuration. Default: the current configuration, as far
@@ -342,7 +344,7 @@ export abstract class Replica<Read>
     members.delete(this.member);
     const { memberIds } = this.host;
     return [...members].flatMap((member) =>
-      memberIds.isLogMember(member) ? [] : (memberIds.nodeOf(member) ?? []),
+      memberIds.isLogMember(member) ? [] : (memberIds.getNodeId(member) ?? []),
     );
   }
 
@@ -351,32 +353,32 @@ export abstract class Replica<Read>
     if (!this.#state.isRecorded()) return;
     // Unreadable bytes are an error of the link, not of the replica.
     const message = this.#protocol.decode(new ByteReader(body));
-    this.seenPromises.note(this.host.memberIds.memberOf(from), message);
+    this.seenPromises.note(this.host.memberIds.getMemberId(from), message);
     if (!this.#heldMessages.takes(from, message, body.length)) this.#take(from, message);
   }
 
   #take(from: NodeId, message: LogMessage): void {
-    if (!this.#failed) this.guard(() => this.step(this.host.memberIds.memberOf(from), message));
+    if (!this.#failed) this.guard(() => this.step(this.host.memberIds.getMemberId(from), message));
   }
 
   /** Whether the state is complete, apart from what `stateMissing` says. Only then should others hand leadership over to this member. */
-  protected get isWhole(): boolean {
+  protected get isComplete(): boolean {
     return true;
   }
 
   /** Whether no other member has more of the state. */
-  protected get isNobodyBetter(): boolean {
-    return this.isWhole;
+  protected get hasNoBetterSource(): boolean {
+    return this.isComplete;
   }
 
   /** Returns whether the node can replace its state with this one without losing data that is missing here. */
-  hasAllOf(_node: NodeId): boolean {
+  hasAllDataFor(_node: NodeId): boolean {
     return true;
   }
 
   protected step(from: MemberId, message: LogMessage): void {
     // A replica without its state could lead but answer nothing, and a leader receives no snapshot.
-    if ((this.#state.isPaused || !this.isNobodyBetter) && this.#protocol.handsOver(message)) return;
+    if ((this.#state.isPaused || !this.hasNoBetterSource) && this.#protocol.handsOver(message)) return;
     // The leader considers a learner that acknowledges all entries to have caught up, which is wrong without the state. The
     // learner must not vote either: it may have belonged to the group before, and its earlier acknowledgements are forgotten
     // until the state arrives.
@@ -384,13 +386,13 @@ export abstract class Replica<Read>
     this.core.step(from, message, this.host.env.clock.monotonicMs());
     if (this.core.losses?.isContradicted === true && !this.#state.isDropping) this.#state.drop();
     // A heartbeat usually changes nothing, and its response can wait.
-    if (this.core.hasEffects()) this.host.pump.markDirty(this);
+    if (this.core.hasEffects()) this.host.driver.markDirty(this);
   }
 
   /** The end of the log, which other members ask for after a power failure. */
   get logEnd(): LastEntry {
     const index = this.groupLog.lastIndex();
-    return { term: this.termOf(index), index };
+    return { term: this.getTerm(index), index };
   }
 
   /**
@@ -409,7 +411,7 @@ export abstract class Replica<Read>
 
   /** Whether a power failure may lose acknowledged entries. */
   get mayForget(): boolean {
-    return this.#settlement.mayForget;
+    return this.#durableIndexTracker.mayForget;
   }
 
   /** Whether this node may lack entries of this group that it has acknowledged. */
@@ -419,22 +421,22 @@ export abstract class Replica<Read>
 
   /** Called when another member has reported the end of its log. */
   heardOfLog(node: NodeId, log: OtherLog): void {
-    const member = this.host.memberIds.memberOf(node);
+    const member = this.host.memberIds.getMemberId(node);
     if (!this.#failed) this.core.losses?.heardOfLog(member, log, this.host.env.clock.monotonicMs());
   }
 
   #settle(nowMs: number): void {
-    if (!this.#settlement.isDue(this.appliedIndex)) return;
+    if (!this.#durableIndexTracker.isDue(this.appliedIndex)) return;
     const outcome = this.core.propose(NO_DATA, nowMs);
-    if (outcome.accepted) this.#settlement.proposed(outcome.index);
+    if (outcome.accepted) this.#durableIndexTracker.proposed(outcome.index);
   }
 
   peerDead(node: NodeId): void {
     if (this.#failed) return;
     this.guard(() =>
-      this.core.peerConnectionLost(this.host.memberIds.memberOf(node), this.host.env.clock.monotonicMs()),
+      this.core.peerConnectionLost(this.host.memberIds.getMemberId(node), this.host.env.clock.monotonicMs()),
     );
-    this.host.pump.markDirty(this);
+    this.host.driver.markDirty(this);
   }
 
   /** Whether the member only keeps the log. */
@@ -450,17 +452,17 @@ export abstract class Replica<Read>
     this.#state.replace();
   }
 
-  installSnapshot(snapshot: SnapshotHead, done: (ok: boolean) => void): void {
+  installSnapshot(snapshot: SnapshotMetadata, done: (ok: boolean) => void): void {
     this.#state.install(snapshot, done);
   }
 
   snapshotFinished(peer: NodeId, index: number | undefined): void {
-    this.core.snapshotFinished(this.host.memberIds.memberOf(peer), index);
-    this.host.pump.markDirty(this);
+    this.core.snapshotFinished(this.host.memberIds.getMemberId(peer), index);
+    this.host.driver.markDirty(this);
   }
 
   isSettled(index: number): boolean {
-    return this.#settlement.reaches(index);
+    return this.#durableIndexTracker.reaches(index);
   }
 
   receiveSnapshot(from: NodeId, body: Buffer): void {
@@ -480,10 +482,11 @@ export abstract class Replica<Read>
   #mayGetState(member: MemberId): boolean {
     const { matchIndexes, configuration, configurationIndex } = this.core.status();
     if (!matchIndexes.has(member) || this.#lacksInherited) return false;
-    const node = this.host.memberIds.nodeOf(member);
-    if (node !== undefined && !this.host.memberIds.isLogMember(member) && !this.hasAllOf(node)) return false;
+    const node = this.host.memberIds.getNodeId(member);
+    if (node !== undefined && !this.host.memberIds.isLogMember(member) && !this.hasAllDataFor(node))
+      return false;
     return (
-      !configuration.learners.includes(member) || (this.isWhole && this.appliedIndex >= configurationIndex)
+      !configuration.learners.includes(member) || (this.isComplete && this.appliedIndex >= configurationIndex)
     );
   }
 
@@ -502,14 +505,14 @@ export abstract class Replica<Read>
 
   /** Handles a member's request for the complete state. */
   snapshotRequested(from: NodeId, body: Buffer): void {
-    const member = this.host.memberIds.memberOf(from);
+    const member = this.host.memberIds.getMemberId(from);
     if (this.#failed || !this.#leading || !this.#mayGetState(member)) return;
     this.guard(() => {
       const isNewer = this.#snapshots.requested(from, body, this.#term);
       // A member does not accept a state as of an entry that it has already applied.
       if (!isNewer && !this.applyBacklog) this.moveOn();
     });
-    this.host.pump.markDirty(this);
+    this.host.driver.markDirty(this);
   }
 
   /** Adds an entry without an effect, if members may lack parts of a state that is otherwise up to date. */
@@ -522,7 +525,7 @@ export abstract class Replica<Read>
     this.guard(() => {
       this.#snapshots.abandon();
       this.refusePending();
-      this.stateGoes();
+      this.onStateDiscarded();
       this.resetState();
       this.leave();
     });
@@ -531,28 +534,28 @@ export abstract class Replica<Read>
   }
 
   note(): GroupNote {
-    const head = this.encodeHead();
-    return this.#isRetired ? noteWithoutMembership(head) : this.#state.note(head);
+    const metadata = this.encodeMetadata();
+    return this.#isRetired ? noteWithoutMembership(metadata) : this.#state.note(metadata);
   }
 
   checkpointed(note: GroupNote): number {
     const durableBefore = this.durableIndex;
     if (!this.#state.checkpointed(note)) return 0;
-    this.#settlement.reaches(this.durableIndex);
+    this.#durableIndexTracker.reaches(this.durableIndex);
     const { retainedLogEntries, retainedForMissingEntries } = LIMITS;
-    const retainedEntries = this.host.room.isScarceHere ? 0 : retainedLogEntries;
+    const retainedEntries = this.host.diskSpace.isLowHere ? 0 : retainedLogEntries;
     const isAlone = this.#isAlone;
     const retainedBytes = isAlone ? LIMITS.retainedLogBytesAlone : LIMITS.retainedLogBytes;
     return Math.min(
       // The missing slots would be absent from a snapshot, which would remove them from members that still have them. So these
       // members must be able to catch up from the log.
-      this.isWhole
+      this.isComplete
         ? this.host.log.startOfLast(this.logNumber, this.durableIndex, retainedEntries, retainedBytes)
         : this.durableIndex - retainedForMissingEntries,
       // If the last checkpoint is unreadable, no other node has the entries since the one before.
       isAlone && retainedEntries > 0 ? durableBefore : Number.MAX_SAFE_INTEGER,
       this.#snapshots.compactableIndex,
-      this.#settlement.index,
+      this.#durableIndexTracker.index,
       this.core.shared?.droppableIndex ?? Number.MAX_SAFE_INTEGER,
       this.keptLog.compactableIndex(this.members, this.core.status().configuration),
     );
@@ -566,22 +569,22 @@ export abstract class Replica<Read>
 
   gather(nowMs: number): void {
     if (this.#failed) return;
-    this.guard(() => this.proposeGathered(nowMs));
+    this.guard(() => this.proposeBuffered(nowMs));
   }
 
-  collect(awaiting: Pumped[]): void {
-    if (!this.#failed && this.core.hasEffects()) this.guard(() => this.#carryOut(awaiting));
+  collect(awaiting: Driven[]): void {
+    if (!this.#failed && this.core.hasEffects()) this.guard(() => this.#execute(awaiting));
   }
 
   /** Executes the effects of the core (see `LogEffects`), except those that must wait for the sync. */
-  #carryOut(awaiting: Pumped[]): void {
+  #execute(awaiting: Driven[]): void {
     const effects = this.core.takeEffects();
     for (const outgoing of effects.messages) this.#send(outgoing);
     const { entries, hardState, messagesAfterPersist } = effects;
     if (hardState !== undefined) this.host.log.saveHardState(this.logNumber, hardState);
     if (entries.length > 0) {
       this.host.log.append(this.logNumber, entries);
-      this.#settlement.appended(entries);
+      this.#durableIndexTracker.appended(entries);
     }
     if (hardState !== undefined || entries.length > 0 || messagesAfterPersist.length > 0) {
       const last = entries[entries.length - 1];
@@ -599,13 +602,13 @@ export abstract class Replica<Read>
     if (effects.leadershipChanged || this.#isMember !== wasMember) this.#noteLeadership();
     for (const { id, index } of effects.readsReady) this.#reads.settle(id, index);
     if (effects.committed.length > 0) this.#state.committed.add(effects.committed, this.appliedIndex);
-    for (const member of effects.snapshotsWanted) {
-      const node = this.host.memberIds.nodeOf(member);
+    for (const member of effects.snapshotsNeeded) {
+      const node = this.host.memberIds.getNodeId(member);
       if (node === undefined || !this.#mayGetState(member)) this.core.snapshotFinished(member, undefined);
       else this.#snapshots.send(node, this.#term);
     }
     // A long backlog of committed entries is applied in portions.
-    if (this.core.hasEffects()) this.host.pump.markDirty(this);
+    if (this.core.hasEffects()) this.host.driver.markDirty(this);
   }
 
   applyCommitted(): void {
@@ -613,7 +616,7 @@ export abstract class Replica<Read>
     const state = this.#state;
     const appliedBefore = state.appliedIndex;
     const { clock } = this.host.env;
-    const untilMs = clock.monotonicMs() + APPLYING_MS_PER_TURN;
+    const untilMs = clock.monotonicMs() + APPLYING_MS_PER_ITERATION;
     let isInTime = true;
     this.guard(() => {
       while (isInTime && this.#serveReads() && !state.isPaused && this.host.checkpointer.mayApplyNext()) {
@@ -628,10 +631,10 @@ export abstract class Replica<Read>
         // The core itself handles changes of members.
         if (!isConfigurationPayload(entry.payload)) this.applyEntry(entry);
         state.appliedIndex = entry.index;
-        this.#settlement.applied(entry);
+        this.#durableIndexTracker.applied(entry);
         isInTime = clock.monotonicMs() < untilMs;
       }
-      if (state.committed.refill(state.appliedIndex) || !isInTime) this.host.pump.markDirty(this);
+      if (state.committed.refill(state.appliedIndex) || !isInTime) this.host.driver.markDirty(this);
       if (state.appliedIndex > appliedBefore) this.core.applied(state.appliedIndex);
     });
   }
@@ -639,7 +642,7 @@ export abstract class Replica<Read>
   #serveReads(): boolean {
     if (this.#reads.isNoneReady || this.#state.isPaused) return true;
     const areServed = this.#reads.serve(this.appliedIndex);
-    if (!areServed) this.host.pump.markDirty(this);
+    if (!areServed) this.host.driver.markDirty(this);
     return areServed;
   }
 
@@ -669,13 +672,13 @@ export abstract class Replica<Read>
   }
 
   /** Informs the barrier once this replica has applied everything that was acknowledged before this call. */
-  awaitPresent(barrier: Barrier): void {
+  awaitUpToDate(barrier: Barrier): void {
     this.core.requestRead(this.#reads.add([], barrier), this.host.env.clock.monotonicMs());
-    this.host.pump.markDirty(this);
+    this.host.driver.markDirty(this);
   }
 
   /** Proposes the commands that were collected in this loop iteration, and registers its reads. */
-  protected abstract proposeGathered(nowMs: number): void;
+  protected abstract proposeBuffered(nowMs: number): void;
   protected abstract applyEntry(entry: LogEntry): void;
   /** Returns false if the entry, and with it the rest of the log, cannot be applied yet. */
   protected mayApply(_entry: LogEntry): boolean {
@@ -692,12 +695,12 @@ export abstract class Replica<Read>
   /** Regular duties of a leader besides those of the protocol. */
   protected abstract lead(nowMs: number): void;
   /** Encodes the state apart from keys and values, for notes and snapshots. */
-  abstract encodeHead(): Buffer;
+  abstract encodeMetadata(): Buffer;
   /**
    * Replaces the state's metadata with that of another replica. Keeps the records of slots that both have, because they may be
    * the same, and returns their fingerprints.
    */
-  abstract replaceState(head: Buffer): Fingerprints;
+  abstract replaceState(metadata: Buffer): Fingerprints;
   /** Drops the whole state. */
   protected resetState(): void {}
   /** Whether the state must not be sent to other members right now. */
@@ -717,7 +720,7 @@ export abstract class Replica<Read>
   }
 
   /** Returns the term of an entry in the local log, or 0 if it is unknown. */
-  termOf(index: number): number {
+  getTerm(index: number): number {
     return Math.max(0, this.groupLog.term(index));
   }
 
@@ -725,19 +728,19 @@ export abstract class Replica<Read>
   #seekState(nowMs: number): void {
     if (this.#state.isDropping) return;
     if (this.#leading) {
-      this.#succession.toAny(nowMs);
+      this.#leadershipTransfer.toAny(nowMs);
       return;
     }
     if (this.#leader !== undefined) this.#snapshots.seek(this.#leader, nowMs);
     // A leader has no newer state to send if it cannot commit without this member, which must then learn that it votes.
-    const awaitsSnapshot = this.#snapshots.isReceiving || !this.inquiry.hasLostMembers;
-    if (this.#leader !== undefined && awaitsSnapshot) this.inquiry.postpone();
-    else this.inquiry.tick(nowMs);
+    const awaitsSnapshot = this.#snapshots.isReceiving || !this.memberLookup.hasLostMembers;
+    if (this.#leader !== undefined && awaitsSnapshot) this.memberLookup.postpone();
+    else this.memberLookup.tick(nowMs);
   }
 
   #send({ to: member, message }: OutgoingMessage): void {
     const { peers, memberIds } = this.host;
-    const to = memberIds.nodeOf(member);
+    const to = memberIds.getNodeId(member);
     if (to === undefined) return;
     const large = this.#protocol.encodeLarge(message);
     if (large !== undefined) {
@@ -765,7 +768,7 @@ export abstract class Replica<Read>
     }
     this.#leading = leading;
     this.#term = term;
-    this.#leader = leader === undefined ? undefined : this.host.memberIds.nodeOf(leader);
+    this.#leader = leader === undefined ? undefined : this.host.memberIds.getNodeId(leader);
     this.host.onLeadership(this.logNumber, this.#leader, term);
   }
 }

@@ -1,26 +1,26 @@
 /**
  * All replicated logs of a node. Every protocol has its own log in each group (`log-groups.ts`), and tasks that concern the whole
- * node are done here for all of them. The rest of the node identifies a log by its number (`logNumberOf`).
+ * node are done here for all of them. The rest of the node identifies a log by its number (`toLogNumber`).
  */
-import { ownerIdOf } from '../../base/key-places.js';
-import { firstReplicationOf, loggedReplications, mapReplicationOf } from '../../cluster/logs.js';
-import { type ClusterMap, type GroupDescription, isNeeded, votersOf } from '../../cluster/map.js';
+import { toOwnerBucketId } from '../../base/key-places.js';
+import { getFirstReplication, getMapReplication, loggedReplications } from '../../cluster/logs.js';
+import { type ClusterMap, type GroupDescription, getVoters, isNeeded } from '../../cluster/map.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import { RecordCopies } from '../../store/record-copies.js';
 import type { ReplicationName } from '../../store/replication/index.js';
 import type { BucketDescription } from '../../store/types.js';
 import type { Checkpointed, CheckpointParticipant } from '../checkpointer.js';
-import type { Obstacle } from '../obstacle.js';
+import type { ReadinessReason } from '../obstacle.js';
 import type { MessageReceiver } from '../runtime.js';
 import type { DataReplica } from './data-replica.js';
-import { type GroupStatus, type LogView, localStatusOf } from './group-status.js';
+import { type GroupStatus, getLocalStatus, type LogView } from './group-status.js';
 import { LogGroups, type LogsHost } from './log-groups.js';
-import { groupOfLog, type LogProtocol, logNumberOf, protocolOfLog } from './log-protocol.js';
+import { type LogProtocol, toGroupId, toLogNumber, toProtocolNumber } from './log-protocol.js';
 import { MemberIds } from './member-ids.js';
 import { RAFT } from './raft-protocol.js';
 import type { Replica } from './replica.js';
-import { SLOT_MOVE_KINDS } from './slot-moves/slot-mover.js';
+import { SLOT_MIGRATION_KINDS } from './slot-moves/slot-mover.js';
 
 /** How often a leaving node checks whether other nodes have taken over its leadership. */
 const HAND_OVER_POLL_MS = 20;
@@ -32,21 +32,21 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
     MESSAGE.forwardRequests,
     MESSAGE.forwardReplies,
     MESSAGE.replicaReads,
-    MESSAGE.replicaAnswers,
+    MESSAGE.replicaReplies,
     MESSAGE.snapshot,
     MESSAGE.snapshotAcknowledgement,
-    MESSAGE.snapshotWanted,
-    ...SLOT_MOVE_KINDS,
-    MESSAGE.slotQuestion,
+    MESSAGE.snapshotRequest,
+    ...SLOT_MIGRATION_KINDS,
+    MESSAGE.slotRequest,
     MESSAGE.slotChunk,
     MESSAGE.slotProgress,
     MESSAGE.stateDurable,
     MESSAGE.slotDigests,
-    MESSAGE.logWanted,
-    MESSAGE.recordsWanted,
-    MESSAGE.recordsGiven,
-    MESSAGE.membersWanted,
-    MESSAGE.membersGiven,
+    MESSAGE.logRequest,
+    MESSAGE.recordsRequest,
+    MESSAGE.recordsReply,
+    MESSAGE.membersRequest,
+    MESSAGE.membersReply,
   ];
   /** The logs of each protocol. */
   readonly runtimes: readonly LogGroups[];
@@ -64,7 +64,7 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
     host.checkpointer.include(this);
     // From then on requests go to the new leader.
     host.leaders.onChange((logNumber, leader, term) =>
-      this.#logsOf(logNumber)?.routes.get(groupOfLog(logNumber))?.noteLeader(leader, term),
+      this.#findLogGroups(logNumber)?.routes.get(toGroupId(logNumber))?.noteLeader(leader, term),
     );
   }
 
@@ -92,13 +92,13 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
    * Returns the node that answers for a group, or for its keys in this bucket. If this node's replica proposes even while another
    * member leads, it is this node. In groups without logs it is the first member that can be reached.
    */
-  leaderOf(group: number, bucket?: BucketDescription): NodeId | undefined {
+  getLeader(group: number, bucket?: BucketDescription): NodeId | undefined {
     const { self, known, leaders, membership } = this.#host;
     if (this.runtimes.length === 0) {
       const members = known.current?.groups.find(({ id }) => id === group)?.members;
       return members?.find((member) => membership.reachable(member));
     }
-    const logNumber = this.logOf(group, bucket?.replication);
+    const logNumber = this.getLogNumber(group, bucket?.replication);
     return this.data(logNumber)?.acceptsAlways === true ? self : leaders.of(logNumber);
   }
 
@@ -116,11 +116,11 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
    * Returns the number of a group's log for buckets of this replication kind, or else of the log that represents the group as a
    * whole.
    */
-  logOf(group: number, replication?: string): number {
+  getLogNumber(group: number, replication?: string): number {
     const map = this.#host.known.current;
-    const wanted = group === 0 ? mapReplicationOf(map) : replication;
-    const logs = this.#logsFor(wanted) ?? this.#logsFor(firstReplicationOf(map));
-    return logs?.logOf(group) ?? logNumberOf(RAFT, group);
+    const wanted = group === 0 ? getMapReplication(map) : replication;
+    const logs = this.#logsFor(wanted) ?? this.#logsFor(getFirstReplication(map));
+    return logs?.getLogNumber(group) ?? toLogNumber(RAFT, group);
   }
 
   /** Returns the log-based replication kinds, other than the first, that some bucket uses. */
@@ -131,29 +131,34 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
   }
 
   /** Returns the node that answers for a log, as far as this node knows. A leader that waits for its state does not. */
-  #answeringFor(logNumber: number): NodeId | undefined {
-    const replica = this.#logsOf(logNumber)?.replicas.get(groupOfLog(logNumber));
+  #findServingNode(logNumber: number): NodeId | undefined {
+    const replica = this.#findLogGroups(logNumber)?.replicas.get(toGroupId(logNumber));
     return replica?.leading === true && replica.stateMissing ? undefined : this.#host.leaders.of(logNumber);
   }
 
   /** Returns the reasons why this node is not ready, for the logs that requests need. */
-  obstacles(map: ClusterMap): Obstacle[] {
+  readinessReasons(map: ClusterMap): ReadinessReason[] {
     const further = this.#furtherReplications(map);
     return map.groups.flatMap((group) => {
-      const logs = [this.logOf(group.id)];
-      if (group.id !== 0) logs.push(...further.map((replication) => this.logOf(group.id, replication)));
-      const found = logs.flatMap((logNumber) => this.#obstacleIn(map, group, logNumber) ?? []);
+      const logs = [this.getLogNumber(group.id)];
+      if (group.id !== 0)
+        logs.push(...further.map((replication) => this.getLogNumber(group.id, replication)));
+      const found = logs.flatMap((logNumber) => this.#findReadinessReason(map, group, logNumber) ?? []);
       return found.length === 0 || isNeeded(map, group.id) ? found : [];
     });
   }
 
-  #obstacleIn(map: ClusterMap, group: GroupDescription, logNumber: number): Obstacle | undefined {
-    const logs = this.#logsOf(logNumber);
+  #findReadinessReason(
+    map: ClusterMap,
+    group: GroupDescription,
+    logNumber: number,
+  ): ReadinessReason | undefined {
+    const logs = this.#findLogGroups(logNumber);
     const replica = logs?.replicas.get(group.id);
     const at = { group: group.id, replication: logs?.replication };
-    if (this.#answeringFor(logNumber) === undefined)
-      return { ...at, isLeaderless: true, text: 'no leader known', advice: replica?.inquiry.standstill };
-    if (!votersOf(group).includes(this.#host.self)) return undefined;
+    if (this.#findServingNode(logNumber) === undefined)
+      return { ...at, isLeaderless: true, text: 'no leader known', advice: replica?.memberLookup.quorumLoss };
+    if (!getVoters(group).includes(this.#host.self)) return undefined;
     const isVoter = replica?.isVoter === true;
     const text = isVoter ? replica.shortfall : this.#vacancy(map, group);
     return text === undefined ? undefined : { ...at, text, isCovered: !isVoter };
@@ -171,16 +176,16 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
     return isMissed ? 'waits to become a member' : undefined;
   }
 
-  #logsOf(logNumber: number): LogGroups | undefined {
-    return this.#byProtocol.get(protocolOfLog(logNumber));
+  #findLogGroups(logNumber: number): LogGroups | undefined {
+    return this.#byProtocol.get(toProtocolNumber(logNumber));
   }
 
   receive(from: NodeId, kind: MessageKind, logNumber: number, body: Buffer): void {
-    this.#logsOf(logNumber)?.receive(from, kind, groupOfLog(logNumber), body);
+    this.#findLogGroups(logNumber)?.receive(from, kind, toGroupId(logNumber), body);
   }
 
   data(logNumber: number): DataReplica | undefined {
-    return this.#logsOf(logNumber)?.data(groupOfLog(logNumber));
+    return this.#findLogGroups(logNumber)?.data(toGroupId(logNumber));
   }
 
   *replicas(): Iterable<DataReplica | Replica<never>> {
@@ -198,9 +203,9 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
   }
 
   /** Returns a digest of a slot in this node's replicas, which is equal for equal content, and 0 for an empty slot. */
-  digestOf(slot: number, group: number): number {
+  computeDigest(slot: number, group: number): number {
     let digest = 0;
-    for (const logs of this.runtimes) digest ^= logs.data(group)?.machine.contents.digestOf(slot) ?? 0;
+    for (const logs of this.runtimes) digest ^= logs.data(group)?.machine.contents.getDigest(slot) ?? 0;
     return digest >>> 0;
   }
 
@@ -213,14 +218,14 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
     return this.replicas();
   }
 
-  roomMade(): void {
-    for (const replica of this.replicas()) if (replica.applyBacklog) this.#host.pump.markDirty(replica);
+  onMemoryFreed(): void {
+    for (const replica of this.replicas()) if (replica.applyBacklog) this.#host.driver.markDirty(replica);
   }
 
   /** Requests a copy of the slot from other members, because its keys in this bucket are damaged here. */
   repairSlot(bucketId: number, slot: number): void {
     for (const replica of this.allData())
-      if (replica.machine.buckets.has(ownerIdOf(bucketId)) && replica.machine.slotTable.isHeld(slot))
+      if (replica.machine.buckets.has(toOwnerBucketId(bucketId)) && replica.machine.slotTable.isHeld(slot))
         replica.repairSlots([slot]);
   }
 
@@ -259,32 +264,32 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
     const led = [...this.replicas()].filter((replica) => replica.leading);
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     await new Promise<void>((resolve) => {
-      const look = (): void => {
+      const poll = (): void => {
         const now = clock.monotonicMs();
         // This is repeated each time, because a newly elected leader does not know a suitable successor yet.
         for (const replica of led) replica.handOver(now);
         for (const replica of this.replicas()) replica.tick(now);
         const busy = led.some((replica) => replica.leading && replica.mayHandOver);
         if (!busy || now >= deadlineMs) resolve();
-        else clock.setTimer(HAND_OVER_POLL_MS, look);
+        else clock.setTimer(HAND_OVER_POLL_MS, poll);
       };
-      look();
+      poll();
     });
   }
 
   status(map: ClusterMap): GroupStatus[] {
     const further = this.#furtherReplications(map);
     const view = (logNumber: number): LogView => {
-      const replica = this.#logsOf(logNumber)?.replicas.get(groupOfLog(logNumber));
-      const local = replica?.isMember ? localStatusOf(replica, this.memberIds) : undefined;
-      return { leader: this.#answeringFor(logNumber), local };
+      const replica = this.#findLogGroups(logNumber)?.replicas.get(toGroupId(logNumber));
+      const local = replica?.isMember ? getLocalStatus(replica, this.memberIds) : undefined;
+      return { leader: this.#findServingNode(logNumber), local };
     };
     return map.groups.map(({ id, members }) => {
-      const status = { group: id, members, ...view(this.logOf(id)) };
+      const status = { group: id, members, ...view(this.getLogNumber(id)) };
       if (id === 0 || further.length === 0) return status;
       const furtherLogs = further.map((replication) => ({
         replication,
-        ...view(this.logOf(id, replication)),
+        ...view(this.getLogNumber(id, replication)),
       }));
       return { ...status, furtherLogs };
     });

@@ -25,13 +25,13 @@
  * Differences from Redis: writes to a full bucket count at their full size until they are applied, even if they overwrite a
  * value. If removals cannot keep up for the moment, a write is rejected as overloaded instead of waiting.
  */
-import { elementsIdOf } from '../../base/key-places.js';
+import { toElementsBucketId } from '../../base/key-places.js';
 import type { CommandDefinition } from '../../store/command.js';
-import { keyCount, keyIndex, shapeOf } from '../../store/command-keys.js';
+import { keyCount, keyIndex, resolveKeyShape } from '../../store/command-keys.js';
 import type { GroupStateMachine } from '../../store/group-state-machine.js';
 import { commandById, registeredCommand } from '../../store/registry.js';
 import { ErrorReply } from '../../store/reply.js';
-import { LEAST_RECORD_BYTES, type RetentionKeeper } from '../../store/retention.js';
+import { MIN_RECORD_BYTES, type RetentionEnforcer } from '../../store/retention.js';
 import { parseTransaction } from '../../store/transaction.js';
 import { TrialWrites, type TriedCommand } from '../../store/trial-writes.js';
 import type { PendingRequest } from './pending.js';
@@ -49,7 +49,7 @@ export interface KeyAtVersion {
 export type Admission = 'admitted' | 'denied' | 'overloaded';
 
 /** Changes of a bucket that are in the log but not applied yet. */
-interface UnderWay {
+interface InFlightChanges {
   growthBytes: number;
   removedBytes: number;
   /** Size of the garbage that is about to be deleted. */
@@ -68,7 +68,7 @@ interface BatchPart {
 }
 
 /** All such parts of one batch. */
-export type BatchUpkeep = readonly BatchPart[];
+export type BatchMaintenance = readonly BatchPart[];
 
 /** A replica whose leader removes keys by commands of its own. */
 export interface RemovingReplica {
@@ -84,23 +84,23 @@ const EVICT = registeredCommand('quoin.evict');
 const EXPIRE = registeredCommand('quoin.expire');
 
 /** Limit of removal commands before one small write, and of keys in each. A large write may need more commands. */
-const MAX_COMMANDS_PER_LOOK = 16;
+const MAX_COMMANDS_PER_WRITE = 16;
 const KEYS_PER_COMMAND = 128;
 /** Number of idle keys that are put into the log at a time. */
 const IDLE_KEYS_PER_ROUND = 512;
 /** Removals free this additional fraction of the limit, so that not every write needs one. */
 const MARGIN = 1 / 1024;
 /** A bucket may reach this multiple of its limit, including writes in flight. */
-const HARD_LINE = 1.02;
+const HARD_LIMIT_FACTOR = 1.02;
 /** The fraction of the remaining space that a group may use while other groups exceed their shares. */
 const LEAST_SHARE = 1 / 8;
 /** A write deletes up to this multiple of its size in garbage. It is large because short elements take more than their arguments. */
 const GARBAGE_PER_GROWTH = 16;
 /** Number of records that are moved after each entry and in each tick when memory is unused. */
-const TIDY_RECORDS = 1024;
+const COMPACT_RECORDS = 1024;
 
 /** Returns by how much commands may increase a bucket, from the size of their arguments, as if every key were new. */
-function growthByArguments({ access }: RetentionKeeper, commands: readonly TriedCommand[]): number {
+function growthByArguments({ access }: RetentionEnforcer, commands: readonly TriedCommand[]): number {
   let growthBytes = 0;
   for (const { definition, args } of commands) {
     if (!definition.flags.includes('denyoom')) continue;
@@ -108,16 +108,16 @@ function growthByArguments({ access }: RetentionKeeper, commands: readonly Tried
     for (const argument of args) dataBytes += argument.length;
     growthBytes +=
       access.recordBytes(dataBytes) +
-      (keyCount(shapeOf(definition, args), args.length) - 1) * access.recordBytes(0);
+      (keyCount(resolveKeyShape(definition, args), args.length) - 1) * access.recordBytes(0);
   }
   return growthBytes;
 }
 
-export class RetentionUpkeep {
+export class RetentionMaintenance {
   readonly #replica: RemovingReplica;
   readonly #machine: GroupStateMachine;
-  readonly #underWay = new Map<number, UnderWay>();
-  #gathered: BatchPart[] = [];
+  readonly #inFlight = new Map<number, InFlightChanges>();
+  #buffered: BatchPart[] = [];
 
   constructor(replica: RemovingReplica) {
     this.#replica = replica;
@@ -151,8 +151,8 @@ export class RetentionUpkeep {
       if (admission !== 'admitted') return admission;
     }
     for (const { bucketId: watchedBucket, key } of transaction.watched) {
-      const keeper = this.#machine.retention.get(watchedBucket);
-      if (keeper !== undefined) this.#removeIfIdle(watchedBucket, keeper, key, leadsForMs);
+      const retention = this.#machine.retention.get(watchedBucket);
+      if (retention !== undefined) this.#removeIfIdle(watchedBucket, retention, key, leadsForMs);
     }
     return 'admitted';
   }
@@ -166,34 +166,34 @@ export class RetentionUpkeep {
   ): Admission {
     const mayGrow = commands.some(({ definition }) => definition.flags.includes('denyoom'));
     if (mayGrow && this.#machine.isFull(bucketId)) return 'denied';
-    const keeper = this.#machine.retention.get(bucketId);
-    if (keeper === undefined) return 'admitted';
+    const retention = this.#machine.retention.get(bucketId);
+    if (retention === undefined) return 'admitted';
     for (const { definition, args } of commands) {
-      const shape = shapeOf(definition, args);
+      const shape = resolveKeyShape(definition, args);
       for (let n = 0; n < keyCount(shape, args.length); n++)
-        this.#removeIfIdle(bucketId, keeper, args[keyIndex(shape, n)]!, leadsForMs);
+        this.#removeIfIdle(bucketId, retention, args[keyIndex(shape, n)]!, leadsForMs);
     }
-    if (keeper.policy.maxMemoryBytes === 0 || !mayGrow || isEvaluated) return 'admitted';
-    let growthBytes = growthByArguments(keeper, commands);
+    if (retention.policy.maxMemoryBytes === 0 || !mayGrow || isEvaluated) return 'admitted';
+    let growthBytes = growthByArguments(retention, commands);
     let kept: ReadonlySet<string> = NO_KEYS;
     // A write that does not read stores exactly its arguments.
     if (commands.length > 1 || commands[0]!.definition.inEventualBuckets !== 'write') {
-      const trial = new TrialWrites(keeper, this.#machine);
+      const trial = new TrialWrites(retention, this.#machine);
       for (const command of commands) trial.run(command);
       const { storedBytes, addedBytes } = trial.sizes();
-      if (storedBytes > keeper.policy.maxMemoryBytes) return 'denied';
+      if (storedBytes > retention.policy.maxMemoryBytes) return 'denied';
       growthBytes = Math.max(growthBytes, addedBytes);
       kept = trial.read;
     }
-    return this.#reserve(bucketId, keeper, growthBytes, kept);
+    return this.#reserve(bucketId, retention, growthBytes, kept);
   }
 
   /** Frees space for the effects of a script, which add this many bytes to each bucket. */
   admitEffects(growthBytes: ReadonlyMap<number, number>): Admission {
     for (const [bucketId, bytes] of growthBytes) {
-      const keeper = this.#machine.retention.get(bucketId);
-      if (keeper === undefined || keeper.policy.maxMemoryBytes === 0 || bytes <= 0) continue;
-      const admission = this.#reserve(bucketId, keeper, bytes, NO_KEYS);
+      const retention = this.#machine.retention.get(bucketId);
+      if (retention === undefined || retention.policy.maxMemoryBytes === 0 || bytes <= 0) continue;
+      const admission = this.#reserve(bucketId, retention, bytes, NO_KEYS);
       if (admission !== 'admitted') return admission;
     }
     return 'admitted';
@@ -201,47 +201,47 @@ export class RetentionUpkeep {
 
   #reserve(
     bucketId: number,
-    keeper: RetentionKeeper,
+    retention: RetentionEnforcer,
     growthBytes: number,
     kept: ReadonlySet<string>,
   ): Admission {
-    if (growthBytes > keeper.policy.maxMemoryBytes) return 'denied';
-    const admission = this.#makeRoom(bucketId, keeper, growthBytes, kept);
+    if (growthBytes > retention.policy.maxMemoryBytes) return 'denied';
+    const admission = this.#freeSpace(bucketId, retention, growthBytes, kept);
     if (admission !== 'admitted') return admission;
     this.#of(bucketId).growthBytes += growthBytes;
-    this.#partOf(bucketId).growthBytes += growthBytes;
-    this.#collectGarbage(bucketId, keeper, growthBytes);
+    this.#getBatchPart(bucketId).growthBytes += growthBytes;
+    this.#collectGarbage(bucketId, retention, growthBytes);
     return 'admitted';
   }
 
   /** Puts deletions of garbage into the log while the garbage and the writes in flight would take the bucket over its limit. */
-  #collectGarbage(bucketId: number, keeper: RetentionKeeper, growthBytes: number): void {
-    const garbage = keeper.elements?.garbage;
+  #collectGarbage(bucketId: number, retention: RetentionEnforcer, growthBytes: number): void {
+    const garbage = retention.elements?.garbage;
     if (garbage === undefined || garbage.sizeBytes === 0) return;
-    const underWay = this.#of(bucketId);
+    const inFlight = this.#of(bucketId);
     const excessBytes =
-      keeper.usedBytes() + garbage.sizeBytes + underWay.growthBytes - keeper.policy.maxMemoryBytes;
+      retention.usedBytes() + garbage.sizeBytes + inFlight.growthBytes - retention.policy.maxMemoryBytes;
     // The work before one write is proportional to its size.
-    const wantedBytes = Math.min(excessBytes, underWay.collectedBytes + GARBAGE_PER_GROWTH * growthBytes);
-    if (wantedBytes <= underWay.collectedBytes) return;
+    const wantedBytes = Math.min(excessBytes, inFlight.collectedBytes + GARBAGE_PER_GROWTH * growthBytes);
+    if (wantedBytes <= inFlight.collectedBytes) return;
     let passedBytes = 0;
     for (const slice of garbage.slices(this.#machine.slots)) {
       passedBytes += slice.sizeBytes;
       // The first slices are already in the log.
-      if (passedBytes <= underWay.collectedBytes) continue;
-      underWay.collectedBytes += slice.sizeBytes;
-      this.#partOf(bucketId).collectedBytes += slice.sizeBytes;
-      this.#replica.addRemovals(elementsIdOf(bucketId), EXPIRE, [slice]);
-      if (underWay.collectedBytes >= wantedBytes) return;
+      if (passedBytes <= inFlight.collectedBytes) continue;
+      inFlight.collectedBytes += slice.sizeBytes;
+      this.#getBatchPart(bucketId).collectedBytes += slice.sizeBytes;
+      this.#replica.addRemovals(toElementsBucketId(bucketId), EXPIRE, [slice]);
+      if (inFlight.collectedBytes >= wantedBytes) return;
     }
   }
 
   /** Removes a key that has been idle for too long before the command that uses it. */
-  #removeIfIdle(bucketId: number, keeper: RetentionKeeper, key: Buffer, leadsForMs: number): void {
-    if (!keeper.isIdleFor(leadsForMs)) return;
-    const token = keeper.places.tokenOf(key);
-    if (!keeper.isIdle(token, key)) return;
-    const version = keeper.versionOf(token, key);
+  #removeIfIdle(bucketId: number, retention: RetentionEnforcer, key: Buffer, leadsForMs: number): void {
+    if (!retention.isIdleFor(leadsForMs)) return;
+    const keyHash = retention.keyMapping.computeKeyHash(key);
+    if (!retention.isIdle(keyHash, key)) return;
+    const version = retention.getVersion(keyHash, key);
     this.#remove(bucketId, [{ key, version }], 0);
   }
 
@@ -249,66 +249,67 @@ export class RetentionUpkeep {
    * Puts removals into the log until there is space for `growthBytes` more. Returns whether the write is admitted. The keys in
    * `kept` are not removed.
    */
-  #makeRoom(
+  #freeSpace(
     bucketId: number,
-    keeper: RetentionKeeper,
+    retention: RetentionEnforcer,
     growthBytes: number,
     kept: ReadonlySet<string> = NO_KEYS,
   ): Admission {
-    const underWay = this.#of(bucketId);
-    const { maxMemoryBytes } = keeper.policy;
-    const pending = () => underWay.growthBytes - underWay.removedBytes;
-    if (!keeper.evicts) return keeper.exceedsWith(pending() + growthBytes) ? 'denied' : 'admitted';
-    const excess = keeper.excessBytes();
-    const ours = excess * (excess > 0 ? keeper.share : Math.max(LEAST_SHARE, keeper.share));
+    const inFlight = this.#of(bucketId);
+    const { maxMemoryBytes } = retention.policy;
+    const pending = () => inFlight.growthBytes - inFlight.removedBytes;
+    if (!retention.evicts) return retention.exceedsWith(pending() + growthBytes) ? 'denied' : 'admitted';
+    const excess = retention.excessBytes();
+    const ours = excess * (excess > 0 ? retention.share : Math.max(LEAST_SHARE, retention.share));
     let needed = ours + pending() + growthBytes;
     if (needed <= 0) return 'admitted';
-    const excessThen = keeper.usedBytes() + pending() + growthBytes - maxMemoryBytes * HARD_LINE;
-    const isFixed = (name: string): boolean => underWay.removed.has(name) || kept.has(name);
-    if (!keeper.canFree(Math.min(excessThen, growthBytes), isFixed)) return 'denied';
+    const excessThen = retention.usedBytes() + pending() + growthBytes - maxMemoryBytes * HARD_LIMIT_FACTOR;
+    const isFixed = (name: string): boolean => inFlight.removed.has(name) || kept.has(name);
+    if (!retention.canFree(Math.min(excessThen, growthBytes), isFixed)) return 'denied';
     needed += maxMemoryBytes * MARGIN;
-    const removedBefore = underWay.removedBytes;
+    const removedBefore = inFlight.removedBytes;
     const mostCommands =
-      MAX_COMMANDS_PER_LOOK + Math.ceil(growthBytes / (KEYS_PER_COMMAND * LEAST_RECORD_BYTES));
+      MAX_COMMANDS_PER_WRITE + Math.ceil(growthBytes / (KEYS_PER_COMMAND * MIN_RECORD_BYTES));
     for (let commands = 0; commands < mostCommands && needed > 0; commands++) {
       const keys: KeyAtVersion[] = [];
-      let looked = 0;
+      let scanned = 0;
       let bytes = 0;
-      keeper.coldest(
+      retention.coldest(
         KEYS_PER_COMMAND,
-        underWay.removed.size === 0,
+        inFlight.removed.size === 0,
         (key, version, _expiresAtMs, _idleMs, dataBytes) => {
-          looked++;
+          scanned++;
           if (isFixed(key.toString('latin1'))) return true;
           keys.push({ key, version });
-          bytes += keeper.bytesOf(key, dataBytes);
+          bytes += retention.getKeyBytes(key, dataBytes);
           return bytes < needed;
         },
       );
-      if (looked === 0) break;
+      if (scanned === 0) break;
       if (keys.length === 0) continue;
       this.#remove(bucketId, keys, bytes);
       needed -= bytes;
     }
     // After the limit was lowered the bucket may still exceed it. A write is accepted if removals have freed enough space for it.
-    if (underWay.removedBytes - removedBefore >= growthBytes) return 'admitted';
-    if (keeper.usedBytes() + pending() + growthBytes <= maxMemoryBytes * HARD_LINE) return 'admitted';
-    return underWay.removed.size + kept.size >= keeper.keyCount ? 'denied' : 'overloaded';
+    if (inFlight.removedBytes - removedBefore >= growthBytes) return 'admitted';
+    if (retention.usedBytes() + pending() + growthBytes <= maxMemoryBytes * HARD_LIMIT_FACTOR)
+      return 'admitted';
+    return inFlight.removed.size + kept.size >= retention.keyCount ? 'denied' : 'overloaded';
   }
 
   #remove(bucketId: number, keys: readonly KeyAtVersion[], bytes: number): void {
-    const underWay = this.#of(bucketId);
-    const part = this.#partOf(bucketId);
+    const inFlight = this.#of(bucketId);
+    const part = this.#getBatchPart(bucketId);
     const fresh: KeyAtVersion[] = [];
     for (const item of keys) {
       const name = item.key.toString('latin1');
-      if (underWay.removed.has(name)) continue;
-      underWay.removed.add(name);
+      if (inFlight.removed.has(name)) continue;
+      inFlight.removed.add(name);
       part.removed.push(name);
       fresh.push(item);
     }
     if (fresh.length === 0) return;
-    underWay.removedBytes += bytes;
+    inFlight.removedBytes += bytes;
     part.removedBytes += bytes;
     this.#replica.addRemovals(bucketId, EVICT, fresh);
   }
@@ -318,12 +319,12 @@ export class RetentionUpkeep {
    * because before that it did not see which keys were read.
    */
   tick(leadsForMs: number): void {
-    for (const [bucketId, keeper] of this.#machine.retention) {
-      if (keeper.evicts) this.#makeRoom(bucketId, keeper, 0);
-      if (!keeper.isIdleFor(leadsForMs)) continue;
+    for (const [bucketId, retention] of this.#machine.retention) {
+      if (retention.evicts) this.#freeSpace(bucketId, retention, 0);
+      if (!retention.isIdleFor(leadsForMs)) continue;
       const keys: KeyAtVersion[] = [];
       const { removed } = this.#of(bucketId);
-      keeper.findIdle(IDLE_KEYS_PER_ROUND + removed.size, (key, version) => {
+      retention.findIdle(IDLE_KEYS_PER_ROUND + removed.size, (key, version) => {
         if (!removed.has(key.toString('latin1'))) keys.push({ key, version });
         return keys.length < IDLE_KEYS_PER_ROUND;
       });
@@ -338,50 +339,50 @@ export class RetentionUpkeep {
   }
 
   /** Releases unused memory. Every replica does this by itself. */
-  tidy(): void {
-    for (const keeper of this.#machine.retention.values()) keeper.tidy(TIDY_RECORDS);
+  compact(): void {
+    for (const retention of this.#machine.retention.values()) retention.compact(COMPACT_RECORDS);
   }
 
   /** Takes the parts of the current batch when it is proposed. */
-  take(): BatchUpkeep | undefined {
-    if (this.#gathered.length === 0) return undefined;
-    const gathered = this.#gathered;
-    this.#gathered = [];
-    return gathered;
+  take(): BatchMaintenance | undefined {
+    if (this.#buffered.length === 0) return undefined;
+    const buffered = this.#buffered;
+    this.#buffered = [];
+    return buffered;
   }
 
   /** Called when a batch is applied, or was not accepted. */
-  settle(batch: BatchUpkeep): void {
+  settle(batch: BatchMaintenance): void {
     for (const { bucketId, growthBytes, removedBytes, collectedBytes, removed } of batch) {
-      const underWay = this.#underWay.get(bucketId);
-      if (underWay === undefined) continue;
-      underWay.growthBytes -= growthBytes;
-      underWay.removedBytes -= removedBytes;
-      underWay.collectedBytes -= collectedBytes;
-      for (const name of removed) underWay.removed.delete(name);
+      const inFlight = this.#inFlight.get(bucketId);
+      if (inFlight === undefined) continue;
+      inFlight.growthBytes -= growthBytes;
+      inFlight.removedBytes -= removedBytes;
+      inFlight.collectedBytes -= collectedBytes;
+      for (const name of removed) inFlight.removed.delete(name);
     }
   }
 
   /** Forgets the writes in flight, because this node no longer leads. */
   forget(): void {
-    this.#underWay.clear();
-    this.#gathered = [];
+    this.#inFlight.clear();
+    this.#buffered = [];
   }
 
-  #of(bucketId: number): UnderWay {
-    let underWay = this.#underWay.get(bucketId);
-    if (underWay === undefined) {
-      underWay = { growthBytes: 0, removedBytes: 0, collectedBytes: 0, removed: new Set() };
-      this.#underWay.set(bucketId, underWay);
+  #of(bucketId: number): InFlightChanges {
+    let inFlight = this.#inFlight.get(bucketId);
+    if (inFlight === undefined) {
+      inFlight = { growthBytes: 0, removedBytes: 0, collectedBytes: 0, removed: new Set() };
+      this.#inFlight.set(bucketId, inFlight);
     }
-    return underWay;
+    return inFlight;
   }
 
-  #partOf(bucketId: number): BatchPart {
-    let part = this.#gathered.find((candidate) => candidate.bucketId === bucketId);
+  #getBatchPart(bucketId: number): BatchPart {
+    let part = this.#buffered.find((candidate) => candidate.bucketId === bucketId);
     if (part === undefined) {
       part = { bucketId, growthBytes: 0, removedBytes: 0, collectedBytes: 0, removed: [] };
-      this.#gathered.push(part);
+      this.#buffered.push(part);
     }
     return part;
   }

@@ -4,13 +4,13 @@
  * requests with the same numbers.
  */
 import type { NodeId } from '../../protocol/log-core.js';
-import { groupOfLog } from './log-protocol.js';
+import { toGroupId } from './log-protocol.js';
 
 const GROUP_DIGITS = 4;
 
 /** `boot` is the random id of the process, 16 hex digits. Slots and their sessions never move between the logs of two protocols. */
 export function routeSession(boot: string, logNumber: number): string {
-  const mixed = Number.parseInt(boot.slice(-GROUP_DIGITS), 16) ^ groupOfLog(logNumber);
+  const mixed = Number.parseInt(boot.slice(-GROUP_DIGITS), 16) ^ toGroupId(logNumber);
   return boot.slice(0, -GROUP_DIGITS) + mixed.toString(16).padStart(GROUP_DIGITS, '0');
 }
 

@@ -4,7 +4,7 @@
  */
 import { quoinEval } from '../../store/commands/quoin-eval.js';
 import { quoinExec } from '../../store/commands/quoin-exec.js';
-import { hashOfCall } from '../../store/scripts/script-call.js';
+import { getCallHash } from '../../store/scripts/script-call.js';
 import type { PendingRequest } from './pending.js';
 
 /** An entry is full when its scripts are expected to take this long. */
@@ -18,8 +18,8 @@ const MOST_KNOWN = 1024;
 type Call = Pick<PendingRequest, 'definition' | 'args'>;
 
 /** Returns the name under which a call's cost is tracked, or undefined for a quick command. All transactions share one name. */
-function nameOf({ definition, args }: Call): string | undefined {
-  if (definition === quoinEval) return hashOfCall(args);
+function toCostKey({ definition, args }: Call): string | undefined {
+  if (definition === quoinEval) return getCallHash(args);
   return definition === quoinExec ? definition.name : undefined;
 }
 
@@ -28,7 +28,7 @@ export class ScriptCosts {
   readonly #costs = new Map<string, number>();
 
   expectedMs(call: Call): number {
-    const name = nameOf(call);
+    const name = toCostKey(call);
     return name === undefined ? 0 : (this.#costs.get(name) ?? UNKNOWN_MS);
   }
 
@@ -36,7 +36,7 @@ export class ScriptCosts {
   note(calls: Iterable<Call | undefined>, tookMs: number): void {
     const names: string[] = [];
     for (const call of calls) {
-      const name = call && nameOf(call);
+      const name = call && toCostKey(call);
       if (name !== undefined) names.push(name);
     }
     for (const name of new Set(names)) {

@@ -9,29 +9,29 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import type { BucketCommand } from '../../store/command.js';
-import { quoinWithPieces } from '../../store/commands/pieces/index.js';
+import { quoinWithChunks } from '../../store/commands/pieces/index.js';
 import { quoinDeny } from '../../store/commands/quoin-deny.js';
 import type { GroupStateMachine } from '../../store/group-state-machine.js';
 import { ErrorReply } from '../../store/reply.js';
 import { mayRunScript } from '../../store/trial/runs-script.js';
 import type { BusyNotices } from '../busy-notices.js';
-import type { Pumped } from '../pump.js';
+import type { Driven } from '../pump.js';
 import { sizeOfArguments } from '../request.js';
 import type { ScriptWatch } from '../script-watch.js';
 import {
   asLogged,
   EntryTrial,
-  type LoggedCommand,
-  type QueuedCommand,
+  type QueuedLogCommand,
   type RejectedCommand,
+  type TrialCommand,
 } from './entry-trial.js';
 import type { PendingRequest } from './pending.js';
-import type { RetentionUpkeep } from './retention-upkeep.js';
+import type { RetentionMaintenance } from './retention-upkeep.js';
 
 /** The memory that a queued command uses besides its arguments. */
 const OVERHEAD_BYTES = 256;
 
-export interface ScriptReplica extends Pumped {
+export interface ScriptReplica extends Driven {
   readonly machine: GroupStateMachine;
   readonly leading: boolean;
   /** Whether a trial would see the same state that its entry will be applied to, as far as this member can know. */
@@ -39,11 +39,11 @@ export interface ScriptReplica extends Pumped {
   readonly host: { readonly busy: Pick<BusyNotices, 'announce'>; readonly scriptWatch: ScriptWatch };
 }
 
-type Upkeep = Pick<RetentionUpkeep, 'take' | 'settle' | 'admitEffects'>;
+type Maintenance = Pick<RetentionMaintenance, 'take' | 'settle' | 'admitEffects'>;
 
 /** The commands of one entry. */
 export interface TakenCommands {
-  readonly commands: readonly LoggedCommand[];
+  readonly commands: readonly TrialCommand[];
   /** The version that the log must have reached just before the entry. Undefined when no command was tried. */
   readonly guardVersion: number | undefined;
 }
@@ -51,14 +51,14 @@ export interface TakenCommands {
 export class ScriptQueue {
   sizeBytes = 0;
   readonly #replica: ScriptReplica;
-  readonly #upkeep: Upkeep;
-  #commands: QueuedCommand[] = [];
+  readonly #maintenance: Maintenance;
+  #commands: QueuedLogCommand[] = [];
   /** While effects are admitted, this collects the evictions that make space for them. They go first in the next entry. */
-  #evictions: QueuedCommand[] | undefined;
+  #evictions: QueuedLogCommand[] | undefined;
 
-  constructor(replica: ScriptReplica, upkeep: Upkeep) {
+  constructor(replica: ScriptReplica, maintenance: Maintenance) {
     this.#replica = replica;
-    this.#upkeep = upkeep;
+    this.#maintenance = maintenance;
   }
 
   get length(): number {
@@ -73,13 +73,13 @@ export class ScriptQueue {
     const sizeBytes = OVERHEAD_BYTES + sizeOfArguments(args);
     const hasScript = mayRunScript(definition, args);
     // Joining and converting large arguments cannot be interrupted in time, so such a script counts as slow.
-    const isSlow = hasScript && (definition === quoinWithPieces || sizeBytes > LIMITS.maxWholeValueBytes);
-    const queued: QueuedCommand = {
+    const isSlow = hasScript && (definition === quoinWithChunks || sizeBytes > LIMITS.maxWholeValueBytes);
+    const queued: QueuedLogCommand = {
       bucketId,
       definition,
       args,
       request,
-      upkeep: this.#upkeep.take(),
+      maintenance: this.#maintenance.take(),
       sizeBytes,
       hasScript,
       tier: isSlow ? 'slow' : 'quick',
@@ -93,14 +93,14 @@ export class ScriptQueue {
     }
   }
 
-  putBack(commands: readonly QueuedCommand[]): void {
+  putBack(commands: readonly QueuedLogCommand[]): void {
     if (commands.length === 0) return;
     this.#commands = commands.concat(this.#commands);
     for (const { sizeBytes } of commands) this.sizeBytes += sizeBytes;
   }
 
   /** Removes and returns the first commands, by default all. */
-  remove(count = this.#commands.length): QueuedCommand[] {
+  remove(count = this.#commands.length): QueuedLogCommand[] {
     const removed = this.#commands.splice(0, count);
     for (const { sizeBytes } of removed) this.sizeBytes -= sizeBytes;
     return removed;
@@ -132,7 +132,7 @@ export class ScriptQueue {
   }
 
   /** Returns as many commands as one entry can hold. An announced script is alone in its entry. */
-  #peek(): QueuedCommand[] {
+  #peek(): QueuedLogCommand[] {
     let [count, sizeBytes] = [0, 0];
     for (const command of this.#commands) {
       const isAlone = command.tier !== 'quick';
@@ -145,16 +145,16 @@ export class ScriptQueue {
   }
 
   /** Cuts the entry off at the first script whose effects do not fit into their bucket: later ones have seen these effects. */
-  #admit(logged: readonly LoggedCommand[], rejected: RejectedCommand[]): readonly LoggedCommand[] {
+  #admit(logged: readonly TrialCommand[], rejected: RejectedCommand[]): readonly TrialCommand[] {
     if (!logged.some(({ evaluation }) => (evaluation?.growthBytes.size ?? 0) > 0)) return logged;
-    const evictions: QueuedCommand[] = [];
-    const admitted: LoggedCommand[] = [];
+    const evictions: QueuedLogCommand[] = [];
+    const admitted: TrialCommand[] = [];
     this.#evictions = evictions;
     for (const [position, command] of logged.entries()) {
       const { queued, evaluation, args } = command;
       const admission =
-        evaluation === undefined ? 'admitted' : this.#upkeep.admitEffects(evaluation.growthBytes);
-      queued.upkeep = [...(queued.upkeep ?? []), ...(this.#upkeep.take() ?? [])];
+        evaluation === undefined ? 'admitted' : this.#maintenance.admitEffects(evaluation.growthBytes);
+      queued.maintenance = [...(queued.maintenance ?? []), ...(this.#maintenance.take() ?? [])];
       if (admission === 'admitted') {
         admitted.push(command);
         continue;
@@ -169,9 +169,9 @@ export class ScriptQueue {
     return admitted;
   }
 
-  #reject({ queued: { request, upkeep }, reason }: RejectedCommand): void {
-    if (upkeep !== undefined) this.#upkeep.settle(upkeep);
-    if (reason instanceof ErrorReply) request?.answer(reason);
+  #reject({ queued: { request, maintenance }, reason }: RejectedCommand): void {
+    if (maintenance !== undefined) this.#maintenance.settle(maintenance);
+    if (reason instanceof ErrorReply) request?.respond(reason);
     else request?.refuse(reason);
   }
 }

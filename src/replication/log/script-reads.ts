@@ -3,7 +3,7 @@
 import type { BucketCommand } from '../../store/command.js';
 import { CLOCK_BEHIND, type GroupStateMachine } from '../../store/group-state-machine.js';
 import type { Reply } from '../../store/reply.js';
-import { hashOfCall } from '../../store/scripts/script-call.js';
+import { getCallHash } from '../../store/scripts/script-call.js';
 import { scriptEnded } from '../../store/trial/trial-state.js';
 import type { ScriptWatch } from '../script-watch.js';
 
@@ -14,7 +14,7 @@ export function readWithScript(
   { definition, bucketId, args }: BucketCommand,
   nowMs: number,
 ): Reply | typeof CLOCK_BEHIND {
-  const hash = hashOfCall(args);
+  const hash = getCallHash(args);
   if (watch.isBlocked(hash)) return scriptEnded('it has stalled this node within the last minute');
   const deadline = watch.createDeadline('quick');
   let reply: Reply | typeof CLOCK_BEHIND = CLOCK_BEHIND;

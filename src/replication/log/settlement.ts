@@ -17,7 +17,7 @@ import { isConfigurationPayload } from '../../protocol/configuration-codec.js';
 import type { LogEntry } from '../../protocol/log-core.js';
 import { isSlotEntry } from '../../store/slots/slot-entries.js';
 
-export interface SettlementOptions {
+export interface DurableIndexTrackerOptions {
   readonly log: WriteAheadLog;
   /** The log begins after this index. */
   readonly baseIndex: number;
@@ -25,14 +25,14 @@ export interface SettlementOptions {
   readonly mayForget: boolean;
 }
 
-export class Settlement {
+export class DurableIndexTracker {
   readonly #log: WriteAheadLog;
   readonly mayForget: boolean;
   #index: number;
   #wanted = 0;
   #proposed = 0;
 
-  constructor({ log, baseIndex, mayForget }: SettlementOptions) {
+  constructor({ log, baseIndex, mayForget }: DurableIndexTrackerOptions) {
     this.#log = log;
     this.mayForget = mayForget;
     this.#index = baseIndex;

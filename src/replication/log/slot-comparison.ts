@@ -20,7 +20,7 @@ import {
 } from '../../store/slots/fingerprints.js';
 import { encodeCompare } from '../../store/slots/slot-entries.js';
 import type { SlotFetcher } from './slot-fetcher.js';
-import { SlotJudge } from './slot-judge.js';
+import { SlotMajorityChecker } from './slot-judge.js';
 import type { SlotReplica } from './slot-replica.js';
 
 /** The fraction of the interval after which the next comparison runs following a start, or when voters did not answer. */
@@ -45,7 +45,7 @@ interface KeyVersion {
 export class SlotComparison {
   readonly #replica: SlotReplica;
   readonly #fetcher: SlotFetcher;
-  readonly #judge: SlotJudge;
+  readonly #checker: SlotMajorityChecker;
   #round: Round | undefined;
   /** Fingerprints from members that applied the comparison entry earlier than this member. */
   readonly #early = new Map<NodeId, { readonly index: number; readonly fingerprints: Fingerprints }>();
@@ -61,7 +61,7 @@ export class SlotComparison {
     this.#replica = replica;
     this.#fetcher = fetcher;
     const { self, env, compareIntervalMs } = replica.host;
-    this.#judge = new SlotJudge(self);
+    this.#checker = new SlotMajorityChecker(self);
     this.#nextMs = env.clock.monotonicMs() + compareIntervalMs * SOON;
   }
 
@@ -94,7 +94,7 @@ export class SlotComparison {
     const body = writer.take();
     for (const node of this.#replica.otherMembers())
       host.peers.sendLarge(node, MESSAGE.slotDigests, this.#replica.logNumber, [body]);
-    host.pump.schedule();
+    host.driver.schedule();
     for (const [node, early] of this.#early)
       if (early.index === index) this.#take(node, index, early.fingerprints);
   }
@@ -117,7 +117,7 @@ export class SlotComparison {
     if (round?.index !== index) return;
     const { group, host, votersWithData: voters } = this.#replica;
     round.reports.set(from, fingerprints);
-    const { wrong, undecided } = this.#judge.judge(voters, round.reports);
+    const { wrong, undecided } = this.#checker.check(voters, round.reports);
     const isComplete = voters.every((node) => node !== undefined && round.reports.has(node));
     if (wrong.size > 0) {
       // Each slot is repaired once, even if more reports arrive.

@@ -26,32 +26,32 @@ import { LIMITS } from '../../base/limits.js';
 import { MESSAGE } from '../../peers/frame.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { Fingerprints } from '../../store/slots/fingerprints.js';
-import { SlotOutlines } from './slot-outlines.js';
+import { SlotSummaries } from './slot-outlines.js';
 import { SlotReceiver, type SlotTarget } from './slot-receiver.js';
-import { SlotRemains, type SlotRemainsPart } from './slot-remains.js';
+import { type SlotSalvagePart, SlotSalvager } from './slot-remains.js';
 import type { SlotReplica } from './slot-replica.js';
 import {
   decodeSlotChunk,
   SLOT_PROGRESS,
-  SLOT_QUESTION,
+  SLOT_REQUEST,
   type SlotChunk,
   type WantedSlot,
 } from './slot-transfer-codec.js';
-import type { SnapshotHead } from './snapshot-codec.js';
-import type { StateRest } from './snapshot-receiver.js';
+import type { SnapshotMetadata } from './snapshot-codec.js';
+import type { StateRemainder } from './snapshot-receiver.js';
 
 /** The first delay before the next round of requests, when no member could help. It grows with each round. */
 const RETRY_MS = 50;
 const LONGEST_RETRY_MS = 2000;
 /** The timeout for a member's first response. When it expires, it is doubled and the next member is asked. */
-const FIRST_PATIENCE_MS = 1000;
-const LONGEST_PATIENCE_MS = 8000;
+const FIRST_TIMEOUT_MS = 1000;
+const LONGEST_TIMEOUT_MS = 8000;
 
 /** A leader hands over when slots have been missing for this long. */
 const LEADS_WITHOUT_MS = 500;
 
 /** The maximum number of slots in one request for salvaged records. */
-const REMAINS_AT_ONCE = 256;
+const MAX_SALVAGE_SLOTS = 256;
 
 /** A new state whose slots are being fetched. */
 interface StateFetch {
@@ -65,24 +65,24 @@ interface StateFetch {
   reflectsIndex: number;
 }
 
-export class SlotFetcher implements SlotTarget, StateRest {
+export class SlotFetcher implements SlotTarget, StateRemainder {
   readonly keepsOldContent = true;
   readonly #replica: SlotReplica;
   /** For each slot, the only members that are known to have the right content. Any member may have a slot that is not listed. */
   readonly #sources = new Map<number, readonly NodeId[]>();
   #state: StateFetch | undefined;
-  readonly #outlines: SlotOutlines;
+  readonly #summaries: SlotSummaries;
   #transfer: SlotReceiver | undefined;
   /** Position of the member to ask next. */
-  #turn = 0;
+  #nextMemberIndex = 0;
   /** Number of consecutive empty responses. */
-  #refusals = 0;
+  #rejections = 0;
   /** Members that had none of the needed slots, and how many slots were needed then. */
   readonly #refusedBy = new Set<NodeId>();
   #refusedSlots = 0;
-  readonly #remains: SlotRemains;
-  #patienceMs = FIRST_PATIENCE_MS;
-  #nextAskMs = 0;
+  readonly #salvager: SlotSalvager;
+  #timeoutMs = FIRST_TIMEOUT_MS;
+  #nextRequestMs = 0;
   #ledWithoutSinceMs: number | undefined;
   /** Whether fetched slots are not durable yet, and how many of them were damaged. */
   #needsCheckpoint = false;
@@ -92,8 +92,8 @@ export class SlotFetcher implements SlotTarget, StateRest {
 
   constructor(replica: SlotReplica) {
     this.#replica = replica;
-    this.#outlines = new SlotOutlines(replica.machine);
-    this.#remains = new SlotRemains(replica.machine, replica.host);
+    this.#summaries = new SlotSummaries(replica.machine);
+    this.#salvager = new SlotSalvager(replica.machine, replica.host);
   }
 
   /**
@@ -103,7 +103,7 @@ export class SlotFetcher implements SlotTarget, StateRest {
   repair(slots: Iterable<number>, isCurrent = false): boolean {
     if (this.#replica.otherMembers().length === 0) return false;
     this.#replica.machine.declareMissing(slots, isCurrent);
-    this.#nextAskMs = 0;
+    this.#nextRequestMs = 0;
     return true;
   }
 
@@ -119,26 +119,26 @@ export class SlotFetcher implements SlotTarget, StateRest {
 
   // Slots of a new state
 
-  beginState(from: NodeId, { baseIndex, configuration }: SnapshotHead, held: Fingerprints): void {
+  beginState(from: NodeId, { baseIndex, configuration }: SnapshotMetadata, held: Fingerprints): void {
     const { machine } = this.#replica;
     const left = new Map<number, number>();
     for (const slot of machine.slotTable.heldSlots()) left.set(slot, held.get(slot) ?? 0);
     const members = [...new Set([...this.#replica.otherMembers(configuration), from])];
     this.#state = { from, members, baseIndex, left, reflectsIndex: baseIndex };
     this.#transfer = undefined;
-    this.#outlines.clear();
+    this.#summaries.clear();
     this.#refusedBy.clear();
     this.#refusedSlots = left.size;
-    this.#refusals = 0;
-    this.#nextAskMs = 0;
+    this.#rejections = 0;
+    this.#nextRequestMs = 0;
     this.tick(this.#replica.host.env.clock.monotonicMs());
   }
 
-  get stateProgress(): StateRest['stateProgress'] {
+  get stateProgress(): StateRemainder['stateProgress'] {
     const state = this.#state;
     if (state === undefined) return undefined;
     const lackedSlots = state.left.size;
-    const isAllThereIs = this.#refusedBy.has(state.from) && this.isNobodyBetter;
+    const isAllThereIs = this.#refusedBy.has(state.from) && this.hasNoBetterSource;
     return lackedSlots === 0 || isAllThereIs
       ? { reflectsIndex: state.reflectsIndex, lackedSlots }
       : undefined;
@@ -160,8 +160,10 @@ export class SlotFetcher implements SlotTarget, StateRest {
     const absent = [...missingSlots].filter((slot) => !slotRepairs.lateSlots.has(slot));
     const wanted = this.#state?.left ?? new Map<number, number>(absent.map((slot) => [slot, 0] as const));
     return [...wanted].flatMap(([slot, fingerprint]) => {
-      const sections = this.#outlines.sectionsOf(slot);
-      return sections === undefined ? [] : [{ slot, move: slotTable.arrivalOf(slot), fingerprint, sections }];
+      const sections = this.#summaries.getSections(slot);
+      return sections === undefined
+        ? []
+        : [{ slot, move: slotTable.getArrival(slot), fingerprint, sections }];
     });
   }
 
@@ -186,99 +188,100 @@ export class SlotFetcher implements SlotTarget, StateRest {
     const size = this.#wantedCount;
     if (size > this.#refusedSlots) this.#refusedBy.clear();
     this.#refusedSlots = size;
-    if (!this.#takesRemains) this.#remains.clear();
+    if (!this.#wantsSalvage) this.#salvager.clear();
     if (this.#state === undefined) {
       if (machine.missingSlots.size === 0 || !isReady) {
         this.#transfer = undefined;
-        this.#outlines.clear();
+        this.#summaries.clear();
         return;
       }
       // This is done even while no member is connected: one that connects later may have the state as of now, and nothing newer.
       machine.awaitMissing(appliedIndex);
     }
     this.#transfer?.tick(nowMs);
-    this.#outlines.advance();
+    this.#summaries.advance();
     this.#catchUp();
-    this.#look(nowMs);
+    this.#poll(nowMs);
   }
 
   /** Ends a transfer that is complete or silent, and asks the next member when it is time. */
-  #look(nowMs: number): void {
+  #poll(nowMs: number): void {
     const transfer = this.#transfer;
     if (transfer?.isOver === true) this.#ended(transfer, nowMs);
     else if (transfer !== undefined && this.#isSilent(transfer, nowMs)) {
       this.#transfer = undefined;
-      this.#patienceMs = Math.min(2 * this.#patienceMs, LONGEST_PATIENCE_MS);
+      this.#timeoutMs = Math.min(2 * this.#timeoutMs, LONGEST_TIMEOUT_MS);
     }
-    if (this.#transfer === undefined && this.#wantedCount > 0 && nowMs >= this.#nextAskMs) this.#ask(nowMs);
+    if (this.#transfer === undefined && this.#wantedCount > 0 && nowMs >= this.#nextRequestMs)
+      this.#requestSlots(nowMs);
   }
 
-  #isSilent({ from, hasBegun, lastHeardMs }: SlotReceiver, nowMs: number): boolean {
-    const patienceMs = hasBegun ? LONGEST_PATIENCE_MS : this.#patienceMs;
-    return !this.#replica.host.peers.connected(from) || nowMs - lastHeardMs >= patienceMs;
+  #isSilent({ from, hasJoined, lastHeardMs }: SlotReceiver, nowMs: number): boolean {
+    const timeoutMs = hasJoined ? LONGEST_TIMEOUT_MS : this.#timeoutMs;
+    return !this.#replica.host.peers.connected(from) || nowMs - lastHeardMs >= timeoutMs;
   }
 
-  #ended({ from, given, hasGivenRemains }: SlotReceiver, nowMs: number): void {
+  #ended({ from, received, hasSentSalvage }: SlotReceiver, nowMs: number): void {
     this.#transfer = undefined;
-    this.#patienceMs = FIRST_PATIENCE_MS;
-    this.#nextAskMs = nowMs;
-    if (given.size > 0) {
-      this.#refusals = 0;
+    this.#timeoutMs = FIRST_TIMEOUT_MS;
+    this.#nextRequestMs = nowMs;
+    if (received.size > 0) {
+      this.#rejections = 0;
       this.#refusedBy.delete(from);
       // The member may have more of the slots.
-      this.#turn = Math.max(0, this.#turn - 1);
+      this.#nextMemberIndex = Math.max(0, this.#nextMemberIndex - 1);
     }
-    if (given.size > 0 || hasGivenRemains) return;
-    this.#refusals++;
+    if (received.size > 0 || hasSentSalvage) return;
+    this.#rejections++;
     this.#refusedBy.add(from);
     this.#makeDurable();
-    const rounds = Math.floor(this.#refusals / Math.max(1, this.#members.length));
-    if (rounds > 0) this.#nextAskMs = nowMs + Math.min(RETRY_MS * rounds, LONGEST_RETRY_MS);
+    const rounds = Math.floor(this.#rejections / Math.max(1, this.#members.length));
+    if (rounds > 0) this.#nextRequestMs = nowMs + Math.min(RETRY_MS * rounds, LONGEST_RETRY_MS);
   }
 
-  #ask(nowMs: number): void {
+  #requestSlots(nowMs: number): void {
     const { logNumber, host, machine, appliedIndex } = this.#replica;
     const reachable = this.#members.filter((node) => host.peers.connected(node));
-    const node = reachable[this.#turn % Math.max(1, reachable.length)];
+    const node = reachable[this.#nextMemberIndex % Math.max(1, reachable.length)];
     if (node === undefined) return;
     // If no response comes, the next member is asked.
-    this.#turn++;
-    const takesRemains = this.#takesRemains;
+    this.#nextMemberIndex++;
+    const wantsSalvage = this.#wantsSalvage;
     const wanted = this.#wantedSlots.filter(({ slot }) =>
-      takesRemains ? !this.#remains.isGivenBy(node, slot) : this.#isRightAt(node, slot),
+      wantsSalvage ? !this.#salvager.isReceivedFrom(node, slot) : this.#isRightAt(node, slot),
     );
-    const slots = takesRemains ? this.#remains.surveyed(wanted.slice(0, REMAINS_AT_ONCE)) : wanted;
+    const slots = wantsSalvage ? this.#salvager.surveyed(wanted.slice(0, MAX_SALVAGE_SLOTS)) : wanted;
     if (slots.length === 0) {
-      if (this.#outlines.areComplete) this.#refusedBy.add(node);
+      if (this.#summaries.areComplete) this.#refusedBy.add(node);
       return;
     }
     const transfer = new SlotReceiver(logNumber, host, node, this);
     const { transferId } = transfer;
     const since = this.#state?.baseIndex ?? machine.awaitMissing(appliedIndex);
     const lastChange = machine.slotRepairs.neededChange ?? machine.lastChange;
-    const question = encode(SLOT_QUESTION, {
-      ...{ transferId, since, lastChange, takesRemains, slots },
+    const request = encode(SLOT_REQUEST, {
+      ...{ transferId, since, lastChange, wantsSalvage, slots },
       movement: undefined,
     });
-    const isAsked =
-      question.length > LIMITS.maxFrameBytes
-        ? host.peers.sendLarge(node, MESSAGE.slotQuestion, logNumber, [question])
-        : host.peers.sendMessage(node, MESSAGE.slotQuestion, logNumber, question);
-    if (isAsked) this.#transfer = transfer;
-    else this.#nextAskMs = nowMs + RETRY_MS;
-    host.pump.schedule();
+    const isSent =
+      request.length > LIMITS.maxFrameBytes
+        ? host.peers.sendLarge(node, MESSAGE.slotRequest, logNumber, [request])
+        : host.peers.sendMessage(node, MESSAGE.slotRequest, logNumber, request);
+    if (isSent) this.#transfer = transfer;
+    else this.#nextRequestMs = nowMs + RETRY_MS;
+    host.driver.schedule();
   }
 
-  chunkCame(from: NodeId, body: Buffer): void {
+  onChunk(from: NodeId, body: Buffer): void {
     const chunk = decodeSlotChunk(body);
     const transfer = this.#transfer;
     if (transfer?.transferId !== chunk.transferId || transfer.from !== from) return;
     transfer.receive(chunk);
-    this.#look(this.#replica.host.env.clock.monotonicMs());
+    this.#poll(this.#replica.host.env.clock.monotonicMs());
   }
 
   /** Handles the sender's keepalive, which says that the transfer is still in progress. */
-  reassured(from: NodeId, body: Buffer): void {
+  onKeepalive(from: NodeId, body: Buffer): void {
     const transfer = this.#transfer;
     if (transfer?.from === from && transfer.transferId === decode(SLOT_PROGRESS, body).transferId)
       transfer.lastHeardMs = this.#replica.host.env.clock.monotonicMs();
@@ -288,14 +291,14 @@ export class SlotFetcher implements SlotTarget, StateRest {
   applied(): void {
     if (this.#transfer === undefined) return;
     this.#transfer.take();
-    this.#look(this.#replica.host.env.clock.monotonicMs());
+    this.#poll(this.#replica.host.env.clock.monotonicMs());
   }
 
   // Status for the rest of the replica
 
   /** Whether this fetcher needs frequent ticks now. */
   get isBusy(): boolean {
-    return this.#transfer !== undefined || !this.#outlines.isEmpty || this.#remains.isSurveying;
+    return this.#transfer !== undefined || !this.#summaries.isEmpty || this.#salvager.isSurveying;
   }
 
   /**
@@ -308,42 +311,42 @@ export class SlotFetcher implements SlotTarget, StateRest {
       return false;
     }
     this.#ledWithoutSinceMs ??= nowMs;
-    const hasAnyoneMore = this.#refusals < this.#replica.otherMembers().length;
+    const hasAnyoneMore = this.#rejections < this.#replica.otherMembers().length;
     return hasAnyoneMore && nowMs - this.#ledWithoutSinceMs >= LEADS_WITHOUT_MS;
   }
 
   /** Whether no connected member has any of the slots that are needed here. */
-  get isNobodyBetter(): boolean {
+  get hasNoBetterSource(): boolean {
     const { host } = this.#replica;
     return this.#members.every((node) => this.#refusedBy.has(node) || !host.peers.connected(node));
   }
 
-  get #takesRemains(): boolean {
+  get #wantsSalvage(): boolean {
     return (
       this.#replica.leadsSlots && this.#replica.otherMembers().every((node) => this.#refusedBy.has(node))
     );
   }
 
   /** Returns whether this replica has every slot that the member could send. */
-  hasAllOf(node: NodeId): boolean {
+  hasAllDataFor(node: NodeId): boolean {
     return this.#replica.machine.missingSlots.size === 0 || this.#refusedBy.has(node);
   }
 
   // Content from other members
 
-  mayPlace({ index }: SlotChunk): boolean {
+  mayInstall({ index }: SlotChunk): boolean {
     const { isReady, appliedIndex } = this.#replica;
     return this.#state !== undefined || (isReady && index <= appliedIndex);
   }
 
-  placing({ buckets, index, term }: SlotChunk): boolean {
+  beforeInstall({ buckets, index, term }: SlotChunk): boolean {
     const { machine } = this.#replica;
     if (this.#state !== undefined) {
       for (const bucket of buckets) machine.installBucket(bucket);
       return true;
     }
     // The log here has applied at least as much as the sender's, so a bucket that is not open here has been dropped.
-    const ownTerm = this.#replica.termOf(index);
+    const ownTerm = this.#replica.getTerm(index);
     return term === 0 || ownTerm === 0 || term === ownTerm;
   }
 
@@ -351,17 +354,17 @@ export class SlotFetcher implements SlotTarget, StateRest {
     return this.#state?.left.has(slot) ?? this.#replica.machine.missingSlots.has(slot);
   }
 
-  placePart(slot: number, part: Buffer): void {
+  installPart(slot: number, part: Buffer): void {
     if (!this.#isWanted(slot)) return;
     // The old content is overwritten, and is of no use for comparison any more.
     this.#state?.left.set(slot, 0);
-    this.#outlines.delete(slot);
+    this.#summaries.delete(slot);
     this.#replica.machine.installSlotPart(slot, new ByteReader(part));
   }
 
-  placed(slot: number, reflects: number, history: Buffer): void {
+  onSlotInstalled(slot: number, reflects: number, history: Buffer): void {
     if (!this.#isWanted(slot)) return;
-    this.#outlines.delete(slot);
+    this.#summaries.delete(slot);
     const { machine } = this.#replica;
     const state = this.#state;
     if (state !== undefined) {
@@ -374,7 +377,7 @@ export class SlotFetcher implements SlotTarget, StateRest {
     machine.slotRepairs.complete(slot, reflects, history);
   }
 
-  chunkPlaced(): void {
+  onChunkInstalled(): void {
     this.#catchUp();
   }
 
@@ -384,8 +387,8 @@ export class SlotFetcher implements SlotTarget, StateRest {
     if (machine.slotRepairs.lateSlots.size === 0) return;
     const missingBefore = machine.missingSlots.size;
     this.#undurableRepairs += machine.slotRepairs.catchUp(
-      (index) => this.#replica.payloadOf(index),
-      LIMITS.maxCommittedBytesPerTurn,
+      (index) => this.#replica.readPayload(index),
+      LIMITS.maxCommittedBytesPerIteration,
     );
     this.#needsCheckpoint ||= this.#undurableRepairs > 0 || machine.missingSlots.size < missingBefore;
     if (machine.missingSlots.size > 0) return;
@@ -398,9 +401,9 @@ export class SlotFetcher implements SlotTarget, StateRest {
     if (this.#state?.left.delete(slot) === true) this.#replica.machine.leaveSlot(slot);
   }
 
-  placeRemains(from: NodeId, chunk: SlotChunk, parts: readonly SlotRemainsPart[]): void {
-    if (this.#takesRemains) this.#remains.add(from, chunk, parts, this.#replica.otherMembers());
-    else this.#remains.clear();
+  installSalvage(from: NodeId, chunk: SlotChunk, parts: readonly SlotSalvagePart[]): void {
+    if (this.#wantsSalvage) this.#salvager.add(from, chunk, parts, this.#replica.otherMembers());
+    else this.#salvager.clear();
   }
 
   #makeDurable(): void {

@@ -13,9 +13,9 @@ import type { NodeId } from '../../protocol/log-core.js';
 import { isSameChange } from '../../store/slots/missing-slots.js';
 import type { SlotReplica } from './slot-replica.js';
 import { SlotSender } from './slot-sender.js';
-import { SLOT_PROGRESS, SLOT_QUESTION, type SlotQuestion } from './slot-transfer-codec.js';
+import { SLOT_PROGRESS, SLOT_REQUEST, type SlotRequest } from './slot-transfer-codec.js';
 
-export class SlotGiver {
+export class SlotServer {
   readonly #replica: SlotReplica;
   /** The active transfers, keyed by receiver and transfer id. */
   readonly #senders = new Map<string, SlotSender>();
@@ -27,26 +27,29 @@ export class SlotGiver {
   }
 
   /** Handles a member's request for slots. The response may contain none. */
-  asked(from: NodeId, body: Buffer): void {
-    const question = decode(SLOT_QUESTION, body);
+  handleRequest(from: NodeId, body: Buffer): void {
+    const request = decode(SLOT_REQUEST, body);
     const { host, isReady, appliedIndex } = this.#replica;
-    const { movement, transferId } = question;
-    const name = nameOf(from, transferId);
+    const { movement, transferId } = request;
+    const name = toTransferKey(from, transferId);
     if (movement !== undefined) {
-      this.#senders.get(name)?.repeated(question, host.env.clock.monotonicMs());
+      this.#senders.get(name)?.repeated(request, host.env.clock.monotonicMs());
       // A repeated request never starts a transfer. If the transfer is no longer known here, the requester has to start a new one.
       if (this.#senders.has(name) || movement.isRepeated) return;
     }
     // Earlier responses are still queued for this member.
     if (host.peers.queuedBytes(from) > LIMITS.maxSlotWindowBytes) return;
-    const purpose = purposeOf(from, question);
+    const purpose = toPurposeKey(from, request);
     this.#end(this.#latest.get(purpose));
     this.#latest.set(purpose, name);
-    const asOf = movement === undefined ? this.#asOf(question) : undefined;
-    const isNewEnough = isReady && (movement !== undefined || appliedIndex >= question.since);
-    const slots = asOf !== undefined || isNewEnough ? question.slots : [];
-    const takesRemains = question.takesRemains && isNewEnough;
-    this.#senders.set(name, new SlotSender(this.#replica, from, { ...question, slots, takesRemains }, asOf));
+    const findUnchangedIndex = movement === undefined ? this.#findUnchangedIndex(request) : undefined;
+    const isNewEnough = isReady && (movement !== undefined || appliedIndex >= request.since);
+    const slots = findUnchangedIndex !== undefined || isNewEnough ? request.slots : [];
+    const wantsSalvage = request.wantsSalvage && isNewEnough;
+    this.#senders.set(
+      name,
+      new SlotSender(this.#replica, from, { ...request, slots, wantsSalvage }, findUnchangedIndex),
+    );
   }
 
   #end(name = ''): void {
@@ -59,14 +62,14 @@ export class SlotGiver {
   }
 
   /** Returns `since` if the state here is an old one that no entry up to `since` has changed, and otherwise undefined. */
-  #asOf({ since, lastChange }: SlotQuestion): number | undefined {
+  #findUnchangedIndex({ since, lastChange }: SlotRequest): number | undefined {
     const { hasOldState, machine } = this.#replica;
     return hasOldState && isSameChange(machine.lastChange, lastChange) ? since : undefined;
   }
 
   acknowledged(from: NodeId, body: Buffer): void {
     const { transferId, next } = decode(SLOT_PROGRESS, body);
-    const name = nameOf(from, transferId);
+    const name = toTransferKey(from, transferId);
     const sender = this.#senders.get(name);
     if (sender === undefined) return;
     sender.acknowledged(next, this.#replica.host.env.clock.monotonicMs());
@@ -87,10 +90,10 @@ export class SlotGiver {
 }
 
 /** Returns the purpose of a transfer. A new transfer replaces the previous one with the same purpose. */
-function purposeOf(receiver: NodeId, { movement, slots }: SlotQuestion): string {
+function toPurposeKey(receiver: NodeId, { movement, slots }: SlotRequest): string {
   return movement === undefined ? receiver : `${receiver}/${movement.logNumber}/${slots[0]?.slot}`;
 }
 
-function nameOf(receiver: NodeId, transferId: number): string {
+function toTransferKey(receiver: NodeId, transferId: number): string {
   return `${receiver}/${transferId}`;
 }

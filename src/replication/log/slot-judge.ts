@@ -2,7 +2,7 @@
 import type { NodeId } from '../../protocol/log-core.js';
 import { type Fingerprints, UNKNOWN_CONTENT } from '../../store/slots/fingerprints.js';
 
-export interface Judgement {
+export interface SlotVerdict {
   /** Slots that are wrong here, with the nodes that have the content of the majority. */
   readonly wrong: ReadonlyMap<number, readonly NodeId[]>;
   /** Slots in which members differ without a majority. */
@@ -12,7 +12,7 @@ export interface Judgement {
 /** Nodes by their fingerprint of a slot. */
 type Holders = ReadonlyMap<number, readonly NodeId[]>;
 
-export class SlotJudge {
+export class SlotMajorityChecker {
   readonly #self: NodeId;
 
   constructor(self: NodeId) {
@@ -20,7 +20,7 @@ export class SlotJudge {
   }
 
   /** `voters`: undefined for a voter that has lost its disk. `reports`: fingerprints from voters and from this node. */
-  judge(voters: readonly (NodeId | undefined)[], reports: ReadonlyMap<NodeId, Fingerprints>): Judgement {
+  check(voters: readonly (NodeId | undefined)[], reports: ReadonlyMap<NodeId, Fingerprints>): SlotVerdict {
     const slots = new Set<number>();
     for (const fingerprints of reports.values()) for (const slot of fingerprints.keys()) slots.add(slot);
     const wrong = new Map<number, readonly NodeId[]>();
@@ -29,9 +29,9 @@ export class SlotJudge {
     for (const slot of slots) {
       const first = all[0]!.get(slot);
       if (all.every((fingerprints) => fingerprints.get(slot) === first)) continue;
-      const holders = holdersOf(slot, voters, reports);
+      const holders = groupByFingerprint(slot, voters, reports);
       const own = reports.get(this.#self)?.get(slot) ?? 0;
-      const majority = this.majorityOf(holders, voters.length);
+      const majority = this.findMajority(holders, voters.length);
       if (majority === undefined) {
         if (holders.size > 1) undecided.push(slot);
       } else if (own !== majority && own !== UNKNOWN_CONTENT) wrong.set(slot, holders.get(majority)!);
@@ -40,13 +40,13 @@ export class SlotJudge {
   }
 
   /** Returns the fingerprint that more than half of all voters have. Voters without a report count towards the total. */
-  majorityOf(holders: Holders, voterCount: number): number | undefined {
+  findMajority(holders: Holders, voterCount: number): number | undefined {
     for (const [fingerprint, nodes] of holders) if (nodes.length * 2 > voterCount) return fingerprint;
     return undefined;
   }
 }
 
-function holdersOf(
+function groupByFingerprint(
   slot: number,
   voters: readonly (NodeId | undefined)[],
   reports: ReadonlyMap<NodeId, Fingerprints>,

@@ -4,58 +4,58 @@
  */
 
 import type { GroupStateMachine } from '../../store/group-state-machine.js';
-import type { SlotOutline } from '../../store/slots/slot-outline.js';
+import type { SlotSummary } from '../../store/slots/slot-outline.js';
 
 /** The number of sections that one loop iteration processes. */
 const SECTIONS_AT_ONCE = 16;
 const NO_SECTIONS: readonly number[] = [];
 
-interface KnownOutline {
+interface KnownSummary {
   /** The entry since which the slot is missing. A slot that goes missing again has other content. */
   readonly since: number | undefined;
-  readonly outline: SlotOutline;
+  readonly summary: SlotSummary;
 }
 
-export class SlotOutlines {
+export class SlotSummaries {
   readonly #machine: GroupStateMachine;
-  readonly #outlines = new Map<number, KnownOutline>();
+  readonly #summaries = new Map<number, KnownSummary>();
 
   constructor(machine: GroupStateMachine) {
     this.#machine = machine;
   }
 
   /** Returns the fingerprints of a slot's sections: none for a small slot, and undefined while they are still being computed. */
-  sectionsOf(slot: number): readonly number[] | undefined {
-    const since = this.#machine.slotRepairs.sinceOf(slot);
-    const known = this.#outlines.get(slot);
-    const outline = known?.since === since ? known?.outline : this.#machine.outlineSlot(slot);
-    if (outline === undefined) return NO_SECTIONS;
-    if (outline !== known?.outline) this.#outlines.set(slot, { since, outline });
-    return outline.isComplete ? outline.fingerprints : undefined;
+  getSections(slot: number): readonly number[] | undefined {
+    const since = this.#machine.slotRepairs.getSince(slot);
+    const known = this.#summaries.get(slot);
+    const summary = known?.since === since ? known?.summary : this.#machine.summarizeSlot(slot);
+    if (summary === undefined) return NO_SECTIONS;
+    if (summary !== known?.summary) this.#summaries.set(slot, { since, summary });
+    return summary.isComplete ? summary.fingerprints : undefined;
   }
 
   get isEmpty(): boolean {
-    return this.#outlines.size === 0;
+    return this.#summaries.size === 0;
   }
 
   get areComplete(): boolean {
-    return [...this.#outlines.values()].every(({ outline }) => outline.isComplete);
+    return [...this.#summaries.values()].every(({ summary }) => summary.isComplete);
   }
 
   advance(): void {
-    for (const { outline } of this.#outlines.values()) {
-      if (outline.isComplete) continue;
-      outline.advance(SECTIONS_AT_ONCE);
+    for (const { summary } of this.#summaries.values()) {
+      if (summary.isComplete) continue;
+      summary.advance(SECTIONS_AT_ONCE);
       return;
     }
   }
 
   /** Called when the slot gets other content, or is not needed any more. */
   delete(slot: number): void {
-    this.#outlines.delete(slot);
+    this.#summaries.delete(slot);
   }
 
   clear(): void {
-    this.#outlines.clear();
+    this.#summaries.clear();
   }
 }

@@ -5,7 +5,7 @@
  * Invariants:
  * - chunks are installed in order, each when the target allows it. At most one window of chunks waits;
  * - a slot replaces the content here only when all of its parts have arrived. The transfer may break off, and the old content may
- *   be all that is left of the slot in the group. A slot above `LIMITS.maxGatheredSlotBytes` is an exception, and is installed
+ *   be all that is left of the slot in the group. A slot above `LIMITS.maxBufferedSlotBytes` is an exception, and is installed
  *   part by part;
  * - the sender waits for the disk here: the amount of data that is not written back yet is bounded.
  */
@@ -13,33 +13,33 @@ import type { ByteReader } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { MESSAGE } from '../../peers/frame.js';
 import type { NodeId } from '../../protocol/log-core.js';
-import { readRemains } from '../../store/slots/remains.js';
+import { readSalvagePart } from '../../store/slots/remains.js';
 import type { ReplicaHost } from './replica-host.js';
-import type { SlotRemainsPart } from './slot-remains.js';
+import type { SlotSalvagePart } from './slot-remains.js';
 import { CONTENT, SLOT_PROGRESS, type SlotChunk } from './slot-transfer-codec.js';
 
 /** While chunks wait here, the sender gets a message at this interval, so that it does not give up. */
-const REASSURE_MS = 500;
+const KEEPALIVE_MS = 500;
 
 /** The replica that receives the slots. It ignores slots that it does not need any more. */
 export interface SlotTarget {
   /** Whether the old content is kept until all parts of a slot have arrived. */
   readonly keepsOldContent: boolean;
   /** Returns whether the chunk can be installed now. */
-  mayPlace(chunk: SlotChunk): boolean;
+  mayInstall(chunk: SlotChunk): boolean;
   /** Called before a chunk is installed. Returns false if the sender's log has diverged from this one. */
-  placing(chunk: SlotChunk): boolean;
-  placePart(slot: number, part: Buffer): void;
+  beforeInstall(chunk: SlotChunk): boolean;
+  installPart(slot: number, part: Buffer): void;
   /** Called after the last part. The slot is as of entry `reflects`. */
-  placed(slot: number, reflects: number, history: Buffer): void;
+  onSlotInstalled(slot: number, reflects: number, history: Buffer): void;
   slotLeft(slot: number): void;
   /** Called after each chunk. */
-  chunkPlaced(): void;
+  onChunkInstalled(): void;
   /** Receives the records that the sender could salvage from slots that are missing there too. */
-  placeRemains(from: NodeId, chunk: SlotChunk, parts: readonly SlotRemainsPart[]): void;
+  installSalvage(from: NodeId, chunk: SlotChunk, parts: readonly SlotSalvagePart[]): void;
 }
 
-interface GatheredSlot {
+interface BufferedSlot {
   readonly slot: number;
   parts: Buffer[];
   sizeBytes: number;
@@ -56,12 +56,12 @@ export class SlotReceiver {
   #next = 0;
   /** The sender has been told that the chunks before this one are installed. It sends up to one window beyond that. */
   #acknowledged = 0;
-  #gathered: GatheredSlot | undefined;
-  #nextReassuranceMs = 0;
+  #buffered: BufferedSlot | undefined;
+  #nextKeepaliveMs = 0;
   lastHeardMs: number;
   /** Slots of which the sender has sent content. */
-  readonly given = new Set<number>();
-  hasGivenRemains = false;
+  readonly received = new Set<number>();
+  hasSentSalvage = false;
   /** Whether only recent changes of the slot are left to transfer. */
   hasNearlyAll = false;
   isOver = false;
@@ -76,7 +76,7 @@ export class SlotReceiver {
   }
 
   /** Whether any chunk has arrived. */
-  get hasBegun(): boolean {
+  get hasJoined(): boolean {
     return this.#next + this.#waiting.length > 0;
   }
 
@@ -94,11 +94,11 @@ export class SlotReceiver {
   take(): void {
     const before = this.#next;
     for (let chunk = this.#waiting[0]; chunk !== undefined; chunk = this.#waiting[0]) {
-      if (!this.#target.mayPlace(chunk)) break;
+      if (!this.#target.mayInstall(chunk)) break;
       this.#waiting.shift();
       this.#next++;
       this.isOver = chunk.isLast;
-      this.#place(chunk);
+      this.#installChunk(chunk);
     }
     if (this.#next > before) this.#acknowledge();
   }
@@ -108,30 +108,30 @@ export class SlotReceiver {
     const isHeldBack = this.#waiting.length > 0 || this.#acknowledged < this.#next;
     if (!isHeldBack) return;
     this.lastHeardMs = nowMs;
-    if (this.#host.checkpointer.mayApplyNext() || nowMs >= this.#nextReassuranceMs) this.#acknowledge();
+    if (this.#host.checkpointer.mayApplyNext() || nowMs >= this.#nextKeepaliveMs) this.#acknowledge();
   }
 
-  #place(chunk: SlotChunk): void {
-    if (!this.#target.placing(chunk)) {
+  #installChunk(chunk: SlotChunk): void {
+    if (!this.#target.beforeInstall(chunk)) {
       this.isOver = true;
       return;
     }
     const { reader } = chunk;
-    const remains: SlotRemainsPart[] = [];
+    const salvage: SlotSalvagePart[] = [];
     for (let left = reader.u32(); left > 0; left--) {
       const slot = reader.u16();
       const content = reader.u8();
-      if (content === CONTENT.remains) remains.push({ slot, part: readRemains(reader) });
-      else this.#placeSlot(slot, content, reader);
+      if (content === CONTENT.salvage) salvage.push({ slot, part: readSalvagePart(reader) });
+      else this.#installSlot(slot, content, reader);
     }
     reader.end();
-    this.hasGivenRemains ||= remains.length > 0;
-    if (remains.length > 0) this.#target.placeRemains(this.from, chunk, remains);
-    this.#target.chunkPlaced();
+    this.hasSentSalvage ||= salvage.length > 0;
+    if (salvage.length > 0) this.#target.installSalvage(this.from, chunk, salvage);
+    this.#target.onChunkInstalled();
   }
 
-  #placeSlot(slot: number, content: number, reader: ByteReader): void {
-    this.given.add(slot);
+  #installSlot(slot: number, content: number, reader: ByteReader): void {
+    this.received.add(slot);
     if (content === CONTENT.left) {
       this.#target.slotLeft(slot);
       return;
@@ -139,30 +139,30 @@ export class SlotReceiver {
     if (content !== CONTENT.same) this.#gather(slot, reader.raw(reader.u32()), content);
     this.hasNearlyAll = content !== CONTENT.part;
     if (content === CONTENT.same || content === CONTENT.lastPart)
-      this.#target.placed(slot, reader.varint(), reader.bytes());
+      this.#target.onSlotInstalled(slot, reader.varint(), reader.bytes());
   }
 
   #gather(slot: number, part: Buffer, content: number): void {
-    if (this.#gathered?.slot !== slot) this.#gathered = { slot, parts: [], sizeBytes: 0 };
-    const gathered = this.#gathered;
-    gathered.parts.push(part);
-    gathered.sizeBytes += part.length;
-    const isSmall = this.#target.keepsOldContent && gathered.sizeBytes <= LIMITS.maxGatheredSlotBytes;
+    if (this.#buffered?.slot !== slot) this.#buffered = { slot, parts: [], sizeBytes: 0 };
+    const buffered = this.#buffered;
+    buffered.parts.push(part);
+    buffered.sizeBytes += part.length;
+    const isSmall = this.#target.keepsOldContent && buffered.sizeBytes <= LIMITS.maxBufferedSlotBytes;
     if (content === CONTENT.part && isSmall) return;
-    for (const one of gathered.parts) this.#target.placePart(slot, one);
-    gathered.parts = [];
-    if (content === CONTENT.lastPart) this.#gathered = undefined;
+    for (const one of buffered.parts) this.#target.installPart(slot, one);
+    buffered.parts = [];
+    if (content === CONTENT.lastPart) this.#buffered = undefined;
   }
 
   /** Sends an acknowledgement. For backpressure, it does not advance while the local disk is behind. */
   #acknowledge(): void {
-    const { peers, pump, env } = this.#host;
+    const { peers, driver, env } = this.#host;
     if (this.isOver || this.#host.checkpointer.mayApplyNext()) this.#acknowledged = this.#next;
-    this.#nextReassuranceMs = env.clock.monotonicMs() + REASSURE_MS;
+    this.#nextKeepaliveMs = env.clock.monotonicMs() + KEEPALIVE_MS;
     const writer = peers.beginMessage(this.from, MESSAGE.slotProgress, this.#logNumber);
     if (writer === undefined) return;
     SLOT_PROGRESS.write(writer, { transferId: this.transferId, next: this.#acknowledged });
     peers.endMessage(this.from);
-    pump.schedule();
+    driver.schedule();
   }
 }

@@ -11,37 +11,39 @@ import { describePart } from '../../engine/damage.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { DamagedRecord } from '../../store/damaged-records.js';
 import type { GroupStateMachine } from '../../store/group-state-machine.js';
-import { type RemainsPart, SURVEYED_BYTES } from '../../store/slots/remains.js';
+import { type SalvagePart, SURVEYED_BYTES } from '../../store/slots/remains.js';
 import type { SlotSurvey } from '../../store/slots/slot-survey.js';
 import type { ReplicaHost } from './replica-host.js';
 import type { SlotChunk } from './slot-transfer-codec.js';
 
 /** One part of the records that a member has salvaged from a slot. */
-export interface SlotRemainsPart {
+export interface SlotSalvagePart {
   readonly slot: number;
-  readonly part: RemainsPart;
+  readonly part: SalvagePart;
 }
 
 /** Joins the lost ranges of neighbouring slots. */
 function joined(lost: readonly DamagedRecord[]): DamagedRecord[] {
   const parts: DamagedRecord[] = [];
-  const inOrder = [...lost].sort((a, b) => a.bucketId - b.bucketId || a.part.fromToken - b.part.fromToken);
+  const inOrder = [...lost].sort(
+    (a, b) => a.bucketId - b.bucketId || a.part.fromKeyHash - b.part.fromKeyHash,
+  );
   for (const { bucketId, part } of inOrder) {
     const last = parts.at(-1);
-    const isNeighbour = last?.bucketId === bucketId && last.part.toToken === part.fromToken;
+    const isNeighbour = last?.bucketId === bucketId && last.part.toKeyHash === part.fromKeyHash;
     if (isNeighbour && last.part.key === undefined && part.key === undefined)
-      parts[parts.length - 1] = { bucketId, part: { ...last.part, toToken: part.toToken } };
+      parts[parts.length - 1] = { bucketId, part: { ...last.part, toKeyHash: part.toKeyHash } };
     else parts.push({ bucketId, part });
   }
   return parts;
 }
 
-export class SlotRemains {
+export class SlotSalvager {
   readonly #machine: GroupStateMachine;
   readonly #host: ReplicaHost;
   readonly #surveys = new Map<number, SlotSurvey>();
   /** The members that have sent everything that they can still read of each slot. */
-  readonly #givers = new Map<number, Set<NodeId>>();
+  readonly #sources = new Map<number, Set<NodeId>>();
   /** Slots of which the member that was asked last has sent some parts. */
   readonly #open = new Set<number>();
 
@@ -50,8 +52,8 @@ export class SlotRemains {
     this.#host = host;
   }
 
-  isGivenBy(node: NodeId, slot: number): boolean {
-    return this.#givers.get(slot)?.has(node) === true;
+  isReceivedFrom(node: NodeId, slot: number): boolean {
+    return this.#sources.get(slot)?.has(node) === true;
   }
 
   /** Whether a scan for local damage is still in progress. */
@@ -62,7 +64,7 @@ export class SlotRemains {
 
   clear(): void {
     this.#surveys.clear();
-    this.#givers.clear();
+    this.#sources.clear();
     this.#open.clear();
   }
 
@@ -84,7 +86,7 @@ export class SlotRemains {
   add(
     from: NodeId,
     { buckets }: SlotChunk,
-    parts: readonly SlotRemainsPart[],
+    parts: readonly SlotSalvagePart[],
     others: readonly NodeId[],
   ): void {
     const { slotRepairs } = this.#machine;
@@ -94,13 +96,13 @@ export class SlotRemains {
       if (part.isFirst) this.#open.add(slot);
       // An earlier part was rejected, so the member will be asked again.
       if (!this.#open.has(slot)) continue;
-      const outcome = slotRepairs.addRemains(slot, part, bucketIds);
-      if (outcome === 'newer') this.#givers.delete(slot);
+      const outcome = slotRepairs.addSalvagePart(slot, part, bucketIds);
+      if (outcome === 'newer') this.#sources.delete(slot);
       if (outcome === 'refused' || part.isLast) this.#open.delete(slot);
       if (outcome === 'refused' || !part.isLast) continue;
-      const givers = this.#givers.get(slot) ?? new Set<NodeId>();
-      this.#givers.set(slot, givers.add(from));
-      if (others.every((node) => givers.has(node))) complete.push(slot);
+      const sources = this.#sources.get(slot) ?? new Set<NodeId>();
+      this.#sources.set(slot, sources.add(from));
+      if (others.every((node) => sources.has(node))) complete.push(slot);
     }
     for (const { bucketId, part } of joined(slotRepairs.settle(complete)))
       this.#host.onRecordLost(bucketId, describePart(part));

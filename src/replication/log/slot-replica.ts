@@ -27,9 +27,9 @@ export interface SlotReplica {
   /** All voters with data, which may include this node; undefined for a voter that has lost its disk. */
   readonly votersWithData: readonly (NodeId | undefined)[];
   /** Returns the term of an entry in the local log, or 0 if it is unknown. */
-  termOf(index: number): number;
+  getTerm(index: number): number;
   /** Returns an entry's payload, or undefined if there is no such entry or it cannot be read. */
-  payloadOf(index: number): Buffer | undefined;
+  readPayload(index: number): Buffer | undefined;
   /** The other members with data, in this configuration. Default: in the current one. */
   otherMembers(configuration?: Configuration): readonly NodeId[];
   /** Returns whether these members are enough to keep a slot safe, given that its records are not in the log. */

@@ -17,11 +17,11 @@ import { unlessDamaged } from '../../engine/damage.js';
 import { MESSAGE } from '../../peers/frame.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import { writeBucket } from '../../store/bucket-codec.js';
-import { RemainsReader } from '../../store/slots/remains.js';
+import { SalvageReader } from '../../store/slots/remains.js';
 import type { SlotStream } from '../../store/slots/slot-stream.js';
 import { OutboxMark } from './outbox-mark.js';
 import type { SlotReplica } from './slot-replica.js';
-import { CONTENT, SLOT_PROGRESS, type SlotQuestion, type WantedSlot } from './slot-transfer-codec.js';
+import { CONTENT, SLOT_PROGRESS, type SlotRequest, type WantedSlot } from './slot-transfer-codec.js';
 
 const WINDOW_CHUNKS = 4;
 /**
@@ -50,7 +50,7 @@ const NO_HISTORY = Buffer.alloc(0);
 export class SlotSender {
   readonly #replica: SlotReplica;
   readonly peer: NodeId;
-  #question: SlotQuestion;
+  #request: SlotRequest;
   /** Set if the state is an old one that no entry up to this one has changed. */
   readonly #asOf: number | undefined;
   readonly #outbox: OutboxMark;
@@ -62,14 +62,14 @@ export class SlotSender {
   /** The slot that has been partly sent. */
   #open: { readonly stream: SlotStream; state: SlotState | undefined } | undefined;
   /** The reader for a partly sent slot that is missing here, of which only salvaged records are sent. */
-  #remains: RemainsReader | undefined;
+  #salvageReader: SalvageReader | undefined;
   #lastHeardMs: number;
   #lastSentMs: number;
 
-  constructor(replica: SlotReplica, peer: NodeId, question: SlotQuestion, asOf: number | undefined) {
+  constructor(replica: SlotReplica, peer: NodeId, request: SlotRequest, asOf: number | undefined) {
     this.#replica = replica;
     this.peer = peer;
-    this.#question = question;
+    this.#request = request;
     this.#asOf = asOf;
     this.#outbox = new OutboxMark(replica.host.peers, peer);
     this.#lastHeardMs = replica.host.env.clock.monotonicMs();
@@ -78,7 +78,7 @@ export class SlotSender {
   }
 
   get transferId(): number {
-    return this.#question.transferId;
+    return this.#request.transferId;
   }
 
   get isOver(): boolean {
@@ -86,26 +86,26 @@ export class SlotSender {
   }
 
   get #isAllSent(): boolean {
-    return this.#nextNumber > 0 && this.#nextSlot >= this.#question.slots.length;
+    return this.#nextNumber > 0 && this.#nextSlot >= this.#request.slots.length;
   }
 
   /** Handles a repeated request: the receiver is waiting for the end of a slot, which may have been frozen since. */
-  repeated(question: SlotQuestion, nowMs: number): void {
-    this.#question = question;
+  repeated(request: SlotRequest, nowMs: number): void {
+    this.#request = request;
     this.#lastHeardMs = nowMs;
     this.#fill();
     // Without the freeze this member may be cut off from its group, so it stays silent and the receiver asks another one.
-    if (question.since === 0 || this.#mayEnd) this.#reassure();
+    if (request.since === 0 || this.#mayEnd) this.#sendKeepalive();
   }
 
   /** The number of the receiver's log. */
   get #logNumber(): number {
-    return this.#question.movement?.logNumber ?? this.#replica.logNumber;
+    return this.#request.movement?.logNumber ?? this.#replica.logNumber;
   }
 
   /** Whether the slot can be sent to its end. A migrating slot must be frozen first, which the request confirms. */
   get #mayEnd(): boolean {
-    const { movement, since, slots } = this.#question;
+    const { movement, since, slots } = this.#request;
     if (movement === undefined) return true;
     const [wanted] = slots;
     if (since === 0 || wanted === undefined || !this.#replica.hasApplied(since, movement.term)) return false;
@@ -114,9 +114,11 @@ export class SlotSender {
 
   /** Whether the transfer of a migrating slot is waiting for the freeze, or for the rate limit. */
   get #isHeldBack(): boolean {
-    if (this.#question.movement === undefined || this.#mayEnd) return false;
+    if (this.#request.movement === undefined || this.#mayEnd) return false;
     const { host } = this.#replica;
-    return this.#open?.stream.isNearEnd === true || !host.slots.pace.mayGive(host.env.clock.monotonicMs());
+    return (
+      this.#open?.stream.isNearEnd === true || !host.slots.throttle.maySend(host.env.clock.monotonicMs())
+    );
   }
 
   /** Records that the receiver has processed all chunks before `next`. */
@@ -134,7 +136,7 @@ export class SlotSender {
       // The link is slow: nothing is lost, and the receiver cannot answer yet. When a link fails its queue is dropped.
       if (nowMs - this.#lastSentMs >= RESEND_MS) {
         this.#lastSentMs = nowMs;
-        this.#reassure();
+        this.#sendKeepalive();
       }
       this.#lastHeardMs = nowMs;
       return true;
@@ -148,13 +150,13 @@ export class SlotSender {
   }
 
   /** Tells the receiver to keep waiting instead of asking another member. This small message overtakes the large ones. */
-  #reassure(): void {
+  #sendKeepalive(): void {
     const { host } = this.#replica;
     const writer = host.peers.beginMessage(this.peer, MESSAGE.slotProgress, this.#logNumber);
     if (writer === undefined) return;
     SLOT_PROGRESS.write(writer, { transferId: this.transferId, next: 0 });
     host.peers.endMessage(this.peer);
-    host.pump.schedule();
+    host.driver.schedule();
   }
 
   end(): void {
@@ -174,7 +176,7 @@ export class SlotSender {
 
   #sendNext(): void {
     const { machine, appliedIndex } = this.#replica;
-    const { slots, transferId } = this.#question;
+    const { slots, transferId } = this.#request;
     const writer = new PartsWriter();
     writer.varint(transferId);
     writer.varint(this.#nextNumber);
@@ -182,7 +184,7 @@ export class SlotSender {
     writer.u8(0);
     const index = this.#asOf ?? machine.reflectedThrough(appliedIndex);
     writer.varint(index);
-    writer.varint(this.#asOf === undefined ? this.#replica.termOf(index) : 0);
+    writer.varint(this.#asOf === undefined ? this.#replica.getTerm(index) : 0);
     writer.varint(machine.buckets.size);
     for (const bucket of machine.buckets.values()) writeBucket(writer, bucket);
     let encoder: ((slot: number) => Buffer) | undefined;
@@ -206,7 +208,7 @@ export class SlotSender {
         this.#endSlot();
         writer.truncate(startAt);
       }
-      const open = this.#open?.stream ?? this.#remains;
+      const open = this.#open?.stream ?? this.#salvageReader;
       needsPause = open?.needsPause === true || this.#isHeldBack;
       if (open === undefined) this.#nextSlot++;
     }
@@ -214,7 +216,7 @@ export class SlotSender {
     writer.patchU8(isLastAt, this.#nextSlot >= slots.length ? 1 : 0);
     const { totalBytes: sizeBytes } = writer;
     const chunk = { number: this.#nextNumber++, parts: writer.takeParts(), sizeBytes };
-    if (this.#question.movement !== undefined) this.#replica.host.slots.pace.noteGiven(sizeBytes);
+    if (this.#request.movement !== undefined) this.#replica.host.slots.throttle.noteSent(sizeBytes);
     this.#unacknowledged.push(chunk);
     this.#unacknowledgedBytes += sizeBytes;
     this.#transmit(chunk);
@@ -227,28 +229,28 @@ export class SlotSender {
     encodeHistory: (slot: number) => Buffer,
   ): boolean {
     const { machine } = this.#replica;
-    const { movement } = this.#question;
-    if (movement === undefined ? !machine.slotTable.isHeldSince(slot, move) : !this.#mayGive(slot, move)) {
+    const { movement } = this.#request;
+    if (movement === undefined ? !machine.slotTable.isHeldSince(slot, move) : !this.#maySend(slot, move)) {
       this.#endSlot();
       writer.u8(CONTENT.left);
       return true;
     }
     if (machine.missingSlots.has(slot)) {
-      if (!this.#question.takesRemains) return false;
-      this.#writeRemains(writer, slot);
+      if (!this.#request.wantsSalvage) return false;
+      this.#writeSalvage(writer, slot);
       return true;
     }
     // The slot may have been repaired since its first part was sent.
-    this.#remains = undefined;
+    this.#salvageReader = undefined;
     const stateNow = (): SlotState => ({
-      reflects: this.#asOf ?? machine.reflectedIndexOf(slot, this.#replica.appliedIndex),
+      reflects: this.#asOf ?? machine.getReflectedIndex(slot, this.#replica.appliedIndex),
       // A target group gets the history with the entry that imports the slot.
       history: movement === undefined ? encodeHistory(slot) : NO_HISTORY,
     });
     if (
       this.#open === undefined &&
       fingerprint !== 0 &&
-      machine.contents.fingerprintOf(slot) === fingerprint
+      machine.contents.getFingerprint(slot) === fingerprint
     ) {
       writer.u8(CONTENT.same);
       writeState(writer, stateNow());
@@ -275,27 +277,28 @@ export class SlotSender {
     return true;
   }
 
-  #writeRemains(writer: PartsWriter, slot: number): void {
+  #writeSalvage(writer: PartsWriter, slot: number): void {
     this.#open?.stream.end();
     this.#open = undefined;
-    this.#remains ??= new RemainsReader(slot, this.#replica.machine.slotRepairs);
-    writer.u8(CONTENT.remains);
-    this.#remains.write(writer, LIMITS.maxFrameBytes / 2);
-    if (this.#remains.isDone) this.#remains = undefined;
+    this.#salvageReader ??= new SalvageReader(slot, this.#replica.machine.slotRepairs);
+    writer.u8(CONTENT.salvage);
+    this.#salvageReader.write(writer, LIMITS.maxFrameBytes / 2);
+    if (this.#salvageReader.isDone) this.#salvageReader = undefined;
   }
 
   /** Returns whether this node has the slot, either owned by its current group or frozen by that group for this migration. */
-  #mayGive(slot: number, move: number): boolean {
+  #maySend(slot: number, move: number): boolean {
     const { slotTable } = this.#replica.machine;
     return (
-      slotTable.isFrozenOnNode(slot, move) || (slotTable.isOwnedHere(slot) && slotTable.moveOf(slot) < move)
+      slotTable.isFrozenOnNode(slot, move) ||
+      (slotTable.isOwnedHere(slot) && slotTable.getLatestMigration(slot) < move)
     );
   }
 
   #endSlot(): void {
     this.#open?.stream.end();
     this.#open = undefined;
-    this.#remains = undefined;
+    this.#salvageReader = undefined;
   }
 
   #transmit({ parts, sizeBytes }: SentChunk): void {
@@ -305,7 +308,7 @@ export class SlotSender {
         ? host.peers.sendLarge(this.peer, MESSAGE.slotChunk, this.#logNumber, parts)
         : host.peers.sendMessage(this.peer, MESSAGE.slotChunk, this.#logNumber, Buffer.concat(parts));
     if (isSent) this.#outbox.set();
-    host.pump.schedule();
+    host.driver.schedule();
   }
 }
 

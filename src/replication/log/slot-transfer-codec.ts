@@ -2,7 +2,7 @@
  * The messages by which members of a group exchange slots: a request, the response in chunks, and progress reports.
  *
  *   chunk = transferId | number | isLast u8 | index | term | count | bucket* | count u32 | (slot u16 | content u8 | rest)*
- *           rest of `same`: state; of `part`: part; of `lastPart`: part | state; of `remains`: a part of the salvaged records (`store/slots/remains.ts`) part  = length u32 | bytes (`store/slots/slot-stream.ts`) state = reflectsIndex | history bytes
+ *           rest of `same`: state; of `part`: part; of `lastPart`: part | state; of `salvage`: a part of the salvaged records (`store/slots/remains.ts`) part  = length u32 | bytes (`store/slots/slot-stream.ts`) state = reflectsIndex | history bytes
  *
  * All integers are varints unless the list says otherwise.
  */
@@ -11,12 +11,12 @@ import { type Codec, flag, listOf, optional, record, u16, varint } from '../../b
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import { readBucket } from '../../store/bucket-codec.js';
 import type { LastChange } from '../../store/slots/missing-slots.js';
-import type { SlotMove } from '../../store/slots/slot-table.js';
+import type { MigratingSlot } from '../../store/slots/slot-table.js';
 import type { BucketDescription } from '../../store/types.js';
 
 /** Kinds of messages that belong to a transfer. */
 export const SLOT_TRANSFER_KINDS: readonly MessageKind[] = [
-  MESSAGE.slotQuestion,
+  MESSAGE.slotRequest,
   MESSAGE.slotChunk,
   MESSAGE.slotProgress,
 ];
@@ -31,13 +31,13 @@ export const CONTENT = {
   part: 2,
   lastPart: 3,
   /** The slot is missing at the sender too. This is a part of what the sender can still read. */
-  remains: 4,
+  salvage: 4,
   /** A part after which only recent changes are left. The rest follows when the slot is frozen. */
   nearlyAll: 5,
 } as const;
 
 /** A slot in a request. `move` is the migration that brought the slot to the group. */
-export interface WantedSlot extends SlotMove {
+export interface WantedSlot extends MigratingSlot {
   /** The fingerprint of the requester's content (`store/slots/fingerprints.ts`); 0 if it is unknown. */
   readonly fingerprint: number;
   /** Fingerprints of the sections of a large slot (`store/slots/slot-stream.ts`). */
@@ -48,7 +48,7 @@ export interface WantedSlot extends SlotMove {
  * The extra fields in a request from a member of a migration's target group. The slot is sent while the source group still serves
  * it.
  */
-export interface SlotMovementQuestion {
+export interface SlotMigrationRequest {
   /** The number of the requester's log. */
   readonly logNumber: number;
   /** The term of the entry `since`, as of which the slot is frozen. If `since` is 0, the slot is not frozen yet. */
@@ -57,27 +57,27 @@ export interface SlotMovementQuestion {
   readonly isRepeated: boolean;
 }
 
-export interface SlotQuestion {
+export interface SlotRequest {
   readonly transferId: number;
   /** The slots must be as of this entry or a later one. */
   readonly since: number;
   /** The last change of the requester's state as of `since`. */
   readonly lastChange: LastChange;
   /** Whether no member has the slots intact, so that the sender should send what it can salvage. */
-  readonly takesRemains: boolean;
+  readonly wantsSalvage: boolean;
   readonly slots: readonly WantedSlot[];
-  readonly movement: SlotMovementQuestion | undefined;
+  readonly movement: SlotMigrationRequest | undefined;
 }
 
-export const SLOT_QUESTION: Codec<SlotQuestion> = record({
+export const SLOT_REQUEST: Codec<SlotRequest> = record({
   transferId: varint,
   since: varint,
   lastChange: record<LastChange>({ version: varint, timeMs: varint }),
-  takesRemains: flag,
+  wantsSalvage: flag,
   slots: listOf<WantedSlot>(
     record({ slot: u16, move: varint, fingerprint: varint, sections: listOf(varint) }),
   ),
-  movement: optional<SlotMovementQuestion>(record({ logNumber: varint, term: varint, isRepeated: flag })),
+  movement: optional<SlotMigrationRequest>(record({ logNumber: varint, term: varint, isRepeated: flag })),
 });
 
 export interface SlotChunk {

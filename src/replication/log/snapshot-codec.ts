@@ -7,11 +7,11 @@ import { decodeConfiguration, encodeConfiguration } from '../../protocol/configu
 import type { Configuration } from '../../protocol/log-core.js';
 
 /** The state of the group as of one entry, without its slots. */
-export interface SnapshotHead {
+export interface SnapshotMetadata {
   /** The state is as of this entry. Slots may reflect later entries. */
   readonly baseIndex: number;
   readonly baseTerm: number;
-  readonly head: Buffer;
+  readonly metadata: Buffer;
   /** The members of the group as of the base index. */
   readonly configuration: Configuration;
 }
@@ -27,7 +27,7 @@ interface SnapshotHeader {
  * restarted.
  */
 export type SnapshotMessage =
-  | (SnapshotHeader & SnapshotHead & { readonly kind: 'head' })
+  | (SnapshotHeader & SnapshotMetadata & { readonly kind: 'head' })
   | (SnapshotHeader & { readonly kind: 'end' | 'gone' });
 
 const HEADER = { snapshotId: varint, term: varint };
@@ -39,7 +39,7 @@ export const SNAPSHOT_MESSAGE: Codec<SnapshotMessage> = variants('kind', {
       ...HEADER,
       baseIndex: varint,
       baseTerm: varint,
-      head: buffer,
+      metadata: buffer,
       configuration: mapped(buffer, encodeConfiguration, decodeConfiguration),
     },
   ],

@@ -18,17 +18,17 @@ import {
   PHASE,
   SNAPSHOT_ACKNOWLEDGEMENT,
   SNAPSHOT_MESSAGE,
-  type SnapshotHead,
   type SnapshotMessage,
+  type SnapshotMetadata,
 } from './snapshot-codec.js';
 
 /** Interval of reports to the leader, so that it does not give up. */
-const REASSURE_MS = 500;
+const KEEPALIVE_MS = 500;
 
 /** The part of a state that does not come with the snapshot metadata. */
-export interface StateRest {
+export interface StateRemainder {
   /** Called when the metadata is installed. `held` has the fingerprints of the old slots. */
-  beginState(from: NodeId, snapshot: SnapshotHead, held: Fingerprints): void;
+  beginState(from: NodeId, snapshot: SnapshotMetadata, held: Fingerprints): void;
   /** The result of the fetch; undefined while it is incomplete. */
   readonly stateProgress: { readonly reflectsIndex: number; readonly lackedSlots: number } | undefined;
   /** Called before the log continues. */
@@ -40,7 +40,7 @@ export interface ReceivingReplica {
   readonly logNumber: number;
   readonly host: ReplicaHost;
   /** Undefined if the state consists of its metadata alone. */
-  readonly restOfState: StateRest | undefined;
+  readonly stateRemainder: StateRemainder | undefined;
   /** Entries up to this one are applied, or were applied before the state was lost. An older snapshot is of no use. */
   readonly appliedIndex: number;
   /** Whether the replica lacks a complete state. */
@@ -49,12 +49,12 @@ export interface ReceivingReplica {
   /** Called before the old state is replaced. */
   beginSnapshot(): void;
   /** Replaces the state's metadata. Returns the fingerprints of the old slots. */
-  replaceState(head: Buffer): Fingerprints;
+  replaceState(metadata: Buffer): Fingerprints;
   /**
    * Called when the state is complete as of the base index. Makes it durable, continues the log from there, and calls `done` with
    * the result.
    */
-  installSnapshot(snapshot: SnapshotHead, done: (ok: boolean) => void): void;
+  installSnapshot(snapshot: SnapshotMetadata, done: (ok: boolean) => void): void;
 }
 
 interface Incoming {
@@ -66,8 +66,8 @@ interface Incoming {
 export class SnapshotReceiver {
   readonly #replica: ReceivingReplica;
   #incoming: Incoming | undefined;
-  #saidPhase: number = PHASE.fetching;
-  #nextReassuranceMs = 0;
+  #reportedPhase: number = PHASE.fetching;
+  #nextKeepaliveMs = 0;
 
   constructor(replica: ReceivingReplica) {
     this.#replica = replica;
@@ -84,13 +84,13 @@ export class SnapshotReceiver {
   }
 
   /** Asks the leader for a state that is newer than the one here. */
-  ask(leader: NodeId): void {
+  requestSnapshot(leader: NodeId): void {
     const { host, logNumber, appliedIndex } = this.#replica;
-    const writer = host.peers.beginMessage(leader, MESSAGE.snapshotWanted, logNumber);
+    const writer = host.peers.beginMessage(leader, MESSAGE.snapshotRequest, logNumber);
     if (writer === undefined) return;
     writer.varint(appliedIndex);
     host.peers.endMessage(leader);
-    host.pump.schedule();
+    host.driver.schedule();
   }
 
   receive(from: NodeId, body: Buffer): void {
@@ -116,7 +116,7 @@ export class SnapshotReceiver {
   tick(nowMs: number): void {
     const incoming = this.#incoming;
     if (incoming === undefined || incoming.state === 'done') return;
-    if (this.#phaseOf(incoming) !== this.#saidPhase || nowMs >= this.#nextReassuranceMs)
+    if (this.#getPhase(incoming) !== this.#reportedPhase || nowMs >= this.#nextKeepaliveMs)
       this.#acknowledge(incoming);
   }
 
@@ -126,17 +126,17 @@ export class SnapshotReceiver {
     if (snapshot.baseIndex <= replica.appliedIndex) {
       // This member is already at least as far, and says so. Otherwise the leader would repeat the snapshot instead of sending
       // entries.
-      if (!replica.stateMissing) this.#answer(incoming, PHASE.durable);
+      if (!replica.stateMissing) this.#sendAcknowledgement(incoming, PHASE.durable);
       return;
     }
     replica.beginSnapshot();
     this.#incoming = incoming;
-    const held = replica.replaceState(snapshot.head);
-    replica.restOfState?.beginState(from, snapshot, held);
+    const held = replica.replaceState(snapshot.metadata);
+    replica.stateRemainder?.beginState(from, snapshot, held);
   }
 
   #end(incoming: Incoming): void {
-    this.#replica.restOfState?.endState();
+    this.#replica.stateRemainder?.endState();
     incoming.state = 'completing';
     this.#replica.installSnapshot(incoming.snapshot, (ok) => {
       if (this.#incoming !== incoming) return;
@@ -149,27 +149,27 @@ export class SnapshotReceiver {
     });
   }
 
-  #phaseOf({ state }: Incoming): number {
+  #getPhase({ state }: Incoming): number {
     if (state === 'done') return PHASE.durable;
-    const rest = this.#replica.restOfState;
+    const rest = this.#replica.stateRemainder;
     const isFetched = state === 'fetching' && (rest === undefined || rest.stateProgress !== undefined);
     return isFetched ? PHASE.fetched : PHASE.fetching;
   }
 
   /** Reports the progress. Regular reports keep the leader from giving up while slots are fetched and written. */
   #acknowledge(incoming: Incoming): void {
-    this.#nextReassuranceMs = this.#replica.host.env.clock.monotonicMs() + REASSURE_MS;
-    this.#saidPhase = this.#phaseOf(incoming);
-    this.#answer(incoming, this.#saidPhase);
+    this.#nextKeepaliveMs = this.#replica.host.env.clock.monotonicMs() + KEEPALIVE_MS;
+    this.#reportedPhase = this.#getPhase(incoming);
+    this.#sendAcknowledgement(incoming, this.#reportedPhase);
   }
 
-  #answer({ from, snapshot: { snapshotId } }: Incoming, phase: number): void {
-    const { host, logNumber, restOfState } = this.#replica;
+  #sendAcknowledgement({ from, snapshot: { snapshotId } }: Incoming, phase: number): void {
+    const { host, logNumber, stateRemainder } = this.#replica;
     const writer = host.peers.beginMessage(from, MESSAGE.snapshotAcknowledgement, logNumber);
     if (writer === undefined) return;
-    const progress = restOfState?.stateProgress ?? { reflectsIndex: 0, lackedSlots: 0 };
+    const progress = stateRemainder?.stateProgress ?? { reflectsIndex: 0, lackedSlots: 0 };
     SNAPSHOT_ACKNOWLEDGEMENT.write(writer, { snapshotId, phase, ...progress });
     host.peers.endMessage(from);
-    host.pump.schedule();
+    host.driver.schedule();
   }
 }

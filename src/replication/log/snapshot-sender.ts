@@ -15,8 +15,8 @@ import {
   PHASE,
   SNAPSHOT_MESSAGE,
   type SnapshotAcknowledgement,
-  type SnapshotHead,
   type SnapshotMessage,
+  type SnapshotMetadata,
 } from './snapshot-codec.js';
 
 const RESEND_MS = 1000;
@@ -35,24 +35,24 @@ export interface SendingReplica {
    * Returns whether the peer has none of the data that is missing or damaged here. The peer loses its old content with its old
    * state.
    */
-  hasAllOf(peer: NodeId): boolean;
+  hasAllDataFor(peer: NodeId): boolean;
 }
 
 export class SnapshotSender {
   readonly #replica: SendingReplica;
   readonly #peer: NodeId;
   readonly #term: number;
-  readonly #snapshot: SnapshotHead;
+  readonly #snapshot: SnapshotMetadata;
   readonly #outbox: OutboxMark;
   readonly snapshotId: number;
   #lastHeardMs = 0;
   #lastSentMs = 0;
-  #isAnswered = false;
+  #isAcknowledged = false;
   /** The last report of a member that has fetched all slots and waits for the `end` message. */
   #fetched: SnapshotAcknowledgement | undefined;
   state: 'sending' | 'done' | 'failed' = 'sending';
 
-  constructor(replica: SendingReplica, peer: NodeId, term: number, snapshot: SnapshotHead) {
+  constructor(replica: SendingReplica, peer: NodeId, term: number, snapshot: SnapshotMetadata) {
     this.#replica = replica;
     this.#peer = peer;
     this.#term = term;
@@ -68,12 +68,12 @@ export class SnapshotSender {
   begin(nowMs: number): void {
     this.#lastHeardMs = nowMs;
     this.#lastSentMs = nowMs;
-    this.#sendHead();
+    this.#sendMetadata();
   }
 
   acknowledged(acknowledgement: SnapshotAcknowledgement, nowMs: number): void {
     this.#lastHeardMs = nowMs;
-    this.#isAnswered = true;
+    this.#isAcknowledged = true;
     const { phase } = acknowledgement;
     if (phase === PHASE.durable) this.state = 'done';
     else this.#fetched = phase === PHASE.fetched ? acknowledgement : undefined;
@@ -88,10 +88,10 @@ export class SnapshotSender {
       return;
     }
     if (nowMs - this.#lastHeardMs > GIVE_UP_MS) this.state = 'failed';
-    else if (this.#isAnswered) this.#end();
+    else if (this.#isAcknowledged) this.#end();
     else if (nowMs - this.#lastSentMs >= RESEND_MS) {
       this.#lastSentMs = nowMs;
-      this.#sendHead();
+      this.#sendMetadata();
     }
   }
 
@@ -102,13 +102,14 @@ export class SnapshotSender {
   /** Confirms that the log can continue. If this message is lost, the member reports again. */
   #end(): void {
     const fetched = this.#fetched;
-    if (fetched === undefined || (fetched.lackedSlots > 0 && !this.#replica.hasAllOf(this.#peer))) return;
+    if (fetched === undefined || (fetched.lackedSlots > 0 && !this.#replica.hasAllDataFor(this.#peer)))
+      return;
     if (!this.#replica.isSettled(Math.max(fetched.reflectsIndex, this.baseIndex))) return;
     this.#fetched = undefined;
     this.#send({ kind: 'end', snapshotId: this.snapshotId, term: this.#term });
   }
 
-  #sendHead(): void {
+  #sendMetadata(): void {
     this.#send({ ...this.#snapshot, kind: 'head', snapshotId: this.snapshotId, term: this.#term });
   }
 
@@ -120,6 +121,6 @@ export class SnapshotSender {
         ? host.peers.sendLarge(this.#peer, MESSAGE.snapshot, logNumber, [bytes])
         : host.peers.sendMessage(this.#peer, MESSAGE.snapshot, logNumber, bytes);
     if (isSent) this.#outbox.set();
-    host.pump.schedule();
+    host.driver.schedule();
   }
 }

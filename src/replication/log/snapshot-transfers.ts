@@ -7,7 +7,7 @@ import { ByteReader } from '../../base/bytes.js';
 import { decode } from '../../base/codec.js';
 import { MESSAGE } from '../../peers/frame.js';
 import type { NodeId } from '../../protocol/log-core.js';
-import { type LogOwner, logBaseFor } from './log-base.js';
+import { chooseLogBase, type LogOwner } from './log-base.js';
 import type { ReplicaHost } from './replica-host.js';
 import { SNAPSHOT_ACKNOWLEDGEMENT, SNAPSHOT_MESSAGE } from './snapshot-codec.js';
 import { type ReceivingReplica, SnapshotReceiver } from './snapshot-receiver.js';
@@ -18,20 +18,20 @@ export interface SnapshotReplica extends ReceivingReplica, SendingReplica, LogOw
   readonly host: ReplicaHost;
   /** Whether the state must not be sent to other members right now. */
   readonly isStateWithheld: boolean;
-  encodeHead(): Buffer;
-  termOf(index: number): number;
+  encodeMetadata(): Buffer;
+  getTerm(index: number): number;
   /** Called when an outgoing snapshot has ended. The peer has the state as of `index`, which is undefined if the snapshot failed. */
   snapshotFinished(peer: NodeId, index: number | undefined): void;
 }
 
-const ASK_INTERVAL_MS = 1000;
-const NO_HEAD = Buffer.alloc(0);
+const REQUEST_INTERVAL_MS = 1000;
+const NO_METADATA = Buffer.alloc(0);
 
 export class SnapshotTransfers {
   readonly #replica: SnapshotReplica;
   readonly #senders = new Map<NodeId, SnapshotSender>();
   readonly #receiver: SnapshotReceiver;
-  #nextAskMs = 0;
+  #nextRequestMs = 0;
 
   constructor(replica: SnapshotReplica) {
     this.#replica = replica;
@@ -49,16 +49,16 @@ export class SnapshotTransfers {
     const replica = this.#replica;
     const { host } = replica;
     if (this.#senders.has(peer)) return;
-    const isForLog = replica.restOfState !== undefined && host.memberIds.isLogNode(peer);
-    const baseIndex = isForLog ? logBaseFor(replica, knownIndex) : replica.appliedIndex;
+    const isForLog = replica.stateRemainder !== undefined && host.memberIds.isLogNode(peer);
+    const baseIndex = isForLog ? chooseLogBase(replica, knownIndex) : replica.appliedIndex;
     if (replica.stateMissing || replica.isStateWithheld || baseIndex === undefined) {
       replica.snapshotFinished(peer, undefined);
       return;
     }
     const sender = new SnapshotSender(replica, peer, term, {
-      head: isForLog ? NO_HEAD : replica.encodeHead(),
+      metadata: isForLog ? NO_METADATA : replica.encodeMetadata(),
       baseIndex,
-      baseTerm: replica.termOf(baseIndex),
+      baseTerm: replica.getTerm(baseIndex),
       configuration: replica.core.configurationAt(baseIndex),
     });
     this.#senders.set(peer, sender);
@@ -95,7 +95,7 @@ export class SnapshotTransfers {
     const acknowledgement = decode(SNAPSHOT_ACKNOWLEDGEMENT, body);
     const sender = this.#senders.get(from);
     if (sender?.snapshotId !== acknowledgement.snapshotId) {
-      this.#sayGone(from, acknowledgement.snapshotId);
+      this.#sendGone(from, acknowledgement.snapshotId);
       return;
     }
     sender.acknowledged(acknowledgement, this.#replica.host.env.clock.monotonicMs());
@@ -103,13 +103,13 @@ export class SnapshotTransfers {
   }
 
   /** Tells a member that it has to ask for another snapshot. */
-  #sayGone(to: NodeId, snapshotId: number): void {
+  #sendGone(to: NodeId, snapshotId: number): void {
     const { host, logNumber } = this.#replica;
     const writer = host.peers.beginMessage(to, MESSAGE.snapshot, logNumber);
     if (writer === undefined) return;
     SNAPSHOT_MESSAGE.write(writer, { kind: 'gone', snapshotId, term: this.#replica.status().term });
     host.peers.endMessage(to);
-    host.pump.schedule();
+    host.driver.schedule();
   }
 
   tick(nowMs: number): void {
@@ -122,9 +122,9 @@ export class SnapshotTransfers {
 
   /** Asks the leader for a state from time to time, unless a snapshot is in progress. Returns whether a request was sent. */
   seek(leader: NodeId, nowMs: number): boolean {
-    if (nowMs < this.#nextAskMs || this.#receiver.isActive) return false;
-    this.#nextAskMs = nowMs + ASK_INTERVAL_MS;
-    this.#receiver.ask(leader);
+    if (nowMs < this.#nextRequestMs || this.#receiver.isActive) return false;
+    this.#nextRequestMs = nowMs + REQUEST_INTERVAL_MS;
+    this.#receiver.requestSnapshot(leader);
     return true;
   }
 

@@ -8,7 +8,7 @@
  * | the entries between the only remaining state and the start of the other members' logs | a backup |
  * | most of the members, which lost their disks before others could replace them | a backup, because decisions that only they knew are lost |
  */
-import { nodeIdOf } from '../../cluster/map.js';
+import { toNodeId } from '../../cluster/map.js';
 import type { Configuration, NodeId } from '../../protocol/log-core.js';
 import type { MemberIds } from './member-ids.js';
 
@@ -17,7 +17,7 @@ const RESTORE = 'restore a backup in a new cluster (`quoin restore FILE`)';
 /** A member's view of its group. */
 export interface LeaderlessMember {
   readonly configuration: Configuration;
-  readonly memberIds: Pick<MemberIds, 'nodeOf'>;
+  readonly memberIds: Pick<MemberIds, 'getNodeId'>;
   readonly lacksState: boolean;
   /** Whether the other nodes of the group have lost their states too. */
   readonly othersLackState: boolean;
@@ -28,7 +28,7 @@ export interface LeaderlessMember {
 }
 
 /** Returns the explanation, or undefined if the group may get a leader by itself, either soon or once absent members return. */
-export function standstillOf(member: LeaderlessMember): string | undefined {
+export function explainQuorumLoss(member: LeaderlessMember): string | undefined {
   const { configuration, memberIds, lacksState, othersLackState, isBehindOthers, away } = member;
   if (away.length > 0)
     return lacksState
@@ -38,9 +38,9 @@ export function standstillOf(member: LeaderlessMember): string | undefined {
   if (othersLackState && isBehindOthers)
     return `only this node has the data, and the logs of the others no longer have the writes that it missed: ${RESTORE}`;
   for (const voters of [configuration.voters, configuration.outgoing]) {
-    const lost = voters.filter((voter) => memberIds.nodeOf(voter) === undefined);
+    const lost = voters.filter((voter) => memberIds.getNodeId(voter) === undefined);
     if (lost.length > 0 && lost.length * 2 >= voters.length)
-      return `${lost.map(nodeIdOf).join(' and ')} lost their disks before they were replaced: ${RESTORE}`;
+      return `${lost.map(toNodeId).join(' and ')} lost their disks before they were replaced: ${RESTORE}`;
   }
   return undefined;
 }

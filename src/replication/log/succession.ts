@@ -4,7 +4,7 @@ import type { MemberId } from './member-ids.js';
 import type { ReplicaHost } from './replica-host.js';
 
 /** How often a leader checks whether a more suitable member could take over. */
-const LOOK_MS = 2000;
+const CHECK_INTERVAL_MS = 2000;
 /**
  * During a handover no entries are accepted until the successor has the whole log. With more entries in flight, writes would wait
  * too long.
@@ -13,7 +13,7 @@ const MOST_UNCOMMITTED_BYTES = 4 * 1024 * 1024;
 
 /** The view of a replica that leadership transfer uses. */
 export interface LeadingReplica {
-  readonly host: Pick<ReplicaHost, 'self' | 'env' | 'memberIds' | 'peers' | 'room'>;
+  readonly host: Pick<ReplicaHost, 'self' | 'env' | 'memberIds' | 'peers' | 'diskSpace'>;
   readonly core: Pick<LogCore, 'status' | 'transferLeadership' | 'primary' | 'uncommittedBytes'>;
   /** Returns whether the member only keeps the log. */
   isReserve(member: MemberId): boolean;
@@ -21,9 +21,9 @@ export interface LeadingReplica {
   isSendingTo(node: NodeId): boolean;
 }
 
-export class Succession {
+export class LeadershipTransfer {
   readonly #replica: LeadingReplica;
-  #nextLookMs = 0;
+  #nextCheckMs = 0;
 
   constructor(replica: LeadingReplica) {
     this.#replica = replica;
@@ -33,32 +33,33 @@ export class Succession {
   toBest(nowMs: number, isChosen: (node: NodeId) => boolean = () => true): boolean {
     const { core, host } = this.#replica;
     const { matchIndexes, activePeers, configuration } = core.status();
-    let heir: MemberId | undefined;
+    let successor: MemberId | undefined;
     for (const [member, index] of matchIndexes) {
       const isVoter = activePeers.has(member) && configuration.voters.includes(member);
       if (!isVoter || this.#replica.isReserve(member)) continue;
-      const node = host.memberIds.nodeOf(member);
+      const node = host.memberIds.getNodeId(member);
       if (node === undefined || !isChosen(node)) continue;
-      if (heir === undefined || index > (matchIndexes.get(heir) ?? 0)) heir = member;
+      if (successor === undefined || index > (matchIndexes.get(successor) ?? 0)) successor = member;
     }
-    return heir !== undefined && core.transferLeadership(heir, nowMs);
+    return successor !== undefined && core.transferLeadership(successor, nowMs);
   }
 
   /** Hands over to a member with free disk space, because this node has none. */
-  toRoom(nowMs: number): void {
-    if (nowMs < this.#nextLookMs) return;
-    this.#nextLookMs = nowMs + LOOK_MS;
-    const { room } = this.#replica.host;
-    this.toBest(nowMs, (node) => room.hasRoom(node));
+  toMemberWithSpace(nowMs: number): void {
+    if (nowMs < this.#nextCheckMs) return;
+    this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
+    const { diskSpace } = this.#replica.host;
+    this.toBest(nowMs, (node) => diskSpace.hasFreeSpace(node));
   }
 
   /** Hands over to the first of these members, once it has caught up and no large entries are in flight. */
   toPreferred(members: readonly NodeId[], nowMs: number): void {
     const { core, host } = this.#replica;
     const preferred = members[0]!;
-    if (nowMs < this.#nextLookMs || preferred === host.self || !host.room.hasRoom(preferred)) return;
-    this.#nextLookMs = nowMs + LOOK_MS;
-    const member = host.memberIds.memberOf(preferred);
+    if (nowMs < this.#nextCheckMs || preferred === host.self || !host.diskSpace.hasFreeSpace(preferred))
+      return;
+    this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
+    const member = host.memberIds.getMemberId(preferred);
     const { activePeers, matchIndexes, commitIndex } = core.status();
     if (!activePeers.has(member) || !host.peers.connected(preferred)) return;
     if (this.#replica.isSendingTo(preferred)) return;
@@ -72,15 +73,15 @@ export class Succession {
    */
   toAny(nowMs: number): void {
     const { core, host } = this.#replica;
-    if (nowMs < this.#nextLookMs) return;
-    this.#nextLookMs = nowMs + LOOK_MS;
-    const self = host.memberIds.memberOf(host.self);
+    if (nowMs < this.#nextCheckMs) return;
+    this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
+    const self = host.memberIds.getMemberId(host.self);
     const others = [...core.status().activePeers].filter(
       (member) => member !== self && !this.#replica.isReserve(member),
     );
-    const heir = others[host.env.random.integer(Math.max(1, others.length))];
-    if (heir === undefined) return;
-    if (core.primary === undefined) core.transferLeadership(heir, nowMs);
-    else core.primary.appoint(heir, nowMs);
+    const successor = others[host.env.random.integer(Math.max(1, others.length))];
+    if (successor === undefined) return;
+    if (core.primary === undefined) core.transferLeadership(successor, nowMs);
+    else core.primary.appoint(successor, nowMs);
   }
 }

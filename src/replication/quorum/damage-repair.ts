@@ -7,7 +7,7 @@
  * this node has acknowledged is on one of n - max(w, 2) + 1 other replicas, once writes that were in flight have ended. All
  * replicas that can be reached are asked, and absent ones are waited for until enough have answered.
  */
-import { shownKey } from '../../engine/damage.js';
+import { formatKey } from '../../engine/damage.js';
 import type {
   NodeId,
   QuorumFailure,
@@ -20,7 +20,7 @@ import type { QuorumStore } from '../../store/quorum/quorum-store.js';
 import type { DamageStatistics } from '../damage-statistics.js';
 
 /** Number of records that are requested at the same time. */
-const MOST_TOGETHER = 64;
+const MAX_CONCURRENT_REPAIRS = 64;
 const RETRY_MS = 500;
 /** Replicas that have been away for longer are not waited for if enough others have answered. */
 const GIVEN_UP_MS = 10_000;
@@ -29,7 +29,7 @@ export interface DamageRepairOptions {
   readonly store: QuorumStore;
   /** Writes that were in flight when the damage was found have ended after this time. */
   readonly settledMs: number;
-  readonly replicasOf: (bucketId: number, key: Buffer) => ReplicaSet;
+  readonly findReplicas: (bucketId: number, key: Buffer) => ReplicaSet;
   readonly read: (read: QuorumRead) => void;
   readonly onLost: (bucketId: number, key: string) => void;
 }
@@ -39,7 +39,7 @@ interface Repair {
   readonly foundAtMs: number;
   nextMs: number;
   /** Responses by replica; `undefined` means that the replica does not have the record. */
-  readonly answers: Map<NodeId, QuorumRecord | 'damaged' | undefined>;
+  readonly responses: Map<NodeId, QuorumRecord | 'damaged' | undefined>;
 }
 
 export class DamageRepair implements DamageStatistics {
@@ -58,50 +58,50 @@ export class DamageRepair implements DamageStatistics {
   tick(nowMs: number): void {
     this.damagedParts = 0;
     this.lostParts = 0;
-    const present = new Set<DamagedRecord['part']>();
+    const seen = new Set<DamagedRecord['part']>();
     for (const damaged of this.#options.store.damaged()) {
       const { part } = damaged;
       this.damagedParts++;
       if (part.isLost) this.lostParts++;
       else if (part.key !== undefined) {
-        present.add(part);
-        if (!this.#repairs.has(part) && this.#repairs.size < MOST_TOGETHER)
-          this.#repairs.set(part, { damaged, foundAtMs: nowMs, nextMs: nowMs, answers: new Map() });
+        seen.add(part);
+        if (!this.#repairs.has(part) && this.#repairs.size < MAX_CONCURRENT_REPAIRS)
+          this.#repairs.set(part, { damaged, foundAtMs: nowMs, nextMs: nowMs, responses: new Map() });
       }
     }
     for (const [part, repair] of this.#repairs) {
-      if (!present.has(part)) this.#repairs.delete(part);
-      else if (nowMs >= repair.nextMs) this.#go(repair, nowMs);
+      if (!seen.has(part)) this.#repairs.delete(part);
+      else if (nowMs >= repair.nextMs) this.#advance(repair, nowMs);
     }
   }
 
-  #go(repair: Repair, nowMs: number): void {
-    const { damaged, answers, foundAtMs } = repair;
+  #advance(repair: Repair, nowMs: number): void {
+    const { damaged, responses, foundAtMs } = repair;
     const { bucketId, part } = damaged;
-    const { settledMs, store, replicasOf } = this.#options;
+    const { settledMs, store, findReplicas } = this.#options;
     repair.nextMs = nowMs + RETRY_MS;
     const key = part.key!;
-    const replicas = replicasOf(bucketId, key);
+    const replicas = findReplicas(bucketId, key);
     // During a change of replicas the former ones have everything, and the change itself repairs the record.
     if (replicas.parts !== undefined || !replicas.includesSelf) return;
     const policy = store.buckets.get(bucketId)?.quorum;
     if (policy === undefined) return;
     if (nowMs - foundAtMs < settledMs && replicas.others.length > 0) return;
-    const missing = replicas.others.filter((node) => !answers.has(node));
+    const missing = replicas.others.filter((node) => !responses.has(node));
     const need = replicas.members.length - Math.max(policy.w, 2) + 1;
-    if (missing.length === 0 || (answers.size >= need && nowMs - foundAtMs >= settledMs + GIVEN_UP_MS))
+    if (missing.length === 0 || (responses.size >= need && nowMs - foundAtMs >= settledMs + GIVEN_UP_MS))
       this.#end(repair, policy.w);
-    else for (const node of missing) this.#ask(repair, node, key);
+    else for (const node of missing) this.#readFrom(repair, node, key);
   }
 
-  #end({ damaged, answers }: Repair, w: number): void {
+  #end({ damaged, responses }: Repair, w: number): void {
     const { store, onLost } = this.#options;
     let newest: QuorumRecord | undefined;
     let whole = 0;
-    for (const answer of answers.values()) {
-      if (answer === 'damaged') continue;
+    for (const response of responses.values()) {
+      if (response === 'damaged') continue;
       whole++;
-      if (answer !== undefined && answer.version > (newest?.version ?? 0)) newest = answer;
+      if (response !== undefined && response.version > (newest?.version ?? 0)) newest = response;
     }
     this.#repairs.delete(damaged.part);
     // If a write was acknowledged by this replica alone, no other one need have it.
@@ -111,11 +111,11 @@ export class DamageRepair implements DamageStatistics {
       this.repairedRecords++;
       return;
     }
-    store.lose(damaged);
-    onLost(damaged.bucketId, shownKey(damaged.part.key!));
+    store.markLost(damaged);
+    onLost(damaged.bucketId, formatKey(damaged.part.key!));
   }
 
-  #ask(repair: Repair, node: NodeId, key: Buffer): void {
+  #readFrom(repair: Repair, node: NodeId, key: Buffer): void {
     let replicas = this.#alone.get(node);
     if (replicas === undefined) {
       replicas = { members: [node], includesSelf: false, others: [node] };
@@ -128,9 +128,9 @@ export class DamageRepair implements DamageStatistics {
       replicas,
       r: 1,
       repair: false,
-      found: (record) => repair.answers.set(node, record),
+      found: (record) => repair.responses.set(node, record),
       failed: (reason: QuorumFailure) => {
-        if (reason === 'damaged') repair.answers.set(node, 'damaged');
+        if (reason === 'damaged') repair.responses.set(node, 'damaged');
       },
     });
   }

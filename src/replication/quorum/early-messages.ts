@@ -4,13 +4,13 @@
  * wait for it.
  *
  * Invariants:
- * - the size of waiting messages is limited. Beyond the limit, and after `PATIENCE_MS`, messages are handled without the map;
+ * - the size of waiting messages is limited. Beyond the limit, and after `TIMEOUT_MS`, messages are handled without the map;
  * - a map that did not arrive in time is not waited for again.
  */
 import { DecodeError } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 
-const PATIENCE_MS = 500;
+const TIMEOUT_MS = 500;
 
 interface EarlyMessage {
   readonly epoch: number;
@@ -40,7 +40,7 @@ export class EarlyMessages {
 
   tick(nowMs: number): void {
     const oldest = this.#messages[0];
-    if (oldest === undefined || nowMs - oldest.sinceMs < PATIENCE_MS) return;
+    if (oldest === undefined || nowMs - oldest.sinceMs < TIMEOUT_MS) return;
     this.#givenUp = Math.max(this.#givenUp, oldest.epoch);
     this.#release((message) => message.epoch <= this.#givenUp);
   }

@@ -12,8 +12,8 @@
 import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { NodeLevel } from '../../base/node-level.js';
-import { firstTokenOfSlot, slotOf, slotOfToken } from '../../base/slots.js';
-import { type ClusterMap, ordinalsOf } from '../../cluster/map.js';
+import { computeSlot, keyHashToSlot, slotToFirstKeyHash } from '../../base/slots.js';
+import { type ClusterMap, getOrdinals } from '../../cluster/map.js';
 import type { FilledReport } from '../../cluster/map-change.js';
 import { awaitedNodes } from '../../cluster/replica-changes.js';
 import { RecordDamaged } from '../../engine/damage.js';
@@ -38,9 +38,9 @@ import type { SlotLoads } from '../../store/slots/slot-loads.js';
 import type { Checkpointed, Checkpointer, CheckpointParticipant } from '../checkpointer.js';
 import type { ClientClock } from '../client-clock.js';
 import type { DamageStatistics } from '../damage-statistics.js';
-import type { DiskRoom } from '../disk-room.js';
-import type { Obstacle } from '../obstacle.js';
-import type { Pump } from '../pump.js';
+import type { DiskSpaceStatus } from '../disk-room.js';
+import type { ReadinessReason } from '../obstacle.js';
+import type { Driver } from '../pump.js';
 import type { Request } from '../request.js';
 import type { MessageReceiver, ReplicationRuntime } from '../runtime.js';
 import { DamageRepair } from './damage-repair.js';
@@ -55,10 +55,10 @@ import { ReplicaSets } from './replica-sets.js';
 import type { QuorumConfiguration } from './settings.js';
 import { readHeldSlots } from './slot-reading.js';
 import type { EventualStatistics } from './statistics.js';
-import { Turnover } from './turnover.js';
+import { ReplicaTransition } from './turnover.js';
 
 /** A comparison of replicas ends when the other side has been silent for this long. */
-const REPAIR_ANSWER_TIMEOUT_MS = 5000;
+const REPAIR_RESPONSE_TIMEOUT_MS = 5000;
 /** Another replica is asked when a response takes longer than this quantile of the recent ones, and longer than the minimum below. */
 const SPECULATION_QUANTILE = 0.99;
 const MIN_SPECULATION_MS = 2;
@@ -78,21 +78,21 @@ const BEING_FILLED = ErrorReply.of(
   'STARTING',
   'this node lacks records that it had acknowledged, and is being filled',
 );
-const ELSEWHERE = ErrorReply.of('STARTING', 'this node does not hold these keys');
+const NOT_HELD_HERE = ErrorReply.of('STARTING', 'this node does not hold these keys');
 
 export interface EventualBucketsOptions {
   readonly env: Env;
   readonly time: ClusterTime;
   readonly self: NodeId;
   readonly peers: PeerHub;
-  readonly pump: Pump;
+  readonly driver: Driver;
   readonly log: WriteAheadLog;
   readonly engines: EngineHost;
   readonly loads: SlotLoads;
   readonly level: NodeLevel;
   readonly clientClock: ClientClock;
   readonly settings: QuorumConfiguration;
-  readonly membership: Pick<Membership, 'reachable' | 'loadOf'>;
+  readonly membership: Pick<Membership, 'reachable' | 'getLoad'>;
   readonly checkpointer: Checkpointer;
   /** The part of the topology (`src/topology/topology.ts`) that decides the cluster map. */
   readonly topology: {
@@ -101,7 +101,7 @@ export interface EventualBucketsOptions {
       reportFilled(id: NodeId, report: FilledReport): Promise<unknown>;
     };
   };
-  readonly room: DiskRoom;
+  readonly diskSpace: DiskSpaceStatus;
   /** Whether the machine has lost power, and with it possibly records that this node has acknowledged (`src/server/starts.ts`). */
   readonly isInDoubt: boolean;
   /** Whether records were lost together with part of the log (`src/server/repair/log-repair.ts`). */
@@ -124,7 +124,7 @@ interface Opened {
    * it started.
    */
   readonly filling: Filling | undefined;
-  readonly turnover: Turnover;
+  readonly transition: ReplicaTransition;
   readonly damageRepair: DamageRepair;
 }
 
@@ -159,25 +159,37 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
 
   constructor(options: EventualBucketsOptions) {
     this.#options = options;
-    const { env, peers, pump } = options;
+    const { env, peers, driver } = options;
     options.checkpointer.include(this);
     this.#sets = new ReplicaSets(options.self);
     this.#queries = new RemoteQueries({
       env,
       peers,
       timeoutMs: options.settings.timeoutMs,
-      scheduleFlush: () => pump.schedule(),
+      scheduleFlush: () => driver.schedule(),
       serve: (region, bucketId, definition, args, from) => {
         if (this.isFilling) return BEING_FILLED;
-        return this.#isBehind(from) ? ELSEWHERE : this.serve(region, bucketId, definition, args);
+        return this.#isBehind(from) ? NOT_HELD_HERE : this.serve(region, bucketId, definition, args);
       },
     });
   }
 
   /** Recovers the records of this node and starts to serve. */
   open(map: ClusterMap): void {
-    const { env, time, self, peers, pump, log, engines, settings, room, checkpointer, topology, membership } =
-      this.#options;
+    const {
+      env,
+      time,
+      self,
+      peers,
+      driver,
+      log,
+      engines,
+      settings,
+      diskSpace,
+      checkpointer,
+      topology,
+      membership,
+    } = this.#options;
     this.#noteOrdinals(map);
     const ordinal = this.#ordinals.get(self);
     invariant(ordinal !== undefined, 'this node is in its map');
@@ -185,26 +197,26 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     const store = new QuorumStore({ engines });
     const handoff = new HintedHandoff({
       engine: engines.openInternal('hints'),
-      ordinalOf: (node) => this.#ordinals.get(node) ?? -1,
-      nodeOf: (at) => this.#nodesByOrdinal.get(at),
+      getOrdinal: (node) => this.#ordinals.get(node) ?? -1,
+      getNodeId: (at) => this.#nodesByOrdinal.get(at),
       knowsBucket: (id) => store.knows(id),
       random,
       maxHintBytes: settings.maxHintBytes,
       maxHintAgeMs: settings.maxHintAgeMs,
       bytesPerSecond: settings.hintBytesPerSecond,
-      answerTimeoutMs: settings.timeoutMs,
+      responseTimeoutMs: settings.timeoutMs,
     });
     const journal = new Journal({
       log,
       note: (name) => engines.note(name),
-      encodeHead: () => store.encodeHead(),
-      restoreHead: (head) => store.restoreHead(head),
+      encodeMetadata: () => store.encodeMetadata(),
+      restoreMetadata: (metadata) => store.restoreMetadata(metadata),
       waitingBytes: () => engines.mergedLedgerBytes(),
       mayLackRecords: map.nodes.length > 1 || engines.note(LOST_NOTES_NOTE) !== undefined,
     });
     for (const bucket of map.buckets) if (bucket.quorum !== undefined) store.openBucket(bucket);
     store.followJoined(map.joined ?? []);
-    const turnover = new Turnover({
+    const transition = new ReplicaTransition({
       self,
       store,
       journal,
@@ -220,7 +232,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
       mutations: (bytes) => store.replay(bytes, replayedAtMs),
       hints: (change) => handoff.replayChange(change),
       removals: (bytes) => store.replayRemovals(bytes),
-      renewal: (bytes) => turnover.replay(bytes),
+      renewal: (bytes) => transition.replay(bytes),
     });
     // The wall clock may have been set back since. The stored versions were ahead of the time by at most the drift.
     const storedMs = versionMs(store.highestVersion) - settings.maxClockDriftMs + START_MARGIN_MS;
@@ -241,7 +253,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
       lastVersion: store.highestVersion,
       filling,
       maxUnackedBytes: LIMITS.maxUncommittedBytes,
-      hasRoom: (peer) => room.hasRoom(peer),
+      hasFreeSpace: (peer) => diskSpace.hasFreeSpace(peer),
     });
     const antiEntropy = new AntiEntropy({
       self,
@@ -250,16 +262,16 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
       random,
       intervalMs: settings.repairIntervalMs,
       maxBytesPerSecond: settings.repairBytesPerSecond,
-      answerTimeoutMs: REPAIR_ANSWER_TIMEOUT_MS,
+      responseTimeoutMs: REPAIR_RESPONSE_TIMEOUT_MS,
       graceMs: settings.tombstoneGraceMs,
       maxClockDriftMs: settings.maxClockDriftMs,
       filling,
-      refill: turnover.refill,
+      refill: transition.refill,
     });
     const retention = new EventualRetention({
       bounded: store.bounded,
       peers,
-      replicasOf: (bucketId, slot) =>
+      findReplicas: (bucketId, slot) =>
         store.buckets.has(bucketId) ? this.#sets.at(slot, bucketId) : undefined,
     });
     time.onSetBack = (timeMs) => core.setBack(timeMs);
@@ -267,7 +279,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
       env,
       time,
       peers,
-      pump,
+      driver,
       journal,
       core,
       antiEntropy,
@@ -275,12 +287,12 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
       retention,
       takeRemovals: () => store.takeRemovals(),
       checkpointer,
-      isFull: () => !room.hasRoom(self),
+      isFull: () => !diskSpace.hasFreeSpace(self),
     });
     const damageRepair = new DamageRepair({
       store,
       settledMs: settings.timeoutMs + TIMEOUT_MARGIN_MS,
-      replicasOf: (bucketId, key) => this.#sets.at(slotOf(key), bucketId),
+      findReplicas: (bucketId, key) => this.#sets.at(computeSlot(key), bucketId),
       read: (read) => replica.submit(read),
       onLost: this.#options.onRecordLost,
     });
@@ -293,7 +305,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
       retention,
       replica,
       filling,
-      turnover,
+      transition,
       damageRepair,
     };
     this.#take(map);
@@ -317,14 +329,14 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
       self,
       buckets,
       settledMs: settings.timeoutMs + TIMEOUT_MARGIN_MS,
-      patienceMs: lacksAll || lacksRecords ? undefined : LIMITS.powerLossPatienceMs,
+      timeoutMs: lacksAll || lacksRecords ? undefined : LIMITS.powerLossTimeoutMs,
       knowsBucket: (id) => store.buckets.has(id),
-      nOf: (id) => store.buckets.get(id)?.quorum?.n,
+      getReplicaCount: (id) => store.buckets.get(id)?.quorum?.n,
       filled: () => {
         for (const gap of gaps) {
           // If there is no other replica, the lost records are gone.
-          const { others } = this.#sets.at(slotOfToken(gap.part.fromToken), gap.bucketId);
-          if (others.length === 0) store.lose(gap);
+          const { others } = this.#sets.at(keyHashToSlot(gap.part.fromKeyHash), gap.bucketId);
+          if (others.length === 0) store.markLost(gap);
           else store.closeGap(gap);
         }
         if (!lacksAll) return;
@@ -345,7 +357,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
   }
 
   /** Returns the reasons why this node is not ready. */
-  obstacles(): Obstacle[] {
+  readinessReasons(): ReadinessReason[] {
     const map = this.#map;
     const { self, membership } = this.#options;
     const waiting = { text: 'waits for its records of eventual buckets', isCovered: true };
@@ -386,7 +398,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
       else store.openBucket(bucket);
     }
     for (const id of [...store.buckets.keys()]) if (!wanted.has(id)) store.dropBucket(id);
-    const ordinals = ordinalsOf(map);
+    const ordinals = getOrdinals(map);
     // Hints are stored by the ordinal of their target. Separated parts of a ring may have given the same ordinal to two nodes,
     // one of which has another ordinal afterwards.
     for (const [id, ordinal] of this.#ordinals)
@@ -418,7 +430,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
   }
 
   #noteOrdinals(map: ClusterMap): void {
-    this.#ordinals = ordinalsOf(map);
+    this.#ordinals = getOrdinals(map);
     this.#nodesByOrdinal = new Map([...this.#ordinals].map(([id, ordinal]) => [ordinal, id]));
   }
 
@@ -427,10 +439,10 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     this.#map = map;
     const opened = this.#opened;
     if (opened === undefined) return;
-    const { antiEntropy, turnover, replica } = opened;
+    const { antiEntropy, transition, replica } = opened;
     const formerRole = this.#sets.roleTest();
     this.#sets.take(map);
-    turnover.follow(map, formerRole);
+    transition.follow(map, formerRole);
     antiEntropy.setGroups(this.#sets.repairGroups());
     const groups = new Set(map.groups.map(({ id }) => id));
     for (const id of groups)
@@ -446,8 +458,8 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
   #handOver(bucketId: number, slot: number, replicas: readonly NodeId[]): boolean {
     const { store, handoff } = this.#opened!;
     const encoder = new MutationEncoder();
-    const [from, end] = [firstTokenOfSlot(slot), firstTokenOfSlot(slot + 1)];
-    store.contents.scanRange(bucketId, from, end, (_token, key, { value, version, expiresAtMs }) => {
+    const [from, end] = [slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1)];
+    store.contents.scanRange(bucketId, from, end, (_keyHash, key, { value, version, expiresAtMs }) => {
       encoder.add(bucketId, key, value, version, expiresAtMs);
       return true;
     });
@@ -480,7 +492,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
 
   receive(from: NodeId, kind: MessageKind, group: number, body: Buffer): void {
     // A node with a newer map may name buckets that are not known here yet, so its message waits for that map.
-    const epoch = WAIT_FOR_MAPS.has(kind) ? this.#newerEpochOf(from) : 0;
+    const epoch = WAIT_FOR_MAPS.has(kind) ? this.#getNewerEpoch(from) : 0;
     if (epoch > 0 && this.#waitsForMap(epoch, body, () => this.receive(from, kind, group, body))) return;
     const replica = this.#opened?.replica;
     if (kind === MESSAGE.query) this.#queries.receive(from, group, body);
@@ -497,7 +509,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     const { membership } = this.#options;
     const rates = [...this.#ordinals.keys()].map((id): [NodeId, number] => [
       id,
-      membership.loadOf(id)?.requestsPerSecond ?? 0,
+      membership.getLoad(id)?.requestsPerSecond ?? 0,
     ]);
     this.#opened?.core.noteRates(new Map(rates));
   }
@@ -507,8 +519,8 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     this.#queries.tick(nowMs);
     this.#early.tick(nowMs);
     this.#opened?.replica.tick(nowMs);
-    this.#opened?.turnover.tick(nowMs);
-    this.#opened?.store.bringJoined(this.timeMs);
+    this.#opened?.transition.tick(nowMs);
+    this.#opened?.store.moveJoinedRecords(this.timeMs);
     this.#opened?.damageRepair.tick(nowMs);
     const late = this.#postponed.filter(({ deadlineMs }) => deadlineMs <= nowMs);
     if (late.length === 0) return;
@@ -516,10 +528,10 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     for (const { giveUp } of late) giveUp();
   }
 
-  isAtRest(): boolean {
+  isIdle(): boolean {
     const opened = this.#opened;
     if (opened === undefined || this.#postponed.length > 0 || !opened.store.hasJoined) return false;
-    return opened.antiEntropy.isAtRest && opened.replica.isAtRest && this.#map?.replicas === undefined;
+    return opened.antiEntropy.isIdle && opened.replica.isIdle && this.#map?.replicas === undefined;
   }
 
   /** Fails all requests in flight. */
@@ -548,16 +560,16 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
   /** Returns whether this peer does not know the latest change of replicas yet. */
   #isBehind(peer: NodeId): boolean {
     const since = this.#map?.replicas?.since;
-    return since !== undefined && this.#options.peers.epochOf(peer) < since;
+    return since !== undefined && this.#options.peers.getEpoch(peer) < since;
   }
 
   #knowsOfNewerMap(): boolean {
-    return [...this.#ordinals.keys()].some((id) => this.#newerEpochOf(id) > 0);
+    return [...this.#ordinals.keys()].some((id) => this.#getNewerEpoch(id) > 0);
   }
 
   /** Returns the epoch of the sender's map if it is newer than the one here, else 0. */
-  #newerEpochOf(from: NodeId): number {
-    const epoch = this.#options.peers.epochOf(from);
+  #getNewerEpoch(from: NodeId): number {
+    const epoch = this.#options.peers.getEpoch(from);
     return this.#map !== undefined && epoch > this.#map.epoch ? epoch : 0;
   }
 
@@ -595,7 +607,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
       batchesShed: opened.replica.batchesShed,
       bounds: opened.retention.statistics(),
       filling: this.isFilling,
-      waitsFor: opened.turnover.refill.waitsFor(),
+      waitsFor: opened.transition.refill.waitsFor(),
       damage: opened.damageRepair,
     };
   }
@@ -620,8 +632,8 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
    */
   readSlots(from: NodeId, bucketId: number, firstSlot: number, endSlot: number): Buffer | undefined {
     const store = this.#opened?.store;
-    const isAnswered = store?.buckets.has(bucketId) === true && !this.isFilling;
-    if (!isAnswered || (from !== this.#options.self && this.#isBehind(from))) return undefined;
+    const canServe = store?.buckets.has(bucketId) === true && !this.isFilling;
+    if (!canServe || (from !== this.#options.self && this.#isBehind(from))) return undefined;
     return readHeldSlots(store.contents, bucketId, firstSlot, endSlot);
   }
 
@@ -650,8 +662,8 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
 
   /** Resubmits a request whose times are already translated, after it reached nodes that are no longer replicas of the key. */
   resubmit(request: Request, key: Buffer): void {
-    const route = this.routes.get(this.#map?.slotOwners[slotOf(key)] ?? 0);
-    if (route === undefined) request.completion.complete(ELSEWHERE);
+    const route = this.routes.get(this.#map?.slotOwners[computeSlot(key)] ?? 0);
+    if (route === undefined) request.completion.complete(NOT_HELD_HERE);
     else route.submitTranslated(request);
   }
 
@@ -669,8 +681,8 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     const store = this.#opened?.store;
     if (store?.buckets.has(bucketId) !== true)
       return ErrorReply.of('STARTING', 'this node does not know the bucket yet');
-    const slots = this.#sets.slotsAnswered(region, bucketId);
-    if (slots === undefined) return ELSEWHERE;
+    const slots = this.#sets.getServedSlots(region, bucketId);
+    if (slots === undefined) return NOT_HELD_HERE;
     const nowMs = this.timeMs;
     try {
       return definition.execute(

@@ -13,29 +13,33 @@
  */
 import { ByteWriter } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
-import { slotOf } from '../../base/slots.js';
+import { computeSlot } from '../../base/slots.js';
 import { MESSAGE } from '../../peers/frame.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
 import type { NodeId, ReplicaSet } from '../../protocol/quorum/types.js';
-import type { BoundsStatistics, BucketBounds, NewsVisitor } from '../../store/quorum/bucket-bounds.js';
+import type {
+  BoundsStatistics,
+  BucketBounds,
+  RetentionUpdateVisitor,
+} from '../../store/quorum/bucket-bounds.js';
 import {
-  decodeRetentionNews,
+  decodeRetentionNotifications,
   encodeRemoval,
   encodeUse,
-  type RetentionNewsHandler,
+  type RetentionNotificationHandler,
 } from './retention-codec.js';
 
 /** Above this size no further notifications are added to a message, so that it fits into a frame even with the largest key. */
 const MAX_MESSAGE_BYTES = LIMITS.maxFrameBytes / 2;
 
-const NOBODY: readonly NodeId[] = [];
+const NO_NODES: readonly NodeId[] = [];
 
 export interface EventualRetentionOptions {
   /** The limit enforcers of the buckets that have limits, by bucket id. The set changes with the cluster map. */
   readonly bounded: ReadonlyMap<number, BucketBounds>;
   readonly peers: Pick<PeerHub, 'sendMessage'>;
   /** Returns the replicas of a bucket's slot, or undefined if they are not known. */
-  readonly replicasOf: (bucketId: number, slot: number) => ReplicaSet | undefined;
+  readonly findReplicas: (bucketId: number, slot: number) => ReplicaSet | undefined;
 }
 
 export class EventualRetention {
@@ -55,9 +59,9 @@ export class EventualRetention {
   }
 
   /** Whether there are notifications to send. */
-  get hasNews(): boolean {
+  get hasNotifications(): boolean {
     if (this.#options.bounded.size === 0) return false;
-    for (const bounds of this.#options.bounded.values()) if (bounds.hasNews) return true;
+    for (const bounds of this.#options.bounded.values()) if (bounds.hasUpdates) return true;
     return false;
   }
 
@@ -69,15 +73,15 @@ export class EventualRetention {
   collect(): boolean {
     const { bounded } = this.#options;
     if (bounded.size === 0) return false;
-    let goesOn = false;
+    let hasMore = false;
     for (const [bucketId, bounds] of bounded) {
-      if (bounds.settle()) goesOn = true;
-      if (!bounds.hasNews) continue;
+      if (bounds.settle()) hasMore = true;
+      if (!bounds.hasUpdates) continue;
       this.#bucketId = bucketId;
-      bounds.takeNews(this.#told);
+      bounds.takeUpdates(this.#outgoingVisitor);
     }
     for (const [peer, writer] of this.#writers) if (writer.lengthBytes > 0) this.#send(peer, writer);
-    return goesOn;
+    return hasMore;
   }
 
   /** Returns totals over all buckets that have limits now. */
@@ -94,38 +98,38 @@ export class EventualRetention {
 
   /** Handles a peer's notifications. */
   receive(body: Buffer): void {
-    decodeRetentionNews(body, this.#heard);
+    decodeRetentionNotifications(body, this.#incomingHandler);
   }
 
   /** Writes notifications for all other replicas of a key. */
-  readonly #told: NewsVisitor = {
+  readonly #outgoingVisitor: RetentionUpdateVisitor = {
     removed: (reason, key, version) => {
-      for (const peer of this.#othersOf(key)) {
-        const writer = this.#writerOf(peer);
+      for (const peer of this.#listOtherReplicas(key)) {
+        const writer = this.#getWriter(peer);
         encodeRemoval(writer, this.#bucketId, reason, key, version);
         if (writer.lengthBytes >= MAX_MESSAGE_BYTES) this.#send(peer, writer);
       }
     },
     used: (key, frequency) => {
-      for (const peer of this.#othersOf(key)) {
-        const writer = this.#writerOf(peer);
+      for (const peer of this.#listOtherReplicas(key)) {
+        const writer = this.#getWriter(peer);
         encodeUse(writer, this.#bucketId, key, frequency);
         if (writer.lengthBytes >= MAX_MESSAGE_BYTES) this.#send(peer, writer);
       }
     },
   };
 
-  readonly #heard: RetentionNewsHandler = {
+  readonly #incomingHandler: RetentionNotificationHandler = {
     removed: (bucketId, reason, key, version) =>
       this.#options.bounded.get(bucketId)?.removedElsewhere(reason, key, version),
     used: (bucketId, key, frequency) => this.#options.bounded.get(bucketId)?.usedElsewhere(key, frequency),
   };
 
-  #othersOf(key: Buffer): readonly NodeId[] {
-    return this.#options.replicasOf(this.#bucketId, slotOf(key))?.others ?? NOBODY;
+  #listOtherReplicas(key: Buffer): readonly NodeId[] {
+    return this.#options.findReplicas(this.#bucketId, computeSlot(key))?.others ?? NO_NODES;
   }
 
-  #writerOf(peer: NodeId): ByteWriter {
+  #getWriter(peer: NodeId): ByteWriter {
     let writer = this.#writers.get(peer);
     if (writer === undefined) {
       writer = new ByteWriter();

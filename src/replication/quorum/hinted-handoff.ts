@@ -24,19 +24,19 @@ const FIRST_ID = 2 ** 45;
 export interface HintedHandoffOptions {
   readonly engine: Engine;
   /** Returns a node's position in the cluster map, or -1 if the map does not contain it. */
-  readonly ordinalOf: (node: NodeId) => number;
-  readonly nodeOf: (ordinal: number) => NodeId | undefined;
+  readonly getOrdinal: (node: NodeId) => number;
+  readonly getNodeId: (ordinal: number) => NodeId | undefined;
   /** Returns false when the bucket was dropped. */
   readonly knowsBucket: (bucketId: number) => boolean;
   readonly random: () => number;
   readonly maxHintBytes: number;
   readonly maxHintAgeMs: number;
   readonly bytesPerSecond: number;
-  readonly answerTimeoutMs: number;
+  readonly responseTimeoutMs: number;
 }
 
 /** The effects of one loop iteration. */
-export interface HandoffTurn {
+export interface HandoffOutput {
   /** Changes that were already made, as entries for the journal. */
   readonly changes: readonly Buffer[];
   readonly messages: readonly OutgoingQuorumMessage[];
@@ -44,22 +44,22 @@ export interface HandoffTurn {
   readonly lacking: readonly NodeId[];
 }
 
-const NOTHING: HandoffTurn = { changes: [], messages: [], lacking: [] };
+const NOTHING: HandoffOutput = { changes: [], messages: [], lacking: [] };
 
 export class HintedHandoff {
   readonly #store: EngineHintStore;
   readonly #core: HintHandoff;
 
   constructor(options: HintedHandoffOptions) {
-    const { engine, ordinalOf, nodeOf, knowsBucket, random } = options;
-    this.#store = new EngineHintStore({ engine, ordinalOf, nodeOf, knowsBucket });
+    const { engine, getOrdinal, getNodeId, knowsBucket, random } = options;
+    this.#store = new EngineHintStore({ engine, getOrdinal, getNode: getNodeId, knowsBucket });
     this.#core = new HintHandoff({
       store: this.#store,
       random,
       maxHintBytesPerTarget: options.maxHintBytes,
       maxHintAgeMs: options.maxHintAgeMs,
       maxBytesPerSecond: options.bytesPerSecond,
-      answerTimeoutMs: options.answerTimeoutMs,
+      responseTimeoutMs: options.responseTimeoutMs,
     });
   }
 
@@ -103,7 +103,7 @@ export class HintedHandoff {
     return this.#core.hasEffects();
   }
 
-  takeEffects(): HandoffTurn {
+  takeEffects(): HandoffOutput {
     if (!this.#core.hasEffects()) return NOTHING;
     const { changes, replays, lacking } = this.#core.takeEffects();
     return {

@@ -32,8 +32,8 @@ export interface JournalOptions {
   /** Returns a note of the last checkpoint by its name. */
   readonly note: (name: string) => Buffer | undefined;
   /** Encodes the state apart from records, for the note of a checkpoint. */
-  readonly encodeHead: () => Buffer;
-  readonly restoreHead: (head: Buffer) => void;
+  readonly encodeMetadata: () => Buffer;
+  readonly restoreMetadata: (metadata: Buffer) => void;
   /** Size of the data in memory that waits for the records to be written back. */
   readonly waitingBytes: () => number;
   /** Whether other replicas have the records that the checkpoint lacks. Default: false. */
@@ -44,7 +44,7 @@ export class Journal implements Checkpointed {
   readonly logNumber = JOURNAL_LOG;
   readonly #log: WriteAheadLog;
   readonly #groupLog: GroupLog;
-  readonly #encodeHead: () => Buffer;
+  readonly #encodeMetadata: () => Buffer;
   readonly #waitingBytes: () => number;
   #recoveredIndex = 0;
   #lastIndex: number;
@@ -52,18 +52,25 @@ export class Journal implements Checkpointed {
   /** When records were last written back, or else when `isDue` was first called after the start. Undefined before that call. */
   #writtenBackMs: number | undefined;
   #isWantedSoon = false;
-  #askedMs = 0;
+  #checkedMs = 0;
 
-  constructor({ log, note, encodeHead, restoreHead, waitingBytes, mayLackRecords = false }: JournalOptions) {
+  constructor({
+    log,
+    note,
+    encodeMetadata,
+    restoreMetadata,
+    waitingBytes,
+    mayLackRecords = false,
+  }: JournalOptions) {
     this.#log = log;
     this.#waitingBytes = waitingBytes;
-    this.#encodeHead = encodeHead;
+    this.#encodeMetadata = encodeMetadata;
     this.#groupLog = log.group(JOURNAL_LOG);
     const stored = note(groupNoteName(JOURNAL_LOG));
     if (stored !== undefined) {
-      const { appliedIndex, head } = decodeGroupNote(JOURNAL_LOG, stored);
+      const { appliedIndex, metadata } = decodeGroupNote(JOURNAL_LOG, stored);
       this.#recoveredIndex = appliedIndex;
-      restoreHead(head);
+      restoreMetadata(metadata);
     }
     const { compactedIndex, lastIndex } = this.#groupLog.recovered;
     if (this.#recoveredIndex < compactedIndex) {
@@ -91,7 +98,7 @@ export class Journal implements Checkpointed {
   }): void {
     let next = this.#recoveredIndex + 1;
     while (next <= this.#lastIndex) {
-      const entries = this.#groupLog.entries(next, this.#lastIndex + 1, LIMITS.maxCommittedBytesPerTurn);
+      const entries = this.#groupLog.entries(next, this.#lastIndex + 1, LIMITS.maxCommittedBytesPerIteration);
       for (const { payload } of entries) {
         this.#grownBytes += payload.length;
         try {
@@ -144,7 +151,7 @@ export class Journal implements Checkpointed {
   }
 
   isDue(nowMs: number): boolean {
-    this.#askedMs = nowMs;
+    this.#checkedMs = nowMs;
     this.#writtenBackMs ??= nowMs;
     return (
       this.#isWantedSoon ||
@@ -155,14 +162,14 @@ export class Journal implements Checkpointed {
   }
 
   note(): GroupNote {
-    this.#writtenBackMs = this.#askedMs;
+    this.#writtenBackMs = this.#checkedMs;
     this.#isWantedSoon = false;
     this.#grownBytes = 0;
     return {
       appliedIndex: this.#lastIndex,
       appliedTerm: TERM,
       stateMissing: false,
-      head: this.#encodeHead(),
+      metadata: this.#encodeMetadata(),
     };
   }
 

@@ -1,5 +1,5 @@
 /**
- * A node's part in all eventual buckets. In each loop iteration of the node's `Pump`, it runs the quorum core, anti-entropy, hinted
+ * A node's part in all eventual buckets. In each loop iteration of the node's `Driver`, it runs the quorum core, anti-entropy, hinted
  * handoff and the buckets' limits with the journal, the store and the peers.
  *
  * Requests that are submitted in the same iteration start together, so that the store reads the records of all of them at once.
@@ -7,7 +7,7 @@
  * The mutations that were merged in an iteration are written to the journal in the form in which they were sent. Batches for
  * which a client or peer waits are synced in the same iteration. All others (w = 1, repairs that need no durable acknowledgement)
  * are synced with the next sync, at the latest after `LAZY_SYNC_MS` or `LAZY_SYNC_BYTES`. Iterations without a waiting client or
- * peer are at least `LAZY_TURN_MS` apart, so that under load one frame contains many writes.
+ * peer are at least `LAZY_ITERATION_MS` apart, so that under load one frame contains many writes.
  *
  * Invariants:
  * - messages that promise durability (`messagesAfterPersist`, `persisted`) are sent only after the journal is synced;
@@ -37,7 +37,7 @@ import {
 } from '../../protocol/quorum/types.js';
 import type { ClusterTime } from '../../protocol/time/cluster-time.js';
 import type { Checkpointer } from '../checkpointer.js';
-import type { Pump, Pumped } from '../pump.js';
+import type { Driven, Driver } from '../pump.js';
 import type { EventualRetention } from './eventual-retention.js';
 import type { HintedHandoff } from './hinted-handoff.js';
 import type { Journal } from './journal.js';
@@ -46,7 +46,7 @@ import type { Journal } from './journal.js';
 const LAZY_SYNC_MS = 100;
 const LAZY_SYNC_BYTES = 1024 * 1024;
 /** The shortest time between two iterations for which no caller waits. */
-const LAZY_TURN_MS = 5;
+const LAZY_ITERATION_MS = 5;
 /** How often `tick` is called. */
 const NODE_TICK_MS = 20;
 
@@ -54,7 +54,7 @@ export interface QuorumReplicaOptions {
   readonly env: Env;
   readonly time: Pick<ClusterTime, 'at'>;
   readonly peers: PeerHub;
-  readonly pump: Pump;
+  readonly driver: Driver;
   readonly journal: Journal;
   readonly core: QuorumCoreContract;
   readonly antiEntropy: AntiEntropy;
@@ -68,21 +68,21 @@ export interface QuorumReplicaOptions {
 }
 
 /** An empty response that matches no request, because ids start at 1. It is sent only so that its frame carries the map epoch. */
-const NEWS: QuorumMessage = { kind: 'records', id: 0, answers: [] };
+const EPOCH_NOTICE: QuorumMessage = { kind: 'records', id: 0, responses: [] };
 
 /** Data that waits for one sync of the journal. */
 interface Unsynced {
   readonly sizeBytes: number;
-  readonly persistToken: number;
+  readonly persistId: number;
   readonly messages: readonly OutgoingQuorumMessage[];
   readonly repairs: readonly OutgoingRepair[];
 }
 
-export class QuorumReplica implements Pumped {
+export class QuorumReplica implements Driven {
   readonly #env: Env;
   readonly #time: QuorumReplicaOptions['time'];
   readonly #peers: PeerHub;
-  readonly #pump: Pump;
+  readonly #driver: Driver;
   readonly #journal: Journal;
   readonly #core: QuorumCoreContract;
   readonly #antiEntropy: AntiEntropy;
@@ -116,7 +116,7 @@ export class QuorumReplica implements Pumped {
     this.#env = options.env;
     this.#time = options.time;
     this.#peers = options.peers;
-    this.#pump = options.pump;
+    this.#driver = options.driver;
     this.#journal = options.journal;
     this.#core = options.core;
     this.#antiEntropy = options.antiEntropy;
@@ -128,7 +128,7 @@ export class QuorumReplica implements Pumped {
   }
 
   /** Whether all journal entries have been passed to a sync. */
-  get isAtRest(): boolean {
+  get isIdle(): boolean {
     return this.#lazyBytes === 0;
   }
 
@@ -145,7 +145,7 @@ export class QuorumReplica implements Pumped {
     const isFirst = this.#submitted.push(request) === 1;
     // After a stop there is no further iteration, so the request starts at once.
     if (this.#stopped) this.beginSubmitted();
-    else if (isFirst) this.#pump.markDirty(this);
+    else if (isFirst) this.#driver.markDirty(this);
   }
 
   /** Starts the requests that were submitted so far, for callers that read this node's records without the core. */
@@ -157,13 +157,13 @@ export class QuorumReplica implements Pumped {
     const timeMs = this.#time.at(nowMs);
     this.#retention.noteTime(nowMs, timeMs);
     this.#core.submit(requests, nowMs, timeMs);
-    if (this.#retention.hasNews || !requests.every(needsMemoryAlone)) this.#isAwaited = true;
+    if (this.#retention.hasNotifications || !requests.every(needsMemoryAlone)) this.#isAwaited = true;
   }
 
   /** Requests an iteration without delay, because a client or peer waits for it. */
-  #demandTurn(): void {
+  #demandIteration(): void {
     this.#isAwaited = true;
-    this.#pump.markDirty(this);
+    this.#driver.markDirty(this);
   }
 
   /** Handles a quorum message. `isBehind` means that the peer does not know the latest change of replicas. */
@@ -174,11 +174,11 @@ export class QuorumReplica implements Pumped {
     if (reader.remainingBytes > 0) throw new DecodeError('bytes behind a quorum message');
     if (isBehind && this.refuses(message)) {
       // Any frame tells the peer that there is a newer map, with which it then retries.
-      this.#send(from, NEWS);
-      this.#pump.schedule();
+      this.#send(from, EPOCH_NOTICE);
+      this.#driver.schedule();
       return;
     }
-    if (message.kind === 'mutate' && !(this.takesMutations && this.#hasRoomFor(message.batch))) {
+    if (message.kind === 'mutate' && !(this.takesMutations && this.#hasFreeSpaceFor(message.batch))) {
       this.batchesShed++;
       return;
     }
@@ -188,11 +188,11 @@ export class QuorumReplica implements Pumped {
     if (!this.#handoff.acknowledged(from, message)) this.#core.step(from, message, nowMs, timeMs);
     // Requests that waited for an acknowledgement were already answered.
     if (message.kind === 'mutated' || (message.kind === 'mutate' && !message.durable))
-      this.#pump.markDirty(this);
-    else this.#demandTurn();
+      this.#driver.markDirty(this);
+    else this.#demandIteration();
   }
 
-  #hasRoomFor(batch: MutationBatch): boolean {
+  #hasFreeSpaceFor(batch: MutationBatch): boolean {
     return !this.#isFull() || decodeMutations(batch).every(({ value }) => value.length === 0);
   }
 
@@ -207,7 +207,7 @@ export class QuorumReplica implements Pumped {
   /** Called when the replicas of some keys have changed. */
   replicasChanged(): void {
     this.#core.replicasChanged();
-    this.#demandTurn();
+    this.#demandIteration();
   }
 
   receiveRepair(from: NodeId, body: Buffer, isBehind = false): void {
@@ -216,7 +216,7 @@ export class QuorumReplica implements Pumped {
     const timeMs = this.#time.at(nowMs);
     this.#retention.noteTime(nowMs, timeMs);
     this.#antiEntropy.step(from, body, nowMs, timeMs, isBehind);
-    this.#demandTurn();
+    this.#demandIteration();
   }
 
   /** Handles a peer's report about keys that were removed or used there. */
@@ -233,7 +233,7 @@ export class QuorumReplica implements Pumped {
     this.#core.setReachable(peer, reachable);
     this.#antiEntropy.setReachable(peer, reachable);
     this.#handoff.setReachable(peer, reachable);
-    this.#demandTurn();
+    this.#demandIteration();
   }
 
   /** Called when unanswered messages to this peer may be lost. */
@@ -241,7 +241,7 @@ export class QuorumReplica implements Pumped {
     this.#core.peerReset(peer);
     this.#handoff.peerReset(peer);
     this.#antiEntropy.peerReset(peer);
-    this.#demandTurn();
+    this.#demandIteration();
   }
 
   tick(nowMs: number): void {
@@ -252,7 +252,7 @@ export class QuorumReplica implements Pumped {
     this.#core.tick(nowMs, timeMs);
     if (!this.#isFull()) this.#antiEntropy.tick(nowMs, timeMs);
     this.#handoff.tick(nowMs, timeMs);
-    this.#demandTurn();
+    this.#demandIteration();
   }
 
   /** Fails all requests in flight and accepts no new ones. */
@@ -296,22 +296,22 @@ export class QuorumReplica implements Pumped {
     if (this.#isAwaited) return true;
     const hasWork = this.#core.hasEffects() || this.#handoff.hasEffects() || this.#antiEntropy.hasEffects();
     if (!hasWork || this.#lazyTimer !== undefined) return false;
-    const waitMs = this.#collectedAtMs + LAZY_TURN_MS - nowMs;
+    const waitMs = this.#collectedAtMs + LAZY_ITERATION_MS - nowMs;
     if (waitMs <= 0) return true;
     this.#lazyTimer = this.#env.clock.setTimer(waitMs, () => {
       this.#lazyTimer = undefined;
-      this.#demandTurn();
+      this.#demandIteration();
     });
     return false;
   }
 
-  collect(awaiting: Pumped[]): void {
+  collect(awaiting: Driven[]): void {
     const nowMs = this.#env.clock.monotonicMs();
     if (!this.#isDue(nowMs)) return;
     const timeMs = this.#time.at(nowMs);
     this.#collectedAtMs = nowMs;
     this.#isAwaited = false;
-    let persistToken = 0;
+    let persistId = 0;
     let promises: readonly OutgoingQuorumMessage[] = [];
     if (this.#core.hasEffects()) {
       const effects = this.#core.takeEffects();
@@ -319,7 +319,7 @@ export class QuorumReplica implements Pumped {
       for (const { target, batch } of effects.hints) this.#handoff.keep(target, batch, timeMs);
       for (const { to, message } of effects.messages) this.#send(to, message);
       promises = effects.messagesAfterPersist;
-      persistToken = effects.persistToken;
+      persistId = effects.persistId;
     }
     const repair = this.#antiEntropy.takeEffects();
     for (const batch of repair.journal) this.#append(batch, nowMs);
@@ -331,19 +331,19 @@ export class QuorumReplica implements Pumped {
     }
     for (const { to, message } of handoff.messages) this.#send(to, message);
     for (const target of handoff.lacking) this.#antiEntropy.requestRound(target);
-    if (this.#retention.collect()) this.#demandTurn();
+    if (this.#retention.collect()) this.#demandIteration();
     const removals = this.#takeRemovals();
     if (removals !== undefined) {
       this.#journal.appendRemovals(removals);
       this.#noteLazy(removals.length, nowMs);
     }
     const repairs = repair.messagesAfterPersist;
-    const isAwaited = persistToken !== 0 || promises.length > 0 || repairs.length > 0;
+    const isAwaited = persistId !== 0 || promises.length > 0 || repairs.length > 0;
     const isDue =
       this.#lazyBytes > 0 &&
       (this.#lazyBytes >= LAZY_SYNC_BYTES || nowMs - this.#lazySinceMs >= LAZY_SYNC_MS);
     if (isAwaited || isDue) {
-      this.#unsynced.push({ sizeBytes: this.#lazyBytes, persistToken, messages: promises, repairs });
+      this.#unsynced.push({ sizeBytes: this.#lazyBytes, persistId, messages: promises, repairs });
       this.#lazyBytes = 0;
       awaiting.push(this);
     }
@@ -358,7 +358,7 @@ export class QuorumReplica implements Pumped {
     const unsynced = this.#unsynced.shift();
     invariant(unsynced !== undefined, 'a sync of the journal was waited for');
     this.#unsyncedBytes -= unsynced.sizeBytes;
-    if (unsynced.persistToken !== 0) this.#core.persisted(unsynced.persistToken);
+    if (unsynced.persistId !== 0) this.#core.persisted(unsynced.persistId);
     for (const { to, message } of unsynced.messages) this.#send(to, message);
     for (const message of unsynced.repairs) this.#sendRepair(message);
   }
@@ -379,8 +379,8 @@ export class QuorumReplica implements Pumped {
     if (writer !== undefined) {
       encodeQuorumMessage(writer, message);
       // A response identifies its request, so it need not wait for large values before it.
-      const isAnswer = message.kind === 'mutated' || message.kind === 'records';
-      if (this.#peers.endMessage(to, !isAnswer)) return;
+      const isResponse = message.kind === 'mutated' || message.kind === 'records';
+      if (this.#peers.endMessage(to, !isResponse)) return;
     }
     // The message will not arrive. Hints and anti-entropy supply its content later.
     if (message.kind === 'mutate' || message.kind === 'read') this.peerReset(to);
@@ -399,7 +399,7 @@ export class QuorumReplica implements Pumped {
     this.#deadlineTimer = this.#env.clock.setTimer(Math.max(1, deadlineMs - nowMs), () => {
       this.#deadlineTimer = undefined;
       this.#isDeadlineDue = true;
-      this.#pump.markDirty(this);
+      this.#driver.markDirty(this);
     });
   }
 }

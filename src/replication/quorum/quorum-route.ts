@@ -12,7 +12,7 @@
 import { ERRORS } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { NodeLevel } from '../../base/node-level.js';
-import { slotOf } from '../../base/slots.js';
+import { computeSlot } from '../../base/slots.js';
 import type { Membership } from '../../peers/membership.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type {
@@ -26,14 +26,14 @@ import type {
 import { versionMs } from '../../protocol/time/hybrid-clock.js';
 import type { CommandDefinition } from '../../store/command.js';
 import {
-  answerRead,
   failedRead,
   failedWrite,
+  getReadKey,
   type KeyWrite,
-  keyOfRead,
-  refusalOf,
+  replyToRead,
   replyToWrite,
-  writeOf,
+  toBlindWrite,
+  unsupportedCommandError,
 } from '../../store/quorum/commands.js';
 import { ErrorReply, type Reply } from '../../store/reply.js';
 import { exceedsBound } from '../../store/retention.js';
@@ -42,12 +42,12 @@ import { SLOT_MOVED } from '../../store/state-machine.js';
 import { translateTimes } from '../../store/times-of-day.js';
 import type { QuorumPolicy } from '../../store/types.js';
 import type { ClientClock } from '../client-clock.js';
-import { type DiskRoom, needsRoom } from '../disk-room.js';
-import { Gathering, oneOf } from '../gathering.js';
+import { type DiskSpaceStatus, needsDiskSpace } from '../disk-room.js';
+import { combineReplies, ReplyCollector } from '../gathering.js';
 import type { Completion, QuorumChoice, Request, Route } from '../request.js';
 import type { QuorumReplica } from './quorum-replica.js';
-import type { Question, RemoteQueries } from './remote-queries.js';
-import type { AnsweringReplicas, ReplicaSets } from './replica-sets.js';
+import type { RemoteQueries, RemoteQuery } from './remote-queries.js';
+import type { ReplicaSets, ServingReplicas } from './replica-sets.js';
 
 /** What a route needs of `EventualBuckets`, which owns it. */
 interface RoutedBuckets {
@@ -68,13 +68,13 @@ interface RoutedBuckets {
 export interface QuorumRouteParts {
   readonly self: NodeId;
   readonly replica: Pick<QuorumReplica, 'submit' | 'beginSubmitted' | 'takesMutations'>;
-  readonly queries: Pick<RemoteQueries, 'ask'>;
+  readonly queries: Pick<RemoteQueries, 'send'>;
   readonly loads: SlotLoads;
   readonly level: Pick<NodeLevel, 'inUse'>;
   readonly clientClock: Pick<ClientClock, 'behindClusterMs'>;
   readonly membership: Pick<Membership, 'reachable'>;
-  readonly room: DiskRoom;
-  readonly sets: Pick<ReplicaSets, 'of' | 'answering'>;
+  readonly diskSpace: DiskSpaceStatus;
+  readonly sets: Pick<ReplicaSets, 'of' | 'listServingReplicas'>;
   readonly buckets: RoutedBuckets;
 }
 
@@ -110,8 +110,8 @@ class RoutedRead implements QuorumRead {
 
   found(record: QuorumRecord | undefined): void {
     const { definition, args, completion } = this.#request;
-    const reply = answerRead(definition, args, record, this.#parts.buckets.timeMs, this.#parts.level.inUse);
-    this.#parts.loads.noteRead(slotOf(this.key), reply);
+    const reply = replyToRead(definition, args, record, this.#parts.buckets.timeMs, this.#parts.level.inUse);
+    this.#parts.loads.noteRead(computeSlot(this.key), reply);
     completion.complete(reply);
   }
 
@@ -180,7 +180,7 @@ class RoutedWrite implements QuorumWrite {
 
   written(outcome: WriteOutcome): void {
     const { definition, bucket, args, completion } = this.#request;
-    if (outcome.ok) this.#parts.loads.noteWrite(slotOf(this.key), args);
+    if (outcome.ok) this.#parts.loads.noteWrite(computeSlot(this.key), args);
     if (!outcome.ok && outcome.reason === 'moved')
       this.#parts.buckets.resubmit({ ...this.#request, completion: AfterMove.of(completion) }, this.key);
     else if (outcome.ok || outcome.reason !== 'refused')
@@ -193,7 +193,7 @@ class RoutedWrite implements QuorumWrite {
 }
 
 /** A read over many keys, which asks one replica after the other until one answers. */
-class RoutedQuestion implements Question {
+class RoutedQuery implements RemoteQuery {
   readonly bucketId: number;
   readonly definition: CommandDefinition;
   readonly args: readonly Buffer[];
@@ -224,15 +224,15 @@ class RoutedQuestion implements Question {
     this.#request.completion.complete(failedRead('unreachable'));
   };
 
-  ask(): void {
+  sendNext(): void {
     const next = this.#candidates.shift();
-    if (next !== undefined) this.#parts.queries.ask(next, this.#region, this);
+    if (next !== undefined) this.#parts.queries.send(next, this.#region, this);
     // Replicas with a newer map reject nodes that do not know it, so the read waits for that map.
     else if (!this.#parts.buckets.postpone(this.#again, this.#giveUp)) this.#giveUp();
   }
 
-  answered(reply: Reply | undefined): void {
-    if (reply === undefined || isElsewhere(reply)) this.ask();
+  onReply(reply: Reply | undefined): void {
+    if (reply === undefined || isElsewhere(reply)) this.sendNext();
     else this.#request.completion.complete(reply);
   }
 }
@@ -277,22 +277,22 @@ export class QuorumRoute implements Route {
         this.#scan(request);
         return;
       default:
-        request.completion.complete(refusalOf(definition, bucket));
+        request.completion.complete(unsupportedCommandError(definition, bucket));
     }
   }
 
   #read(request: Request, policy: QuorumPolicy): void {
     const { definition, args, completion } = request;
-    const key = keyOfRead(definition, args);
+    const key = getReadKey(definition, args);
     if (key === undefined) {
       completion.complete(
-        answerRead(definition, args, undefined, this.#parts.buckets.timeMs, this.#parts.level.inUse),
+        replyToRead(definition, args, undefined, this.#parts.buckets.timeMs, this.#parts.level.inUse),
       );
       return;
     }
     const replicas = this.#parts.sets.of(this.#group, request.bucket.id, key);
     const r = chosen(request.quorum, 'r', policy.r, replicas);
-    if (r > sizeOf(replicas)) refuseCount(request, 'r', replicas);
+    if (r > countReplicas(replicas)) refuseCount(request, 'r', replicas);
     else this.#parts.replica.submit(new RoutedRead(request, key, this.#parts, replicas, r, policy));
   }
 
@@ -301,7 +301,7 @@ export class QuorumRoute implements Route {
     const version = request.session?.version;
     // A repeated write must produce the same record, so it must also expire at the same time.
     const writtenAtMs = version === undefined ? this.#parts.buckets.timeMs : versionMs(version);
-    const write = writeOf(definition, args, bucket, writtenAtMs, this.#parts.level.inUse);
+    const write = toBlindWrite(definition, args, bucket, writtenAtMs, this.#parts.level.inUse);
     if (write instanceof ErrorReply) {
       completion.complete(write);
       return;
@@ -316,8 +316,8 @@ export class QuorumRoute implements Route {
     }
     const replicas = this.#parts.sets.of(this.#group, bucket.id, write.key);
     const w = chosen(request.quorum, 'w', policy.w, replicas);
-    if (w > sizeOf(replicas)) refuseCount(request, 'w', replicas);
-    else if (!this.#hasRoom(definition, replicas, w))
+    if (w > countReplicas(replicas)) refuseCount(request, 'w', replicas);
+    else if (!this.#hasFreeSpace(definition, replicas, w))
       completion.complete(
         ErrorReply.of('NO_DISK_SPACE', "the disks of too many of the key's replicas are full"),
       );
@@ -328,29 +328,29 @@ export class QuorumRoute implements Route {
    * Returns whether enough replicas have disk space. If this node is a replica it must have space itself, because it writes to
    * its own disk first.
    */
-  #hasRoom(definition: CommandDefinition, { members, includesSelf }: ReplicaSet, w: number): boolean {
-    const { room, self } = this.#parts;
-    if (!room.isScarceAnywhere || !needsRoom(definition)) return true;
-    if (includesSelf && !room.hasRoom(self)) return false;
-    return members.filter((member) => room.hasRoom(member)).length >= w;
+  #hasFreeSpace(definition: CommandDefinition, { members, includesSelf }: ReplicaSet, w: number): boolean {
+    const { diskSpace, self } = this.#parts;
+    if (!diskSpace.isLowAnywhere || !needsDiskSpace(definition)) return true;
+    if (includesSelf && !diskSpace.hasFreeSpace(self)) return false;
+    return members.filter((member) => diskSpace.hasFreeSpace(member)).length >= w;
   }
 
   #scan(request: Request): void {
     const { bucket, definition, args, completion } = request;
-    const token = definition.scope === 'cursor' ? (definition.cursorToken?.(args) ?? 0) : undefined;
-    const parts = this.#parts.sets.answering(this.#group, bucket.id, token);
+    const keyHash = definition.scope === 'cursor' ? (definition.cursorKeyHash?.(args) ?? 0) : undefined;
+    const parts = this.#parts.sets.listServingReplicas(this.#group, bucket.id, keyHash);
     if (parts.length === 1) {
-      this.#ask(request, parts[0]!);
+      this.#queryRegion(request, parts[0]!);
       return;
     }
-    const gathering = new Gathering(parts.length, (replies) =>
-      completion.complete(oneOf(definition, replies, (all) => definition.merge?.(all, args) ?? all)),
+    const collector = new ReplyCollector(parts.length, (replies) =>
+      completion.complete(combineReplies(definition, replies, (all) => definition.merge?.(all, args) ?? all)),
     );
     for (const [position, part] of parts.entries())
-      this.#ask({ ...request, completion: gathering.part(position) }, part);
+      this.#queryRegion({ ...request, completion: collector.part(position) }, part);
   }
 
-  #ask(request: Request, { region, members }: AnsweringReplicas): void {
+  #queryRegion(request: Request, { region, members }: ServingReplicas): void {
     const { bucket, definition, args, completion } = request;
     const { self } = this.#parts;
     if (members.includes(self) && !this.#parts.buckets.isFilling) {
@@ -368,7 +368,7 @@ export class QuorumRoute implements Route {
     // All groups must be asked with the same map. Otherwise keys that move between groups are counted twice, or not at all.
     const again =
       definition.scope === 'cursor' ? () => this.#scan(request) : () => completion.complete(SLOT_MOVED);
-    new RoutedQuestion(request, this.#parts, region, candidates, again).ask();
+    new RoutedQuery(request, this.#parts, region, candidates, again).sendNext();
   }
 }
 
@@ -396,7 +396,7 @@ function dropped({ bucket }: Request): ErrorReply {
 }
 
 /** Returns the number of replicas that a key has once any change in progress has ended. */
-function sizeOf({ parts, members }: ReplicaSet): number {
+function countReplicas({ parts, members }: ReplicaSet): number {
   return parts?.[0]?.size ?? members.length;
 }
 
@@ -407,7 +407,7 @@ function chosen(
   ofBucket: number,
   replicas: ReplicaSet,
 ): number {
-  return choice?.[name] ?? Math.min(ofBucket, sizeOf(replicas));
+  return choice?.[name] ?? Math.min(ofBucket, countReplicas(replicas));
 }
 
 function refuseCount(request: Request, name: 'r' | 'w', replicas: ReplicaSet): void {
@@ -415,7 +415,7 @@ function refuseCount(request: Request, name: 'r' | 'w', replicas: ReplicaSet): v
   request.completion.complete(
     ErrorReply.of(
       'WRONG_ARGUMENTS',
-      `${name} must be at most ${Math.min(sizeOf(replicas), LIMITS.maxReplicas)}, the number of replicas of bucket '${bucket}'`,
+      `${name} must be at most ${Math.min(countReplicas(replicas), LIMITS.maxReplicas)}, the number of replicas of bucket '${bucket}'`,
     ),
   );
 }

@@ -20,17 +20,17 @@ import { ErrorReply, type Reply } from '../../store/reply.js';
 import { encodeInParts, readReply, writeReply } from '../../store/reply-codec.js';
 import { ANSWER_TOO_LARGE, isLongerThan } from '../../store/reply-parts.js';
 
-export interface Question {
+export interface RemoteQuery {
   readonly bucketId: number;
   readonly definition: CommandDefinition;
   readonly args: readonly Buffer[];
   /** Called once. An undefined reply means that this peer did not answer, but another one may. */
-  answered(reply: Reply | undefined): void;
+  onReply(reply: Reply | undefined): void;
 }
 
-interface Asked {
+interface PendingQuery {
   readonly to: NodeId;
-  readonly question: Question;
+  readonly remoteQuery: RemoteQuery;
   readonly deadlineMs: number;
 }
 
@@ -68,7 +68,7 @@ export interface RemoteQueriesHost {
 
 export class RemoteQueries {
   readonly #host: RemoteQueriesHost;
-  readonly #asked = new Map<number, Asked>();
+  readonly #inFlight = new Map<number, PendingQuery>();
   /** Starts at a random number, so that a reply to an earlier process of this node cannot be mistaken for one to this process. */
   #nextId: number;
 
@@ -77,42 +77,42 @@ export class RemoteQueries {
     this.#nextId = host.env.random.integer(2 ** 32);
   }
 
-  ask(to: NodeId, group: number, question: Question): void {
-    if (this.#asked.size >= LIMITS.maxInflightRequestsPerGroup) {
-      question.answered(ErrorReply.of('OVERLOADED', 'too many requests are in progress'));
+  send(to: NodeId, group: number, remoteQuery: RemoteQuery): void {
+    if (this.#inFlight.size >= LIMITS.maxInflightRequestsPerGroup) {
+      remoteQuery.onReply(ErrorReply.of('OVERLOADED', 'too many requests are in progress'));
       return;
     }
     const writer = this.#host.peers.beginMessage(to, MESSAGE.query, group);
     if (writer === undefined) {
-      question.answered(undefined);
+      remoteQuery.onReply(undefined);
       return;
     }
     const id = this.#nextId++;
-    const { bucketId, definition, args } = question;
+    const { bucketId, definition, args } = remoteQuery;
     query.write(writer, { id, bucketId, commandId: definition.id, args });
     if (!this.#host.peers.endMessage(to)) {
-      question.answered(undefined);
+      remoteQuery.onReply(undefined);
       return;
     }
     const deadlineMs = this.#host.env.clock.monotonicMs() + this.#host.timeoutMs;
-    this.#asked.set(id, { to, question, deadlineMs });
+    this.#inFlight.set(id, { to, remoteQuery, deadlineMs });
     this.#host.scheduleFlush();
   }
 
   /** Handles a peer's query. */
   receive(from: NodeId, group: number, body: Buffer): void {
     const { id, bucketId, commandId, args } = decode(query, body);
-    this.#answer(from, group, id, this.#replyTo(from, group, bucketId, commandById(commandId), args));
+    this.#sendReply(from, group, id, this.#replyTo(from, group, bucketId, commandById(commandId), args));
     this.#host.scheduleFlush();
   }
 
-  #answer(to: NodeId, group: number, id: number, reply: Reply): void {
+  #sendReply(to: NodeId, group: number, id: number, reply: Reply): void {
     const { peers } = this.#host;
     if (isLongerThan(reply, LIMITS.maxFrameBytes)) {
-      const head = new ByteWriter(64);
-      head.varint(id);
-      const parts = encodeInParts(head, reply, LIMITS.maxForwardedAnswerBytes, false);
-      if (parts === undefined) this.#answer(to, group, id, ANSWER_TOO_LARGE);
+      const header = new ByteWriter(64);
+      header.varint(id);
+      const parts = encodeInParts(header, reply, LIMITS.maxForwardedResponseBytes, false);
+      if (parts === undefined) this.#sendReply(to, group, id, ANSWER_TOO_LARGE);
       else peers.sendLarge(to, MESSAGE.queryReply, group, parts, false);
       return;
     }
@@ -133,7 +133,7 @@ export class RemoteQueries {
     // A node of a newer version may know more commands. Writes are never sent as queries.
     if (definition === undefined || definition.isWrite)
       return ErrorReply.of('NOT_SUPPORTED', 'the queried node does not know the command');
-    if (this.#host.peers.queuedBytes(from) > LIMITS.maxPeerAnswerBytes)
+    if (this.#host.peers.queuedBytes(from) > LIMITS.maxPeerResponseBytes)
       return ErrorReply.of('OVERLOADED', 'too many answers wait for this node');
     return this.#host.serve(group, bucketId, definition, args, from);
   }
@@ -142,37 +142,37 @@ export class RemoteQueries {
   receiveReply(from: NodeId, body: Buffer): void {
     const reader = new ByteReader(body);
     const id = reader.varint();
-    const asked = this.#asked.get(id);
-    if (asked === undefined || asked.to !== from) return;
+    const inFlight = this.#inFlight.get(id);
+    if (inFlight === undefined || inFlight.to !== from) return;
     const reply = readReply(reader);
     reader.end();
-    this.#asked.delete(id);
-    asked.question.answered(reply);
+    this.#inFlight.delete(id);
+    inFlight.remoteQuery.onReply(reply);
   }
 
   /** Called when queries to this peer may be lost. */
   peerReset(peer: NodeId): void {
-    for (const [id, { to, question }] of this.#asked) {
+    for (const [id, { to, remoteQuery }] of this.#inFlight) {
       if (to !== peer) continue;
-      this.#asked.delete(id);
-      question.answered(undefined);
+      this.#inFlight.delete(id);
+      remoteQuery.onReply(undefined);
     }
   }
 
   tick(nowMs: number): void {
-    for (const [id, { question, deadlineMs }] of this.#asked) {
+    for (const [id, { remoteQuery, deadlineMs }] of this.#inFlight) {
       // Queries are in the order in which they were sent, and all have the same timeout.
       if (deadlineMs > nowMs) break;
-      this.#asked.delete(id);
-      question.answered(undefined);
+      this.#inFlight.delete(id);
+      remoteQuery.onReply(undefined);
     }
   }
 
   /** Fails all queries in flight. No new ones may follow. */
   stop(): void {
-    const asked = [...this.#asked.values()];
-    this.#asked.clear();
-    for (const { question } of asked)
-      question.answered(ErrorReply.of('SHUTTING_DOWN', 'the node is stopping'));
+    const inFlight = [...this.#inFlight.values()];
+    this.#inFlight.clear();
+    for (const { remoteQuery } of inFlight)
+      remoteQuery.onReply(ErrorReply.of('SHUTTING_DOWN', 'the node is stopping'));
   }
 }

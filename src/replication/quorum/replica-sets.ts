@@ -5,15 +5,15 @@
  * During a change of replicas (`cluster/replica-changes.ts`) the slots of a group form several regions. Otherwise each group is
  * one region, and the slot of a request does not matter.
  */
-import { SLOT_COUNT, slotOf, slotOfToken } from '../../base/slots.js';
+import { computeSlot, keyHashToSlot, SLOT_COUNT } from '../../base/slots.js';
 import { bucketsByNumber, type ClusterMap, type FormerCounts } from '../../cluster/map.js';
 import {
-  areSame,
-  mustFill,
+  areSameNodeSets,
+  getRegionReplicas,
+  getRegions,
+  listNodesToFill,
   type ReplicaRegion,
   ReplicaRegions,
-  regionsOf,
-  replicasIn,
 } from '../../cluster/replica-changes.js';
 import type { RepairGroup, ReplicasOfBucket } from '../../protocol/anti-entropy/repair-groups.js';
 import type { NodeId } from '../../protocol/log-core.js';
@@ -26,14 +26,14 @@ import type { BucketDescription } from '../../store/types.js';
 const MAX_KEPT_SETS = 4096;
 
 /** A part of a group, with the replicas that can answer for all keys in it. */
-export interface AnsweringReplicas {
+export interface ServingReplicas {
   readonly region: number;
   readonly members: readonly NodeId[];
 }
 
 export type RoleTest = (slot: number, bucketId: number) => number | undefined;
 
-const NOBODY: ReplicaSet = { members: [], includesSelf: false, others: [] };
+const EMPTY_REPLICA_SET: ReplicaSet = { members: [], includesSelf: false, others: [] };
 
 /** A region with the sets that this node has derived from it. */
 interface Region {
@@ -64,7 +64,7 @@ export class ReplicaSets {
   }
 
   take(map: ClusterMap): void {
-    this.#regions = regionsOf(map);
+    this.#regions = getRegions(map);
     this.#used = new Map();
     this.#byGroup = new Map();
     this.#buckets = bucketsByNumber(map);
@@ -76,21 +76,25 @@ export class ReplicaSets {
 
   /** Returns the replicas of a key in one of the group's slots. */
   of(group: number, bucketId: number, key: Buffer): ReplicaSet {
-    const regions = this.#regionsIn(group);
-    const region = regions.length === 1 ? regions[0] : this.#regionAt(slotOf(key));
-    return region === undefined ? NOBODY : (region.sets.get(bucketId) ?? this.#make(region, bucketId));
+    const regions = this.#listRegions(group);
+    const region = regions.length === 1 ? regions[0] : this.#regionAt(computeSlot(key));
+    return region === undefined
+      ? EMPTY_REPLICA_SET
+      : (region.sets.get(bucketId) ?? this.#make(region, bucketId));
   }
 
   at(slot: number, bucketId: number): ReplicaSet {
     const region = this.#regionAt(slot);
-    return region === undefined ? NOBODY : (region.sets.get(bucketId) ?? this.#make(region, bucketId));
+    return region === undefined
+      ? EMPTY_REPLICA_SET
+      : (region.sets.get(bucketId) ?? this.#make(region, bucketId));
   }
 
-  groupOf(key: Buffer): number | undefined {
-    return this.#regions.at(slotOf(key))?.group;
+  findGroup(key: Buffer): number | undefined {
+    return this.#regions.at(computeSlot(key))?.group;
   }
 
-  #regionsIn(group: number): readonly Region[] {
+  #listRegions(group: number): readonly Region[] {
     let regions = this.#byGroup.get(group);
     if (regions === undefined) {
       regions = this.#regions.all
@@ -117,9 +121,9 @@ export class ReplicaSets {
 
   #make(region: Region, bucketId: number): ReplicaSet {
     const bucket = this.#buckets.get(bucketId);
-    if (bucket === undefined) return NOBODY;
-    const { now, before, former } = replicasIn(region.region, bucket, this.#counts);
-    const isChanging = !areSame(now, before);
+    if (bucket === undefined) return EMPTY_REPLICA_SET;
+    const { now, before, former } = getRegionReplicas(region.region, bucket, this.#counts);
+    const isChanging = !areSameNodeSets(now, before);
     // Sets with the same nodes in another order are equal, because the fastest replica is found by measurement.
     const names = isChanging ? [now, before, [former?.r, former?.w]] : [now];
     const name = names.map((part) => [...part].sort().join(',')).join('|');
@@ -142,20 +146,24 @@ export class ReplicaSets {
    * Returns the replicas that can answer for all keys of a group, or for the part that contains this key hash . New
    * replicas can do so once they have everything.
    */
-  answering(group: number, bucketId: number, token: number | undefined): AnsweringReplicas[] {
-    const regions = this.#regionsIn(group);
-    const at = token === undefined ? undefined : this.#regionAt(Math.min(SLOT_COUNT - 1, slotOfToken(token)));
-    const asked = at === undefined || regions.length === 1 ? regions : [at];
-    return asked.map(({ region }) => ({ region: region.id, members: this.#membersBefore(region, bucketId) }));
+  listServingReplicas(group: number, bucketId: number, keyHash: number | undefined): ServingReplicas[] {
+    const regions = this.#listRegions(group);
+    const at =
+      keyHash === undefined ? undefined : this.#regionAt(Math.min(SLOT_COUNT - 1, keyHashToSlot(keyHash)));
+    const selected = at === undefined || regions.length === 1 ? regions : [at];
+    return selected.map(({ region }) => ({
+      region: region.id,
+      members: this.#membersBefore(region, bucketId),
+    }));
   }
 
   #membersBefore(region: ReplicaRegion, bucketId: number): readonly NodeId[] {
     const bucket = this.#buckets.get(bucketId);
-    return bucket === undefined ? [] : replicasIn(region, bucket, this.#counts).before;
+    return bucket === undefined ? [] : getRegionReplicas(region, bucket, this.#counts).before;
   }
 
   /** Returns the slots for which this node can answer alone, or undefined if there are none. */
-  slotsAnswered(region: number, bucketId: number): SlotSet | undefined {
+  getServedSlots(region: number, bucketId: number): SlotSet | undefined {
     const found = this.#regions.all.find(({ id }) => id === region);
     if (found === undefined) return undefined;
     const known = this.#use(found);
@@ -170,7 +178,7 @@ export class ReplicaSets {
     if (bucket === undefined) return [];
     return this.#regions.all.filter((region) => {
       if (region.ranges.length === 0 || !region.members.includes(this.#self)) return false;
-      const { now, before } = replicasIn(region, bucket, this.#counts);
+      const { now, before } = getRegionReplicas(region, bucket, this.#counts);
       return now.includes(this.#self) && !before.includes(this.#self);
     });
   }
@@ -185,7 +193,7 @@ export class ReplicaSets {
       const region = regions.at(slot);
       const bucket = buckets.get(bucketId);
       if (region === undefined || bucket === undefined) return undefined;
-      const { now, before } = replicasIn(region, bucket, counts);
+      const { now, before } = getRegionReplicas(region, bucket, counts);
       if (before.includes(this.#self)) return 0;
       return now.includes(this.#self) ? region.begun : undefined;
     };
@@ -206,17 +214,24 @@ export class ReplicaSets {
     let isChanging = false;
     for (const bucket of this.#buckets.values()) {
       if (bucket.quorum === undefined) continue;
-      const replicas = replicasIn(region, bucket, this.#counts);
+      const replicas = getRegionReplicas(region, bucket, this.#counts);
       const all = [...new Set([...replicas.now, ...replicas.before])];
-      isChanging ||= !areSame(replicas.now, replicas.before);
+      isChanging ||= !areSameNodeSets(replicas.now, replicas.before);
       const { r, w } = replicas.former ?? bucket.quorum;
       const { eviction = 'noeviction', maxIdleMs = 0 } = bucket.retention ?? {};
       const evicts = eviction !== 'noeviction' || maxIdleMs > 0;
-      buckets.set(bucket.id, { all, before: replicas.before, r, w, evicts, fills: mustFill(replicas) });
+      buckets.set(bucket.id, {
+        all,
+        before: replicas.before,
+        r,
+        w,
+        evicts,
+        fills: listNodesToFill(replicas),
+      });
     }
     if (!isChanging && sameSlots?.changing === undefined && sameSlots?.members.join() === members.join())
       return sameSlots;
-    const group = { group: id, members, slots: sameSlots?.slots ?? slotsOf(region) };
+    const group = { group: id, members, slots: sameSlots?.slots ?? listSlots(region) };
     if (!isChanging) return group;
     return {
       ...group,
@@ -236,7 +251,7 @@ function haveSameSlots({ ranges }: ReplicaRegion, { ranges: others }: ReplicaReg
   );
 }
 
-function slotsOf({ ranges }: ReplicaRegion): number[] {
+function listSlots({ ranges }: ReplicaRegion): number[] {
   const slots: number[] = [];
   for (const [first, last] of ranges) for (let slot = first; slot <= last; slot++) slots.push(slot);
   return slots;

@@ -13,13 +13,13 @@ import type { RemovalReason } from '../../store/quorum/bucket-bounds.js';
 
 const IDLE = 1;
 const EVICTED = 2;
-const NO_ROOM = 3;
+const NO_SPACE = 3;
 const USED = 4;
 
 const CODE_OF_REASON: Readonly<Record<RemovalReason, number>> = {
   idle: IDLE,
   evicted: EVICTED,
-  'no-room': NO_ROOM,
+  'no-room': NO_SPACE,
 };
 
 export function encodeRemoval(
@@ -42,30 +42,30 @@ export function encodeUse(writer: ByteWriter, bucketId: number, key: Buffer, fre
   writer.u8(frequency);
 }
 
-export interface RetentionNewsHandler {
+export interface RetentionNotificationHandler {
   removed(bucketId: number, reason: RemovalReason, key: Buffer, version: number): void;
   used(bucketId: number, key: Buffer, frequency: number): void;
 }
 
 /** Throws `DecodeError` for malformed bytes, after the notifications before them were handled. Keys are views of the body. */
-export function decodeRetentionNews(body: Buffer, handler: RetentionNewsHandler): void {
+export function decodeRetentionNotifications(body: Buffer, handler: RetentionNotificationHandler): void {
   const reader = new ByteReader(body);
   while (reader.remainingBytes > 0) {
     const what = reader.u8();
     const bucketId = reader.varint();
     const key = reader.bytes();
     if (what === USED) handler.used(bucketId, key, reader.u8());
-    else handler.removed(bucketId, reasonOf(what), key, reader.varint());
+    else handler.removed(bucketId, toRemovalReason(what), key, reader.varint());
   }
 }
 
-function reasonOf(what: number): RemovalReason {
+function toRemovalReason(what: number): RemovalReason {
   switch (what) {
     case IDLE:
       return 'idle';
     case EVICTED:
       return 'evicted';
-    case NO_ROOM:
+    case NO_SPACE:
       return 'no-room';
     default:
       throw new DecodeError(`unknown notification kind ${what}`);

@@ -8,14 +8,14 @@
  * Tombstones are included, since another replica may still have what was deleted.
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
-import { firstTokenOfSlot } from '../../base/slots.js';
+import { slotToFirstKeyHash } from '../../base/slots.js';
 import type { EngineRecord } from '../../engine/record.js';
-import { bitOf, SELF } from '../../protocol/quorum/replica-parts.js';
+import { SELF, toMemberBit } from '../../protocol/quorum/replica-parts.js';
 import { isDead, type ReplicaSet } from '../../protocol/quorum/types.js';
 import type { RepairContents } from '../../store/quorum/repair-contents.js';
 
 /** No further slot is read once a response has grown past this size. */
-const ANSWER_BYTES = 256 * 1024;
+const MAX_RESPONSE_BYTES = 256 * 1024;
 
 export function readHeldSlots(
   contents: RepairContents,
@@ -25,13 +25,13 @@ export function readHeldSlots(
 ): Buffer {
   const records = new ByteWriter(4096);
   let slot = firstSlot;
-  for (; slot < endSlot && records.lengthBytes < ANSWER_BYTES; slot++) {
+  for (; slot < endSlot && records.lengthBytes < MAX_RESPONSE_BYTES; slot++) {
     if (contents.keyCountInSlot(bucketId, slot) === 0) continue;
     contents.scanRange(
       bucketId,
-      firstTokenOfSlot(slot),
-      firstTokenOfSlot(slot + 1),
-      (_token, key, record) => {
+      slotToFirstKeyHash(slot),
+      slotToFirstKeyHash(slot + 1),
+      (_keyHash, key, record) => {
         records.varint(slot);
         records.bytes(key);
         records.bytes(record.value);
@@ -41,24 +41,24 @@ export function readHeldSlots(
       },
     );
   }
-  const answer = new ByteWriter(records.lengthBytes + 8);
-  answer.varint(slot);
-  answer.raw(records.view());
-  return answer.take();
+  const response = new ByteWriter(records.lengthBytes + 8);
+  response.varint(slot);
+  response.raw(records.view());
+  return response.take();
 }
 
-/** Returns whether the replicas that have `answered` are certain to include one of the `w` that acknowledged any write. */
+/** Returns whether the replicas that have `responders` are certain to include one of the `w` that acknowledged any write. */
 export function haveEveryWrite(
   { members, others, includesSelf, parts }: ReplicaSet,
-  answered: ReadonlySet<string>,
+  responders: ReadonlySet<string>,
   w: number,
 ): boolean {
   const enough = (count: number, size: number, needed: number): boolean =>
     count >= size - Math.min(size, needed) + 1;
-  if (parts === undefined) return enough(answered.size, members.length, w);
+  if (parts === undefined) return enough(responders.size, members.length, w);
   let bits = 0;
-  for (const [index, other] of others.entries()) if (answered.has(other)) bits |= bitOf(index);
-  if (includesSelf && members.some((id) => !others.includes(id) && answered.has(id))) bits |= SELF;
+  for (const [index, other] of others.entries()) if (responders.has(other)) bits |= toMemberBit(index);
+  if (includesSelf && members.some((id) => !others.includes(id) && responders.has(id))) bits |= SELF;
   return parts.every((part) => {
     let count = 0;
     for (let left = bits & part.members; left !== 0; left &= left - 1) count++;
@@ -73,8 +73,12 @@ export interface MergedSlots {
 }
 
 /** Returns the newest record of each live key, in the slots that all responses cover. */
-export function mergeAnswers(answers: readonly Buffer[], flushedThrough: number, nowMs: number): MergedSlots {
-  const readers = answers.map((answer) => new ByteReader(answer));
+export function mergeResponses(
+  responses: readonly Buffer[],
+  flushedThrough: number,
+  nowMs: number,
+): MergedSlots {
+  const readers = responses.map((response) => new ByteReader(response));
   const nextSlot = Math.min(...readers.map((reader) => reader.varint()));
   const newest = new Map<string, EngineRecord & { readonly key: Buffer }>();
   for (const reader of readers)

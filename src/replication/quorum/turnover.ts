@@ -38,7 +38,7 @@ const SLOTS_PER_TICK = 512;
 /** A report that group 0 has not accepted is repeated after this time. */
 const REPORT_AGAIN_MS = 1000;
 
-export interface TurnoverOptions {
+export interface ReplicaTransitionOptions {
   readonly self: NodeId;
   readonly store: QuorumStore;
   readonly journal: Pick<Journal, 'appendRenewal' | 'writeBackSoon'>;
@@ -74,9 +74,9 @@ export const renewal: Codec<Renewal> = record({
   slots: restOf(record({ bucketId: varint, ranges: listOf(pair(slot, slot)) })),
 });
 
-export class Turnover {
+export class ReplicaTransition {
   readonly refill: Refill;
-  readonly #options: TurnoverOptions;
+  readonly #options: ReplicaTransitionOptions;
   #map: ClusterMap | undefined;
   /** The latest report, once its records are in a checkpoint; undefined while it waits for one. */
   #stored: FilledReport | undefined;
@@ -86,7 +86,7 @@ export class Turnover {
   /** Where the search for records to drop continues. */
   #position = 0;
 
-  constructor(options: TurnoverOptions) {
+  constructor(options: ReplicaTransitionOptions) {
     this.#options = options;
     this.refill = new Refill({
       self: options.self,
@@ -175,10 +175,10 @@ export class Turnover {
     // After separate maps were merged, a change may start again that this node has already reported as finished, and other nodes
     // may have more records by now.
     const lacking = [...(this.#stored.lacking ?? []), ...this.refill.lacking()];
-    const told = { since: this.#stored.since, ...(lacking.length > 0 ? { lacking } : {}) };
-    if (!isAwaited(this.#map, self, told)) return;
+    const reported = { since: this.#stored.since, ...(lacking.length > 0 ? { lacking } : {}) };
+    if (!isAwaited(this.#map, self, reported)) return;
     this.#isReporting = true;
-    report(told, () => {
+    report(reported, () => {
       this.#isReporting = false;
     });
   }
@@ -187,7 +187,7 @@ export class Turnover {
   #dropOthers(): void {
     const { store, sets, isBehind, handOver } = this.#options;
     if (this.#map?.replicas === undefined || isBehind()) return;
-    for (let looked = 0; looked < SLOTS_PER_TICK; looked++) {
+    for (let scanned = 0; scanned < SLOTS_PER_TICK; scanned++) {
       const slot = this.#position;
       this.#position = (slot + 1) % SLOT_COUNT;
       for (const id of store.buckets.keys()) {

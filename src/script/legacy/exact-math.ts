@@ -16,7 +16,7 @@ const PI_BITS = 1300n;
 /** A finite number, as `mantissa * 2 ** exponent`. */
 function parts(value: number): readonly [mantissa: bigint, exponent: number] {
   if (value === 0) return [0n, 0];
-  let exponent = Math.max(-1074, exponentOf(value) - 52);
+  let exponent = Math.max(-1074, getExponent(value) - 52);
   let mantissa = scale(value, -exponent);
   while (!Number.isInteger(mantissa)) {
     exponent--;
@@ -25,7 +25,7 @@ function parts(value: number): readonly [mantissa: bigint, exponent: number] {
   return [BigInt(mantissa), exponent];
 }
 
-function exponentOf(value: number): number {
+function getExponent(value: number): number {
   const view = new DataView(new ArrayBuffer(8));
   view.setFloat64(0, value);
   return ((view.getUint16(0) >>> 4) & 0x7ff) - 1023;
@@ -121,11 +121,11 @@ export function pow(base: number, exponent: number): number {
   const isWhole = Number.isInteger(exponent);
   if (base < 0 && !isWhole) return Number.NaN;
   const isNegative = base < 0 && Math.abs(exponent % 2) === 1;
-  const result = size === 1 ? 1 : powerOf(size, exponent);
+  const result = size === 1 ? 1 : computePower(size, exponent);
   return isNegative ? -result : result;
 }
 
-function powerOf(base: number, exponent: number): number {
+function computePower(base: number, exponent: number): number {
   const [mantissa, shift] = parts(exponent);
   const product = logarithm(base) * mantissa;
   const power = shift >= 0 ? product << BigInt(shift) : product >> BigInt(-shift);

@@ -13,19 +13,19 @@ export function wrongType(
   return machine.argumentError(position, `${expected} expected, got ${got}`);
 }
 
-export function anyOf(machine: Machine, args: readonly LuaValue[], position: number): LuaValue {
+export function checkAny(machine: Machine, args: readonly LuaValue[], position: number): LuaValue {
   if (position > args.length) throw machine.argumentError(position, 'value expected');
   return args[position - 1];
 }
 
-export function tableOf(machine: Machine, args: readonly LuaValue[], position: number): LuaTable {
+export function checkTable(machine: Machine, args: readonly LuaValue[], position: number): LuaTable {
   const value = args[position - 1];
   if (value instanceof LuaTable) return value;
   throw wrongType(machine, args, position, 'table');
 }
 
 /** Returns a string argument whose bytes the caller is about to read. */
-export function textOf(machine: Machine, args: readonly LuaValue[], position: number): string {
+export function checkText(machine: Machine, args: readonly LuaValue[], position: number): string {
   const text = checkString(machine, args, position);
   machine.flatten(text);
   return text;
@@ -37,7 +37,7 @@ export function checkString(machine: Machine, args: readonly LuaValue[], positio
   return text;
 }
 
-export function numberOf(
+export function checkNumber(
   machine: Machine,
   args: readonly LuaValue[],
   position: number,
@@ -51,18 +51,21 @@ export function numberOf(
 }
 
 /** Returns an integer argument, truncated as by a C cast. */
-export function integerOf(
+export function checkInteger(
   machine: Machine,
   args: readonly LuaValue[],
   position: number,
   fallback?: number,
 ): number {
-  const number = Math.trunc(numberOf(machine, args, position, fallback));
+  const number = Math.trunc(checkNumber(machine, args, position, fallback));
   return Number.isFinite(number) ? number + 0 : -(2 ** 63);
 }
 
 /** Adds functions to a table of the library. */
-export function fill(table: LuaTable, functions: Readonly<Record<string, LuaFunction>>): LuaTable {
+export function registerFunctions(
+  table: LuaTable,
+  functions: Readonly<Record<string, LuaFunction>>,
+): LuaTable {
   for (const [name, value] of Object.entries(functions)) table.set(name, value);
   return table;
 }

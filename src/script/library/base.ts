@@ -6,7 +6,15 @@ import type { Machine } from '../machine.js';
 import { LuaSyntaxError } from '../parse.js';
 import { LuaTable } from '../table.js';
 import { first, isTruthy, LuaError, type LuaResult, type LuaValue, NOTHING, typeName } from '../values.js';
-import { anyOf, fill, integerOf, numberOf, tableOf, textOf, wrongType } from './arguments.js';
+import {
+  checkAny,
+  checkInteger,
+  checkNumber,
+  checkTable,
+  checkText,
+  registerFunctions,
+  wrongType,
+} from './arguments.js';
 
 /** What scripts get in place of the memory in use, which differs between replicas. */
 const COLLECTED_KB = 64;
@@ -15,7 +23,7 @@ const STEPS_TO_COMPILE = 64;
 
 export function addBase(machine: Machine): void {
   const next = (...args: LuaValue[]): LuaResult => {
-    const pair = tableOf(machine, args, 1).next(args[1]);
+    const pair = checkTable(machine, args, 1).next(args[1]);
     if (pair === null) throw machine.error("invalid key to 'next'");
     return pair;
   };
@@ -30,17 +38,17 @@ export function addBase(machine: Machine): void {
     if (source.length > LIMITS.maxLoadedChunkBytes) return [undefined, `${name}: chunk is too long`];
     const level = machine.clusterLevel;
     try {
-      return machine.addChunk((firstPlace) => compile(source, machine, { name, firstPlace, level })).main;
+      return machine.addChunk((firstSite) => compile(source, machine, { name, firstSite, level })).main;
     } catch (error) {
       if (error instanceof LuaSyntaxError) return [undefined, error.message];
       throw error;
     }
   };
-  fill(machine.globals, {
+  registerFunctions(machine.globals, {
     assert: (...args) => {
-      if (isTruthy(anyOf(machine, args, 1))) return args;
+      if (isTruthy(checkAny(machine, args, 1))) return args;
       throw machine.error(
-        args[1] === undefined ? 'assertion failed!' : machine.toCString(textOf(machine, args, 2)),
+        args[1] === undefined ? 'assertion failed!' : machine.toCString(checkText(machine, args, 2)),
       );
     },
     collectgarbage: (option) => (option === 'count' ? COLLECTED_KB : 0),
@@ -52,10 +60,10 @@ export function addBase(machine: Machine): void {
     },
     gcinfo: () => COLLECTED_KB,
     getmetatable: (...args) => {
-      const metatable = machine.metatableOf(anyOf(machine, args, 1));
+      const metatable = machine.getMetatable(checkAny(machine, args, 1));
       return metatable?.get('__metatable') ?? metatable;
     },
-    ipairs: (...args) => [nextIndex, tableOf(machine, args, 1), 0],
+    ipairs: (...args) => [nextIndex, checkTable(machine, args, 1), 0],
     load: (read, name) => {
       let source = '';
       for (;;) {
@@ -68,13 +76,13 @@ export function addBase(machine: Machine): void {
       return load(source, chunkName(machine, machine.toText(name) ?? '=(load)'));
     },
     loadstring: (...args) => {
-      const source = textOf(machine, args, 1);
+      const source = checkText(machine, args, 1);
       return load(source, chunkName(machine, machine.toText(args[1]) ?? source));
     },
     next,
-    pairs: (...args) => [next, tableOf(machine, args, 1), undefined],
+    pairs: (...args) => [next, checkTable(machine, args, 1), undefined],
     pcall: (...args) => {
-      const called = anyOf(machine, args, 1);
+      const called = checkAny(machine, args, 1);
       return machine.protect(
         () => [true, ...machine.values(machine.call(called, args.slice(1)))],
         // As in Redis, the error of a command is caught as its message text.
@@ -85,27 +93,27 @@ export function addBase(machine: Machine): void {
       );
     },
     rawequal: (...args) => {
-      if (machine.clusterLevel >= 2) anyOf(machine, args, Math.min(2, args.length + 1));
+      if (machine.clusterLevel >= 2) checkAny(machine, args, Math.min(2, args.length + 1));
       return machine.rawEquals(args[0], args[1]);
     },
     rawget: (...args) =>
-      tableOf(machine, args, 1).get(machine.clusterLevel >= 2 ? anyOf(machine, args, 2) : args[1]),
+      checkTable(machine, args, 1).get(machine.clusterLevel >= 2 ? checkAny(machine, args, 2) : args[1]),
     rawset: (...args) => {
-      const table = tableOf(machine, args, 1);
-      anyOf(machine, args, 2);
-      anyOf(machine, args, 3);
+      const table = checkTable(machine, args, 1);
+      checkAny(machine, args, 2);
+      checkAny(machine, args, 3);
       machine.rawSet(table, args[1], args[2]);
       return table;
     },
     select: (...args) => {
       if (args[0] === '#') return args.length - 1;
-      const position = integerOf(machine, args, 1);
+      const position = checkInteger(machine, args, 1);
       if (position < 0 ? -position >= args.length : position === 0)
         throw machine.argumentError(1, 'index out of range');
       return position < 0 ? args.slice(position) : args.slice(position);
     },
     setmetatable: (...args) => {
-      const table = tableOf(machine, args, 1);
+      const table = checkTable(machine, args, 1);
       const metatable = args[1];
       if (args.length < 2 || !(metatable === undefined || metatable instanceof LuaTable))
         throw machine.argumentError(2, 'nil or table expected');
@@ -116,19 +124,19 @@ export function addBase(machine: Machine): void {
       return table;
     },
     tonumber: (...args) => {
-      const base = integerOf(machine, args, 2, 10);
-      if (base === 10) return machine.toNumber(anyOf(machine, args, 1));
-      const text = textOf(machine, args, 1);
+      const base = checkInteger(machine, args, 2, 10);
+      if (base === 10) return machine.toNumber(checkAny(machine, args, 1));
+      const text = checkText(machine, args, 1);
       if (base < 2 || base > 36) throw machine.argumentError(2, 'base out of range');
       machine.work(4 * text.length);
       return parseWhole(machine.toCString(text), base);
     },
-    tostring: (...args) => machine.describe(anyOf(machine, args, 1)),
-    type: (...args) => typeName(anyOf(machine, args, 1)),
+    tostring: (...args) => machine.describe(checkAny(machine, args, 1)),
+    type: (...args) => typeName(checkAny(machine, args, 1)),
     unpack: (...args) => {
-      const table = tableOf(machine, args, 1);
-      const from = integerOf(machine, args, 2, 1);
-      const toNumber = machine.clusterLevel >= 2 ? integerOf : numberOf;
+      const table = checkTable(machine, args, 1);
+      const from = checkInteger(machine, args, 2, 1);
+      const toNumber = machine.clusterLevel >= 2 ? checkInteger : checkNumber;
       const to = args[2] === undefined ? table.length() : toNumber(machine, args, 3);
       if (from > to) return NOTHING;
       if (to - from >= machine.maxResults) throw machine.error('too many results to unpack');

@@ -2,7 +2,7 @@
 import type { Machine } from '../machine.js';
 import { LuaTable } from '../table.js';
 import type { LuaFunction, LuaValue } from '../values.js';
-import { fill, numberOf } from './arguments.js';
+import { checkNumber, registerFunctions } from './arguments.js';
 
 /** Converts a number as the library does: rounds half to even, then truncates to 32 bits. */
 function toBits(value: number): number {
@@ -13,25 +13,26 @@ function toBits(value: number): number {
 }
 
 export function addBit(machine: Machine): void {
-  const bitsOf = (args: readonly LuaValue[], position: number): number =>
-    toBits(numberOf(machine, args, position));
+  const checkBits = (args: readonly LuaValue[], position: number): number =>
+    toBits(checkNumber(machine, args, position));
   const folded = (apply: (left: number, right: number) => number): LuaFunction => {
     return (...args) => {
-      let bits = bitsOf(args, 1);
-      for (let position = 2; position <= args.length; position++) bits = apply(bits, bitsOf(args, position));
+      let bits = checkBits(args, 1);
+      for (let position = 2; position <= args.length; position++)
+        bits = apply(bits, checkBits(args, position));
       return bits;
     };
   };
   const shifted = (apply: (bits: number, count: number) => number): LuaFunction => {
-    return (...args) => apply(bitsOf(args, 1), bitsOf(args, 2) & 31) | 0;
+    return (...args) => apply(checkBits(args, 1), checkBits(args, 2) & 31) | 0;
   };
-  const library = fill(new LuaTable(), {
+  const library = registerFunctions(new LuaTable(), {
     arshift: shifted((bits, count) => bits >> count),
     band: folded((left, right) => left & right),
-    bnot: (...args) => ~bitsOf(args, 1),
+    bnot: (...args) => ~checkBits(args, 1),
     bor: folded((left, right) => left | right),
     bswap: (...args) => {
-      const bits = bitsOf(args, 1);
+      const bits = checkBits(args, 1);
       return (bits << 24) | ((bits & 0xff00) << 8) | ((bits >>> 8) & 0xff00) | (bits >>> 24);
     },
     bxor: folded((left, right) => left ^ right),
@@ -39,11 +40,11 @@ export function addBit(machine: Machine): void {
     rol: shifted((bits, count) => (bits << count) | (bits >>> ((32 - count) & 31))),
     ror: shifted((bits, count) => (bits >>> count) | (bits << ((32 - count) & 31))),
     rshift: shifted((bits, count) => bits >>> count),
-    tobit: (...args) => bitsOf(args, 1),
+    tobit: (...args) => checkBits(args, 1),
     tohex: (...args) => {
       const isDefault = machine.clusterLevel >= 2 ? args.length < 2 : args[1] === undefined;
-      const digits = isDefault ? 8 : bitsOf(args, 2);
-      const text = (bitsOf(args, 1) >>> 0)
+      const digits = isDefault ? 8 : checkBits(args, 2);
+      const text = (checkBits(args, 1) >>> 0)
         .toString(16)
         .padStart(8, '0')
         .slice(-Math.min(8, Math.abs(digits)) || 8);

@@ -1,8 +1,8 @@
 /** `string.format`: the directives of C that Lua 5.1 has. */
 import type { Machine } from '../machine.js';
-import { decimal, general, scientific, unusualText } from '../number-text.js';
+import { formatDecimal, formatGeneral, formatNonFinite, formatScientific } from '../number-text.js';
 import type { LuaValue } from '../values.js';
-import { numberOf, textOf } from './arguments.js';
+import { checkNumber, checkText } from './arguments.js';
 import { ByteReplacer } from './string-builder.js';
 
 interface Directive {
@@ -21,7 +21,7 @@ const QUOTING = new ByteReplacer(/["\\\n\r\0]/, (character) =>
 );
 
 export function format(machine: Machine, args: readonly LuaValue[]): string {
-  const template = textOf(machine, args, 1);
+  const template = checkText(machine, args, 1);
   machine.spendBytes(template.length);
   let text = '';
   let position = 1;
@@ -62,25 +62,27 @@ function print(machine: Machine, args: readonly LuaValue[], position: number, di
   const { letter, precision } = directive;
   switch (letter) {
     case 'c':
-      return machine.toCString(pad(String.fromCharCode(numberOf(machine, args, position) & 255), directive));
+      return machine.toCString(
+        pad(String.fromCharCode(checkNumber(machine, args, position) & 255), directive),
+      );
     case 'd':
     case 'i':
-      return whole(toLong(numberOf(machine, args, position)), directive);
+      return whole(toLong(checkNumber(machine, args, position)), directive);
     case 'o':
     case 'u':
     case 'x':
     case 'X':
-      return unsigned(toUnsigned(numberOf(machine, args, position)), directive);
+      return unsigned(toUnsigned(checkNumber(machine, args, position)), directive);
     case 'e':
     case 'E':
     case 'f':
     case 'g':
     case 'G':
-      return fraction(numberOf(machine, args, position), directive);
+      return fraction(checkNumber(machine, args, position), directive);
     case 'q':
-      return `"${QUOTING.apply(machine, textOf(machine, args, position))}"`;
+      return `"${QUOTING.apply(machine, checkText(machine, args, position))}"`;
     case 's': {
-      const text = machine.toText(args[position - 1]) ?? textOf(machine, args, position);
+      const text = machine.toText(args[position - 1]) ?? checkText(machine, args, position);
       if (precision === undefined && text.length >= COPIED_LENGTH) return text;
       machine.flatten(text);
       const [ended = ''] = text.slice(0, COPIED_LENGTH).split('\0', 1);
@@ -113,26 +115,26 @@ function padNumber(sign: string, digits: string, directive: Directive, mayFill: 
   return sign + digits.padStart(width - sign.length, '0');
 }
 
-function signOf(isNegative: boolean, flags: string): string {
+function formatSign(isNegative: boolean, flags: string): string {
   if (isNegative) return '-';
   return flags.includes('+') ? '+' : flags.includes(' ') ? ' ' : '';
 }
 
-function digitsOf(text: string, precision: number | undefined): string {
+function padDigits(text: string, precision: number | undefined): string {
   return precision === 0 && text === '0' ? '' : text.padStart(precision ?? 0, '0');
 }
 
 function whole(value: bigint, directive: Directive): string {
   const { flags, precision } = directive;
-  const digits = digitsOf(String(value < 0n ? -value : value), precision);
-  return padNumber(signOf(value < 0n, flags), digits, directive, precision === undefined);
+  const digits = padDigits(String(value < 0n ? -value : value), precision);
+  return padNumber(formatSign(value < 0n, flags), digits, directive, precision === undefined);
 }
 
 const BASES: Readonly<Record<string, number>> = { o: 8, u: 10, x: 16, X: 16 };
 
 function unsigned(value: bigint, directive: Directive): string {
   const { flags, letter, precision } = directive;
-  let digits = digitsOf(value.toString(BASES[letter]), precision);
+  let digits = padDigits(value.toString(BASES[letter]), precision);
   const isMarked = flags.includes('#');
   if (isMarked && letter === 'o' && !digits.startsWith('0')) digits = `0${digits}`;
   const prefix = isMarked && letter.toLowerCase() === 'x' && value !== 0n ? '0x' : '';
@@ -143,11 +145,11 @@ function unsigned(value: bigint, directive: Directive): string {
 function fraction(value: number, directive: Directive): string {
   const { flags, letter, precision = 6 } = directive;
   const isNegative = value < 0 || Object.is(value, -0) || Number.isNaN(value);
-  const unusual = unusualText(value)?.replace('-', '');
+  const unusual = formatNonFinite(value)?.replace('-', '');
   const size = Math.abs(value);
   const keeps = flags.includes('#');
-  const print = { e: scientific, f: decimal, g: general }[letter.toLowerCase()]!;
+  const print = { e: formatScientific, f: formatDecimal, g: formatGeneral }[letter.toLowerCase()]!;
   const digits = unusual ?? print(size, precision, keeps);
-  const text = padNumber(signOf(isNegative, flags), digits, directive, unusual === undefined);
+  const text = padNumber(formatSign(isNegative, flags), digits, directive, unusual === undefined);
   return letter === letter.toUpperCase() ? text.toUpperCase() : text;
 }

@@ -1,6 +1,6 @@
 /** `cjson.encode`: a table with keys 1 to n is an array, an empty one an object, as in lua-cjson. */
 import type { Machine } from '../machine.js';
-import { numberText } from '../number-text.js';
+import { formatNumber } from '../number-text.js';
 import { LuaPointer } from '../pointer.js';
 import type { LuaTable } from '../table.js';
 import { type LuaValue, typeName } from '../values.js';
@@ -78,7 +78,7 @@ export class JsonEncoder {
       if (this.#settings.invalidNumbers === 'null') return 'null';
       throw this.#refused(value, 'must not be NaN or Inf');
     }
-    return numberText(value, this.#settings.precision);
+    return formatNumber(value, this.#settings.precision);
   }
 
   #table(table: LuaTable, depth: number): string {

@@ -3,7 +3,7 @@ import type { Machine } from '../machine.js';
 import { NULL_POINTER } from '../pointer.js';
 import { LuaTable } from '../table.js';
 import { isTruthy, type LuaFunction } from '../values.js';
-import { fill, integerOf, textOf } from './arguments.js';
+import { checkInteger, checkText, registerFunctions } from './arguments.js';
 import { JsonDecoder } from './json-decode.js';
 import { JsonEncoder, type JsonSettings } from './json-encode.js';
 
@@ -29,7 +29,7 @@ export function createJson(machine: Machine, settings: JsonSettings, level: numb
   const option = (name: 'encodeDepth' | 'decodeDepth' | 'precision', most: number): LuaFunction => {
     return (...args) => {
       if (args[0] !== undefined) {
-        const value = integerOf(machine, args, 1);
+        const value = checkInteger(machine, args, 1);
         if (value < 1 || value > most)
           throw machine.argumentError(1, `expected integer between 1 and ${most}`);
         settings[name] = value;
@@ -37,10 +37,10 @@ export function createJson(machine: Machine, settings: JsonSettings, level: numb
       return settings[name];
     };
   };
-  const library = fill(new LuaTable(), {
+  const library = registerFunctions(new LuaTable(), {
     decode: (...args) => {
       oneArgument(args.length);
-      return new JsonDecoder(machine, textOf(machine, args, 1), settings.decodeDepth).decode();
+      return new JsonDecoder(machine, checkText(machine, args, 1), settings.decodeDepth).decode();
     },
     decode_invalid_numbers: () => true,
     decode_max_depth: option('decodeDepth', MAX_DEPTH),
@@ -58,8 +58,8 @@ export function createJson(machine: Machine, settings: JsonSettings, level: numb
     encode_number_precision: option('precision', 14),
     encode_sparse_array: (...args) => {
       if (args[0] !== undefined) settings.sparseAsObject = isTruthy(args[0]);
-      settings.sparseRatio = integerOf(machine, args, 2, settings.sparseRatio);
-      settings.sparseSafe = integerOf(machine, args, 3, settings.sparseSafe);
+      settings.sparseRatio = checkInteger(machine, args, 2, settings.sparseRatio);
+      settings.sparseSafe = checkInteger(machine, args, 3, settings.sparseSafe);
       return [settings.sparseAsObject, settings.sparseRatio, settings.sparseSafe];
     },
   });

@@ -7,7 +7,7 @@ import type { Machine } from '../machine.js';
 import { scale } from '../scale.js';
 import { LuaTable } from '../table.js';
 import { type LuaFunction, NOTHING } from '../values.js';
-import { fill, integerOf, numberOf } from './arguments.js';
+import { checkInteger, checkNumber, registerFunctions } from './arguments.js';
 
 /** The steps charged for a function of `legacy/exact-math.ts`. */
 const EXACT_STEPS = 2_000;
@@ -33,11 +33,11 @@ export class RandomNumbers {
 
 export function addMath(machine: Machine, random: RandomNumbers): void {
   const plain = (apply: (value: number) => number): LuaFunction => {
-    return (...args) => apply(numberOf(machine, args, 1));
+    return (...args) => apply(checkNumber(machine, args, 1));
   };
   const computed = (exactly: (value: number) => number, natively: (value: number) => number): LuaFunction => {
     return (...args) => {
-      const value = numberOf(machine, args, 1);
+      const value = checkNumber(machine, args, 1);
       if (machine.isTimed) return natively(value);
       machine.spend(EXACT_STEPS);
       return exactly(value);
@@ -49,16 +49,16 @@ export function addMath(machine: Machine, random: RandomNumbers): void {
     if (exponent !== 2) machine.spend(EXACT_STEPS);
     return exact.pow(base, exponent);
   };
-  const fmod: LuaFunction = (...args) => numberOf(machine, args, 1) % numberOf(machine, args, 2);
-  const library = fill(new LuaTable(), {
+  const fmod: LuaFunction = (...args) => checkNumber(machine, args, 1) % checkNumber(machine, args, 2);
+  const library = registerFunctions(new LuaTable(), {
     abs: plain(Math.abs),
     acos: computed(exact.acos, Math.acos),
     asin: computed(exact.asin, Math.asin),
     atan: computed(exact.atan, Math.atan),
     atan2: (...args) => {
-      if (machine.isTimed) return Math.atan2(numberOf(machine, args, 1), numberOf(machine, args, 2));
+      if (machine.isTimed) return Math.atan2(checkNumber(machine, args, 1), checkNumber(machine, args, 2));
       machine.spend(EXACT_STEPS);
-      return exact.atan2(numberOf(machine, args, 1), numberOf(machine, args, 2));
+      return exact.atan2(checkNumber(machine, args, 1), checkNumber(machine, args, 2));
     },
     ceil: plain(Math.ceil),
     cos: computed(exact.cos, Math.cos),
@@ -68,7 +68,7 @@ export function addMath(machine: Machine, random: RandomNumbers): void {
     floor: plain(Math.floor),
     fmod,
     frexp: (...args) => {
-      const value = numberOf(machine, args, 1);
+      const value = checkNumber(machine, args, 1);
       if (value === 0 || !Number.isFinite(value)) return [value, 0];
       let exponent = 0;
       let mantissa = value;
@@ -77,43 +77,43 @@ export function addMath(machine: Machine, random: RandomNumbers): void {
       return [mantissa, exponent];
     },
     ldexp: (...args) => {
-      const exponent = Math.max(-4000, Math.min(4000, integerOf(machine, args, 2)));
-      return scale(numberOf(machine, args, 1), exponent);
+      const exponent = Math.max(-4000, Math.min(4000, checkInteger(machine, args, 2)));
+      return scale(checkNumber(machine, args, 1), exponent);
     },
     log: computed(exact.log, Math.log),
     log10: computed(exact.log10, Math.log10),
     max: (...args) =>
       args.reduce<number>(
-        (most, _, i) => Math.max(most, numberOf(machine, args, i + 1)),
-        numberOf(machine, args, 1),
+        (most, _, i) => Math.max(most, checkNumber(machine, args, i + 1)),
+        checkNumber(machine, args, 1),
       ),
     min: (...args) =>
       args.reduce<number>(
-        (least, _, i) => Math.min(least, numberOf(machine, args, i + 1)),
-        numberOf(machine, args, 1),
+        (least, _, i) => Math.min(least, checkNumber(machine, args, i + 1)),
+        checkNumber(machine, args, 1),
       ),
     mod: fmod,
     modf: (...args) => {
-      const value = numberOf(machine, args, 1);
+      const value = checkNumber(machine, args, 1);
       const whole = Math.trunc(value);
       const fraction = Number.isFinite(value) ? value - whole : 0;
       // In C a zero fraction has the sign of the number.
       const isNegative = value < 0 || Object.is(value, -0);
       return [whole, machine.clusterLevel >= 2 && fraction === 0 && isNegative ? -0 : fraction];
     },
-    pow: (...args) => machine.raise(numberOf(machine, args, 1), numberOf(machine, args, 2)),
+    pow: (...args) => machine.raise(checkNumber(machine, args, 1), checkNumber(machine, args, 2)),
     rad: plain((value) => value * (Math.PI / 180)),
     random: (...args) => {
       const value = random.next();
       if (args.length === 0) return value;
       if (args.length > 2) throw machine.error('wrong number of arguments');
-      const lowest = args.length === 1 ? 1 : integerOf(machine, args, 1);
-      const highest = integerOf(machine, args, args.length);
+      const lowest = args.length === 1 ? 1 : checkInteger(machine, args, 1);
+      const highest = checkInteger(machine, args, args.length);
       if (lowest > highest) throw machine.argumentError(args.length, 'interval is empty');
       return Math.floor(value * (highest - lowest + 1)) + lowest;
     },
     randomseed: (...args) => {
-      random.seed(integerOf(machine, args, 1));
+      random.seed(checkInteger(machine, args, 1));
       return NOTHING;
     },
     sin: computed(exact.sin, Math.sin),

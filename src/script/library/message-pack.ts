@@ -3,7 +3,7 @@ import type { Machine } from '../machine.js';
 import { LuaPointer } from '../pointer.js';
 import { LuaTable } from '../table.js';
 import type { LuaResult, LuaValue } from '../values.js';
-import { fill, integerOf, textOf } from './arguments.js';
+import { checkInteger, checkText, registerFunctions } from './arguments.js';
 import { floatBytes, integerBytes, readFloat, readInteger } from './bytes.js';
 
 /** Deeper tables are packed as nil, as in the library. */
@@ -195,17 +195,17 @@ export function addMessagePack(machine: Machine): void {
     while (unpacker.left > 0 && (limit === 0 || values.length < limit)) values.push(unpacker.value());
     return limit === 0 ? values : [unpacker.left === 0 ? -1 : unpacker.at, ...values];
   };
-  const library = fill(new LuaTable(), {
+  const library = registerFunctions(new LuaTable(), {
     pack: (...args) => {
       if (args.length === 0) throw machine.argumentError(0, 'MessagePack pack needs input.');
       let text = '';
       for (const value of args) text += pack(machine, value instanceof LuaPointer ? undefined : value, 0);
       return text;
     },
-    unpack: (...args) => unpack(textOf(machine, args, 1), 0, 0),
+    unpack: (...args) => unpack(checkText(machine, args, 1), 0, 0),
     unpack_limit: (...args) =>
-      unpack(textOf(machine, args, 1), integerOf(machine, args, 2), integerOf(machine, args, 3, 0)),
-    unpack_one: (...args) => unpack(textOf(machine, args, 1), 1, integerOf(machine, args, 2, 0)),
+      unpack(checkText(machine, args, 1), checkInteger(machine, args, 2), checkInteger(machine, args, 3, 0)),
+    unpack_one: (...args) => unpack(checkText(machine, args, 1), 1, checkInteger(machine, args, 2, 0)),
   });
   library.with('_NAME', 'cmsgpack').with('_VERSION', 'lua-cmsgpack 0.4.0');
   machine.globals.set('cmsgpack', library.lock());

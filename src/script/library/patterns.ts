@@ -9,7 +9,7 @@ const MAX_CAPTURES = 32;
 /** The maximum recursion depth of the matcher. */
 const MAX_DEPTH = 200;
 /** The number of examined characters that cost one step. */
-const LOOKS_PER_STEP = 4;
+const PROBES_PER_STEP = 4;
 
 const OPEN = -1;
 const POSITION = -2;
@@ -56,7 +56,7 @@ export class Matcher {
   readonly #end: number;
   #captures: { start: number; length: number }[] = [];
   #depth = 0;
-  #looks = 0;
+  #probes = 0;
 
   constructor(machine: Machine, text: string, pattern: string) {
     this.#machine = machine;
@@ -97,9 +97,9 @@ export class Matcher {
     return Array.from({ length: count }, (_, n) => this.capture(n, start, end));
   }
 
-  #look(): void {
-    this.#looks++;
-    if (this.#looks % LOOKS_PER_STEP === 0) this.#machine.spend(1);
+  #countProbe(): void {
+    this.#probes++;
+    if (this.#probes % PROBES_PER_STEP === 0) this.#machine.spend(1);
   }
 
   /** The end of the single-character class at `p`. */
@@ -127,7 +127,7 @@ export class Matcher {
     const isNegated = pattern.charCodeAt(at) === CARET;
     if (isNegated) at++;
     for (; at < last; at++) {
-      this.#look();
+      this.#countProbe();
       const one = pattern.charCodeAt(at);
       if (one === PERCENT) {
         at++;
@@ -141,7 +141,7 @@ export class Matcher {
   }
 
   #matchesOne(s: number, p: number, classEnd: number): boolean {
-    this.#look();
+    this.#countProbe();
     if (s >= this.#text.length) return false;
     const character = this.#text.charCodeAt(s);
     const one = this.#pattern.charCodeAt(p);
@@ -261,7 +261,7 @@ export class Matcher {
     if (this.#text.charCodeAt(start) !== opening) return NO_MATCH;
     let depth = 1;
     for (let s = start + 1; s < this.#text.length; s++) {
-      this.#look();
+      this.#countProbe();
       const character = this.#text.charCodeAt(s);
       if (character === closing) {
         if (--depth === 0) return s + 1;

@@ -2,10 +2,10 @@
 import { createHash } from 'node:crypto';
 import { encodeLatin1 } from '../../base/short-bytes.js';
 import type { Machine } from '../machine.js';
-import { numberText } from '../number-text.js';
+import { formatNumber } from '../number-text.js';
 import { LuaTable } from '../table.js';
 import { LuaError, type LuaFunction, type LuaValue, NOTHING } from '../values.js';
-import { fill, numberOf, textOf } from './arguments.js';
+import { checkNumber, checkText, registerFunctions } from './arguments.js';
 
 export interface HostCommand {
   /** The name is in lower case. */
@@ -22,7 +22,7 @@ export interface ScriptHost {
 }
 
 /** The state of the running script. */
-export interface Present {
+export interface RunState {
   host: ScriptHost | undefined;
   /** The RESP version, which decides how replies look to the script. */
   protocol: 2 | 3;
@@ -39,13 +39,13 @@ function errorTable(message: string): LuaTable {
   return new LuaTable([], 1).with('err', message);
 }
 
-export function addRedis(machine: Machine, present: Present): void {
+export function addRedis(machine: Machine, runState: RunState): void {
   /** Converts the values to a command. Returns an error message if they are not a valid one. */
   const toCommand = (values: readonly LuaValue[]): HostCommand | string => {
     let name: string | undefined;
     const args: Buffer[] = [];
     for (const value of values) {
-      const text = typeof value === 'number' ? numberText(value, DIGITS_OF_ARGUMENTS) : value;
+      const text = typeof value === 'number' ? formatNumber(value, DIGITS_OF_ARGUMENTS) : value;
       if (typeof text !== 'string') return 'ERR Lua redis lib command arguments must be strings or integers';
       machine.spendBytes(text.length + 64);
       if (name === undefined) name = text.toLowerCase();
@@ -59,7 +59,7 @@ export function addRedis(machine: Machine, present: Present): void {
     machine.spend(STEPS_OF_CALL);
     const command = toCommand(args);
     if (typeof command === 'string') return errorTable(command);
-    const reply = present.host?.call(command, present.protocol);
+    const reply = runState.host?.call(command, runState.protocol);
     machine.checkTime();
     return reply;
   };
@@ -73,11 +73,11 @@ export function addRedis(machine: Machine, present: Present): void {
       return errorTable(errorText(machine.toCString(text)));
     };
   };
-  const redis = fill(new LuaTable(), {
+  const redis = registerFunctions(new LuaTable(), {
     acl_check_cmd: (...args) => {
       const command = toCommand(args);
       if (typeof command === 'string') throw machine.error(command.slice(4));
-      const allowed = present.host?.allows(command);
+      const allowed = runState.host?.allows(command);
       if (allowed === undefined) throw machine.error('ERR Invalid command passed to redis.acl_check_cmd()');
       return allowed;
     },
@@ -91,7 +91,7 @@ export function addRedis(machine: Machine, present: Present): void {
     error_reply: field('err'),
     log: (...args) => {
       if (args.length < 2) throw machine.error('redis.log() requires two arguments or more.');
-      const level = numberOf(machine, args, 1);
+      const level = checkNumber(machine, args, 1);
       if (LEVELS[level] === undefined) throw machine.error('Invalid debug level.');
       return NOTHING;
     },
@@ -100,9 +100,9 @@ export function addRedis(machine: Machine, present: Present): void {
     set_repl: () => NOTHING,
     setresp: (...args) => {
       if (args.length !== 1) throw machine.error('redis.setresp() requires one argument.');
-      const version = numberOf(machine, args, 1);
+      const version = checkNumber(machine, args, 1);
       if (version !== 2 && version !== 3) throw machine.error('RESP version must be 2 or 3.');
-      present.protocol = version;
+      runState.protocol = version;
       return NOTHING;
     },
     sha1hex: (...args) => {
@@ -112,7 +112,7 @@ export function addRedis(machine: Machine, present: Present): void {
           ? machine.error('wrong number of arguments')
           : new LuaError(errorTable('ERR wrong number of arguments'));
       // Redis hashes any other value as an empty string.
-      const text = isLevel1 ? textOf(machine, args, 1) : (machine.toText(args[0]) ?? '');
+      const text = isLevel1 ? checkText(machine, args, 1) : (machine.toText(args[0]) ?? '');
       machine.spendBytes(4 * text.length);
       machine.spend(STEPS_OF_CALL);
       return createHash('sha1').update(text, 'latin1').digest('hex');

@@ -4,7 +4,7 @@ import { findText } from '../../base/find-text.js';
 import type { Machine } from '../machine.js';
 import { LuaTable } from '../table.js';
 import { first, isTruthy, type LuaResult, type LuaValue, NOTHING, typeName } from '../values.js';
-import { checkString, fill, integerOf, textOf, wrongType } from './arguments.js';
+import { checkInteger, checkString, checkText, registerFunctions, wrongType } from './arguments.js';
 import { format } from './format.js';
 import { Matcher } from './patterns.js';
 import { ByteReplacer } from './string-builder.js';
@@ -22,11 +22,11 @@ function fromStart(position: number, length: number): number {
 }
 
 function search(machine: Machine, args: readonly LuaValue[], wantsPositions: boolean): LuaResult {
-  const text = textOf(machine, args, 1);
-  const pattern = textOf(machine, args, 2);
+  const text = checkText(machine, args, 1);
+  const pattern = checkText(machine, args, 2);
   const start = Math.min(
     text.length,
-    Math.max(0, fromStart(integerOf(machine, args, 3, 1), text.length) - 1),
+    Math.max(0, fromStart(checkInteger(machine, args, 3, 1), text.length) - 1),
   );
   const special = machine.clusterLevel >= 2 ? SPECIAL : SPECIAL_AT_LEVEL_1;
   if (wantsPositions && (isTruthy(args[3]) || !special.test(pattern))) {
@@ -51,8 +51,8 @@ function search(machine: Machine, args: readonly LuaValue[], wantsPositions: boo
 }
 
 function matches(machine: Machine, args: readonly LuaValue[]): LuaResult {
-  const text = textOf(machine, args, 1);
-  const matcher = new Matcher(machine, text, textOf(machine, args, 2));
+  const text = checkText(machine, args, 1);
+  const matcher = new Matcher(machine, text, checkText(machine, args, 2));
   let next = 0;
   return () => {
     for (let position = next; position <= text.length; position++) {
@@ -103,12 +103,12 @@ function replacement(
 }
 
 function substitute(machine: Machine, args: readonly LuaValue[]): LuaResult {
-  const text = textOf(machine, args, 1);
-  const pattern = textOf(machine, args, 2);
+  const text = checkText(machine, args, 1);
+  const pattern = checkText(machine, args, 2);
   const given = args[2];
   if (!(given instanceof LuaTable || typeof given === 'function' || machine.toText(given) !== undefined))
     throw machine.argumentError(3, 'string/function/table expected');
-  const most = integerOf(machine, args, 4, text.length + 1);
+  const most = checkInteger(machine, args, 4, text.length + 1);
   const isAnchored = pattern.startsWith('^');
   const matcher = new Matcher(machine, text, pattern);
   let result = '';
@@ -134,16 +134,16 @@ function substitute(machine: Machine, args: readonly LuaValue[]): LuaResult {
 
 export function addString(machine: Machine): void {
   const changed = (args: readonly LuaValue[], change: (text: string) => string): string => {
-    const text = textOf(machine, args, 1);
+    const text = checkText(machine, args, 1);
     machine.spendBytes(2 * text.length);
     return change(text);
   };
   const gmatch = (...args: LuaValue[]): LuaResult => matches(machine, args);
-  const library = fill(new LuaTable(), {
+  const library = registerFunctions(new LuaTable(), {
     byte: (...args) => {
-      const text = textOf(machine, args, 1);
-      const from = fromStart(integerOf(machine, args, 2, 1), text.length);
-      const to = Math.min(text.length, fromStart(integerOf(machine, args, 3, from), text.length));
+      const text = checkText(machine, args, 1);
+      const from = fromStart(checkInteger(machine, args, 2, 1), text.length);
+      const to = Math.min(text.length, fromStart(checkInteger(machine, args, 3, from), text.length));
       const start = Math.max(1, from);
       if (start > to) return NOTHING;
       if (to - start >= machine.maxResults) throw machine.error('string slice too long');
@@ -153,7 +153,7 @@ export function addString(machine: Machine): void {
     char: (...args) =>
       args
         .map((_, i) => {
-          const byte = integerOf(machine, args, i + 1);
+          const byte = checkInteger(machine, args, i + 1);
           if (byte < 0 || byte > 255) throw machine.argumentError(i + 1, 'invalid value');
           return String.fromCharCode(byte);
         })
@@ -171,17 +171,17 @@ export function addString(machine: Machine): void {
     lower: (...args) => changed(args, (text) => TO_LOWER.apply(machine, text)),
     match: (...args) => search(machine, args, false),
     rep: (...args) => {
-      const text = textOf(machine, args, 1);
-      const count = Math.max(0, integerOf(machine, args, 2));
+      const text = checkText(machine, args, 1);
+      const count = Math.max(0, checkInteger(machine, args, 2));
       machine.spendBytes(text.length * count);
       if (machine.isTimed) machine.checkLength(text.length * count);
       return text.repeat(count);
     },
     reverse: (...args) => changed(args, (text) => Buffer.from(text, 'latin1').reverse().toString('latin1')),
     sub: (...args) => {
-      const text = textOf(machine, args, 1);
-      const from = fromStart(integerOf(machine, args, 2), text.length);
-      const to = fromStart(integerOf(machine, args, 3, -1), text.length);
+      const text = checkText(machine, args, 1);
+      const from = fromStart(checkInteger(machine, args, 2), text.length);
+      const to = fromStart(checkInteger(machine, args, 3, -1), text.length);
       return text.slice(Math.max(0, from - 1), to);
     },
     upper: (...args) => changed(args, (text) => TO_UPPER.apply(machine, text)),

@@ -2,7 +2,7 @@
 import type { Machine } from '../machine.js';
 import { LuaTable } from '../table.js';
 import type { LuaResult, LuaValue } from '../values.js';
-import { fill, integerOf, numberOf, textOf } from './arguments.js';
+import { checkInteger, checkNumber, checkText, registerFunctions } from './arguments.js';
 import { floatBytes, integerBytes, readFloat, readInteger } from './bytes.js';
 
 const MAX_INTEGER_BYTES = 32;
@@ -82,7 +82,7 @@ class Format {
 const isFloat = (letter: string): boolean => letter === 'f' || letter === 'd';
 
 function pack(machine: Machine, args: readonly LuaValue[]): LuaResult {
-  const format = new Format(machine, textOf(machine, args, 1));
+  const format = new Format(machine, checkText(machine, args, 1));
   let text = '';
   let position = 1;
   for (let item = format.next(0); item !== undefined; item = format.next(text.length)) {
@@ -94,21 +94,21 @@ function pack(machine: Machine, args: readonly LuaValue[]): LuaResult {
     }
     position++;
     if (letter === 's' || letter === 'c') {
-      const value = textOf(machine, args, position);
+      const value = checkText(machine, args, position);
       const length = size === 0 ? value.length : size;
       if (value.length < length) throw machine.argumentError(position, 'string too short');
       machine.spendBytes(length);
       text += value.slice(0, length) + (letter === 's' ? '\0' : '');
-    } else if (isFloat(letter)) text += floatBytes(numberOf(machine, args, position), size, isLittle);
-    else text += integerBytes(integerOf(machine, args, position), size, isLittle);
+    } else if (isFloat(letter)) text += floatBytes(checkNumber(machine, args, position), size, isLittle);
+    else text += integerBytes(checkInteger(machine, args, position), size, isLittle);
   }
   return text;
 }
 
 function unpack(machine: Machine, args: readonly LuaValue[]): LuaResult {
-  const format = new Format(machine, textOf(machine, args, 1));
-  const text = textOf(machine, args, 2);
-  let at = integerOf(machine, args, 3, 1) - 1;
+  const format = new Format(machine, checkText(machine, args, 1));
+  const text = checkText(machine, args, 2);
+  let at = checkInteger(machine, args, 3, 1) - 1;
   if (at < 0) throw machine.argumentError(3, 'offset must be 1 or greater');
   const values: LuaValue[] = [];
   for (let item = format.next(at); item !== undefined; item = format.next(at)) {
@@ -145,10 +145,10 @@ function unpack(machine: Machine, args: readonly LuaValue[]): LuaResult {
 }
 
 export function addStruct(machine: Machine): void {
-  const library = fill(new LuaTable(), {
+  const library = registerFunctions(new LuaTable(), {
     pack: (...args) => pack(machine, args),
     size: (...args) => {
-      const format = new Format(machine, textOf(machine, args, 1));
+      const format = new Format(machine, checkText(machine, args, 1));
       let size = 0;
       for (let item = format.next(0); item !== undefined; item = format.next(size)) {
         if (item.letter === 's') throw machine.argumentError(1, "variable-size format in 'size'");

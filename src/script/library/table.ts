@@ -5,14 +5,14 @@
 import type { Machine } from '../machine.js';
 import { LuaTable } from '../table.js';
 import { first, isTruthy, type LuaValue, NOTHING } from '../values.js';
-import { fill, integerOf, tableOf, textOf, wrongType } from './arguments.js';
+import { checkInteger, checkTable, checkText, registerFunctions, wrongType } from './arguments.js';
 
 export function addTable(machine: Machine): void {
   const forEach = (
     args: readonly LuaValue[],
     next: (table: LuaTable, key: LuaValue) => readonly LuaValue[] | undefined,
   ) => {
-    const table = tableOf(machine, args, 1);
+    const table = checkTable(machine, args, 1);
     if (typeof args[1] !== 'function') throw wrongType(machine, args, 2, 'function');
     let key: LuaValue;
     for (;;) {
@@ -23,12 +23,12 @@ export function addTable(machine: Machine): void {
       key = pair[0];
     }
   };
-  const library = fill(new LuaTable(), {
+  const library = registerFunctions(new LuaTable(), {
     concat: (...args) => {
-      const table = tableOf(machine, args, 1);
-      const separator = args[1] === undefined ? '' : textOf(machine, args, 2);
-      const from = integerOf(machine, args, 3, 1);
-      const to = args[3] === undefined ? table.length() : integerOf(machine, args, 4);
+      const table = checkTable(machine, args, 1);
+      const separator = args[1] === undefined ? '' : checkText(machine, args, 2);
+      const from = checkInteger(machine, args, 3, 1);
+      const to = args[3] === undefined ? table.length() : checkInteger(machine, args, 4);
       let text = '';
       for (let i = from; i <= to; i++) {
         const value = table.get(i);
@@ -47,13 +47,13 @@ export function addTable(machine: Machine): void {
         const position = key === undefined ? 1 : Number(key) + 1;
         return position > table.length() ? undefined : [position, table.get(position)];
       }),
-    getn: (...args) => tableOf(machine, args, 1).length(),
+    getn: (...args) => checkTable(machine, args, 1).length(),
     insert: (...args) => {
-      const table = tableOf(machine, args, 1);
+      const table = checkTable(machine, args, 1);
       const end = table.length() + 1;
       if (args.length === 2) machine.rawSet(table, end, args[1]);
       else if (args.length === 3) {
-        const position = integerOf(machine, args, 2);
+        const position = checkInteger(machine, args, 2);
         for (let i = Math.max(end, position); i > position; i--) {
           machine.spend(1);
           machine.rawSet(table, i, table.get(i - 1));
@@ -63,7 +63,7 @@ export function addTable(machine: Machine): void {
       return NOTHING;
     },
     maxn: (...args) => {
-      const table = tableOf(machine, args, 1);
+      const table = checkTable(machine, args, 1);
       let largest = 0;
       for (let pair = table.next(undefined); pair; pair = table.next(pair[0])) {
         machine.spend(1);
@@ -72,9 +72,9 @@ export function addTable(machine: Machine): void {
       return largest;
     },
     remove: (...args) => {
-      const table = tableOf(machine, args, 1);
+      const table = checkTable(machine, args, 1);
       const end = table.length();
-      const position = integerOf(machine, args, 2, end);
+      const position = checkInteger(machine, args, 2, end);
       if (position < 1 || position > end) return NOTHING;
       const removed = table.get(position);
       for (let i = position; i < end; i++) {
@@ -88,7 +88,7 @@ export function addTable(machine: Machine): void {
       throw machine.error("'setn' is obsolete");
     },
     sort: (...args) => {
-      const table = tableOf(machine, args, 1);
+      const table = checkTable(machine, args, 1);
       if (args[1] !== undefined && typeof args[1] !== 'function')
         throw wrongType(machine, args, 2, 'function');
       new Sorting(machine, table, args[1]).sort(1, table.length());

@@ -9,22 +9,22 @@
 import { crc32 } from 'node:zlib';
 import { ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
 import { QuoinError } from '../../base/errors.js';
-import { describeRelease, FIRST_LEVEL, levelOf, type Release, THIS_RELEASE } from '../../base/levels.js';
+import { describeRelease, FIRST_LEVEL, getLevel, type Release, THIS_RELEASE } from '../../base/levels.js';
 import { NodeLevel } from '../../base/node-level.js';
 import { FOLLOWED } from '../../store/record-copies.js';
 import type { BucketDescription } from '../../store/types.js';
 
-const MARK = Buffer.from('QUOIN BACKUP\n');
+const MAGIC = Buffer.from('QUOIN BACKUP\n');
 const VERSION = 1;
-const MARK_BYTES = MARK.length + 1;
-const PIECE_HEAD_BYTES = 5;
+const MAGIC_BYTES = MAGIC.length + 1;
+const CHUNK_HEADER_BYTES = 5;
 const CHECKSUM_BYTES = 4;
 
 /** Chunk types. Numbers may be added, but never changed or reused. */
-const PIECE = { head: 1, records: 2, end: 3, failure: 4, changes: 5, moment: 6, level: 7 } as const;
+const CHUNK = { metadata: 1, records: 2, end: 3, failure: 4, changes: 5, moment: 6, level: 7 } as const;
 
 /** The metadata of a backup, which is its first chunk. */
-export interface BackupHead {
+export interface BackupMetadata {
   /** A random id, which is unique for each backup. */
   readonly id: string;
   readonly cluster: string;
@@ -39,7 +39,7 @@ export interface BackupHead {
 }
 
 /** Records that the cluster's level was raised during the backup. */
-type BackupLevel = Pick<BackupHead, 'quoin' | 'level'>;
+type BackupLevel = Pick<BackupMetadata, 'quoin' | 'level'>;
 
 /** The last chunk of a backup. */
 export interface BackupEnd {
@@ -77,7 +77,7 @@ export interface BackupRecord {
 
 /** Encodes the chunks of one backup, in order. */
 export class BackupEncoder {
-  #pieces = 0;
+  #chunks = 0;
   #checksum = 0;
   #records = 0;
   readonly #nodeLevel: NodeLevel;
@@ -88,10 +88,10 @@ export class BackupEncoder {
     this.#nodeLevel = nodeLevel;
   }
 
-  head(head: BackupHead): Buffer[] {
+  metadata(metadata: BackupMetadata): Buffer[] {
     this.#level = this.#nodeLevel.inUse;
     const level = this.#level === FIRST_LEVEL ? {} : { level: this.#level };
-    return [MARK, Buffer.of(VERSION), ...this.#json(PIECE.head, { ...head, ...level })];
+    return [MAGIC, Buffer.of(VERSION), ...this.#json(CHUNK.metadata, { ...metadata, ...level })];
   }
 
   /** Returns the chunk that must precede records of a higher level, or nothing if the level has not changed. */
@@ -99,7 +99,7 @@ export class BackupEncoder {
     const { inUse, release } = this.#nodeLevel;
     if (inUse === this.#level) return [];
     this.#level = inUse;
-    return this.#json(PIECE.level, { level: inUse, quoin: release.version });
+    return this.#json(CHUNK.level, { level: inUse, quoin: release.version });
   }
 
   /** `doneShare` is the fraction of the whole backup that is complete with these records. */
@@ -107,50 +107,53 @@ export class BackupEncoder {
     this.#records += count;
     const share = new ByteWriter(4);
     share.u16(Math.floor(Math.min(1, doneShare) * 0xffff));
-    return [...this.#risenLevel(), ...this.#piece(PIECE.records, [share.take(), bytes])];
+    return [...this.#risenLevel(), ...this.#chunk(CHUNK.records, [share.take(), bytes])];
   }
 
   /** Encodes records of a backup that follows the cluster: base records, and changes that belong to one moment. */
   changes(doneShare: number, moment: number, count: number, bytes: Buffer): Buffer[] {
     this.#records += count;
-    const head = new ByteWriter(12);
-    head.u16(Math.floor(Math.min(1, doneShare) * 0xffff));
-    head.varint(moment);
-    return [...this.#risenLevel(), ...this.#piece(PIECE.changes, [head.take(), bytes])];
+    const header = new ByteWriter(12);
+    header.u16(Math.floor(Math.min(1, doneShare) * 0xffff));
+    header.varint(moment);
+    return [...this.#risenLevel(), ...this.#chunk(CHUNK.changes, [header.take(), bytes])];
   }
 
   moment(moment: BackupMoment): Buffer[] {
-    return this.#json(PIECE.moment, moment);
+    return this.#json(CHUNK.moment, moment);
   }
 
   end(): Buffer[] {
-    const end: BackupEnd = { records: this.#records, pieces: this.#pieces, checksum: this.#checksum };
-    return this.#json(PIECE.end, end);
+    const end: BackupEnd = { records: this.#records, pieces: this.#chunks, checksum: this.#checksum };
+    return this.#json(CHUNK.end, end);
   }
 
   failure(failure: BackupFailure): Buffer[] {
-    return this.#json(PIECE.failure, failure);
+    return this.#json(CHUNK.failure, failure);
   }
 
-  #json(kind: number, value: BackupHead | BackupLevel | BackupEnd | BackupMoment | BackupFailure): Buffer[] {
-    return this.#piece(kind, [Buffer.from(JSON.stringify(value), 'utf8')]);
+  #json(
+    kind: number,
+    value: BackupMetadata | BackupLevel | BackupEnd | BackupMoment | BackupFailure,
+  ): Buffer[] {
+    return this.#chunk(kind, [Buffer.from(JSON.stringify(value), 'utf8')]);
   }
 
-  #piece(kind: number, parts: readonly Buffer[]): Buffer[] {
-    const head = new ByteWriter(PIECE_HEAD_BYTES);
-    head.u8(kind);
-    head.u32(parts.reduce((sum, part) => sum + part.length, 0));
-    const all = [head.take(), ...parts];
+  #chunk(kind: number, parts: readonly Buffer[]): Buffer[] {
+    const header = new ByteWriter(CHUNK_HEADER_BYTES);
+    header.u8(kind);
+    header.u32(parts.reduce((sum, part) => sum + part.length, 0));
+    const all = [header.take(), ...parts];
     const checksum = Buffer.alloc(CHECKSUM_BYTES);
     checksum.writeUInt32LE(all.reduce((sum, part) => crc32(part, sum), 0));
-    this.#pieces++;
+    this.#chunks++;
     this.#checksum = crc32(checksum, this.#checksum);
     return [...all, checksum];
   }
 }
 
-export type BackupPiece =
-  | { readonly kind: 'head'; readonly head: BackupHead }
+export type BackupChunk =
+  | { readonly kind: 'head'; readonly metadata: BackupMetadata }
   | { readonly kind: 'records'; readonly doneShare: number; readonly records: readonly BackupRecord[] }
   | { readonly kind: 'moment'; readonly moment: BackupMoment }
   | { readonly kind: 'end'; readonly end: BackupEnd };
@@ -160,7 +163,7 @@ function damaged(message: string, cause?: unknown): QuoinError {
 }
 
 /** Buffers incoming bytes until the requested number has arrived. */
-class Gathered {
+class ByteAccumulator {
   #parts: Buffer[] = [];
   lengthBytes = 0;
   positionBytes = 0;
@@ -195,66 +198,66 @@ class Gathered {
 export async function* readBackup(
   source: AsyncIterable<Buffer>,
   release = THIS_RELEASE,
-): AsyncGenerator<BackupPiece, void, undefined> {
-  const gathered = new Gathered();
-  let isMarked = false;
+): AsyncGenerator<BackupChunk, void, undefined> {
+  const buffered = new ByteAccumulator();
+  let hasMagic = false;
   let hasEnded = false;
-  let pieces = 0;
+  let chunks = 0;
   let checksum = 0;
   let records = 0;
   for await (const bytes of source) {
-    gathered.add(bytes);
-    if (!isMarked) {
-      const mark = gathered.take(MARK_BYTES);
-      if (mark === undefined) continue;
-      checkMark(mark, release);
-      isMarked = true;
+    buffered.add(bytes);
+    if (!hasMagic) {
+      const magic = buffered.take(MAGIC_BYTES);
+      if (magic === undefined) continue;
+      checkMagic(magic, release);
+      hasMagic = true;
     }
     for (;;) {
-      if (hasEnded && gathered.lengthBytes > 0)
-        throw damaged(`there is more behind the end of the backup, from byte ${gathered.positionBytes} on`);
-      const start = gathered.positionBytes;
-      const head = gathered.peek(PIECE_HEAD_BYTES);
-      if (head === undefined) break;
-      const sizeBytes = PIECE_HEAD_BYTES + head.readUInt32LE(1) + CHECKSUM_BYTES;
+      if (hasEnded && buffered.lengthBytes > 0)
+        throw damaged(`there is more behind the end of the backup, from byte ${buffered.positionBytes} on`);
+      const start = buffered.positionBytes;
+      const header = buffered.peek(CHUNK_HEADER_BYTES);
+      if (header === undefined) break;
+      const sizeBytes = CHUNK_HEADER_BYTES + header.readUInt32LE(1) + CHECKSUM_BYTES;
       // Without this limit a damaged length would cause everything after it to be read into memory.
-      if (sizeBytes > LARGEST_PIECE_BYTES) throw damaged(`the backup is damaged at byte ${start}`);
-      const piece = gathered.take(sizeBytes);
-      if (piece === undefined) break;
-      const body = piece.subarray(0, -CHECKSUM_BYTES);
-      if (crc32(body) !== piece.readUInt32LE(sizeBytes - CHECKSUM_BYTES))
+      if (sizeBytes > MAX_CHUNK_BYTES) throw damaged(`the backup is damaged at byte ${start}`);
+      const chunk = buffered.take(sizeBytes);
+      if (chunk === undefined) break;
+      const body = chunk.subarray(0, -CHECKSUM_BYTES);
+      if (crc32(body) !== chunk.readUInt32LE(sizeBytes - CHECKSUM_BYTES))
         throw damaged(`the backup is damaged at byte ${start}: a checksum does not match`);
-      const read = readPiece(body, start);
-      if ((pieces === 0) !== (read.kind === 'head')) throw damaged(`the backup is damaged at byte ${start}`);
-      if (read.kind === 'head' || read.kind === 'level') checkLevel(read.head, release);
+      const read = readChunk(body, start);
+      if ((chunks === 0) !== (read.kind === 'head')) throw damaged(`the backup is damaged at byte ${start}`);
+      if (read.kind === 'head' || read.kind === 'level') checkLevel(read.metadata, release);
       if (read.kind === 'end') {
         const { end } = read;
-        if (end.pieces !== pieces || end.checksum !== checksum || end.records !== records)
+        if (end.pieces !== chunks || end.checksum !== checksum || end.records !== records)
           throw damaged('chunks of the backup are missing or were moved');
         hasEnded = true;
       } else if (read.kind === 'records') records += read.records.length;
-      pieces++;
-      checksum = crc32(piece.subarray(-CHECKSUM_BYTES), checksum);
+      chunks++;
+      checksum = crc32(chunk.subarray(-CHECKSUM_BYTES), checksum);
       if (read.kind !== 'level') yield read;
     }
   }
-  if (!isMarked) throw damaged(gathered.lengthBytes === 0 ? 'the file is empty' : 'this is not a backup');
+  if (!hasMagic) throw damaged(buffered.lengthBytes === 0 ? 'the file is empty' : 'this is not a backup');
   if (!hasEnded)
     throw damaged(
-      `the backup is incomplete: it ends at byte ${gathered.positionBytes + gathered.lengthBytes}`,
+      `the backup is incomplete: it ends at byte ${buffered.positionBytes + buffered.lengthBytes}`,
     );
 }
 
 /** Large enough for the largest record plus the records batched before it. */
-const LARGEST_PIECE_BYTES = 256 * 1024 * 1024;
+const MAX_CHUNK_BYTES = 256 * 1024 * 1024;
 
-function checkMark(mark: Buffer, release: Release): void {
-  if (/^(REDIS\d{4}|VALKEY\d{3})/.test(mark.toString('latin1')))
+function checkMagic(magic: Buffer, release: Release): void {
+  if (/^(REDIS\d{4}|VALKEY\d{3})/.test(magic.toString('latin1')))
     throw new QuoinError('BACKUP_DAMAGED', 'this is an RDB file of Redis or Valkey, not a backup of Quoin', {
       remedy: 'Read it with quoin import FILE.',
     });
-  if (!mark.subarray(0, MARK.length).equals(MARK)) throw damaged('this is not a backup');
-  const version = mark[MARK.length]!;
+  if (!magic.subarray(0, MAGIC.length).equals(MAGIC)) throw damaged('this is not a backup');
+  const version = magic[MAGIC.length]!;
   if (version !== VERSION)
     throw new QuoinError(
       'NOT_SUPPORTED',
@@ -266,34 +269,34 @@ function checkMark(mark: Buffer, release: Release): void {
 }
 
 function checkLevel(made: BackupLevel, release: Release): void {
-  if (levelOf(made) > release.highestLevel)
+  if (getLevel(made) > release.highestLevel)
     throw new QuoinError(
       'NOT_SUPPORTED',
-      `Quoin ${made.quoin} made this backup at level ${levelOf(made)}; this is ${describeRelease(release)}`,
+      `Quoin ${made.quoin} made this backup at level ${getLevel(made)}; this is ${describeRelease(release)}`,
       { remedy: `Restore it with Quoin ${made.quoin} or later, into a cluster of that version.` },
     );
 }
 
-function readPiece(
+function readChunk(
   body: Buffer,
   start: number,
-): BackupPiece | { readonly kind: 'level'; readonly head: BackupLevel } {
-  const content = body.subarray(PIECE_HEAD_BYTES);
+): BackupChunk | { readonly kind: 'level'; readonly metadata: BackupLevel } {
+  const content = body.subarray(CHUNK_HEADER_BYTES);
   try {
     switch (body[0]) {
-      case PIECE.head:
-        return { kind: 'head', head: JSON.parse(content.toString('utf8')) as BackupHead };
-      case PIECE.level:
-        return { kind: 'level', head: JSON.parse(content.toString('utf8')) as BackupLevel };
-      case PIECE.records:
+      case CHUNK.metadata:
+        return { kind: 'head', metadata: JSON.parse(content.toString('utf8')) as BackupMetadata };
+      case CHUNK.level:
+        return { kind: 'level', metadata: JSON.parse(content.toString('utf8')) as BackupLevel };
+      case CHUNK.records:
         return readRecords(content, false);
-      case PIECE.changes:
+      case CHUNK.changes:
         return readRecords(content, true);
-      case PIECE.moment:
+      case CHUNK.moment:
         return { kind: 'moment', moment: JSON.parse(content.toString('utf8')) as BackupMoment };
-      case PIECE.end:
+      case CHUNK.end:
         return { kind: 'end', end: JSON.parse(content.toString('utf8')) as BackupEnd };
-      case PIECE.failure: {
+      case CHUNK.failure: {
         const { code, message } = JSON.parse(content.toString('utf8')) as BackupFailure;
         throw new QuoinError('BACKUP_FAILED', `the backup was not finished: ${code}: ${message}`);
       }
@@ -306,7 +309,7 @@ function readPiece(
   }
 }
 
-function readRecords(content: Buffer, isFollowed: boolean): BackupPiece {
+function readRecords(content: Buffer, isFollowed: boolean): BackupChunk {
   const reader = new ByteReader(content);
   const doneShare = reader.u16() / 0xffff;
   const ofChanges = isFollowed ? reader.varint() : 0;

@@ -9,21 +9,21 @@ import { asError, QuoinError } from '../../base/errors.js';
 import { SLOT_COUNT } from '../../base/slots.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { RecordBlock } from '../../store/record-copies.js';
-import { replicationNamed } from '../../store/replication/index.js';
+import { findReplication } from '../../store/replication/index.js';
 import type { BucketDescription } from '../../store/types.js';
 import type { BackupCalls } from './calls.js';
 import { nextBlock } from './source.js';
-import type { BackupParts, Question } from './types.js';
+import type { BackupCall, BackupParts } from './types.js';
 
 /** All groups usually hold their writes within a few milliseconds. */
 const FIRST_HOLD_MS = 50;
-const LONGEST_HOLD_MS = 1000;
+const MAX_HOLD_MS = 1000;
 const CUT_TIMEOUT_MS = 5000;
 /** The fraction of the pause that is relied on, because the clocks of other nodes may run faster than this one's. */
 const PAUSE_USED = 0.8;
-const ANSWER_TIMEOUT_MS = 15_000;
+const RESPONSE_TIMEOUT_MS = 15_000;
 /** How long the search for a common moment may take. */
-const PATIENCE_MS = 30_000;
+const SEARCH_TIMEOUT_MS = 30_000;
 const PAUSE_MS = 20;
 
 type CopiesParts = Pick<BackupParts, 'env' | 'known' | 'leaders' | 'logs' | 'time'>;
@@ -38,12 +38,12 @@ export interface GroupPart {
   takenMoment: number;
 }
 
-function tagOf(slots: readonly number[]): string {
+function toSlotsKey(slots: readonly number[]): string {
   return slots.join();
 }
 
 /** Thrown when a group's leader or slots have changed, so that the copies can no longer be followed. */
-class OtherGroups extends Error {}
+class GroupsChangedError extends Error {}
 
 export class GroupCopies {
   readonly #node: CopiesParts;
@@ -76,7 +76,7 @@ export class GroupCopies {
       this.end();
       this.#run = this.#node.env.random.hex(8);
       this.parts = this.#leaders(new Set(buckets.map(({ replication }) => replication)));
-      const answers = await this.#cut(holdMs, ({ group }, pauseMs) => ({
+      const responses = await this.#cut(holdMs, ({ group }, pauseMs) => ({
         ask: 'cut',
         pauseMs,
         run: run(),
@@ -84,8 +84,8 @@ export class GroupCopies {
         buckets: buckets.map(({ id }) => id),
         follows,
       }));
-      for (const [index, slots] of answers.entries()) this.parts[index]!.slotsLeft = slots.length;
-      this.#tags = answers.map(tagOf);
+      for (const [index, slots] of responses.entries()) this.parts[index]!.slotsLeft = slots.length;
+      this.#tags = responses.map(toSlotsKey);
     }, 'no moment was found at which all groups of nodes agree');
   }
 
@@ -96,7 +96,7 @@ export class GroupCopies {
   async mark(): Promise<number> {
     await this.#until(async (holdMs) => {
       if (this.parts.some(({ group, node }) => this.#node.leaders.of(group) !== node))
-        throw new OtherGroups('a group has another leader');
+        throw new GroupsChangedError('a group has another leader');
       const moment = ++this.#moment;
       const slots = await this.#cut(holdMs, ({ group }, pauseMs) => ({
         ask: 'mark',
@@ -105,23 +105,23 @@ export class GroupCopies {
         moment,
         pauseMs,
       }));
-      if (slots.some((owned, index) => tagOf(owned) !== this.#tags[index]))
-        throw new OtherGroups('slots have moved from group to group');
+      if (slots.some((owned, index) => toSlotsKey(owned) !== this.#tags[index]))
+        throw new GroupsChangedError('slots have moved from group to group');
     }, 'no further moment was found');
     return this.#moment;
   }
 
-  async #until(attempt: (holdMs: number) => Promise<void>, complaint: string): Promise<void> {
+  async #until(attempt: (holdMs: number) => Promise<void>, failureMessage: string): Promise<void> {
     const { env } = this.#node;
-    const untilMs = env.clock.monotonicMs() + PATIENCE_MS;
-    for (let holdMs = FIRST_HOLD_MS; ; holdMs = Math.min(LONGEST_HOLD_MS, holdMs * 2))
+    const untilMs = env.clock.monotonicMs() + SEARCH_TIMEOUT_MS;
+    for (let holdMs = FIRST_HOLD_MS; ; holdMs = Math.min(MAX_HOLD_MS, holdMs * 2))
       try {
         await attempt(holdMs);
         return;
       } catch (error) {
         const { message } = asError(error);
-        if (env.clock.monotonicMs() >= untilMs || error instanceof OtherGroups)
-          throw new QuoinError('BACKUP_FAILED', `${complaint}: ${message}`, { cause: error });
+        if (env.clock.monotonicMs() >= untilMs || error instanceof GroupsChangedError)
+          throw new QuoinError('BACKUP_FAILED', `${failureMessage}: ${message}`, { cause: error });
         // Writes are held for at most a tenth of the time.
         await this.sleep(PAUSE_MS + holdMs * (9 + env.random.float()));
       }
@@ -133,7 +133,7 @@ export class GroupCopies {
     for (const { id } of map?.groups ?? [])
       for (const replication of replications) {
         if (id === 0) continue;
-        const group = this.#node.logs.logOf(id, replication);
+        const group = this.#node.logs.getLogNumber(id, replication);
         const node = this.#node.leaders.of(group);
         if (node !== undefined) parts.push({ group, replication, node, slotsLeft: 0, takenMoment: 0 });
         else if (map?.slotOwners.includes(id) === true)
@@ -145,29 +145,29 @@ export class GroupCopies {
   /** Resolves to the slots of each part. */
   async #cut(
     holdMs: number,
-    question: (part: GroupPart, pauseMs: number | undefined) => Question,
+    request: (part: GroupPart, pauseMs: number | undefined) => BackupCall,
   ): Promise<readonly (readonly number[])[]> {
     const run = this.#run;
     const { clock } = this.#node.env;
-    const open = this.parts.filter(({ replication }) => replicationNamed(replication)?.hasManyProposers);
+    const open = this.parts.filter(({ replication }) => findReplication(replication)?.hasManyProposers);
     const held = this.parts.filter((part) => !open.includes(part));
     await this.#all(held, ({ group }) => ({ ask: 'hold', run, group, forMs: holdMs }), holdMs);
     const beganMs = clock.monotonicMs();
     const atMs = this.#node.time.at(clock.monotonicMs());
     const owned = new Map<GroupPart, readonly number[]>();
     const cut = async (parts: readonly GroupPart[], pauseMs: number | undefined): Promise<void> => {
-      const answers = await this.#all(parts, (part) => question(part, pauseMs), CUT_TIMEOUT_MS);
-      for (const [index, answer] of answers.entries())
-        owned.set(parts[index]!, JSON.parse(answer.toString('utf8')) as number[]);
+      const responses = await this.#all(parts, (part) => request(part, pauseMs), CUT_TIMEOUT_MS);
+      for (const [index, response] of responses.entries())
+        owned.set(parts[index]!, JSON.parse(response.toString('utf8')) as number[]);
     };
     await cut(open, holdMs);
     await cut(held, undefined);
     // The pause may have ended, so the members of these logs may already be replying to clients again.
     if (open.length > 0 && clock.monotonicMs() - beganMs > holdMs * PAUSE_USED)
       throw new QuoinError('TIMEOUT', 'the logs of all groups were not cut in time');
-    const answers = this.parts.map((part) => owned.get(part)!);
+    const responses = this.parts.map((part) => owned.get(part)!);
     const seen = new Map(this.parts.map(({ replication }) => [replication, new Uint8Array(SLOT_COUNT)]));
-    for (const [index, slots] of answers.entries()) {
+    for (const [index, slots] of responses.entries()) {
       const counts = seen.get(this.parts[index]!.replication)!;
       for (const slot of slots) counts[slot]!++;
     }
@@ -176,22 +176,22 @@ export class GroupCopies {
       if (!counts.every((count) => count === 1))
         throw new QuoinError('NOT_LEADER', 'slots are moving from group to group');
     this.atMs = Math.floor(atMs);
-    return answers;
+    return responses;
   }
 
   #all(
     parts: readonly GroupPart[],
-    question: (part: GroupPart) => Question,
+    request: (part: GroupPart) => BackupCall,
     timeoutMs: number,
   ): Promise<Buffer[]> {
-    return Promise.all(parts.map((part) => this.#calls.ask(part.node, question(part), timeoutMs)));
+    return Promise.all(parts.map((part) => this.#calls.send(part.node, request(part), timeoutMs)));
   }
 
   /** Returns the next records of a part. An empty block means that none are available now. */
   async next(part: GroupPart): Promise<RecordBlock> {
-    const question: Question = { ask: 'next', run: this.#run, group: part.group };
-    const answer = await this.#calls.ask(part.node, question, ANSWER_TIMEOUT_MS);
-    const { slotsLeft, takenMoment, ...block } = decode(nextBlock, answer);
+    const request: BackupCall = { ask: 'next', run: this.#run, group: part.group };
+    const response = await this.#calls.send(part.node, request, RESPONSE_TIMEOUT_MS);
+    const { slotsLeft, takenMoment, ...block } = decode(nextBlock, response);
     part.slotsLeft = slotsLeft;
     part.takenMoment = takenMoment;
     return block;
@@ -202,7 +202,7 @@ export class GroupCopies {
     this.parts = [];
     // A node that does not receive this message forgets the copy after a while.
     for (const { group, node } of parts)
-      this.#calls.ask(node, { ask: 'end', run: this.#run, group }, CUT_TIMEOUT_MS).catch(() => undefined);
+      this.#calls.send(node, { ask: 'end', run: this.#run, group }, CUT_TIMEOUT_MS).catch(() => undefined);
   }
 
   sleep(delayMs: number): Promise<void> {

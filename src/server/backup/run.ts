@@ -19,18 +19,18 @@ import { SLOT_COUNT } from '../../base/slots.js';
 import { keepsLogsFor } from '../../cluster/logs.js';
 import type { ClusterMap } from '../../cluster/map.js';
 import type { NodeId } from '../../protocol/log-core.js';
-import { haveEveryWrite, mergeAnswers } from '../../replication/quorum/slot-reading.js';
-import { FOLLOWED, type RecordBlock, writeRecord } from '../../store/record-copies.js';
-import { replicationOf } from '../../store/replication/index.js';
+import { haveEveryWrite, mergeResponses } from '../../replication/quorum/slot-reading.js';
+import { FOLLOWED, type RecordBlock, writeCopiedRecord } from '../../store/record-copies.js';
+import { getReplication } from '../../store/replication/index.js';
 import type { BucketDescription } from '../../store/types.js';
 import type { BackupCalls } from './calls.js';
 import { BackupEncoder } from './format.js';
 import { GroupCopies, type GroupPart } from './group-copies.js';
-import type { BackupParts, Question } from './types.js';
+import type { BackupCall, BackupParts } from './types.js';
 
-const ANSWER_TIMEOUT_MS = 15_000;
+const RESPONSE_TIMEOUT_MS = 15_000;
 /** How long the search for enough replicas of a slot may take. */
-const PATIENCE_MS = 30_000;
+const SEARCH_TIMEOUT_MS = 30_000;
 const PAUSE_MS = 20;
 /** Polling interval for changes. After a response larger than `MANY_BYTES`, the next request is sent at once. */
 const FOLLOW_MS = 100;
@@ -54,7 +54,7 @@ export interface BackupProgress {
 
 /** Returns whether the bucket's records are in the groups' logs. A bucket has no logs before its first use. */
 function isLogged(map: ClusterMap, bucket: BucketDescription): boolean {
-  return replicationOf(bucket).linearizable && keepsLogsFor(map, bucket.replication);
+  return getReplication(bucket).linearizable && keepsLogsFor(map, bucket.replication);
 }
 
 function chosenBuckets(map: ClusterMap, names: readonly string[] | undefined): BucketDescription[] {
@@ -106,7 +106,7 @@ export class BackupRun {
     if (map === undefined) throw new QuoinError('STARTING', 'the node does not know its cluster yet');
     const buckets = chosenBuckets(map, this.#request.buckets);
     const linearizable = buckets.filter((bucket) => isLogged(map, bucket));
-    const eventual = buckets.filter((bucket) => !replicationOf(bucket).linearizable);
+    const eventual = buckets.filter((bucket) => !getReplication(bucket).linearizable);
     if (this.#follows && linearizable.length === 0)
       throw new QuoinError('NOT_SUPPORTED', 'only linearizable buckets that have been used can be followed');
     this.#copied = SLOT_COUNT * new Set(linearizable.map(({ replication }) => replication)).size;
@@ -119,7 +119,7 @@ export class BackupRun {
       const { everyMs } = this.#request;
       const quoin = this.#parts.level.release.version;
       const every = everyMs === undefined ? {} : { everyMs };
-      yield* this.#encoder.head({ id, cluster: map.clusterName, quoin, atMs, buckets, ...every });
+      yield* this.#encoder.metadata({ id, cluster: map.clusterName, quoin, atMs, buckets, ...every });
       try {
         yield* this.#copiedRecords();
         for (const bucket of eventual) yield* this.#merged(bucket);
@@ -148,13 +148,13 @@ export class BackupRun {
       return block;
     };
     // Each group's next block is requested while the previous one is being written.
-    const asked = new Map(copies.parts.map((part) => [part, next(part)]));
-    while (asked.size > 0) {
-      for (const [part, answer] of asked) {
-        const block = await answer;
+    const pending = new Map(copies.parts.map((part) => [part, next(part)]));
+    while (pending.size > 0) {
+      for (const [part, response] of pending) {
+        const block = await response;
         this.#done = this.#copied - copies.slotsLeft;
-        if (block.records === 0 || (this.#follows && part.slotsLeft === 0)) asked.delete(part);
-        else asked.set(part, next(part));
+        if (block.records === 0 || (this.#follows && part.slotsLeft === 0)) pending.delete(part);
+        else pending.set(part, next(part));
         yield* this.#block(block);
       }
     }
@@ -211,7 +211,7 @@ export class BackupRun {
     const texts = new Map(before.map((bucket) => [bucket.id, JSON.stringify(bucket)]));
     return (this.#parts.known.current?.buckets ?? []).filter(
       (bucket) =>
-        replicationOf(bucket).linearizable &&
+        getReplication(bucket).linearizable &&
         texts.has(bucket.id) &&
         texts.get(bucket.id) !== JSON.stringify(bucket),
     );
@@ -234,7 +234,7 @@ export class BackupRun {
       let count = 0;
       for (const record of records) {
         if (this.#follows) writer.u8(FOLLOWED.base);
-        writeRecord(writer, bucket.id, record.key, record);
+        writeCopiedRecord(writer, bucket.id, record.key, record);
         count++;
         // A slot may be of any size, but a reader of the backup holds a whole chunk in memory.
         if (writer.lengthBytes < MANY_BYTES) continue;
@@ -245,9 +245,12 @@ export class BackupRun {
     }
   }
 
-  async #readSlots({ id, name }: BucketDescription, slot: number): Promise<ReturnType<typeof mergeAnswers>> {
+  async #readSlots(
+    { id, name }: BucketDescription,
+    slot: number,
+  ): Promise<ReturnType<typeof mergeResponses>> {
     const { env } = this.#parts;
-    const untilMs = env.clock.monotonicMs() + PATIENCE_MS;
+    const untilMs = env.clock.monotonicMs() + SEARCH_TIMEOUT_MS;
     for (;;) {
       const quorum = this.#parts.known.current?.buckets.find((bucket) => bucket.id === id)?.quorum;
       if (quorum === undefined)
@@ -255,20 +258,20 @@ export class BackupRun {
       const replicas = this.#parts.eventual.replicasAt(slot, id);
       let end = slot + 1;
       while (end < SLOT_COUNT && this.#parts.eventual.replicasAt(end, id) === replicas) end++;
-      const answers = new Map<NodeId, Buffer>();
+      const responses = new Map<NodeId, Buffer>();
       let problem = '';
       await Promise.all(
         replicas.members.map(async (node) => {
           try {
-            const question: Question = { ask: 'slots', bucket: id, from: slot, to: end };
-            answers.set(node, await this.#calls.ask(node, question, ANSWER_TIMEOUT_MS));
+            const request: BackupCall = { ask: 'slots', bucket: id, from: slot, to: end };
+            responses.set(node, await this.#calls.send(node, request, RESPONSE_TIMEOUT_MS));
           } catch (error) {
             problem = asError(error).message;
           }
         }),
       );
-      if (haveEveryWrite(replicas, new Set(answers.keys()), quorum.w))
-        return mergeAnswers([...answers.values()], quorum.flushedThrough ?? 0, this.#timeMs);
+      if (haveEveryWrite(replicas, new Set(responses.keys()), quorum.w))
+        return mergeResponses([...responses.values()], quorum.flushedThrough ?? 0, this.#timeMs);
       if (env.clock.monotonicMs() >= untilMs)
         throw new QuoinError(
           'QUORUM_UNREACHABLE',

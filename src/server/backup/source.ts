@@ -11,21 +11,21 @@ import { type Codec, encode, record, rest, varint } from '../../base/codec.js';
 import { QuoinError } from '../../base/errors.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { DataReplica } from '../../replication/log/data-replica.js';
-import { groupOfLog } from '../../replication/log/log-protocol.js';
+import { toGroupId } from '../../replication/log/log-protocol.js';
 import type { GroupCopy, RecordBlock } from '../../store/record-copies.js';
-import type { BackupParts, Question } from './types.js';
+import type { BackupCall, BackupParts } from './types.js';
 
-const FORGOTTEN_AFTER_MS = 60_000;
+const COPY_IDLE_TIMEOUT_MS = 60_000;
 /** Maximum number of concurrent copies on one node, because each slows down writes. */
 const MAX_COPIES = 64;
 /** After each read there is a pause for clients, which is longer than the read by this factor. */
-const LEFT_TO_OTHERS = 25;
+const PAUSE_FACTOR = 25;
 /** Above this request rate, clients would notice backup reads that are not throttled. */
 const BUSY_REQUESTS_PER_SECOND = 50;
 
-interface Taken {
+interface ActiveCopy {
   readonly copy: GroupCopy;
-  lastAskedMs: number;
+  lastRequestedMs: number;
 }
 
 /** The next records of a copy, and its progress. */
@@ -47,28 +47,28 @@ const NO_BLOCK: RecordBlock = { moment: 0, records: 0, bytes: Buffer.alloc(0) };
 
 export class BackupSource {
   readonly #parts: Pick<BackupParts, 'env' | 'logs' | 'eventual' | 'router'>;
-  readonly #taken = new Map<string, Taken>();
-  #lastLook = { atMs: 0, requests: 0 };
+  readonly #activeCopies = new Map<string, ActiveCopy>();
+  #lastSample = { atMs: 0, requests: 0 };
 
   constructor(parts: Pick<BackupParts, 'env' | 'logs' | 'eventual' | 'router'>) {
     this.#parts = parts;
   }
 
-  async answer(from: NodeId, question: Question): Promise<Buffer> {
-    switch (question.ask) {
+  async handle(from: NodeId, request: BackupCall): Promise<Buffer> {
+    switch (request.ask) {
       case 'hold':
-        return this.#hold(question.run, question.group, question.forMs);
+        return this.#hold(request.run, request.group, request.forMs);
       case 'cut':
-        return await this.#cut(question);
+        return await this.#cut(request);
       case 'mark':
-        return await this.#mark(question);
+        return await this.#mark(request);
       case 'end':
-        return this.#end(question.run, question.group);
+        return this.#end(request.run, request.group);
       case 'next':
-        return await this.#paced(() => this.#next(question.run, question.group));
+        return await this.#throttled(() => this.#next(request.run, request.group));
       case 'slots':
-        return await this.#paced(() => {
-          const records = this.#parts.eventual.readSlots(from, question.bucket, question.from, question.to);
+        return await this.#throttled(() => {
+          const records = this.#parts.eventual.readSlots(from, request.bucket, request.from, request.to);
           if (records === undefined)
             throw new QuoinError('STARTING', 'this node cannot answer for these keys');
           return records;
@@ -79,7 +79,7 @@ export class BackupSource {
   #replica(group: number): DataReplica {
     const replica = this.#parts.logs.data(group);
     if (replica === undefined)
-      throw new QuoinError('NOT_LEADER', `this node does not lead group ${groupOfLog(group)}`);
+      throw new QuoinError('NOT_LEADER', `this node does not lead group ${toGroupId(group)}`);
     return replica;
   }
 
@@ -93,14 +93,14 @@ export class BackupSource {
   }
 
   #hold(run: string, group: number, forMs: number): Buffer {
-    if (this.#taken.size >= MAX_COPIES)
+    if (this.#activeCopies.size >= MAX_COPIES)
       throw new QuoinError('OVERLOADED', 'too many backups are being made at the same time');
     if (!this.#replica(group).holdWrites(run, forMs))
-      throw new QuoinError('NOT_LEADER', `group ${groupOfLog(group)} cannot hold its writes now`);
+      throw new QuoinError('NOT_LEADER', `group ${toGroupId(group)} cannot hold its writes now`);
     return Buffer.alloc(0);
   }
 
-  #cut({ run, group, buckets, follows, pauseMs }: Extract<Question, { ask: 'cut' }>): Promise<Buffer> {
+  #cut({ run, group, buckets, follows, pauseMs }: Extract<BackupCall, { ask: 'cut' }>): Promise<Buffer> {
     const replica = this.#replica(group);
     return new Promise((resolve, reject) => {
       this.#cutLog(replica, { run, pauseMs }, (aheadMs) => {
@@ -108,29 +108,32 @@ export class BackupSource {
           reject(
             new QuoinError(
               'NOT_LEADER',
-              `group ${groupOfLog(group)} was not ready in time, or has another leader`,
+              `group ${toGroupId(group)} was not ready in time, or has another leader`,
             ),
           );
           return;
         }
         const copy = replica.machine.beginCopy(new Set(buckets), aheadMs, follows);
-        this.#taken.set(nameOf(run, group), { copy, lastAskedMs: this.#parts.env.clock.monotonicMs() });
+        this.#activeCopies.set(toCopyKey(run, group), {
+          copy,
+          lastRequestedMs: this.#parts.env.clock.monotonicMs(),
+        });
         resolve(Buffer.from(JSON.stringify(copy.slots), 'utf8'));
       });
     });
   }
 
   /** Makes another cut. The response contains the slots that the group owns now. */
-  #mark({ run, group, moment, pauseMs }: Extract<Question, { ask: 'mark' }>): Promise<Buffer> {
+  #mark({ run, group, moment, pauseMs }: Extract<BackupCall, { ask: 'mark' }>): Promise<Buffer> {
     const replica = this.#replica(group);
     return new Promise((resolve, reject) => {
       this.#cutLog(replica, { run, pauseMs }, (aheadMs) => {
-        const copy = this.#taken.get(nameOf(run, group))?.copy;
+        const copy = this.#activeCopies.get(toCopyKey(run, group))?.copy;
         if (aheadMs === undefined || copy === undefined) {
           reject(
             new QuoinError(
               'NOT_LEADER',
-              `group ${groupOfLog(group)} was not ready in time, or has another leader`,
+              `group ${toGroupId(group)} was not ready in time, or has another leader`,
             ),
           );
           return;
@@ -143,22 +146,22 @@ export class BackupSource {
 
   #end(run: string, group: number): Buffer {
     this.#parts.logs.data(group)?.releaseWrites(run);
-    this.#forget(nameOf(run, group));
+    this.#forget(toCopyKey(run, group));
     return Buffer.alloc(0);
   }
 
   #forget(name: string): void {
-    const taken = this.#taken.get(name);
-    if (taken !== undefined) this.#parts.logs.copies.end(taken.copy);
-    this.#taken.delete(name);
+    const active = this.#activeCopies.get(name);
+    if (active !== undefined) this.#parts.logs.copies.end(active.copy);
+    this.#activeCopies.delete(name);
   }
 
   #next(run: string, group: number): Buffer {
-    const taken = this.#taken.get(nameOf(run, group));
-    if (taken === undefined)
+    const active = this.#activeCopies.get(toCopyKey(run, group));
+    if (active === undefined)
       throw new QuoinError('BACKUP_FAILED', 'the node has restarted, or dropped the copy after an idle time');
-    taken.lastAskedMs = this.#parts.env.clock.monotonicMs();
-    const { copy } = taken;
+    active.lastRequestedMs = this.#parts.env.clock.monotonicMs();
+    const { copy } = active;
     const block = copy.take();
     if (copy.failure !== undefined) throw new QuoinError('BACKUP_FAILED', copy.failure);
     const { slotsLeft, takenMoment } = copy;
@@ -166,31 +169,31 @@ export class BackupSource {
   }
 
   /** Reads, then delays the response to leave enough time for clients. */
-  async #paced(read: () => Buffer): Promise<Buffer> {
+  async #throttled(read: () => Buffer): Promise<Buffer> {
     const { clock } = this.#parts.env;
     const startMs = clock.monotonicMs();
-    const answer = read();
+    const handle = read();
     const tookMs = clock.monotonicMs() - startMs;
     if (tookMs > 0 && this.#isBusy(startMs))
       await new Promise<void>((resolve) => {
-        clock.setTimer(tookMs * LEFT_TO_OTHERS, resolve);
+        clock.setTimer(tookMs * PAUSE_FACTOR, resolve);
       });
-    return answer;
+    return handle;
   }
 
   #isBusy(nowMs: number): boolean {
-    const { atMs, requests: before } = this.#lastLook;
+    const { atMs, requests: before } = this.#lastSample;
     const requests = this.#parts.router.requests;
-    this.#lastLook = { atMs: nowMs, requests };
+    this.#lastSample = { atMs: nowMs, requests };
     return (requests - before) * 1000 > BUSY_REQUESTS_PER_SECOND * (nowMs - atMs);
   }
 
   tick(nowMs: number): void {
-    for (const [name, { lastAskedMs }] of this.#taken)
-      if (nowMs - lastAskedMs > FORGOTTEN_AFTER_MS) this.#forget(name);
+    for (const [name, { lastRequestedMs }] of this.#activeCopies)
+      if (nowMs - lastRequestedMs > COPY_IDLE_TIMEOUT_MS) this.#forget(name);
   }
 }
 
-function nameOf(run: string, group: number): string {
+function toCopyKey(run: string, group: number): string {
   return `${run}/${group}`;
 }

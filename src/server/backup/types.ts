@@ -7,7 +7,7 @@ import type { NodeId } from '../../protocol/log-core.js';
 import type { ClusterTime } from '../../protocol/time/cluster-time.js';
 import type { Leaders } from '../../replication/log/leaders.js';
 import type { ReplicatedLogs } from '../../replication/log/replicated-logs.js';
-import type { Pump } from '../../replication/pump.js';
+import type { Driver } from '../../replication/pump.js';
 import type { EventualBuckets } from '../../replication/quorum/eventual-buckets.js';
 
 /** The parts of the node that backups use. */
@@ -15,7 +15,7 @@ export interface BackupParts {
   readonly env: Env;
   readonly self: NodeId;
   readonly peers: PeerHub;
-  readonly pump: Pump;
+  readonly driver: Driver;
   readonly time: ClusterTime;
   readonly known: KnownMap;
   readonly level: NodeLevel;
@@ -30,7 +30,7 @@ export interface BackupParts {
  * The request types. `run` is a random string that identifies the backup. `group` is the number of one of the group's logs.
  * `pauseMs` is for logs to which all members propose (`replication/log/open-cuts.ts`).
  */
-export type Question =
+export type BackupCall =
   /** Requests to the leader of a group: `hold` pauses its writes, `cut` makes a cut and starts a copy, and `end` cancels both. */
   | { readonly ask: 'hold'; readonly run: string; readonly group: number; readonly forMs: number }
   | {

@@ -8,7 +8,7 @@
  *
  * Invariants:
  * - the messages of one publisher reach each subscriber in order, and at most once;
- * - no response is awaited for longer than `ANSWER_WITHIN_MS`, nor from a node that has timed out and been silent since;
+ * - no response is awaited for longer than `RESPONSE_TIMEOUT_MS`, nor from a node that has timed out and been silent since;
  * - the number of pending requests is bounded, and so are the messages queued for a slow node.
  */
 import { decode, encode } from '../../base/codec.js';
@@ -21,16 +21,16 @@ import type { Membership } from '../../peers/membership.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { ClusterTime } from '../../protocol/time/cluster-time.js';
-import type { Pump } from '../../replication/pump.js';
+import type { Driver } from '../../replication/pump.js';
 import type { MessageReceiver } from '../../replication/runtime.js';
-import { replicationOf } from '../../store/replication/index.js';
+import { getReplication } from '../../store/replication/index.js';
 import { KeyspaceEvents, type KeyspaceEventsHost } from './keyspace-events.js';
 import { MapBarrier, type MapBarrierHost } from './map-barrier.js';
-import { type ChannelAnswer, type ChannelQuestion, channelAnswer, numberedQuestion } from './messages.js';
+import { type ChannelRequest, type ChannelResponse, channelResponse, numberedRequest } from './messages.js';
 import { type ChannelMessage, type SubscriptionKind, Subscriptions } from './subscriptions.js';
 
 /** The response timeout. It is longer than a busy node stays silent. */
-const ANSWER_WITHIN_MS = 2000;
+const RESPONSE_TIMEOUT_MS = 2000;
 /** Approximate memory of a held message besides its bytes. */
 const HELD_MESSAGE_BYTES = 512;
 const NOTHING = { counts: [], names: [] };
@@ -41,19 +41,19 @@ export interface ChannelsHost extends KeyspaceEventsHost {
   readonly peers: Pick<PeerHub, 'boot' | 'sendMessage' | 'sendLarge' | 'queuedBytes'> &
     MapBarrierHost['peers'];
   readonly membership: Pick<Membership, 'reachable'>;
-  readonly pump: Pick<Pump, 'schedule'>;
+  readonly driver: Pick<Driver, 'schedule'>;
 }
 
 /** A request that still awaits responses from other nodes. */
-interface OpenQuestion {
+interface PendingRequest {
   readonly deadlineMs: number;
   readonly silent: Set<NodeId>;
-  readonly answers: ChannelAnswer[];
-  readonly resolve: (answers: readonly ChannelAnswer[]) => void;
+  readonly responses: ChannelResponse[];
+  readonly resolve: (responses: readonly ChannelResponse[]) => void;
 }
 
 export class Channels implements MessageReceiver {
-  readonly messageKinds: readonly MessageKind[] = [MESSAGE.channelQuestion, MESSAGE.channelAnswer];
+  readonly messageKinds: readonly MessageKind[] = [MESSAGE.channelRequest, MESSAGE.channelReply];
   /** The subscriptions of this node's clients. */
   readonly subscriptions = new Subscriptions();
   readonly events: KeyspaceEvents;
@@ -61,7 +61,7 @@ export class Channels implements MessageReceiver {
   readonly mapBarrier: MapBarrier;
   readonly #host: ChannelsHost;
   /** Pending requests by id, oldest first. */
-  readonly #open = new Map<number, OpenQuestion>();
+  readonly #open = new Map<number, PendingRequest>();
   #lastId: number;
   /** Bytes of the messages that wait at the barrier. */
   #heldBytes = 0;
@@ -79,10 +79,10 @@ export class Channels implements MessageReceiver {
   /** Sends a message at once. Resolves to the number of subscribers that get it. Rejects with OVERLOADED. */
   async publish(channel: Buffer, payload: Buffer, isSharded = false): Promise<number> {
     const message: ChannelMessage = { channel, payload, isSharded };
-    const answers = this.#ask({ ask: 'deliver', ...message });
+    const responses = this.#broadcast({ ask: 'deliver', ...message });
     const delivered = this.#deliver(message);
     let receivers = typeof delivered === 'number' ? delivered : await delivered;
-    for (const { counts } of await answers) receivers += counts[0] ?? 0;
+    for (const { counts } of await responses) receivers += counts[0] ?? 0;
     return receivers;
   }
 
@@ -101,26 +101,29 @@ export class Channels implements MessageReceiver {
   }
 
   /** The number of subscribers that each of these channels has in the cluster. */
-  async countsOf(kind: SubscriptionKind, names: readonly Buffer[]): Promise<readonly number[]> {
-    const answers = await this.#ask({ ask: 'counts', of: kind, names });
+  async countSubscribers(kind: SubscriptionKind, names: readonly Buffer[]): Promise<readonly number[]> {
+    const responses = await this.#broadcast({ ask: 'counts', of: kind, names });
     return names.map((name, index) =>
-      answers.reduce((sum, { counts }) => sum + (counts[index] ?? 0), this.subscriptions.countOf(kind, name)),
+      responses.reduce(
+        (sum, { counts }) => sum + (counts[index] ?? 0),
+        this.subscriptions.countSubscribers(kind, name),
+      ),
     );
   }
 
   /** The channels or patterns that have subscribers in the cluster, each once. */
   async names(kind: SubscriptionKind): Promise<readonly Buffer[]> {
-    const answers = await this.#ask({ ask: 'names', of: kind });
-    const all = [...this.subscriptions.names(kind), ...answers.flatMap(({ names }) => names)];
+    const responses = await this.#broadcast({ ask: 'names', of: kind });
+    const all = [...this.subscriptions.names(kind), ...responses.flatMap(({ names }) => names)];
     return [...new Map(all.map((name) => [name.toString('latin1'), name])).values()];
   }
 
   /** Chooses which keyspace events all nodes publish. Resolves when their subscribers get them. Rejects with a `QuoinError`. */
-  async chooseEvents(kinds: string): Promise<void> {
+  async configureEvents(kinds: string): Promise<void> {
     const { clock, time, known } = this.#host;
     if (
       kinds !== '' &&
-      known.current?.buckets.every((bucket) => !replicationOf(bucket).linearizable) === true
+      known.current?.buckets.every((bucket) => !getReplication(bucket).linearizable) === true
     )
       throw new QuoinError(
         'NOT_SUPPORTED',
@@ -128,29 +131,29 @@ export class Channels implements MessageReceiver {
       );
     const chosenAtMs = Math.max(time.at(clock.monotonicMs()), this.events.setting.chosenAtMs + 1);
     const setting = { kinds, chosenAtMs };
-    await Promise.all([this.events.adopt(setting), this.#ask({ ask: 'events', ...setting })]);
+    await Promise.all([this.events.applySetting(setting), this.#broadcast({ ask: 'events', ...setting })]);
   }
 
   receive(from: NodeId, messageKind: MessageKind, _group: number, body: Buffer): void {
     this.#late.delete(from);
-    if (messageKind === MESSAGE.channelAnswer) {
-      this.#take(from, decode(channelAnswer, body));
+    if (messageKind === MESSAGE.channelReply) {
+      this.#take(from, decode(channelResponse, body));
       return;
     }
-    const { id, question } = decode(numberedQuestion, body);
-    if (question.ask === 'events')
-      void this.events.adopt(question).finally(() => this.#answer(from, id, NOTHING));
-    else if (question.ask === 'deliver') {
-      const answer = (count: number): void => this.#answer(from, id, { counts: [count], names: [] });
-      const delivered = this.#deliver(question);
-      if (typeof delivered === 'number') answer(delivered);
-      else void delivered.then(answer);
-    } else this.#answer(from, id, this.#answerTo(question));
+    const { id, request } = decode(numberedRequest, body);
+    if (request.ask === 'events')
+      void this.events.applySetting(request).finally(() => this.#respond(from, id, NOTHING));
+    else if (request.ask === 'deliver') {
+      const respond = (count: number): void => this.#respond(from, id, { counts: [count], names: [] });
+      const delivered = this.#deliver(request);
+      if (typeof delivered === 'number') respond(delivered);
+      else void delivered.then(respond);
+    } else this.#respond(from, id, this.#buildResponse(request));
   }
 
-  #answer(to: NodeId, id: number, answer: Omit<ChannelAnswer, 'id'>): void {
-    this.#send(to, MESSAGE.channelAnswer, encode(channelAnswer, { id, ...answer }));
-    this.#host.pump.schedule();
+  #respond(to: NodeId, id: number, response: Omit<ChannelResponse, 'id'>): void {
+    this.#send(to, MESSAGE.channelReply, encode(channelResponse, { id, ...response }));
+    this.#host.driver.schedule();
   }
 
   /** Sends the keyspace event setting to a node that may have restarted. */
@@ -159,8 +162,8 @@ export class Channels implements MessageReceiver {
     if (setting.chosenAtMs === 0) return;
     this.#send(
       node,
-      MESSAGE.channelQuestion,
-      encode(numberedQuestion, { id: 0, question: { ask: 'events', ...setting } }),
+      MESSAGE.channelRequest,
+      encode(numberedRequest, { id: 0, request: { ask: 'events', ...setting } }),
     );
   }
 
@@ -172,7 +175,7 @@ export class Channels implements MessageReceiver {
 
   /** Stops waiting for responses from a node whose link has closed. */
   peerDown(node: NodeId): void {
-    for (const [id, question] of this.#open) this.#settle(id, question, node);
+    for (const [id, request] of this.#open) this.#settle(id, request, node);
   }
 
   /** Completes all pending requests with the responses received so far. */
@@ -180,40 +183,48 @@ export class Channels implements MessageReceiver {
     this.events.stop();
     this.mapBarrier.abandon();
     this.#deadline?.cancel();
-    for (const [id, question] of this.#open) this.#close(id, question);
+    for (const [id, request] of this.#open) this.#close(id, request);
   }
 
-  #answerTo(question: Exclude<ChannelQuestion, { ask: 'events' | 'deliver' }>): Omit<ChannelAnswer, 'id'> {
+  #buildResponse(
+    request: Exclude<ChannelRequest, { ask: 'events' | 'deliver' }>,
+  ): Omit<ChannelResponse, 'id'> {
     const { subscriptions } = this;
-    switch (question.ask) {
+    switch (request.ask) {
       case 'counts':
-        return { counts: question.names.map((name) => subscriptions.countOf(question.of, name)), names: [] };
+        return {
+          counts: request.names.map((name) => subscriptions.countSubscribers(request.of, name)),
+          names: [],
+        };
       case 'names':
-        return { counts: [], names: subscriptions.names(question.of) };
+        return { counts: [], names: subscriptions.names(request.of) };
     }
   }
 
   /** Sends the request to all other nodes before it returns. Resolves to the responses that arrive in time. Throws OVERLOADED. */
-  #ask(question: ChannelQuestion): Promise<readonly ChannelAnswer[]> {
-    const { self, known, membership, clock, pump } = this.#host;
+  #broadcast(request: ChannelRequest): Promise<readonly ChannelResponse[]> {
+    const { self, known, membership, clock, driver } = this.#host;
     const others = (known.current?.nodes ?? []).filter(({ id }) => id !== self && membership.reachable(id));
     if (others.length === 0) return Promise.resolve([]);
-    if (this.#open.size >= LIMITS.maxChannelQuestions)
-      throw new QuoinError('OVERLOADED', 'too many channel messages are waiting for responses from other nodes');
+    if (this.#open.size >= LIMITS.maxChannelRequests)
+      throw new QuoinError(
+        'OVERLOADED',
+        'too many channel messages are waiting for responses from other nodes',
+      );
     const id = ++this.#lastId;
-    const body = encode(numberedQuestion, { id, question });
-    const asked = others.filter((node) => this.#send(node.id, MESSAGE.channelQuestion, body));
-    pump.schedule();
-    const silent = new Set(asked.map((node) => node.id).filter((node) => !this.#late.has(node)));
+    const body = encode(numberedRequest, { id, request });
+    const recipients = others.filter((node) => this.#send(node.id, MESSAGE.channelRequest, body));
+    driver.schedule();
+    const silent = new Set(recipients.map((node) => node.id).filter((node) => !this.#late.has(node)));
     if (silent.size === 0) return Promise.resolve([]);
     return new Promise((resolve) => {
       this.#open.set(id, {
-        deadlineMs: clock.monotonicMs() + ANSWER_WITHIN_MS,
+        deadlineMs: clock.monotonicMs() + RESPONSE_TIMEOUT_MS,
         silent,
-        answers: [],
+        responses: [],
         resolve,
       });
-      this.#deadline ??= clock.setTimer(ANSWER_WITHIN_MS, () => this.#endLate());
+      this.#deadline ??= clock.setTimer(RESPONSE_TIMEOUT_MS, () => this.#endLate());
     });
   }
 
@@ -225,33 +236,33 @@ export class Channels implements MessageReceiver {
     return peers.sendMessage(to, kind, 0, body);
   }
 
-  #take(from: NodeId, answer: ChannelAnswer): void {
-    const question = this.#open.get(answer.id);
-    if (question?.silent.has(from) !== true) return;
-    question.answers.push(answer);
-    this.#settle(answer.id, question, from);
+  #take(from: NodeId, response: ChannelResponse): void {
+    const request = this.#open.get(response.id);
+    if (request?.silent.has(from) !== true) return;
+    request.responses.push(response);
+    this.#settle(response.id, request, from);
   }
 
   /** Stops waiting for a node that has responded, or never will. */
-  #settle(id: number, question: OpenQuestion, node: NodeId): void {
-    if (question.silent.delete(node) && question.silent.size === 0) this.#close(id, question);
+  #settle(id: number, request: PendingRequest, node: NodeId): void {
+    if (request.silent.delete(node) && request.silent.size === 0) this.#close(id, request);
   }
 
-  #close(id: number, { answers, resolve }: OpenQuestion): void {
+  #close(id: number, { responses, resolve }: PendingRequest): void {
     this.#open.delete(id);
-    resolve(answers);
+    resolve(responses);
   }
 
   #endLate(): void {
     this.#deadline = undefined;
     const nowMs = this.#host.clock.monotonicMs();
-    for (const [id, question] of this.#open) {
-      if (question.deadlineMs > nowMs) {
-        this.#deadline = this.#host.clock.setTimer(question.deadlineMs - nowMs, () => this.#endLate());
+    for (const [id, request] of this.#open) {
+      if (request.deadlineMs > nowMs) {
+        this.#deadline = this.#host.clock.setTimer(request.deadlineMs - nowMs, () => this.#endLate());
         return;
       }
-      for (const node of question.silent) this.#late.add(node);
-      this.#close(id, question);
+      for (const node of request.silent) this.#late.add(node);
+      this.#close(id, request);
     }
   }
 }

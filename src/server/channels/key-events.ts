@@ -1,6 +1,6 @@
 /** Keyspace events: the names that Redis gives to changes of keys, and the classes by which `notify-keyspace-events` chooses them. */
 
-import type { Change } from '../../store/change.js';
+import type { KeyChangeRecord } from '../../store/change.js';
 import { STREAM_EVENTS } from '../../store/commands/stream/events.js';
 import { findNotedEvents } from '../../store/noted-events.js';
 import { commandById } from '../../store/registry.js';
@@ -16,7 +16,7 @@ export interface KeyEvent {
 }
 
 /** Which events are published, and in which channels. */
-export class EventChoice {
+export class EventFilter {
   /** The setting as `CONFIG GET` shows it. */
   readonly text: string;
   /** Whether to publish the event name to `__keyspace@0__:key`. */
@@ -35,8 +35,8 @@ export class EventChoice {
   }
 
   /** Returns undefined for an unknown class, or an unsupported one (`m`: key miss, `n`: new key). */
-  static parse(letters: string): EventChoice | undefined {
-    return ACCEPTED.test(letters) ? new EventChoice(letters) : undefined;
+  static parse(letters: string): EventFilter | undefined {
+    return ACCEPTED.test(letters) ? new EventFilter(letters) : undefined;
   }
 
   get isNone(): boolean {
@@ -129,7 +129,7 @@ const BY_NAME: ReadonlyMap<string, KeyEvent> = new Map(
 );
 
 /** The events of a change, in their order. */
-export function eventsOf({ type, commandId, expiresAtMs }: Change): readonly KeyEvent[] {
+export function toKeyEvents({ type, commandId, expiresAtMs }: KeyChangeRecord): readonly KeyEvent[] {
   if (type === 'expire') return [EXPIRED];
   if (type === 'evict') return [EVICTED];
   const ofStream = STREAM_EVENTS.get(commandId);

@@ -8,25 +8,25 @@
  * `notify-keyspace-events` belongs to the whole cluster: the node where it is set notifies the others, including those that start
  * later (`channels.ts`). The latest choice counts.
  */
-import { slotOfToken, TOKEN_END } from '../../base/slots.js';
+import { KEY_HASH_END, keyHashToSlot } from '../../base/slots.js';
 import type { KnownMap } from '../../cluster/known-map.js';
 import { keepsLogsFor } from '../../cluster/logs.js';
 import type { ClusterMap } from '../../cluster/map.js';
 import type { Clock, Timer } from '../../env/env.js';
-import type { Change } from '../../store/change.js';
-import { replicationOf } from '../../store/replication/index.js';
+import type { KeyChangeRecord } from '../../store/change.js';
+import { getReplication } from '../../store/replication/index.js';
 import type { BucketDescription } from '../../store/types.js';
 import type { Watches } from '../watches/index.js';
-import { PositionTexts, versionIn, type WatchPosition } from '../watches/position.js';
+import { getGroupVersion, PositionCodec, type WatchPosition } from '../watches/position.js';
 import type { Watch, WatchEvent } from '../watches/watch.js';
-import { EventChoice, eventsOf } from './key-events.js';
+import { EventFilter, toKeyEvents } from './key-events.js';
 import type { MapBarrier } from './map-barrier.js';
 import type { SubscriptionKind, Subscriptions } from './subscriptions.js';
 
 /** The longest time that a new subscriber waits for unresponsive groups. */
-const BEGIN_WITHIN_MS = 2000;
+const START_TIMEOUT_MS = 2000;
 /** Buckets whose last subscriber has gone are followed for this long. */
-const TIDY_EVERY_MS = 10_000;
+const CLEANUP_INTERVAL_MS = 10_000;
 const ANY_KEY = Buffer.alloc(0);
 const NO_POSITION: WatchPosition = { groups: [], readTo: 0 };
 
@@ -43,12 +43,12 @@ export interface KeyspaceEventsHost {
   readonly watches: Pick<Watches, 'open'>;
 }
 
-function channelsOf({ id }: BucketDescription): { readonly byKey: string; readonly byEvent: string } {
+function getChannelPrefixes({ id }: BucketDescription): { readonly byKey: string; readonly byEvent: string } {
   return { byKey: `__keyspace@${id}__:`, byEvent: `__keyevent@${id}__:` };
 }
 
 /** Returns whether the subscription could match a channel with this prefix. */
-function mayHear(kind: SubscriptionKind, name: Buffer, beginning: string): boolean {
+function mayMatch(kind: SubscriptionKind, name: Buffer, beginning: string): boolean {
   const text = name.toString('latin1');
   if (kind === 'channel') return text.startsWith(beginning);
   const literal = text.slice(0, text.search(/[*?[\\]|$/));
@@ -58,15 +58,15 @@ function mayHear(kind: SubscriptionKind, name: Buffer, beginning: string): boole
 /** Returns the text of the position before the first entry of each log. */
 function formatOrigin({ clusterId, groups }: ClusterMap, bucket: BucketDescription): string {
   const origins = groups.flatMap(({ id }) => (id === 0 ? [] : [{ group: id, term: 0, version: 0 }]));
-  return new PositionTexts(clusterId, bucket.id).write({ groups: origins, readTo: TOKEN_END });
+  return new PositionCodec(clusterId, bucket.id).write({ groups: origins, readTo: KEY_HASH_END });
 }
 
 /** Reads the changes of one bucket. */
 class FollowedBucket {
   readonly description: BucketDescription;
   /** Resolves when all further changes will be read. */
-  readonly begun: Promise<void>;
-  isBegun = false;
+  readonly started: Promise<void>;
+  isStarted = false;
   isClosed = false;
   readonly #events: KeyspaceEvents;
   readonly #watch: Watch;
@@ -79,7 +79,7 @@ class FollowedBucket {
   constructor(events: KeyspaceEvents, description: BucketDescription, after: string | undefined) {
     this.#events = events;
     this.description = description;
-    this.begun = new Promise((resolve) => {
+    this.started = new Promise((resolve) => {
       this.#begin = resolve;
     });
     const { clock, watches } = events.host;
@@ -109,20 +109,21 @@ class FollowedBucket {
       return;
     }
     for (const { kind, changes, position } of events) {
-      if (kind === 'reset' && this.#position.readTo === TOKEN_END) this.#missedSince = this.#position;
-      for (const change of changes) if (this.#isNews(change)) this.#events.tell(this.description, change);
+      if (kind === 'reset' && this.#position.readTo === KEY_HASH_END) this.#missedSince = this.#position;
+      for (const change of changes)
+        if (this.#isNewChange(change)) this.#events.publishChange(this.description, change);
       this.#position = position;
     }
     if (events.length === 0) return;
-    this.isBegun = true;
+    this.isStarted = true;
     this.#begin();
   }
 
   /** Returns whether this is a new change, rather than a snapshot record that existed before the reset. */
-  #isNews({ commandId, token, version }: Change): boolean {
+  #isNewChange({ commandId, keyHash, version }: KeyChangeRecord): boolean {
     if (commandId !== 0) return true;
-    const group = this.#events.host.known.current?.slotOwners[slotOfToken(token)] ?? 0;
-    return version > versionIn(this.#missedSince, group);
+    const group = this.#events.host.known.current?.slotOwners[keyHashToSlot(keyHash)] ?? 0;
+    return version > getGroupVersion(this.#missedSince, group);
   }
 }
 
@@ -133,9 +134,9 @@ export class KeyspaceEvents {
   readonly #buckets = new Map<number, FollowedBucket>();
   /** Built-in buckets that have subscribers, but no logs yet because they were never used (`cluster/logs.ts`). */
   readonly #unused = new Set<number>();
-  #choice = EventChoice.parse('')!;
+  #choice = EventFilter.parse('')!;
   #chosenAtMs = 0;
-  #tidying: Timer | undefined;
+  #cleanupTimer: Timer | undefined;
 
   constructor(host: KeyspaceEventsHost, subscriptions: Subscriptions, mapBarrier: MapBarrier) {
     this.host = host;
@@ -149,8 +150,8 @@ export class KeyspaceEvents {
   }
 
   /** Applies a setting, and resolves when subscribers receive the chosen events. A setting older than the current one is ignored. */
-  async adopt({ kinds, chosenAtMs }: EventSetting): Promise<void> {
-    const choice = EventChoice.parse(kinds);
+  async applySetting({ kinds, chosenAtMs }: EventSetting): Promise<void> {
+    const choice = EventFilter.parse(kinds);
     const isLater =
       chosenAtMs > this.#chosenAtMs || (chosenAtMs === this.#chosenAtMs && kinds > this.#choice.text);
     if (choice === undefined || !isLater) return;
@@ -161,14 +162,14 @@ export class KeyspaceEvents {
 
   /** Follows the buckets of all subscribers. */
   async followAll(): Promise<void> {
-    const begun = (['channel', 'pattern'] as const).flatMap(
+    const started = (['channel', 'pattern'] as const).flatMap(
       (kind) => this.follow(kind, this.#subscriptions.names(kind)) ?? [],
     );
     // Once a bucket has logs, a later subscriber must not receive its past events.
     const map = this.host.known.current;
     for (const { id, replication } of map?.buckets ?? [])
       if (keepsLogsFor(map!, replication)) this.#unused.delete(id);
-    await Promise.all(begun);
+    await Promise.all(started);
   }
 
   /** Resolves once these subscriptions receive all further events. Returns undefined if they already do. Throws OVERLOADED. */
@@ -177,25 +178,25 @@ export class KeyspaceEvents {
     if (this.#choice.isNone || map === undefined) return undefined;
     const beginning: Promise<void>[] = [];
     for (const bucket of map.buckets) {
-      if (!replicationOf(bucket).linearizable || !this.#areAbout(bucket, kind, names)) continue;
+      if (!getReplication(bucket).linearizable || !this.#matchesBucket(bucket, kind, names)) continue;
       if (!keepsLogsFor(map, bucket.replication)) {
         this.#unused.add(bucket.id);
         continue;
       }
       const followed = this.#followed(bucket, map);
-      if (!followed.isBegun) beginning.push(followed.begun);
+      if (!followed.isStarted) beginning.push(followed.started);
     }
-    return beginning.length === 0 ? undefined : this.#atLast(beginning);
+    return beginning.length === 0 ? undefined : this.#awaitWithTimeout(beginning);
   }
 
-  #areAbout(bucket: BucketDescription, kind: SubscriptionKind, names: readonly Buffer[]): boolean {
-    const { byKey, byEvent } = channelsOf(bucket);
-    return names.some((name) => mayHear(kind, name, byKey) || mayHear(kind, name, byEvent));
+  #matchesBucket(bucket: BucketDescription, kind: SubscriptionKind, names: readonly Buffer[]): boolean {
+    const { byKey, byEvent } = getChannelPrefixes(bucket);
+    return names.some((name) => mayMatch(kind, name, byKey) || mayMatch(kind, name, byEvent));
   }
 
   #followed(bucket: BucketDescription, map: ClusterMap): FollowedBucket {
-    const present = this.#buckets.get(bucket.id);
-    if (present?.isClosed === false) return present;
+    const existing = this.#buckets.get(bucket.id);
+    if (existing?.isClosed === false) return existing;
     const followed = new FollowedBucket(
       this,
       bucket,
@@ -203,13 +204,13 @@ export class KeyspaceEvents {
     );
     this.#unused.delete(bucket.id);
     this.#buckets.set(bucket.id, followed);
-    this.#tidying ??= this.host.clock.setTimer(TIDY_EVERY_MS, () => this.#tidy());
+    this.#cleanupTimer ??= this.host.clock.setTimer(CLEANUP_INTERVAL_MS, () => this.#cleanUp());
     return followed;
   }
 
-  #atLast(beginning: readonly Promise<void>[]): Promise<void> {
+  #awaitWithTimeout(beginning: readonly Promise<void>[]): Promise<void> {
     return new Promise((resolve) => {
-      const timer = this.host.clock.setTimer(BEGIN_WITHIN_MS, resolve);
+      const timer = this.host.clock.setTimer(START_TIMEOUT_MS, resolve);
       void Promise.all(beginning).then(() => {
         timer.cancel();
         resolve();
@@ -218,32 +219,33 @@ export class KeyspaceEvents {
   }
 
   /** Stops following buckets that no longer have subscribers. */
-  #tidy(): void {
-    this.#tidying = undefined;
+  #cleanUp(): void {
+    this.#cleanupTimer = undefined;
     const channels = this.#subscriptions.names('channel');
     const patterns = this.#subscriptions.names('pattern');
     for (const [id, followed] of this.#buckets) {
       const { description, isClosed } = followed;
       const isWanted =
         !this.#choice.isNone &&
-        (this.#areAbout(description, 'channel', channels) ||
-          this.#areAbout(description, 'pattern', patterns));
+        (this.#matchesBucket(description, 'channel', channels) ||
+          this.#matchesBucket(description, 'pattern', patterns));
       if (isWanted && !isClosed) continue;
       followed.close();
       this.#buckets.delete(id);
     }
-    if (this.#buckets.size > 0) this.#tidying = this.host.clock.setTimer(TIDY_EVERY_MS, () => this.#tidy());
+    if (this.#buckets.size > 0)
+      this.#cleanupTimer = this.host.clock.setTimer(CLEANUP_INTERVAL_MS, () => this.#cleanUp());
   }
 
   /** Delivers the events of a change to subscribers. */
-  tell(bucket: BucketDescription, change: Change): void {
+  publishChange(bucket: BucketDescription, change: KeyChangeRecord): void {
     const choice = this.#choice;
-    const channels = channelsOf(bucket);
+    const channels = getChannelPrefixes(bucket);
     const changed = { bucket: bucket.name, key: change.key };
     const deliver = (channel: Buffer, payload: Buffer): void => {
       this.#subscriptions.deliver({ channel, payload, isSharded: false }, changed);
     };
-    for (const event of eventsOf(change)) {
+    for (const event of toKeyEvents(change)) {
       if (!choice.has(event)) continue;
       const name = Buffer.from(event.name);
       if (choice.byKey) deliver(Buffer.concat([Buffer.from(channels.byKey), change.key]), name);
@@ -252,7 +254,7 @@ export class KeyspaceEvents {
   }
 
   stop(): void {
-    this.#tidying?.cancel();
+    this.#cleanupTimer?.cancel();
     for (const followed of this.#buckets.values()) followed.close();
     this.#buckets.clear();
   }

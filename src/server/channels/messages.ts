@@ -16,7 +16,7 @@ import {
 import type { EventSetting } from './keyspace-events.js';
 import { type ChannelMessage, SUBSCRIPTION_KINDS, type SubscriptionKind } from './subscriptions.js';
 
-export type ChannelQuestion =
+export type ChannelRequest =
   /** A message for the subscribers on the receiving node, which responds with their number. */
   | ({ readonly ask: 'deliver' } & ChannelMessage)
   /** Requests the subscriber counts of these channels. */
@@ -26,7 +26,7 @@ export type ChannelQuestion =
   /** Sets which keyspace events are published. The receiver responds once its subscribers get them. */
   | ({ readonly ask: 'events' } & EventSetting);
 
-export interface ChannelAnswer {
+export interface ChannelResponse {
   readonly id: number;
   readonly counts: readonly number[];
   readonly names: readonly Buffer[];
@@ -38,7 +38,7 @@ const kind: Codec<SubscriptionKind> = mapped(
   (number) => SUBSCRIPTION_KINDS[number]!,
 );
 
-const question: Codec<ChannelQuestion> = variants('ask', {
+const request: Codec<ChannelRequest> = variants('ask', {
   deliver: [1, { isSharded: flag, channel: buffer, payload: rest }],
   counts: [2, { of: kind, names: listOf(buffer) }],
   names: [3, { of: kind }],
@@ -46,12 +46,12 @@ const question: Codec<ChannelQuestion> = variants('ask', {
 });
 
 /** `id` is echoed in the response. It is 0 if no response is awaited. */
-export const numberedQuestion: Codec<{ readonly id: number; readonly question: ChannelQuestion }> = record({
+export const numberedRequest: Codec<{ readonly id: number; readonly request: ChannelRequest }> = record({
   id: varint,
-  question,
+  request,
 });
 
-export const channelAnswer: Codec<ChannelAnswer> = record({
+export const channelResponse: Codec<ChannelResponse> = record({
   id: varint,
   counts: listOf(varint),
   names: listOf(buffer),

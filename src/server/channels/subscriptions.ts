@@ -19,7 +19,7 @@ export interface ChannelMessage {
 }
 
 /** The key that a keyspace event is about. Only users who may read it get the event. */
-export interface ChangedKey {
+export interface KeyspaceEventKey {
   /** The name of its bucket. */
   readonly bucket: string;
   readonly key: Buffer;
@@ -27,7 +27,7 @@ export interface ChangedKey {
 
 export interface Subscriber {
   /** `pattern` is the subscribed pattern that matched, or undefined for a subscription to the channel itself. */
-  receive(message: ChannelMessage, pattern: Buffer | undefined, changed?: ChangedKey): void;
+  receive(message: ChannelMessage, pattern: Buffer | undefined, changed?: KeyspaceEventKey): void;
 }
 
 /** A channel or a pattern that has subscribers. */
@@ -41,7 +41,7 @@ interface Topic {
 /** Approximate memory of a subscription besides its name. */
 const OVERHEAD_BYTES = 256;
 
-const keyOf = (name: Buffer): string => name.toString('latin1');
+const toMapKey = (name: Buffer): string => name.toString('latin1');
 
 export class Subscriptions {
   readonly #topics: Readonly<Record<SubscriptionKind, Map<string, Topic>>> = {
@@ -52,14 +52,14 @@ export class Subscriptions {
   #sizeBytes = 0;
 
   /** Returns whether subscriptions to all of these names fit within the memory limit. */
-  hasRoomFor(names: readonly Buffer[]): boolean {
+  hasCapacityFor(names: readonly Buffer[]): boolean {
     const sizeBytes = names.reduce((sum, name) => sum + name.length + OVERHEAD_BYTES, 0);
     return this.#sizeBytes + sizeBytes <= LIMITS.maxSubscriptionBytes;
   }
 
   add(kind: SubscriptionKind, name: Buffer, subscriber: Subscriber): void {
     const topics = this.#topics[kind];
-    const key = keyOf(name);
+    const key = toMapKey(name);
     let topic = topics.get(key);
     if (topic === undefined) {
       // Copy the name, since it may be a view into a large socket buffer.
@@ -75,7 +75,7 @@ export class Subscriptions {
 
   remove(kind: SubscriptionKind, name: Buffer, subscriber: Subscriber): void {
     const topics = this.#topics[kind];
-    const key = keyOf(name);
+    const key = toMapKey(name);
     const topic = topics.get(key);
     if (topic?.subscribers.delete(subscriber) !== true) return;
     this.#sizeBytes -= name.length + OVERHEAD_BYTES;
@@ -83,23 +83,23 @@ export class Subscriptions {
   }
 
   /** Delivers a message to its subscribers. Returns the number of deliveries. */
-  deliver(message: ChannelMessage, changed?: ChangedKey): number {
+  deliver(message: ChannelMessage, changed?: KeyspaceEventKey): number {
     const { channel, isSharded } = message;
-    const topic = this.#topics[isSharded ? 'shard' : 'channel'].get(keyOf(channel));
-    let receivers = topic === undefined ? 0 : give(topic, message, changed);
+    const topic = this.#topics[isSharded ? 'shard' : 'channel'].get(toMapKey(channel));
+    let receivers = topic === undefined ? 0 : deliverToTopic(topic, message, changed);
     if (isSharded) return receivers;
     for (const pattern of this.#topics.pattern.values())
-      if (pattern.glob?.matches(channel) === true) receivers += give(pattern, message, changed);
+      if (pattern.glob?.matches(channel) === true) receivers += deliverToTopic(pattern, message, changed);
     return receivers;
   }
 
   /** The number of subscribers. */
-  countOf(kind: SubscriptionKind, name: Buffer): number {
-    return this.#topics[kind].get(keyOf(name))?.subscribers.size ?? 0;
+  countSubscribers(kind: SubscriptionKind, name: Buffer): number {
+    return this.#topics[kind].get(toMapKey(name))?.subscribers.size ?? 0;
   }
 
   /** The number of channels or patterns that have subscribers. */
-  sizeOf(kind: SubscriptionKind): number {
+  countTopics(kind: SubscriptionKind): number {
     return this.#topics[kind].size;
   }
 
@@ -108,7 +108,11 @@ export class Subscriptions {
   }
 }
 
-function give({ name, glob, subscribers }: Topic, message: ChannelMessage, changed?: ChangedKey): number {
+function deliverToTopic(
+  { name, glob, subscribers }: Topic,
+  message: ChannelMessage,
+  changed?: KeyspaceEventKey,
+): number {
   const pattern = glob === undefined ? undefined : name;
   for (const subscriber of subscribers) subscriber.receive(message, pattern, changed);
   return subscribers.size;

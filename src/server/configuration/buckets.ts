@@ -7,13 +7,13 @@
  */
 import { formatDatabaseName } from '../../base/databases.js';
 import { invariant, QuoinError } from '../../base/errors.js';
-import { bucketFrom, isRefusal } from '../../cluster/bucket-policy.js';
+import { buildBucket, isRejection } from '../../cluster/bucket-policy.js';
 import type { BucketChanges, BucketSpecification } from '../../cluster/map.js';
 import type { EngineKind } from '../../engine/engines.js';
-import { replicationNamed } from '../../store/replication/index.js';
+import { findReplication } from '../../store/replication/index.js';
 import type { RetentionPolicy } from '../../store/types.js';
 import { holdsReplication, type TopologyName } from '../../topology/names.js';
-import { type Complaint, complaintsOf, joinComplaints, keyAndMessage } from './complaints.js';
+import { type ConfigIssue, joinIssues, keyAndMessage, toIssues } from './complaints.js';
 import {
   type BucketChangesDocument,
   type BucketDocument,
@@ -38,10 +38,10 @@ export function parseWantedBucket(value: unknown): BucketSpecification {
 
 function checkBucket(value: unknown): BucketDocument {
   const parsed = bucketSchema.safeParse(value);
-  if (!parsed.success) throw wrong(complaintsOf(parsed.error, bucketSchema, value));
+  if (!parsed.success) throw wrong(toIssues(parsed.error, bucketSchema, value));
   const unsupported = unsupportedInBucket(parsed.data);
   if (unsupported.length > 0)
-    throw new QuoinError('NOT_SUPPORTED', joinComplaints(unsupported.map(keyAndMessage)));
+    throw new QuoinError('NOT_SUPPORTED', joinIssues(unsupported.map(keyAndMessage)));
   return parsed.data;
 }
 
@@ -52,7 +52,7 @@ export function parseBucketChanges(value: unknown): BucketChanges {
   if (fixed !== undefined)
     throw new QuoinError('BUCKET_UNCHANGEABLE', `${fixed} of a bucket cannot be changed while data is in it`);
   const parsed = bucketChangesSchema.safeParse(value);
-  if (!parsed.success) throw wrong(complaintsOf(parsed.error, bucketChangesSchema, value));
+  if (!parsed.success) throw wrong(toIssues(parsed.error, bucketChangesSchema, value));
   if (keys.length === 0) throw new QuoinError('WRONG_ARGUMENTS', 'nothing to change was given, such as ttl');
   return changesFrom(parsed.data);
 }
@@ -112,41 +112,41 @@ function withKeys(bucket: BucketDocument, databaseNames: readonly string[]): Buc
 /** Returns the names of buckets that a configuration describes and a cluster lacks. Buckets that every cluster starts with are left out. */
 export function missingBuckets(
   configured: readonly BucketSpecification[],
-  present: readonly Pick<BucketSpecification, 'name'>[],
+  existing: readonly Pick<BucketSpecification, 'name'>[],
 ): string[] {
-  const known = new Set([...FIRST_BUCKETS, ...STANDING_BUCKETS, ...present].map(({ name }) => name));
+  const known = new Set([...FIRST_BUCKETS, ...STANDING_BUCKETS, ...existing].map(({ name }) => name));
   return configured.map(({ name }) => name).filter((name) => !known.has(name));
 }
 
 /** Checks the rules between the keys of a bucket, and between buckets. `groupSize` is the largest possible size of a group. */
-export function brokenBucketRules(documents: readonly BucketDocument[], groupSize: number): Complaint[] {
-  const complaints: Complaint[] = [];
+export function checkBucketRules(documents: readonly BucketDocument[], groupSize: number): ConfigIssue[] {
+  const issues: ConfigIssue[] = [];
   documents.forEach((bucket, index) => {
     const earlier = documents.findIndex((other) => other.name === bucket.name);
     if (earlier !== index)
-      complaints.push({
+      issues.push({
         path: ['buckets', index, 'name'],
         message: `a bucket ${bucket.name} is listed twice`,
       });
-    const outcome = bucketFrom(index, specificationFrom(bucket), groupSize);
-    if (!isRefusal(outcome)) return;
+    const outcome = buildBucket(index, specificationFrom(bucket), groupSize);
+    if (!isRejection(outcome)) return;
     const { key, message } = outcome;
-    complaints.push(
+    issues.push(
       key === undefined
         ? { path: ['buckets', index], message }
         : { path: ['buckets', index, key], message: message.slice(key.length + 1) },
     );
   });
-  return complaints;
+  return issues;
 }
 
-function wrong(complaints: readonly Complaint[]): QuoinError {
-  return new QuoinError('WRONG_ARGUMENTS', joinComplaints(complaints.map(keyAndMessage)));
+function wrong(issues: readonly ConfigIssue[]): QuoinError {
+  return new QuoinError('WRONG_ARGUMENTS', joinIssues(issues.map(keyAndMessage)));
 }
 
 function specificationFrom(bucket: BucketDocument): BucketSpecification {
   const { name, engine, keys, ttl: ttlMs, history, acks } = bucket;
-  const replication = replicationNamed(bucket.replication)?.name;
+  const replication = findReplication(bucket.replication)?.name;
   invariant(replication !== undefined, 'a bucket has a replication that this version lacks');
   const retention = retentionFrom(bucket);
   const quorum = quorumChangesFrom(bucket);

@@ -1,49 +1,47 @@
 /** A validation error as the user reads it: the key, the rule and, where one is known, the likely fix. */
 import type { z } from 'zod';
-import { nearest } from '../../base/suggestion.js';
+import { findNearestWord } from '../../base/suggestion.js';
 import { formatPath, type Path } from './document.js';
 
-export interface Complaint {
+export interface ConfigIssue {
   readonly path: Path;
   readonly message: string;
 }
 
 /** At most this many issues are shown. The others are counted. */
-const SHOWN_COMPLAINTS = 8;
+const SHOWN_ISSUES = 8;
 
-export function keyAndMessage(complaint: Complaint): string {
-  return complaint.path.length === 0
-    ? complaint.message
-    : `${formatPath(complaint.path)}: ${complaint.message}`;
+export function keyAndMessage(issue: ConfigIssue): string {
+  return issue.path.length === 0 ? issue.message : `${formatPath(issue.path)}: ${issue.message}`;
 }
 
-export function joinComplaints(texts: readonly string[]): string {
-  const more = texts.length - SHOWN_COMPLAINTS;
-  const shown = texts.slice(0, SHOWN_COMPLAINTS).join('; ');
+export function joinIssues(texts: readonly string[]): string {
+  const more = texts.length - SHOWN_ISSUES;
+  const shown = texts.slice(0, SHOWN_ISSUES).join('; ');
   return more > 0 ? `${shown}; and ${more} more` : shown;
 }
 
 /** Translates the errors of the schema into issues. */
-export function complaintsOf(error: z.ZodError, schema: z.ZodType, value: unknown): Complaint[] {
-  const complaints: Complaint[] = [];
+export function toIssues(error: z.ZodError, schema: z.ZodType, value: unknown): ConfigIssue[] {
+  const issues: ConfigIssue[] = [];
   for (const issue of error.issues) {
     const path = issue.path.filter((part): part is string | number => typeof part !== 'symbol');
     if (issue.code === 'unrecognized_keys') {
       const known = keysAt(schema, path);
       for (const key of issue.keys) {
-        const guess = nearest(key, known);
+        const guess = findNearestWord(key, known);
         const hint = guess === undefined ? `known are ${known.join(', ')}` : `did you mean ${guess}?`;
-        complaints.push({ path: [...path, key], message: `unknown key; ${hint}` });
+        issues.push({ path: [...path, key], message: `unknown key; ${hint}` });
       }
     } else if (issue.code === 'invalid_type' && issue.expected === 'object') {
-      complaints.push({ path, message: `must be a group of keys: ${keysAt(schema, path).join(', ')}` });
+      issues.push({ path, message: `must be a group of keys: ${keysAt(schema, path).join(', ')}` });
     } else if (issue.code === 'invalid_union') {
-      complaints.push({ path, message: unionMessage(issue.message) });
+      issues.push({ path, message: unionMessage(issue.message) });
     } else if (valueAt(value, path) === undefined && path.length > 0) {
-      complaints.push({ path, message: `is missing; it ${issue.message}` });
-    } else complaints.push({ path, message: issue.message });
+      issues.push({ path, message: `is missing; it ${issue.message}` });
+    } else issues.push({ path, message: issue.message });
   }
-  return complaints;
+  return issues;
 }
 
 function unionMessage(message: string): string {

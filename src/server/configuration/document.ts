@@ -65,14 +65,14 @@ export class ConfigurationSource {
   }
 
   /** Parses a text that is one document. Throws CONFIG_INVALID with the line when it is not valid YAML. */
-  static ofText(text: string, fileName: string): ConfigurationSource {
+  static fromText(text: string, fileName: string): ConfigurationSource {
     const lineCounter = new LineCounter();
     const document = parseDocument(normalText(text), { lineCounter, ...AS_WRITTEN });
     return new ConfigurationSource(document, lineCounter, fileName);
   }
 
-  /** Parses a text with several documents, separated by `---` lines. Empty documents are skipped. Throws like `ofText`. */
-  static listOfText(text: string, fileName: string): ConfigurationSource[] {
+  /** Parses a text with several documents, separated by `---` lines. Empty documents are skipped. Throws like `fromText`. */
+  static listFromText(text: string, fileName: string): ConfigurationSource[] {
     const lineCounter = new LineCounter();
     const parsed = parseAllDocuments(normalText(text), { lineCounter, ...AS_WRITTEN });
     return (Array.isArray(parsed) ? parsed : [])
@@ -81,8 +81,8 @@ export class ConfigurationSource {
   }
 
   /** Wraps a configuration that a program gives as a value. Errors name `origin`, and no line. */
-  static ofValue(value: unknown, origin: string): ConfigurationSource {
-    const source = ConfigurationSource.ofText('', origin);
+  static fromValue(value: unknown, origin: string): ConfigurationSource {
+    const source = ConfigurationSource.fromText('', origin);
     source.#value = value;
     return source;
   }
@@ -122,7 +122,7 @@ export class ConfigurationSource {
   }
 
   /** Returns where the value at `path`, or the nearest enclosing one, was written: `file:line` or `--set`. */
-  place(path: Path): string {
+  locate(path: Path): string {
     for (const overridden of this.#overridden)
       if (overridden.every((part, index) => part === path[index])) return '--set';
     const offset = this.#offset(path);
@@ -134,7 +134,7 @@ export class ConfigurationSource {
     let offset: number | undefined;
     for (const part of path) {
       if (isMap(node)) {
-        const pair = pairOf(node, String(part));
+        const pair = findPair(node, String(part));
         if (pair === undefined) break;
         if (isScalar(pair.key) && pair.key.range) offset = pair.key.range[0];
         node = pair.value;
@@ -149,7 +149,7 @@ export class ConfigurationSource {
 }
 
 /** Finds the key as written or, failing that, case-insensitively. */
-function pairOf({ items }: YAMLMap, key: string): Pair | undefined {
+function findPair({ items }: YAMLMap, key: string): Pair | undefined {
   const named = (isKey: (name: string) => boolean): Pair | undefined =>
     items.find((item) => isScalar(item.key) && isKey(String(item.key.value)));
   return named((name) => name === key) ?? named((name) => name.toLowerCase() === key.toLowerCase());

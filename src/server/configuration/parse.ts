@@ -10,11 +10,11 @@ import { LIMITS } from '../../base/limits.js';
 import { DEFAULT_ENGINE, ENGINE_CHOICE, type EngineKind, isEngine } from '../../engine/engines.js';
 import type { TlsConfiguration } from '../../security/node-tls.js';
 import { holdsReplication, isTopology } from '../../topology/names.js';
-import { brokenBucketRules, initialBuckets } from './buckets.js';
-import { type Complaint, complaintsOf, joinComplaints, keyAndMessage } from './complaints.js';
+import { checkBucketRules, initialBuckets } from './buckets.js';
+import { type ConfigIssue, joinIssues, keyAndMessage, toIssues } from './complaints.js';
 import { ConfigurationSource } from './document.js';
 import { type ConfigurationDocument, configurationSchema } from './schema.js';
-import { inShards, type NodeChoice } from './shards/own-node.js';
+import { applyShards, type NodeSelection } from './shards/own-node.js';
 import { isShardFile, readShardFile } from './shards/shard-file.js';
 import {
   DEFAULT_ELECTION_TIMEOUT_MS,
@@ -27,7 +27,7 @@ import { formatDuration } from './units.js';
 import { unsupportedInConfiguration } from './unsupported.js';
 
 /** A follower must miss at least this many heartbeats before it replaces the leader. */
-const LEAST_HEARTBEATS = 3;
+const MIN_HEARTBEATS = 3;
 
 /**
  * Parses a node's configuration. For the file of a static store, `choice` names the node that it is parsed for. `overrides` are
@@ -37,17 +37,17 @@ export function parseConfiguration(
   text: string,
   fileName: string,
   overrides: readonly string[] = [],
-  choice?: NodeChoice,
+  choice?: NodeSelection,
 ): NodeConfiguration {
   const hasShardsAlone = isShardFile(text);
   const source = hasShardsAlone
-    ? ConfigurationSource.ofValue(
+    ? ConfigurationSource.fromValue(
         { cluster: { topology: 'static', shards: readShardFile(text, fileName) } },
         fileName,
       )
-    : ConfigurationSource.ofText(text, fileName);
+    : ConfigurationSource.fromText(text, fileName);
   for (const assignment of overrides) source.override(assignment);
-  const configuration = configurationOf(source, choice);
+  const configuration = buildConfiguration(source, choice);
   return hasShardsAlone
     ? { ...configuration, cluster: { ...configuration.cluster, hasShardsAlone } }
     : configuration;
@@ -58,25 +58,25 @@ export function parseConfiguration(
  * file. Throws CONFIG_INVALID.
  */
 export function checkConfiguration(value: unknown, origin: string): NodeConfiguration {
-  return configurationOf(ConfigurationSource.ofValue(value, origin));
+  return buildConfiguration(ConfigurationSource.fromValue(value, origin));
 }
 
-function configurationOf(source: ConfigurationSource, choice?: NodeChoice): NodeConfiguration {
+function buildConfiguration(source: ConfigurationSource, choice?: NodeSelection): NodeConfiguration {
   const parsed = configurationSchema.safeParse(source.value);
-  if (!parsed.success) throw invalid(source, complaintsOf(parsed.error, configurationSchema, source.value));
+  if (!parsed.success) throw invalid(source, toIssues(parsed.error, configurationSchema, source.value));
   const unsupported = unsupportedInConfiguration(parsed.data);
   if (unsupported.length > 0) throw invalid(source, unsupported);
-  const { document, complaints } = inShards(parsed.data, source.value, choice, source.fileName);
-  if (complaints.length > 0) throw invalid(source, complaints);
+  const { document, issues } = applyShards(parsed.data, source.value, choice, source.fileName);
+  if (issues.length > 0) throw invalid(source, issues);
   const configuration = fromDocument(document, source.fileName, choice?.engine);
-  const relations = brokenRelations(document, configuration);
+  const relations = checkRelations(document, configuration);
   if (relations.length > 0) throw invalid(source, relations);
   return configuration;
 }
 
-function invalid(source: ConfigurationSource, complaints: readonly Complaint[]): QuoinError {
-  const texts = complaints.map((complaint) => `${source.place(complaint.path)}: ${keyAndMessage(complaint)}`);
-  return new QuoinError('CONFIG_INVALID', joinComplaints(texts));
+function invalid(source: ConfigurationSource, issues: readonly ConfigIssue[]): QuoinError {
+  const texts = issues.map((issue) => `${source.locate(issue.path)}: ${keyAndMessage(issue)}`);
+  return new QuoinError('CONFIG_INVALID', joinIssues(texts));
 }
 
 function advertisedHost(document: ConfigurationDocument): string {
@@ -141,7 +141,7 @@ function fromDocument(
       repairIntervalMs: quorum.repairInterval,
       repairBytesPerSecond: quorum.repairRate,
     },
-    buckets: initialBuckets(document.buckets, engineNamed(engine), topology, cluster.databases),
+    buckets: initialBuckets(document.buckets, parseEngine(engine), topology, cluster.databases),
     limits: limitsFrom(limits),
     log: document.log,
     ...(document.slack === undefined ? {} : { slack: slackFrom(document.slack) }),
@@ -155,9 +155,9 @@ const OTHER_ENGINES: Readonly<Record<string, string>> = {
   ...{ badger: 'rocksdb', badgerdb: 'rocksdb' },
 };
 
-function engineNamed(text: string): EngineKind {
-  const word = text.trim().toLowerCase();
-  const name = Object.hasOwn(OTHER_ENGINES, word) ? OTHER_ENGINES[word]! : word;
+function parseEngine(text: string): EngineKind {
+  const normalized = text.trim().toLowerCase();
+  const name = Object.hasOwn(OTHER_ENGINES, normalized) ? OTHER_ENGINES[normalized]! : normalized;
   if (isEngine(name)) return name;
   throw new QuoinError('USAGE', `--db-type ${text}: must be ${ENGINE_CHOICE}`);
 }
@@ -172,7 +172,7 @@ function leaderTimeouts({
   'electionTimeoutMs' | 'leaderSilenceMs'
 > {
   const electionTimeoutMs = electionTimeout ?? DEFAULT_ELECTION_TIMEOUT_MS;
-  const shortMs = Math.max(DEFAULT_LEADER_SILENCE_MS, LEAST_HEARTBEATS * heartbeatInterval);
+  const shortMs = Math.max(DEFAULT_LEADER_SILENCE_MS, MIN_HEARTBEATS * heartbeatInterval);
   const leaderSilenceMs = leaderSilence ?? electionTimeout ?? Math.min(shortMs, electionTimeoutMs);
   return { electionTimeoutMs, leaderSilenceMs };
 }
@@ -239,34 +239,34 @@ function tlsFrom({
 }
 
 /** Returns issues for settings that a ring without a master does not support. */
-function brokenOnRing({ cluster, node, buckets }: ConfigurationDocument): Complaint[] {
+function checkRingSettings({ cluster, node, buckets }: ConfigurationDocument): ConfigIssue[] {
   if (cluster.topology !== 'chord')
     return cluster.successors === undefined
       ? []
       : [{ path: ['cluster', 'successors'], message: 'is for the topology chord; leave the key out' }];
-  const complaints: Complaint[] = [];
+  const issues: ConfigIssue[] = [];
   if (cluster.placement !== 'ring' && cluster.placement !== 'balanced')
-    complaints.push({
+    issues.push({
       path: ['cluster', 'placement'],
       message: 'must be ring in the topology chord; leave the key out',
     });
   if (node.roles.includes('log') || node.roles.includes('map'))
-    complaints.push({
+    issues.push({
       path: ['node', 'roles'],
       message:
         'log and map are of no use in the topology chord: it keeps no logs, and all nodes change the map',
     });
   buckets.forEach(({ replication }, index) => {
     if (!holdsReplication('chord', replication))
-      complaints.push({
+      issues.push({
         path: ['buckets', index, 'replication'],
         message: `the topology chord cannot hold buckets of ${replication} replication; use quorum`,
       });
   });
-  return complaints;
+  return issues;
 }
 
-function checkDatabases({ cluster, buckets }: NodeConfiguration): Complaint[] {
+function checkDatabases({ cluster, buckets }: NodeConfiguration): ConfigIssue[] {
   if (cluster.databases === undefined) return [];
   const path = ['cluster', 'databases'];
   if (cluster.topology !== 'managed')
@@ -277,35 +277,35 @@ function checkDatabases({ cluster, buckets }: NodeConfiguration): Complaint[] {
 }
 
 /** Checks the rules that involve more than one key. */
-function brokenRelations(document: ConfigurationDocument, configuration: NodeConfiguration): Complaint[] {
-  const complaints = [...brokenOnRing(document), ...checkDatabases(configuration)];
+function checkRelations(document: ConfigurationDocument, configuration: NodeConfiguration): ConfigIssue[] {
+  const issues = [...checkRingSettings(document), ...checkDatabases(configuration)];
   const { cluster, listen } = configuration;
   const { heartbeatIntervalMs, electionTimeoutMs, leaderSilenceMs } = cluster;
-  if (heartbeatIntervalMs * LEAST_HEARTBEATS > electionTimeoutMs)
-    complaints.push({
+  if (heartbeatIntervalMs * MIN_HEARTBEATS > electionTimeoutMs)
+    issues.push({
       path: ['cluster', 'heartbeatInterval'],
       message: `must be at most a third of cluster.electionTimeout (${formatDuration(electionTimeoutMs)})`,
     });
-  else if (heartbeatIntervalMs * LEAST_HEARTBEATS > leaderSilenceMs)
-    complaints.push({
+  else if (heartbeatIntervalMs * MIN_HEARTBEATS > leaderSilenceMs)
+    issues.push({
       path: ['cluster', 'leaderSilence'],
       message: `must be at least three times cluster.heartbeatInterval (${formatDuration(heartbeatIntervalMs)})`,
     });
   if (leaderSilenceMs > electionTimeoutMs)
-    complaints.push({
+    issues.push({
       path: ['cluster', 'leaderSilence'],
       message: `must be at most cluster.electionTimeout (${formatDuration(electionTimeoutMs)})`,
     });
   const { topology, placement } = cluster;
   if (cluster.rebalanceEveryMs > 0 && (topology !== 'managed' || placement === 'modulo'))
-    complaints.push({
+    issues.push({
       path: ['cluster', 'rebalanceEvery'],
       message: `needs groups that may own any slot; ${topology === 'managed' ? 'the placement modulo' : `the topology ${topology}`} has none`,
     });
 
   const { tombstoneGraceMs, maxHintAgeMs } = configuration.quorum;
   if (maxHintAgeMs > tombstoneGraceMs)
-    complaints.push({
+    issues.push({
       path: ['quorum', 'maxHintAge'],
       message: `must be at most quorum.tombstoneGrace (${formatDuration(tombstoneGraceMs)}): a later hint could bring a deleted key back`,
     });
@@ -313,21 +313,21 @@ function brokenRelations(document: ConfigurationDocument, configuration: NodeCon
   const names = document.security.users.map(({ name }) => name);
   const duplicateName = names.findIndex((name, index) => names.indexOf(name) !== index);
   if (duplicateName >= 0)
-    complaints.push({
+    issues.push({
       path: ['security', 'users', duplicateName, 'name'],
       message: `${names[duplicateName]} is listed twice`,
     });
 
   const tls = configuration.security?.tls;
   if (tls !== undefined && tls.ca === undefined && (cluster.join.length > 0 || tls.requireClientCertificate))
-    complaints.push({
+    issues.push({
       path: ['security', 'tls', 'ca'],
       message: `is missing: the authority whose certificates ${cluster.join.length > 0 ? 'the other nodes' : 'clients'} show`,
     });
 
   const duplicateJoin = cluster.join.findIndex((item, index) => cluster.join.indexOf(item) !== index);
   if (duplicateJoin >= 0)
-    complaints.push({
+    issues.push({
       path: ['cluster', 'join', duplicateJoin],
       message: `${cluster.join[duplicateJoin]} is listed twice`,
     });
@@ -336,53 +336,53 @@ function brokenRelations(document: ConfigurationDocument, configuration: NodeCon
   const joinsOthers = cluster.join.length > 0 && !cluster.join.includes(own);
   const isLocal = (address: string): boolean => isLoopbackHost(parseAddress(address)?.host ?? '');
   if (joinsOthers && document.advertise === undefined && isLocal(own) && !cluster.join.some(isLocal))
-    complaints.push({
+    issues.push({
       path: ['cluster', 'join'],
       message: `the nodes there would look for this one at ${own}; set advertise to the host by which they reach it`,
     });
   const { roles } = configuration.node;
   if (roles.includes('log') && roles.includes('storage'))
-    complaints.push({
+    issues.push({
       path: ['node', 'roles'],
       message:
         'log and storage exclude each other: a node with the role log keeps the log alone, and holds no data',
     });
   if (configuration.node.spare === true && !roles.includes('storage') && !roles.includes('log'))
-    complaints.push({
+    issues.push({
       path: ['node', 'spare'],
       message: 'is for nodes that can store data or keep logs; this one has neither the role storage nor log',
     });
   if (configuration.node.spare === true && cluster.join.length === 0)
-    complaints.push({
+    issues.push({
       path: ['node', 'spare'],
       message: 'a node on its own stores its data itself; cluster.join names the others',
     });
 
-  const doors = ['resp', 'http', 'grpc'] as const;
-  doors.forEach((door, index) => {
-    const earlier = doors.slice(0, index).find((other) => listen[other] === listen[door]);
-    if (earlier !== undefined && parseAddress(listen[door])?.port !== 0)
-      complaints.push({
-        path: ['listen', door],
+  const listeners = ['resp', 'http', 'grpc'] as const;
+  listeners.forEach((listener, index) => {
+    const earlier = listeners.slice(0, index).find((other) => listen[other] === listen[listener]);
+    if (earlier !== undefined && parseAddress(listen[listener])?.port !== 0)
+      issues.push({
+        path: ['listen', listener],
         message: `is the address of listen.${earlier} too; give each its own`,
       });
   });
 
   const slackListen = configuration.slack?.listen;
-  const taken = doors.find((door) => listen[door] === slackListen);
+  const taken = listeners.find((listener) => listen[listener] === slackListen);
   if (slackListen !== undefined && taken !== undefined && parseAddress(slackListen)?.port !== 0)
-    complaints.push({
+    issues.push({
       path: ['slack', 'listen'],
       message: `is the address of listen.${taken} too; give each its own`,
     });
 
   if (cluster.join.length === 0 && !configuration.node.roles.includes('storage'))
-    complaints.push({
+    issues.push({
       path: ['node', 'roles'],
       message: 'a node on its own needs the role storage; cluster.join names the others',
     });
   if (cluster.join.length === 0 && !configuration.node.roles.includes('coordinator'))
-    complaints.push({
+    issues.push({
       path: ['node', 'roles'],
       message: 'a node on its own needs the role coordinator; cluster.join names the others',
     });
@@ -391,6 +391,6 @@ function brokenRelations(document: ConfigurationDocument, configuration: NodeCon
   const groupSize = joinsOthers
     ? cluster.replicas
     : Math.min(cluster.replicas, Math.max(1, cluster.join.length));
-  complaints.push(...brokenBucketRules(document.buckets, groupSize));
-  return complaints;
+  issues.push(...checkBucketRules(document.buckets, groupSize));
+  return issues;
 }

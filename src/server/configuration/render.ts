@@ -48,7 +48,7 @@ function securitySection({ users, ...security }: SecurityConfiguration): Section
 }
 
 /** Returns the keys and values of the file. */
-export function documentOf(configuration: NodeConfiguration): Section {
+export function toConfigurationDocument(configuration: NodeConfiguration): Section {
   const { node, listen, advertise, cluster, storage, quorum, buckets, limits, log, slack, security } =
     configuration;
   const {

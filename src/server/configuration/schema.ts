@@ -6,10 +6,10 @@
  */
 
 import * as z from 'zod';
-import { userFrom } from '../../access/rules.js';
-import { DEFAULT_USER, isUserName, PASSWORD_HASH, USUAL_RULES } from '../../access/user.js';
-import { formatAddress, normalHost, parseAddress } from '../../base/address.js';
-import { KEY_PLACES } from '../../base/key-places.js';
+import { parseUser } from '../../access/rules.js';
+import { DEFAULT_RULES, DEFAULT_USER, isUserName, PASSWORD_HASH } from '../../access/user.js';
+import { formatAddress, normalizeHost, parseAddress } from '../../base/address.js';
+import { KEY_MAPPINGS } from '../../base/key-places.js';
 import { LIMITS } from '../../base/limits.js';
 import { SLOT_COUNT } from '../../base/slots.js';
 import { DEFAULT_ENGINE, ENGINES } from '../../engine/engines.js';
@@ -28,7 +28,7 @@ function duration(range: { readonly minMs: number; readonly maxMs: number }) {
   return z
     .union([z.string(), z.number()])
     .transform((value, context) => {
-      const durationMs = parseDurationMs(String(numberOf(value)));
+      const durationMs = parseDurationMs(String(coerceNumber(value)));
       if (durationMs === undefined) {
         context.addIssue({
           code: 'custom',
@@ -48,7 +48,7 @@ function duration(range: { readonly minMs: number; readonly maxMs: number }) {
 
 function size(range: { readonly minBytes: number; readonly maxBytes: number }) {
   return z.union([z.string(), z.number()]).transform((value, context) => {
-    const sizeBytes = parseSizeBytes(String(numberOf(value)));
+    const sizeBytes = parseSizeBytes(String(coerceNumber(value)));
     if (sizeBytes === undefined) {
       context.addIssue({ code: 'custom', message: 'must be a size such as 100b, 64kb, 128mb or 1gb' });
       return z.NEVER;
@@ -66,22 +66,22 @@ function size(range: { readonly minBytes: number; readonly maxBytes: number }) {
  * Accepts one of several words, in upper or lower case. `later` are words for features that this version lacks: they are accepted
  * so that `unsupported.ts` can name the feature, but errors do not suggest them.
  */
-function oneOf<const Value extends string, const Later extends string = never>(
+function enumSetting<const Value extends string, const Later extends string = never>(
   values: readonly Value[],
   later: readonly Later[] = [],
 ) {
   const known: readonly (Value | Later)[] = [...values, ...later];
   return z.preprocess(
     (value) => {
-      const word = typeof value === 'string' ? value.trim().toLowerCase() : value;
-      return known.find((one) => one === word) ?? value;
+      const normalized = typeof value === 'string' ? value.trim().toLowerCase() : value;
+      return known.find((one) => one === normalized) ?? value;
     },
     z.enum(known, { error: () => `must be one of ${values.join(', ')}` }),
   );
 }
 
 /** Numbers in a file arrive as text, quoted or not. The notations of YAML and of JavaScript are accepted. */
-function numberOf(value: unknown): unknown {
+function coerceNumber(value: unknown): unknown {
   if (typeof value !== 'string' || value.trim() === '') return value;
   return Number.isFinite(Number(value)) ? Number(value) : value;
 }
@@ -99,7 +99,7 @@ function text(wanted: string) {
 function integer(min: number, max: number) {
   const message = `must be a whole number from ${min} to ${max}`;
   return z.preprocess(
-    numberOf,
+    coerceNumber,
     z
       .int({ error: () => message })
       .min(min, { error: message })
@@ -118,14 +118,14 @@ const address = text('an address host:port').transform((value, context) => {
 });
 
 const host = text('a host name or address, without a port').transform((value, context) => {
-  const normal = normalHost(value);
+  const normal = normalizeHost(value);
   if (normal !== undefined) return normal;
   context.addIssue({ code: 'custom', message: 'must be a host name or address, without a port' });
   return z.NEVER;
 });
 
 /** Accepts a list of words, also as one string such as `a, b`, which is easier to write with `--set`. */
-export function listOf<Item extends z.ZodType>(item: Item) {
+export function listSetting<Item extends z.ZodType>(item: Item) {
   return z.preprocess(
     (value) =>
       typeof value === 'string'
@@ -151,37 +151,37 @@ function name(what: string, maxLength: number) {
 const MAX_LISTED_BUCKETS = LIMITS.maxBuckets - FIRST_BUCKETS.length;
 
 const ONE_DAY_MS = 86_400_000;
-const LONGEST_TTL_MS = 100 * 365 * ONE_DAY_MS;
+const MAX_TTL_MS = 100 * 365 * ONE_DAY_MS;
 /** After a migration, the load of the moved slots must be measured again before the next rebalancing. */
-const SHORTEST_REBALANCE_INTERVAL_MS = 30_000;
+const MIN_REBALANCE_INTERVAL_MS = 30_000;
 
-const SWITCH_WORDS: Readonly<Record<string, boolean>> = {
+const SWITCH_VALUES: Readonly<Record<string, boolean>> = {
   ...{ on: true, yes: true, true: true },
   ...{ off: false, no: false, false: false },
 };
 
 /** `on` and `off` are easier to read on a command line, but are plain words in YAML 1.2. */
 const onOrOff = z.preprocess(
-  (value) => (typeof value === 'string' ? (SWITCH_WORDS[value.trim().toLowerCase()] ?? value) : value),
+  (value) => (typeof value === 'string' ? (SWITCH_VALUES[value.trim().toLowerCase()] ?? value) : value),
   z.boolean({ error: () => 'must be true or false' }),
 );
 
 /** The keys of a bucket that can be changed while data is in it. Absent keys stay unchanged. */
 const changeableOfBucket = {
-  ttl: duration({ minMs: 0, maxMs: LONGEST_TTL_MS }).optional(),
+  ttl: duration({ minMs: 0, maxMs: MAX_TTL_MS }).optional(),
   n: integer(1, 16).optional(),
   r: integer(1, 16).optional(),
   w: integer(1, 16).optional(),
-  maxIdle: duration({ minMs: 0, maxMs: LONGEST_TTL_MS }).optional(),
+  maxIdle: duration({ minMs: 0, maxMs: MAX_TTL_MS }).optional(),
   maxMemory: size({ minBytes: 0, maxBytes: 1024 ** 5 }).optional(),
-  eviction: oneOf(['noeviction', 'lru', 'lfu']).optional(),
+  eviction: enumSetting(['noeviction', 'lru', 'lfu']).optional(),
   history: size({ minBytes: 0, maxBytes: 1024 ** 5 }).optional(),
   readRepair: onOrOff.optional(),
   hintedHandoff: onOrOff.optional(),
   antiEntropy: onOrOff.optional(),
   acks: z
     .preprocess(
-      numberOf,
+      coerceNumber,
       z.union([z.literal(0), z.literal(1), z.literal('all')], { error: () => 'must be 0, 1 or all' }),
     )
     .optional(),
@@ -194,39 +194,39 @@ export const bucketChangesSchema = z.strictObject(changeableOfBucket);
 /** A bucket, in the file and in the bodies of HTTP requests. */
 export const bucketSchema = z.strictObject({
   name: name('a bucket name', LIMITS.maxBucketNameBytes),
-  replication: oneOf(REPLICATIONS.map(({ name }) => name)).default('raft'),
-  engine: oneOf(ENGINES, ['level']).default(DEFAULT_ENGINE),
-  keys: oneOf(KEY_PLACES).optional(),
+  replication: enumSetting(REPLICATIONS.map(({ name }) => name)).default('raft'),
+  engine: enumSetting(ENGINES, ['level']).default(DEFAULT_ENGINE),
+  keys: enumSetting(KEY_MAPPINGS).optional(),
   ...changeableOfBucket,
-  ttl: duration({ minMs: 0, maxMs: LONGEST_TTL_MS }).default(0),
+  ttl: duration({ minMs: 0, maxMs: MAX_TTL_MS }).default(0),
 });
 
 /** Accepts a list of Slack identifiers, or `*`. */
 function slackIds(what: string, pattern: RegExp) {
   const message = `must be ${what}, or '*' for all`;
-  return listOf(
+  return listSetting(
     z
       .string({ error: () => message })
       .refine((value) => value === '*' || pattern.test(value), { error: message }),
   );
 }
 
-function filled<Item extends z.ZodType>(list: Item) {
+function nonEmpty<Item extends z.ZodType>(list: Item) {
   return list.refine((value) => !Array.isArray(value) || value.length > 0, { error: 'must not be empty' });
 }
 
 const slackPermissionSchema = z.strictObject({
-  users: filled(slackIds("a member's ID such as U012AB3CD", /^[UW][A-Z0-9]{2,}$/)),
-  channels: filled(slackIds("a channel's ID such as C012AB3CD", /^[CDG][A-Z0-9]{2,}$/)).default(['*']),
-  teams: filled(slackIds("a workspace's ID such as T012AB3CD", /^[TE][A-Z0-9]{2,}$/)).default(['*']),
-  bucket: filled(
-    listOf(
+  users: nonEmpty(slackIds("a member's ID such as U012AB3CD", /^[UW][A-Z0-9]{2,}$/)),
+  channels: nonEmpty(slackIds("a channel's ID such as C012AB3CD", /^[CDG][A-Z0-9]{2,}$/)).default(['*']),
+  teams: nonEmpty(slackIds("a workspace's ID such as T012AB3CD", /^[TE][A-Z0-9]{2,}$/)).default(['*']),
+  bucket: nonEmpty(
+    listSetting(
       text('a bucket name').refine((value) => value === '*' || NAME.test(value), {
         error: "must be a bucket name, or '*' for all",
       }),
     ),
   ).default(['default']),
-  allow: filled(listOf(oneOf(['get', 'put', 'del']))),
+  allow: nonEmpty(listSetting(enumSetting(['get', 'put', 'del']))),
 });
 
 const userName = text('a user name').refine(isUserName, { error: 'must be a user name, without spaces' });
@@ -237,7 +237,7 @@ const slackSchema = z.strictObject({
   botToken: text("the Slack app's bot token")
     .refine((value) => value.startsWith('xoxb-'), { error: 'must be a bot token, which begins with xoxb-' })
     .optional(),
-  responseType: oneOf(['ephemeral', 'in_channel']).default('ephemeral'),
+  responseType: enumSetting(['ephemeral', 'in_channel']).default('ephemeral'),
   user: userName.optional(),
   permissions: z
     .array(slackPermissionSchema, { error: () => 'must be a list of permissions' })
@@ -249,7 +249,7 @@ const slackSchema = z.strictObject({
 export const shardSchema = z.strictObject({
   name: text('the name of the shard'),
   address,
-  replicas: listOf(address).default([]),
+  replicas: listSetting(address).default([]),
 });
 
 const userSchema = z
@@ -260,9 +260,9 @@ const userSchema = z
       .refine((value) => PASSWORD_HASH.test(value), { error: 'must be what `quoin user hash` prints' })
       .optional(),
     rules: text('rules of ACL SETUSER')
-      .default(USUAL_RULES.join(' '))
+      .default(DEFAULT_RULES.join(' '))
       .superRefine((value, context) => {
-        const user = userFrom('', value);
+        const user = parseUser('', value);
         if (typeof user === 'string') context.addIssue({ code: 'custom', message: `does not hold: ${user}` });
       }),
   })
@@ -293,14 +293,14 @@ export const configurationSchema = z.strictObject({
     .strictObject({
       id: name('a node name', 64).default('n1'),
       dataDir: text('a path').min(1, { error: 'must not be empty' }).optional(),
-      roles: filled(listOf(oneOf(['storage', 'coordinator', 'log', 'map']))).default([
+      roles: nonEmpty(listSetting(enumSetting(['storage', 'coordinator', 'log', 'map']))).default([
         'storage',
         'coordinator',
       ]),
       zone: text('a word').max(64, { error: 'must have at most 64 characters' }).default(''),
       weight: z
         .preprocess(
-          numberOf,
+          coerceNumber,
           z
             .number({ error: () => 'must be a number' })
             .positive({ error: 'must be greater than 0' })
@@ -309,7 +309,7 @@ export const configurationSchema = z.strictObject({
         .default(1),
       spare: onOrOff.default(false),
       virtualNodes: integer(1, LIMITS.maxVirtualNodes).optional(),
-      positions: listOf(integer(0, SLOT_COUNT - 1)).default([]),
+      positions: listSetting(integer(0, SLOT_COUNT - 1)).default([]),
     })
     .prefault({}),
   listen: z
@@ -323,11 +323,11 @@ export const configurationSchema = z.strictObject({
   cluster: z
     .strictObject({
       name: name('a cluster name', 64).default('quoin'),
-      topology: oneOf(TOPOLOGY_NAMES).default('managed'),
-      join: listOf(address).default([]),
+      topology: enumSetting(TOPOLOGY_NAMES).default('managed'),
+      join: listSetting(address).default([]),
       shards: z.array(shardSchema, { error: () => 'must be a list of shards' }).default([]),
       replicas: integer(1, 16).default(3),
-      placement: oneOf(PLACEMENT_NAMES).default('balanced'),
+      placement: enumSetting(PLACEMENT_NAMES).default('balanced'),
       databases: integer(1, LIMITS.maxDatabases).optional(),
       leaseReads: onOrOff.default(false),
       electionTimeout: duration({ minMs: 50, maxMs: 60_000 }).optional(),
@@ -347,8 +347,8 @@ export const configurationSchema = z.strictObject({
           (value) => (value === 'never' ? 0 : value),
           duration({ minMs: 0, maxMs: 30 * ONE_DAY_MS }),
         )
-        .refine((everyMs) => everyMs === 0 || everyMs >= SHORTEST_REBALANCE_INTERVAL_MS, {
-          error: `must be at least ${formatDuration(SHORTEST_REBALANCE_INTERVAL_MS)}, or never`,
+        .refine((everyMs) => everyMs === 0 || everyMs >= MIN_REBALANCE_INTERVAL_MS, {
+          error: `must be at least ${formatDuration(MIN_REBALANCE_INTERVAL_MS)}, or never`,
         })
         .default(0),
       moveRate: size({ minBytes: 1024, maxBytes: 1024 ** 4 }).default(DEFAULT_MOVE_BYTES_PER_SECOND),
@@ -356,7 +356,7 @@ export const configurationSchema = z.strictObject({
     .prefault({}),
   storage: z
     .strictObject({
-      sync: oneOf(['always', 'interval', 'never']).default('always'),
+      sync: enumSetting(['always', 'interval', 'never']).default('always'),
       mirrorDir: text('a path').optional(),
       checkpointInterval: duration({ minMs: 100, maxMs: ONE_DAY_MS }).default(60_000),
       scrubInterval: z
@@ -365,7 +365,7 @@ export const configurationSchema = z.strictObject({
           duration({ minMs: 0, maxMs: 365 * ONE_DAY_MS }),
         )
         .default(ONE_DAY_MS),
-      syncStrategy: oneOf(['auto', 'blocking', 'background']).default('auto'),
+      syncStrategy: enumSetting(['auto', 'blocking', 'background']).default('auto'),
     })
     .prefault({}),
   quorum: z
@@ -374,15 +374,15 @@ export const configurationSchema = z.strictObject({
       maxClockDrift: duration({ minMs: 10, maxMs: ONE_DAY_MS }).default(DEFAULT_QUORUM.maxClockDriftMs),
       readRepairChance: z
         .preprocess(
-          numberOf,
+          coerceNumber,
           z
             .number({ error: () => 'must be a number from 0 to 1' })
             .min(0, { error: 'must be a number from 0 to 1' })
             .max(1, { error: 'must be a number from 0 to 1' }),
         )
         .default(DEFAULT_QUORUM.readRepairChance),
-      tombstoneGrace: duration({ minMs: 0, maxMs: LONGEST_TTL_MS }).default(DEFAULT_QUORUM.tombstoneGraceMs),
-      maxHintAge: duration({ minMs: 0, maxMs: LONGEST_TTL_MS }).default(DEFAULT_QUORUM.maxHintAgeMs),
+      tombstoneGrace: duration({ minMs: 0, maxMs: MAX_TTL_MS }).default(DEFAULT_QUORUM.tombstoneGraceMs),
+      maxHintAge: duration({ minMs: 0, maxMs: MAX_TTL_MS }).default(DEFAULT_QUORUM.maxHintAgeMs),
       maxHintBytes: size({ minBytes: 0, maxBytes: 1024 ** 5 }).default(DEFAULT_QUORUM.maxHintBytes),
       hintRate: size({ minBytes: 1024, maxBytes: 1024 ** 4 }).default(DEFAULT_QUORUM.hintBytesPerSecond),
       repairInterval: duration({ minMs: 100, maxMs: ONE_DAY_MS }).default(DEFAULT_QUORUM.repairIntervalMs),
@@ -410,8 +410,8 @@ export const configurationSchema = z.strictObject({
         .max(LIMITS.maxUsers, { error: `must have at most ${LIMITS.maxUsers} entries` })
         .default([]),
       audit: text("'log' or a path").min(1, { error: 'must not be empty' }).optional(),
-      origins: listOf(origin).default([]),
-      hosts: listOf(host).default([]),
+      origins: listSetting(origin).default([]),
+      hosts: listSetting(host).default([]),
     })
     .prefault({}),
   limits: z
@@ -429,8 +429,8 @@ export const configurationSchema = z.strictObject({
     .prefault({}),
   log: z
     .strictObject({
-      level: oneOf(['trace', 'debug', 'info', 'warn', 'error', 'silent']).default('info'),
-      format: oneOf(['json', 'text']).default('text'),
+      level: enumSetting(['trace', 'debug', 'info', 'warn', 'error', 'silent']).default('info'),
+      format: enumSetting(['json', 'text']).default('text'),
     })
     .prefault({}),
   slack: slackSchema.optional(),

@@ -7,7 +7,7 @@ import { QuoinError } from '../../base/errors.js';
 
 const SAVE_AS_UTF8 = 'Save the file as UTF-8.';
 
-function utf16Of(bytes: Buffer): 'utf-16le' | 'utf-16be' | undefined {
+function detectUtf16(bytes: Buffer): 'utf-16le' | 'utf-16be' | undefined {
   if (bytes[0] === 0xff && bytes[1] === 0xfe) return 'utf-16le';
   if (bytes[0] === 0xfe && bytes[1] === 0xff) return 'utf-16be';
   // Without a byte-order mark, the first character tells: it is always an ASCII character (YAML 1.2, 5.2), and one of its two bytes is 0.
@@ -18,7 +18,7 @@ function utf16Of(bytes: Buffer): 'utf-16le' | 'utf-16be' | undefined {
 
 /** Decodes the bytes of a file. Throws CONFIG_INVALID, with the line if known, when they are neither valid UTF-8 nor valid UTF-16. */
 export function decodeText(bytes: Buffer, fileName: string): string {
-  const encoding = utf16Of(bytes);
+  const encoding = detectUtf16(bytes);
   if (encoding !== undefined)
     try {
       return new TextDecoder(encoding, { fatal: true }).decode(bytes);

@@ -10,7 +10,7 @@ import type { SyncMode } from '../../log/types.js';
 import type { PlacementName } from '../../placement/index.js';
 import type { QuorumConfiguration } from '../../replication/quorum/settings.js';
 import type { TlsConfiguration } from '../../security/node-tls.js';
-import { FIRST_STANDING_ID } from '../../store/types.js';
+import { FIRST_BUILT_IN_ID } from '../../store/types.js';
 import type { TopologyName } from '../../topology/names.js';
 import type { ShardDescription } from '../../topology/static/shards.js';
 
@@ -190,10 +190,10 @@ export const FIRST_BUCKETS: readonly BucketSpecification[] = [
   { name: 'quorum', replication: 'quorum', engine: DEFAULT_ENGINE, ttlMs: 0 },
 ];
 
-/** These buckets have fixed ids (`FIRST_STANDING_ID`). A bucket of the same name in a configuration takes precedence. */
+/** These buckets have fixed ids (`FIRST_BUILT_IN_ID`). A bucket of the same name in a configuration takes precedence. */
 export const STANDING_BUCKETS: readonly BucketSpecification[] = [
   {
-    id: FIRST_STANDING_ID,
+    id: FIRST_BUILT_IN_ID,
     name: 'primary',
     replication: 'primary',
     engine: DEFAULT_ENGINE,
@@ -201,7 +201,7 @@ export const STANDING_BUCKETS: readonly BucketSpecification[] = [
     primary: { acks: 1 },
   },
   {
-    id: FIRST_STANDING_ID + 1,
+    id: FIRST_BUILT_IN_ID + 1,
     name: 'mencius',
     replication: 'mencius',
     engine: DEFAULT_ENGINE,

@@ -13,24 +13,24 @@ export interface UnsupportedSetting {
 
 /** Lists the settings of a bucket that this version does not support. Paths are relative to the bucket. */
 export function unsupportedInBucket(bucket: BucketDocument): UnsupportedSetting[] {
-  const refusals: UnsupportedSetting[] = [];
+  const rejections: UnsupportedSetting[] = [];
   const refuse = (key: string, message: string): void => {
-    refusals.push({ path: [key], message });
+    rejections.push({ path: [key], message });
   };
   if (!isEngine(bucket.engine))
     refuse('engine', `this version does not have the ${bucket.engine} engine; use ${ENGINE_CHOICE}`);
-  return refusals;
+  return rejections;
 }
 
 /** Lists the settings of a whole configuration that this version does not support. */
 export function unsupportedInConfiguration(document: ConfigurationDocument): UnsupportedSetting[] {
-  const refusals: UnsupportedSetting[] = [];
+  const rejections: UnsupportedSetting[] = [];
   const refuse = (path: readonly (string | number)[], message: string): void => {
-    refusals.push({ path, message });
+    rejections.push({ path, message });
   };
   document.buckets.forEach((bucket, index) => {
-    for (const refusal of unsupportedInBucket(bucket))
-      refuse(['buckets', index, ...refusal.path], refusal.message);
+    for (const rejection of unsupportedInBucket(bucket))
+      refuse(['buckets', index, ...rejection.path], rejection.message);
   });
-  return refusals;
+  return rejections;
 }

@@ -7,54 +7,54 @@ import type { Clock } from '../../env/env.js';
 import { MESSAGE } from '../../peers/frame.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
 import type { NodeId } from '../../protocol/log-core.js';
-import type { DiskRoom } from '../../replication/disk-room.js';
-import type { RoomWatch } from './room-watch.js';
+import type { DiskSpaceStatus } from '../../replication/disk-room.js';
+import type { DiskSpaceMonitor } from './room-watch.js';
 
 const REPORT_MS = 1000;
 /** A report is valid for this long. */
-const HOLDS_MS = 5000;
+const REPORT_TTL_MS = 5000;
 
 const FULL = Buffer.from([1]);
-const HAS_ROOM = Buffer.from([0]);
+const HAS_SPACE = Buffer.from([0]);
 
-export interface ClusterRoomOptions {
+export interface ClusterDiskSpaceOptions {
   readonly self: NodeId;
   readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly peers: Pick<PeerHub, 'linkedIds' | 'sendMessage'>;
-  readonly watch: Pick<RoomWatch, 'state' | 'hasRoomFor' | 'tick'>;
+  readonly watch: Pick<DiskSpaceMonitor, 'state' | 'hasSpaceFor' | 'tick'>;
 }
 
-export class ClusterRoom implements DiskRoom {
+export class ClusterDiskSpace implements DiskSpaceStatus {
   readonly #self: NodeId;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
-  readonly #peers: ClusterRoomOptions['peers'];
-  readonly #watch: ClusterRoomOptions['watch'];
+  readonly #peers: ClusterDiskSpaceOptions['peers'];
+  readonly #watch: ClusterDiskSpaceOptions['watch'];
   /** Other nodes with a full disk, with the times at which their reports expire. */
   readonly #full = new Map<NodeId, number>();
   #nextReportMs = 0;
   #hasReported = false;
 
-  constructor({ self, clock, peers, watch }: ClusterRoomOptions) {
+  constructor({ self, clock, peers, watch }: ClusterDiskSpaceOptions) {
     this.#self = self;
     this.#clock = clock;
     this.#peers = peers;
     this.#watch = watch;
   }
 
-  get isScarceAnywhere(): boolean {
+  get isLowAnywhere(): boolean {
     return this.#full.size > 0 || this.#watch.state === 'full';
   }
 
-  get isScarceHere(): boolean {
+  get isLowHere(): boolean {
     return this.#watch.state !== 'ample';
   }
 
-  hasRoom(node: NodeId): boolean {
+  hasFreeSpace(node: NodeId): boolean {
     return node === this.#self ? this.#watch.state !== 'full' : !this.#full.has(node);
   }
 
-  hasRoomFor(sizeBytes: number): boolean {
-    return this.#watch.hasRoomFor(sizeBytes);
+  hasSpaceFor(sizeBytes: number): boolean {
+    return this.#watch.hasSpaceFor(sizeBytes);
   }
 
   tick(nowMs: number): void {
@@ -65,12 +65,12 @@ export class ClusterRoom implements DiskRoom {
     this.#nextReportMs = nowMs + REPORT_MS;
     this.#hasReported = isFull;
     for (const peer of this.#peers.linkedIds())
-      this.#peers.sendMessage(peer, MESSAGE.diskRoom, 0, isFull ? FULL : HAS_ROOM);
+      this.#peers.sendMessage(peer, MESSAGE.diskSpace, 0, isFull ? FULL : HAS_SPACE);
   }
 
   receive(from: NodeId, body: Buffer): void {
     const reader = new ByteReader(body);
     if (reader.u8() === 0) this.#full.delete(from);
-    else this.#full.set(from, this.#clock.monotonicMs() + HOLDS_MS);
+    else this.#full.set(from, this.#clock.monotonicMs() + REPORT_TTL_MS);
   }
 }

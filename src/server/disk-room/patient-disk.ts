@@ -10,36 +10,36 @@
  * Blocking operations cannot wait. They are retried once with the space freed from a reserve file, and fail otherwise.
  */
 import type { Clock, DirectoryLock, Disk, DiskFile, DiskSpace, Timer } from '../../env/env.js';
-import { mayPass } from '../../env/system-errors.js';
+import { isTransientDiskError } from '../../env/system-errors.js';
 
 /** The delay between retries of a rejected write. */
 const RETRY_MS = 250;
 
 type Callback = (error: Error | undefined) => void;
 
-export interface PatientDiskOptions {
+export interface RetryingDiskOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   /** Called when the disk has rejected a write. Returns whether space was freed. */
   readonly onRefused: (error: Error) => boolean;
   /** Runs a small operation with some space temporarily freed for it. */
-  readonly lendRoom: <T>(work: () => T) => T;
+  readonly lendSpace: <T>(work: () => T) => T;
 }
 
-export class PatientDisk implements Disk {
+export class RetryingDisk implements Disk {
   readonly #disk: Disk;
   readonly #clock: Clock;
-  readonly #onRefused: PatientDiskOptions['onRefused'];
-  readonly #lendRoom: PatientDiskOptions['lendRoom'];
+  readonly #onRefused: RetryingDiskOptions['onRefused'];
+  readonly #lendSpace: RetryingDiskOptions['lendSpace'];
   /** The retry timers of rejected operations, with the functions that fail them. */
   readonly #waiting = new Map<Timer, () => void>();
   #isStopped = false;
 
-  constructor({ disk, clock, onRefused, lendRoom }: PatientDiskOptions) {
+  constructor({ disk, clock, onRefused, lendSpace }: RetryingDiskOptions) {
     this.#disk = disk;
     this.#clock = clock;
     this.#onRefused = onRefused;
-    this.#lendRoom = lendRoom;
+    this.#lendSpace = lendSpace;
   }
 
   /** Whether an operation is waiting for free space. */
@@ -62,7 +62,7 @@ export class PatientDisk implements Disk {
     try {
       work();
     } catch (error) {
-      if (!mayPass(error) || !this.#onRefused(error)) throw error;
+      if (!isTransientDiskError(error) || !this.#onRefused(error)) throw error;
       work();
     }
   }
@@ -72,20 +72,20 @@ export class PatientDisk implements Disk {
     try {
       return work();
     } catch (error) {
-      if (!mayPass(error)) throw error;
-      return this.#lendRoom(work);
+      if (!isTransientDiskError(error)) throw error;
+      return this.#lendSpace(work);
     }
   }
 
   /** Runs an operation in the background, and retries it until there is free space. */
-  patiently(work: (callback: Callback) => void, callback: Callback): void {
+  retryInBackground(work: (callback: Callback) => void, callback: Callback): void {
     const outcome = (error: Error | undefined): void => {
-      if (!mayPass(error) || this.#isStopped) {
+      if (!isTransientDiskError(error) || this.#isStopped) {
         callback(error);
         return;
       }
-      const isRoomMade = this.#onRefused(error);
-      const timer = this.#clock.setTimer(isRoomMade ? 0 : RETRY_MS, () => {
+      const isSpaceFreed = this.#onRefused(error);
+      const timer = this.#clock.setTimer(isSpaceFreed ? 0 : RETRY_MS, () => {
         this.#waiting.delete(timer);
         work(outcome);
       });
@@ -95,7 +95,7 @@ export class PatientDisk implements Disk {
   }
 
   open(path: string, options: { create: boolean }): DiskFile {
-    return new PatientFile(
+    return new RetryingFile(
       this,
       this.#change(() => this.#disk.open(path, options)),
     );
@@ -110,11 +110,11 @@ export class PatientDisk implements Disk {
   }
 
   replaceInBackground(path: string, bytes: Uint8Array, callback: Callback): void {
-    this.patiently((done) => this.#disk.replaceInBackground(path, bytes, done), callback);
+    this.retryInBackground((done) => this.#disk.replaceInBackground(path, bytes, done), callback);
   }
 
   removeInBackground(path: string, callback: Callback): void {
-    this.patiently((done) => this.#disk.removeInBackground(path, done), callback);
+    this.retryInBackground((done) => this.#disk.removeInBackground(path, done), callback);
   }
 
   list(path: string): string[] {
@@ -141,8 +141,8 @@ export class PatientDisk implements Disk {
     this.#disk.removeDirectory(path);
   }
 
-  marksOf(path: string): readonly string[] {
-    return this.#disk.marksOf(path);
+  readFileIdentity(path: string): readonly string[] {
+    return this.#disk.readFileIdentity(path);
   }
 
   bootId(): string {
@@ -162,12 +162,12 @@ export class PatientDisk implements Disk {
   }
 }
 
-class PatientFile implements DiskFile {
+class RetryingFile implements DiskFile {
   readonly path: string;
-  readonly #disk: PatientDisk;
+  readonly #disk: RetryingDisk;
   readonly #file: DiskFile;
 
-  constructor(disk: PatientDisk, file: DiskFile) {
+  constructor(disk: RetryingDisk, file: DiskFile) {
     this.path = file.path;
     this.#disk = disk;
     this.#file = file;
@@ -186,7 +186,7 @@ class PatientFile implements DiskFile {
   }
 
   writeInBackground(position: number, parts: readonly Uint8Array[], callback: Callback): void {
-    this.#disk.patiently((done) => this.#file.writeInBackground(position, parts, done), callback);
+    this.#disk.retryInBackground((done) => this.#file.writeInBackground(position, parts, done), callback);
   }
 
   syncBlocking(): void {

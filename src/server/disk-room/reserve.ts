@@ -4,25 +4,25 @@ import type { Disk } from '../../env/env.js';
 export class Reserve {
   readonly #disk: Disk;
   readonly #path: string;
-  #isThere: boolean;
+  #exists: boolean;
   #isBeingMade = false;
 
   constructor(disk: Disk, path: string) {
     this.#disk = disk;
     this.#path = path;
-    this.#isThere = disk.exists(path);
+    this.#exists = disk.exists(path);
   }
 
-  get isThere(): boolean {
-    return this.#isThere;
+  get exists(): boolean {
+    return this.#exists;
   }
 
   /** Removes the file. Returns false when it did not exist. */
-  giveUp(): boolean {
-    if (!this.#isThere) return false;
+  release(): boolean {
+    if (!this.#exists) return false;
     try {
       this.#disk.remove(this.#path);
-      this.#isThere = false;
+      this.#exists = false;
       return true;
     } catch {
       // The file cannot be removed, so the problem is not a lack of space.
@@ -31,11 +31,11 @@ export class Reserve {
   }
 
   make(sizeBytes: number, made: (error: Error | undefined) => void): void {
-    if (this.#isThere || this.#isBeingMade) return;
+    if (this.#exists || this.#isBeingMade) return;
     this.#isBeingMade = true;
     this.#disk.replaceInBackground(this.#path, incompressible(sizeBytes), (error) => {
       this.#isBeingMade = false;
-      this.#isThere = error === undefined;
+      this.#exists = error === undefined;
       made(error);
     });
   }
@@ -45,10 +45,10 @@ export class Reserve {
    * was removed may have used some of the space.
    */
   makeNow(sizeBytes: number): void {
-    for (let leftBytes = sizeBytes; !this.#isThere && leftBytes >= sizeBytes / 8; leftBytes *= 3 / 4) {
+    for (let leftBytes = sizeBytes; !this.#exists && leftBytes >= sizeBytes / 8; leftBytes *= 3 / 4) {
       try {
         this.#disk.replace(this.#path, incompressible(Math.floor(leftBytes)));
-        this.#isThere = true;
+        this.#exists = true;
       } catch {
         // A smaller file may fit. Otherwise the file is created when there is space again.
       }

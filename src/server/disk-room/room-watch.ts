@@ -12,14 +12,14 @@ import type { Logger } from '../../base/logger.js';
 import type { EngineHost } from '../../engine/engine-host.js';
 import type { Clock, Disk, DiskSpace } from '../../env/env.js';
 import type { Checkpointer } from '../../replication/checkpointer.js';
-import { PatientDisk } from './patient-disk.js';
+import { RetryingDisk } from './patient-disk.js';
 import { Reserve } from './reserve.js';
 
 /**
  * `low`: the disk will soon be full, and the log keeps only the necessary entries. `full`: only writes that need hardly any space
  * are accepted.
  */
-export type RoomState = 'ample' | 'low' | 'full';
+export type DiskSpaceState = 'ample' | 'low' | 'full';
 
 const MEASURE_MS = 1000;
 /**
@@ -28,7 +28,7 @@ const MEASURE_MS = 1000;
  */
 const REGAINED_SHARE = 5 / 4;
 
-export interface RoomWatchOptions {
+export interface DiskSpaceMonitorOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -37,31 +37,31 @@ export interface RoomWatchOptions {
 }
 
 /** The parts of the node that fill the disk. */
-export interface RoomUser {
-  readonly engines: Pick<EngineHost, 'ledgerBytes' | 'refusal'>;
+export interface DiskSpaceUser {
+  readonly engines: Pick<EngineHost, 'ledgerBytes' | 'blockingError'>;
   readonly checkpointer: Pick<Checkpointer, 'request'>;
 }
 
-export class RoomWatch {
+export class DiskSpaceMonitor {
   readonly #disk: Disk;
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #directory: string;
   readonly #reserve: Reserve;
   readonly #smallReserve: Reserve;
-  #user: RoomUser | undefined;
-  #patientDisk: PatientDisk | undefined;
+  #user: DiskSpaceUser | undefined;
+  #retryingDisk: RetryingDisk | undefined;
   #space: DiskSpace | undefined;
-  #state: RoomState = 'ample';
+  #state: DiskSpaceState = 'ample';
   #floorBytes = 0;
   /** Size of large writes that were accepted since the last measurement. */
-  #promisedBytes = 0;
+  #reservedBytes = 0;
   #nextMeasureMs = 0;
   /** The error of the last rejected write. It is cleared once the reserve exists again. */
-  #refusal: Error | undefined;
+  #rejection: Error | undefined;
   #isStopped = false;
 
-  constructor({ disk, clock, logger, directory }: RoomWatchOptions) {
+  constructor({ disk, clock, logger, directory }: DiskSpaceMonitorOptions) {
     this.#disk = disk;
     this.#clock = clock;
     this.#logger = logger;
@@ -75,21 +75,21 @@ export class RoomWatch {
    * mirror.
    */
   guard(disk: Disk): Disk {
-    this.#patientDisk = new PatientDisk({
+    this.#retryingDisk = new RetryingDisk({
       disk,
       clock: this.#clock,
       onRefused: (error) => this.#refused(error),
-      lendRoom: (work) => this.#lendRoom(work),
+      lendSpace: (work) => this.#lendSpace(work),
     });
-    return this.#patientDisk;
+    return this.#retryingDisk;
   }
 
   /** Sets the node whose data fills the disk. */
-  serve(user: RoomUser): void {
+  serve(user: DiskSpaceUser): void {
     this.#user = user;
   }
 
-  get state(): RoomState {
+  get state(): DiskSpaceState {
     return this.#state;
   }
 
@@ -102,11 +102,11 @@ export class RoomWatch {
    * Returns whether there is space for a write of this size, in the log and in the store. If so, the space is counted as used
    * until the next measurement.
    */
-  hasRoomFor(sizeBytes: number): boolean {
+  hasSpaceFor(sizeBytes: number): boolean {
     if (this.#space === undefined) return true;
-    const leftBytes = this.#space.freeBytes - this.#floorBytes - this.#promisedBytes;
+    const leftBytes = this.#space.freeBytes - this.#floorBytes - this.#reservedBytes;
     if (2 * sizeBytes > leftBytes) return false;
-    this.#promisedBytes += 2 * sizeBytes;
+    this.#reservedBytes += 2 * sizeBytes;
     return true;
   }
 
@@ -115,23 +115,23 @@ export class RoomWatch {
     const user = this.#user;
     if (user === undefined || nowMs < this.#nextMeasureMs || this.#isStopped) return;
     this.#nextMeasureMs = nowMs + MEASURE_MS;
-    const refusal = user.engines.refusal;
-    if (refusal !== undefined) this.#refused(refusal);
+    const rejection = user.engines.blockingError;
+    if (rejection !== undefined) this.#refused(rejection);
     this.#disk.measureSpace(this.#directory, (space) => {
       if (this.#isStopped) return;
       this.#space = space;
-      this.#promisedBytes = 0;
-      this.#judge(user);
+      this.#reservedBytes = 0;
+      this.#updateState(user);
     });
   }
 
   /** Fails all operations that wait for free space. Later operations do not wait. */
   stop(): void {
     this.#isStopped = true;
-    this.#patientDisk?.stop();
+    this.#retryingDisk?.stop();
   }
 
-  #judge(user: RoomUser): void {
+  #updateState(user: DiskSpaceUser): void {
     const { freeBytes, totalBytes } = this.#space ?? {
       freeBytes: Number.POSITIVE_INFINITY,
       totalBytes: Number.POSITIVE_INFINITY,
@@ -141,31 +141,31 @@ export class RoomWatch {
     this.#floorBytes = Math.min(LIMITS.minFreeDiskBytes, totalBytes / 16) + unwrittenBytes;
     const lowBytes = Math.min(LIMITS.lowDiskBytes, totalBytes / 8) + unwrittenBytes;
     const neededBytes = this.#state === 'full' ? this.#floorBytes * REGAINED_SHARE : this.#floorBytes;
-    const isRefused = user.engines.refusal !== undefined || this.#patientDisk?.isWaiting === true;
+    const isRefused = user.engines.blockingError !== undefined || this.#retryingDisk?.isWaiting === true;
     if (isRefused || freeBytes < neededBytes) {
       this.#enter('full');
       return;
     }
     this.#smallReserve.make(LIMITS.smallDiskReserveBytes, () => {});
     const isLow = freeBytes < lowBytes;
-    if (this.#reserve.isThere) this.#refusal = undefined;
-    else if (isLow || this.#refusal !== undefined) {
+    if (this.#reserve.exists) this.#rejection = undefined;
+    else if (isLow || this.#rejection !== undefined) {
       const sizeBytes = Math.floor(Math.min(LIMITS.diskReserveBytes, totalBytes / 32));
       this.#reserve.make(sizeBytes, (error) => {
         if (error !== undefined) this.#refused(error);
       });
     }
-    if (this.#refusal === undefined) this.#enter(isLow ? 'low' : 'ample');
+    if (this.#rejection === undefined) this.#enter(isLow ? 'low' : 'ample');
   }
 
-  #enter(state: RoomState): void {
+  #enter(state: DiskSpaceState): void {
     if (state === this.#state) return;
     // A checkpoint lets the log shrink.
     if (this.#state === 'ample') this.#user?.checkpointer.request(() => {});
     this.#state = state;
     const facts = { directory: this.#directory, freeBytes: this.#space?.freeBytes };
     if (state === 'full') {
-      const reason = this.#refusal === undefined ? {} : { error: this.#refusal.message };
+      const reason = this.#rejection === undefined ? {} : { error: this.#rejection.message };
       this.#logger.error(
         { ...facts, ...reason },
         'the disk is full: this node takes no writes but deletions until there is free space',
@@ -176,14 +176,14 @@ export class RoomWatch {
   }
 
   #refused(error: Error): boolean {
-    this.#refusal = error;
-    const isRoomMade = this.#reserve.giveUp();
+    this.#rejection = error;
+    const isSpaceFreed = this.#reserve.release();
     this.#enter('full');
-    return isRoomMade;
+    return isSpaceFreed;
   }
 
-  #lendRoom<T>(work: () => T): T {
-    this.#smallReserve.giveUp();
+  #lendSpace<T>(work: () => T): T {
+    this.#smallReserve.release();
     try {
       return work();
     } finally {

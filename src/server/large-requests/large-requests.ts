@@ -11,17 +11,17 @@
 import { LIMITS } from '../../base/limits.js';
 import type { Clock, Random } from '../../env/env.js';
 import { type Request, sizeOfArguments } from '../../replication/request.js';
-import { firstKeyIn } from '../../store/command-keys.js';
-import { replicationOf } from '../../store/replication/index.js';
+import { findFirstKey } from '../../store/command-keys.js';
+import { getReplication } from '../../store/replication/index.js';
 import { ErrorReply, type Reply } from '../../store/reply.js';
-import { goesInPieces, PiecedWrite, STOPPING, TOO_SLOW } from './pieced-write.js';
+import { ChunkedWrite, needsChunking, STOPPING, TOO_SLOW } from './pieced-write.js';
 
 const TOO_MANY = ErrorReply.of('OVERLOADED', 'too many large requests are waiting');
 
 /** Sends requests to their route, bypassing the queues. */
 export interface Sender {
   send(request: Request, slot: number): void;
-  groupOf(slot: number): number;
+  getGroup(slot: number): number;
 }
 
 export interface LargeRequestParts {
@@ -35,12 +35,12 @@ interface HeldRequest {
   readonly sizeBytes: number;
   readonly isLarge: boolean;
   readonly sinceMs: number;
-  write: PiecedWrite | undefined;
+  write: ChunkedWrite | undefined;
   next: HeldRequest | undefined;
 }
 
 /** The queue of one client's held requests. */
-interface Line {
+interface WaitQueue {
   first: HeldRequest | undefined;
   last: HeldRequest;
 }
@@ -52,11 +52,11 @@ interface Window {
   stalledAtMs: number;
 }
 
-function lineNameOf({ client, bucket, definition, args }: Request): object | string {
-  return client ?? `${bucket.id} ${firstKeyIn(definition, args)?.toString('latin1')}`;
+function getQueueKey({ client, bucket, definition, args }: Request): object | string {
+  return client ?? `${bucket.id} ${findFirstKey(definition, args)?.toString('latin1')}`;
 }
 
-function isUnanswered(reply: Reply): boolean {
+function isTimeout(reply: Reply): boolean {
   return reply instanceof ErrorReply && ['TIMEOUT', 'NO_LEADER', 'OUTCOME_UNKNOWN'].includes(reply.code);
 }
 
@@ -64,7 +64,7 @@ export class LargeRequests {
   readonly #parts: LargeRequestParts;
   readonly #sender: Sender;
   /** The clients' queues, in round-robin order. */
-  readonly #lines = new Map<object | string, Line>();
+  readonly #queues = new Map<object | string, WaitQueue>();
   readonly #windows = new Map<number, Window>();
   /** Counted separately, so that small requests are not rejected because of large ones. */
   readonly #heldBytes = { large: 0, small: 0 };
@@ -79,12 +79,12 @@ export class LargeRequests {
   holds(request: Request, slot: number): boolean {
     const sizeBytes = sizeOfArguments(request.args);
     const isLarge = sizeBytes > LIMITS.maxSmallRequestBytes;
-    if (!isLarge && this.#lines.size === 0) return false;
-    if (!replicationOf(request.bucket).linearizable) return false;
+    if (!isLarge && this.#queues.size === 0) return false;
+    if (!getReplication(request.bucket).linearizable) return false;
     if (!isLarge && request.client === undefined && !request.definition.isWrite) return false;
-    const name = lineNameOf(request);
-    const line = this.#lines.get(name);
-    if (!isLarge && line === undefined) return false;
+    const name = getQueueKey(request);
+    const queue = this.#queues.get(name);
+    if (!isLarge && queue === undefined) return false;
     const kind = isLarge ? 'large' : 'small';
     if (this.#heldBytes[kind] + sizeBytes > LIMITS.maxWaitingRequestBytes) {
       request.completion.complete(TOO_MANY);
@@ -101,11 +101,11 @@ export class LargeRequests {
       write: undefined,
       next: undefined,
     };
-    if (line === undefined) this.#lines.set(name, { first: held, last: held });
+    if (queue === undefined) this.#queues.set(name, { first: held, last: held });
     else {
-      if (line.first === undefined) line.first = held;
-      else line.last.next = held;
-      line.last = held;
+      if (queue.first === undefined) queue.first = held;
+      else queue.last.next = held;
+      queue.last = held;
     }
     this.#schedule();
     return true;
@@ -117,62 +117,62 @@ export class LargeRequests {
     this.#isScheduled = true;
     this.#parts.clock.defer(() => {
       this.#isScheduled = false;
-      while (this.#takeTurns());
+      while (this.#serveQueues());
     });
   }
 
   /** Serves each queue once. Returns whether any of them made progress. */
-  #takeTurns(): boolean {
+  #serveQueues(): boolean {
     let hasMoved = false;
-    for (const [name, line] of [...this.#lines]) {
-      if (line.first === undefined || !this.#advance(line, line.first)) continue;
+    for (const [name, queue] of [...this.#queues]) {
+      if (queue.first === undefined || !this.#advance(queue, queue.first)) continue;
       hasMoved = true;
-      while (this.#advanceSmall(line));
-      this.#lines.delete(name);
-      if (line.first as HeldRequest | undefined) this.#lines.set(name, line);
+      while (this.#advanceSmall(queue));
+      this.#queues.delete(name);
+      if (queue.first as HeldRequest | undefined) this.#queues.set(name, queue);
     }
     return hasMoved;
   }
 
-  #advanceSmall(line: Line): boolean {
-    return line.first?.isLarge === false && this.#advance(line, line.first);
+  #advanceSmall(queue: WaitQueue): boolean {
+    return queue.first?.isLarge === false && this.#advance(queue, queue.first);
   }
 
   /** Sends the first request of a queue, or its next chunk. Returns false when it has to wait. */
-  #advance(line: Line, held: HeldRequest): boolean {
+  #advance(queue: WaitQueue, held: HeldRequest): boolean {
     const { request, slot, write } = held;
     if (!held.isLarge || write?.isOver === true) {
-      this.#release(line, held);
+      this.#release(queue, held);
       const next = write === undefined ? request : write.cleanUp();
       if (next !== undefined) this.#sender.send(next, slot);
       return true;
     }
-    const window = this.#windowOf(slot);
+    const window = this.#getWindow(slot);
     // Fail fast: otherwise each waiting request would have to time out on its own to learn that the group is unresponsive.
     if (write === undefined && window.stalledAtMs - held.sinceMs > LIMITS.requestTimeoutMs / 2) {
-      this.#release(line, held);
+      this.#release(queue, held);
       request.completion.complete(TOO_SLOW);
       return true;
     }
     if (window.sizeBytes >= LIMITS.maxLargeBytesInFlight) return false;
-    if (write === undefined && !goesInPieces(request)) {
-      this.#release(line, held);
+    if (write === undefined && !needsChunking(request)) {
+      this.#release(queue, held);
       this.#sendWithin(window, request, slot);
       return true;
     }
-    held.write ??= new PiecedWrite(request, this.#parts.env.random);
+    held.write ??= new ChunkedWrite(request, this.#parts.env.random);
     const next = held.write.next();
     if (next !== undefined) this.#sendWithin(window, next, slot);
     return next !== undefined;
   }
 
-  #release(line: Line, held: HeldRequest): void {
-    line.first = held.next;
+  #release(queue: WaitQueue, held: HeldRequest): void {
+    queue.first = held.next;
     this.#heldBytes[held.isLarge ? 'large' : 'small'] -= held.sizeBytes;
   }
 
-  #windowOf(slot: number): Window {
-    const group = this.#sender.groupOf(slot);
+  #getWindow(slot: number): Window {
+    const group = this.#sender.getGroup(slot);
     const window = this.#windows.get(group) ?? { sizeBytes: 0, stalledAtMs: Number.NEGATIVE_INFINITY };
     this.#windows.set(group, window);
     return window;
@@ -183,8 +183,8 @@ export class LargeRequests {
     window.sizeBytes += sizeBytes;
     const complete = (reply: Reply): void => {
       window.sizeBytes -= sizeBytes;
-      if (isUnanswered(reply)) window.stalledAtMs = this.#parts.clock.monotonicMs();
-      if (this.#lines.size > 0) this.#schedule();
+      if (isTimeout(reply)) window.stalledAtMs = this.#parts.clock.monotonicMs();
+      if (this.#queues.size > 0) this.#schedule();
       request.completion.complete(reply);
     };
     this.#sender.send({ ...request, completion: { complete } }, slot);
@@ -192,14 +192,14 @@ export class LargeRequests {
 
   /** Fails all held requests. No new ones may follow. */
   stop(): void {
-    const lines = [...this.#lines.values()];
-    this.#lines.clear();
-    for (const line of lines) {
-      for (let held = line.first; held !== undefined; held = held.next) {
+    const queues = [...this.#queues.values()];
+    this.#queues.clear();
+    for (const queue of queues) {
+      for (let held = queue.first; held !== undefined; held = held.next) {
         if (held.write === undefined) held.request.completion.complete(STOPPING);
         else held.write.stop();
       }
-      line.first = undefined;
+      queue.first = undefined;
     }
   }
 }

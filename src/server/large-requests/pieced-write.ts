@@ -10,29 +10,29 @@
 import { LIMITS } from '../../base/limits.js';
 import type { Random } from '../../env/env.js';
 import { type Completion, type Request, sizeOfArguments } from '../../replication/request.js';
-import { integerText } from '../../store/arguments.js';
-import { asIdOfPieces, ID_BYTES } from '../../store/collections/element-keys.js';
-import { storedPieces } from '../../store/collections/stored-value.js';
+import { encodeInteger } from '../../store/arguments.js';
+import { ID_BYTES, toChunksId } from '../../store/collections/element-keys.js';
+import { encodeChunksMetadata } from '../../store/collections/stored-value.js';
 import type { CommandDefinition } from '../../store/command.js';
-import { firstKeyIn, keyCount, keyIndex } from '../../store/command-keys.js';
+import { findFirstKey, keyCount, keyIndex } from '../../store/command-keys.js';
 import {
-  quoinDropPieces,
-  quoinPiece,
+  quoinChunk,
+  quoinDropChunks,
   quoinReserve,
-  quoinWithPieces,
+  quoinWithChunks,
 } from '../../store/commands/pieces/index.js';
 import { quoinDeny } from '../../store/commands/quoin-deny.js';
 import { quoinEval } from '../../store/commands/quoin-eval.js';
 import { quoinExec } from '../../store/commands/quoin-exec.js';
 import { quoinLoadScript } from '../../store/commands/quoin-load-script.js';
-import { encodePiecedCall, packArguments } from '../../store/pieces/pieced-call.js';
+import { encodeChunkedCall, packArguments } from '../../store/pieces/pieced-call.js';
 import { ErrorReply, type Reply } from '../../store/reply.js';
 import { isBounded } from '../../store/retention.js';
-import { sourceOfCall } from '../../store/scripts/script-call.js';
+import { getCallSource } from '../../store/scripts/script-call.js';
 import { parseTransaction } from '../../store/transaction.js';
 
 /** Maximum number of attempts when the chunks vanish before the last one arrives, as they do when the bucket is flushed. */
-const MOST_TRIES = 3;
+const MAX_ATTEMPTS = 3;
 
 export const TOO_SLOW = ErrorReply.of('TIMEOUT', 'no answer in time; nothing was written');
 export const STOPPING = ErrorReply.of('SHUTTING_DOWN', 'the node is stopping');
@@ -65,14 +65,14 @@ function mayBePacked({ definition, args, bucket }: Request): boolean {
  * Returns whether a request on the keys of one slot is sent in chunks. One that needs no free space is never chunked, so that it
  * works on a full disk.
  */
-export function goesInPieces(request: Request): boolean {
+export function needsChunking(request: Request): boolean {
   const { definition, args } = request;
   if (definition.scope !== 'keys' || !definition.flags.includes('denyoom')) return false;
   if (sizeOfArguments(args) <= LIMITS.maxWholeValueBytes) return false;
   return keysWithLongValues(request).length > 0 || mayBePacked(request);
 }
 
-export class PiecedWrite implements Completion {
+export class ChunkedWrite implements Completion {
   /** True once the client has its reply. */
   isOver = false;
   readonly #request: Request;
@@ -80,19 +80,19 @@ export class PiecedWrite implements Completion {
   readonly #key: Buffer;
   readonly #steps = this.#run();
   /** The chunked strings of the current attempt. */
-  #strings: { readonly head: Buffer; readonly bytes: Buffer }[] = [];
+  #strings: { readonly metadata: Buffer; readonly bytes: Buffer }[] = [];
   /** The metadata of the chunked strings of all attempts. */
-  readonly #heads: Buffer[] = [];
-  #unanswered = 0;
+  readonly #allMetadata: Buffer[] = [];
+  #pending = 0;
   #tries = 0;
   #isLastInFlight = false;
   #isDenied = false;
-  #mayLeavePieces = false;
+  #mayLeaveChunks = false;
 
   constructor(request: Request, random: Pick<Random, 'hex'>) {
     this.#request = request;
     this.#random = random;
-    this.#key = firstKeyIn(request.definition, request.args) ?? NOTHING;
+    this.#key = findFirstKey(request.definition, request.args) ?? NOTHING;
   }
 
   /** Returns the next request to send, or undefined if responses must arrive first. */
@@ -102,16 +102,16 @@ export class PiecedWrite implements Completion {
 
   *#run(): Generator<Request | undefined, undefined> {
     // The group does not see a script's source inside packed arguments, so load it separately: later calls may send only its hash.
-    const source = this.#request.definition === quoinEval ? sourceOfCall(this.#request.args) : undefined;
+    const source = this.#request.definition === quoinEval ? getCallSource(this.#request.args) : undefined;
     if (source !== undefined) yield { ...this.#step(quoinLoadScript, []), args: [source] };
-    while (this.#tries++ < MOST_TRIES) {
+    while (this.#tries++ < MAX_ATTEMPTS) {
       const args = this.#divide();
       const totalBytes = sizeOfArguments(this.#strings.map(({ bytes }) => bytes));
-      yield this.#step(quoinReserve, [integerText(totalBytes)]);
-      while (this.#unanswered > 0) yield;
-      yield* this.#pieces(totalBytes);
-      while (this.#unanswered > 0) yield;
-      yield this.#isDenied ? this.#last(quoinDeny, []) : this.#last(quoinWithPieces, args);
+      yield this.#step(quoinReserve, [encodeInteger(totalBytes)]);
+      while (this.#pending > 0) yield;
+      yield* this.#chunks(totalBytes);
+      while (this.#pending > 0) yield;
+      yield this.#isDenied ? this.#last(quoinDeny, []) : this.#last(quoinWithChunks, args);
       // The response completes the write, unless the write was interrupted and is retried.
       while (this.#isLastInFlight) yield;
     }
@@ -130,36 +130,36 @@ export class PiecedWrite implements Completion {
     }
     const isPacked = sizeOfArguments(args) > LIMITS.maxWholeValueBytes && mayBePacked(this.#request);
     if (isPacked) args = [this.#addString(packArguments(args))];
-    const cutting = { maxWholeBytes: LIMITS.maxWholeValueBytes, pieceBytes: LIMITS.valuePieceBytes };
+    const cutting = { maxWholeBytes: LIMITS.maxWholeValueBytes, chunkBytes: LIMITS.valueChunkBytes };
     const call = { ...cutting, commandId: definition.id, aheadMs: 0, isPacked, keyNumbers };
-    return [encodePiecedCall(call), ...args];
+    return [encodeChunkedCall(call), ...args];
   }
 
   /** Registers a string to send in chunks, and returns the metadata that identifies them. */
   #addString(bytes: Buffer): Buffer {
-    const id = asIdOfPieces(Buffer.from(this.#random.hex(ID_BYTES), 'hex'));
-    const head = storedPieces({ id, length: bytes.length, pieceBytes: LIMITS.valuePieceBytes });
-    this.#strings.push({ head, bytes });
-    this.#heads.push(head);
-    return head;
+    const id = toChunksId(Buffer.from(this.#random.hex(ID_BYTES), 'hex'));
+    const metadata = encodeChunksMetadata({ id, length: bytes.length, chunkBytes: LIMITS.valueChunkBytes });
+    this.#strings.push({ metadata, bytes });
+    this.#allMetadata.push(metadata);
+    return metadata;
   }
 
-  *#pieces(totalBytes: number): Generator<Request> {
+  *#chunks(totalBytes: number): Generator<Request> {
     // The first string of a write must be kept until the last one has arrived.
-    const keptMs = integerText(LIMITS.unfinishedWriteMs + Math.ceil(totalBytes / LIMITS.slowestBytesPerMs));
-    for (const { head, bytes } of this.#strings)
-      for (let at = 0; at < bytes.length && !this.#isDenied; at += LIMITS.valuePieceBytes) {
-        this.#mayLeavePieces = true;
-        yield this.#step(quoinPiece, [
-          head,
-          integerText(at),
+    const keptMs = encodeInteger(LIMITS.unfinishedWriteMs + Math.ceil(totalBytes / LIMITS.slowestBytesPerMs));
+    for (const { metadata, bytes } of this.#strings)
+      for (let at = 0; at < bytes.length && !this.#isDenied; at += LIMITS.valueChunkBytes) {
+        this.#mayLeaveChunks = true;
+        yield this.#step(quoinChunk, [
+          metadata,
+          encodeInteger(at),
           keptMs,
-          bytes.subarray(at, at + LIMITS.valuePieceBytes),
+          bytes.subarray(at, at + LIMITS.valueChunkBytes),
         ]);
       }
   }
 
-  #requestOf(definition: CommandDefinition, args: readonly Buffer[], completion: Completion): Request {
+  #createRequest(definition: CommandDefinition, args: readonly Buffer[], completion: Completion): Request {
     return {
       definition,
       bucket: this.#request.bucket,
@@ -172,13 +172,13 @@ export class PiecedWrite implements Completion {
   }
 
   #step(definition: CommandDefinition, args: readonly Buffer[]): Request {
-    this.#unanswered++;
-    return this.#requestOf(definition, args, this);
+    this.#pending++;
+    return this.#createRequest(definition, args, this);
   }
 
   /** Handles the response to any request but the last one. */
   complete(reply: Reply): void {
-    this.#unanswered--;
+    this.#pending--;
     if (!(reply instanceof ErrorReply)) return;
     // An earlier attempt of the client may have succeeded, which only the log can tell (`quoin.deny`).
     if (reply.code === 'OUT_OF_MEMORY') this.#isDenied = true;
@@ -187,19 +187,19 @@ export class PiecedWrite implements Completion {
 
   #last(definition: CommandDefinition, args: readonly Buffer[]): Request {
     this.#isLastInFlight = true;
-    const completion = { complete: (reply: Reply) => this.#answered(reply) };
-    return { ...this.#requestOf(definition, args, completion), session: this.#request.session };
+    const completion = { complete: (reply: Reply) => this.#onFinalReply(reply) };
+    return { ...this.#createRequest(definition, args, completion), session: this.#request.session };
   }
 
-  #answered(reply: Reply): void {
+  #onFinalReply(reply: Reply): void {
     this.#isLastInFlight = false;
     // The group remembers the outcome for a client's session, so a retry would get the same one.
     const hasSession = this.#request.session !== undefined;
     const isError = reply instanceof ErrorReply;
     const isInterrupted = isError && reply.code === 'WRITE_INTERRUPTED';
-    if (isInterrupted && !hasSession && this.#tries < MOST_TRIES) return;
+    if (isInterrupted && !hasSession && this.#tries < MAX_ATTEMPTS) return;
     // If an earlier attempt of the client has succeeded, these chunks were never used.
-    this.#mayLeavePieces &&= isError || hasSession || this.#tries > 1;
+    this.#mayLeaveChunks &&= isError || hasSession || this.#tries > 1;
     this.#end(reply);
   }
 
@@ -216,6 +216,8 @@ export class PiecedWrite implements Completion {
 
   /** Returns the request that removes unused chunks once the write is over. If that request fails, they expire. */
   cleanUp(): Request | undefined {
-    return this.#mayLeavePieces ? this.#requestOf(quoinDropPieces, this.#heads, IGNORED) : undefined;
+    return this.#mayLeaveChunks
+      ? this.#createRequest(quoinDropChunks, this.#allMetadata, IGNORED)
+      : undefined;
   }
 }

@@ -12,32 +12,32 @@
  */
 
 import { QuoinError } from '../../base/errors.js';
-import { levelOf, type Release } from '../../base/levels.js';
+import { getLevel, type Release } from '../../base/levels.js';
 import type { Logger } from '../../base/logger.js';
 import type { NodeLevel } from '../../base/node-level.js';
 import type { NodeId } from '../../protocol/log-core.js';
-import type { Obstacle } from '../../replication/obstacle.js';
+import type { ReadinessReason } from '../../replication/obstacle.js';
 import type { Topology } from '../../topology/topology.js';
 import type { NodeConfiguration } from '../configuration/types.js';
 import { EarlierReleases } from './earlier-releases.js';
 import { PeerReleases, type PeerReleasesParts, type ReleaseReport } from './peer-releases.js';
 
 /** How often the leader of group 0 polls while a node is down or not ready. */
-const ASK_EVERY_MS = 1000;
+const POLL_INTERVAL_MS = 1000;
 /** How often it polls while nodes want to keep the level for longer: they may have been restarted with another setting since. */
-const LONGEST_PAUSE_MS = 5000;
+const MAX_PAUSE_MS = 5000;
 
 export interface ClusterLevelParts extends PeerReleasesParts {
   readonly logger: Logger;
   readonly level: NodeLevel;
   readonly topology: Pick<Topology, 'raiseLevel'>;
-  readonly logs: { leaderOf(group: number): NodeId | undefined };
+  readonly logs: { getLeader(group: number): NodeId | undefined };
 }
 
 /** Reports whether the node is ready. */
 interface Readiness {
   readonly notServing: string | undefined;
-  obstacles(): readonly Obstacle[];
+  readinessReasons(): readonly ReadinessReason[];
 }
 
 export interface RaisedLevel {
@@ -51,7 +51,7 @@ export interface LevelStatus {
   readonly report: ReleaseReport;
   readonly earlierReleases: Pick<EarlierReleases, 'warnings'>;
   /** Returns undefined if the node has not been heard from since this one started. */
-  releaseOf(node: NodeId): Release | undefined;
+  getRelease(node: NodeId): Release | undefined;
   /** Raises the level to the highest that all nodes support. Rejects with UPDATE_INCOMPLETE while some node is older or down. */
   raise(): Promise<RaisedLevel>;
 }
@@ -60,14 +60,14 @@ export class ClusterLevel implements LevelStatus {
   readonly releases: PeerReleases;
   readonly earlierReleases: EarlierReleases;
   readonly #parts: ClusterLevelParts;
-  readonly #life: Readiness;
+  readonly #lifecycle: Readiness;
   /** The monotonic time until which this node wants the level to stay. Infinite if only an operator raises it. */
   readonly #keepsUntilMs: number;
-  #nextAskMs = 0;
+  #nextPollMs = 0;
 
-  constructor(parts: ClusterLevelParts, life: Readiness, cluster: NodeConfiguration['cluster']) {
+  constructor(parts: ClusterLevelParts, lifecycle: Readiness, cluster: NodeConfiguration['cluster']) {
     this.#parts = parts;
-    this.#life = life;
+    this.#lifecycle = lifecycle;
     const keepsMs = cluster.topology === 'managed' ? cluster.raiseLevelAfterMs : Number.POSITIVE_INFINITY;
     this.#keepsUntilMs = parts.clock.monotonicMs() + keepsMs;
     this.earlierReleases = new EarlierReleases(parts);
@@ -81,19 +81,20 @@ export class ClusterLevel implements LevelStatus {
   get report(): ReleaseReport {
     const { clock, level } = this.#parts;
     const isHeldUp =
-      level.isBelowRelease && (this.#life.notServing !== undefined || this.#life.obstacles().length > 0);
-    const keepsLevelMs = Math.max(this.#keepsUntilMs - clock.monotonicMs(), isHeldUp ? ASK_EVERY_MS : 0);
+      level.isBelowRelease &&
+      (this.#lifecycle.notServing !== undefined || this.#lifecycle.readinessReasons().length > 0);
+    const keepsLevelMs = Math.max(this.#keepsUntilMs - clock.monotonicMs(), isHeldUp ? POLL_INTERVAL_MS : 0);
     return { ...level.release, keepsLevelMs };
   }
 
-  releaseOf(node: NodeId): Release | undefined {
+  getRelease(node: NodeId): Release | undefined {
     return this.releases.of(node);
   }
 
   async raise(): Promise<RaisedLevel> {
-    const { notServing } = this.#life;
+    const { notServing } = this.#lifecycle;
     if (notServing !== undefined) throw new QuoinError('STARTING', notServing);
-    const reports = await this.releases.askAll();
+    const reports = await this.releases.queryAll();
     const levelBefore = this.#levelOfMap;
     const level = Math.max(levelBefore, ...[...reports.values()].map(({ highestLevel }) => highestLevel));
     if (level === levelBefore) return { level, levelBefore };
@@ -112,31 +113,31 @@ export class ClusterLevel implements LevelStatus {
 
   tick(nowMs: number): void {
     const { level, logs, self, logger } = this.#parts;
-    const present = this.#levelOfMap;
-    if (present >= level.release.highestLevel || nowMs < Math.max(this.#nextAskMs, this.#keepsUntilMs))
+    const current = this.#levelOfMap;
+    if (current >= level.release.highestLevel || nowMs < Math.max(this.#nextPollMs, this.#keepsUntilMs))
       return;
-    if (this.#life.notServing !== undefined || logs.leaderOf(0) !== self) return;
+    if (this.#lifecycle.notServing !== undefined || logs.getLeader(0) !== self) return;
     // No need to poll while a node is known to run an older release: it sends a hello when it restarts with another one.
-    if (this.#nodes.some((id) => (this.releases.of(id)?.highestLevel ?? present + 1) <= present)) return;
-    this.#nextAskMs = Number.POSITIVE_INFINITY;
+    if (this.#nodes.some((id) => (this.releases.of(id)?.highestLevel ?? current + 1) <= current)) return;
+    this.#nextPollMs = Number.POSITIVE_INFINITY;
     void this.#raiseUnlessKept()
       .catch((error: unknown) => {
         logger.debug({ error: String(error) }, 'the level was not raised');
-        return ASK_EVERY_MS;
+        return POLL_INTERVAL_MS;
       })
       .then((pauseMs) => {
-        this.#nextAskMs = this.#parts.clock.monotonicMs() + pauseMs;
+        this.#nextPollMs = this.#parts.clock.monotonicMs() + pauseMs;
       });
   }
 
   /** Resolves with the time until the next attempt. */
   async #raiseUnlessKept(): Promise<number> {
-    const reports = await this.releases.askAll();
+    const reports = await this.releases.queryAll();
     const keptMs = Math.max(...[...reports.values()].map(({ keepsLevelMs }) => keepsLevelMs));
-    if (keptMs > 0) return Math.min(keptMs, LONGEST_PAUSE_MS);
+    if (keptMs > 0) return Math.min(keptMs, MAX_PAUSE_MS);
     const common = this.#commonLevel(reports);
     if (common > this.#levelOfMap) await this.#parts.topology.raiseLevel(common);
-    return ASK_EVERY_MS;
+    return POLL_INTERVAL_MS;
   }
 
   /** Returns the highest level that all nodes support, or 0 if one has not responded. */
@@ -149,6 +150,6 @@ export class ClusterLevel implements LevelStatus {
   }
 
   get #levelOfMap(): number {
-    return levelOf(this.#parts.known.current ?? {});
+    return getLevel(this.#parts.known.current ?? {});
   }
 }

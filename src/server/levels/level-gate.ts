@@ -1,11 +1,11 @@
 /** Compares the level of this node with those of its peers: the node rises to a higher one, or stops when it cannot. */
 
 import { asError } from '../../base/errors.js';
-import { FIRST_LEVEL, speaksLevel, wrongVersion } from '../../base/levels.js';
+import { FIRST_LEVEL, supportsLevel, wrongVersionError } from '../../base/levels.js';
 import type { NodeLevel } from '../../base/node-level.js';
 import type { KnownMap } from '../../cluster/known-map.js';
 import type { ClusterMap, NodeDescription } from '../../cluster/map.js';
-import { clusterIdIn } from '../../cluster/map-codec.js';
+import { parseClusterId } from '../../cluster/map-codec.js';
 import type { Hello } from '../../peers/hello.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { ClusterLevel } from './cluster-level.js';
@@ -17,7 +17,7 @@ export interface LevelGateParts {
 }
 
 /** What the gate needs of the node's lifecycle. */
-interface GatedLife {
+interface GatedLifecycle {
   /** The map found on disk at startup. */
   readonly storedMap: ClusterMap | undefined;
   fail(error: Error): void;
@@ -40,12 +40,17 @@ export function isAtItsAddress(
 }
 
 /** Handles a frame of a higher level than this node uses. Returns false if this node has failed as a result. */
-export function followFrame(parts: LevelGateParts, life: GatedLife, from: NodeId, level: number): boolean {
+export function followFrame(
+  parts: LevelGateParts,
+  lifecycle: GatedLifecycle,
+  from: NodeId,
+  level: number,
+): boolean {
   try {
-    parts.level.reach({ name: CLUSTER, level, version: parts.clusterLevel.releaseOf(from)?.version });
+    parts.level.reach({ name: CLUSTER, level, version: parts.clusterLevel.getRelease(from)?.version });
     return true;
   } catch (error) {
-    life.fail(asError(error));
+    lifecycle.fail(asError(error));
     return false;
   }
 }
@@ -56,19 +61,23 @@ export function followFrame(parts: LevelGateParts, life: GatedLife, from: NodeId
  */
 export function agreesWithHello(
   parts: LevelGateParts,
-  life: GatedLife,
+  lifecycle: GatedLifecycle,
   hello: Hello,
-  speaks: boolean,
+  isParticipating: boolean,
 ): boolean {
   const { release, inUse } = parts.level;
   const { node, map, level = FIRST_LEVEL } = hello;
-  const own = parts.known.current ?? life.storedMap;
+  const own = parts.known.current ?? lifecycle.storedMap;
   // A member whose level is below the range that this node's release supports is merely lagging.
-  const isRefused = own === undefined ? !speaksLevel(release, level) : level > release.highestLevel;
+  const isRefused = own === undefined ? !supportsLevel(release, level) : level > release.highestLevel;
   if (map !== '' && isRefused) {
-    if (own === undefined || speaks || (isAtItsAddress(own, node) && own.clusterId === clusterIdIn(map)))
-      life.fail(wrongVersion(release, { name: CLUSTER, level, version: node.release?.version }));
+    if (
+      own === undefined ||
+      isParticipating ||
+      (isAtItsAddress(own, node) && own.clusterId === parseClusterId(map))
+    )
+      lifecycle.fail(wrongVersionError(release, { name: CLUSTER, level, version: node.release?.version }));
     return false;
   }
-  return own === undefined || map !== '' || node.release === undefined || speaksLevel(node.release, inUse);
+  return own === undefined || map !== '' || node.release === undefined || supportsLevel(node.release, inUse);
 }

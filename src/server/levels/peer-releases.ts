@@ -11,14 +11,14 @@ import type { Clock } from '../../env/env.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
 import type { NodeId } from '../../protocol/log-core.js';
-import type { Conditions } from '../../replication/conditions.js';
-import type { Pump } from '../../replication/pump.js';
+import type { ConditionWaiter } from '../../replication/conditions.js';
+import type { Driver } from '../../replication/pump.js';
 import type { MessageReceiver } from '../../replication/runtime.js';
 
 /** A node that has not responded within this time counts as down. */
-const ANSWERS_WITHIN_MS = 2000;
+const RESPONSE_TIMEOUT_MS = 2000;
 /** The retry interval. A closed link reopens within this time. */
-const ASK_AGAIN_MS = 500;
+const RETRY_MS = 500;
 
 export interface ReleaseReport extends Release {
   /**
@@ -28,8 +28,8 @@ export interface ReleaseReport extends Release {
   readonly keepsLevelMs: number;
 }
 
-const QUESTION: Codec<{ readonly id: number }> = record({ id: varint });
-const ANSWER: Codec<ReleaseReport & { readonly id: number }> = record({
+const REQUEST: Codec<{ readonly id: number }> = record({ id: varint });
+const RESPONSE: Codec<ReleaseReport & { readonly id: number }> = record({
   id: varint,
   version: text,
   lowestLevel: varint,
@@ -42,19 +42,19 @@ export interface PeerReleasesParts {
   readonly self: NodeId;
   readonly peers: Pick<PeerHub, 'boot' | 'sendMessage'>;
   readonly known: Pick<KnownMap, 'current'>;
-  readonly conditions: Pick<Conditions, 'until'>;
-  readonly pump: Pick<Pump, 'schedule'>;
+  readonly conditions: Pick<ConditionWaiter, 'until'>;
+  readonly driver: Pick<Driver, 'schedule'>;
 }
 
 export class PeerReleases implements MessageReceiver {
-  readonly messageKinds: readonly MessageKind[] = [MESSAGE.releaseWanted, MESSAGE.releaseGiven];
+  readonly messageKinds: readonly MessageKind[] = [MESSAGE.releaseRequest, MESSAGE.releaseReply];
   readonly #parts: PeerReleasesParts;
   readonly #own: { readonly report: ReleaseReport };
   readonly #heard = new Map<NodeId, Release>();
   /** The responses to the latest request. */
-  #answers = new Map<NodeId, ReleaseReport>();
+  #responses = new Map<NodeId, ReleaseReport>();
   #lastId: number;
-  #asking: Promise<ReadonlyMap<NodeId, ReleaseReport>> | undefined;
+  #pendingQuery: Promise<ReadonlyMap<NodeId, ReleaseReport>> | undefined;
 
   constructor(parts: PeerReleasesParts, own: { readonly report: ReleaseReport }) {
     this.#parts = parts;
@@ -72,46 +72,46 @@ export class PeerReleases implements MessageReceiver {
   }
 
   /** Queries all nodes of the map. Resolves with the responses that arrive in time, and with this node's own. */
-  askAll(): Promise<ReadonlyMap<NodeId, ReleaseReport>> {
-    this.#asking ??= this.#ask().finally(() => {
-      this.#asking = undefined;
+  queryAll(): Promise<ReadonlyMap<NodeId, ReleaseReport>> {
+    this.#pendingQuery ??= this.#query().finally(() => {
+      this.#pendingQuery = undefined;
     });
-    return this.#asking;
+    return this.#pendingQuery;
   }
 
-  async #ask(): Promise<ReadonlyMap<NodeId, ReleaseReport>> {
+  async #query(): Promise<ReadonlyMap<NodeId, ReleaseReport>> {
     const { clock, self, known, conditions } = this.#parts;
-    const answers = new Map([[self, this.#own.report]]);
-    this.#answers = answers;
-    const question = encode(QUESTION, { id: ++this.#lastId });
-    let nextAskMs = clock.monotonicMs();
+    const responses = new Map([[self, this.#own.report]]);
+    this.#responses = responses;
+    const request = encode(REQUEST, { id: ++this.#lastId });
+    let nextPollMs = clock.monotonicMs();
     await conditions.until(() => {
-      const silent = known.current?.nodes.filter(({ id }) => !answers.has(id)) ?? [];
-      if (clock.monotonicMs() >= nextAskMs) {
-        nextAskMs = clock.monotonicMs() + ASK_AGAIN_MS;
-        for (const { id } of silent) this.#send(id, MESSAGE.releaseWanted, question);
+      const silent = known.current?.nodes.filter(({ id }) => !responses.has(id)) ?? [];
+      if (clock.monotonicMs() >= nextPollMs) {
+        nextPollMs = clock.monotonicMs() + RETRY_MS;
+        for (const { id } of silent) this.#send(id, MESSAGE.releaseRequest, request);
       }
       return silent.length === 0;
-    }, ANSWERS_WITHIN_MS);
-    return answers;
+    }, RESPONSE_TIMEOUT_MS);
+    return responses;
   }
 
   receive(from: NodeId, kind: MessageKind, _group: number, body: Buffer): void {
-    if (kind === MESSAGE.releaseWanted) {
+    if (kind === MESSAGE.releaseRequest) {
       this.#send(
         from,
-        MESSAGE.releaseGiven,
-        encode(ANSWER, { ...decode(QUESTION, body), ...this.#own.report }),
+        MESSAGE.releaseReply,
+        encode(RESPONSE, { ...decode(REQUEST, body), ...this.#own.report }),
       );
       return;
     }
-    const { id, ...report } = decode(ANSWER, body);
+    const { id, ...report } = decode(RESPONSE, body);
     this.#heard.set(from, report);
-    if (id === this.#lastId) this.#answers.set(from, report);
+    if (id === this.#lastId) this.#responses.set(from, report);
   }
 
   #send(to: NodeId, kind: MessageKind, body: Buffer): void {
     this.#parts.peers.sendMessage(to, kind, 0, body);
-    this.#parts.pump.schedule();
+    this.#parts.driver.schedule();
   }
 }

@@ -15,7 +15,7 @@ const CHUNK_BYTES = 1024 * 1024;
  */
 const END_BYTES = 2 * 1024 * 1024;
 
-export class CatchUp {
+export class MirrorCatchUp {
   readonly #disk: MirroredDisk;
   /** Called when the log in the directory was replaced, so that it no longer fits an earlier copy of the store. */
   readonly #onReplaced: () => void;
@@ -60,7 +60,7 @@ export class CatchUp {
       const newest = names.at(-1);
       let isClose = true;
       for (const name of names) {
-        const sizeBytes = sizeOf(disk, `${from}/log/${name}`);
+        const sizeBytes = readFileSize(disk, `${from}/log/${name}`);
         const done = copied.get(name) ?? 0;
         const end = name === newest ? Math.max(0, sizeBytes - END_BYTES / 2) : sizeBytes;
         if (end > done) {
@@ -130,7 +130,7 @@ export class CatchUp {
   }
 }
 
-function sizeOf(disk: Disk, path: string): number {
+function readFileSize(disk: Disk, path: string): number {
   const file = disk.open(path, { create: false });
   try {
     return file.sizeBytes();

@@ -1,7 +1,7 @@
 /** The mirror of a node's data directory (`storage.mirrorDir`), as the rest of the node uses it. */
 import type { Logger } from '../../base/logger.js';
 import type { DirectoryLock, Disk, Env } from '../../env/env.js';
-import { CatchUp } from './catch-up.js';
+import { MirrorCatchUp } from './catch-up.js';
 import { MirroredDisk } from './mirrored-disk.js';
 import { reconcile } from './reconcile.js';
 import { StoreCopy } from './store-copy.js';
@@ -13,14 +13,14 @@ export interface MirrorOptions {
   readonly mirrorDir: string;
 }
 
-export class Mirror {
+export class DirectoryMirror {
   readonly #options: MirrorOptions;
   readonly #disk: MirroredDisk;
-  readonly #catchUp: CatchUp;
+  readonly #catchUp: MirrorCatchUp;
   readonly #lock: DirectoryLock;
   #storeCopy: StoreCopy | undefined;
   /** Number of damaged regions of the log that were repaired from the other directory at startup. */
-  readonly repairedPlaces: number;
+  readonly repairedLocations: number;
 
   /** Makes both directories equal. Throws when they belong to different nodes, or to different histories of one node. */
   constructor(options: MirrorOptions) {
@@ -31,7 +31,7 @@ export class Mirror {
     disk.makeDirectory(mirrorDir);
     this.#lock = disk.lock(mirrorDir);
     try {
-      this.repairedPlaces = reconcile({ disk, logger, directories });
+      this.repairedLocations = reconcile({ disk, logger, directories });
     } catch (error) {
       this.#lock.release();
       throw error;
@@ -50,7 +50,7 @@ export class Mirror {
           );
       },
     });
-    this.#catchUp = new CatchUp(this.#disk, () => this.#storeCopy?.forget());
+    this.#catchUp = new MirrorCatchUp(this.#disk, () => this.#storeCopy?.forget());
   }
 
   /** The disk that writes to both directories. */

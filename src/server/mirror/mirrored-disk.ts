@@ -20,7 +20,7 @@ export type Side = (typeof SIDES)[number];
 export const otherSide = (side: Side): Side => (side === 'primary' ? 'mirror' : 'primary');
 
 /** How long a hanging disk may delay writes. This is longer than any sync of a working disk. */
-const PATIENCE_MS = 5000;
+const DISK_TIMEOUT_MS = 5000;
 
 type Callback = (error: Error | undefined) => void;
 
@@ -125,9 +125,9 @@ export class MirroredDisk implements Disk {
         if (error !== undefined) giveUp(side, error);
         if (waiting.size === 0) end(this.sides.some((left) => sides.includes(left)) ? undefined : error);
         else
-          timer ??= this.clock.setTimer(PATIENCE_MS, () => {
+          timer ??= this.clock.setTimer(DISK_TIMEOUT_MS, () => {
             for (const late of waiting)
-              giveUp(late, new Error(`the disk has not answered for ${PATIENCE_MS} ms`));
+              giveUp(late, new Error(`the disk has not answered for ${DISK_TIMEOUT_MS} ms`));
             waiting.clear();
             end();
           });
@@ -203,8 +203,8 @@ export class MirroredDisk implements Disk {
     this.#both(path, (one) => this.disk.removeDirectory(one));
   }
 
-  marksOf(path: string): readonly string[] {
-    return this.disk.marksOf(this.#readable(path));
+  readFileIdentity(path: string): readonly string[] {
+    return this.disk.readFileIdentity(this.#readable(path));
   }
 
   bootId(): string {

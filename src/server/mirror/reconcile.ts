@@ -8,7 +8,7 @@ import { QuoinError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { unsealJson } from '../../base/sealed-json.js';
 import type { Disk } from '../../env/env.js';
-import { newestNote } from '../../log/end-note.js';
+import { readNewestMarker } from '../../log/end-note.js';
 import { mergeSegments } from '../../log/merge-segments.js';
 import { copySmallFiles } from './catch-up.js';
 import type { Side } from './mirrored-disk.js';
@@ -27,7 +27,7 @@ const SMALL_FILES = ['node.json', 'cluster.json', 'newest-map.json', 'log.json',
 type Contents = Readonly<Record<string, unknown>>;
 
 /** Returns undefined when the file is missing or damaged. */
-function contentsOf(disk: Disk, path: string): Contents | undefined {
+function readContents(disk: Disk, path: string): Contents | undefined {
   if (!disk.exists(path)) return undefined;
   try {
     return unsealJson(path, disk.read(path), '')?.value;
@@ -49,9 +49,14 @@ export function reconcile({ disk, logger, directories }: ReconcileOptions): numb
     SMALL_FILES.some((name) => disk.exists(`${directory}/${name}`));
   const [hasPrimary, hasMirror] = [isThere(primary), isThere(mirror)];
   if (!hasMirror) {
-    const strangers = disk.list(mirror).filter((name) => !name.startsWith('LOCK') && name !== 'lost+found');
-    if (strangers.length > 0)
-      throw new QuoinError('FOREIGN_DIRECTORY', `${mirror} holds '${strangers[0]}' and no mirror of a node`);
+    const foreignFiles = disk
+      .list(mirror)
+      .filter((name) => !name.startsWith('LOCK') && name !== 'lost+found');
+    if (foreignFiles.length > 0)
+      throw new QuoinError(
+        'FOREIGN_DIRECTORY',
+        `${mirror} holds '${foreignFiles[0]}' and no mirror of a node`,
+      );
     if (hasPrimary) copyAll(disk, primary, mirror);
     return 0;
   }
@@ -64,7 +69,7 @@ export function reconcile({ disk, logger, directories }: ReconcileOptions): numb
     );
     return 0;
   }
-  const [own, twin] = [primary, mirror].map((directory) => contentsOf(disk, `${directory}/node.json`));
+  const [own, twin] = [primary, mirror].map((directory) => readContents(disk, `${directory}/node.json`));
   if (own !== undefined && twin !== undefined && own.incarnation !== twin.incarnation)
     throw new QuoinError(
       'FOREIGN_DIRECTORY',
@@ -75,7 +80,7 @@ export function reconcile({ disk, logger, directories }: ReconcileOptions): numb
       },
     );
   const [ownStarts, twinStarts] = [primary, mirror].map((directory) =>
-    Number(contentsOf(disk, `${directory}/starts.json`)?.number ?? 0),
+    Number(readContents(disk, `${directory}/starts.json`)?.number ?? 0),
   ) as [number, number];
   if (ownStarts > twinStarts && twinStarts > 0) {
     // The node has run without its mirror.
@@ -87,17 +92,17 @@ export function reconcile({ disk, logger, directories }: ReconcileOptions): numb
     throw new QuoinError('LOST_DISK', `${mirror}, the mirror, is newer than the data directory ${primary}`, {
       remedy: `Put the newest copy of ${primary} back, or move it away: an empty one is restored from the mirror.`,
     });
-  const { files, damagedPlaces } = mergeFiles(disk, directories);
+  const { files, damagedLocations } = mergeFiles(disk, directories);
   if (!disk.exists(`${primary}/store/data.mdb`) && restoreStore(disk, directories))
     files.push(`${primary}/store/data.mdb`);
-  if (damagedPlaces > 0)
+  if (damagedLocations > 0)
     logger.warn(
-      { files, damagedPlaces },
+      { files, damagedPlaces: damagedLocations },
       'the log was damaged, and has been repaired from its mirror: one of the disks may be failing',
     );
   else if (files.length > 0)
     logger.warn({ files }, 'the data directory and its mirror differed, and have repaired each other');
-  return damagedPlaces;
+  return damagedLocations;
 }
 
 /** Copies everything except the store. */
@@ -144,15 +149,15 @@ interface MergedFiles {
   /** Files that were damaged, missing or outdated in one of the directories. */
   readonly files: string[];
   /** Number of damaged regions of the log. */
-  readonly damagedPlaces: number;
+  readonly damagedLocations: number;
 }
 
 function mergeFiles(disk: Disk, directories: Readonly<Record<Side, string>>): MergedFiles {
   const both = [directories.primary, directories.mirror];
   const repaired: string[] = [];
-  let damagedPlaces = 0;
+  let damagedRegions = 0;
   for (const name of SMALL_FILES) {
-    const found = both.map((directory) => contentsOf(disk, `${directory}/${name}`));
+    const found = both.map((directory) => readContents(disk, `${directory}/${name}`));
     const ranks = found.map((contents) =>
       contents === undefined ? -1 : Number(contents[RANKS[name] ?? ''] ?? 0),
     );
@@ -181,21 +186,21 @@ function mergeFiles(disk: Disk, directories: Readonly<Record<Side, string>>): Me
     }
     const merged = mergeSegments(one, other);
     if (merged === undefined) continue;
-    damagedPlaces += merged.damagedPlaces;
+    damagedRegions += merged.damagedRegions;
     for (const [at, path] of paths.entries()) {
       if (merged.bytes.equals(files[at]!)) continue;
       disk.replace(path, merged.bytes);
       repaired.push(path);
     }
   }
-  return { files: repaired, damagedPlaces };
+  return { files: repaired, damagedLocations: damagedRegions };
 }
 
 /** The file is overwritten in place in each directory, because its identity marks the directory as the original. */
 function mergeEndNotes(disk: Disk, directories: readonly string[]): void {
   const paths = directories.map((directory) => `${directory}/log.end`);
   const files = paths.map((path) => (disk.exists(path) ? disk.read(path) : Buffer.alloc(0)));
-  const reached = files.map((bytes, at) => newestNote(paths[at]!, bytes)?.sequence ?? -1);
+  const reached = files.map((bytes, at) => readNewestMarker(paths[at]!, bytes)?.sequence ?? -1);
   if (reached[0] === reached[1]) return;
   const best = reached[0]! > reached[1]! ? 0 : 1;
   const file = disk.open(paths[1 - best]!, { create: true });

@@ -14,7 +14,7 @@ const NAME_FILE = 'store-copy.json';
 /** The pause after a copy lasts this many times as long as the copy took, so that copying takes a small fraction of the time. */
 const REST_FACTOR = 20;
 /** The shortest time between two copies. */
-const SHORTEST_REST_MS = 600_000;
+const MIN_REST_MS = 600_000;
 
 export interface StoreCopyOptions {
   readonly disk: Disk;
@@ -88,7 +88,7 @@ export class StoreCopy {
       .finally(() => {
         this.#running = undefined;
         const endedMs = clock.monotonicMs();
-        const restMs = Math.max(SHORTEST_REST_MS, REST_FACTOR * (endedMs - nowMs));
+        const restMs = Math.max(MIN_REST_MS, REST_FACTOR * (endedMs - nowMs));
         this.#nextMs = Math.max(this.#nextMs, endedMs + restMs);
       });
   }

@@ -72,12 +72,12 @@ export class RateHistory {
   /** Returns the completed steps from `first` on. Steps without requests are omitted. */
   from(first: number): readonly RateStep[] {
     this.tick();
-    const places = [...this.#steps.keys()].filter((place) => {
-      const step = this.#steps[place]!;
+    const rows = [...this.#steps.keys()].filter((row) => {
+      const step = this.#steps[row]!;
       return step >= first && step > this.#step - KEPT_STEPS && step < this.#step;
     });
-    return places
-      .map((place) => this.#stepAt(place))
+    return rows
+      .map((row) => this.#stepAt(row))
       .filter(({ reads, writes, errors }) => errors > 0 || [...reads, ...writes].some((count) => count > 0))
       .sort((left, right) => left.step - right.step);
   }
@@ -88,10 +88,10 @@ export class RateHistory {
     return this.#latestBuckets;
   }
 
-  #stepAt(place: number): RateStep {
-    const counts = [...this.#counts.subarray(place * WIDTH, (place + 1) * WIDTH)];
+  #stepAt(row: number): RateStep {
+    const counts = [...this.#counts.subarray(row * WIDTH, (row + 1) * WIDTH)];
     return {
-      step: this.#steps[place]!,
+      step: this.#steps[row]!,
       reads: counts.slice(0, CLASSES),
       writes: counts.slice(CLASSES, 2 * CLASSES),
       errors: counts[2 * CLASSES]!,
@@ -99,24 +99,24 @@ export class RateHistory {
   }
 
   #keep(step: number, sums: readonly number[]): void {
-    const place = step % KEPT_STEPS;
-    this.#steps[place] = step;
+    const row = step % KEPT_STEPS;
+    this.#steps[row] = step;
     this.#counts.set(
       sums.map((sum, index) => sum - this.#sums[index]!),
-      place * WIDTH,
+      row * WIDTH,
     );
   }
 
   #read(): readonly number[] {
     const { resp, http, grpc } = this.#node.traffic;
     const servers = [resp, http, grpc];
-    const sumOf = (kind: 'reads' | 'writes'): number[] =>
+    const sumCounts = (kind: 'reads' | 'writes'): number[] =>
       Array.from({ length: CLASSES }, (_, index) =>
         servers.reduce((sum, server) => sum + server[kind].counts[index]!, 0),
       );
     return [
-      ...sumOf('reads'),
-      ...sumOf('writes'),
+      ...sumCounts('reads'),
+      ...sumCounts('writes'),
       servers.reduce((sum, { clusterFaults }) => sum + clusterFaults, 0),
     ];
   }

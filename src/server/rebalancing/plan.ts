@@ -1,9 +1,9 @@
 /** Plans how to balance the groups, from the cluster map and the measurements of the nodes. */
 import { QuoinError } from '../../base/errors.js';
 import { SLOT_COUNT } from '../../base/slots.js';
-import { placedFor, storesData } from '../../cluster/arrangement.js';
+import { runPlacement, storesData } from '../../cluster/arrangement.js';
 import { type ClusterMap, plannedOwners } from '../../cluster/map.js';
-import { level } from '../../placement/leveling.js';
+import { levelGroups } from '../../placement/leveling.js';
 import { describeMoves } from '../../placement/moves.js';
 import type { SlotReport } from './slot-report.js';
 import type { Measure, RebalancePlan } from './types.js';
@@ -14,7 +14,7 @@ const TOLERANCES = {
   load: { tolerance: 0.2, leastExcess: 10 },
 } as const;
 /** The load must have been measured for at least this time, and over the same period for all slots of a group. */
-const LEAST_MEASURED_MS = 10_000;
+const MIN_MEASURED_MS = 10_000;
 
 function refused(message: string): QuoinError {
   return new QuoinError('MOVES_REFUSED', message);
@@ -36,10 +36,10 @@ export function checkBalanceable({ nodes, arrangement }: ClusterMap, by: Measure
 function checkMeasured(reports: readonly SlotReport[]): void {
   const groups = reports.flatMap((report) => report.groups);
   const [latest] = groups.toSorted((left, right) => left.measuredMs - right.measuredMs);
-  if (latest === undefined || latest.measuredMs >= LEAST_MEASURED_MS) return;
+  if (latest === undefined || latest.measuredMs >= MIN_MEASURED_MS) return;
   const { group, measuredMs } = latest;
   throw refused(
-    `the load of group ${group} has been measured for ${Math.floor(measuredMs / 1000)} s, since it got a new leader or new slots, or a node started; retry in ${Math.ceil((LEAST_MEASURED_MS - measuredMs) / 1000)} s`,
+    `the load of group ${group} has been measured for ${Math.floor(measuredMs / 1000)} s, since it got a new leader or new slots, or a node started; retry in ${Math.ceil((MIN_MEASURED_MS - measuredMs) / 1000)} s`,
   );
 }
 
@@ -59,7 +59,7 @@ export function planRebalancing(map: ClusterMap, by: Measure, reports: readonly 
     { groups: map.groups, slotOwners: owners },
     { groups: map.groups, slotOwners: wanted },
   );
-  const sumOf = (group: number, of: Uint16Array): number =>
+  const sumGroup = (group: number, of: Uint16Array): number =>
     of.reduce((sum, owner, slot) => sum + (owner === group ? amounts[slot]! : 0), 0);
   const slots = Array.from({ length: SLOT_COUNT }, (_, slot) => slot);
   return {
@@ -67,7 +67,7 @@ export function planRebalancing(map: ClusterMap, by: Measure, reports: readonly 
     epoch: map.epoch,
     groups: map.groups
       .filter(({ id }) => id !== 0)
-      .map(({ id }) => ({ group: id, before: sumOf(id, owners), after: sumOf(id, wanted) })),
+      .map(({ id }) => ({ group: id, before: sumGroup(id, owners), after: sumGroup(id, wanted) })),
     moves,
     movedSlotCount,
     movedBytes: slots.reduce((sum, slot) => sum + (owners[slot] === wanted[slot] ? 0 : bytes[slot]!), 0),
@@ -81,13 +81,13 @@ function wantedOwners(
   owners: Uint16Array,
   amounts: Float64Array,
 ): { readonly wanted: Uint16Array; readonly hotSlots: readonly number[] } {
-  if (by === 'slots') return { wanted: placedFor(map, map.nodes, owners).slotOwners, hotSlots: [] };
+  if (by === 'slots') return { wanted: runPlacement(map, map.nodes, owners).slotOwners, hotSlots: [] };
   const weights = new Map(map.nodes.filter(storesData).map(({ id, weight }) => [id, weight]));
   const groups = map.groups.flatMap(({ id, members }) => {
     const weight = weights.get(members[0] ?? '');
     return id === 0 || weight === undefined ? [] : [{ id, weight }];
   });
-  const { owners: wanted, hotSlots } = level({
+  const { owners: wanted, hotSlots } = levelGroups({
     owners,
     groups,
     amounts,

@@ -1,6 +1,6 @@
 /** Measures how many slots have moved, and estimates the time for the others, from the cluster maps that this node sees. */
 import type { ClusterMap } from '../../cluster/map.js';
-import { movingSlotsOf } from '../../cluster/slot-changes.js';
+import { countMigratingSlots } from '../../cluster/slot-changes.js';
 import type { MoveProgress } from './types.js';
 
 export class ProgressMeter {
@@ -14,7 +14,7 @@ export class ProgressMeter {
 
   /** Call this with each new map. */
   follow(map: ClusterMap, nowMs: number): void {
-    const moving = movingSlotsOf(map);
+    const moving = countMigratingSlots(map);
     const latest = (map.moves ?? []).reduce((most, { movement }) => Math.max(most, movement), 0);
     if (this.#moving === 0) {
       if (moving > 0) {

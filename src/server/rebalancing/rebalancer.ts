@@ -13,11 +13,11 @@ import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { Membership } from '../../peers/membership.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
 import type { NodeId } from '../../protocol/log-core.js';
-import type { Conditions } from '../../replication/conditions.js';
+import type { ConditionWaiter } from '../../replication/conditions.js';
 import type { Leaders } from '../../replication/log/leaders.js';
-import { groupOfLog } from '../../replication/log/log-protocol.js';
+import { toGroupId } from '../../replication/log/log-protocol.js';
 import type { ReplicatedLogs } from '../../replication/log/replicated-logs.js';
-import type { Pump } from '../../replication/pump.js';
+import type { Driver } from '../../replication/pump.js';
 import type { MessageReceiver } from '../../replication/runtime.js';
 import type { SlotLoads } from '../../store/slots/slot-loads.js';
 import type { Topology } from '../../topology/topology.js';
@@ -27,8 +27,8 @@ import { type SlotMeasurement, type SlotReport, slotReport } from './slot-report
 import type { Measure, MoveProgress, RebalancePlan } from './types.js';
 
 /** Nodes that have not responded are queried again after this time. If the leader of a group is missing, all nodes are asked. */
-const ASK_AGAIN_MS = 300;
-const ANSWERS_WITHIN_MS = 5000;
+const RETRY_MS = 300;
+const RESPONSE_TIMEOUT_MS = 5000;
 /** Reading or writing this number of bytes counts as one more request. */
 const BYTES_PER_REQUEST = 4096;
 /**
@@ -44,26 +44,26 @@ export interface RebalancerHost {
   readonly engines: EngineHost;
   readonly loads: SlotLoads;
   readonly known: KnownMap;
-  readonly conditions: Conditions;
+  readonly conditions: ConditionWaiter;
   readonly membership: Membership;
   readonly leaders: Leaders;
   readonly logs: ReplicatedLogs;
   readonly topology: Topology;
-  readonly pump: Pump;
+  readonly driver: Driver;
 }
 
-interface Gathering {
+interface ReportCollection {
   readonly request: number;
   /** Reports by node. */
   readonly reports: Map<NodeId, SlotReport>;
   /** The groups that own slots. */
   readonly groups: readonly number[];
   readonly nodes: readonly NodeId[];
-  nextAskMs: number;
+  nextRequestMs: number;
 }
 
 /** Returns the groups whose leader has not responded. */
-function leaderlessIn({ groups, reports }: Gathering): number[] {
+function findLeaderlessGroups({ groups, reports }: ReportCollection): number[] {
   const led = new Set(
     [...reports.values()].flatMap((report) =>
       report.groups.filter(({ isLed }) => isLed).map(({ group }) => group),
@@ -73,10 +73,10 @@ function leaderlessIn({ groups, reports }: Gathering): number[] {
 }
 
 export class Rebalancer implements MessageReceiver {
-  readonly messageKinds: readonly MessageKind[] = [MESSAGE.slotReportWanted, MESSAGE.slotReport];
+  readonly messageKinds: readonly MessageKind[] = [MESSAGE.slotReportRequest, MESSAGE.slotReport];
   readonly #host: RebalancerHost;
   readonly #meter = new ProgressMeter();
-  readonly #gatherings = new Map<number, Gathering>();
+  readonly #collections = new Map<number, ReportCollection>();
   /** The last known leader of each log. */
   readonly #leaders = new Map<number, NodeId>();
   #requests = 0;
@@ -96,67 +96,68 @@ export class Rebalancer implements MessageReceiver {
     const { known, conditions } = this.#host;
     if (known.current === undefined) throw new QuoinError('STARTING', 'the cluster has not formed yet');
     checkBalanceable(known.current, by);
-    const reports = await this.#gather(known.current);
+    const reports = await this.#collectReports(known.current);
     for (let attempt = 1; ; attempt++) {
       const map = known.current;
       const plan = planRebalancing(map, by, reports);
       if (isDryRun || plan.movedSlotCount === 0) return plan;
       try {
-        await this.#host.topology.slots.plan(ownersIn(plan), plan.epoch);
+        await this.#host.topology.slots.plan(toOwnedSlots(plan), plan.epoch);
         return plan;
       } catch (error) {
         if (!(error instanceof QuoinError) || error.code !== 'MOVES_REFUSED' || attempt >= MAX_ATTEMPTS)
           throw error;
-        await conditions.until(() => known.epoch > map.epoch, ASK_AGAIN_MS);
+        await conditions.until(() => known.epoch > map.epoch, RETRY_MS);
       }
     }
   }
 
-  async #gather(map: ClusterMap): Promise<readonly SlotReport[]> {
-    const gathering: Gathering = {
+  async #collectReports(map: ClusterMap): Promise<readonly SlotReport[]> {
+    const collection: ReportCollection = {
       request: ++this.#requests,
       reports: new Map(),
       groups: [...new Set(map.slotOwners)],
       nodes: map.nodes.map(({ id }) => id),
-      nextAskMs: 0,
+      nextRequestMs: 0,
     };
-    this.#gatherings.set(gathering.request, gathering);
+    this.#collections.set(collection.request, collection);
     try {
-      this.#ask(gathering, this.#host.clock.monotonicMs());
+      this.#sendRequests(collection, this.#host.clock.monotonicMs());
       const isComplete = (): boolean =>
-        leaderlessIn(gathering).length === 0 && this.#silentIn(gathering).length === 0;
-      if (await this.#host.conditions.until(isComplete, ANSWERS_WITHIN_MS))
-        return [...gathering.reports.values()];
-      const leaderless = leaderlessIn(gathering);
+        findLeaderlessGroups(collection).length === 0 && this.#findSilentNodes(collection).length === 0;
+      if (await this.#host.conditions.until(isComplete, RESPONSE_TIMEOUT_MS))
+        return [...collection.reports.values()];
+      const leaderless = findLeaderlessGroups(collection);
       throw new QuoinError(
         'NO_LEADER',
         leaderless.length > 0
           ? `the leader of group ${leaderless.join(', ')} did not report the size of its slots in time; no slot has been moved`
-          : `${this.#silentIn(gathering).join(', ')} did not report the load of the slots in time; no slot has been moved`,
+          : `${this.#findSilentNodes(collection).join(', ')} did not report the load of the slots in time; no slot has been moved`,
       );
     } finally {
-      this.#gatherings.delete(gathering.request);
+      this.#collections.delete(collection.request);
     }
   }
 
   /** Returns the nodes that are reachable but have not responded. */
-  #silentIn({ nodes, reports }: Gathering): NodeId[] {
+  #findSilentNodes({ nodes, reports }: ReportCollection): NodeId[] {
     return nodes.filter((node) => !reports.has(node) && this.#host.membership.reachable(node));
   }
 
-  #ask(gathering: Gathering, nowMs: number): void {
-    gathering.nextAskMs = nowMs + ASK_AGAIN_MS;
+  #sendRequests(collection: ReportCollection, nowMs: number): void {
+    collection.nextRequestMs = nowMs + RETRY_MS;
     const { peers, self } = this.#host;
     // Another node may be the leader by now.
-    const asked = leaderlessIn(gathering).length > 0 ? gathering.nodes : this.#silentIn(gathering);
-    for (const node of asked) {
+    const recipients =
+      findLeaderlessGroups(collection).length > 0 ? collection.nodes : this.#findSilentNodes(collection);
+    for (const node of recipients) {
       if (node === self) {
-        this.#take(self, this.#measure(gathering.request));
+        this.#take(self, this.#measure(collection.request));
         continue;
       }
-      peers.sendMessage(node, MESSAGE.slotReportWanted, 0, encode(varint, gathering.request));
+      peers.sendMessage(node, MESSAGE.slotReportRequest, 0, encode(varint, collection.request));
     }
-    this.#host.pump.schedule();
+    this.#host.driver.schedule();
   }
 
   #measure(request: number): SlotReport {
@@ -169,7 +170,7 @@ export class Rebalancer implements MessageReceiver {
       const ageMs = Math.floor(loads.ageMs(slot, nowMs));
       const group = groups.get(owner) ?? {
         group: owner,
-        isLed: logs.data(logs.logOf(owner))?.leading === true,
+        isLed: logs.data(logs.getLogNumber(owner))?.leading === true,
         measuredMs: ageMs,
       };
       group.measuredMs = Math.min(group.measuredMs, ageMs);
@@ -183,7 +184,7 @@ export class Rebalancer implements MessageReceiver {
   }
 
   #take(from: NodeId, report: SlotReport): void {
-    this.#gatherings.get(report.request)?.reports.set(from, report);
+    this.#collections.get(report.request)?.reports.set(from, report);
   }
 
   receive(from: NodeId, kind: MessageKind, _group: number, body: Buffer): void {
@@ -191,11 +192,11 @@ export class Rebalancer implements MessageReceiver {
       this.#take(from, decode(slotReport, body));
       return;
     }
-    const answer = encode(slotReport, this.#measure(decode(varint, body)));
+    const response = encode(slotReport, this.#measure(decode(varint, body)));
     const { peers } = this.#host;
-    if (answer.length > LIMITS.maxFrameBytes) peers.sendLarge(from, MESSAGE.slotReport, 0, [answer]);
-    else peers.sendMessage(from, MESSAGE.slotReport, 0, answer);
-    this.#host.pump.schedule();
+    if (response.length > LIMITS.maxFrameBytes) peers.sendLarge(from, MESSAGE.slotReport, 0, [response]);
+    else peers.sendMessage(from, MESSAGE.slotReport, 0, response);
+    this.#host.driver.schedule();
   }
 
   /**
@@ -208,7 +209,7 @@ export class Rebalancer implements MessageReceiver {
     this.#leaders.set(logNumber, leader);
     if (before === undefined || before === leader) return;
     const nowMs = this.#host.clock.monotonicMs();
-    const group = groupOfLog(logNumber);
+    const group = toGroupId(logNumber);
     this.#host.known.current?.slotOwners.forEach((owner, slot) => {
       if (owner === group) this.#host.loads.begin(slot, nowMs);
     });
@@ -216,8 +217,8 @@ export class Rebalancer implements MessageReceiver {
 
   tick(nowMs: number): void {
     this.#host.loads.tick(nowMs);
-    for (const gathering of this.#gatherings.values())
-      if (nowMs >= gathering.nextAskMs) this.#ask(gathering, nowMs);
+    for (const collection of this.#collections.values())
+      if (nowMs >= collection.nextRequestMs) this.#sendRequests(collection, nowMs);
     const map = this.#host.known.current;
     if (map === undefined || map === this.#map) return;
     const before = this.#map?.slotOwners;
@@ -230,6 +231,6 @@ export class Rebalancer implements MessageReceiver {
   }
 }
 
-function ownersIn({ moves }: RebalancePlan): OwnedSlots[] {
+function toOwnedSlots({ moves }: RebalancePlan): OwnedSlots[] {
   return moves.flatMap(({ to, ranges }) => ranges.map((range) => ({ ...range, group: to })));
 }

@@ -15,20 +15,20 @@ import { PeerHub } from '../../peers/peer-hub.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { TermSpan } from '../../protocol/raft/log-outline.js';
 import {
-  answerLogWanted,
-  type LogDonor,
-  type LogGiven,
-  logGiven,
-  logWanted,
+  type LogReply,
+  type LogSource,
+  logReply,
+  logRequest,
+  respondToLogRequest,
 } from '../../replication/log/log-exchange.js';
 
-const ANSWER_TIMEOUT_MS = 2000;
+const RESPONSE_TIMEOUT_MS = 2000;
 const TICK_MS = 20;
 
 /** No other node can have seen this start, because it has not been recorded yet. */
 const NO_START = { number: 0, ids: '00000000' };
 
-export interface InquiryOptions {
+export interface RepairClientOptions {
   readonly env: Env;
   readonly self: NodeDescription;
   /** The newest map that this node has stored. */
@@ -37,30 +37,30 @@ export interface InquiryOptions {
   readonly settings: string;
   /** Possible addresses of nodes that have moved. */
   readonly elsewhere: readonly string[];
-  readonly donor: LogDonor;
+  readonly source: LogSource;
 }
 
-interface Question {
+interface PendingRequest {
   readonly node: NodeId;
   readonly timer: Timer;
-  readonly answer: (given: LogGiven | undefined) => void;
+  readonly respond: (given: LogReply | undefined) => void;
 }
 
-export class Inquiry {
-  readonly #options: InquiryOptions;
+export class RepairClient {
+  readonly #options: RepairClientOptions;
   readonly #hub: PeerHub;
   /** The encoded map. */
   readonly #mapText: string;
-  readonly #questions = new Map<number, Question>();
+  readonly #requests = new Map<number, PendingRequest>();
   #nextId: number;
   #ticking: Timer | undefined;
 
-  constructor(options: InquiryOptions) {
+  constructor(options: RepairClientOptions) {
     const { env, self, map } = options;
     this.#options = options;
     this.#mapText = encodeMap(map).toString('utf8');
     this.#hub = new PeerHub(env, self.id, self.incarnation, {
-      hello: (_, wantsAnswer) => this.#hello(wantsAnswer),
+      hello: (_, wantsResponse) => this.#hello(wantsResponse),
       helloMap: () => this.#mapText,
       onHello: ({ clusterName }) => clusterName === map.clusterName,
       knows: (node, incarnation) =>
@@ -81,18 +81,18 @@ export class Inquiry {
     this.#tick();
   }
 
-  /** Requests a summary of a group's log (`LogOutline`), or entries, from one node. Resolves to undefined when it does not respond. */
-  ask(node: NodeId, group: number, span?: TermSpan): Promise<LogGiven | undefined> {
+  /** Requests a summary of a group's log (`RaftLogSummary`), or entries, from one node. Resolves to undefined when it does not respond. */
+  request(node: NodeId, group: number, span?: TermSpan): Promise<LogReply | undefined> {
     const id = this.#nextId++;
     return new Promise((resolve) => {
-      const answer = (given: LogGiven | undefined): void => {
-        this.#questions.get(id)?.timer.cancel();
-        this.#questions.delete(id);
+      const respond = (given: LogReply | undefined): void => {
+        this.#requests.get(id)?.timer.cancel();
+        this.#requests.delete(id);
         resolve(given);
       };
-      const timer = this.#options.env.clock.setTimer(ANSWER_TIMEOUT_MS, () => answer(undefined));
-      this.#questions.set(id, { node, timer, answer });
-      this.#send(node, MESSAGE.logWanted, group, encode(logWanted, { id, span }));
+      const timer = this.#options.env.clock.setTimer(RESPONSE_TIMEOUT_MS, () => respond(undefined));
+      this.#requests.set(id, { node, timer, respond });
+      this.#send(node, MESSAGE.logRequest, group, encode(logRequest, { id, span }));
     });
   }
 
@@ -102,7 +102,7 @@ export class Inquiry {
 
   async close(): Promise<void> {
     this.#ticking?.cancel();
-    for (const { answer } of [...this.#questions.values()]) answer(undefined);
+    for (const { respond } of [...this.#requests.values()]) respond(undefined);
     await this.#hub.close();
   }
 
@@ -119,19 +119,19 @@ export class Inquiry {
   }
 
   #receive(from: NodeId, kind: MessageKind, group: number, body: Buffer): void {
-    if (kind === MESSAGE.logWanted) {
-      this.#send(from, MESSAGE.logGiven, group, answerLogWanted(this.#options.donor, group, body));
+    if (kind === MESSAGE.logRequest) {
+      this.#send(from, MESSAGE.logReply, group, respondToLogRequest(this.#options.source, group, body));
       return;
     }
-    if (kind !== MESSAGE.logGiven) return;
-    const given = decode(logGiven, body);
-    const question = this.#questions.get(given.id);
-    if (question === undefined) return;
-    if (question.node !== from) throw new DecodeError('another node was asked');
-    question.answer(given);
+    if (kind !== MESSAGE.logReply) return;
+    const given = decode(logReply, body);
+    const request = this.#requests.get(given.id);
+    if (request === undefined) return;
+    if (request.node !== from) throw new DecodeError('another node was asked');
+    request.respond(given);
   }
 
-  #hello(wantsAnswer: boolean): Hello {
+  #hello(wantsResponse: boolean): Hello {
     const { self, map, settings, elsewhere } = this.#options;
     return {
       clusterName: map.clusterName,
@@ -139,7 +139,7 @@ export class Inquiry {
       node: self,
       join: elsewhere,
       settings,
-      wantsAnswer,
+      wantsAnswer: wantsResponse,
       knownIncarnation: '',
       starts: NO_START,
     };

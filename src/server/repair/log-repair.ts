@@ -10,7 +10,7 @@
  *
  * Terms and votes. Lost ones cannot be determined for certain. The node continues in a term far above any that it can have seen,
  * so that it neither votes in an earlier one again nor follows its leader (Raft section 5.1). Protocols other than Raft may
- * continue with the remaining records and complete them themselves (`LogProtocol.ownedPlaces`).
+ * continue with the remaining records and complete them themselves (`LogProtocol.ownedIndexes`).
  *
  * Where a leader commits alone (`LogProtocol.commitsAlone`), its log may have the only copy of a write. If that copy is damaged
  * the entry is lost. The node continues without it, and reports which entries are lost.
@@ -21,37 +21,42 @@
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
-import { type ClusterMap, isDecidedByHand, type NodeDescription, votersOf } from '../../cluster/map.js';
+import { type ClusterMap, getVoters, hasManualFailover, type NodeDescription } from '../../cluster/map.js';
 import type { Env } from '../../env/env.js';
-import { writeEndNote } from '../../log/end-note.js';
+import { writeEndMarker } from '../../log/end-note.js';
 import { ownerTag } from '../../log/format.js';
 import { type RebuiltGroup, rebuildLog } from '../../log/rebuild.js';
 import { Salvage } from '../../log/salvage.js';
-import { type DamagedPlace, SalvagedGroup } from '../../log/salvaged-group.js';
+import { type DamagedRegion, SalvagedGroup } from '../../log/salvaged-group.js';
 import { isDoubtful, markDoubtful, UNREADABLE_ENTRY } from '../../protocol/doubtful-entry.js';
 import type { HardState, LastEntry, LogEntry, NodeId } from '../../protocol/log-core.js';
-import { stateOfLostNote } from '../../protocol/primary/appointment.js';
+import { toRecoveredHardState } from '../../protocol/primary/appointment.js';
 import {
-  type LogOutline,
-  lastOf,
+  getLastEntry,
+  type RaftLogSummary,
   type TermSpan,
   termAt,
   withGapTo,
 } from '../../protocol/raft/log-outline.js';
-import { isWhole, outlineWithState, planRepair, type RepairPlan } from '../../protocol/raft/log-repair.js';
+import {
+  isLogComplete,
+  planRepair,
+  type RepairPlan,
+  summarizeWithState,
+} from '../../protocol/raft/log-repair.js';
 import { decodeGroupNote, groupNoteName } from '../../replication/group-note.js';
-import type { LogDonor } from '../../replication/log/log-exchange.js';
-import { groupOfLog, type LogProtocol, protocolOfLog } from '../../replication/log/log-protocol.js';
-import { logsOfGroup } from '../../replication/log/protocols.js';
+import type { LogSource } from '../../replication/log/log-exchange.js';
+import { type LogProtocol, toGroupId, toProtocolNumber } from '../../replication/log/log-protocol.js';
+import { listGroupLogs } from '../../replication/log/protocols.js';
 import { JOURNAL_LOG } from '../../replication/quorum/journal.js';
-import { Inquiry } from './inquiry.js';
+import { RepairClient } from './inquiry.js';
 import { LostEntries } from './lost-entries.js';
 
 /**
  * Thrown when the log cannot be repaired while some members are away, and no group depends on this node. It can then start
  * without data, like a node that has lost its disk (`topology/managed/renewals.ts`).
  */
-export class LogGivenUp extends Error {
+export class LogAbandonedError extends Error {
   override readonly name = 'LogGivenUp';
 }
 
@@ -93,9 +98,9 @@ interface Repair {
   readonly protocol: LogProtocol | undefined;
   readonly salvaged: SalvagedGroup;
   readonly state: LastEntry;
-  readonly own: LogOutline;
+  readonly own: RaftLogSummary;
   readonly others: readonly NodeId[];
-  readonly outlines: Map<NodeId, LogOutline>;
+  readonly summaries: Map<NodeId, RaftLogSummary>;
   readonly fetched: Map<number, LogEntry>;
   /** Entries that no node had at the last attempt. */
   missing: LastEntry[];
@@ -108,11 +113,11 @@ export async function repairLog(options: LogRepairOptions): Promise<number> {
   return new LogRepair(options).run();
 }
 
-class LogRepair implements LogDonor {
+class LogRepair implements LogSource {
   readonly #options: LogRepairOptions;
   readonly #salvage: Salvage;
   readonly #repairs: readonly Repair[];
-  #inquiry: Inquiry | undefined;
+  #repairClient: RepairClient | undefined;
   #reportAtMs = 0;
   readonly #giveUpAtMs: number;
   /**
@@ -132,13 +137,13 @@ class LogRepair implements LogDonor {
       endPath: `${directory}/log.end`,
     });
     this.#repairs = this.#begin();
-    this.#giveUpAtMs = env.clock.monotonicMs() + LIMITS.powerLossPatienceMs;
+    this.#giveUpAtMs = env.clock.monotonicMs() + LIMITS.powerLossTimeoutMs;
     this.#completeUntilMs = env.clock.monotonicMs() + COMPLETION_MS;
   }
 
   async run(): Promise<number> {
-    const { places } = this.#salvage;
-    const [first] = places;
+    const { regions } = this.#salvage;
+    const [first] = regions;
     if (first === undefined) throw this.#options.cause;
     try {
       const groups: RebuiltGroup[] = [];
@@ -155,17 +160,17 @@ class LogRepair implements LogDonor {
         },
         groups,
       );
-      if (!this.#salvage.hasEndNote) writeEndNote(env.disk, `${directory}/log.end`, end, false);
+      if (!this.#salvage.hasEndMarker) writeEndMarker(env.disk, `${directory}/log.end`, end, false);
       logger.warn(
-        { file: first.path, offset: first.offset, held: first.held, places: places.length },
+        { file: first.path, offset: first.offset, held: first.held, places: regions.length },
         'the log was damaged, and has been repaired',
       );
-      for (const { path, offset, lengthBytes, held } of places)
+      for (const { path, offset, lengthBytes, held } of regions)
         logger.debug({ file: path, offset, lengthBytes, held }, 'damaged region of the log');
       this.#lost.report(logger);
-      return places.length;
+      return regions.length;
     } finally {
-      await this.#inquiry?.close();
+      await this.#repairClient?.close();
     }
   }
 
@@ -173,12 +178,12 @@ class LogRepair implements LogDonor {
     const { map, self, note, protocols } = this.#options;
     const logs = new Set([...this.#salvage.groups.keys()].filter((logNumber) => logNumber !== JOURNAL_LOG));
     for (const group of map?.groups ?? [])
-      if (votersOf(group).includes(self.id))
-        for (const logNumber of logsOfGroup(map ?? {}, group.id, protocols)) logs.add(logNumber);
+      if (getVoters(group).includes(self.id))
+        for (const logNumber of listGroupLogs(map ?? {}, group.id, protocols)) logs.add(logNumber);
     return [...logs]
       .sort((a, b) => a - b)
       .map((logNumber) => {
-        const group = groupOfLog(logNumber);
+        const group = toGroupId(logNumber);
         const salvaged = this.#salvaged(logNumber);
         const stored = note(groupNoteName(logNumber));
         const state = stored && decodeGroupNote(group, stored);
@@ -187,15 +192,15 @@ class LogRepair implements LogDonor {
           ? { index: state.appliedIndex, term: state.appliedTerm }
           : { index: salvaged.markIndex, term: salvaged.markTerm };
         const known = map?.groups.find(({ id }) => id === group);
-        const members = known === undefined ? [] : [...votersOf(known), ...(known.departing ?? [])];
+        const members = known === undefined ? [] : [...getVoters(known), ...(known.departing ?? [])];
         return {
           logNumber,
-          protocol: protocols.find(({ number }) => number === protocolOfLog(logNumber)),
+          protocol: protocols.find(({ number }) => number === toProtocolNumber(logNumber)),
           salvaged,
           state: reflected,
-          own: salvaged.outline(reflected.index),
+          own: salvaged.summarize(reflected.index),
           others: [...new Set(members)].filter((member) => member !== self.id),
-          outlines: new Map(),
+          summaries: new Map(),
           fetched: new Map(),
           missing: [],
         };
@@ -210,10 +215,16 @@ class LogRepair implements LogDonor {
     const { others, state, salvaged, protocol } = repair;
     let { own } = repair;
     const isIntact =
-      isWhole(own) && salvaged.isReadable && salvaged.isHardStateKnown && lastOf(own).index >= state.index;
-    if (protocol?.ownedPlaces !== undefined && !isIntact) {
+      isLogComplete(own) &&
+      salvaged.isReadable &&
+      salvaged.isHardStateKnown &&
+      getLastEntry(own).index >= state.index;
+    if (protocol?.ownedIndexes !== undefined && !isIntact) {
       const { hardState } = salvaged;
-      return this.#whatIsLeft(repair, protocol.ownedPlaces.stateOfDamagedLog(hardState, state.index));
+      return this.#rebuildFromSalvage(
+        repair,
+        protocol.ownedIndexes.stateOfDamagedLog(hardState, state.index),
+      );
     }
     for (;;) {
       if (this.#options.env.clock.monotonicMs() >= this.#completeUntilMs)
@@ -221,17 +232,17 @@ class LogRepair implements LogDonor {
       const plan = planRepair({
         own,
         state,
-        others: [...repair.outlines.values()],
-        areAllHere: repair.outlines.size === others.length,
+        others: [...repair.summaries.values()],
+        haveAllResponded: repair.summaries.size === others.length,
         missing: repair.missing,
         keepsAll: protocol?.commitsAlone === true,
       });
       if (plan.kind === 'found') {
         const entries = await this.#entries(repair, plan);
         if (entries === undefined) continue;
-        if (plan.isWeak) this.#warnOfWeakness(groupOfLog(repair.logNumber));
+        if (plan.isWeak) this.#warnOfWeakness(toGroupId(repair.logNumber));
         if (protocol?.commitsAlone === true)
-          this.#lost.noteEnd(salvaged, lastOf(plan.log).index, others.length === 0);
+          this.#lost.noteEnd(salvaged, getLastEntry(plan.log).index, others.length === 0);
         const { baseIndex: index, baseTerm: term } = plan.log;
         return {
           number: repair.logNumber,
@@ -240,8 +251,8 @@ class LogRepair implements LogDonor {
           entries,
         };
       }
-      if (others.length === 0) throw this.#refusal(repair, plan);
-      await this.#ask(repair, plan);
+      if (others.length === 0) throw this.#createRepairError(repair, plan);
+      await this.#fetchSummaries(repair, plan);
     }
   }
 
@@ -249,8 +260,9 @@ class LogRepair implements LogDonor {
    * Rebuilds the log from the salvaged records alone. Other members must have the missing ones, but need not respond now. Entries
    * that the state already reflects stay too, because other members may need them, and damaged records may have no other copy.
    */
-  #whatIsLeft({ logNumber, others, salvaged, state }: Repair, hardState: HardState): RebuiltGroup {
-    if (others.length === 0) throw this.#lossOf(`promises in group ${groupOfLog(logNumber)} are missing`);
+  #rebuildFromSalvage({ logNumber, others, salvaged, state }: Repair, hardState: HardState): RebuiltGroup {
+    if (others.length === 0)
+      throw this.#createLossError(`promises in group ${toGroupId(logNumber)} are missing`);
     const held = salvaged.heldAfter(Math.min(salvaged.markIndex, state.index));
     const baseIndex = Math.min(state.index, (held[0]?.index ?? Number.POSITIVE_INFINITY) - 1);
     const doubtful = salvaged.isHardStateKnown ? salvaged.doubtful() : undefined;
@@ -284,17 +296,17 @@ class LogRepair implements LogDonor {
     return { number: logNumber, base, hardState, entries };
   }
 
-  #hardState({ logNumber, salvaged, outlines }: Repair, log: LogOutline): HardState {
+  #hardState({ logNumber, salvaged, summaries }: Repair, log: RaftLogSummary): HardState {
     if (salvaged.isHardStateKnown) return salvaged.hardState;
-    const terms = [log.term, salvaged.hardState.term, ...[...outlines.values()].map(({ term }) => term)];
+    const terms = [log.term, salvaged.hardState.term, ...[...summaries.values()].map(({ term }) => term)];
     const newest = Math.max(...terms);
-    if (this.#isDecidedByHand(logNumber)) return stateOfLostNote(newest);
+    if (this.#isDecidedByHand(logNumber)) return toRecoveredHardState(newest);
     return { term: newest + TERMS_SKIPPED, votedFor: '' };
   }
 
   #isDecidedByHand(logNumber: number): boolean {
-    const group = this.#options.map?.groups.find(({ id }) => id === groupOfLog(logNumber));
-    return group !== undefined && isDecidedByHand(group);
+    const group = this.#options.map?.groups.find(({ id }) => id === toGroupId(logNumber));
+    return group !== undefined && hasManualFailover(group);
   }
 
   /** Resolves to undefined when no node has one of the entries (`missing`), or when a node that may have it does not answer. */
@@ -309,11 +321,11 @@ class LogRepair implements LogDonor {
           entries.push(entry);
           continue;
         }
-        const answer = await this.#fetch(repair, { first: index, last, term }, hasHoles);
-        if (answer === 'given') index--;
-        else if (answer === 'unknown') return undefined;
+        const outcome = await this.#fetch(repair, { first: index, last, term }, hasHoles);
+        if (outcome === 'given') index--;
+        else if (outcome === 'unknown') return undefined;
         else if (hasHoles)
-          entries.push(this.#whatIsLeftOf(repair, index, entries.at(-1)?.term ?? log.baseTerm, term));
+          entries.push(this.#salvageEntry(repair, index, entries.at(-1)?.term ?? log.baseTerm, term));
         else {
           repair.missing.push({ index, term });
           return undefined;
@@ -324,13 +336,13 @@ class LogRepair implements LogDonor {
   }
 
   /** Returns a salvaged entry for this index, although a later one may have overwritten it, or else a placeholder. */
-  #whatIsLeftOf(
+  #salvageEntry(
     { logNumber, salvaged, protocol }: Repair,
     index: number,
-    leastTerm: number,
+    minTerm: number,
     term: number,
   ): LogEntry {
-    const held = salvaged.find(index, term, leastTerm);
+    const held = salvaged.find(index, term, minTerm);
     if (held !== undefined) return this.#salvage.read(logNumber, [held])[0]!;
     const buckets = (this.#options.map?.buckets ?? []).filter(
       ({ replication }) => replication === protocol?.replication,
@@ -343,25 +355,25 @@ class LogRepair implements LogDonor {
    * have already reported its content. Resolves to `unknown` if a member that may have them did not respond in time.
    */
   async #fetch(
-    { logNumber, others, outlines, fetched }: Repair,
+    { logNumber, others, summaries, fetched }: Repair,
     span: TermSpan,
     isLast: boolean,
   ): Promise<'given' | 'missing' | 'unknown'> {
     if (others.length === 0) return 'missing';
-    const inquiry = await this.#open();
+    const repairClient = await this.#open();
     const seemsToHave = (node: NodeId): boolean => {
-      const outline = outlines.get(node);
-      return outline !== undefined && termAt(outline, span.first) === span.term;
+      const summary = summaries.get(node);
+      return summary !== undefined && termAt(summary, span.first) === span.term;
     };
     // Nodes that seem to have the entry come first, but others may have it without being certain of its position. Disconnected
     // nodes come last, because each request to them would cause a delay.
-    const rankOf = (node: NodeId): number =>
-      2 * Number(inquiry.isConnected(node)) + Number(seemsToHave(node));
+    const rank = (node: NodeId): number =>
+      2 * Number(repairClient.isConnected(node)) + Number(seemsToHave(node));
     const silent: NodeId[] = [];
-    for (const node of [...others].sort((a, b) => rankOf(b) - rankOf(a))) {
-      const outline = outlines.get(node);
-      if (isLast && !seemsToHave(node) && outline !== undefined && isWhole(outline)) continue;
-      const given = await inquiry.ask(node, logNumber, span);
+    for (const node of [...others].sort((a, b) => rank(b) - rank(a))) {
+      const summary = summaries.get(node);
+      if (isLast && !seemsToHave(node) && summary !== undefined && isLogComplete(summary)) continue;
+      const given = await repairClient.request(node, logNumber, span);
       if (given?.kind !== 'entries') silent.push(node);
       else if (given.entries.length > 0) {
         for (const entry of given.entries) fetched.set(entry.index, entry);
@@ -369,35 +381,35 @@ class LogRepair implements LogDonor {
       }
     }
     if (silent.length === 0) return 'missing';
-    await this.#waitFor(groupOfLog(logNumber), silent, { missingEntry: span.first });
+    await this.#waitFor(toGroupId(logNumber), silent, { missingEntry: span.first });
     return 'unknown';
   }
 
-  async #ask(repair: Repair, plan: RepairPlan): Promise<void> {
-    const { logNumber, others, outlines } = repair;
-    const inquiry = await this.#open();
+  async #fetchSummaries(repair: Repair, plan: RepairPlan): Promise<void> {
+    const { logNumber, others, summaries } = repair;
+    const repairClient = await this.#open();
     repair.missing = [];
-    if (outlines.size === others.length) outlines.clear();
-    const missing = others.filter((node) => !outlines.has(node));
-    const answers = await Promise.all(missing.map((node) => inquiry.ask(node, logNumber)));
-    for (const [at, given] of answers.entries())
-      if (given?.kind === 'outline') outlines.set(missing[at]!, given.outline);
-    if (plan.kind === 'waits' && outlines.size === others.length) return;
+    if (summaries.size === others.length) summaries.clear();
+    const missing = others.filter((node) => !summaries.has(node));
+    const responses = await Promise.all(missing.map((node) => repairClient.request(node, logNumber)));
+    for (const [at, given] of responses.entries())
+      if (given?.kind === 'outline') summaries.set(missing[at]!, given.summary);
+    if (plan.kind === 'waits' && summaries.size === others.length) return;
     await this.#waitFor(
-      groupOfLog(logNumber),
-      others.filter((node) => !outlines.has(node)),
+      toGroupId(logNumber),
+      others.filter((node) => !summaries.has(node)),
       plan.kind === 'lost' ? { missingEntry: plan.index } : {},
     );
   }
 
   /**
-   * Pauses before a retry, and periodically logs which nodes the repair waits for. Throws `LogGivenUp` after the timeout if no
+   * Pauses before a retry, and periodically logs which nodes the repair waits for. Throws `LogAbandonedError` after the timeout if no
    * group depends on this node.
    */
   async #waitFor(group: number, waitsFor: readonly NodeId[], missing: object): Promise<void> {
     const { env, logger } = this.#options;
     const nowMs = env.clock.monotonicMs();
-    if (nowMs >= this.#giveUpAtMs && (await this.#isDispensable())) throw new LogGivenUp();
+    if (nowMs >= this.#giveUpAtMs && (await this.#isDispensable())) throw new LogAbandonedError();
     if (nowMs >= this.#reportAtMs) {
       this.#reportAtMs = nowMs + REPORT_MS;
       logger.warn(
@@ -416,10 +428,10 @@ class LogRepair implements LogDonor {
     // Where operators appoint the primaries, a group does not continue without its primary.
     const isNeeded = this.#repairs.some(({ logNumber }) => this.#isDecidedByHand(logNumber));
     if (this.#hasEventualRecords || isNeeded) return false;
-    const inquiry = await this.#open();
+    const repairClient = await this.#open();
     for (const { logNumber, others } of this.#repairs) {
-      const answers = await Promise.all(others.map((node) => inquiry.ask(node, logNumber)));
-      const whole = answers.filter((given) => given?.kind === 'outline' && isWhole(given.outline));
+      const responses = await Promise.all(others.map((node) => repairClient.request(node, logNumber)));
+      const whole = responses.filter((given) => given?.kind === 'outline' && isLogComplete(given.summary));
       if (whole.length <= (others.length + 1) / 2) return false;
     }
     return true;
@@ -431,30 +443,34 @@ class LogRepair implements LogDonor {
     return written > 0 || this.#salvaged(JOURNAL_LOG).heldAfter(0).length > 0;
   }
 
-  async #open(): Promise<Inquiry> {
+  async #open(): Promise<RepairClient> {
     const { env, self, map, settings, elsewhere, address, cause } = this.#options;
-    if (this.#inquiry !== undefined) return this.#inquiry;
+    if (this.#repairClient !== undefined) return this.#repairClient;
     if (map === undefined) throw cause;
-    const inquiry = new Inquiry({ env, self, map, settings, elsewhere, donor: this });
-    this.#inquiry = inquiry;
-    await inquiry.open(address);
-    return inquiry;
+    const repairClient = new RepairClient({ env, self, map, settings, elsewhere, source: this });
+    this.#repairClient = repairClient;
+    await repairClient.open(address);
+    return repairClient;
   }
 
-  #refusal({ logNumber }: Repair, plan: RepairPlan): QuoinError {
-    const group = groupOfLog(logNumber);
-    return this.#lossOf(
+  #createRepairError({ logNumber }: Repair, plan: RepairPlan): QuoinError {
+    const group = toGroupId(logNumber);
+    return this.#createLossError(
       plan.kind === 'lost' ? `entry ${plan.index} of group ${group} is missing` : `group ${group}`,
     );
   }
 
-  #lossOf(what: string): QuoinError {
+  #createLossError(what: string): QuoinError {
     const { cause } = this.#options;
-    const place = this.#salvage.places.map(describePlace).slice(0, 3).join('; ');
-    return new QuoinError('LOG_DAMAGED', `${cause.message} (${place}); ${what}, and no other node has it`, {
-      cause,
-      remedy: cause.remedy,
-    });
+    const location = this.#salvage.regions.map(describeDamage).slice(0, 3).join('; ');
+    return new QuoinError(
+      'LOG_DAMAGED',
+      `${cause.message} (${location}); ${what}, and no other node has it`,
+      {
+        cause,
+        remedy: cause.remedy,
+      },
+    );
   }
 
   #warnOfWeakness(group: number): void {
@@ -476,7 +492,8 @@ class LogRepair implements LogDonor {
     const isWhole =
       salvaged.isEndKnown && salvaged.isReadable && held.every(({ index }, at) => index === base + 1 + at);
     if (!isWhole) {
-      if ((map?.nodes.length ?? 1) === 1) throw this.#lossOf('records of eventual buckets are missing');
+      if ((map?.nodes.length ?? 1) === 1)
+        throw this.#createLossError('records of eventual buckets are missing');
       onRecordsLost();
     }
     // These entries are merged one by one, so their numbers have no other meaning.
@@ -487,10 +504,10 @@ class LogRepair implements LogDonor {
     return [{ number: JOURNAL_LOG, base: { index: base, term: 1 }, hardState: salvaged.hardState, entries }];
   }
 
-  outline(logNumber: number): LogOutline {
+  summary(logNumber: number): RaftLogSummary {
     const repair = this.#repairs.find((known) => known.logNumber === logNumber);
-    if (repair === undefined) return this.#salvaged(logNumber).outline(0);
-    return repair.protocol?.commitsAlone === true ? outlineWithState(repair.own, repair.state) : repair.own;
+    if (repair === undefined) return this.#salvaged(logNumber).summarize(0);
+    return repair.protocol?.commitsAlone === true ? summarizeWithState(repair.own, repair.state) : repair.own;
   }
 
   entries(logNumber: number, { first, last, term }: TermSpan, maxBytes: number): readonly LogEntry[] {
@@ -507,6 +524,6 @@ class LogRepair implements LogDonor {
   }
 }
 
-function describePlace({ path, offset, held }: DamagedPlace): string {
+function describeDamage({ path, offset, held }: DamagedRegion): string {
   return `${path} at offset ${offset}: ${held}`;
 }

@@ -4,8 +4,8 @@
  */
 import type { Logger } from '../../base/logger.js';
 import type { SalvagedGroup } from '../../log/salvaged-group.js';
-import { entryOpening } from '../../replication/log/log-buckets.js';
-import { groupOfLog } from '../../replication/log/log-protocol.js';
+import { encodeOpenBucketsEntry } from '../../replication/log/log-buckets.js';
+import { toGroupId } from '../../replication/log/log-protocol.js';
 import type { BucketDescription } from '../../store/types.js';
 
 const NOTHING = Buffer.alloc(0);
@@ -34,7 +34,7 @@ export class LostEntries {
    * its replacement opens them.
    */
   replace(logNumber: number, index: number, buckets: readonly BucketDescription[]): Buffer {
-    return this.#add(logNumber, index) ? entryOpening(buckets) : NOTHING;
+    return this.#add(logNumber, index) ? encodeOpenBucketsEntry(buckets) : NOTHING;
   }
 
   /** Records a lost entry. Returns false when the previous entry is lost too. */
@@ -58,12 +58,12 @@ export class LostEntries {
   report(logger: Logger): void {
     for (const { logNumber, first, last } of this.#ranges)
       logger.error(
-        { group: groupOfLog(logNumber), log: logNumber, first, last },
+        { group: toGroupId(logNumber), log: logNumber, first, last },
         'entries of the log are lost with the writes in them: they were damaged, and no other node has them',
       );
     for (const { logNumber, ...part } of this.#parts)
       logger.error(
-        { group: groupOfLog(logNumber), log: logNumber, ...part },
+        { group: toGroupId(logNumber), log: logNumber, ...part },
         'a part of the log is lost, and no other node has it: writes behind the last entry may have been in it',
       );
   }

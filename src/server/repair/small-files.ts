@@ -12,15 +12,15 @@
  */
 import type { Logger } from '../../base/logger.js';
 import { sealJson, unsealJson } from '../../base/sealed-json.js';
-import { mapTextOf } from '../../cluster/map-state.js';
+import { extractMapJson } from '../../cluster/map-state.js';
 import type { Disk } from '../../env/env.js';
-import { newestNote, writeEndNote } from '../../log/end-note.js';
+import { readNewestMarker, writeEndMarker } from '../../log/end-note.js';
 import {
   decodeSegmentHeader,
   ownerTag,
+  parseSegmentName,
   SEGMENT_HEADER_BYTES,
   segmentName,
-  segmentOfName,
 } from '../../log/format.js';
 import { Salvage } from '../../log/salvage.js';
 import { decodeGroupNote, groupNoteName } from '../../replication/group-note.js';
@@ -74,8 +74,8 @@ export function repairSmallFiles(options: SmallFilesOptions): void {
     isInDoubt: options.syncsLater,
   });
   const endPath = `${directory}/log.end`;
-  const end = disk.exists(endPath) ? newestNote(endPath, disk.read(endPath)) : undefined;
-  const segments = segmentsIn(disk, directory);
+  const end = disk.exists(endPath) ? readNewestMarker(endPath, disk.read(endPath)) : undefined;
+  const segments = listSegments(disk, directory);
   if (end !== undefined)
     rebuild('log.json', { format: 1, newestSegment: Math.max(end.segment, segments.at(-1) ?? 0) });
   const isAlone = !Array.isArray(newest?.nodes) || newest.nodes.length === 1;
@@ -86,16 +86,20 @@ function checkpointedMap({ note }: SmallFilesOptions): object | undefined {
   const stored = note(groupNoteName(0));
   const state = stored && decodeGroupNote(0, stored);
   if (state === undefined || state.stateMissing) return undefined;
-  return JSON.parse(mapTextOf(state.head)) as object;
+  return JSON.parse(extractMapJson(state.metadata)) as object;
 }
 
 const asWhole = (contents: Contents | 'damaged' | undefined): Contents | undefined =>
   contents === 'damaged' ? undefined : contents;
 
-const segmentsIn = (disk: Disk, directory: string): number[] =>
-  disk.list(`${directory}/log`).flatMap((name) => segmentOfName(name) ?? []);
+const listSegments = (disk: Disk, directory: string): number[] =>
+  disk.list(`${directory}/log`).flatMap((name) => parseSegmentName(name) ?? []);
 
-function headerOf(disk: Disk, directory: string, segment: number): ReturnType<typeof decodeSegmentHeader> {
+function readSegmentHeader(
+  disk: Disk,
+  directory: string,
+  segment: number,
+): ReturnType<typeof decodeSegmentHeader> {
   const file = disk.open(`${directory}/log/${segmentName(segment)}`, { create: false });
   try {
     return decodeSegmentHeader(file.readAt(0, SEGMENT_HEADER_BYTES));
@@ -112,8 +116,8 @@ function identityFrom(
   const known = (map.nodes as readonly Contents[]).find(({ id }) => id === nodeId);
   const incarnation = known?.incarnation;
   if (typeof incarnation !== 'string' || incarnation === '') return undefined;
-  const isOwn = segmentsIn(disk, directory).some(
-    (segment) => headerOf(disk, directory, segment)?.owner === ownerTag(incarnation),
+  const isOwn = listSegments(disk, directory).some(
+    (segment) => readSegmentHeader(disk, directory, segment)?.owner === ownerTag(incarnation),
   );
   return isOwn ? { format: 1, nodeId, incarnation, clusterName, level: map.level } : undefined;
 }
@@ -129,9 +133,9 @@ function rebuildEnd(
   const endPath = `${directory}/log.end`;
   const owner = ownerTag(String(identity.incarnation));
   const salvage = new Salvage({ disk, directory: `${directory}/log`, owner, endPath });
-  const salt = headerOf(disk, directory, last)?.salt;
+  const salt = readSegmentHeader(disk, directory, last)?.salt;
   // The missing end must be the only loss. Salvage reports that one for every log without this file.
   if (salvage.losses.length !== 1 || salt === undefined) return;
-  writeEndNote(disk, endPath, { segment: last, salt, sequence: salvage.reached.sequence }, syncsLater);
+  writeEndMarker(disk, endPath, { segment: last, salt, sequence: salvage.reached.sequence }, syncsLater);
   logger.warn({ file: endPath }, 'the file was damaged, and has been rebuilt');
 }

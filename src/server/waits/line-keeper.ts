@@ -8,19 +8,19 @@
  *   respond to them at once.
  */
 import { DecodeError } from '../../base/bytes.js';
-import { placesOf } from '../../base/key-places.js';
+import { getKeyMapping } from '../../base/key-places.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { KeyListener } from '../../store/feed/change-feed.js';
 import { commandById } from '../../store/registry.js';
-import { Line, type Supply, type Waiter } from './line.js';
-import type { Joining, WaitNotice, WaitRequest } from './messages.js';
+import { type AvailableCount, type Waiter, WaitQueue } from './line.js';
+import type { JoinQueueRequest, WaitNotice, WaitRequest } from './messages.js';
 import type { WaitsHost } from './types.js';
 import { RENEW_MS } from './wait.js';
 
 /** How long a queue waits for the result of a wake-up before it skips that node. */
-const TURN_MS = 500;
+const WAKE_UP_TIMEOUT_MS = 500;
 /** A waiter that its node has not renewed for this long is dropped. */
-const FORGOTTEN_MS = 3 * RENEW_MS;
+const WAITER_TTL_MS = 3 * RENEW_MS;
 
 export interface AddressedNotice {
   readonly to: NodeId;
@@ -34,30 +34,30 @@ interface NodeWaiters {
   readonly waiters: Map<number, Waiter>;
 }
 
-export class LineKeeper implements KeyListener {
+export class WaitQueueOwner implements KeyListener {
   readonly #host: WaitsHost;
   readonly #nodes = new Map<NodeId, NodeWaiters>();
   /** Wait queues by the hash of their key, then by their name. */
-  readonly #lines = new Map<number, Map<string, Line>>();
+  readonly #queues = new Map<number, Map<string, WaitQueue>>();
   /** Queues to serve at the end of this loop iteration. */
-  readonly #changed = new Set<Line>();
+  readonly #changed = new Set<WaitQueue>();
   #haveAllChanged = false;
   /** Queues to serve after the next tick, because their slot could not be read. */
-  readonly #unread = new Set<Line>();
+  readonly #unread = new Set<WaitQueue>();
   readonly #trying = new Set<Waiter>();
   /** The waiters that have arrived in this loop iteration. */
   #arrived: Waiter[] = [];
   #notices: AddressedNotice[] = [];
-  #nextTidyMs = 0;
+  #nextCleanupMs = 0;
 
   constructor(host: WaitsHost) {
     this.#host = host;
   }
 
-  keyChanged(token: number): void {
-    if (this.#lines.size === 0) return;
-    const lines = this.#lines.get(token);
-    if (lines !== undefined) for (const line of lines.values()) this.#changed.add(line);
+  keyChanged(keyHash: number): void {
+    if (this.#queues.size === 0) return;
+    const queues = this.#queues.get(keyHash);
+    if (queues !== undefined) for (const queue of queues.values()) this.#changed.add(queue);
   }
 
   allChanged(): void {
@@ -65,7 +65,7 @@ export class LineKeeper implements KeyListener {
   }
 
   receive(from: NodeId, logNumber: number, request: WaitRequest): void {
-    const waiters = this.#waitersOf(from);
+    const waiters = this.#getWaiters(from);
     let waiter = waiters.get(request.number);
     if (request.kind === 'leave') {
       if (waiter?.logNumber === logNumber) this.#remove(waiter);
@@ -79,13 +79,13 @@ export class LineKeeper implements KeyListener {
     waiter ??= this.#add(from, logNumber, request);
     if (waiter === undefined) return;
     waiter.heardAtMs = this.#host.clock.monotonicMs();
-    this.#endTurnOf(waiter);
+    this.#endWakeUp(waiter);
     if (request.isNew) this.#arrived.push(waiter);
-    else this.#tell(waiter, { kind: 'queued', number: waiter.number });
+    else this.#notify(waiter, { kind: 'queued', number: waiter.number });
   }
 
-  #waitersOf(node: NodeId): Map<number, Waiter> {
-    const boot = this.#host.peers.bootOf(node);
+  #getWaiters(node: NodeId): Map<number, Waiter> {
+    const boot = this.#host.peers.getBootId(node);
     let known = this.#nodes.get(node);
     if (known?.boot !== boot) {
       for (const waiter of known?.waiters.values() ?? []) this.#remove(waiter);
@@ -96,54 +96,59 @@ export class LineKeeper implements KeyListener {
   }
 
   /** Queues a waiter. Returns undefined if this node does not know the bucket yet; the waiter will retry. */
-  #add(node: NodeId, logNumber: number, { number, bucketId, commandId, args }: Joining): Waiter | undefined {
+  #add(
+    node: NodeId,
+    logNumber: number,
+    { number, bucketId, commandId, args }: JoinQueueRequest,
+  ): Waiter | undefined {
     const bucket = this.#host.known.bucketsById.get(bucketId);
     if (bucket === undefined) return undefined;
     // Copy the arguments, so that a long wait does not keep a whole frame in memory.
-    const waiting = commandById(commandId)?.waitingOf?.(args.map((word) => Buffer.from(word)));
+    const waiting = commandById(commandId)?.getBlockingRequest?.(args.map((arg) => Buffer.from(arg)));
     if (waiting === undefined) throw new DecodeError(`command ${commandId} cannot wait`);
-    const waiter: Waiter = { node, number, logNumber, lines: new Set(), turn: undefined, heardAtMs: 0 };
+    const waiter: Waiter = { node, number, logNumber, queues: new Set(), wakeUp: undefined, heardAtMs: 0 };
     for (const [index, demand] of waiting.demands.entries()) {
-      const token = placesOf(bucket).tokenOf(demand.key);
-      const name = `${logNumber} ${bucketId} ${demand.key.length} ${demand.key.toString('latin1')}${demand.line}`;
-      const lines = this.#lines.get(token) ?? new Map<string, Line>();
-      const line = lines.get(name) ?? new Line(name, logNumber, bucketId, token, demand);
-      this.#lines.set(token, lines.set(name, line));
-      line.add(waiter, index, demand.appetite);
-      waiter.lines.add(line);
+      const keyHash = getKeyMapping(bucket).computeKeyHash(demand.key);
+      const name = `${logNumber} ${bucketId} ${demand.key.length} ${demand.key.toString('latin1')}${demand.waitQueue}`;
+      const queues = this.#queues.get(keyHash) ?? new Map<string, WaitQueue>();
+      const queue = queues.get(name) ?? new WaitQueue(name, logNumber, bucketId, keyHash, demand);
+      this.#queues.set(keyHash, queues.set(name, queue));
+      queue.add(waiter, index, demand.maxCount);
+      waiter.queues.add(queue);
     }
-    this.#waitersOf(node).set(number, waiter);
+    this.#getWaiters(node).set(number, waiter);
     return waiter;
   }
 
   #remove(waiter: Waiter): void {
-    this.#endTurnOf(waiter);
+    this.#endWakeUp(waiter);
     this.#nodes.get(waiter.node)?.waiters.delete(waiter.number);
-    for (const line of waiter.lines) {
-      line.remove(waiter);
-      if (!line.isEmpty) continue;
-      const lines = this.#lines.get(line.token)!;
-      lines.delete(line.name);
-      if (lines.size === 0) this.#lines.delete(line.token);
+    for (const queue of waiter.queues) {
+      queue.remove(waiter);
+      if (!queue.isEmpty) continue;
+      const queues = this.#queues.get(queue.keyHash)!;
+      queues.delete(queue.name);
+      if (queues.size === 0) this.#queues.delete(queue.keyHash);
     }
-    waiter.lines.clear();
+    waiter.queues.clear();
   }
 
-  #endTurnOf(waiter: Waiter): void {
-    waiter.turn?.line.trying.delete(waiter);
-    waiter.turn = undefined;
+  #endWakeUp(waiter: Waiter): void {
+    waiter.wakeUp?.queue.trying.delete(waiter);
+    waiter.wakeUp = undefined;
     this.#trying.delete(waiter);
-    for (const line of waiter.lines) this.#changed.add(line);
+    for (const queue of waiter.queues) this.#changed.add(queue);
   }
 
   /** Serves the queues that have changed, and returns the notices to send. */
   serve(): readonly AddressedNotice[] {
-    if (this.#haveAllChanged) for (const token of this.#lines.keys()) this.keyChanged(token);
+    if (this.#haveAllChanged) for (const keyHash of this.#queues.keys()) this.keyChanged(keyHash);
     this.#haveAllChanged = false;
     if (this.#arrived.length > 0) this.#admitArrived();
-    for (const line of this.#changed) {
-      const supply = line.isEmpty ? 0 : this.#supplyOf(line);
-      if (typeof supply === 'number') for (const waiter of line.next(supply)) this.#call(waiter, line, true);
+    for (const queue of this.#changed) {
+      const available = queue.isEmpty ? 0 : this.#countAvailable(queue);
+      if (typeof available === 'number')
+        for (const waiter of queue.next(available)) this.#wake(waiter, queue, true);
     }
     if (this.#changed.size > 0) this.#changed.clear();
     const notices = this.#notices;
@@ -151,15 +156,15 @@ export class LineKeeper implements KeyListener {
     return notices;
   }
 
-  #supplyOf(line: Line): Supply {
-    const replica = this.#host.logs.data(line.logNumber);
-    let supply: Supply = 'unknown';
+  #countAvailable(queue: WaitQueue): AvailableCount {
+    const replica = this.#host.logs.data(queue.logNumber);
+    let available: AvailableCount = 'unknown';
     if (replica?.isReady === true) {
       replica.machine.feed.listener = this;
-      supply = line.supplyIn(replica.machine);
+      available = queue.countAvailable(replica.machine);
     }
-    if (supply === 'unknown') this.#unread.add(line);
-    return supply;
+    if (available === 'unknown') this.#unread.add(queue);
+    return available;
   }
 
   /** Confirms the new waiters for which nothing is available. They share one read barrier per log. */
@@ -173,10 +178,10 @@ export class LineKeeper implements KeyListener {
     }
     this.#arrived = [];
     for (const [logNumber, waiters] of byLog)
-      this.#host.logs.data(logNumber)?.awaitPresent({
+      this.#host.logs.data(logNumber)?.awaitUpToDate({
         passed: () => {
           for (const waiter of waiters)
-            if (this.#findsNothing(waiter)) this.#tell(waiter, { kind: 'queued', number: waiter.number });
+            if (this.#findsNothing(waiter)) this.#notify(waiter, { kind: 'queued', number: waiter.number });
         },
         // The waiters' nodes will retry.
         refused: () => {},
@@ -185,49 +190,58 @@ export class LineKeeper implements KeyListener {
 
   /** Returns whether a new waiter has to wait. It is woken at once if its command would fail, or if there is enough for all waiters. */
   #findsNothing(waiter: Waiter): boolean {
-    if (waiter.turn !== undefined || waiter.lines.size === 0) return false;
-    for (const line of waiter.lines) {
-      const supply = this.#supplyOf(line);
-      if (supply === 'unknown') return false;
-      if (supply === 'other-type' || line.hasSpareFor(waiter, supply)) {
-        this.#call(waiter, line, false);
+    if (waiter.wakeUp !== undefined || waiter.queues.size === 0) return false;
+    for (const queue of waiter.queues) {
+      const available = this.#countAvailable(queue);
+      if (available === 'unknown') return false;
+      if (available === 'other-type' || queue.hasSpareFor(waiter, available)) {
+        this.#wake(waiter, queue, false);
         return false;
       }
     }
     return true;
   }
 
-  #call(waiter: Waiter, line: Line, isInOrder: boolean): void {
-    waiter.turn = { line, isInOrder, dueMs: this.#host.clock.monotonicMs() + TURN_MS, isOverdue: false };
-    line.trying.add(waiter);
+  #wake(waiter: Waiter, queue: WaitQueue, isInOrder: boolean): void {
+    waiter.wakeUp = {
+      queue,
+      isInOrder,
+      dueMs: this.#host.clock.monotonicMs() + WAKE_UP_TIMEOUT_MS,
+      isOverdue: false,
+    };
+    queue.trying.add(waiter);
     this.#trying.add(waiter);
-    this.#tell(waiter, { kind: 'turn', number: waiter.number, demand: line.demandOf(waiter) });
+    this.#notify(waiter, { kind: 'turn', number: waiter.number, demand: queue.getDemandIndex(waiter) });
   }
 
-  #tell({ node, logNumber }: Waiter, notice: WaitNotice): void {
+  #notify({ node, logNumber }: Waiter, notice: WaitNotice): void {
     this.#notices.push({ to: node, logNumber, notice });
   }
 
   tick(nowMs: number): void {
     const { self, peers } = this.#host;
-    for (const line of this.#unread) this.#changed.add(line);
+    for (const queue of this.#unread) this.#changed.add(queue);
     this.#unread.clear();
     for (const waiter of this.#trying) {
-      const turn = waiter.turn!;
-      const isDue = nowMs >= turn.dueMs;
-      if (!turn.isOverdue && (isDue || (waiter.node !== self && !peers.connected(waiter.node)))) {
-        turn.isOverdue = true;
-        for (const line of waiter.lines) this.#changed.add(line);
+      const wakeUp = waiter.wakeUp!;
+      const isDue = nowMs >= wakeUp.dueMs;
+      if (!wakeUp.isOverdue && (isDue || (waiter.node !== self && !peers.connected(waiter.node)))) {
+        wakeUp.isOverdue = true;
+        for (const queue of waiter.queues) this.#changed.add(queue);
       }
       if (!isDue) continue;
       // The wake-up or its result may have been lost, so send it again.
-      turn.dueMs = nowMs + TURN_MS;
-      this.#tell(waiter, { kind: 'turn', number: waiter.number, demand: turn.line.demandOf(waiter) });
+      wakeUp.dueMs = nowMs + WAKE_UP_TIMEOUT_MS;
+      this.#notify(waiter, {
+        kind: 'turn',
+        number: waiter.number,
+        demand: wakeUp.queue.getDemandIndex(waiter),
+      });
     }
-    if (nowMs < this.#nextTidyMs) return;
-    this.#nextTidyMs = nowMs + RENEW_MS;
+    if (nowMs < this.#nextCleanupMs) return;
+    this.#nextCleanupMs = nowMs + RENEW_MS;
     for (const { waiters } of this.#nodes.values())
       for (const waiter of waiters.values())
-        if (nowMs - waiter.heardAtMs > FORGOTTEN_MS) this.#remove(waiter);
+        if (nowMs - waiter.heardAtMs > WAITER_TTL_MS) this.#remove(waiter);
   }
 }

@@ -15,14 +15,14 @@ import { ErrorReply } from '../../store/reply.js';
 import { SLOT_MISSING, SLOT_MOVED } from '../../store/state-machine.js';
 
 /** The cap on the number of elements that a waiter may request, so that sums are exact. */
-const MOST_APPETITE = 2 ** 32;
+const MAX_COUNT = 2 ** 32;
 
 /** The number of available elements, `other-type` if the key has another type, or `unknown` if this replica cannot currently tell. */
-export type Supply = number | 'other-type' | 'unknown';
+export type AvailableCount = number | 'other-type' | 'unknown';
 
 /** A wake-up: the permission to run the command once. */
-export interface Turn {
-  readonly line: Line;
+export interface WakeUp {
+  readonly queue: WaitQueue;
   /** False if the waiter was woken on arrival, because there is enough for it and all others. */
   readonly isInOrder: boolean;
   /** When the wake-up is resent, unless the waiter has reported its result by then. */
@@ -35,66 +35,66 @@ export interface Waiter {
   readonly node: NodeId;
   readonly number: number;
   readonly logNumber: number;
-  readonly lines: Set<Line>;
-  turn: Turn | undefined;
+  readonly queues: Set<WaitQueue>;
+  wakeUp: WakeUp | undefined;
   heardAtMs: number;
 }
 
-interface Place {
+interface QueueEntry {
   /** Index of the demand among those of the waiter's command. */
   readonly demand: number;
-  readonly appetite: number;
+  readonly maxCount: number;
 }
 
-export class Line {
+export class WaitQueue {
   readonly name: string;
   readonly logNumber: number;
-  readonly token: number;
+  readonly keyHash: number;
   /** The waiters that this queue has woken, and that have not reported yet. */
   readonly trying = new Set<Waiter>();
   readonly #bucketId: number;
   readonly #demand: Demand;
   /** A read command that returns the number of available elements. */
   readonly #probe: CommandDefinition;
-  readonly #places = new Map<Waiter, Place>();
-  #appetite = 0;
+  readonly #entries = new Map<Waiter, QueueEntry>();
+  #maxCount = 0;
 
-  constructor(name: string, logNumber: number, bucketId: number, token: number, demand: Demand) {
+  constructor(name: string, logNumber: number, bucketId: number, keyHash: number, demand: Demand) {
     this.name = name;
     this.logNumber = logNumber;
-    this.token = token;
+    this.keyHash = keyHash;
     this.#bucketId = bucketId;
     this.#demand = demand;
-    this.#probe = { ...typeCommand, execute: ({ keyspace }) => demand.supplyIn(keyspace) };
+    this.#probe = { ...typeCommand, execute: ({ keyspace }) => demand.countAvailable(keyspace) };
   }
 
   get isEmpty(): boolean {
-    return this.#places.size === 0;
+    return this.#entries.size === 0;
   }
 
   add(waiter: Waiter, demand: number, wanted: number): void {
-    if (this.#places.has(waiter)) return;
-    const appetite = Math.min(wanted, MOST_APPETITE);
-    this.#places.set(waiter, { demand, appetite });
-    this.#appetite += appetite;
+    if (this.#entries.has(waiter)) return;
+    const maxCount = Math.min(wanted, MAX_COUNT);
+    this.#entries.set(waiter, { demand, maxCount });
+    this.#maxCount += maxCount;
   }
 
   remove(waiter: Waiter): void {
-    this.#appetite -= this.#placeOf(waiter).appetite;
-    this.#places.delete(waiter);
+    this.#maxCount -= this.#getEntry(waiter).maxCount;
+    this.#entries.delete(waiter);
   }
 
-  #placeOf(waiter: Waiter): Place {
-    return this.#places.get(waiter)!;
+  #getEntry(waiter: Waiter): QueueEntry {
+    return this.#entries.get(waiter)!;
   }
 
-  demandOf(waiter: Waiter): number {
-    return this.#placeOf(waiter).demand;
+  getDemandIndex(waiter: Waiter): number {
+    return this.#getEntry(waiter).demand;
   }
 
-  supplyIn(machine: GroupStateMachine): Supply {
+  countAvailable(machine: GroupStateMachine): AvailableCount {
     const demand = this.#demand;
-    if (!machine.buckets.has(this.#bucketId)) return demand.supplyIn(CLOSED_KEY_SPACE);
+    if (!machine.buckets.has(this.#bucketId)) return demand.countAvailable(CLOSED_KEY_SPACE);
     const reply = machine.read(this.#probe, this.#bucketId, [demand.key], machine.logTimeMs);
     if (typeof reply === 'number') return reply;
     // Count one element, so that an attempt settles whether the key still exists.
@@ -107,34 +107,34 @@ export class Line {
   }
 
   /** Returns whether something is left for this waiter after all others have had their share. */
-  hasSpareFor(waiter: Waiter, supply: number): boolean {
-    return supply > this.#appetite - this.#placeOf(waiter).appetite;
+  hasSpareFor(waiter: Waiter, available: number): boolean {
+    return available > this.#maxCount - this.#getEntry(waiter).maxCount;
   }
 
   /** Returns the waiters to wake now, in queue order. */
-  next(supply: number): Waiter[] {
-    const takes = this.#demand.appetite > 0;
+  next(available: number): Waiter[] {
+    const takes = this.#demand.maxCount > 0;
     const overdueNodes = new Set<NodeId>();
-    let calledNode: NodeId | undefined;
-    let left = supply;
+    let wokenNode: NodeId | undefined;
+    let left = available;
     for (const waiter of this.trying) {
-      const { isOverdue, isInOrder } = waiter.turn!;
+      const { isOverdue, isInOrder } = waiter.wakeUp!;
       if (isOverdue) overdueNodes.add(waiter.node);
-      else left -= this.#placeOf(waiter).appetite;
-      if (isInOrder && !isOverdue && takes) calledNode = waiter.node;
+      else left -= this.#getEntry(waiter).maxCount;
+      if (isInOrder && !isOverdue && takes) wokenNode = waiter.node;
     }
-    const called: Waiter[] = [];
-    for (const [waiter, { appetite }] of this.#places) {
+    const woken: Waiter[] = [];
+    for (const [waiter, { maxCount }] of this.#entries) {
       if (left <= 0) break;
-      const { node, turn } = waiter;
-      if (turn?.line === this || turn?.isOverdue === true || overdueNodes.has(node)) continue;
-      if (turn !== undefined && !takes) continue;
+      const { node, wakeUp } = waiter;
+      if (wakeUp?.queue === this || wakeUp?.isOverdue === true || overdueNodes.has(node)) continue;
+      if (wakeUp !== undefined && !takes) continue;
       // A waiter that was woken for another key keeps its position here until it has reported.
-      if (turn !== undefined || (calledNode ?? node) !== node) break;
-      called.push(waiter);
-      left -= appetite;
-      if (takes) calledNode = node;
+      if (wakeUp !== undefined || (wokenNode ?? node) !== node) break;
+      woken.push(waiter);
+      left -= maxCount;
+      if (takes) wokenNode = node;
     }
-    return called;
+    return woken;
   }
 }

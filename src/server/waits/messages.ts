@@ -5,7 +5,7 @@
 import { buffer, type Codec, flag, listOf, variants, varint } from '../../base/codec.js';
 
 /** Adds the wait to the queue, or renews its entry. After a wake-up it also reports that the attempt got nothing. */
-export interface Joining {
+export interface JoinQueueRequest {
   readonly kind: 'join';
   readonly number: number;
   /** True until a leader has confirmed that nothing is available for the wait. */
@@ -15,7 +15,7 @@ export interface Joining {
   readonly args: readonly Buffer[];
 }
 
-export type WaitRequest = Joining | { readonly kind: 'leave'; readonly number: number };
+export type WaitRequest = JoinQueueRequest | { readonly kind: 'leave'; readonly number: number };
 
 /**
  * `queued` confirms that the wait is in the queue. 'turn' is a wake-up: the wait may run its command, because elements are

@@ -5,13 +5,13 @@ import type { PeerHub } from '../../peers/peer-hub.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { Leaders } from '../../replication/log/leaders.js';
 import type { ReplicatedLogs } from '../../replication/log/replicated-logs.js';
-import type { Pump } from '../../replication/pump.js';
+import type { Driver } from '../../replication/pump.js';
 
 export interface WaitsHost {
   readonly clock: Clock;
   readonly self: NodeId;
   readonly peers: PeerHub;
-  readonly pump: Pump;
+  readonly driver: Driver;
   readonly known: KnownMap;
   readonly leaders: Leaders;
   readonly logs: ReplicatedLogs;

@@ -18,7 +18,7 @@ import type { WaitsHost } from './types.js';
 /** How often a wait renews its queue entry at the leader. */
 export const RENEW_MS = 10_000;
 /** A wait that the leader has not confirmed retries after this time. */
-const ASK_AGAIN_MS = 300;
+const RETRY_MS = 300;
 
 /** A blocked command, as the client servers see it. */
 export interface RunningWait {
@@ -27,11 +27,11 @@ export interface RunningWait {
   /** Ends the wait with this reply, unless an attempt in flight gets something. */
   end(reply: Reply): void;
   /** Like `end`, but a command that has not blocked yet still gets the elements that are available. */
-  hurry(reply: Reply): void;
+  endUnlessAvailable(reply: Reply): void;
 }
 
 /** The leader that owns a wait queue. */
-export interface Keeper {
+export interface QueueOwner {
   readonly node: NodeId;
   readonly logNumber: number;
 }
@@ -40,8 +40,8 @@ export interface Keeper {
 interface WaitOwner {
   readonly host: Pick<WaitsHost, 'clock'>;
   /** Returns the leader that owns the wait's queue, or undefined if no leader is known. */
-  keeperOf(wait: Wait): Keeper | undefined;
-  send(keeper: Keeper, request: WaitRequest): void;
+  findOwner(wait: Wait): QueueOwner | undefined;
+  send(owner: QueueOwner, request: WaitRequest): void;
   countWoken(wait: Wait, change: 1 | -1): void;
   forget(wait: Wait): void;
 }
@@ -55,7 +55,7 @@ export class Wait implements RunningWait {
   readonly #route: Route;
   #args: readonly Buffer[];
   #waiting: Waiting;
-  #keeper: Keeper | undefined;
+  #owner: QueueOwner | undefined;
   /** True until a leader has confirmed that nothing is available. */
   #isNew = true;
   #nextJoinMs = 0;
@@ -96,8 +96,8 @@ export class Wait implements RunningWait {
       this.#finish(reply);
       return;
     }
-    this.#args = reply.filter((word) => Buffer.isBuffer(word));
-    this.#waiting = this.request.definition.waitingOf?.(this.#args) ?? this.#waiting;
+    this.#args = reply.filter((arg) => Buffer.isBuffer(arg));
+    this.#waiting = this.request.definition.getBlockingRequest?.(this.#args) ?? this.#waiting;
     if (this.#isTimeOver) this.#timeOut();
     else this.#join();
   }
@@ -112,16 +112,16 @@ export class Wait implements RunningWait {
 
   #join(): void {
     const waits = this.#waits;
-    const keeper = waits.keeperOf(this);
-    if (!this.isKeptBy(keeper)) this.#leave();
-    this.#keeper = keeper;
-    this.#nextJoinMs = waits.host.clock.monotonicMs() + ASK_AGAIN_MS;
-    if (keeper === undefined) {
+    const owner = waits.findOwner(this);
+    if (!this.isOwnedBy(owner)) this.#leave();
+    this.#owner = owner;
+    this.#nextJoinMs = waits.host.clock.monotonicMs() + RETRY_MS;
+    if (owner === undefined) {
       this.isBlocked = true;
       return;
     }
     const { bucket, definition } = this.request;
-    waits.send(keeper, {
+    waits.send(owner, {
       kind: 'join',
       number: this.number,
       isNew: this.#isNew,
@@ -132,21 +132,21 @@ export class Wait implements RunningWait {
   }
 
   #leave(): void {
-    if (this.#keeper !== undefined) this.#waits.send(this.#keeper, { kind: 'leave', number: this.number });
+    if (this.#owner !== undefined) this.#waits.send(this.#owner, { kind: 'leave', number: this.number });
   }
 
   /** Called regularly, and when leaders or the owners of slots have changed. `electedLog` has a new leader, or the same one in a new term. */
   follow(nowMs: number, electedLog?: number): void {
     if (this.#isTrying) return;
-    const keeper = this.#waits.keeperOf(this);
-    const isElected = keeper !== undefined && keeper.logNumber === electedLog;
-    if (this.isKeptBy(keeper) && !isElected && nowMs < this.#nextJoinMs) return;
+    const owner = this.#waits.findOwner(this);
+    const isElected = owner !== undefined && owner.logNumber === electedLog;
+    if (this.isOwnedBy(owner) && !isElected && nowMs < this.#nextJoinMs) return;
     if (this.#lastReply === undefined) this.#join();
     else this.#finish(this.#lastReply);
   }
 
-  isKeptBy(keeper: Keeper | undefined): boolean {
-    return this.#keeper?.node === keeper?.node && this.#keeper?.logNumber === keeper?.logNumber;
+  isOwnedBy(owner: QueueOwner | undefined): boolean {
+    return this.#owner?.node === owner?.node && this.#owner?.logNumber === owner?.logNumber;
   }
 
   notice(notice: WaitNotice): void {
@@ -198,7 +198,7 @@ export class Wait implements RunningWait {
     if (!this.#isTrying || !this.request.definition.isWrite) this.#finish(reply);
   }
 
-  hurry(reply: Reply): void {
+  endUnlessAvailable(reply: Reply): void {
     if (this.isBlocked) this.end(reply);
     else this.#lastReply = reply;
   }

@@ -3,39 +3,39 @@
  * of its group holds the wait queue (`line-keeper.ts`). This part plays both roles for one node, and carries their messages.
  */
 import { decode, encode } from '../../base/codec.js';
-import { placesOf } from '../../base/key-places.js';
+import { getKeyMapping } from '../../base/key-places.js';
 import { LIMITS } from '../../base/limits.js';
 import { SLOT_COUNT } from '../../base/slots.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { NodeId } from '../../protocol/log-core.js';
-import type { TurnParticipant } from '../../replication/pump.js';
+import type { IterationParticipant } from '../../replication/pump.js';
 import type { Request, Route } from '../../replication/request.js';
 import type { MessageReceiver } from '../../replication/runtime.js';
-import { slotOfKeys } from '../../store/command-keys.js';
-import { replicationOf } from '../../store/replication/index.js';
+import { computeCommandSlot } from '../../store/command-keys.js';
+import { getReplication } from '../../store/replication/index.js';
 import { ErrorReply } from '../../store/reply.js';
-import { LineKeeper } from './line-keeper.js';
+import { WaitQueueOwner } from './line-keeper.js';
 import { type WaitNotice, type WaitRequest, waitNotice, waitRequest } from './messages.js';
 import type { WaitsHost } from './types.js';
-import { type Keeper, type RunningWait, Wait } from './wait.js';
+import { type QueueOwner, type RunningWait, Wait } from './wait.js';
 
 /** How often the waits are checked for messages that they have to resend. */
 const FOLLOW_MS = 100;
 /** The memory overhead of each argument of a blocked command, at its node and at the leader. */
-const WORD_BYTES = 256;
+const ARG_OVERHEAD_BYTES = 256;
 
 const TOO_MANY = ErrorReply.of('OVERLOADED', 'too many commands wait at this node');
 const DROPPED = ErrorReply.of('UNKNOWN_BUCKET', 'the bucket was dropped');
 const STOPPING = ErrorReply.of('SHUTTING_DOWN', 'the node is stopping');
 
-function sizeOf({ args }: Request): number {
-  return args.reduce((sum, { length }) => sum + length + WORD_BYTES, 0);
+function estimateBytes({ args }: Request): number {
+  return args.reduce((sum, { length }) => sum + length + ARG_OVERHEAD_BYTES, 0);
 }
 
-export class Waits implements MessageReceiver, TurnParticipant {
+export class Waits implements MessageReceiver, IterationParticipant {
   readonly messageKinds = [MESSAGE.waitRequest, MESSAGE.waitNotice];
   readonly host: WaitsHost;
-  readonly #keeper: LineKeeper;
+  readonly #owner: WaitQueueOwner;
   /** By number, in the order in which they began. A new leader gets them in this order. */
   readonly #waits = new Map<number, Wait>();
   /** Number of woken commands in flight, by bucket and slot. */
@@ -46,8 +46,8 @@ export class Waits implements MessageReceiver, TurnParticipant {
 
   constructor(host: WaitsHost) {
     this.host = host;
-    this.#keeper = new LineKeeper(host);
-    host.pump.invite(this);
+    this.#owner = new WaitQueueOwner(host);
+    host.driver.addParticipant(this);
     host.leaders.onChange((logNumber) => {
       // Deferred, because a wait may end, and the replica is in the middle of its work.
       if (this.#waits.size > 0) host.clock.defer(() => this.#follow(logNumber));
@@ -55,19 +55,20 @@ export class Waits implements MessageReceiver, TurnParticipant {
   }
 
   /** See `DataApi.wait`. Attempts, and commands that cannot block, are submitted to `route`. */
-  open(asked: Request, route: Route): RunningWait | undefined {
-    const { definition, bucket, completion } = asked;
-    const slot = slotOfKeys(placesOf(bucket), definition, asked.args);
+  open(original: Request, route: Route): RunningWait | undefined {
+    const { definition, bucket, completion } = original;
+    const slot = computeCommandSlot(getKeyMapping(bucket), definition, original.args);
     // Copy the arguments, so that a long wait does not keep the whole read buffer in memory.
-    const request = { ...asked, args: asked.args.map((word) => Buffer.from(word)) };
-    const mayWait = slot >= 0 && replicationOf(bucket).linearizable;
-    const waiting = mayWait ? definition.waitingOf?.(request.args) : undefined;
-    if (waiting === undefined) route.submit(asked);
-    else if (this.#sizeBytes + sizeOf(request) > LIMITS.maxWaitingCommandBytes) completion.complete(TOO_MANY);
+    const request = { ...original, args: original.args.map((arg) => Buffer.from(arg)) };
+    const mayWait = slot >= 0 && getReplication(bucket).linearizable;
+    const waiting = mayWait ? definition.getBlockingRequest?.(request.args) : undefined;
+    if (waiting === undefined) route.submit(original);
+    else if (this.#sizeBytes + estimateBytes(request) > LIMITS.maxWaitingCommandBytes)
+      completion.complete(TOO_MANY);
     else {
       const wait = new Wait(this, route, ++this.#lastNumber, request, slot, waiting);
       this.#waits.set(wait.number, wait);
-      this.#sizeBytes += sizeOf(request);
+      this.#sizeBytes += estimateBytes(request);
       wait.start();
       return wait;
     }
@@ -76,24 +77,24 @@ export class Waits implements MessageReceiver, TurnParticipant {
 
   forget({ number, request }: Wait): void {
     this.#waits.delete(number);
-    this.#sizeBytes -= sizeOf(request);
+    this.#sizeBytes -= estimateBytes(request);
   }
 
   /** Returns the leader that owns the wait's queue, or undefined if no leader is known. */
-  keeperOf({ slot, request }: Wait): Keeper | undefined {
+  findOwner({ slot, request }: Wait): QueueOwner | undefined {
     const { known, logs, leaders } = this.host;
     const group = known.current?.slotOwners[slot];
     if (group === undefined) return undefined;
-    const logNumber = logs.logOf(group, request.bucket.replication);
+    const logNumber = logs.getLogNumber(group, request.bucket.replication);
     const node = leaders.of(logNumber);
     return node === undefined ? undefined : { node, logNumber };
   }
 
   countWoken({ slot, request }: Wait, change: 1 | -1): void {
-    const place = request.bucket.id * SLOT_COUNT + slot;
-    const count = (this.#woken.get(place) ?? 0) + change;
-    if (count === 0) this.#woken.delete(place);
-    else this.#woken.set(place, count);
+    const slotKey = request.bucket.id * SLOT_COUNT + slot;
+    const count = (this.#woken.get(slotKey) ?? 0) + change;
+    if (count === 0) this.#woken.delete(slotKey);
+    else this.#woken.set(slotKey, count);
   }
 
   /**
@@ -102,16 +103,16 @@ export class Waits implements MessageReceiver, TurnParticipant {
    */
   comesBefore({ definition, bucket, args, consistency }: Request): boolean {
     if (this.#woken.size === 0 || definition.isWrite) return false;
-    if (consistency !== 'linearizable' || definition.waitingOf !== undefined) return false;
-    const slot = slotOfKeys(placesOf(bucket), definition, args);
+    if (consistency !== 'linearizable' || definition.getBlockingRequest !== undefined) return false;
+    const slot = computeCommandSlot(getKeyMapping(bucket), definition, args);
     return slot >= 0 && this.#woken.has(bucket.id * SLOT_COUNT + slot);
   }
 
-  send({ node, logNumber }: Keeper, request: WaitRequest): void {
-    const { self, peers, pump } = this.host;
-    pump.schedule();
+  send({ node, logNumber }: QueueOwner, request: WaitRequest): void {
+    const { self, peers, driver } = this.host;
+    driver.schedule();
     if (node === self) {
-      this.#keeper.receive(self, logNumber, request);
+      this.#owner.receive(self, logNumber, request);
       return;
     }
     const bytes = encode(waitRequest, request);
@@ -121,31 +122,31 @@ export class Waits implements MessageReceiver, TurnParticipant {
 
   receive(from: NodeId, kind: MessageKind, logNumber: number, body: Buffer): void {
     if (kind === MESSAGE.waitNotice) this.#notice({ node: from, logNumber }, decode(waitNotice, body));
-    else this.#keeper.receive(from, logNumber, decode(waitRequest, body));
-    this.host.pump.schedule();
+    else this.#owner.receive(from, logNumber, decode(waitRequest, body));
+    this.host.driver.schedule();
   }
 
-  #notice(from: Keeper, notice: WaitNotice): void {
+  #notice(from: QueueOwner, notice: WaitNotice): void {
     const wait = this.#waits.get(notice.number);
-    if (wait?.isKeptBy(from) === true) wait.notice(notice);
+    if (wait?.isOwnedBy(from) === true) wait.notice(notice);
     else this.send(from, { kind: 'leave', number: notice.number });
   }
 
-  beginTurn(): void {}
+  beginIteration(): void {}
 
-  endTurn(): void {
-    const { self, peers, pump } = this.host;
+  endIteration(): void {
+    const { self, peers, driver } = this.host;
     let hasSent = false;
-    for (const { to, logNumber, notice } of this.#keeper.serve()) {
+    for (const { to, logNumber, notice } of this.#owner.serve()) {
       if (to === self) this.#notice({ node: self, logNumber }, notice);
       else if (peers.sendMessage(to, MESSAGE.waitNotice, logNumber, encode(waitNotice, notice)))
         hasSent = true;
     }
-    if (hasSent) pump.schedule();
+    if (hasSent) driver.schedule();
   }
 
   tick(nowMs: number): void {
-    this.#keeper.tick(nowMs);
+    this.#owner.tick(nowMs);
     if (nowMs < this.#nextFollowMs) return;
     this.#nextFollowMs = nowMs + FOLLOW_MS;
     this.#follow();

@@ -11,13 +11,13 @@ import {
   record,
   varint,
 } from '../../base/codec.js';
-import type { Change } from '../../store/change.js';
-import { adoption, change, listOmitted, markOmitted } from '../../store/feed/change-codec.js';
-import type { LogPosition } from '../../store/feed/change-feed.js';
-import type { PresentRecords } from '../../store/feed/present-records.js';
-import type { Adoption } from '../../store/feed/types.js';
+import type { KeyChangeRecord } from '../../store/change.js';
+import { change, listOmitted, markOmitted, slotImport } from '../../store/feed/change-codec.js';
+import type { FeedPosition } from '../../store/feed/change-feed.js';
+import type { SnapshotRecords } from '../../store/feed/present-records.js';
+import type { SlotImportEntry } from '../../store/feed/types.js';
 
-export interface FeedQuestion {
+export interface FeedRequest {
   /**
    * The request id, or 0 for a keep-alive: the member then only retains the history, because it may be needed when another member
    * is down.
@@ -25,7 +25,7 @@ export interface FeedQuestion {
   readonly number: number;
   readonly bucketId: number;
   /** The position to read after. Undefined if the reader is starting, and wants the current position. */
-  readonly after: LogPosition | undefined;
+  readonly after: FeedPosition | undefined;
   /** If set, requests snapshot records from this key hash on. */
   readonly recordsFrom: number | undefined;
   /** How long the member may delay the response while it waits for a change. */
@@ -34,7 +34,7 @@ export interface FeedQuestion {
    * Whether the response must include everything that was acknowledged before the request. The response to a starting reader
    * always does.
    */
-  readonly seeksPresent: boolean;
+  readonly wantsSync: boolean;
   /** The number of an earlier request that this one cancels, or 0. */
   readonly replaces: number;
 }
@@ -42,11 +42,11 @@ export interface FeedQuestion {
 /** `gone` means that the replica does not have all changes after the position, `refused` that it cannot serve the request now. */
 const OUTCOMES = ['read', 'gone', 'refused'] as const;
 
-export interface FeedAnswer {
+export interface FeedResponse {
   readonly number: number;
   readonly outcome: (typeof OUTCOMES)[number];
   /** The position that was read up to. With `gone`, it is the end of the reader's term if the reader is beyond that, or else zeros. */
-  readonly position: LogPosition;
+  readonly position: FeedPosition;
   /** Whether the group owns any slots. */
   readonly ownsSlots: boolean;
   /**
@@ -54,41 +54,41 @@ export interface FeedAnswer {
    * can continue.
    */
   readonly isComplete: boolean;
-  readonly adoptions: readonly Adoption[];
-  readonly changes: readonly Change[];
+  readonly slotImports: readonly SlotImportEntry[];
+  readonly changes: readonly KeyChangeRecord[];
   /** Snapshot records as of `position`. Undefined if more changes must be read first, or the replica does not have the slot. */
-  readonly present: PresentRecords | undefined;
+  readonly snapshot: SnapshotRecords | undefined;
 }
 
-const position: Codec<LogPosition> = record({ term: varint, version: varint });
+const position: Codec<FeedPosition> = record({ term: varint, version: varint });
 
-export const feedQuestion: Codec<FeedQuestion> = record({
+export const feedRequest: Codec<FeedRequest> = record({
   number: varint,
   bucketId: varint,
   after: optional(position),
   recordsFrom: optional(varint),
   waitMs: varint,
-  seeksPresent: flag,
+  wantsSync: flag,
   replaces: varint,
 });
 
-const feedAnswer = record<FeedAnswer & { readonly omitted: readonly number[] | undefined }>({
+const feedResponse = record<FeedResponse & { readonly omitted: readonly number[] | undefined }>({
   number: varint,
   outcome: oneOf(OUTCOMES),
   position,
   ownsSlots: flag,
   isComplete: flag,
-  adoptions: listOf(adoption),
+  slotImports: listOf(slotImport),
   changes: listOf(change),
-  present: optional(record<PresentRecords>({ records: listOf(change), nextToken: varint })),
+  snapshot: optional(record<SnapshotRecords>({ records: listOf(change), nextKeyHash: varint })),
   omitted: fromLevel(2, listOf(varint)),
 });
 
-export function encodeAnswer(answer: FeedAnswer, level: number): Buffer {
-  return encode(feedAnswer, { ...answer, omitted: listOmitted(answer.changes) }, level);
+export function encodeFeedResponse(response: FeedResponse, level: number): Buffer {
+  return encode(feedResponse, { ...response, omitted: listOmitted(response.changes) }, level);
 }
 
-export function decodeAnswer(bytes: Buffer): FeedAnswer {
-  const answer = decode(feedAnswer, bytes);
-  return { ...answer, changes: markOmitted(answer.changes, answer.omitted) };
+export function decodeFeedResponse(bytes: Buffer): FeedResponse {
+  const response = decode(feedResponse, bytes);
+  return { ...response, changes: markOmitted(response.changes, response.omitted) };
 }

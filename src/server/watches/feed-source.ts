@@ -11,12 +11,12 @@ import type { NodeLevel } from '../../base/node-level.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { DataReplica } from '../../replication/log/data-replica.js';
 import type { ReplicatedLogs } from '../../replication/log/replicated-logs.js';
-import type { Change } from '../../store/change.js';
+import type { KeyChangeRecord } from '../../store/change.js';
 import { OMITTED_VALUES_LEVEL } from '../../store/feed/change-codec.js';
-import type { LogPosition } from '../../store/feed/change-feed.js';
+import type { FeedPosition } from '../../store/feed/change-feed.js';
 import { HistoryBudget } from '../../store/feed/history-budget.js';
 import type { FindValue } from '../../store/feed/large-values.js';
-import type { FeedAnswer, FeedQuestion } from './feed-codec.js';
+import type { FeedRequest, FeedResponse } from './feed-codec.js';
 
 /** How long history is kept. A watcher that was disconnected for less than this can resume from its position. */
 const KEPT_MS = 300_000;
@@ -24,7 +24,7 @@ const AGE_EVERY_MS = 1000;
 /** After this time a waiting reader is told that the log has advanced. With a recent position it can resume at a new member. */
 const PROGRESS_MS = 200;
 
-export function toRejection(number: number, outcome: 'gone' | 'refused'): FeedAnswer {
+export function toRejection(number: number, outcome: 'gone' | 'refused'): FeedResponse {
   const position = { term: 0, version: 0 };
   return {
     number,
@@ -32,19 +32,19 @@ export function toRejection(number: number, outcome: 'gone' | 'refused'): FeedAn
     position,
     ownsSlots: true,
     isComplete: false,
-    adoptions: [],
+    slotImports: [],
     changes: [],
-    present: undefined,
+    snapshot: undefined,
   };
 }
 
 /** Looks up omitted values in the store. Each key is read once, however often it has changed. */
 function createValueFinder({ machine }: DataReplica, bucketId: number): FindValue {
-  const records = new Map<string, Change | undefined>();
-  return ({ token, key, version }) => {
+  const records = new Map<string, KeyChangeRecord | undefined>();
+  return ({ keyHash, key, version }) => {
     const name = key.toString('latin1');
     if (!records.has(name)) {
-      const found = machine.presentRecords(bucketId, token, 1)?.records ?? [];
+      const found = machine.snapshotRecords(bucketId, keyHash, 1)?.records ?? [];
       records.set(
         name,
         found.find((record) => record.key.equals(key)),
@@ -63,18 +63,18 @@ function noteAppliedTerm({ machine: { feed }, groupLog, appliedIndex }: DataRepl
  * Returns whether a reader at this position should get a response now. While slots are leaving, progress without changes counts too:
  * the reader needs it to follow them to their new group, and a group that has given away its last slot cannot be asked later.
  */
-function hasNews(
+function hasChanges(
   { machine: { feed, slotTable } }: DataReplica,
   bucketId: number,
-  after: LogPosition,
+  after: FeedPosition,
 ): boolean {
   return feed.hasAfter(bucketId, after) || (slotTable.hasLeaving && feed.hasMovedSince(after));
 }
 
 interface Waiting {
   readonly logNumber: number;
-  readonly question: FeedQuestion;
-  readonly answer: (answer: FeedAnswer) => void;
+  readonly request: FeedRequest;
+  readonly respond: (respond: FeedResponse) => void;
   readonly sinceMs: number;
 }
 
@@ -119,31 +119,31 @@ export class FeedSource {
     }
   }
 
-  ask(
+  handleRequest(
     from: NodeId,
     logNumber: number,
-    question: FeedQuestion,
+    request: FeedRequest,
     nowMs: number,
-    answer: (answer: FeedAnswer) => void,
+    respond: (respond: FeedResponse) => void,
   ): void {
-    const { number, bucketId, after, recordsFrom, waitMs, seeksPresent, replaces } = question;
+    const { number, bucketId, after, recordsFrom, waitMs, wantsSync, replaces } = request;
     this.#waiting.delete(`${from} ${replaces}`);
     const replica = this.#replica(logNumber);
     if (replica === undefined) {
-      answer(toRejection(number, 'refused'));
+      respond(toRejection(number, 'refused'));
       return;
     }
     const { feed } = replica.machine;
     feed.keep(bucketId, nowMs, this.#budget);
     if (number === 0) return;
-    if (after === undefined || seeksPresent)
-      replica.awaitPresent({
-        passed: () => answer(this.#read(logNumber, question)),
-        refused: () => answer(toRejection(number, 'refused')),
+    if (after === undefined || wantsSync)
+      replica.awaitUpToDate({
+        passed: () => respond(this.#read(logNumber, request)),
+        refused: () => respond(toRejection(number, 'refused')),
       });
-    else if (waitMs > 0 && recordsFrom === undefined && !hasNews(replica, bucketId, after))
-      this.#waiting.set(`${from} ${number}`, { logNumber, question, answer, sinceMs: nowMs });
-    else answer(this.#read(logNumber, question));
+    else if (waitMs > 0 && recordsFrom === undefined && !hasChanges(replica, bucketId, after))
+      this.#waiting.set(`${from} ${number}`, { logNumber, request, respond, sinceMs: nowMs });
+    else respond(this.#read(logNumber, request));
   }
 
   #replica(logNumber: number): DataReplica | undefined {
@@ -151,7 +151,7 @@ export class FeedSource {
     return replica?.isMember === true && replica.isReady ? replica : undefined;
   }
 
-  #read(logNumber: number, { number, bucketId, after, recordsFrom }: FeedQuestion): FeedAnswer {
+  #read(logNumber: number, { number, bucketId, after, recordsFrom }: FeedRequest): FeedResponse {
     const replica = this.#replica(logNumber);
     if (replica === undefined) return toRejection(number, 'refused');
     const { machine } = replica;
@@ -178,32 +178,32 @@ export class FeedSource {
       outcome: 'read',
       isComplete,
       ownsSlots: machine.slotTable.slots.ranges.length > 0,
-      present: mayReadRecords
-        ? machine.presentRecords(bucketId, recordsFrom, LIMITS.maxChangesReadBytes)
+      snapshot: mayReadRecords
+        ? machine.snapshotRecords(bucketId, recordsFrom, LIMITS.maxChangesReadBytes)
         : undefined,
     };
   }
 
   /** Responds to the held requests for which there are changes. Called at the end of a loop iteration. */
-  look(): void {
+  respondToChanged(): void {
     for (const [name, waiting] of this.#waiting) {
-      const { logNumber, question } = waiting;
+      const { logNumber, request } = waiting;
       const replica = this.#replica(logNumber);
-      if (replica === undefined || hasNews(replica, question.bucketId, question.after!))
-        this.#answer(name, waiting);
+      if (replica === undefined || hasChanges(replica, request.bucketId, request.after!))
+        this.#respond(name, waiting);
     }
   }
 
-  #answer(name: string, { logNumber, question, answer }: Waiting): void {
+  #respond(name: string, { logNumber, request, respond }: Waiting): void {
     this.#waiting.delete(name);
-    answer(this.#read(logNumber, question));
+    respond(this.#read(logNumber, request));
   }
 
   tick(nowMs: number): void {
     for (const [name, waiting] of this.#waiting) {
-      const { logNumber, question, sinceMs } = waiting;
-      const hasMoved = this.#replica(logNumber)?.machine.feed.hasMovedSince(question.after!) !== false;
-      if (nowMs - sinceMs >= (hasMoved ? PROGRESS_MS : question.waitMs)) this.#answer(name, waiting);
+      const { logNumber, request, sinceMs } = waiting;
+      const hasMoved = this.#replica(logNumber)?.machine.feed.hasMovedSince(request.after!) !== false;
+      if (nowMs - sinceMs >= (hasMoved ? PROGRESS_MS : request.waitMs)) this.#respond(name, waiting);
     }
     if (nowMs < this.#nextAgingMs) return;
     this.#nextAgingMs = nowMs + AGE_EVERY_MS;

@@ -7,27 +7,27 @@ import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { NodeLevel } from '../../base/node-level.js';
 import { deriveRequestIdBase } from '../../base/request-ids.js';
-import { slotOfToken } from '../../base/slots.js';
+import { keyHashToSlot } from '../../base/slots.js';
 import type { KnownMap } from '../../cluster/known-map.js';
 import type { Clock } from '../../env/env.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { ReplicatedLogs } from '../../replication/log/replicated-logs.js';
-import type { Pump, TurnParticipant } from '../../replication/pump.js';
+import type { Driver, IterationParticipant } from '../../replication/pump.js';
 import type { MessageReceiver } from '../../replication/runtime.js';
-import { replicationOf } from '../../store/replication/index.js';
+import { getReplication } from '../../store/replication/index.js';
 import type { BucketDescription } from '../../store/types.js';
 import {
-  decodeAnswer,
-  encodeAnswer,
-  type FeedAnswer,
-  type FeedQuestion,
-  feedQuestion,
+  decodeFeedResponse,
+  encodeFeedResponse,
+  type FeedRequest,
+  type FeedResponse,
+  feedRequest,
 } from './feed-codec.js';
 import type { FollowedGroups } from './feed-follower.js';
 import { FeedSource, toRejection } from './feed-source.js';
-import { PositionTexts } from './position.js';
+import { PositionCodec } from './position.js';
 import type { Watch } from './watch.js';
 import { WatchedBucket } from './watched-bucket.js';
 
@@ -36,26 +36,26 @@ const KEEP_EVERY_MS = 10_000;
 /** How long a bucket without watchers is still followed, since clients poll repeatedly. */
 const LINGER_MS = 5000;
 /** A response that has not arrived by then is no longer expected. One with a large value may take long. */
-const FORGOTTEN_MS = 60_000;
+const RESPONSE_TTL_MS = 60_000;
 
 export interface WatchesHost {
   readonly clock: Clock;
   readonly self: NodeId;
   readonly peers: PeerHub;
-  readonly pump: Pump;
+  readonly driver: Driver;
   readonly known: KnownMap;
   readonly logs: ReplicatedLogs;
   readonly level: NodeLevel;
 }
 
-interface Asked {
-  readonly answered: (answer: FeedAnswer) => void;
+interface PendingRequest {
+  readonly onResponse: (response: FeedResponse) => void;
   readonly untilMs: number;
 }
 
 /** Throws NOT_SUPPORTED for an eventual bucket. */
 export function checkWatchable(bucket: BucketDescription): void {
-  if (replicationOf(bucket).linearizable) return;
+  if (getReplication(bucket).linearizable) return;
   throw new QuoinError(
     'NOT_SUPPORTED',
     `bucket '${bucket.name}' cannot be watched: it is eventual, so its changes have no order`,
@@ -93,13 +93,13 @@ class BucketGroups implements FollowedGroups {
     return this.#watches.host.known.current?.groups.find(({ id }) => id === group)?.members.length ?? 0;
   }
 
-  ownerOf(token: number): number {
-    return this.#watches.host.known.current?.slotOwners[slotOfToken(token)] ?? 0;
+  getOwnerGroup(keyHash: number): number {
+    return this.#watches.host.known.current?.slotOwners[keyHashToSlot(keyHash)] ?? 0;
   }
 
-  membersOf(group: number): readonly NodeId[] {
+  listMembers(group: number): readonly NodeId[] {
     const { known, logs, peers, self } = this.#watches.host;
-    const leader = logs.leaderOf(group, this.#bucket);
+    const leader = logs.getLeader(group, this.#bucket);
     const members = known.current?.groups.find(({ id }) => id === group)?.members ?? [];
     const others = members.filter((node) => node !== leader && (node === self || peers.connected(node)));
     return leader === undefined || (leader !== self && !peers.connected(leader))
@@ -107,55 +107,56 @@ class BucketGroups implements FollowedGroups {
       : [leader, ...others];
   }
 
-  ask(
+  sendRequest(
     node: NodeId,
     group: number,
-    question: Omit<FeedQuestion, 'bucketId' | 'number'>,
-    answered: (answer: FeedAnswer) => void,
+    request: Omit<FeedRequest, 'bucketId' | 'number'>,
+    onResponse: (response: FeedResponse) => void,
   ): number {
     const { known, peers } = this.#watches.host;
-    const asked = { ...question, bucketId: this.#bucket.id };
-    return this.#watches.ask(node, this.#logOf(group), asked, (answer) => {
+    const pending = { ...request, bucketId: this.#bucket.id };
+    return this.#watches.sendRequest(node, this.#getLogNumber(group), pending, (response) => {
       // In a newer map slots may belong to a group that is not followed yet.
-      const isMapPresent = peers.epochOf(node) <= (known.current?.epoch ?? 0);
-      answered(isMapPresent ? answer : { ...answer, isComplete: false });
+      const isMapCurrent = peers.getEpoch(node) <= (known.current?.epoch ?? 0);
+      onResponse(isMapCurrent ? response : { ...response, isComplete: false });
     });
   }
 
-  #logOf(group: number): number {
-    return this.#watches.host.logs.logOf(group, this.#bucket.replication);
+  #getLogNumber(group: number): number {
+    return this.#watches.host.logs.getLogNumber(group, this.#bucket.replication);
   }
 
   /** Tells all members to keep the bucket's history, since any of them may be queried next. */
   keep(): void {
-    const question = {
+    const request = {
       after: undefined,
       recordsFrom: undefined,
       waitMs: 0,
-      seeksPresent: false,
+      wantsSync: false,
       replaces: 0,
       bucketId: this.#bucket.id,
     };
     for (const group of this.groups())
-      for (const node of this.membersOf(group)) this.#watches.ask(node, this.#logOf(group), question);
+      for (const node of this.listMembers(group))
+        this.#watches.sendRequest(node, this.#getLogNumber(group), request);
   }
 }
 
-export class Watches implements MessageReceiver, TurnParticipant {
-  readonly messageKinds = [MESSAGE.changesWanted, MESSAGE.changesGiven];
+export class Watches implements MessageReceiver, IterationParticipant {
+  readonly messageKinds = [MESSAGE.changesRequest, MESSAGE.changesReply];
   readonly host: WatchesHost;
   readonly #source: FeedSource;
   /** By bucket id. */
   readonly #buckets = new Map<number, { readonly bucket: WatchedBucket; readonly groups: BucketGroups }>();
-  readonly #asked = new Map<number, Asked>();
-  #questions: number;
+  readonly #pending = new Map<number, PendingRequest>();
+  #lastRequestId: number;
   #nextKeepMs = 0;
 
   constructor(host: WatchesHost) {
     this.host = host;
-    this.#questions = deriveRequestIdBase(host.peers.boot);
+    this.#lastRequestId = deriveRequestIdBase(host.peers.boot);
     this.#source = new FeedSource(host.logs, host.level);
-    host.pump.invite(this);
+    host.driver.addParticipant(this);
   }
 
   /** See `DataApi.watch`. */
@@ -169,69 +170,78 @@ export class Watches implements MessageReceiver, TurnParticipant {
 
   #watched(description: BucketDescription): WatchedBucket {
     const { known, clock } = this.host;
-    const present = this.#buckets.get(description.id);
-    if (present !== undefined) return present.bucket;
+    const existing = this.#buckets.get(description.id);
+    if (existing !== undefined) return existing.bucket;
     const groups = new BucketGroups(this, description);
-    const texts = new PositionTexts(known.current?.clusterId ?? '', description.id);
+    const texts = new PositionCodec(known.current?.clusterId ?? '', description.id);
     groups.keep();
     const bucket = new WatchedBucket(groups, texts, clock);
     this.#buckets.set(description.id, { bucket, groups });
     return bucket;
   }
 
-  /** Sends a request and returns its number. Without `answered`, the member only keeps the history. */
-  ask(
+  /** Sends a request and returns its number. Without `onResponse`, the member only keeps the history. */
+  sendRequest(
     node: NodeId,
     logNumber: number,
-    question: Omit<FeedQuestion, 'number'>,
-    answered?: (answer: FeedAnswer) => void,
+    request: Omit<FeedRequest, 'number'>,
+    onResponse?: (response: FeedResponse) => void,
   ): number {
-    const { self, clock, peers, pump } = this.host;
-    const number = answered === undefined ? 0 : ++this.#questions;
+    const { self, clock, peers, driver } = this.host;
+    const number = onResponse === undefined ? 0 : ++this.#lastRequestId;
     const nowMs = clock.monotonicMs();
     if (node === self) {
-      this.#source.ask(self, logNumber, { ...question, number }, nowMs, (answer) =>
-        clock.defer(() => answered?.(answer)),
+      this.#source.handleRequest(self, logNumber, { ...request, number }, nowMs, (response) =>
+        clock.defer(() => onResponse?.(response)),
       );
       return number;
     }
-    this.#asked.delete(question.replaces);
-    if (answered !== undefined)
-      this.#asked.set(number, { answered, untilMs: nowMs + question.waitMs + FORGOTTEN_MS });
-    peers.sendMessage(node, MESSAGE.changesWanted, logNumber, encode(feedQuestion, { ...question, number }));
-    pump.schedule();
+    this.#pending.delete(request.replaces);
+    if (onResponse !== undefined)
+      this.#pending.set(number, { onResponse, untilMs: nowMs + request.waitMs + RESPONSE_TTL_MS });
+    peers.sendMessage(node, MESSAGE.changesRequest, logNumber, encode(feedRequest, { ...request, number }));
+    driver.schedule();
     return number;
   }
 
   receive(from: NodeId, kind: MessageKind, logNumber: number, body: Buffer): void {
-    const { clock, peers, pump, level } = this.host;
-    if (kind === MESSAGE.changesGiven) {
-      const answer = decodeAnswer(body);
-      const asked = this.#asked.get(answer.number);
-      this.#asked.delete(answer.number);
-      asked?.answered(answer);
+    const { clock, peers, driver, level } = this.host;
+    if (kind === MESSAGE.changesReply) {
+      const response = decodeFeedResponse(body);
+      const pending = this.#pending.get(response.number);
+      this.#pending.delete(response.number);
+      pending?.onResponse(response);
       return;
     }
-    this.#source.ask(from, logNumber, decode(feedQuestion, body), clock.monotonicMs(), (answer) => {
-      // Changes must leave space in the send queue for log replication messages.
-      const isQueueFull = peers.queuedBytes(from) > LIMITS.maxPeerAnswerBytes;
-      const bytes = encodeAnswer(isQueueFull ? toRejection(answer.number, 'refused') : answer, level.inUse);
-      if (bytes.length > LIMITS.maxFrameBytes)
-        peers.sendLarge(from, MESSAGE.changesGiven, logNumber, [bytes]);
-      else peers.sendMessage(from, MESSAGE.changesGiven, logNumber, bytes);
-      pump.schedule();
-    });
+    this.#source.handleRequest(
+      from,
+      logNumber,
+      decode(feedRequest, body),
+      clock.monotonicMs(),
+      (response) => {
+        // Changes must leave space in the send queue for log replication messages.
+        const isQueueFull = peers.queuedBytes(from) > LIMITS.maxPeerResponseBytes;
+        const bytes = encodeFeedResponse(
+          isQueueFull ? toRejection(response.number, 'refused') : response,
+          level.inUse,
+        );
+        if (bytes.length > LIMITS.maxFrameBytes)
+          peers.sendLarge(from, MESSAGE.changesReply, logNumber, [bytes]);
+        else peers.sendMessage(from, MESSAGE.changesReply, logNumber, bytes);
+        driver.schedule();
+      },
+    );
   }
 
-  beginTurn(): void {
+  beginIteration(): void {
     if (!this.#source.hasNewReplicas) return;
     this.#source.prepareReplicas(
       this.host.known.current?.logs?.some(({ began }) => began !== undefined) === true,
     );
   }
 
-  endTurn(): void {
-    this.#source.look();
+  endIteration(): void {
+    this.#source.respondToChanged();
   }
 
   get isAtRest(): boolean {
@@ -241,7 +251,7 @@ export class Watches implements MessageReceiver, TurnParticipant {
 
   tick(nowMs: number): void {
     this.#source.tick(nowMs);
-    for (const [number, { untilMs }] of this.#asked) if (nowMs >= untilMs) this.#asked.delete(number);
+    for (const [number, { untilMs }] of this.#pending) if (nowMs >= untilMs) this.#pending.delete(number);
     const isKeepDue = nowMs >= this.#nextKeepMs;
     if (isKeepDue) this.#nextKeepMs = nowMs + KEEP_EVERY_MS;
     for (const [id, { bucket, groups }] of this.#buckets) {

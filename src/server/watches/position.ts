@@ -6,61 +6,64 @@
 import { ByteReader, DecodeError } from '../../base/bytes.js';
 import { type Codec, encode, listOf, record, u8, u32, varint } from '../../base/codec.js';
 import { QuoinError } from '../../base/errors.js';
-import { hash32, TOKEN_END } from '../../base/slots.js';
-import type { LogPosition } from '../../store/feed/change-feed.js';
+import { hash32, KEY_HASH_END } from '../../base/slots.js';
+import type { FeedPosition } from '../../store/feed/change-feed.js';
 
 const FORMAT = 1;
 /** A watcher that starts at this position gets a snapshot first. */
 const BEGINNING = '0';
 const BASE64URL = /^[\w-]+$/;
 
-export interface GroupPosition extends LogPosition {
+export interface GroupPosition extends FeedPosition {
   readonly group: number;
 }
 
 export interface WatchPosition {
   readonly groups: readonly GroupPosition[];
-  /** The key hash up to which the snapshot has been read. `TOKEN_END` if it is complete or was not needed. */
+  /** The key hash up to which the snapshot has been read. `KEY_HASH_END` if it is complete or was not needed. */
   readonly readTo: number;
 }
 
-function inGroup({ groups }: WatchPosition, group: number): GroupPosition | undefined {
+function findGroup({ groups }: WatchPosition, group: number): GroupPosition | undefined {
   return groups.find((known) => known.group === group);
 }
 
 /** Returns the version up to which a group has been read, or -1 if the position lacks the group. */
-export function versionIn(position: WatchPosition, group: number): number {
-  return inGroup(position, group)?.version ?? -1;
+export function getGroupVersion(position: WatchPosition, group: number): number {
+  return findGroup(position, group)?.version ?? -1;
 }
 
 /** Returns whether `position` is at or beyond `other`, in every group and in the snapshot. */
 export function hasReached(position: WatchPosition, other: WatchPosition): boolean {
   return (
     position.readTo >= other.readTo &&
-    other.groups.every(({ group, version }) => versionIn(position, group) >= version)
+    other.groups.every(({ group, version }) => getGroupVersion(position, group) >= version)
   );
 }
 
 /** Returns whether both positions are in the same terms. Otherwise the changes before them may differ. */
 export function areInSameTerms(position: WatchPosition, other: WatchPosition): boolean {
-  return other.groups.every(({ group, term }) => inGroup(position, group)?.term === term);
+  return other.groups.every(({ group, term }) => findGroup(position, group)?.term === term);
 }
 
 /** Returns the groups of `floor` that a reader at `position` has not reached yet, or undefined if there are none. */
-export function leftOf(floor: WatchPosition, position: WatchPosition): WatchPosition | undefined {
-  const groups = floor.groups.filter(({ group, version }) => versionIn(position, group) < version);
+export function findUnreachedGroups(
+  floor: WatchPosition,
+  position: WatchPosition,
+): WatchPosition | undefined {
+  const groups = floor.groups.filter(({ group, version }) => getGroupVersion(position, group) < version);
   if (groups.length === floor.groups.length) return floor;
   return groups.length === 0 ? undefined : { ...floor, groups };
 }
 
 /** Returns whether a group is in another term than in `floor`, so that the changes before it may differ. */
 export function isInDoubt(floor: WatchPosition, position: WatchPosition): boolean {
-  return floor.groups.some(({ group, term }) => (inGroup(position, group)?.term ?? term) !== term);
+  return floor.groups.some(({ group, term }) => (findGroup(position, group)?.term ?? term) !== term);
 }
 
 /** Returns `position` with the groups that are still behind `floor` advanced to it. */
 export function furthest(position: WatchPosition, floor: WatchPosition): WatchPosition {
-  const groups = position.groups.map((known) => inGroup(floor, known.group) ?? known);
+  const groups = position.groups.map((known) => findGroup(floor, known.group) ?? known);
   return { groups, readTo: position.readTo };
 }
 
@@ -71,7 +74,7 @@ export function positionBefore(
 ): WatchPosition {
   const groups = event.position.groups.map((known) => {
     const before = known.group === event.group ? { ...known, version: event.version - 1 } : known;
-    return inGroup(floor, known.group) ?? before;
+    return findGroup(floor, known.group) ?? before;
   });
   return { groups, readTo: event.position.readTo };
 }
@@ -91,7 +94,7 @@ const sentPosition: Codec<SentPosition> = record({
 });
 
 /** Encodes and decodes the positions of one bucket as text. */
-export class PositionTexts {
+export class PositionCodec {
   readonly #cluster: number;
   readonly #bucketId: number;
   /** Caches the last encoding, since many watchers need the same one. */
@@ -118,7 +121,8 @@ export class PositionTexts {
       const reader = new ByteReader(Buffer.from(text, 'base64url'));
       const sent = sentPosition.read(reader);
       reader.end();
-      if (sent.format !== FORMAT || sent.readTo > TOKEN_END) throw new DecodeError('the position is unknown');
+      if (sent.format !== FORMAT || sent.readTo > KEY_HASH_END)
+        throw new DecodeError('the position is unknown');
       return sent.cluster === this.#cluster && sent.bucketId === this.#bucketId ? sent : undefined;
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;

@@ -8,19 +8,19 @@
  * what it has already read (`#floor`).
  */
 import { LIMITS } from '../../base/limits.js';
-import { TOKEN_END } from '../../base/slots.js';
-import type { Change } from '../../store/change.js';
+import { KEY_HASH_END } from '../../base/slots.js';
+import type { KeyChangeRecord } from '../../store/change.js';
 import { sizeOfChange } from '../../store/feed/change-history.js';
 import { FeedFollower, type FeedReader, type FollowedGroups } from './feed-follower.js';
 import {
   areInSameTerms,
+  findUnreachedGroups,
   furthest,
+  getGroupVersion,
   hasReached,
   isInDoubt,
-  leftOf,
-  type PositionTexts,
+  type PositionCodec,
   positionBefore,
-  versionIn,
   type WatchPosition,
 } from './position.js';
 
@@ -32,7 +32,7 @@ import {
  */
 export interface WatchEvent {
   readonly kind: 'begun' | 'reset' | 'changes';
-  readonly changes: readonly Change[];
+  readonly changes: readonly KeyChangeRecord[];
   /** A watch that resumes from this position gets the events after this one. */
   readonly position: WatchPosition;
 }
@@ -45,18 +45,18 @@ export interface GroupEvent extends WatchEvent {
 
 /** A shared empty array, because most watchers have no pending events. */
 const NONE: never[] = [];
-const NO_FLOOR: WatchPosition = { groups: [], readTo: TOKEN_END };
+const NO_FLOOR: WatchPosition = { groups: [], readTo: KEY_HASH_END };
 
 /** What a watcher needs of its `WatchedBucket`. */
 interface WatchOwner {
   readonly groups: FollowedGroups;
-  readonly texts: PositionTexts;
+  readonly texts: PositionCodec;
   /** The follower that all live watchers share. */
   readonly follower: FeedFollower;
   /** The position of that follower. */
   readonly position: WatchPosition | undefined;
   readonly settling: Set<Watch>;
-  readonly seeking: Set<Watch>;
+  readonly syncing: Set<Watch>;
   catchUp(watch: Watch): void;
   caughtUp(watch: Watch): void;
   remove(watch: Watch): void;
@@ -81,12 +81,12 @@ export class Watch implements FeedReader {
   #needsValues = true;
   /** The position that this watcher had reached when it went live, for the groups in which the shared follower is still behind it. */
   #floor: WatchPosition | undefined;
-  /** The sync started by `seekPresent`: the follower that runs it, and its number there. */
-  #search: { readonly follower: FeedFollower; readonly number: number } | undefined;
+  /** The sync started by `startSync`: the follower that runs it, and its number there. */
+  #sync: { readonly follower: FeedFollower; readonly number: number } | undefined;
   #failure: Error | undefined;
   #isClosed = false;
   /** Whether the watch was closed before its sync had completed. */
-  #isSearchLost = false;
+  #isSyncLost = false;
 
   /** `onEvents` is called when there is something to take. */
   constructor(bucket: WatchOwner, prefix: string, onEvents: () => void) {
@@ -96,12 +96,12 @@ export class Watch implements FeedReader {
     this.prepare();
   }
 
-  /** Accepts puts whose values are omitted (`Change.isValueOmitted`). Other watchers are reset when they meet one. */
+  /** Accepts puts whose values are omitted (`KeyChangeRecord.isValueOmitted`). Other watchers are reset when they meet one. */
   ignoreValues(): void {
     this.#needsValues = false;
   }
 
-  needsValue({ key }: Change): boolean {
+  needsValue({ key }: KeyChangeRecord): boolean {
     return this.#needsValues && key.toString('latin1').startsWith(this.prefix);
   }
 
@@ -129,39 +129,39 @@ export class Watch implements FeedReader {
   }
 
   /** Starts a sync: reads everything that was acknowledged before now, and then calls `onEvents`, even if there is nothing to take. */
-  seekPresent(): void {
+  startSync(): void {
     if (this.#isClosed) return;
-    this.#search = undefined;
-    this.#bucket.seeking.add(this);
-    this.lookForPresent();
+    this.#sync = undefined;
+    this.#bucket.syncing.add(this);
+    this.checkSync();
   }
 
-  /** Whether everything that was acknowledged before `seekPresent` has been taken or is pending. */
-  get isPresent(): boolean {
-    return !this.#isSearchLost && !this.#bucket.seeking.has(this);
+  /** Whether everything that was acknowledged before `startSync` has been taken or is pending. */
+  get isSynced(): boolean {
+    return !this.#isSyncLost && !this.#bucket.syncing.has(this);
   }
 
-  lookForPresent(): void {
+  checkSync(): void {
     const follower = this.#isLive ? this.#bucket.follower : this.#follower;
-    if (follower === undefined || this.isPresent) return;
-    if (this.#search?.follower !== follower) {
-      this.#search = { follower, number: follower.seek() };
-      follower.goOn();
+    if (follower === undefined || this.isSynced) return;
+    if (this.#sync?.follower !== follower) {
+      this.#sync = { follower, number: follower.requestSync() };
+      follower.proceed();
     }
-    if (this.isPresent || follower.found < this.#search.number) return;
-    this.#bucket.seeking.delete(this);
+    if (this.isSynced || follower.completedSync < this.#sync.number) return;
+    this.#bucket.syncing.delete(this);
     this.#onEvents();
   }
 
   /** Encodes a position as text, from which another watch can resume. */
-  textOf(position: WatchPosition): string {
+  formatPosition(position: WatchPosition): string {
     return this.#bucket.texts.write(position);
   }
 
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#isSearchLost = !this.isPresent;
+    this.#isSyncLost = !this.isSynced;
     this.#follower?.close();
     this.#follower = undefined;
     // Forget the position, since it would skip the events that are dropped here.
@@ -213,7 +213,7 @@ export class Watch implements FeedReader {
     this.#add({ kind: 'reset', changes: [], position: this.#follower!.position! });
   }
 
-  changed(changes: readonly Change[]): void {
+  changed(changes: readonly KeyChangeRecord[]): void {
     const own = changes.filter(({ key }) => key.toString('latin1').startsWith(this.prefix));
     if (own.length > 0) this.#add({ kind: 'changes', changes: own, position: this.#follower!.position! });
   }
@@ -223,9 +223,9 @@ export class Watch implements FeedReader {
     const position = this.#follower?.position;
     this.#position = position ?? before;
     // The reader of a snapshot also depends on the absence of the keys that it did not find.
-    if (position !== undefined && (typeof before !== 'object' || before.readTo < TOKEN_END))
+    if (position !== undefined && (typeof before !== 'object' || before.readTo < KEY_HASH_END))
       this.basis = position;
-    this.lookForPresent();
+    this.checkSync();
     // A full watcher lets others catch up, and resumes when its events have been taken.
     if (!this.#join() && !this.isFull) return;
     this.#rest();
@@ -244,10 +244,10 @@ export class Watch implements FeedReader {
    */
   #join(): boolean {
     const position = this.#position;
-    const present = this.#bucket.position;
-    if (typeof position !== 'object' || present === undefined || this.isFull) return false;
-    if (this.#joinsAt === undefined || this.#ahead.length === 0) this.#joinsAt = present;
-    if (!areInSameTerms(position, present) || !hasReached(position, this.#joinsAt)) return false;
+    const current = this.#bucket.position;
+    if (typeof position !== 'object' || current === undefined || this.isFull) return false;
+    if (this.#joinsAt === undefined || this.#ahead.length === 0) this.#joinsAt = current;
+    if (!areInSameTerms(position, current) || !hasReached(position, this.#joinsAt)) return false;
     const ahead = this.#ahead;
     this.#isLive = true;
     this.#floor = position;
@@ -255,7 +255,7 @@ export class Watch implements FeedReader {
     this.#ahead = NONE;
     this.#bucket.settling.add(this);
     for (const event of ahead) this.offer(event);
-    this.lookForPresent();
+    this.checkSync();
     return true;
   }
 
@@ -265,7 +265,7 @@ export class Watch implements FeedReader {
     const floor = this.#floor;
     if (floor === undefined || position === undefined) return floor === undefined;
     if (isInDoubt(floor, position)) this.#leaveAt(furthest(position, floor));
-    else this.#floor = leftOf(floor, position);
+    else this.#floor = findUnreachedGroups(floor, position);
     return this.#floor === undefined;
   }
 
@@ -294,8 +294,8 @@ export class Watch implements FeedReader {
       return;
     }
     if (floor !== undefined) {
-      this.#floor = leftOf(floor, event.position);
-      if (event.version <= versionIn(floor, event.group)) return;
+      this.#floor = findUnreachedGroups(floor, event.position);
+      if (event.version <= getGroupVersion(floor, event.group)) return;
     }
     if (this.#needsValues && event.changes.some(({ isValueOmitted }) => isValueOmitted)) {
       // Another member may still have the value.
@@ -311,7 +311,7 @@ export class Watch implements FeedReader {
   #above(position: WatchPosition | undefined): WatchPosition | undefined {
     const floor = this.#floor;
     if (floor === undefined || position === undefined) return position;
-    const left = isInDoubt(floor, position) ? floor : leftOf(floor, position);
+    const left = isInDoubt(floor, position) ? floor : findUnreachedGroups(floor, position);
     return left === undefined ? position : furthest(position, left);
   }
 

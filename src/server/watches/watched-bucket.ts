@@ -4,15 +4,15 @@
  */
 
 import { LIMITS } from '../../base/limits.js';
-import { TOKEN_END } from '../../base/slots.js';
+import { KEY_HASH_END } from '../../base/slots.js';
 import type { Clock } from '../../env/env.js';
-import type { Change } from '../../store/change.js';
+import type { KeyChangeRecord } from '../../store/change.js';
 import { FeedFollower, type FeedReader, type FollowedGroups } from './feed-follower.js';
 import {
   areInSameTerms,
   type GroupPosition,
-  type PositionTexts,
-  versionIn,
+  getGroupVersion,
+  type PositionCodec,
   type WatchPosition,
 } from './position.js';
 import { PrefixIndex } from './prefix-index.js';
@@ -24,7 +24,7 @@ const SETTLE_EVERY_MS = 500;
 const NEWER_MAP_MS = 10_000;
 
 /** Determines the start position of watchers that watch from now on, for all those opened in one loop iteration together. */
-class Beginning implements FeedReader {
+class StartPositionReader implements FeedReader {
   readonly isFull = false;
   readonly watches: Watch[] = [];
   readonly follower: FeedFollower;
@@ -48,7 +48,7 @@ class Beginning implements FeedReader {
 export class WatchedBucket implements FeedReader {
   readonly isFull = false;
   readonly groups: FollowedGroups;
-  readonly texts: PositionTexts;
+  readonly texts: PositionCodec;
   count = 0;
   /** When the last watcher left. */
   leftAtMs = 0;
@@ -62,19 +62,19 @@ export class WatchedBucket implements FeedReader {
   readonly #changedAt = new Map<number, number>();
   /** Watchers that were ahead of the follower when they went live. */
   readonly settling = new Set<Watch>();
-  /** Watchers with a sync in progress (`Watch.seekPresent`). */
-  readonly seeking = new Set<Watch>();
+  /** Watchers with a sync in progress (`Watch.startSync`). */
+  readonly syncing = new Set<Watch>();
   readonly #catchingUp = new Set<Watch>();
   /** Watchers that are queued to catch up. */
-  readonly #line = new Set<Watch>();
-  readonly #beginnings = new Set<Beginning>();
+  readonly #catchUpQueue = new Set<Watch>();
+  readonly #beginnings = new Set<StartPositionReader>();
   /** Watchers whose positions name groups that this node does not know yet. */
   readonly #early = new Map<Watch, { readonly position: WatchPosition; readonly untilMs: number }>();
   #nextSettlingMs = 0;
   /** Collects new watchers until the end of this loop iteration. */
-  #next: Beginning | undefined;
+  #next: StartPositionReader | undefined;
 
-  constructor(groups: FollowedGroups, texts: PositionTexts, clock: Clock) {
+  constructor(groups: FollowedGroups, texts: PositionCodec, clock: Clock) {
     this.groups = groups;
     this.texts = texts;
     this.#clock = clock;
@@ -114,26 +114,26 @@ export class WatchedBucket implements FeedReader {
    * once.
    */
   #passQuietTime(position: WatchPosition): WatchPosition {
-    const present = this.position;
-    if (present === undefined || position.readTo < TOKEN_END || !areInSameTerms(position, present))
+    const current = this.position;
+    if (current === undefined || position.readTo < KEY_HASH_END || !areInSameTerms(position, current))
       return position;
-    const groups = present.groups.map((known) => {
-      const version = versionIn(position, known.group);
+    const groups = current.groups.map((known) => {
+      const version = getGroupVersion(position, known.group);
       return version > known.version ? { ...known, version } : known;
     });
-    const isQuiet = present.groups.every((known) => this.#isQuietSince(position, known));
-    return isQuiet ? { groups, readTo: TOKEN_END } : position;
+    const isQuiet = current.groups.every((known) => this.#isQuietSince(position, known));
+    return isQuiet ? { groups, readTo: KEY_HASH_END } : position;
   }
 
   #isQuietSince(position: WatchPosition, { group, version }: GroupPosition): boolean {
     const changedAt = this.#changedAt.get(group);
     if (changedAt === undefined) this.#changedAt.set(group, version);
-    return changedAt !== undefined && versionIn(position, group) >= changedAt;
+    return changedAt !== undefined && getGroupVersion(position, group) >= changedAt;
   }
 
   #beginNow(watch: Watch): void {
     if (this.#next === undefined) {
-      const beginning = new Beginning(this.groups);
+      const beginning = new StartPositionReader(this.groups);
       this.#next = beginning;
       this.#beginnings.add(beginning);
       this.#clock.defer(() => {
@@ -144,7 +144,7 @@ export class WatchedBucket implements FeedReader {
     this.#next.watches.push(watch);
   }
 
-  #tick(beginning: Beginning): void {
+  #tick(beginning: StartPositionReader): void {
     if (beginning === this.#next) return;
     if (beginning.watches.length === 0) this.#beginnings.delete(beginning);
     // Wait until the shared follower has a position, so that the watchers can go live at once.
@@ -153,10 +153,10 @@ export class WatchedBucket implements FeedReader {
 
   remove(watch: Watch): void {
     this.#watches.delete(watch);
-    this.#line.delete(watch);
+    this.#catchUpQueue.delete(watch);
     this.#early.delete(watch);
     this.settling.delete(watch);
-    this.seeking.delete(watch);
+    this.syncing.delete(watch);
     this.caughtUp(watch);
     this.count--;
     this.leftAtMs = this.groups.nowMs;
@@ -192,7 +192,7 @@ export class WatchedBucket implements FeedReader {
 
   get isAtRest(): boolean {
     const waits =
-      this.#catchingUp.size > 0 || this.#beginnings.size > 0 || this.seeking.size + this.#early.size > 0;
+      this.#catchingUp.size > 0 || this.#beginnings.size > 0 || this.syncing.size + this.#early.size > 0;
     return this.#follower.isAtRest && !waits;
   }
 
@@ -203,7 +203,7 @@ export class WatchedBucket implements FeedReader {
     this.#beginEarlyWatches();
     for (const beginning of this.#beginnings) this.#tick(beginning);
     for (const watch of this.#catchingUp) watch.tick();
-    for (const watch of this.seeking) watch.lookForPresent();
+    for (const watch of this.syncing) watch.checkSync();
     const { nowMs } = this.groups;
     if (nowMs < this.#nextSettlingMs) return;
     this.#nextSettlingMs = nowMs + SETTLE_EVERY_MS;
@@ -213,18 +213,18 @@ export class WatchedBucket implements FeedReader {
   // Watchers that are catching up
 
   catchUp(watch: Watch): void {
-    if (!this.#catchingUp.has(watch)) this.#line.add(watch);
-    this.#letIn();
+    if (!this.#catchingUp.has(watch)) this.#catchUpQueue.add(watch);
+    this.#startQueuedCatchUps();
   }
 
   caughtUp(watch: Watch): void {
-    if (this.#catchingUp.delete(watch)) this.#letIn();
+    if (this.#catchingUp.delete(watch)) this.#startQueuedCatchUps();
   }
 
-  #letIn(): void {
-    for (const watch of this.#line) {
+  #startQueuedCatchUps(): void {
+    for (const watch of this.#catchUpQueue) {
       if (this.#catchingUp.size >= LIMITS.maxCatchingUpWatchers) return;
-      this.#line.delete(watch);
+      this.#catchUpQueue.delete(watch);
       this.#catchingUp.add(watch);
       watch.read();
     }
@@ -254,12 +254,12 @@ export class WatchedBucket implements FeedReader {
 
   moved(): void {
     this.#hasMoved = true;
-    for (const watch of this.seeking) watch.lookForPresent();
+    for (const watch of this.syncing) watch.checkSync();
   }
 
-  changed(changes: readonly Change[], group: number): void {
+  changed(changes: readonly KeyChangeRecord[], group: number): void {
     this.#changedAt.set(group, changes[0]!.version);
-    const byWatch = new Map<Watch, Change[]>();
+    const byWatch = new Map<Watch, KeyChangeRecord[]>();
     for (const change of changes)
       for (const watch of this.#watches.of(change.key.toString('latin1'))) {
         const own = byWatch.get(watch);

@@ -4,7 +4,7 @@
  */
 import { clampToSafe, parseInteger } from '../arguments.js';
 import type { KeySpace } from '../key-space-contract.js';
-import { headIn } from './stored-value.js';
+import { decodeMetadata } from './stored-value.js';
 
 /** An upper bound this low is not worth refining. */
 const FEW = 128;
@@ -24,7 +24,7 @@ export class CollectionSizes {
     const stored = this.#stored?.get(key.toString('latin1'));
     if (stored !== undefined) return Math.min(limit, stored);
     const record = this.keyspace.find(key);
-    return Math.min(limit, (record && headIn(record.value)?.count) ?? 0);
+    return Math.min(limit, (record && decodeMetadata(record.value)?.count) ?? 0);
   }
 
   /** Like `count`, for a part of the collection. `measure` may read the collection as it is now. */

@@ -3,7 +3,7 @@
  * the records
  * of that type mean (`hash.ts`, `member-set.ts`):
  *
- *   const set = openCollection(keyspace, key, 'set')   the existing one, or a new one
+ *   const set = openOrCreateCollection(keyspace, key, 'set')   the existing one, or a new one
  *   const members = set.section(1)                     its records of one kind, in order
  *   if (members.put(name, value)) set.count++          the command sees each change at once
  *   set.save()                                         last: writes the metadata, so that the key gets a new version
@@ -18,7 +18,7 @@
  */
 
 import { SPREAD } from '../../base/key-places.js';
-import { levelOf } from '../../base/levels.js';
+import { getLevel } from '../../base/levels.js';
 import { LIMITS } from '../../base/limits.js';
 import { concatBytes } from '../../base/short-bytes.js';
 import type { KeySpace } from '../key-space-contract.js';
@@ -29,7 +29,13 @@ import type { Elements } from './elements.js';
 import { InlineRecords } from './inline-records.js';
 import { NAME_TOO_LONG, NO_COLLECTIONS, WRONG_TYPE } from './refusal.js';
 import { Section } from './section.js';
-import { type AnyHead, type CollectionType, headIn, storedHead, storedInline } from './stored-value.js';
+import {
+  type AnyMetadata,
+  decodeMetadata,
+  encodeInline,
+  encodeMetadata,
+  type StoredCollectionType,
+} from './stored-value.js';
 
 /** From this level on a new collection is inline. */
 const INLINE_LEVEL = 2;
@@ -43,7 +49,7 @@ const NO_DETAILS = Buffer.alloc(0);
 const NO_RECORDS = Buffer.alloc(0);
 
 /** Rejects members or fields that are too long, before a command has changed anything. */
-export function refusalOfNames(members: readonly Buffer[]): ErrorReply | undefined {
+export function checkNameLengths(members: readonly Buffer[]): ErrorReply | undefined {
   return members.some(({ length }) => length > LIMITS.maxKeyBytes) ? NAME_TOO_LONG.reply : undefined;
 }
 
@@ -51,44 +57,48 @@ export function refusalOfNames(members: readonly Buffer[]): ErrorReply | undefin
 export function findCollection(
   keyspace: KeySpace,
   key: Buffer,
-  type: CollectionType,
+  type: StoredCollectionType,
 ): Collection | undefined {
   const record = keyspace.find(key);
   if (record === undefined) return undefined;
-  const head = headIn(record.value);
-  if (head?.type !== type) throw WRONG_TYPE;
-  return new Collection(keyspace, key, head, record.expiresAtMs);
+  const metadata = decodeMetadata(record.value);
+  if (metadata?.type !== type) throw WRONG_TYPE;
+  return new Collection(keyspace, key, metadata, record.expiresAtMs);
 }
 
 /** Returns the existing collection under a key, or a new one. */
-export function openCollection(keyspace: KeySpace, key: Buffer, type: CollectionType): Collection {
+export function openOrCreateCollection(
+  keyspace: KeySpace,
+  key: Buffer,
+  type: StoredCollectionType,
+): Collection {
   return findCollection(keyspace, key, type) ?? newCollection(keyspace, key, type);
 }
 
 /** Removes whatever the key holds and returns a new collection. */
-export function replaceCollection(keyspace: KeySpace, key: Buffer, type: CollectionType): Collection {
+export function replaceCollection(keyspace: KeySpace, key: Buffer, type: StoredCollectionType): Collection {
   keyspace.remove(key);
   return newCollection(keyspace, key, type);
 }
 
-function newCollection(keyspace: KeySpace, key: Buffer, type: CollectionType): Collection {
-  return new Collection(keyspace, key, newHead(keyspace, key, type), keyspace.defaultExpiryMs());
+function newCollection(keyspace: KeySpace, key: Buffer, type: StoredCollectionType): Collection {
+  return new Collection(keyspace, key, createMetadata(keyspace, key, type), keyspace.defaultExpiryMs());
 }
 
-function newHead(keyspace: KeySpace, key: Buffer, type: CollectionType): AnyHead {
-  if (type !== 'stream' && levelOf(keyspace) >= INLINE_LEVEL) return { type, count: 0, records: NO_RECORDS };
-  const id = elementsIn(keyspace).newId((keyspace.places ?? SPREAD).slotOf(key));
+function createMetadata(keyspace: KeySpace, key: Buffer, type: StoredCollectionType): AnyMetadata {
+  if (type !== 'stream' && getLevel(keyspace) >= INLINE_LEVEL) return { type, count: 0, records: NO_RECORDS };
+  const id = requireElements(keyspace).newId((keyspace.keyMapping ?? SPREAD).computeSlot(key));
   return { type, id, count: 0, details: NO_DETAILS };
 }
 
-function elementsIn(keyspace: KeySpace): Elements {
+function requireElements(keyspace: KeySpace): Elements {
   const elements = keyspace.openElements?.();
   if (elements === undefined) throw NO_COLLECTIONS;
   return elements;
 }
 
 export class Collection {
-  readonly type: CollectionType;
+  readonly type: StoredCollectionType;
   /** The id in the keys of the element records. It is undefined while the elements are inline. */
   id: CollectionId | undefined;
   inline: InlineRecords | undefined;
@@ -102,21 +112,21 @@ export class Collection {
   readonly #keyspace: KeySpace;
   readonly #key: Buffer;
 
-  constructor(keyspace: KeySpace, key: Buffer, head: AnyHead, expiresAtMs: number) {
-    this.elements = elementsIn(keyspace);
-    this.slot = (keyspace.places ?? SPREAD).slotOf(key);
+  constructor(keyspace: KeySpace, key: Buffer, metadata: AnyMetadata, expiresAtMs: number) {
+    this.elements = requireElements(keyspace);
+    this.slot = (keyspace.keyMapping ?? SPREAD).computeSlot(key);
     this.#keyspace = keyspace;
     this.#key = key;
-    this.type = head.type;
-    this.count = head.count;
-    this.details = head.id === undefined ? NO_DETAILS : head.details;
+    this.type = metadata.type;
+    this.count = metadata.count;
+    this.details = metadata.id === undefined ? NO_DETAILS : metadata.details;
     this.expiresAtMs = expiresAtMs;
-    this.#useElementsOf(head);
+    this.#useElements(metadata);
   }
 
-  #useElementsOf(head: AnyHead): void {
-    this.id = head.id;
-    this.inline = head.id === undefined ? new InlineRecords(head.type, head.records) : undefined;
+  #useElements(metadata: AnyMetadata): void {
+    this.id = metadata.id;
+    this.inline = metadata.id === undefined ? new InlineRecords(metadata.type, metadata.records) : undefined;
   }
 
   /** Returns a section: the records of one kind. `number` is from 1 to 254. */
@@ -147,7 +157,8 @@ export class Collection {
     const prefix = collectionPrefix(this.slot, this.id);
     const { from, to } = findCountedRange(this);
     return (
-      this.elements.rankOf(Buffer.concat([prefix, to])) - this.elements.rankOf(Buffer.concat([prefix, from]))
+      this.elements.findRank(Buffer.concat([prefix, to])) -
+      this.elements.findRank(Buffer.concat([prefix, from]))
     );
   }
 
@@ -169,8 +180,8 @@ export class Collection {
    * write of `save`.
    */
   clear(): void {
-    this.elements.leave(this.slot, this.#encode());
-    this.#useElementsOf(newHead(this.#keyspace, this.#key, this.type));
+    this.elements.removeElements(this.slot, this.#encode());
+    this.#useElements(createMetadata(this.#keyspace, this.#key, this.type));
     this.count = 0;
   }
 
@@ -185,7 +196,7 @@ export class Collection {
   #encode(): Buffer {
     const { type, id, count, details } = this;
     return id === undefined
-      ? storedInline(type, count, this.inline!.bytes)
-      : storedHead({ type, id, count, details });
+      ? encodeInline(type, count, this.inline!.bytes)
+      : encodeMetadata({ type, id, count, details });
   }
 }

@@ -4,14 +4,14 @@
  */
 
 import { SPREAD } from '../../base/key-places.js';
-import { rangeOf } from '../../base/key-range.js';
+import { toKeyRange } from '../../base/key-range.js';
 import { FIRST_LEVEL } from '../../base/levels.js';
 import { LIMITS } from '../../base/limits.js';
 import type { KeySpace } from '../key-space-contract.js';
 import { ErrorReply } from '../reply.js';
 import { collectionPrefix, ownerKey } from './element-keys.js';
 import { NO_COLLECTIONS } from './refusal.js';
-import { type CollectionHead, storedHead } from './stored-value.js';
+import { type CollectionMetadata, encodeMetadata } from './stored-value.js';
 
 const TOO_MANY = ErrorReply.of(
   'VALUE_TOO_LARGE',
@@ -21,25 +21,25 @@ const TOO_MANY = ErrorReply.of(
 /** Copies the elements and returns the value to store under the new key, which must be empty and in the same slot. */
 export function copyElements(
   keyspace: KeySpace,
-  head: CollectionHead,
+  metadata: CollectionMetadata,
   newKey: Buffer,
   level: number,
 ): Buffer | ErrorReply {
   const elements = keyspace.openElements?.();
   if (elements === undefined) throw NO_COLLECTIONS;
-  const slot = (keyspace.places ?? SPREAD).slotOf(newKey);
-  const prefix = collectionPrefix(slot, head.id);
+  const slot = (keyspace.keyMapping ?? SPREAD).computeSlot(newKey);
+  const prefix = collectionPrefix(slot, metadata.id);
   const limit = level === FIRST_LEVEL ? LIMITS.maxCopiedElements : Number.POSITIVE_INFINITY;
   const names: Buffer[] = [];
   const note = (key: Buffer): boolean => names.push(key.subarray(prefix.length)) <= limit;
   let from = prefix;
-  for (const discarded of elements.discardedRanges(slot, head.id)) {
+  for (const discarded of elements.discardedRanges(slot, metadata.id)) {
     if (from.compare(discarded.from) < 0) elements.walkKeys(slot, from, discarded.from, false, note);
     if (discarded.to !== undefined && from.compare(discarded.to) < 0) from = discarded.to;
   }
-  elements.walkKeys(slot, from, rangeOf({ prefix }).to, false, note);
+  elements.walkKeys(slot, from, toKeyRange({ prefix }).to, false, note);
   if (names.length > limit) return TOO_MANY;
-  const copy = { ...head, id: elements.newId(slot) };
+  const copy = { ...metadata, id: elements.newId(slot) };
   const newPrefix = collectionPrefix(slot, copy.id);
   elements.batch(() => {
     for (const name of names) {
@@ -50,5 +50,5 @@ export function copyElements(
   });
   const owner = ownerKey(slot, copy.id);
   if (elements.has(owner)) elements.write(owner, newKey, 0);
-  return storedHead(copy);
+  return encodeMetadata(copy);
 }

@@ -1,14 +1,14 @@
 /** What OBJECT ENCODING and MEMORY USAGE report for a collection. Both read only a few elements. */
 import { SPREAD } from '../../base/key-places.js';
-import { rangeOf } from '../../base/key-range.js';
+import { toKeyRange } from '../../base/key-range.js';
 import { parseInteger } from '../arguments.js';
 import type { KeySpace } from '../key-space-contract.js';
 import { ELEMENTS } from './element-count.js';
 import { NAME_AT, sectionPrefix } from './element-keys.js';
 import type { EncodingLimits } from './encoding-limits.js';
 import { InlineRecords } from './inline-records.js';
-import { memberIn } from './members.js';
-import type { AnyHead } from './stored-value.js';
+import { decodeMember } from './members.js';
+import type { AnyMetadata } from './stored-value.js';
 
 /** The number of elements that are sampled to estimate the size. */
 const SAMPLES = 5;
@@ -19,15 +19,15 @@ interface Element {
 }
 
 /** The first records of section 1, which has the elements of every type. */
-function firstElements(keyspace: KeySpace, key: Buffer, head: AnyHead, limit: number): Element[] {
-  if (head.id === undefined)
-    return new InlineRecords(head.type, head.records)
+function firstElements(keyspace: KeySpace, key: Buffer, metadata: AnyMetadata, limit: number): Element[] {
+  if (metadata.id === undefined)
+    return new InlineRecords(metadata.type, metadata.records)
       .list()
       .filter(({ section }) => section === ELEMENTS)
       .slice(0, limit);
   const elements = keyspace.openElements?.();
-  const slot = (keyspace.places ?? SPREAD).slotOf(key);
-  const { from, to } = rangeOf({ prefix: sectionPrefix(slot, head.id, ELEMENTS) });
+  const slot = (keyspace.keyMapping ?? SPREAD).computeSlot(key);
+  const { from, to } = toKeyRange({ prefix: sectionPrefix(slot, metadata.id, ELEMENTS) });
   const keys: Buffer[] = [];
   elements?.walkKeys(slot, from, to, false, (name) => keys.push(name) < limit);
   return keys.flatMap((name) => {
@@ -37,38 +37,40 @@ function firstElements(keyspace: KeySpace, key: Buffer, head: AnyHead, limit: nu
 }
 
 /** The encoding that Redis 7.0 would choose. */
-export function encodingOfCollection(
+export function getCollectionEncoding(
   keyspace: KeySpace,
   key: Buffer,
-  head: AnyHead,
+  metadata: AnyMetadata,
   limits: EncodingLimits,
 ): string {
-  const { type, count } = head;
+  const { type, count } = metadata;
   if (type === 'list') return 'quicklist';
   if (type === 'stream') return 'stream';
-  const elements = (): Element[] => firstElements(keyspace, key, head, count);
+  const elements = (): Element[] => firstElements(keyspace, key, metadata, count);
   if (type === 'set') {
     const areIntegers =
       count <= limits.setIntegers &&
-      elements().every(({ name }) => parseInteger(memberIn(name)) !== undefined);
+      elements().every(({ name }) => parseInteger(decodeMember(name)) !== undefined);
     return areIntegers ? 'intset' : 'hashtable';
   }
   if (type === 'zset') {
     const isCompact =
       count <= limits.sortedSetMembers &&
-      elements().every(({ name }) => memberIn(name).length <= limits.sortedSetBytes);
+      elements().every(({ name }) => decodeMember(name).length <= limits.sortedSetBytes);
     return isCompact ? 'listpack' : 'skiplist';
   }
   const isCompact =
     count <= limits.hashFields &&
-    elements().every(({ name, value }) => Math.max(memberIn(name).length, value.length) <= limits.hashBytes);
+    elements().every(
+      ({ name, value }) => Math.max(decodeMember(name).length, value.length) <= limits.hashBytes,
+    );
   return isCompact ? 'listpack' : 'hashtable';
 }
 
 /** Estimates the total size of the elements, in bytes. */
-export function sizeOfCollection(keyspace: KeySpace, key: Buffer, head: AnyHead): number {
-  if (head.id === undefined) return head.records.length;
-  const samples = firstElements(keyspace, key, head, SAMPLES);
+export function estimateCollectionBytes(keyspace: KeySpace, key: Buffer, metadata: AnyMetadata): number {
+  if (metadata.id === undefined) return metadata.records.length;
+  const samples = firstElements(keyspace, key, metadata, SAMPLES);
   const sampleBytes = samples.reduce((sum, { name, value }) => sum + NAME_AT + name.length + value.length, 0);
-  return samples.length === 0 ? 0 : Math.ceil((sampleBytes / samples.length) * head.count);
+  return samples.length === 0 ? 0 : Math.ceil((sampleBytes / samples.length) * metadata.count);
 }

@@ -1,7 +1,7 @@
 /** Defines which records the count in the metadata of a collection stands for. Restores, `quoin verify` and QUOIN.RECOUNT share it. */
 import { isInRange, type KeyRange } from '../../base/key-range.js';
 import { SECTION_AT } from './element-keys.js';
-import type { CollectionHead } from './stored-value.js';
+import type { CollectionMetadata } from './stored-value.js';
 import { findLiveEntries } from './stream-details.js';
 
 /** Every type keeps its elements in this section. */
@@ -11,7 +11,7 @@ export const ELEMENTS = 1;
 export function findCountedRange({
   type,
   details,
-}: Pick<CollectionHead, 'type' | 'details'>): KeyRange & { readonly to: Buffer } {
+}: Pick<CollectionMetadata, 'type' | 'details'>): KeyRange & { readonly to: Buffer } {
   if (type !== 'stream') return { from: Buffer.of(ELEMENTS), to: Buffer.of(ELEMENTS + 1) };
   const { from, to } = findLiveEntries(details);
   return { from: Buffer.concat([Buffer.of(ELEMENTS), from]), to: Buffer.concat([Buffer.of(ELEMENTS), to]) };

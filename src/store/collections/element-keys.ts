@@ -18,7 +18,7 @@
  * clusters the elements on disk (`base/key-places.ts`).
  */
 import { CLUSTERED_ID } from '../../base/key-places.js';
-import { type KeyRange, rangeOf } from '../../base/key-range.js';
+import { type KeyRange, toKeyRange } from '../../base/key-range.js';
 import { copyBytes, sliceBytes } from '../../base/short-bytes.js';
 
 /** 10 bytes. */
@@ -29,8 +29,8 @@ const ID_AT = 2;
 export const SECTION_AT = ID_AT + ID_BYTES;
 export const NAME_AT = SECTION_AT + 1;
 
-const FOR_ALL = 0;
-const LEFT_OVER: CollectionId = Buffer.alloc(ID_BYTES);
+const COMMON_SECTION = 0;
+const REMOVAL_MARKER_ID: CollectionId = Buffer.alloc(ID_BYTES);
 
 /** The 24 bits of a number, divided among the slots. */
 const NUMBERS_PER_SLOT = 1024;
@@ -54,11 +54,11 @@ export function toClusteredId(id: CollectionId): CollectionId {
   return clustered;
 }
 
-const OF_PIECES = 0x80;
+const CHUNKS_FLAG = 0x80;
 
 /** Returns the id with the flag that marks the chunks of a large string. */
-export function asIdOfPieces(id: CollectionId): CollectionId {
-  return Buffer.concat([Buffer.from([id[0]! | OF_PIECES]), id.subarray(1)]);
+export function toChunksId(id: CollectionId): CollectionId {
+  return Buffer.concat([Buffer.from([id[0]! | CHUNKS_FLAG]), id.subarray(1)]);
 }
 
 const RESTORED = 0x40;
@@ -69,8 +69,8 @@ export function toRestoredId(random: Buffer): CollectionId {
 }
 
 /** Returns whether this is the key of a chunk of a large string, or of the removal marker for such chunks. */
-export function concernsPieces(elementKey: Buffer): boolean {
-  return (elementKey[isLeftOverKey(elementKey) ? NAME_AT : ID_AT] ?? 0) >= OF_PIECES;
+export function isChunkKey(elementKey: Buffer): boolean {
+  return (elementKey[isRemovalMarkerKey(elementKey) ? NAME_AT : ID_AT] ?? 0) >= CHUNKS_FLAG;
 }
 
 /** Returns `length` bytes that begin with a slot and an id. The caller fills the rest. */
@@ -94,32 +94,37 @@ export function sectionPrefix(slot: number, id: CollectionId, section: number): 
 }
 
 export function ownerKey(slot: number, id: CollectionId): Buffer {
-  return sectionPrefix(slot, id, FOR_ALL);
+  return sectionPrefix(slot, id, COMMON_SECTION);
 }
 
 /** Returns the key of a removal marker. `from` is the prefix of a collection, or the first key of a range. */
-export function leftOverKey(from: Buffer): Buffer {
-  return Buffer.concat([from.subarray(0, ID_AT), LEFT_OVER, Buffer.of(FOR_ALL), from.subarray(ID_AT)]);
+export function removalMarkerKey(from: Buffer): Buffer {
+  return Buffer.concat([
+    from.subarray(0, ID_AT),
+    REMOVAL_MARKER_ID,
+    Buffer.of(COMMON_SECTION),
+    from.subarray(ID_AT),
+  ]);
 }
 
-export function collectionOf(elementKey: Buffer): CollectionId {
+export function getCollectionId(elementKey: Buffer): CollectionId {
   return elementKey.subarray(ID_AT, SECTION_AT);
 }
 
-export function isLeftOverKey(elementKey: Buffer): boolean {
+export function isRemovalMarkerKey(elementKey: Buffer): boolean {
   for (let at = ID_AT; at < SECTION_AT; at++) if (elementKey[at] !== 0) return false;
   return true;
 }
 
 /** Returns the value of a removal marker for a range that ends before the key `to`. */
-export function leftOverEnd(to: Buffer): Buffer {
+export function encodeRemovalEnd(to: Buffer): Buffer {
   return to.subarray(SECTION_AT);
 }
 
 /** Returns the key range that a removal marker covers, or undefined if the record is an element. */
-export function leftOverIn(elementKey: Buffer, value: Buffer): KeyRange | undefined {
-  if (!isLeftOverKey(elementKey)) return undefined;
+export function decodeRemovalMarker(elementKey: Buffer, value: Buffer): KeyRange | undefined {
+  if (!isRemovalMarkerKey(elementKey)) return undefined;
   const from = Buffer.concat([elementKey.subarray(0, ID_AT), elementKey.subarray(NAME_AT)]);
-  if (value.length === 0) return rangeOf({ prefix: from });
+  if (value.length === 0) return toKeyRange({ prefix: from });
   return { from, to: Buffer.concat([from.subarray(0, SECTION_AT), value]) };
 }

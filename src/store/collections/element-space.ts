@@ -14,31 +14,31 @@
 
 import { invariant } from '../../base/errors.js';
 import { slotPrefix } from '../../base/key-places.js';
-import { type KeyRange, rangeOf } from '../../base/key-range.js';
-import { firstTokenOfSlot, slotOfToken } from '../../base/slots.js';
+import { type KeyRange, toKeyRange } from '../../base/key-range.js';
+import { keyHashToSlot, slotToFirstKeyHash } from '../../base/slots.js';
 import type { EngineRecord } from '../../engine/record.js';
 import type { KeyRanks, OrderVisitor } from '../../engine/types.js';
 import { quoinExpire } from '../commands/quoin-expire.js';
 import { BucketKeySpace, type ElementKeySpace, type KeySpaceParts } from '../key-space.js';
 import { JoinedStrings } from '../pieces/joined-strings.js';
-import { PiecedString } from '../pieces/pieced-string.js';
+import { ChunkedString } from '../pieces/pieced-string.js';
 import type { Effect } from '../trial/effects.js';
 import type { BucketDescription, MovedRecord } from '../types.js';
 import {
   type CollectionId,
-  collectionOf,
   collectionPrefix,
-  isLeftOverKey,
-  leftOverEnd,
-  leftOverIn,
-  leftOverKey,
+  decodeRemovalMarker,
+  encodeRemovalEnd,
+  getCollectionId,
+  isRemovalMarkerKey,
   newCollectionId,
   ownerKey,
+  removalMarkerKey,
   toClusteredId,
 } from './element-keys.js';
 import { Garbage, SLICE } from './garbage.js';
 import { ListIndex } from './list-index.js';
-import { headIn, piecesIn, storedHead } from './stored-value.js';
+import { decodeChunksMetadata, decodeMetadata, encodeMetadata } from './stored-value.js';
 
 /** From this level on the elements of a new collection are clustered. */
 const CLUSTERED_LEVEL = 2;
@@ -47,14 +47,14 @@ const FEW = 16;
 /** A discarded range of up to this many elements is deleted immediately. */
 const FEW_OF_RANGE = 256;
 /** The number of remembered removal markers that one `findExpired` call reports, besides the expired keys that it finds. */
-const LEFT_OVERS_AT_ONCE = 8;
+const MARKERS_PER_CALL = 8;
 /** The maximum number of removal markers that a replica remembers. Others are found like expired keys. */
-const MOST_LEFT_OVERS = 10_000;
+const MAX_REMEMBERED_MARKERS = 10_000;
 
 export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
   readonly #owner: BucketKeySpace;
   /** The keys and versions of the removal markers that this replica has seen. */
-  readonly #leftOver = new Map<string, { readonly key: Buffer; readonly version: number }>();
+  readonly #removalMarkers = new Map<string, { readonly key: Buffer; readonly version: number }>();
   readonly garbage: Garbage;
   /** The number of collections that the current command has created. */
   #created = { version: 0, count: 0 };
@@ -81,17 +81,17 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
   // Single elements. Expired ones are returned too: the collection type decides how to handle them.
 
   read(key: Buffer): EngineRecord | undefined {
-    const record = this.engine.get(this.places.tokenOf(key), key);
+    const record = this.engine.get(this.keyMapping.computeKeyHash(key), key);
     this.undo?.spend(key.length + (record?.value.length ?? 0));
     return record;
   }
 
   has(key: Buffer): boolean {
-    const token = this.places.tokenOf(key);
+    const keyHash = this.keyMapping.computeKeyHash(key);
     const { damage } = this.engine;
-    if (damage.size > 0) damage.check(token, key);
+    if (damage.size > 0) damage.check(keyHash, key);
     this.undo?.spend(key.length);
-    return this.engine.versionOf(token, key) !== 0;
+    return this.engine.getVersion(keyHash, key) !== 0;
   }
 
   write(key: Buffer, value: Buffer, expiresAtMs: number): void {
@@ -103,21 +103,21 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
   }
 
   override install(key: Buffer, value: Buffer, version: number, expiresAtMs: number): void {
-    if (expiresAtMs !== 0 && isLeftOverKey(key)) this.garbage.invalidateMarker(key);
+    if (expiresAtMs !== 0 && isRemovalMarkerKey(key)) this.garbage.invalidateMarker(key);
     this.listIndex?.noteWrite(key);
     super.install(key, value, version, expiresAtMs);
   }
 
   override uninstall(key: Buffer): boolean {
-    if (isLeftOverKey(key)) this.garbage.invalidateMarker(key);
+    if (isRemovalMarkerKey(key)) this.garbage.invalidateMarker(key);
     return super.uninstall(key);
   }
 
   override applyEffect(effect: Effect): void {
     const { key, record } = effect;
     super.applyEffect(effect);
-    if (record !== undefined && isLeftOverKey(key) && this.isExpired(record))
-      this.#noteLeftOver(Buffer.from(key), this.version);
+    if (record !== undefined && isRemovalMarkerKey(key) && this.isExpired(record))
+      this.#rememberRemovalMarker(Buffer.from(key), this.version);
   }
 
   isExpiredAt(expiresAtMs: number): boolean {
@@ -129,9 +129,9 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
   // Key order
 
   /** Throws `RecordDamaged` when elements of the slot may be missing. */
-  #ranksIn(slot: number): KeyRanks {
+  #getRanks(slot: number): KeyRanks {
     const { damage, keyOrder } = this.engine;
-    damage.requireWhole(firstTokenOfSlot(slot), firstTokenOfSlot(slot + 1));
+    damage.requireIntact(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
     invariant(keyOrder?.ranks !== undefined, 'the elements of collections are not in order');
     return keyOrder.ranks;
   }
@@ -141,12 +141,12 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
     return keyOrder?.batch === undefined ? work() : keyOrder.batch(work);
   }
 
-  rankOf(key: Buffer): number {
-    return this.#ranksIn(this.places.slotOf(key)).rankOf(key);
+  findRank(key: Buffer): number {
+    return this.#getRanks(this.keyMapping.computeSlot(key)).findRank(key);
   }
 
   keyAt(slot: number, rank: number): Buffer | undefined {
-    return this.#ranksIn(slot).keyAt(rank);
+    return this.#getRanks(slot).keyAt(rank);
   }
 
   walkKeys(
@@ -156,7 +156,7 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
     isReverse: boolean,
     visitor: OrderVisitor,
   ): void {
-    this.#ranksIn(slot).walk({ from, to }, isReverse, (key) => {
+    this.#getRanks(slot).walk({ from, to }, isReverse, (key) => {
       this.undo?.spend(key.length);
       return visitor(key);
     });
@@ -171,62 +171,63 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
   // Removed collections
 
   /** Returns up to `limit` keys of a range. */
-  #keysIn(slot: number, { from, to }: KeyRange, limit: number): Buffer[] {
+  #listKeys(slot: number, { from, to }: KeyRange, limit: number): Buffer[] {
     const keys: Buffer[] = [];
     this.walkKeys(slot, from, to, false, (key) => keys.push(key) < limit);
     return keys;
   }
 
   /** Removes the elements or chunks of a stored value that is about to be removed from the owner bucket. */
-  leave(slot: number, stored: Buffer): void {
-    const pieces = piecesIn(stored);
-    if (pieces !== undefined) new PiecedString(this, slot, pieces).erase();
-    const head = headIn(stored);
-    if (head?.id === undefined) return;
-    const prefix = collectionPrefix(slot, head.id);
-    const keys = this.#keysIn(slot, rangeOf({ prefix }), FEW + 1);
-    if (keys.length > FEW) this.#leaveOver(prefix, Buffer.alloc(0));
+  removeElements(slot: number, stored: Buffer): void {
+    const chunks = decodeChunksMetadata(stored);
+    if (chunks !== undefined) new ChunkedString(this, slot, chunks).erase();
+    const metadata = decodeMetadata(stored);
+    if (metadata?.id === undefined) return;
+    const prefix = collectionPrefix(slot, metadata.id);
+    const keys = this.#listKeys(slot, toKeyRange({ prefix }), FEW + 1);
+    if (keys.length > FEW) this.#writeRemovalMarker(prefix, Buffer.alloc(0));
     else for (const key of keys) this.erase(key);
   }
 
   discardRange(slot: number, from: Buffer, to: Buffer, count: number): void {
-    if (count > FEW_OF_RANGE) this.#leaveOver(from, leftOverEnd(to));
-    else for (const key of this.#keysIn(slot, { from, to }, count)) this.erase(key);
+    if (count > FEW_OF_RANGE) this.#writeRemovalMarker(from, encodeRemovalEnd(to));
+    else for (const key of this.#listKeys(slot, { from, to }, count)) this.erase(key);
   }
 
   discardedRanges(slot: number, id: CollectionId): KeyRange[] {
-    const notes = rangeOf({ prefix: leftOverKey(collectionPrefix(slot, id)) });
-    return this.#keysIn(slot, notes, Number.POSITIVE_INFINITY).map(
-      (note) => leftOverIn(note, this.read(note)!.value)!,
+    const notes = toKeyRange({ prefix: removalMarkerKey(collectionPrefix(slot, id)) });
+    return this.#listKeys(slot, notes, Number.POSITIVE_INFINITY).map(
+      (note) => decodeRemovalMarker(note, this.read(note)!.value)!,
     );
   }
 
   /** Writes a removal marker. An empty `end` covers all keys that begin with `from`. */
-  #leaveOver(from: Buffer, end: Buffer): void {
-    const key = leftOverKey(from);
+  #writeRemovalMarker(from: Buffer, end: Buffer): void {
+    const key = removalMarkerKey(from);
     this.write(key, end, Math.max(1, this.nowMs));
-    this.#noteLeftOver(key, this.version);
+    this.#rememberRemovalMarker(key, this.version);
   }
 
-  #noteLeftOver(key: Buffer, version: number): void {
-    if (this.#leftOver.size < MOST_LEFT_OVERS) this.#leftOver.set(key.toString('latin1'), { key, version });
+  #rememberRemovalMarker(key: Buffer, version: number): void {
+    if (this.#removalMarkers.size < MAX_REMEMBERED_MARKERS)
+      this.#removalMarkers.set(key.toString('latin1'), { key, version });
   }
 
   /** Deletes the next batch of elements under a removal marker, or an element that has expired. */
   override removeExpired(key: Buffer, version: number): boolean {
-    const token = this.places.tokenOf(key);
-    const slot = slotOfToken(token);
-    this.#leftOver.delete(key.toString('latin1'));
+    const keyHash = this.keyMapping.computeKeyHash(key);
+    const slot = keyHashToSlot(keyHash);
+    this.#removalMarkers.delete(key.toString('latin1'));
     if (!this.mayWrite(slot)) return false;
-    const record = this.engine.get(token, key);
+    const record = this.engine.get(keyHash, key);
     if (record === undefined || record.version !== version || !this.isExpired(record)) return false;
-    const range = leftOverIn(key, record.value);
+    const range = decodeRemovalMarker(key, record.value);
     if (range === undefined) return this.#expire(slot, key);
-    const keys = this.#keysIn(slot, range, SLICE);
+    const keys = this.#listKeys(slot, range, SLICE);
     for (const each of keys) this.erase(each);
     this.garbage.invalidateMarker(key);
     if (keys.length < SLICE) return this.erase(key);
-    this.#noteLeftOver(Buffer.from(key), version);
+    this.#rememberRemovalMarker(Buffer.from(key), version);
     return false;
   }
 
@@ -235,15 +236,15 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
     this.#owner.prepare(this.version, this.nowMs, this.nowMs, false);
     this.#owner.commandId = quoinExpire.id;
     this.erase(key);
-    const id = collectionOf(key);
+    const id = getCollectionId(key);
     const ownersKey = this.read(ownerKey(slot, id))?.value;
     const record = ownersKey === undefined ? undefined : this.#owner.find(ownersKey);
     if (ownersKey === undefined || record === undefined) return true;
-    const head = headIn(record.value);
-    if (head?.id === undefined || !head.id.equals(id) || head.count === 0) return true;
-    const count = head.count - 1;
+    const metadata = decodeMetadata(record.value);
+    if (metadata?.id === undefined || !metadata.id.equals(id) || metadata.count === 0) return true;
+    const count = metadata.count - 1;
     if (count === 0) this.#owner.remove(ownersKey);
-    else this.#owner.putStored(ownersKey, storedHead({ ...head, count }), record.expiresAtMs);
+    else this.#owner.putStored(ownersKey, encodeMetadata({ ...metadata, count }), record.expiresAtMs);
     return true;
   }
 
@@ -257,47 +258,51 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
     return Math.max(0, this.#engineBytes - this.garbage.sizeBytes);
   }
 
-  bytesUnder(stored: Buffer): number {
+  estimateElementBytes(stored: Buffer): number {
     const bytesPerElement = this.#engineBytes / Math.max(1, this.engine.keyCount());
-    const head = headIn(stored);
-    return piecesIn(stored)?.length ?? (head?.id === undefined ? 0 : bytesPerElement * head.count);
+    const metadata = decodeMetadata(stored);
+    return (
+      decodeChunksMetadata(stored)?.length ??
+      (metadata?.id === undefined ? 0 : bytesPerElement * metadata.count)
+    );
   }
 
   override findExpired(
-    fromToken: number,
-    toToken: number,
+    fromKeyHash: number,
+    toKeyHash: number,
     maxKeys: number,
     nowMs: number,
     found: (bucketId: number, key: Buffer, version: number) => void,
   ): number {
-    let left = LEFT_OVERS_AT_ONCE;
-    for (const { key, version } of this.#leftOver.values()) {
+    let left = MARKERS_PER_CALL;
+    for (const { key, version } of this.#removalMarkers.values()) {
       if (left-- === 0) break;
       found(this.bucket.id, key, version);
     }
-    return super.findExpired(fromToken, toToken, maxKeys, nowMs, found);
+    return super.findExpired(fromKeyHash, toKeyHash, maxKeys, nowMs, found);
   }
 
-  override clearRange(fromToken: number, toToken: number): void {
-    super.clearRange(fromToken, toToken);
-    this.#invalidateRange(fromToken, toToken);
+  override clearRange(fromKeyHash: number, toKeyHash: number): void {
+    super.clearRange(fromKeyHash, toKeyHash);
+    this.#invalidateRange(fromKeyHash, toKeyHash);
   }
 
-  override replaceRange(fromToken: number, toToken: number, records: readonly MovedRecord[]): void {
-    super.replaceRange(fromToken, toToken, records);
-    this.#invalidateRange(fromToken, toToken);
+  override replaceRange(fromKeyHash: number, toKeyHash: number, records: readonly MovedRecord[]): void {
+    super.replaceRange(fromKeyHash, toKeyHash, records);
+    this.#invalidateRange(fromKeyHash, toKeyHash);
   }
 
-  #invalidateRange(fromToken: number, toToken: number): void {
-    for (let slot = slotOfToken(fromToken); slot <= slotOfToken(toToken - 1); slot++)
+  #invalidateRange(fromKeyHash: number, toKeyHash: number): void {
+    for (let slot = keyHashToSlot(fromKeyHash); slot <= keyHashToSlot(toKeyHash - 1); slot++)
       this.garbage.invalidateSlot(slot);
   }
 
   override clearSlot(slot: number): void {
     super.clearSlot(slot);
     this.garbage.invalidateSlot(slot);
-    if (this.#leftOver.size === 0) return;
+    if (this.#removalMarkers.size === 0) return;
     const prefix = slotPrefix(slot).toString('latin1');
-    for (const name of this.#leftOver.keys()) if (name.startsWith(prefix)) this.#leftOver.delete(name);
+    for (const name of this.#removalMarkers.keys())
+      if (name.startsWith(prefix)) this.#removalMarkers.delete(name);
   }
 }

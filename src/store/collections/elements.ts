@@ -25,7 +25,7 @@ export interface Elements {
    */
   discardRange(slot: number, from: Buffer, to: Buffer, count: number): void;
   /** Removes all elements of the collection with this stored metadata. If there are many, they are deleted later, in batches. */
-  leave(slot: number, stored: Buffer): void;
+  removeElements(slot: number, stored: Buffer): void;
   /** Returns the ranges of a collection that were passed to `discardRange` and are not deleted yet, sorted by their start. */
   discardedRanges(slot: number, id: CollectionId): KeyRange[];
   /** Returns whether an element with this expiry has expired. Expired elements stay stored until they are erased. */
@@ -33,7 +33,7 @@ export interface Elements {
   /** Runs work that writes many new elements. It has the same result as without a batch, and is faster. */
   batch<Result>(work: () => Result): Result;
   /** Number of keys before this one. */
-  rankOf(key: Buffer): number;
+  findRank(key: Buffer): number;
   keyAt(slot: number, rank: number): Buffer | undefined;
   walkKeys(
     slot: number,

@@ -24,12 +24,12 @@ export type EncodingLimits = Readonly<typeof DEFAULT_LIMITS>;
 const NAMES = Object.keys(DEFAULT_LIMITS) as (keyof EncodingLimits)[];
 
 /** Encodes the limits as a command argument: comma-separated numbers in the order of `DEFAULT_LIMITS`. */
-export function limitsWord(limits: EncodingLimits): Buffer {
+export function encodeLimits(limits: EncodingLimits): Buffer {
   return Buffer.from(NAMES.map((name) => limits[name]).join(), 'latin1');
 }
 
-export function limitsIn(word: Buffer | undefined): EncodingLimits {
-  if (word === undefined) return DEFAULT_LIMITS;
-  const numbers = word.toString('latin1').split(',');
+export function decodeLimits(arg: Buffer | undefined): EncodingLimits {
+  if (arg === undefined) return DEFAULT_LIMITS;
+  const numbers = arg.toString('latin1').split(',');
   return { ...DEFAULT_LIMITS, ...Object.fromEntries(NAMES.map((name, n) => [name, Number(numbers[n])])) };
 }

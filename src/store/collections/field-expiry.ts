@@ -6,10 +6,10 @@
  * The reply has a number for each field, which is -2 if the field does not exist.
  */
 import { HIGHEST_LEVEL } from '../../base/levels.js';
-import { isWord, parseInteger } from '../arguments.js';
+import { isKeyword, parseInteger } from '../arguments.js';
 import type { CommandDefinition, ExecutionContext } from '../command.js';
-import { areMet, type Conditions } from '../expire.js';
-import { type ExpiryClock, type ExpiryUnit, expiryFrom } from '../expiry.js';
+import { areConditionsMet, type ExpiryConditions } from '../expire.js';
+import { type ExpiryClock, type ExpiryUnit, parseExpiryTime } from '../expiry.js';
 import { noteEvents } from '../noted-events.js';
 import { ErrorReply, type Reply } from '../reply.js';
 import { Hash } from './hash.js';
@@ -39,13 +39,13 @@ export function parseFields(
   at: number,
   wrongCount = NO_COUNT,
 ): readonly Buffer[] | ErrorReply {
-  if (args[at] === undefined || !isWord(args[at], 'FIELDS')) return NO_FIELDS;
+  if (args[at] === undefined || !isKeyword(args[at], 'FIELDS')) return NO_FIELDS;
   const count = args[at + 1] === undefined ? undefined : parseInteger(args[at + 1]!);
   if (count === undefined || count < 1) return wrongCount;
   return args.length - at - 2 === count ? args.slice(at + 2) : OTHER_COUNT;
 }
 
-const CONDITIONS: readonly (readonly [string, keyof Conditions])[] = [
+const CONDITIONS: readonly (readonly [string, keyof ExpiryConditions])[] = [
   ['NX', 'withoutExpiry'],
   ['XX', 'withExpiry'],
   ['GT', 'later'],
@@ -54,7 +54,7 @@ const CONDITIONS: readonly (readonly [string, keyof Conditions])[] = [
 
 interface Expiry {
   readonly atMs: number;
-  readonly conditions: Conditions;
+  readonly conditions: ExpiryConditions;
   readonly fields: readonly Buffer[];
 }
 
@@ -65,7 +65,9 @@ export function parseFieldExpiry(
   commandName: string,
 ): number | ErrorReply {
   const time = parseInteger(argument);
-  return time !== undefined && time < 0 ? NEGATIVE : expiryFrom(argument, unit, clock, false, commandName);
+  return time !== undefined && time < 0
+    ? NEGATIVE
+    : parseExpiryTime(argument, unit, clock, false, commandName);
 }
 
 function parseExpiry(
@@ -74,7 +76,7 @@ function parseExpiry(
   clock: ExpiryClock,
   commandName: string,
 ): Expiry | ErrorReply {
-  const wanted = CONDITIONS.find(([word]) => args[2] !== undefined && isWord(args[2], word));
+  const wanted = CONDITIONS.find(([keyword]) => args[2] !== undefined && isKeyword(args[2], keyword));
   const conditions = { withoutExpiry: false, withExpiry: false, later: false, earlier: false };
   if (wanted !== undefined) conditions[wanted[1]] = true;
   const fields = parseFields(args, wanted === undefined ? 2 : 3);
@@ -91,7 +93,7 @@ function expireFields(context: ExecutionContext, key: Buffer, expiry: Expiry): R
   const replies = fields.map((field) => {
     const record = hash.get(field);
     if (record === undefined) return NO_FIELD;
-    if (!areMet(conditions, record.expiresAtMs, atMs)) return UNCHANGED;
+    if (!areConditionsMet(conditions, record.expiresAtMs, atMs)) return UNCHANGED;
     if (atMs <= nowMs) {
       hash.remove(field);
       return REMOVED;
@@ -131,7 +133,7 @@ export function fieldTimeCommand(
   shown: (expiresAtMs: number, nowMs: number) => number,
 ): Required<Pick<CommandDefinition, 'validate' | 'execute'>> {
   return {
-    validate: checkFields,
+    validate: checkFieldList,
     execute({ keyspace, nowMs }, args) {
       const fields = parseFields(args, 1);
       if (fields instanceof ErrorReply) return fields;
@@ -145,7 +147,7 @@ export function fieldTimeCommand(
   };
 }
 
-export function checkFields(args: readonly Buffer[]): ErrorReply | undefined {
+export function checkFieldList(args: readonly Buffer[]): ErrorReply | undefined {
   const fields = parseFields(args, 1);
   return fields instanceof ErrorReply ? fields : undefined;
 }

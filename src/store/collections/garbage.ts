@@ -6,14 +6,14 @@
  * or a restart cannot leave them wrong. Changes only invalidate entries, which costs buckets without a memory bound almost nothing.
  */
 
-import { elementsIdOf, placesOf, slotPrefix } from '../../base/key-places.js';
-import { type KeyRange, rangeOf } from '../../base/key-range.js';
+import { getKeyMapping, slotPrefix, toElementsBucketId } from '../../base/key-places.js';
+import { type KeyRange, toKeyRange } from '../../base/key-range.js';
 import { SLOT_COUNT } from '../../base/slots.js';
-import { wholeRecord } from '../../engine/damage.js';
+import { getIntactRecord } from '../../engine/damage.js';
 import type { EngineRecord } from '../../engine/record.js';
 import type { Engine, KeyRanks } from '../../engine/types.js';
 import type { GarbageSlice } from '../retention.js';
-import { concernsPieces, ID_BYTES, leftOverIn, leftOverKey, NAME_AT } from './element-keys.js';
+import { decodeRemovalMarker, ID_BYTES, isChunkKey, NAME_AT, removalMarkerKey } from './element-keys.js';
 
 /** The number of elements that one log command deletes: a few milliseconds of work. */
 export const SLICE = 1000;
@@ -25,7 +25,7 @@ const INDEX_BYTES = 8;
 const MAX_STALE = 10_000;
 /** The length of the prefix of a marker's key that identifies its collection. */
 const COLLECTION_BYTES = NAME_AT + ID_BYTES;
-const PLACES = placesOf({ id: elementsIdOf(0) });
+const ELEMENT_KEY_MAPPING = getKeyMapping({ id: toElementsBucketId(0) });
 
 interface Marker {
   readonly key: Buffer;
@@ -93,7 +93,7 @@ export class Garbage {
       for (const slot of this.#staleSlots) this.#readSlot(slot);
       for (const name of this.#staleCollections) {
         const prefix = Buffer.from(name, 'latin1');
-        this.#forget(PLACES.slotOf(prefix), name);
+        this.#forget(ELEMENT_KEY_MAPPING.computeSlot(prefix), name);
         this.#readMarkers(prefix);
       }
     }
@@ -104,7 +104,7 @@ export class Garbage {
 
   #readSlot(slot: number): void {
     for (const name of this.#markers.get(slot)?.keys() ?? []) this.#forget(slot, name);
-    if (this.#engine.keyCountInSlot(slot) > 0) this.#readMarkers(leftOverKey(slotPrefix(slot)));
+    if (this.#engine.keyCountInSlot(slot) > 0) this.#readMarkers(removalMarkerKey(slotPrefix(slot)));
   }
 
   #forget(slot: number, name: string): void {
@@ -120,18 +120,18 @@ export class Garbage {
     const ranks = this.#engine.keyOrder?.ranks;
     if (ranks === undefined) return;
     const keys: Buffer[] = [];
-    ranks.walk(rangeOf({ prefix }), false, (key) => keys.push(key) > 0);
+    ranks.walk(toKeyRange({ prefix }), false, (key) => keys.push(key) > 0);
     for (const key of keys) {
       // The marker of a large string is not garbage: it belongs to an upload that may still be assigned to a key.
-      const record = concernsPieces(key) ? undefined : this.#read(key);
+      const record = isChunkKey(key) ? undefined : this.#read(key);
       if (record === undefined) continue;
-      const slot = PLACES.slotOf(key);
+      const slot = ELEMENT_KEY_MAPPING.computeSlot(key);
       const name = key.toString('latin1', 0, COLLECTION_BYTES);
       const collections = this.#markers.get(slot) ?? new Map<string, Marker[]>();
       const markers = collections.get(name) ?? [];
       // The marker of a whole collection sorts first, and covers those of its ranges.
       if (markers[0]?.key.length === COLLECTION_BYTES) continue;
-      const measured = this.#measure(ranks, leftOverIn(key, record.value)!);
+      const measured = this.#measure(ranks, decodeRemovalMarker(key, record.value)!);
       markers.push({ key, version: record.version, ...measured });
       this.#markers.set(slot, collections.set(name, markers));
       this.#sizeBytes += measured.count * measured.elementBytes;
@@ -140,8 +140,8 @@ export class Garbage {
 
   #measure(ranks: KeyRanks, { from, to }: KeyRange): Pick<Marker, 'count' | 'elementBytes'> {
     const engine = this.#engine;
-    const first = ranks.rankOf(from);
-    const count = (to === undefined ? engine.keyCount() : ranks.rankOf(to)) - first;
+    const first = ranks.findRank(from);
+    const count = (to === undefined ? engine.keyCount() : ranks.findRank(to)) - first;
     if (count <= 0 || engine.access === undefined) return { count: 0, elementBytes: 0 };
     const sizes = Array.from({ length: SAMPLES }, (_, sample) => {
       const key = ranks.keyAt(first + Math.floor(((sample + 0.5) * count) / SAMPLES));
@@ -153,6 +153,6 @@ export class Garbage {
   }
 
   #read(key: Buffer): EngineRecord | undefined {
-    return wholeRecord(this.#engine, PLACES.tokenOf(key), key);
+    return getIntactRecord(this.#engine, ELEMENT_KEY_MAPPING.computeKeyHash(key), key);
   }
 }

@@ -8,8 +8,8 @@
 
 import type { EngineRecord } from '../../engine/record.js';
 import type { KeySpace } from '../key-space-contract.js';
-import { type Collection, findCollection, openCollection } from './collection.js';
-import { memberIn, memberName } from './members.js';
+import { type Collection, findCollection, openOrCreateCollection } from './collection.js';
+import { decodeMember, memberName } from './members.js';
 import type { Section } from './section.js';
 
 const FIELDS = 1;
@@ -27,7 +27,7 @@ export class Hash {
 
   /** Returns the existing hash, or a new one. */
   static open(keyspace: KeySpace, key: Buffer): Hash {
-    return new Hash(openCollection(keyspace, key, 'hash'));
+    return new Hash(openOrCreateCollection(keyspace, key, 'hash'));
   }
 
   private constructor(collection: Collection) {
@@ -82,7 +82,7 @@ export class Hash {
   *entries(): Generator<[field: Buffer, record: EngineRecord]> {
     for (const name of this.fields.names()) {
       const record = this.fields.get(name);
-      if (record !== undefined && this.#isLive(record)) yield [memberIn(name), record];
+      if (record !== undefined && this.#isLive(record)) yield [decodeMember(name), record];
     }
   }
 
@@ -90,7 +90,7 @@ export class Hash {
   names(): Buffer[] {
     return this.#mayExpire
       ? Array.from(this.entries(), ([field]) => field)
-      : this.fields.names().map(memberIn);
+      : this.fields.names().map(decodeMember);
   }
 
   /** Runs work that adds up to `count` fields. */

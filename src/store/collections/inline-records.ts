@@ -68,10 +68,10 @@ export class InlineRecords {
     return this.#bytes;
   }
 
-  #indexOf(key: Buffer): number {
+  #findIndex(key: Buffer): number {
     const starts = this.#starts;
     if (this.#type !== 'hash') {
-      const rank = this.rankOf(key);
+      const rank = this.findRank(key);
       return rank < starts.length && compareKey(this.#bytes, starts[rank]!, key) === 0 ? rank : -1;
     }
     for (let index = 0; index < starts.length; index++)
@@ -85,22 +85,22 @@ export class InlineRecords {
 
   /** The record has no version of its own, and never expires. */
   read(key: Buffer): EngineRecord | undefined {
-    const index = this.#indexOf(key);
+    const index = this.#findIndex(key);
     return index < 0
       ? undefined
       : { value: this.#readValue(this.#starts[index]!), version: 0, expiresAtMs: 0 };
   }
 
   has(key: Buffer): boolean {
-    return this.#indexOf(key) >= 0;
+    return this.#findIndex(key) >= 0;
   }
 
   /** Returns false, and changes nothing, if the records would exceed their limit. */
   tryWrite(key: Buffer, value: Buffer): boolean {
     const starts = this.#starts;
-    const found = this.#indexOf(key);
+    const found = this.#findIndex(key);
     let index = found;
-    if (found < 0) index = this.#type === 'hash' ? starts.length : this.rankOf(key);
+    if (found < 0) index = this.#type === 'hash' ? starts.length : this.findRank(key);
     const start = starts[index] ?? this.#bytes.length;
     const end = found < 0 ? start : (starts[index + 1] ?? this.#bytes.length);
     const recordBytes = varintBytes(key.length) + key.length + varintBytes(value.length) + value.length;
@@ -114,7 +114,7 @@ export class InlineRecords {
 
   /** Returns whether the record existed. */
   erase(key: Buffer): boolean {
-    const index = this.#indexOf(key);
+    const index = this.#findIndex(key);
     if (index < 0) return false;
     this.#resize(index, this.#starts[index + 1] ?? this.#bytes.length, 0);
     this.#starts.splice(index, 1);
@@ -134,7 +134,7 @@ export class InlineRecords {
   }
 
   /** Returns the number of smaller keys. */
-  rankOf(key: Buffer): number {
+  findRank(key: Buffer): number {
     const starts = this.#starts;
     if (this.#type === 'hash') return starts.filter((at) => compareKey(this.#bytes, at, key) < 0).length;
     let low = 0;
@@ -148,7 +148,7 @@ export class InlineRecords {
 
   /** Returns the number of records in a section. */
   countSection(section: number): number {
-    return this.rankOf(Buffer.of(section + 1)) - this.rankOf(Buffer.of(section));
+    return this.findRank(Buffer.of(section + 1)) - this.findRank(Buffer.of(section));
   }
 
   keyAt(_slot: number, rank: number): Buffer | undefined {

@@ -9,7 +9,7 @@
 import { invariant } from '../../base/errors.js';
 import { FIRST_LEVEL } from '../../base/levels.js';
 import type { KeySpace } from '../key-space-contract.js';
-import { type Collection, findCollection, openCollection } from './collection.js';
+import { type Collection, findCollection, openOrCreateCollection } from './collection.js';
 import { collectionPrefix } from './element-keys.js';
 import type { Section } from './section.js';
 
@@ -22,12 +22,12 @@ const POSITION_BYTES = 8;
 export type ListEnd = 'left' | 'right';
 
 /** An element with the name of its record, which encodes its position. */
-export interface PlacedElement {
+export interface ListElement {
   readonly value: Buffer;
   readonly name: Buffer;
 }
 
-function nameOf(position: number): Buffer {
+function encodePosition(position: number): Buffer {
   invariant(position > 0 && position < 2 * MIDDLE, 'a list has no positions left');
   const name = Buffer.allocUnsafe(POSITION_BYTES);
   name.writeUInt32BE(Math.floor(position / 2 ** 32));
@@ -35,7 +35,7 @@ function nameOf(position: number): Buffer {
   return name;
 }
 
-function positionOf(name: Buffer): number {
+function decodePosition(name: Buffer): number {
   return name.readUInt32BE() * 2 ** 32 + name.readUInt32BE(4);
 }
 
@@ -51,7 +51,7 @@ export class List {
 
   /** Returns the existing list, or a new one. */
   static open(keyspace: KeySpace, key: Buffer): List {
-    return new List(openCollection(keyspace, key, 'list'));
+    return new List(openOrCreateCollection(keyspace, key, 'list'));
   }
 
   private constructor(collection: Collection) {
@@ -64,7 +64,7 @@ export class List {
   }
 
   /** Converts an index, which counts from the right if it is negative, to an index from the left. */
-  rankOf(index: number): number {
+  toRank(index: number): number {
     return index < 0 ? this.length + index : index;
   }
 
@@ -75,7 +75,7 @@ export class List {
   pushAll(end: ListEnd, values: readonly Buffer[]): void {
     const outermost = this.#outermost(end);
     const step = end === 'left' ? -SPACING : SPACING;
-    const first = outermost === undefined ? MIDDLE : positionOf(outermost) + step;
+    const first = outermost === undefined ? MIDDLE : decodePosition(outermost) + step;
     this.#collection.addMany(values.length, () => {
       for (const [index, value] of values.entries()) {
         this.#put(first + index * step, value);
@@ -101,17 +101,17 @@ export class List {
     }
     const names = this.#elements.names(Math.min(count, this.length), { isReverse: end === 'right' });
     return names.map((name) => {
-      const value = this.#valueOf(name);
+      const value = this.#readValue(name);
       this.removeAt(name);
       return value;
     });
   }
 
   /** Returns undefined if the index is out of range. */
-  at(index: number): PlacedElement | undefined {
-    const rank = this.rankOf(index);
+  at(index: number): ListElement | undefined {
+    const rank = this.toRank(index);
     const name = rank < 0 || rank >= this.length ? undefined : this.#elements.nameAt(rank);
-    return name && { name, value: this.#valueOf(name) };
+    return name && { name, value: this.#readValue(name) };
   }
 
   replaceAt(name: Buffer, value: Buffer): void {
@@ -155,7 +155,7 @@ export class List {
     const first = count > 0 && rank < this.length ? this.#elements.nameAt(rank) : undefined;
     return first === undefined
       ? []
-      : this.#elements.names(count, { from: first }).map((name) => this.#valueOf(name));
+      : this.#elements.names(count, { from: first }).map((name) => this.#readValue(name));
   }
 
   all(): Buffer[] {
@@ -163,8 +163,8 @@ export class List {
   }
 
   /** Visits the elements, from the left unless `isReverse`. The visitor returns false to stop, and must not change the list. */
-  walk(visitor: (element: PlacedElement) => boolean, isReverse = false): void {
-    this.#elements.walk((name) => visitor({ name, value: this.#valueOf(name) }), { isReverse });
+  walk(visitor: (element: ListElement) => boolean, isReverse = false): void {
+    this.#elements.walk((name) => visitor({ name, value: this.#readValue(name) }), { isReverse });
   }
 
   /** Keeps only the elements from rank `first` up to, but excluding, rank `end`. */
@@ -185,40 +185,42 @@ export class List {
   }
 
   /** Inserts an element before or after an existing one. */
-  insert(value: Buffer, { name }: PlacedElement, isBefore: boolean): void {
+  insert(value: Buffer, { name }: ListElement, isBefore: boolean): void {
     if (isBefore) this.#insertBefore(name, value);
     else {
-      const [next] = this.#elements.names(1, { from: nameOf(positionOf(name) + 1) });
+      const [next] = this.#elements.names(1, { from: encodePosition(decodePosition(name) + 1) });
       if (next === undefined) this.push('right', value);
       else this.#insertBefore(next, value);
     }
   }
 
   #insertBefore(name: Buffer, value: Buffer): void {
-    const position = positionOf(name);
+    const position = decodePosition(name);
     const [before] = this.#elements.names(1, { to: name, isReverse: true });
     if (before === undefined) {
       this.push('left', value);
       return;
     }
-    const room = Math.floor((position - positionOf(before)) / 2);
-    if (room === 0) this.#makeRoomAt(position);
-    this.#put(room === 0 ? position : position - room, value);
+    const gap = Math.floor((position - decodePosition(before)) / 2);
+    if (gap === 0) this.#openGapAt(position);
+    this.#put(gap === 0 ? position : position - gap, value);
     this.#collection.count++;
   }
 
   /** Frees a position by shifting the run of adjacent elements that starts there by one. */
-  #makeRoomAt(position: number): void {
+  #openGapAt(position: number): void {
     let end = position;
-    this.#elements.walk((name) => positionOf(name) === end && ++end > 0, { from: nameOf(position) });
-    while (--end >= position) this.#put(end + 1, this.#valueOf(nameOf(end)));
+    this.#elements.walk((name) => decodePosition(name) === end && ++end > 0, {
+      from: encodePosition(position),
+    });
+    while (--end >= position) this.#put(end + 1, this.#readValue(encodePosition(end)));
   }
 
   #put(position: number, value: Buffer): void {
-    this.#elements.put(nameOf(position), value);
+    this.#elements.put(encodePosition(position), value);
   }
 
-  #valueOf(name: Buffer): Buffer {
+  #readValue(name: Buffer): Buffer {
     const record = this.#elements.get(name);
     invariant(record !== undefined, 'the order of a list has an element that is not there');
     return record.value;

@@ -5,9 +5,9 @@
  */
 
 import type { KeySpace } from '../key-space-contract.js';
-import { type Collection, findCollection, openCollection, replaceCollection } from './collection.js';
-import { memberIn, memberName } from './members.js';
-import { type Dice, pickMembers, pickRanks } from './picks.js';
+import { type Collection, findCollection, openOrCreateCollection, replaceCollection } from './collection.js';
+import { decodeMember, memberName } from './members.js';
+import { pickMembers, pickRanks, type SeededRandom } from './picks.js';
 import type { Section } from './section.js';
 
 const MEMBERS = 1;
@@ -24,7 +24,7 @@ export class MemberSet {
 
   /** Returns the existing set, or a new one. */
   static open(keyspace: KeySpace, key: Buffer): MemberSet {
-    return new MemberSet(openCollection(keyspace, key, 'set'));
+    return new MemberSet(openOrCreateCollection(keyspace, key, 'set'));
   }
 
   /** Replaces whatever the key holds with a set of these members. Returns its size. */
@@ -74,24 +74,24 @@ export class MemberSet {
   }
 
   /** Removes up to `count` random members, and returns them. */
-  pop(count: number, dice: Dice, level: number): Buffer[] {
+  pop(count: number, random: SeededRandom, level: number): Buffer[] {
     if (!this.#collection.shouldRebuild(Math.min(count, this.size), level)) {
-      const picked = pickMembers(this.members, this.size, count, dice);
+      const picked = pickMembers(this.members, this.size, count, random);
       for (const member of picked) this.remove(member);
       return picked;
     }
     const names = this.members.names();
-    const keptRanks = new Set(pickRanks(this.size, Math.max(0, this.size - count), dice));
+    const keptRanks = new Set(pickRanks(this.size, Math.max(0, this.size - count), random));
     this.#collection.clear();
     this.#collection.addMany(keptRanks.size, () => {
       for (const rank of keptRanks) this.members.put(names[rank]!);
     });
     this.#collection.count = keptRanks.size;
-    return names.filter((_, rank) => !keptRanks.has(rank)).map(memberIn);
+    return names.filter((_, rank) => !keptRanks.has(rank)).map(decodeMember);
   }
 
   all(): Buffer[] {
-    return this.members.names().map(memberIn);
+    return this.members.names().map(decodeMember);
   }
 
   /** To be called once, after all changes. */

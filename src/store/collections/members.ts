@@ -8,7 +8,7 @@
 import { LIMITS } from '../../base/limits.js';
 import { copyBytes } from '../../base/short-bytes.js';
 import { hash32 } from '../../base/slots.js';
-import { clampToSafe, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
+import { clampToSafe, isKeyword, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
 import { GlobPattern } from '../glob.js';
 import { ErrorReply, type Reply } from '../reply.js';
 import type { Section } from './section.js';
@@ -25,7 +25,7 @@ export function memberName(member: Buffer): Buffer {
   return name;
 }
 
-export function memberIn(name: Buffer): Buffer {
+export function decodeMember(name: Buffer): Buffer {
   return name.subarray(HASH_BYTES);
 }
 
@@ -45,7 +45,7 @@ export interface MemberScan {
 }
 
 /** The reply to a scan of a key that does not exist. */
-export const NO_MEMBERS: Reply = [Buffer.from('0'), []];
+export const EMPTY_SCAN_REPLY: Reply = [Buffer.from('0'), []];
 
 /** Checks only the cursor, because Redis checks the other arguments only if the key exists. */
 export function checkCursor(cursor: Buffer): ErrorReply | undefined {
@@ -62,17 +62,17 @@ export function parseMemberScan(args: readonly Buffer[], mayOmitValues = false):
   let withoutValues = false;
   for (let i = 1; i < args.length; i++) {
     const argument = args[i + 1];
-    if (mayOmitValues && isWord(args[i]!, 'NOVALUES')) {
+    if (mayOmitValues && isKeyword(args[i]!, 'NOVALUES')) {
       withoutValues = true;
       continue;
     }
     if (argument === undefined) return SYNTAX_ERROR;
-    if (isWord(args[i]!, 'COUNT')) {
+    if (isKeyword(args[i]!, 'COUNT')) {
       const wanted = parseInteger(argument);
       if (wanted === undefined) return NOT_AN_INTEGER;
       if (wanted < 1) return SYNTAX_ERROR;
       count = Math.min(clampToSafe(wanted), LIMITS.maxScanKeys);
-    } else if (isWord(args[i]!, 'MATCH')) pattern = new GlobPattern(argument);
+    } else if (isKeyword(args[i]!, 'MATCH')) pattern = new GlobPattern(argument);
     else return SYNTAX_ERROR;
     i++;
   }
@@ -103,7 +103,7 @@ export function scanMembers(section: Section, { from, count, pattern }: MemberSc
       }
       last = hash;
       left--;
-      const member = memberIn(name);
+      const member = decodeMember(name);
       if (pattern === undefined || pattern.matches(member)) members.push(member);
       return true;
     },

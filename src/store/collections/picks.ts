@@ -6,13 +6,13 @@ import { LIMITS } from '../../base/limits.js';
 import { mix32 } from '../../base/slots.js';
 import { INT64_MAX, NOT_AN_INTEGER, parseInteger } from '../arguments.js';
 import { ErrorReply } from '../reply.js';
-import { memberIn } from './members.js';
+import { decodeMember } from './members.js';
 import type { Section } from './section.js';
 
 const OUT_OF_RANGE = ErrorReply.of('WRONG_ARGUMENTS', 'value is out of range');
 
 /** A seeded random number generator, which gives the same numbers on every replica. */
-export class Dice {
+export class SeededRandom {
   #state: number;
 
   constructor(seed: number) {
@@ -40,25 +40,25 @@ export function parsePickCount(text: Buffer): number | ErrorReply {
 }
 
 /** Picks `count` random members. `size` is the number of elements in the collection. */
-export function pickMembers(section: Section, size: number, count: number, dice: Dice): Buffer[] {
+export function pickMembers(section: Section, size: number, count: number, random: SeededRandom): Buffer[] {
   if (size === 0) return [];
-  if (count >= size) return section.names().map(memberIn);
+  if (count >= size) return section.names().map(decodeMember);
   const members: Buffer[] = [];
-  for (const rank of pickRanks(size, count, dice)) {
+  for (const rank of pickRanks(size, count, random)) {
     const name = section.nameAt(rank);
     // The collection has lost elements, so the choice is made among those that are left.
-    if (name === undefined) return pickMembers(section, Math.min(section.size, rank), count, dice);
-    members.push(memberIn(name));
+    if (name === undefined) return pickMembers(section, Math.min(section.size, rank), count, random);
+    members.push(decodeMember(name));
   }
   return members;
 }
 
-export function pickRanks(size: number, count: number, dice: Dice): Iterable<number> {
-  if (count < 0) return Array.from({ length: -count }, () => dice.below(size));
+export function pickRanks(size: number, count: number, random: SeededRandom): Iterable<number> {
+  if (count < 0) return Array.from({ length: -count }, () => random.below(size));
   // Floyd's algorithm: each set of ranks is as likely as any other.
   const ranks = new Set<number>();
   for (let bound = size - count; bound < size; bound++) {
-    const rank = dice.below(bound + 1);
+    const rank = random.below(bound + 1);
     ranks.add(ranks.has(rank) ? bound : rank);
   }
   return ranks;

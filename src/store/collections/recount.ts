@@ -7,11 +7,11 @@ import type { KeySpace } from '../key-space-contract.js';
 import { Collection } from './collection.js';
 import type { CollectionSizes } from './collection-sizes.js';
 import { SortedSet } from './sorted-set.js';
-import { type CollectionType, headIn } from './stored-value.js';
+import { decodeMetadata, type StoredCollectionType } from './stored-value.js';
 import { Stream } from './stream.js';
 
 export interface Miscount {
-  readonly type: CollectionType;
+  readonly type: StoredCollectionType;
   /** The count in the metadata. */
   readonly count: number;
   /** Equal to `count` if only the order of a sorted set, or a group of a stream, is inconsistent. */
@@ -20,8 +20,8 @@ export interface Miscount {
 
 function findAnyCollection(keyspace: KeySpace, key: Buffer): Collection | undefined {
   const record = keyspace.find(key);
-  const head = record && headIn(record.value);
-  return record && head && new Collection(keyspace, key, head, record.expiresAtMs);
+  const metadata = record && decodeMetadata(record.value);
+  return record && metadata && new Collection(keyspace, key, metadata, record.expiresAtMs);
 }
 
 /** Returns undefined if the key has a consistent collection, or none. It compares ranks, and reads no elements. */
@@ -44,7 +44,7 @@ export function findMiscount(keyspace: KeySpace, key: Buffer): Miscount | undefi
 }
 
 /** Compares the records that exist in pairs one by one. Returns whether any was wrong. */
-function repairPairs(keyspace: KeySpace, key: Buffer, type: CollectionType): boolean {
+function repairPairs(keyspace: KeySpace, key: Buffer, type: StoredCollectionType): boolean {
   if (type === 'zset') return SortedSet.find(keyspace, key)?.rebuildOrder() === true;
   const groups = type === 'stream' ? (Stream.find(keyspace, key)?.groups() ?? []) : [];
   return groups.filter((group) => group.repair()).length > 0;

@@ -5,7 +5,7 @@
 import { LIMITS } from '../../base/limits.js';
 import { ErrorReply } from '../reply.js';
 
-export class Refusal extends Error {
+export class CommandRejection extends Error {
   override readonly name = 'Refusal';
   readonly reply: ErrorReply;
 
@@ -16,15 +16,15 @@ export class Refusal extends Error {
 }
 
 /** A single shared instance, because client mistakes can cause it to be thrown very often. */
-export const WRONG_TYPE = new Refusal(
+export const WRONG_TYPE = new CommandRejection(
   ErrorReply.of('WRONG_TYPE', 'Operation against a key holding the wrong kind of value'),
 );
-export const NAME_TOO_LONG = new Refusal(
+export const NAME_TOO_LONG = new CommandRejection(
   ErrorReply.of('KEY_TOO_LARGE', `a member or field is over the limit of ${LIMITS.maxKeyBytes} bytes`),
 );
-export const ELEMENTS_LOST = new Refusal(
+export const ELEMENTS_LOST = new CommandRejection(
   ErrorReply.of('VALUE_DAMAGED', 'elements of the collection are missing; QUOIN.RECOUNT corrects it'),
 );
-export const NO_COLLECTIONS = new Refusal(
+export const NO_COLLECTIONS = new CommandRejection(
   ErrorReply.of('NOT_SUPPORTED', 'collections need a bucket of raft, mencius or primary replication'),
 );

@@ -11,7 +11,7 @@ const SIGN = 0x80;
 const NO_FLOATS = ErrorReply.of('WRONG_ARGUMENTS', 'min or max is not a float');
 
 /** Parses a whole text as C's `strtod` does. Returns undefined if it is not a number. */
-function numberIn(text: string): number | undefined {
+function parseDouble(text: string): number | undefined {
   if (DECIMAL.test(text)) return Number(text);
   const [isInfinite, infiniteSign] = INFINITE.exec(text) ?? [];
   if (isInfinite !== undefined) return infiniteSign === '-' ? -Infinity : Infinity;
@@ -25,20 +25,20 @@ function numberIn(text: string): number | undefined {
 /** Returns undefined if the text is not a number, or overflows or underflows a double. */
 export function parseScore(bytes: Buffer): number | undefined {
   const text = bytes.toString('latin1');
-  const value = numberIn(text);
+  const value = parseDouble(text);
   if (value === undefined || INFINITE.test(text)) return value;
   const isTooSmall = value === 0 && DECIMAL.test(text) && SOME_DIGIT.test(text);
   return Number.isFinite(value) && !isTooSmall ? value : undefined;
 }
 
 /** Formats a score as text for clients. */
-export function scoreText(score: number): string {
+export function formatScore(score: number): string {
   if (Number.isFinite(score)) return Object.is(score, -0) ? '-0' : String(score);
   return score > 0 ? 'inf' : '-inf';
 }
 
 /** Eight bytes whose order is that of the scores. */
-export function sortedBytes(score: number): Buffer {
+export function encodeSortableScore(score: number): Buffer {
   const bytes = Buffer.allocUnsafe(SCORE_BYTES);
   // Negative zero must sort as equal to zero.
   bytes.writeDoubleBE(score === 0 ? 0 : score);
@@ -49,7 +49,7 @@ export function sortedBytes(score: number): Buffer {
 
 /** Returns the smallest bytes that sort after every name that begins with this score. */
 export function bytesAfter(score: number): Buffer {
-  const bytes = sortedBytes(score);
+  const bytes = encodeSortableScore(score);
   bytes.writeBigUInt64BE(bytes.readBigUInt64BE() + 1n);
   return bytes;
 }
@@ -60,21 +60,21 @@ export interface ScoreBound {
   readonly isExclusive: boolean;
 }
 
-function boundIn(bytes: Buffer): ScoreBound | undefined {
+function parseBound(bytes: Buffer): ScoreBound | undefined {
   const text = bytes.toString('latin1');
   const isExclusive = text.startsWith('(');
   // As in Redis, leading whitespace is ignored, and an empty string is 0.
   const number = text.slice(isExclusive ? 1 : 0).replace(/^[ \t\n\v\f\r]+/, '');
-  const score = number === '' ? 0 : numberIn(number);
+  const score = number === '' ? 0 : parseDouble(number);
   return score === undefined ? undefined : { score, isExclusive };
 }
 
-export interface ScoreRange {
+export interface ScoreInterval {
   readonly min: ScoreBound;
   readonly max: ScoreBound;
 }
 
-export function parseScoreRange(min: Buffer, max: Buffer): ScoreRange | ErrorReply {
-  const [from, to] = [boundIn(min), boundIn(max)];
+export function parseScoreRange(min: Buffer, max: Buffer): ScoreInterval | ErrorReply {
+  const [from, to] = [parseBound(min), parseBound(max)];
   return from === undefined || to === undefined ? NO_FLOATS : { min: from, max: to };
 }

@@ -67,7 +67,7 @@ export class Section {
     return endOfPrefix(this.#prefix)!;
   }
 
-  #keyOf(name: Buffer): Buffer {
+  #toKey(name: Buffer): Buffer {
     return name.length === 0 ? this.#prefix : concatBytes(this.#prefix, name);
   }
 
@@ -79,27 +79,27 @@ export class Section {
 
   /** Returns the record even if it has expired. */
   get(name: Buffer): EngineRecord | undefined {
-    return isTooLong(name) ? undefined : this.#records.read(this.#keyOf(name));
+    return isTooLong(name) ? undefined : this.#records.read(this.#toKey(name));
   }
 
   has(name: Buffer): boolean {
-    return !isTooLong(name) && this.#records.has(this.#keyOf(name));
+    return !isTooLong(name) && this.#records.has(this.#toKey(name));
   }
 
-  /** Throws if the name is too long, so the command's `validate` must check that first (`refusalOfNames`). */
+  /** Throws if the name is too long, so the command's `validate` must check that first (`checkNameLengths`). */
   put(name: Buffer, value: Buffer = NOTHING, expiresAtMs = 0): void {
     if (isTooLong(name)) throw NAME_TOO_LONG;
     const owner = this.#owner;
     if (owner.inline !== undefined) {
-      if (expiresAtMs === 0 && owner.inline.tryWrite(this.#keyOf(name), value)) return;
+      if (expiresAtMs === 0 && owner.inline.tryWrite(this.#toKey(name), value)) return;
       owner.spill();
     }
-    owner.elements.write(this.#keyOf(name), value, expiresAtMs);
+    owner.elements.write(this.#toKey(name), value, expiresAtMs);
   }
 
   /** Returns whether the record existed. */
   remove(name: Buffer): boolean {
-    return !isTooLong(name) && this.#records.erase(this.#keyOf(name));
+    return !isTooLong(name) && this.#records.erase(this.#toKey(name));
   }
 
   /**
@@ -108,34 +108,34 @@ export class Section {
    */
   discard(from: Buffer = NOTHING, to?: Buffer): void {
     invariant(!this.isInline, 'only streams discard ranges, and they are never inline');
-    const [start, end] = [this.#keyOf(from), to === undefined ? this.#end : this.#keyOf(to)];
+    const [start, end] = [this.#toKey(from), to === undefined ? this.#end : this.#toKey(to)];
     this.#owner.elements.discardRange(
       this.#owner.slot,
       start,
       end,
-      this.#records.rankOf(end) - this.#records.rankOf(start),
+      this.#records.findRank(end) - this.#records.findRank(start),
     );
   }
 
   /** Number of records. */
   get size(): number {
-    return this.#records.rankOf(this.#end) - this.#records.rankOf(this.#prefix);
+    return this.#records.findRank(this.#end) - this.#records.findRank(this.#prefix);
   }
 
   /** Returns the number of names that sort before this one, which need not exist. */
-  rankOf(name: Buffer): number {
-    return this.#records.rankOf(this.#keyOf(name)) - this.#records.rankOf(this.#prefix);
+  findRank(name: Buffer): number {
+    return this.#records.findRank(this.#toKey(name)) - this.#records.findRank(this.#prefix);
   }
 
   /** Returns the name at `rank`, counted from `from`, or undefined if there are fewer names. */
   nameAt(rank: number, from: Buffer = NOTHING): Buffer | undefined {
-    const key = this.#records.keyAt(this.#owner.slot, this.#records.rankOf(this.#keyOf(from)) + rank);
+    const key = this.#records.keyAt(this.#owner.slot, this.#records.findRank(this.#toKey(from)) + rank);
     return key !== undefined && countSharedBytes(key, this.#prefix) === this.#prefix.length
-      ? this.#nameIn(key)
+      ? this.#toName(key)
       : undefined;
   }
 
-  #nameIn(key: Buffer): Buffer {
+  #toName(key: Buffer): Buffer {
     return key.subarray(this.#prefix.length);
   }
 
@@ -147,9 +147,9 @@ export class Section {
     visitor: (name: Buffer) => boolean,
     { from = NOTHING, to, isReverse = false }: WalkOptions = {},
   ): void {
-    const end = to === undefined ? this.#end : this.#keyOf(to);
-    this.#records.walkKeys(this.#owner.slot, this.#keyOf(from), end, isReverse, (key) =>
-      visitor(this.#nameIn(key)),
+    const end = to === undefined ? this.#end : this.#toKey(to);
+    this.#records.walkKeys(this.#owner.slot, this.#toKey(from), end, isReverse, (key) =>
+      visitor(this.#toName(key)),
     );
   }
 

@@ -9,10 +9,10 @@
 import { concatBytes } from '../../base/short-bytes.js';
 import type { KeySpace } from '../key-space-contract.js';
 import { ErrorReply } from '../reply.js';
-import { type Collection, findCollection, openCollection, replaceCollection } from './collection.js';
-import { memberIn, memberName } from './members.js';
+import { type Collection, findCollection, openOrCreateCollection, replaceCollection } from './collection.js';
+import { decodeMember, memberName } from './members.js';
 import { ELEMENTS_LOST } from './refusal.js';
-import { bytesAfter, SCORE_BYTES, type ScoreRange, sortedBytes } from './scores.js';
+import { bytesAfter, encodeSortableScore, SCORE_BYTES, type ScoreInterval } from './scores.js';
 import type { Section } from './section.js';
 
 const SCORES = 1;
@@ -21,7 +21,7 @@ const NOTHING = Buffer.alloc(0);
 const SMALLEST = Buffer.alloc(1);
 const NO_MEMBERS = ErrorReply.of('WRONG_ARGUMENTS', 'min or max not valid string range item');
 
-export interface ScoredMember {
+export interface SortedSetMember {
   readonly member: Buffer;
   readonly score: number;
 }
@@ -40,7 +40,7 @@ export interface MemberRange {
   readonly max: MemberBound;
 }
 
-function memberBoundIn(text: Buffer): MemberBound | undefined {
+function parseMemberBound(text: Buffer): MemberBound | undefined {
   const sign = String.fromCharCode(text[0] ?? 0);
   if (sign === '(' || sign === '[') return { member: text.subarray(1), isExclusive: sign === '(' };
   if (text.length !== 1) return undefined;
@@ -49,13 +49,13 @@ function memberBoundIn(text: Buffer): MemberBound | undefined {
 }
 
 export function parseMemberRange(min: Buffer, max: Buffer): MemberRange | ErrorReply {
-  const [from, to] = [memberBoundIn(min), memberBoundIn(max)];
+  const [from, to] = [parseMemberBound(min), parseMemberBound(max)];
   return from === undefined || to === undefined ? NO_MEMBERS : { min: from, max: to };
 }
 
 /** Returns the name of a member's record in the `ORDER` section. */
 export function toOrderName(member: Buffer, score: number): Buffer {
-  return concatBytes(sortedBytes(score), member);
+  return concatBytes(encodeSortableScore(score), member);
 }
 
 export class SortedSet {
@@ -72,11 +72,11 @@ export class SortedSet {
 
   /** Returns the existing sorted set, or a new one. */
   static open(keyspace: KeySpace, key: Buffer): SortedSet {
-    return new SortedSet(openCollection(keyspace, key, 'zset'));
+    return new SortedSet(openOrCreateCollection(keyspace, key, 'zset'));
   }
 
   /** Replaces whatever the key holds with a sorted set of these members. Returns its size. */
-  static store(keyspace: KeySpace, key: Buffer, members: readonly ScoredMember[]): number {
+  static store(keyspace: KeySpace, key: Buffer, members: readonly SortedSetMember[]): number {
     const set = new SortedSet(replaceCollection(keyspace, key, 'zset'));
     set.addMany(members.length, () => set.#fill(members));
     set.save();
@@ -84,13 +84,13 @@ export class SortedSet {
   }
 
   /** Adds members to an empty set. Only they can be in it, so nothing has to be looked up in the store. */
-  #fill(members: readonly ScoredMember[]): void {
+  #fill(members: readonly SortedSetMember[]): void {
     // A script at level 1 pays for those lookups, and all replicas must agree on its cost.
     const { isMetered } = this.#collection.elements;
     const scores = new Map<string, number>();
     for (const { member, score } of members) {
       const name = member.toString('latin1');
-      this.replace(member, isMetered ? this.scoreOf(member) : scores.get(name), score);
+      this.replace(member, isMetered ? this.getScore(member) : scores.get(name), score);
       scores.set(name, score);
     }
   }
@@ -106,18 +106,18 @@ export class SortedSet {
   }
 
   /** Returns undefined if the member does not exist. */
-  scoreOf(member: Buffer): number | undefined {
+  getScore(member: Buffer): number | undefined {
     return this.scores.get(memberName(member))?.value.readDoubleBE();
   }
 
   set(member: Buffer, score: number): void {
-    this.replace(member, this.scoreOf(member), score);
+    this.replace(member, this.getScore(member), score);
   }
 
-  /** Like `set`, for a caller that has just read the current score (`present`). */
-  replace(member: Buffer, present: number | undefined, score: number): void {
-    if (present === undefined) this.#collection.count++;
-    else this.#order.remove(toOrderName(member, present));
+  /** Like `set`, for a caller that has just read the current score (`current`). */
+  replace(member: Buffer, current: number | undefined, score: number): void {
+    if (current === undefined) this.#collection.count++;
+    else this.#order.remove(toOrderName(member, current));
     const value = Buffer.allocUnsafe(SCORE_BYTES);
     value.writeDoubleBE(score);
     this.scores.put(memberName(member), value);
@@ -126,7 +126,7 @@ export class SortedSet {
 
   /** Returns whether the member existed. */
   remove(member: Buffer): boolean {
-    const score = this.scoreOf(member);
+    const score = this.getScore(member);
     if (score === undefined) return false;
     this.scores.remove(memberName(member));
     this.#order.remove(toOrderName(member, score));
@@ -135,7 +135,7 @@ export class SortedSet {
   }
 
   /** Removes the members of a span, and returns their number. `members` are these members, if the caller has read them. */
-  removeSpan(span: Span, level: number, members?: readonly ScoredMember[]): number {
+  removeSpan(span: Span, level: number, members?: readonly SortedSetMember[]): number {
     const { first, end } = span;
     if (!this.#collection.shouldRebuild(end - first, level) || !this.isOrderComplete) {
       const removed = members ?? this.members(span);
@@ -151,9 +151,9 @@ export class SortedSet {
   }
 
   /** Returns undefined if the member does not exist. */
-  rankOf(member: Buffer): number | undefined {
-    const score = this.scoreOf(member);
-    return score === undefined ? undefined : this.#order.rankOf(toOrderName(member, score));
+  findRank(member: Buffer): number | undefined {
+    const score = this.getScore(member);
+    return score === undefined ? undefined : this.#order.findRank(toOrderName(member, score));
   }
 
   /** Negative indexes count from the end. `last` is inclusive. */
@@ -162,22 +162,22 @@ export class SortedSet {
     return { first, end: Math.min(this.size, (last < 0 ? this.size + last : last) + 1) };
   }
 
-  spanOfScores({ min, max }: ScoreRange): Span {
-    const first = min.isExclusive ? bytesAfter(min.score) : sortedBytes(min.score);
-    const end = max.isExclusive ? sortedBytes(max.score) : bytesAfter(max.score);
-    return { first: this.#order.rankOf(first), end: this.#order.rankOf(end) };
+  spanOfScores({ min, max }: ScoreInterval): Span {
+    const first = min.isExclusive ? bytesAfter(min.score) : encodeSortableScore(min.score);
+    const end = max.isExclusive ? encodeSortableScore(max.score) : bytesAfter(max.score);
+    return { first: this.#order.findRank(first), end: this.#order.findRank(end) };
   }
 
   /** Assumes that the members are in lexicographic order, as they are when all have the same score. */
   spanOfMembers({ min, max }: MemberRange): Span {
-    const rankOf = (bound: MemberBound, isEnd: boolean): number => {
+    const findRank = (bound: MemberBound, isEnd: boolean): number => {
       if (bound === 'least') return 0;
       if (bound === 'greatest') return this.size;
       return this.#rankAmongMembers(
         bound.isExclusive === isEnd ? bound.member : Buffer.concat([bound.member, SMALLEST]),
       );
     };
-    return { first: rankOf(min, false), end: rankOf(max, true) };
+    return { first: findRank(min, false), end: findRank(max, true) };
   }
 
   /** Returns the number of members that sort before this one, which need not exist. */
@@ -185,7 +185,7 @@ export class SortedSet {
     const nameAt = (rank: number): Buffer => this.#order.nameAt(rank) ?? NOTHING;
     const score = nameAt(0).subarray(0, SCORE_BYTES);
     if (score.equals(nameAt(this.size - 1).subarray(0, SCORE_BYTES)))
-      return this.#order.rankOf(Buffer.concat([score, member]));
+      return this.#order.findRank(Buffer.concat([score, member]));
     let [low, high] = [0, this.size];
     while (low < high) {
       const middle = Math.floor((low + high) / 2);
@@ -196,7 +196,7 @@ export class SortedSet {
   }
 
   /** Returns up to `limit` members of a span, the last one first if `isReverse`. */
-  members({ first, end }: Span, isReverse = false, limit = Number.POSITIVE_INFINITY): ScoredMember[] {
+  members({ first, end }: Span, isReverse = false, limit = Number.POSITIVE_INFINITY): SortedSetMember[] {
     const count = Math.min(limit, end - first);
     if (count <= 0) return [];
     const range = isReverse
@@ -204,13 +204,13 @@ export class SortedSet {
       : { from: this.#order.nameAt(first)! };
     return this.#order.names(count, range).map((name) => {
       const member = name.subarray(SCORE_BYTES);
-      const score = this.scoreOf(member);
+      const score = this.getScore(member);
       if (score === undefined) throw ELEMENTS_LOST;
       return { member, score };
     });
   }
 
-  all(): ScoredMember[] {
+  all(): SortedSetMember[] {
     return this.members({ first: 0, end: this.size });
   }
 
@@ -222,13 +222,13 @@ export class SortedSet {
   rebuildOrder(): boolean {
     const stale = this.#order.names().filter((name) => {
       const member = name.subarray(SCORE_BYTES);
-      const score = this.scoreOf(member);
+      const score = this.getScore(member);
       return score === undefined || !toOrderName(member, score).equals(name);
     });
     for (const name of stale) this.#order.remove(name);
     if (this.isOrderComplete) return stale.length > 0;
-    for (const member of this.scores.names().map(memberIn)) {
-      const name = toOrderName(member, this.scoreOf(member)!);
+    for (const member of this.scores.names().map(decodeMember)) {
+      const name = toOrderName(member, this.getScore(member)!);
       if (!this.#order.has(name)) this.#order.put(name);
     }
     return true;

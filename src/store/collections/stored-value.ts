@@ -20,7 +20,7 @@ import { WRONG_TYPE } from './refusal.js';
 const MARK = Buffer.from('46b5023eae61e2f6227003dff469cec5', 'hex');
 const STRING = 0;
 const ESCAPE = Buffer.concat([MARK, Buffer.from([STRING])]);
-const PIECES = 128;
+const CHUNKS = 128;
 /** An inline collection has this number added to its type. @level 2 */
 const INLINE = 64;
 const COUNT_AT = MARK.length + 1 + ID_BYTES;
@@ -30,11 +30,11 @@ const NO_DETAILS = Buffer.alloc(0);
 const TYPES = ['string', 'hash', 'list', 'set', 'zset', 'stream'] as const;
 
 export type ValueType = (typeof TYPES)[number];
-export type CollectionType = Exclude<ValueType, 'string'>;
-export type InlineType = Exclude<CollectionType, 'stream'>;
+export type StoredCollectionType = Exclude<ValueType, 'string'>;
+export type InlineType = Exclude<StoredCollectionType, 'stream'>;
 
-export interface CollectionHead {
-  readonly type: CollectionType;
+export interface CollectionMetadata {
+  readonly type: StoredCollectionType;
   /** The id in the keys of the element records. */
   readonly id: CollectionId;
   /** Number of elements, as clients count them. */
@@ -43,28 +43,28 @@ export interface CollectionHead {
   readonly details: Buffer;
 }
 
-export interface InlineHead {
+export interface InlineMetadata {
   readonly type: InlineType;
   readonly id?: undefined;
   readonly count: number;
   readonly records: Buffer;
 }
 
-export type AnyHead = CollectionHead | InlineHead;
+export type AnyMetadata = CollectionMetadata | InlineMetadata;
 
-export interface PiecesHead {
+export interface ChunksMetadata {
   /** The id in the keys of the chunk records. */
   readonly id: CollectionId;
   /** The length of the whole string, in bytes. */
   readonly length: number;
-  readonly pieceBytes: number;
+  readonly chunkBytes: number;
 }
 
 /**
  * The metadata of chunked strings that was passed to a command in place of a value. Object identity distinguishes it from a
  * client's bytes.
  */
-const STAND_INS = new WeakSet<Buffer>();
+const PLACEHOLDERS = new WeakSet<Buffer>();
 
 /** Returns whether the value begins with the mark. If not, it is a plain string. */
 export function isMarked(stored: Buffer): boolean {
@@ -82,16 +82,16 @@ export function isInline(stored: Buffer): boolean {
   return isMarked(stored) && findInlineType(stored) !== undefined;
 }
 
-export function typeOfStored(stored: Buffer): ValueType {
-  if (!isMarked(stored) || stored[MARK.length] === PIECES) return 'string';
+export function getStoredType(stored: Buffer): ValueType {
+  if (!isMarked(stored) || stored[MARK.length] === CHUNKS) return 'string';
   const type = findInlineType(stored) ?? TYPES[stored[MARK.length]!];
   if (type === undefined) throw new DecodeError('a key has a value of an unknown type');
   return type;
 }
 
 /** Decodes the metadata of a collection. Returns undefined if the value is a string. */
-export function headIn(stored: Buffer): AnyHead | undefined {
-  const type = typeOfStored(stored);
+export function decodeMetadata(stored: Buffer): AnyMetadata | undefined {
+  const type = getStoredType(stored);
   if (type === 'string') return undefined;
   const reader = new ByteReader(stored, MARK.length + 1);
   const inlineType = findInlineType(stored);
@@ -111,10 +111,10 @@ export function headIn(stored: Buffer): AnyHead | undefined {
 /** Earlier versions stored a count that fell below zero as one byte, which is an incomplete varint. */
 export function hasNegativeCount(stored: Buffer): boolean {
   if (stored.length !== COUNT_AT + 1 || stored[COUNT_AT]! < 0x80) return false;
-  return typeOfStored(stored) !== 'string' && !isInline(stored);
+  return getStoredType(stored) !== 'string' && !isInline(stored);
 }
 
-export function storedHead({ type, id, count, details }: CollectionHead): Buffer {
+export function encodeMetadata({ type, id, count, details }: CollectionMetadata): Buffer {
   const stored = Buffer.allocUnsafe(COUNT_AT + varintBytes(count) + details.length);
   copyBytes(MARK, 0, MARK.length, stored, 0);
   stored[MARK.length] = TYPES.indexOf(type);
@@ -123,7 +123,7 @@ export function storedHead({ type, id, count, details }: CollectionHead): Buffer
   return stored;
 }
 
-export function storedInline(type: CollectionType, count: number, records: Buffer): Buffer {
+export function encodeInline(type: StoredCollectionType, count: number, records: Buffer): Buffer {
   const stored = Buffer.allocUnsafe(MARK.length + 1 + varintBytes(count) + records.length);
   copyBytes(MARK, 0, MARK.length, stored, 0);
   stored[MARK.length] = INLINE + TYPES.indexOf(type);
@@ -132,47 +132,49 @@ export function storedInline(type: CollectionType, count: number, records: Buffe
 }
 
 /** Decodes the metadata of a chunked string. Returns undefined for any other value. */
-export function piecesIn(stored: Buffer): PiecesHead | undefined {
-  if (!isMarked(stored) || stored[MARK.length] !== PIECES) return undefined;
+export function decodeChunksMetadata(stored: Buffer): ChunksMetadata | undefined {
+  if (!isMarked(stored) || stored[MARK.length] !== CHUNKS) return undefined;
   const reader = new ByteReader(stored, MARK.length + 1);
-  const head = { id: reader.raw(ID_BYTES), length: reader.varint(), pieceBytes: reader.varint() };
-  if (head.pieceBytes === 0) throw new DecodeError('pieces have no size');
-  return head;
+  const metadata = { id: reader.raw(ID_BYTES), length: reader.varint(), chunkBytes: reader.varint() };
+  if (metadata.chunkBytes === 0) throw new DecodeError('pieces have no size');
+  return metadata;
 }
 
-export function storedPieces({ id, length, pieceBytes }: PiecesHead): Buffer {
+export function encodeChunksMetadata({ id, length, chunkBytes }: ChunksMetadata): Buffer {
   const writer = new ByteWriter(40);
   writer.raw(MARK);
-  writer.u8(PIECES);
+  writer.u8(CHUNKS);
   writer.raw(id);
   writer.varint(length);
-  writer.varint(pieceBytes);
+  writer.varint(chunkBytes);
   return writer.take();
 }
 
-/** Returns a placeholder value that `storedString` stores unescaped, as this metadata. */
-export function standIn(head: PiecesHead): Buffer {
-  const stored = storedPieces(head);
-  STAND_INS.add(stored);
+/** Returns a placeholder value that `encodeString` stores unescaped, as this metadata. */
+export function createPlaceholder(metadata: ChunksMetadata): Buffer {
+  const stored = encodeChunksMetadata(metadata);
+  PLACEHOLDERS.add(stored);
   return stored;
 }
 
-export function storedString(value: Buffer): Buffer {
+export function encodeString(value: Buffer): Buffer {
   const isAmbiguous = value[0] === MARK[0] && value.subarray(0, MARK.length).equals(MARK);
-  return isAmbiguous && !STAND_INS.has(value) ? Buffer.concat([ESCAPE, value.subarray(MARK.length)]) : value;
+  return isAmbiguous && !PLACEHOLDERS.has(value)
+    ? Buffer.concat([ESCAPE, value.subarray(MARK.length)])
+    : value;
 }
 
-/** Decodes a stored string. Throws `Refusal` if the value is a collection. For a string that may be chunked, see `stringUnder`. */
-export function stringIn(stored: Buffer): Buffer {
+/** Decodes a stored string. Throws `Refusal` if the value is a collection. For a string that may be chunked, see `readString`. */
+export function decodeString(stored: Buffer): Buffer {
   if (!isMarked(stored)) return stored;
-  if (typeOfStored(stored) !== 'string') throw WRONG_TYPE;
+  if (getStoredType(stored) !== 'string') throw WRONG_TYPE;
   invariant(stored[MARK.length] === STRING, 'the metadata of chunks is read as a string');
   return Buffer.concat([MARK, stored.subarray(ESCAPE.length)]);
 }
 
 /** Returns what listings and watches show for a value: the string, or the type and size of a collection as JSON. */
-export function shownValue(stored: Buffer): Buffer {
-  const head = headIn(stored);
-  if (head === undefined) return stringIn(stored);
-  return Buffer.from(JSON.stringify({ type: head.type, size: head.count }));
+export function toDisplayValue(stored: Buffer): Buffer {
+  const metadata = decodeMetadata(stored);
+  if (metadata === undefined) return decodeString(stored);
+  return Buffer.from(JSON.stringify({ type: metadata.type, size: metadata.count }));
 }

@@ -1,6 +1,6 @@
 /** Reads the details in the metadata of a stream, whose format `stream.ts` describes. */
 import { ByteReader } from '../../base/bytes.js';
-import { bytesBehind, idIn, STREAM_ID_BYTES, type StreamId } from './stream-id.js';
+import { bytesAfterId, decodeStreamId, STREAM_ID_BYTES, type StreamId } from './stream-id.js';
 
 /** Skips the last id and the greatest deleted id. */
 const TRIMMED_ID_AT = 2 * STREAM_ID_BYTES;
@@ -12,12 +12,12 @@ export function findLiveEntries(details: Buffer): { readonly from: Buffer; reado
   let generation = 0;
   if (details.length > 0) {
     const reader = new ByteReader(details, TRIMMED_ID_AT);
-    trimmedId = idIn(reader.raw(STREAM_ID_BYTES));
+    trimmedId = decodeStreamId(reader.raw(STREAM_ID_BYTES));
     reader.raw(COUNTER_BYTES);
     generation = reader.varint();
   }
   const [first, end] = [Buffer.alloc(4), Buffer.alloc(4)];
   first.writeUInt32BE(generation);
   end.writeUInt32BE(generation + 1);
-  return { from: Buffer.concat([first, bytesBehind(trimmedId)]), to: end };
+  return { from: Buffer.concat([first, bytesAfterId(trimmedId)]), to: end };
 }

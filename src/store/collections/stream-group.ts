@@ -19,7 +19,7 @@
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import { ELEMENTS_LOST } from './refusal.js';
 import type { Section } from './section.js';
-import { bytesBehind, idBytes, idIn, STREAM_ID_BYTES, type StreamId } from './stream-id.js';
+import { bytesAfterId, decodeStreamId, encodeStreamId, STREAM_ID_BYTES, type StreamId } from './stream-id.js';
 
 const CONSUMERS = Buffer.from([1]);
 const NAMES = Buffer.from([2]);
@@ -79,7 +79,7 @@ export class StreamGroup {
     if (state === undefined) return undefined;
     const reader = new ByteReader(state);
     const group = new StreamGroup(groups, records, name, reader.varint());
-    group.lastId = idIn(reader.raw(STREAM_ID_BYTES));
+    group.lastId = decodeStreamId(reader.raw(STREAM_ID_BYTES));
     group.entriesRead = readCounter(reader);
     group.#consumersCreated = reader.varint();
     return group;
@@ -98,7 +98,7 @@ export class StreamGroup {
   save(): void {
     const writer = new ByteWriter(48);
     writer.varint(this.#number);
-    writer.raw(idBytes(this.lastId));
+    writer.raw(encodeStreamId(this.lastId));
     writeCounter(writer, this.entriesRead);
     writer.varint(this.#consumersCreated);
     this.#groups.put(this.name, writer.take());
@@ -129,12 +129,12 @@ export class StreamGroup {
   }
 
   /** Notes that a consumer was seen, and creates it if it is new. */
-  see(name: Buffer, nowMs: number): Consumer {
-    const present = this.consumer(name);
-    if (present?.seenAtMs === nowMs) return present;
-    const number = present?.number ?? this.#consumersCreated++;
+  touchConsumer(name: Buffer, nowMs: number): Consumer {
+    const current = this.consumer(name);
+    if (current?.seenAtMs === nowMs) return current;
+    const number = current?.number ?? this.#consumersCreated++;
     this.#consumers.put(name, encodeConsumer(number, nowMs));
-    if (present === undefined) {
+    if (current === undefined) {
       this.#records.part(NAMES).put(numberBytes(number), name);
       this.save();
     }
@@ -164,18 +164,18 @@ export class StreamGroup {
     return this.#records.part(Buffer.concat([OWNED, numberBytes(owner)]));
   }
 
-  #pendingOf(consumer: Consumer | undefined): Section {
+  #getPendingSection(consumer: Consumer | undefined): Section {
     return consumer === undefined ? this.#pending : this.#ownedBy(consumer.number);
   }
 
   /** Returns the number of pending entries of one consumer, or of the whole group. */
   pendingCount(consumer?: Consumer): number {
-    return this.#pendingOf(consumer).size;
+    return this.#getPendingSection(consumer).size;
   }
 
   /** Returns undefined if the entry is not pending. */
   pending(id: StreamId): PendingEntry | undefined {
-    const record = this.#pending.get(idBytes(id));
+    const record = this.#pending.get(encodeStreamId(id));
     if (record === undefined) return undefined;
     const reader = new ByteReader(record.value);
     return { id, owner: reader.varint(), deliveredAtMs: reader.varint(), deliveries: readCounter(reader) };
@@ -183,7 +183,7 @@ export class StreamGroup {
 
   /** The greatest pending id, or undefined if nothing is pending. */
   get lastPendingId(): StreamId | undefined {
-    return this.#pending.names(1, { isReverse: true }).map(idIn)[0];
+    return this.#pending.names(1, { isReverse: true }).map(decodeStreamId)[0];
   }
 
   /** Up to `limit` pending entries from `start` through `end`, of one consumer or of all. */
@@ -191,21 +191,21 @@ export class StreamGroup {
     const { consumer, deliveredByMs = Number.POSITIVE_INFINITY } = filter;
     const found: PendingEntry[] = [];
     if (start > end || limit === 0) return found;
-    this.#pendingOf(consumer).walk(
+    this.#getPendingSection(consumer).walk(
       (name) => {
-        const entry = this.pending(idIn(name));
+        const entry = this.pending(decodeStreamId(name));
         // The entry is missing only in a stream that has lost records.
         if (entry !== undefined && entry.deliveredAtMs <= deliveredByMs) found.push(entry);
         return found.length < limit;
       },
-      { from: idBytes(start), to: bytesBehind(end) },
+      { from: encodeStreamId(start), to: bytesAfterId(end) },
     );
     return found;
   }
 
   /** Makes an entry pending, and takes it from the consumer that had it. */
   putPending({ id, owner, deliveredAtMs, deliveries }: PendingEntry): void {
-    const name = idBytes(id);
+    const name = encodeStreamId(id);
     const formerOwner = this.pending(id)?.owner;
     if (formerOwner !== owner) {
       if (formerOwner !== undefined) this.#ownedBy(formerOwner).remove(name);
@@ -222,7 +222,7 @@ export class StreamGroup {
   acknowledge(id: StreamId): boolean {
     const entry = this.pending(id);
     if (entry === undefined) return false;
-    const name = idBytes(id);
+    const name = encodeStreamId(id);
     this.#ownedBy(entry.owner).remove(name);
     return this.#pending.remove(name);
   }
@@ -258,10 +258,10 @@ export class StreamGroup {
       add(this.#consumers, name, encodeConsumer(number, 0));
       if (this.consumer(name)?.number !== number) drop(names, numberName);
       const owned = this.#ownedBy(number);
-      for (const id of owned.names()) if (this.pending(idIn(id))?.owner !== number) drop(owned, id);
+      for (const id of owned.names()) if (this.pending(decodeStreamId(id))?.owner !== number) drop(owned, id);
     }
     for (const id of this.#pending.names()) {
-      const { owner } = this.pending(idIn(id))!;
+      const { owner } = this.pending(decodeStreamId(id))!;
       if (names.has(numberBytes(owner))) add(this.#ownedBy(owner), id);
       else drop(this.#pending, id);
     }

@@ -29,73 +29,73 @@ export function streamId(ms: bigint, sequence: bigint): StreamId {
   return (ms << 64n) | sequence;
 }
 
-export function msOf(id: StreamId): bigint {
+export function getIdMs(id: StreamId): bigint {
   return id >> 64n;
 }
 
-export function sequenceOf(id: StreamId): bigint {
+export function getIdSequence(id: StreamId): bigint {
   return id & MAX_HALF;
 }
 
 /** Formats an id for clients, such as `1526985054069-0`. */
-export function idText(id: StreamId): Buffer {
-  return Buffer.from(`${msOf(id)}-${sequenceOf(id)}`, 'latin1');
+export function formatStreamId(id: StreamId): Buffer {
+  return Buffer.from(`${getIdMs(id)}-${getIdSequence(id)}`, 'latin1');
 }
 
 /** Bytes whose order is that of the ids. */
-export function idBytes(id: StreamId): Buffer {
-  HALVES.setBigUint64(0, msOf(id));
+export function encodeStreamId(id: StreamId): Buffer {
+  HALVES.setBigUint64(0, getIdMs(id));
   // The view keeps the lowest 64 bits.
   HALVES.setBigUint64(8, id);
   return sliceBytes(HALVES_BYTES);
 }
 
 /** Bytes that sort after those of this id, and before those of the next one. */
-export function bytesBehind(id: StreamId): Buffer {
-  return concatBytes(idBytes(id), ZERO_BYTE);
+export function bytesAfterId(id: StreamId): Buffer {
+  return concatBytes(encodeStreamId(id), ZERO_BYTE);
 }
 
-export function idIn(bytes: Buffer): StreamId {
+export function decodeStreamId(bytes: Buffer): StreamId {
   copyBytes(bytes, 0, STREAM_ID_BYTES, HALVES_BYTES, 0);
   return streamId(HALVES.getBigUint64(0), HALVES.getBigUint64(8));
 }
 
 /** Parses `ms-sequence`, or `ms` alone. Returns undefined if the argument is not an id. */
-export function parseId(word: Buffer, missingSequence = 0n): StreamId | undefined {
-  const match = word.length > MAX_TEXT_BYTES ? null : ID_TEXT.exec(word.toString('latin1'));
+export function parseId(arg: Buffer, missingSequence = 0n): StreamId | undefined {
+  const match = arg.length > MAX_TEXT_BYTES ? null : ID_TEXT.exec(arg.toString('latin1'));
   if (match === null) return undefined;
   const ms = BigInt(match[1]!);
   const sequence = match[2] === undefined ? missingSequence : BigInt(match[2]);
   return ms > MAX_HALF || sequence > MAX_HALF ? undefined : streamId(ms, sequence);
 }
 
-export function parseIds(words: readonly Buffer[]): StreamId[] | ErrorReply {
-  const ids = words.map((word) => parseId(word));
+export function parseIds(args: readonly Buffer[]): StreamId[] | ErrorReply {
+  const ids = args.map((arg) => parseId(arg));
   return ids.every((id) => id !== undefined) ? ids : INVALID_ID;
 }
 
-export function isSign(word: Buffer, sign: string): boolean {
-  return word.length === 1 && word[0] === sign.charCodeAt(0);
+export function isSign(arg: Buffer, sign: string): boolean {
+  return arg.length === 1 && arg[0] === sign.charCodeAt(0);
 }
 
 /** An id, `-` for the least one, or `+` for the greatest one. */
-export function parseIdOrSign(word: Buffer, missingSequence = 0n): StreamId | undefined {
-  if (isSign(word, '-')) return 0n;
-  return isSign(word, '+') ? MAX_ID : parseId(word, missingSequence);
+export function parseIdOrSign(arg: Buffer, missingSequence = 0n): StreamId | undefined {
+  if (isSign(arg, '-')) return 0n;
+  return isSign(arg, '+') ? MAX_ID : parseId(arg, missingSequence);
 }
 
 /** The first id of a range. `(` in front excludes the given id. */
-export function parseStart(word: Buffer): StreamId | ErrorReply {
-  if (word[0] !== EXCLUSIVE) return parseIdOrSign(word) ?? INVALID_ID;
-  const id = parseId(word.subarray(1));
+export function parseStart(arg: Buffer): StreamId | ErrorReply {
+  if (arg[0] !== EXCLUSIVE) return parseIdOrSign(arg) ?? INVALID_ID;
+  const id = parseId(arg.subarray(1));
   if (id === undefined) return INVALID_ID;
   return id === MAX_ID ? INVALID_START : id + 1n;
 }
 
 /** The last id of a range. `(` in front excludes the given id. */
-export function parseEnd(word: Buffer): StreamId | ErrorReply {
-  if (word[0] !== EXCLUSIVE) return parseIdOrSign(word, MAX_HALF) ?? INVALID_ID;
-  const id = parseId(word.subarray(1), MAX_HALF);
+export function parseEnd(arg: Buffer): StreamId | ErrorReply {
+  if (arg[0] !== EXCLUSIVE) return parseIdOrSign(arg, MAX_HALF) ?? INVALID_ID;
+  const id = parseId(arg.subarray(1), MAX_HALF);
   if (id === undefined) return INVALID_ID;
   return id === 0n ? INVALID_END : id - 1n;
 }

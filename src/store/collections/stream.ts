@@ -18,20 +18,27 @@
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import { invariant } from '../../base/errors.js';
 import type { KeySpace } from '../key-space-contract.js';
-import { type Collection, findCollection, openCollection } from './collection.js';
+import { type Collection, findCollection, openOrCreateCollection } from './collection.js';
 import { DEFAULT_LIMITS } from './encoding-limits.js';
 import type { Section } from './section.js';
 import { numberBytes, readCounter, StreamGroup, writeCounter } from './stream-group.js';
-import { bytesBehind, idBytes, idIn, MAX_ID, STREAM_ID_BYTES, type StreamId } from './stream-id.js';
+import {
+  bytesAfterId,
+  decodeStreamId,
+  encodeStreamId,
+  MAX_ID,
+  STREAM_ID_BYTES,
+  type StreamId,
+} from './stream-id.js';
 
 const ENTRIES = 1;
 const GROUPS = 2;
-const OF_GROUPS = 3;
+const GROUP_RECORDS = 3;
 
 /** The default of Redis's `stream-node-max-bytes`. */
 const BLOCK_BYTES = 4096;
 
-export interface StreamEntry {
+export interface StoredStreamEntry {
   readonly id: StreamId;
   /** Alternating fields and values. */
   readonly fields: readonly Buffer[];
@@ -60,16 +67,16 @@ export class Stream {
 
   /** Returns the existing stream, or a new one. */
   static open(keyspace: KeySpace, key: Buffer): Stream {
-    return new Stream(openCollection(keyspace, key, 'stream'));
+    return new Stream(openOrCreateCollection(keyspace, key, 'stream'));
   }
 
   private constructor(collection: Collection) {
     this.#collection = collection;
     if (collection.details.length > 0) {
       const reader = new ByteReader(collection.details);
-      this.#lastId = idIn(reader.raw(STREAM_ID_BYTES));
-      this.maxDeletedId = idIn(reader.raw(STREAM_ID_BYTES));
-      this.#trimmedId = idIn(reader.raw(STREAM_ID_BYTES));
+      this.#lastId = decodeStreamId(reader.raw(STREAM_ID_BYTES));
+      this.maxDeletedId = decodeStreamId(reader.raw(STREAM_ID_BYTES));
+      this.#trimmedId = decodeStreamId(reader.raw(STREAM_ID_BYTES));
       this.entriesAdded = readCounter(reader);
       this.#generation = reader.varint();
       this.#groupsCreated = reader.varint();
@@ -85,7 +92,7 @@ export class Stream {
   /** To be called once, after all changes of entries, ids or the list of groups. */
   save(): void {
     const writer = new ByteWriter(96);
-    for (const id of [this.#lastId, this.maxDeletedId, this.#trimmedId]) writer.raw(idBytes(id));
+    for (const id of [this.#lastId, this.maxDeletedId, this.#trimmedId]) writer.raw(encodeStreamId(id));
     writeCounter(writer, this.entriesAdded);
     const { number, entries, sizeBytes } = this.#block;
     for (const each of [this.#generation, this.#groupsCreated, number, entries, sizeBytes])
@@ -124,11 +131,13 @@ export class Stream {
   ids(start: StreamId, end: StreamId, limit: number, isReverse = false): StreamId[] {
     const first = start > this.#trimmedId ? start : this.#trimmedId + 1n;
     if (first > end) return [];
-    return this.#entries.names(limit, { from: idBytes(first), to: bytesBehind(end), isReverse }).map(idIn);
+    return this.#entries
+      .names(limit, { from: encodeStreamId(first), to: bytesAfterId(end), isReverse })
+      .map(decodeStreamId);
   }
 
-  range(start: StreamId, end: StreamId, limit: number, isReverse = false): StreamEntry[] {
-    return this.ids(start, end, limit, isReverse).map((id) => ({ id, fields: this.fieldsOf(id)! }));
+  range(start: StreamId, end: StreamId, limit: number, isReverse = false): StoredStreamEntry[] {
+    return this.ids(start, end, limit, isReverse).map((id) => ({ id, fields: this.readFields(id)! }));
   }
 
   /** The id of the first entry, or 0 if the stream is empty. */
@@ -142,12 +151,12 @@ export class Stream {
   }
 
   has(id: StreamId): boolean {
-    return id > this.#trimmedId && this.#entries.has(idBytes(id));
+    return id > this.#trimmedId && this.#entries.has(encodeStreamId(id));
   }
 
   /** Returns undefined if the entry does not exist. */
-  fieldsOf(id: StreamId): Buffer[] | undefined {
-    const record = id > this.#trimmedId ? this.#entries.get(idBytes(id)) : undefined;
+  readFields(id: StreamId): Buffer[] | undefined {
+    const record = id > this.#trimmedId ? this.#entries.get(encodeStreamId(id)) : undefined;
     if (record === undefined) return undefined;
     const reader = new ByteReader(record.value);
     reader.varint();
@@ -158,22 +167,22 @@ export class Stream {
 
   /** Number of entries with a lower id. */
   countBefore(id: StreamId): number {
-    return id > this.#trimmedId ? this.#entries.rankOf(idBytes(id)) - this.#trimmedCount : 0;
+    return id > this.#trimmedId ? this.#entries.findRank(encodeStreamId(id)) - this.#trimmedCount : 0;
   }
 
   /** The number of trimmed entries that are not deleted yet. */
   get #trimmedCount(): number {
-    return this.#entries.rankOf(bytesBehind(this.#trimmedId));
+    return this.#entries.findRank(bytesAfterId(this.#trimmedId));
   }
 
   /** Returns undefined if the stream has lost entries, so that it has fewer than its count says. */
   #idAt(rank: number): StreamId | undefined {
-    const name = this.#entries.nameAt(rank, bytesBehind(this.#trimmedId));
-    return name && idIn(name);
+    const name = this.#entries.nameAt(rank, bytesAfterId(this.#trimmedId));
+    return name && decodeStreamId(name);
   }
 
-  #blockOf(id: StreamId): number {
-    const record = this.#entries.get(idBytes(id));
+  #readBlockNumber(id: StreamId): number {
+    const record = this.#entries.get(encodeStreamId(id));
     invariant(record !== undefined, 'the order of a stream has an entry that is not there');
     return new ByteReader(record.value).varint();
   }
@@ -181,13 +190,13 @@ export class Stream {
   /** The number of blocks, from that of the first entry through that of the last one. */
   get blockCount(): number {
     const firstId = this.length === 0 ? 0n : this.firstId;
-    return firstId === 0n ? 0 : this.#blockOf(this.topId) - this.#blockOf(firstId) + 1;
+    return firstId === 0n ? 0 : this.#readBlockNumber(this.topId) - this.#readBlockNumber(firstId) + 1;
   }
 
   // Changing entries
 
   /** The id must be greater than the last one. `blockEntries` is the maximum number of entries in a block; 0 means no limit. */
-  add({ id, fields }: StreamEntry, blockEntries = DEFAULT_LIMITS.streamBlockEntries): void {
+  add({ id, fields }: StoredStreamEntry, blockEntries = DEFAULT_LIMITS.streamBlockEntries): void {
     const sizeBytes = fields.reduce((sum, { length }) => sum + length + 1, 0);
     const isFull =
       (blockEntries > 0 && this.#block.entries >= blockEntries) ||
@@ -198,7 +207,7 @@ export class Stream {
     const writer = new ByteWriter(16 + sizeBytes + 4 * fields.length);
     writer.varint(this.#block.number);
     for (const field of fields) writer.bytes(field);
-    this.#entries.put(idBytes(id), writer.take());
+    this.#entries.put(encodeStreamId(id), writer.take());
     this.#lastId = id;
     this.entriesAdded++;
     this.#collection.count++;
@@ -210,7 +219,7 @@ export class Stream {
 
   /** Returns whether the entry existed. */
   remove(id: StreamId): boolean {
-    if (id <= this.#trimmedId || !this.#entries.remove(idBytes(id))) return false;
+    if (id <= this.#trimmedId || !this.#entries.remove(encodeStreamId(id))) return false;
     this.#collection.count--;
     if (id > this.maxDeletedId) this.maxDeletedId = id;
     return true;
@@ -221,11 +230,11 @@ export class Stream {
     if (count === 0 || count === this.length) return count;
     const kept = this.#idAt(count);
     if (kept === undefined) return count;
-    const block = this.#blockOf(kept);
-    if (this.#blockOf(this.firstId) === block) return 0;
+    const block = this.#readBlockNumber(kept);
+    if (this.#readBlockNumber(this.firstId) === block) return 0;
     let whole = count;
-    this.#entries.walk((name) => this.#blockOf(idIn(name)) === block && --whole > 0, {
-      to: idBytes(kept),
+    this.#entries.walk((name) => this.#readBlockNumber(decodeStreamId(name)) === block && --whole > 0, {
+      to: encodeStreamId(kept),
       isReverse: true,
     });
     return whole;
@@ -241,7 +250,7 @@ export class Stream {
       this.trim(Math.max(0, this.length - keptCount));
       return;
     }
-    this.#entries.discard(bytesBehind(this.#trimmedId), bytesBehind(last));
+    this.#entries.discard(bytesAfterId(this.#trimmedId), bytesAfterId(last));
     this.#trimmedId = last;
     this.#collection.count -= count;
   }
@@ -263,7 +272,7 @@ export class Stream {
 
   /** Returns undefined if the group does not exist. */
   group(name: Buffer): StreamGroup | undefined {
-    return StreamGroup.find(this.#groups, this.#collection.section(OF_GROUPS), name);
+    return StreamGroup.find(this.#groups, this.#collection.section(GROUP_RECORDS), name);
   }
 
   /** Returns all groups, sorted by name. */
@@ -273,6 +282,11 @@ export class Stream {
 
   /** There must be no group of this name. The caller saves the group and the stream. */
   createGroup(name: Buffer): StreamGroup {
-    return new StreamGroup(this.#groups, this.#collection.section(OF_GROUPS), name, this.#groupsCreated++);
+    return new StreamGroup(
+      this.#groups,
+      this.#collection.section(GROUP_RECORDS),
+      name,
+      this.#groupsCreated++,
+    );
   }
 }

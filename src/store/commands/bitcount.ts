@@ -1,6 +1,6 @@
 /** BITCOUNT key [start end [BYTE | BIT]] */
 import { SYNTAX_ERROR } from '../arguments.js';
-import { type BitRange, bitRangeIn, parseBitRange } from '../bits.js';
+import { type BitRange, parseBitRange, resolveBitRange } from '../bits.js';
 import { defineCommand } from '../command.js';
 import { ErrorReply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
@@ -37,17 +37,17 @@ export const bitcount = defineCommand({
   validate(args) {
     // A start without an end is an error, unlike in BITPOS.
     if (args.length === 2) return SYNTAX_ERROR;
-    const words = parseBitRange(args.slice(1));
-    return words instanceof ErrorReply ? words : undefined;
+    const parsed = parseBitRange(args.slice(1));
+    return parsed instanceof ErrorReply ? parsed : undefined;
   },
   execute(context, args) {
-    const words = args.length === 2 ? SYNTAX_ERROR : parseBitRange(args.slice(1));
-    if (words instanceof ErrorReply) return words;
-    const { start, end = -1 } = words;
+    const parsed = args.length === 2 ? SYNTAX_ERROR : parseBitRange(args.slice(1));
+    if (parsed instanceof ErrorReply) return parsed;
+    const { start, end = -1 } = parsed;
     const value = context.keyspace.get(args[0]!)?.value;
     // Decided by the arguments alone, as in Redis: in a short value both could mean the first byte.
     if (start < 0 && end < start) return 0;
-    const range = value === undefined ? undefined : bitRangeIn(value, words);
+    const range = value === undefined ? undefined : resolveBitRange(value, parsed);
     return value === undefined || range === undefined ? 0 : countOnes(value, range);
   },
 });

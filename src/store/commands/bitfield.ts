@@ -1,5 +1,5 @@
 /** BITFIELD key [GET type offset | [OVERFLOW WRAP | SAT | FAIL] SET type offset value | INCRBY type offset increment ...] */
-import { isWord } from '../arguments.js';
+import { isKeyword } from '../arguments.js';
 import { checkBitField, runBitField } from '../bit-fields.js';
 import { defineCommand } from '../command.js';
 import { ONE_KEY } from '../shapes.js';
@@ -17,7 +17,7 @@ export const bitfield = defineCommand({
     'key [GET encoding offset|([OVERFLOW (WRAP|SAT|FAIL)] (SET encoding offset value|INCRBY encoding offset increment))]...',
   complexity: 'O(1) for each operation, after O(N) to copy a value of N bytes',
   keyAccess: (args) => [
-    args.slice(1).some((word) => isWord(word, 'SET') || isWord(word, 'INCRBY')) ? 'both' : 'read',
+    args.slice(1).some((arg) => isKeyword(arg, 'SET') || isKeyword(arg, 'INCRBY')) ? 'both' : 'read',
   ],
   inEventualBuckets: 'read-modify-write',
   validate: (args) => checkBitField(args, false),

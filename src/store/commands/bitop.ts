@@ -1,6 +1,6 @@
 /** BITOP AND | OR | XOR | NOT destination source [source ...] */
 import { LIMITS } from '../../base/limits.js';
-import { EMPTY, isWord, SYNTAX_ERROR } from '../arguments.js';
+import { EMPTY, isKeyword, SYNTAX_ERROR } from '../arguments.js';
 import { defineCommand } from '../command.js';
 import { ErrorReply } from '../reply.js';
 
@@ -15,7 +15,7 @@ const OPERATIONS = ['AND', 'OR', 'XOR', 'NOT'] as const;
 type Operation = (typeof OPERATIONS)[number];
 
 function parse(args: readonly Buffer[]): Operation | ErrorReply {
-  const operation = OPERATIONS.find((name) => isWord(args[0]!, name));
+  const operation = OPERATIONS.find((name) => isKeyword(args[0]!, name));
   return operation === 'NOT' && args.length !== 3 ? ONE_SOURCE : (operation ?? SYNTAX_ERROR);
 }
 

@@ -1,13 +1,13 @@
 /** BITPOS key bit [start [end [BYTE | BIT]]] */
 import { NOT_AN_INTEGER, parseInteger } from '../arguments.js';
-import { type BitRange, bitAt, bitRangeIn, parseBitRange, type RangeWords } from '../bits.js';
+import { type BitRange, type BitRangeArgs, bitAt, parseBitRange, resolveBitRange } from '../bits.js';
 import { defineCommand } from '../command.js';
 import { ErrorReply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
 const NO_BIT = ErrorReply.of('WRONG_ARGUMENTS', 'The bit argument must be 1 or 0.');
 
-function parse(args: readonly Buffer[]): { readonly bit: 0 | 1; readonly range: RangeWords } | ErrorReply {
+function parse(args: readonly Buffer[]): { readonly bit: 0 | 1; readonly range: BitRangeArgs } | ErrorReply {
   const bit = parseInteger(args[1]!);
   if (bit === undefined) return NOT_AN_INTEGER;
   if (bit !== 0 && bit !== 1) return NO_BIT;
@@ -40,16 +40,16 @@ export const bitpos = defineCommand({
   complexity: 'O(N) for N bytes looked at',
   inEventualBuckets: 'read',
   validate(args) {
-    const words = parse(args);
-    return words instanceof ErrorReply ? words : undefined;
+    const parsed = parse(args);
+    return parsed instanceof ErrorReply ? parsed : undefined;
   },
   execute(context, args) {
-    const words = parse(args);
-    if (words instanceof ErrorReply) return words;
-    const { bit, range } = words;
+    const parsed = parse(args);
+    if (parsed instanceof ErrorReply) return parsed;
+    const { bit, range } = parsed;
     const value = context.keyspace.get(args[0]!)?.value;
     if (value === undefined) return bit === 1 ? -1 : 0;
-    const part = bitRangeIn(value, range);
+    const part = resolveBitRange(value, range);
     if (part === undefined) return -1;
     const found = findBit(value, bit, part);
     // Without an `end` argument, the value counts as padded with zeros on the right.

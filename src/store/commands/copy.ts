@@ -4,12 +4,12 @@
  * Unlike in Redis, keys cannot be copied to another bucket, so the only valid index is that of the bucket itself. Elements that
  * are not inline are copied one by one.
  */
-import { levelOf } from '../../base/levels.js';
-import { type Integer, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
+import { getLevel } from '../../base/levels.js';
+import { type Integer, isKeyword, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
 import { copyElements } from '../collections/copying.js';
-import { headIn, piecesIn } from '../collections/stored-value.js';
+import { decodeChunksMetadata, decodeMetadata } from '../collections/stored-value.js';
 import { defineCommand } from '../command.js';
-import { PiecedString, stringUnder } from '../pieces/pieced-string.js';
+import { ChunkedString, readString } from '../pieces/pieced-string.js';
 import { ErrorReply } from '../reply.js';
 import { TWO_KEYS } from '../shapes.js';
 
@@ -25,9 +25,9 @@ interface CopyOptions {
 function parse(args: readonly Buffer[]): CopyOptions | ErrorReply {
   const options: CopyOptions = { replace: false, bucketId: undefined };
   for (let i = 2; i < args.length; i++) {
-    const word = args[i]!;
-    if (isWord(word, 'REPLACE')) options.replace = true;
-    else if (isWord(word, 'DB') && i + 1 < args.length) {
+    const arg = args[i]!;
+    if (isKeyword(arg, 'REPLACE')) options.replace = true;
+    else if (isKeyword(arg, 'DB') && i + 1 < args.length) {
       const bucketId = parseInteger(args[++i]!);
       if (bucketId === undefined) return NOT_AN_INTEGER;
       if (bucketId < 0) return NO_SUCH_DATABASE;
@@ -65,16 +65,16 @@ export const copy = defineCommand({
     const record = keyspace.find(args[0]!);
     if (record === undefined) return 0;
     if (!replace && keyspace.find(args[1]!) !== undefined) return 0;
-    const head = headIn(record.value);
-    const pieces = piecesIn(record.value);
+    const metadata = decodeMetadata(record.value);
+    const chunks = decodeChunksMetadata(record.value);
     let copied: Buffer | ErrorReply = record.value;
-    if (head?.id !== undefined) copied = copyElements(keyspace, head, args[1]!, levelOf(context));
-    else if (pieces !== undefined)
-      copied = PiecedString.cut(
+    if (metadata?.id !== undefined) copied = copyElements(keyspace, metadata, args[1]!, getLevel(context));
+    else if (chunks !== undefined)
+      copied = ChunkedString.writeChunks(
         keyspace,
         args[1]!,
-        stringUnder(keyspace, args[0]!, record),
-        pieces.pieceBytes,
+        readString(keyspace, args[0]!, record),
+        chunks.chunkBytes,
       );
     if (copied instanceof ErrorReply) return copied;
     keyspace.remove(args[1]!);

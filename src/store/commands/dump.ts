@@ -1,6 +1,6 @@
 /** DUMP key */
 
-import { levelOf } from '../../base/levels.js';
+import { getLevel } from '../../base/levels.js';
 import { type CommandDefinition, defineCommand } from '../command.js';
 import { encodeDump, FULL_DUMPS_LEVEL, shiftFieldExpiries } from '../dump/dump.js';
 import { loadValue } from '../dump/stored-values.js';
@@ -25,7 +25,7 @@ export const dump: CommandDefinition = defineCommand({
     restore: (reply) => (Buffer.isBuffer(reply) ? shiftFieldExpiries(reply, -aheadMs) : reply),
   }),
   execute(context, args) {
-    const value = loadValue(context.keyspace, args[0]!, levelOf(context) >= FULL_DUMPS_LEVEL);
+    const value = loadValue(context.keyspace, args[0]!, getLevel(context) >= FULL_DUMPS_LEVEL);
     return value === undefined ? null : encodeDump(value);
   },
 });

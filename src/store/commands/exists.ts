@@ -18,8 +18,8 @@ export const exists = defineCommand({
   peeks: true,
   split: { merge: mergeSum },
   execute(context, args) {
-    let present = 0;
-    for (const key of args) if (context.keyspace.find(key) !== undefined) present++;
-    return present;
+    let count = 0;
+    for (const key of args) if (context.keyspace.find(key) !== undefined) count++;
+    return count;
   },
 });

@@ -1,7 +1,7 @@
 /** GETEX key [EX s | PX ms | EXAT s | PXAT ms | PERSIST] */
-import { isWord, SYNTAX_ERROR } from '../arguments.js';
+import { isKeyword, SYNTAX_ERROR } from '../arguments.js';
 import { type CommandDefinition, defineCommand } from '../command.js';
-import { type ExpiryUnit, expiryFrom, expiryUnit, optionsOnOtherClock } from '../expiry.js';
+import { type ExpiryUnit, optionsOnOtherClock, parseExpiryTime, parseExpiryUnit } from '../expiry.js';
 import { ErrorReply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
@@ -12,14 +12,14 @@ type ExpiryChange =
 function parseOptions(args: readonly Buffer[]): ExpiryChange | ErrorReply {
   let change: ExpiryChange = { kind: 'keep' };
   for (let i = 1; i < args.length; i++) {
-    const unit = expiryUnit(args[i]!);
+    const unit = parseExpiryUnit(args[i]!);
     if (unit !== undefined) {
       const argument = args[++i];
       // The same unit may be repeated, and the last value counts. Different units are an error.
       const clashes = change.kind === 'persist' || (change.kind === 'set' && change.unit !== unit);
       if (clashes || argument === undefined) return SYNTAX_ERROR;
       change = { kind: 'set', unit, argument };
-    } else if (isWord(args[i]!, 'PERSIST') && change.kind !== 'set') change = { kind: 'persist' };
+    } else if (isKeyword(args[i]!, 'PERSIST') && change.kind !== 'set') change = { kind: 'persist' };
     else return SYNTAX_ERROR;
   }
   return change;
@@ -56,7 +56,7 @@ export const getex: CommandDefinition = defineCommand({
     const record = keyspace.get(key);
     if (record === undefined) return null;
     if (change.kind === 'set') {
-      const expiresAtMs = expiryFrom(change.argument, change.unit, context, true, 'getex');
+      const expiresAtMs = parseExpiryTime(change.argument, change.unit, context, true, 'getex');
       if (expiresAtMs instanceof ErrorReply) return expiresAtMs;
       if (expiresAtMs <= context.nowMs) keyspace.remove(key);
       else keyspace.setExpiry(key, expiresAtMs);

@@ -33,11 +33,11 @@ export const incrbyfloat = defineCommand({
     const { keyspace } = context;
     const key = args[0]!;
     const old = keyspace.get(key);
-    const present = old === undefined ? ZERO : parseExtendedFloat(old.value);
+    const current = old === undefined ? ZERO : parseExtendedFloat(old.value);
     const by = parseExtendedFloat(args[1]!);
-    if (present === undefined || by === undefined) return NOT_A_FLOAT;
-    if (present === INFINITY || by === INFINITY) return NOT_FINITE;
-    const sum = addExtendedFloats(present, by);
+    if (current === undefined || by === undefined) return NOT_A_FLOAT;
+    if (current === INFINITY || by === INFINITY) return NOT_FINITE;
+    const sum = addExtendedFloats(current, by);
     if (sum === INFINITY) return NOT_FINITE;
     const value = Buffer.from(formatExtendedFloat(sum), 'latin1');
     keyspace.put(key, value, old === undefined ? keyspace.defaultExpiryMs() : old.expiresAtMs);

@@ -1,5 +1,5 @@
 /** KEYS pattern */
-import { TOKEN_END } from '../../base/slots.js';
+import { KEY_HASH_END } from '../../base/slots.js';
 import { defineCommand } from '../command.js';
 import { GlobPattern } from '../glob.js';
 import { EVERY_GROUP, mergeConcatenation } from '../shapes.js';
@@ -21,7 +21,7 @@ export const keys = defineCommand({
   execute(context, args) {
     const pattern = new GlobPattern(args[0]!);
     const found: Buffer[] = [];
-    context.keyspace.scan(0, TOKEN_END, (_token, key) => {
+    context.keyspace.scan(0, KEY_HASH_END, (_keyHash, key) => {
       if (pattern.matches(key)) found.push(key);
       return true;
     });

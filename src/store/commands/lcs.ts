@@ -6,10 +6,10 @@
  * one first.
  */
 import { LIMITS } from '../../base/limits.js';
-import { clampToSafe, EMPTY, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
-import { typeOfStored } from '../collections/stored-value.js';
+import { clampToSafe, EMPTY, isKeyword, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
+import { getStoredType } from '../collections/stored-value.js';
 import { defineCommand } from '../command.js';
-import { stringUnder } from '../pieces/pieced-string.js';
+import { readString } from '../pieces/pieced-string.js';
 import { ErrorReply, MapReply, type Reply } from '../reply.js';
 import { TWO_KEYS } from '../shapes.js';
 
@@ -18,27 +18,27 @@ const LENGTH_AND_INDEXES = ErrorReply.of(
   'If you want both the length and indexes, please just use IDX.',
 );
 /** Quoin's own limit. */
-export const TOO_LONG = ErrorReply.of('VALUE_TOO_LARGE', 'the values are too long for LCS');
+export const LCS_TOO_LONG = ErrorReply.of('VALUE_TOO_LARGE', 'the values are too long for LCS');
 
 interface LcsOptions {
   length: boolean;
   indexes: boolean;
   withLengths: boolean;
-  leastLength: number;
+  minLength: number;
 }
 
 function parse(args: readonly Buffer[]): LcsOptions | ErrorReply {
-  const options: LcsOptions = { length: false, indexes: false, withLengths: false, leastLength: 0 };
+  const options: LcsOptions = { length: false, indexes: false, withLengths: false, minLength: 0 };
   for (let i = 2; i < args.length; i++) {
-    const word = args[i]!;
+    const arg = args[i]!;
     const next = args[i + 1];
-    if (isWord(word, 'LEN')) options.length = true;
-    else if (isWord(word, 'IDX')) options.indexes = true;
-    else if (isWord(word, 'WITHMATCHLEN')) options.withLengths = true;
-    else if (isWord(word, 'MINMATCHLEN') && next !== undefined) {
+    if (isKeyword(arg, 'LEN')) options.length = true;
+    else if (isKeyword(arg, 'IDX')) options.indexes = true;
+    else if (isKeyword(arg, 'WITHMATCHLEN')) options.withLengths = true;
+    else if (isKeyword(arg, 'MINMATCHLEN') && next !== undefined) {
       const least = parseInteger(next);
       if (least === undefined) return NOT_AN_INTEGER;
-      options.leastLength = clampToSafe(least);
+      options.minLength = clampToSafe(least);
       i++;
     } else return SYNTAX_ERROR;
   }
@@ -109,8 +109,8 @@ class Comparison {
 }
 
 function describe({ left, right, length }: Run, withLength: boolean): Reply {
-  const places = [left, right].map((first) => [first, first + length - 1]);
-  return withLength ? [...places, length] : places;
+  const ranges = [left, right].map((first) => [first, first + length - 1]);
+  return withLength ? [...ranges, length] : ranges;
 }
 
 const NO_STRINGS = ErrorReply.of('WRONG_ARGUMENTS', 'The specified keys must contain string values');
@@ -135,19 +135,19 @@ export const lcs = defineCommand({
     const options = parse(args);
     if (options instanceof ErrorReply) return options;
     const records = [args[0]!, args[1]!].map((key) => keyspace.find(key));
-    if (records.some((record) => record !== undefined && typeOfStored(record.value) !== 'string'))
+    if (records.some((record) => record !== undefined && getStoredType(record.value) !== 'string'))
       return NO_STRINGS;
     const [left, right] = records.map((record, at) =>
-      record === undefined ? EMPTY : stringUnder(keyspace, args[at]!, record),
+      record === undefined ? EMPTY : readString(keyspace, args[at]!, record),
     ) as [Buffer, Buffer];
-    if ((left.length + 1) * (right.length + 1) > LIMITS.maxComparedPairs) return TOO_LONG;
+    if ((left.length + 1) * (right.length + 1) > LIMITS.maxComparedPairs) return LCS_TOO_LONG;
     const comparison = new Comparison(left, right);
     if (options.length) return comparison.length;
     const runs = comparison.runs();
     if (!options.indexes)
       return Buffer.concat(runs.reverse().map((run) => left.subarray(run.left, run.left + run.length)));
     const matches = runs
-      .filter(({ length }) => length >= options.leastLength)
+      .filter(({ length }) => length >= options.minLength)
       .map((run) => describe(run, options.withLengths));
     return new MapReply([
       [Buffer.from('matches'), matches],

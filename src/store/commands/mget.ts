@@ -1,8 +1,8 @@
 /** MGET key [key ...] */
 
-import { typeOfStored } from '../collections/stored-value.js';
+import { getStoredType } from '../collections/stored-value.js';
 import { defineCommand } from '../command.js';
-import { stringUnder } from '../pieces/pieced-string.js';
+import { readString } from '../pieces/pieced-string.js';
 import type { Reply } from '../reply.js';
 import { ALL_KEYS, mergeConcatenation } from '../shapes.js';
 
@@ -24,8 +24,8 @@ export const mget = defineCommand({
     for (const key of args) {
       const record = context.keyspace.find(key);
       // As in Redis, the reply for a collection is null.
-      const isString = record !== undefined && typeOfStored(record.value) === 'string';
-      values.push(isString ? stringUnder(context.keyspace, key, record) : null);
+      const isString = record !== undefined && getStoredType(record.value) === 'string';
+      values.push(isString ? readString(context.keyspace, key, record) : null);
     }
     return values;
   },

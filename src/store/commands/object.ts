@@ -5,10 +5,10 @@
  * always 1. Idle time and frequency are recorded only in buckets with memory or idle limits, whatever their policy; elsewhere
  * the idle time is 0, and there is no frequency.
  */
-import { isWord, parseInteger, quotedWord, wrongArgumentCount } from '../arguments.js';
-import { encodingOfCollection } from '../collections/description.js';
-import { type EncodingLimits, limitsIn, limitsWord } from '../collections/encoding-limits.js';
-import { headIn, piecesIn, stringIn } from '../collections/stored-value.js';
+import { isKeyword, parseInteger, quoteArg, wrongArgumentCount } from '../arguments.js';
+import { getCollectionEncoding } from '../collections/description.js';
+import { decodeLimits, type EncodingLimits, encodeLimits } from '../collections/encoding-limits.js';
+import { decodeChunksMetadata, decodeMetadata, decodeString } from '../collections/stored-value.js';
 import { defineCommand } from '../command.js';
 import type { KeySpace } from '../key-space-contract.js';
 import { ErrorReply, type Reply, SimpleString } from '../reply.js';
@@ -38,26 +38,26 @@ const HELP: readonly Reply[] = [
 
 const SUBCOMMANDS = ['ENCODING', 'FREQ', 'IDLETIME', 'REFCOUNT', 'HELP'] as const;
 
-function subcommandOf(args: readonly Buffer[]): (typeof SUBCOMMANDS)[number] | ErrorReply {
-  const word = args[0]!;
-  const subcommand = SUBCOMMANDS.find((name) => isWord(word, name));
+function parseSubcommand(args: readonly Buffer[]): (typeof SUBCOMMANDS)[number] | ErrorReply {
+  const arg = args[0]!;
+  const subcommand = SUBCOMMANDS.find((name) => isKeyword(arg, name));
   if (subcommand === undefined)
-    return ErrorReply.of('UNKNOWN_COMMAND', `unknown subcommand '${quotedWord(word)}'. Try OBJECT HELP.`);
+    return ErrorReply.of('UNKNOWN_COMMAND', `unknown subcommand '${quoteArg(arg)}'. Try OBJECT HELP.`);
   if (args.length !== (subcommand === 'HELP' ? 1 : 2))
     return wrongArgumentCount(`object|${subcommand.toLowerCase()}`);
   return subcommand;
 }
 
 function checkSubcommand(args: readonly Buffer[]): ErrorReply | undefined {
-  const subcommand = subcommandOf(args);
+  const subcommand = parseSubcommand(args);
   return subcommand instanceof ErrorReply ? subcommand : undefined;
 }
 
-function encodingOf(keyspace: KeySpace, key: Buffer, stored: Buffer, limits: EncodingLimits): string {
-  const head = headIn(stored);
-  if (head !== undefined) return encodingOfCollection(keyspace, key, head, limits);
-  if (piecesIn(stored) !== undefined) return 'raw';
-  const value = stringIn(stored);
+function getEncoding(keyspace: KeySpace, key: Buffer, stored: Buffer, limits: EncodingLimits): string {
+  const metadata = decodeMetadata(stored);
+  if (metadata !== undefined) return getCollectionEncoding(keyspace, key, metadata, limits);
+  if (decodeChunksMetadata(stored) !== undefined) return 'raw';
+  const value = decodeString(stored);
   if (parseInteger(value) !== undefined) return 'int';
   return value.length <= MAX_EMBEDDED_BYTES ? 'embstr' : 'raw';
 }
@@ -82,20 +82,23 @@ export const object = defineCommand({
   validate: checkSubcommand,
   checkSubcommand,
   withoutKey: () => HELP,
-  withLimits: (args, limits) => (args.length === 2 ? [...args, limitsWord(limits)] : args),
+  withLimits: (args, limits) => (args.length === 2 ? [...args, encodeLimits(limits)] : args),
   execute(context, args) {
-    const subcommand = subcommandOf(args.slice(0, 2));
+    const subcommand = parseSubcommand(args.slice(0, 2));
     if (subcommand instanceof ErrorReply) return subcommand;
     if (subcommand === 'HELP') return HELP;
     const record = context.keyspace.find(args[1]!);
     if (record === undefined) return null;
     switch (subcommand) {
       case 'ENCODING':
-        return Buffer.from(encodingOf(context.keyspace, args[1]!, record.value, limitsIn(args[2])), 'latin1');
+        return Buffer.from(
+          getEncoding(context.keyspace, args[1]!, record.value, decodeLimits(args[2])),
+          'latin1',
+        );
       case 'FREQ':
-        return context.keyspace.useOf?.(args[1]!)?.frequency ?? NO_FREQUENCY;
+        return context.keyspace.getKeyUse?.(args[1]!)?.frequency ?? NO_FREQUENCY;
       case 'IDLETIME':
-        return Math.floor((context.keyspace.useOf?.(args[1]!)?.idleMs ?? 0) / 1000);
+        return Math.floor((context.keyspace.getKeyUse?.(args[1]!)?.idleMs ?? 0) / 1000);
       case 'REFCOUNT':
         return 1;
     }

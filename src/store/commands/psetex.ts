@@ -1,6 +1,6 @@
 /** PSETEX key milliseconds value */
 import { defineCommand } from '../command.js';
-import { checkExpiry, expiryFrom, PX, putUnlessExpired } from '../expiry.js';
+import { checkExpiry, PX, parseExpiryTime, putUnlessExpired } from '../expiry.js';
 import { ErrorReply, OK } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
@@ -21,7 +21,7 @@ export const psetex = defineCommand({
     return checkExpiry(args[1]!, PX, true, 'psetex', level);
   },
   execute(context, args) {
-    const expiresAtMs = expiryFrom(args[1]!, PX, context, true, 'psetex');
+    const expiresAtMs = parseExpiryTime(args[1]!, PX, context, true, 'psetex');
     if (expiresAtMs instanceof ErrorReply) return expiresAtMs;
     putUnlessExpired(context, args[0]!, args[2]!, expiresAtMs);
     return OK;

@@ -4,7 +4,7 @@
  * No index of TTLs exists, so the last two come from a sample. A scan visits keys in the order of their hashes, so its first keys
  * are a random sample.
  */
-import { TOKEN_END } from '../../base/slots.js';
+import { KEY_HASH_END } from '../../base/slots.js';
 import { defineCommand } from '../command.js';
 import { isArrayReply, type Reply } from '../reply.js';
 import { EVERY_GROUP, firstError } from '../shapes.js';
@@ -48,7 +48,7 @@ export const quoinCountKeys = defineCommand({
     const keys = keyspace.keyCount();
     if (keys === 0) return [0, 0, 0];
     let [sampled, expiring, totalTtlMs] = [0, 0, 0];
-    keyspace.scan(0, TOKEN_END, (_token, _key, _version, expiresAtMs = 0) => {
+    keyspace.scan(0, KEY_HASH_END, (_keyHash, _key, _version, expiresAtMs = 0) => {
       if (expiresAtMs !== 0) {
         expiring++;
         totalTtlMs += expiresAtMs - nowMs;

@@ -1,6 +1,6 @@
 /** quoin.delete key condition -> 1 or 0, or CONDITION_FAILED */
 import { defineCommand } from '../command.js';
-import { ANY_VERSION, CONDITION_FAILED, holds, parseCondition } from '../condition.js';
+import { ANY_VERSION, CONDITION_FAILED, isConditionMet, parseCondition } from '../condition.js';
 import { ErrorReply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
@@ -25,7 +25,8 @@ export const quoinDelete = defineCommand({
     const { keyspace } = context;
     const condition = parseCondition(args[1]!);
     if (condition instanceof ErrorReply) return condition;
-    if (condition !== 'any' && !holds(condition, keyspace.find(args[0]!)?.version)) return CONDITION_FAILED;
+    if (condition !== 'any' && !isConditionMet(condition, keyspace.find(args[0]!)?.version))
+      return CONDITION_FAILED;
     return keyspace.remove(args[0]!) ? 1 : 0;
   },
 });

@@ -6,7 +6,7 @@
  * the others still run, as in Redis. Only a script that is ended by its limits undoes the whole transaction, which Redis would
  * have executed. Watched keys are compared by version. A key that was absent must have stayed absent throughout.
  */
-import { Refusal } from '../collections/refusal.js';
+import { CommandRejection } from '../collections/refusal.js';
 import { defineCommand, type GroupControl } from '../command.js';
 import { LOCK_LOST, Locks } from '../locks.js';
 import { ErrorReply, NULL_ARRAY, type Reply } from '../reply.js';
@@ -16,11 +16,11 @@ import { allOrNothing, FREE } from '../undo-list.js';
 import { quoinEval } from './quoin-eval.js';
 import { quoinEvalRo } from './quoin-eval-ro.js';
 
-/** Throws `Refusal` when a script exceeds its limits. */
+/** Throws `CommandRejection` when a script exceeds its limits. */
 function runAll(control: GroupControl, commands: DecodedTransaction['commands']): Reply[] {
   return commands.map(({ bucketId, commandId, args }, position) => {
     const reply = control.execute(bucketId, commandId, args, position);
-    if (reply instanceof ErrorReply && reply.code === 'SCRIPT_LIMIT') throw new Refusal(reply);
+    if (reply instanceof ErrorReply && reply.code === 'SCRIPT_LIMIT') throw new CommandRejection(reply);
     return reply;
   });
 }
@@ -44,12 +44,12 @@ export const quoinExec = defineCommand({
       return ErrorReply.of('NOT_SUPPORTED', 'transactions need the state machine of a group');
     const transaction = parseTransaction(args[1]!);
     if (transaction instanceof ErrorReply) return transaction;
-    const { token } = transaction;
-    if (token !== undefined && !new Locks(context).isHeldBy(token)) return LOCK_LOST;
+    const { fencingToken } = transaction;
+    if (fencingToken !== undefined && !new Locks(context).isHeldBy(fencingToken)) return LOCK_LOST;
     for (const { bucketId, key, version, absentSince } of transaction.watched) {
       const isUnchanged =
         absentSince === undefined
-          ? control.versionOf(bucketId, key) === version
+          ? control.getVersion(bucketId, key) === version
           : control.isAbsentSince(bucketId, key, absentSince);
       if (!isUnchanged) return NULL_ARRAY;
     }

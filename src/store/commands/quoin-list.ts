@@ -7,7 +7,7 @@
 import { LIMITS } from '../../base/limits.js';
 import { NOT_AN_INTEGER, parseCount } from '../arguments.js';
 import { defineCommand } from '../command.js';
-import { formatCursor, parseCursor, walk } from '../cursor.js';
+import { formatCursor, parseCursor, scanFromCursor } from '../cursor.js';
 import { ErrorReply } from '../reply.js';
 import { AT_CURSOR } from '../shapes.js';
 
@@ -29,7 +29,7 @@ export const quoinList = defineCommand({
   summary: 'Iterates over the keys with a prefix.',
   inEventualBuckets: 'scan',
   validate: check,
-  cursorToken(args) {
+  cursorKeyHash(args) {
     return parseCursor(args[0]!) ?? 0;
   },
   execute(context, args) {
@@ -39,7 +39,7 @@ export const quoinList = defineCommand({
     const limit = parseCount(args[2])!;
     const keys: Buffer[] = [];
     let sizeBytes = 0;
-    const next = walk(context.keyspace, parseCursor(args[0]!)!, LIMITS.maxScanKeys, (key) => {
+    const next = scanFromCursor(context.keyspace, parseCursor(args[0]!)!, LIMITS.maxScanKeys, (key) => {
       if (key.length >= prefix.length && key.compare(prefix, 0, prefix.length, 0, prefix.length) === 0) {
         keys.push(key);
         sizeBytes += key.length;

@@ -1,6 +1,6 @@
 /** quoin.load-script source -> its SHA-1 (SCRIPT LOAD). The state machine stores the source, as it does for scripts that run. */
 import { defineCommand } from '../command.js';
-import { hashOf } from '../scripts/sources.js';
+import { computeScriptHash } from '../scripts/sources.js';
 import { EVERY_GROUP, firstError } from '../shapes.js';
 
 export const quoinLoadScript = defineCommand({
@@ -13,5 +13,5 @@ export const quoinLoadScript = defineCommand({
   summary: 'Makes a script known to all groups.',
   inEventualBuckets: 'control',
   merge: (replies) => firstError(replies) ?? replies[0] ?? null,
-  execute: (_context, args) => Buffer.from(hashOf(args[0]!)),
+  execute: (_context, args) => Buffer.from(computeScriptHash(args[0]!)),
 });

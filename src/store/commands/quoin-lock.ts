@@ -23,18 +23,21 @@ export const quoinLock = defineCommand({
   summary: 'Joins the queue of a lock, or renews a lease.',
   inEventualBuckets: 'read-modify-write',
   validate(args) {
-    const token = parseCount(args[1]);
+    const fencingToken = parseCount(args[1]);
     const leaseMs = parseCount(args[2]) ?? 0;
-    return token === undefined || leaseMs < 1 || leaseMs > MAX_LEASE_MS ? WRONG : undefined;
+    return fencingToken === undefined || leaseMs < 1 || leaseMs > MAX_LEASE_MS ? WRONG : undefined;
   },
   execute(context, args) {
     const lock = args[0]!;
-    const token = parseCount(args[1]) ?? 0;
+    const fencingToken = parseCount(args[1]) ?? 0;
     const leaseMs = parseCount(args[2]) ?? 0;
     const locks = new Locks(context);
-    const place = token === 0 ? locks.join(lock, leaseMs) : locks.renew(lock, token, leaseMs);
-    if (place === undefined) return token === 0 ? FULL : LOCK_LOST;
-    const { ahead } = place;
-    return ahead === undefined ? [place.token, 0] : [place.token, ahead.key, ahead.endsInMs];
+    const queueEntry =
+      fencingToken === 0 ? locks.join(lock, leaseMs) : locks.renew(lock, fencingToken, leaseMs);
+    if (queueEntry === undefined) return fencingToken === 0 ? FULL : LOCK_LOST;
+    const { ahead } = queueEntry;
+    return ahead === undefined
+      ? [queueEntry.fencingToken, 0]
+      : [queueEntry.fencingToken, ahead.key, ahead.endsInMs];
   },
 });

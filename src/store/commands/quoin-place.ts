@@ -11,9 +11,14 @@
 import { DecodeError } from '../../base/bytes.js';
 import { SPREAD, slotPrefix } from '../../base/key-places.js';
 import { NOT_AN_INTEGER, parseCount, SYNTAX_ERROR } from '../arguments.js';
-import { concernsPieces, NAME_AT } from '../collections/element-keys.js';
+import { isChunkKey, NAME_AT } from '../collections/element-keys.js';
 import { NO_COLLECTIONS } from '../collections/refusal.js';
-import { hasNegativeCount, headIn, isInline, piecesIn } from '../collections/stored-value.js';
+import {
+  decodeChunksMetadata,
+  decodeMetadata,
+  hasNegativeCount,
+  isInline,
+} from '../collections/stored-value.js';
 import { type CommandDefinition, defineCommand } from '../command.js';
 import { expiryOnOtherClock, PXAT } from '../expiry.js';
 import type { KeySpace } from '../key-space-contract.js';
@@ -27,25 +32,25 @@ function check([, element, value, expiry]: readonly Buffer[]): ErrorReply | unde
   if ((value === undefined) !== (expiry === undefined)) return SYNTAX_ERROR;
   if (element!.length > 0) {
     if (element!.length < NAME_AT - slotPrefix(0).length) return MALFORMED;
-    if (concernsPieces(Buffer.concat([slotPrefix(0), element!]))) return MALFORMED;
+    if (isChunkKey(Buffer.concat([slotPrefix(0), element!]))) return MALFORMED;
   } else if (value !== undefined && !isReadable(value)) return MALFORMED;
   return value !== undefined && parseCount(expiry) === undefined ? NOT_AN_INTEGER : undefined;
 }
 
 function isReadable(stored: Buffer): boolean {
   try {
-    headIn(stored);
-    return piecesIn(stored) === undefined && !isInline(stored) && !hasNegativeCount(stored);
+    decodeMetadata(stored);
+    return decodeChunksMetadata(stored) === undefined && !isInline(stored) && !hasNegativeCount(stored);
   } catch (error) {
     if (error instanceof DecodeError) return false;
     throw error;
   }
 }
 
-function placeElement(keyspace: KeySpace, [key, element, value, expiry]: readonly Buffer[]): void {
+function writeElement(keyspace: KeySpace, [key, element, value, expiry]: readonly Buffer[]): void {
   const elements = keyspace.openElements?.();
   if (elements === undefined) throw NO_COLLECTIONS;
-  const slot = (keyspace.places ?? SPREAD).slotOf(key!);
+  const slot = (keyspace.keyMapping ?? SPREAD).computeSlot(key!);
   const name = Buffer.concat([slotPrefix(slot), element!]);
   if (value === undefined) elements.erase(name);
   else elements.write(name, value, parseCount(expiry)!);
@@ -74,10 +79,10 @@ export const quoinPlace: CommandDefinition = defineCommand({
     if (error !== undefined) return error;
     const [key, element, value, expiry] = args;
     if (element!.length > 0) {
-      placeElement(keyspace, args);
+      writeElement(keyspace, args);
       return OK;
     }
-    if (piecesIn(keyspace.find(key!)?.value ?? NOTHING) !== undefined) keyspace.remove(key!);
+    if (decodeChunksMetadata(keyspace.find(key!)?.value ?? NOTHING) !== undefined) keyspace.remove(key!);
     if (value !== undefined) keyspace.putStored(key!, value, parseCount(expiry)!);
     else {
       // Overwrite the metadata first, so that the removal leaves the elements alone: they may belong to another key by now.

@@ -5,7 +5,7 @@
  */
 import { parseInteger } from '../arguments.js';
 import { defineCommand } from '../command.js';
-import { ANY_VERSION, CONDITION_FAILED, holds, parseCondition } from '../condition.js';
+import { ANY_VERSION, CONDITION_FAILED, isConditionMet, parseCondition } from '../condition.js';
 import { ErrorReply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
@@ -50,7 +50,8 @@ export const quoinPut = defineCommand({
     if (ttlMs instanceof ErrorReply) return ttlMs;
     const condition = parseCondition(args[3]!);
     if (condition instanceof ErrorReply) return condition;
-    if (condition !== 'any' && !holds(condition, keyspace.find(args[0]!)?.version)) return CONDITION_FAILED;
+    if (condition !== 'any' && !isConditionMet(condition, keyspace.find(args[0]!)?.version))
+      return CONDITION_FAILED;
     const expiresAtMs = ttlMs === -1 ? keyspace.defaultExpiryMs() : ttlMs === 0 ? 0 : context.nowMs + ttlMs;
     keyspace.put(args[0]!, args[1]!, expiresAtMs);
     return keyspace.version;

@@ -1,17 +1,17 @@
 /** quoin.range: the first of this group's keys in a range, in order (see `range-query.ts`) */
 import { isInRange } from '../../base/key-range.js';
 import { LIMITS } from '../../base/limits.js';
-import { TOKEN_END } from '../../base/slots.js';
+import { KEY_HASH_END } from '../../base/slots.js';
 import { defineCommand } from '../command.js';
-import { parseCursor, walk } from '../cursor.js';
+import { parseCursor, scanFromCursor } from '../cursor.js';
 import type { KeySpace } from '../key-space-contract.js';
-import { shownUnder } from '../pieces/pieced-string.js';
+import { readDisplayValue } from '../pieces/pieced-string.js';
 import { RangePage } from '../range-page.js';
 import {
-  type RangeAnswer,
+  parseRangeQuery,
   type RangeEntry,
   type RangeQuery,
-  rangeQueryOf,
+  type RangeResponse,
   rangeReply,
 } from '../range-query.js';
 import { ErrorReply } from '../reply.js';
@@ -19,49 +19,49 @@ import { AT_CURSOR } from '../shapes.js';
 
 interface FoundKeys {
   /** The key hash at which the scan over all keys continues. */
-  readonly token: number;
+  readonly keyHash: number;
   readonly page: RangePage<RangeEntry>;
 }
 
-function pageFor({ isReverse, limit }: RangeQuery): RangePage<RangeEntry> {
+function createPage({ isReverse, limit }: RangeQuery): RangePage<RangeEntry> {
   return new RangePage({ isReverse, maxEntries: limit, maxBytes: LIMITS.maxKeyPageBytes });
 }
 
-function entryOf(key: Buffer, version: number): RangeEntry {
+function toEntry(key: Buffer, version: number): RangeEntry {
   return { key, version, value: undefined, sizeBytes: key.length };
 }
 
 /** Reads the keys from an ordered index. Returns undefined if the bucket has none. */
 function readInOrder(keyspace: KeySpace, query: RangeQuery): FoundKeys | undefined {
-  const page = pageFor(query);
+  const page = createPage(query);
   let left = LIMITS.maxScanKeys;
   const isKnown = keyspace.scanInOrder?.(query.range, query.isReverse, (key, version) => {
     if (--left < 0) page.endBefore(key);
-    else if (version > 0) page.add(entryOf(key, version));
+    else if (version > 0) page.add(toEntry(key, version));
     return page.next === undefined;
   });
-  return isKnown === true ? { token: TOKEN_END, page } : undefined;
+  return isKnown === true ? { keyHash: KEY_HASH_END, page } : undefined;
 }
 
 /** Scans a few thousand keys in hash order, and collects those in the range. */
 function search(keyspace: KeySpace, query: RangeQuery): FoundKeys {
-  const page = pageFor(query);
-  const token = walk(keyspace, query.token, LIMITS.maxScanKeys, (key, version) => {
-    if (isInRange(query.range, key)) page.add(entryOf(key, version));
+  const page = createPage(query);
+  const keyHash = scanFromCursor(keyspace, query.keyHash, LIMITS.maxScanKeys, (key, version) => {
+    if (isInRange(query.range, key)) page.add(toEntry(key, version));
     return true;
   });
-  return { token, page };
+  return { keyHash, page };
 }
 
 /** Reads the values of the keys that were found, up to the size limit of a page. */
-function readValues(keyspace: KeySpace, { page }: FoundKeys): Pick<RangeAnswer, 'next' | 'entries'> {
+function readValues(keyspace: KeySpace, { page }: FoundKeys): Pick<RangeResponse, 'next' | 'entries'> {
   const entries: RangeEntry[] = [];
   let totalBytes = 0;
   for (const { key } of page.entries()) {
     const record = keyspace.find(key);
     if (record === undefined) continue;
     const { version } = record;
-    const value = shownUnder(keyspace, key, record);
+    const value = readDisplayValue(keyspace, key, record);
     const sizeBytes = key.length + value.length;
     totalBytes += sizeBytes;
     if (totalBytes > LIMITS.maxKeyPageBytes && entries.length > 0) return { next: key, entries };
@@ -81,18 +81,18 @@ export const quoinRange = defineCommand({
   inEventualBuckets: 'scan',
   peeks: true,
   validate(args) {
-    const query = rangeQueryOf(args);
+    const query = parseRangeQuery(args);
     return query instanceof ErrorReply ? query : undefined;
   },
-  cursorToken(args) {
+  cursorKeyHash(args) {
     return parseCursor(args[0]!) ?? 0;
   },
   execute({ keyspace }, args) {
-    const query = rangeQueryOf(args);
+    const query = parseRangeQuery(args);
     if (query instanceof ErrorReply) return query;
     const found = readInOrder(keyspace, query) ?? search(keyspace, query);
-    const { token, page } = found;
-    if (query.withValues) return rangeReply({ token, ...readValues(keyspace, found) });
-    return rangeReply({ token, next: page.next, entries: page.entries() });
+    const { keyHash, page } = found;
+    if (query.withValues) return rangeReply({ keyHash, ...readValues(keyspace, found) });
+    return rangeReply({ keyHash, next: page.next, entries: page.entries() });
   },
 });

@@ -2,8 +2,8 @@
  * quoin.size key -> the length of the value in bytes (an estimate for a collection), or null if the key does not exist (MEMORY
  * USAGE)
  */
-import { sizeOfCollection } from '../collections/description.js';
-import { headIn, piecesIn } from '../collections/stored-value.js';
+import { estimateCollectionBytes } from '../collections/description.js';
+import { decodeChunksMetadata, decodeMetadata } from '../collections/stored-value.js';
 import { defineCommand } from '../command.js';
 import { ONE_KEY } from '../shapes.js';
 
@@ -21,8 +21,8 @@ export const quoinSize = defineCommand({
     const { keyspace } = context;
     const record = keyspace.find(args[0]!);
     if (record === undefined) return null;
-    const head = headIn(record.value);
-    if (head !== undefined) return sizeOfCollection(keyspace, args[0]!, head);
-    return (piecesIn(record.value) ?? record.value).length;
+    const metadata = decodeMetadata(record.value);
+    if (metadata !== undefined) return estimateCollectionBytes(keyspace, args[0]!, metadata);
+    return (decodeChunksMetadata(record.value) ?? record.value).length;
   },
 });

@@ -1,5 +1,5 @@
 /** quoin.slot-count slot -> the number of keys in the slot (CLUSTER COUNTKEYSINSLOT) */
-import { firstTokenOfSlot, SLOT_COUNT } from '../../base/slots.js';
+import { SLOT_COUNT, slotToFirstKeyHash } from '../../base/slots.js';
 import { parseCount } from '../arguments.js';
 import { defineCommand } from '../command.js';
 import { ErrorReply } from '../reply.js';
@@ -21,8 +21,8 @@ export const quoinSlotCount = defineCommand({
   category: 'cluster',
   summary: 'Counts the keys of a slot.',
   inEventualBuckets: 'scan',
-  cursorToken(args) {
-    return firstTokenOfSlot(parseSlot(args) ?? 0);
+  cursorKeyHash(args) {
+    return slotToFirstKeyHash(parseSlot(args) ?? 0);
   },
   validate(args) {
     return parseSlot(args) === undefined ? INVALID_SLOT : undefined;

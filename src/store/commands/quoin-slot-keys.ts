@@ -1,5 +1,5 @@
 /** quoin.slot-keys slot count -> at most `count` keys of the slot (CLUSTER GETKEYSINSLOT) */
-import { firstTokenOfSlot, SLOT_COUNT } from '../../base/slots.js';
+import { SLOT_COUNT, slotToFirstKeyHash } from '../../base/slots.js';
 import { parseCount } from '../arguments.js';
 import { defineCommand } from '../command.js';
 import { ErrorReply } from '../reply.js';
@@ -22,8 +22,8 @@ export const quoinSlotKeys = defineCommand({
   category: 'cluster',
   summary: 'Returns keys of a slot.',
   inEventualBuckets: 'scan',
-  cursorToken(args) {
-    return firstTokenOfSlot(parse(args)?.slot ?? 0);
+  cursorKeyHash(args) {
+    return slotToFirstKeyHash(parse(args)?.slot ?? 0);
   },
   validate(args) {
     return parse(args) === undefined ? INVALID : undefined;
@@ -34,9 +34,9 @@ export const quoinSlotKeys = defineCommand({
     const keys: Buffer[] = [];
     if (wanted.count === 0) return keys;
     context.keyspace.scan(
-      firstTokenOfSlot(wanted.slot),
-      firstTokenOfSlot(wanted.slot + 1),
-      (_token, key) => keys.push(key) < wanted.count,
+      slotToFirstKeyHash(wanted.slot),
+      slotToFirstKeyHash(wanted.slot + 1),
+      (_keyHash, key) => keys.push(key) < wanted.count,
     );
     return keys;
   },

@@ -4,16 +4,16 @@
  * share a slot.
  */
 
-import { levelOf } from '../../base/levels.js';
+import { getLevel } from '../../base/levels.js';
 import {
-  firstTokenOfSlot,
+  KEY_HASH_END,
+  KEY_HASHES_PER_SLOT,
+  keyHashToSlot,
   mix32,
   SLOT_COUNT,
-  slotOfToken,
-  TOKEN_END,
-  TOKENS_PER_SLOT,
+  slotToFirstKeyHash,
 } from '../../base/slots.js';
-import { Dice } from '../collections/picks.js';
+import { SeededRandom } from '../collections/picks.js';
 import { defineCommand } from '../command.js';
 import type { KeySpace } from '../key-space-contract.js';
 import { EVERY_GROUP, firstError } from '../shapes.js';
@@ -25,35 +25,35 @@ import { EVERY_GROUP, firstError } from '../shapes.js';
 const SAMPLE_KEYS = 32;
 
 /** Replies are merged outside the state machine, so replicas need not agree on this sequence. */
-const mergeDice = new Dice(0);
+const mergeRandom = new SeededRandom(0);
 
 /** Returns up to `limit` keys of a range of key hashes, beginning at `start` and wrapping around. */
 function sampleKeys(keyspace: KeySpace, from: number, start: number, to: number, limit: number): Buffer[] {
   const keys: Buffer[] = [];
-  const take = (_token: number, key: Buffer): boolean => keys.push(Buffer.from(key)) < limit;
+  const take = (_keyHash: number, key: Buffer): boolean => keys.push(Buffer.from(key)) < limit;
   keyspace.scan(start, to, take);
   if (keys.length < limit) keyspace.scan(from, start, take);
   return keys;
 }
 
-function chooseSlot(keyspace: KeySpace, dice: Dice): number {
-  if (keyspace.places?.areTogether === true) return slotOfToken(keyspace.places.firstToken);
+function chooseSlot(keyspace: KeySpace, random: SeededRandom): number {
+  if (keyspace.keyMapping?.areTogether === true) return keyHashToSlot(keyspace.keyMapping.firstKeyHash);
   let chosen = 0;
   for (let slot = 0, total = 0; slot < SLOT_COUNT; slot++) {
     const count = keyspace.keyCountInSlot(slot);
     total += count;
-    if (count > 0 && dice.below(total) < count) chosen = slot;
+    if (count > 0 && random.below(total) < count) chosen = slot;
   }
   return chosen;
 }
 
-function chooseKey(keyspace: KeySpace, dice: Dice): Buffer | null {
-  const from = firstTokenOfSlot(chooseSlot(keyspace, dice));
-  const start = from + dice.below(TOKENS_PER_SLOT);
-  let keys = sampleKeys(keyspace, from, start, from + TOKENS_PER_SLOT, SAMPLE_KEYS);
+function chooseKey(keyspace: KeySpace, random: SeededRandom): Buffer | null {
+  const from = slotToFirstKeyHash(chooseSlot(keyspace, random));
+  const start = from + random.below(KEY_HASHES_PER_SLOT);
+  let keys = sampleKeys(keyspace, from, start, from + KEY_HASHES_PER_SLOT, SAMPLE_KEYS);
   // The count of a slot includes keys that have expired.
-  if (keys.length === 0) keys = sampleKeys(keyspace, 0, start, TOKEN_END, SAMPLE_KEYS);
-  return keys[dice.below(keys.length)] ?? null;
+  if (keys.length === 0) keys = sampleKeys(keyspace, 0, start, KEY_HASH_END, SAMPLE_KEYS);
+  return keys[random.below(keys.length)] ?? null;
 }
 
 export const randomkey = defineCommand({
@@ -72,12 +72,12 @@ export const randomkey = defineCommand({
     const error = firstError(replies);
     if (error !== undefined) return error;
     const candidates = replies.filter((reply) => Buffer.isBuffer(reply));
-    return candidates[mergeDice.below(candidates.length)] ?? null;
+    return candidates[mergeRandom.below(candidates.length)] ?? null;
   },
   execute(context) {
-    const chance = mix32((context.seed ?? 0) ^ mix32(context.nowMs % 2 ** 32));
-    if (levelOf(context) >= 2) return chooseKey(context.keyspace, new Dice(chance));
-    const start = Math.floor((chance / 2 ** 32) * TOKEN_END);
-    return sampleKeys(context.keyspace, 0, start, TOKEN_END, 1)[0] ?? null;
+    const randomBits = mix32((context.seed ?? 0) ^ mix32(context.nowMs % 2 ** 32));
+    if (getLevel(context) >= 2) return chooseKey(context.keyspace, new SeededRandom(randomBits));
+    const start = Math.floor((randomBits / 2 ** 32) * KEY_HASH_END);
+    return sampleKeys(context.keyspace, 0, start, KEY_HASH_END, 1)[0] ?? null;
   },
 });

@@ -1,14 +1,14 @@
 /** RESTORE key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]; the last two change nothing. */
 
-import { levelOf } from '../../base/levels.js';
-import { isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
-import { refusalOfNames } from '../collections/collection.js';
+import { getLevel } from '../../base/levels.js';
+import { isKeyword, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
+import { checkNameLengths } from '../collections/collection.js';
 import { type CommandDefinition, defineCommand } from '../command.js';
 import { decodeDump, FULL_DUMPS_LEVEL, shiftFieldExpiries } from '../dump/dump.js';
 import { estimateDump } from '../dump/dump-estimate.js';
 import { storeValue } from '../dump/stored-values.js';
 import { listNames } from '../dump/value-codec.js';
-import { expiryFrom, expiryOnOtherClock, PX, PXAT } from '../expiry.js';
+import { expiryOnOtherClock, PX, PXAT, parseExpiryTime } from '../expiry.js';
 import { ErrorReply, OK } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
@@ -26,14 +26,14 @@ function parse(args: readonly Buffer[]): RestoreOptions | ErrorReply {
   const options = { replaces: false, isAbsolute: false };
   for (let i = 3; i < args.length; i++) {
     const argument = args[i + 1];
-    if (isWord(args[i]!, 'REPLACE')) options.replaces = true;
-    else if (isWord(args[i]!, 'ABSTTL')) options.isAbsolute = true;
-    else if (argument !== undefined && isWord(args[i]!, 'IDLETIME')) {
+    if (isKeyword(args[i]!, 'REPLACE')) options.replaces = true;
+    else if (isKeyword(args[i]!, 'ABSTTL')) options.isAbsolute = true;
+    else if (argument !== undefined && isKeyword(args[i]!, 'IDLETIME')) {
       const seconds = parseInteger(argument);
       if (seconds === undefined) return NOT_AN_INTEGER;
       if (seconds < 0) return NEGATIVE_IDLE_TIME;
       i++;
-    } else if (argument !== undefined && isWord(args[i]!, 'FREQ')) {
+    } else if (argument !== undefined && isKeyword(args[i]!, 'FREQ')) {
       const frequency = parseInteger(argument);
       if (frequency === undefined) return NOT_AN_INTEGER;
       if (frequency < 0 || frequency > 255) return WRONG_FREQUENCY;
@@ -81,11 +81,12 @@ export const restore: CommandDefinition = defineCommand({
     const time = parseInteger(ttl);
     if (time === undefined) return NOT_AN_INTEGER;
     if (time < 0) return NEGATIVE_TTL;
-    const at = time === 0 ? 0 : expiryFrom(ttl, options.isAbsolute ? PXAT : PX, context, false, 'restore');
+    const at =
+      time === 0 ? 0 : parseExpiryTime(ttl, options.isAbsolute ? PXAT : PX, context, false, 'restore');
     if (at instanceof ErrorReply) return at;
-    const value = decodeDump(dump, levelOf(context));
+    const value = decodeDump(dump, getLevel(context));
     if (value instanceof ErrorReply) return value;
-    const tooLong = levelOf(context) >= FULL_DUMPS_LEVEL ? refusalOfNames(listNames(value)) : undefined;
+    const tooLong = getLevel(context) >= FULL_DUMPS_LEVEL ? checkNameLengths(listNames(value)) : undefined;
     if (tooLong !== undefined) return tooLong;
     keyspace.remove(key);
     // As in Redis, a key that has already expired is not stored.

@@ -1,9 +1,9 @@
 /** SCAN cursor [MATCH pattern] [COUNT count] [TYPE type] */
 import { LIMITS } from '../../base/limits.js';
-import { clampToSafe, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
-import { typeOfStored } from '../collections/stored-value.js';
+import { clampToSafe, isKeyword, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
+import { getStoredType } from '../collections/stored-value.js';
 import { defineCommand, type ExecutionContext } from '../command.js';
-import { formatCursor, parseCursor, walk } from '../cursor.js';
+import { formatCursor, parseCursor, scanFromCursor } from '../cursor.js';
 import { GlobPattern } from '../glob.js';
 import { ErrorReply } from '../reply.js';
 import { AT_CURSOR } from '../shapes.js';
@@ -12,7 +12,7 @@ const INVALID_CURSOR = ErrorReply.of('WRONG_ARGUMENTS', 'invalid cursor');
 const DEFAULT_COUNT = 10;
 
 interface ScanOptions {
-  token: number;
+  keyHash: number;
   pattern: Buffer | undefined;
   count: number;
   /** Undefined matches keys of all types. */
@@ -20,20 +20,20 @@ interface ScanOptions {
 }
 
 function parse(args: readonly Buffer[]): ScanOptions | ErrorReply {
-  const token = parseCursor(args[0]!);
-  if (token === undefined) return INVALID_CURSOR;
-  const options: ScanOptions = { token, pattern: undefined, count: DEFAULT_COUNT, type: undefined };
+  const keyHash = parseCursor(args[0]!);
+  if (keyHash === undefined) return INVALID_CURSOR;
+  const options: ScanOptions = { keyHash, pattern: undefined, count: DEFAULT_COUNT, type: undefined };
   for (let i = 1; i < args.length; i += 2) {
-    const word = args[i]!;
+    const arg = args[i]!;
     const argument = args[i + 1];
     if (argument === undefined) return SYNTAX_ERROR;
-    if (isWord(word, 'COUNT')) {
+    if (isKeyword(arg, 'COUNT')) {
       const count = parseInteger(argument);
       if (count === undefined) return NOT_AN_INTEGER;
       if (count < 1) return SYNTAX_ERROR;
       options.count = Math.min(clampToSafe(count), LIMITS.maxScanKeys);
-    } else if (isWord(word, 'MATCH')) options.pattern = argument;
-    else if (isWord(word, 'TYPE')) options.type = argument;
+    } else if (isKeyword(arg, 'MATCH')) options.pattern = argument;
+    else if (isKeyword(arg, 'TYPE')) options.type = argument;
     else return SYNTAX_ERROR;
   }
   return options;
@@ -41,7 +41,7 @@ function parse(args: readonly Buffer[]): ScanOptions | ErrorReply {
 
 function hasType({ keyspace }: ExecutionContext, key: Buffer, type: Buffer): boolean {
   const record = keyspace.find(key);
-  return record !== undefined && isWord(type, typeOfStored(record.value).toUpperCase());
+  return record !== undefined && isKeyword(type, getStoredType(record.value).toUpperCase());
 }
 
 export const scan = defineCommand({
@@ -57,7 +57,7 @@ export const scan = defineCommand({
   complexity: 'O(COUNT) for each call, O(N) for a whole iteration over N keys',
   inEventualBuckets: 'scan',
   peeks: true,
-  cursorToken(args) {
+  cursorKeyHash(args) {
     return parseCursor(args[0]!) ?? 0;
   },
   resume(args, cursor, found) {
@@ -75,7 +75,7 @@ export const scan = defineCommand({
     if (options instanceof ErrorReply) return options;
     const pattern = options.pattern === undefined ? undefined : new GlobPattern(options.pattern);
     const keys: Buffer[] = [];
-    const next = walk(context.keyspace, options.token, options.count, (key) => {
+    const next = scanFromCursor(context.keyspace, options.keyHash, options.count, (key) => {
       if (pattern === undefined || pattern.matches(key)) keys.push(key);
       return true;
     });

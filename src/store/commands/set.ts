@@ -1,17 +1,17 @@
 /** SET key value [NX | XX] [GET] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL] */
 
-import { isWord, SYNTAX_ERROR } from '../arguments.js';
+import { isKeyword, SYNTAX_ERROR } from '../arguments.js';
 import { type CommandDefinition, defineCommand } from '../command.js';
 import {
   checkExpiry,
   type ExpiryUnit,
-  expiryFrom,
-  expiryUnit,
   optionsOnOtherClock,
+  parseExpiryTime,
+  parseExpiryUnit,
   putUnlessExpired,
 } from '../expiry.js';
 import { noteEvents } from '../noted-events.js';
-import { stringUnder } from '../pieces/pieced-string.js';
+import { readString } from '../pieces/pieced-string.js';
 import { ErrorReply, OK } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
@@ -34,18 +34,18 @@ function parseOptions(args: readonly Buffer[]): SetOptions | ErrorReply {
     expiry: undefined,
   };
   for (let i = 2; i < args.length; i++) {
-    const word = args[i]!;
-    const unit = expiryUnit(word);
+    const arg = args[i]!;
+    const unit = parseExpiryUnit(arg);
     if (unit !== undefined) {
       // The same unit may be repeated, and the last value counts. Different units are an error.
       const clashes = options.keepExpiry || (options.unit !== undefined && options.unit !== unit);
       if (clashes || i + 1 >= args.length) return SYNTAX_ERROR;
       options.unit = unit;
       options.expiry = args[++i];
-    } else if (isWord(word, 'NX') && !options.onlyPresent) options.onlyAbsent = true;
-    else if (isWord(word, 'XX') && !options.onlyAbsent) options.onlyPresent = true;
-    else if (isWord(word, 'GET')) options.returnOld = true;
-    else if (isWord(word, 'KEEPTTL') && options.unit === undefined) options.keepExpiry = true;
+    } else if (isKeyword(arg, 'NX') && !options.onlyPresent) options.onlyAbsent = true;
+    else if (isKeyword(arg, 'XX') && !options.onlyAbsent) options.onlyPresent = true;
+    else if (isKeyword(arg, 'GET')) options.returnOld = true;
+    else if (isKeyword(arg, 'KEEPTTL') && options.unit === undefined) options.keepExpiry = true;
     else return SYNTAX_ERROR;
   }
   return options;
@@ -64,7 +64,7 @@ export const set: CommandDefinition = defineCommand({
     'key value [NX|XX] [GET] [EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds|KEEPTTL]',
   complexity: 'O(1)',
   valueAfterKey: 1,
-  keyAccess: (args) => [args.slice(2).some((word) => isWord(word, 'GET')) ? 'both' : 'write'],
+  keyAccess: (args) => [args.slice(2).some((arg) => isKeyword(arg, 'GET')) ? 'both' : 'write'],
   inEventualBuckets: 'write',
   validate(args, level) {
     if (args.length === 2) return undefined;
@@ -90,13 +90,13 @@ export const set: CommandDefinition = defineCommand({
     if (options instanceof ErrorReply) return options;
     let expiresAtMs = 0;
     if (options.unit !== undefined) {
-      const at = expiryFrom(options.expiry!, options.unit, context, true, 'set');
+      const at = parseExpiryTime(options.expiry!, options.unit, context, true, 'set');
       if (at instanceof ErrorReply) return at;
       expiresAtMs = at;
     }
     const needsOld = options.returnOld || options.onlyAbsent || options.onlyPresent || options.keepExpiry;
     const old = needsOld ? keyspace.find(key) : undefined;
-    const oldValue = old !== undefined && options.returnOld ? stringUnder(keyspace, key, old) : null;
+    const oldValue = old !== undefined && options.returnOld ? readString(keyspace, key, old) : null;
     const refused = old === undefined ? options.onlyPresent : options.onlyAbsent;
     if (!refused) {
       if (options.keepExpiry && old !== undefined) expiresAtMs = old.expiresAtMs;

@@ -31,14 +31,14 @@ export const setbit = defineCommand({
   keyAccess: ['both'],
   inEventualBuckets: 'read-modify-write',
   validate(args) {
-    const words = parse(args);
-    return words instanceof ErrorReply ? words : undefined;
+    const parsed = parse(args);
+    return parsed instanceof ErrorReply ? parsed : undefined;
   },
   execute(context, args) {
-    const words = parse(args);
-    if (words instanceof ErrorReply) return words;
+    const parsed = parse(args);
+    if (parsed instanceof ErrorReply) return parsed;
     const { keyspace } = context;
-    const { offset, bit } = words;
+    const { offset, bit } = parsed;
     const old = findString(keyspace, args[0]!);
     const at = Math.floor(offset / 8);
     const byte = old?.value.subarray(at, at + 1)[0] ?? 0;

@@ -1,6 +1,6 @@
 /** SETEX key seconds value */
 import { defineCommand } from '../command.js';
-import { checkExpiry, EX, expiryFrom, putUnlessExpired } from '../expiry.js';
+import { checkExpiry, EX, parseExpiryTime, putUnlessExpired } from '../expiry.js';
 import { ErrorReply, OK } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
@@ -21,7 +21,7 @@ export const setex = defineCommand({
     return checkExpiry(args[1]!, EX, true, 'setex', level);
   },
   execute(context, args) {
-    const expiresAtMs = expiryFrom(args[1]!, EX, context, true, 'setex');
+    const expiresAtMs = parseExpiryTime(args[1]!, EX, context, true, 'setex');
     if (expiresAtMs instanceof ErrorReply) return expiresAtMs;
     putUnlessExpired(context, args[0]!, args[2]!, expiresAtMs);
     return OK;

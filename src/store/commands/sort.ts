@@ -9,25 +9,25 @@
  */
 
 import { LIMITS } from '../../base/limits.js';
-import { clampToSafe, EMPTY, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
+import { clampToSafe, EMPTY, isKeyword, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../arguments.js';
 import type { CollectionSizes } from '../collections/collection-sizes.js';
 import { Hash } from '../collections/hash.js';
 import { List } from '../collections/list.js';
 import { MemberSet } from '../collections/member-set.js';
-import { Refusal, WRONG_TYPE } from '../collections/refusal.js';
+import { CommandRejection, WRONG_TYPE } from '../collections/refusal.js';
 import { parseScore } from '../collections/scores.js';
 import { SortedSet } from '../collections/sorted-set.js';
-import { typeOfStored, type ValueType } from '../collections/stored-value.js';
+import { getStoredType, type ValueType } from '../collections/stored-value.js';
 import { type CommandDefinition, defineCommand } from '../command.js';
 import type { KeyShape } from '../command-keys.js';
 import type { KeySpace } from '../key-space-contract.js';
 import { ErrorReply, type Reply } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
 
-const NO_SCORE = new Refusal(
+const NO_SCORE = new CommandRejection(
   ErrorReply.of('WRONG_ARGUMENTS', "One or more scores can't be converted into double"),
 );
-const TOO_LARGE = new Refusal(
+const TOO_LARGE = new CommandRejection(
   ErrorReply.of(
     'VALUE_TOO_LARGE',
     `the patterns of a SORT read up to ${LIMITS.maxCombinedBytes} bytes; use LIMIT or fewer patterns`,
@@ -37,7 +37,7 @@ const TOO_LARGE = new Refusal(
 const BYTES_OF_LOOK_UP = 128;
 const ITSELF = Buffer.from('#');
 
-interface Sorting {
+interface SortOptions {
   /** The BY pattern. If it is undefined, the elements are their own weights. */
   by?: Buffer;
   /** False after a BY pattern without `*`. */
@@ -54,30 +54,30 @@ interface Sorting {
 
 /** Parses the option at index `at`, which takes a value, into `sorting`. Returns the number of arguments consumed. */
 function readOption(
-  sorting: Sorting,
+  sorting: SortOptions,
   args: readonly Buffer[],
   at: number,
   mayStore: boolean,
 ): number | ErrorReply {
-  const [word, value, second] = [args[at]!, args[at + 1], args[at + 2]];
+  const [arg, value, second] = [args[at]!, args[at + 1], args[at + 2]];
   if (value === undefined) return SYNTAX_ERROR;
-  if (second !== undefined && isWord(word, 'LIMIT')) {
+  if (second !== undefined && isKeyword(arg, 'LIMIT')) {
     const [offset, count] = [parseInteger(value), parseInteger(second)];
     if (offset === undefined || count === undefined) return NOT_AN_INTEGER;
     sorting.offset = Math.max(0, clampToSafe(offset));
     sorting.count = clampToSafe(count);
     return 3;
   }
-  if (mayStore && isWord(word, 'STORE')) sorting.storeAt = at + 1;
-  else if (isWord(word, 'GET')) sorting.gets.push(value);
-  else if (!isWord(word, 'BY')) return SYNTAX_ERROR;
+  if (mayStore && isKeyword(arg, 'STORE')) sorting.storeAt = at + 1;
+  else if (isKeyword(arg, 'GET')) sorting.gets.push(value);
+  else if (!isKeyword(arg, 'BY')) return SYNTAX_ERROR;
   else if (value.includes('*')) sorting.by = value;
   else sorting.isSorted = false;
   return 2;
 }
 
-function parse(args: readonly Buffer[], mayStore: boolean): Sorting | ErrorReply {
-  const sorting: Sorting = {
+function parse(args: readonly Buffer[], mayStore: boolean): SortOptions | ErrorReply {
+  const sorting: SortOptions = {
     isSorted: true,
     offset: 0,
     count: -1,
@@ -86,13 +86,13 @@ function parse(args: readonly Buffer[], mayStore: boolean): Sorting | ErrorReply
     isAlpha: false,
   };
   for (let at = 1; at < args.length; at++) {
-    const word = args[at]!;
-    if (isWord(word, 'ASC') || isWord(word, 'DESC')) sorting.isDescending = isWord(word, 'DESC');
-    else if (isWord(word, 'ALPHA')) sorting.isAlpha = true;
+    const arg = args[at]!;
+    if (isKeyword(arg, 'ASC') || isKeyword(arg, 'DESC')) sorting.isDescending = isKeyword(arg, 'DESC');
+    else if (isKeyword(arg, 'ALPHA')) sorting.isAlpha = true;
     else {
-      const words = readOption(sorting, args, at, mayStore);
-      if (words instanceof ErrorReply) return words;
-      at += words - 1;
+      const consumed = readOption(sorting, args, at, mayStore);
+      if (consumed instanceof ErrorReply) return consumed;
+      at += consumed - 1;
     }
   }
   return sorting;
@@ -100,7 +100,7 @@ function parse(args: readonly Buffer[], mayStore: boolean): Sorting | ErrorReply
 
 function typeOfKey(keyspace: KeySpace, key: Buffer): ValueType | undefined {
   const record = keyspace.find(key);
-  return record && typeOfStored(record.value);
+  return record && getStoredType(record.value);
 }
 
 /** Resolves patterns: `weight_*` names a string, `user_*->age` a field of a hash, and `#` the element itself. */
@@ -113,7 +113,7 @@ class Patterns {
   }
 
   /** Returns null if there is no such value. */
-  valueOf(pattern: Buffer, element: Buffer): Buffer | null {
+  resolve(pattern: Buffer, element: Buffer): Buffer | null {
     const value = pattern.equals(ITSELF) ? element : this.#lookUp(pattern, element);
     this.#readBytes += BYTES_OF_LOOK_UP + pattern.length + (value?.length ?? 0);
     if (this.#readBytes > LIMITS.maxCombinedBytes) throw TOO_LARGE;
@@ -139,7 +139,7 @@ class Patterns {
 }
 
 /** A missing or empty weight is 0, and spaces before a number do not matter. */
-function scoreIn(weight: Buffer | null): number {
+function parseWeight(weight: Buffer | null): number {
   if (weight === null) return 0;
   const integer = parseInteger(weight);
   if (typeof integer === 'number') return integer;
@@ -152,12 +152,12 @@ function scoreIn(weight: Buffer | null): number {
 
 function sorted(
   elements: readonly Buffer[],
-  { by, isAlpha, isDescending }: Sorting,
+  { by, isAlpha, isDescending }: SortOptions,
   patterns: Patterns,
 ): Buffer[] {
   const weighted = elements.map((element) => {
-    const weight = by === undefined ? element : patterns.valueOf(by, element);
-    return { element, weight, score: isAlpha ? 0 : scoreIn(weight) };
+    const weight = by === undefined ? element : patterns.resolve(by, element);
+    return { element, weight, score: isAlpha ? 0 : parseWeight(weight) };
   });
   const direction = isDescending ? -1 : 1;
   weighted.sort((one, other) => {
@@ -172,7 +172,7 @@ function sorted(
 }
 
 /** The elements of a list or sorted set within LIMIT, in its own order. No others are read. */
-function inOwnOrder(source: List | SortedSet, { offset, count, isDescending }: Sorting): Buffer[] {
+function inOwnOrder(source: List | SortedSet, { offset, count, isDescending }: SortOptions): Buffer[] {
   const size = source instanceof List ? source.length : source.size;
   const taken = Math.min(size - offset, count < 0 ? size : count);
   if (taken <= 0) return [];
@@ -184,7 +184,7 @@ function inOwnOrder(source: List | SortedSet, { offset, count, isDescending }: S
   return isDescending ? elements.reverse() : elements;
 }
 
-function chosenElements(keyspace: KeySpace, key: Buffer, sorting: Sorting, patterns: Patterns): Buffer[] {
+function chosenElements(keyspace: KeySpace, key: Buffer, sorting: SortOptions, patterns: Patterns): Buffer[] {
   const { isSorted, offset, count } = sorting;
   const type = typeOfKey(keyspace, key);
   if (type === undefined) return [];
@@ -205,9 +205,9 @@ function chosenElements(keyspace: KeySpace, key: Buffer, sorting: Sorting, patte
   );
 }
 
-function run(keyspace: KeySpace, args: readonly Buffer[], sorting: Sorting): Reply {
+function run(keyspace: KeySpace, args: readonly Buffer[], sorting: SortOptions): Reply {
   const { by, gets, storeAt } = sorting;
-  if (keyspace.places?.areTogether !== true) {
+  if (keyspace.keyMapping?.areTogether !== true) {
     if (by !== undefined) return ErrorReply.of('NOT_SUPPORTED', 'BY option of SORT denied in Cluster mode.');
     if (gets.some((pattern) => !pattern.equals(ITSELF)))
       return ErrorReply.of('NOT_SUPPORTED', 'GET option of SORT denied in Cluster mode.');
@@ -217,7 +217,7 @@ function run(keyspace: KeySpace, args: readonly Buffer[], sorting: Sorting): Rep
   const values =
     gets.length === 0
       ? elements
-      : elements.flatMap((element) => gets.map((pattern) => patterns.valueOf(pattern, element)));
+      : elements.flatMap((element) => gets.map((pattern) => patterns.resolve(pattern, element)));
   if (storeAt === undefined) return values;
   keyspace.remove(args[storeAt]!);
   const list = List.open(keyspace, args[storeAt]!);
@@ -226,7 +226,7 @@ function run(keyspace: KeySpace, args: readonly Buffer[], sorting: Sorting): Rep
   return values.length;
 }
 
-function estimateSort(sizes: CollectionSizes, args: readonly Buffer[], sorting: Sorting): number {
+function estimateSort(sizes: CollectionSizes, args: readonly Buffer[], sorting: SortOptions): number {
   const { isSorted, offset, count, gets, storeAt } = sorting;
   const size = sizes.count(args[0]!);
   const chosen = Math.max(0, Math.min(size - offset, count < 0 ? size : count));
@@ -238,7 +238,7 @@ function estimateSort(sizes: CollectionSizes, args: readonly Buffer[], sorting: 
   return Math.max(readsAll ? size : 0, results);
 }
 
-function keysOf(args: readonly Buffer[]): KeyShape {
+function getKeyShape(args: readonly Buffer[]): KeyShape {
   const sorting = parse(args, true);
   const storeAt = sorting instanceof ErrorReply ? undefined : sorting.storeAt;
   return storeAt === undefined ? ONE_KEY : { firstKey: 1, lastKey: storeAt + 1, keyStep: storeAt };
@@ -276,7 +276,7 @@ function sortingCommand(mayStore: boolean) {
 
 export const sort = defineCommand({
   ...sortingCommand(true),
-  keysOf,
+  getKeyShape,
   name: 'sort',
   id: 420,
   flags: ['write', 'denyoom'],

@@ -1,6 +1,6 @@
 /** SUBSTR key start end */
 import { defineCommand } from '../command.js';
-import { checkRange, readRange } from '../range.js';
+import { checkByteRange, readByteRange } from '../range.js';
 import { ONE_KEY } from '../shapes.js';
 
 export const substr = defineCommand({
@@ -15,6 +15,6 @@ export const substr = defineCommand({
   syntax: 'key start end',
   complexity: 'O(N) for N bytes returned',
   inEventualBuckets: 'read',
-  validate: checkRange,
-  execute: readRange,
+  validate: checkByteRange,
+  execute: readByteRange,
 });

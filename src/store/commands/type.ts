@@ -1,5 +1,5 @@
 /** TYPE key */
-import { typeOfStored } from '../collections/stored-value.js';
+import { getStoredType } from '../collections/stored-value.js';
 import { defineCommand } from '../command.js';
 import { SimpleString } from '../reply.js';
 import { ONE_KEY } from '../shapes.js';
@@ -22,6 +22,6 @@ export const type = defineCommand({
   peeks: true,
   execute(context, args) {
     const record = context.keyspace.find(args[0]!);
-    return record === undefined ? NONE : new SimpleString(typeOfStored(record.value));
+    return record === undefined ? NONE : new SimpleString(getStoredType(record.value));
   },
 });

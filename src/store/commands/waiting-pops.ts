@@ -5,13 +5,13 @@
  *   BLMOVE, BRPOPLPUSH                 the arguments of LMOVE and RPOPLPUSH, then the timeout
  *   BLMPOP, BZMPOP                     the timeout, then the arguments of LMPOP and ZMPOP
  */
-import { clampToSafe, integerText, parseCount, parseInteger } from '../arguments.js';
+import { clampToSafe, encodeInteger, parseCount, parseInteger } from '../arguments.js';
 import { findCollection } from '../collections/collection.js';
 import { type CommandDefinition, type Demand, defineCommand } from '../command.js';
 import type { KeySpace } from '../key-space-contract.js';
 import { isArrayReply, NULL_ARRAY } from '../reply.js';
 import { countedKeys } from '../shapes.js';
-import { refusalOfTimeout, waitingFor } from '../waiting.js';
+import { checkTimeout, toBlockingRequest } from '../waiting.js';
 import { lmove, rpoplpush } from './list/lmove.js';
 import { lmpop } from './list/lmpop.js';
 import { lpop, rpop } from './list/pop.js';
@@ -19,29 +19,29 @@ import { zmpop, zpopmax, zpopmin } from './sorted-set/zpop.js';
 
 type Details = Pick<CommandDefinition, 'name' | 'id' | 'since'>;
 
-const ONE = integerText(1);
+const ONE = encodeInteger(1);
 
 class PopDemand implements Demand {
   readonly key: Buffer;
-  readonly line: 'list' | 'zset';
-  readonly appetite: number;
+  readonly waitQueue: 'list' | 'zset';
+  readonly maxCount: number;
   readonly args: readonly Buffer[];
 
-  constructor(pop: CommandDefinition, key: Buffer, args: readonly Buffer[], appetite = 1) {
+  constructor(pop: CommandDefinition, key: Buffer, args: readonly Buffer[], maxCount = 1) {
     this.key = key;
-    this.line = pop.category === 'list' ? 'list' : 'zset';
-    this.appetite = appetite;
+    this.waitQueue = pop.category === 'list' ? 'list' : 'zset';
+    this.maxCount = maxCount;
     this.args = args;
   }
 
-  supplyIn(keyspace: KeySpace): number {
-    const collection = findCollection(keyspace, this.key, this.line);
+  countAvailable(keyspace: KeySpace): number {
+    const collection = findCollection(keyspace, this.key, this.waitQueue);
     // A count that is too high would wake clients again and again for nothing.
     return collection === undefined ? 0 : Math.min(collection.count, collection.countElements());
   }
 }
 
-function ofFirstKey(pop: CommandDefinition, details: Details, what: string): CommandDefinition {
+function defineBlockingPop(pop: CommandDefinition, details: Details, what: string): CommandDefinition {
   return defineCommand({
     ...details,
     arity: -3,
@@ -55,14 +55,14 @@ function ofFirstKey(pop: CommandDefinition, details: Details, what: string): Com
     summary: `Removes and returns ${what} that has any. Waits until there is one.`,
     syntax: 'key... timeout',
     complexity: 'O(N) for N keys',
-    validate: (args) => refusalOfTimeout(args.at(-1)!),
-    waitingOf(args) {
+    validate: (args) => checkTimeout(args.at(-1)!),
+    getBlockingRequest(args) {
       const timeout = args.at(-1)!;
       const demands = args.slice(0, -1).map((key) => new PopDemand(pop, key, [key, timeout]));
-      return waitingFor(timeout, demands);
+      return toBlockingRequest(timeout, demands);
     },
     execute(context, args) {
-      const error = refusalOfTimeout(args.at(-1)!);
+      const error = checkTimeout(args.at(-1)!);
       if (error !== undefined) return error;
       for (const key of args.slice(0, -1)) {
         const reply = pop.execute(context, [key]);
@@ -74,9 +74,9 @@ function ofFirstKey(pop: CommandDefinition, details: Details, what: string): Com
   });
 }
 
-function moving(move: CommandDefinition, details: Details): CommandDefinition {
+function defineBlockingMove(move: CommandDefinition, details: Details): CommandDefinition {
   const validate = (args: readonly Buffer[]) =>
-    move.validate?.(args.slice(0, -1)) ?? refusalOfTimeout(args.at(-1)!);
+    move.validate?.(args.slice(0, -1)) ?? checkTimeout(args.at(-1)!);
   return defineCommand({
     ...move,
     ...details,
@@ -85,24 +85,24 @@ function moving(move: CommandDefinition, details: Details): CommandDefinition {
     summary: `${move.summary} Waits until there is one.`,
     syntax: `${move.syntax} timeout`,
     validate,
-    waitingOf: (args) => waitingFor(args.at(-1)!, [new PopDemand(move, args[0]!, args)]),
+    getBlockingRequest: (args) => toBlockingRequest(args.at(-1)!, [new PopDemand(move, args[0]!, args)]),
     execute: (context, args) => validate(args) ?? move.execute(context, args.slice(0, -1)),
   });
 }
 
-function ofSeveral(pop: CommandDefinition, details: Details): CommandDefinition {
-  const validate = (args: readonly Buffer[]) => pop.validate?.(args.slice(1)) ?? refusalOfTimeout(args[0]!);
+function defineBlockingMultiPop(pop: CommandDefinition, details: Details): CommandDefinition {
+  const validate = (args: readonly Buffer[]) => pop.validate?.(args.slice(1)) ?? checkTimeout(args[0]!);
   return defineCommand({
     ...pop,
     ...details,
     arity: pop.arity - 1,
-    keysOf: countedKeys(2),
+    getKeyShape: countedKeys(2),
     flags: ['write', 'blocking'],
     keyAccess: ['both'],
     summary: `${pop.summary} Waits until there are some.`,
     syntax: `timeout ${pop.syntax}`,
     validate,
-    waitingOf(args) {
+    getBlockingRequest(args) {
       if (validate(args) !== undefined) return undefined;
       const timeout = args[0]!;
       const keysEnd = 2 + parseCount(args[1])!;
@@ -111,7 +111,7 @@ function ofSeveral(pop: CommandDefinition, details: Details): CommandDefinition 
       const demands = args
         .slice(2, keysEnd)
         .map((key) => new PopDemand(pop, key, [timeout, ONE, key, ...options], count));
-      return waitingFor(timeout, demands);
+      return toBlockingRequest(timeout, demands);
     },
     estimateElements: (sizes, args) => pop.estimateElements?.(sizes, args.slice(1)) ?? 0,
     execute: (context, args) => validate(args) ?? pop.execute(context, args.slice(1)),
@@ -119,21 +119,21 @@ function ofSeveral(pop: CommandDefinition, details: Details): CommandDefinition 
 }
 
 /** In the order of their ids, which are from 430 to 449. */
-export const WAITING_POPS: readonly CommandDefinition[] = [
-  ofFirstKey(lpop, { name: 'blpop', id: 430, since: '2.0.0' }, 'the first element of the first list'),
-  ofFirstKey(rpop, { name: 'brpop', id: 431, since: '2.0.0' }, 'the last element of the first list'),
-  moving(lmove, { name: 'blmove', id: 432, since: '6.2.0' }),
-  moving(rpoplpush, { name: 'brpoplpush', id: 433, since: '2.2.0' }),
-  ofSeveral(lmpop, { name: 'blmpop', id: 434, since: '7.0.0' }),
-  ofFirstKey(
+export const BLOCKING_POPS: readonly CommandDefinition[] = [
+  defineBlockingPop(lpop, { name: 'blpop', id: 430, since: '2.0.0' }, 'the first element of the first list'),
+  defineBlockingPop(rpop, { name: 'brpop', id: 431, since: '2.0.0' }, 'the last element of the first list'),
+  defineBlockingMove(lmove, { name: 'blmove', id: 432, since: '6.2.0' }),
+  defineBlockingMove(rpoplpush, { name: 'brpoplpush', id: 433, since: '2.2.0' }),
+  defineBlockingMultiPop(lmpop, { name: 'blmpop', id: 434, since: '7.0.0' }),
+  defineBlockingPop(
     zpopmin,
     { name: 'bzpopmin', id: 435, since: '5.0.0' },
     'the member with the lowest score of the first sorted set',
   ),
-  ofFirstKey(
+  defineBlockingPop(
     zpopmax,
     { name: 'bzpopmax', id: 436, since: '5.0.0' },
     'the member with the highest score of the first sorted set',
   ),
-  ofSeveral(zmpop, { name: 'bzmpop', id: 437, since: '7.0.0' }),
+  defineBlockingMultiPop(zmpop, { name: 'bzmpop', id: 437, since: '7.0.0' }),
 ];

@@ -3,7 +3,7 @@
  * Integers are returned as decimal text. The checks are those of Redis's `sanitize-dump-payload yes`; `isStrict` is that of `DumpReader`.
  */
 import { ByteReader, DecodeError } from '../../base/bytes.js';
-import { integerText, toInteger } from '../arguments.js';
+import { encodeInteger, toInteger } from '../arguments.js';
 
 export const LISTPACK_HEADER_BYTES = 6;
 /** The count in the header of a listpack or ziplist that has too many entries to count there. */
@@ -22,7 +22,7 @@ const ZIPLIST_INTEGER_BYTES: ReadonlyMap<number, number> = new Map([
 
 /** Returns the decimal text of a signed little-endian integer. */
 export function readIntegerText(bytes: Buffer): Buffer {
-  return integerText(
+  return encodeInteger(
     bytes.length === 8 ? toInteger(bytes.readBigInt64LE()) : bytes.readIntLE(0, bytes.length),
   );
 }
@@ -67,11 +67,11 @@ function checkBackLength(reader: ByteReader, length: number): void {
 }
 
 function readListpackEntry(reader: ByteReader, first: number): Buffer {
-  if (first < 0x80) return integerText(first);
+  if (first < 0x80) return encodeInteger(first);
   if (first < 0xc0) return reader.raw(first & 0x3f);
   if (first < 0xe0) {
     const value = (first & 0x1f) * 256 + reader.u8();
-    return integerText(value < 4096 ? value : value - 8192);
+    return encodeInteger(value < 4096 ? value : value - 8192);
   }
   if (first < 0xf0) return reader.raw((first & 0x0f) * 256 + reader.u8());
   if (first === 0xf0) return reader.raw(reader.u32());
@@ -108,7 +108,7 @@ function readZiplistEntry(reader: ByteReader): Buffer {
   if (first < 0x40) return reader.raw(first);
   if (first < 0x80) return reader.raw((first & 0x3f) * 256 + reader.u8());
   if (first < 0xc0) return reader.raw(reader.raw(4).readUInt32BE());
-  if (first >= 0xf1 && first <= 0xfd) return integerText(first - 0xf1);
+  if (first >= 0xf1 && first <= 0xfd) return encodeInteger(first - 0xf1);
   const sizeBytes = ZIPLIST_INTEGER_BYTES.get(first);
   if (sizeBytes === undefined) throw new DecodeError('an entry of a ziplist has an unknown encoding');
   return readIntegerText(reader.raw(sizeBytes));
@@ -143,6 +143,6 @@ export function decodeIntset(bytes: Buffer, isStrict: boolean): Buffer[] {
     const value = sizeBytes === 8 ? toInteger(entry.readBigInt64LE()) : entry.readIntLE(0, sizeBytes);
     if (isStrict && value <= previous) throw new DecodeError('an intset is not in ascending order');
     previous = value;
-    return integerText(value);
+    return encodeInteger(value);
   });
 }

@@ -8,10 +8,10 @@ const LENGTH_OF_64_BITS = 0x81;
 /** Encodings 0 to 2 of a string are integers of 1, 2 and 4 bytes, and this one is LZF. */
 const COMPRESSED = 3;
 /** The shortest and the longest match that LZF refers to. */
-const LEAST_MATCH = 2;
-const LONGEST_MATCH = LEAST_MATCH + 7 + 255;
+const MIN_MATCH = 2;
+const MAX_MATCH = MIN_MATCH + 7 + 255;
 /** The longest match takes three bytes. */
-const MAX_EXPANSION = LONGEST_MATCH / 3;
+const MAX_EXPANSION = MAX_MATCH / 3;
 /** Every compact list has its element count within this many bytes. */
 const HEADER_BYTES = 10;
 
@@ -130,7 +130,7 @@ export class DumpReader {
     if (sizeBytes > LIMITS.maxValueBytes)
       throw new DecodeError(`a compressed string has more than ${LIMITS.maxValueBytes} bytes`);
     if (sizeBytes > bytes.length * MAX_EXPANSION) throw new DecodeError('a compressed string is damaged');
-    const text = Buffer.alloc(Math.min(sizeBytes, wantedBytes + LONGEST_MATCH));
+    const text = Buffer.alloc(Math.min(sizeBytes, wantedBytes + MAX_MATCH));
     const reader = new ByteReader(bytes);
     let at = 0;
     while (reader.remainingBytes > 0) {
@@ -143,7 +143,7 @@ export class DumpReader {
         continue;
       }
       const short = control >> 5;
-      const length = LEAST_MATCH + (short === 7 ? short + reader.u8() : short);
+      const length = MIN_MATCH + (short === 7 ? short + reader.u8() : short);
       const from = at - ((control & 31) * 256 + reader.u8()) - 1;
       if (from < 0 || at + length > sizeBytes) throw new DecodeError('a compressed string is damaged');
       // A match may overlap the bytes that it produces.

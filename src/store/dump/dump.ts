@@ -13,7 +13,7 @@ import {
   type DumpedValue,
   isKnownVersion,
   RDB_TYPE,
-  readValue,
+  readDumpedValue,
   UnsupportedValue,
   writeValue,
 } from './value-codec.js';
@@ -55,7 +55,7 @@ export function decodeDump(dump: Buffer, level = FULL_DUMPS_LEVEL): DumpedValue 
     const reader = new DumpReader(dump.subarray(0, -FOOTER_BYTES), isStrict);
     const rdbType = reader.u8();
     if (!isStrict && !LEVEL_1_TYPES.has(rdbType)) return BAD_FORMAT;
-    const value = readValue(reader, rdbType, version);
+    const value = readDumpedValue(reader, rdbType, version);
     return reader.remainingBytes === 0 ? value : BAD_FORMAT;
   } catch (error) {
     if (error instanceof UnsupportedValue)

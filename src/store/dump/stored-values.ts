@@ -3,12 +3,12 @@ import { Hash } from '../collections/hash.js';
 import { List } from '../collections/list.js';
 import { MemberSet } from '../collections/member-set.js';
 import { SortedSet } from '../collections/sorted-set.js';
-import { typeOfStored } from '../collections/stored-value.js';
+import { getStoredType } from '../collections/stored-value.js';
 import { Stream } from '../collections/stream.js';
 import { MAX_ID } from '../collections/stream-id.js';
 import type { ExecutionContext } from '../command.js';
 import type { KeySpace } from '../key-space-contract.js';
-import { stringUnder } from '../pieces/pieced-string.js';
+import { readString } from '../pieces/pieced-string.js';
 import type { DumpedStream } from './stream-dump.js';
 import type { DumpedField, DumpedValue } from './value-codec.js';
 
@@ -20,10 +20,10 @@ export function loadValue(
 ): DumpedValue | undefined {
   const record = keyspace.find(key);
   if (record === undefined) return undefined;
-  const type = typeOfStored(record.value);
+  const type = getStoredType(record.value);
   switch (type) {
     case 'string':
-      return { type, value: stringUnder(keyspace, key, record) };
+      return { type, value: readString(keyspace, key, record) };
     case 'hash': {
       const fields = Array.from(
         Hash.find(keyspace, key)?.entries() ?? [],
@@ -104,7 +104,7 @@ function storeStream(stream: Stream, dumped: DumpedStream): void {
     group.lastId = lastId;
     group.entriesRead = entriesRead;
     for (const consumer of consumers) {
-      const owner = group.see(consumer.name, consumer.seenAtMs).number;
+      const owner = group.touchConsumer(consumer.name, consumer.seenAtMs).number;
       for (const delivery of consumer.pending) group.putPending({ ...delivery, owner });
     }
     group.save();

@@ -16,16 +16,16 @@
 import { type ByteWriter, DecodeError } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { EMPTY, parseInteger } from '../arguments.js';
-import { Refusal } from '../collections/refusal.js';
-import type { StreamEntry } from '../collections/stream.js';
+import { CommandRejection } from '../collections/refusal.js';
+import type { StoredStreamEntry } from '../collections/stream.js';
 import { type PendingEntry, UNKNOWN } from '../collections/stream-group.js';
 import {
-  idBytes,
-  idIn,
-  msOf,
+  decodeStreamId,
+  encodeStreamId,
+  getIdMs,
+  getIdSequence,
   STREAM_ID_BYTES,
   type StreamId,
-  sequenceOf,
   streamId,
 } from '../collections/stream-id.js';
 import { ErrorReply } from '../reply.js';
@@ -38,7 +38,7 @@ const BLOCK_ENTRIES = 100;
 const DELETED = 1n;
 const HAS_COMMON_FIELDS = 2n;
 
-const TOO_LARGE = new Refusal(
+const TOO_LARGE = new CommandRejection(
   ErrorReply.of(
     'VALUE_TOO_LARGE',
     `RESTORE takes streams whose entries have up to ${LIMITS.maxCombinedBytes} bytes`,
@@ -46,21 +46,24 @@ const TOO_LARGE = new Refusal(
 );
 
 function writeId(writer: ByteWriter, id: StreamId): void {
-  writeLong(writer, msOf(id));
-  writeLong(writer, sequenceOf(id));
+  writeLong(writer, getIdMs(id));
+  writeLong(writer, getIdSequence(id));
 }
 
-function writeBlock(writer: ByteWriter, entries: readonly StreamEntry[]): void {
+function writeBlock(writer: ByteWriter, entries: readonly StoredStreamEntry[]): void {
   const base = entries[0]!.id;
   const items = entries.flatMap(({ id, fields }) => [
     0n,
-    msOf(id) - msOf(base),
-    sequenceOf(id) - sequenceOf(base),
+    getIdMs(id) - getIdMs(base),
+    getIdSequence(id) - getIdSequence(base),
     BigInt(fields.length / 2),
     ...fields,
     BigInt(fields.length + 4),
   ]);
-  writeStrings(writer, [idBytes(base), encodeListpack([BigInt(entries.length), 0n, 0n, 0n, ...items])]);
+  writeStrings(writer, [
+    encodeStreamId(base),
+    encodeListpack([BigInt(entries.length), 0n, 0n, 0n, ...items]),
+  ]);
 }
 
 function writeGroup(writer: ByteWriter, group: DumpedGroup): void {
@@ -69,7 +72,7 @@ function writeGroup(writer: ByteWriter, group: DumpedGroup): void {
   writeLong(writer, group.entriesRead);
   writeLength(writer, group.pending.length);
   for (const { id, deliveredAtMs, deliveries } of group.pending) {
-    writer.raw(idBytes(id));
+    writer.raw(encodeStreamId(id));
     writeInt64(writer, BigInt(deliveredAtMs));
     writeLong(writer, deliveries);
   }
@@ -78,7 +81,7 @@ function writeGroup(writer: ByteWriter, group: DumpedGroup): void {
     writeStrings(writer, [consumer.name]);
     writeInt64(writer, BigInt(consumer.seenAtMs));
     writeLength(writer, consumer.pending.length);
-    for (const { id } of consumer.pending) writer.raw(idBytes(id));
+    for (const { id } of consumer.pending) writer.raw(encodeStreamId(id));
   }
 }
 
@@ -112,7 +115,7 @@ interface DumpedGroup {
 }
 
 export interface DumpedStream {
-  readonly entries: readonly StreamEntry[];
+  readonly entries: readonly StoredStreamEntry[];
   readonly firstId: StreamId;
   readonly lastId: StreamId;
   readonly maxDeletedId: StreamId;
@@ -156,14 +159,14 @@ class Items {
   }
 }
 
-export function readEntries(reader: DumpReader): StreamEntry[] {
-  const entries: StreamEntry[] = [];
+export function readStreamEntries(reader: DumpReader): StoredStreamEntry[] {
+  const entries: StoredStreamEntry[] = [];
   // Common fields are stored with each entry, so a short dump can stand for very many bytes.
   let sizeBytes = 0;
   for (let left = reader.length(); left > 0; left--) {
     const name = reader.string();
     check(name.length === STREAM_ID_BYTES, 'a block without an id');
-    const [base, items] = [idIn(name), new Items(decodeListpack(reader.string(), reader.isStrict))];
+    const [base, items] = [decodeStreamId(name), new Items(decodeListpack(reader.string(), reader.isStrict))];
     const [liveCount, deletedCount] = [items.redundant(), items.redundant()];
     const common = items.take(items.integer());
     let isConsistent = items.redundant() === 0n;
@@ -171,7 +174,7 @@ export function readEntries(reader: DumpReader): StreamEntry[] {
     let deleted = 0n;
     while (!items.isOver) {
       const flags = items.integer();
-      const [ms, sequence] = [msOf(base) + items.integer(), sequenceOf(base) + items.integer()];
+      const [ms, sequence] = [getIdMs(base) + items.integer(), getIdSequence(base) + items.integer()];
       const id = streamId(BigInt.asUintN(64, ms), BigInt.asUintN(64, sequence));
       const hasOwnFields = (flags & HAS_COMMON_FIELDS) === 0n;
       const fields = hasOwnFields
@@ -218,7 +221,7 @@ function readGroup(reader: DumpReader, groupName: Buffer, edition: number): Dump
   const lastId = readId(reader);
   const entriesRead = edition >= 2 ? BigInt.asIntN(64, reader.long()) : UNKNOWN;
   const pending = reader.list(() => ({
-    id: idIn(reader.raw(STREAM_ID_BYTES)),
+    id: decodeStreamId(reader.raw(STREAM_ID_BYTES)),
     deliveredAtMs: readTime(reader),
     deliveries: reader.long(),
   }));
@@ -226,7 +229,7 @@ function readGroup(reader: DumpReader, groupName: Buffer, edition: number): Dump
   const unowned = new Map(pending.map((delivery) => [delivery.id.toString(32), delivery]));
   check(unowned.size === pending.length || !reader.isStrict, 'the same pending entry twice');
   const claim = (): Delivery => {
-    const id = idIn(reader.raw(STREAM_ID_BYTES)).toString(32);
+    const id = decodeStreamId(reader.raw(STREAM_ID_BYTES)).toString(32);
     const delivery = unowned.get(id);
     check(delivery !== undefined, 'a consumer with an entry that is not pending');
     unowned.delete(id);
@@ -262,7 +265,7 @@ function skipIdempotencyRecords(reader: DumpReader): void {
 }
 
 export function readStream(reader: DumpReader, edition: number): DumpedStream {
-  const entries = readEntries(reader);
+  const entries = readStreamEntries(reader);
   check(reader.length() === entries.length, 'a wrong length');
   const lastId = readId(reader);
   check(lastId >= (entries.at(-1)?.id ?? 0n), 'entries behind its last id');

@@ -8,7 +8,7 @@ import { createHash } from 'node:crypto';
 import { type ByteWriter, DecodeError } from '../../base/bytes.js';
 import { clampToSafe, parseInteger, toInteger } from '../arguments.js';
 import { parseScore } from '../collections/scores.js';
-import type { ScoredMember } from '../collections/sorted-set.js';
+import type { SortedSetMember } from '../collections/sorted-set.js';
 import { decodeIntset, decodeListpack, decodeZiplist, decodeZipmap } from './compact-lists.js';
 import type { DumpReader } from './dump-reader.js';
 import { writeInt64, writeLength, writeLong, writeStrings } from './dump-writer.js';
@@ -82,7 +82,7 @@ export type DumpedValue =
   | { readonly type: 'hash'; readonly fields: readonly DumpedField[] }
   | { readonly type: 'set'; readonly members: readonly Buffer[] }
   | { readonly type: 'list'; readonly elements: readonly Buffer[] }
-  | { readonly type: 'zset'; readonly scored: readonly ScoredMember[] }
+  | { readonly type: 'zset'; readonly scored: readonly SortedSetMember[] }
   | { readonly type: 'stream'; readonly stream: DumpedStream };
 
 /** The value may be intact, but Quoin has no such type. */
@@ -96,7 +96,7 @@ export function isKnownVersion(version: number): boolean {
  * Reads the value that follows the byte `rdbType`, and leaves the reader at its end. `version` is the RDB version of the dump or file.
  * The value's buffers may be views of the reader's bytes. Throws `DecodeError`, or `Refusal` for a stream that is too large.
  */
-export function readValue(reader: DumpReader, rdbType: number, version: number): DumpedValue {
+export function readDumpedValue(reader: DumpReader, rdbType: number, version: number): DumpedValue {
   const value = readUnchecked(reader, rdbType, version);
   if (reader.isStrict) checkElements(value);
   return value;
@@ -180,8 +180,8 @@ function readTextScore(reader: DumpReader): number {
   return [Number.NaN, Infinity, -Infinity][length - 253] ?? parseScore(reader.raw(length)) ?? Number.NaN;
 }
 
-function toScoredMembers(strings: readonly Buffer[]): ScoredMember[] {
-  const scored: ScoredMember[] = [];
+function toScoredMembers(strings: readonly Buffer[]): SortedSetMember[] {
+  const scored: SortedSetMember[] = [];
   for (let i = 0; i < strings.length; i += 2) {
     const score = strings[i + 1] && parseScore(strings[i + 1]!);
     if (score === undefined) throw new DecodeError('a member of a sorted set has no score');

@@ -6,7 +6,7 @@
  * version have the same changes up to it, also where a new primary lacks the end of the previous one's log: there the version
  * lies beyond the end of its term, and the reader must begin again. Source: KIP-101 of Apache Kafka (leader epochs).
  *
- * When slots are imported from another group, their changes continue here (`Adoption`). A reader of both groups first reads the
+ * When slots are imported from another group, their changes continue here (`SlotImportEntry`). A reader of both groups first reads the
  * other one up to the named version.
  *
  * A replica that has just got its state does not know yet which buckets are watched, so for a while it keeps the changes of all
@@ -19,29 +19,29 @@
  * - the histories in memory share `LIMITS.maxChangeHistoryBytes`, and exceed it only within the node's `HistoryBudget`.
  */
 import { crc32 } from 'node:zlib';
-import { isOfElements } from '../../base/key-places.js';
+import { isElementsBucket } from '../../base/key-places.js';
 import { LIMITS } from '../../base/limits.js';
 import { RecordDamaged } from '../../engine/damage.js';
-import type { Change } from '../change.js';
-import { piecesIn } from '../collections/stored-value.js';
+import type { KeyChangeRecord } from '../change.js';
+import { decodeChunksMetadata } from '../collections/stored-value.js';
 import type { BucketDescription } from '../types.js';
 import { ChangeHistory, type HistoryPart, omitValue, sizeOfChange } from './change-history.js';
 import type { HistoryBudget } from './history-budget.js';
 import { type FindValue, fillValues } from './large-values.js';
 import type { StoredHistories } from './stored-histories.js';
 import type { StoredHistory } from './stored-history.js';
-import type { Adoption, Term } from './types.js';
+import type { SlotImportEntry, Term } from './types.js';
 
-export interface LogPosition {
+export interface FeedPosition {
   readonly term: number;
   readonly version: number;
 }
 
-export interface ChangesRead {
+export interface ChangeFeedRead {
   /** Everything up to here has been read. All changes belong to this term. */
-  readonly position: LogPosition;
-  readonly adoptions: readonly Adoption[];
-  readonly changes: readonly Change[];
+  readonly position: FeedPosition;
+  readonly slotImports: readonly SlotImportEntry[];
+  readonly changes: readonly KeyChangeRecord[];
 }
 
 /** `behind`: this replica has not applied the entry yet. `gone`: it does not have all changes after the position. */
@@ -54,24 +54,24 @@ interface ReadOptions {
 }
 
 /** Where the histories of a log are on this node's disk. */
-interface HistoryPlace {
+interface HistoryLocation {
   readonly histories: StoredHistories;
   readonly logNumber: number;
 }
 
 /** A listener that is told which keys change, without their values. It needs no history. */
 export interface KeyListener {
-  keyChanged(token: number): void;
+  keyChanged(keyHash: number): void;
   /** Any key may have changed. */
   allChanged(): void;
 }
 
-const MOST_TERMS = 1024;
-const MOST_ADOPTIONS = 1024;
+const MAX_TERMS = 1024;
+const MAX_SLOT_IMPORTS = 1024;
 /** How many calls of `age` (one per second) `keepAll` lasts. Nodes with watchers contact all members several times within that time. */
 const KEEP_ALL_SECONDS = 30;
 
-function isWhole({ changes }: HistoryPart): boolean {
+function hasAllValues({ changes }: HistoryPart): boolean {
   return !changes.some(({ isValueOmitted }) => isValueOmitted);
 }
 
@@ -86,18 +86,18 @@ export class ChangeFeed {
   readonly #histories = new Map<number, ChangeHistory>();
   /** The on-disk histories of buckets that keep one, by bucket id. */
   readonly #stored = new Map<number, StoredHistory>();
-  readonly #disk: HistoryPlace | undefined;
+  readonly #disk: HistoryLocation | undefined;
   #term = -1;
   #terms: Term[] = [];
-  #adoptions: Adoption[] = [];
-  /** `#adoptions` has all slot imports above this version. */
-  #adoptionsSince = 0;
+  #slotImports: SlotImportEntry[] = [];
+  /** `#slotImports` has all slot imports above this version. */
+  #slotImportsSince = 0;
   /** Set while the changes of all buckets are kept (`keepAll`). A bucket without a history has had no change above `since`. */
   #all: { since: number; secondsLeft: number } | undefined;
   #budget: HistoryBudget | undefined;
 
   /** `reached` returns the version that the log has reached. All versions in later entries are above it. */
-  constructor(reached: () => number, disk?: HistoryPlace) {
+  constructor(reached: () => number, disk?: HistoryLocation) {
     this.#reached = reached;
     this.#disk = disk;
   }
@@ -107,7 +107,7 @@ export class ChangeFeed {
     if (term === this.#term) return;
     this.#term = term;
     this.#terms.push({ term, from: this.#reached() });
-    if (this.#terms.length > MOST_TERMS) this.#terms.shift();
+    if (this.#terms.length > MAX_TERMS) this.#terms.shift();
   }
 
   get knowsTerm(): boolean {
@@ -116,12 +116,12 @@ export class ChangeFeed {
 
   /** Returns whether the changes of this bucket are noted. */
   keeps(bucketId: number): boolean {
-    if (this.#all !== undefined) return !isOfElements(bucketId);
+    if (this.#all !== undefined) return !isElementsBucket(bucketId);
     return this.#histories.has(bucketId) || this.#stored.has(bucketId);
   }
 
   /** Takes ownership of a change. `readValue` returns the value of a put as watchers see it. */
-  note(bucketId: number, change: Change, readValue = () => change.value): void {
+  note(bucketId: number, change: KeyChangeRecord, readValue = () => change.value): void {
     const history = this.#findHistory(bucketId);
     const stored = this.#stored.get(bucketId);
     // Commands of earlier entries may be carried out late, in slots that were missing.
@@ -138,10 +138,10 @@ export class ChangeFeed {
     else stored.restart(this.#reached());
   }
 
-  #withValue(change: Change, readValue: () => Buffer, isWanted: boolean): Change {
+  #withValue(change: KeyChangeRecord, readValue: () => Buffer, isWanted: boolean): KeyChangeRecord {
     if (change.type !== 'put') return change;
     // Chunks are not joined for a bucket without a known watcher.
-    if (!isWanted && piecesIn(change.value) !== undefined) return omitValue(change);
+    if (!isWanted && decodeChunksMetadata(change.value) !== undefined) return omitValue(change);
     try {
       return { ...change, value: readValue() };
     } catch (error) {
@@ -153,7 +153,7 @@ export class ChangeFeed {
 
   #findHistory(bucketId: number): ChangeHistory | undefined {
     const history = this.#histories.get(bucketId);
-    if (history !== undefined || this.#all === undefined || isOfElements(bucketId)) return history;
+    if (history !== undefined || this.#all === undefined || isElementsBucket(bucketId)) return history;
     return this.#beginHistory(bucketId, this.#all.since);
   }
 
@@ -175,8 +175,8 @@ export class ChangeFeed {
   }
 
   /** Counts the keys that expire or are evicted, whether or not changes are kept. */
-  countChange(bucketId: number, type: Change['type']): void {
-    if (type === 'expire' && !isOfElements(bucketId)) this.expiredKeys++;
+  countChange(bucketId: number, type: KeyChangeRecord['type']): void {
+    if (type === 'expire' && !isElementsBucket(bucketId)) this.expiredKeys++;
     else if (type === 'evict') this.evictedKeys++;
   }
 
@@ -191,7 +191,7 @@ export class ChangeFeed {
   }
 
   /** Returns whether the bucket was emptied after the position, so that no replica can continue from it. */
-  isClearedAfter(bucketId: number, { version }: LogPosition): boolean {
+  isClearedAfter(bucketId: number, { version }: FeedPosition): boolean {
     return (this.#histories.get(bucketId)?.clearedAt ?? 0) > version;
   }
 
@@ -204,23 +204,24 @@ export class ChangeFeed {
   }
 
   /**
-   * Called before an entry that imports slots raises the version. `giver` is undefined in logs of earlier
+   * Called before an entry that imports slots raises the version. `source` is undefined in logs of earlier
    * versions of Quoin.
    */
-  adopted(giver: number | undefined, givenVersion: number): void {
+  slotsImported(source: number | undefined, sourceVersion: number): void {
     const version = this.#reached();
     this.listener?.allChanged();
-    if (giver === undefined) this.missed();
-    else this.#adoptions.push({ version, giver, givenVersion });
-    if (this.#adoptions.length > MOST_ADOPTIONS) this.#adoptionsSince = this.#adoptions.shift()!.version;
+    if (source === undefined) this.missed();
+    else this.#slotImports.push({ version, source, sourceVersion });
+    if (this.#slotImports.length > MAX_SLOT_IMPORTS)
+      this.#slotImportsSince = this.#slotImports.shift()!.version;
   }
 
   /** Called when a snapshot has replaced the current state. */
   restart(): void {
     this.#term = -1;
     this.#terms = [];
-    this.#adoptions = [];
-    this.#adoptionsSince = this.#reached();
+    this.#slotImports = [];
+    this.#slotImportsSince = this.#reached();
     this.listener?.allChanged();
     this.missed();
     this.keepAll();
@@ -259,7 +260,7 @@ export class ChangeFeed {
   /** Keeps the history of a bucket on disk if its description says so. */
   store(bucket: BucketDescription): void {
     if (bucket.historyBytes === undefined) {
-      this.unstore(bucket.id);
+      this.dropStored(bucket.id);
       return;
     }
     const isNew = !this.#stored.has(bucket.id);
@@ -270,7 +271,7 @@ export class ChangeFeed {
     this.#noteKept();
   }
 
-  unstore(bucketId: number): void {
+  dropStored(bucketId: number): void {
     this.#stored.get(bucketId)?.end();
     this.#stored.delete(bucketId);
     this.#noteKept();
@@ -278,63 +279,63 @@ export class ChangeFeed {
 
   /** Called when this node no longer belongs to the group. Ends its histories on disk. */
   release(): void {
-    for (const bucketId of [...this.#stored.keys()]) this.unstore(bucketId);
+    for (const bucketId of [...this.#stored.keys()]) this.dropStored(bucketId);
   }
 
-  /** Called when the current state is about to be stored. `head` is its snapshot metadata. */
-  mark(head: Buffer): void {
+  /** Called when the current state is about to be stored. `metadata` is its snapshot metadata. */
+  mark(metadata: Buffer): void {
     if (this.#stored.size === 0) return;
     const mark = {
-      state: crc32(head),
+      state: crc32(metadata),
       version: this.#reached(),
       terms: this.#terms,
-      adoptions: this.#adoptions,
-      adoptionsSince: this.#adoptionsSince,
+      slotImports: this.#slotImports,
+      slotImportsSince: this.#slotImportsSince,
     };
     for (const history of this.#stored.values()) history.mark(mark);
   }
 
-  /** Called at startup, after the node has restored the state whose snapshot metadata is `head`. */
-  resume(buckets: Iterable<BucketDescription>, head: Buffer): void {
+  /** Called at startup, after the node has restored the state whose snapshot metadata is `metadata`. */
+  resume(buckets: Iterable<BucketDescription>, metadata: Buffer): void {
     for (const bucket of buckets) {
       this.store(bucket);
-      const mark = this.#stored.get(bucket.id)?.resume(crc32(head));
+      const mark = this.#stored.get(bucket.id)?.resume(crc32(metadata));
       if (mark === undefined) continue;
       this.#terms = [...mark.terms];
       this.#term = this.#terms.at(-1)?.term ?? -1;
-      this.#adoptions = [...mark.adoptions];
-      this.#adoptionsSince = mark.adoptionsSince;
+      this.#slotImports = [...mark.slotImports];
+      this.#slotImportsSince = mark.slotImportsSince;
     }
   }
 
   /** Returns the current end of the log, with the latest slot import from each group. */
-  end(): ChangesRead {
-    const latest = new Map(this.#adoptions.map((adoption) => [adoption.giver, adoption]));
+  end(): ChangeFeedRead {
+    const latest = new Map(this.#slotImports.map((slotImport) => [slotImport.source, slotImport]));
     return {
       position: { term: this.#term, version: this.#reached() },
-      adoptions: [...latest.values()],
+      slotImports: [...latest.values()],
       changes: [],
     };
   }
 
   /** Returns whether `read` would return more than the position. */
-  hasAfter(bucketId: number, { version }: LogPosition): boolean {
+  hasAfter(bucketId: number, { version }: FeedPosition): boolean {
     const history = this.#histories.get(bucketId);
     return (
       history === undefined ||
       version < history.since ||
       history.hasAfter(version) ||
-      (this.#adoptions.at(-1)?.version ?? 0) > version
+      (this.#slotImports.at(-1)?.version ?? 0) > version
     );
   }
 
   /** Returns whether the log has advanced since the position, with or without changes. */
-  hasMovedSince({ term, version }: LogPosition): boolean {
+  hasMovedSince({ term, version }: FeedPosition): boolean {
     return this.#term > term || this.#reached() > version;
   }
 
   /** Returns the end of the position's term if the position lies beyond it: a new primary lacks the entries in between. */
-  findDivergence({ term, version }: LogPosition): LogPosition | undefined {
+  findDivergence({ term, version }: FeedPosition): FeedPosition | undefined {
     const at = this.#terms.findIndex((known) => known.term === term);
     const end = at < 0 ? undefined : this.#terms[at + 1]?.from;
     return end !== undefined && version > end ? { term, version: end } : undefined;
@@ -342,35 +343,36 @@ export class ChangeFeed {
 
   read(
     bucketId: number,
-    { term, version }: LogPosition,
+    { term, version }: FeedPosition,
     maxBytes: number,
     { findValue, takesOmittedValues = false }: ReadOptions = {},
-  ): ChangesRead | Unreadable {
+  ): ChangeFeedRead | Unreadable {
     const reached = this.#reached();
     let at = this.#terms.findIndex((known) => known.term === term);
     if (at < 0) return term > this.#term ? 'behind' : 'gone';
-    const endOf = (index: number): number => this.#terms[index + 1]?.from ?? reached;
-    if (version > endOf(at)) return at === this.#terms.length - 1 ? 'behind' : 'gone';
-    const since = Math.max(this.#adoptionsSince, this.#terms[at]!.from);
+    const getTermEnd = (index: number): number => this.#terms[index + 1]?.from ?? reached;
+    if (version > getTermEnd(at)) return at === this.#terms.length - 1 ? 'behind' : 'gone';
+    const since = Math.max(this.#slotImportsSince, this.#terms[at]!.from);
     if (version < since) return 'gone';
-    while (version === endOf(at) && at < this.#terms.length - 1) at++;
+    while (version === getTermEnd(at) && at < this.#terms.length - 1) at++;
     const inMemory = this.#histories.get(bucketId);
     if (this.#budget !== undefined && inMemory !== undefined && version >= inMemory.since)
       inMemory.retainAbove(version);
     let part: HistoryPart | undefined;
     // The disk may have a value that is no longer in memory.
     for (const history of [inMemory, this.#stored.get(bucketId)]) {
-      if (history === undefined || version < history.since || (part !== undefined && isWhole(part))) continue;
-      const found = history.between(version, endOf(at), maxBytes);
+      if (history === undefined || version < history.since || (part !== undefined && hasAllValues(part)))
+        continue;
+      const found = history.between(version, getTermEnd(at), maxBytes);
       if (found !== undefined) part = fillValues(found, maxBytes, findValue);
     }
-    if (part === undefined || (!takesOmittedValues && !isWhole(part))) return 'gone';
+    if (part === undefined || (!takesOmittedValues && !hasAllValues(part))) return 'gone';
     const { changes, isAll } = part;
-    const through = isAll ? endOf(at) : changes.at(-1)!.version;
+    const through = isAll ? getTermEnd(at) : changes.at(-1)!.version;
     return {
       position: { term: this.#terms[at]!.term, version: through },
-      adoptions: this.#adoptions.filter(
-        (adoption) => adoption.version > version && adoption.version <= through,
+      slotImports: this.#slotImports.filter(
+        (slotImport) => slotImport.version > version && slotImport.version <= through,
       ),
       changes,
     };

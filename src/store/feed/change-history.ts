@@ -9,10 +9,10 @@
  * - versions ascend. All changes of one command or transaction have the same version, and are dropped together.
  */
 import { LIMITS } from '../../base/limits.js';
-import type { Change } from '../change.js';
+import type { KeyChangeRecord } from '../change.js';
 
 export interface HistoryPart {
-  readonly changes: readonly Change[];
+  readonly changes: readonly KeyChangeRecord[];
   /** Whether these are all changes in the requested range. If false, more follow. */
   readonly isAll: boolean;
 }
@@ -26,9 +26,9 @@ const CHANGE_GRACE = 5;
 const VALUE_GRACE = 30;
 const NO_BYTES = Buffer.alloc(0);
 /** Replaces dropped changes until the list is cut, so that their memory is free at once. */
-const DROPPED: Change = {
+const DROPPED: KeyChangeRecord = {
   type: 'delete',
-  token: 0,
+  keyHash: 0,
   key: NO_BYTES,
   value: NO_BYTES,
   version: 0,
@@ -36,20 +36,20 @@ const DROPPED: Change = {
   commandId: 0,
 };
 
-export function sizeOfChange({ key, value }: Change): number {
+export function sizeOfChange({ key, value }: KeyChangeRecord): number {
   return key.length + value.length + OVERHEAD_BYTES;
 }
 
-export function hasLargeValue({ value }: Change): boolean {
+export function hasLargeValue({ value }: KeyChangeRecord): boolean {
   return value.length > LIMITS.maxSmallChangeValueBytes;
 }
 
-export function omitValue(change: Change): Change {
+export function omitValue(change: KeyChangeRecord): KeyChangeRecord {
   return { ...change, value: NO_BYTES, isValueOmitted: true };
 }
 
 /** Within one version only the last change of a key counts: no client has seen the others. */
-export function keepLastPerKey(changes: readonly Change[]): readonly Change[] {
+export function keepLastPerKey(changes: readonly KeyChangeRecord[]): readonly KeyChangeRecord[] {
   if (changes.length < 2) return changes;
   return [...new Map(changes.map((change) => [change.key.toString('latin1'), change])).values()];
 }
@@ -64,7 +64,7 @@ export class ChangeHistory {
   #maxBytes: number = LIMITS.maxChangeHistoryBytes;
   #changeBytes = 0;
   #valueBytes = 0;
-  #changes: Change[] = [];
+  #changes: KeyChangeRecord[] = [];
   /** Position of the oldest change. Those before it are dropped. */
   #first = 0;
   /** No change before this position has a large value. */
@@ -86,7 +86,7 @@ export class ChangeHistory {
     return Math.max(0, this.#valueBytes - this.#maxBytes);
   }
 
-  add(change: Change): void {
+  add(change: KeyChangeRecord): void {
     this.#changes.push(change);
     const valueBytes = hasLargeValue(change) ? change.value.length : 0;
     this.#valueBytes += valueBytes;
@@ -132,7 +132,7 @@ export class ChangeHistory {
   }
 
   /** Returns the oldest change with a large value. There must be one. */
-  #findOldestValue(): Change {
+  #findOldestValue(): KeyChangeRecord {
     while (!hasLargeValue(this.#changes[this.#firstValue]!)) this.#firstValue++;
     return this.#changes[this.#firstValue]!;
   }

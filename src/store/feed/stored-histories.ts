@@ -22,10 +22,10 @@ export interface StoredHistoriesOptions {
 }
 
 /** Delay after the start before unused histories are removed. By then the node has opened all that it needs. */
-const TIDY_AFTER_MS = 60_000;
+const CLEANUP_AFTER_MS = 60_000;
 /** A history is split into at least this many files, because disk space is reclaimed one file at a time. */
-const LEAST_FILES = 8;
-const LEAST_FILE_BYTES = 1024 * 1024;
+const MIN_FILES = 8;
+const MIN_FILE_BYTES = 1024 * 1024;
 /** Recent changes are in memory anyway while a client watches. */
 const CACHE_BYTES = 1024 * 1024;
 
@@ -39,11 +39,11 @@ export class StoredHistories {
   readonly #open = new Map<string, OpenHistory>();
   #groupCount = 1;
   #level = FIRST_LEVEL;
-  #tidyAtMs: number | undefined;
+  #cleanupAtMs: number | undefined;
 
   constructor(options: StoredHistoriesOptions) {
     this.#options = options;
-    this.#tidyAtMs = options.clock.monotonicMs() + TIDY_AFTER_MS;
+    this.#cleanupAtMs = options.clock.monotonicMs() + CLEANUP_AFTER_MS;
   }
 
   /** Reads from the cluster map the number of groups that share a bucket's history budget, and the level of the cluster. */
@@ -75,7 +75,7 @@ export class StoredHistories {
     const { disk, clock, directory, owner } = this.#options;
     const path = `${directory}/${name}`;
     const endPath = `${path}.end`;
-    const segmentBytes = Math.min(LIMITS.logSegmentBytes, Math.max(LEAST_FILE_BYTES, maxBytes / LEAST_FILES));
+    const segmentBytes = Math.min(LIMITS.logSegmentBytes, Math.max(MIN_FILE_BYTES, maxBytes / MIN_FILES));
     for (const isSecondTry of [false, true])
       try {
         if (isSecondTry) {
@@ -103,8 +103,8 @@ export class StoredHistories {
 
   /** Removes the histories of buckets that were dropped, and of groups that the node has left. */
   tick(nowMs: number): void {
-    if (this.#tidyAtMs === undefined || nowMs < this.#tidyAtMs) return;
-    this.#tidyAtMs = undefined;
+    if (this.#cleanupAtMs === undefined || nowMs < this.#cleanupAtMs) return;
+    this.#cleanupAtMs = undefined;
     const { disk, directory } = this.#options;
     for (const name of disk.list(directory)) {
       const path = `${directory}/${name}`;

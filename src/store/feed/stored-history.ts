@@ -18,10 +18,10 @@ import { type Codec, encode, fromLevel, listOf, optional, record, u32, varint } 
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { GroupLog, WriteAheadLog } from '../../log/types.js';
-import type { Change } from '../change.js';
-import { adoption, change, listOmitted, markOmitted, OMITTED_VALUES_LEVEL } from './change-codec.js';
+import type { KeyChangeRecord } from '../change.js';
+import { change, listOmitted, markOmitted, OMITTED_VALUES_LEVEL, slotImport } from './change-codec.js';
 import { type HistoryPart, hasLargeValue, omitValue, sizeOfChange } from './change-history.js';
-import type { Adoption, Term } from './types.js';
+import type { SlotImportEntry, Term } from './types.js';
 
 /** The change feed's state, other than the changes themselves, at a checkpoint. */
 export interface HistoryMark {
@@ -29,13 +29,13 @@ export interface HistoryMark {
   readonly state: number;
   readonly version: number;
   readonly terms: readonly Term[];
-  readonly adoptions: readonly Adoption[];
-  readonly adoptionsSince: number;
+  readonly slotImports: readonly SlotImportEntry[];
+  readonly slotImportsSince: number;
 }
 
 interface HistoryEntry {
   readonly mark: HistoryMark | undefined;
-  readonly changes: readonly Change[];
+  readonly changes: readonly KeyChangeRecord[];
   readonly omitted: readonly number[] | undefined;
 }
 
@@ -44,8 +44,8 @@ const historyMark = optional(
     state: u32,
     version: varint,
     terms: listOf(record<Term>({ term: varint, from: varint })),
-    adoptions: listOf(adoption),
-    adoptionsSince: varint,
+    slotImports: listOf(slotImport),
+    slotImportsSince: varint,
   }),
 );
 const historyEntry = record<HistoryEntry>({
@@ -61,7 +61,7 @@ const ENTRY_BYTES = 256 * 1024;
  * How many marks `resume` searches from the end. The mark of the restored state is among the last, because any later one belongs
  * to a checkpoint that was not completed.
  */
-const MOST_MARKS = 8;
+const MAX_MARKS = 8;
 
 export class StoredHistory {
   maxBytes: number;
@@ -69,9 +69,9 @@ export class StoredHistory {
   readonly #entries: GroupLog;
   readonly #level: () => number;
   /** Changes for the next entry. */
-  #gathered: Change[] = [];
-  #gatheredBytes = 0;
-  /** The version at which the history was restarted, until `#beginAgain` has reset the log accordingly. */
+  #buffered: KeyChangeRecord[] = [];
+  #bufferedBytes = 0;
+  /** The version at which the history was restarted, until `#resetIfRestarted` has reset the log accordingly. */
   #restartedAt: number | undefined;
   /** Size of the entries that have not been written to disk yet. */
   #unwrittenBytes = 0;
@@ -91,18 +91,18 @@ export class StoredHistory {
     return this.#restartedAt ?? Math.max(0, this.#entries.term(this.#entries.firstIndex() - 1));
   }
 
-  add(change: Change): void {
-    if (this.#gatheredBytes >= ENTRY_BYTES && this.#gathered.at(-1)!.version !== change.version)
+  add(change: KeyChangeRecord): void {
+    if (this.#bufferedBytes >= ENTRY_BYTES && this.#buffered.at(-1)!.version !== change.version)
       this.#write(undefined);
     const kept = this.#mustOmitValue(change) ? omitValue(change) : change;
-    this.#gathered.push(kept);
-    this.#gatheredBytes += sizeOfChange(kept);
+    this.#buffered.push(kept);
+    this.#bufferedBytes += sizeOfChange(kept);
   }
 
-  #mustOmitValue(change: Change): boolean {
+  #mustOmitValue(change: KeyChangeRecord): boolean {
     if (!hasLargeValue(change) || !this.takesOmittedValues) return false;
     const { length } = change.value;
-    const waitingBytes = this.#unwrittenBytes + this.#gatheredBytes + length;
+    const waitingBytes = this.#unwrittenBytes + this.#bufferedBytes + length;
     return length > this.maxBytes / 2 || waitingBytes > LIMITS.maxUnwrittenValueBytes;
   }
 
@@ -113,8 +113,8 @@ export class StoredHistory {
 
   /** Forgets all changes up to this version. */
   restart(version: number): void {
-    this.#gathered = [];
-    this.#gatheredBytes = 0;
+    this.#buffered = [];
+    this.#bufferedBytes = 0;
     this.#restartedAt = version;
     this.#isBehind = false;
   }
@@ -122,7 +122,7 @@ export class StoredHistory {
   /** Discards the history and frees its disk space. */
   end(): void {
     this.restart(0);
-    this.#beginAgain();
+    this.#resetIfRestarted();
     this.#commit(0);
   }
 
@@ -149,16 +149,16 @@ export class StoredHistory {
         this.#commit(0);
         return mark;
       }
-      if (++marks === MOST_MARKS) return undefined;
+      if (++marks === MAX_MARKS) return undefined;
     }
     return undefined;
   }
 
   /** See `ChangeHistory.between`. Returns undefined if an entry is damaged, and drops the history up to that entry. */
   between(version: number, through: number, maxBytes: number): HistoryPart | undefined {
-    this.#beginAgain();
+    this.#resetIfRestarted();
     this.#write(undefined);
-    const changes: Change[] = [];
+    const changes: KeyChangeRecord[] = [];
     let sizeBytes = 0;
     const last = this.#entries.lastIndex();
     for (let index = this.#firstAbove(version); index <= last; index++) {
@@ -203,12 +203,12 @@ export class StoredHistory {
   }
 
   #write(mark: HistoryMark | undefined): void {
-    const changes = this.#gathered;
+    const changes = this.#buffered;
     const version = mark?.version ?? changes.at(-1)?.version;
     if (version === undefined || this.#log.failure !== undefined) return;
-    this.#gathered = [];
-    this.#gatheredBytes = 0;
-    this.#beginAgain();
+    this.#buffered = [];
+    this.#bufferedBytes = 0;
+    this.#resetIfRestarted();
     const payload = encode(historyEntry, { mark, changes, omitted: listOmitted(changes) }, this.#level());
     const index = this.#entries.lastIndex() + 1;
     this.#log.append(GROUP, [{ index, term: version, payload }]);
@@ -218,7 +218,7 @@ export class StoredHistory {
   }
 
   /** Resets the log if the history has been restarted. */
-  #beginAgain(): void {
+  #resetIfRestarted(): void {
     if (this.#restartedAt !== undefined)
       this.#log.resetTo(GROUP, this.#entries.lastIndex(), this.#restartedAt);
     this.#restartedAt = undefined;

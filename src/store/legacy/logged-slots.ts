@@ -1,6 +1,6 @@
 /**
  * Applies the entries that carry the records of a migrating slot through the log: `adopt` has whole slots, and a slot that is too
- * large for one entry comes in parts (`slot-arrivals.ts`) before `adoptStaged` imports it. Today replicas fetch the records outside
+ * large for one entry comes in parts (`slot-arrivals.ts`) before `importStaged` imports it. Today replicas fetch the records outside
  * the log (`../slots/slot-moves.ts`).
  *
  * Legacy: Quoin 0.1 and 0.2 wrote these entries. A leader of today only finishes or drops a slot that they left half done. This file
@@ -11,11 +11,11 @@ import type { OpenBuckets } from '../open-buckets.js';
 import type { MissingSlots } from '../slots/missing-slots.js';
 import { SLOT_ENTRY } from '../slots/slot-entries.js';
 import { readSlotRecords } from '../slots/slot-records.js';
-import type { SlotMove, SlotTable } from '../slots/slot-table.js';
+import type { MigratingSlot, SlotTable } from '../slots/slot-table.js';
 import type { MovedRecord } from '../types.js';
 import { readStagedParts, type SlotArrivals } from './slot-arrivals.js';
 
-function onlyOne(slots: readonly SlotMove[]): SlotMove {
+function onlyOne(slots: readonly MigratingSlot[]): MigratingSlot {
   const [moved] = slots;
   if (moved === undefined || slots.length > 1)
     throw new DecodeError('a slot that comes in parts comes alone');
@@ -28,9 +28,9 @@ export interface LoggedSlotsHost {
   readonly missing: Pick<MissingSlots, 'delete'>;
   readonly arrivals: SlotArrivals;
   /** Imports the source group's state other than the content of its slots. */
-  takeOver(adopted: readonly SlotMove[], reader: ByteReader): void;
+  importGroupState(imported: readonly MigratingSlot[], reader: ByteReader): void;
   /** Imports the removed versions and the outcomes of commands of a slot. */
-  remember(slot: number, history: Buffer): void;
+  importHistory(slot: number, history: Buffer): void;
 }
 
 export class LoggedSlots {
@@ -41,32 +41,32 @@ export class LoggedSlots {
   }
 
   /** Applies the rest of an entry. Returns false if it is of another kind. */
-  apply(kind: number, slots: readonly SlotMove[], reader: ByteReader): boolean {
+  apply(kind: number, slots: readonly MigratingSlot[], reader: ByteReader): boolean {
     const { arrivals } = this.#host;
-    if (kind === SLOT_ENTRY.adopt) this.#adopt(slots, reader);
-    else if (kind === SLOT_ENTRY.part) arrivals.take(onlyOne(slots), reader);
-    else if (kind === SLOT_ENTRY.adoptStaged) this.#adoptStaged(onlyOne(slots), reader);
-    else if (kind === SLOT_ENTRY.bring) arrivals.bring(onlyOne(slots), reader);
+    if (kind === SLOT_ENTRY.importSlots) this.#importSlots(slots, reader);
+    else if (kind === SLOT_ENTRY.part) arrivals.stagePart(onlyOne(slots), reader);
+    else if (kind === SLOT_ENTRY.importStaged) this.#importStaged(onlyOne(slots), reader);
+    else if (kind === SLOT_ENTRY.installBatch) arrivals.installBatch(onlyOne(slots), reader);
     else if (kind === SLOT_ENTRY.drop) arrivals.forget(slots);
     else return false;
     return true;
   }
 
-  #adopt(slots: readonly SlotMove[], reader: ByteReader): void {
+  #importSlots(slots: readonly MigratingSlot[], reader: ByteReader): void {
     const { table, buckets, arrivals, missing } = this.#host;
-    const adopted = slots.filter((candidate) => table.mayAdopt(candidate));
-    if (adopted.length === 0) return;
-    this.#host.takeOver(adopted, reader);
-    arrivals.forget(adopted);
-    table.adopt(adopted);
-    const taken = new Set(adopted);
+    const imported = slots.filter((candidate) => table.mayImport(candidate));
+    if (imported.length === 0) return;
+    this.#host.importGroupState(imported, reader);
+    arrivals.forget(imported);
+    table.importSlots(imported);
+    const taken = new Set(imported);
     const contents = new Map<number, readonly MovedRecord[]>();
     for (const candidate of slots) {
       const history = reader.bytes();
       const records = readSlotRecords(reader);
       if (!taken.has(candidate)) continue;
       const { slot } = candidate;
-      this.#host.remember(slot, history);
+      this.#host.importHistory(slot, history);
       if (table.isHeld(slot)) contents.set(slot, records);
     }
     reader.end();
@@ -76,13 +76,13 @@ export class LoggedSlots {
   }
 
   /** Imports a slot whose records are staged. */
-  #adoptStaged(moved: SlotMove, reader: ByteReader): void {
+  #importStaged(moved: MigratingSlot, reader: ByteReader): void {
     const { arrivals, buckets, missing } = this.#host;
     if (!arrivals.isStaged(moved, readStagedParts(reader))) return;
-    this.#host.takeOver([moved], reader);
-    this.#host.remember(moved.slot, reader.bytes());
+    this.#host.importGroupState([moved], reader);
+    this.#host.importHistory(moved.slot, reader.bytes());
     reader.end();
     if (missing.delete(moved.slot)) buckets.clearSlot(moved.slot);
-    arrivals.adopt(moved);
+    arrivals.importSlot(moved);
   }
 }

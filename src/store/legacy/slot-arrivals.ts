@@ -17,18 +17,18 @@
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { firstTokenOfSlot, tokenOf } from '../../base/slots.js';
+import { computeKeyHash, slotToFirstKeyHash } from '../../base/slots.js';
 import { startOfLostRange, unlessDamaged } from '../../engine/damage.js';
 import type { Engine } from '../../engine/types.js';
 import type { OpenBuckets } from '../open-buckets.js';
 import { beginSlotEntry, SLOT_ENTRY } from '../slots/slot-entries.js';
 import { readSlotPart } from '../slots/slot-stream.js';
-import type { SlotMove, SlotTable } from '../slots/slot-table.js';
+import type { MigratingSlot, SlotTable } from '../slots/slot-table.js';
 import type { MovedRecord } from '../types.js';
 
 /** The limits of one batch: a number of records, and a size as a multiple of a part's. A batch has at least one record. */
-const PIECE_RECORDS = 10_000;
-const PIECE_PARTS = 4;
+const BATCH_RECORDS = 10_000;
+const BATCH_PARTS = 4;
 
 /** Identifies the staged parts of a stream (`../slots/slot-stream.ts`). */
 export interface StagedParts {
@@ -38,20 +38,20 @@ export interface StagedParts {
   readonly parts: number;
 }
 
-export interface Arrival extends SlotMove, StagedParts {
+export interface Arrival extends MigratingSlot, StagedParts {
   /**
    * Once the slot is imported, the records before this key hash are in their buckets. It is undefined while parts are still
    * arriving.
    */
-  readonly broughtTo: number | undefined;
+  readonly installedTo: number | undefined;
   /** Some staged records cannot be read here. */
   readonly isDamaged: boolean;
   /** The number of records that are in their buckets, or undefined if an earlier version of Quoin did not count them. */
-  readonly broughtRecords: number | undefined;
+  readonly installedRecords: number | undefined;
 }
 
 /** Flags of an arrival in the encoded state. They are added up. */
-const ADOPTED = 1;
+const IMPORTED = 1;
 const DAMAGED = 2;
 const COUNTED = 4;
 
@@ -70,14 +70,14 @@ interface StagedName {
   readonly key: Buffer;
 }
 
-function stagedKey({ bucketId, key }: StagedName): Buffer {
+function encodeStagedKey({ bucketId, key }: StagedName): Buffer {
   const writer = new ByteWriter(key.length + 8);
   writer.varint(bucketId);
   writer.raw(key);
   return writer.take();
 }
 
-function nameOf(staged: Buffer): StagedName {
+function decodeStagedKey(staged: Buffer): StagedName {
   const reader = new ByteReader(staged);
   return { bucketId: reader.varint(), key: reader.raw(reader.remainingBytes) };
 }
@@ -110,24 +110,24 @@ export class SlotArrivals {
   }
 
   /** Returns whether an entry with this part would have an effect. Here `parts` is the index of the part itself. */
-  expects({ slot, move }: SlotMove, { stream, parts }: StagedParts): boolean {
+  expects({ slot, move }: MigratingSlot, { stream, parts }: StagedParts): boolean {
     const arrival = this.#arrival;
-    if (parts === 0 && this.#host.table.mayAdopt({ slot, move })) {
+    if (parts === 0 && this.#host.table.mayImport({ slot, move })) {
       if (arrival === undefined) return true;
       // A delayed entry must not undo later parts.
       const isOlder = arrival.slot === slot && arrival.move === move && stream <= arrival.stream;
-      return !isOlder && arrival.broughtTo === undefined;
+      return !isOlder && arrival.installedTo === undefined;
     }
     return this.isStaged({ slot, move }, { stream, parts });
   }
 
   /** Returns whether exactly these parts of the slot are staged. */
-  isStaged({ slot, move }: SlotMove, { stream, parts }: StagedParts): boolean {
+  isStaged({ slot, move }: MigratingSlot, { stream, parts }: StagedParts): boolean {
     const arrival = this.#arrival;
     return (
-      this.#host.table.mayAdopt({ slot, move }) &&
+      this.#host.table.mayImport({ slot, move }) &&
       arrival !== undefined &&
-      arrival.broughtTo === undefined &&
+      arrival.installedTo === undefined &&
       arrival.slot === slot &&
       arrival.move === move &&
       arrival.stream === stream &&
@@ -136,37 +136,37 @@ export class SlotArrivals {
   }
 
   /** Applies an entry with a part. */
-  take(moved: SlotMove, reader: ByteReader): void {
+  stagePart(moved: MigratingSlot, reader: ByteReader): void {
     const staged = readStagedParts(reader);
     if (!this.expects(moved, staged)) return;
     const stage = this.#opened();
     if (staged.parts === 0) stage.clear();
     const { slot } = moved;
-    const [from, to] = [firstTokenOfSlot(slot), firstTokenOfSlot(slot + 1)];
+    const [from, to] = [slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1)];
     readSlotPart(reader, {
       clear: () => stage.clear(),
       // Parts in logs never replace single sections.
       clearSection: () => {},
       clearBucket: (bucketId) => {
-        const keys: { readonly token: number; readonly key: Buffer }[] = [];
-        stage.scanVersions(from, to, (token, key) => {
-          if (nameOf(key).bucketId === bucketId) keys.push({ token, key: Buffer.from(key) });
+        const keys: { readonly keyHash: number; readonly key: Buffer }[] = [];
+        stage.scanVersions(from, to, (keyHash, key) => {
+          if (decodeStagedKey(key).bucketId === bucketId) keys.push({ keyHash, key: Buffer.from(key) });
           return true;
         });
-        for (const { token, key } of keys) stage.remove(token, key);
+        for (const { keyHash, key } of keys) stage.remove(keyHash, key);
       },
       install: (record) => {
         const { value, version, expiresAtMs } = record;
         stage.put(
-          startOfLostRange(record) ?? tokenOf(record.key),
-          stagedKey(record),
+          startOfLostRange(record) ?? computeKeyHash(record.key),
+          encodeStagedKey(record),
           value,
           version + 1,
           expiresAtMs,
         );
       },
       remove: (bucketId, key) => {
-        stage.remove(tokenOf(key), stagedKey({ bucketId, key }));
+        stage.remove(computeKeyHash(key), encodeStagedKey({ bucketId, key }));
       },
     });
     this.#arrival = {
@@ -174,70 +174,70 @@ export class SlotArrivals {
       move: moved.move,
       stream: staged.stream,
       parts: staged.parts + 1,
-      broughtTo: undefined,
+      installedTo: undefined,
       isDamaged: false,
-      broughtRecords: 0,
+      installedRecords: 0,
     };
   }
 
   /** Imports the slot into the group, once all parts are staged. */
-  adopt(moved: SlotMove): void {
+  importSlot(moved: MigratingSlot): void {
     invariant(this.#arrival !== undefined, 'a slot is adopted when it has come');
     const { slot } = moved;
     const { table, buckets } = this.#host;
     table.beginArrival(moved);
     if (table.isHeld(slot)) buckets.beginSlots([slot]);
-    this.#arrival = { ...this.#arrival, broughtTo: firstTokenOfSlot(slot) };
+    this.#arrival = { ...this.#arrival, installedTo: slotToFirstKeyHash(slot) };
   }
 
   /** Encodes the entry that moves the next batch to the buckets. Returns undefined unless a staged slot has been imported. */
   encodeNext(): Buffer | undefined {
     const arrival = this.#arrival;
-    if (arrival?.broughtTo === undefined) return undefined;
-    const end = firstTokenOfSlot(arrival.slot + 1);
+    if (arrival?.installedTo === undefined) return undefined;
+    const end = slotToFirstKeyHash(arrival.slot + 1);
     let to = end;
     let sizeBytes = 0;
     let count = 0;
-    let lastToken = -1;
+    let lastKeyHash = -1;
     const isFull = (): boolean =>
-      count >= PIECE_RECORDS || (count > 0 && sizeBytes >= PIECE_PARTS * LIMITS.maxSlotPartBytes);
-    this.#opened().scan(arrival.broughtTo, end, (token, _key, { value }) => {
-      if (token !== lastToken && isFull()) {
-        to = token;
+      count >= BATCH_RECORDS || (count > 0 && sizeBytes >= BATCH_PARTS * LIMITS.maxSlotPartBytes);
+    this.#opened().scan(arrival.installedTo, end, (keyHash, _key, { value }) => {
+      if (keyHash !== lastKeyHash && isFull()) {
+        to = keyHash;
         return false;
       }
-      lastToken = token;
+      lastKeyHash = keyHash;
       sizeBytes += value.length;
       count++;
       return true;
     });
     const writer = new ByteWriter(64);
-    beginSlotEntry(writer, SLOT_ENTRY.bring, [arrival]);
-    writer.varint(arrival.broughtTo);
+    beginSlotEntry(writer, SLOT_ENTRY.installBatch, [arrival]);
+    writer.varint(arrival.installedTo);
     writer.varint(to);
     return writer.take();
   }
 
   /** Applies an entry that moves a batch to the buckets. */
-  bring({ slot, move }: SlotMove, reader: ByteReader): void {
+  installBatch({ slot, move }: MigratingSlot, reader: ByteReader): void {
     const [from, to] = [reader.varint(), reader.varint()];
     const arrival = this.#arrival;
-    if (arrival?.slot !== slot || arrival.move !== move || arrival.broughtTo !== from) return;
+    if (arrival?.slot !== slot || arrival.move !== move || arrival.installedTo !== from) return;
     const { table, buckets } = this.#host;
-    let { isDamaged, broughtRecords } = arrival;
+    let { isDamaged, installedRecords } = arrival;
     if (table.isHeld(slot) && !isDamaged) {
       const records = unlessDamaged(() => this.#staged(from, to));
       if (records === undefined) isDamaged = true;
       else {
         buckets.replaceRange(from, to, records);
-        if (broughtRecords !== undefined) broughtRecords += records.length;
+        if (installedRecords !== undefined) installedRecords += records.length;
       }
     }
-    if (to < firstTokenOfSlot(slot + 1)) {
-      this.#arrival = { ...arrival, broughtTo: to, isDamaged, broughtRecords };
+    if (to < slotToFirstKeyHash(slot + 1)) {
+      this.#arrival = { ...arrival, installedTo: to, isDamaged, installedRecords };
       return;
     }
-    if (broughtRecords !== undefined && broughtRecords !== this.#opened().keyCountInSlot(slot))
+    if (installedRecords !== undefined && installedRecords !== this.#opened().keyCountInSlot(slot))
       isDamaged = true;
     table.endArrival(arrival);
     this.clear();
@@ -247,20 +247,20 @@ export class SlotArrivals {
   #staged(from: number, to: number): MovedRecord[] {
     const stage = this.#opened();
     const records: MovedRecord[] = [];
-    stage.scan(from, to, (_token, key, { value, version, expiresAtMs }) => {
-      records.push({ ...nameOf(key), value, version: version - 1, expiresAtMs });
+    stage.scan(from, to, (_keyHash, key, { value, version, expiresAtMs }) => {
+      records.push({ ...decodeStagedKey(key), value, version: version - 1, expiresAtMs });
       return true;
     });
-    stage.damage.requireWhole(from, to);
+    stage.damage.requireIntact(from, to);
     return records;
   }
 
   /** Drops the staged parts of these slots, whose migration was cancelled or which were imported in another way. */
-  forget(slots: readonly SlotMove[]): void {
+  forget(slots: readonly MigratingSlot[]): void {
     const arrival = this.#arrival;
     if (
       arrival !== undefined &&
-      arrival.broughtTo === undefined &&
+      arrival.installedTo === undefined &&
       slots.some(({ slot }) => slot === arrival.slot)
     )
       this.clear();
@@ -278,29 +278,29 @@ export class SlotArrivals {
     writer.u16(arrival.slot);
     writer.varint(arrival.move);
     writeStagedParts(writer, arrival);
-    const { broughtTo, isDamaged, broughtRecords } = arrival;
-    writer.varint(broughtTo ?? 0);
+    const { installedTo, isDamaged, installedRecords } = arrival;
+    writer.varint(installedTo ?? 0);
     writer.u8(
-      (broughtTo === undefined ? 0 : ADOPTED) +
+      (installedTo === undefined ? 0 : IMPORTED) +
         (isDamaged ? DAMAGED : 0) +
-        (broughtRecords === undefined ? 0 : COUNTED),
+        (installedRecords === undefined ? 0 : COUNTED),
     );
-    if (broughtRecords !== undefined) writer.varint(broughtRecords);
+    if (installedRecords !== undefined) writer.varint(installedRecords);
   }
 
   read(reader: ByteReader): void {
     const slot = reader.u16();
     const move = reader.varint();
     const staged = readStagedParts(reader);
-    const broughtTo = reader.varint();
+    const installedTo = reader.varint();
     const flags = reader.u8();
     this.#arrival = {
       slot,
       move,
       ...staged,
-      broughtTo: (flags & ADOPTED) !== 0 ? broughtTo : undefined,
+      installedTo: (flags & IMPORTED) !== 0 ? installedTo : undefined,
       isDamaged: (flags & DAMAGED) !== 0,
-      broughtRecords: (flags & COUNTED) !== 0 ? reader.varint() : undefined,
+      installedRecords: (flags & COUNTED) !== 0 ? reader.varint() : undefined,
     };
   }
 }

@@ -11,16 +11,16 @@
  * log's clock is ahead of the client's. The two sizes are in the entry because all replicas must split a string in the same way.
  */
 import { ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
-import { type PiecesHead, piecesIn } from '../collections/stored-value.js';
+import { type ChunksMetadata, decodeChunksMetadata } from '../collections/stored-value.js';
 
 /** How the strings that a command writes are stored. */
-export interface Cutting {
+export interface ChunkingOptions {
   /** Longer strings are stored in chunks. */
   readonly maxWholeBytes: number;
-  readonly pieceBytes: number;
+  readonly chunkBytes: number;
 }
 
-export interface PiecedCall extends Cutting {
+export interface ChunkedCall extends ChunkingOptions {
   readonly commandId: number;
   readonly aheadMs: number;
   readonly isPacked: boolean;
@@ -28,38 +28,38 @@ export interface PiecedCall extends Cutting {
   readonly keyNumbers: readonly number[];
 }
 
-export function encodePiecedCall(call: PiecedCall): Buffer {
+export function encodeChunkedCall(call: ChunkedCall): Buffer {
   const writer = new ByteWriter(32);
   writer.varint(call.commandId);
   writer.f64(call.aheadMs);
   writer.varint(call.maxWholeBytes);
-  writer.varint(call.pieceBytes);
+  writer.varint(call.chunkBytes);
   writer.u8(call.isPacked ? 1 : 0);
   for (const number of call.keyNumbers) writer.varint(number);
   return writer.take();
 }
 
 /** Throws `DecodeError`. */
-export function decodePiecedCall(bytes: Buffer): PiecedCall {
+export function decodeChunkedCall(bytes: Buffer): ChunkedCall {
   const reader = new ByteReader(bytes);
   const call = {
     commandId: reader.varint(),
     aheadMs: reader.f64(),
     maxWholeBytes: reader.varint(),
-    pieceBytes: reader.varint(),
+    chunkBytes: reader.varint(),
     isPacked: reader.u8() === 1,
     keyNumbers: [] as number[],
   };
-  if (call.pieceBytes === 0) throw new DecodeError('pieces have no size');
+  if (call.chunkBytes === 0) throw new DecodeError('pieces have no size');
   while (reader.remainingBytes > 0) call.keyNumbers.push(reader.varint());
   return call;
 }
 
 /** Returns the chunk metadata in an argument. Throws `DecodeError` if the argument is anything else. */
-export function headInArgument(argument: Buffer | undefined): PiecesHead {
-  const head = argument && piecesIn(argument);
-  if (head === undefined) throw new DecodeError('an argument is not the head of pieces');
-  return head;
+export function decodeMetadataArgument(argument: Buffer | undefined): ChunksMetadata {
+  const metadata = argument && decodeChunksMetadata(argument);
+  if (metadata === undefined) throw new DecodeError('an argument is not the head of pieces');
+  return metadata;
 }
 
 /** The maximum encoded size of a count or a length. */

@@ -6,16 +6,21 @@
  * Invariant: the command runs only if all its chunks are present. Afterwards each chunk either belongs to a key or is removed.
  */
 import { DecodeError } from '../../base/bytes.js';
-import { standIn } from '../collections/stored-value.js';
+import { createPlaceholder } from '../collections/stored-value.js';
 import type { CommandDefinition } from '../command.js';
 import { keyIndex } from '../command-keys.js';
 import type { BucketKeySpace } from '../key-space.js';
-import { NO_TOKEN } from '../keys-ahead.js';
+import { NO_KEY_HASH } from '../keys-ahead.js';
 import { commandById } from '../registry.js';
 import { ErrorReply, type Reply } from '../reply.js';
 import { concernsTimes, translateTimes } from '../times-of-day.js';
-import { decodePiecedCall, headInArgument, type PiecedCall, unpackArguments } from './pieced-call.js';
-import { PiecedString } from './pieced-string.js';
+import {
+  type ChunkedCall,
+  decodeChunkedCall,
+  decodeMetadataArgument,
+  unpackArguments,
+} from './pieced-call.js';
+import { ChunkedString } from './pieced-string.js';
 
 const INTERRUPTED = ErrorReply.of(
   'WRITE_INTERRUPTED',
@@ -23,36 +28,41 @@ const INTERRUPTED = ErrorReply.of(
 );
 const MALFORMED = ErrorReply.of('WRONG_ARGUMENTS', 'malformed command with pieces');
 
-interface PiecedValue {
+interface ChunkedValue {
   readonly key: Buffer;
-  readonly head: Buffer;
-  readonly string: PiecedString;
+  readonly metadata: Buffer;
+  readonly string: ChunkedString;
 }
 
 interface JoinedCommand {
-  readonly call: PiecedCall;
+  readonly call: ChunkedCall;
   readonly definition: CommandDefinition;
   readonly args: readonly Buffer[];
   /** The chunked string that held the arguments, if they were packed. */
-  readonly packed: PiecedString | undefined;
-  readonly values: readonly PiecedValue[];
+  readonly packed: ChunkedString | undefined;
+  readonly values: readonly ChunkedValue[];
 }
 
 /** Returns undefined if chunks are missing. Throws `DecodeError`. */
-export function joinCommand(keyspace: BucketKeySpace, words: readonly Buffer[]): JoinedCommand | undefined {
-  const call = decodePiecedCall(words[1]!);
+export function joinCommand(
+  keyspace: BucketKeySpace,
+  callArgs: readonly Buffer[],
+): JoinedCommand | undefined {
+  const call = decodeChunkedCall(callArgs[1]!);
   const definition = commandById(call.commandId);
   if (definition?.scope !== 'keys') throw new DecodeError(`command ${call.commandId} cannot have pieces`);
-  const packed = call.isPacked ? PiecedString.of(keyspace, words[0]!, headInArgument(words[2])) : undefined;
+  const packed = call.isPacked
+    ? ChunkedString.of(keyspace, callArgs[0]!, decodeMetadataArgument(callArgs[2]))
+    : undefined;
   if (packed?.isReceived() === false) return undefined;
-  const args = packed === undefined ? words.slice(2) : unpackArguments(packed.subarray(0, packed.length));
+  const args = packed === undefined ? callArgs.slice(2) : unpackArguments(packed.subarray(0, packed.length));
   const values = call.keyNumbers.map((number) => {
     const keyAt = keyIndex(definition, number);
     const valueAt = keyAt + (definition.valueAfterKey ?? args.length);
-    const string = PiecedString.of(keyspace, words[0]!, headInArgument(args[valueAt]));
-    const head = standIn(string);
-    args[valueAt] = head;
-    return { key: args[keyAt]!, head, string };
+    const string = ChunkedString.of(keyspace, callArgs[0]!, decodeMetadataArgument(args[valueAt]));
+    const metadata = createPlaceholder(string);
+    args[valueAt] = metadata;
+    return { key: args[keyAt]!, metadata, string };
   });
   return values.every(({ string }) => string.isReceived())
     ? { call, definition, args, packed, values }
@@ -65,19 +75,19 @@ interface JoinedCommandRunner {
     bucketId: number,
     definition: CommandDefinition,
     args: readonly Buffer[],
-    token: number,
+    keyHash: number,
     reading: boolean,
   ): Reply;
 }
 
-export function runWithPieces(
+export function runWithChunks(
   runner: JoinedCommandRunner,
   keyspace: BucketKeySpace,
-  words: readonly Buffer[],
+  callArgs: readonly Buffer[],
 ): Reply {
   let joined: JoinedCommand | undefined;
   try {
-    joined = joinCommand(keyspace, words);
+    joined = joinCommand(keyspace, callArgs);
   } catch (error) {
     if (error instanceof DecodeError) return MALFORMED;
     throw error;
@@ -89,15 +99,15 @@ export function runWithPieces(
     : undefined;
   const { definition, args } = translated ?? joined;
   let reply: Reply;
-  keyspace.cutting = call;
+  keyspace.chunking = call;
   try {
-    reply = runner.run(keyspace.bucket.id, definition, args, NO_TOKEN, false);
+    reply = runner.run(keyspace.bucket.id, definition, args, NO_KEY_HASH, false);
   } finally {
-    keyspace.cutting = undefined;
+    keyspace.chunking = undefined;
   }
   packed?.discard();
-  for (const { key, head, string } of values) {
-    if (keyspace.hasWritten(key, head)) string.keep();
+  for (const { key, metadata, string } of values) {
+    if (keyspace.hasWritten(key, metadata)) string.keep();
     else string.discard();
   }
   return translated?.restore?.(reply) ?? reply;

@@ -1,27 +1,27 @@
 /**
- * A large string that is stored in chunks (`docs/decisions/strings-in-pieces.md`). Its metadata (`PiecesHead`) is under the
+ * A large string that is stored in chunks (`docs/decisions/strings-in-pieces.md`). Its metadata (`ChunksMetadata`) is under the
  * user's key, and each chunk is an element (`collections/element-keys.ts`) in section 1, named by its offset in the string (u32).
  *
  * Invariants:
- * - all chunks that a key's metadata refers to are present, and all but the last have `pieceBytes` bytes;
- * - chunks that no key refers to have a cleanup marker (`leftOverKey`), and are removed when it expires.
+ * - all chunks that a key's metadata refers to are present, and all but the last have `chunkBytes` bytes;
+ * - chunks that no key refers to have a cleanup marker (`removalMarkerKey`), and are removed when it expires.
  */
 import { SPREAD } from '../../base/key-places.js';
 import {
-  asIdOfPieces,
   type CollectionId,
   collectionPrefix,
-  leftOverKey,
+  removalMarkerKey,
   sectionPrefix,
+  toChunksId,
 } from '../collections/element-keys.js';
 import type { Elements } from '../collections/elements.js';
-import { NO_COLLECTIONS, Refusal } from '../collections/refusal.js';
+import { CommandRejection, NO_COLLECTIONS } from '../collections/refusal.js';
 import {
-  type PiecesHead,
-  piecesIn,
-  shownValue,
-  storedPieces,
-  stringIn,
+  type ChunksMetadata,
+  decodeChunksMetadata,
+  decodeString,
+  encodeChunksMetadata,
+  toDisplayValue,
 } from '../collections/stored-value.js';
 import type { KeySpace } from '../key-space-contract.js';
 import { ErrorReply } from '../reply.js';
@@ -30,42 +30,42 @@ const SECTION = 1;
 const OFFSET_BYTES = 4;
 const NOTHING = Buffer.alloc(0);
 
-const PIECE_MISSING = new Refusal(ErrorReply.of('VALUE_DAMAGED', 'a piece of the value is missing'));
+const CHUNK_MISSING = new CommandRejection(ErrorReply.of('VALUE_DAMAGED', 'a piece of the value is missing'));
 
 /** Returns the offset in its string of the chunk with this key. */
-export function offsetOfPiece(elementKey: Buffer): number {
+export function getChunkOffset(elementKey: Buffer): number {
   return elementKey.readUInt32BE(elementKey.length - OFFSET_BYTES);
 }
 
-export class PiecedString implements PiecesHead {
+export class ChunkedString implements ChunksMetadata {
   readonly id: CollectionId;
   length: number;
-  readonly pieceBytes: number;
+  readonly chunkBytes: number;
   readonly #elements: Elements;
   readonly #slot: number;
 
-  constructor(elements: Elements, slot: number, { id, length, pieceBytes }: PiecesHead) {
+  constructor(elements: Elements, slot: number, { id, length, chunkBytes }: ChunksMetadata) {
     this.#elements = elements;
     this.#slot = slot;
     this.id = id;
     this.length = length;
-    this.pieceBytes = pieceBytes;
+    this.chunkBytes = chunkBytes;
   }
 
-  /** Opens the chunked string that `head` describes, in the slot of this key. */
-  static of(keyspace: KeySpace, key: Buffer, head: PiecesHead): PiecedString {
+  /** Opens the chunked string that `metadata` describes, in the slot of this key. */
+  static of(keyspace: KeySpace, key: Buffer, metadata: ChunksMetadata): ChunkedString {
     const elements = keyspace.openElements?.();
     if (elements === undefined) throw NO_COLLECTIONS;
-    return new PiecedString(elements, (keyspace.places ?? SPREAD).slotOf(key), head);
+    return new ChunkedString(elements, (keyspace.keyMapping ?? SPREAD).computeSlot(key), metadata);
   }
 
   /** Writes a value as new chunks in the slot of this key, and returns their encoded metadata. */
-  static cut(keyspace: KeySpace, key: Buffer, value: Buffer, pieceBytes: number): Buffer {
-    const id = keyspace.openElements?.().newId((keyspace.places ?? SPREAD).slotOf(key));
+  static writeChunks(keyspace: KeySpace, key: Buffer, value: Buffer, chunkBytes: number): Buffer {
+    const id = keyspace.openElements?.().newId((keyspace.keyMapping ?? SPREAD).computeSlot(key));
     if (id === undefined) throw NO_COLLECTIONS;
-    const string = PiecedString.of(keyspace, key, { id: asIdOfPieces(id), length: 0, pieceBytes });
+    const string = ChunkedString.of(keyspace, key, { id: toChunksId(id), length: 0, chunkBytes });
     string.write(0, value);
-    return storedPieces(string);
+    return encodeChunksMetadata(string);
   }
 
   #keyAt(offset: number): Buffer {
@@ -74,10 +74,10 @@ export class PiecedString implements PiecesHead {
     return Buffer.concat([sectionPrefix(this.#slot, this.id, SECTION), name]);
   }
 
-  #pieceAt(offset: number): Buffer {
-    const piece = this.#elements.read(this.#keyAt(offset))?.value;
-    if (piece?.length !== Math.min(this.pieceBytes, this.length - offset)) throw PIECE_MISSING;
-    return piece;
+  #chunkAt(offset: number): Buffer {
+    const chunk = this.#elements.read(this.#keyAt(offset))?.value;
+    if (chunk?.length !== Math.min(this.chunkBytes, this.length - offset)) throw CHUNK_MISSING;
+    return chunk;
   }
 
   /** Returns the bytes in [from, to), reading only the chunks that contain them. */
@@ -85,8 +85,8 @@ export class PiecedString implements PiecesHead {
     const end = Math.min(to, this.length);
     if (from >= end) return NOTHING;
     const bytes = Buffer.allocUnsafe(end - from);
-    for (let at = from - (from % this.pieceBytes); at < end; at += this.pieceBytes)
-      this.#pieceAt(at).copy(bytes, Math.max(0, at - from), Math.max(0, from - at));
+    for (let at = from - (from % this.chunkBytes); at < end; at += this.chunkBytes)
+      this.#chunkAt(at).copy(bytes, Math.max(0, at - from), Math.max(0, from - at));
     return bytes;
   }
 
@@ -113,55 +113,55 @@ export class PiecedString implements PiecesHead {
     const end = offset + bytes.length;
     const length = Math.max(this.length, end);
     const from = Math.min(offset, this.length);
-    for (let at = from - (from % this.pieceBytes); at < end; at += this.pieceBytes) {
-      const sizeBytes = Math.min(this.pieceBytes, length - at);
-      let piece: Buffer;
-      if (offset <= at && at + sizeBytes <= end) piece = bytes.subarray(at - offset, at - offset + sizeBytes);
+    for (let at = from - (from % this.chunkBytes); at < end; at += this.chunkBytes) {
+      const sizeBytes = Math.min(this.chunkBytes, length - at);
+      let chunk: Buffer;
+      if (offset <= at && at + sizeBytes <= end) chunk = bytes.subarray(at - offset, at - offset + sizeBytes);
       else {
-        piece = Buffer.alloc(sizeBytes);
-        if (at < this.length) this.#pieceAt(at).copy(piece);
-        if (offset < at + sizeBytes) bytes.copy(piece, Math.max(0, offset - at), Math.max(0, at - offset));
+        chunk = Buffer.alloc(sizeBytes);
+        if (at < this.length) this.#chunkAt(at).copy(chunk);
+        if (offset < at + sizeBytes) bytes.copy(chunk, Math.max(0, offset - at), Math.max(0, at - offset));
       }
-      this.#elements.write(this.#keyAt(at), piece, 0);
+      this.#elements.write(this.#keyAt(at), chunk, 0);
     }
     this.length = length;
   }
 
   /** Removes all chunks without reading them. Even the longest string has only a few hundred. */
   erase(): void {
-    for (let at = 0; at < this.length; at += this.pieceBytes) this.#elements.erase(this.#keyAt(at));
+    for (let at = 0; at < this.length; at += this.chunkBytes) this.#elements.erase(this.#keyAt(at));
   }
 
   // Chunks that are still arriving through the log and do not belong to a key yet
 
-  get #noteKey(): Buffer {
-    return leftOverKey(collectionPrefix(this.#slot, this.id));
+  get #markerKey(): Buffer {
+    return removalMarkerKey(collectionPrefix(this.#slot, this.id));
   }
 
   /** Adds a chunk. All chunks are removed unless a key takes ownership of them by `keptUntilMs`. */
-  receive(offset: number, piece: Buffer, keptUntilMs: number): void {
+  receive(offset: number, chunk: Buffer, keptUntilMs: number): void {
     const key = this.#keyAt(offset);
     // A late duplicate of a chunk must not restore the cleanup marker of a string that a key already owns.
     if (this.#elements.has(key)) return;
-    this.#elements.write(this.#noteKey, NOTHING, keptUntilMs);
-    this.#elements.write(key, piece, 0);
+    this.#elements.write(this.#markerKey, NOTHING, keptUntilMs);
+    this.#elements.write(key, chunk, 0);
   }
 
   /** Returns whether all chunks have arrived and no key owns them yet. */
   isReceived(): boolean {
-    for (let at = 0; at < this.length; at += this.pieceBytes)
+    for (let at = 0; at < this.length; at += this.chunkBytes)
       if (!this.#elements.has(this.#keyAt(at))) return false;
-    return this.#elements.has(this.#noteKey);
+    return this.#elements.has(this.#markerKey);
   }
 
   /** Removes the cleanup marker, because a key now owns the chunks. */
   keep(): void {
-    this.#elements.erase(this.#noteKey);
+    this.#elements.erase(this.#markerKey);
   }
 
   /** Removes the chunks, unless a key owns them. */
   discard(): void {
-    if (this.#elements.erase(this.#noteKey)) this.erase();
+    if (this.#elements.erase(this.#markerKey)) this.erase();
   }
 }
 
@@ -170,27 +170,29 @@ interface StoredValue {
   readonly version: number;
 }
 
-/** Returns the whole string of a key's record. Throws `Refusal` when the key has a collection. */
-export function stringUnder(keyspace: KeySpace, key: Buffer, { value, version }: StoredValue): Buffer {
-  const head = piecesIn(value);
-  return head === undefined ? stringIn(value) : PiecedString.of(keyspace, key, head).whole(version);
+/** Returns the whole string of a key's record. Throws `CommandRejection` when the key has a collection. */
+export function readString(keyspace: KeySpace, key: Buffer, { value, version }: StoredValue): Buffer {
+  const metadata = decodeChunksMetadata(value);
+  return metadata === undefined
+    ? decodeString(value)
+    : ChunkedString.of(keyspace, key, metadata).whole(version);
 }
 
 /** Returns the value that listings and watches show for a key's record. */
-export function shownUnder(keyspace: KeySpace, key: Buffer, record: StoredValue): Buffer {
-  const head = piecesIn(record.value);
-  if (head === undefined) return shownValue(record.value);
+export function readDisplayValue(keyspace: KeySpace, key: Buffer, record: StoredValue): Buffer {
+  const metadata = decodeChunksMetadata(record.value);
+  if (metadata === undefined) return toDisplayValue(record.value);
   try {
-    return PiecedString.of(keyspace, key, head).whole(record.version);
+    return ChunkedString.of(keyspace, key, metadata).whole(record.version);
   } catch (error) {
-    if (error !== PIECE_MISSING) throw error;
-    return Buffer.from(JSON.stringify({ type: 'string', size: head.length }));
+    if (error !== CHUNK_MISSING) throw error;
+    return Buffer.from(JSON.stringify({ type: 'string', size: metadata.length }));
   }
 }
 
 /** A string of which a command reads or writes only a part. */
 export interface FoundString {
-  readonly value: Buffer | PiecedString;
+  readonly value: Buffer | ChunkedString;
   readonly expiresAtMs: number;
 }
 
@@ -198,8 +200,9 @@ export interface FoundString {
 export function findString(keyspace: KeySpace, key: Buffer): FoundString | undefined {
   const record = keyspace.find(key);
   if (record === undefined) return undefined;
-  const head = piecesIn(record.value);
-  const value = head === undefined ? stringIn(record.value) : PiecedString.of(keyspace, key, head);
+  const metadata = decodeChunksMetadata(record.value);
+  const value =
+    metadata === undefined ? decodeString(record.value) : ChunkedString.of(keyspace, key, metadata);
   return { value, expiresAtMs: record.expiresAtMs };
 }
 
@@ -211,15 +214,15 @@ export function writeInto(
   offset: number,
   bytes: Buffer,
 ): number {
-  const { value: present = NOTHING, expiresAtMs = keyspace.defaultExpiryMs() } = found ?? {};
-  if (present instanceof PiecedString) {
-    present.write(offset, bytes);
-    keyspace.putStored(key, storedPieces(present), expiresAtMs);
-    return present.length;
+  const { value: current = NOTHING, expiresAtMs = keyspace.defaultExpiryMs() } = found ?? {};
+  if (current instanceof ChunkedString) {
+    current.write(offset, bytes);
+    keyspace.putStored(key, encodeChunksMetadata(current), expiresAtMs);
+    return current.length;
   }
-  const value = Buffer.allocUnsafe(Math.max(present.length, offset + bytes.length));
-  present.copy(value);
-  if (offset > present.length) value.fill(0, present.length, offset);
+  const value = Buffer.allocUnsafe(Math.max(current.length, offset + bytes.length));
+  current.copy(value);
+  if (offset > current.length) value.fill(0, current.length, offset);
   bytes.copy(value, offset);
   keyspace.put(key, value, expiresAtMs);
   return value.length;

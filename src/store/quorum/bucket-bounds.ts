@@ -1,6 +1,6 @@
 /**
  * Keeps one eventual bucket on one node within its bounds: keys that have been unused for too long are removed, and so are the
- * coldest when memory is short. Each replica decides for its own copy, and informs the others of removals (`takeNews`), so that
+ * coldest when memory is short. Each replica decides for its own copy, and informs the others of removals (`takeUpdates`), so that
  * they do not bring the keys back, and of uses that only one of them has seen.
  *
  * Removed keys leave no tombstone. A tombstone is never removed in this way, or the records that it hides on other
@@ -35,15 +35,15 @@
  */
 import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { tokenOf } from '../../base/slots.js';
-import { wholeRecord } from '../../engine/damage.js';
+import { computeKeyHash } from '../../base/slots.js';
+import { getIntactRecord } from '../../engine/damage.js';
 import type { Engine } from '../../engine/types.js';
-import { isBounded, LEAST_RECORD_BYTES, type RemoveKey, RetentionKeeper } from '../retention.js';
+import { isBounded, MIN_RECORD_BYTES, type RemoveKey, RetentionEnforcer } from '../retention.js';
 import type { RetentionPolicy } from '../types.js';
 import { RecentKeys } from './recent-keys.js';
 
 /** Uses are reported once in this share of the idle time. */
-const PERIODS_PER_LIFE = 16;
+const PERIODS_PER_IDLE_TIME = 16;
 /** With LFU eviction the number of uses matters, so uses are reported at least every few seconds. */
 const MAX_LFU_PERIOD_MS = 4096;
 /** With fewer uses since it was written a key does not count as frequently used. A new key's count is 5. */
@@ -58,13 +58,13 @@ const MAX_MARGIN_BYTES = 64 * 1024;
  * The minimum number of keys examined to free space for one write, on top of the number needed if all records had the smallest
  * size.
  */
-const LEAST_LOOKS = 64;
+const MIN_PROBES = 64;
 /** The need for compaction is checked each time this fraction of the memory limit has been written. */
-const TIDY_SHARE = 1 / 256;
+const COMPACTION_CHECK_FRACTION = 1 / 256;
 /** The number of records that one compaction step moves. */
-const TIDY_RECORDS = 1024;
+const COMPACTION_RECORDS = 1024;
 /** The maximum number of keys removed per loop iteration, beyond those that writes need to evict. */
-const KEYS_PER_TURN = 1024;
+const KEYS_PER_ITERATION = 1024;
 
 /** How long a removal is remembered. It outlasts any replica comparison that may have read the record before its removal. */
 const REMOVAL_REMEMBERED_MS = 10_000;
@@ -86,7 +86,7 @@ export interface BoundsStatistics {
 }
 
 /** Receives the removals and uses to report to the other replicas. */
-export interface NewsVisitor {
+export interface RetentionUpdateVisitor {
   removed(reason: RemovalReason, key: Buffer, version: number): void;
   used(key: Buffer, frequency: number): void;
 }
@@ -105,7 +105,7 @@ export interface BucketBoundsOptions {
 }
 
 export class BucketBounds {
-  readonly #keeper: RetentionKeeper;
+  readonly #enforcer: RetentionEnforcer;
   readonly #engine: Engine;
   readonly #remove: RemoveKey;
   readonly #recent = new RecentKeys(REMOVAL_REMEMBERED_MS);
@@ -117,7 +117,7 @@ export class BucketBounds {
   /** How long the least recently used key has been unused. */
   #oldestIdleMs = 0;
   /** Bytes written since the need for compaction was last checked. */
-  #untidiedBytes = 0;
+  #uncompactedBytes = 0;
   #removed = 0;
   #obeyed = 0;
   #removals: Removal[] = [];
@@ -128,85 +128,88 @@ export class BucketBounds {
   /** Undefined when there are no bounds, or the engine does not record when keys were used. */
   static of(options: BucketBoundsOptions): BucketBounds | undefined {
     if (!isBounded(options.policy)) return undefined;
-    const keeper = RetentionKeeper.of(options);
-    return keeper === undefined ? undefined : new BucketBounds(keeper, options);
+    const enforcer = RetentionEnforcer.of(options);
+    return enforcer === undefined ? undefined : new BucketBounds(enforcer, options);
   }
 
-  private constructor(keeper: RetentionKeeper, { engine, policy, remove }: BucketBoundsOptions) {
-    this.#keeper = keeper;
+  private constructor(enforcer: RetentionEnforcer, { engine, policy, remove }: BucketBoundsOptions) {
+    this.#enforcer = enforcer;
     this.#engine = engine;
     this.#remove = remove;
-    this.obey(policy);
+    this.setPolicy(policy);
   }
 
   /** Applies a newer policy, which still has bounds. */
-  obey(policy: RetentionPolicy): void {
+  setPolicy(policy: RetentionPolicy): void {
     invariant(isBounded(policy), 'a policy without bounds has an enforcer');
     const { maxIdleMs } = policy;
     this.#maxIdleMs = maxIdleMs;
-    this.#keeper.policy = { ...policy, maxIdleMs: maxIdleMs + Math.ceil(maxIdleMs / PERIODS_PER_LIFE) };
+    this.#enforcer.policy = {
+      ...policy,
+      maxIdleMs: maxIdleMs + Math.ceil(maxIdleMs / PERIODS_PER_IDLE_TIME),
+    };
     this.#choosePeriod();
   }
 
   /** Sets the clocks for subsequent calls. Must precede any call that uses keys; once per loop iteration is enough. */
   noteTime(nowMs: number, clusterTimeMs: number): void {
-    this.#keeper.access.timeMs = nowMs;
+    this.#enforcer.access.timeMs = nowMs;
     this.clusterTimeMs = clusterTimeMs;
   }
 
   // Reads
 
   /** Marks the live record that `Engine.get` has just found as used now. Returns false instead if it has been idle for too long. */
-  use(token: number, key: Buffer): boolean {
-    const { access } = this.#keeper;
-    const idleMs = access.idleMsOfFound();
-    if (this.#keeper.isIdleFor(idleMs)) return false;
-    access.touchFound(token);
+  use(keyHash: number, key: Buffer): boolean {
+    const { access } = this.#enforcer;
+    const idleMs = access.getFoundIdleMs();
+    if (this.#enforcer.isIdleFor(idleMs)) return false;
+    access.touchFound(keyHash);
     const period = this.#periodMs;
-    if (period > 0 && idleMs > access.timeMs % period && this.#uses.length < LIMITS.maxRetentionNews)
+    if (period > 0 && idleMs > access.timeMs % period && this.#uses.length < LIMITS.maxRetentionUpdates)
       // Copy the key, so that the request's buffer need not outlive the response.
       this.#uses.push(Buffer.from(key));
     return true;
   }
 
   /** Returns whether this key has been idle for too long. */
-  isIdle(token: number, key: Buffer): boolean {
-    return this.#keeper.isIdle(token, key);
+  isIdle(keyHash: number, key: Buffer): boolean {
+    return this.#enforcer.isIdle(keyHash, key);
   }
 
   // Merges
 
   /** Returns whether a live record of this size may be merged. Evicts keys to free space for it if the policy allows. */
-  admits(token: number, key: Buffer, valueBytes: number, version: number): boolean {
-    const keeper = this.#keeper;
-    const { maxMemoryBytes } = keeper.policy;
+  admits(keyHash: number, key: Buffer, valueBytes: number, version: number): boolean {
+    const enforcer = this.#enforcer;
+    const { maxMemoryBytes } = enforcer.policy;
     if (maxMemoryBytes === 0) return true;
-    const growthBytes = keeper.access.recordBytes(key.length + valueBytes);
-    this.#untidiedBytes += growthBytes;
-    if (this.#untidiedBytes >= maxMemoryBytes * TIDY_SHARE) {
-      this.#untidiedBytes = 0;
-      keeper.tidy(TIDY_RECORDS);
+    const growthBytes = enforcer.access.recordBytes(key.length + valueBytes);
+    this.#uncompactedBytes += growthBytes;
+    if (this.#uncompactedBytes >= maxMemoryBytes * COMPACTION_CHECK_FRACTION) {
+      this.#uncompactedBytes = 0;
+      enforcer.compact(COMPACTION_RECORDS);
     }
-    if (keeper.excessBytes() + growthBytes <= 0) return true;
+    if (enforcer.excessBytes() + growthBytes <= 0) return true;
     // A record that is not newer changes nothing, so nothing must be evicted for it.
-    if (this.#engine.versionOf(token, key) >= version) return true;
-    if (keeper.evicts && this.#makeRoom(growthBytes)) return true;
-    if (!keeper.exceedsWith(growthBytes)) return true;
-    const stored = wholeRecord(this.#engine, token, key);
+    if (this.#engine.getVersion(keyHash, key) >= version) return true;
+    if (enforcer.evicts && this.#freeMemory(growthBytes)) return true;
+    if (!enforcer.exceedsWith(growthBytes)) return true;
+    const stored = getIntactRecord(this.#engine, keyHash, key);
     return stored !== undefined && valueBytes <= stored.value.length;
   }
 
   /** Returns whether repair may add a record for an absent key. */
-  admitsRepair(token: number, key: Buffer, valueBytes: number, version: number): boolean {
-    const keeper = this.#keeper;
-    const { access } = keeper;
-    if (this.#recent.has(token, version, access.timeMs)) return false;
-    if (keeper.policy.maxMemoryBytes === 0) return true;
+  admitsRepair(keyHash: number, key: Buffer, valueBytes: number, version: number): boolean {
+    const enforcer = this.#enforcer;
+    const { access } = enforcer;
+    if (this.#recent.has(keyHash, version, access.timeMs)) return false;
+    if (enforcer.policy.maxMemoryBytes === 0) return true;
     const growthBytes = access.recordBytes(key.length + valueBytes);
-    if (!keeper.evicts) return !keeper.exceedsWith(growthBytes);
-    if (keeper.excessBytes() + growthBytes <= 0) return true;
-    if (this.#wanted.has(token, version, access.timeMs)) return true;
-    this.#tellRemoved('no-room', key, version);
+    if (!enforcer.evicts) return !enforcer.exceedsWith(growthBytes);
+    if (enforcer.excessBytes() + growthBytes <= 0) return true;
+    if (this.#wanted.has(keyHash, version, access.timeMs)) return true;
+    this.#reportRemoval('no-room', key, version);
     return false;
   }
 
@@ -214,16 +217,16 @@ export class BucketBounds {
    * Evicts until `growthBytes` fit below the eviction threshold, or that many bytes were freed. The latter is enough, so that
    * writes are not held up after the limit was lowered.
    */
-  #makeRoom(growthBytes: number): boolean {
-    const keeper = this.#keeper;
-    const { maxMemoryBytes } = keeper.policy;
+  #freeMemory(growthBytes: number): boolean {
+    const enforcer = this.#enforcer;
+    const { maxMemoryBytes } = enforcer.policy;
     if (growthBytes > maxMemoryBytes) return false;
-    if (!keeper.canFree(Math.min(growthBytes, keeper.excessBytes() + growthBytes))) return false;
+    if (!enforcer.canFree(Math.min(growthBytes, enforcer.excessBytes() + growthBytes))) return false;
     const neededBytes = growthBytes + Math.min(MAX_MARGIN_BYTES, maxMemoryBytes * MARGIN);
-    const looks = LEAST_LOOKS + Math.ceil(neededBytes / LEAST_RECORD_BYTES);
-    const usedBytes = keeper.usedBytes();
-    keeper.evict(neededBytes, looks, this.#noteEvicted);
-    return keeper.excessBytes() + growthBytes <= 0 || usedBytes - keeper.usedBytes() >= growthBytes;
+    const probes = MIN_PROBES + Math.ceil(neededBytes / MIN_RECORD_BYTES);
+    const usedBytes = enforcer.usedBytes();
+    enforcer.evict(neededBytes, probes, this.#noteEvicted);
+    return enforcer.excessBytes() + growthBytes <= 0 || usedBytes - enforcer.usedBytes() >= growthBytes;
   }
 
   readonly #noteEvicted = (key: Buffer, version: number): void => this.#noteRemoved('evicted', key, version);
@@ -231,12 +234,12 @@ export class BucketBounds {
 
   #noteRemoved(reason: RemovalReason, key: Buffer, version: number): void {
     this.#removed++;
-    this.#recent.note(tokenOf(key), version, this.#keeper.access.timeMs);
-    this.#tellRemoved(reason, key, version);
+    this.#recent.note(computeKeyHash(key), version, this.#enforcer.access.timeMs);
+    this.#reportRemoval(reason, key, version);
   }
 
-  #tellRemoved(reason: RemovalReason, key: Buffer, version: number): void {
-    if (this.#removals.length < LIMITS.maxRetentionNews) this.#removals.push({ reason, key, version });
+  #reportRemoval(reason: RemovalReason, key: Buffer, version: number): void {
+    if (this.#removals.length < LIMITS.maxRetentionUpdates) this.#removals.push({ reason, key, version });
   }
 
   // Maintenance
@@ -244,7 +247,7 @@ export class BucketBounds {
   /** Removes keys that have been idle for too long. Called between loop iterations. */
   tick(): void {
     this.#choosePeriod();
-    this.#keeper.removeIdle(KEYS_PER_TURN, this.#noteIdle);
+    this.#enforcer.removeIdle(KEYS_PER_ITERATION, this.#noteIdle);
   }
 
   /**
@@ -252,31 +255,32 @@ export class BucketBounds {
    * one should continue too.
    */
   settle(): boolean {
-    const keeper = this.#keeper;
-    let goesOn = false;
-    if (keeper.evicts && keeper.overBound()) {
-      const keysBefore = keeper.keyCount;
-      keeper.evict(0, KEYS_PER_TURN, this.#noteEvicted);
+    const enforcer = this.#enforcer;
+    let shouldContinue = false;
+    if (enforcer.evicts && enforcer.overBound()) {
+      const keysBefore = enforcer.keyCount;
+      enforcer.evict(0, KEYS_PER_ITERATION, this.#noteEvicted);
       // If only tombstones were found the next tick searches further.
-      goesOn = keeper.overBound() && keeper.keyCount < keysBefore;
+      shouldContinue = enforcer.overBound() && enforcer.keyCount < keysBefore;
     }
-    keeper.tidy(TIDY_RECORDS);
-    return goesOn;
+    enforcer.compact(COMPACTION_RECORDS);
+    return shouldContinue;
   }
 
   #choosePeriod(): void {
-    const { access, evicts, policy } = this.#keeper;
-    let lifeMs = this.#maxIdleMs > 0 ? this.#maxIdleMs : Number.POSITIVE_INFINITY;
+    const { access, evicts, policy } = this.#enforcer;
+    let retentionMs = this.#maxIdleMs > 0 ? this.#maxIdleMs : Number.POSITIVE_INFINITY;
     if (evicts) {
       this.#oldestIdleMs = 0;
       access.findIdle(0, 0, 1, this.#noteOldest);
-      lifeMs = Math.min(lifeMs, this.#oldestIdleMs);
-      if (policy.eviction === 'lfu') lifeMs = Math.min(lifeMs, MAX_LFU_PERIOD_MS * PERIODS_PER_LIFE);
+      retentionMs = Math.min(retentionMs, this.#oldestIdleMs);
+      if (policy.eviction === 'lfu')
+        retentionMs = Math.min(retentionMs, MAX_LFU_PERIOD_MS * PERIODS_PER_IDLE_TIME);
     }
-    if (lifeMs === Number.POSITIVE_INFINITY) this.#periodMs = 0;
+    if (retentionMs === Number.POSITIVE_INFINITY) this.#periodMs = 0;
     // Periods are powers of two, so their boundaries stay aligned when the period changes: the first use in a new period is
     // either reported, or follows a reported use in that period.
-    else this.#periodMs = 2 ** Math.floor(Math.log2(Math.max(1, lifeMs / PERIODS_PER_LIFE)));
+    else this.#periodMs = 2 ** Math.floor(Math.log2(Math.max(1, retentionMs / PERIODS_PER_IDLE_TIME)));
   }
 
   readonly #noteOldest = (_key: Buffer, _version: number, _expiresAtMs: number, idleMs: number): boolean => {
@@ -286,63 +290,63 @@ export class BucketBounds {
 
   // Other replicas
 
-  get hasNews(): boolean {
+  get hasUpdates(): boolean {
     return this.#removals.length > 0 || this.#uses.length > 0;
   }
 
   /** Reports the events since the last call. */
-  takeNews(visitor: NewsVisitor): void {
+  takeUpdates(visitor: RetentionUpdateVisitor): void {
     const removals = this.#removals;
     const uses = this.#uses;
     this.#removals = [];
     this.#uses = [];
     for (const { reason, key, version } of removals) visitor.removed(reason, key, version);
     for (const key of uses) {
-      const frequency = this.#keeper.access.frequencyOf(tokenOf(key), key);
+      const frequency = this.#enforcer.access.getFrequency(computeKeyHash(key), key);
       if (frequency !== undefined) visitor.used(key, frequency);
     }
   }
 
   /** Another replica has removed a key, or has refused it; decides whether to remove it here too. */
   removedElsewhere(reason: RemovalReason, key: Buffer, version: number): void {
-    const { access } = this.#keeper;
-    const token = tokenOf(key);
-    const idleMs = access.idleMsOf(token, key);
+    const { access } = this.#enforcer;
+    const keyHash = computeKeyHash(key);
+    const idleMs = access.getIdleMs(keyHash, key);
     if (idleMs === undefined) {
       // The key is absent here, but repair may be about to bring it, so remember the removal.
-      if (reason !== 'no-room') this.#recent.note(token, version, access.timeMs);
+      if (reason !== 'no-room') this.#recent.note(keyHash, version, access.timeMs);
       return;
     }
-    if (this.#mayStay(reason, token, key, idleMs)) return;
-    const stored = wholeRecord(this.#engine, token, key);
+    if (this.#mayStay(reason, keyHash, key, idleMs)) return;
+    const stored = getIntactRecord(this.#engine, keyHash, key);
     if (stored === undefined || stored.version > version) return;
     if (!this.#remove(key, stored.version, stored.expiresAtMs)) return;
     this.#obeyed++;
-    this.#recent.note(token, version, access.timeMs);
+    this.#recent.note(keyHash, version, access.timeMs);
   }
 
-  #mayStay(reason: RemovalReason, token: number, key: Buffer, idleMs: number): boolean {
-    const { access, policy } = this.#keeper;
+  #mayStay(reason: RemovalReason, keyHash: number, key: Buffer, idleMs: number): boolean {
+    const { access, policy } = this.#enforcer;
     if (reason === 'no-room') {
-      const isShort = this.#keeper.usedBytes() > policy.maxMemoryBytes * SHORT_OF_MEMORY;
+      const isShort = this.#enforcer.usedBytes() > policy.maxMemoryBytes * SHORT_OF_MEMORY;
       return !isShort || idleMs * 2 < this.#oldestIdleMs;
     }
     if (idleMs >= 2 * this.#periodMs) return false;
     // The least frequently used keys are removed however recent they are.
     if (reason === 'idle' || policy.eviction !== 'lfu') return true;
-    return (access.frequencyOf(token, key) ?? 0) >= OFTEN_USED;
+    return (access.getFrequency(keyHash, key) ?? 0) >= OFTEN_USED;
   }
 
   statistics(): BoundsStatistics {
-    const memoryBytes = this.#keeper.access.memoryBytes();
+    const memoryBytes = this.#enforcer.access.memoryBytes();
     return { memoryBytes, removed: this.#removed, obeyed: this.#obeyed };
   }
 
   /** Another replica has served a read of this key. */
   usedElsewhere(key: Buffer, frequency: number): void {
-    const { access } = this.#keeper;
-    const token = tokenOf(key);
-    if (access.touch(token, key, frequency)) return;
-    this.#wanted.note(token, Number.MAX_SAFE_INTEGER, access.timeMs);
+    const { access } = this.#enforcer;
+    const keyHash = computeKeyHash(key);
+    if (access.touch(keyHash, key, frequency)) return;
+    this.#wanted.note(keyHash, Number.MAX_SAFE_INTEGER, access.timeMs);
   }
 }

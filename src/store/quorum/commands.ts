@@ -24,7 +24,7 @@ import type { BucketDescription } from '../types.js';
 import { SingleRecordKeySpace } from './single-record-key-space.js';
 
 /** Returns the error for a command that eventual buckets do not support. */
-export function refusalOf(
+export function unsupportedCommandError(
   definition: CommandDefinition,
   bucket: Pick<BucketDescription, 'name'>,
 ): ErrorReply {
@@ -73,13 +73,13 @@ class WriteRecorder implements KeySpace, ExecutionContext {
   level = FIRST_LEVEL;
   #ttlMs = 0;
   #write: KeyWrite | undefined;
-  looked = false;
+  hasRead = false;
 
   begin(ttlMs: number, nowMs: number): void {
     this.nowMs = nowMs;
     this.#ttlMs = ttlMs;
     this.#write = undefined;
-    this.looked = false;
+    this.hasRead = false;
   }
 
   take(): KeyWrite | undefined {
@@ -104,42 +104,42 @@ class WriteRecorder implements KeySpace, ExecutionContext {
   }
 
   get(): undefined {
-    this.looked = true;
+    this.hasRead = true;
   }
 
   find(): undefined {
-    this.looked = true;
+    this.hasRead = true;
   }
 
   putStored(): void {
-    this.looked = true;
+    this.hasRead = true;
   }
 
   rename(): void {
-    this.looked = true;
+    this.hasRead = true;
   }
 
   setExpiry(): boolean {
-    this.looked = true;
+    this.hasRead = true;
     return false;
   }
 
   scan(): void {
-    this.looked = true;
+    this.hasRead = true;
   }
 
   keyCount(): number {
-    this.looked = true;
+    this.hasRead = true;
     return 0;
   }
 
   keyCountInSlot(): number {
-    this.looked = true;
+    this.hasRead = true;
     return 0;
   }
 
   clear(): void {
-    this.looked = true;
+    this.hasRead = true;
   }
 }
 
@@ -149,19 +149,19 @@ const recorder = new WriteRecorder();
  * Returns the record that a command of kind `write` stores, given the arguments for one key (`keyStep` of them, if the
  * command can be split). Returns an error for invalid arguments, and for options that read the current record.
  */
-export function writeOf(
+export function toBlindWrite(
   definition: CommandDefinition,
   args: readonly Buffer[],
   bucket: Pick<BucketDescription, 'name' | 'ttlMs'>,
   nowMs: number,
   level = FIRST_LEVEL,
 ): KeyWrite | ErrorReply {
-  if (definition.inEventualBuckets !== 'write') return refusalOf(definition, bucket);
+  if (definition.inEventualBuckets !== 'write') return unsupportedCommandError(definition, bucket);
   recorder.begin(bucket.ttlMs, nowMs);
   recorder.level = level;
   const reply = definition.execute(recorder, args);
   const write = recorder.take();
-  if (recorder.looked) return refusalOf(definition, bucket);
+  if (recorder.hasRead) return unsupportedCommandError(definition, bucket);
   if (reply instanceof ErrorReply) return reply;
   invariant(write !== undefined, 'a blind write stores nothing');
   return write;
@@ -173,21 +173,23 @@ const COUNTS_EXISTING = new Set(['del', 'unlink', 'quoin.delete']);
 /** Returns the reply to one key's part of a command of kind `write`. */
 export function replyToWrite(definition: CommandDefinition, outcome: WriteOutcome): Reply {
   if (!outcome.ok)
-    return outcome.reason === 'overtaken' ? overtaken(outcome.newerVersion) : failedWrite(outcome.reason);
+    return outcome.reason === 'overtaken'
+      ? supersededError(outcome.newerVersion)
+      : failedWrite(outcome.reason);
   if (definition.name === 'quoin.put') return outcome.version;
   if (COUNTS_EXISTING.has(definition.name)) return outcome.existed ? 1 : 0;
   return OK;
 }
 
 /** Returns the only key of a command of kind `read`, given the arguments for one key, or undefined if it has none (OBJECT HELP). */
-export function keyOfRead(definition: CommandDefinition, args: readonly Buffer[]): Buffer | undefined {
+export function getReadKey(definition: CommandDefinition, args: readonly Buffer[]): Buffer | undefined {
   return args[definition.firstKey - 1];
 }
 
 const found = new SingleRecordKeySpace();
 
 /** Computes the reply to a command of kind `read` from the newest record found, given the arguments for one key. */
-export function answerRead(
+export function replyToRead(
   definition: CommandDefinition,
   args: readonly Buffer[],
   record: QuorumRecord | undefined,
@@ -195,7 +197,7 @@ export function answerRead(
   level = FIRST_LEVEL,
 ): Reply {
   found.level = level;
-  found.hold(keyOfRead(definition, args) ?? NO_VALUE, record, nowMs);
+  found.hold(getReadKey(definition, args) ?? NO_VALUE, record, nowMs);
   const reply = definition.execute(found, args);
   found.release();
   return reply;
@@ -222,7 +224,7 @@ const WRITE_TIMED_OUT = ErrorReply.of(
 );
 const READ_TIMED_OUT = ErrorReply.of('TIMEOUT', 'too few replicas answered in time');
 
-function overtaken(newerVersion: number): ErrorReply {
+function supersededError(newerVersion: number): ErrorReply {
   return ErrorReply.of('OVERTAKEN', `version ${newerVersion} of the key is newer than that of this write`);
 }
 

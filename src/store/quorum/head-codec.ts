@@ -15,7 +15,7 @@
 import { ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
 import { SLOT_COUNT } from '../../base/slots.js';
 import type { SlotVersions } from './removal-bounds.js';
-import type { BucketHead } from './stored-bucket.js';
+import type { BucketMetadata } from './stored-bucket.js';
 
 const FORMAT = 1;
 const FILLED_FORMAT = 2;
@@ -27,7 +27,7 @@ const REPLICAS_CHANGED = 2;
 
 type BySlot = readonly (readonly [slot: number, value: number])[];
 
-export interface StoreHead {
+export interface StoreMetadata {
   /** The highest version seen by this node in any bucket, including dropped ones. */
   readonly highestVersion: number;
   /** This node had lost its disk and has been filled again from the others. */
@@ -35,10 +35,15 @@ export interface StoreHead {
   /** The step of the change of replicas that the records reflect; 0: there was none. */
   readonly replicasSince: number;
   /** By bucket id. */
-  readonly buckets: ReadonlyMap<number, BucketHead>;
+  readonly buckets: ReadonlyMap<number, BucketMetadata>;
 }
 
-export function encodeStoreHead({ highestVersion, filled, replicasSince, buckets }: StoreHead): Buffer {
+export function encodeStoreMetadata({
+  highestVersion,
+  filled,
+  replicasSince,
+  buckets,
+}: StoreMetadata): Buffer {
   const writer = new ByteWriter(256);
   const hasRemovals = replicasSince > 0 || [...buckets.values()].some(({ removals }) => removals.length > 0);
   if (hasRemovals) {
@@ -73,7 +78,7 @@ function encodeBySlot(writer: ByteWriter, values: BySlot): void {
 }
 
 /** Throws `DecodeError`. */
-export function decodeStoreHead(bytes: Buffer): StoreHead {
+export function decodeStoreMetadata(bytes: Buffer): StoreMetadata {
   const reader = new ByteReader(bytes);
   const format = reader.u8();
   if (format < FORMAT || format > REMOVALS_FORMAT)
@@ -83,7 +88,7 @@ export function decodeStoreHead(bytes: Buffer): StoreHead {
     throw new DecodeError(`flags ${flags} of eventual buckets' state are not known`);
   const highestVersion = reader.varint();
   const replicasSince = (flags & REPLICAS_CHANGED) === 0 ? 0 : reader.varint();
-  const buckets = new Map<number, BucketHead>();
+  const buckets = new Map<number, BucketMetadata>();
   for (let left = readCount(reader); left > 0; left--) {
     const id = reader.varint();
     const flushedThrough = reader.varint();

@@ -13,7 +13,7 @@
  */
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import { invariant } from '../../base/errors.js';
-import { firstTokenOfSlot, hash32 } from '../../base/slots.js';
+import { hash32, slotToFirstKeyHash } from '../../base/slots.js';
 import type { Engine } from '../../engine/types.js';
 import type { HintName, HintPage, HintStore } from '../../protocol/hints/types.js';
 import { forEachMutation, MutationEncoder } from '../../protocol/quorum/codec.js';
@@ -23,16 +23,16 @@ import { MAX_ORDINALS } from '../../protocol/time/hybrid-clock.js';
 export interface EngineHintStoreOptions {
   readonly engine: Engine;
   /** Returns a node's ordinal in the cluster map, or -1 if the node is not in the map. */
-  readonly ordinalOf: (node: NodeId) => number;
-  readonly nodeOf: (ordinal: number) => NodeId | undefined;
+  readonly getOrdinal: (node: NodeId) => number;
+  readonly getNode: (ordinal: number) => NodeId | undefined;
   /** Returns false if the bucket was dropped, in which case no node accepts its hints any more. */
   readonly knowsBucket: (bucketId: number) => boolean;
 }
 
 export class EngineHintStore implements HintStore {
   readonly #engine: Engine;
-  readonly #ordinalOf: (node: NodeId) => number;
-  readonly #nodeOf: (ordinal: number) => NodeId | undefined;
+  readonly #getOrdinal: (node: NodeId) => number;
+  readonly #getNode: (ordinal: number) => NodeId | undefined;
   readonly #knowsBucket: (bucketId: number) => boolean;
   /** Bytes of keys and values, by ordinal. */
   readonly #bytes = new Float64Array(MAX_ORDINALS);
@@ -41,15 +41,15 @@ export class EngineHintStore implements HintStore {
 
   constructor(options: EngineHintStoreOptions) {
     this.#engine = options.engine;
-    this.#ordinalOf = options.ordinalOf;
-    this.#nodeOf = options.nodeOf;
+    this.#getOrdinal = options.getOrdinal;
+    this.#getNode = options.getNode;
     this.#knowsBucket = options.knowsBucket;
     for (let ordinal = 0; ordinal < MAX_ORDINALS; ordinal++) {
       if (this.#engine.keyCountInSlot(ordinal) === 0) continue;
       this.#engine.scan(
-        firstTokenOfSlot(ordinal),
-        firstTokenOfSlot(ordinal + 1),
-        (_token, key, { value }) => {
+        slotToFirstKeyHash(ordinal),
+        slotToFirstKeyHash(ordinal + 1),
+        (_keyHash, key, { value }) => {
           this.#bytes[ordinal]! += key.length + value.length;
           return true;
         },
@@ -57,14 +57,14 @@ export class EngineHintStore implements HintStore {
     }
   }
 
-  #slotOf(target: NodeId): number {
-    const ordinal = this.#ordinalOf(target);
+  #getSlot(target: NodeId): number {
+    const ordinal = this.#getOrdinal(target);
     invariant(ordinal < MAX_ORDINALS, 'a node ordinal exceeds seven bits');
     return ordinal;
   }
 
   /** The key of a hint in the engine; valid until the next call. */
-  #keyOf(bucketId: number, key: Buffer): Buffer {
+  #encodeKey(bucketId: number, key: Buffer): Buffer {
     this.#keyWriter.reset();
     this.#keyWriter.varint(bucketId);
     this.#keyWriter.raw(key);
@@ -72,12 +72,12 @@ export class EngineHintStore implements HintStore {
   }
 
   add(target: NodeId, batch: MutationBatch): boolean {
-    const slot = this.#slotOf(target);
+    const slot = this.#getSlot(target);
     if (slot < 0) return false;
     const before = this.#engine.dataBytes();
     forEachMutation(batch.bytes, (bucketId, key, value, version, expiresAtMs) => {
-      const hintKey = this.#keyOf(bucketId, key);
-      this.#engine.merge(tokenIn(slot, hintKey), hintKey, value, version, expiresAtMs);
+      const hintKey = this.#encodeKey(bucketId, key);
+      this.#engine.merge(computeHintKeyHash(slot, hintKey), hintKey, value, version, expiresAtMs);
     });
     this.#bytes[slot]! += this.#engine.dataBytes() - before;
     return true;
@@ -89,7 +89,7 @@ export class EngineHintStore implements HintStore {
     maxBytes: number,
     minVersion: number,
   ): (HintPage & { readonly expired: readonly HintName[] }) | undefined {
-    const slot = this.#slotOf(target);
+    const slot = this.#getSlot(target);
     if (slot < 0 || this.#engine.keyCountInSlot(slot) === 0) return undefined;
     const names: HintName[] = [];
     const expired: HintName[] = [];
@@ -97,14 +97,14 @@ export class EngineHintStore implements HintStore {
     let last = -1;
     let next = 0;
     this.#encoder.begin();
-    const begin = Math.max(from, firstTokenOfSlot(slot));
-    this.#engine.scan(begin, firstTokenOfSlot(slot + 1), (token, hintKey, record) => {
+    const begin = Math.max(from, slotToFirstKeyHash(slot));
+    this.#engine.scan(begin, slotToFirstKeyHash(slot + 1), (keyHash, hintKey, record) => {
       // Keys with the same hash stay on one page, because the cursor is a key hash.
-      if (sizeBytes >= maxBytes && token !== last) {
-        next = token;
+      if (sizeBytes >= maxBytes && keyHash !== last) {
+        next = keyHash;
         return false;
       }
-      last = token;
+      last = keyHash;
       sizeBytes += hintKey.length + record.value.length;
       const reader = new ByteReader(hintKey);
       const bucketId = reader.varint();
@@ -122,20 +122,20 @@ export class EngineHintStore implements HintStore {
   }
 
   remove(target: NodeId, names: readonly HintName[]): void {
-    const slot = this.#slotOf(target);
+    const slot = this.#getSlot(target);
     if (slot < 0) return;
     const before = this.#engine.dataBytes();
     for (const { bucketId, key, version } of names) {
-      const hintKey = this.#keyOf(bucketId, key);
-      const token = tokenIn(slot, hintKey);
-      const kept = this.#engine.versionOf(token, hintKey);
-      if (kept !== 0 && kept <= version) this.#engine.remove(token, hintKey);
+      const hintKey = this.#encodeKey(bucketId, key);
+      const keyHash = computeHintKeyHash(slot, hintKey);
+      const kept = this.#engine.getVersion(keyHash, hintKey);
+      if (kept !== 0 && kept <= version) this.#engine.remove(keyHash, hintKey);
     }
     this.#bytes[slot]! += this.#engine.dataBytes() - before;
   }
 
   bytes(target: NodeId): number {
-    const slot = this.#slotOf(target);
+    const slot = this.#getSlot(target);
     return slot < 0 ? 0 : this.#bytes[slot]!;
   }
 
@@ -143,20 +143,20 @@ export class EngineHintStore implements HintStore {
     const targets: NodeId[] = [];
     for (let ordinal = 0; ordinal < MAX_ORDINALS; ordinal++) {
       if (this.#engine.keyCountInSlot(ordinal) === 0) continue;
-      const node = this.#nodeOf(ordinal);
+      const node = this.#getNode(ordinal);
       if (node !== undefined) targets.push(node);
     }
     return targets;
   }
 
   dropTarget(target: NodeId): void {
-    const slot = this.#slotOf(target);
+    const slot = this.#getSlot(target);
     if (slot < 0) return;
     this.#engine.clearSlot(slot);
     this.#bytes[slot] = 0;
   }
 }
 
-function tokenIn(slot: number, hintKey: Buffer): number {
-  return firstTokenOfSlot(slot) + hash32(hintKey) * 4;
+function computeHintKeyHash(slot: number, hintKey: Buffer): number {
+  return slotToFirstKeyHash(slot) + hash32(hintKey) * 4;
 }

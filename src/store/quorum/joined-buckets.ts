@@ -7,7 +7,7 @@
  *   together: after a crash the records are back in the source and are moved again, which is idempotent;
  * - a merged bucket gets no further records: its id refers to the target (`quorum-store.ts`).
  */
-import { TOKEN_END } from '../../base/slots.js';
+import { KEY_HASH_END } from '../../base/slots.js';
 import type { JoinedBucket } from '../types.js';
 import type { StoredBucket } from './stored-bucket.js';
 
@@ -23,7 +23,7 @@ interface Waiting {
 }
 
 interface FoundRecord {
-  readonly token: number;
+  readonly keyHash: number;
   readonly key: Buffer;
   readonly value: Buffer;
   readonly version: number;
@@ -46,7 +46,7 @@ export class JoinedBuckets {
   }
 
   /** Returns the id under which a bucket's records are stored. */
-  numberOf(id: number): number {
+  resolveId(id: number): number {
     return this.#targets.get(id) ?? id;
   }
 
@@ -75,11 +75,11 @@ export class JoinedBuckets {
   }
 
   /** Moves some records. Returns the buckets that have none left here. */
-  bring(stored: ReadonlyMap<number, StoredBucket>, nowMs: number): StoredBucket[] {
+  moveRecords(stored: ReadonlyMap<number, StoredBucket>, nowMs: number): StoredBucket[] {
     const empty: StoredBucket[] = [];
     for (const [id, waiting] of this.#waiting) {
       const target = stored.get(waiting.into);
-      if (target !== undefined) bringSome(waiting, target, nowMs);
+      if (target !== undefined) moveBatch(waiting, target, nowMs);
       if (waiting.source.engine.keyCount() > 0) continue;
       this.#waiting.delete(id);
       empty.push(waiting.source);
@@ -88,24 +88,24 @@ export class JoinedBuckets {
   }
 }
 
-function bringSome(waiting: Waiting, target: StoredBucket, nowMs: number): void {
+function moveBatch(waiting: Waiting, target: StoredBucket, nowMs: number): void {
   const { engine } = waiting.source;
   const found: FoundRecord[] = [];
   let bytes = 0;
   let next = 0;
-  engine.scan(waiting.position, TOKEN_END, (token, key, { value, version, expiresAtMs }) => {
-    next = token;
+  engine.scan(waiting.position, KEY_HASH_END, (keyHash, key, { value, version, expiresAtMs }) => {
+    next = keyHash;
     if (found.length >= RECORDS_PER_TICK || bytes >= BYTES_PER_TICK) return false;
     next = 0;
-    found.push({ token, key: Buffer.from(key), value: Buffer.from(value), version, expiresAtMs });
+    found.push({ keyHash, key: Buffer.from(key), value: Buffer.from(value), version, expiresAtMs });
     bytes += key.length + value.length;
     return true;
   });
   waiting.position = next;
-  for (const { token, key, value, version, expiresAtMs } of found) {
+  for (const { keyHash, key, value, version, expiresAtMs } of found) {
     const result = target.mergeRepaired(key, value, version, expiresAtMs, nowMs, Number.POSITIVE_INFINITY);
     // If the target is full, the record stays in the source and is retried later.
     const isKept = result === 'refused' && version > target.flushedThrough;
-    if (!isKept) engine.remove(token, key);
+    if (!isKept) engine.remove(keyHash, key);
   }
 }

@@ -5,9 +5,9 @@
  * read.
  */
 import { invariant } from '../../base/errors.js';
-import { slotOfToken, TOKEN_END, tokenOf } from '../../base/slots.js';
+import { computeKeyHash, KEY_HASH_END, keyHashToSlot } from '../../base/slots.js';
 import type { EngineRecord } from '../../engine/record.js';
-import { storedString } from '../collections/stored-value.js';
+import { encodeString } from '../collections/stored-value.js';
 import type { KeySpace, KeyVisitor } from '../key-space-contract.js';
 import type { SlotSet } from '../slot-ranges.js';
 import type { StoredBucket } from './stored-bucket.js';
@@ -21,31 +21,31 @@ export abstract class ReadOnlyKeySpace implements KeySpace {
   /** Eventual buckets store strings raw, so the value is converted to the stored form that callers of `find` expect. */
   find(key: Buffer): EngineRecord | undefined {
     const record = this.get(key);
-    return record === undefined ? undefined : { ...record, value: storedString(record.value) };
+    return record === undefined ? undefined : { ...record, value: encodeString(record.value) };
   }
 
-  abstract scan(fromToken: number, toToken: number, visitor: KeyVisitor): void;
+  abstract scan(fromKeyHash: number, toKeyHash: number, visitor: KeyVisitor): void;
   abstract keyCount(): number;
   abstract keyCountInSlot(slot: number): number;
 
   put(): void {
-    refuse();
+    rejectWrite();
   }
 
   putStored(): void {
-    refuse();
+    rejectWrite();
   }
 
   rename(): void {
-    refuse();
+    rejectWrite();
   }
 
   remove(): boolean {
-    return refuse();
+    return rejectWrite();
   }
 
   setExpiry(): boolean {
-    return refuse();
+    return rejectWrite();
   }
 
   defaultExpiryMs(): number {
@@ -53,11 +53,11 @@ export abstract class ReadOnlyKeySpace implements KeySpace {
   }
 
   clear(): void {
-    refuse();
+    rejectWrite();
   }
 }
 
-function refuse(): never {
+function rejectWrite(): never {
   invariant(false, 'a command that reads tries to write');
 }
 
@@ -75,34 +75,34 @@ export class QuorumKeySpace extends ReadOnlyKeySpace {
   }
 
   get(key: Buffer): EngineRecord | undefined {
-    if (!this.#slots.owns(slotOfToken(tokenOf(key)))) return undefined;
+    if (!this.#slots.owns(keyHashToSlot(computeKeyHash(key)))) return undefined;
     return this.#bucket?.peek(key, this.#nowMs);
   }
 
-  scan(fromToken: number, toToken: number, visitor: KeyVisitor): void {
+  scan(fromKeyHash: number, toKeyHash: number, visitor: KeyVisitor): void {
     const bucket = this.#bucket;
     if (bucket === undefined) return;
-    let goOn = true;
-    this.#slots.forEachPart(fromToken, toToken, (start, end) => {
+    let shouldContinue = true;
+    this.#slots.forEachPart(fromKeyHash, toKeyHash, (start, end) => {
       let reached = end;
-      bucket.engine.scanVersions(start, end, (token, key, version, expiresAtMs) => {
-        if (!bucket.isThere(token, key, expiresAtMs, this.#nowMs)) return true;
-        goOn = visitor(token, key, version, expiresAtMs);
-        if (!goOn) reached = token;
-        return goOn;
+      bucket.engine.scanVersions(start, end, (keyHash, key, version, expiresAtMs) => {
+        if (!bucket.isVisible(keyHash, key, expiresAtMs, this.#nowMs)) return true;
+        shouldContinue = visitor(keyHash, key, version, expiresAtMs);
+        if (!shouldContinue) reached = keyHash;
+        return shouldContinue;
       });
-      bucket.engine.damage.requireWhole(start, reached);
-      return goOn;
+      bucket.engine.damage.requireIntact(start, reached);
+      return shouldContinue;
     });
   }
 
-  endOfRun(token: number): number {
-    return this.#slots.endOfRun(token);
+  findRunEnd(keyHash: number): number {
+    return this.#slots.findRunEnd(keyHash);
   }
 
   keyCount(): number {
-    this.#slots.forEachPart(0, TOKEN_END, (start, end) => {
-      this.#bucket?.engine.damage.requireWhole(start, end);
+    this.#slots.forEachPart(0, KEY_HASH_END, (start, end) => {
+      this.#bucket?.engine.damage.requireIntact(start, end);
       return true;
     });
     let count = 0;

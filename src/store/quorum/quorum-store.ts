@@ -2,7 +2,7 @@
  * A node's records of all eventual buckets, over the engines: used by the quorum core, anti-entropy and scans.
  *
  * All calls are synchronous and change the engines at once. The caller makes the changes durable: merged batches are journaled as
- * they arrived, and a checkpoint writes the engines back together with the store's metadata (`encodeHead`). After a crash the
+ * they arrived, and a checkpoint writes the engines back together with the store's metadata (`encodeMetadata`). After a crash the
  * caller restores the metadata, opens the buckets and replays the journal from the checkpoint on; messages from peers may be
  * merged before or after that, because merging is idempotent.
  *
@@ -13,7 +13,7 @@
  * Invariant: `highestVersion` is at or above every version stored here and every one that this node has merged.
  */
 
-import { TOKEN_END, tokenOf } from '../../base/slots.js';
+import { computeKeyHash, KEY_HASH_END } from '../../base/slots.js';
 import { RecordDamaged } from '../../engine/damage.js';
 import { forEachMutation } from '../../protocol/quorum/codec.js';
 import {
@@ -27,12 +27,12 @@ import type { KeySpace } from '../key-space-contract.js';
 import type { SlotSet } from '../slot-ranges.js';
 import type { BucketDescription, EngineProvider, JoinedBucket } from '../types.js';
 import type { BucketBounds } from './bucket-bounds.js';
-import { decodeRemovals, decodeStoreHead, encodeRemovals, encodeStoreHead } from './head-codec.js';
+import { decodeRemovals, decodeStoreMetadata, encodeRemovals, encodeStoreMetadata } from './head-codec.js';
 import { JoinedBuckets } from './joined-buckets.js';
 import { QuorumKeySpace } from './quorum-key-space.js';
 import type { SlotVersions } from './removal-bounds.js';
 import { RepairContents } from './repair-contents.js';
-import { type BucketHead, StoredBucket } from './stored-bucket.js';
+import { type BucketMetadata, StoredBucket } from './stored-bucket.js';
 
 /** A bucket, and the number under which this node has stored it so far. */
 export interface RenumberedBucket {
@@ -47,7 +47,7 @@ export class QuorumStore implements VersionedRecords {
   readonly #bounded = new Map<number, BucketBounds>();
   readonly #joined = new JoinedBuckets();
   /** The restored metadata of buckets that have not been opened since the restart. */
-  readonly #restored = new Map<number, BucketHead>();
+  readonly #restored = new Map<number, BucketMetadata>();
   #highestVersion = 0;
   /** The last requested bucket, cached because consecutive calls mostly use the same one. */
   #lastId = -1;
@@ -127,7 +127,7 @@ export class QuorumStore implements VersionedRecords {
    * when it was stopped under version 0.2.0 or earlier.
    */
   renumber(buckets: readonly RenumberedBucket[], nowMs: number): void {
-    const moved = buckets.map(({ from, bucket }) => ({ from, bucket, records: this.#recordsOf(from) }));
+    const moved = buckets.map(({ from, bucket }) => ({ from, bucket, records: this.#listRecords(from) }));
     for (const { from } of moved) this.dropBucket(from);
     for (const { bucket, records } of moved) {
       this.openBucket(bucket);
@@ -137,9 +137,9 @@ export class QuorumStore implements VersionedRecords {
     }
   }
 
-  #recordsOf(bucketId: number): (QuorumRecord & { readonly key: Buffer })[] {
+  #listRecords(bucketId: number): (QuorumRecord & { readonly key: Buffer })[] {
     const records: (QuorumRecord & { readonly key: Buffer })[] = [];
-    this.contents.scanRange(bucketId, 0, TOKEN_END, (_token, key, { value, version, expiresAtMs }) => {
+    this.contents.scanRange(bucketId, 0, KEY_HASH_END, (_keyHash, key, { value, version, expiresAtMs }) => {
       records.push({ key: Buffer.from(key), value: Buffer.from(value), version, expiresAtMs });
       return true;
     });
@@ -151,8 +151,9 @@ export class QuorumStore implements VersionedRecords {
   }
 
   /** Moves a batch of records from joined buckets into the buckets that they were merged into. */
-  bringJoined(nowMs: number): void {
-    for (const { description } of this.#joined.bring(this.#stored, nowMs)) this.#engines.drop(description);
+  moveJoinedRecords(nowMs: number): void {
+    for (const { description } of this.#joined.moveRecords(this.#stored, nowMs))
+      this.#engines.drop(description);
   }
 
   /** Applies a newer policy of an open bucket. Records that it declares as flushed are removed at once, and refused from then on. */
@@ -182,7 +183,7 @@ export class QuorumStore implements VersionedRecords {
 
   /** Returns whether the bucket is open, or is part of one that is. */
   knows(bucketId: number): boolean {
-    return this.#stored.has(this.#joined.numberOf(bucketId));
+    return this.#stored.has(this.#joined.resolveId(bucketId));
   }
 
   #forgetLast(): void {
@@ -192,23 +193,23 @@ export class QuorumStore implements VersionedRecords {
 
   #bucket(bucketId: number): StoredBucket | undefined {
     if (bucketId !== this.#lastId) {
-      this.#last = this.#stored.get(this.#joined.numberOf(bucketId));
+      this.#last = this.#stored.get(this.#joined.resolveId(bucketId));
       this.#lastId = bucketId;
     }
     return this.#last;
   }
 
-  prefetch(bucketId: number, tokens: Float64Array, from: number, to: number): void {
-    this.#bucket(bucketId)?.engine.prefetch(tokens, from, to);
+  prefetch(bucketId: number, keyHashes: Float64Array, from: number, to: number): void {
+    this.#bucket(bucketId)?.engine.prefetch(keyHashes, from, to);
   }
 
   /**
    * The record under a key, dead or alive. In a bucket with bounds the read counts as a use, and a key that was idle for too long
    * is not found.
    */
-  read(bucketId: number, key: Buffer, token?: number): QuorumRecord | typeof UNREADABLE | undefined {
+  read(bucketId: number, key: Buffer, keyHash?: number): QuorumRecord | typeof UNREADABLE | undefined {
     try {
-      const record = this.#bucket(bucketId)?.read(key, token);
+      const record = this.#bucket(bucketId)?.read(key, keyHash);
       return record;
     } catch (error) {
       if (error instanceof RecordDamaged) return UNREADABLE;
@@ -220,7 +221,7 @@ export class QuorumStore implements VersionedRecords {
   *damaged(): Generator<DamagedRecord> {
     for (const [bucketId, { engine }] of this.#stored) {
       if (engine.damage.size === 0) continue;
-      for (const part of engine.damage.partsIn(0, TOKEN_END)) yield { bucketId, part };
+      for (const part of engine.damage.listParts(0, KEY_HASH_END)) yield { bucketId, part };
     }
   }
 
@@ -232,24 +233,24 @@ export class QuorumStore implements VersionedRecords {
 
   /** Clears the damage of a range once all records that other replicas have in it have arrived. */
   closeGap({ bucketId, part }: DamagedRecord): void {
-    this.#stored.get(bucketId)?.engine.damage.clearRange(part.fromToken, part.toToken);
+    this.#stored.get(bucketId)?.engine.damage.clearRange(part.fromKeyHash, part.toKeyHash);
   }
 
   /** Marks a damaged part as lost, because no replica has it. */
-  lose({ bucketId, part }: DamagedRecord): void {
-    this.#stored.get(bucketId)?.engine.damage.lose(part);
+  markLost({ bucketId, part }: DamagedRecord): void {
+    this.#stored.get(bucketId)?.engine.damage.markLost(part);
   }
 
-  versionOf(bucketId: number, key: Buffer, token = tokenOf(key)): number {
-    return this.#bucket(bucketId)?.engine.versionOf(token, key) ?? 0;
+  readVersion(bucketId: number, key: Buffer, keyHash = computeKeyHash(key)): number {
+    return this.#bucket(bucketId)?.engine.getVersion(keyHash, key) ?? 0;
   }
 
-  isOvertaken(bucketId: number, key: Buffer, version: number, token?: number): boolean {
-    return this.#bucket(bucketId)?.isOvertaken(key, version, token) ?? false;
+  isSuperseded(bucketId: number, key: Buffer, version: number, keyHash?: number): boolean {
+    return this.#bucket(bucketId)?.isSuperseded(key, version, keyHash) ?? false;
   }
 
-  hiddenBelow(bucketId: number, key: Buffer, token?: number): number {
-    return this.#bucket(bucketId)?.hiddenBelow(key, token) ?? 0;
+  hiddenBelow(bucketId: number, key: Buffer, keyHash?: number): number {
+    return this.#bucket(bucketId)?.hiddenBelow(key, keyHash) ?? 0;
   }
 
   merge(
@@ -259,7 +260,7 @@ export class QuorumStore implements VersionedRecords {
     version: number,
     expiresAtMs: number,
     nowMs: number,
-    token?: number,
+    keyHash?: number,
   ): MergeResult {
     if (version > this.#highestVersion) this.#highestVersion = version;
     const bucket = this.#bucket(bucketId);
@@ -268,7 +269,7 @@ export class QuorumStore implements VersionedRecords {
       this.previousLive = false;
       return 'refused';
     }
-    const result = bucket.merge(key, value, version, expiresAtMs, nowMs, token);
+    const result = bucket.merge(key, value, version, expiresAtMs, nowMs, keyHash);
     const { previousVersion, previousExpiresAtMs, previousIdle } = bucket;
     this.previousVersion = previousVersion;
     this.previousLive =
@@ -348,10 +349,11 @@ export class QuorumStore implements VersionedRecords {
   }
 
   /** Data that a checkpoint must store in addition to the engines, as of the same instant. */
-  encodeHead(): Buffer {
+  encodeMetadata(): Buffer {
     const buckets = new Map(this.#restored);
-    for (const [id, bucket] of [...this.#stored, ...this.#joined.stored()]) buckets.set(id, bucket.head());
-    return encodeStoreHead({
+    for (const [id, bucket] of [...this.#stored, ...this.#joined.stored()])
+      buckets.set(id, bucket.metadata());
+    return encodeStoreMetadata({
       highestVersion: this.highestVersion,
       filled: this.filled,
       replicasSince: this.replicasSince,
@@ -359,12 +361,12 @@ export class QuorumStore implements VersionedRecords {
     });
   }
 
-  /** Restores the result of `encodeHead`, before any bucket is opened. Malformed bytes throw `DecodeError`. */
-  restoreHead(bytes: Buffer): void {
-    const head = decodeStoreHead(bytes);
-    this.#highestVersion = Math.max(this.#highestVersion, head.highestVersion);
-    this.filled = head.filled;
-    this.replicasSince = head.replicasSince;
-    for (const [id, bucket] of head.buckets) if (!this.#stored.has(id)) this.#restored.set(id, bucket);
+  /** Restores the result of `encodeMetadata`, before any bucket is opened. Malformed bytes throw `DecodeError`. */
+  restoreMetadata(bytes: Buffer): void {
+    const metadata = decodeStoreMetadata(bytes);
+    this.#highestVersion = Math.max(this.#highestVersion, metadata.highestVersion);
+    this.filled = metadata.filled;
+    this.replicasSince = metadata.replicasSince;
+    for (const [id, bucket] of metadata.buckets) if (!this.#stored.has(id)) this.#restored.set(id, bucket);
   }
 }

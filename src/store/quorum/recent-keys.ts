@@ -7,7 +7,7 @@ const ENTRIES = 1 << 13;
 
 export class RecentKeys {
   readonly #rememberedMs: number;
-  readonly #tokens = new Float64Array(ENTRIES).fill(-1);
+  readonly #keyHashes = new Float64Array(ENTRIES).fill(-1);
   readonly #versions = new Float64Array(ENTRIES);
   readonly #notedAtMs = new Float64Array(ENTRIES);
 
@@ -15,18 +15,18 @@ export class RecentKeys {
     this.#rememberedMs = rememberedMs;
   }
 
-  note(token: number, version: number, nowMs: number): void {
-    const entry = entryOf(token);
-    this.#tokens[entry] = token;
+  note(keyHash: number, version: number, nowMs: number): void {
+    const entry = toEntryIndex(keyHash);
+    this.#keyHashes[entry] = keyHash;
     this.#versions[entry] = version;
     this.#notedAtMs[entry] = nowMs;
   }
 
   /** Returns whether this key hash was noted recently, with this version or a newer one. */
-  has(token: number, version: number, nowMs: number): boolean {
-    const entry = entryOf(token);
+  has(keyHash: number, version: number, nowMs: number): boolean {
+    const entry = toEntryIndex(keyHash);
     return (
-      this.#tokens[entry] === token &&
+      this.#keyHashes[entry] === keyHash &&
       version <= this.#versions[entry]! &&
       nowMs - this.#notedAtMs[entry]! < this.#rememberedMs
     );
@@ -34,6 +34,6 @@ export class RecentKeys {
 }
 
 /** The lowest two bits of a key hash are zero, and the bits above them are the 32-bit hash of the key. */
-function entryOf(token: number): number {
-  return (token / 4) % ENTRIES;
+function toEntryIndex(keyHash: number): number {
+  return (keyHash / 4) % ENTRIES;
 }

@@ -2,10 +2,10 @@
 
 import type { RepairedBucket } from '../../protocol/anti-entropy/repair-groups.js';
 import type {
-  RecordVisitor,
   RemovalContents,
   RemovingBucket,
   RepairMergeResult,
+  RepairRecordVisitor,
   RepairVersionVisitor,
   ReplicaContents,
   ReplicaKnowledge,
@@ -37,12 +37,17 @@ export class RepairContents implements ReplicaContents, RemovalContents {
     return this.#stored.get(bucketId)?.engine.keyCountInSlot(slot) ?? 0;
   }
 
-  scanVersions(bucketId: number, fromToken: number, toToken: number, visitor: RepairVersionVisitor): void {
-    this.#stored.get(bucketId)?.engine.scanVersions(fromToken, toToken, visitor);
+  scanVersions(
+    bucketId: number,
+    fromKeyHash: number,
+    toKeyHash: number,
+    visitor: RepairVersionVisitor,
+  ): void {
+    this.#stored.get(bucketId)?.engine.scanVersions(fromKeyHash, toKeyHash, visitor);
   }
 
-  scanRange(bucketId: number, fromToken: number, toToken: number, visitor: RecordVisitor): void {
-    this.#stored.get(bucketId)?.engine.scan(fromToken, toToken, visitor);
+  scanRange(bucketId: number, fromKeyHash: number, toKeyHash: number, visitor: RepairRecordVisitor): void {
+    this.#stored.get(bucketId)?.engine.scan(fromKeyHash, toKeyHash, visitor);
   }
 
   mergeRepaired(
@@ -102,7 +107,7 @@ export class RepairContents implements ReplicaContents, RemovalContents {
     if (removals !== undefined) removals.knowledge = knowledge;
   }
 
-  giveUp(bucketId: number, key: Buffer, version: number): void {
+  dropRecord(bucketId: number, key: Buffer, version: number): void {
     this.#stored.get(bucketId)?.evict(key, version);
   }
 }

@@ -6,7 +6,7 @@
  * context.
  */
 import { FIRST_LEVEL } from '../../base/levels.js';
-import { slotOf, tokenOf } from '../../base/slots.js';
+import { computeKeyHash, computeSlot } from '../../base/slots.js';
 import type { EngineRecord } from '../../engine/record.js';
 import { isDead, type QuorumRecord } from '../../protocol/quorum/types.js';
 import type { ExecutionContext } from '../command.js';
@@ -40,10 +40,10 @@ export class SingleRecordKeySpace extends ReadOnlyKeySpace implements ExecutionC
     return key === this.#key || key.equals(this.#key) ? this.#record : undefined;
   }
 
-  scan(fromToken: number, toToken: number, visitor: KeyVisitor): void {
-    const token = tokenOf(this.#key);
-    if (this.#record !== undefined && token >= fromToken && token < toToken)
-      visitor(token, this.#key, this.#record.version);
+  scan(fromKeyHash: number, toKeyHash: number, visitor: KeyVisitor): void {
+    const keyHash = computeKeyHash(this.#key);
+    if (this.#record !== undefined && keyHash >= fromKeyHash && keyHash < toKeyHash)
+      visitor(keyHash, this.#key, this.#record.version);
   }
 
   keyCount(): number {
@@ -51,6 +51,6 @@ export class SingleRecordKeySpace extends ReadOnlyKeySpace implements ExecutionC
   }
 
   keyCountInSlot(slot: number): number {
-    return slotOf(this.#key) === slot ? this.keyCount() : 0;
+    return computeSlot(this.#key) === slot ? this.keyCount() : 0;
   }
 }

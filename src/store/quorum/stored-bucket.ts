@@ -11,8 +11,14 @@
  * - `purgedThroughMs` of a slot and `flushedThrough` never go back;
  * - only a purge, on which all replicas have agreed, and a flush remove tombstones.
  */
-import { firstTokenOfSlot, SLOT_COUNT, slotOfToken, TOKEN_END, tokenOf } from '../../base/slots.js';
-import { type DamagedPart, wholeRecord } from '../../engine/damage.js';
+import {
+  computeKeyHash,
+  KEY_HASH_END,
+  keyHashToSlot,
+  SLOT_COUNT,
+  slotToFirstKeyHash,
+} from '../../base/slots.js';
+import { type DamagedPart, getIntactRecord } from '../../engine/damage.js';
 import type { Engine } from '../../engine/types.js';
 import type { RepairMergeResult } from '../../protocol/anti-entropy/types.js';
 import { DELETED_MS, isDead, type MergeResult, type QuorumRecord } from '../../protocol/quorum/types.js';
@@ -24,7 +30,7 @@ import { DeadRecords, deadSinceMs } from './dead-records.js';
 import { RemovalBounds, type SlotVersions } from './removal-bounds.js';
 
 /** The metadata that a checkpoint stores for a bucket, in addition to its records. */
-export interface BucketHead {
+export interface BucketMetadata {
   readonly flushedThrough: number;
   readonly highestVersion: number;
   /** Purged slots, with the time up to which they were purged. */
@@ -54,20 +60,20 @@ export class StoredBucket {
   previousExpiresAtMs = 0;
   previousIdle = false;
 
-  constructor(description: BucketDescription, engine: Engine, head: BucketHead | undefined) {
+  constructor(description: BucketDescription, engine: Engine, metadata: BucketMetadata | undefined) {
     this.engine = engine;
     this.#description = description;
-    this.#flushedThrough = head?.flushedThrough ?? 0;
+    this.#flushedThrough = metadata?.flushedThrough ?? 0;
     // Without checkpoint metadata, the engine may hold any version.
     const unknown = engine.keyCount() === 0 ? 0 : Number.POSITIVE_INFINITY;
-    this.#highestVersion = head?.highestVersion ?? unknown;
-    for (const [slot, throughMs] of head?.purges ?? []) this.#notePurge(slot, throughMs);
-    if (head !== undefined && head.removals.length > 0) this.restoreRemovals(head.removals);
-    if (engine.kind === 'memory') this.#lookAtAll();
+    this.#highestVersion = metadata?.highestVersion ?? unknown;
+    for (const [slot, throughMs] of metadata?.purges ?? []) this.#notePurge(slot, throughMs);
+    if (metadata !== undefined && metadata.removals.length > 0) this.restoreRemovals(metadata.removals);
+    if (engine.kind === 'memory') this.#scanAll();
     else
       for (let slot = 0; slot < SLOT_COUNT; slot++)
         if (engine.keyCountInSlot(slot) > 0) this.#dead.forget(slot);
-    this.#obey(description);
+    this.#applyPolicy(description);
   }
 
   get description(): BucketDescription {
@@ -87,11 +93,11 @@ export class StoredBucket {
    * Scans all records for the highest version and for dead ones, because records in memory may be newer than the checkpoint
    * metadata (`engine/memory-changes.ts`).
    */
-  #lookAtAll(): void {
+  #scanAll(): void {
     let highest = this.#highestVersion === Number.POSITIVE_INFINITY ? 0 : this.#highestVersion;
-    this.engine.scanVersions(0, TOKEN_END, (token, _key, version, expiresAtMs) => {
+    this.engine.scanVersions(0, KEY_HASH_END, (keyHash, _key, version, expiresAtMs) => {
       if (version > highest) highest = version;
-      this.#dead.written(slotOfToken(token), 0, version, expiresAtMs);
+      this.#dead.written(keyHashToSlot(keyHash), 0, version, expiresAtMs);
       return true;
     });
     this.#highestVersion = highest;
@@ -100,13 +106,13 @@ export class StoredBucket {
   /** Applies a newer policy. */
   update(description: BucketDescription): void {
     this.#description = description;
-    this.#obey(description);
+    this.#applyPolicy(description);
   }
 
-  #obey({ quorum, retention }: BucketDescription): void {
+  #applyPolicy({ quorum, retention }: BucketDescription): void {
     if (retention === undefined || !isBounded(retention)) this.#bounds = undefined;
-    else if (this.#bounds !== undefined) this.#bounds.obey(retention);
-    else this.#bounds = BucketBounds.of({ engine: this.engine, policy: retention, remove: this.#giveUp });
+    else if (this.#bounds !== undefined) this.#bounds.setPolicy(retention);
+    else this.#bounds = BucketBounds.of({ engine: this.engine, policy: retention, remove: this.#dropRecord });
     if (this.#bounds !== undefined && retention !== undefined && removesByItself(retention))
       this.#removals ??= new RemovalBounds();
     const through = quorum?.flushedThrough ?? 0;
@@ -123,15 +129,15 @@ export class StoredBucket {
       return;
     }
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (engine.keyCountInSlot(slot) > 0) this.#removeFlushedOf(slot);
+      if (engine.keyCountInSlot(slot) > 0) this.#removeFlushedInSlot(slot);
     }
   }
 
-  #removeFlushedOf(slot: number): void {
+  #removeFlushedInSlot(slot: number): void {
     const { engine } = this;
-    const flushed: { readonly token: number; readonly key: Buffer }[] = [];
-    engine.scanVersions(firstTokenOfSlot(slot), firstTokenOfSlot(slot + 1), (token, key, version) => {
-      if (version <= this.#flushedThrough) flushed.push({ token, key });
+    const flushed: { readonly keyHash: number; readonly key: Buffer }[] = [];
+    engine.scanVersions(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1), (keyHash, key, version) => {
+      if (version <= this.#flushedThrough) flushed.push({ keyHash, key });
       return true;
     });
     if (flushed.length === engine.keyCountInSlot(slot)) {
@@ -140,7 +146,7 @@ export class StoredBucket {
       return;
     }
     if (flushed.length === 0) return;
-    for (const { token, key } of flushed) engine.remove(token, key);
+    for (const { keyHash, key } of flushed) engine.remove(keyHash, key);
     this.#dead.forget(slot);
   }
 
@@ -168,30 +174,32 @@ export class StoredBucket {
   }
 
   /** See `VersionedRecords.hiddenBelow` in the contract of the quorum core. */
-  hiddenBelow(key: Buffer, token = tokenOf(key)): number {
+  hiddenBelow(key: Buffer, keyHash = computeKeyHash(key)): number {
     if (this.#removals === undefined) return 0;
     // A record that was idle for too long is hidden before it is removed.
-    return Math.max(this.#removals.hiddenBelow(slotOfToken(token)), this.engine.versionOf(token, key));
+    return Math.max(this.#removals.hiddenBelow(keyHashToSlot(keyHash)), this.engine.getVersion(keyHash, key));
   }
 
   /** The record for a reader, dead or alive: it counts as used now. A live record that was idle for too long is not returned. */
-  read(key: Buffer, token = tokenOf(key)): QuorumRecord | undefined {
-    const record = this.engine.get(token, key);
+  read(key: Buffer, keyHash = computeKeyHash(key)): QuorumRecord | undefined {
+    const record = this.engine.get(keyHash, key);
     const bounds = this.#bounds;
     if (bounds === undefined || record === undefined || isDead(record, bounds.clusterTimeMs)) return record;
-    return bounds.use(token, key) ? record : undefined;
+    return bounds.use(keyHash, key) ? record : undefined;
   }
 
   /** Returns a live record without counting it as used, for callers that read many. */
   peek(key: Buffer, nowMs: number): QuorumRecord | undefined {
-    const token = tokenOf(key);
-    const record = this.engine.get(token, key);
-    return record !== undefined && this.isThere(token, key, record.expiresAtMs, nowMs) ? record : undefined;
+    const keyHash = computeKeyHash(key);
+    const record = this.engine.get(keyHash, key);
+    return record !== undefined && this.isVisible(keyHash, key, record.expiresAtMs, nowMs)
+      ? record
+      : undefined;
   }
 
   /** Returns whether a stored record with this expiry is visible to readers. */
-  isThere(token: number, key: Buffer, expiresAtMs: number, nowMs: number): boolean {
-    return !isDead({ expiresAtMs }, nowMs) && !(this.#bounds?.isIdle(token, key) ?? false);
+  isVisible(keyHash: number, key: Buffer, expiresAtMs: number, nowMs: number): boolean {
+    return !isDead({ expiresAtMs }, nowMs) && !(this.#bounds?.isIdle(keyHash, key) ?? false);
   }
 
   /** See `VersionedRecords.merge` in the contract of the quorum core. */
@@ -201,32 +209,32 @@ export class StoredBucket {
     version: number,
     expiresAtMs: number,
     nowMs: number,
-    token = tokenOf(key),
+    keyHash = computeKeyHash(key),
   ): MergeResult {
     // Only this path checks whether the engine is full: records from repair or the journal were acknowledged before, and are
     // accepted.
     const isFull = this.engine.access?.isFull === true;
-    if (isFull && !isDead({ expiresAtMs }, nowMs) && this.engine.versionOf(token, key) < version) {
+    if (isFull && !isDead({ expiresAtMs }, nowMs) && this.engine.getVersion(keyHash, key) < version) {
       this.#forgetPrevious();
       return 'refused';
     }
     const removals = this.#removals;
     if (removals === undefined || isDead({ expiresAtMs }, nowMs))
-      return this.#mergeWithin(this.#bounds, token, key, value, version, expiresAtMs, nowMs);
-    const refusedBelow = removals.refusedBelow(slotOfToken(token));
-    if (version < refusedBelow && this.engine.versionOf(token, key) === 0) {
+      return this.#mergeWithin(this.#bounds, keyHash, key, value, version, expiresAtMs, nowMs);
+    const refusedBelow = removals.refusedBelow(keyHashToSlot(keyHash));
+    if (version < refusedBelow && this.engine.getVersion(keyHash, key) === 0) {
       this.#forgetPrevious();
-      return this.#refuseThrough(refusedBelow);
+      return this.#rejectThrough(refusedBelow);
     }
-    const result = this.#mergeWithin(this.#bounds, token, key, value, version, expiresAtMs, nowMs);
+    const result = this.#mergeWithin(this.#bounds, keyHash, key, value, version, expiresAtMs, nowMs);
     if (result === 'applied' && this.previousVersion === 0) this.#noteTaken(version);
     return result;
   }
 
-  /** See `VersionedRecords.isOvertaken` in the contract of the quorum core. */
-  isOvertaken(key: Buffer, version: number, token = tokenOf(key)): boolean {
+  /** See `VersionedRecords.isSuperseded` in the contract of the quorum core. */
+  isSuperseded(key: Buffer, version: number, keyHash = computeKeyHash(key)): boolean {
     const learnedVersion = this.#removals?.knowledge.learnedVersion ?? 0;
-    return version < learnedVersion && this.engine.versionOf(token, key) === 0;
+    return version < learnedVersion && this.engine.getVersion(keyHash, key) === 0;
   }
 
   #noteTaken(version: number): void {
@@ -239,12 +247,12 @@ export class StoredBucket {
    * them, and were acknowledged.
    */
   replay(key: Buffer, value: Buffer, version: number, expiresAtMs: number, nowMs: number): MergeResult {
-    return this.#mergeWithin(undefined, tokenOf(key), key, value, version, expiresAtMs, nowMs);
+    return this.#mergeWithin(undefined, computeKeyHash(key), key, value, version, expiresAtMs, nowMs);
   }
 
   #mergeWithin(
     bounds: BucketBounds | undefined,
-    token: number,
+    keyHash: number,
     key: Buffer,
     value: Buffer,
     version: number,
@@ -252,13 +260,13 @@ export class StoredBucket {
     nowMs: number,
   ): MergeResult {
     this.#forgetPrevious();
-    if (version <= this.#flushedThrough) return this.#refuseThrough(this.#flushedThrough);
+    if (version <= this.#flushedThrough) return this.#rejectThrough(this.#flushedThrough);
     if (this.#purgedThroughMs !== undefined) {
-      const throughMs = this.#purgedThroughMs[slotOfToken(token)]!;
-      if (versionMs(version) <= throughMs && this.engine.versionOf(token, key) === 0)
-        return this.#refuseThrough(composeVersion(throughMs + 1, 0, 0) - 1);
+      const throughMs = this.#purgedThroughMs[keyHashToSlot(keyHash)]!;
+      if (versionMs(version) <= throughMs && this.engine.getVersion(keyHash, key) === 0)
+        return this.#rejectThrough(composeVersion(throughMs + 1, 0, 0) - 1);
     }
-    return this.#merge(bounds, token, key, value, version, expiresAtMs, nowMs);
+    return this.#merge(bounds, keyHash, key, value, version, expiresAtMs, nowMs);
   }
 
   /** See `ReplicaContents.mergeRepaired`. */
@@ -272,9 +280,9 @@ export class StoredBucket {
   ): RepairMergeResult {
     this.#forgetPrevious();
     if (version <= this.#flushedThrough) return 'refused';
-    const token = tokenOf(key);
-    const slot = slotOfToken(token);
-    const isAbsent = this.engine.versionOf(token, key) === 0;
+    const keyHash = computeKeyHash(key);
+    const slot = keyHashToSlot(keyHash);
+    const isAbsent = this.engine.getVersion(keyHash, key) === 0;
     const dead = isDead({ expiresAtMs }, nowMs);
     if (isAbsent && dead && this.#purgedThroughMs !== undefined) {
       const throughMs = this.#purgedThroughMs[slot]!;
@@ -286,10 +294,10 @@ export class StoredBucket {
       isAbsent &&
       bounds !== undefined &&
       !isDeletion(version, expiresAtMs) &&
-      !bounds.admitsRepair(token, key, value.length, version)
+      !bounds.admitsRepair(keyHash, key, value.length, version)
     )
       return 'refused';
-    const result = this.#merge(bounds, token, key, value, version, expiresAtMs, nowMs);
+    const result = this.#merge(bounds, keyHash, key, value, version, expiresAtMs, nowMs);
     if (result === 'applied' && isAbsent && this.#mayBeMissedByTwo) this.#noteTaken(version);
     // A record that is known to be replaced must not outlive the one that has replaced it elsewhere.
     if (result === 'refused' && this.#removals !== undefined) this.evict(key, version);
@@ -303,7 +311,7 @@ export class StoredBucket {
   }
 
   /** Rejects a write, and reports `version` as a dead previous record so that the writer assigns a higher one. */
-  #refuseThrough(version: number): 'refused' {
+  #rejectThrough(version: number): 'refused' {
     this.previousVersion = version;
     this.previousExpiresAtMs = DELETED_MS;
     return 'refused';
@@ -317,7 +325,7 @@ export class StoredBucket {
 
   #merge(
     bounds: BucketBounds | undefined,
-    token: number,
+    keyHash: number,
     key: Buffer,
     value: Buffer,
     version: number,
@@ -326,17 +334,17 @@ export class StoredBucket {
   ): MergeResult {
     const { engine } = this;
     if (bounds !== undefined) {
-      this.previousIdle = bounds.isIdle(token, key);
-      if (!isDead({ expiresAtMs }, nowMs) && !bounds.admits(token, key, value.length, version))
+      this.previousIdle = bounds.isIdle(keyHash, key);
+      if (!isDead({ expiresAtMs }, nowMs) && !bounds.admits(keyHash, key, value.length, version))
         return 'refused';
     }
-    const result = engine.merge(token, key, value, version, expiresAtMs);
+    const result = engine.merge(keyHash, key, value, version, expiresAtMs);
     this.previousVersion = engine.previousVersion;
     this.previousExpiresAtMs = engine.previousExpiresAtMs;
     if (result !== 'applied') return result;
     if (version > this.#highestVersion) this.#highestVersion = version;
     if (expiresAtMs !== 0 || this.previousExpiresAtMs !== 0)
-      this.#dead.written(slotOfToken(token), this.previousExpiresAtMs, version, expiresAtMs);
+      this.#dead.written(keyHashToSlot(keyHash), this.previousExpiresAtMs, version, expiresAtMs);
     return result;
   }
 
@@ -345,9 +353,9 @@ export class StoredBucket {
    * tombstone stays, or the records that it hides could come back.
    */
   evict(key: Buffer, version: number): boolean {
-    const stored = wholeRecord(this.engine, tokenOf(key), key);
+    const stored = getIntactRecord(this.engine, computeKeyHash(key), key);
     if (stored === undefined || stored.version > version) return false;
-    return this.#giveUp(key, stored.version, stored.expiresAtMs);
+    return this.#dropRecord(key, stored.version, stored.expiresAtMs);
   }
 
   /**
@@ -356,31 +364,31 @@ export class StoredBucket {
    */
   repair(part: DamagedPart, key: Buffer, record: QuorumRecord | undefined): void {
     const { engine } = this;
-    const { fromToken: token } = part;
-    if (engine.damage.find(token, key) !== part) return;
+    const { fromKeyHash: keyHash } = part;
+    if (engine.damage.find(keyHash, key) !== part) return;
     if (record !== undefined) {
       const { value, version, expiresAtMs } = record;
       // The damaged record is dropped completely, even though it was newer: no replica has it.
-      if (version < part.version) engine.discardDamaged(token, key);
-      engine.merge(token, key, value, version, expiresAtMs);
+      if (version < part.version) engine.discardDamaged(keyHash, key);
+      engine.merge(keyHash, key, value, version, expiresAtMs);
       if (version > this.#highestVersion) this.#highestVersion = version;
-      this.#dead.forget(slotOfToken(token));
-    } else if (engine.versionOf(token, key) === part.version) engine.discardDamaged(token, key);
-    engine.damage.heal(token, key);
+      this.#dead.forget(keyHashToSlot(keyHash));
+    } else if (engine.getVersion(keyHash, key) === part.version) engine.discardDamaged(keyHash, key);
+    engine.damage.heal(keyHash, key);
   }
 
   /** Removes the stored record, unless it marks a deletion. */
-  readonly #giveUp = (key: Buffer, version: number, expiresAtMs: number): boolean => {
+  readonly #dropRecord = (key: Buffer, version: number, expiresAtMs: number): boolean => {
     if (isDeletion(version, expiresAtMs)) return false;
-    const token = tokenOf(key);
-    const slot = slotOfToken(token);
+    const keyHash = computeKeyHash(key);
+    const slot = keyHashToSlot(keyHash);
     const { access } = this.engine;
     if (this.#removals !== undefined && access?.tracking === true) {
-      const idleMs = access.idleMsOf(token, key) ?? 0;
+      const idleMs = access.getIdleMs(keyHash, key) ?? 0;
       this.#removals.noteRemoved(slot, version, access.timeMs - idleMs, access.timeMs);
     }
     this.#dead.removed(slot, expiresAtMs);
-    return this.engine.remove(token, key);
+    return this.engine.remove(keyHash, key);
   };
 
   /** Number of live keys in a slot. Counts the slot again when some may have expired since. */
@@ -392,9 +400,9 @@ export class StoredBucket {
   #recount(slot: number, nowMs: number): void {
     this.#dead.recount(slot, nowMs);
     this.engine.scanVersions(
-      firstTokenOfSlot(slot),
-      firstTokenOfSlot(slot + 1),
-      (_token, _key, version, expiresAtMs) => {
+      slotToFirstKeyHash(slot),
+      slotToFirstKeyHash(slot + 1),
+      (_keyHash, _key, version, expiresAtMs) => {
         this.#dead.written(slot, 0, version, expiresAtMs);
         return true;
       },
@@ -422,16 +430,16 @@ export class StoredBucket {
     if (digest !== undefined && engine.digestOfSlot(slot) !== digest) return -1;
     this.#notePurge(slot, throughMs);
     if (this.#dead.earliestMs(slot) > throughMs) return 0;
-    const dead: { readonly token: number; readonly key: Buffer }[] = [];
+    const dead: { readonly keyHash: number; readonly key: Buffer }[] = [];
     engine.scanVersions(
-      firstTokenOfSlot(slot),
-      firstTokenOfSlot(slot + 1),
-      (token, key, version, expiresAtMs) => {
-        if (expiresAtMs !== 0 && deadSinceMs(version, expiresAtMs) <= throughMs) dead.push({ token, key });
+      slotToFirstKeyHash(slot),
+      slotToFirstKeyHash(slot + 1),
+      (keyHash, key, version, expiresAtMs) => {
+        if (expiresAtMs !== 0 && deadSinceMs(version, expiresAtMs) <= throughMs) dead.push({ keyHash, key });
         return true;
       },
     );
-    for (const { token, key } of dead) engine.remove(token, key);
+    for (const { keyHash, key } of dead) engine.remove(keyHash, key);
     this.#recount(slot, 0);
     return dead.length;
   }
@@ -446,7 +454,7 @@ export class StoredBucket {
     return this.#purgedThroughMs?.[slot] ?? 0;
   }
 
-  head(): BucketHead {
+  metadata(): BucketMetadata {
     const purges: [number, number][] = [];
     this.#purgedThroughMs?.forEach((throughMs, slot) => {
       if (throughMs > 0) purges.push([slot, throughMs]);

@@ -23,13 +23,13 @@ const NAMES = REPLICATIONS.map(({ name }) => name);
 export const REPLICATION_CHOICE = `${NAMES.slice(0, -1).join(', ')} or ${NAMES.at(-1)}`;
 
 /** Looks up a kind by a name that may come from outside. Returns undefined if this version has no such kind. */
-export function replicationNamed(name: string): ReplicationKind<ReplicationName> | undefined {
+export function findReplication(name: string): ReplicationKind<ReplicationName> | undefined {
   return REPLICATIONS.find((kind) => kind.name === name);
 }
 
 /** The replication of a bucket in the map. */
-export function replicationOf({ replication }: Pick<BucketDescription, 'replication'>): ReplicationKind {
-  const kind = replicationNamed(replication);
+export function getReplication({ replication }: Pick<BucketDescription, 'replication'>): ReplicationKind {
+  const kind = findReplication(replication);
   invariant(kind !== undefined, `the map has a bucket with an unknown replication, ${replication}`);
   return kind;
 }

@@ -8,7 +8,7 @@ import type { ErrorCode } from '../../base/errors.js';
 import type { BucketChanges, BucketDescription, BucketSpecification, QuorumPolicy } from '../types.js';
 
 /** Why a requested bucket is refused. */
-export interface PolicyRefusal {
+export interface PolicyRejection {
   readonly code: ErrorCode;
   /** The message, which begins with the offending key, if any, as spelled in the configuration file. */
   readonly message: string;
@@ -16,7 +16,7 @@ export interface PolicyRefusal {
 }
 
 /** The text begins with the key if one is given: `w must be ...`. */
-export function refusedPolicy(code: ErrorCode, message: string, key?: string): PolicyRefusal {
+export function policyRejection(code: ErrorCode, message: string, key?: string): PolicyRejection {
   return key === undefined ? { code, message } : { code, key, message: `${key} ${message}` };
 }
 
@@ -30,7 +30,7 @@ export type PolicyPart = Pick<BucketDescription, 'quorum' | 'primary'>;
 export interface ReplicationPolicy {
   /** The bit for this part in an encoded description; append-only. */
   readonly codecBit: number;
-  isIn(bucket: BucketDescription): boolean;
+  appliesTo(bucket: BucketDescription): boolean;
   /** The keys of `BucketChanges` that belong to this kind. */
   readonly changeableKeys: readonly string[];
   /** Returns the first key of a specification that belongs to this kind, or undefined if there is none. */
@@ -43,7 +43,7 @@ export interface ReplicationPolicy {
   change(bucket: BucketDescription, changes: BucketChanges): PolicyPart;
   /** Returns the part after the groups that hold data have changed their size, or undefined if it does not change. */
   resize?(bucket: BucketDescription, before: number, groupSize: number): PolicyPart | undefined;
-  refusalOf(part: PolicyPart, groupSize: number): PolicyRefusal | undefined;
+  checkPolicy(part: PolicyPart, groupSize: number): PolicyRejection | undefined;
   write(writer: ByteWriter, bucket: BucketDescription): void;
   read(reader: ByteReader): PolicyPart;
 }
@@ -59,7 +59,7 @@ export interface ReplicationKind<Name extends string = string> {
    * Returns the bucket's n, r and w if any replica can serve a request and the request may choose its quorums. Returns undefined
    * if there is no such choice.
    */
-  copiesOf(bucket: BucketDescription): Copies | undefined;
+  getCopies(bucket: BucketDescription): Copies | undefined;
   /** Records merge by their versions: repeating a merge changes nothing, and a flush removes everything up to a version. */
   readonly mergesRecords: boolean;
   /** The bucket settings specific to this kind, or undefined if it has none. */

@@ -5,7 +5,7 @@ export const mencius: ReplicationKind<'mencius'> = {
   name: 'mencius',
   linearizable: true,
   hasManyProposers: true,
-  copiesOf: () => undefined,
+  getCopies: () => undefined,
   mergesRecords: false,
   policy: undefined,
 };

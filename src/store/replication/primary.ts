@@ -1,7 +1,7 @@
 /** `primary`: one primary orders all writes in a log that its replicas pull. The bucket determines how many of these must have a write. */
 import { type ByteReader, type ByteWriter, DecodeError } from '../../base/bytes.js';
 import type { BucketDescription, PrimaryPolicy } from '../types.js';
-import { type PolicyPart, type PolicyRefusal, type ReplicationKind, refusedPolicy } from './kind.js';
+import { type PolicyPart, type PolicyRejection, policyRejection, type ReplicationKind } from './kind.js';
 
 /** The index is the encoded byte, so this list is append-only. */
 const ACKS: readonly PrimaryPolicy['acks'][] = [0, 1, 'all'];
@@ -10,17 +10,17 @@ const DEFAULT_ACKS = 1;
 export const primary: ReplicationKind<'primary'> = {
   name: 'primary',
   linearizable: true,
-  copiesOf: () => undefined,
+  getCopies: () => undefined,
   mergesRecords: false,
   policy: {
     codecBit: 4,
-    isIn: ({ primary }) => primary !== undefined,
+    appliesTo: ({ primary }) => primary !== undefined,
     changeableKeys: ['acks'],
     keyGiven: ({ primary }) => (primary === undefined ? undefined : 'acks'),
     describe: ({ primary }) => ({ primary: { acks: primary?.acks ?? DEFAULT_ACKS } }),
     change: ({ primary }, { acks }) =>
       primary === undefined ? {} : { primary: { acks: acks ?? primary.acks } },
-    refusalOf,
+    checkPolicy,
     write,
     read,
   },
@@ -32,9 +32,9 @@ export function replicasAwaited({ primary }: Pick<BucketDescription, 'primary'>)
   return acks === 'all' ? Number.POSITIVE_INFINITY : acks;
 }
 
-function refusalOf({ primary }: PolicyPart): PolicyRefusal | undefined {
+function checkPolicy({ primary }: PolicyPart): PolicyRejection | undefined {
   if (primary === undefined || ACKS.includes(primary.acks)) return undefined;
-  return refusedPolicy('WRONG_ARGUMENTS', 'must be 0, 1 or all', 'acks');
+  return policyRejection('WRONG_ARGUMENTS', 'must be 0, 1 or all', 'acks');
 }
 
 function write(writer: ByteWriter, { primary }: BucketDescription): void {

@@ -5,7 +5,7 @@
  */
 import { type ByteReader, type ByteWriter, DecodeError } from '../../base/bytes.js';
 import type { BucketChanges, BucketDescription, QuorumPolicy } from '../types.js';
-import { type PolicyPart, type PolicyRefusal, type ReplicationKind, refusedPolicy } from './kind.js';
+import { type PolicyPart, type PolicyRejection, policyRejection, type ReplicationKind } from './kind.js';
 
 /** Default number of replicas, where a group has that many members. */
 const DEFAULT_REPLICAS = 3;
@@ -25,17 +25,17 @@ const ALL_FLAGS = READ_REPAIR | HINTED_HANDOFF | ANTI_ENTROPY | FIRST_FOUND | DU
 export const quorum: ReplicationKind<'quorum'> = {
   name: 'quorum',
   linearizable: false,
-  copiesOf: ({ quorum }) => quorum,
+  getCopies: ({ quorum }) => quorum,
   mergesRecords: true,
   policy: {
     codecBit: 2,
-    isIn: ({ quorum }) => quorum !== undefined,
+    appliesTo: ({ quorum }) => quorum !== undefined,
     changeableKeys: ['n', 'r', 'w', ...SWITCHES, ...FURTHER_SWITCHES],
     keyGiven: ({ quorum }) => (quorum === undefined ? undefined : (Object.keys(quorum)[0] ?? 'n')),
     describe: ({ quorum = {} }, groupSize) => ({ quorum: withDefaults(quorum, groupSize) }),
     change,
     resize,
-    refusalOf,
+    checkPolicy,
     write,
     read,
   },
@@ -49,7 +49,7 @@ function furtherSwitches(
 }
 
 /** The size of a majority: any two majorities share a replica. */
-function majorityOf(n: number): number {
+function computeMajority(n: number): number {
   return Math.floor(n / 2) + 1;
 }
 
@@ -58,8 +58,8 @@ function withDefaults(wanted: Partial<QuorumPolicy>, groupSize: number): QuorumP
   const n = wanted.n ?? Math.min(DEFAULT_REPLICAS, groupSize);
   return {
     n,
-    r: r ?? majorityOf(n),
-    w: w ?? majorityOf(n),
+    r: r ?? computeMajority(n),
+    w: w ?? computeMajority(n),
     readRepair: wanted.readRepair ?? true,
     hintedHandoff: wanted.hintedHandoff ?? true,
     antiEntropy: wanted.antiEntropy ?? true,
@@ -83,8 +83,8 @@ function withN(quorum: QuorumPolicy, n: number): QuorumPolicy {
   const { r, w, chosenR, chosenW, firstFound, durable } = quorum;
   const isLikeRings = firstFound === true && durable === true && r === 1 && w === 1;
   const follow = (count: number, chosen: number | undefined): number =>
-    chosen === undefined && !isLikeRings && count === majorityOf(quorum.n)
-      ? majorityOf(n)
+    chosen === undefined && !isLikeRings && count === computeMajority(quorum.n)
+      ? computeMajority(n)
       : Math.min(chosen ?? count, n);
   return { ...quorum, n, r: follow(r, chosenR), w: follow(w, chosenW) };
 }
@@ -122,11 +122,11 @@ function change({ quorum }: BucketDescription, changes: BucketChanges): PolicyPa
   };
 }
 
-function refusalOf({ quorum }: PolicyPart, groupSize: number): PolicyRefusal | undefined {
+function checkPolicy({ quorum }: PolicyPart, groupSize: number): PolicyRejection | undefined {
   if (quorum === undefined) return undefined;
   const { n, r, w } = quorum;
   if (!Number.isInteger(n) || n < 1 || n > groupSize)
-    return refusedPolicy(
+    return policyRejection(
       'WRONG_ARGUMENTS',
       `must be a whole number from 1 to ${groupSize}, the members of a group (the storage nodes, at most cluster.replicas)`,
       'n',
@@ -136,10 +136,10 @@ function refusalOf({ quorum }: PolicyPart, groupSize: number): PolicyRefusal | u
     ['w', w],
   ] as const)
     if (!Number.isInteger(value) || value < 1 || value > n)
-      return refusedPolicy('WRONG_ARGUMENTS', `must be a whole number from 1 to ${n}, which is n`, name);
+      return policyRejection('WRONG_ARGUMENTS', `must be a whole number from 1 to ${n}, which is n`, name);
   for (const name of SWITCHES)
     if (typeof quorum[name] !== 'boolean')
-      return refusedPolicy('WRONG_ARGUMENTS', 'must be true or false', name);
+      return policyRejection('WRONG_ARGUMENTS', 'must be true or false', name);
   return undefined;
 }
 

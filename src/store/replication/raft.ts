@@ -4,7 +4,7 @@ import type { ReplicationKind } from './kind.js';
 export const raft: ReplicationKind<'raft'> = {
   name: 'raft',
   linearizable: true,
-  copiesOf: () => undefined,
+  getCopies: () => undefined,
   mergesRecords: false,
   policy: undefined,
 };

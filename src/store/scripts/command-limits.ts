@@ -1,7 +1,7 @@
 /** The limits that the servers apply to a client's command before it reaches the store. From level 2 on scripts obey them too. */
 import { LIMITS } from '../../base/limits.js';
 import type { CommandDefinition } from '../command.js';
-import { keyCount, keyIndex, shapeOf } from '../command-keys.js';
+import { keyCount, keyIndex, resolveKeyShape } from '../command-keys.js';
 import { ErrorReply } from '../reply.js';
 import type { SizeLimits } from './script-node.js';
 
@@ -28,7 +28,7 @@ export function checkKeySizes(
   args: readonly Buffer[],
   limits: SizeLimits,
 ): ErrorReply | undefined {
-  const shape = shapeOf(definition, args);
+  const shape = resolveKeyShape(definition, args);
   for (let n = 0; n < keyCount(shape, args.length); n++) {
     const error = checkNameSize('key', args[keyIndex(shape, n)]!, limits);
     if (error !== undefined) return error;

@@ -14,12 +14,12 @@ export interface PublishedMessage {
 
 /** A status reply of a script never contains a newline, so it cannot be mistaken for this mark. */
 const MARK = 'published\n';
-const WORDS = 3;
+const FIELDS_PER_MESSAGE = 3;
 
 export function withMessages(reply: Reply, messages: readonly PublishedMessage[]): Reply {
   if (messages.length === 0) return reply;
-  const words = messages.flatMap(({ channel, payload, isSharded }) => [Number(isSharded), channel, payload]);
-  return [new SimpleString(MARK), reply, ...words];
+  const fields = messages.flatMap(({ channel, payload, isSharded }) => [Number(isSharded), channel, payload]);
+  return [new SimpleString(MARK), reply, ...fields];
 }
 
 /** Separates the reply of a script from its messages. */
@@ -29,10 +29,10 @@ export function splitMessages(reply: Reply): {
 } {
   const isMarked = isArrayReply(reply) && reply[0] instanceof SimpleString && reply[0].text === MARK;
   if (!isMarked) return { reply, messages: [] };
-  const [, own = null, ...words] = reply;
+  const [, own = null, ...fields] = reply;
   const messages: PublishedMessage[] = [];
-  for (let i = 0; i < words.length; i += WORDS) {
-    const [kind, channel, payload] = words.slice(i, i + WORDS);
+  for (let i = 0; i < fields.length; i += FIELDS_PER_MESSAGE) {
+    const [kind, channel, payload] = fields.slice(i, i + FIELDS_PER_MESSAGE);
     if (Buffer.isBuffer(channel) && Buffer.isBuffer(payload))
       messages.push({ channel, payload, isSharded: kind === 1 });
   }

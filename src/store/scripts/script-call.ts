@@ -35,10 +35,10 @@ export interface ScriptCall {
 }
 
 export function encodeCall({ routingKey, hash, source, keys, args, rights }: ScriptCall): Buffer[] {
-  return [routingKey, source ?? NO_SOURCE, headerOf(hash, keys.length, 0, rights), ...keys, ...args];
+  return [routingKey, source ?? NO_SOURCE, encodeHeader(hash, keys.length, 0, rights), ...keys, ...args];
 }
 
-function headerOf(hash: string, keyCount: number, aheadMs: number, rights: Buffer): Buffer {
+function encodeHeader(hash: string, keyCount: number, aheadMs: number, rights: Buffer): Buffer {
   const writer = new ByteWriter(32 + rights.length);
   writer.u8(ENGINE);
   writer.raw(Buffer.from(hash, 'hex'));
@@ -76,12 +76,12 @@ export function decodeCall(args: readonly Buffer[]): DecodedCall {
 }
 
 /** Returns the hash without decoding the rest of the call, since it is needed for every log entry with a script. */
-export function hashOfCall(args: readonly Buffer[]): string {
+export function getCallHash(args: readonly Buffer[]): string {
   return args[HEADER]!.toString('hex', 1, 1 + HASH_BYTES);
 }
 
 /** Returns the source, if the call carries it. */
-export function sourceOfCall(args: readonly Buffer[]): Buffer | undefined {
+export function getCallSource(args: readonly Buffer[]): Buffer | undefined {
   const source = args[1]!;
   return source.length === 0 || source.equals(KNOWN_SOURCE) ? undefined : source;
 }
@@ -106,6 +106,6 @@ export function callOnOtherClock(
   aheadMs: number,
 ): TranslatedCommand {
   const call = decodeCall(args);
-  const header = headerOf(call.hash, call.keys.length, call.aheadMs + aheadMs, call.rights);
+  const header = encodeHeader(call.hash, call.keys.length, call.aheadMs + aheadMs, call.rights);
   return { definition, args: [...args.slice(0, HEADER), header, ...args.slice(FIRST_KEY)] };
 }

@@ -16,7 +16,7 @@ export interface ScriptNode {
   readonly limits: SizeLimits;
   /** The subscriptions of this node's clients. */
   subscriptions(): {
-    countOf(kind: SubscriptionKind, name: Buffer): number;
+    countSubscribers(kind: SubscriptionKind, name: Buffer): number;
     names(kind: SubscriptionKind): readonly Buffer[];
   };
   /** Answers `INFO`. The node's RESP server sets it, since most of the figures are its own. */
@@ -32,7 +32,7 @@ export const PUBSUB_SUBCOMMANDS: ReadonlySet<string> = new Set([
 ]);
 
 /** Returns undefined if the number of arguments is wrong. */
-export function answerPubSub(
+export function replyToPubSub(
   node: ScriptNode,
   subcommand: string,
   args: readonly Buffer[],
@@ -41,7 +41,7 @@ export function answerPubSub(
   if (subcommand === 'numpat') return args.length === 0 ? subscriptions.names('pattern').length : undefined;
   const kind = subcommand.startsWith('shard') ? 'shard' : 'channel';
   if (subcommand.endsWith('numsub'))
-    return args.flatMap((channel) => [channel, subscriptions.countOf(kind, channel)]);
+    return args.flatMap((channel) => [channel, subscriptions.countSubscribers(kind, channel)]);
   if (args.length > 1)
     return ErrorReply.of(
       'WRONG_ARGUMENTS',

@@ -5,7 +5,7 @@ import type { Meter } from '../../script/meter.js';
 import { NULL_POINTER } from '../../script/pointer.js';
 import { LuaTable } from '../../script/table.js';
 import type { LuaValue } from '../../script/values.js';
-import { scoreText } from '../collections/scores.js';
+import { formatScore } from '../collections/scores.js';
 import {
   BigNumberReply,
   DoubleReply,
@@ -34,7 +34,7 @@ function field(name: string, value: LuaValue): LuaTable {
 }
 
 /** Converts the reply of a command to a Lua value. `protocol` is the RESP version that the script has chosen. */
-export function luaValueOf(reply: Reply, protocol: 2 | 3, level: number, spend: Spend): LuaValue {
+export function toLuaValue(reply: Reply, protocol: 2 | 3, level: number, spend: Spend): LuaValue {
   const isNew = protocol === 3;
   if (Buffer.isBuffer(reply)) {
     spend(reply.length + 32);
@@ -46,11 +46,11 @@ export function luaValueOf(reply: Reply, protocol: 2 | 3, level: number, spend: 
   if (typeof reply === 'boolean') return isNew ? reply : Number(reply);
   if (reply instanceof SimpleString) return field('ok', reply.text);
   if (reply instanceof ErrorReply) return field('err', reply.text);
-  const convert = (member: Reply): LuaValue => luaValueOf(member, protocol, level, spend);
+  const convert = (member: Reply): LuaValue => toLuaValue(member, protocol, level, spend);
   if (reply instanceof DoubleReply) {
     if (isNew) return field('double', reply.value);
     // Level 1 has JavaScript's `Infinity` instead of `inf`.
-    return level >= 2 ? scoreText(reply.value) : String(reply.value);
+    return level >= 2 ? formatScore(reply.value) : String(reply.value);
   }
   if (reply instanceof VerbatimReply) {
     const text = Buffer.from(reply.text).toString('latin1');
@@ -58,28 +58,28 @@ export function luaValueOf(reply: Reply, protocol: 2 | 3, level: number, spend: 
   }
   if (reply instanceof MapReply) {
     if (!isNew)
-      return listOf(reply instanceof NestedMapReply ? reply.entries : reply.entries.flat(), convert);
+      return toLuaList(reply instanceof NestedMapReply ? reply.entries : reply.entries.flat(), convert);
     const map = new LuaTable();
     for (const [key, value] of reply.entries) map.set(convert(key) ?? NULL_POINTER, convert(value));
     return field('map', map);
   }
-  if (reply instanceof PairsReply) return listOf(isNew ? reply.pairs : reply.pairs.flat(), convert);
+  if (reply instanceof PairsReply) return toLuaList(isNew ? reply.pairs : reply.pairs.flat(), convert);
   if (reply instanceof SetReply) {
-    if (!isNew) return listOf(reply.members, convert);
+    if (!isNew) return toLuaList(reply.members, convert);
     const set = new LuaTable();
     for (const member of reply.members) set.set(convert(member) ?? NULL_POINTER, true);
     return field('set', set);
   }
   spend(64);
-  return isArrayReply(reply) ? listOf(reply, convert) : undefined;
+  return isArrayReply(reply) ? toLuaList(reply, convert) : undefined;
 }
 
-function listOf(members: readonly Reply[], convert: (member: Reply) => LuaValue): LuaTable {
+function toLuaList(members: readonly Reply[], convert: (member: Reply) => LuaValue): LuaTable {
   return new LuaTable(members.map(convert));
 }
 
 /** Replaces CR and LF with spaces, since a status or error reply must be a single line. */
-export function line(text: string): string {
+export function toSingleLine(text: string): string {
   const bytes = Buffer.from(text, 'latin1');
   if (/[\r\n]/.test(text))
     for (let i = 0; i < bytes.length; i++) if (bytes[i] === 0x0d || bytes[i] === 0x0a) bytes[i] = 0x20;
@@ -97,7 +97,7 @@ export function toReply(result: LuaValue, protocol: 2 | 3, meter: Meter): Reply 
   const toLine = (text: string): string => {
     grow(text.length);
     meter.work(text.length >> 2, text.length);
-    return line(text);
+    return toSingleLine(text);
   };
   const toTypedString = (table: LuaTable): Reply | undefined => {
     const digits = table.get('big_number');
@@ -118,7 +118,7 @@ export function toReply(result: LuaValue, protocol: 2 | 3, meter: Meter): Reply 
       grow(value.length);
       return Buffer.from(value, 'latin1');
     }
-    if (typeof value === 'number') return integerOf(value);
+    if (typeof value === 'number') return toIntegerReply(value);
     if (typeof value === 'boolean') return protocol === 3 ? value : value ? 1 : null;
     if (!(value instanceof LuaTable)) return null;
     if (depth > MAX_DEPTH) return TOO_DEEP;
@@ -164,7 +164,7 @@ function toMapOrSet(table: LuaTable, convert: (member: LuaValue) => Reply): Repl
 }
 
 /** Numbers are truncated, not rounded. */
-function integerOf(value: number): Reply {
+function toIntegerReply(value: number): Reply {
   const whole = Math.trunc(value) + 0;
   if (Number.isSafeInteger(whole)) return whole;
   return Math.abs(whole) < 2 ** 63 ? BigInt(whole) : -(2n ** 63n);

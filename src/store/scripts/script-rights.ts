@@ -11,12 +11,12 @@
 import { ByteReader, ByteWriter } from '../../base/bytes.js';
 import { FIRST_LEVEL } from '../../base/levels.js';
 import type { CommandDefinition } from '../command.js';
-import { keyCount, keyIndex, shapeOf } from '../command-keys.js';
+import { keyCount, keyIndex, resolveKeyShape } from '../command-keys.js';
 import { GlobPattern } from '../glob.js';
-import { READS, useOfKey, WRITES } from '../key-use.js';
+import { getKeyAccessBits, READS, WRITES } from '../key-use.js';
 
 export interface KeyRule {
-  /** Bits as in `useOfKey`. */
+  /** Bits as in `getKeyAccessBits`. */
   readonly uses: number;
   readonly pattern: string;
 }
@@ -118,7 +118,7 @@ export class ScriptRights {
         ? undefined
         : 'channel';
     if (definition === undefined) return undefined;
-    const shape = shapeOf(definition, args);
+    const shape = resolveKeyShape(definition, args);
     const readsAnyKey = definition.readsAnyKey?.(args) !== undefined;
     const hasDefaultAccess = this.#level === FIRST_LEVEL && DEFAULT_ACCESS_AT_LEVEL_1.has(name);
     const access = hasDefaultAccess ? { isWrite: definition.isWrite } : definition;
@@ -127,7 +127,7 @@ export class ScriptRights {
         return false;
       for (let n = 0; n < keyCount(shape, args.length); n++) {
         const key = args[keyIndex(shape, n)]!;
-        const use = useOfKey(access, args, n);
+        const use = getKeyAccessBits(access, args, n);
         if (!keys.some(({ uses, glob }) => (uses & use) === use && glob.matches(key))) return false;
       }
       return true;

@@ -4,16 +4,16 @@
  * Each is checked as a client's command is: its name, its number of arguments, the rights of the user, its arguments and its keys.
  */
 
-import { type KeyPlaces, SPREAD } from '../../base/key-places.js';
-import { levelOf } from '../../base/levels.js';
+import { type KeyMapping, SPREAD } from '../../base/key-places.js';
+import { getLevel } from '../../base/levels.js';
 import { LIMITS } from '../../base/limits.js';
 import type { HostCommand, ScriptHost } from '../../script/library/redis.js';
 import type { LuaValue } from '../../script/values.js';
 import { checkArity } from '../arity.js';
 import { deriveSeed } from '../collections/picks.js';
-import { Refusal } from '../collections/refusal.js';
+import { CommandRejection } from '../collections/refusal.js';
 import type { CommandDefinition, ExecutionContext } from '../command.js';
-import { NO_KEYS, slotOfKeys } from '../command-keys.js';
+import { computeCommandSlot, NO_KEYS } from '../command-keys.js';
 import { quoinSize } from '../commands/quoin-size.js';
 import { checkUsageOptions, toUsage } from '../memory-usage.js';
 import { commandByName } from '../registry.js';
@@ -23,8 +23,8 @@ import type { Spend } from '../undo-list.js';
 import { checkArgumentSizes, checkKeySizes, checkNameSize } from './command-limits.js';
 import type { PublishedMessage } from './published.js';
 import type { DecodedCall } from './script-call.js';
-import { answerPubSub, PUBSUB_SUBCOMMANDS, type ScriptNode, type SizeLimits } from './script-node.js';
-import { luaValueOf } from './script-replies.js';
+import { PUBSUB_SUBCOMMANDS, replyToPubSub, type ScriptNode, type SizeLimits } from './script-node.js';
+import { toLuaValue } from './script-replies.js';
 import { ScriptRights } from './script-rights.js';
 
 const UNKNOWN = 'ERR Unknown Redis command called from script';
@@ -71,7 +71,7 @@ export class ScriptRun implements ScriptHost {
   readonly #isReading: boolean;
   readonly #spend: Spend;
   readonly #rights: ScriptRights;
-  readonly #places: KeyPlaces;
+  readonly #keyMapping: KeyMapping;
   readonly #slot: number;
   readonly #level: number;
   readonly #node: ScriptNode | undefined;
@@ -90,28 +90,28 @@ export class ScriptRun implements ScriptHost {
     spend: Spend,
     node: ScriptNode | undefined,
   ) {
-    this.#level = levelOf(context);
+    this.#level = getLevel(context);
     this.#node = node;
     this.#limits = this.#level >= 2 ? (node?.limits ?? LIMITS) : undefined;
     this.#spend = spend;
     this.#call = call;
     this.#isReading = isReading;
-    this.#rights = new ScriptRights(call.rights, levelOf(context));
-    this.#places = context.keyspace.places ?? SPREAD;
-    this.#slot = this.#places.slotOf(call.routingKey);
+    this.#rights = new ScriptRights(call.rights, getLevel(context));
+    this.#keyMapping = context.keyspace.keyMapping ?? SPREAD;
+    this.#slot = this.#keyMapping.computeSlot(call.routingKey);
     // The commands that scripts can call need only these fields of the context.
     const { keyspace, bucketId, nowMs, seed } = context;
     this.#context = {
       keyspace,
       nowMs,
-      level: levelOf(context),
+      level: getLevel(context),
       ...(bucketId === undefined ? {} : { bucketId }),
       ...(seed === undefined ? {} : { seed }),
     };
   }
 
   call({ name, args }: HostCommand, protocol: 2 | 3): LuaValue {
-    return luaValueOf(this.#reply(name, args), protocol, this.#level, this.#spend);
+    return toLuaValue(this.#reply(name, args), protocol, this.#level, this.#spend);
   }
 
   #reply(name: string, args: readonly Buffer[]): Reply {
@@ -144,7 +144,7 @@ export class ScriptRun implements ScriptHost {
     if (name === 'pubsub')
       return node === undefined
         ? failure(NOT_ALLOWED)
-        : (answerPubSub(node, subcommand, rest) ?? failure(WRONG_ARITY));
+        : (replyToPubSub(node, subcommand, rest) ?? failure(WRONG_ARITY));
     const [key, ...options] = rest;
     if (key === undefined) return failure(WRONG_ARITY);
     return checkUsageOptions(options) ?? toUsage(key, this.#run(MEMORY_USAGE, [key]));
@@ -161,7 +161,9 @@ export class ScriptRun implements ScriptHost {
    */
   #commandNamed(name: string): CommandDefinition | undefined {
     const definition = commandByName(name);
-    return definition !== undefined && levelOf(definition) <= levelOf(this.#context) ? definition : undefined;
+    return definition !== undefined && getLevel(definition) <= getLevel(this.#context)
+      ? definition
+      : undefined;
   }
 
   /** The message is only published with the script's reply, so its receivers cannot be counted here. */
@@ -191,13 +193,13 @@ export class ScriptRun implements ScriptHost {
     if (definition.scope !== 'keys' && !isWalk) return failure(NOT_ALLOWED);
     if (checkArity(definition, args.length, this.#level) !== undefined) return failure(WRONG_ARITY);
     if (definition.isWrite && this.#isReading) return failure(READ_ONLY);
-    const refusal =
+    const rejection =
       definition.validate?.(args, this.#level) ??
       (this.#limits && checkKeySizes(definition, args, this.#limits));
-    if (refusal !== undefined) return refusal;
+    if (rejection !== undefined) return rejection;
     // If the bucket's keys are spread over slots, a scan would miss those in other groups.
-    if (isWalk) return this.#places.areTogether ? this.#execute(definition, args) : failure(PART_OF_KEYS);
-    const slot = slotOfKeys(this.#places, definition, args);
+    if (isWalk) return this.#keyMapping.areTogether ? this.#execute(definition, args) : failure(PART_OF_KEYS);
+    const slot = computeCommandSlot(this.#keyMapping, definition, args);
     if (slot === NO_KEYS) return definition.withoutKey?.(args) ?? failure(NOT_ALLOWED);
     if (slot !== this.#slot) return failure(ELSEWHERE);
     const { aheadMs } = this.#call;
@@ -214,7 +216,7 @@ export class ScriptRun implements ScriptHost {
     try {
       return definition.execute(this.#context, args);
     } catch (error) {
-      if (error instanceof Refusal) return error.reply;
+      if (error instanceof CommandRejection) return error.reply;
       throw error;
     }
   }

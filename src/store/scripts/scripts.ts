@@ -5,13 +5,13 @@
  * Invariant: without a time limit, what a script does depends only on its log entry and the state.
  */
 
-import { levelOf } from '../../base/levels.js';
-import { type ScriptCall as EngineCall, ScriptEngine, ScriptFailure } from '../../script/engine.js';
+import { getLevel } from '../../base/levels.js';
+import { type ScriptInvocation as EngineCall, ScriptEngine, ScriptFailure } from '../../script/engine.js';
 import type { ScriptHost } from '../../script/library/redis.js';
 import { type Budget, FULL_BUDGET, MAX_STEPS, ScriptEnded, type TimeLimit } from '../../script/meter.js';
 import { LuaSyntaxError } from '../../script/parse.js';
 import type { CommandDefinition, ExecutionContext, ScriptRunner } from '../command.js';
-import { keyCount, keyIndex, shapeOf } from '../command-keys.js';
+import { keyCount, keyIndex, resolveKeyShape } from '../command-keys.js';
 import { levelTooLow } from '../command-levels.js';
 import { quoinEval } from '../commands/quoin-eval.js';
 import { quoinExec } from '../commands/quoin-exec.js';
@@ -24,17 +24,17 @@ import { allOrNothing } from '../undo-list.js';
 import { withMessages } from './published.js';
 import {
   decodeCall,
-  hashOfCall,
+  getCallHash,
+  getCallSource,
   reliesOnSource,
   type ScriptCall,
-  sourceOfCall,
   withoutSource,
 } from './script-call.js';
 import type { ScriptNode } from './script-node.js';
-import { line, toReply } from './script-replies.js';
+import { toReply, toSingleLine } from './script-replies.js';
 import { ScriptRun } from './script-run.js';
 import { parseShebang } from './shebang.js';
-import { hashOf, type ScriptSources } from './sources.js';
+import { computeScriptHash, type ScriptSources } from './sources.js';
 
 /** One engine for the process: scripts run one at a time, and compiled scripts are shared by all groups. */
 let engine = new ScriptEngine();
@@ -96,8 +96,8 @@ export class Scripts implements ScriptRunner {
    * outcome.
    */
   follow(definition: CommandDefinition, args: readonly Buffer[], version: number): void {
-    if (definition === quoinEval) this.#sources.use(hashOfCall(args), sourceOfCall(args), version);
-    else if (definition === quoinLoadScript) this.#sources.use(hashOf(args[0]!), args[0], version);
+    if (definition === quoinEval) this.#sources.use(getCallHash(args), getCallSource(args), version);
+    else if (definition === quoinLoadScript) this.#sources.use(computeScriptHash(args[0]!), args[0], version);
     else if (definition === quoinFlushScripts) this.#sources.flush(version);
     else if (definition === quoinExec) this.#followTransaction(args, version);
   }
@@ -111,14 +111,14 @@ export class Scripts implements ScriptRunner {
   }
 
   /** Returns whether the command relies on a source that the group has forgotten. */
-  lacksSourceOf(definition: CommandDefinition, args: readonly Buffer[]): boolean {
-    return definition === quoinEval && reliesOnSource(args) && !this.knows(hashOfCall(args));
+  isSourceMissing(definition: CommandDefinition, args: readonly Buffer[]): boolean {
+    return definition === quoinEval && reliesOnSource(args) && !this.knows(getCallHash(args));
   }
 
   /** The arguments for the log, which need not carry a source that the group knows. */
   argumentsForLog(definition: CommandDefinition, args: readonly Buffer[]): readonly Buffer[] {
-    if (definition !== quoinEval || sourceOfCall(args) === undefined) return args;
-    return this.knows(hashOfCall(args)) ? withoutSource(args) : args;
+    if (definition !== quoinEval || getCallSource(args) === undefined) return args;
+    return this.knows(getCallHash(args)) ? withoutSource(args) : args;
   }
 
   /** Runs the commands of a transaction, whose scripts share one budget. */
@@ -138,12 +138,12 @@ export class Scripts implements ScriptRunner {
     if (source === undefined) return NO_SCRIPT;
     const { keyspace } = context;
     const { timeLimit } = this;
-    const level = levelOf(context);
+    const level = getLevel(context);
     const flags = parseShebang(source, level);
     if (flags instanceof ErrorReply) return flags;
     const isReadOnly = flags?.has('no-writes') === true;
     if (isReading && flags !== undefined && !isReadOnly) return WRITE_FLAG;
-    if (flags?.has('no-cluster') === true && keyspace.places?.areTogether !== true) return NO_CLUSTER;
+    if (flags?.has('no-cluster') === true && keyspace.keyMapping?.areTogether !== true) return NO_CLUSTER;
     const shared = this.#transactionBudget;
     // What a script learns from its node must not affect what other replicas compute.
     const seesNode = timeLimit !== undefined || (isReading && shared === undefined);
@@ -203,13 +203,13 @@ function runToReply(call: EngineCall): Reply {
   try {
     return engine.run(call, (value, protocol) => toReply(value, protocol, engine.meter));
   } catch (error) {
-    if (error instanceof ScriptFailure) return new ErrorReply('WRONG_ARGUMENTS', line(error.message));
+    if (error instanceof ScriptFailure) return new ErrorReply('WRONG_ARGUMENTS', toSingleLine(error.message));
     throw error;
   }
 }
 
 function compileError({ message }: LuaSyntaxError): ErrorReply {
-  return ErrorReply.of('WRONG_ARGUMENTS', `Error compiling script (new function): ${line(message)}`);
+  return ErrorReply.of('WRONG_ARGUMENTS', `Error compiling script (new function): ${toSingleLine(message)}`);
 }
 
 /** Thrown when a script without declared keys reaches its first command with keys. */
@@ -230,7 +230,7 @@ const FIRST_KEY: ScriptHost = {
   call({ name, args }) {
     if (name === 'memory' && args[1] !== undefined) throw new FirstKeyFound(args[1]);
     const definition = commandByName(name);
-    const shape = definition && shapeOf(definition, args);
+    const shape = definition && resolveKeyShape(definition, args);
     if (shape === undefined || definition?.scope !== 'keys' || keyCount(shape, args.length) === 0)
       return false;
     throw new FirstKeyFound(args[keyIndex(shape, 0)]!);
@@ -242,7 +242,7 @@ const FIRST_KEY: ScriptHost = {
  * Returns the first key used by a script that declares none, so that it can run in that key's slot. Returns undefined if it uses
  * no key, or if its source is not known here.
  */
-export function firstKeyOf(
+export function findFirstScriptKey(
   { hash, source, args }: Omit<ScriptCall, 'routingKey'>,
   level: number,
 ): Buffer | undefined {

@@ -29,7 +29,7 @@ interface ForgottenSource extends KnownSource {
   readonly until: number;
 }
 
-export function hashOf(source: Buffer): string {
+export function computeScriptHash(source: Buffer): string {
   return createHash('sha1').update(source).digest('hex');
 }
 
@@ -72,24 +72,24 @@ export class ScriptSources {
       // Copy the source, so that it does not keep the whole log entry in memory.
       this.#known.set(hash, { version, source: Buffer.from(source) });
       this.#sizeBytes += source.length;
-      this.#makeRoom(version);
+      this.#evictOldest(version);
     }
   }
 
   /** Imports the sources of another group, as part of the entry with this version. */
-  adopt(reader: ByteReader, version: number): void {
-    for (const { source } of SOURCES.read(reader)) this.use(hashOf(source), source, version);
+  importSources(reader: ByteReader, version: number): void {
+    for (const { source } of SOURCES.read(reader)) this.use(computeScriptHash(source), source, version);
   }
 
   /** Copies what another group has written, without the scripts that are known here. */
   copyUnknown(reader: ByteReader, writer: ByteWriter): void {
     SOURCES.write(
       writer,
-      SOURCES.read(reader).filter(({ source }) => !this.has(hashOf(source))),
+      SOURCES.read(reader).filter(({ source }) => !this.has(computeScriptHash(source))),
     );
   }
 
-  #makeRoom(version: number): void {
+  #evictOldest(version: number): void {
     for (const hash of this.#known.keys()) {
       if (this.#sizeBytes <= LIMITS.maxKnownScriptBytes && this.#known.size <= LIMITS.maxKnownScripts) return;
       this.#forget(hash, version);
@@ -123,7 +123,7 @@ export class ScriptSources {
   read(reader: ByteReader): void {
     this.clear();
     for (const { version, source } of SOURCES.read(reader)) {
-      this.#known.set(hashOf(source), { version, source: Buffer.from(source) });
+      this.#known.set(computeScriptHash(source), { version, source: Buffer.from(source) });
       this.#sizeBytes += source.length;
     }
   }

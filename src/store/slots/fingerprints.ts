@@ -17,7 +17,7 @@ const DIGEST_END = 2 ** 32;
 /** The counter wraps here, so that a fingerprint stays an exact number. */
 const COUNT_END = 2 ** 20;
 
-export function fingerprintOf(digest: number, keyCount: number): number {
+export function toSlotFingerprint(digest: number, keyCount: number): number {
   return digest + (keyCount % COUNT_END) * DIGEST_END;
 }
 
@@ -25,24 +25,24 @@ export function fingerprintOf(digest: number, keyCount: number): number {
  * Returns the fingerprint of a range of key hashes over all these buckets, or 0 if the range is empty or partly unreadable. It
  * scans the keys, without their values.
  */
-export function fingerprintOfRange(
+export function computeRangeFingerprint(
   engines: Iterable<readonly [bucketId: number, engine: Engine]>,
-  fromToken: number,
-  toToken: number,
+  fromKeyHash: number,
+  toKeyHash: number,
 ): number {
   let digest = 0;
   let keyCount = 0;
   for (const [bucketId, engine] of engines) {
     const isWhole = unlessDamaged(() => {
-      engine.damage.requireWhole(fromToken, toToken);
+      engine.damage.requireIntact(fromKeyHash, toKeyHash);
       return true;
     });
     if (isWhole === undefined) return 0;
-    const part = engine.digestOfRange(fromToken, toToken);
+    const part = engine.digestOfRange(fromKeyHash, toKeyHash);
     digest ^= digestInBucket(bucketId, part.digest);
     keyCount += part.count;
   }
-  return keyCount === 0 ? 0 : fingerprintOf(digest >>> 0, keyCount);
+  return keyCount === 0 ? 0 : toSlotFingerprint(digest >>> 0, keyCount);
 }
 
 /** Mixes in the bucket, so that equal records of two buckets do not cancel each other out. */

@@ -10,7 +10,7 @@
  */
 import type { ByteReader, ByteWriter } from '../../base/bytes.js';
 import type { SlotHolder, SlotHolders } from './slot-holders.js';
-import type { SlotMove } from './slot-table.js';
+import type { MigratingSlot } from './slot-table.js';
 
 interface IncomingSlot {
   readonly move: number;
@@ -53,26 +53,26 @@ export class IncomingSlots implements SlotHolder {
   }
 
   /** Starts to import the slot's records. No other group needs the slot's records that are on this node. */
-  begin(moved: SlotMove): void {
+  begin(moved: MigratingSlot): void {
     this.#set(moved, false);
   }
 
   /** Marks the slot as whole: all its records are in place, as the source group froze them. */
-  complete(moved: SlotMove, freezeTerm = 0): void {
+  complete(moved: MigratingSlot, freezeTerm = 0): void {
     if (this.#slots.get(moved.slot)?.move === moved.move) this.#set(moved, true, freezeTerm);
   }
 
   /** Takes over the records of a slot that the source group has frozen on this same node. */
-  takeOver(moved: SlotMove): void {
+  takeOver(moved: MigratingSlot): void {
     this.#set(moved, true);
   }
 
-  #set({ slot, move }: SlotMove, isWhole: boolean, freezeTerm = 0): void {
+  #set({ slot, move }: MigratingSlot, isWhole: boolean, freezeTerm = 0): void {
     this.#holders.keep(slot, move, this, isWhole);
     this.#slots.set(slot, { move, isWhole, freezeTerm });
   }
 
-  overtaken(slot: number): void {
+  onTakenOver(slot: number): void {
     this.#slots.delete(slot);
   }
 

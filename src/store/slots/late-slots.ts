@@ -47,16 +47,16 @@ interface BucketNote {
 }
 
 /** Reads the payload of an applied entry. Returns undefined if the log no longer has the entry. */
-export type PayloadOf = (index: number) => Buffer | undefined;
+export type PayloadReader = (index: number) => Buffer | undefined;
 
 export interface LateSlotsHost {
   readonly missing: MissingSlots;
   readonly buckets: OpenBuckets;
   readonly sessions: SessionTable;
   /** Returns the slot whose keys the command changes, `NO_SLOT` for many slots, or undefined if it changes no keys. */
-  slotOf(command: BucketCommand): number | undefined;
+  findChangedSlot(command: BucketCommand): number | undefined;
   /** Executes a command with the version and time of its entry. */
-  carryOut(command: LateCommand): Reply;
+  execute(command: LateCommand): Reply;
 }
 
 export class LateSlots implements LateCommands {
@@ -64,9 +64,9 @@ export class LateSlots implements LateCommands {
   /** The last entry that each late slot reflects. */
   readonly #late = new Map<number, number>();
   /** The version of the first command that a slot lacks, if it reflects part of the next entry. */
-  readonly #firstLacked = new Map<number, number>();
+  readonly #firstMissed = new Map<number, number>();
   /** The command that is being replayed. */
-  #present = { index: 0, version: 0 };
+  #current = { index: 0, version: 0 };
   #notes: EntryNote[] = [];
   /** Versions of commands that were rejected, or were duplicates of earlier ones. */
   readonly #refused = new Set<number>();
@@ -82,20 +82,20 @@ export class LateSlots implements LateCommands {
   }
 
   /**
-   * Starts to take notes, because slots are missing. `buckets` are the current buckets. `present` is the entry that is being
+   * Starts to take notes, because slots are missing. `buckets` are the current buckets. `current` is the entry that is being
    * applied, if a slot lacks some of its commands.
    */
-  begin(buckets: Iterable<BucketDescription>, present?: EntryNote): void {
+  begin(buckets: Iterable<BucketDescription>, current?: EntryNote): void {
     if (this.#isNoting) return;
     this.#isNoting = true;
     this.#bucketsBefore = [...buckets];
-    if (present !== undefined) this.#notes.push(present);
+    if (current !== undefined) this.#notes.push(current);
   }
 
   end(): void {
     this.#isNoting = false;
     this.#late.clear();
-    this.#firstLacked.clear();
+    this.#firstMissed.clear();
     this.#notes = [];
     this.#refused.clear();
     this.#bucketNotes = [];
@@ -105,7 +105,7 @@ export class LateSlots implements LateCommands {
     if (!this.#isNoting) return;
     if (this.#notes.length >= LIMITS.retainedForMissingEntries) {
       // The log does not keep more entries either, so the missing slots must be fetched again.
-      for (const slot of this.#host.missing.slots) this.#host.missing.beginAgain(slot);
+      for (const slot of this.#host.missing.slots) this.#host.missing.resetSince(slot);
       this.end();
       return;
     }
@@ -123,20 +123,20 @@ export class LateSlots implements LateCommands {
   /** Adds a slot whose content has arrived, and reflects the log up to this entry. */
   add(slot: number, index: number): void {
     this.#late.set(slot, index);
-    this.#firstLacked.delete(slot);
+    this.#firstMissed.delete(slot);
   }
 
   /** Adds a slot whose content has arrived, and reflects all commands before the one with this version. */
   addBefore(slot: number, version: number): void {
-    const later = this.#positionWhere((note) => note.version > version);
+    const later = this.#findNotePosition((note) => note.version > version);
     const next = this.#notes[Math.max(0, later - 1)];
     this.add(slot, next === undefined ? Number.POSITIVE_INFINITY : next.index - 1);
-    this.#firstLacked.set(slot, version);
+    this.#firstMissed.set(slot, version);
   }
 
-  isLackedBy(slot: number): boolean {
-    const { index, version } = this.#present;
-    return (this.#late.get(slot) ?? index) < index && version >= (this.#firstLacked.get(slot) ?? 0);
+  isMissedBy(slot: number): boolean {
+    const { index, version } = this.#current;
+    return (this.#late.get(slot) ?? index) < index && version >= (this.#firstMissed.get(slot) ?? 0);
   }
 
   get slots(): ReadonlyMap<number, number> {
@@ -147,17 +147,17 @@ export class LateSlots implements LateCommands {
    * Replays missed commands, up to `maxBytes` of the log. Returns the slots that have caught up completely. If an entry is
    * not in the log any more, the slots need newer content.
    */
-  catchUp(payloadOf: PayloadOf, maxBytes: number): number[] {
+  catchUp(readPayload: PayloadReader, maxBytes: number): number[] {
     const { missing, buckets } = this.#host;
     for (const [slot, index] of this.#late) {
-      const since = missing.sinceOf(slot);
+      const since = missing.getSince(slot);
       // The slot may have moved meanwhile, or its content may have become too old.
-      if (since === undefined || (since > index && !this.#firstLacked.has(slot))) this.#late.delete(slot);
+      if (since === undefined || (since > index && !this.#firstMissed.has(slot))) this.#late.delete(slot);
     }
     if (this.#late.size === 0) return [];
     for (const bucket of this.#bucketsBefore) buckets.describeFor(bucket);
     this.#followedNotes = 0;
-    const isOver = this.#goOn(payloadOf, maxBytes);
+    const isOver = this.#replay(readPayload, maxBytes);
     for (const bucket of buckets.descriptions.values()) buckets.describeFor(bucket);
     if (!isOver) return [];
     const slots = [...this.#late.keys()];
@@ -166,28 +166,28 @@ export class LateSlots implements LateCommands {
   }
 
   /** Replays up to `maxBytes` of the log. Returns whether the late slots now reflect everything that has been applied. */
-  #goOn(payloadOf: PayloadOf, maxBytes: number): boolean {
+  #replay(readPayload: PayloadReader, maxBytes: number): boolean {
     const { missing } = this.#host;
     let first = Number.POSITIVE_INFINITY;
     for (const index of this.#late.values()) first = Math.min(first, index);
     let leftBytes = maxBytes;
-    for (let at = this.#positionWhere(({ index }) => index > first); at < this.#notes.length; at++) {
+    for (let at = this.#findNotePosition(({ index }) => index > first); at < this.#notes.length; at++) {
       if (leftBytes <= 0) return false;
       const note = this.#notes[at]!;
-      const payload = payloadOf(note.index);
+      const payload = readPayload(note.index);
       if (payload === undefined) {
-        this.#giveUp([...this.#late.keys()]);
+        this.#abandon([...this.#late.keys()]);
         return true;
       }
       leftBytes -= payload.length;
-      missing.catchUp(this, () => this.#carryOut(note, payload));
+      missing.catchUp(this, () => this.#replayEntry(note, payload));
       for (const [slot, index] of this.#late) if (index < note.index) this.#late.set(slot, note.index);
     }
     return true;
   }
 
   /** Position of the first note that is late enough: `isLater` is false for all before it, and true from there on. */
-  #positionWhere(isLater: (note: EntryNote) => boolean): number {
+  #findNotePosition(isLater: (note: EntryNote) => boolean): number {
     let [low, high] = [0, this.#notes.length];
     while (low < high) {
       const middle = (low + high) >>> 1;
@@ -197,7 +197,7 @@ export class LateSlots implements LateCommands {
     return low;
   }
 
-  #carryOut({ index, version: firstVersion, timeMs }: EntryNote, payload: Buffer): void {
+  #replayEntry({ index, version: firstVersion, timeMs }: EntryNote, payload: Buffer): void {
     const { buckets, sessions } = this.#host;
     const cursor = new BatchCursor(payload);
     for (let version = firstVersion; cursor.next(); version++) {
@@ -205,23 +205,23 @@ export class LateSlots implements LateCommands {
       const definition = commandById(cursor.commandId);
       // The effects on a bucket that has been dropped since then do not matter any more.
       if (definition?.isWrite !== true || this.#refused.has(version) || !buckets.has(bucketId)) continue;
-      const slot = this.#host.slotOf({ bucketId, definition, args });
-      this.#present = { index, version };
-      if (slot === undefined || (slot !== NO_SLOT && !this.isLackedBy(slot))) continue;
+      const slot = this.#host.findChangedSlot({ bucketId, definition, args });
+      this.#current = { index, version };
+      if (slot === undefined || (slot !== NO_SLOT && !this.isMissedBy(slot))) continue;
       this.#followBuckets(version);
       const command = { version, timeMs, level: cursor.level, slot, bucketId, definition, args };
-      const reply = unlessDamaged(() => this.#host.carryOut(command));
-      if (reply === undefined) this.#giveUp(slot === NO_SLOT ? [...this.#late.keys()] : [slot]);
+      const reply = unlessDamaged(() => this.#host.execute(command));
+      if (reply === undefined) this.#abandon(slot === NO_SLOT ? [...this.#late.keys()] : [slot]);
       else if (slot !== NO_SLOT && cursor.hasSession)
         sessions.amend(cursor.sessionKey, cursor.sequence, slot, reply);
     }
   }
 
   /** Abandons the catch-up of these slots, which need newer content and must be fetched again. */
-  #giveUp(slots: Iterable<number>): void {
+  #abandon(slots: Iterable<number>): void {
     for (const slot of slots) {
       this.#host.missing.replace(slot);
-      this.#host.missing.beginAgain(slot);
+      this.#host.missing.resetSince(slot);
       this.#late.delete(slot);
     }
   }

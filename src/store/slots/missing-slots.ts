@@ -35,7 +35,7 @@ export function isSameChange(one: LastChange, other: LastChange): boolean {
 /** Earlier commands that are being replayed on the slots that missed them. */
 export interface LateCommands {
   /** Returns whether the slot missed the command that is being replayed. */
-  isLackedBy(slot: number): boolean;
+  isMissedBy(slot: number): boolean;
 }
 
 export class MissingSlots {
@@ -67,14 +67,14 @@ export class MissingSlots {
 
   /** Returns whether the current command must skip this slot. */
   hides(slot: number): boolean {
-    return this.#late === undefined ? this.has(slot) : !this.#late.isLackedBy(slot);
+    return this.#late === undefined ? this.has(slot) : !this.#late.isMissedBy(slot);
   }
 
-  /** Runs `carryOut` so that commands see and change only the slots that missed them. */
-  catchUp(late: LateCommands, carryOut: () => void): void {
+  /** Runs `execute` so that commands see and change only the slots that missed them. */
+  catchUp(late: LateCommands, execute: () => void): void {
     this.#late = late;
     try {
-      carryOut();
+      execute();
     } finally {
       this.#late = undefined;
     }
@@ -126,7 +126,7 @@ export class MissingSlots {
     if (nextVersion !== undefined) this.#ages.set(slot, { from: nextVersion, to: Number.POSITIVE_INFINITY });
   }
 
-  ageOf(slot: number): RecordsAge | undefined {
+  getAge(slot: number): RecordsAge | undefined {
     return this.#ages.get(slot);
   }
 
@@ -173,12 +173,12 @@ export class MissingSlots {
   }
 
   /** Called when the log can no longer bring older content up to date. The slot then needs content as of the next `begin` or later. */
-  beginAgain(slot: number): void {
+  resetSince(slot: number): void {
     this.#since.delete(slot);
     if (!this.isCurrent(slot)) this.#ages.delete(slot);
   }
 
-  sinceOf(slot: number): number | undefined {
+  getSince(slot: number): number | undefined {
     return this.#since.get(slot);
   }
 

@@ -4,22 +4,22 @@
  *
  * Salvaged records are sent in parts, because a slot can be of any size. Each part covers a range of key hashes in one bucket:
  *
- *   part = flags u8 | age: from varint, to varint | bucketId varint | fromToken varint | records (`slot-records.ts`) | toToken
+ *   part = flags u8 | age: from varint, to varint | bucketId varint | fromKeyHash varint | records (`slot-records.ts`) | toKeyHash
  *   varint
  *
- * Damaged records and ranges are sent as lost ones (`Damage.describe`).
+ * Damaged records and ranges are sent as lost ones (`DamageTracker.describe`).
  */
 import type { ByteReader } from '../../base/bytes.js';
 import type { PartsWriter } from '../../base/parts-writer.js';
-import { firstTokenOfSlot } from '../../base/slots.js';
-import { Damage, type DamagedPart, LOST_VERSION } from '../../engine/damage.js';
+import { slotToFirstKeyHash } from '../../base/slots.js';
+import { type DamagedPart, DamageTracker, LOST_VERSION } from '../../engine/damage.js';
 import { scanPart } from '../../engine/scan-part.js';
 import type { Engine } from '../../engine/types.js';
 import type { BucketKeySpace } from '../key-space.js';
 import type { OpenBuckets } from '../open-buckets.js';
 import type { MovedRecord } from '../types.js';
 import type { RecordsAge } from './missing-slots.js';
-import { type RecordVisitor, readSlotRecords, writeSlotRecords } from './slot-records.js';
+import { readSlotRecords, type SlotRecordVisitor, writeSlotRecords } from './slot-records.js';
 import { SlotSurvey } from './slot-survey.js';
 
 const FLAG = { first: 1, last: 2, hasAge: 4 } as const;
@@ -27,39 +27,39 @@ const FLAG = { first: 1, last: 2, hasAge: 4 } as const;
 /** The number of bytes that the search for damage reads before it yields. */
 export const SURVEYED_BYTES = 1024 * 1024;
 
-export interface RemainsPart {
+export interface SalvagePart {
   readonly isFirst: boolean;
   readonly isLast: boolean;
   /** Undefined if the replica has no usable records. */
   readonly age: RecordsAge | undefined;
   readonly bucketId: number;
-  readonly fromToken: number;
-  readonly toToken: number;
+  readonly fromKeyHash: number;
+  readonly toKeyHash: number;
   readonly records: readonly MovedRecord[];
 }
 
 /** The replica whose salvaged records are read. */
-export interface RemainsSource {
+export interface SalvageSource {
   readonly buckets: OpenBuckets;
-  ageOf(slot: number): RecordsAge | undefined;
+  getAge(slot: number): RecordsAge | undefined;
 }
 
 /** Reads the salvaged records of a slot for another replica. */
-export class RemainsReader {
+export class SalvageReader {
   readonly #slot: number;
-  readonly #source: RemainsSource;
+  readonly #source: SalvageSource;
   /** The buckets that have not been read to the end. */
   readonly #left: number[];
   readonly #survey: SlotSurvey;
-  #nextToken: number;
+  #nextKeyHash: number;
   #isFirst = true;
 
-  constructor(slot: number, source: RemainsSource) {
+  constructor(slot: number, source: SalvageSource) {
     this.#slot = slot;
     this.#source = source;
-    this.#left = source.ageOf(slot) === undefined ? [] : [...source.buckets.ids()];
+    this.#left = source.getAge(slot) === undefined ? [] : [...source.buckets.ids()];
     this.#survey = new SlotSurvey(slot, source.buckets, this.#left);
-    this.#nextToken = firstTokenOfSlot(slot);
+    this.#nextKeyHash = slotToFirstKeyHash(slot);
   }
 
   /** The caller should let other work run before the next part. */
@@ -78,97 +78,97 @@ export class RemainsReader {
   write(writer: PartsWriter, limitBytes: number): void {
     const flagsAt = writer.lengthBytes;
     writer.u8(0);
-    const age = this.#source.ageOf(this.#slot);
+    const age = this.#source.getAge(this.#slot);
     writer.varint(age?.from ?? 0);
     writer.varint(age?.to ?? 0);
     this.#survey.advance(SURVEYED_BYTES);
     writer.varint(this.#left[0] ?? 0);
-    writer.varint(this.#nextToken);
+    writer.varint(this.#nextKeyHash);
     writeSlotRecords(writer, (visit) => {
-      if (!this.needsPause) this.#readOn(visit, () => writer.totalBytes >= limitBytes);
+      if (!this.needsPause) this.#readNext(visit, () => writer.totalBytes >= limitBytes);
     });
-    writer.varint(this.#nextToken);
+    writer.varint(this.#nextKeyHash);
     const flags = (this.#isFirst ? FLAG.first : 0) + (age === undefined ? 0 : FLAG.hasAge);
     this.#isFirst = false;
-    if (this.#nextToken === firstTokenOfSlot(this.#slot + 1)) {
+    if (this.#nextKeyHash === slotToFirstKeyHash(this.#slot + 1)) {
       this.#left.shift();
-      this.#nextToken = firstTokenOfSlot(this.#slot);
+      this.#nextKeyHash = slotToFirstKeyHash(this.#slot);
     }
     writer.patchU8(flagsAt, flags + (this.isDone ? FLAG.last : 0));
   }
 
-  #readOn(visit: RecordVisitor, isFull: () => boolean): void {
+  #readNext(visit: SlotRecordVisitor, isFull: () => boolean): void {
     const bucketId = this.#left[0] ?? 0;
     const engine = this.#source.buckets.get(bucketId)?.keyspace.engine;
-    const [fromToken, end] = [this.#nextToken, firstTokenOfSlot(this.#slot + 1)];
-    this.#nextToken = end;
+    const [fromKeyHash, end] = [this.#nextKeyHash, slotToFirstKeyHash(this.#slot + 1)];
+    this.#nextKeyHash = end;
     // The bucket has been dropped since.
     if (engine === undefined) return;
-    this.#nextToken = scanPart(engine, fromToken, end, isFull, (key, { value, version, expiresAtMs }) =>
+    this.#nextKeyHash = scanPart(engine, fromKeyHash, end, isFull, (key, { value, version, expiresAtMs }) =>
       visit(bucketId, key, value, version, expiresAtMs),
     );
-    for (const { key, value } of engine.damage.describe(fromToken, this.#nextToken))
+    for (const { key, value } of engine.damage.describe(fromKeyHash, this.#nextKeyHash))
       visit(bucketId, key, value, LOST_VERSION, 0);
   }
 }
 
-export function readRemains(reader: ByteReader): RemainsPart {
+export function readSalvagePart(reader: ByteReader): SalvagePart {
   const flags = reader.u8();
   const age = { from: reader.varint(), to: reader.varint() };
-  const [bucketId, fromToken] = [reader.varint(), reader.varint()];
+  const [bucketId, fromKeyHash] = [reader.varint(), reader.varint()];
   const records = readSlotRecords(reader);
   return {
     isFirst: (flags & FLAG.first) !== 0,
     isLast: (flags & FLAG.last) !== 0,
     age: (flags & FLAG.hasAge) === 0 ? undefined : age,
-    ...{ bucketId, fromToken, toToken: reader.varint(), records },
+    ...{ bucketId, fromKeyHash, toKeyHash: reader.varint(), records },
   };
 }
 
 /** Treats the whole content of the slot as unknown. */
 export function forgetContent(keyspace: BucketKeySpace, slot: number): void {
   keyspace.clearSlot(slot);
-  keyspace.engine.damage.addRange(firstTokenOfSlot(slot), firstTokenOfSlot(slot + 1));
+  keyspace.engine.damage.addRange(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
 }
 
 /** Replaces records that are damaged here with those that another replica has salvaged. */
-export function fillGaps(keyspace: BucketKeySpace, { fromToken, toToken, records }: RemainsPart): void {
+export function fillGaps(keyspace: BucketKeySpace, { fromKeyHash, toKeyHash, records }: SalvagePart): void {
   const { damage } = keyspace.engine;
-  const damagedThere = new Damage();
+  const damagedThere = new DamageTracker();
   const found: MovedRecord[] = [];
   for (const record of records) {
     const { key, value, version } = record;
-    const token = keyspace.tokenOf(key);
-    if (version === LOST_VERSION) damagedThere.addDescribed(token, key, value);
-    else if (damage.find(token, key) !== undefined) found.push(record);
+    const keyHash = keyspace.getKeyHash(key);
+    if (version === LOST_VERSION) damagedThere.addDescribed(keyHash, key, value);
+    else if (damage.find(keyHash, key) !== undefined) found.push(record);
   }
   // Shrink the damaged ranges first, because writing a record into a range splits it.
-  damage.restrictTo(damagedThere, fromToken, toToken);
+  damage.restrictTo(damagedThere, fromKeyHash, toKeyHash);
   for (const { key, value, version, expiresAtMs } of found)
     keyspace.install(key, value, version, expiresAtMs);
-  for (const named of damagedThere.partsIn(fromToken, toToken)) {
-    const part = named.key === undefined ? undefined : damage.find(named.fromToken, named.key);
+  for (const named of damagedThere.listParts(fromKeyHash, toKeyHash)) {
+    const part = named.key === undefined ? undefined : damage.find(named.fromKeyHash, named.key);
     if (named.key === undefined || part === undefined || part.key !== undefined) continue;
     // The other replica knows the key of the damaged record, while only a range is known here.
-    damage.clearRange(named.fromToken, named.toToken);
-    damage.add(named.fromToken, named.key, LOST_VERSION);
+    damage.clearRange(named.fromKeyHash, named.toKeyHash);
+    damage.add(named.fromKeyHash, named.key, LOST_VERSION);
   }
 }
 
 /** Treats the remaining damage in the slot as lost, because no replica has the records. Returns what was lost. */
-export function loseDamage({ damage }: Engine, slot: number): DamagedPart[] {
-  const [start, end] = [firstTokenOfSlot(slot), firstTokenOfSlot(slot + 1)];
+export function markDamageLost({ damage }: Engine, slot: number): DamagedPart[] {
+  const [start, end] = [slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1)];
   const lost: DamagedPart[] = [];
-  for (const part of [...damage.partsIn(start, end)]) {
+  for (const part of [...damage.listParts(start, end)]) {
     if (part.isLost) continue;
     if (part.key !== undefined) {
-      damage.lose(part);
+      damage.markLost(part);
       lost.push(part);
       continue;
     }
-    const [fromToken, toToken] = [Math.max(start, part.fromToken), Math.min(end, part.toToken)];
-    damage.addRange(fromToken, toToken, true);
-    lost.push({ ...part, fromToken, toToken });
+    const [fromKeyHash, toKeyHash] = [Math.max(start, part.fromKeyHash), Math.min(end, part.toKeyHash)];
+    damage.addRange(fromKeyHash, toKeyHash, true);
+    lost.push({ ...part, fromKeyHash, toKeyHash });
   }
   return lost;
 }

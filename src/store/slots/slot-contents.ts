@@ -2,10 +2,10 @@
  * Describes the content of a group's slots on this node, so that replicas can compare it: digests and fingerprints of whole
  * slots, and the versions of single keys.
  */
-import { firstTokenOfSlot } from '../../base/slots.js';
+import { slotToFirstKeyHash } from '../../base/slots.js';
 import type { OpenBuckets } from '../open-buckets.js';
 import type { ReflectedSlots } from '../reflected-slots.js';
-import { digestInBucket, type Fingerprints, fingerprintOf, UNKNOWN_CONTENT } from './fingerprints.js';
+import { digestInBucket, type Fingerprints, toSlotFingerprint, UNKNOWN_CONTENT } from './fingerprints.js';
 import type { MissingSlots } from './missing-slots.js';
 import type { SlotTable } from './slot-table.js';
 
@@ -33,7 +33,7 @@ export class SlotContents {
         !missing.has(slot) &&
         !reflected.reflects(slot, appliedIndex + 1) &&
         !this.#isCounting(slot);
-      const fingerprint = isKnown ? this.fingerprintOf(slot) : UNKNOWN_CONTENT;
+      const fingerprint = isKnown ? this.getFingerprint(slot) : UNKNOWN_CONTENT;
       if (fingerprint !== 0) fingerprints.set(slot, fingerprint);
     });
     return fingerprints;
@@ -46,14 +46,14 @@ export class SlotContents {
   }
 
   /** Returns the fingerprint of one slot, or 0 if the slot is empty. */
-  fingerprintOf(slot: number): number {
+  getFingerprint(slot: number): number {
     let keyCount = 0;
     for (const { keyspace } of this.#parts.buckets.values()) keyCount += keyspace.engine.keyCountInSlot(slot);
-    return keyCount === 0 ? 0 : fingerprintOf(this.digestOf(slot), keyCount);
+    return keyCount === 0 ? 0 : toSlotFingerprint(this.getDigest(slot), keyCount);
   }
 
   /** Digest of a slot over all buckets. Comparable between replicas that have applied the same entry last. */
-  digestOf(slot: number): number {
+  getDigest(slot: number): number {
     let digest = 0;
     for (const [bucketId, { keyspace }] of this.#parts.buckets.entries())
       digest ^= digestInBucket(bucketId, keyspace.engine.digestOfSlot(slot));
@@ -69,16 +69,16 @@ export class SlotContents {
     visitor: (bucketId: number, key: Buffer, version: number, digest: number) => boolean,
   ): void {
     const { table, buckets, missing } = this.#parts;
-    let goesOn = true;
+    let shouldContinue = true;
     for (const slot of slots)
       for (const [bucketId, { keyspace }] of buckets.entries()) {
-        if (!goesOn || !table.isOwnedHere(slot) || missing.has(slot)) continue;
+        if (!shouldContinue || !table.isOwnedHere(slot) || missing.has(slot)) continue;
         keyspace.engine.scanVersions(
-          firstTokenOfSlot(slot),
-          firstTokenOfSlot(slot + 1),
-          (_token, key, version, _expiresAtMs, digest) => {
-            goesOn = visitor(bucketId, key, version, digest);
-            return goesOn;
+          slotToFirstKeyHash(slot),
+          slotToFirstKeyHash(slot + 1),
+          (_keyHash, key, version, _expiresAtMs, digest) => {
+            shouldContinue = visitor(bucketId, key, version, digest);
+            return shouldContinue;
           },
         );
       }

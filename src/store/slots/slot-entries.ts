@@ -12,45 +12,45 @@
 import { ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
 import { type Codec, record, varint } from '../../base/codec.js';
 import { SLOT_COUNT } from '../../base/slots.js';
-import type { SlotMove } from './slot-table.js';
+import type { MigratingSlot } from './slot-table.js';
 
 const MARK = 2;
 /** These numbers are in logs and must not change. */
 export const SLOT_ENTRY = {
   freeze: 1,
-  adopt: 2,
+  importSlots: 2,
   forget: 3,
   compare: 4,
   cut: 5,
   /** The kinds from here on are for a slot that comes in parts (`../legacy/slot-arrivals.ts`). */
   part: 6,
-  adoptStaged: 7,
-  bring: 8,
+  importStaged: 7,
+  installBatch: 8,
   drop: 9,
   /** The group owns the slots from here on. Its replicas have fetched the records before. */
-  adoptFetched: 10,
+  importFetched: 10,
 } as const;
 
 export function isSlotEntry(payload: Buffer): boolean {
   return payload[0] === MARK;
 }
 
-export function beginSlotEntry(writer: ByteWriter, kind: number, slots: readonly SlotMove[]): void {
+export function beginSlotEntry(writer: ByteWriter, kind: number, slots: readonly MigratingSlot[]): void {
   writer.u8(MARK);
   writer.u8(kind);
-  writeSlotMoves(writer, slots);
+  writeMigratingSlots(writer, slots);
 }
 
-export function encodeFreeze(slots: readonly SlotMove[]): Buffer {
+export function encodeFreeze(slots: readonly MigratingSlot[]): Buffer {
   return encode(SLOT_ENTRY.freeze, slots);
 }
 
-export function encodeForget(slots: readonly SlotMove[]): Buffer {
+export function encodeForget(slots: readonly MigratingSlot[]): Buffer {
   return encode(SLOT_ENTRY.forget, slots);
 }
 
 /** Writes the entry that drops the staged parts of a slot. */
-export function encodeDrop(slots: readonly SlotMove[]): Buffer {
+export function encodeDrop(slots: readonly MigratingSlot[]): Buffer {
   return encode(SLOT_ENTRY.drop, slots);
 }
 
@@ -76,17 +76,17 @@ export function isCut(payload: Buffer): boolean {
   return payload[0] === MARK && payload[1] === SLOT_ENTRY.cut;
 }
 
-export function pauseOfCut(payload: Buffer): number {
+export function readCutPause(payload: Buffer): number {
   return readSlotEntry(payload).reader.varint();
 }
 
-function encode(kind: number, slots: readonly SlotMove[]): Buffer {
+function encode(kind: number, slots: readonly MigratingSlot[]): Buffer {
   const writer = new ByteWriter(64);
   beginSlotEntry(writer, kind, slots);
   return writer.take();
 }
 
-export function writeSlotMoves(writer: ByteWriter, slots: readonly SlotMove[]): void {
+export function writeMigratingSlots(writer: ByteWriter, slots: readonly MigratingSlot[]): void {
   writer.u32(slots.length);
   for (const { slot, move } of slots) {
     writer.u16(slot);
@@ -94,8 +94,8 @@ export function writeSlotMoves(writer: ByteWriter, slots: readonly SlotMove[]): 
   }
 }
 
-export function readSlotMoves(reader: ByteReader): SlotMove[] {
-  const slots: SlotMove[] = [];
+export function readMigratingSlots(reader: ByteReader): MigratingSlot[] {
+  const slots: MigratingSlot[] = [];
   for (let left = reader.u32(); left > 0; left--) {
     const slot = reader.u16();
     if (slot >= SLOT_COUNT) throw new DecodeError(`there is no slot ${slot}`);
@@ -116,21 +116,21 @@ export interface Freeze {
 export const FREEZE: Codec<Freeze> = record({ from: varint, index: varint, term: varint });
 
 /** The slots that an entry imports after replicas have fetched them, and where they come from. */
-export interface Adoption {
-  readonly slots: readonly SlotMove[];
+export interface FetchedImport {
+  readonly slots: readonly MigratingSlot[];
   readonly freeze: Freeze;
 }
 
 /** Returns undefined for other entries. */
-export function readAdoption(payload: Buffer): Adoption | undefined {
-  if (payload[0] !== MARK || payload[1] !== SLOT_ENTRY.adoptFetched) return undefined;
+export function readSlotImport(payload: Buffer): FetchedImport | undefined {
+  if (payload[0] !== MARK || payload[1] !== SLOT_ENTRY.importFetched) return undefined;
   const { slots, reader } = readSlotEntry(payload);
   return { slots, freeze: FREEZE.read(reader) };
 }
 
 export interface SlotEntry {
   readonly kind: number;
-  readonly slots: readonly SlotMove[];
+  readonly slots: readonly MigratingSlot[];
   /** Positioned at the rest of the entry. */
   readonly reader: ByteReader;
 }
@@ -139,5 +139,5 @@ export function readSlotEntry(payload: Buffer): SlotEntry {
   const reader = new ByteReader(payload);
   if (reader.u8() !== MARK) throw new DecodeError('this is no entry about slots');
   const kind = reader.u8();
-  return { kind, slots: readSlotMoves(reader), reader };
+  return { kind, slots: readMigratingSlots(reader), reader };
 }

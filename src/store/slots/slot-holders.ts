@@ -13,7 +13,7 @@ import { SLOT_COUNT } from '../../base/slots.js';
 
 export interface SlotHolder {
   /** Called when another group takes over the slot on this node. */
-  overtaken(slot: number): void;
+  onTakenOver(slot: number): void;
   /** Returns whether the holder has the whole slot, as the source group froze it for this migration. */
   hasFrozen(slot: number, move: number): boolean;
 }
@@ -31,10 +31,10 @@ export class SlotHolders {
    * has not been restored yet, so slots that another group is fetching stay with that group.
    */
   claim(slot: number, move: number, holder: SlotHolder, isStarting = false): boolean {
-    const present = this.#holders[slot];
-    if (present !== undefined && present !== holder) {
+    const current = this.#holders[slot];
+    if (current !== undefined && current !== holder) {
       if (move <= this.#moves[slot]! || (isStarting && this.#moves[slot] === FETCHED)) return false;
-      present.overtaken(slot);
+      current.onTakenOver(slot);
     }
     this.#holders[slot] = holder;
     this.#moves[slot] = move;
@@ -46,8 +46,8 @@ export class SlotHolders {
    * slot can take it over. Once it is complete, it counts as newer than that of any earlier owner.
    */
   keep(slot: number, move: number, holder: SlotHolder, isWhole: boolean): void {
-    const present = this.#holders[slot];
-    if (present !== holder) present?.overtaken(slot);
+    const current = this.#holders[slot];
+    if (current !== holder) current?.onTakenOver(slot);
     this.#holders[slot] = holder;
     this.#moves[slot] = isWhole ? move - 0.5 : FETCHED;
   }

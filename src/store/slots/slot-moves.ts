@@ -2,7 +2,7 @@
  * Changes a group's state when slots leave or join the group. It applies the entries about them, and writes what this group knows
  * of frozen slots, besides their records, as the entry for the target group's log:
  *
- *   adoptFetched = (see `slot-entries.ts`) | freeze | scripts | version varint | time varint | count varint | bucket* | floors
+ *   importFetched = (see `slot-entries.ts`) | freeze | scripts | version varint | time varint | count varint | bucket* | floors
  *   bytes | history bytes of each slot
  *
  * Logs of Quoin 0.1 and 0.2 have the records too (`../legacy/logged-slots.ts`).
@@ -28,9 +28,9 @@ import type { SessionTable } from '../sessions.js';
 import type { IncomingSlots } from './incoming-slots.js';
 import type { MissingSlots } from './missing-slots.js';
 import { beginSlotEntry, FREEZE, type Freeze, readSlotEntry, SLOT_ENTRY } from './slot-entries.js';
-import type { SlotMove, SlotTable } from './slot-table.js';
+import type { MigratingSlot, SlotTable } from './slot-table.js';
 
-export interface SlotMovesHost {
+export interface MigrationApplierHost {
   readonly feed: ChangeFeed;
   readonly table: SlotTable;
   readonly buckets: OpenBuckets;
@@ -49,23 +49,23 @@ export interface SlotMovesHost {
   raise(nextVersion: number, logTimeMs: number): void;
 }
 
-export class SlotMoves {
-  readonly #host: SlotMovesHost;
+export class MigrationApplier {
+  readonly #host: MigrationApplierHost;
   readonly #logged: LoggedSlots;
 
-  constructor(host: SlotMovesHost) {
+  constructor(host: MigrationApplierHost) {
     this.#host = host;
     this.#logged = new LoggedSlots({
       ...host,
-      takeOver: (adopted, reader) => this.#takeOver(adopted, reader),
-      remember: (slot, history) => this.#remember(slot, history),
+      importGroupState: (imported, reader) => this.#importGroupState(imported, reader),
+      importHistory: (slot, history) => this.#importHistory(slot, history),
     });
   }
 
   apply(payload: Buffer): void {
     const { kind, slots, reader } = readSlotEntry(payload);
     if (kind === SLOT_ENTRY.freeze) this.#host.table.freeze(slots);
-    else if (kind === SLOT_ENTRY.adoptFetched) this.#adoptFetched(slots, reader);
+    else if (kind === SLOT_ENTRY.importFetched) this.#importFetched(slots, reader);
     else if (kind === SLOT_ENTRY.forget) this.#forget(slots);
     else if (
       kind !== SLOT_ENTRY.compare &&
@@ -75,7 +75,7 @@ export class SlotMoves {
       throw new DecodeError(`kind ${kind} of an entry about slots is not known`);
   }
 
-  #forget(slots: readonly SlotMove[]): void {
+  #forget(slots: readonly MigratingSlot[]): void {
     const { table, buckets, sessions, removed } = this.#host;
     const forgotten = new Set<number>();
     table.forget(slots, (slot, wasHeld) => {
@@ -90,70 +90,70 @@ export class SlotMoves {
    * Imports slots whose records most replicas have fetched. This replica fetches what it lacks from another replica of its own
    * group.
    */
-  #adoptFetched(slots: readonly SlotMove[], reader: ByteReader): void {
+  #importFetched(slots: readonly MigratingSlot[], reader: ByteReader): void {
     const { table, buckets, arrivals, missing, incoming } = this.#host;
-    const adopted = slots.filter((candidate) => table.mayAdopt(candidate));
-    if (adopted.length === 0) return;
-    const { from: giver } = FREEZE.read(reader);
-    this.#host.sources.adopt(reader, this.#host.nextVersion());
-    const here = new Set(adopted.filter(({ slot, move }) => incoming.hasFrozen(slot, move)));
-    this.#takeOver(adopted, reader, giver);
-    arrivals.forget(adopted);
-    table.adopt(adopted);
-    const taken = new Set(adopted);
+    const imported = slots.filter((candidate) => table.mayImport(candidate));
+    if (imported.length === 0) return;
+    const { from: source } = FREEZE.read(reader);
+    this.#host.sources.importSources(reader, this.#host.nextVersion());
+    const here = new Set(imported.filter(({ slot, move }) => incoming.hasFrozen(slot, move)));
+    this.#importGroupState(imported, reader, source);
+    arrivals.forget(imported);
+    table.importSlots(imported);
+    const taken = new Set(imported);
     for (const candidate of slots) {
       const history = reader.bytes();
-      if (taken.has(candidate)) this.#remember(candidate.slot, history);
+      if (taken.has(candidate)) this.#importHistory(candidate.slot, history);
     }
     reader.end();
     for (const { slot } of here) missing.delete(slot);
     buckets.join([...here].map(({ slot }) => slot).filter((slot) => table.isHeld(slot)));
-    const absent = adopted.filter((moved) => !here.has(moved)).map(({ slot }) => slot);
+    const absent = imported.filter((moved) => !here.has(moved)).map(({ slot }) => slot);
     this.#host.declareMissing(absent);
     missing.markUndamaged(absent);
   }
 
-  #remember(slot: number, history: Buffer): void {
+  #importHistory(slot: number, history: Buffer): void {
     const reader = new ByteReader(history);
     this.#host.removed.readSlot(reader, slot);
-    this.#host.sessions.adoptSlot(reader);
+    this.#host.sessions.importSlot(reader);
   }
 
   /** Imports the source group's state other than the content of its slots. */
-  #takeOver(adopted: readonly SlotMove[], reader: ByteReader, giver?: number): void {
+  #importGroupState(imported: readonly MigratingSlot[], reader: ByteReader, source?: number): void {
     const { buckets, sessions, feed } = this.#host;
-    const givenVersion = reader.varint();
-    feed.adopted(giver, givenVersion);
-    this.#host.raise(givenVersion, reader.varint());
+    const sourceVersion = reader.varint();
+    feed.slotsImported(source, sourceVersion);
+    this.#host.raise(sourceVersion, reader.varint());
     for (let left = reader.varint(); left > 0; left--) {
       const bucket = readBucket(reader);
       // Opening a bucket empties it, so this must happen before the group owns the slots.
       if (!buckets.has(bucket.id)) buckets.openFromLog(bucket);
     }
     // The group may have owned the slots before, and still remember old commands.
-    sessions.forgetSlots(new Set(adopted.map(({ slot }) => slot)));
-    sessions.adoptSlot(new ByteReader(reader.bytes()));
+    sessions.forgetSlots(new Set(imported.map(({ slot }) => slot)));
+    sessions.importSlot(new ByteReader(reader.bytes()));
   }
 
   /** Encodes the entry with which another group imports these slots. They must be frozen. */
-  encodeAdoptFetched(slots: readonly SlotMove[], freeze: Freeze): Buffer {
+  encodeImportFetched(slots: readonly MigratingSlot[], freeze: Freeze): Buffer {
     const writer = new ByteWriter(4096);
-    beginSlotEntry(writer, SLOT_ENTRY.adoptFetched, slots);
+    beginSlotEntry(writer, SLOT_ENTRY.importFetched, slots);
     FREEZE.write(writer, freeze);
     this.#host.sources.write(writer);
-    const writeHistory = this.#writeKnown(writer);
+    const writeHistory = this.#writeGroupState(writer);
     for (const { slot } of slots) writeHistory(slot);
     return writer.take();
   }
 
   /**
-   * Returns another group's `adoptFetched` entry without the scripts that this group already knows, before it is appended to this
+   * Returns another group's `importFetched` entry without the scripts that this group already knows, before it is appended to this
    * group's log.
    */
   withoutKnownScripts(entry: Buffer): Buffer {
     const { slots, reader } = readSlotEntry(entry);
     const writer = new ByteWriter(entry.length);
-    beginSlotEntry(writer, SLOT_ENTRY.adoptFetched, slots);
+    beginSlotEntry(writer, SLOT_ENTRY.importFetched, slots);
     FREEZE.write(writer, FREEZE.read(reader));
     this.#host.sources.copyUnknown(reader, writer);
     writer.raw(reader.raw(reader.remainingBytes));
@@ -161,7 +161,7 @@ export class SlotMoves {
   }
 
   /** Writes this group's state other than the content of its slots. Returns a function that writes the history of one slot. */
-  #writeKnown(writer: ByteWriter): (slot: number) => void {
+  #writeGroupState(writer: ByteWriter): (slot: number) => void {
     const { buckets, sessions, removed } = this.#host;
     writer.varint(this.#host.nextVersion());
     writer.varint(this.#host.logTimeMs());

@@ -5,32 +5,32 @@
 import { LIMITS } from '../../base/limits.js';
 import type { Engine } from '../../engine/types.js';
 import type { OpenBuckets } from '../open-buckets.js';
-import { fingerprintOfRange } from './fingerprints.js';
-import { sectionsOf } from './slot-stream.js';
+import { computeRangeFingerprint } from './fingerprints.js';
+import { computeSectionBounds } from './slot-stream.js';
 
 /**
  * A slot with fewer sections is compared as a whole. In a large store most slots have some thousand keys, and all of them may
  * have to be compared at once.
  */
-const LEAST_SECTIONS = 32;
-const MOST_SECTIONS = 65_536;
+const MIN_SECTIONS = 32;
+const MAX_SECTIONS = 65_536;
 
-export class SlotOutline {
+export class SlotSummary {
   readonly #engines: ReadonlyMap<number, Engine>;
   readonly #bounds: readonly number[];
   /** A fingerprint is 0 if the section is empty or partly unreadable. */
   readonly fingerprints: number[] = [];
 
   /** Returns undefined if the slot is small, or has damage that can only be repaired by replacing the whole slot. */
-  static of(slot: number, buckets: OpenBuckets): SlotOutline | undefined {
+  static of(slot: number, buckets: OpenBuckets): SlotSummary | undefined {
     const sections = Math.ceil(buckets.keyCountInSlot(slot) / LIMITS.sectionKeys);
-    if (sections < LEAST_SECTIONS) return undefined;
-    const bounds = sectionsOf(slot, Math.min(MOST_SECTIONS, sections));
+    if (sections < MIN_SECTIONS) return undefined;
+    const bounds = computeSectionBounds(slot, Math.min(MAX_SECTIONS, sections));
     const engines = buckets.engines();
     for (const { damage } of engines.values())
-      for (const { key } of damage.partsIn(bounds[0]!, bounds.at(-1)!))
+      for (const { key } of damage.listParts(bounds[0]!, bounds.at(-1)!))
         if (key === undefined) return undefined;
-    return new SlotOutline(engines, bounds);
+    return new SlotSummary(engines, bounds);
   }
 
   private constructor(engines: ReadonlyMap<number, Engine>, bounds: readonly number[]) {
@@ -47,7 +47,7 @@ export class SlotOutline {
     for (let left = sections; left > 0 && !this.isComplete; left--) {
       const section = this.fingerprints.length;
       const [from, to] = [this.#bounds[section]!, this.#bounds[section + 1]!];
-      this.fingerprints.push(fingerprintOfRange(this.#engines, from, to));
+      this.fingerprints.push(computeRangeFingerprint(this.#engines, from, to));
     }
   }
 }

@@ -2,7 +2,7 @@
 import type { ByteReader, ByteWriter } from '../../base/bytes.js';
 import type { MovedRecord } from '../types.js';
 
-export type RecordVisitor = (
+export type SlotRecordVisitor = (
   bucketId: number,
   key: Buffer,
   value: Buffer,
@@ -10,7 +10,7 @@ export type RecordVisitor = (
   expiresAtMs: number,
 ) => void;
 
-export function writeSlotRecords(writer: ByteWriter, scan: (visitor: RecordVisitor) => void): void {
+export function writeSlotRecords(writer: ByteWriter, scan: (visitor: SlotRecordVisitor) => void): void {
   const countAt = writer.lengthBytes;
   writer.u32(0);
   let count = 0;

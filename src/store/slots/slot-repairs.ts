@@ -11,28 +11,28 @@
  */
 
 import { ByteReader } from '../../base/bytes.js';
-import { ownerIdOf } from '../../base/key-places.js';
-import { firstTokenOfSlot } from '../../base/slots.js';
-import { Damage, unlessDamaged } from '../../engine/damage.js';
-import type { CommandRunner } from '../command-runner.js';
+import { toOwnerBucketId } from '../../base/key-places.js';
+import { slotToFirstKeyHash } from '../../base/slots.js';
+import { DamageTracker, unlessDamaged } from '../../engine/damage.js';
+import type { GroupCommandRunner } from '../command-runner.js';
 import type { DamagedRecord } from '../damaged-records.js';
 import type { OpenBuckets } from '../open-buckets.js';
 import type { RemovedVersions } from '../removed-versions.js';
 import type { SessionTable } from '../sessions.js';
-import type { LateSlots, PayloadOf } from './late-slots.js';
+import type { LateSlots, PayloadReader } from './late-slots.js';
 import type { LastChange, MissingSlots, RecordsAge } from './missing-slots.js';
-import { fillGaps, forgetContent, loseDamage, type RemainsPart, type RemainsSource } from './remains.js';
+import { fillGaps, forgetContent, markDamageLost, type SalvagePart, type SalvageSource } from './remains.js';
 import { SlotSurvey } from './slot-survey.js';
 
 /**
  * The outcome of adding a part of another replica's salvaged records. `newer` means that they are newer than the local records
  * and replace them, so all other replicas must send theirs again.
  */
-export type RemainsOutcome = 'taken' | 'newer' | 'refused';
+export type SalvageOutcome = 'taken' | 'newer' | 'refused';
 
 export interface SlotRepairsHost {
   /** Provides the version of the next command. */
-  readonly runner: Pick<CommandRunner, 'version'>;
+  readonly runner: Pick<GroupCommandRunner, 'version'>;
   readonly buckets: OpenBuckets;
   readonly sessions: SessionTable;
   readonly removed: RemovedVersions;
@@ -40,9 +40,9 @@ export interface SlotRepairsHost {
   readonly late: LateSlots;
 }
 
-const NO_DAMAGE = new Damage();
+const NO_DAMAGE = new DamageTracker();
 
-export class SlotRepairs implements RemainsSource {
+export class SlotRepairs implements SalvageSource {
   readonly #host: SlotRepairsHost;
 
   constructor(host: SlotRepairsHost) {
@@ -69,12 +69,12 @@ export class SlotRepairs implements RemainsSource {
   }
 
   /** Returns the earliest log index as of which fetched content is usable for this slot. */
-  sinceOf(slot: number): number | undefined {
-    return this.#host.missing.sinceOf(slot);
+  getSince(slot: number): number | undefined {
+    return this.#host.missing.getSince(slot);
   }
 
   #isUseful(slot: number, index: number): boolean {
-    const since = this.sinceOf(slot);
+    const since = this.getSince(slot);
     return since !== undefined && index >= since;
   }
 
@@ -89,14 +89,14 @@ export class SlotRepairs implements RemainsSource {
   }
 
   /** Lets late slots catch up, by at most `maxBytes` of the log. Returns the number of damaged slots that are now repaired. */
-  catchUp(payloadOf: PayloadOf, maxBytes: number): number {
-    const slots = this.#host.late.catchUp(payloadOf, maxBytes);
+  catchUp(readPayload: PayloadReader, maxBytes: number): number {
+    const slots = this.#host.late.catchUp(readPayload, maxBytes);
     const repaired = slots.filter((slot) => this.#host.missing.isDamaged(slot));
-    this.#areWhole(slots);
+    this.#markRepaired(slots);
     return repaired.length;
   }
 
-  #areWhole(slots: readonly number[]): void {
+  #markRepaired(slots: readonly number[]): void {
     const { missing, late } = this.#host;
     for (const slot of slots) missing.delete(slot);
     if (missing.isEmpty) late.end();
@@ -104,7 +104,7 @@ export class SlotRepairs implements RemainsSource {
 
   /** Called after single records of these slots have been repaired. Slots without further damage only have to catch up. */
   recordsRepaired(slots: Iterable<number>): void {
-    for (const slot of slots) if (this.#isUndamaged(slot)) this.#recordsAreHere(slot);
+    for (const slot of slots) if (this.#isUndamaged(slot)) this.#onRecordsComplete(slot);
   }
 
   /** Checks only known damage. Damage that is still undetected will be found and repaired as in any other slot. */
@@ -112,18 +112,18 @@ export class SlotRepairs implements RemainsSource {
     const { buckets, missing } = this.#host;
     const isWhole = (): boolean => {
       for (const [, engine] of buckets.enginesByBucket())
-        engine.damage.requireWhole(firstTokenOfSlot(slot), firstTokenOfSlot(slot + 1));
+        engine.damage.requireIntact(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
       return true;
     };
     return missing.isCurrent(slot) && unlessDamaged(isWhole) === true;
   }
 
   /** Called when the local records are complete, apart from lost ones. The log then brings the slot up to date. */
-  #recordsAreHere(slot: number): void {
+  #onRecordsComplete(slot: number): void {
     const { missing, late } = this.#host;
     // A slot without a `since` index has only just gone missing, and has missed no command.
-    if (this.sinceOf(slot) === undefined) this.#areWhole([slot]);
-    else late.addBefore(slot, missing.ageOf(slot)?.from ?? 0);
+    if (this.getSince(slot) === undefined) this.#markRepaired([slot]);
+    else late.addBefore(slot, missing.getAge(slot)?.from ?? 0);
   }
 
   // Salvaged records
@@ -133,15 +133,15 @@ export class SlotRepairs implements RemainsSource {
   }
 
   /** Returns the age of the local records of a missing slot, or undefined if they are unusable. */
-  ageOf(slot: number): RecordsAge | undefined {
+  getAge(slot: number): RecordsAge | undefined {
     const { missing, runner } = this.#host;
-    const age = missing.ageOf(slot);
+    const age = missing.getAge(slot);
     return age && { from: age.from, to: Math.min(age.to, runner.version) };
   }
 
-  /** Starts a search for all damage in the local records. It must be complete before `addRemains` is called. */
+  /** Starts a search for all damage in the local records. It must be complete before `addSalvagePart` is called. */
   survey(slot: number): SlotSurvey {
-    const bucketIds = this.ageOf(slot) === undefined ? [] : this.buckets.ids();
+    const bucketIds = this.getAge(slot) === undefined ? [] : this.buckets.ids();
     return new SlotSurvey(slot, this.buckets, bucketIds);
   }
 
@@ -149,10 +149,10 @@ export class SlotRepairs implements RemainsSource {
    * Adds what another replica can still read to the records that can be read here. `bucketIds` lists all buckets of that replica.
    * The other replica must not have applied more entries than this one.
    */
-  addRemains(slot: number, part: RemainsPart, bucketIds: ReadonlySet<number>): RemainsOutcome {
+  addSalvagePart(slot: number, part: SalvagePart, bucketIds: ReadonlySet<number>): SalvageOutcome {
     const { buckets, missing, removed } = this.#host;
-    if (this.sinceOf(slot) === undefined) return 'refused';
-    const [own, theirs] = [missing.ageOf(slot), part.age];
+    if (this.getSince(slot) === undefined) return 'refused';
+    const [own, theirs] = [missing.getAge(slot), part.age];
     // The other replica's records are unusable, or older than the local ones.
     if (theirs === undefined || (own !== undefined && theirs.to < own.from)) return 'taken';
     const isNewer = own === undefined || theirs.from > own.to;
@@ -168,8 +168,8 @@ export class SlotRepairs implements RemainsSource {
     if (part.isLast)
       // A bucket that the other replica does not have yet was empty when it was opened, so nothing in it is lost.
       for (const [id, { keyspace: other }] of buckets.entries())
-        if (!bucketIds.has(ownerIdOf(id)))
-          other.engine.damage.restrictTo(NO_DAMAGE, firstTokenOfSlot(slot), firstTokenOfSlot(slot + 1));
+        if (!bucketIds.has(toOwnerBucketId(id)))
+          other.engine.damage.restrictTo(NO_DAMAGE, slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
     return isNewer ? 'newer' : 'taken';
   }
 
@@ -181,10 +181,10 @@ export class SlotRepairs implements RemainsSource {
   settle(slots: readonly number[]): DamagedRecord[] {
     const lost: DamagedRecord[] = [];
     for (const slot of slots) {
-      if (this.ageOf(slot) === undefined) this.#forget(slot);
+      if (this.getAge(slot) === undefined) this.#forget(slot);
       for (const [bucketId, engine] of this.#host.buckets.enginesByBucket())
-        for (const part of loseDamage(engine, slot)) lost.push({ bucketId, part });
-      this.#recordsAreHere(slot);
+        for (const part of markDamageLost(engine, slot)) lost.push({ bucketId, part });
+      this.#onRecordsComplete(slot);
     }
     return lost;
   }

@@ -19,14 +19,14 @@
 import type { ByteReader } from '../../base/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import type { PartsWriter } from '../../base/parts-writer.js';
-import { firstTokenOfSlot } from '../../base/slots.js';
+import { slotToFirstKeyHash } from '../../base/slots.js';
 import { RecordDamaged } from '../../engine/damage.js';
 import type { EngineRecord } from '../../engine/record.js';
 import { scanPart } from '../../engine/scan-part.js';
 import { DELETED_EXPIRY_MS, type Engine } from '../../engine/types.js';
 import type { RecordCopies, RecordWatcher } from '../record-copies.js';
 import type { MovedRecord } from '../types.js';
-import { fingerprintOfRange } from './fingerprints.js';
+import { computeRangeFingerprint } from './fingerprints.js';
 import { readSlotRecords, writeSlotRecords } from './slot-records.js';
 
 /** What a part replaces. These numbers are in logs of earlier versions and must not change. */
@@ -38,7 +38,7 @@ const REPLACED = {
 } as const;
 
 /** The approximate number of sections that are compared for one part. */
-const SECTIONS_AT_ONCE = 10;
+const SECTIONS_PER_PART = 10;
 
 /** Amount of data that the stream reads at once to finish. It grows when commands change records faster than parts are sent. */
 const FIRST_REST_BYTES = 1024 * 1024;
@@ -48,17 +48,17 @@ const NOTHING = Buffer.alloc(0);
 const GONE: EngineRecord = { value: NOTHING, version: 0, expiresAtMs: DELETED_EXPIRY_MS };
 const LOST: EngineRecord = { value: NOTHING, version: 0, expiresAtMs: 0 };
 
-interface Reading {
+interface BucketCursor {
   readonly engine: Engine;
   /** Records before this key hash have been read. */
-  nextToken: number;
-  /** The number of keys before `nextToken`. */
+  nextKeyHash: number;
+  /** The number of keys before `nextKeyHash`. */
   keyCount: number;
 }
 
 interface Change {
   readonly bucketId: number;
-  readonly token: number;
+  readonly keyHash: number;
   readonly key: Buffer;
   sizeBytes: number;
 }
@@ -73,8 +73,8 @@ export interface SlotStreamOptions {
 }
 
 /** The first key hash of each section of a slot, and the end of the slot. */
-export function sectionsOf(slot: number, count: number): number[] {
-  const [from, to] = [firstTokenOfSlot(slot), firstTokenOfSlot(slot + 1)];
+export function computeSectionBounds(slot: number, count: number): number[] {
+  const [from, to] = [slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1)];
   return Array.from(
     { length: count + 1 },
     (_, section) => from + Math.floor((section * (to - from)) / count),
@@ -88,7 +88,7 @@ export class SlotStream implements RecordWatcher {
   readonly #from: number;
   readonly #to: number;
   readonly #copies: RecordCopies;
-  readonly #readings = new Map<number, Reading>();
+  readonly #readings = new Map<number, BucketCursor>();
   #held: readonly number[];
   #sections: readonly number[];
   /** Position of the current section. Earlier sections have been read, or are equal at the receiver. */
@@ -113,13 +113,13 @@ export class SlotStream implements RecordWatcher {
 
   constructor({ slot, engines, copies, heldSections = [] }: SlotStreamOptions) {
     this.slot = slot;
-    this.#from = firstTokenOfSlot(slot);
-    this.#to = firstTokenOfSlot(slot + 1);
+    this.#from = slotToFirstKeyHash(slot);
+    this.#to = slotToFirstKeyHash(slot + 1);
     this.#copies = copies;
     this.#held = heldSections;
-    this.#sections = sectionsOf(slot, Math.max(1, heldSections.length));
+    this.#sections = computeSectionBounds(slot, Math.max(1, heldSections.length));
     for (const [bucketId, engine] of engines)
-      this.#readings.set(bucketId, { engine, nextToken: this.#from, keyCount: 0 });
+      this.#readings.set(bucketId, { engine, nextKeyHash: this.#from, keyCount: 0 });
     // The stream watches from the start, because buckets can be opened and dropped before the first part.
     copies.begin(this);
   }
@@ -163,7 +163,7 @@ export class SlotStream implements RecordWatcher {
    */
   write(writer: PartsWriter, limitBytes: number, mayEnd = true): void {
     this.needsPause = false;
-    if (this.#rest === undefined) this.#passSame();
+    if (this.#rest === undefined) this.#skipEqualSections();
     this.#writeReplaced(writer);
     writer.varint(this.#emptied.size);
     for (const bucketId of this.#emptied) writer.varint(bucketId);
@@ -176,23 +176,23 @@ export class SlotStream implements RecordWatcher {
         visitor(bucketId, key, value, version, expiresAtMs);
       };
       if (this.#rest === undefined) {
-        if (!this.#isRead) this.#makeRoom(add, isFull);
+        if (!this.#isRead) this.#trimChanges(add, isFull);
         if (this.#isSectionOpen) this.#readSection(add, isFull);
         if (this.#isRead) this.#readChanges(add, isFull);
         if (mayEnd && this.isNearEnd) this.#fix();
       }
-      this.#giveRest(add, isFull);
+      this.#writeRest(add, isFull);
     });
   }
 
   /** Skips the sections that are equal at the receiver. */
-  #passSame(): void {
-    let leftKeys = SECTIONS_AT_ONCE * LIMITS.sectionKeys;
+  #skipEqualSections(): void {
+    let leftKeys = SECTIONS_PER_PART * LIMITS.sectionKeys;
     while (!this.#isRead && !this.#isSectionOpen && leftKeys > 0) {
       const [from, to] = [this.#sections[this.#section]!, this.#sectionEnd];
       const held = this.#held[this.#section] ?? 0;
       const engines = [...this.#readings].map(([bucketId, { engine }]) => [bucketId, engine] as const);
-      if (held === 0 || fingerprintOfRange(engines, from, to) !== held) {
+      if (held === 0 || computeRangeFingerprint(engines, from, to) !== held) {
         this.#isSectionOpen = true;
         this.#isSectionNew = true;
         return;
@@ -200,7 +200,7 @@ export class SlotStream implements RecordWatcher {
       for (const reading of this.#readings.values()) {
         const { count } = reading.engine.digestOfRange(from, to);
         reading.keyCount += count;
-        reading.nextToken = to;
+        reading.nextKeyHash = to;
         leftKeys -= count;
       }
       this.#section++;
@@ -223,18 +223,18 @@ export class SlotStream implements RecordWatcher {
   #readSection(add: AddRecord, isFull: () => boolean): void {
     let isOver = true;
     for (const [bucketId, reading] of this.#readings) {
-      if (reading.nextToken < this.#sectionEnd && !isFull()) this.#readOn(bucketId, reading, add, isFull);
-      isOver &&= reading.nextToken >= this.#sectionEnd;
+      if (reading.nextKeyHash < this.#sectionEnd && !isFull()) this.#readNext(bucketId, reading, add, isFull);
+      isOver &&= reading.nextKeyHash >= this.#sectionEnd;
     }
     if (!isOver) return;
     this.#section++;
     this.#isSectionOpen = false;
   }
 
-  #readOn(bucketId: number, reading: Reading, add: AddRecord, isFull: () => boolean): void {
-    reading.nextToken = scanPart(
+  #readNext(bucketId: number, reading: BucketCursor, add: AddRecord, isFull: () => boolean): void {
+    reading.nextKeyHash = scanPart(
       reading.engine,
-      reading.nextToken,
+      reading.nextKeyHash,
       this.#sectionEnd,
       isFull,
       (key, record) => {
@@ -245,9 +245,9 @@ export class SlotStream implements RecordWatcher {
   }
 
   /** Reads noted keys early, so that their number stays within the bound. Above it the stream has to start again. */
-  #makeRoom(add: AddRecord, isFull: () => boolean): void {
+  #trimChanges(add: AddRecord, isFull: () => boolean): void {
     for (const [name, change] of this.#changes) {
-      if (isFull() || this.#notedBytes <= LIMITS.maxNotedChangeBytes / 2) break;
+      if (isFull() || this.#notedBytes <= LIMITS.maxTrackedChangeBytes / 2) break;
       this.#readChange(name, change, add);
     }
   }
@@ -262,13 +262,13 @@ export class SlotStream implements RecordWatcher {
   }
 
   #readChange(name: string, change: Change, add: AddRecord): void {
-    add(change.bucketId, change.key, this.#present(change));
+    add(change.bucketId, change.key, this.#readCurrent(change));
     this.#forget(name, change);
   }
 
-  #present({ bucketId, token, key }: Change): EngineRecord {
+  #readCurrent({ bucketId, keyHash, key }: Change): EngineRecord {
     try {
-      return this.#readings.get(bucketId)?.engine.get(token, key) ?? GONE;
+      return this.#readings.get(bucketId)?.engine.get(keyHash, key) ?? GONE;
     } catch (error) {
       if (error instanceof RecordDamaged && error.isLost) return LOST;
       throw error;
@@ -278,16 +278,16 @@ export class SlotStream implements RecordWatcher {
   #fix(): void {
     const rest: MovedRecord[] = [];
     for (const change of this.#changes.values())
-      rest.push({ bucketId: change.bucketId, key: change.key, ...this.#present(change) });
+      rest.push({ bucketId: change.bucketId, key: change.key, ...this.#readCurrent(change) });
     for (const [bucketId, reading] of this.#readings)
-      for (const lost of this.#lostIn(reading)) rest.push({ bucketId, ...LOST, ...lost });
+      for (const lost of this.#listLostRecords(reading)) rest.push({ bucketId, ...LOST, ...lost });
     this.#changes.clear();
     this.#rest = rest.reverse();
     this.end();
   }
 
   /** The records that no replica has. Throws `RecordDamaged` if other records are damaged and can still be repaired. */
-  #lostIn({ engine, keyCount }: Reading): Iterable<Pick<MovedRecord, 'key' | 'value'>> {
+  #listLostRecords({ engine, keyCount }: BucketCursor): Iterable<Pick<MovedRecord, 'key' | 'value'>> {
     const { damage } = engine;
     const expected = engine.keyCountInSlot(this.slot);
     // A damaged page may hide records from the scan. The receiver must not take the rest for the whole slot.
@@ -299,11 +299,11 @@ export class SlotStream implements RecordWatcher {
     )
       damage.addRange(this.#from, this.#to);
     if (damage.size === 0) return [];
-    damage.requireWhole(this.#from, this.#to);
+    damage.requireIntact(this.#from, this.#to);
     return damage.describe(this.#from, this.#to);
   }
 
-  #giveRest(add: AddRecord, isFull: () => boolean): void {
+  #writeRest(add: AddRecord, isFull: () => boolean): void {
     const rest = this.#rest;
     while (rest !== undefined && rest.length > 0 && !isFull()) {
       const { bucketId, key, ...record } = rest.pop()!;
@@ -313,33 +313,36 @@ export class SlotStream implements RecordWatcher {
 
   // Notifications about the changes that commands make
 
-  changing(bucketId: number, token: number, key: Buffer, engine: Engine): void {
-    if (token < this.#from || token >= this.#to) return;
+  changing(bucketId: number, keyHash: number, key: Buffer, engine: Engine): void {
+    if (keyHash < this.#from || keyHash >= this.#to) return;
     let reading = this.#readings.get(bucketId);
     if (reading === undefined) {
       // The bucket has just been opened, and was empty.
-      const nextToken = this.#isSectionOpen ? this.#sectionEnd : (this.#sections[this.#section] ?? this.#to);
-      reading = { engine, nextToken, keyCount: 0 };
+      const nextKeyHash = this.#isSectionOpen
+        ? this.#sectionEnd
+        : (this.#sections[this.#section] ?? this.#to);
+      reading = { engine, nextKeyHash, keyCount: 0 };
       this.#readings.set(bucketId, reading);
     }
-    if (token >= reading.nextToken) return;
-    if (engine.versionOf(token, key) > 0) reading.keyCount--;
-    const name = nameOf(bucketId, key);
+    if (keyHash >= reading.nextKeyHash) return;
+    if (engine.getVersion(keyHash, key) > 0) reading.keyCount--;
+    const name = toChangeName(bucketId, key);
     if (this.#changes.has(name)) return;
-    this.#changes.set(name, { bucketId, token, key: Buffer.from(key), sizeBytes: 0 });
+    this.#changes.set(name, { bucketId, keyHash, key: Buffer.from(key), sizeBytes: 0 });
     this.#notedBytes += key.length + CHANGE_BYTES;
-    if (this.#notedBytes > LIMITS.maxNotedChangeBytes) this.#beginAnew();
+    if (this.#notedBytes > LIMITS.maxTrackedChangeBytes) this.#restart();
   }
 
-  written(bucketId: number, token: number, key: Buffer, { value }: EngineRecord): void {
+  written(bucketId: number, keyHash: number, key: Buffer, { value }: EngineRecord): void {
     const reading = this.#readings.get(bucketId);
-    if (token < this.#from || reading === undefined || token >= reading.nextToken) return;
+    if (keyHash < this.#from || reading === undefined || keyHash >= reading.nextKeyHash) return;
     reading.keyCount++;
-    this.#resize(this.#changes.get(nameOf(bucketId, key)), value.length);
+    this.#resize(this.#changes.get(toChangeName(bucketId, key)), value.length);
   }
 
-  removed(bucketId: number, token: number, key: Buffer): void {
-    if (token >= this.#from && token < this.#to) this.#resize(this.#changes.get(nameOf(bucketId, key)), 0);
+  removed(bucketId: number, keyHash: number, key: Buffer): void {
+    if (keyHash >= this.#from && keyHash < this.#to)
+      this.#resize(this.#changes.get(toChangeName(bucketId, key)), 0);
   }
 
   #resize(change: Change | undefined, sizeBytes: number): void {
@@ -370,7 +373,7 @@ export class SlotStream implements RecordWatcher {
     this.#readings.delete(bucketId);
   }
 
-  #beginAnew(): void {
+  #restart(): void {
     this.#section = 0;
     this.#isSectionOpen = false;
     this.#held = this.#held.map(() => 0);
@@ -379,7 +382,7 @@ export class SlotStream implements RecordWatcher {
     this.#changedBytes = 0;
     this.#leftOfRound = 0;
     for (const reading of this.#readings.values()) {
-      reading.nextToken = this.#from;
+      reading.nextKeyHash = this.#from;
       reading.keyCount = 0;
     }
   }
@@ -388,14 +391,14 @@ export class SlotStream implements RecordWatcher {
 /** Memory that a noted key takes besides its bytes. */
 const CHANGE_BYTES = 200;
 
-function nameOf(bucketId: number, key: Buffer): string {
+function toChangeName(bucketId: number, key: Buffer): string {
   return `${bucketId}/${key.toString('latin1')}`;
 }
 
 /** Receives the content of parts. */
 export interface SlotPartTarget {
   clear(): void;
-  clearSection(fromToken: number, toToken: number): void;
+  clearSection(fromKeyHash: number, toKeyHash: number): void;
   clearBucket(bucketId: number): void;
   install(record: MovedRecord): void;
   remove(bucketId: number, key: Buffer): void;

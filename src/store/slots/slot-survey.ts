@@ -4,7 +4,7 @@
  *
  * The slot must not change meanwhile. Commands do not change a missing slot.
  */
-import { firstTokenOfSlot } from '../../base/slots.js';
+import { slotToFirstKeyHash } from '../../base/slots.js';
 import { scanPart } from '../../engine/scan-part.js';
 import type { Engine } from '../../engine/types.js';
 import type { OpenBuckets } from '../open-buckets.js';
@@ -14,7 +14,7 @@ export class SlotSurvey {
   readonly #buckets: OpenBuckets;
   /** Buckets that have not been read to the end. */
   readonly #left: number[];
-  #nextToken: number;
+  #nextKeyHash: number;
   /** Records that were found in the first of these buckets so far. */
   #keyCount = 0;
 
@@ -22,7 +22,7 @@ export class SlotSurvey {
     this.#slot = slot;
     this.#buckets = buckets;
     this.#left = [...bucketIds];
-    this.#nextToken = firstTokenOfSlot(slot);
+    this.#nextKeyHash = slotToFirstKeyHash(slot);
   }
 
   get isComplete(): boolean {
@@ -31,14 +31,14 @@ export class SlotSurvey {
 
   /** Reads about `maxBytes` more. Returns the number of bytes that were read. */
   advance(maxBytes: number): number {
-    const end = firstTokenOfSlot(this.#slot + 1);
+    const end = slotToFirstKeyHash(this.#slot + 1);
     let readBytes = 0;
     while (this.#left.length > 0 && readBytes < maxBytes) {
       const engine = this.#buckets.get(this.#left[0]!)?.keyspace.engine;
       if (engine !== undefined)
-        this.#nextToken = scanPart(
+        this.#nextKeyHash = scanPart(
           engine,
-          this.#nextToken,
+          this.#nextKeyHash,
           end,
           () => readBytes >= maxBytes,
           (key, { value }) => {
@@ -47,7 +47,7 @@ export class SlotSurvey {
           },
         );
       if (engine === undefined) this.#next();
-      else if (this.#nextToken === end) {
+      else if (this.#nextKeyHash === end) {
         this.#findHidden(engine);
         this.#next();
       }
@@ -57,13 +57,13 @@ export class SlotSurvey {
 
   #next(): void {
     this.#left.shift();
-    this.#nextToken = firstTokenOfSlot(this.#slot);
+    this.#nextKeyHash = slotToFirstKeyHash(this.#slot);
     this.#keyCount = 0;
   }
 
   /** A damaged page may have hidden some records from the scan. */
   #findHidden(engine: Engine): void {
-    const [from, to] = [firstTokenOfSlot(this.#slot), firstTokenOfSlot(this.#slot + 1)];
+    const [from, to] = [slotToFirstKeyHash(this.#slot), slotToFirstKeyHash(this.#slot + 1)];
     if (engine.damage.size > 0 || engine.isCounting?.(this.#slot) === true) return;
     if (this.#keyCount !== engine.keyCountInSlot(this.#slot)) engine.damage.addRange(from, to);
   }

@@ -1,5 +1,5 @@
 /**
- * Tracks the state (`STANDING`) of each slot in a group's log, and whether this node's engines hold the slot for the group.
+ * Tracks the state (`SLOT_STATE`) of each slot in a group's log, and whether this node's engines hold the slot for the group.
  *
  * An *import* entry adds a slot to the group, and a *freeze* entry starts its migration to another group. From the freeze on,
  * the group rejects commands on the slot, and keeps the content for the target group until a *forget* entry.
@@ -17,7 +17,7 @@ import { type SlotRange, SlotSet } from '../slot-ranges.js';
 import type { SlotHolder, SlotHolders } from './slot-holders.js';
 
 /** These numbers are in checkpoints and snapshots, and must not change. */
-export const STANDING = {
+export const SLOT_STATE = {
   /** The slot does not belong to the group. */
   absent: 0,
   /** The group owns the slot, and this node's engines hold it. */
@@ -27,7 +27,7 @@ export const STANDING = {
   /**
    * The group owns the slot according to its log here. But the log is behind: a later owner already holds the slot on this node.
    */
-  overtaken: 3,
+  takenOver: 3,
   /** The slot is migrating to another group, and a later owner already holds it on this node. */
   gone: 4,
   /** The slot is being imported: the group has received all of it (`../legacy/slot-arrivals.ts`), and this node's engines hold it. */
@@ -36,16 +36,16 @@ export const STANDING = {
   arrivingLate: 6,
 } as const;
 
-export type Standing = (typeof STANDING)[keyof typeof STANDING];
+export type SlotState = (typeof SLOT_STATE)[keyof typeof SLOT_STATE];
 
 /** The state that a held slot gets when a later owner takes it over on this node. */
-const LATE: ReadonlyMap<Standing, Standing> = new Map([
-  [STANDING.owned, STANDING.overtaken],
-  [STANDING.frozen, STANDING.gone],
-  [STANDING.arriving, STANDING.arrivingLate],
+const LATE: ReadonlyMap<SlotState, SlotState> = new Map([
+  [SLOT_STATE.owned, SLOT_STATE.takenOver],
+  [SLOT_STATE.frozen, SLOT_STATE.gone],
+  [SLOT_STATE.arriving, SLOT_STATE.arrivingLate],
 ]);
 
-const LAST_STANDING = STANDING.arrivingLate;
+const LAST_SLOT_STATE = SLOT_STATE.arrivingLate;
 
 export class SlotTable implements SlotHolder {
   /** The slots that the group owns according to its log, whether this node's engines hold them or not. */
@@ -53,7 +53,7 @@ export class SlotTable implements SlotHolder {
   readonly #initial: readonly SlotRange[];
   readonly #holders: SlotHolders;
   /** Includes `NO_SLOT` for commands without a key, which every group owns. */
-  readonly #standings = new Uint8Array(NO_SLOT + 1);
+  readonly #states = new Uint8Array(NO_SLOT + 1);
   /** The number of the migration that brought each slot to the group. */
   readonly #arrivals = new Float64Array(SLOT_COUNT);
   /** The number of each slot's latest migration in the log, to or from this group. */
@@ -63,21 +63,21 @@ export class SlotTable implements SlotHolder {
   #written: Buffer | undefined;
   /** Number of slots that are frozen or gone. */
   #leavingCount = 0;
-  readonly #onOvertaken: (slot: number) => void;
+  readonly #takeoverListener: (slot: number) => void;
   readonly #isWhole: (slot: number) => boolean;
   #isStarting = true;
 
   /**
-   * `onOvertaken` is called before another group of this node writes its own content of the slot. `isWhole` returns whether this
+   * `takeoverListener` is called before another group of this node writes its own content of the slot. `isWhole` returns whether this
    * node has all of a held slot.
    */
   constructor(
     initial: readonly SlotRange[],
     holders: SlotHolders,
-    onOvertaken: (slot: number) => void = () => {},
+    takeoverListener: (slot: number) => void = () => {},
     isWhole: (slot: number) => boolean = () => true,
   ) {
-    this.#onOvertaken = onOvertaken;
+    this.#takeoverListener = takeoverListener;
     this.#isWhole = isWhole;
     this.#initial = initial;
     this.#holders = holders;
@@ -89,12 +89,12 @@ export class SlotTable implements SlotHolder {
   /** Resets the table to the state before the first entry of the log. */
   restart(): void {
     this.release();
-    this.#standings.fill(STANDING.absent);
-    this.#standings[NO_SLOT] = STANDING.owned;
+    this.#states.fill(SLOT_STATE.absent);
+    this.#states[NO_SLOT] = SLOT_STATE.owned;
     this.#arrivals.fill(0);
     this.#moves.fill(0);
     for (const { first, last } of this.#initial)
-      for (let slot = first; slot <= last; slot++) this.#set(slot, STANDING.owned);
+      for (let slot = first; slot <= last; slot++) this.#set(slot, SLOT_STATE.owned);
     this.#changed();
   }
 
@@ -104,55 +104,55 @@ export class SlotTable implements SlotHolder {
   }
 
   /** Sets the slot's state. Claims the slot on this node if the state says that the engines hold it. */
-  #set(slot: number, standing: Standing): void {
-    const late = LATE.get(standing);
+  #set(slot: number, state: SlotState): void {
+    const late = LATE.get(state);
     const isLate =
       late !== undefined && !this.#holders.claim(slot, this.#arrivals[slot]!, this, this.#isStarting);
-    this.#standings[slot] = isLate ? late : standing;
+    this.#states[slot] = isLate ? late : state;
   }
 
   #changed(): void {
     const owned = new Uint8Array(SLOT_COUNT);
     this.#leavingCount = 0;
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const standing = this.#standings[slot];
-      if (standing === STANDING.owned || standing === STANDING.overtaken) owned[slot] = 1;
-      else if (standing === STANDING.frozen || standing === STANDING.gone) this.#leavingCount++;
+      const state = this.#states[slot];
+      if (state === SLOT_STATE.owned || state === SLOT_STATE.takenOver) owned[slot] = 1;
+      else if (state === SLOT_STATE.frozen || state === SLOT_STATE.gone) this.#leavingCount++;
     }
     this.slots.replace(owned);
     this.#tag = undefined;
     this.#written = undefined;
   }
 
-  overtaken(slot: number): void {
-    const standing = this.standingOf(slot);
-    this.#standings[slot] = LATE.get(standing) ?? standing;
+  onTakenOver(slot: number): void {
+    const state = this.getState(slot);
+    this.#states[slot] = LATE.get(state) ?? state;
     this.#written = undefined;
-    this.#onOvertaken(slot);
+    this.#takeoverListener(slot);
   }
 
   /** Gives up a slot that could not be fetched with a snapshot, because another group already has it. */
   leave(slot: number): void {
-    this.overtaken(slot);
+    this.onTakenOver(slot);
     this.#holders.release(slot, this);
   }
 
   /** `slot` may also be `NO_SLOT`, which is always owned. */
   isOwnedHere(slot: number): boolean {
-    return this.#standings[slot] === STANDING.owned;
+    return this.#states[slot] === SLOT_STATE.owned;
   }
 
-  standingOf(slot: number): Standing {
-    return this.#standings[slot] as Standing;
+  getState(slot: number): SlotState {
+    return this.#states[slot] as SlotState;
   }
 
   /** Returns whether the engines hold the slot for this group. */
   isHeld(slot: number): boolean {
-    return LATE.has(this.standingOf(slot));
+    return LATE.has(this.getState(slot));
   }
 
   hasFrozen(slot: number, move: number): boolean {
-    return this.#standings[slot] === STANDING.frozen && this.#moves[slot] === move && this.#isWhole(slot);
+    return this.#states[slot] === SLOT_STATE.frozen && this.#moves[slot] === move && this.#isWhole(slot);
   }
 
   /** Returns whether any group on this node holds all of the slot, as the source group froze it for this migration. */
@@ -161,14 +161,14 @@ export class SlotTable implements SlotHolder {
   }
 
   /** Returns whether the group has given the slot away in this migration or a later one, and does not hold it on this node. */
-  hasLeft({ slot, move }: SlotMove): boolean {
+  hasLeft({ slot, move }: MigratingSlot): boolean {
     return this.#moves[slot]! >= move && !this.isHeld(slot);
   }
 
   /** Returns whether the group has given the slot away in exactly this migration, and has not forgotten it yet. */
-  isLeaving({ slot, move }: SlotMove): boolean {
-    const standing = this.#standings[slot];
-    return (standing === STANDING.frozen || standing === STANDING.gone) && this.#moves[slot] === move;
+  isLeaving({ slot, move }: MigratingSlot): boolean {
+    const state = this.#states[slot];
+    return (state === SLOT_STATE.frozen || state === SLOT_STATE.gone) && this.#moves[slot] === move;
   }
 
   ownedHere(): number[] {
@@ -182,12 +182,12 @@ export class SlotTable implements SlotHolder {
   }
 
   /** Returns the number of the migration that brought the slot, or 0 if the group had it from the beginning. */
-  arrivalOf(slot: number): number {
+  getArrival(slot: number): number {
     return this.#arrivals[slot]!;
   }
 
   /** Returns the number of the slot's latest migration in the log, or 0 if it has never migrated. */
-  moveOf(slot: number): number {
+  getLatestMigration(slot: number): number {
     return this.#moves[slot]!;
   }
 
@@ -200,8 +200,8 @@ export class SlotTable implements SlotHolder {
     if (this.#leavingCount === 0) return [];
     const leaving: { slot: number; move: number }[] = [];
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const standing = this.#standings[slot];
-      if (standing === STANDING.frozen || standing === STANDING.gone)
+      const state = this.#states[slot];
+      if (state === SLOT_STATE.frozen || state === SLOT_STATE.gone)
         leaving.push({ slot, move: this.#moves[slot]! });
     }
     return leaving;
@@ -215,12 +215,12 @@ export class SlotTable implements SlotHolder {
 
   // Changes by entries of the log
 
-  freeze(slots: readonly SlotMove[]): void {
+  freeze(slots: readonly MigratingSlot[]): void {
     for (const { slot, move } of slots) {
-      const standing = this.#standings[slot];
+      const state = this.#states[slot];
       if (move <= this.#moves[slot]!) continue;
-      if (standing === STANDING.owned) this.#standings[slot] = STANDING.frozen;
-      else if (standing === STANDING.overtaken) this.#standings[slot] = STANDING.gone;
+      if (state === SLOT_STATE.owned) this.#states[slot] = SLOT_STATE.frozen;
+      else if (state === SLOT_STATE.takenOver) this.#states[slot] = SLOT_STATE.gone;
       else continue;
       this.#moves[slot] = move;
     }
@@ -228,31 +228,31 @@ export class SlotTable implements SlotHolder {
   }
 
   /** Returns whether an import entry for this migration would have an effect. */
-  mayAdopt({ slot, move }: SlotMove): boolean {
-    const isArriving = this.#standings[slot]! >= STANDING.arriving;
+  mayImport({ slot, move }: MigratingSlot): boolean {
+    const isArriving = this.#states[slot]! >= SLOT_STATE.arriving;
     return move > this.#moves[slot]! && !this.slots.owns(slot) && !isArriving;
   }
 
-  /** Imports slots for which `mayAdopt` is true. */
-  adopt(slots: readonly SlotMove[]): void {
+  /** Imports slots for which `mayImport` is true. */
+  importSlots(slots: readonly MigratingSlot[]): void {
     for (const { slot, move } of slots) {
       this.#arrivals[slot] = move;
       this.#moves[slot] = move;
-      this.#set(slot, STANDING.owned);
+      this.#set(slot, SLOT_STATE.owned);
     }
     this.#changed();
   }
 
   /** Marks a slot whose records are all in the group's log, but not yet in the tables that commands read. */
-  beginArrival({ slot, move }: SlotMove): void {
+  beginArrival({ slot, move }: MigratingSlot): void {
     this.#arrivals[slot] = move;
-    this.#set(slot, STANDING.arriving);
+    this.#set(slot, SLOT_STATE.arriving);
     this.#changed();
   }
 
-  endArrival({ slot, move }: SlotMove): void {
+  endArrival({ slot, move }: MigratingSlot): void {
     this.#moves[slot] = move;
-    this.#standings[slot] = this.isHeld(slot) ? STANDING.owned : STANDING.overtaken;
+    this.#states[slot] = this.isHeld(slot) ? SLOT_STATE.owned : SLOT_STATE.takenOver;
     this.#changed();
   }
 
@@ -260,14 +260,14 @@ export class SlotTable implements SlotHolder {
    * Forgets slots that were given away in exactly these migrations. `drop` is called for each one, with whether the engines held
    * it until now.
    */
-  forget(slots: readonly SlotMove[], drop: (slot: number, wasHeld: boolean) => void): void {
+  forget(slots: readonly MigratingSlot[], drop: (slot: number, wasHeld: boolean) => void): void {
     for (const { slot, move } of slots) {
-      const standing = this.#standings[slot];
+      const state = this.#states[slot];
       if (move !== this.#moves[slot]) continue;
-      if (standing !== STANDING.frozen && standing !== STANDING.gone) continue;
-      drop(slot, standing === STANDING.frozen);
+      if (state !== SLOT_STATE.frozen && state !== SLOT_STATE.gone) continue;
+      drop(slot, state === SLOT_STATE.frozen);
       this.#holders.release(slot, this);
-      this.#standings[slot] = STANDING.absent;
+      this.#states[slot] = SLOT_STATE.absent;
     }
     this.#changed();
   }
@@ -291,11 +291,11 @@ export class SlotTable implements SlotHolder {
     for (let first = 0; first < SLOT_COUNT; ) {
       let end = first + 1;
       while (end < SLOT_COUNT && this.#isSame(first, end)) end++;
-      if (this.#standings[first] !== STANDING.absent || this.#moves[first]! > 0) {
+      if (this.#states[first] !== SLOT_STATE.absent || this.#moves[first]! > 0) {
         count++;
         writer.u16(first);
         writer.u16(end - 1);
-        writer.u8(this.#standings[first]!);
+        writer.u8(this.#states[first]!);
         writer.varint(this.#arrivals[first]!);
         writer.varint(this.#moves[first]!);
       }
@@ -307,7 +307,7 @@ export class SlotTable implements SlotHolder {
 
   #isSame(left: number, right: number): boolean {
     return (
-      this.#standings[left] === this.#standings[right] &&
+      this.#states[left] === this.#states[right] &&
       this.#arrivals[left] === this.#arrivals[right] &&
       this.#moves[left] === this.#moves[right]
     );
@@ -316,22 +316,22 @@ export class SlotTable implements SlotHolder {
   /** Replaces the table by an encoded one. */
   read(reader: ByteReader): void {
     this.release();
-    this.#standings.fill(STANDING.absent);
-    this.#standings[NO_SLOT] = STANDING.owned;
+    this.#states.fill(SLOT_STATE.absent);
+    this.#states[NO_SLOT] = SLOT_STATE.owned;
     this.#arrivals.fill(0);
     this.#moves.fill(0);
     for (let left = reader.u32(); left > 0; left--) {
       const first = reader.u16();
       const last = reader.u16();
-      const standing = reader.u8();
+      const state = reader.u8();
       const arrival = reader.varint();
       const move = reader.varint();
-      if (first > last || last >= SLOT_COUNT || standing > LAST_STANDING)
+      if (first > last || last >= SLOT_COUNT || state > LAST_SLOT_STATE)
         throw new DecodeError('the slots of a group cannot be read');
       for (let slot = first; slot <= last; slot++) {
         this.#arrivals[slot] = arrival;
         this.#moves[slot] = move;
-        this.#set(slot, standing as Standing);
+        this.#set(slot, state as SlotState);
       }
     }
     this.#changed();
@@ -339,7 +339,7 @@ export class SlotTable implements SlotHolder {
 }
 
 /** A slot and the number of one of its migrations. */
-export interface SlotMove {
+export interface MigratingSlot {
   readonly slot: number;
   readonly move: number;
 }

@@ -14,7 +14,7 @@
  */
 import { ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
 import type { EngineRecord } from '../../engine/record.js';
-import { CHANGE_TYPES, type Change } from '../change.js';
+import { CHANGE_TYPES, type KeyChangeRecord } from '../change.js';
 import type { Removal } from '../removed-versions.js';
 
 const HAS_VALUE = 1;
@@ -26,7 +26,7 @@ export interface Effect {
   /** Undefined when the record is removed. */
   readonly record: Pick<EngineRecord, 'value' | 'expiresAtMs'> | undefined;
   /** The event for watchers. Elements have none. */
-  readonly change: Pick<Change, 'type' | 'commandId'> | undefined;
+  readonly change: Pick<KeyChangeRecord, 'type' | 'commandId'> | undefined;
 }
 
 export interface BucketEffects {

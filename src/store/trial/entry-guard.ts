@@ -6,7 +6,7 @@
  * placeholders are duplicates of applied commands. Every replica checks all three, so a wrong prediction by the leader costs a
  * retry and never correctness.
  */
-import { levelOfMark } from '../../base/levels.js';
+import { decodeLevelMarker } from '../../base/levels.js';
 import { parseCount } from '../arguments.js';
 import { BatchCursor } from '../batch.js';
 import type { CommandDefinition } from '../command.js';
@@ -15,7 +15,7 @@ import type { Reply } from '../reply.js';
 
 /** Returns whether a payload is an entry that was built from a trial. */
 export function isGuarded(payload: Buffer): boolean {
-  if (levelOfMark(payload[0] ?? 0) === undefined) return false;
+  if (decodeLevelMarker(payload[0] ?? 0) === undefined) return false;
   const cursor = new BatchCursor(payload);
   return cursor.next() && cursor.commandId === quoinGuard.id;
 }

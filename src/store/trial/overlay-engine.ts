@@ -5,11 +5,11 @@
  */
 import { invariant } from '../../base/errors.js';
 import { encodeLatin1, sliceBytes } from '../../base/short-bytes.js';
-import { slotOfToken } from '../../base/slots.js';
-import type { Damage } from '../../engine/damage.js';
+import { keyHashToSlot } from '../../base/slots.js';
+import type { DamageTracker } from '../../engine/damage.js';
 import type { EngineRecord } from '../../engine/record.js';
 import type { Engine, EngineKind, OrderedKeys, VersionVisitor } from '../../engine/types.js';
-import type { Change } from '../change.js';
+import type { KeyChangeRecord } from '../change.js';
 import type { Effect } from './effects.js';
 import { OverlayOrder } from './overlay-order.js';
 import { SortedKeys } from './sorted-keys.js';
@@ -27,7 +27,7 @@ const LOST_RECORD: EngineRecord = { value: Buffer.alloc(0), version: 0, expiresA
 
 /** A key that the trial has written or removed. */
 interface WrittenKey {
-  readonly token: number;
+  readonly keyHash: number;
   readonly name: string;
   readonly isStored: boolean;
   /** Undefined when the key has been removed. */
@@ -52,8 +52,8 @@ function copyValue(value: Buffer): Buffer {
   return value.length > MAX_COPIED_BYTES ? value : sliceBytes(value);
 }
 
-function toSortKey(token: number, name: string): string {
-  return token.toString(16).padStart(HASH_DIGITS, '0') + name;
+function toSortKey(keyHash: number, name: string): string {
+  return keyHash.toString(16).padStart(HASH_DIGITS, '0') + name;
 }
 
 function unsupported(): never {
@@ -62,7 +62,7 @@ function unsupported(): never {
 
 export class OverlayEngine implements Engine {
   readonly kind: EngineKind;
-  readonly damage: Damage;
+  readonly damage: DamageTracker;
   readonly keyOrder: OrderedKeys | undefined;
   readonly previousVersion = 0;
   readonly previousExpiresAtMs = 0;
@@ -103,18 +103,18 @@ export class OverlayEngine implements Engine {
     };
   }
 
-  get(token: number, key: Buffer): EngineRecord | undefined {
+  get(keyHash: number, key: Buffer): EngineRecord | undefined {
     const name = key.toString('latin1');
     const written = this.#written.get(name);
-    const record = written === undefined ? this.#readStored(token, key, name) : written.record;
+    const record = written === undefined ? this.#readStored(keyHash, key, name) : written.record;
     this.#host.meter(record?.value.length ?? 0);
     return record;
   }
 
-  #readStored(token: number, key: Buffer, name: string): EngineRecord | undefined {
+  #readStored(keyHash: number, key: Buffer, name: string): EngineRecord | undefined {
     const recent = this.#recent.get(name);
     if (recent !== undefined || this.#recent.has(name)) return recent;
-    const record = this.#stored.get(token, key);
+    const record = this.#stored.get(keyHash, key);
     if (this.#recentBytes > MAX_RECENT_BYTES) {
       this.#recent.clear();
       this.#recentBytes = 0;
@@ -123,32 +123,32 @@ export class OverlayEngine implements Engine {
     this.#recentBytes += RECENT_RECORD_BYTES + name.length + (record?.value.length ?? 0);
     if (record === undefined) return undefined;
     this.#host.countRecord(record.value.length);
-    if (this.#stored.access?.tracking === true) this.#used.set(name, token);
+    if (this.#stored.access?.tracking === true) this.#used.set(name, keyHash);
     return record;
   }
 
-  versionOf(token: number, key: Buffer): number {
+  getVersion(keyHash: number, key: Buffer): number {
     this.#host.meter(0);
     const name = key.toString('latin1');
     const written = this.#written.get(name);
     if (written !== undefined) return written.record?.version ?? 0;
-    const version = this.#stored.versionOf(token, key);
+    const version = this.#stored.getVersion(keyHash, key);
     if (version === 0 && this.damage.size === 0) this.#lastAbsent = name;
     return version;
   }
 
-  put(token: number, key: Buffer, value: Buffer, version: number, expiresAtMs: number): void {
-    this.#write(token, key, { value: copyValue(value), version, expiresAtMs });
+  put(keyHash: number, key: Buffer, value: Buffer, version: number, expiresAtMs: number): void {
+    this.#write(keyHash, key, { value: copyValue(value), version, expiresAtMs });
   }
 
-  remove(token: number, key: Buffer): boolean {
-    return this.#write(token, key, undefined);
+  remove(keyHash: number, key: Buffer): boolean {
+    return this.#write(keyHash, key, undefined);
   }
 
   /** Returns whether the key had a record. */
-  #write(token: number, key: Buffer, record: EngineRecord | undefined): boolean {
+  #write(keyHash: number, key: Buffer, record: EngineRecord | undefined): boolean {
     this.#host.meter(record?.value.length ?? 0);
-    const written = this.#beginWrite(token, key);
+    const written = this.#beginWrite(keyHash, key);
     const wasPresent = written.record !== undefined;
     const isPresent = record !== undefined;
     const valueBytes = written.record?.value.length;
@@ -156,7 +156,7 @@ export class OverlayEngine implements Engine {
     if (isFirstWrite) this.#host.countRecord(record?.value.length ?? 0);
     written.record = record;
     if (wasPresent !== isPresent) {
-      const slot = slotOfToken(token);
+      const slot = keyHashToSlot(keyHash);
       this.#addedBySlot.set(slot, (this.#addedBySlot.get(slot) ?? 0) + (isPresent ? 1 : -1));
       this.#order?.toggle(written.name, written.isStored, isPresent);
     }
@@ -176,13 +176,13 @@ export class OverlayEngine implements Engine {
     return true;
   }
 
-  #beginWrite(token: number, key: Buffer): WrittenKey {
+  #beginWrite(keyHash: number, key: Buffer): WrittenKey {
     const name = key.toString('latin1');
     let written = this.#written.get(name);
     if (written !== undefined) return written;
-    const record = this.#readReplaced(token, key, name);
+    const record = this.#readReplaced(keyHash, key, name);
     written = {
-      token,
+      keyHash,
       name,
       isStored: record !== undefined,
       record,
@@ -191,47 +191,47 @@ export class OverlayEngine implements Engine {
       change: undefined,
     };
     this.#written.set(name, written);
-    this.#scanOrder?.add(toSortKey(token, name));
+    this.#scanOrder?.add(toSortKey(keyHash, name));
     return written;
   }
 
-  #readReplaced(token: number, key: Buffer, name: string): EngineRecord | undefined {
+  #readReplaced(keyHash: number, key: Buffer, name: string): EngineRecord | undefined {
     if (name === this.#lastAbsent) return undefined;
     if (this.#recent.has(name)) return this.#recent.get(name);
     // A record that is lost on all replicas can be overwritten or removed without being read.
-    const isLost = this.damage.size > 0 && this.damage.find(token, key)?.isLost === true;
-    return isLost ? LOST_RECORD : this.#stored.get(token, key);
+    const isLost = this.damage.size > 0 && this.damage.find(keyHash, key)?.isLost === true;
+    return isLost ? LOST_RECORD : this.#stored.get(keyHash, key);
   }
 
-  scanVersions(fromToken: number, toToken: number, visitor: VersionVisitor): void {
+  scanVersions(fromKeyHash: number, toKeyHash: number, visitor: VersionVisitor): void {
     const order = this.#orderForScans();
-    let rank = order.countBefore(toSortKey(fromToken, ''));
+    let rank = order.countBefore(toSortKey(fromKeyHash, ''));
     /** Visits the written keys before a position. Returns whether the scan goes on. */
     const visitWritten = (end: string): boolean => {
       for (let next = order.at(rank); next !== undefined && next < end; next = order.at(++rank)) {
         this.#host.meter(0);
-        const { token, name, record } = this.#written.get(next.slice(HASH_DIGITS))!;
+        const { keyHash, name, record } = this.#written.get(next.slice(HASH_DIGITS))!;
         if (record === undefined) continue;
-        if (!visitor(token, encodeLatin1(name), record.version, record.expiresAtMs, 0)) return false;
+        if (!visitor(keyHash, encodeLatin1(name), record.version, record.expiresAtMs, 0)) return false;
       }
       return true;
     };
-    let goesOn = true;
-    this.#stored.scanVersions(fromToken, toToken, (token, key, version, expiresAtMs, digest) => {
+    let shouldContinue = true;
+    this.#stored.scanVersions(fromKeyHash, toKeyHash, (keyHash, key, version, expiresAtMs, digest) => {
       this.#host.meter(key.length);
       const name = key.toString('latin1');
-      goesOn =
-        visitWritten(toSortKey(token, name)) &&
-        (this.#written.has(name) || visitor(token, key, version, expiresAtMs, digest));
-      return goesOn;
+      shouldContinue =
+        visitWritten(toSortKey(keyHash, name)) &&
+        (this.#written.has(name) || visitor(keyHash, key, version, expiresAtMs, digest));
+      return shouldContinue;
     });
-    if (goesOn) visitWritten(toSortKey(toToken, ''));
+    if (shouldContinue) visitWritten(toSortKey(toKeyHash, ''));
   }
 
   #orderForScans(): SortedKeys {
     if (this.#scanOrder !== undefined) return this.#scanOrder;
     this.#scanOrder = new SortedKeys();
-    for (const { token, name } of this.#written.values()) this.#scanOrder.add(toSortKey(token, name));
+    for (const { keyHash, name } of this.#written.values()) this.#scanOrder.add(toSortKey(keyHash, name));
     return this.#scanOrder;
   }
 
@@ -240,8 +240,8 @@ export class OverlayEngine implements Engine {
   }
 
   /** Records the event that watchers get for a key. A removal is announced before it happens. */
-  noteChange({ token, key, type, commandId }: Change): void {
-    const written = this.#beginWrite(token, key);
+  noteChange({ keyHash, key, type, commandId }: KeyChangeRecord): void {
+    const written = this.#beginWrite(keyHash, key);
     const isFirstChange = this.#markPending(written);
     written.change = { type, commandId };
     if (isFirstChange) this.#host.noteEffectBytes(EFFECT_BYTES + key.length + (written.bytesBefore ?? 0));
@@ -277,7 +277,7 @@ export class OverlayEngine implements Engine {
 
   /** Counts the reads of the trial as uses of their keys. It is the only call that changes the stored engine. */
   touchUsedKeys(): void {
-    for (const [name, token] of this.#used) this.#stored.access?.touch(token, encodeLatin1(name));
+    for (const [name, keyHash] of this.#used) this.#stored.access?.touch(keyHash, encodeLatin1(name));
   }
 
   readonly prefetch = unsupported;

@@ -21,7 +21,7 @@ export class OverlayOrder implements KeyRanks {
   readonly #added = new SortedKeys();
   readonly #removed = new SortedKeys();
   readonly #storedRanks = new Map<string, number>();
-  /** By how much the result of the last `rankOf` differs from the stored rank. */
+  /** By how much the result of the last `findRank` differs from the stored rank. */
   #lastShift = 0;
 
   /** `meter` is called for each key that is visited, and may end the trial. */
@@ -37,10 +37,10 @@ export class OverlayOrder implements KeyRanks {
     else keys.add(name);
   }
 
-  rankOf(key: Buffer): number {
+  findRank(key: Buffer): number {
     this.#meter(key.length);
     this.#lastShift = this.#countShift(toName(key));
-    return this.#stored.rankOf(key) + this.#lastShift;
+    return this.#stored.findRank(key) + this.#lastShift;
   }
 
   /** Returns by how much the trial has changed the rank of a key. */
@@ -52,7 +52,7 @@ export class OverlayOrder implements KeyRanks {
   #findStoredRank(name: string): number {
     let rank = this.#storedRanks.get(name);
     if (rank === undefined) {
-      rank = this.#stored.rankOf(encodeLatin1(name));
+      rank = this.#stored.findRank(encodeLatin1(name));
       this.#storedRanks.set(name, rank);
     }
     return rank;
@@ -106,13 +106,13 @@ export class OverlayOrder implements KeyRanks {
       }
       return true;
     };
-    let goesOn = true;
+    let shouldContinue = true;
     this.#walkKept(range, isReverse, (key) => {
       this.#meter(key.length);
-      goesOn = (first >= end || visitAdded(toName(key))) && visitor(key);
-      return goesOn;
+      shouldContinue = (first >= end || visitAdded(toName(key))) && visitor(key);
+      return shouldContinue;
     });
-    if (goesOn) visitAdded();
+    if (shouldContinue) visitAdded();
   }
 
   /** Visits the stored keys that have not been removed. */
@@ -136,7 +136,7 @@ export class OverlayOrder implements KeyRanks {
 
   /** Returns the rest of a range, starting at the first key after the removed `key` that has not been removed. */
   #skipRemoved({ from, to }: KeyRange, key: Buffer, isReverse: boolean): KeyRange | undefined {
-    const keptBefore = this.#stored.rankOf(key) - this.#removed.countBefore(toName(key));
+    const keptBefore = this.#stored.findRank(key) - this.#removed.countBefore(toName(key));
     const next = this.#findKept(isReverse ? keptBefore - 1 : keptBefore);
     if (next === undefined || next.compare(from) < 0 || (to !== undefined && next.compare(to) >= 0))
       return undefined;

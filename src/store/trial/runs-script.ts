@@ -1,10 +1,10 @@
 import { DecodeError } from '../../base/bytes.js';
 import type { CommandDefinition } from '../command.js';
-import { quoinWithPieces } from '../commands/pieces/index.js';
+import { quoinWithChunks } from '../commands/pieces/index.js';
 import { quoinEval } from '../commands/quoin-eval.js';
 import { quoinEvalRo } from '../commands/quoin-eval-ro.js';
 import { quoinExec } from '../commands/quoin-exec.js';
-import { decodePiecedCall } from '../pieces/pieced-call.js';
+import { decodeChunkedCall } from '../pieces/pieced-call.js';
 import { ErrorReply } from '../reply.js';
 import { parseTransaction } from '../transaction.js';
 
@@ -26,9 +26,9 @@ export function mayRunScript(definition: CommandDefinition, args: readonly Buffe
       !(transaction instanceof ErrorReply) && transaction.commands.some(({ commandId }) => isEval(commandId))
     );
   }
-  if (definition !== quoinWithPieces) return isEval(definition.id);
+  if (definition !== quoinWithChunks) return isEval(definition.id);
   try {
-    const { commandId } = decodePiecedCall(args[1]!);
+    const { commandId } = decodeChunkedCall(args[1]!);
     return isEval(commandId) || commandId === quoinExec.id;
   } catch (error) {
     if (error instanceof DecodeError) return false;

@@ -1,14 +1,14 @@
 /** The parts of a state machine as a trial sees them: each reads through to the real one, and keeps its changes to itself. */
-import { isOfElements, type KeyPlaces, ownerIdOf } from '../../base/key-places.js';
+import { isElementsBucket, type KeyMapping, toOwnerBucketId } from '../../base/key-places.js';
 import { RecordDamaged } from '../../engine/damage.js';
-import type { Change } from '../change.js';
+import type { KeyChangeRecord } from '../change.js';
 import type { ExecutionContext } from '../command.js';
-import { CommandRunner } from '../command-runner.js';
+import { GroupCommandRunner } from '../command-runner.js';
 import type { UsedScript } from '../commands/quoin-effects.js';
 import { ChangeFeed } from '../feed/change-feed.js';
 import { type OpenBucket, OpenBuckets, type OpenBucketsHost } from '../open-buckets.js';
 import { ErrorReply, type Reply } from '../reply.js';
-import { hashOfCall, sourceOfCall } from '../scripts/script-call.js';
+import { getCallHash, getCallSource } from '../scripts/script-call.js';
 import { Scripts } from '../scripts/scripts.js';
 import { ScriptSources } from '../scripts/sources.js';
 import type { OverlayEngine } from './overlay-engine.js';
@@ -25,7 +25,7 @@ export class TrialBuckets extends OpenBuckets {
   override get(bucketId: number): OpenBucket | undefined {
     const open = super.get(bucketId);
     if (open !== undefined) return open;
-    const owner = this.#stored.descriptions.get(ownerIdOf(bucketId));
+    const owner = this.#stored.descriptions.get(toOwnerBucketId(bucketId));
     if (owner !== undefined && !super.has(owner.id)) this.open(owner);
     return super.get(bucketId);
   }
@@ -34,8 +34,8 @@ export class TrialBuckets extends OpenBuckets {
     return this.get(bucketId) !== undefined;
   }
 
-  override placesOf(bucketId: number): KeyPlaces {
-    return this.#stored.placesOf(bucketId);
+  override getKeyMapping(bucketId: number): KeyMapping {
+    return this.#stored.getKeyMapping(bucketId);
   }
 }
 
@@ -50,10 +50,10 @@ export class TrialFeed extends ChangeFeed {
   }
 
   override keeps(bucketId: number): boolean {
-    return !isOfElements(bucketId);
+    return !isElementsBucket(bucketId);
   }
 
-  override note(bucketId: number, change: Change): void {
+  override note(bucketId: number, change: KeyChangeRecord): void {
     this.#overlays.get(bucketId)?.noteChange(change);
   }
 }
@@ -97,10 +97,10 @@ export class TrialScripts extends Scripts {
   }
 
   override run(context: ExecutionContext, args: readonly Buffer[], isReading: boolean): Reply {
-    this.running = hashOfCall(args);
+    this.running = getCallHash(args);
     if (this.#isBlocked(this.running)) return scriptEnded('it has stalled this node within the last minute');
     // `follow` cannot see the sources in a transaction that came in chunks, and later calls may carry only their hashes.
-    const source = isReading ? undefined : sourceOfCall(args);
+    const source = isReading ? undefined : getCallSource(args);
     if (source !== undefined && this.#sources.find(this.running, context.keyspace.version) === undefined)
       this.#sources.use(this.running, source);
     return super.run(context, args, isReading);
@@ -108,7 +108,7 @@ export class TrialScripts extends Scripts {
 }
 
 /** A trial has no undo, so a damaged record ends the whole command instead of one part of it. */
-export class TrialRunner extends CommandRunner {
+export class TrialRunner extends GroupCommandRunner {
   override replyToThrown(error: unknown): ErrorReply {
     if (error instanceof RecordDamaged) throw error;
     return super.replyToThrown(error);

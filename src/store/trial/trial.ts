@@ -8,14 +8,14 @@
  * - after a command that did not complete the trial is over, because the overlays may hold a part of its writes.
  */
 import { asError } from '../../base/errors.js';
-import { isOfElements, ownerIdOf } from '../../base/key-places.js';
+import { isElementsBucket, toOwnerBucketId } from '../../base/key-places.js';
 import { LIMITS } from '../../base/limits.js';
 import { RecordDamaged } from '../../engine/damage.js';
 import { ScriptEnded, type TimeLimit } from '../../script/meter.js';
 import type { BucketCommand } from '../command.js';
-import { firstKeyIn } from '../command-keys.js';
+import { findFirstKey } from '../command-keys.js';
 import { encodeUsedScript } from '../commands/quoin-effects.js';
-import { NO_TOKEN } from '../keys-ahead.js';
+import { NO_KEY_HASH } from '../keys-ahead.js';
 import type { OpenBuckets, OpenBucketsHost } from '../open-buckets.js';
 import { RecordCopies } from '../record-copies.js';
 import { type RemovedVersions, TrialRemovals } from '../removed-versions.js';
@@ -98,7 +98,7 @@ export class Trial implements OverlayHost {
     const runner = new TrialRunner({ bucketOpened: () => {}, isAlone: () => false, noteRemoval: () => {} });
     runner.logTimeMs = base.logTimeMs;
     runner.level = base.level;
-    runner.runIn(
+    runner.setBuckets(
       new TrialBuckets(base.buckets, {
         group: base.group,
         slots: base.slots,
@@ -145,7 +145,7 @@ export class Trial implements OverlayHost {
     runner.version = this.#base.firstVersion + position;
     runner.slot = this.#base.findSlot(command);
     this.#scripts.follow(definition, args, runner.version);
-    return runner.run(bucketId, definition, args, NO_TOKEN, false);
+    return runner.run(bucketId, definition, args, NO_KEY_HASH, false);
   }
 
   /** Runs a write without scripts at a position of the entry. Returns false when its result is unknown, and the trial is over. */
@@ -178,12 +178,12 @@ export class Trial implements OverlayHost {
     const growthBytes = new Map<number, number>();
     const buckets: BucketEffects[] = [];
     for (const [bucketId, overlay] of this.#overlays) {
-      const ownerId = ownerIdOf(bucketId);
-      if (this.#base.buckets.keepers.has(ownerId))
+      const ownerId = toOwnerBucketId(bucketId);
+      if (this.#base.buckets.enforcers.has(ownerId))
         growthBytes.set(ownerId, (growthBytes.get(ownerId) ?? 0) + overlay.measureGrowth());
       const effects = overlay.takeEffects();
       if (effects.length === 0) continue;
-      if (isOfElements(bucketId)) buckets.unshift({ bucketId, effects });
+      if (isElementsBucket(bucketId)) buckets.unshift({ bucketId, effects });
       else buckets.push({ bucketId, effects });
     }
     // A new leader must be able to repeat the reply only if the command has changed something, for example popped an element.
@@ -202,7 +202,7 @@ export class Trial implements OverlayHost {
   }
 
   #toArguments({ definition, args }: BucketCommand, effects: Buffer, reply: Buffer): Buffer[] {
-    return [firstKeyIn(definition, args)!, effects, reply, ...this.#sources.used.map(encodeUsedScript)];
+    return [findFirstKey(definition, args)!, effects, reply, ...this.#sources.used.map(encodeUsedScript)];
   }
 
   /** The SHA-1 of the script that the last command started most recently, or undefined if it started none. */

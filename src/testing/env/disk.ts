@@ -149,7 +149,7 @@ export class MemoryDisk implements Disk {
     }
   }
 
-  marksOf(path: string): readonly string[] {
+  readFileIdentity(path: string): readonly string[] {
     return [`born ${this.#find(path).inode}`];
   }
 

@@ -30,7 +30,7 @@ function summarize(table: RecordTable, reference: number): RecordSummary {
 const readRecord = (table: RecordTable, reference: number): EngineRecord => table.record(reference);
 
 type Read<Result> = (table: RecordTable, reference: number) => Result;
-type Visit<Result> = (token: number, key: Buffer, result: Result) => boolean;
+type Visit<Result> = (keyHash: number, key: Buffer, result: Result) => boolean;
 
 class MemoryTable implements DiskTable {
   readonly #image: StoreImage;
@@ -41,34 +41,34 @@ class MemoryTable implements DiskTable {
     this.#name = name;
   }
 
-  get(token: number, key: Buffer): EngineRecord | undefined {
-    return this.#find(token, key, readRecord);
+  get(keyHash: number, key: Buffer): EngineRecord | undefined {
+    return this.#find(keyHash, key, readRecord);
   }
 
-  summary(token: number, key: Buffer): RecordSummary | undefined {
-    return this.#find(token, key, summarize);
+  summary(keyHash: number, key: Buffer): RecordSummary | undefined {
+    return this.#find(keyHash, key, summarize);
   }
 
-  scan(fromToken: number, toToken: number, visitor: ScanVisitor): void {
-    this.#scan(fromToken, toToken, readRecord, visitor);
+  scan(fromKeyHash: number, toKeyHash: number, visitor: ScanVisitor): void {
+    this.#scan(fromKeyHash, toKeyHash, readRecord, visitor);
   }
 
-  scanSummaries(fromToken: number, toToken: number, visitor: Visit<RecordSummary>): void {
-    this.#scan(fromToken, toToken, summarize, visitor);
+  scanSummaries(fromKeyHash: number, toKeyHash: number, visitor: Visit<RecordSummary>): void {
+    this.#scan(fromKeyHash, toKeyHash, summarize, visitor);
   }
 
-  #find<Result>(token: number, key: Buffer, read: Read<Result>): Result | undefined {
+  #find<Result>(keyHash: number, key: Buffer, read: Read<Result>): Result | undefined {
     const table = this.#image.tables.get(this.#name);
-    const reference = table?.find(token, key) ?? 0;
+    const reference = table?.find(keyHash, key) ?? 0;
     return table === undefined || reference === 0 ? undefined : read(table, reference);
   }
 
-  #scan<Result>(fromToken: number, toToken: number, read: Read<Result>, visit: Visit<Result>): void {
+  #scan<Result>(fromKeyHash: number, toKeyHash: number, read: Read<Result>, visit: Visit<Result>): void {
     const table = this.#image.tables.get(this.#name);
     if (table === undefined) return;
-    for (const cursor = table.cursor(fromToken); cursor.reference !== 0; cursor.next()) {
-      const { token, reference } = cursor;
-      if (token >= toToken || !visit(token, table.key(reference), read(table, reference))) return;
+    for (const cursor = table.cursor(fromKeyHash); cursor.reference !== 0; cursor.next()) {
+      const { keyHash, reference } = cursor;
+      if (keyHash >= toKeyHash || !visit(keyHash, table.key(reference), read(table, reference))) return;
     }
   }
 }
@@ -123,13 +123,13 @@ export class MemoryStore implements DiskStore {
     const sources = [...batch.tables].map(([name, writes]) => [name, [...writes]] as const);
     for (const name of dropped) tables.delete(name);
     for (const [name, ranges] of batch.cleared ?? [])
-      for (const { fromToken, toToken } of ranges) this.#clear(name, fromToken, toToken);
+      for (const { fromKeyHash, toKeyHash } of ranges) this.#clear(name, fromKeyHash, toKeyHash);
     for (const [name, writes] of sources) {
       const table = tables.get(name) ?? new RecordTable();
       tables.set(name, table);
-      for (const { token, key, value, version, expiresAtMs, checksum } of writes) {
-        if (value === undefined) table.remove(token, key);
-        else table.put(token, key, value, version, expiresAtMs, checksum ?? recordChecksum(key, value));
+      for (const { keyHash, key, value, version, expiresAtMs, checksum } of writes) {
+        if (value === undefined) table.remove(keyHash, key);
+        else table.put(keyHash, key, value, version, expiresAtMs, checksum ?? recordChecksum(key, value));
       }
     }
     for (const [name, bytes] of batch.notes) {
@@ -138,12 +138,12 @@ export class MemoryStore implements DiskStore {
     }
   }
 
-  #clear(name: string, fromToken: number, toToken: number): void {
+  #clear(name: string, fromKeyHash: number, toKeyHash: number): void {
     const found: [token: number, key: Buffer][] = [];
-    this.openTable(name).scanSummaries(fromToken, toToken, (token, key) => {
-      found.push([token, Buffer.from(key)]);
+    this.openTable(name).scanSummaries(fromKeyHash, toKeyHash, (keyHash, key) => {
+      found.push([keyHash, Buffer.from(key)]);
       return true;
     });
-    for (const [token, key] of found) this.#image.tables.get(name)?.remove(token, key);
+    for (const [keyHash, key] of found) this.#image.tables.get(name)?.remove(keyHash, key);
   }
 }

@@ -6,7 +6,7 @@ import { type Codec, listOf, optional, record, text, u32, variants, varint } fro
 import type { ChordMessage, RingMember } from '../../protocol/chord/types.js';
 
 /** A message between two positions. */
-export interface PlacedMessage {
+export interface AddressedMessage {
   readonly from: number;
   readonly to: number;
   readonly message: ChordMessage;
@@ -18,9 +18,13 @@ const predecessor = optional(member);
 
 const chordMessage: Codec<ChordMessage> = variants('kind', {
   ask: [0, { request: varint, target: u32 }],
-  answer: [1, { request: varint, answer: record({ predecessor, successors: members, closer: members }) }],
+  answer: [1, { request: varint, response: record({ predecessor, successors: members, closer: members }) }],
   notify: [2, {}],
   leave: [3, { predecessor }],
 });
 
-export const placedMessage: Codec<PlacedMessage> = record({ from: u32, to: u32, message: chordMessage });
+export const addressedMessage: Codec<AddressedMessage> = record({
+  from: u32,
+  to: u32,
+  message: chordMessage,
+});

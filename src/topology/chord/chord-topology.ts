@@ -12,27 +12,27 @@ import { type Codec, decode, encode, record, u32, varint } from '../../base/code
 import { QuoinError } from '../../base/errors.js';
 import type { ClusterMap } from '../../cluster/map.js';
 import { decodeMap, encodeMap } from '../../cluster/map-codec.js';
-import { RememberedAnswers } from '../../cluster/remembered-answers.js';
+import { ResponseCache } from '../../cluster/remembered-answers.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { Hello } from '../../peers/hello.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import { hasNode } from '../managed/departure.js';
-import { ManagedTopology, parsed } from '../managed/managed-topology.js';
+import { ManagedTopology, parseOrReject } from '../managed/managed-topology.js';
 import type { PendingChange } from '../managed/map-replica.js';
-import type { RingPlace, SlotAdministration, TopologyHost } from '../topology.js';
+import type { RingPosition, SlotAdministration, TopologyHost } from '../topology.js';
 import { Neighbours } from './neighbours.js';
 import { disagreeOnNumbers } from './ring-changes.js';
 import {
-  digestOfHistory,
+  computeHistoryDigest,
   encodeChanges,
   firstRingMap,
   hasRemoved,
   isLong,
   type KnownChanges,
   knownChanges,
-  merged,
+  mergeEncodedChanges,
+  mergeMaps,
   withChange,
-  withChangesOf,
   withIdentities,
   withObjection,
 } from './ring-history.js';
@@ -41,7 +41,7 @@ import { splitReport } from './split-report.js';
 /** Interval at which nodes compare their maps: two nodes that have each made a change have the same epoch, and would not notice. */
 const COMPARE_MS = 1000;
 /** Interval at which all nodes, not only neighbours, are asked whether they know all changes: changes known to all can be folded. */
-const ASK_ALL_MS = 30_000;
+const POLL_ALL_MS = 30_000;
 
 export class ChordTopology extends ManagedTopology {
   override readonly slots: SlotAdministration = {
@@ -65,7 +65,7 @@ export class ChordTopology extends ManagedTopology {
   /** The digests that other nodes have last reported. */
   readonly #digests: Map<NodeId, number>;
   #nextComparisonMs = 0;
-  #askAllAtMs = 0;
+  #pollAllAtMs = 0;
 
   constructor(host: TopologyHost) {
     const { env, self, known, peers, cluster } = host;
@@ -82,24 +82,24 @@ export class ChordTopology extends ManagedTopology {
       const { current } = known;
       const theirs = map.history === undefined ? firstRingMap(map) : withIdentities(map);
       if (current === undefined) host.onMap(theirs);
-      else if (theirs.clusterId === current.clusterId) follow(current, merged(current, theirs));
+      else if (theirs.clusterId === current.clusterId) follow(current, mergeMaps(current, theirs));
     };
-    const answers = new RememberedAnswers();
+    const responses = new ResponseCache();
     const propose = (pending: PendingChange): void => {
       const { current } = known;
       if (current === undefined) return;
       const { requestId: id, change } = pending;
-      const remembered = answers.to(id);
+      const remembered = responses.get(id);
       if (remembered !== undefined) {
-        pending.answer(remembered);
+        pending.respond(remembered);
         return;
       }
       const changed = withChange(current, { id, change, by: self.id }, doAllKnow(current, digests, self.id));
-      answers.remember(id, changed.answer);
+      responses.remember(id, changed.response);
       // A node that holds nothing is removed in one step. It does not adopt that map, so gossip would never spread it.
       if (!hasNode(changed.map, self)) broadcastMap(host, changed.map);
       host.onMap(changed.map);
-      pending.answer(changed.answer);
+      pending.respond(changed.response);
     };
     const findDecider = (): NodeId =>
       known.current?.nodes.find(
@@ -119,8 +119,8 @@ export class ChordTopology extends ManagedTopology {
     this.#neighbours = new Neighbours(host);
   }
 
-  get ringPlace(): RingPlace | undefined {
-    return this.#neighbours.place;
+  get ringPosition(): RingPosition | undefined {
+    return this.#neighbours.neighbours;
   }
 
   keepLinks(): void {
@@ -135,7 +135,7 @@ export class ChordTopology extends ManagedTopology {
     const { self, known } = this.#host;
     const { current } = known;
     if (current !== undefined && hello.map !== '') {
-      const map = parsed(() => decodeMap(Buffer.from(hello.map, 'utf8')));
+      const map = parseOrReject(() => decodeMap(Buffer.from(hello.map, 'utf8')));
       // The two parts cannot simply merge: one has removed the other's node while they were separated, so the nodes would ignore
       // each other; or they use one number for two buckets.
       const areApart =
@@ -152,19 +152,19 @@ export class ChordTopology extends ManagedTopology {
     }
     const { current } = this.#host.known;
     if (current === undefined || body.length === 0) super.receive(from, kind, group, body);
-    else if (kind === MESSAGE.mapRequest) this.#answer(from, decode(mapRequest, body), current);
+    else if (kind === MESSAGE.mapRequest) this.#sendMissingChanges(from, decode(mapRequest, body), current);
     else if (kind === MESSAGE.mapChanges)
       this.#follow(
         current,
-        parsed(() => withChangesOf(current, body)),
+        parseOrReject(() => mergeEncodedChanges(current, body)),
       );
     else super.receive(from, kind, group, body);
   }
 
   /** Sends a peer the changes that it lacks. */
-  #answer(from: NodeId, theirs: KnownChanges, map: ClusterMap): void {
+  #sendMissingChanges(from: NodeId, theirs: KnownChanges, map: ClusterMap): void {
     this.#digests.set(from, theirs.digest);
-    if (digestOfHistory(map) === theirs.digest) {
+    if (computeHistoryDigest(map) === theirs.digest) {
       // Neighbours poll each other anyway; any other node that asks needs to be sent this node's digest.
       if (!this.#host.peers.linkedIds().includes(from)) this.newerMapSeen(from);
       return;
@@ -172,14 +172,14 @@ export class ChordTopology extends ManagedTopology {
     const changes = encodeChanges(map, theirs);
     if (changes === undefined) this.dismiss(from);
     else this.#host.peers.sendMessage(from, MESSAGE.mapChanges, 0, changes);
-    this.#host.pump.schedule();
+    this.#host.driver.schedule();
   }
 
   override newerMapSeen(peer: NodeId): void {
     const { known, peers } = this.#host;
     if (known.current === undefined) return;
     peers.sendMessage(peer, MESSAGE.mapRequest, 0, encode(mapRequest, knownChanges(known.current)));
-    this.#host.pump.schedule();
+    this.#host.driver.schedule();
   }
 
   override tick(nowMs: number): void {
@@ -189,30 +189,30 @@ export class ChordTopology extends ManagedTopology {
     if (nowMs < this.#nextComparisonMs || known.current === undefined) return;
     this.#nextComparisonMs = nowMs + COMPARE_MS;
     const body = encode(mapRequest, knownChanges(known.current));
-    const asked = this.#asksAll(known.current, nowMs) ? peers.peerIds() : peers.linkedIds();
-    for (const peer of asked) peers.sendMessage(peer, MESSAGE.mapRequest, 0, body);
+    const requested = this.#shouldPollAll(known.current, nowMs) ? peers.peerIds() : peers.linkedIds();
+    for (const peer of requested) peers.sendMessage(peer, MESSAGE.mapRequest, 0, body);
   }
 
-  #asksAll(map: ClusterMap, nowMs: number): boolean {
+  #shouldPollAll(map: ClusterMap, nowMs: number): boolean {
     const { self, peers } = this.#host;
-    if (nowMs < this.#askAllAtMs || !isLong(map) || doAllKnow(map, this.#digests, self.id)) return false;
+    if (nowMs < this.#pollAllAtMs || !isLong(map) || doAllKnow(map, this.#digests, self.id)) return false;
     const others = map.nodes.filter(({ id }) => id !== self.id);
     // Only the first node folds changes, and only while all nodes are connected.
     if (map.nodes[0]?.id !== self.id || !others.every(({ id }) => peers.connected(id))) return false;
-    this.#askAllAtMs = nowMs + ASK_ALL_MS;
+    this.#pollAllAtMs = nowMs + POLL_ALL_MS;
     return true;
   }
 }
 
-function broadcastMap({ peers, pump }: TopologyHost, map: ClusterMap): void {
+function broadcastMap({ peers, driver }: TopologyHost, map: ClusterMap): void {
   const body = encodeMap(map);
   for (const peer of peers.linkedIds()) peers.sendMessage(peer, MESSAGE.mapReply, 0, body);
-  pump.schedule();
+  driver.schedule();
 }
 
 /** Returns whether all nodes know the same changes. `digests` holds the last reports of the other nodes. */
 function doAllKnow(map: ClusterMap, digests: ReadonlyMap<NodeId, number>, self: NodeId): boolean {
-  const digest = digestOfHistory(map);
+  const digest = computeHistoryDigest(map);
   return map.nodes.every(({ id }) => id === self || digests.get(id) === digest);
 }
 

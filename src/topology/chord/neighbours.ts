@@ -11,22 +11,22 @@
  */
 import { decode } from '../../base/codec.js';
 import { MESSAGE } from '../../peers/frame.js';
-import { RING_POSITIONS, ringPositionOf } from '../../placement/ring.js';
+import { computeRingPosition, RING_POSITIONS } from '../../placement/ring.js';
 import { ChordCore } from '../../protocol/chord/core.js';
 import type { ChordMessage, RingMember } from '../../protocol/chord/types.js';
 import type { NodeId } from '../../protocol/log-core.js';
-import type { RingPlace, TopologyHost } from '../topology.js';
-import { placedMessage } from './chord-codec.js';
+import type { RingPosition, TopologyHost } from '../topology.js';
+import { addressedMessage } from './chord-codec.js';
 
 /** More successors than are likely to die before the ring notices. If they all do, the map provides others. */
 const DEFAULT_SUCCESSORS = 5;
 /** Dead nodes are detected elsewhere (`peers/membership.ts`), so this can be slow. */
 const TIMING = { periodMs: 2000, timeoutMs: 2000 };
-const LOOK_MS = 1000;
+const CHECK_INTERVAL_MS = 1000;
 /** Two separated parts of a ring find each other within this time, whatever their members are. */
 const GREET_MS = 5000;
 
-export type NeighboursHost = Pick<TopologyHost, 'cluster' | 'env' | 'self' | 'peers' | 'known' | 'pump'>;
+export type NeighboursHost = Pick<TopologyHost, 'cluster' | 'env' | 'self' | 'peers' | 'known' | 'driver'>;
 
 export class Neighbours {
   readonly #host: NeighboursHost;
@@ -34,17 +34,17 @@ export class Neighbours {
   /** All members of the map, in the order of the ring, beginning after this node. */
   #members: readonly RingMember[] = [];
   #core: ChordCore | undefined;
-  #nextLookMs = 0;
+  #nextCheckMs = 0;
   #nextGreetingMs = 0;
 
   constructor(host: NeighboursHost) {
     this.#host = host;
-    this.#self = memberOf(host.self.id);
+    this.#self = toRingMember(host.self.id);
   }
 
-  get place(): RingPlace | undefined {
+  get neighbours(): RingPosition | undefined {
     if (this.#core === undefined) return undefined;
-    const { predecessor, successors } = this.#core.place;
+    const { predecessor, successors } = this.#core.neighbours;
     return {
       predecessor: predecessor?.node,
       successors: successors.map(({ node }) => node),
@@ -58,7 +58,7 @@ export class Neighbours {
     const { cluster, env, known, self } = this.#host;
     const members = (known.current?.nodes ?? [])
       .filter(({ id }) => id !== self.id)
-      .map(({ id }) => memberOf(id))
+      .map(({ id }) => toRingMember(id))
       .sort((left, right) => left.position - right.position);
     const next = members.findIndex(({ position }) => position > this.#self.position);
     this.#members = next <= 0 ? members : [...members.slice(next), ...members.slice(0, next)];
@@ -77,7 +77,7 @@ export class Neighbours {
   }
 
   receive(from: NodeId, body: Buffer): void {
-    const { from: position, to, message } = decode(placedMessage, body);
+    const { from: position, to, message } = decode(addressedMessage, body);
     if (to !== this.#self.position) return;
     this.#core?.receive({ position, node: from }, message, this.#host.env.clock.monotonicMs());
     this.#send();
@@ -87,12 +87,12 @@ export class Neighbours {
     const core = this.#core;
     if (core === undefined) return;
     core.tick(nowMs);
-    if (nowMs >= this.#nextLookMs) {
-      this.#nextLookMs = nowMs + LOOK_MS;
+    if (nowMs >= this.#nextCheckMs) {
+      this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
       this.#keepLinks();
       const next = this.#members.find(({ node }) => this.#host.peers.connected(node));
-      if (next !== undefined && core.place.successors[0]?.node !== next.node)
-        this.#say(next, { kind: 'notify' });
+      if (next !== undefined && core.neighbours.successors[0]?.node !== next.node)
+        this.#sendTo(next, { kind: 'notify' });
     }
     if (nowMs >= this.#nextGreetingMs) {
       this.#nextGreetingMs = nowMs + GREET_MS;
@@ -107,7 +107,7 @@ export class Neighbours {
     const missing = this.#members.filter(({ node }) => peers.silentMs(node) > GREET_MS);
     if (missing.length === 0) return;
     peers.greet(missing[env.random.integer(missing.length)]!.node);
-    this.#host.pump.schedule();
+    this.#host.driver.schedule();
   }
 
   /**
@@ -115,7 +115,7 @@ export class Neighbours {
    * of a split.
    */
   #keepLinks(): void {
-    const { predecessor, successors } = this.#core!.place;
+    const { predecessor, successors } = this.#core!.neighbours;
     const neighbours = [
       ...successors,
       predecessor,
@@ -128,20 +128,20 @@ export class Neighbours {
 
   #send(): void {
     if (this.#core?.hasMessages() !== true) return;
-    for (const { to, message } of this.#core.takeMessages()) this.#say(to, message);
+    for (const { to, message } of this.#core.takeMessages()) this.#sendTo(to, message);
   }
 
-  #say({ node, position }: RingMember, message: ChordMessage): void {
+  #sendTo({ node, position }: RingMember, message: ChordMessage): void {
     const { peers } = this.#host;
     const writer = peers.beginMessage(node, MESSAGE.chord, 0);
     // The node is not connected, so it will not answer.
     if (writer === undefined) return;
-    placedMessage.write(writer, { from: this.#self.position, to: position, message });
+    addressedMessage.write(writer, { from: this.#self.position, to: position, message });
     peers.endMessage(node);
-    this.#host.pump.schedule();
+    this.#host.driver.schedule();
   }
 }
 
-function memberOf(node: NodeId): RingMember {
-  return { position: ringPositionOf(node), node };
+function toRingMember(node: NodeId): RingMember {
+  return { position: computeRingPosition(node), node };
 }

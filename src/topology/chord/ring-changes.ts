@@ -17,14 +17,20 @@
 
 import type { UserDescription } from '../../access/user.js';
 import { hash32 } from '../../base/slots.js';
-import { bucketsByNumber, type ClusterMap, groupSizeOf, numbersOf, ordinalsOf } from '../../cluster/map.js';
-import { type ChangeResult, type MapAnswer, type MapChange, refused } from '../../cluster/map-change.js';
-import { resultOrRefusal } from '../../cluster/map-state.js';
+import {
+  bucketsByNumber,
+  type ClusterMap,
+  getGroupSize,
+  getOrdinals,
+  listBucketIds,
+} from '../../cluster/map.js';
+import { type ChangeResult, type MapChange, type MapResponse, refused } from '../../cluster/map-change.js';
+import { tryApplyChange } from '../../cluster/map-state.js';
 import { NO_REPLICA_CHANGES } from '../../cluster/replica-changes.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import { MAX_ORDINALS } from '../../protocol/time/hybrid-clock.js';
-import { replicationOf } from '../../store/replication/index.js';
-import { type BucketDescription, FIRST_RANDOM_ID, FIRST_STANDING_ID } from '../../store/types.js';
+import { getReplication } from '../../store/replication/index.js';
+import { type BucketDescription, FIRST_BUILT_IN_ID, FIRST_RANDOM_ID } from '../../store/types.js';
 import { holdsReplication } from '../names.js';
 import { latestVersions, type MadeVersion, type UserVersion } from './user-versions.js';
 
@@ -57,7 +63,7 @@ export function isUndecided(change: RingChange): change is MapChange {
 }
 
 /** A request for a change, and its identity. */
-export interface AskedChange {
+export interface RequestedChange {
   /** Random id of the request. */
   readonly id: string;
   readonly change: MapChange;
@@ -66,14 +72,14 @@ export interface AskedChange {
 
 /** A node's response to a requested change, and the change that all nodes replay. */
 export interface DecidedChange {
-  readonly answer: MapAnswer;
+  readonly answer: MapResponse;
   readonly change: RingChange;
 }
 
 /** Decides a requested change on this map. `versions` are the user versions in the map's history. */
 export function decide(
   map: ClusterMap,
-  { id, change, by }: AskedChange,
+  { id, change, by }: RequestedChange,
   versions: readonly MadeVersion[],
 ): DecidedChange {
   if (change.change === 'create-bucket') {
@@ -82,42 +88,42 @@ export function decide(
       const message = `a ring without a master cannot hold buckets of ${replication} replication; use quorum`;
       return { change, answer: refused('NOT_SUPPORTED', message).answer };
     }
-    const nextBucketId = ordinalsOf(map).get(by) === 0 ? map.nextBucketId : randomNumber(map, id);
-    const { answer } = resultOrRefusal({ ...map, nextBucketId }, change);
-    return { answer, change: decided(map, change, answer, versions) };
+    const nextBucketId = getOrdinals(map).get(by) === 0 ? map.nextBucketId : randomNumber(map, id);
+    const { answer: response } = tryApplyChange({ ...map, nextBucketId }, change);
+    return { answer: response, change: decided(map, change, response, versions) };
   }
-  const asked =
+  const requested =
     change.change === 'add-node' ? { ...change, node: { ...change.node, ordinal: ordinalFor(id) } } : change;
-  const { answer } = resultOrRefusal(map, asked);
-  return { answer, change: decided(map, asked, answer, versions) };
+  const { answer: response } = tryApplyChange(map, requested);
+  return { answer: response, change: decided(map, requested, response, versions) };
 }
 
 /** Returns the change with the identities that its response assigned. */
 export function decided(
   map: ClusterMap,
   change: MapChange,
-  answer: MapAnswer,
+  response: MapResponse,
   versions: readonly MadeVersion[],
 ): RingChange {
-  if (!answer.ok) return { change: 'refused' };
+  if (!response.ok) return { change: 'refused' };
   switch (change.change) {
     case 'create-bucket':
-      return 'bucket' in answer ? { change: 'add-bucket', bucket: answer.bucket } : change;
+      return 'bucket' in response ? { change: 'add-bucket', bucket: response.bucket } : change;
     case 'update-bucket':
     case 'drop-bucket':
     case 'flush-bucket':
-      return 'bucket' in answer
-        ? { change: 'bucket', numbers: numbersOf(map, answer.bucket), asked: change }
+      return 'bucket' in response
+        ? { change: 'bucket', numbers: listBucketIds(map, response.bucket), asked: change }
         : change;
     case 'add-node':
-      return 'node' in answer ? { ...change, node: answer.node } : change;
+      return 'node' in response ? { ...change, node: response.node } : change;
     case 'set-user':
-      return versionsMade(map, [change.user.name], versions, 'user' in answer ? answer.user : undefined);
+      return versionsMade(map, [change.user.name], versions, 'user' in response ? response.user : undefined);
     case 'remove-user':
       return versionsMade(map, [change.name], versions);
     case 'change-users':
       return 'user' in change
-        ? versionsMade(map, [change.user.name], versions, 'user' in answer ? answer.user : undefined)
+        ? versionsMade(map, [change.user.name], versions, 'user' in response ? response.user : undefined)
         : versionsMade(map, change.removed, versions);
     default:
       return change;
@@ -154,7 +160,7 @@ function versionsMade(
 }
 
 /** Returns the effect of a decided change on a map. Users are derived separately, from their versions. */
-export function resultOf(map: ClusterMap, change: RingChange): ChangeResult {
+export function applyRingChange(map: ClusterMap, change: RingChange): ChangeResult {
   switch (change.change) {
     case 'add-bucket':
       return addBucket(map, change.bucket);
@@ -170,7 +176,7 @@ export function resultOf(map: ClusterMap, change: RingChange): ChangeResult {
         : { answer: { ok: true, user } };
     }
     default:
-      return resultOrRefusal(map, change);
+      return tryApplyChange(map, change);
   }
 }
 
@@ -195,15 +201,15 @@ function addBucket(map: ClusterMap, made: BucketDescription): ChangeResult {
   const holder = bucketsByNumber(map).get(made.id);
   if (map.ambiguous?.includes(made.id) === true || (holder !== undefined && !isStoredAlike(holder, made)))
     return addUnderOtherNumbers(map, made, holder);
-  const isNumberedInOrder = made.id < FIRST_STANDING_ID;
+  const isNumberedInOrder = made.id < FIRST_BUILT_IN_ID;
   const nextBucketId = isNumberedInOrder ? Math.max(map.nextBucketId, made.id + 1) : map.nextBucketId;
   const known = buckets.find(({ name }) => name === made.name);
   if (known !== undefined) {
-    const together = holder === undefined ? { joined: [...joined, { bucket: made, into: known.id }] } : {};
-    return { answer: { ok: true, bucket: known }, changed: { nextBucketId, ...together } };
+    const joinedField = holder === undefined ? { joined: [...joined, { bucket: made, into: known.id }] } : {};
+    return { answer: { ok: true, bucket: known }, changed: { nextBucketId, ...joinedField } };
   }
-  const size = groupSizeOf(map.groups);
-  const resized = replicationOf(made).policy?.resize?.(made, made.quorum?.n ?? size, size);
+  const size = getGroupSize(map.groups);
+  const resized = getReplication(made).policy?.resize?.(made, made.quorum?.n ?? size, size);
   const bucket = { ...made, ...resized };
   return { answer: { ok: true, bucket }, changed: { nextBucketId, buckets: [...buckets, bucket] } };
 }
@@ -229,24 +235,30 @@ function addUnderOtherNumbers(
     // Replicas reject coordinators that do not know this change, as when replicas change.
     replicas: { ...NO_REPLICA_CHANGES, ...map.replicas, since: map.epoch + 1 },
   };
-  const { answer, changed } = addBucket(separated, { ...made, id: randomNumber(separated, made.name) });
-  return { answer, changed: { ...separated, ...changed } };
+  const { answer: response, changed } = addBucket(separated, {
+    ...made,
+    id: randomNumber(separated, made.name),
+  });
+  return { answer: response, changed: { ...separated, ...changed } };
 }
 
-function changeBucket(map: ClusterMap, numbers: readonly number[], asked: ChangeOfBucket): ChangeResult {
-  const { name } = asked;
+function changeBucket(map: ClusterMap, numbers: readonly number[], requested: ChangeOfBucket): ChangeResult {
+  const { name } = requested;
   const bucket = map.buckets.find((candidate) => candidate.name === name);
-  const present = bucket === undefined ? [] : numbersOf(map, bucket);
-  if (bucket === undefined || !present.some((number) => numbers.includes(number)))
+  const current = bucket === undefined ? [] : listBucketIds(map, bucket);
+  if (bucket === undefined || !current.some((number) => numbers.includes(number)))
     return refused('UNKNOWN_BUCKET', `the bucket '${name}', to which the change refers, is gone`);
-  if (asked.change !== 'drop-bucket') return resultOrRefusal(map, asked);
-  if (!present.every((number) => numbers.includes(number)))
+  if (requested.change !== 'drop-bucket') return tryApplyChange(map, requested);
+  if (!current.every((number) => numbers.includes(number)))
     return refused(
       'CONDITION_FAILED',
       `another part of the cluster has created '${name}' too, and it remains`,
     );
-  const result = resultOrRefusal(map, asked);
-  const { answer, changed } = result;
+  const result = tryApplyChange(map, requested);
+  const { answer: response, changed } = result;
   if (changed === undefined || map.joined === undefined) return result;
-  return { answer, changed: { ...changed, joined: map.joined.filter(({ into }) => into !== bucket.id) } };
+  return {
+    answer: response,
+    changed: { ...changed, joined: map.joined.filter(({ into }) => into !== bucket.id) },
+  };
 }

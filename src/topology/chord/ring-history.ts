@@ -11,14 +11,21 @@
  * - a node's report of its records does not count when earlier changes turn up later: it was about other keys.
  */
 import { hash32 } from '../../base/slots.js';
-import { tidied } from '../../cluster/arrangement.js';
+import { pruneMap } from '../../cluster/arrangement.js';
 import { type ClusterMap, type MapHistory, plannedOwners } from '../../cluster/map.js';
-import type { MapAnswer } from '../../cluster/map-change.js';
+import type { MapResponse } from '../../cluster/map-change.js';
 import { decodeMap, encodeMap } from '../../cluster/map-codec.js';
 import { withReplicaChanges } from '../../cluster/replica-changes.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import { hasNode } from '../managed/departure.js';
-import { type AskedChange, decide, decided, isUndecided, type RingChange, resultOf } from './ring-changes.js';
+import {
+  applyRingChange,
+  decide,
+  decided,
+  isUndecided,
+  type RequestedChange,
+  type RingChange,
+} from './ring-changes.js';
 import { type MadeVersion, withVersions } from './user-versions.js';
 
 /** Number of changes that are kept before they are folded. */
@@ -62,15 +69,15 @@ interface RingHistory extends MapHistory, Changes {
 
 interface Changed {
   readonly map: ClusterMap;
-  readonly answer: MapAnswer;
+  readonly response: MapResponse;
 }
 
-function historyOf({ history }: ClusterMap): RingHistory {
+function getHistory({ history }: ClusterMap): RingHistory {
   return history as RingHistory;
 }
 
 /** Bucket numbers for SELECT. Numbers below the first user-created bucket are the same in all topologies. */
-const STANDING_BUCKETS: ReadonlyMap<string, number> = new Map([
+const BUILT_IN_BUCKETS: ReadonlyMap<string, number> = new Map([
   ['default', 0],
   ['quorum', 2],
 ]);
@@ -80,9 +87,9 @@ const FIRST_OWN_BUCKET = 3;
 export function firstRingMap(formed: ClusterMap): ClusterMap {
   let nextBucketId = FIRST_OWN_BUCKET;
   const buckets = formed.buckets
-    .map((bucket) => ({ ...bucket, id: STANDING_BUCKETS.get(bucket.name) ?? nextBucketId++ }))
+    .map((bucket) => ({ ...bucket, id: BUILT_IN_BUCKETS.get(bucket.name) ?? nextBucketId++ }))
     .sort((left, right) => left.id - right.id);
-  const first = { ...atOnce(formed), buckets, nextBucketId };
+  const first = { ...applyMovesAtOnce(formed), buckets, nextBucketId };
   return withHistory(first, { through: 0, baseDigest: 0, changes: [] });
 }
 
@@ -93,43 +100,43 @@ function withHistory(map: ClusterMap, rest: Changes): ClusterMap {
 }
 
 /** Makes planned owners the owners at once: the change of replicas moves their keys. */
-function atOnce(map: ClusterMap): ClusterMap {
+function applyMovesAtOnce(map: ClusterMap): ClusterMap {
   const { moves: _, foundingSlots: __, logs: ___, ...rest } = map;
   const groups = map.groups.filter(({ id }) => id !== 0).map(({ id, members }) => ({ id, members }));
   const next = { ...rest, groups, slotOwners: plannedOwners(map) };
-  return { ...next, ...tidied(next) };
+  return { ...next, ...pruneMap(next) };
 }
 
-function digestOf(changes: readonly MadeChange[], before: number): number {
+function computeDigest(changes: readonly MadeChange[], before: number): number {
   let digest = before;
   for (const { id, time } of changes) digest ^= hash32(Buffer.from(`${time} ${id}`, 'utf8'));
   return digest >>> 0;
 }
 
 /** Returns a digest that is equal on nodes that know the same changes. */
-export function digestOfHistory(map: ClusterMap): number {
-  const { changes, baseDigest } = historyOf(map);
-  return digestOf(changes, baseDigest);
+export function computeHistoryDigest(map: ClusterMap): number {
+  const { changes, baseDigest } = getHistory(map);
+  return computeDigest(changes, baseDigest);
 }
 
 /** The map after one more change, computed in the same way by all nodes. */
-export function changedBy(map: ClusterMap, change: RingChange): Changed {
-  const { answer, changed } = resultOf(map, change);
+export function applyToMap(map: ClusterMap, change: RingChange): Changed {
+  const { answer: response, changed } = applyRingChange(map, change);
   const epoch = map.epoch + 1;
-  if (changed === undefined) return { answer, map: { ...map, epoch } };
+  if (changed === undefined) return { response, map: { ...map, epoch } };
   const next = { ...map, ...changed, epoch };
   const isSameLayout = next.nodes === map.nodes && next.groups === map.groups && next.moves === undefined;
-  return { answer, map: withReplicaChanges(map, isSameLayout ? next : atOnce(next)) };
+  return { response, map: withReplicaChanges(map, isSameLayout ? next : applyMovesAtOnce(next)) };
 }
 
 interface Replay {
   readonly map: ClusterMap;
-  readonly answer: MapAnswer | undefined;
+  readonly response: MapResponse | undefined;
   readonly overruled: readonly OverruledChange[];
 }
 
 /** Versions of users in these changes. A change that was sent to two nodes counts once. */
-function versionsIn(changes: readonly MadeChange[]): MadeVersion[] {
+function listUserVersions(changes: readonly MadeChange[]): MadeVersion[] {
   const versions = new Map<string, readonly MadeVersion[]>();
   for (const { id, change } of changes)
     if (change.change === 'user-versions' && !versions.has(id))
@@ -141,60 +148,60 @@ function versionsIn(changes: readonly MadeChange[]): MadeVersion[] {
 }
 
 /**
- * Applies all changes in order. `done` is the map after a prefix of them; without it the replay starts from the base. `answerOf`
+ * Applies all changes in order. `done` is the map after a prefix of them; without it the replay starts from the base. `responseId`
  * is the id of the change whose response is returned.
  */
-function replayed(
+function replayHistory(
   { base, baseDigest, changes }: Pick<RingHistory, 'base' | 'baseDigest' | 'changes'>,
   done?: ClusterMap,
-  answerOf?: string,
+  responseId?: string,
 ): Replay {
   let map = done ?? decodeMap(Buffer.from(base, 'utf8'));
-  let answer: MapAnswer | undefined;
-  const overruled = [...((done === undefined ? undefined : historyOf(done).overruled) ?? [])];
-  const before = done === undefined ? 0 : historyOf(done).changes.length;
+  let response: MapResponse | undefined;
+  const overruled = [...((done === undefined ? undefined : getHistory(done).overruled) ?? [])];
+  const before = done === undefined ? 0 : getHistory(done).changes.length;
   const made = new Set(changes.slice(0, before).map(({ id }) => id));
-  let digest = digestOf(changes.slice(0, before), baseDigest);
+  let digest = computeDigest(changes.slice(0, before), baseDigest);
   for (const next of changes.slice(before)) {
     const { id, change, behind = digest } = next;
-    const changed = made.has(id) ? undefined : changedBy(map, change);
-    if (id === answerOf) answer ??= changed?.answer;
-    if (changed?.answer.ok === false && !NEVER_OVERRULED.has(change.change))
-      overruled.push({ id, change: change.change, reason: changed.answer.message });
+    const changed = made.has(id) ? undefined : applyToMap(map, change);
+    if (id === responseId) response ??= changed?.response;
+    if (changed?.response.ok === false && !NEVER_OVERRULED.has(change.change))
+      overruled.push({ id, change: change.change, reason: changed.response.message });
     const counts = changed !== undefined && behind === digest;
     map = counts ? changed.map : { ...map, epoch: map.epoch + 1 };
     made.add(id);
-    digest = digestOf([next], digest);
+    digest = computeDigest([next], digest);
   }
-  return { map: withVersions(map, versionsIn(changes)), answer, overruled };
+  return { map: withVersions(map, listUserVersions(changes)), response, overruled };
 }
 
 /** Returns whether there are enough changes to fold. */
 export function isLong(map: ClusterMap): boolean {
-  return historyOf(map).changes.length >= FOLDED_FROM;
+  return getHistory(map).changes.length >= FOLDED_FROM;
 }
 
 /** Handles a request for a change. `isSettled` means that every other node is known to have the same changes. */
-export function withChange(map: ClusterMap, asked: AskedChange, isSettled: boolean): Changed {
-  const { id } = asked;
-  const history = historyOf(map);
+export function withChange(map: ClusterMap, requested: RequestedChange, isSettled: boolean): Changed {
+  const { id } = requested;
+  const history = getHistory(map);
   if (history.changes.some((made) => made.id === id))
-    return { map, answer: replayed(history, undefined, id).answer! };
-  const { answer, change } = decide(map, asked, versionsIn(history.changes));
-  if (!answer.ok) return { map, answer };
+    return { map, response: replayHistory(history, undefined, id).response! };
+  const { answer: response, change } = decide(map, requested, listUserVersions(history.changes));
+  if (!response.ok) return { map, response };
   const time = (history.changes.at(-1)?.time ?? history.through) + 1;
   const made =
     change.change === 'replicas-filled'
-      ? { id, time, change, behind: digestOfHistory(map) }
+      ? { id, time, change, behind: computeHistoryDigest(map) }
       : { id, time, change };
   const isFolded = isSettled && isLong(map);
   const before = isFolded
-    ? historyOf(withHistory(map, { through: time - 1, baseDigest: digestOfHistory(map), changes: [] }))
+    ? getHistory(withHistory(map, { through: time - 1, baseDigest: computeHistoryDigest(map), changes: [] }))
     : history;
   const next: RingHistory = { ...before, changes: [...before.changes, made] };
-  const changed = withVersions(changedBy(map, change).map, versionsIn(next.changes));
+  const changed = withVersions(applyToMap(map, change).map, listUserVersions(next.changes));
   // A change without effect need not be sent to other nodes.
-  return isSame(changed, map) ? { map, answer } : { answer, map: { ...changed, history: next } };
+  return isSame(changed, map) ? { map, response } : { response, map: { ...changed, history: next } };
 }
 
 /** Compares two maps, ignoring their epochs. Parts that a change does not affect are the same objects in both maps. */
@@ -213,17 +220,17 @@ function hasForked(changes: readonly MadeChange[]): boolean {
 }
 
 /** Merges two maps of one ring; returns `mine` itself when the other one has nothing new. */
-export function merged(mine: ClusterMap, theirs: ClusterMap): ClusterMap {
-  const [ours, others] = [historyOf(mine), historyOf(theirs)];
+export function mergeMaps(mine: ClusterMap, theirs: ClusterMap): ClusterMap {
+  const [ours, others] = [getHistory(mine), getHistory(theirs)];
   const newer = others.through > ours.through ? others : ours;
-  const changes = together(newer.through, [...ours.changes, ...others.changes]);
-  const digest = digestOf(changes, newer.baseDigest);
-  if (digest === digestOfHistory(mine)) return mine;
-  if (digest === digestOfHistory(theirs)) return theirs;
-  return madeOf({ ...newer, changes }, mine);
+  const changes = mergeChanges(newer.through, [...ours.changes, ...others.changes]);
+  const digest = computeDigest(changes, newer.baseDigest);
+  if (digest === computeHistoryDigest(mine)) return mine;
+  if (digest === computeHistoryDigest(theirs)) return theirs;
+  return buildFromHistory({ ...newer, changes }, mine);
 }
 
-function together(through: number, changes: readonly MadeChange[]): MadeChange[] {
+function mergeChanges(through: number, changes: readonly MadeChange[]): MadeChange[] {
   const distinct = new Map<string, MadeChange>();
   for (const made of changes) {
     if (made.time <= through) continue;
@@ -241,25 +248,25 @@ function together(through: number, changes: readonly MadeChange[]): MadeChange[]
  * Builds the map from a history. `known` is a map that already includes some of the changes; if they are a prefix, only the rest
  * is replayed.
  */
-function madeOf(made: Omit<RingHistory, 'hasForked' | 'overruled'>, known: ClusterMap): ClusterMap {
+function buildFromHistory(made: Omit<RingHistory, 'hasForked' | 'overruled'>, known: ClusterMap): ClusterMap {
   const { base, baseDigest, changes, through } = made;
-  const before = historyOf(known);
+  const before = getHistory(known);
   const areFirst =
     before.through === through &&
     before.changes.every(({ id, time }, index) => changes[index]?.id === id && changes[index].time === time);
-  const { map, overruled } = replayed(made, areFirst ? known : undefined);
+  const { map, overruled } = replayHistory(made, areFirst ? known : undefined);
   const rest: RingHistory = { base, baseDigest, through, changes, hasForked: hasForked(changes) };
   return { ...map, history: overruled.length === 0 ? rest : { ...rest, overruled } };
 }
 
 /** Changes that became invalid, as far as the history goes back. */
-export function overruledIn(map: ClusterMap): readonly OverruledChange[] {
-  return historyOf(map).overruled ?? [];
+export function listOverruled(map: ClusterMap): readonly OverruledChange[] {
+  return getHistory(map).overruled ?? [];
 }
 
 /** Versions of users that have not been folded yet. */
-export function userVersionsIn(map: ClusterMap): readonly MadeVersion[] {
-  return versionsIn(historyOf(map).changes);
+export function listUnfoldedUserVersions(map: ClusterMap): readonly MadeVersion[] {
+  return listUserVersions(getHistory(map).changes);
 }
 
 /**
@@ -267,7 +274,7 @@ export function userVersionsIn(map: ClusterMap): readonly MadeVersion[] {
  * position in the order at that time, under which the records are stored.
  */
 export function withIdentities(map: ClusterMap): ClusterMap {
-  const history = historyOf(map);
+  const history = getHistory(map);
   if (!history.changes.some(({ change }) => isUndecided(change))) return map;
   const changes: MadeChange[] = [];
   const none: RingHistory = { ...history, changes: [] };
@@ -275,22 +282,22 @@ export function withIdentities(map: ClusterMap): ClusterMap {
   for (const next of history.changes) {
     const { change } = next;
     if (isUndecided(change)) {
-      const { answer } = changedBy(made, change);
-      changes.push({ ...next, change: decided(made, change, answer, versionsIn(changes)) });
+      const { response } = applyToMap(made, change);
+      changes.push({ ...next, change: decided(made, change, response, listUserVersions(changes)) });
     } else changes.push(next);
     const soFar: RingHistory = { ...history, changes: [...changes] };
-    made = { ...replayed(soFar, made).map, history: soFar };
+    made = { ...replayHistory(soFar, made).map, history: soFar };
   }
   return made;
 }
 
 /** Returns whether the node is missing from the map because it was removed. */
 export function hasRemoved(map: ClusterMap, node: NodeId): boolean {
-  return !hasNode(map, { id: node }) && removalOf(map, node) !== undefined;
+  return !hasNode(map, { id: node }) && findRemoval(map, node) !== undefined;
 }
 
-function removalOf(map: ClusterMap, node: NodeId): MadeChange | undefined {
-  return historyOf(map).changes.find(({ change }) => change.change === 'remove-node' && change.id === node);
+function findRemoval(map: ClusterMap, node: NodeId): MadeChange | undefined {
+  return getHistory(map).changes.find(({ change }) => change.change === 'remove-node' && change.id === node);
 }
 
 /**
@@ -299,12 +306,12 @@ function removalOf(map: ClusterMap, node: NodeId): MadeChange | undefined {
  * and they have to report again, including its records.
  */
 export function withObjection(before: ClusterMap, map: ClusterMap, node: NodeId, id: string): ClusterMap {
-  const removal = removalOf(map, node);
+  const removal = findRemoval(map, node);
   const didNotKnow = before.nodes.some((known) => known.id === node && known.leaving !== true);
   if (removal === undefined || !didNotKnow || hasNode(map, { id: node })) return map;
-  const history = historyOf(map);
-  const changes = together(history.through, [...history.changes, { ...removal, id }]);
-  return madeOf({ ...history, changes }, map);
+  const history = getHistory(map);
+  const changes = mergeChanges(history.through, [...history.changes, { ...removal, id }]);
+  return buildFromHistory({ ...history, changes }, map);
 }
 
 /** Describes a node's map, so that others can send what it lacks. */
@@ -315,23 +322,23 @@ export interface KnownChanges {
 }
 
 export function knownChanges(map: ClusterMap): KnownChanges {
-  const { through, baseDigest } = historyOf(map);
-  return { digest: digestOfHistory(map), through, baseDigest };
+  const { through, baseDigest } = getHistory(map);
+  return { digest: computeHistoryDigest(map), through, baseDigest };
 }
 
 /** Encodes the changes for a node with the same folded base. Returns undefined if its base differs. */
 export function encodeChanges(map: ClusterMap, { through, baseDigest }: KnownChanges): Buffer | undefined {
-  const history = historyOf(map);
+  const history = getHistory(map);
   if (history.through !== through || history.baseDigest !== baseDigest) return undefined;
   const sent: Changes = { through, baseDigest, changes: history.changes };
   return Buffer.from(JSON.stringify(sent), 'utf8');
 }
 
 /** Returns the map after merging the changes of another node. They are ignored if the folded base differs here by now. */
-export function withChangesOf(map: ClusterMap, bytes: Buffer): ClusterMap {
-  const history = historyOf(map);
+export function mergeEncodedChanges(map: ClusterMap, bytes: Buffer): ClusterMap {
+  const history = getHistory(map);
   const { through, baseDigest, changes } = JSON.parse(bytes.toString('utf8')) as Changes;
   if (history.through !== through || history.baseDigest !== baseDigest) return map;
-  const all = together(through, [...history.changes, ...changes]);
-  return all.length === history.changes.length ? map : madeOf({ ...history, changes: all }, map);
+  const all = mergeChanges(through, [...history.changes, ...changes]);
+  return all.length === history.changes.length ? map : buildFromHistory({ ...history, changes: all }, map);
 }

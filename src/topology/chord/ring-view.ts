@@ -2,7 +2,7 @@
 import { SLOT_COUNT } from '../../base/slots.js';
 import { storesData } from '../../cluster/arrangement.js';
 import type { ClusterMap } from '../../cluster/map.js';
-import { RING_POSITIONS, ringPositionOf } from '../../placement/ring.js';
+import { computeRingPosition, RING_POSITIONS } from '../../placement/ring.js';
 
 export interface RingNode {
   readonly id: string;
@@ -13,12 +13,12 @@ export interface RingNode {
 }
 
 /** Returns the nodes in ring order. */
-export function ringOf({ nodes, groups, slotOwners }: ClusterMap): RingNode[] {
+export function describeRing({ nodes, groups, slotOwners }: ClusterMap): RingNode[] {
   const owned = new Map<number, number>();
   for (const group of slotOwners) owned.set(group, (owned.get(group) ?? 0) + 1);
   return nodes
     .filter(storesData)
-    .map(({ id }) => ({ id, position: ringPositionOf(id) }))
+    .map(({ id }) => ({ id, position: computeRingPosition(id) }))
     .sort((left, right) => left.position - right.position)
     .map(({ id, position }) => {
       const group = groups.find(({ members }) => members[0] === id);

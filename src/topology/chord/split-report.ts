@@ -3,7 +3,7 @@
 import type { ClusterMap } from '../../cluster/map.js';
 import { hasAdministrator } from '../../cluster/user-changes.js';
 import type { BucketDescription } from '../../store/types.js';
-import { overruledIn, userVersionsIn } from './ring-history.js';
+import { listOverruled, listUnfoldedUserVersions } from './ring-history.js';
 import { latestVersions } from './user-versions.js';
 
 const NO_ADMINISTRATOR =
@@ -68,8 +68,8 @@ function differingSettings(kept: BucketDescription, other: BucketDescription): s
 }
 
 function mergedUsers(before: ClusterMap, map: ClusterMap): string[] {
-  const versions = userVersionsIn(map);
-  const known = userVersionsIn(before);
+  const versions = listUnfoldedUserVersions(map);
+  const known = listUnfoldedUserVersions(before);
   const latest = (all: typeof versions, name: string): string =>
     latestVersions(all, name)
       .map(({ id }) => id)
@@ -87,8 +87,8 @@ function mergedUsers(before: ClusterMap, map: ClusterMap): string[] {
 }
 
 function overruledChanges(before: ClusterMap, map: ClusterMap): string[] {
-  const known = new Set(overruledIn(before).map(({ id }) => id));
-  return overruledIn(map)
+  const known = new Set(listOverruled(before).map(({ id }) => id));
+  return listOverruled(map)
     .filter(({ id }) => !known.has(id))
     .map(
       ({ change, reason }) =>

@@ -3,7 +3,7 @@
  * versions that it replaces. A version that no other one replaces is current. Several current versions mean that nodes have
  * changed the user concurrently: then the user gets what these have in common (`access/merged-user.ts`).
  */
-import { mergedUser } from '../../access/merged-user.js';
+import { mergeUser } from '../../access/merged-user.js';
 import { DEFAULT_USER, OPEN_USER, type UserDescription } from '../../access/user.js';
 import type { ClusterMap } from '../../cluster/map.js';
 
@@ -32,17 +32,17 @@ export function withVersions(map: ClusterMap, versions: readonly MadeVersion[]):
   if (versions.length === 0) return map;
   const names = [...new Set(versions.map(({ name }) => name))].sort();
   const others = (map.users ?? []).filter((user) => !names.includes(user.name));
-  return { ...map, users: [...others, ...names.flatMap((name) => userOf(versions, name) ?? [])] };
+  return { ...map, users: [...others, ...names.flatMap((name) => resolveUser(versions, name) ?? [])] };
 }
 
 /** Returns the user that results from the versions, or undefined if it is removed. */
-function userOf(all: readonly MadeVersion[], name: string): UserDescription | undefined {
+function resolveUser(all: readonly MadeVersion[], name: string): UserDescription | undefined {
   const versions = all.filter((version) => version.name === name);
   const latest = latestVersions(versions, name);
   const users = latest.flatMap(({ user }) => user ?? []);
   // A removal wins over a change.
   if (users.length < latest.length) return undefined;
-  return users.length === 1 ? users[0] : mergedUser(commonBefore(versions, latest), users);
+  return users.length === 1 ? users[0] : mergeUser(commonBefore(versions, latest), users);
 }
 
 /** Returns the common ancestor of the latest versions. `versions` holds only this user's versions. */

@@ -7,13 +7,13 @@ import type { UserDescription } from '../../access/user.js';
 import { asError, QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { withoutRelease } from '../../cluster/level-changes.js';
-import type { GroupDescription, NodeDescription, OwnedSlots, SlotMovement } from '../../cluster/map.js';
+import type { GroupDescription, NodeDescription, OwnedSlots, SlotMigration } from '../../cluster/map.js';
 import {
   type ArrivedSlots,
   type FilledReport,
-  type MapAnswer,
   type MapChange,
-  unwrapAnswer,
+  type MapResponse,
+  unwrapBucket,
   unwrapGroup,
   unwrapLevel,
   unwrapMoves,
@@ -36,7 +36,7 @@ interface WaitingChange {
   nextSendMs: number;
   /** True once a node may have made the change. */
   sent: boolean;
-  readonly settle: (answer: MapAnswer | QuoinError) => void;
+  readonly settle: (response: MapResponse | QuoinError) => void;
 }
 
 interface AdministrationMessage {
@@ -46,7 +46,7 @@ interface AdministrationMessage {
 
 interface AdministrationReply {
   readonly requestId: string;
-  readonly answer: MapAnswer;
+  readonly answer: MapResponse;
 }
 
 /** What the administration needs of the node. */
@@ -70,7 +70,7 @@ export class Administration {
 
   /** Submits a change of a bucket. */
   submit(change: MapChange): Promise<BucketDescription> {
-    return this.#submit(change, unwrapAnswer);
+    return this.#submit(change, unwrapBucket);
   }
 
   /** Records a node's new incarnation; see the change `renew-node`. */
@@ -103,11 +103,11 @@ export class Administration {
     return this.#submit({ change: 'settle-group', group, epoch }, unwrapGroup);
   }
 
-  planSlots(owners: readonly OwnedSlots[], epoch?: number): Promise<readonly SlotMovement[]> {
+  planSlots(owners: readonly OwnedSlots[], epoch?: number): Promise<readonly SlotMigration[]> {
     return this.#submit({ change: 'plan-slots', owners, epoch }, unwrapMoves);
   }
 
-  pauseSlots(paused: boolean): Promise<readonly SlotMovement[]> {
+  pauseSlots(paused: boolean): Promise<readonly SlotMigration[]> {
     return this.#submit({ change: 'pause-slots', paused }, unwrapMoves);
   }
 
@@ -138,7 +138,7 @@ export class Administration {
     return this.#submit({ change: 'configure-node', node }, unwrapNode);
   }
 
-  #submit<Answer>(change: MapChange, unwrap: (answer: MapAnswer) => Answer): Promise<Answer> {
+  #submit<Result>(change: MapChange, unwrap: (response: MapResponse) => Result): Promise<Result> {
     return new Promise((resolve, reject) => {
       if (this.#waiting.size >= LIMITS.maxBuckets) {
         reject(new QuoinError('OVERLOADED', 'too many changes of the cluster map are in flight'));
@@ -151,12 +151,12 @@ export class Administration {
         deadlineMs: nowMs + LIMITS.requestTimeoutMs,
         nextSendMs: nowMs,
         sent: false,
-        settle: (answer) => {
+        settle: (response) => {
           if (!this.#waiting.delete(waiting.requestId)) return;
-          if (answer instanceof QuoinError) reject(answer);
+          if (response instanceof QuoinError) reject(response);
           else {
             try {
-              resolve(unwrap(answer));
+              resolve(unwrap(response));
             } catch (error) {
               reject(asError(error));
             }
@@ -200,8 +200,8 @@ export class Administration {
     this.decider?.propose({
       requestId,
       change,
-      answer: (answer) => {
-        const reply: AdministrationReply = { requestId, answer };
+      respond: (response) => {
+        const reply: AdministrationReply = { requestId, answer: response };
         this.#host.peers.sendMessage(
           from,
           MESSAGE.administrationReply,
@@ -215,8 +215,8 @@ export class Administration {
   }
 
   receiveReply(body: Buffer): void {
-    const { requestId, answer } = JSON.parse(body.toString('utf8')) as AdministrationReply;
-    this.#waiting.get(requestId)?.settle(answer);
+    const { requestId, answer: response } = JSON.parse(body.toString('utf8')) as AdministrationReply;
+    this.#waiting.get(requestId)?.settle(response);
   }
 
   #send(waiting: WaitingChange): void {
@@ -225,7 +225,7 @@ export class Administration {
     if (leader === undefined) return;
     if (leader === this.#host.self.id) {
       waiting.sent = true;
-      this.decider?.propose({ requestId, change, answer: settle, refuse: () => {} });
+      this.decider?.propose({ requestId, change, respond: settle, refuse: () => {} });
       return;
     }
     const message: AdministrationMessage = { requestId, change };

@@ -5,15 +5,15 @@
 import { isEphemeralId } from '../../base/ephemeral-ids.js';
 import { QuoinError } from '../../base/errors.js';
 import type { NodeDescription } from '../../cluster/map.js';
-import type { EntryRefusal, Hello } from '../../peers/hello.js';
+import type { EntryRejection, Hello } from '../../peers/hello.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { TopologyHost } from '../topology.js';
 import type { Administration } from './administration.js';
 import type { CallBacks } from './call-backs.js';
-import { entryOf, type MembersHost } from './members-host.js';
+import { findNodeEntry, type MembersHost } from './members-host.js';
 
 /** Rejections are remembered for the response to the next hello. When there are this many, they are all forgotten. */
-const MAX_REFUSALS = 100;
+const MAX_REJECTIONS = 100;
 
 /**
  * A newcomer with a known id may be a node that has lost its disk. If the known node is still heard from after this time, two nodes
@@ -29,10 +29,10 @@ export class Admissions {
   /** Addresses of the first nodes. */
   readonly #contacts: readonly string[];
   /** Nodes for which a change of the map is in flight. */
-  readonly #asked = new Set<NodeId>();
-  readonly #refusals = new Map<NodeId, EntryRefusal>();
+  readonly #admitting = new Set<NodeId>();
+  readonly #rejections = new Map<NodeId, EntryRejection>();
   /** Newcomers with the id of another node, by incarnation, with the time when they were first seen. */
-  readonly #doubles = new Map<string, number>();
+  readonly #duplicates = new Map<string, number>();
 
   constructor(
     host: MembersHost & Pick<TopologyHost, 'env'>,
@@ -46,37 +46,37 @@ export class Admissions {
     this.#contacts = contacts;
   }
 
-  refusalOf(node: NodeId): EntryRefusal | undefined {
-    return this.#refusals.get(node);
+  getRejection(node: NodeId): EntryRejection | undefined {
+    return this.#rejections.get(node);
   }
 
   consider({ node, map, join }: Hello): void {
-    if (map !== '' || this.#asked.has(node.id)) return;
+    if (map !== '' || this.#admitting.has(node.id)) return;
     // A node that lists itself in `join` is forming another cluster, unless it is a founding node of this one that starts late.
     if (join.includes(node.grpc) && !this.#contacts.includes(node.grpc)) return;
-    const known = entryOf(this.#host, node.id);
+    const known = findNodeEntry(this.#host, node.id);
     if (known === undefined) this.#add(node);
-    else if (known.incarnation !== node.incarnation) this.#meetDouble(node);
+    else if (known.incarnation !== node.incarnation) this.#handleDuplicateId(node);
   }
 
-  #meetDouble(node: NodeDescription): void {
+  #handleDuplicateId(node: NodeDescription): void {
     const { id, incarnation } = node;
     const nowMs = this.#host.env.clock.monotonicMs();
-    const sinceMs = this.#doubles.get(incarnation);
+    const sinceMs = this.#duplicates.get(incarnation);
     if (sinceMs === undefined) {
-      if (this.#doubles.size >= MAX_REFUSALS) this.#doubles.clear();
-      this.#doubles.set(incarnation, nowMs);
+      if (this.#duplicates.size >= MAX_REJECTIONS) this.#duplicates.clear();
+      this.#duplicates.set(incarnation, nowMs);
     } else if (nowMs - sinceMs > SAME_ID_MS && this.#host.peers.silentMs(id) < SILENT_MS)
       this.#refuse(node, `the cluster has a node '${id}' already, which runs`);
   }
 
   #add(node: NodeDescription): void {
-    this.#asked.add(node.id);
+    this.#admitting.add(node.id);
     this.#callBacks
       .reach(node)
       .then(() => this.#admit(node))
       .then(() => {
-        this.#refusals.delete(node.id);
+        this.#rejections.delete(node.id);
         this.#host.logger.info({ node: node.id, address: node.grpc }, 'a node has joined the cluster');
       })
       .catch((error: unknown) => {
@@ -84,7 +84,7 @@ export class Admissions {
         if (!(error instanceof QuoinError) || error.retriable || !error.definite) return;
         this.#refuse(node, error.message);
       })
-      .finally(() => this.#asked.delete(node.id));
+      .finally(() => this.#admitting.delete(node.id));
   }
 
   /**
@@ -103,8 +103,8 @@ export class Admissions {
   }
 
   #refuse({ id, incarnation, grpc: address }: NodeDescription, reason: string): void {
-    if (this.#refusals.size >= MAX_REFUSALS) this.#refusals.clear();
-    this.#refusals.set(id, { incarnation, address, reason });
+    if (this.#rejections.size >= MAX_REJECTIONS) this.#rejections.clear();
+    this.#rejections.set(id, { incarnation, address, reason });
     this.#host.logger.warn({ node: id, reason }, 'a node was not let into the cluster');
   }
 }

@@ -9,25 +9,25 @@ import { QuoinError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { NodeDescription } from '../../cluster/map.js';
 import type { FrameHeader } from '../../peers/frame.js';
-import type { EntryRefusal } from '../../peers/hello.js';
+import type { EntryRejection } from '../../peers/hello.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
 import type { NodeId } from '../../protocol/log-core.js';
 
 /** Rejections are kept for the response to the next hello. When there are this many, they are all forgotten. */
-const MAX_REFUSALS = 100;
+const MAX_REJECTIONS = 100;
 
 export class CallBacks {
-  readonly #peers: Pick<PeerHub, 'ask'>;
+  readonly #peers: Pick<PeerHub, 'probe'>;
   readonly #logger: Logger;
-  readonly #refusals = new Map<NodeId, EntryRefusal>();
+  readonly #rejections = new Map<NodeId, EntryRejection>();
 
-  constructor(peers: Pick<PeerHub, 'ask'>, logger: Logger) {
+  constructor(peers: Pick<PeerHub, 'probe'>, logger: Logger) {
     this.#peers = peers;
     this.#logger = logger;
   }
 
-  refusalOf(node: NodeId): EntryRefusal | undefined {
-    return this.#refusals.get(node);
+  getRejection(node: NodeId): EntryRejection | undefined {
+    return this.#rejections.get(node);
   }
 
   /**
@@ -35,21 +35,21 @@ export class CallBacks {
    * another one has.
    */
   async reach({ id, incarnation, grpc }: NodeDescription): Promise<void> {
-    const answer = await new Promise<FrameHeader | undefined>((resolve) => {
-      this.#peers.ask(grpc, resolve);
+    const response = await new Promise<FrameHeader | undefined>((resolve) => {
+      this.#peers.probe(grpc, resolve);
     });
-    if (answer?.from === id && answer.incarnation === incarnation) {
-      this.#refusals.delete(id);
+    if (response?.from === id && response.incarnation === incarnation) {
+      this.#rejections.delete(id);
       return;
     }
-    const isTaken = answer !== undefined;
-    const found = isTaken ? `another node, '${answer.from}', answers` : 'no node answers';
+    const isTaken = response !== undefined;
+    const found = isTaken ? `another node, '${response.from}', answers` : 'no node answers';
     const reason = `${found} at ${grpc}, where '${id}' says that other nodes reach it: \`advertise\` in its configuration names the host`;
-    if (this.#refusals.get(id)?.reason !== reason) {
-      if (this.#refusals.size >= MAX_REFUSALS) this.#refusals.clear();
+    if (this.#rejections.get(id)?.reason !== reason) {
+      if (this.#rejections.size >= MAX_REJECTIONS) this.#rejections.clear();
       this.#logger.warn({ node: id, address: grpc, reason }, 'a node was not let into the cluster yet');
     }
-    this.#refusals.set(id, { incarnation, address: grpc, reason, isTemporary: true });
+    this.#rejections.set(id, { incarnation, address: grpc, reason, isTemporary: true });
     throw new QuoinError(isTaken ? 'NODE_EXISTS' : 'TIMEOUT', reason);
   }
 }

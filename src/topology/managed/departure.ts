@@ -9,28 +9,28 @@ import { decodeMap } from '../../cluster/map-codec.js';
 import type { Hello } from '../../peers/hello.js';
 import type { TopologyHost } from '../topology.js';
 
-const LOOK_MS = 500;
+const CHECK_INTERVAL_MS = 500;
 /** Connected peers send many messages in this time. */
 const SILENT_MS = 1500;
 
 export class Departure {
   readonly #host: TopologyHost;
-  #nextLookMs = 0;
-  #isAsking = false;
+  #nextCheckMs = 0;
+  #isProbing = false;
 
   constructor(host: TopologyHost) {
     this.#host = host;
   }
 
   tick(nowMs: number): void {
-    if (nowMs < this.#nextLookMs) return;
-    this.#nextLookMs = nowMs + LOOK_MS;
+    if (nowMs < this.#nextCheckMs) return;
+    this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
     const { self, known, peers } = this.#host;
     const others = known.current?.nodes.filter(({ id }) => id !== self.id) ?? [];
     const isAlone = others.length > 0 && others.every(({ id }) => peers.silentMs(id) > SILENT_MS);
     if (isAlone) peers.introduce(others.map(({ grpc }) => grpc));
-    else if (this.#isAsking) peers.introduce([]);
-    this.#isAsking = isAlone;
+    else if (this.#isProbing) peers.introduce([]);
+    this.#isProbing = isAlone;
   }
 
   /** Returns the map in a peer's hello if it is a newer map of this cluster that no longer includes this node. */

@@ -20,14 +20,14 @@ import { decodeMap } from '../../cluster/map-codec.js';
 import type { FoundingVote, Hello } from '../../peers/hello.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
 import type { PlacementName } from '../../placement/index.js';
-import { bucketText, usersText } from '../settings-text.js';
+import { formatBucketSettings, formatUsers } from '../settings-text.js';
 import { FoundingVotes, type VoteFile } from './founding-votes.js';
 
 /**
  * How long a majority waits for the next founding node. Nodes that are started together arrive within this time. A later one only
  * costs the time that its share of the slots takes to migrate.
  */
-export const FOUNDING_PATIENCE_MS = 5000;
+export const FOUNDING_TIMEOUT_MS = 5000;
 /** Interval between the ballots of different first nodes, so that they rarely disturb each other. */
 const BALLOT_MS = 3000;
 
@@ -67,7 +67,7 @@ export class Formation {
   readonly #members = new Map<string, string>();
   #newestEpoch = 0;
   /** Why members do not admit this node yet, by member. */
-  readonly #refusals = new Map<string, string>();
+  readonly #rejections = new Map<string, string>();
 
   constructor(host: FormationHost, votes: VoteFile) {
     this.#host = host;
@@ -98,7 +98,7 @@ export class Formation {
    * Addresses at which to ask for admission; empty while no member has responded. The addresses in `join` may not suffice: their
    * nodes may have left, or moved.
    */
-  get entrances(): readonly string[] {
+  get admissionAddresses(): readonly string[] {
     if (this.#done || this.#members.size === 0) return [];
     const addresses = new Set([...this.#join, ...this.#members.values()]);
     addresses.delete(this.#host.self.grpc);
@@ -108,14 +108,14 @@ export class Formation {
   /** The settings from which the first map is computed, besides the nodes, as readable text. */
   get settings(): string {
     const { cluster, buckets, users } = this.#host;
-    const described = buckets.map((bucket) => `${bucket.name} (${bucketText(bucket)})`);
+    const described = buckets.map((bucket) => `${bucket.name} (${formatBucketSettings(bucket)})`);
     const settings = `replicas ${cluster.replicas}; placement ${cluster.placement}; buckets ${described.join(', ')}`;
-    return users.length === 0 ? settings : `${settings}; users ${usersText(users)}`;
+    return users.length === 0 ? settings : `${settings}; users ${formatUsers(users)}`;
   }
 
   /** Why a member does not admit this node yet; it may do so later. */
-  get refusal(): string | undefined {
-    return this.#done ? undefined : [...this.#refusals.values()][0];
+  get rejection(): string | undefined {
+    return this.#done ? undefined : [...this.#rejections.values()][0];
   }
 
   /** True while the cluster, which knew this node with another data directory, has not admitted it again. */
@@ -139,7 +139,7 @@ export class Formation {
   }
 
   /** Returns why the node that responds at an address cannot admit this one, or undefined if it may. */
-  obstacleAt(address: string): string | undefined {
+  readinessReasonAt(address: string): string | undefined {
     return this.#waiting.get(address);
   }
 
@@ -157,7 +157,7 @@ export class Formation {
   tick(nowMs: number): void {
     if (this.#done || this.#joinsOthers || this.#heard.size < this.#votes.majority) return;
     const rank = this.#join.filter((address) => this.#heard.has(address)).indexOf(this.#host.self.grpc);
-    this.#proposeAtMs ??= nowMs + FOUNDING_PATIENCE_MS + BALLOT_MS * rank;
+    this.#proposeAtMs ??= nowMs + FOUNDING_TIMEOUT_MS + BALLOT_MS * rank;
     if (nowMs < this.#proposeAtMs) return;
     this.#proposeAtMs = nowMs + BALLOT_MS * this.#join.length;
     this.#votes.propose(this.#unmet);
@@ -185,16 +185,16 @@ export class Formation {
         );
       return false;
     }
-    this.#refusals.delete(hello.node.id);
-    const { entryRefusal } = hello;
-    if (entryRefusal?.incarnation === self.incarnation && entryRefusal.address === self.grpc) {
-      const { reason, isTemporary } = entryRefusal;
-      const refusal = `${hello.node.id} does not let this node in: ${reason}`;
+    this.#rejections.delete(hello.node.id);
+    const { entryRefusal: entryRejection } = hello;
+    if (entryRejection?.incarnation === self.incarnation && entryRejection.address === self.grpc) {
+      const { reason, isTemporary } = entryRejection;
+      const rejection = `${hello.node.id} does not let this node in: ${reason}`;
       if (isTemporary !== true) {
-        this.#fail(new QuoinError('NODE_EXISTS', refusal));
+        this.#fail(new QuoinError('NODE_EXISTS', rejection));
         return false;
       }
-      this.#refusals.set(hello.node.id, refusal);
+      this.#rejections.set(hello.node.id, rejection);
     }
     if (hello.map !== '') {
       this.#waiting.delete(hello.node.grpc);
@@ -253,7 +253,7 @@ export class Formation {
       if (error.code === 'LOG_TOO_NEW') this.#fail(error);
       return false;
     }
-    this.#adopt(map, join);
+    this.#acceptMap(map, join);
     this.#noteMembers(map, node);
     return true;
   }
@@ -270,7 +270,7 @@ export class Formation {
   }
 
   /** Adopts the map if it includes this incarnation of the node. `join` lists the first nodes according to a member. */
-  #adopt(map: ClusterMap, join: readonly string[]): void {
+  #acceptMap(map: ClusterMap, join: readonly string[]): void {
     const { self } = this.#host;
     const known = map.nodes.find((node) => node.id === self.id);
     if (known === undefined) {

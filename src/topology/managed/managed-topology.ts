@@ -5,11 +5,11 @@
 
 import { DecodeError } from '../../base/bytes.js';
 import { QuoinError } from '../../base/errors.js';
-import { levelOf } from '../../base/levels.js';
+import { getLevel } from '../../base/levels.js';
 import type { ClusterMap } from '../../cluster/map.js';
 import { decodeMap, encodeMap } from '../../cluster/map-codec.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
-import type { EntryRefusal, FoundingVote, Hello } from '../../peers/hello.js';
+import type { EntryRejection, FoundingVote, Hello } from '../../peers/hello.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { RecoverGroup } from '../../replication/log/log-groups.js';
 import type { ReplicaHost } from '../../replication/log/replica-host.js';
@@ -68,18 +68,18 @@ export class ManagedTopology implements Topology {
     this.#administration = new Administration(host);
     this.#administration.decider = decider;
     this.buckets = new MapChanges(host, this.#administration);
-    const revisionOf = (name: string): number | undefined =>
+    const getRevision = (name: string): number | undefined =>
       known.current?.users?.find((user) => user.name === name)?.revision;
     this.users = {
       set: (user) =>
         this.buckets.spread(
           () => this.#administration.setUser(user),
-          ({ name, revision }) => (revisionOf(name) ?? 0) >= revision,
+          ({ name, revision }) => (getRevision(name) ?? 0) >= revision,
         ),
       remove: async (names) => {
         await this.buckets.spread(
           () => this.#administration.removeUsers(names),
-          ({ name, revision }) => revisionOf(name) !== revision,
+          ({ name, revision }) => getRevision(name) !== revision,
         );
       },
     };
@@ -135,7 +135,7 @@ export class ManagedTopology implements Topology {
   async raiseLevel(level: number): Promise<void> {
     await this.buckets.spread(
       () => this.#administration.raiseLevel(level),
-      () => levelOf(this.#host.known.current ?? {}) >= level,
+      () => getLevel(this.#host.known.current ?? {}) >= level,
     );
   }
 
@@ -162,8 +162,8 @@ export class ManagedTopology implements Topology {
   }
 
   awaited(): string | undefined {
-    const { refusal } = this.#formation;
-    if (refusal !== undefined) return `not let into the cluster: ${refusal}`;
+    const { rejection } = this.#formation;
+    if (rejection !== undefined) return `not let into the cluster: ${rejection}`;
     if (this.#formation.isOutside && !this.#formation.lostDisk) return this.#awaitedOutside();
     if (this.#formation.lostDisk)
       return `this node has lost its data directory and waits for ${this.#deciders} of the others to let it in again`;
@@ -175,20 +175,20 @@ export class ManagedTopology implements Topology {
   }
 
   #awaitedOutside(): string {
-    const obstacles = this.contacts.map(
-      (address) => this.#host.peers.problemAt(address) ?? this.#formation.obstacleAt(address),
+    const readinessReasons = this.contacts.map(
+      (address) => this.#host.peers.problemAt(address) ?? this.#formation.readinessReasonAt(address),
     );
-    if (obstacles.includes(undefined))
+    if (readinessReasons.includes(undefined))
       return `waiting to be let into the cluster of ${this.contacts.join(', ')}, which needs ${this.#deciders} of its nodes`;
-    const contacts = this.contacts.map((address, index) => `${address} (${obstacles[index]})`);
+    const contacts = this.contacts.map((address, index) => `${address} (${readinessReasons[index]})`);
     return `waiting for a node of the cluster to join: ${contacts.join(', ')}; ${this.#host.self.grpc} is not in cluster.join, so this node forms no cluster`;
   }
 
   receiveHello(hello: Hello): boolean {
     if (this.#host.known.current === undefined) {
       const belongs = this.#formation.receive(hello);
-      const { entrances } = this.#formation;
-      if (entrances.length > 0) this.#host.peers.introduce(entrances);
+      const { admissionAddresses } = this.#formation;
+      if (admissionAddresses.length > 0) this.#host.peers.introduce(admissionAddresses);
       return belongs;
     }
     // Respond to a node that asks to join, so that it learns that this is another cluster.
@@ -208,13 +208,13 @@ export class ManagedTopology implements Topology {
     return this.#formation.vote;
   }
 
-  entryRefusalOf(node: NodeId): EntryRefusal | undefined {
-    return this.#admissions.refusalOf(node) ?? this.#callBacks.refusalOf(node);
+  getEntryRejection(node: NodeId): EntryRejection | undefined {
+    return this.#admissions.getRejection(node) ?? this.#callBacks.getRejection(node);
   }
 
   newerMapSeen(peer: NodeId): void {
     this.#host.peers.sendMessage(peer, MESSAGE.mapRequest, 0, Buffer.alloc(0));
-    this.#host.pump.schedule();
+    this.#host.driver.schedule();
   }
 
   /** The map itself tells the peer that it is no longer a member. */
@@ -240,15 +240,15 @@ export class ManagedTopology implements Topology {
 
   receive(from: NodeId, kind: MessageKind, _group: number, body: Buffer): void {
     if (kind === MESSAGE.mapRequest) this.#sendMap(from);
-    else if (kind === MESSAGE.mapReply) this.#host.onMap(parsed(() => decodeMap(body)));
-    else if (kind === MESSAGE.administration) parsed(() => this.#administration.receive(from, body));
-    else parsed(() => this.#administration.receiveReply(body));
+    else if (kind === MESSAGE.mapReply) this.#host.onMap(parseOrReject(() => decodeMap(body)));
+    else if (kind === MESSAGE.administration) parseOrReject(() => this.#administration.receive(from, body));
+    else parseOrReject(() => this.#administration.receiveReply(body));
   }
 
   #sendMap(to: NodeId): void {
     const { known, peers } = this.#host;
     if (known.current !== undefined) peers.sendMessage(to, MESSAGE.mapReply, 0, encodeMap(known.current));
-    this.#host.pump.schedule();
+    this.#host.driver.schedule();
   }
 
   tick(nowMs: number): void {
@@ -269,7 +269,7 @@ export class ManagedTopology implements Topology {
  * Runs `read`, and treats unreadable JSON as a bad frame: its link is closed, and nothing else happens. A map of a newer version
  * stops the node.
  */
-export function parsed<Result>(read: () => Result): Result {
+export function parseOrReject<Result>(read: () => Result): Result {
   try {
     return read();
   } catch (error) {

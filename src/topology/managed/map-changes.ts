@@ -9,7 +9,7 @@ import type { BucketChanges, BucketSpecification } from '../../cluster/map.js';
 import type { MapChange } from '../../cluster/map-change.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
 import type { NodeId } from '../../protocol/log-core.js';
-import type { Conditions } from '../../replication/conditions.js';
+import type { ConditionWaiter } from '../../replication/conditions.js';
 import type { BucketDescription } from '../../store/types.js';
 import type { BucketAdministration } from '../topology.js';
 import type { Administration } from './administration.js';
@@ -19,7 +19,7 @@ const MAP_SPREAD_MS = 1000;
 
 /** What these changes need of the node. */
 export interface MapChangesHost {
-  readonly conditions: Conditions;
+  readonly conditions: ConditionWaiter;
   readonly known: KnownMap;
   readonly peers: PeerHub;
   /** Returns why the node does not serve, or undefined if it does. */
@@ -81,15 +81,15 @@ export class MapChanges implements BucketAdministration {
   }
 
   /** Makes a change, and waits until it is visible here and at the peers. */
-  async spread<Answer>(submit: () => Promise<Answer>, visible: (answer: Answer) => boolean): Promise<Answer> {
+  async spread<Result>(submit: () => Promise<Result>, visible: (result: Result) => boolean): Promise<Result> {
     const { conditions, known, peers } = this.#host;
     const reason = this.#host.notServing();
     if (reason !== undefined) throw new QuoinError('STARTING', reason);
-    const answer = await submit();
-    await conditions.until(() => visible(answer), LIMITS.requestTimeoutMs);
+    const result = await submit();
+    await conditions.until(() => visible(result), LIMITS.requestTimeoutMs);
     const { epoch } = known;
     const reachable = (): NodeId[] => peers.linkedIds().filter((peer) => peers.connected(peer));
-    await conditions.until(() => reachable().every((peer) => peers.epochOf(peer) >= epoch), MAP_SPREAD_MS);
-    return answer;
+    await conditions.until(() => reachable().every((peer) => peers.getEpoch(peer) >= epoch), MAP_SPREAD_MS);
+    return result;
   }
 }

@@ -4,11 +4,11 @@
  * Invariant: `onMap` is called with every new map, in order of epochs.
  */
 import type { ClusterMap } from '../../cluster/map.js';
-import type { MapAnswer, MapChange } from '../../cluster/map-change.js';
+import type { MapChange, MapResponse } from '../../cluster/map-change.js';
 import { encodeChange, MapState } from '../../cluster/map-state.js';
 import type { LogEntry } from '../../protocol/log-core.js';
 import type { RecoverGroup } from '../../replication/log/log-groups.js';
-import type { Refusal } from '../../replication/log/pending.js';
+import type { Rejection } from '../../replication/log/pending.js';
 import { Replica } from '../../replication/log/replica.js';
 import type { ReplicaHost, ReplicaStart } from '../../replication/log/replica-host.js';
 import type { Fingerprints } from '../../store/slots/fingerprints.js';
@@ -16,8 +16,8 @@ import type { Fingerprints } from '../../store/slots/fingerprints.js';
 export interface PendingChange {
   readonly requestId: string;
   readonly change: MapChange;
-  answer(answer: MapAnswer): void;
-  refuse(refusal: Refusal): void;
+  respond(respond: MapResponse): void;
+  refuse(rejection: Rejection): void;
 }
 
 /** Accepts proposals for changes of the map. */
@@ -28,7 +28,7 @@ export interface MapDecider {
 export class MapReplica extends Replica<never> implements MapDecider {
   readonly #state: MapState;
   readonly #onMap: (map: ClusterMap) => void;
-  #gathered: PendingChange[] = [];
+  #buffered: PendingChange[] = [];
   readonly #proposed = new Map<string, PendingChange>();
 
   constructor(host: ReplicaHost, start: ReplicaStart, state: MapState, onMap: (map: ClusterMap) => void) {
@@ -42,18 +42,18 @@ export class MapReplica extends Replica<never> implements MapDecider {
       pending.refuse('not-leader');
       return;
     }
-    this.#gathered.push(pending);
-    this.host.pump.markDirty(this);
+    this.#buffered.push(pending);
+    this.host.driver.markDirty(this);
   }
 
-  protected override proposeGathered(nowMs: number): void {
-    const gathered = this.#gathered;
-    this.#gathered = [];
-    for (const pending of gathered) {
+  protected override proposeBuffered(nowMs: number): void {
+    const buffered = this.#buffered;
+    this.#buffered = [];
+    for (const pending of buffered) {
       const { requestId } = pending;
-      const answer = this.#state.answerTo(requestId);
+      const response = this.#state.findResponse(requestId);
       // The requesting node retries a request that takes long. Proposing it again would only delay all others.
-      if (answer !== undefined) pending.answer(answer);
+      if (response !== undefined) pending.respond(response);
       else if (this.#proposed.has(requestId)) this.#proposed.set(requestId, pending);
       else this.#propose(pending, nowMs);
     }
@@ -68,26 +68,26 @@ export class MapReplica extends Replica<never> implements MapDecider {
   protected override applyEntry(entry: LogEntry): void {
     if (entry.payload.length === 0) return;
     const epochBefore = this.#state.map.epoch;
-    const { requestId, answer } = this.#state.apply(entry.payload);
+    const { requestId, response } = this.#state.apply(entry.payload);
     if (this.#state.map.epoch !== epochBefore) this.#onMap(this.#state.map);
-    this.#proposed.get(requestId)?.answer(answer);
+    this.#proposed.get(requestId)?.respond(response);
     this.#proposed.delete(requestId);
   }
 
   protected override refusePending(): void {
-    const pending = [...this.#gathered, ...this.#proposed.values()];
-    this.#gathered = [];
+    const pending = [...this.#buffered, ...this.#proposed.values()];
+    this.#buffered = [];
     this.#proposed.clear();
     for (const change of pending) change.refuse('not-leader');
   }
 
-  override encodeHead(): Buffer {
+  override encodeMetadata(): Buffer {
     return this.#state.encode();
   }
 
   /** The snapshot metadata is the whole state, so there are no slots to fetch. */
-  override replaceState(head: Buffer): Fingerprints {
-    this.#state.restore(head);
+  override replaceState(metadata: Buffer): Fingerprints {
+    this.#state.restore(metadata);
     this.#onMap(this.#state.map);
     return new Map();
   }
@@ -114,7 +114,7 @@ export function openMapReplica(
   onMap: (map: ClusterMap) => void,
 ): MapReplica {
   const state = new MapState(first);
-  const start = recover((head) => state.restore(head));
+  const start = recover((metadata) => state.restore(metadata));
   onMap(state.map);
   return new MapReplica(host, start, state, onMap);
 }

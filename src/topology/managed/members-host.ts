@@ -8,10 +8,13 @@ import type { NodeId } from '../../protocol/log-core.js';
 export interface MembersHost {
   readonly logger: Logger;
   readonly known: Pick<KnownMap, 'current'>;
-  readonly peers: Pick<PeerHub, 'silentMs' | 'ask' | 'introduce'>;
+  readonly peers: Pick<PeerHub, 'silentMs' | 'probe' | 'introduce'>;
 }
 
 /** The node's entry in the cluster map. */
-export function entryOf({ known }: Pick<MembersHost, 'known'>, node: NodeId): NodeDescription | undefined {
+export function findNodeEntry(
+  { known }: Pick<MembersHost, 'known'>,
+  node: NodeId,
+): NodeDescription | undefined {
   return known.current?.nodes.find(({ id }) => id === node);
 }

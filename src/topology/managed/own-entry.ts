@@ -10,7 +10,7 @@
  *   rejects the configuration, or does not apply it yet, the reason is logged.
  */
 import { QuoinError } from '../../base/errors.js';
-import { arrangementOf } from '../../cluster/arrangement.js';
+import { getArrangement } from '../../cluster/arrangement.js';
 import type { ClusterMap, NodeDescription } from '../../cluster/map.js';
 import { configuredBy, isConfiguredAs } from '../../cluster/node-settings.js';
 import type { FrameHeader } from '../../peers/frame.js';
@@ -54,14 +54,14 @@ export class OwnEntry {
     const known = this.#recorded(map);
     if (known === undefined || isReachedAt(known, self)) return;
     this.#host.logger.warn(
-      { before: addressesOf(known), now: addressesOf(self) },
+      { before: pickAddresses(known), now: pickAddresses(self) },
       'this node has other addresses than in the cluster map, which is updated as soon as a majority of the nodes decides; clients and proxies that are configured with the old ones need the new ones',
     );
     if (known.grpc === self.grpc) return;
-    const answer = await new Promise<FrameHeader | undefined>((resolve) => {
-      this.#host.peers.ask(known.grpc, resolve);
+    const response = await new Promise<FrameHeader | undefined>((resolve) => {
+      this.#host.peers.probe(known.grpc, resolve);
     });
-    if (answer?.from !== self.id || answer.incarnation !== self.incarnation) return;
+    if (response?.from !== self.id || response.incarnation !== self.incarnation) return;
     throw secondProcess(
       `node '${self.id}' runs already, at ${known.grpc}: this process, at ${self.grpc}, has a copy of its data directory`,
     );
@@ -77,7 +77,7 @@ export class OwnEntry {
     if (map === undefined || known === undefined) return;
     if (!isReachedAt(known, self))
       this.#change(map, this.#administration.moveNode(self), () =>
-        logger.info({ addresses: addressesOf(self) }, 'the cluster map has the new addresses'),
+        logger.info({ addresses: pickAddresses(self) }, 'the cluster map has the new addresses'),
       );
     else if (isConfiguredAs(map, known, self)) this.#warn(differenceFrom(map, known, self));
     else if (map.epoch !== this.#refusedEpoch)
@@ -122,7 +122,11 @@ export class OwnEntry {
   }
 }
 
-function addressesOf({ resp, http, grpc }: NodeDescription): Pick<NodeDescription, 'resp' | 'http' | 'grpc'> {
+function pickAddresses({
+  resp,
+  http,
+  grpc,
+}: NodeDescription): Pick<NodeDescription, 'resp' | 'http' | 'grpc'> {
   return { resp, http, grpc };
 }
 
@@ -133,18 +137,18 @@ function isReachedAt(known: NodeDescription, self: NodeDescription): boolean {
 /** Configured settings that the cluster does not apply, and how to change that; empty when there are none. */
 function differenceFrom(map: ClusterMap, known: NodeDescription, self: NodeDescription): string {
   const differences: string[] = [];
-  const present = arrangementOf(map);
+  const current = getArrangement(map);
   const own = configuredBy(map, self);
   for (const key of ['replicas', 'placement'] as const) {
-    if (own[key] === present[key]) continue;
+    if (own[key] === current[key]) continue;
     const others = map.nodes.filter((node) => configuredBy(map, node)[key] !== own[key]).map(({ id }) => id);
     differences.push(
-      `cluster.${key} is ${own[key]} here, and stays ${present[key]} until all nodes are started with the same; ${others.join(', ')} ${others.length === 1 ? 'is' : 'are'} not`,
+      `cluster.${key} is ${own[key]} here, and stays ${current[key]} until all nodes are started with the same; ${others.join(', ')} ${others.length === 1 ? 'is' : 'are'} not`,
     );
   }
-  if (present.placement !== 'ring' && (self.virtualNodes ?? self.positions) !== undefined)
+  if (current.placement !== 'ring' && (self.virtualNodes ?? self.positions) !== undefined)
     differences.push(
-      `node.virtualNodes and node.positions have no effect with the placement ${present.placement}: set cluster.placement to ring on all nodes, or leave them out`,
+      `node.virtualNodes and node.positions have no effect with the placement ${current.placement}: set cluster.placement to ring on all nodes, or leave them out`,
     );
   if (self.spare === true && known.spare !== true)
     differences.push(

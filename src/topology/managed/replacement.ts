@@ -8,12 +8,12 @@ import { isLogNode } from '../../cluster/log-replicas.js';
 import type { TopologyHost } from '../topology.js';
 import type { Administration } from './administration.js';
 
-const LOOK_MS = 1000;
+const CHECK_INTERVAL_MS = 1000;
 
 export class Replacement {
   readonly #host: TopologyHost;
   readonly #administration: Administration;
-  #nextLookMs = 0;
+  #nextCheckMs = 0;
   #isReplacing = false;
 
   constructor(host: TopologyHost, administration: Administration) {
@@ -24,8 +24,8 @@ export class Replacement {
   tick(nowMs: number): void {
     const { self, logger, known, peers, cluster } = this.#host;
     const { replaceAfterMs } = cluster;
-    if (replaceAfterMs === 0 || this.#isReplacing || nowMs < this.#nextLookMs) return;
-    this.#nextLookMs = nowMs + LOOK_MS;
+    if (replaceAfterMs === 0 || this.#isReplacing || nowMs < this.#nextCheckMs) return;
+    this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
     // The leader of group 0 decides.
     const nodes = this.#host.mapLeader() === self.id ? (known.current?.nodes ?? []) : [];
     const silent = nodes.filter(({ id }) => !isEphemeralId(id) && peers.silentMs(id) >= replaceAfterMs);

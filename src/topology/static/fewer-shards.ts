@@ -10,13 +10,13 @@
  */
 import { QuoinError } from '../../base/errors.js';
 import type { ClusterMap } from '../../cluster/map.js';
-import { isResharding, shardCountOf, withShardCount } from './shard-map.js';
+import { getShardCount, isResharding, withShardCount } from './shard-map.js';
 
 export function withHalf(map: ClusterMap): ClusterMap {
   if (isResharding(map))
     throw new QuoinError(
       'MOVES_REFUSED',
-      `the store is still being resharded to ${shardCountOf(map)} shards; wait until that is done`,
+      `the store is still being resharded to ${getShardCount(map)} shards; wait until that is done`,
     );
   const count = map.groups.length / 2;
   const leaving = new Set(map.groups.slice(count).flatMap(({ members }) => members));
@@ -32,7 +32,7 @@ export function withEmpty(map: ClusterMap, group: number): ClusterMap {
 
 /** Returns the map without the leaving shards, or undefined if none is leaving, or one of them still holds data. */
 export function withoutLeavers(map: ClusterMap): ClusterMap | undefined {
-  const count = shardCountOf(map);
+  const count = getShardCount(map);
   const leaving = map.groups.slice(count);
   if (leaving.length === 0 || !leaving.every(({ isEmpty }) => isEmpty === true)) return undefined;
   const groups = map.groups.slice(0, count);

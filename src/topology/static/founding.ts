@@ -8,13 +8,13 @@
 import type { ClusterMap, NodeDescription } from '../../cluster/map.js';
 import type { Hello } from '../../peers/hello.js';
 import type { NodeId } from '../../protocol/log-core.js';
-import { firstShardMap, type StoreFile } from './shard-map.js';
-import { nodesOf, type ShardNode } from './shards.js';
+import { firstShardMap, type StaticStoreFile } from './shard-map.js';
+import { listShardNodes, type ShardNode } from './shards.js';
 
 export interface FoundingOptions {
   readonly clusterName: string;
   readonly self: NodeDescription;
-  readonly file: StoreFile;
+  readonly file: StaticStoreFile;
   readonly onMap: (map: ClusterMap) => void;
 }
 
@@ -23,11 +23,11 @@ export class Founding {
   readonly #nodes: readonly ShardNode[];
   readonly #heard = new Map<NodeId, NodeDescription>();
   /** Why the nodes that have a map do not admit this one yet. */
-  #obstacle: string | undefined;
+  #readinessReason: string | undefined;
 
   constructor(options: FoundingOptions) {
     this.#options = options;
-    this.#nodes = nodesOf(options.file.shards);
+    this.#nodes = listShardNodes(options.file.shards);
     this.#heard.set(options.self.id, options.self);
   }
 
@@ -36,8 +36,8 @@ export class Founding {
     return this.#nodes.filter(({ id }) => !this.#heard.has(id));
   }
 
-  get obstacle(): string | undefined {
-    return this.#obstacle;
+  get readinessReason(): string | undefined {
+    return this.#readinessReason;
   }
 
   /** Handles the hello of another node, which has the same file or a compatible one. `map` is the sender's map. */
@@ -51,13 +51,13 @@ export class Founding {
     const known = map.nodes.find(({ id }) => id === self.id);
     if (known?.incarnation === self.incarnation) onMap(map);
     else if (known === undefined)
-      this.#obstacle = `the store has ${map.groups.length} shards, and this one is not among them: \`quoin cluster reshard\` adds the shards of ${file.name}`;
+      this.#readinessReason = `the store has ${map.groups.length} shards, and this one is not among them: \`quoin cluster reshard\` adds the shards of ${file.name}`;
     // The response to a later hello has the map that includes this node again.
-    else this.#obstacle = 'waiting to be let in again: this node has come without its data';
+    else this.#readinessReason = 'waiting to be let in again: this node has come without its data';
   }
 
   beginIfComplete(): void {
-    if (this.missing.length > 0 || this.#obstacle !== undefined) return;
+    if (this.missing.length > 0 || this.#readinessReason !== undefined) return;
     const { clusterName, file, onMap } = this.#options;
     onMap(firstShardMap(clusterName, file, [...this.#heard.values()]));
   }

@@ -5,7 +5,7 @@
  * A file of shards (`Shard:`) has no key for buckets and users. They belong in a configuration, which then lists the shards too.
  */
 import { QuoinError } from '../../base/errors.js';
-import type { StoreFile } from './shard-map.js';
+import type { StaticStoreFile } from './shard-map.js';
 
 const SUBJECTS = {
   buckets: { what: 'buckets', key: 'buckets', isInShardFile: false },
@@ -16,9 +16,9 @@ const SUBJECTS = {
 
 const RESTART = 'on all nodes, then stop them all and start them again';
 
-export function refusalOf(
+export function staticChangeError(
   subject: keyof typeof SUBJECTS,
-  { name, hasShardsAlone }: Pick<StoreFile, 'name' | 'hasShardsAlone'>,
+  { name, hasShardsAlone }: Pick<StaticStoreFile, 'name' | 'hasShardsAlone'>,
 ): QuoinError {
   const { what, key, isInShardFile } = SUBJECTS[subject];
   const refuse = (where: string, remedy: string): QuoinError =>

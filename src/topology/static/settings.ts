@@ -1,6 +1,6 @@
 /** The settings that nodes exchange about their files, and the differences between two of them. */
-import { bucketText, usersText } from '../settings-text.js';
-import type { StoreFile } from './shard-map.js';
+import { formatBucketSettings, formatUsers } from '../settings-text.js';
+import type { StaticStoreFile } from './shard-map.js';
 import { differenceBetween, type ShardDescription } from './shards.js';
 
 interface Settings {
@@ -10,16 +10,16 @@ interface Settings {
   readonly users: string;
 }
 
-function settingsOf({ shards, buckets, users }: StoreFile): Settings {
+function toSettings({ shards, buckets, users }: StaticStoreFile): Settings {
   return {
     shards,
-    buckets: Object.fromEntries(buckets.map((bucket) => [bucket.name, bucketText(bucket)])),
-    users: users.length === 0 ? 'none' : usersText(users),
+    buckets: Object.fromEntries(buckets.map((bucket) => [bucket.name, formatBucketSettings(bucket)])),
+    users: users.length === 0 ? 'none' : formatUsers(users),
   };
 }
 
-export function encodeSettings(file: StoreFile): string {
-  return JSON.stringify(settingsOf(file));
+export function encodeSettings(file: StaticStoreFile): string {
+  return JSON.stringify(toSettings(file));
 }
 
 const isRecord = (value: unknown): value is Readonly<Record<string, unknown>> =>
@@ -58,12 +58,12 @@ function decodeSettings(text: string): Settings | undefined {
  * means that neither node has data, so neither file can be an older one. `leastShards` is the smallest number of shards that the
  * store has had; later shards may have other nodes than an older file lists.
  */
-export function differenceOfSettings(
-  file: StoreFile,
+export function describeSettingsDifference(
+  file: StaticStoreFile,
   text: string,
   { isBeginning, leastShards }: { readonly isBeginning: boolean; readonly leastShards: number },
 ): string | undefined {
-  const here = settingsOf(file);
+  const here = toSettings(file);
   const there = decodeSettings(text);
   if (there === undefined) return 'cluster.topology is static here and another one there';
   const difference = differenceBetween(here.shards.slice(0, leastShards), there.shards.slice(0, leastShards));

@@ -16,26 +16,26 @@
 
 import type { UserDescription } from '../../access/user.js';
 import { QuoinError } from '../../base/errors.js';
-import { levelOf } from '../../base/levels.js';
+import { getLevel } from '../../base/levels.js';
 import { SLOT_COUNT } from '../../base/slots.js';
-import { bucketFrom, isRefusal } from '../../cluster/bucket-policy.js';
-import { clusterIdOf } from '../../cluster/formation.js';
+import { buildBucket, isRejection } from '../../cluster/bucket-policy.js';
+import { computeClusterId } from '../../cluster/formation.js';
 import { atLevel, firstLevel, withoutRelease } from '../../cluster/level-changes.js';
 import { firstLogs, loggedReplications, withLogsFor } from '../../cluster/logs.js';
 import {
   type BucketSpecification,
   type ClusterMap,
-  foundersOf,
   type GroupDescription,
+  getFounders,
+  getShardCounts,
   type NodeDescription,
-  type SlotMovement,
-  shardCountsOf,
+  type SlotMigration,
 } from '../../cluster/map.js';
 import { ownedRanges } from '../../cluster/map-codec.js';
-import { movementTo, shardOf } from '../../placement/modulo.js';
+import { computeShard, movementTo } from '../../placement/modulo.js';
 import { replicasAwaited } from '../../store/replication/primary.js';
 import type { BucketDescription } from '../../store/types.js';
-import { groupOfShard, isDoubled, nodesOf, type ShardDescription } from './shards.js';
+import { groupOfShard, isDoubled, listShardNodes, type ShardDescription } from './shards.js';
 
 /** The buckets for SELECT 1 and 2 are of kinds that this topology cannot hold. */
 const FIRST_OWN_BUCKET = 3;
@@ -44,7 +44,7 @@ const FIRST_OWN_BUCKET = 3;
 const LEAST_ELECTING = 3;
 
 /** The content of the file. */
-export interface StoreFile {
+export interface StaticStoreFile {
   readonly name: string;
   /** Whether the file lists only shards, without buckets and users. */
   readonly hasShardsAlone?: boolean;
@@ -53,35 +53,35 @@ export interface StoreFile {
   readonly users: readonly UserDescription[];
 }
 
-function sizeOf(shards: readonly ShardDescription[]): number {
+function largestShardSize(shards: readonly ShardDescription[]): number {
   return Math.max(...shards.map(({ replicas }) => replicas.length + 1));
 }
 
-function homeOf(slot: number, shardCount: number): number {
-  return groupOfShard(shardOf(slot, shardCount));
+function getHomeGroup(slot: number, shardCount: number): number {
+  return groupOfShard(computeShard(slot, shardCount));
 }
 
 /** Returns the map that all nodes compute when the store is bootstrapped. `nodes` holds all nodes of the file, from their hellos. */
 export function firstShardMap(
   clusterName: string,
-  { name, shards, buckets, users }: StoreFile,
+  { name, shards, buckets, users }: StaticStoreFile,
   nodes: readonly NodeDescription[],
 ): ClusterMap {
-  const ordered = nodesOf(shards).map(({ id }) => nodes.find((node) => node.id === id)!);
+  const ordered = listShardNodes(shards).map(({ id }) => nodes.find((node) => node.id === id)!);
   const map = withBuckets(
     {
       epoch: 1,
       clusterName,
-      clusterId: clusterIdOf(ordered),
+      clusterId: computeClusterId(ordered),
       ...firstLevel(ordered),
       nodes: ordered.map(withoutRelease),
-      groups: groupsOf(shards, []),
-      arrangement: { placement: 'modulo', replicas: sizeOf(shards), nextGroup: shards.length + 1 },
-      slotOwners: Uint16Array.from({ length: SLOT_COUNT }, (_, slot) => homeOf(slot, shards.length)),
+      groups: buildGroups(shards, []),
+      arrangement: { placement: 'modulo', replicas: largestShardSize(shards), nextGroup: shards.length + 1 },
+      slotOwners: Uint16Array.from({ length: SLOT_COUNT }, (_, slot) => getHomeGroup(slot, shards.length)),
       buckets: [],
       withoutRaft: true,
       nextBucketId: FIRST_OWN_BUCKET,
-      ...usersIn(users),
+      ...toUsersField(users),
     },
     buckets,
     name,
@@ -95,28 +95,28 @@ function electing(group: GroupDescription): GroupDescription {
   return group.members.length < LEAST_ELECTING ? group : { ...group, elects: true };
 }
 
-function usersIn(users: readonly UserDescription[]): Pick<ClusterMap, 'users'> {
+function toUsersField(users: readonly UserDescription[]): Pick<ClusterMap, 'users'> {
   return { users: users.length === 0 ? undefined : users.map((user) => ({ ...user, revision: 1 })) };
 }
 
 /** The number of shards that the store has, or is to have once its slots have moved. */
-export function shardCountOf(map: Pick<ClusterMap, 'shardCounts' | 'groups'>): number {
-  return shardCountsOf(map).at(-1)!;
+export function getShardCount(map: Pick<ClusterMap, 'shardCounts' | 'groups'>): number {
+  return getShardCounts(map).at(-1)!;
 }
 
 /** Returns whether the store is still being resharded to its current number of shards. */
 export function isResharding(map: ClusterMap): boolean {
-  return map.moves !== undefined || map.groups.length > shardCountOf(map);
+  return map.moves !== undefined || map.groups.length > getShardCount(map);
 }
 
 /** The shards of a map, which come from the file, or from a newer file that this node has learned of. */
-export function shardsOf(map: ClusterMap): ShardDescription[] {
-  return described(map, map.groups.slice(0, shardCountOf(map)));
+export function describeShards(map: ClusterMap): ShardDescription[] {
+  return described(map, map.groups.slice(0, getShardCount(map)));
 }
 
 /** Returns the shards that are being removed from the store, and still hold data. */
-export function leavingShardsOf(map: ClusterMap): ShardDescription[] {
-  return described(map, map.groups.slice(shardCountOf(map)));
+export function listLeavingShards(map: ClusterMap): ShardDescription[] {
+  return described(map, map.groups.slice(getShardCount(map)));
 }
 
 function described({ nodes }: ClusterMap, groups: readonly GroupDescription[]): ShardDescription[] {
@@ -129,11 +129,11 @@ function described({ nodes }: ClusterMap, groups: readonly GroupDescription[]): 
   });
 }
 
-function groupsOf(
+function buildGroups(
   shards: readonly ShardDescription[],
   known: readonly GroupDescription[],
 ): readonly GroupDescription[] {
-  const nodes = nodesOf(shards);
+  const nodes = listShardNodes(shards);
   return shards.map(({ name }, index) => {
     const id = groupOfShard(index);
     const members = nodes.filter(({ shard }) => shard === index).map((node) => node.id);
@@ -143,7 +143,7 @@ function groupsOf(
       return known.some(({ elects }) => elects === true) ? electing(added) : added;
     }
     if (members.join() === before.members.join()) return before;
-    return { ...before, members, founders: foundersOf(before) };
+    return { ...before, members, founders: getFounders(before) };
   });
 }
 
@@ -152,7 +152,7 @@ function nodesFor(
   shards: readonly ShardDescription[],
   known: readonly NodeDescription[],
 ): readonly NodeDescription[] {
-  return nodesOf(shards).map(({ id, resp, http, grpc }) => {
+  return listShardNodes(shards).map(({ id, resp, http, grpc }) => {
     const before = known.find((node) => node.id === id);
     if (before !== undefined) return { ...before, resp, http, grpc };
     return { id, resp, http, grpc, roles: ['storage', 'coordinator'], zone: '', weight: 1, incarnation: '' };
@@ -201,8 +201,8 @@ function withBuckets(
     if (specification.keys === 'together')
       refuse(name, 'keys must be spread in a sharded store, which divides every bucket among its shards');
     const id = known?.id ?? specification.id ?? (name === 'default' ? 0 : nextBucketId++);
-    const outcome = bucketFrom(id, withAcks(specification, known, map.groups), size);
-    if (isRefusal(outcome)) refuse(name, outcome.message);
+    const outcome = buildBucket(id, withAcks(specification, known, map.groups), size);
+    if (isRejection(outcome)) refuse(name, outcome.message);
     else if (replicasAwaited(outcome) === 0 && map.groups.some(({ elects }) => elects === true))
       refuse(
         name,
@@ -224,11 +224,11 @@ function withBuckets(
 }
 
 /** Movements of all slots that are not at their final owner. Each slot moves at most once when the number of shards changes. */
-function movesFor(slotOwners: Uint16Array, shardCounts: readonly number[]): readonly SlotMovement[] {
+function movesFor(slotOwners: Uint16Array, shardCounts: readonly number[]): readonly SlotMigration[] {
   const [shardCount, movement] = [shardCounts.at(-1)!, movementTo(shardCounts)];
   const moves: { first: number; last: number; from: number; to: number; movement: number }[] = [];
   for (let slot = 0; slot < SLOT_COUNT; slot++) {
-    const [from, to] = [slotOwners[slot]!, homeOf(slot, shardCount)];
+    const [from, to] = [slotOwners[slot]!, getHomeGroup(slot, shardCount)];
     if (from === to) continue;
     const run = moves.at(-1);
     if (run !== undefined && run.last === slot - 1 && run.from === from && run.to === to) run.last = slot;
@@ -239,7 +239,7 @@ function movesFor(slotOwners: Uint16Array, shardCounts: readonly number[]): read
 
 function withOwners(map: ClusterMap, slotOwners: Uint16Array): ClusterMap {
   const { moves: _, ...rest } = map;
-  const moves = movesFor(slotOwners, shardCountsOf(map));
+  const moves = movesFor(slotOwners, getShardCounts(map));
   return { ...rest, slotOwners, ...(moves.length === 0 ? {} : { moves }) };
 }
 
@@ -249,7 +249,7 @@ export function withShards(
   shards: readonly ShardDescription[],
   fileName: string,
 ): ClusterMap {
-  const before = shardCountOf(map);
+  const before = getShardCount(map);
   const renamed = map.groups.slice(0, before).find(({ name }, index) => name !== shards[index]?.name);
   if (renamed !== undefined)
     throw new QuoinError(
@@ -266,8 +266,8 @@ export function withShards(
       'MOVES_REFUSED',
       `${fileName}: the store is still being resharded to ${before} shards; wait until that is done`,
     );
-  const all = [...shards, ...leavingShardsOf(map)];
-  const groups = groupsOf(all, map.groups);
+  const all = [...shards, ...listLeavingShards(map)];
+  const groups = buildGroups(all, map.groups);
   const small = groups.find(({ elects, members }) => elects === true && members.length < LEAST_ELECTING);
   if (small !== undefined)
     throw new QuoinError(
@@ -277,7 +277,7 @@ export function withShards(
   const nodes = nodesFor(all, map.nodes);
   const arrangement = {
     placement: 'modulo',
-    replicas: sizeOf(all),
+    replicas: largestShardSize(all),
     nextGroup: all.length + 1,
   } as const;
   const next = { ...map, groups, nodes, arrangement };
@@ -289,22 +289,25 @@ export function withShards(
 export function withShardCount(map: ClusterMap, count: number): ClusterMap {
   const before = map.shardCounts;
   const shardCounts =
-    before === undefined && count >= map.groups.length ? undefined : [...shardCountsOf(map), count];
+    before === undefined && count >= map.groups.length ? undefined : [...getShardCounts(map), count];
   const foundingSlots = map.foundingSlots ?? ownedRanges(map.slotOwners);
   const next = { ...map, foundingSlots, ...(shardCounts === undefined ? {} : { shardCounts }) };
-  return withOwners({ ...next, epoch: Math.max(map.epoch, movementTo(shardCountsOf(next))) }, map.slotOwners);
+  return withOwners(
+    { ...next, epoch: Math.max(map.epoch, movementTo(getShardCounts(next))) },
+    map.slotOwners,
+  );
 }
 
 /** The map to continue with after a start, when the file may have changed meanwhile. Throws CONFIG_INVALID. */
-export function mapWithFile(map: ClusterMap, { name, shards, buckets, users }: StoreFile): ClusterMap {
-  const known = shardsOf(map);
+export function mapWithFile(map: ClusterMap, { name, shards, buckets, users }: StaticStoreFile): ClusterMap {
+  const known = describeShards(map);
   // A file from before the store was resharded is still valid for the shards that it lists and the store has.
   const isOlder =
     map.shardCounts?.includes(shards.length) === true ||
     (shards.length < known.length && isDoubled(shards.length, known.length));
-  const present = isOlder ? [...shards.slice(0, known.length), ...known.slice(shards.length)] : shards;
-  const next = { ...withBuckets(withShards(map, present, name), buckets, name), ...usersIn(users) };
-  return contentOf(next) === contentOf(map) ? map : { ...next, epoch: next.epoch + 1 };
+  const current = isOlder ? [...shards.slice(0, known.length), ...known.slice(shards.length)] : shards;
+  const next = { ...withBuckets(withShards(map, current, name), buckets, name), ...toUsersField(users) };
+  return serializeContent(next) === serializeContent(map) ? map : { ...next, epoch: next.epoch + 1 };
 }
 
 /** Records the incarnation from the hello of a node that the map lists without one, or with another one. */
@@ -329,12 +332,12 @@ export function withArrived(
   // The groups have since begun further logs, in which the slots have not moved yet.
   if (loggedReplications(map).some((replication) => !replications.includes(replication))) return map;
   const slotOwners = map.slotOwners.slice();
-  const [shardCount, present] = [shardCountOf(map), movementTo(shardCountsOf(map))];
+  const [shardCount, current] = [getShardCount(map), movementTo(getShardCounts(map))];
   for (const { first, last, movement } of arrived)
-    if (movement === present)
-      for (let slot = first; slot <= last; slot++) slotOwners[slot] = homeOf(slot, shardCount);
+    if (movement === current)
+      for (let slot = first; slot <= last; slot++) slotOwners[slot] = getHomeGroup(slot, shardCount);
   const next = withOwners(map, slotOwners);
-  return contentOf(next) === contentOf(map) ? map : { ...next, epoch: map.epoch + 1 };
+  return serializeContent(next) === serializeContent(map) ? map : { ...next, epoch: map.epoch + 1 };
 }
 
 function newerNode(node: NodeDescription, other: NodeDescription | undefined): NodeDescription {
@@ -348,7 +351,15 @@ function newerNode(node: NodeDescription, other: NodeDescription | undefined): N
 }
 
 /** The content of a map without its epoch. */
-function contentOf({ nodes, groups, shardCounts, buckets, users, slotOwners, level }: ClusterMap): string {
+function serializeContent({
+  nodes,
+  groups,
+  shardCounts,
+  buckets,
+  users,
+  slotOwners,
+  level,
+}: ClusterMap): string {
   return JSON.stringify([
     level,
     nodes.map(({ id, resp, incarnation, renewals = 0 }) => [id, resp, incarnation, renewals]),
@@ -364,8 +375,8 @@ function contentOf({ nodes, groups, shardCounts, buckets, users, slotOwners, lev
  * The number of shards that two maps have in common. Between them the store may have shrunk and grown again, and the nodes of the
  * new shards are unrelated to earlier ones of the same name.
  */
-function sharedCountOf(older: ClusterMap, newer: ClusterMap): number {
-  return Math.min(...shardCountsOf(newer).slice(shardCountsOf(older).length - 1));
+function countSharedShards(older: ClusterMap, newer: ClusterMap): number {
+  return Math.min(...getShardCounts(newer).slice(getShardCounts(older).length - 1));
 }
 
 /**
@@ -379,7 +390,7 @@ export function isOfFormerShard(
 ): boolean {
   const shard = newer.groups.findIndex(({ members }) => members.includes(id));
   const known = newer.nodes.find((node) => node.id === id);
-  return shard >= sharedCountOf(older, newer) && known?.incarnation !== incarnation;
+  return shard >= countSharedShards(older, newer) && known?.incarnation !== incarnation;
 }
 
 /**
@@ -388,8 +399,8 @@ export function isOfFormerShard(
  */
 function order(left: ClusterMap, right: ClusterMap): number {
   return (
-    movementTo(shardCountsOf(left)) - movementTo(shardCountsOf(right)) ||
-    shardCountOf(left) - shardCountOf(right) ||
+    movementTo(getShardCounts(left)) - movementTo(getShardCounts(right)) ||
+    getShardCount(left) - getShardCount(right) ||
     right.groups.length - left.groups.length
   );
 }
@@ -399,7 +410,9 @@ export function mergedMap(mine: ClusterMap, theirs: ClusterMap): ClusterMap {
   const ordered = order(mine, theirs);
   const isNewer = ordered === 0 ? theirs.epoch > mine.epoch : ordered < 0;
   const [base, other] = isNewer ? [theirs, mine] : [mine, theirs];
-  const shared = new Set(base.groups.slice(0, sharedCountOf(other, base)).flatMap(({ members }) => members));
+  const shared = new Set(
+    base.groups.slice(0, countSharedShards(other, base)).flatMap(({ members }) => members),
+  );
   const nodes = base.nodes.map((node) =>
     newerNode(
       node,
@@ -412,14 +425,14 @@ export function mergedMap(mine: ClusterMap, theirs: ClusterMap): ClusterMap {
   const slotOwners =
     ordered === 0
       ? base.slotOwners.map((owner, slot) => {
-          const home = homeOf(slot, shardCountOf(base));
+          const home = getHomeGroup(slot, getShardCount(base));
           return other.slotOwners[slot] === home ? home : owner;
         })
       : base.slotOwners;
-  const level = atLevel(Math.max(levelOf(mine), levelOf(theirs)));
+  const level = atLevel(Math.max(getLevel(mine), getLevel(theirs)));
   const both = withOwners({ ...base, nodes, groups, ...level }, slotOwners);
-  const content = contentOf(both);
-  const epochs = [mine, theirs].filter((map) => contentOf(map) === content).map(({ epoch }) => epoch);
+  const content = serializeContent(both);
+  const epochs = [mine, theirs].filter((map) => serializeContent(map) === content).map(({ epoch }) => epoch);
   const highest = Math.max(mine.epoch, theirs.epoch);
   return { ...both, epoch: epochs.includes(highest) ? highest : highest + 1 };
 }

@@ -48,7 +48,7 @@ export function groupOfShard(index: number): number {
   return index + 1;
 }
 
-function replicaIdOf(shard: string, number: number): NodeId {
+function toReplicaId(shard: string, number: number): NodeId {
   return `${shard}-replica${number}`;
 }
 
@@ -64,14 +64,14 @@ function nodeAt(id: NodeId, shard: number, address: string): ShardNode {
 }
 
 /** All nodes, shard by shard, with the primary first. */
-export function nodesOf(shards: readonly ShardDescription[]): ShardNode[] {
+export function listShardNodes(shards: readonly ShardDescription[]): ShardNode[] {
   return shards.flatMap(({ name, address, replicas }, shard) => [
     nodeAt(name, shard, address),
-    ...replicas.map((replica, position) => nodeAt(replicaIdOf(name, position + 1), shard, replica)),
+    ...replicas.map((replica, position) => nodeAt(toReplicaId(name, position + 1), shard, replica)),
   ]);
 }
 
-function faultOfAddress(address: string): string | undefined {
+function validateAddress(address: string): string | undefined {
   const parsed = parseAddress(address);
   if (parsed === undefined) return `'${address}' must be an address host:port`;
   if (isWildcardHost(parsed.host))
@@ -82,7 +82,7 @@ function faultOfAddress(address: string): string | undefined {
 }
 
 /** Errors in single names and addresses. */
-function faultsOfEach(shards: readonly ShardDescription[]): ShardFault[] {
+function validateEachShard(shards: readonly ShardDescription[]): ShardFault[] {
   return shards.flatMap(({ name, address, replicas }, index) => {
     const faults: ShardFault[] = [];
     if (!NAME.test(name) || name.length > MAX_NAME_LENGTH)
@@ -91,10 +91,10 @@ function faultsOfEach(shards: readonly ShardDescription[]): ShardFault[] {
         key: 'name',
         message: `must be letters, digits, '.', '_' and '-', at most ${MAX_NAME_LENGTH} of them, starting with a letter or digit`,
       });
-    const wrong = faultOfAddress(address);
+    const wrong = validateAddress(address);
     if (wrong !== undefined) faults.push({ index, key: 'address', message: wrong });
     for (const replica of replicas) {
-      const wrongReplica = faultOfAddress(replica);
+      const wrongReplica = validateAddress(replica);
       if (wrongReplica !== undefined) faults.push({ index, key: 'replicas', message: wrongReplica });
     }
     if (replicas.length >= LIMITS.maxReplicas)
@@ -104,12 +104,12 @@ function faultsOfEach(shards: readonly ShardDescription[]): ShardFault[] {
 }
 
 /** Returns all errors in a list of shards. */
-export function faultsOf(shards: readonly ShardDescription[]): ShardFault[] {
-  const faults = faultsOfEach(shards);
+export function validateShards(shards: readonly ShardDescription[]): ShardFault[] {
+  const faults = validateEachShard(shards);
   if (faults.length > 0) return faults;
   const ids = new Set<NodeId>();
   const takenBy = new Map<string, string>();
-  for (const { id, shard, resp, http, grpc } of nodesOf(shards)) {
+  for (const { id, shard, resp, http, grpc } of listShardNodes(shards)) {
     const key = id === shards[shard]!.name ? 'address' : 'replicas';
     if (ids.has(id)) faults.push({ index: shard, key: 'name', message: `two nodes would be called ${id}` });
     ids.add(id);

@@ -8,7 +8,7 @@
 
 import { DecodeError } from '../../base/bytes.js';
 import { QuoinError } from '../../base/errors.js';
-import { levelOf } from '../../base/levels.js';
+import { getLevel } from '../../base/levels.js';
 import type { ClusterMap, NodeDescription } from '../../cluster/map.js';
 import { decodeMap, encodeMap } from '../../cluster/map-codec.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
@@ -25,26 +25,26 @@ import type {
 } from '../topology.js';
 import { withEmpty, withHalf, withoutLeavers } from './fewer-shards.js';
 import { Founding } from './founding.js';
-import { refusalOf } from './refusals.js';
-import { differenceOfSettings, encodeSettings } from './settings.js';
+import { staticChangeError } from './refusals.js';
+import { describeSettingsDifference, encodeSettings } from './settings.js';
 import {
+  describeShards,
+  getShardCount,
   isOfFormerShard,
   isResharding,
   mapWithFile,
   mergedMap,
-  type StoreFile,
-  shardCountOf,
-  shardsOf,
+  type StaticStoreFile,
   withArrived,
   withNode,
   withShards,
 } from './shard-map.js';
-import { differenceBetween, nodesOf, type ShardDescription } from './shards.js';
+import { differenceBetween, listShardNodes, type ShardDescription } from './shards.js';
 
 /** A node's former incarnation counts as gone when it has been silent for this long. */
 const GONE_MS = 2000;
 /** A response takes at most this long to arrive. */
-const ANSWERED_MS = 300;
+const RESPONSE_DELAY_MS = 300;
 /**
  * Interval at which maps are sent while slots move: two nodes that have each recorded a different migration have the same epoch,
  * and would not notice.
@@ -52,11 +52,11 @@ const ANSWERED_MS = 300;
 const SHARE_MS = 1000;
 
 /** The file as read by the configuration. */
-export function storeFileOf({
+export function toStoreFile({
   cluster: { shards = [], shardsFile: name = 'the configuration', hasShardsAlone = false },
   buckets,
   users,
-}: Pick<TopologyHost, 'cluster' | 'buckets' | 'users'>): StoreFile {
+}: Pick<TopologyHost, 'cluster' | 'buckets' | 'users'>): StaticStoreFile {
   return { name, hasShardsAlone, shards, buckets, users };
 }
 
@@ -71,7 +71,7 @@ export class StaticTopology implements Topology {
   readonly users: UserAdministration;
   readonly shards: ShardAdministration;
   readonly #host: TopologyHost;
-  readonly #file: StoreFile;
+  readonly #file: StaticStoreFile;
   readonly #founding: Founding;
   /** Nodes with files that differ from this one's, and the difference; each is reported once. */
   readonly #differences = new Map<NodeId, string>();
@@ -80,7 +80,7 @@ export class StaticTopology implements Topology {
   constructor(host: TopologyHost) {
     const { cluster, self } = host;
     this.#host = host;
-    this.#file = storeFileOf(host);
+    this.#file = toStoreFile(host);
     this.settings = encodeSettings(this.#file);
     this.#founding = new Founding({
       clusterName: cluster.name,
@@ -88,8 +88,8 @@ export class StaticTopology implements Topology {
       file: this.#file,
       onMap: (map) => host.onMap(map),
     });
-    const refuse = (subject: Parameters<typeof refusalOf>[0]) => (): Promise<never> =>
-      Promise.reject(refusalOf(subject, this.#file));
+    const refuse = (subject: Parameters<typeof staticChangeError>[0]) => (): Promise<never> =>
+      Promise.reject(staticChangeError(subject, this.#file));
     const ofBuckets = refuse('buckets');
     const ofNodes = refuse('nodes');
     const ofSlots = refuse('slots');
@@ -100,7 +100,7 @@ export class StaticTopology implements Topology {
     this.slots = {
       plan: ofSlots,
       pause: ofSlots,
-      moved: async (slots, replications) => this.#take((map) => withArrived(map, slots, replications)),
+      moved: async (slots, replications) => this.#applyChange((map) => withArrived(map, slots, replications)),
     };
     this.shards = { reshard: async (wanted) => this.#reshard(wanted) };
   }
@@ -112,12 +112,12 @@ export class StaticTopology implements Topology {
   get contacts(): readonly string[] {
     const { current } = this.#host.known;
     return current === undefined
-      ? nodesOf(this.#file.shards).map(({ grpc }) => grpc)
+      ? listShardNodes(this.#file.shards).map(({ grpc }) => grpc)
       : current.nodes.map(({ grpc }) => grpc);
   }
 
   /** Changes this node's map; the others notice that it is newer. */
-  #take(change: (map: ClusterMap) => ClusterMap): void {
+  #applyChange(change: (map: ClusterMap) => ClusterMap): void {
     const { current } = this.#host.known;
     if (current === undefined) return;
     const next = change(current);
@@ -138,25 +138,25 @@ export class StaticTopology implements Topology {
     const { known } = this.#host;
     const reason = this.#host.notServing();
     if (reason !== undefined || known.current === undefined) throw new QuoinError('STARTING', reason ?? '');
-    const present = shardsOf(known.current);
-    const difference = differenceBetween(present, shards);
-    const isHalf = 2 * shards.length === present.length;
-    if (difference !== undefined || (shards.length < present.length && !isHalf))
+    const currentShards = describeShards(known.current);
+    const difference = differenceBetween(currentShards, shards);
+    const isHalf = 2 * shards.length === currentShards.length;
+    if (difference !== undefined || (shards.length < currentShards.length && !isHalf))
       throw new QuoinError(
         'WRONG_ARGUMENTS',
-        `the new shards: ${difference ?? `there are ${present.length} now`}`,
+        `the new shards: ${difference ?? `there are ${currentShards.length} now`}`,
         {
           remedy:
             'List the current shards as `GET /v1/cluster/shards` returns them, followed by as many new ones; or list only the first half.',
         },
       );
     const next = isHalf ? withHalf(known.current) : withShards(known.current, shards, 'the new shards');
-    this.#take((map) => ({ ...next, epoch: Math.max(next.epoch, map.epoch + 1) }));
+    this.#applyChange((map) => ({ ...next, epoch: Math.max(next.epoch, map.epoch + 1) }));
     return known.current;
   }
 
   raiseLevel(level: number): Promise<void> {
-    this.#take((map) => (level > levelOf(map) ? { ...map, level, epoch: map.epoch + 1 } : map));
+    this.#applyChange((map) => (level > getLevel(map) ? { ...map, level, epoch: map.epoch + 1 } : map));
     return Promise.resolve();
   }
 
@@ -172,8 +172,8 @@ export class StaticTopology implements Topology {
 
   awaited(): string | undefined {
     if (this.#host.known.current !== undefined) return undefined;
-    const { obstacle, missing } = this.#founding;
-    if (obstacle !== undefined) return obstacle;
+    const { readinessReason, missing } = this.#founding;
+    if (readinessReason !== undefined) return readinessReason;
     const nodes = missing.map(({ id, grpc }) => {
       const problem = this.#host.peers.problemAt(grpc);
       return `${id} at ${grpc}${problem === undefined ? '' : ` (${problem})`}`;
@@ -186,20 +186,20 @@ export class StaticTopology implements Topology {
   receiveHello(hello: Hello): boolean {
     const { known, cluster } = this.#host;
     const { current } = known;
-    const theirs = hello.map === '' ? undefined : decoded(Buffer.from(hello.map, 'utf8'));
+    const theirs = hello.map === '' ? undefined : decodePeerMap(Buffer.from(hello.map, 'utf8'));
     const difference =
       hello.clusterName === cluster.name
-        ? differenceOfSettings(this.#file, hello.settings, {
+        ? describeSettingsDifference(this.#file, hello.settings, {
             isBeginning: current === undefined && theirs === undefined,
             leastShards: Math.min(...[current, theirs].flatMap((map) => map?.shardCounts ?? [])),
           })
         : `cluster.name is ${cluster.name} here and ${hello.clusterName} there`;
     if (difference !== undefined) return this.#refuse(hello, `the files differ: ${difference}`);
     if (current === undefined) this.#founding.receive(hello, theirs);
-    else if (theirs === undefined) this.#letIn(hello.node);
+    else if (theirs === undefined) this.#admit(hello.node);
     else if (theirs.clusterId !== current.clusterId)
       return this.#refuse(hello, 'its data directory is from another store');
-    else this.#take((map) => mergedMap(map, theirs));
+    else this.#applyChange((map) => mergedMap(map, theirs));
     this.#differences.delete(hello.node.id);
     return true;
   }
@@ -217,14 +217,14 @@ export class StaticTopology implements Topology {
     if (this.#host.notServing() === undefined) logger.error({ peer: node.id }, message);
     // Delay the failure, so that the other node gets its response first and can report the same error.
     else
-      env.clock.setTimer(ANSWERED_MS, () =>
+      env.clock.setTimer(RESPONSE_DELAY_MS, () =>
         this.#host.onFailure(new QuoinError('WRONG_CLUSTER', message, { remedy })),
       );
     return wantsAnswer;
   }
 
   /** Handles a node without a map: it is new, or has lost its disk. It repeats its hello until a map includes it. */
-  #letIn(node: NodeDescription): void {
+  #admit(node: NodeDescription): void {
     const { known, peers, logger } = this.#host;
     const recorded = known.current?.nodes.find(({ id }) => id === node.id);
     if (recorded === undefined || recorded.incarnation === node.incarnation) return;
@@ -233,16 +233,16 @@ export class StaticTopology implements Topology {
       if (peers.silentMs(node.id) < GONE_MS) return;
       logger.warn({ peer: node.id }, 'a node has come back without its data; letting it in again');
     }
-    this.#take((map) => withNode(map, node));
+    this.#applyChange((map) => withNode(map, node));
   }
 
-  entryRefusalOf(): undefined {
+  getEntryRejection(): undefined {
     return undefined;
   }
 
   newerMapSeen(peer: NodeId): void {
     this.#host.peers.sendMessage(peer, MESSAGE.mapRequest, 0, Buffer.alloc(0));
-    this.#host.pump.schedule();
+    this.#host.driver.schedule();
   }
 
   /** Sending the map is enough to tell a node that its shard has been removed. */
@@ -261,15 +261,15 @@ export class StaticTopology implements Topology {
   receive(from: NodeId, kind: MessageKind, _group: number, body: Buffer): void {
     if (kind === MESSAGE.mapRequest) this.#sendMap(from);
     else {
-      const theirs = decoded(body);
-      this.#take((map) => (theirs.clusterId === map.clusterId ? mergedMap(map, theirs) : map));
+      const theirs = decodePeerMap(body);
+      this.#applyChange((map) => (theirs.clusterId === map.clusterId ? mergedMap(map, theirs) : map));
     }
   }
 
   #sendMap(to: NodeId): void {
     const { known, peers } = this.#host;
     if (known.current !== undefined) peers.sendMessage(to, MESSAGE.mapReply, 0, encodeMap(known.current));
-    this.#host.pump.schedule();
+    this.#host.driver.schedule();
   }
 
   tick(nowMs: number): void {
@@ -277,7 +277,7 @@ export class StaticTopology implements Topology {
     if (nowMs < this.#nextShareMs) return;
     this.#nextShareMs = nowMs + SHARE_MS;
     if (known.current === undefined || !isResharding(known.current)) return;
-    this.#take((map) => this.#withoutEmptyShards(map));
+    this.#applyChange((map) => this.#withoutEmptyShards(map));
     for (const peer of peers.peerIds()) this.#sendMap(peer);
   }
 
@@ -285,8 +285,8 @@ export class StaticTopology implements Topology {
   #withoutEmptyShards(map: ClusterMap): ClusterMap {
     const { self } = this.#host;
     const own = map.groups.find(({ members }) => members.includes(self.id));
-    if (own === undefined || own.id <= shardCountOf(map)) return withoutLeavers(map) ?? map;
-    const isOver = map.moves === undefined && own.isEmpty !== true && this.#host.hasGivenAll(own.id);
+    if (own === undefined || own.id <= getShardCount(map)) return withoutLeavers(map) ?? map;
+    const isOver = map.moves === undefined && own.isEmpty !== true && this.#host.hasMigratedAll(own.id);
     return isOver ? withEmpty(map, own.id) : map;
   }
 
@@ -299,7 +299,7 @@ export class StaticTopology implements Topology {
  * Decodes a map. An unreadable one counts as a bad frame: its link is closed, and nothing else happens. One of a newer version
  * stops the node.
  */
-function decoded(body: Buffer): ClusterMap {
+function decodePeerMap(body: Buffer): ClusterMap {
   try {
     return decodeMap(body);
   } catch (error) {

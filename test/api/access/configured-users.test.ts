@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { UserDescription } from '../../../src/access/user.js';
 import { AccessControl } from '../../../src/api/access/access-control.js';
 import { configuredUsers, ignoredUsers } from '../../../src/api/access/configured-users.js';
-import { exposureOf } from '../../../src/api/exposure.js';
+import { listExposureWarnings } from '../../../src/api/exposure.js';
 import { parseConfiguration } from '../../../src/server/configuration/index.js';
 
 const FILE = `
@@ -61,11 +61,13 @@ test('nodes of a sharded store have the same users with the file of before a res
 test('a node says when other machines can reach it without a password', () => {
   const open = new AccessControl(() => undefined);
   const listen = { resp: '0.0.0.0:7001', http: '127.0.0.1:8001', grpc: '[::1]:9001' };
-  expect(exposureOf({ listen, hasTls: true, access: open })).toEqual([
+  expect(listExposureWarnings({ listen, hasTls: true, access: open })).toEqual([
     expect.stringContaining('other machines can reach 0.0.0.0:7001, and need no password'),
   ]);
-  expect(exposureOf({ listen, hasTls: true, hasUsersInFile: true, access: open })).toEqual([
+  expect(listExposureWarnings({ listen, hasTls: true, hasUsersInFile: true, access: open })).toEqual([
     expect.stringMatching(/need no password: list users in security\.users/),
   ]);
-  expect(exposureOf({ listen: { resp: '127.0.0.1:7001' }, hasTls: false, access: open })).toEqual([]);
+  expect(listExposureWarnings({ listen: { resp: '127.0.0.1:7001' }, hasTls: false, access: open })).toEqual(
+    [],
+  );
 });

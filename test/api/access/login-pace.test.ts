@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
-import { LoginPace } from '../../../src/api/access/login-pace.js';
+import { LoginThrottle } from '../../../src/api/access/login-pace.js';
 
 const HOME = '10.0.0.1';
 const ELSEWHERE = '10.9.9.9';
 
 test('failed logins slow down their address, up to a bound, and are forgotten', () => {
-  const pace = new LoginPace();
+  const pace = new LoginThrottle();
   const waits = Array.from({ length: 60 }, () => {
     pace.failed('app', ELSEWHERE, 0);
     return pace.waitMs('app', ELSEWHERE, 0);
@@ -17,7 +17,7 @@ test('failed logins slow down their address, up to a bound, and are forgotten', 
 });
 
 test('nobody can lock a user out from elsewhere', () => {
-  const pace = new LoginPace();
+  const pace = new LoginThrottle();
   pace.succeeded('app', HOME);
   for (let failures = 0; failures < 10_000; failures++) pace.failed('app', ELSEWHERE, 0);
   expect(pace.waitMs('app', HOME, 0)).toBe(0);

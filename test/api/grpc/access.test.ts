@@ -1,7 +1,7 @@
 /** Rights over gRPC. */
 import { type ClientDuplexStream, Metadata, status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
-import { ConnectionPlaces } from '../../../src/api/connection-places.js';
+import { ConnectionLimiter } from '../../../src/api/connection-places.js';
 import { FakeNode } from '../../support/fake-node.js';
 import { ADMINISTRATOR, CLOSED_DEFAULT, userWith } from '../../support/users.js';
 import { call, clientOf, failureOf, type StockClient, startGrpcServer } from './grpc-fixture.js';
@@ -36,13 +36,13 @@ test('calls carry a user, who may do no more than its rights', async () => {
   expect((await failureOf(call(kv, 'Insert', long))).status).toBe(status.UNAUTHENTICATED);
   await call(kv, 'Insert', insert, admin);
   expect(await call(kv, 'Get', key, reader)).toMatchObject({ value: Buffer.from('v') });
-  const refusals = [
+  const rejections = [
     call(kv, 'Insert', insert, reader),
     call(kv, 'Get', { key: Buffer.from('other') }, reader),
     call(kv, 'Batch', { operations: [{ delete: key }] }, reader),
     call(cluster, 'Remove', { id: 'n1' }, reader),
   ];
-  const codes = (await Promise.all(refusals.map(failureOf))).map((failure) => failure.status);
+  const codes = (await Promise.all(rejections.map(failureOf))).map((failure) => failure.status);
   expect(new Set(codes)).toEqual(new Set([status.PERMISSION_DENIED]));
   expect(await call(cluster, 'Status', {}, reader)).toMatchObject({ self: 'n1' });
   expect(await call(health, 'Check', {})).toEqual({ status: 1 });
@@ -70,7 +70,7 @@ test('calls carry a user, who may do no more than its rights', async () => {
 test('connections are bounded for each address and user', async () => {
   const node = new FakeNode();
   node.store.users = [ADMINISTRATOR, CLOSED_DEFAULT, userWith('reader', 'reads', '~* +@read')];
-  const places = new ConnectionPlaces({ maxConnectionsPerAddress: 2, maxConnectionsPerUser: 1 });
+  const places = new ConnectionLimiter({ maxConnectionsPerAddress: 2, maxConnectionsPerUser: 1 });
   const server = await startGrpcServer(() => node, {}, places);
   const own = { 'grpc.use_local_subchannel_pool': 1 };
   const clients = [1, 2, 3].map(() => clientOf('quoin.v1.KV', server.address, undefined, own));

@@ -15,7 +15,7 @@ import {
 import { loadSync } from '@grpc/proto-loader';
 import { ROOT } from '../../../bench/support/checkout.js';
 import { AccessControl } from '../../../src/api/access/access-control.js';
-import type { ConnectionPlaces } from '../../../src/api/connection-places.js';
+import type { ConnectionLimiter } from '../../../src/api/connection-places.js';
 import { addClientServices } from '../../../src/api/grpc/index.js';
 import type { Listener } from '../../../src/env/env.js';
 import { realEnv } from '../../../src/env/real/index.js';
@@ -112,15 +112,15 @@ export async function startGrpcServer(
     readonly maxConnections?: number;
     readonly idleTimeoutMs?: number;
   } = {},
-  places?: ConnectionPlaces,
+  connectionLimiter?: ConnectionLimiter,
 ): Promise<GrpcServer> {
   const access = new AccessControl(() => node()?.status.users());
   const env = realEnv({
     maxConnections: limits.maxConnections ?? 100,
     idleTimeoutMs: limits.idleTimeoutMs,
-    enter: places && ((socket) => places.enter(socket)),
+    enter: connectionLimiter && ((socket) => connectionLimiter.admit(socket)),
     loadServices: async () => (server) =>
-      addClientServices(server, { node, limits, access: () => access, places }),
+      addClientServices(server, { node, limits, access: () => access, connectionLimiter }),
   });
   const listener: Listener = await env.network.listen('127.0.0.1:0', () => ({
     onFrame: () => undefined,

@@ -191,11 +191,11 @@ describe('KV', () => {
     await call(kv, 'Insert', { key: bytes('large'), value });
     const reply = await call<{ value: Buffer }>(kv, 'Get', { key: bytes('large') });
     expect(reply.value.equals(value)).toBe(true);
-    const refusal = await failureOf(
+    const rejection = await failureOf(
       call(kv, 'Insert', { key: bytes('large'), value: Buffer.alloc(MAX_VALUE_BYTES + 1) }),
     );
-    expect(refusal).toMatchObject({ status: status.INVALID_ARGUMENT, code: 'VALUE_TOO_LARGE' });
-    expect(String(refusal.metadata.get('grpc-status-details-bin')[0])).toContain('limits.maxValueBytes');
+    expect(rejection).toMatchObject({ status: status.INVALID_ARGUMENT, code: 'VALUE_TOO_LARGE' });
+    expect(String(rejection.metadata.get('grpc-status-details-bin')[0])).toContain('limits.maxValueBytes');
   });
 
   test.each([

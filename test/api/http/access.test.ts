@@ -4,7 +4,7 @@ import { Agent, request as httpRequest } from 'node:http';
 import { connect } from 'node:net';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { UserDescription } from '../../../src/access/user.js';
-import { ConnectionPlaces } from '../../../src/api/connection-places.js';
+import { ConnectionLimiter } from '../../../src/api/connection-places.js';
 import { startHttpServer } from '../../../src/api/http/index.js';
 import { ROUTES } from '../../../src/api/http/routes/index.js';
 import { FakeNode } from '../../support/fake-node.js';
@@ -29,14 +29,14 @@ type Ask = (
 async function open(
   users?: readonly UserDescription[],
   origins: readonly string[] = [],
-  places?: ConnectionPlaces,
+  connectionLimiter?: ConnectionLimiter,
   node = new FakeNode(),
 ): Promise<Ask> {
   node.store.users = users;
   const server = await startHttpServer({
     node,
     address: '127.0.0.1:0',
-    places,
+    connectionLimiter,
     origins: { origins, hosts: ['db.example.com'] },
   });
   onTestFinished(() => server.close());
@@ -155,7 +155,7 @@ describe('a cluster with users', () => {
   });
 
   test('has no more connections of one user than the limit, whatever the protocol', async () => {
-    const places = new ConnectionPlaces({ maxConnectionsPerUser: 1 });
+    const places = new ConnectionLimiter({ maxConnectionsPerUser: 1 });
     const ask = await open(USERS, [], places);
     const admin = basic('admin', 'root of all');
     const agent = new Agent({ keepAlive: true });

@@ -4,7 +4,7 @@ import { connect } from 'node:net';
 import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { startHttpServer } from '../../../src/api/http/index.js';
-import { serves } from '../../../src/cli/up/probe.js';
+import { isServing } from '../../../src/cli/up/probe.js';
 import { ErrorReply } from '../../../src/store/reply.js';
 import { describeNode } from '../../support/fake-node.js';
 import {
@@ -421,9 +421,9 @@ describe('the state of the node', () => {
     node.shortfalls = [{ text: 'waits for its records of eventual buckets', isCovered: true }];
     expect(await (await call('GET', '/readyz')).json()).toMatchObject({ covered: true });
     // `quoin up` and `quoin cluster add` accept this.
-    expect(await serves({ http: server.address }, 5000)).toBe(true);
+    expect(await isServing({ http: server.address }, 5000)).toBe(true);
     node.leaders.clear();
-    expect(await serves({ http: server.address }, 5000)).toBe(false);
+    expect(await isServing({ http: server.address }, 5000)).toBe(false);
     for (const { id } of node.groups) node.leaders.set(id, 'n1');
     node.shortfalls = [];
     expect((await call('GET', '/readyz')).status).toBe(200);

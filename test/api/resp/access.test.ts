@@ -1,7 +1,7 @@
 /** Logins and rights over the Redis protocol. */
 import { describe, expect, it } from 'vitest';
 import type { UserDescription } from '../../../src/access/user.js';
-import { ConnectionPlaces } from '../../../src/api/connection-places.js';
+import { ConnectionLimiter } from '../../../src/api/connection-places.js';
 import { FakeNode } from '../../support/fake-node.js';
 import { RespError, type RespSocket } from '../../support/resp-socket.js';
 import { ADMINISTRATOR, CLOSED_DEFAULT, userWith } from '../../support/users.js';
@@ -157,9 +157,9 @@ describe('the rights of a user', () => {
     );
     await node.admin.buckets.create({ name: 'shop-1', replication: 'raft', engine: 'memory', ttlMs: 0 });
     const guest = await loggedIn(connect, 'guest', 'pass');
-    const refusal = error("NOPERM User guest has no permissions to access the 'default' bucket");
-    expect(await guest.command('GET', 'a')).toEqual(refusal);
-    expect(await guest.command('QUOIN.READ', 'default', 'a')).toEqual(refusal);
+    const rejection = error("NOPERM User guest has no permissions to access the 'default' bucket");
+    expect(await guest.command('GET', 'a')).toEqual(rejection);
+    expect(await guest.command('QUOIN.READ', 'default', 'a')).toEqual(rejection);
     expect(await guest.command('FLUSHALL')).toBeInstanceOf(RespError);
     expect(await guest.command('SELECT', 'shop-1')).toBe('OK');
     expect(await guest.command('SET', 'a', '1')).toBe('OK');
@@ -288,8 +288,11 @@ describe('connections', () => {
   it('are bounded for each address and user', async () => {
     const node = new FakeNode();
     node.store.users = [ADMINISTRATOR];
-    const places = new ConnectionPlaces({ maxConnectionsPerAddress: 2, maxConnectionsPerUser: 1 });
-    const { connect } = await openServer({ places }, node);
+    const connectionLimiter = new ConnectionLimiter({
+      maxConnectionsPerAddress: 2,
+      maxConnectionsPerUser: 1,
+    });
+    const { connect } = await openServer({ connectionLimiter }, node);
     const first = await loggedIn(connect, 'admin', 'root of all');
     const second = await connect();
     expect(await second.command('AUTH', 'admin', 'root of all')).toEqual(

@@ -28,7 +28,7 @@ const RULES = [
   ['(on)'],
 ] as const;
 
-const QUESTIONS = [
+const REQUESTS = [
   ...[
     'get app:1',
     'get ro:1',
@@ -139,10 +139,10 @@ test('rules mean what they mean to Redis, but that a category lets nobody flush 
     for (const rules of RULES) {
       const setUser = ['ACL', 'SETUSER', 'alice', ...rules];
       expect([rules, await ours.command(...setUser)]).toEqual([rules, await theirs.command(...setUser)]);
-      for (const question of QUESTIONS) {
-        const words = ['ACL', 'DRYRUN', 'alice', ...question.split(' ')];
+      for (const request of REQUESTS) {
+        const words = ['ACL', 'DRYRUN', 'alice', ...request.split(' ')];
         const answers = [kindOf(await ours.command(...words)), kindOf(await theirs.command(...words))];
-        expect([rules, question, answers[0]]).toEqual([rules, question, answers[1]]);
+        expect([rules, request, answers[0]]).toEqual([rules, request, answers[1]]);
       }
     }
     const mayFlush = async (client: RespSocket, rules: readonly string[]): Promise<string> => {

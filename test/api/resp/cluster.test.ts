@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { clusterNodeId } from '../../../src/api/resp/cluster-view.js';
 import { splitAddress } from '../../../src/base/address.js';
-import { slotOf } from '../../../src/base/slots.js';
+import { computeSlot } from '../../../src/base/slots.js';
 import { type Decoded, RespError, type RespSocket, textOf } from '../../support/resp-socket.js';
 import { openCluster, openServer } from './test-server.js';
 
@@ -131,10 +131,10 @@ describe('the cluster as clients see it', () => {
     const { connect } = await openServer();
     const client = await connect();
     expect(await client.command('CLUSTER', 'KEYSLOT', '123456789')).toBe(12739);
-    expect(await client.command('CLUSTER', 'KEYSLOT', '{user}x')).toBe(slotOf(Buffer.from('user')));
+    expect(await client.command('CLUSTER', 'KEYSLOT', '{user}x')).toBe(computeSlot(Buffer.from('user')));
     for (let i = 0; i < 30; i++) await client.command('SET', `{t}${i}`, 'x');
     await client.command('SET', 'elsewhere', 'x');
-    const slot = String(slotOf(Buffer.from('t')));
+    const slot = String(computeSlot(Buffer.from('t')));
     expect(await client.command('CLUSTER', 'COUNTKEYSINSLOT', slot)).toBe(30);
     expect(await client.command('CLUSTER', 'COUNTKEYSINSLOT', '1')).toBe(0);
     expect(await client.command('CLUSTER', 'GETKEYSINSLOT', slot, '7')).toHaveLength(7);
@@ -169,7 +169,7 @@ describe('redirects', () => {
     const client = await servers[0]!.connect();
     await client.command('CONFIG', 'SET', 'cluster-redirects', 'yes');
     expect(await client.command('SET', KEYS.n1, '1')).toBe('OK');
-    const moved = new RespError(`MOVED ${slotOf(Buffer.from(KEYS.n2))} ${servers[1]!.address}`);
+    const moved = new RespError(`MOVED ${computeSlot(Buffer.from(KEYS.n2))} ${servers[1]!.address}`);
     expect(await client.command('GET', KEYS.n2)).toEqual(moved);
     expect(await client.command('EVAL', 'return 1', '1', KEYS.n2)).toEqual(moved);
     expect(await client.command('MGET', 'a', 'b')).toEqual(
@@ -194,7 +194,7 @@ describe('redirects', () => {
     await named.command('CLIENT', 'SETNAME', 'cluster:billing');
     expect(await named.command('GET', KEYS.n2)).toBe(null);
     Object.assign(node.status.lifecycle, { isLeaving: true });
-    const moved = new RespError(`MOVED ${slotOf(Buffer.from(KEYS.n2))} ${servers[1]!.address}`);
+    const moved = new RespError(`MOVED ${computeSlot(Buffer.from(KEYS.n2))} ${servers[1]!.address}`);
     expect(await named.command('GET', KEYS.n2)).toEqual(moved);
     expect(await named.command('GET', KEYS.n1)).toBe(null);
     expect(await unnamed.command('GET', KEYS.n2)).toBe(null);
@@ -230,7 +230,7 @@ describe('redirects', () => {
     const servers = await openCluster();
     const client = await servers[0]!.connect();
     await client.command('CONFIG', 'SET', 'cluster-redirects', 'yes');
-    const moved = new RespError(`MOVED ${slotOf(Buffer.from(KEYS.n2))} ${servers[1]!.address}`);
+    const moved = new RespError(`MOVED ${computeSlot(Buffer.from(KEYS.n2))} ${servers[1]!.address}`);
     expect(await client.command('WATCH', KEYS.n2)).toEqual(moved);
     await client.command('MULTI');
     expect(await client.command('SET', KEYS.n2, '1')).toEqual(moved);
@@ -255,7 +255,7 @@ describe('redirects', () => {
     // This node is a replica of group 1 (n1, n2) and group 3 (n3, n1), whichever node leads.
     for (const key of [KEYS.n1, KEYS.n3]) expect(await client.command('SET', key, '1')).toBe('OK');
     const moved = (index: number): RespError =>
-      new RespError(`MOVED ${slotOf(Buffer.from(KEYS.n2))} ${servers[index]!.address}`);
+      new RespError(`MOVED ${computeSlot(Buffer.from(KEYS.n2))} ${servers[index]!.address}`);
     expect(await client.command('SET', KEYS.n2, '1')).toEqual(moved(1));
     servers[0]!.node.disconnected.add('n2');
     expect(await client.command('GET', KEYS.n2)).toEqual(moved(2));

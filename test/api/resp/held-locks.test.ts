@@ -11,7 +11,7 @@ const NEVER = new AbortController().signal;
 
 let node: FakeNode;
 let port: number;
-let token: number;
+let fencingToken: number;
 const bucket = () => node.data.bucketByName('default')!;
 const isFree = () => node.store.keyspace().keyCount() === 0;
 
@@ -19,8 +19,8 @@ beforeEach(async () => {
   const server = await openServer();
   node = server.node;
   port = Number(server.address.split(':')[1]);
-  const wish = { bucket: bucket(), name: NAME, token: 0, leaseMs: 60_000, waitMs: 0 };
-  ({ token } = await new LockQueue(node).take(wish, NEVER));
+  const wish = { bucket: bucket(), name: NAME, fencingToken: 0, leaseMs: 60_000, waitMs: 0 };
+  ({ fencingToken } = await new LockQueue(node).take(wish, NEVER));
 });
 
 interface Connection {
@@ -36,7 +36,7 @@ async function open(): Promise<Connection> {
   const ask = (last: string): Promise<string> =>
     new Promise((resolve) => {
       socket.once('data', (answer: Buffer) => resolve(answer.toString().trim()));
-      socket.write(`QUOIN.HOLD default door ${token} ${last}\r\n`);
+      socket.write(`QUOIN.HOLD default door ${fencingToken} ${last}\r\n`);
     });
   return { socket, ask: (last) => ask(last === 'own' ? own : last) };
 }

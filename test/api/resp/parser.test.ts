@@ -151,8 +151,8 @@ describe('request parser', () => {
   });
 
   it('finds an endless line too long when it comes in small pieces', () => {
-    const pieces = Array.from({ length: 70 }, () => Buffer.alloc(1024, 'a'));
-    expect(parse(pieces).failed).toBe('ERR Protocol error: too big inline request');
+    const chunks = Array.from({ length: 70 }, () => Buffer.alloc(1024, 'a'));
+    expect(parse(chunks).failed).toBe('ERR Protocol error: too big inline request');
   });
 
   it('passes over empty requests', () => {

@@ -1,7 +1,7 @@
 /** Server features that Redis tools use: MONITOR, INFO, redirected tracking, and rules that name Redis's commands. */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
-import { hashOf } from '../../../src/store/scripts/sources.js';
+import { computeScriptHash } from '../../../src/store/scripts/sources.js';
 import { startRedisServer } from '../../support/redis-server.js';
 import { type Decoded, encodeCommand, RespError, RespSocket, textOf } from '../../support/resp-socket.js';
 import { openServer } from './test-server.js';
@@ -200,7 +200,7 @@ it('WAITAOF reports only what is synced', async () => {
 it('a transaction loads a script and runs it, and so does the command behind it', async () => {
   const client = await (await openServer()).connect();
   const source = "return redis.call('incr', KEYS[1])";
-  const hash = hashOf(Buffer.from(source));
+  const hash = computeScriptHash(Buffer.from(source));
   const call = ['EVALSHA', hash, '1', 'n'];
   const commands = [['MULTI'], ['SCRIPT', 'LOAD', source], call, ['EXEC'], call];
   client.write(Buffer.concat(commands.map((words) => encodeCommand(...words))));

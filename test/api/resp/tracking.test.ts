@@ -9,7 +9,7 @@ import { type RedisServer, startRedisServer } from '../../support/redis-server.j
 import { type Decoded, RespSocket, textOf } from '../../support/resp-socket.js';
 import { openServer, type TestServer, until } from './test-server.js';
 
-const PATIENCE_MS = 20_000;
+const TIMEOUT_MS = 20_000;
 
 let redis: RedisServer;
 
@@ -112,7 +112,7 @@ describe('a client that keeps keys', () => {
     server.node.holding = false;
     await writer.command('SET', 'a', 'new');
     // The server has sent the invalidation by the time it serves a later request of another client.
-    await waitFor('the change', PATIENCE_MS, async () => {
+    await waitFor('the change', TIMEOUT_MS, async () => {
       const info = textOf(await writer.command('INFO', 'stats'));
       return info.includes('tracking_total_keys:0') || undefined;
     });
@@ -196,7 +196,7 @@ describe('a client that keeps keys', () => {
     expect(textOf(await client.command('CLIENT', 'INFO'))).toMatch(/ flags=t .* redir=0 /);
     expect(textOf(await other.command('INFO', 'clients'))).toContain('tracking_clients:1\r\n');
     client.close();
-    await waitFor('its end', PATIENCE_MS, async () => {
+    await waitFor('its end', TIMEOUT_MS, async () => {
       const info = textOf(await other.command('INFO'));
       return (info.includes('tracking_clients:0') && info.includes('tracking_total_keys:0')) || undefined;
     });
@@ -233,7 +233,7 @@ it("node-redis's client-side cache answers from memory, and learns of changes", 
   await writer.set('colour', 'blue');
   expect(await client.get('colour')).toBe('blue');
   const untilKept = (): Promise<true> =>
-    waitFor('an answer from memory', PATIENCE_MS, async () => {
+    waitFor('an answer from memory', TIMEOUT_MS, async () => {
       const { length } = node.requests;
       await client.get('colour');
       return node.requests.length === length || undefined;
@@ -242,7 +242,7 @@ it("node-redis's client-side cache answers from memory, and learns of changes", 
   await writer.set('colour', 'green');
   await waitFor(
     'the new value',
-    PATIENCE_MS,
+    TIMEOUT_MS,
     async () => (await client.get('colour')) === 'green' || undefined,
   );
   await untilKept();

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { parseSlackCommand } from '../../../src/api/slack/command-line.js';
 import { QuoinError } from '../../../src/base/errors.js';
 
-function refusal(text: string): string {
+function rejection(text: string): string {
   try {
     parseSlackCommand(text);
   } catch (error) {
@@ -27,7 +27,7 @@ describe('a slash command', () => {
     expect(parseSlackCommand('Put a b')).toEqual({ verb: 'put', bucket: 'default', key: 'a', value: 'b' });
     for (const text of ['', '  ', 'help', 'help me'])
       expect(parseSlackCommand(text)).toEqual({ verb: 'help' });
-    expect(refusal('incr a')).toContain("there is no 'incr'");
+    expect(rejection('incr a')).toContain("there is no 'incr'");
   });
 
   test('takes the rest of the line as the value, as it was typed', () => {
@@ -53,9 +53,9 @@ describe('a slash command', () => {
     });
     expect(put('put k "straight “curly” inside"').value).toBe('straight “curly” inside');
     expect(put('put k ""').value).toBe('');
-    expect(refusal('put k "open')).toContain('not closed');
-    expect(refusal('get "a"b')).toContain('space is missing');
-    expect(refusal('get ""')).toContain('key is missing');
+    expect(rejection('put k "open')).toContain('not closed');
+    expect(rejection('get "a"b')).toContain('space is missing');
+    expect(rejection('get ""')).toContain('key is missing');
   });
 
   test('takes a bucket after the verb, after the key and after the value', () => {
@@ -76,12 +76,12 @@ describe('a slash command', () => {
   });
 
   test('refuses an option that nobody can place', () => {
-    expect(refusal('put k some --bucket b value')).toContain('inside the value');
-    expect(refusal('put k "some" --bucket b value')).toContain('inside the value');
-    expect(refusal('put --bucket a k v --bucket b')).toContain('given twice');
-    expect(refusal('get k --bucket')).toContain('needs the name');
-    expect(refusal('put k --ttl 5s')).toContain('unknown option --ttl');
-    expect(refusal('get --all')).toContain('unknown option --all');
+    expect(rejection('put k some --bucket b value')).toContain('inside the value');
+    expect(rejection('put k "some" --bucket b value')).toContain('inside the value');
+    expect(rejection('put --bucket a k v --bucket b')).toContain('given twice');
+    expect(rejection('get k --bucket')).toContain('needs the name');
+    expect(rejection('put k --ttl 5s')).toContain('unknown option --ttl');
+    expect(rejection('get --all')).toContain('unknown option --all');
   });
 
   test('takes what follows a lone -- as it is', () => {
@@ -92,10 +92,10 @@ describe('a slash command', () => {
 
   test('refuses a missing key, a missing value and words too many', () => {
     for (const text of ['get', 'put', 'del --bucket b'])
-      expect(refusal(text), text).toContain('key is missing');
-    expect(refusal('put k')).toContain('value is missing');
-    expect(refusal('put k --bucket b')).toContain('value is missing');
-    expect(refusal('get a b')).toContain('takes one key');
+      expect(rejection(text), text).toContain('key is missing');
+    expect(rejection('put k')).toContain('value is missing');
+    expect(rejection('put k --bucket b')).toContain('value is missing');
+    expect(rejection('get a b')).toContain('takes one key');
   });
 
   test('reads entities where the whole text was encoded, and leaves them where it was not', () => {
@@ -105,7 +105,7 @@ describe('a slash command', () => {
   });
 
   test('is read or refused with WRONG_ARGUMENTS, whatever stands there', () => {
-    const piece = fc.constantFrom(
+    const chunk = fc.constantFrom(
       'put',
       'get',
       ' ',
@@ -124,7 +124,7 @@ describe('a slash command', () => {
       fc.property(
         fc.oneof(
           fc.string(),
-          fc.array(piece).map((pieces) => pieces.join('')),
+          fc.array(chunk).map((chunks) => chunks.join('')),
         ),
         (text) => {
           for (const line of [text, `put ${text}`, `put k ${text}`]) {

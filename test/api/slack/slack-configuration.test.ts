@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { describe, expect, test } from 'vitest';
 import { parseConfiguration } from '../../../src/server/configuration/index.js';
 
-function complaint(text: string): string {
+function issue(text: string): string {
   try {
     parseConfiguration(text, 'quoin.yaml');
   } catch (error) {
@@ -88,7 +88,7 @@ slack:
         'quoin.yaml:2: slack.listen: is the address of listen.http too; give each its own',
       ],
     ];
-    for (const [text, wanted] of cases) expect(complaint(text), text).toContain(wanted);
+    for (const [text, wanted] of cases) expect(issue(text), text).toContain(wanted);
   });
 
   test('is explained by an example that is valid', async () => {

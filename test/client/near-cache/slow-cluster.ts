@@ -10,7 +10,7 @@ import type {
   KeyCallName,
   KeyCallResult,
 } from '../../../src/client/bucket/bucket-transport.js';
-import type { ChangedKeys } from '../../../src/client/near-cache/changed-keys.js';
+import type { InvalidationBatch } from '../../../src/client/near-cache/changed-keys.js';
 import { SYSTEM_CLOCK } from '../../../src/client/timers.js';
 
 /** One write of a key; an undefined value is a deletion. */
@@ -99,7 +99,7 @@ export class SlowCluster implements BucketTransport {
     return 'value' in args ? await this.#write(key, toBuffer(args.value), signal) : unused();
   }
 
-  async changedKeys(after: string | undefined, waitMs: number): Promise<ChangedKeys> {
+  async changedKeys(after: string | undefined, waitMs: number): Promise<InvalidationBatch> {
     await this.#travel();
     if (performance.now() < this.cutUntilMs) throw new QuoinError('UNREACHABLE', 'the feed is cut');
     const from = after === undefined ? this.log.length : Number(after);
@@ -119,8 +119,8 @@ export class SlowCluster implements BucketTransport {
   readChanges = unused;
   commit = unused;
   runCommand = unused;
-  awaitTurn = unused;
-  takePlace = unused;
-  leavePlace = unused;
+  waitUntilReady = unused;
+  joinLockQueue = unused;
+  leaveLockQueue = unused;
   readonly closing = undefined;
 }

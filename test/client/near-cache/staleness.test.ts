@@ -59,7 +59,7 @@ async function run(seed: number): Promise<{ reader: Reader; cluster: SlowCluster
   const pick = <T>(list: readonly T[]): T => list[Math.floor(random() * list.length)]!;
   const cluster = new SlowCluster(random);
   const uncached = new BucketHandle(cluster);
-  const bucket = new NearCaches().handleOf(uncached, { nearCache: { maxStalenessMs: MAX_STALENESS_MS } });
+  const bucket = new NearCaches().getHandle(uncached, { nearCache: { maxStalenessMs: MAX_STALENESS_MS } });
   const reader = new Reader(cluster, bucket);
   const endMs = performance.now() + RUN_MS;
   const repeat = async (pauseMs: number, work: () => Promise<unknown> | undefined): Promise<void> => {

@@ -4,7 +4,7 @@ import { waitFor } from '../../../bench/support/wait.js';
 import type { Bucket } from '../../../src/client/bucket/bucket.js';
 import { type OpenWay, openWay, WAYS } from '../../support/bucket-ways.js';
 
-const PATIENCE_MS = 20_000;
+const TIMEOUT_MS = 20_000;
 
 describe.each(WAYS)('a near cache over %s', (way) => {
   let open: OpenWay;
@@ -36,7 +36,7 @@ describe.each(WAYS)('a near cache over %s', (way) => {
 
   /** Reads until the response comes from the cache. */
   const untilKept = async (): Promise<void> => {
-    await waitFor('an answer from memory', PATIENCE_MS, async () => {
+    await waitFor('an answer from memory', TIMEOUT_MS, async () => {
       const before = asked();
       await near.get(key);
       return asked() === before || undefined;
@@ -48,9 +48,9 @@ describe.each(WAYS)('a near cache over %s', (way) => {
     await untilKept();
     expect([await near.getText(key), await near.has(key)]).toEqual(['one', true]);
     await far.set(key, 'two');
-    await waitFor('the new value', PATIENCE_MS, async () => (await near.getText(key)) === 'two' || undefined);
+    await waitFor('the new value', TIMEOUT_MS, async () => (await near.getText(key)) === 'two' || undefined);
     await far.delete(key);
-    await waitFor('the end of the key', PATIENCE_MS, async () => !(await near.has(key)) || undefined);
+    await waitFor('the end of the key', TIMEOUT_MS, async () => !(await near.has(key)) || undefined);
   });
 
   test('remembers that there is no such key', async () => {
@@ -61,7 +61,7 @@ describe.each(WAYS)('a near cache over %s', (way) => {
       false,
     ]);
     await far.set(key, 'new');
-    await waitFor('the key', PATIENCE_MS, () => near.getText(key));
+    await waitFor('the key', TIMEOUT_MS, () => near.getText(key));
   });
 
   test('shows own writes at once', async () => {
@@ -106,7 +106,7 @@ describe.each(WAYS)('a near cache over %s', (way) => {
     await untilKept();
     changes.isCut = true;
     await far.set(key, 'two');
-    await waitFor('the new value', PATIENCE_MS, async () => (await near.getText(key)) === 'two' || undefined);
+    await waitFor('the new value', TIMEOUT_MS, async () => (await near.getText(key)) === 'two' || undefined);
     changes.isCut = false;
     await untilKept();
     expect(await near.getText(key)).toBe('two');
@@ -117,7 +117,7 @@ describe.each(WAYS)('a near cache over %s', (way) => {
     await untilKept();
     const before = asked();
     open.nodes[0]!.store.changes.lose();
-    await waitFor('a read that reaches a node', PATIENCE_MS, async () => {
+    await waitFor('a read that reaches a node', TIMEOUT_MS, async () => {
       await near.get(key);
       return asked() > before || undefined;
     });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { DecodeError } from '../../../src/base/bytes.js';
 import { LIMITS } from '../../../src/base/limits.js';
-import { slotOf, tokenOf } from '../../../src/base/slots.js';
+import { computeKeyHash, computeSlot } from '../../../src/base/slots.js';
 import { decodeMutations } from '../../../src/protocol/quorum/codec.js';
 import { DELETED_MS } from '../../../src/protocol/quorum/types.js';
 import { seededRandom } from '../../support/seeded-random.js';
@@ -103,12 +103,12 @@ describe('a comparison of two replicas', () => {
     let same: [Buffer, Buffer] | undefined;
     while (same === undefined) {
       const candidate = Buffer.from(`{tag}${Math.floor(random() * 2 ** 40).toString(36)}`);
-      const other = seen.get(tokenOf(candidate));
+      const other = seen.get(computeKeyHash(candidate));
       if (other !== undefined && !other.equals(candidate)) same = [other, candidate];
-      seen.set(tokenOf(candidate), candidate);
+      seen.set(computeKeyHash(candidate), candidate);
     }
     const [one, two] = same;
-    expect(tokenOf(one)).toBe(tokenOf(two));
+    expect(computeKeyHash(one)).toBe(computeKeyHash(two));
     for (const [ofFirst, ofSecond] of [
       [[one], [two]],
       [[one, two], [one]],
@@ -125,7 +125,7 @@ describe('a comparison of two replicas', () => {
   });
 
   it('descends far into one slot that holds many keys', () => {
-    const pair = new RepairPair({ slots: [slotOf(Buffer.from('{tag}'))] });
+    const pair = new RepairPair({ slots: [computeSlot(Buffer.from('{tag}'))] });
     for (let i = 0; i < 20_000; i++)
       for (const { contents } of pair.nodes)
         contents.put(B, Buffer.from(`{tag}${i}`), value(i), versionAt(5000), 0);
@@ -180,7 +180,7 @@ describe('a comparison of two replicas', () => {
   });
 
   it('does not take versions that run ahead of its clock', () => {
-    const pair = new RepairPair({ slots: [slotOf(key(1))] });
+    const pair = new RepairPair({ slots: [computeSlot(key(1))] });
     pair.node('n2').contents.put(B, key(1), value(1), versionAt(-60_000), 0);
     pair.run(1000);
     expect(pair.node('n1').contents.read(B, key(1))).toBeUndefined();
@@ -280,7 +280,7 @@ describe('sessions', () => {
   });
 
   it('stay within the bytes a second that they are allowed', () => {
-    const pair = new RepairPair({ options: { maxBytesPerSecond: 50_000, answerTimeoutMs: 5000 } });
+    const pair = new RepairPair({ options: { maxBytesPerSecond: 50_000, responseTimeoutMs: 5000 } });
     for (let i = 0; i < 6000; i++) pair.node('n1').contents.put(B, key(i), value(i), versionAt(10), 0);
     const before = pair.node('n1').core.statistics().bytesMoved;
     pair.run(5000);

@@ -4,7 +4,12 @@ import { DecodeError } from '../../../src/base/bytes.js';
 import { decode, encode } from '../../../src/base/codec.js';
 import { SLOT_COUNT } from '../../../src/base/slots.js';
 import { repairMessage } from '../../../src/protocol/anti-entropy/codec.js';
-import { childrenOf, rangesAt, rangeWidth, TOKEN_LEVEL } from '../../../src/protocol/anti-entropy/merkle.js';
+import {
+  countChildren,
+  KEY_HASH_LEVEL,
+  rangesAt,
+  rangeWidth,
+} from '../../../src/protocol/anti-entropy/merkle.js';
 import { type RepairMessage, WHOLE } from '../../../src/protocol/anti-entropy/messages.js';
 import { MutationEncoder } from '../../../src/protocol/quorum/codec.js';
 
@@ -40,7 +45,7 @@ const notes = fc.array(fc.record({ bucketId, slot: fc.nat(SLOT_COUNT - 1), throu
   maxLength: 4,
 });
 const fraction = fc.double({ min: 0, max: 0.999, noNaN: true });
-const level = fc.nat(TOKEN_LEVEL);
+const level = fc.nat(KEY_HASH_LEVEL);
 const range = fc.tuple(bucketId, level, fraction, fraction).map(([bucketId, level, where, skipped]) => ({
   bucketId,
   level,
@@ -55,17 +60,17 @@ const listed = range.chain((range) =>
       .sort((a, b) => a - b);
     return u32.map((digest) => ({
       range,
-      tokens: offsets.map((offset) => range.index * width + offset),
+      keyHashes: offsets.map((offset) => range.index * width + offset),
       versions: entries.map(([, version]) => version),
       digest,
     }));
   }),
 );
 const compared = fc
-  .tuple(bucketId, fc.nat(TOKEN_LEVEL - 1), fraction)
+  .tuple(bucketId, fc.nat(KEY_HASH_LEVEL - 1), fraction)
   .chain(([bucketId, level, where]) =>
     fc
-      .array(u32, { minLength: childrenOf(level), maxLength: childrenOf(level) })
+      .array(u32, { minLength: countChildren(level), maxLength: countChildren(level) })
       .map((digests) => ({ bucketId, level, index: Math.floor(where * rangesAt(level)), digests })),
   );
 const comparedAnswer = fc.oneof(

@@ -2,13 +2,13 @@
  * A minimal replica store for anti-entropy tests: a Map for each slot. Unlike a real node's store it never rejects a plain merge,
  * so only the protocol keeps old values out.
  */
-import { slotOfToken, tokenOf } from '../../../src/base/slots.js';
+import { computeKeyHash, keyHashToSlot } from '../../../src/base/slots.js';
 import { recordChecksum, recordDigest } from '../../../src/engine/checksum.js';
 import { mergeOrder } from '../../../src/engine/merge-order.js';
 import type { RepairedBucket } from '../../../src/protocol/anti-entropy/repair-groups.js';
 import type {
-  RecordVisitor,
   RepairMergeResult,
+  RepairRecordVisitor,
   RepairVersionVisitor,
   ReplicaContents,
 } from '../../../src/protocol/anti-entropy/types.js';
@@ -76,7 +76,7 @@ export class ModelContents implements ReplicaContents {
   }
 
   #scan(bucketId: number, from: number, to: number, visit: (record: ModelRecord) => boolean): void {
-    for (let number = slotOfToken(from); number <= slotOfToken(to - 1); number++) {
+    for (let number = keyHashToSlot(from); number <= keyHashToSlot(to - 1); number++) {
       const slot = this.#slots.get(`${bucketId}/${number}`);
       if (slot === undefined) continue;
       slot.sorted ??= [...slot.records.values()].sort(
@@ -93,18 +93,18 @@ export class ModelContents implements ReplicaContents {
     );
   }
 
-  scanRange(bucketId: number, fromToken: number, toToken: number, visitor: RecordVisitor): void {
+  scanRange(bucketId: number, fromToken: number, toToken: number, visitor: RepairRecordVisitor): void {
     this.#scan(bucketId, fromToken, toToken, (record) => visitor(record.token, record.key, record));
   }
 
   read(bucketId: number, key: Buffer): ModelRecord | undefined {
-    return this.#slot(bucketId, slotOfToken(tokenOf(key))).records.get(key.toString('latin1'));
+    return this.#slot(bucketId, keyHashToSlot(computeKeyHash(key))).records.get(key.toString('latin1'));
   }
 
   /** Stores the record unconditionally. */
   put(bucketId: number, key: Buffer, value: Buffer, version: number, expiresAtMs: number): void {
-    const token = tokenOf(key);
-    const slot = this.#slot(bucketId, slotOfToken(token));
+    const token = computeKeyHash(key);
+    const slot = this.#slot(bucketId, keyHashToSlot(token));
     const checksum = recordChecksum(key, value);
     const digest = recordDigest(checksum, key.length, version, expiresAtMs);
     const before = slot.records.get(key.toString('latin1'));
@@ -124,7 +124,7 @@ export class ModelContents implements ReplicaContents {
 
   /** Takes a record away without a trace, as eviction does. */
   remove(bucketId: number, key: Buffer): void {
-    const slot = this.#slot(bucketId, slotOfToken(tokenOf(key)));
+    const slot = this.#slot(bucketId, keyHashToSlot(computeKeyHash(key)));
     const before = slot.records.get(key.toString('latin1'));
     if (before === undefined) return;
     slot.records.delete(key.toString('latin1'));
@@ -157,7 +157,7 @@ export class ModelContents implements ReplicaContents {
     version: number,
     expiresAtMs: number,
   ): RepairMergeResult {
-    const slot = this.#slot(bucketId, slotOfToken(tokenOf(key)));
+    const slot = this.#slot(bucketId, keyHashToSlot(computeKeyHash(key)));
     if (
       expiresAtMs !== 0 &&
       Math.max(versionMs(version), expiresAtMs) <= slot.purgedThroughMs &&
@@ -217,7 +217,7 @@ export class ModelContents implements ReplicaContents {
   /** Text that is equal exactly when the records of these slots are. */
   fingerprint(slots: ReadonlySet<number>): string {
     return this.all()
-      .filter(({ token }) => slots.has(slotOfToken(token)))
+      .filter(({ token }) => slots.has(keyHashToSlot(token)))
       .map(
         ({ bucketId, key, value, version, expiresAtMs }) =>
           `${bucketId}/${key.toString('latin1')}=${value.toString('latin1')}@${version}!${expiresAtMs}`,

@@ -5,7 +5,7 @@
  */
 import { describe, expect, test, vi } from 'vitest';
 import { SeededRandom } from '../../../sim/random.js';
-import { slotOf } from '../../../src/base/slots.js';
+import { computeSlot } from '../../../src/base/slots.js';
 import { AntiEntropy } from '../../../src/protocol/anti-entropy/anti-entropy.js';
 import { QuorumCore } from '../../../src/protocol/quorum/core.js';
 import {
@@ -89,11 +89,11 @@ class World {
       random,
       intervalMs: 200,
       maxBytesPerSecond: 1e9,
-      answerTimeoutMs: TIMEOUT_MS,
+      responseTimeoutMs: TIMEOUT_MS,
       graceMs: 60_000,
       maxClockDriftMs: 500,
     });
-    const slots = [...new Set(KEYS.map((key) => slotOf(bytes(key))))].sort((one, other) => one - other);
+    const slots = [...new Set(KEYS.map((key) => computeSlot(bytes(key))))].sort((one, other) => one - other);
     antiEntropy.setGroups([{ group: 1, members: this.#members, slots }]);
     return { core, antiEntropy };
   }
@@ -159,8 +159,8 @@ class World {
       for (const from of this.#replicas) {
         if (from.core.hasEffects()) {
           idle = false;
-          const { messages, messagesAfterPersist, persistToken } = from.core.takeEffects();
-          if (persistToken !== 0) from.core.persisted(persistToken);
+          const { messages, messagesAfterPersist, persistId } = from.core.takeEffects();
+          if (persistId !== 0) from.core.persisted(persistId);
           for (const { to, message } of [...messages, ...messagesAfterPersist])
             this.#receiver(from.id, to)?.core.step(from.id, message, this.nowMs, this.#wallMs);
         }
@@ -237,7 +237,7 @@ class World {
   /** What each replica holds, as text. */
   contents(): string[] {
     return this.#replicas.map(({ machine: { store } }) =>
-      KEYS.map((key) => store.versionOf(BUCKET, bytes(key))).join(' '),
+      KEYS.map((key) => store.readVersion(BUCKET, bytes(key))).join(' '),
     );
   }
 

@@ -8,7 +8,7 @@
  */
 
 import { decode, encode } from '../../../src/base/codec.js';
-import { slotOf } from '../../../src/base/slots.js';
+import { computeSlot } from '../../../src/base/slots.js';
 import { MemoryEngine } from '../../../src/engine/memory/memory-engine.js';
 import { AntiEntropy } from '../../../src/protocol/anti-entropy/anti-entropy.js';
 import type { RepairGroup } from '../../../src/protocol/anti-entropy/repair-groups.js';
@@ -110,7 +110,7 @@ export class RepairNetwork {
       // Two keys to a slot, so that a purge meets live ones beside the dead.
       const key = Buffer.from(`{${i >> 1}}${i}`);
       this.#keys.push(key);
-      const slot = slotOf(key);
+      const slot = computeSlot(key);
       if (!slots[slot % NODES.length]!.includes(slot)) slots[slot % NODES.length]!.push(slot);
     }
     this.#groups = NODES.map((_, i) => ({
@@ -152,15 +152,15 @@ export class RepairNetwork {
       random: this.#random,
       intervalMs: INTERVAL_MS,
       maxBytesPerSecond: 1e6,
-      answerTimeoutMs: ANSWER_TIMEOUT_MS,
+      responseTimeoutMs: ANSWER_TIMEOUT_MS,
       graceMs: GRACE_MS,
       maxClockDriftMs: MAX_DRIFT_MS,
     });
     core.setGroups(this.#groups);
     const store = new EngineHintStore({
       engine: new MemoryEngine(),
-      ordinalOf: (node) => NODES.indexOf(node),
-      nodeOf: (ordinal) => NODES[ordinal],
+      getOrdinal: (node) => NODES.indexOf(node),
+      getNode: (ordinal) => NODES[ordinal],
       knowsBucket: () => true,
     });
     for (const change of hintChanges) applyHintChange(store, decode(hintChange, change));
@@ -170,7 +170,7 @@ export class RepairNetwork {
       maxHintBytesPerTarget: 2000,
       maxHintAgeMs: MAX_HINT_AGE_MS,
       maxBytesPerSecond: 1e6,
-      answerTimeoutMs: ANSWER_TIMEOUT_MS,
+      responseTimeoutMs: ANSWER_TIMEOUT_MS,
     });
     const highest = contents.all().reduce((version, record) => Math.max(version, record.version), 0);
     return { core, handoff, clock: new HybridClock(NODES.indexOf(id), MAX_DRIFT_MS, highest) };
@@ -358,7 +358,7 @@ export class RepairNetwork {
     const value = expiresAtMs === DELETED_MS ? '' : `${version}`;
     encoder.add(BUCKET_ID, key, Buffer.from(value), version, expiresAtMs);
     const batch = encoder.take();
-    const members = this.#groups.find(({ slots }) => slots.includes(slotOf(key)))!.members;
+    const members = this.#groups.find(({ slots }) => slots.includes(computeSlot(key)))!.members;
     const id = this.#nextId++;
     node.writes.set(id, {
       key: key.toString(),
@@ -482,7 +482,7 @@ export class RepairNetwork {
     for (const [name, version] of this.#acknowledged) {
       const key = Buffer.from(name);
       const mayBeGone = (this.#mayBeGone.get(name) ?? 0) >= version;
-      const { members } = this.#groups.find(({ slots }) => slots.includes(slotOf(key)))!;
+      const { members } = this.#groups.find(({ slots }) => slots.includes(computeSlot(key)))!;
       for (const id of members) {
         const record = this.#nodes.get(id)!.contents.read(BUCKET_ID, key);
         if (record === undefined ? mayBeGone : record.version >= version) continue;

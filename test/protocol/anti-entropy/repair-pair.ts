@@ -1,6 +1,6 @@
 /** Two to five cores of anti-entropy over plain contents, with messages delivered at once: for table tests and counted bytes. */
 import { decode } from '../../../src/base/codec.js';
-import { slotOfToken, tokenOf } from '../../../src/base/slots.js';
+import { computeKeyHash, keyHashToSlot } from '../../../src/base/slots.js';
 import { AntiEntropy } from '../../../src/protocol/anti-entropy/anti-entropy.js';
 import { repairMessage } from '../../../src/protocol/anti-entropy/codec.js';
 import type { Filling } from '../../../src/protocol/anti-entropy/filling.js';
@@ -63,7 +63,7 @@ export class RepairPair {
         random: seededRandom(position + 1),
         intervalMs: 1000,
         maxBytesPerSecond: 1e9,
-        answerTimeoutMs: 500,
+        responseTimeoutMs: 500,
         graceMs: 60_000,
         maxClockDriftMs: 100,
         ...options,
@@ -128,6 +128,6 @@ export class RepairPair {
 export function keyInSlot(slot: number, salt = 0): Buffer {
   for (let i = 0; ; i++) {
     const key = Buffer.from(`key:${salt}:${i}`);
-    if (slotOfToken(tokenOf(key)) === slot) return key;
+    if (keyHashToSlot(computeKeyHash(key)) === slot) return key;
   }
 }

@@ -1,6 +1,6 @@
 /** Anti-entropy over the store of a real node, not the plain model. */
 import { describe, expect, it } from 'vitest';
-import { slotOf } from '../../../src/base/slots.js';
+import { computeSlot } from '../../../src/base/slots.js';
 import { MemoryEngine } from '../../../src/engine/memory/memory-engine.js';
 import { AntiEntropy } from '../../../src/protocol/anti-entropy/anti-entropy.js';
 import { DELETED_MS } from '../../../src/protocol/quorum/types.js';
@@ -44,7 +44,7 @@ class StoredPair {
         random: seededRandom(3),
         intervalMs: 1000,
         maxBytesPerSecond: 1e9,
-        answerTimeoutMs: 500,
+        responseTimeoutMs: 500,
         graceMs: GRACE_MS,
         maxClockDriftMs: 100,
       });
@@ -106,7 +106,7 @@ describe('anti-entropy over stored records', () => {
 
   it('purges tombstones from both, and takes none of them back', () => {
     const pair = new StoredPair();
-    const slot = slotOf(Buffer.from('{a}'));
+    const slot = computeSlot(Buffer.from('{a}'));
     for (const store of [0, 1]) {
       pair.put(store, '{a}live', 'value', 20_000);
       pair.put(store, '{a}dead', '', 10_000, DELETED_MS);

@@ -50,8 +50,8 @@ function textOf(batch: MutationBatch): string[] {
 function newStore(engine = new MemoryEngine()): EngineHintStore {
   return new EngineHintStore({
     engine,
-    ordinalOf: (node) => NODES.indexOf(node),
-    nodeOf: (ordinal) => NODES[ordinal],
+    getOrdinal: (node) => NODES.indexOf(node),
+    getNode: (ordinal) => NODES[ordinal],
     knowsBucket: (bucketId) => bucketId !== DROPPED,
   });
 }
@@ -136,7 +136,7 @@ describe('hinted handoff', () => {
       maxHintBytesPerTarget: options.maxBytes ?? 10_000,
       maxHintAgeMs: MAX_AGE_MS,
       maxBytesPerSecond: options.bytesPerSecond ?? 1e9,
-      answerTimeoutMs: 500,
+      responseTimeoutMs: 500,
     });
   }
 

@@ -4,12 +4,12 @@
  * as it runs. One seed, one course of events.
  */
 import { ByteReader, ByteWriter } from '../../../src/base/bytes.js';
-import { isConfigurationPayload, NO_MEMBERS } from '../../../src/protocol/configuration-codec.js';
+import { EMPTY_CONFIGURATION, isConfigurationPayload } from '../../../src/protocol/configuration-codec.js';
 import { markDoubtful, UNREADABLE_ENTRY } from '../../../src/protocol/doubtful-entry.js';
 import type { Configuration, LogEntry, NodeId } from '../../../src/protocol/log-core.js';
 import { decodeMenciusMessage, encodeMenciusMessage } from '../../../src/protocol/mencius/codec.js';
 import { MenciusCore } from '../../../src/protocol/mencius/core.js';
-import { decodeState, stateOfDamagedLog } from '../../../src/protocol/mencius/durable-state.js';
+import { decodeState, toDamagedLogState } from '../../../src/protocol/mencius/durable-state.js';
 import type { MenciusMessage, OutgoingMenciusMessage } from '../../../src/protocol/mencius/types.js';
 import { nextMemberStep } from '../../../src/replication/log/member-steps.js';
 import { seededRandom } from '../../support/seeded-random.js';
@@ -104,7 +104,7 @@ export class CoreNetwork {
     this.wanted = this.ids.slice(0, members);
     const first: Configuration = { voters: this.wanted, outgoing: [], learners: [] };
     for (const [rank, id] of this.ids.entries()) {
-      this.nodes.set(id, new CoreNode(id, rank < members ? first : NO_MEMBERS));
+      this.nodes.set(id, new CoreNode(id, rank < members ? first : EMPTY_CONFIGURATION));
       this.start(id);
     }
   }
@@ -186,7 +186,7 @@ export class CoreNetwork {
     const kept = appliedIndex - baseIndex;
     log.append(entries.slice(0, kept + Math.ceil((entries.length - kept) * keptShare)));
     log.saveHardState(
-      stateOfDamagedLog(isStateLeft ? log.hardState : { term: 0, votedFor: '' }, appliedIndex),
+      toDamagedLogState(isStateLeft ? log.hardState : { term: 0, votedFor: '' }, appliedIndex),
     );
     log.beginSync()();
   }
@@ -359,7 +359,7 @@ export class CoreNetwork {
   retire(id: NodeId): void {
     const node = this.at(id);
     if (node.up) this.crash(id);
-    const fresh = new CoreNode(id, NO_MEMBERS);
+    const fresh = new CoreNode(id, EMPTY_CONFIGURATION);
     fresh.life = node.life;
     this.nodes.set(id, fresh);
     this.start(id);
@@ -410,7 +410,7 @@ export class CoreNetwork {
         throw new Error(`a read at ${node.id} sees ${index}, and ${read.least} was acknowledged`);
       else node.waitingReads.push({ index, done: read.done });
     }
-    for (const member of effects.snapshotsWanted) this.#sendSnapshot(node, member);
+    for (const member of effects.snapshotsNeeded) this.#sendSnapshot(node, member);
     this.#apply(node, effects.committed);
     if (node.core.hasEffects()) this.flush(node);
   }

@@ -4,7 +4,7 @@
  */
 import type { NodeId } from '../../../src/protocol/log-core.js';
 import { Instances } from '../../../src/protocol/mencius/instances.js';
-import { type PromisedTurns, Promises } from '../../../src/protocol/mencius/promises.js';
+import { type PromisedRange, Promises } from '../../../src/protocol/mencius/promises.js';
 import type { InstanceMessage } from '../../../src/protocol/mencius/types.js';
 import { seededRandom } from '../../support/seeded-random.js';
 
@@ -22,7 +22,7 @@ export interface InstanceNetworkOptions {
 
 interface Durable {
   readonly contents: Map<number, Buffer>;
-  ranges: readonly PromisedTurns[];
+  ranges: readonly PromisedRange[];
   highestBallot: number;
 }
 
@@ -79,7 +79,7 @@ export class InstanceNetwork {
       random: this.#random,
       isPlainPaxos: this.#options.isPlainPaxos === true,
       promises: new Promises(ranges, highestBallot),
-      mail: {
+      sender: {
         send: (to, message) => node.now.push({ to, message }),
         sendWithNext: (to, message) => node.now.push({ to, message }),
         sendAfterPersist: (to, message) => node.afterPersist.push({ to, message }),
@@ -168,7 +168,7 @@ export class InstanceNetwork {
     const { changed, toSelf, displaced } = instances.takeChanges();
     for (const index of displaced) this.displaced.push(`${id}: ${index}`);
     const { ranges, highestBallot } = instances.promises.take();
-    const contents = [...changed].map((index) => [index, instances.contentOf(index)] as const);
+    const contents = [...changed].map((index) => [index, instances.getContent(index)] as const);
     const promises = node.afterPersist;
     node.afterPersist = [];
     this.later(this.#options.syncMs ?? 1, () => {
@@ -185,7 +185,7 @@ export class InstanceNetwork {
   #post(from: NodeId, to: NodeId, message: InstanceMessage): void {
     this.messages++;
     if (!this.filter(from, to, message) || this.#random() < this.lossRate) return;
-    const done = this.at(from).doneOf(from);
+    const done = this.at(from).getDoneIndex(from);
     const { maxDelayMs = 2, repeatRate = 0 } = this.#options;
     const copies = this.#random() < repeatRate ? 2 : 1;
     for (let i = 0; i < copies; i++)
@@ -199,8 +199,8 @@ export class InstanceNetwork {
   }
 
   /** Checks that no member decides a value other than the first one decided. */
-  #check(id: NodeId, { turns }: InstanceMessage): void {
-    for (let index = turns.from; index <= turns.through; index += turns.step) {
+  #check(id: NodeId, { range }: InstanceMessage): void {
+    for (let index = range.from; index <= range.through; index += range.step) {
       const value = this.valueAt(id, index);
       if (value === undefined) continue;
       const first = this.#decided.get(index) ?? value;

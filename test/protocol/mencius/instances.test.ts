@@ -96,8 +96,8 @@ describe('instances of which each has an owner', () => {
     network.filter = () => true;
     network.propose('n1', 1, 'deaf until now');
     expect(network.decide(1)).toBe('deaf until now');
-    network.do('n1', (instances) => instances.ask('n3', { from: 2, through: 2, step: 5 }));
-    network.do('n5', (instances) => instances.ask('n3', { from: 2, through: 2, step: 5 }));
+    network.do('n1', (instances) => instances.requestValues('n3', { from: 2, through: 2, step: 5 }));
+    network.do('n5', (instances) => instances.requestValues('n3', { from: 2, through: 2, step: 5 }));
     expect(network.decide(2)).toBe('without them');
   });
 
@@ -128,7 +128,7 @@ describe('instances of which each has an owner', () => {
     for (const [rank, id] of network.ids.entries()) network.propose(id, 31 + rank, 'news');
     for (let index = 31; index <= 33; index++) network.decide(index);
     for (const id of network.ids)
-      for (let index = 1; index <= 30; index++) expect(network.at(id).contentOf(index)).toHaveLength(0);
+      for (let index = 1; index <= 30; index++) expect(network.at(id).getContent(index)).toHaveLength(0);
   });
 
   it('tell the highest one that is known, also when it has been done with', () => {

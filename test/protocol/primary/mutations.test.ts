@@ -1,9 +1,9 @@
 /** Planted bugs, which the network must catch. */
 import { vi } from 'vitest';
 import { PrimaryCore } from '../../../src/protocol/primary/core.js';
-import { Pull } from '../../../src/protocol/primary/pull.js';
+import { FetchingFollower } from '../../../src/protocol/primary/pull.js';
 import { PrimaryState } from '../../../src/protocol/primary/state.js';
-import { Follower } from '../../../src/protocol/raft/follower.js';
+import { RaftFollower } from '../../../src/protocol/raft/follower.js';
 import { itCatches, type PlantedBug } from '../planted-bugs.js';
 import { runSeed } from './swarm.js';
 
@@ -28,8 +28,12 @@ const mutations: readonly PlantedBug[] = [
     'a follower takes entries without a look at the one before them',
     5,
     () => {
-      vi.spyOn(Pull.prototype, 'handleAppend').mockImplementation(function (this: Pull, from, message) {
-        Follower.prototype.handleAppend.call(this, from, { ...message, previousTerm: 0 });
+      vi.spyOn(FetchingFollower.prototype, 'handleAppend').mockImplementation(function (
+        this: FetchingFollower,
+        from,
+        message,
+      ) {
+        RaftFollower.prototype.handleAppend.call(this, from, { ...message, previousTerm: 0 });
       });
     },
   ],

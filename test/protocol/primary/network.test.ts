@@ -59,13 +59,13 @@ function named(id: string, options: Partial<LogCoreOptions> = {}): PrimaryCore {
     configuration: { index: 0, configuration: { voters: ['n1', 'n2'], outgoing: [], learners: [] } },
     ...{ electionTimeoutMs: 150, heartbeatIntervalMs: 30, maxClockDrift: 0.1, leaseReads: false },
     ...{ maxAppendBytes: 64, maxInflightAppends: 4, maxInflightAppendBytes: 128, maxUncommittedBytes: 2000 },
-    isDecidedByHand: true,
+    hasManualFailover: true,
     ...options,
   });
 }
 
 it('has a person name even a replica that may have lost something, when its primary is gone', () => {
-  const core = named('n2', { doubtPatienceMs: 3_600_000 });
+  const core = named('n2', { doubtTimeoutMs: 3_600_000 });
   expect(core.appoint('n2', 10)).toBe(true);
   core.tick(20);
   expect(core.status().role).toBe('leader');

@@ -138,7 +138,7 @@ export class PrimaryNetwork {
 
   propose(node: Node): number | undefined {
     const outcome = node.core.propose(Buffer.from(`w${++this.#writes}`), this.nowMs);
-    this.#pump(node);
+    this.#driver(node);
     return outcome.accepted ? outcome.index : undefined;
   }
 
@@ -181,14 +181,14 @@ export class PrimaryNetwork {
       if (node.life !== life) return;
       if (node.pausedUntilMs <= this.nowMs) {
         node.core.tick(this.nowMs);
-        this.#pump(node);
+        this.#driver(node);
         if (node.stateMissing) this.#seekState(node);
       }
       this.#scheduleTick(node);
     });
   }
 
-  #pump(node: Node): void {
+  #driver(node: Node): void {
     while (node.core.hasEffects()) {
       const effects = node.core.takeEffects();
       this.#send(node, effects.messages);
@@ -203,7 +203,7 @@ export class PrimaryNetwork {
         else node.reads.set(id, { ...read, index });
       }
       node.committed.push(...effects.committed);
-      for (const peer of effects.snapshotsWanted) this.#sendSnapshot(node, peer);
+      for (const peer of effects.snapshotsNeeded) this.#sendSnapshot(node, peer);
       if (effects.leadershipChanged) this.#checkPrimary(node);
     }
     if (node.core.isContradicted) this.#dropState(node);
@@ -279,7 +279,7 @@ export class PrimaryNetwork {
       finish();
       if (last !== undefined) node.core.persisted(last.index, last.term);
       this.#send(node, promises);
-      this.#pump(node);
+      this.#driver(node);
     });
   }
 
@@ -293,7 +293,7 @@ export class PrimaryNetwork {
         // A replica with neither state nor log promises nothing, as in a real node.
         else if (receiver.up && !(receiver.stateMissing && receiver.log.lastIndex() === 0)) {
           receiver.core.step(node.id, message, this.nowMs);
-          this.#pump(receiver);
+          this.#driver(receiver);
         }
       };
       this.#at(this.#random() * this.faults.maxDelayMs, arrive);
@@ -309,7 +309,7 @@ export class PrimaryNetwork {
       node.log.resetTo(0, 0);
     }
     node.core.forgetState();
-    this.#pump(node);
+    this.#driver(node);
   }
 
   #seekState(node: Node): void {
@@ -317,7 +317,7 @@ export class PrimaryNetwork {
     // A primary without a state cannot serve requests, so it transfers leadership.
     if (primary === node) {
       node.core.transferLeadership(this.#pick().id, this.nowMs);
-      this.#pump(node);
+      this.#driver(node);
     } else if (primary !== undefined && !primary.stateMissing && this.#random() < 0.2)
       this.#sendSnapshot(primary, node.id);
   }
@@ -338,11 +338,11 @@ export class PrimaryNetwork {
         receiver.committed = receiver.committed.filter((entry) => entry.index > index);
         if (plan === 'reset-log') receiver.log.resetTo(index, term);
         receiver.core.restore(index, term, this.#configuration);
-        this.#pump(receiver);
+        this.#driver(receiver);
       }
       if (node.life !== life) return;
       node.core.snapshotFinished(peer, plan === 'ignore' ? undefined : index);
-      this.#pump(node);
+      this.#driver(node);
     });
   }
 
@@ -372,7 +372,7 @@ export class PrimaryNetwork {
         this.#at(this.#random() * 5, () => {
           if (!other.up) return;
           other.core.peerConnectionLost(node.id, this.nowMs);
-          this.#pump(other);
+          this.#driver(other);
         });
   }
 
@@ -395,7 +395,7 @@ export class PrimaryNetwork {
     const id = node.nextReadId++;
     node.reads.set(id, { seen: this.told.length - 1, index: undefined });
     node.core.requestRead(id, this.nowMs);
-    this.#pump(node);
+    this.#driver(node);
   }
 
   #mischief(): void {

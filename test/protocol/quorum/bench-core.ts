@@ -20,7 +20,7 @@ import type {
   QuorumRecord,
   QuorumTiming,
   QuorumWrite,
-  ReadAnswer,
+  ReadResponse,
   ReplicaSet,
   WriteOutcome,
 } from '../../../src/protocol/quorum/types.js';
@@ -66,14 +66,14 @@ export function mutation(key: string, value: string, version: number, expiresAtM
   return { bucketId: 1, key: Buffer.from(key), value: Buffer.from(value), version, expiresAtMs };
 }
 
-export const NONE: ReadAnswer = { what: 'none' };
-export const SAME: ReadAnswer = { what: 'same' };
+export const NONE: ReadResponse = { what: 'none' };
+export const SAME: ReadResponse = { what: 'same' };
 
-export function version(value: number, expiresAtMs = 0): ReadAnswer {
+export function version(value: number, expiresAtMs = 0): ReadResponse {
   return { what: 'version', version: value, expiresAtMs };
 }
 
-export function record(value: string, version: number, expiresAtMs = 0): ReadAnswer {
+export function record(value: string, version: number, expiresAtMs = 0): ReadResponse {
   return { what: 'record', record: { value: Buffer.from(value), version, expiresAtMs } };
 }
 
@@ -103,7 +103,7 @@ export class BenchCore {
     messages: [],
     messagesAfterPersist: [],
     hints: [],
-    persistToken: 0,
+    persistId: 0,
   };
 
   constructor(options: Partial<QuorumCoreOptions> & { readonly timingChanges?: Partial<QuorumTiming> } = {}) {
@@ -205,8 +205,8 @@ export class BenchCore {
     this.step(from, { kind: 'mutated', id: message.id, notes });
   }
 
-  answer(from: NodeId, message: { readonly id: number }, ...answers: ReadAnswer[]): void {
-    this.step(from, { kind: 'records', id: message.id, answers });
+  answer(from: NodeId, message: { readonly id: number }, ...responses: ReadResponse[]): void {
+    this.step(from, { kind: 'records', id: message.id, responses });
   }
 
   /** Lets time pass, without a tick. */

@@ -12,8 +12,8 @@ import type {
   MutationBatch,
   MutationNote,
   QuorumMessage,
-  ReadAnswer,
   ReadQuery,
+  ReadResponse,
 } from '../../../src/protocol/quorum/types.js';
 
 const bytes = fc.uint8Array({ maxLength: 40 }).map((array) => Buffer.from(array));
@@ -70,8 +70,8 @@ const query: fc.Arbitrary<ReadQuery> = fc.record({
   knownVersion: fc.oneof(fc.constantFrom(0, -1), version),
 });
 
-const answer: fc.Arbitrary<ReadAnswer> = fc.oneof(
-  fc.constantFrom<ReadAnswer>(
+const answer: fc.Arbitrary<ReadResponse> = fc.oneof(
+  fc.constantFrom<ReadResponse>(
     { what: 'none' },
     { what: 'same' },
     { what: 'unknown-bucket' },
@@ -94,7 +94,7 @@ const messages: fc.Arbitrary<QuorumMessage> = fc.oneof(
   }),
   fc.record({ kind: fc.constant('mutated' as const), id, notes }),
   fc.record({ kind: fc.constant('read' as const), id, queries: fc.array(query, { maxLength: 6 }) }),
-  fc.record({ kind: fc.constant('records' as const), id, answers: fc.array(answer, { maxLength: 6 }) }),
+  fc.record({ kind: fc.constant('records' as const), id, responses: fc.array(answer, { maxLength: 6 }) }),
 );
 
 function encode(message: QuorumMessage): Buffer {

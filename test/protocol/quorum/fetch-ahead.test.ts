@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { tokenOf } from '../../../src/base/slots.js';
+import { computeKeyHash } from '../../../src/base/slots.js';
 import { fetchAhead } from '../../../src/protocol/quorum/fetch-ahead.js';
 import { MemoryQuorumStore } from './memory-store.js';
 
@@ -19,7 +19,7 @@ describe('records of many keys', () => {
   test('are fetched together, and their tokens told', () => {
     const store = new NotingStore();
     const items = itemsOf(20);
-    const tokens = items.map(({ key }) => tokenOf(key));
+    const tokens = items.map(({ key }) => computeKeyHash(key));
     expect([...fetchAhead(store, items, 0)]).toEqual(tokens);
     expect([...fetchAhead(store, items, 12)]).toEqual(tokens.slice(12));
     expect(store.fetched).toEqual([

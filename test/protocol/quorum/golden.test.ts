@@ -76,7 +76,7 @@ const MESSAGES: readonly QuorumMessage[] = [
   {
     kind: 'records',
     id: 10,
-    answers: [
+    responses: [
       { what: 'none' },
       { what: 'same' },
       { what: 'version', version: VERSION, expiresAtMs: EXPIRES_MS },
@@ -85,8 +85,8 @@ const MESSAGES: readonly QuorumMessage[] = [
       { what: 'unknown-bucket' },
     ],
   },
-  { kind: 'records', id: 11, answers: [{ what: 'filling' }] },
-  { kind: 'records', id: 12, answers: [{ what: 'removed', version: VERSION }] },
+  { kind: 'records', id: 11, responses: [{ what: 'filling' }] },
+  { kind: 'records', id: 12, responses: [{ what: 'removed', version: VERSION }] },
 ];
 
 const DIGESTS = Array.from({ length: 16 }, (_, child) => child * 0x01010101);
@@ -117,13 +117,13 @@ const REPAIRS: readonly RepairMessage[] = [
     ranges: [
       {
         range: { bucketId: 2, level: 11, index: 5, skip: 8 },
-        tokens: [5 * 2 ** 6 + 8, 5 * 2 ** 6 + 12],
+        keyHashes: [5 * 2 ** 6 + 8, 5 * 2 ** 6 + 12],
         versions: [VERSION, 1],
         digest: 0xdeadbeef,
       },
       {
         range: { bucketId: 2, level: 4, index: 1, skip: 0 },
-        tokens: [2 ** 34 + 0x12345678],
+        keyHashes: [2 ** 34 + 0x12345678],
         versions: [OLDER],
         digest: 1,
       },

@@ -46,14 +46,14 @@ export class MemoryQuorumStore implements VersionedRecords {
     return { value: Buffer.from(found.value), version: found.version, expiresAtMs: found.expiresAtMs };
   }
 
-  versionOf(bucketId: number, key: Buffer): number {
+  readVersion(bucketId: number, key: Buffer): number {
     return this.#records.get(this.#id(bucketId, key))?.version ?? 0;
   }
 
   /** Versions of absent keys below this one may have been replaced by what was evicted. */
   removedThrough = 0;
 
-  isOvertaken(): boolean {
+  isSuperseded(): boolean {
     return false;
   }
 

@@ -237,7 +237,7 @@ export class QuorumNetwork {
     this.#after(syncMs - this.nowMs, () => {
       if (node.life !== life) return;
       node.synced = Math.max(node.synced, written);
-      if (effects.persistToken !== 0) node.core.persisted(effects.persistToken);
+      if (effects.persistId !== 0) node.core.persisted(effects.persistId);
       for (const outgoing of effects.messagesAfterPersist) this.#send(node, outgoing);
       this.#endTurnSoon(node);
     });

@@ -24,10 +24,10 @@ describe('mutations of another coordinator', () => {
     const batch = batchOf(mutation('a', '1', 5), mutation('b', '2', 6));
     bench.step('n2', mutate(77, batch));
     expect([bench.value('a'), bench.value('b')]).toEqual(['1', '2']);
-    const { journal, messages, persistToken } = bench.take();
+    const { journal, messages, persistId } = bench.take();
     expect(journal).toEqual([batch]);
     expect(messages).toEqual([{ to: 'n2', message: { kind: 'mutated', id: 77, notes: [] } }]);
-    expect(persistToken).toBe(0);
+    expect(persistId).toBe(0);
   });
 
   it('that are durable are acknowledged after the journal, also when they were known', () => {
@@ -102,7 +102,7 @@ describe('mutations of another coordinator', () => {
     expect(bench.take().journal.flatMap(mutationsOf)).toEqual([fine]);
     expect(bench.value('early')).toBeUndefined();
     bench.write('k', 'v', { replicas: replicaSet('n1'), w: 1 });
-    expect(bench.store.versionOf(1, Buffer.from('k'))).toBeLessThan(tooEarly);
+    expect(bench.store.readVersion(1, Buffer.from('k'))).toBeLessThan(tooEarly);
   });
 
   it('of which none is new are not journaled', () => {
@@ -117,7 +117,7 @@ describe('mutations of another coordinator', () => {
     const ahead = bench.version(700);
     bench.step('n2', mutate(1, batchOf(mutation('k', 'v', ahead))));
     bench.write('other', 'v', { replicas: replicaSet('n1'), w: 1 });
-    expect(bench.store.versionOf(1, Buffer.from('other'))).toBeGreaterThan(ahead);
+    expect(bench.store.readVersion(1, Buffer.from('other'))).toBeGreaterThan(ahead);
   });
 
   it.each(['repair', 'hint', 'anti-entropy'] as const)(
@@ -149,18 +149,18 @@ describe('questions of another coordinator', () => {
       queries: [{ bucketId: 1, key: Buffer.from(key), knownVersion }],
     });
     expect(bench.take().messages).toMatchObject([
-      { to: 'n2', message: { kind: 'records', id: 3, answers: [answer] } },
+      { to: 'n2', message: { kind: 'records', id: 3, responses: [answer] } },
     ]);
   });
 
   it('get versions instead of records once the answer is large', () => {
     const bench = new BenchCore();
-    const large = 'x'.repeat(LIMITS.maxQuorumAnswerBytes / 2 + 1);
+    const large = 'x'.repeat(LIMITS.maxQuorumResponseBytes / 2 + 1);
     for (const key of ['a', 'b', 'c']) bench.holds(key, large, 9);
     const queries = ['a', 'b', 'c'].map((key) => ({ bucketId: 1, key: Buffer.from(key), knownVersion: 0 }));
     bench.step('n2', { kind: 'read', id: 3, queries });
     const { message } = bench.take().messages[0]!;
-    expect(message.kind === 'records' && message.answers.map(({ what }) => what)).toEqual([
+    expect(message.kind === 'records' && message.responses.map(({ what }) => what)).toEqual([
       'record',
       'record',
       'version',
@@ -190,12 +190,15 @@ describe('a node that is being filled after the loss of its disk', () => {
     const queries = ['a', 'b'].map((key) => ({ bucketId: 1, key: Buffer.from(key), knownVersion: 5 }));
     bench.step('n2', { kind: 'read', id: 2, queries });
     expect(bench.take().messages).toEqual([
-      { to: 'n2', message: { kind: 'records', id: 2, answers: [{ what: 'filling' }, { what: 'filling' }] } },
+      {
+        to: 'n2',
+        message: { kind: 'records', id: 2, responses: [{ what: 'filling' }, { what: 'filling' }] },
+      },
     ]);
     isFilling = false;
     bench.step('n2', { kind: 'read', id: 3, queries });
     expect(bench.take().messages).toEqual([
-      { to: 'n2', message: { kind: 'records', id: 3, answers: [{ what: 'same' }, { what: 'none' }] } },
+      { to: 'n2', message: { kind: 'records', id: 3, responses: [{ what: 'same' }, { what: 'none' }] } },
     ]);
   });
 });

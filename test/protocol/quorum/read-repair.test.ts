@@ -35,9 +35,9 @@ describe('read repair within r', () => {
     bench.answer('n2', bench.readTo('n2'), record('new', 9));
     expect(found(ends)).toBe('new');
     expect(bench.value('k')).toBe('new');
-    const { journal, messages, persistToken } = bench.take();
+    const { journal, messages, persistId } = bench.take();
     expect(journal.flatMap(mutationsOf).map((one) => one.version)).toEqual([9]);
-    expect([messages.length, persistToken]).toEqual([0, 0]);
+    expect([messages.length, persistId]).toEqual([0, 0]);
     expect(bench.core.statistics().readRepairs).toBe(1);
   });
 
@@ -216,9 +216,9 @@ describe('read repair beyond r', () => {
       bench.take();
       return bench.readTo('n2').queries.length;
     };
-    expect(looks()).toBe(LIMITS.maxReadRepairLooksPerSecond / 10);
+    expect(looks()).toBe(LIMITS.maxReadRepairChecksPerSecond / 10);
     bench.tickAfter(100);
-    expect(looks()).toBe(LIMITS.maxReadRepairLooksPerSecond / 10);
+    expect(looks()).toBe(LIMITS.maxReadRepairChecksPerSecond / 10);
   });
 
   it('mends who answers late and stale', () => {

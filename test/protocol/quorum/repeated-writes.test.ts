@@ -22,7 +22,7 @@ describe('a write that comes with its version', () => {
     expect([first, again]).toMatchObject([[{ ok: true, version }], [{ ok: true, version }]]);
     const newer = bench.write('k', 'newer', { replicas: THREE, w: 1 });
     const late = bench.write('k', 'mine', { replicas: THREE, w: 1, version });
-    const newerVersion = bench.store.versionOf(1, Buffer.from('k'));
+    const newerVersion = bench.store.readVersion(1, Buffer.from('k'));
     expect(newer).toMatchObject([{ ok: true, version: newerVersion }]);
     expect(late).toEqual([{ ok: false, reason: 'overtaken', newerVersion }]);
     expect(bench.value('k')).toBe('newer');

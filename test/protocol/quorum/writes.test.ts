@@ -34,7 +34,7 @@ describe('a write where this node is a replica', () => {
     const bench = new BenchCore();
     const outcomes = bench.write('k', 'v', { replicas: THREE, w: 1 });
     expect(outcomes).toEqual([
-      { ok: true, version: bench.store.versionOf(1, Buffer.from('k')), existed: false },
+      { ok: true, version: bench.store.readVersion(1, Buffer.from('k')), existed: false },
     ]);
     expect(bench.take().messages).toHaveLength(2);
     bench.acknowledge('n2', bench.mutateTo('n2'));
@@ -47,13 +47,13 @@ describe('a write where this node is a replica', () => {
     const bench = new BenchCore();
     const alone = bench.write('k', 'v', { replicas: THREE, w: 1, durable: true });
     const both = bench.write('l', 'v', { replicas: THREE, w: 2, durable: true });
-    const { persistToken } = bench.take();
-    expect(persistToken).toBeGreaterThan(0);
+    const { persistId } = bench.take();
+    expect(persistId).toBeGreaterThan(0);
     expect(bench.mutateTo('n2').durable).toBe(true);
     expect([alone, both]).toEqual([[], []]);
-    bench.core.persisted(persistToken - 1);
+    bench.core.persisted(persistId - 1);
     expect(alone).toEqual([]);
-    bench.core.persisted(persistToken);
+    bench.core.persisted(persistId);
     expect(alone).toMatchObject([{ ok: true }]);
     expect(both).toEqual([]);
     bench.acknowledge('n3', bench.mutateTo('n3'));
@@ -73,7 +73,7 @@ describe('a write where this node is a replica', () => {
   it('needs no sync when nobody waits for one', () => {
     const bench = new BenchCore();
     bench.write('k', 'v', { replicas: THREE, w: 2 });
-    expect(bench.take().persistToken).toBe(0);
+    expect(bench.take().persistId).toBe(0);
   });
 
   it('is stamped above what is stored here, even when this clock never saw it', () => {
@@ -83,7 +83,7 @@ describe('a write where this node is a replica', () => {
     const outcomes = bench.write('k', 'new', { replicas: THREE, w: 1 });
     expect(outcomes).toMatchObject([{ ok: true, existed: true }]);
     expect(bench.value('k')).toBe('new');
-    expect(bench.store.versionOf(1, Buffer.from('k'))).toBeGreaterThan(stored);
+    expect(bench.store.readVersion(1, Buffer.from('k'))).toBeGreaterThan(stored);
   });
 
   it('fails as clock, without any effect, when what is stored lies too far ahead', () => {
@@ -109,15 +109,15 @@ describe('a write where this node is a replica', () => {
     bench.store[barrier] = bench.version(500);
     const outcomes = bench.write('k', 'v', { replicas: THREE, w: 1 });
     expect(outcomes).toMatchObject([{ ok: true }]);
-    expect(bench.store.versionOf(1, Buffer.from('k'))).toBeGreaterThan(bench.store[barrier]);
+    expect(bench.store.readVersion(1, Buffer.from('k'))).toBeGreaterThan(bench.store[barrier]);
   });
 
   it('to a set of this node alone is journaled and done', () => {
     const bench = new BenchCore();
     const outcomes = bench.write('k', 'v', { replicas: ALONE, w: 1, durable: true });
-    const { journal, messages, persistToken } = bench.take();
+    const { journal, messages, persistId } = bench.take();
     expect([journal.length, messages.length]).toEqual([1, 0]);
-    bench.core.persisted(persistToken);
+    bench.core.persisted(persistId);
     expect(outcomes).toMatchObject([{ ok: true }]);
     expect(bench.core.statistics().unackedBytes).toBe(0);
   });
@@ -127,8 +127,8 @@ describe('more writes than the time has versions', () => {
   it('to different keys share a version, and to one key still win over each other in their order', () => {
     const bench = new BenchCore();
     for (let i = 0; i < 3000; i++) bench.write(`k${i}`, 'v', { replicas: THREE, w: 1 });
-    const version = bench.store.versionOf(1, Buffer.from('k2998'));
-    expect(bench.store.versionOf(1, Buffer.from('k2999'))).toBe(version);
+    const version = bench.store.readVersion(1, Buffer.from('k2998'));
+    expect(bench.store.readVersion(1, Buffer.from('k2999'))).toBe(version);
     for (const value of ['b', 'a', 'd', 'c', 'c', 'a']) {
       expect(bench.write('k2999', value, { replicas: THREE, w: 1 })).toMatchObject([{ ok: true }]);
       expect(bench.value('k2999')).toBe(value);
@@ -143,7 +143,7 @@ describe('more writes than the time has versions', () => {
       // Writes of other keys advance the latest version.
       bench.write(`other${i}`, 'v', { replicas: THREE, w: 1 });
       bench.write('k', `value ${i}`, { replicas: THREE, w: 1 });
-      const version = bench.store.versionOf(1, Buffer.from('k'));
+      const version = bench.store.readVersion(1, Buffer.from('k'));
       expect(version).toBeGreaterThan(before);
       before = version;
     }
@@ -220,8 +220,8 @@ describe('a write where this node is no replica', () => {
   it('is acknowledged by w others and touches neither store nor journal', () => {
     const bench = new BenchCore();
     const outcomes = bench.write('k', 'v', { replicas: ELSEWHERE, w: 2, durable: true });
-    const { journal, persistToken } = bench.take();
-    expect([journal.length, persistToken, bench.store.merges]).toEqual([0, 0, 0]);
+    const { journal, persistId } = bench.take();
+    expect([journal.length, persistId, bench.store.merges]).toEqual([0, 0, 0]);
     bench.acknowledge('n4', bench.mutateTo('n4'));
     expect(outcomes).toEqual([]);
     bench.acknowledge('n2', bench.mutateTo('n2'));
@@ -337,7 +337,7 @@ describe('a write that meets a newer version', () => {
     expect(again!.version).toBeGreaterThan(newer);
     expect(again!.value.toString()).toBe('mine');
     expect(bench.mutateTo('n3').batch).toBe(journal[0]);
-    expect(bench.store.versionOf(1, Buffer.from('k'))).toBe(again!.version);
+    expect(bench.store.readVersion(1, Buffer.from('k'))).toBe(again!.version);
     // The first version may be hidden by the newer record, so its acknowledgements do not count.
     bench.acknowledge('n3', firstToOther);
     expect(outcomes).toEqual([]);

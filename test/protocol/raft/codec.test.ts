@@ -1,7 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ByteReader, ByteWriter, DecodeError } from '../../../src/base/bytes.js';
-import { decodeRaftMessage, encodeAppendHead, encodeRaftMessage } from '../../../src/protocol/raft/codec.js';
+import {
+  decodeRaftMessage,
+  encodeAppendHeader,
+  encodeRaftMessage,
+} from '../../../src/protocol/raft/codec.js';
 import type { RaftMessage } from '../../../src/protocol/raft/types.js';
 
 const number = fc.oneof(fc.nat(300), fc.maxSafeNat());
@@ -93,7 +97,7 @@ describe('the codec of raft messages', () => {
         const single = { ...message, entries: [entry] };
         const [whole, head] = [new ByteWriter(), new ByteWriter()];
         encodeRaftMessage(whole, single);
-        encodeAppendHead(head, single, entry);
+        encodeAppendHeader(head, single, entry);
         expect(Buffer.concat([head.take(), entry.payload])).toEqual(whole.take());
       }),
     );

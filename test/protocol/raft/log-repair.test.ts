@@ -2,7 +2,12 @@
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../sim/random.js';
 import type { LastEntry } from '../../../src/protocol/log-core.js';
-import { type LogOutline, lastOf, type TermSpan, termAt } from '../../../src/protocol/raft/log-outline.js';
+import {
+  getLastEntry,
+  type RaftLogSummary,
+  type TermSpan,
+  termAt,
+} from '../../../src/protocol/raft/log-outline.js';
 import { planRepair, type RepairInput } from '../../../src/protocol/raft/log-repair.js';
 
 /** Terms of entries; the first one has index 1. */
@@ -11,7 +16,7 @@ type Terms = number[];
 const spansOf = (terms: readonly (number | undefined)[]): TermSpan[] =>
   terms.flatMap((term, at) => (term === undefined ? [] : [{ first: at + 1, last: at + 1, term }]));
 
-const outline = (terms: readonly (number | undefined)[], isEndKnown = true): LogOutline => ({
+const summary = (terms: readonly (number | undefined)[], isEndKnown = true): RaftLogSummary => ({
   baseIndex: 0,
   baseTerm: 0,
   spans: spansOf(terms),
@@ -66,22 +71,24 @@ describe('a repaired log', () => {
         )!;
         // Each entry is lost by one member at most; one member may have lost its end.
         const cut = random.chance(0.5) ? random.integer(members) : -1;
-        const outlines = logs.map((log, member) => {
+        const summaries = logs.map((log, member) => {
           const left = log.map((term, at) =>
             at % members === member && cut === -1 && random.chance(0.5) ? undefined : term,
           );
-          if (member !== cut) return outline(left, left.at(-1) !== undefined || left.length === 0);
-          return outline(left.slice(0, random.integer(left.length + 1)), false);
+          if (member !== cut) return summary(left, left.at(-1) !== undefined || left.length === 0);
+          return summary(left.slice(0, random.integer(left.length + 1)), false);
         });
-        for (const [member, own] of outlines.entries()) {
-          const others = outlines.filter((_, other) => other !== member);
-          const plan = planRepair({ own, state: { index: 0, term: 0 }, others, areAllHere: true });
+        for (const [member, own] of summaries.entries()) {
+          const others = summaries.filter((_, other) => other !== member);
+          const plan = planRepair({ own, state: { index: 0, term: 0 }, others, haveAllResponded: true });
           if (plan.kind !== 'found') {
             expect(plan.kind).toBe('lost');
             continue;
           }
           repaired++;
-          const found = Array.from({ length: lastOf(plan.log).index }, (_, at) => termAt(plan.log, at + 1));
+          const found = Array.from({ length: getLastEntry(plan.log).index }, (_, at) =>
+            termAt(plan.log, at + 1),
+          );
           const isReal = logs.some((log) => found.every((term, at) => log[at] === term));
           expect(isReal, `seed ${seed}, member ${member}: ${found.join()}`).toBe(true);
           const needed = Math.min(committed, logs[member]!.length);
@@ -106,18 +113,18 @@ function repair(
   member: number,
   isReadable: (member: number, index: number) => boolean,
 ) {
-  const outlines = logs.map((log) => outline(log));
+  const summaries = logs.map((log) => summary(log));
   const input = {
-    own: outlines[member]!,
+    own: summaries[member]!,
     state: { index: 0, term: 0 },
-    others: outlines.filter((_, other) => other !== member),
-    areAllHere: true,
+    others: summaries.filter((_, other) => other !== member),
+    haveAllResponded: true,
   };
   const missing: LastEntry[] = [];
   for (;;) {
     const plan = planRepair({ ...input, missing });
     if (plan.kind !== 'found') return plan.kind;
-    const found = Array.from({ length: lastOf(plan.log).index }, (_, at) => termAt(plan.log, at + 1)!);
+    const found = Array.from({ length: getLastEntry(plan.log).index }, (_, at) => termAt(plan.log, at + 1)!);
     const unread = found.findIndex(
       (term, at) => !logs.some((log, holder) => log[at] === term && isReadable(holder, at + 1)),
     );
@@ -153,28 +160,32 @@ test('an entry that a majority had, and nobody can give, is a loss', () => {
 });
 
 describe('a gap', () => {
-  const input = (own: LogOutline, others: readonly LogOutline[], areAllHere = true): RepairInput => ({
+  const input = (
+    own: RaftLogSummary,
+    others: readonly RaftLogSummary[],
+    haveAllResponded = true,
+  ): RepairInput => ({
     own,
     state: { index: 0, term: 0 },
     others,
-    areAllHere,
+    haveAllResponded,
   });
 
   test('is filled from a log that has the next entry, and from no other', () => {
-    const own = outline([1, undefined, 3]);
-    expect(planRepair(input(own, [outline([1, 2, 2])], false))).toEqual({ kind: 'waits' });
-    const plan = planRepair(input(own, [outline([1, 2, 2]), outline([1, 1, 3])]));
+    const own = summary([1, undefined, 3]);
+    expect(planRepair(input(own, [summary([1, 2, 2])], false))).toEqual({ kind: 'waits' });
+    const plan = planRepair(input(own, [summary([1, 2, 2]), summary([1, 1, 3])]));
     expect(plan).toMatchObject({ kind: 'found', log: { spans: spansOf([1, 1, 3]) } });
   });
 
   test('that the others have dropped is left to their state', () => {
-    const other: LogOutline = {
-      ...outline([]),
+    const other: RaftLogSummary = {
+      ...summary([]),
       baseIndex: 2,
       baseTerm: 1,
       spans: [{ first: 3, last: 4, term: 3 }],
     };
-    const plan = planRepair(input(outline([1, undefined, 3]), [other]));
+    const plan = planRepair(input(summary([1, undefined, 3]), [other]));
     expect(plan).toMatchObject({
       kind: 'found',
       log: { baseIndex: 2, baseTerm: 1, spans: [{ first: 3, last: 3 }] },
@@ -182,31 +193,31 @@ describe('a gap', () => {
   });
 
   test('that the state covers needs nobody', () => {
-    const own = outline([1, undefined, 3, 3]);
-    const plan = planRepair({ own, state: { index: 2, term: 1 }, others: [], areAllHere: false });
+    const own = summary([1, undefined, 3, 3]);
+    const plan = planRepair({ own, state: { index: 2, term: 1 }, others: [], haveAllResponded: false });
     expect(plan).toMatchObject({ kind: 'found', log: { baseIndex: 2, baseTerm: 1 } });
   });
 
   test('that others say they have, and cannot give, is a loss until they can', () => {
-    const whole = outline([1, 1, 3]);
-    const asked = { ...input(outline([1, undefined, 3]), [whole, whole]), missing: [{ index: 2, term: 1 }] };
+    const whole = summary([1, 1, 3]);
+    const asked = { ...input(summary([1, undefined, 3]), [whole, whole]), missing: [{ index: 2, term: 1 }] };
     expect(planRepair(asked)).toEqual({ kind: 'lost', index: 2 });
   });
 
   test('that nobody can fill is no loss where the state covers it', () => {
-    const whole = outline([1, 1, 3, 3]);
+    const whole = summary([1, 1, 3, 3]);
     const plan = planRepair({
-      own: outline([1, undefined, 3, 3]),
+      own: summary([1, undefined, 3, 3]),
       state: { index: 2, term: 1 },
       others: [whole, whole],
-      areAllHere: true,
+      haveAllResponded: true,
       missing: [{ index: 2, term: 1 }],
     });
     expect(plan).toMatchObject({ kind: 'found', log: { baseIndex: 2, spans: [{ first: 3 }, { first: 4 }] } });
   });
 
   test('of the only member is a loss, and so is its end', () => {
-    expect(planRepair(input(outline([1, undefined, 3]), []))).toEqual({ kind: 'lost', index: 2 });
-    expect(planRepair(input(outline([1], false), []))).toEqual({ kind: 'lost', index: 2 });
+    expect(planRepair(input(summary([1, undefined, 3]), []))).toEqual({ kind: 'lost', index: 2 });
+    expect(planRepair(input(summary([1], false), []))).toEqual({ kind: 'lost', index: 2 });
   });
 });

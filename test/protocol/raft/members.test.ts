@@ -5,9 +5,9 @@ import { LIMITS } from '../../../src/base/limits.js';
 import { encodeChange } from '../../../src/cluster/map-state.js';
 import {
   decodeConfiguration,
+  EMPTY_CONFIGURATION,
   encodeConfiguration,
   isConfigurationPayload,
-  NO_MEMBERS,
 } from '../../../src/protocol/configuration-codec.js';
 import type { Configuration, LogEntry } from '../../../src/protocol/log-core.js';
 import { ConfigurationHistory } from '../../../src/protocol/raft/configuration.js';
@@ -45,7 +45,7 @@ describe('a configuration in the log', () => {
     const change = encodeChange('r', { change: 'drop-bucket', name: 'x' });
     for (const payload of [Buffer.alloc(0), new BatchBuilder().take(Date.UTC(2020, 1)), change])
       expect(isConfigurationPayload(payload)).toBe(false);
-    expect(isConfigurationPayload(encodeConfiguration(NO_MEMBERS))).toBe(true);
+    expect(isConfigurationPayload(encodeConfiguration(EMPTY_CONFIGURATION))).toBe(true);
   });
 
   it('is refused when it is damaged or newer than this program', () => {

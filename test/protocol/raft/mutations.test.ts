@@ -6,9 +6,9 @@
 import { describe, vi } from 'vitest';
 import { ConfigurationHistory } from '../../../src/protocol/raft/configuration.js';
 import { Election } from '../../../src/protocol/raft/election.js';
-import { LogView } from '../../../src/protocol/raft/log-view.js';
-import { Members } from '../../../src/protocol/raft/members.js';
-import { Outbox } from '../../../src/protocol/raft/outbox.js';
+import { RaftLogView } from '../../../src/protocol/raft/log-view.js';
+import { MembershipChanger } from '../../../src/protocol/raft/members.js';
+import { RaftOutbox } from '../../../src/protocol/raft/outbox.js';
 import { Progress } from '../../../src/protocol/raft/progress.js';
 import { VoterSet } from '../../../src/protocol/raft/quorum.js';
 import { LeaderReads } from '../../../src/protocol/raft/reads.js';
@@ -46,7 +46,11 @@ const mutations: readonly PlantedBug[] = [
     'promises leave before they are durable',
     13,
     () => {
-      vi.spyOn(Outbox.prototype, 'sendAfterPersist').mockImplementation(function (this: Outbox, to, message) {
+      vi.spyOn(RaftOutbox.prototype, 'sendAfterPersist').mockImplementation(function (
+        this: RaftOutbox,
+        to,
+        message,
+      ) {
         this.send(to, message);
       });
     },
@@ -80,11 +84,11 @@ const mutations: readonly PlantedBug[] = [
     'a follower takes appends wherever its log is long enough',
     1,
     () => {
-      const original = Object.getOwnPropertyDescriptor(LogView.prototype, 'term')?.value as (
-        this: LogView,
+      const original = Object.getOwnPropertyDescriptor(RaftLogView.prototype, 'term')?.value as (
+        this: RaftLogView,
         index: number,
       ) => number;
-      vi.spyOn(LogView.prototype, 'term').mockImplementation(function (this: LogView, index) {
+      vi.spyOn(RaftLogView.prototype, 'term').mockImplementation(function (this: RaftLogView, index) {
         return index > this.lastIndex ? this.lastTerm : original.call(this, index);
       });
     },
@@ -97,14 +101,14 @@ const mutationsOfChanges: typeof mutations = [
     'members change without a joint phase',
     10,
     () => {
-      vi.spyOn(Members.prototype, 'outgoingOf').mockReturnValue([]);
+      vi.spyOn(MembershipChanger.prototype, 'computeOutgoing').mockReturnValue([]);
     },
   ],
   [
     'the joint phase ends before it is committed',
     24,
     () => {
-      vi.spyOn(Members.prototype, 'isCommitted').mockReturnValue(true);
+      vi.spyOn(MembershipChanger.prototype, 'isCommitted').mockReturnValue(true);
     },
   ],
   [

@@ -6,13 +6,13 @@
 import { ByteReader, ByteWriter } from '../../../src/base/bytes.js';
 import {
   decodeConfiguration,
+  EMPTY_CONFIGURATION,
   encodeConfiguration,
   isConfigurationPayload,
-  NO_MEMBERS,
 } from '../../../src/protocol/configuration-codec.js';
 import type { Configuration, LogEntry, NodeId } from '../../../src/protocol/log-core.js';
 import { decodeRaftMessage, encodeRaftMessage } from '../../../src/protocol/raft/codec.js';
-import { membersOf } from '../../../src/protocol/raft/configuration.js';
+import { listAllMembers } from '../../../src/protocol/raft/configuration.js';
 import { RaftCore } from '../../../src/protocol/raft/core.js';
 import type { OutgoingRaftMessage, RaftMessage } from '../../../src/protocol/raft/types.js';
 import { seededRandom } from '../../support/seeded-random.js';
@@ -137,7 +137,11 @@ export class RaftNetwork {
     this.#configurations = [first];
     for (const id of [...this.voters, ...this.learners, ...spares]) {
       const log = new MemoryLog();
-      const applied = { index: 0, digest: 0, configuration: spares.includes(id) ? NO_MEMBERS : first };
+      const applied = {
+        index: 0,
+        digest: 0,
+        configuration: spares.includes(id) ? EMPTY_CONFIGURATION : first,
+      };
       const clockOffsetMs = Math.floor(this.#random() * 1e6);
       const node: SimulatedNode = {
         id,
@@ -165,7 +169,7 @@ export class RaftNetwork {
   members(): SimulatedNode[] {
     const leader = this.leader();
     if (leader === undefined) return [];
-    return membersOf(leader.core.status().configuration).map((id) => this.nodes.get(id)!);
+    return listAllMembers(leader.core.status().configuration).map((id) => this.nodes.get(id)!);
   }
 
   leader(): SimulatedNode | undefined {
@@ -208,7 +212,7 @@ export class RaftNetwork {
   propose(node: SimulatedNode): boolean {
     const payload = Buffer.from(`w${++this.#proposals}`.padEnd(4 + (this.#proposals % 40), '.'));
     const accepted = node.core.propose(payload, this.#clock(node)).accepted;
-    this.pump(node);
+    this.driver(node);
     return accepted;
   }
 
@@ -217,7 +221,7 @@ export class RaftNetwork {
     const { lastIndex, term } = node.core.status();
     node.reads.set(id, { id, committedBefore: this.committedIndex, lastIndexBefore: lastIndex, term });
     node.core.requestRead(id, this.#clock(node));
-    this.pump(node);
+    this.driver(node);
     return id;
   }
 
@@ -311,14 +315,14 @@ export class RaftNetwork {
       if (node.life !== life) return;
       if (node.pausedUntilMs <= this.nowMs) {
         node.core.tick(this.#clock(node));
-        this.pump(node);
+        this.driver(node);
       }
       this.#scheduleTick(node);
     });
   }
 
   /** Executes a core's effects in the required order. */
-  pump(node: SimulatedNode): void {
+  driver(node: SimulatedNode): void {
     while (node.core.hasEffects()) {
       const effects = node.core.takeEffects();
       this.#send(node, effects.messages);
@@ -328,7 +332,7 @@ export class RaftNetwork {
       for (const read of effects.readsReady) this.#readReady(node, read.id, read.index);
       for (const entry of effects.committed) this.#apply(node, entry);
       node.core.applied(node.applied.index);
-      for (const peer of effects.snapshotsWanted) this.#sendSnapshot(node, peer);
+      for (const peer of effects.snapshotsNeeded) this.#sendSnapshot(node, peer);
       if (effects.leadershipChanged) this.#checkLeadership(node);
     }
     this.#checkCommitted(node);
@@ -342,7 +346,7 @@ export class RaftNetwork {
       finish();
       if (last !== undefined) node.core.persisted(last.index, last.term);
       this.#send(node, promises);
-      this.pump(node);
+      this.driver(node);
     });
   }
 
@@ -367,7 +371,7 @@ export class RaftNetwork {
         const decoded = decodeRaftMessage(reader);
         reader.end();
         receiver.core.step(from, decoded, this.#clock(receiver));
-        this.pump(receiver);
+        this.driver(receiver);
       };
       if (waitMs > 0) this.#at(waitMs, arrive);
       else arrive();
@@ -391,11 +395,11 @@ export class RaftNetwork {
           if (plan === 'reset-log') receiver.log.resetTo(index, term);
         }
         if (receiver.core.status().role !== 'leader') receiver.core.restore(index, term, configuration);
-        this.pump(receiver);
+        this.driver(receiver);
       }
       if (node.life !== life) return;
       node.core.snapshotFinished(peer, lost ? undefined : index);
-      this.pump(node);
+      this.driver(node);
     });
   }
 
@@ -403,7 +407,7 @@ export class RaftNetwork {
     this.#at(this.#random() * 5, () => {
       if (!node.up) return;
       node.core.peerConnectionLost(peer, this.#clock(node));
-      this.pump(node);
+      this.driver(node);
     });
   }
 
@@ -446,7 +450,7 @@ export class RaftNetwork {
       this.#changeMembers(leader);
     if (leader !== undefined && this.#random() < faults.transferRate) {
       leader.core.transferLeadership(node.id, this.#clock(leader));
-      this.pump(leader);
+      this.driver(leader);
     }
   }
 
@@ -460,7 +464,7 @@ export class RaftNetwork {
     const ids = drawn.map(({ id }) => id);
     const change = { voters: ids.slice(0, voters), learners: ids.slice(voters, members) };
     if (leader.core.changeMembers(change, this.#clock(leader)).accepted) this.changes++;
-    this.pump(leader);
+    this.driver(leader);
   }
 
   // The properties
@@ -528,7 +532,7 @@ export class RaftNetwork {
     const configuration = node.core.configurationAt(index);
     const isFirst = this.#configurations[index] === this.#configurations[0];
     // A node from outside learns of the first members with the first change.
-    if (isFirst && configuration === NO_MEMBERS) return configuration;
+    if (isFirst && configuration === EMPTY_CONFIGURATION) return configuration;
     if (!encodeConfiguration(configuration).equals(encodeConfiguration(this.#configurations[index]!)))
       throw new Error(`configurations: ${node.id} forgot the one that was committed by entry ${index}`);
     return configuration;

@@ -27,8 +27,8 @@
 
 import {
   decodeConfiguration,
+  EMPTY_CONFIGURATION,
   isConfigurationPayload,
-  NO_MEMBERS,
 } from '../../../src/protocol/configuration-codec.js';
 import type { Configuration, ConfigurationAt, LogEntry, NodeId } from '../../../src/protocol/log-core.js';
 import type { LogCoreOptions } from '../../../src/protocol/log-core-options.js';
@@ -38,7 +38,7 @@ import type { OutgoingRaftMessage, RaftMessage } from '../../../src/protocol/raf
 import { MemoryLog } from './memory-log.js';
 
 const TICK_MS = 10;
-const DOUBT_PATIENCE_MS = 1000;
+const DOUBT_TIMEOUT_MS = 1000;
 
 interface ScriptNode {
   readonly id: NodeId;
@@ -124,7 +124,7 @@ class ScriptedGroup {
   }
 
   #firstConfiguration(id: NodeId): Configuration {
-    if (this.#outside.includes(id)) return NO_MEMBERS;
+    if (this.#outside.includes(id)) return EMPTY_CONFIGURATION;
     return { voters: this.#voters, outgoing: [], learners: this.#learners };
   }
 
@@ -151,7 +151,7 @@ class ScriptedGroup {
       maxClockDrift: 0.1,
       mayForget: this.#options.get('mayForget') === 1,
       isReserve: (member) => member === `n${this.#options.get('reserve')}`,
-      doubtPatienceMs: isInDoubt ? DOUBT_PATIENCE_MS : undefined,
+      doubtTimeoutMs: isInDoubt ? DOUBT_TIMEOUT_MS : undefined,
       random,
       nowMs: this.#nowMs,
     };
@@ -192,7 +192,7 @@ class ScriptedGroup {
         return;
       case 'snapshot-failed':
         this.#node(first).core.snapshotFinished(second!, undefined);
-        this.#pump(this.#node(first));
+        this.#driver(this.#node(first));
         return;
       default:
         this.#carryOutAt(name, this.#node(first), words.slice(1).join(' '));
@@ -270,7 +270,7 @@ class ScriptedGroup {
       default:
         throw new Error(`there is no command ${name}`);
     }
-    this.#pump(node);
+    this.#driver(node);
   }
 
   #allEntries(node: ScriptNode): LogEntry[] {
@@ -284,7 +284,7 @@ class ScriptedGroup {
       for (const node of this.#nodes.values()) {
         if (!node.up || (ids.length > 0 && !ids.includes(node.id))) continue;
         node.core.tick(this.#nowMs);
-        this.#pump(node);
+        this.#driver(node);
       }
     }
   }
@@ -306,10 +306,10 @@ class ScriptedGroup {
     const node = this.#node(to);
     if (!node.up) return;
     node.core.step(from, message, this.#nowMs);
-    this.#pump(node);
+    this.#driver(node);
   }
 
-  #pump(node: ScriptNode): void {
+  #driver(node: ScriptNode): void {
     while (node.core.hasEffects()) {
       const effects = node.core.takeEffects();
       const { id } = node;
@@ -347,7 +347,7 @@ class ScriptedGroup {
         node.applied = { index, configuration: node.core.configurationAt(index) };
         node.core.applied(index);
       }
-      for (const peer of effects.snapshotsWanted) this.#output.push(`${id} wants a snapshot for ${peer}`);
+      for (const peer of effects.snapshotsNeeded) this.#output.push(`${id} wants a snapshot for ${peer}`);
       if (!node.holding) this.#finishSyncs(node);
     }
   }
@@ -355,7 +355,7 @@ class ScriptedGroup {
   #sync(node: ScriptNode): void {
     node.holding = false;
     this.#finishSyncs(node);
-    this.#pump(node);
+    this.#driver(node);
   }
 
   #finishSyncs(node: ScriptNode): void {
@@ -383,9 +383,9 @@ class ScriptedGroup {
     if (plan !== 'ignore') to.applied = from.applied;
     if (plan === 'reset-log') to.log.resetTo(index, term);
     to.core.restore(index, term, configuration);
-    this.#pump(to);
+    this.#driver(to);
     from.core.snapshotFinished(to.id, index);
-    this.#pump(from);
+    this.#driver(from);
   }
 
   #printStatus(node: ScriptNode): void {

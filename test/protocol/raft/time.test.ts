@@ -1,6 +1,6 @@
 /** How a member handles time: silent peers, its own pauses, and leases on suspended machines. */
 import { describe, expect, it, test, vi } from 'vitest';
-import { HeartbeatPace } from '../../../src/protocol/heartbeat-pace.js';
+import { HeartbeatSchedule } from '../../../src/protocol/heartbeat-pace.js';
 import type { ReadReady } from '../../../src/protocol/log-core.js';
 import { LeaderReads } from '../../../src/protocol/raft/reads.js';
 import { accepted, Bench, ELECTION_TIMEOUT_MS } from './bench.js';
@@ -44,15 +44,15 @@ test('a leader goes on while it hears of the nodes of a majority, though what th
 
 describe('a leader that falls silent', () => {
   function followerOf(beatsEveryMs: number, beats: number) {
-    const pace = new HeartbeatPace(20);
-    const bench = new Bench({ options: { electionTimeoutMs: 200, leaderSilenceMs: 80, pace } });
+    const schedule = new HeartbeatSchedule(20);
+    const bench = new Bench({ options: { electionTimeoutMs: 200, leaderSilenceMs: 80, schedule } });
     const hear = () => bench.step('n2', { kind: 'heartbeat', term: 1, commitIndex: 0, readRound: 0 });
     hear();
     for (let beat = 0; beat < beats; beat++) {
       bench.elapse(beatsEveryMs);
       hear();
     }
-    return { bench, pace };
+    return { bench, pace: schedule };
   }
 
   function missedAfterMs({ bench }: ReturnType<typeof followerOf>): number {
@@ -76,8 +76,8 @@ describe('a leader that falls silent', () => {
     bench.elapse(20);
     expect(bench.core.status()).toMatchObject({ role: 'follower', leader: 'n2' });
     // Nor does it help another one to take over at once.
-    const question = { kind: 'pre-vote-request', term: 2, lastIndex: 0, lastTerm: 0, force: false } as const;
-    expect(bench.answer('n3', question)).toMatchObject({ granted: false });
+    const request = { kind: 'pre-vote-request', term: 2, lastIndex: 0, lastTerm: 0, force: false } as const;
+    expect(bench.answer('n3', request)).toMatchObject({ granted: false });
     expect(missedAfterMs(follower)).toBeLessThan(80);
   });
 });

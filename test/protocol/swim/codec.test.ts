@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ByteReader, ByteWriter, DecodeError } from '../../../src/base/bytes.js';
 import { swimMessage } from '../../../src/protocol/swim/codec.js';
-import { wholeDigest } from '../../../src/protocol/swim/load-digest.js';
+import { roundDigest } from '../../../src/protocol/swim/load-digest.js';
 import { MAX_INCARNATION } from '../../../src/protocol/swim/members.js';
 import type { MemberLoad, MemberUpdate, SwimMessage } from '../../../src/protocol/swim/types.js';
 
@@ -38,7 +38,7 @@ const anyLoad: fc.Arbitrary<MemberLoad> = fc.record({
       readP99Ms: fc.double({ min: 0, max: 1e6, noNaN: true }),
       epoch: fc.nat(),
     })
-    .map(wholeDigest),
+    .map(roundDigest),
 });
 
 const carried = {

@@ -201,7 +201,7 @@ describe('after any mischief', () => {
       network.faults = { lossRate: 0, repeatRate: 0, maxDelayMs: 5 };
       network.run(10 * periodMs);
       for (const { core } of network.members.values())
-        for (const id of network.ids) expect(core.loadOf(id)?.requestsPerSecond).toBe(5);
+        for (const id of network.ids) expect(core.getLoad(id)?.requestsPerSecond).toBe(5);
     }
   });
 });

@@ -141,7 +141,7 @@ export class SwimNetwork {
   }
 
   stateOf(observer: NodeId, member: NodeId): MemberState | undefined {
-    return this.members.get(observer)!.core.stateOf(member);
+    return this.members.get(observer)!.core.getState(member);
   }
 
   /** Returns whether every running member sees exactly the running members as alive, and all others as dead. */
@@ -149,7 +149,7 @@ export class SwimNetwork {
     for (const observer of this.members.values()) {
       if (!observer.up || observer.paused) continue;
       for (const { id, up } of this.members.values()) {
-        if (observer.core.stateOf(id) !== (up ? 'alive' : 'dead')) return false;
+        if (observer.core.getState(id) !== (up ? 'alive' : 'dead')) return false;
       }
     }
     return true;

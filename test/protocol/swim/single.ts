@@ -102,7 +102,7 @@ export class Single {
   }
 
   stateOf(node: NodeId): MemberState | undefined {
-    return this.core.stateOf(node);
+    return this.core.getState(node);
   }
 
   incarnationOf(node: NodeId): number {

@@ -507,10 +507,10 @@ describe('load digests', () => {
     node.sent();
     const loads = [2, 1].map((version) => ({ member: 'c', version, digest: digest(version) }));
     node.hear('b', 'ping', { loads });
-    expect(node.core.loadOf('c')).toEqual(digest(2));
+    expect(node.core.getLoad('c')).toEqual(digest(2));
     expect(node.sent()[0]!.message.loads).toEqual([loads[0]]);
     node.hear('b', 'ping', { loads: [{ member: 'c', version: 3, digest: digest(3) }] });
-    expect(node.core.loadOf('c')).toEqual(digest(3));
+    expect(node.core.getLoad('c')).toEqual(digest(3));
   });
 
   test('of the node itself have a version that grows, also over its lives', () => {
@@ -536,7 +536,7 @@ describe('load digests', () => {
       readP99Ms: 1.2345,
       epoch: Number.NaN,
     });
-    expect(node.core.loadOf('a')).toEqual({
+    expect(node.core.getLoad('a')).toEqual({
       loopLagMs: 0,
       requestsPerSecond: 11,
       memoryBytes: 2 ** 48,
@@ -551,7 +551,7 @@ describe('load digests', () => {
     node.hear('b', 'ping', { loads: [load] });
     node.core.confirmDead('c', node.nowMs);
     node.hear('b', 'ping', { loads: [{ ...load, version: 4 }] });
-    expect(node.core.loadOf('c')).toBeUndefined();
+    expect(node.core.getLoad('c')).toBeUndefined();
   });
 });
 

@@ -1,6 +1,6 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
-import { logNumberOf } from '../../../src/replication/log/log-protocol.js';
+import { toLogNumber } from '../../../src/replication/log/log-protocol.js';
 import { RAFT } from '../../../src/replication/log/raft-protocol.js';
 import { type Member, ReplicaWorld, TestRequest } from '../../support/replica-world.js';
 import { bucketOf, type Word } from '../../support/test-machine.js';
@@ -18,7 +18,7 @@ test('a replica keeps its log under the number of its protocol, and finds it aga
   for (const member of world.members) member.crash();
   for (const member of world.members) member.start();
   expect(world.run('GET', 'k')).toBe('v');
-  expect(world.leader().replica.logNumber).toBe(logNumberOf(protocol, 1));
+  expect(world.leader().replica.logNumber).toBe(toLogNumber(protocol, 1));
   expect(world.failures).toEqual([]);
 });
 
@@ -125,8 +125,8 @@ describe('a replica that leads', () => {
     const answered: { read: number; turn: number }[] = [];
     const reads = Array.from({ length: 10 }, (_, read) => {
       const request = world.request(['GET', 'k']);
-      const answer = request.answer.bind(request);
-      request.answer = (reply) => {
+      const answer = request.respond.bind(request);
+      request.respond = (reply) => {
         spentMs += 2;
         answered.push({ read, turn: world.scheduler.steps });
         answer(reply);
@@ -155,7 +155,7 @@ describe('a replica that leads', () => {
     const world = new ReplicaWorld({ seed: 'once' });
     const { replica } = world.leader();
     const first = world.request(['INCR', 'n']);
-    const again = new TestRequest(['INCR', 'n'], first.stamp);
+    const again = new TestRequest(['INCR', 'n'], first.requestId);
     replica.enqueue(first);
     world.until('it is answered', () => first.outcomes.length > 0);
     replica.enqueue(again);
@@ -344,7 +344,7 @@ describe('a replica that follows', () => {
   });
 
   test('reads back from its log, portion by portion, what was committed while it waited with applying', () => {
-    const restore = changeLimits({ maxCommittedBytesPerTurn: 300, logCacheBytes: 200 });
+    const restore = changeLimits({ maxCommittedBytesPerIteration: 300, logCacheBytes: 200 });
     try {
       const world = new ReplicaWorld({ seed: 'portions', checkpointIntervalMs: 100 });
       const follower = followerOf(world);
@@ -446,9 +446,9 @@ describe('a follower with an entry to sync', () => {
     const follower = followerOf(world);
     const firstIndex = writeTwice(world);
     world.until('the follower has the first write', () => follower.replica.status().lastIndex === firstIndex);
-    world.until('the follower has synced it', () => !follower.life.pump.isSyncing);
+    world.until('the follower has synced it', () => !follower.life.driver.isSyncing);
     const endSyncs = holdSyncs(follower);
-    world.until('the follower syncs the second write', () => follower.life.pump.isSyncing);
+    world.until('the follower syncs the second write', () => follower.life.driver.isSyncing);
     expect(follower.replica.status().commitIndex).toBe(firstIndex);
     expect(follower.replica.appliedIndex).toBe(firstIndex - 1);
     return { follower, firstIndex, endSyncs };
@@ -476,7 +476,7 @@ describe('a follower with an entry to sync', () => {
     const world = new ReplicaWorld({ seed: 'slow sync', members: 2 });
     const { follower, firstIndex } = startSlowSync(world);
     world.pass(21);
-    expect(follower.life.pump.isSyncing).toBe(true);
+    expect(follower.life.driver.isSyncing).toBe(true);
     expect(follower.replica.appliedIndex).toBe(firstIndex);
   });
 
@@ -486,7 +486,7 @@ describe('a follower with an entry to sync', () => {
     const read = world.request(['GET', 'k']);
     follower.replica.enqueueFollowerRead(read);
     world.pass(10);
-    expect(follower.life.pump.isSyncing).toBe(true);
+    expect(follower.life.driver.isSyncing).toBe(true);
     expect(read.outcome).toBe('first');
   });
 });

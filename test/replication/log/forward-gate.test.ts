@@ -4,7 +4,7 @@ import { ForwardGate } from '../../../src/replication/log/forward-gate.js';
 
 const admits = (gate: ForwardGate, sequence: number, acknowledgedBelow = 0, boot = 'boot'): boolean =>
   gate.admits('n2', boot, 1, sequence, acknowledgedBelow);
-const givesBack = (gate: ForwardGate, sequence: number): void => gate.gaveBack('n2', 'boot', 1, sequence);
+const givesBack = (gate: ForwardGate, sequence: number): void => gate.noteRejected('n2', 'boot', 1, sequence);
 
 describe('the gate for forwarded requests', () => {
   test('lets everything through while nothing was given back', () => {

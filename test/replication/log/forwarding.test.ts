@@ -5,7 +5,7 @@ import { changeLimits } from '../../../sim/limits.js';
 import { ByteReader, ByteWriter, DecodeError } from '../../../src/base/bytes.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { decodeFrameHeader, decodeMessages, encodeFrameHeader, MESSAGE } from '../../../src/peers/frame.js';
-import { PieceAssembler } from '../../../src/peers/outbox.js';
+import { ChunkAssembler } from '../../../src/peers/outbox.js';
 import type { PeerHub } from '../../../src/peers/peer-hub.js';
 import { ForwardGate } from '../../../src/replication/log/forward-gate.js';
 import {
@@ -52,12 +52,12 @@ class Fixture {
   replies(): Buffer[] {
     this.hub.flush();
     const bodies: Buffer[] = [];
-    const assembler = new PieceAssembler();
+    const assembler = new ChunkAssembler();
     for (const frame of this.env.network.dialled('n2:9001').sent.splice(0)) {
       const reader = new ByteReader(frame);
       decodeFrameHeader(reader);
       decodeMessages(reader, (kind, _group, body) => {
-        const whole = kind === MESSAGE.piece ? assembler.add(body) : { kind, body };
+        const whole = kind === MESSAGE.chunk ? assembler.add(body) : { kind, body };
         if (whole?.kind === MESSAGE.forwardReplies) bodies.push(whole.body);
       });
     }
@@ -68,10 +68,10 @@ class Fixture {
 function shared(peers: PeerHub): RemoteRequestHost {
   return {
     peers,
-    answerKind: MESSAGE.forwardReplies,
+    replyKind: MESSAGE.forwardReplies,
     gate: new ForwardGate(),
     sessions: new RouteSessions(),
-    largeInHand: new Set(),
+    largeInProgress: new Set(),
   };
 }
 
@@ -122,19 +122,19 @@ test('a process has another session in each group', () => {
 
 describe('a forwarded request', () => {
   test('gets its short answer however much waits for its sender, while a longer one to a read is refused', () => {
-    const restore = changeLimits({ maxPeerAnswerBytes: 100 });
+    const restore = changeLimits({ maxPeerResponseBytes: 100 });
     try {
       const fixture = new Fixture();
       const statusOf = (definition: CommandDefinition, reply: Reply): number => {
         fixture.hub.sendLarge('n2', MESSAGE.raft, 1, [Buffer.alloc(1000)]);
         const request = { ...REQUEST, definition };
-        new RemoteRequest(shared(fixture.hub), 'n2', 1, encode(request)).answer(reply);
+        new RemoteRequest(shared(fixture.hub), 'n2', 1, encode(request)).respond(reply);
         const reader = new ByteReader(fixture.replies()[0]!);
         reader.u32();
         reader.varint();
         return reader.u8();
       };
-      const long = Buffer.alloc(LIMITS.maxShortAnswerBytes + 1);
+      const long = Buffer.alloc(LIMITS.maxShortResponseBytes + 1);
       expect(statusOf(command('GET'), Buffer.from('short'))).toBe(0);
       expect(statusOf(command('GET'), long)).toBe(4);
       expect(statusOf(command('SET'), long)).toBe(0);
@@ -174,7 +174,7 @@ describe('a forwarded request', () => {
         expect(remote.definition).toBe(request.definition);
         expect(remote.args).toEqual(request.args);
         expect(remote.clientBehindMs).toBe(request.clientBehindMs);
-        expect(remote.stamp).toEqual(
+        expect(remote.requestId).toEqual(
           request.session ?? {
             // The process's own session for the target group.
             session: '0123456789abcdee',
@@ -200,7 +200,7 @@ describe('a forwarded request', () => {
         try {
           const remote = new RemoteRequest(shared(hub), 'n2', 1, whole);
           // A request that would halt the leader's log must be rejected before it gets there.
-          expect(remote.stamp.session).toMatch(/^[0-9a-f]{16}$/);
+          expect(remote.requestId.session).toMatch(/^[0-9a-f]{16}$/);
         } catch (error) {
           expect(error).toBeInstanceOf(DecodeError);
         }
@@ -216,7 +216,7 @@ describe('a forwarded request', () => {
     const lines = [encode(REQUEST), encode({ ...REQUEST, throughLog: false, session })];
     for (const [number, body] of lines.entries()) {
       const remote = new RemoteRequest(shared(fixture.hub), 'n2', 1, body);
-      if (number === 0) remote.answer(Buffer.from('reply'));
+      if (number === 0) remote.respond(Buffer.from('reply'));
       else remote.refuse('leadership-lost');
     }
     lines.push(...fixture.replies());
@@ -240,7 +240,7 @@ describe('a forwarded reply', () => {
     const fixture = new Fixture();
     const value = Buffer.alloc(1_000_000, 'v');
     const request = encode({ ...REQUEST, definition: command('MGET'), throughLog: false });
-    new RemoteRequest(shared(fixture.hub), 'n2', 1, request).answer(new Array<Reply>(1000).fill(value));
+    new RemoteRequest(shared(fixture.hub), 'n2', 1, request).respond(new Array<Reply>(1000).fill(value));
     expect(fixture.hub.queuedBytes('n2')).toBeLessThan(1_100_000);
     const [notice, body] = fixture.replies();
     // The requesting process does not retry while this many bytes are being transferred.
@@ -257,15 +257,15 @@ describe('a forwarded reply', () => {
     const request = encode(REQUEST);
     // Behind two sequences of two bytes each.
     request[4] = 1;
-    new RemoteRequest(shared(fixture.hub), 'n2', 1, request).answer([value, value]);
+    new RemoteRequest(shared(fixture.hub), 'n2', 1, request).respond([value, value]);
     expect(fixture.replies()[1]!.length).toBeGreaterThan(400_000);
   });
 
   test('says at once that an answer is too large, and what that means for a write', () => {
-    const restore = changeLimits({ maxForwardedAnswerBytes: 1_000_000 });
+    const restore = changeLimits({ maxForwardedResponseBytes: 1_000_000 });
     try {
       const [body] = reply((remote) =>
-        remote.answer([Buffer.alloc(600_000, 'a'), Buffer.alloc(600_000, 'b'), Buffer.alloc(1)]),
+        remote.respond([Buffer.alloc(600_000, 'a'), Buffer.alloc(600_000, 'b'), Buffer.alloc(1)]),
       );
       const { reply: answer } = decodeForwardedReply(body!, BOOT)!;
       expect(answer).toBeInstanceOf(ErrorReply);
@@ -276,12 +276,16 @@ describe('a forwarded reply', () => {
   });
 
   test('comes back with the sequence of its request: an answer or a refusal', () => {
-    const [answer] = reply((remote) => remote.answer([Buffer.from('a'), null]));
+    const [answer] = reply((remote) => remote.respond([Buffer.from('a'), null]));
     const decoded = decodeForwardedReply(answer!, BOOT)!;
-    expect([decoded.sequence, decoded.refusal, plain(decoded.reply)]).toEqual([300, undefined, ['a', null]]);
-    for (const refusal of ['not-leader', 'leadership-lost', 'behind', 'overloaded'] as const) {
-      const [body] = reply((remote) => remote.refuse(refusal));
-      expect(decodeForwardedReply(body!, BOOT)).toEqual({ sequence: 300, refusal, reply: null });
+    expect([decoded.sequence, decoded.rejection, plain(decoded.reply)]).toEqual([
+      300,
+      undefined,
+      ['a', null],
+    ]);
+    for (const rejection of ['not-leader', 'leadership-lost', 'behind', 'overloaded'] as const) {
+      const [body] = reply((remote) => remote.refuse(rejection));
+      expect(decodeForwardedReply(body!, BOOT)).toEqual({ sequence: 300, rejection, reply: null });
     }
   });
 
@@ -294,13 +298,13 @@ describe('a forwarded reply', () => {
     const fixture = new Fixture();
     const remote = new RemoteRequest(shared(fixture.hub), 'n2', 1, encode(REQUEST));
     fixture.hear('ffffffffffffffff');
-    remote.answer(Buffer.from('x'));
+    remote.respond(Buffer.from('x'));
     remote.refuse('behind');
     expect(fixture.replies()).toEqual([]);
   });
 
   test('that is cut is refused with a DecodeError', () => {
-    const [whole] = reply((remote) => remote.answer(Buffer.from('reply')));
+    const [whole] = reply((remote) => remote.respond(Buffer.from('reply')));
     for (let length = 0; length < whole!.length; length++)
       expect(() => decodeForwardedReply(whole!.subarray(0, length), BOOT)).toThrow(DecodeError);
     const unknown = Buffer.from(whole!);

@@ -5,7 +5,7 @@ import { LIMITS } from '../../../src/base/limits.js';
 import type { NodeDescription } from '../../../src/cluster/map.js';
 import type { LogStatus } from '../../../src/protocol/log-core.js';
 import { KeptLog } from '../../../src/replication/log/kept-log.js';
-import { logBaseFor } from '../../../src/replication/log/log-base.js';
+import { chooseLogBase } from '../../../src/replication/log/log-base.js';
 import { MemberIds } from '../../../src/replication/log/member-ids.js';
 import { describeNode } from '../../support/fake-node.js';
 
@@ -108,7 +108,7 @@ describe('a log that a log replica gets anew', () => {
     says: LogStatus,
     knownIndex = 0,
     changes: Partial<typeof owner> = {},
-  ): number | undefined => logBaseFor({ ...owner, ...changes, status: () => says }, knownIndex);
+  ): number | undefined => chooseLogBase({ ...owner, ...changes, status: () => says }, knownIndex);
 
   test('begins as early as the leader has it, but not before the change that took it in', () => {
     expect(baseFor(status(100))).toBe(50);

@@ -3,10 +3,10 @@ import { expect, test } from 'vitest';
 import { CALM_NETWORK } from '../../../sim/network-faults.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import type { RaftMessage } from '../../../src/protocol/raft/types.js';
-import { AMPLE_ROOM } from '../../../src/replication/disk-room.js';
+import { UNLIMITED_DISK_SPACE } from '../../../src/replication/disk-room.js';
 import { HeldMessages } from '../../../src/replication/log/held-messages.js';
 import { RAFT } from '../../../src/replication/log/raft-protocol.js';
-import { Succession } from '../../../src/replication/log/succession.js';
+import { LeadershipTransfer } from '../../../src/replication/log/succession.js';
 import { ReplicaWorld } from '../../support/replica-world.js';
 
 const MEBIBYTE = 1024 * 1024;
@@ -33,7 +33,7 @@ test('a leader gives its place to the preferred member when no large entries are
   const world = new ReplicaWorld({ seed: 'succession' });
   world.leader();
   const { life, id: self } = world.members[1]!;
-  const preferred = world.memberIds.memberOf('n1');
+  const preferred = world.memberIds.getMemberId('n1');
   const asked: string[] = [];
   const core = {
     status: () => ({
@@ -44,16 +44,22 @@ test('a leader gives its place to the preferred member when no large entries are
     transferLeadership: (to: string) => asked.push(to) > 0,
     uncommittedBytes: 12 * MEBIBYTE,
   };
-  const succession = new Succession({
-    host: { self, env: life.env, memberIds: world.memberIds, peers: life.hub, room: AMPLE_ROOM },
+  const leadershipTransfer = new LeadershipTransfer({
+    host: {
+      self,
+      env: life.env,
+      memberIds: world.memberIds,
+      peers: life.hub,
+      diskSpace: UNLIMITED_DISK_SPACE,
+    },
     core,
     isReserve: () => false,
     isSendingTo: () => false,
   });
-  succession.toPreferred(['n1', 'n2', 'n3'], 10_000);
+  leadershipTransfer.toPreferred(['n1', 'n2', 'n3'], 10_000);
   expect(asked).toEqual([]);
   core.uncommittedBytes = 1000;
-  succession.toPreferred(['n1', 'n2', 'n3'], 20_000);
+  leadershipTransfer.toPreferred(['n1', 'n2', 'n3'], 20_000);
   expect(asked).toEqual([preferred]);
 });
 
@@ -61,7 +67,7 @@ test('large entries of a leader wait for their turn in the log in their order, a
   const turns: (() => void)[] = [];
   const stepped: string[] = [];
   const held = new HeldMessages({
-    log: { awaitTurn: (begin) => turns.push(begin) },
+    log: { admitLargeEntry: (begin) => turns.push(begin) },
     protocol: RAFT,
     step: (from, message) => stepped.push(`${from} ${(message as RaftMessage).term}`),
   });

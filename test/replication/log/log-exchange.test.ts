@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { QuoinError } from '../../../src/base/errors.js';
 import type { LogEntry, LogReader } from '../../../src/protocol/log-core.js';
-import { entriesOf } from '../../../src/replication/log/log-exchange.js';
+import { readEntries } from '../../../src/replication/log/log-exchange.js';
 
 test('a member whose own disk has damaged an entry gives what stands before it, and goes on', () => {
   const damaged = 6;
@@ -17,7 +17,7 @@ test('a member whose own disk has damaged an entry gives what stands before it, 
     },
   };
   const given = (first: number): number[] =>
-    entriesOf(log, { first, last: 20, term: 1 }, 1000).map(({ index }) => index);
+    readEntries(log, { first, last: 20, term: 1 }, 1000).map(({ index }) => index);
   for (let first = 1; first < damaged; first++) {
     const before = Array.from({ length: damaged - first }, (_, at) => first + at);
     const found = given(first);

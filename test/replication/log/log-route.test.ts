@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import { ByteReader } from '../../../src/base/bytes.js';
 import { LIMITS } from '../../../src/base/limits.js';
-import { slotOf } from '../../../src/base/slots.js';
+import { computeSlot } from '../../../src/base/slots.js';
 import { decodeFrameHeader, decodeMessages, MESSAGE } from '../../../src/peers/frame.js';
 import type { PeerHub } from '../../../src/peers/peer-hub.js';
 import { LogRoute } from '../../../src/replication/log/log-route.js';
@@ -320,7 +320,7 @@ describe('a request whose slot moves to another group', () => {
     expect(staying.replies).toEqual(['+OK']);
     const next = fixture.routeTo(2);
     next.noteLeader('n3', 1);
-    fixture.moved.set(slotOf(bytes('x')), next);
+    fixture.moved.set(computeSlot(bytes('x')), next);
     route.followSlots();
     const session = routeSession(fixture.hub.boot, 1);
     expect(fixture.sent()).toEqual([

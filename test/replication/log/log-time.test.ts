@@ -14,7 +14,7 @@ function clusterTime(wallMs: number, members: readonly string[] = ['n1']): Clust
 describe('log time', () => {
   test('is cluster time in a new log, and only grows', () => {
     const time = new LogTime(clusterTime(START_MS), 0);
-    expect([time.stamp(0), time.stamp(0.4), time.at(10), time.stamp(1000)]).toEqual([
+    expect([time.nextTimestamp(0), time.nextTimestamp(0.4), time.at(10), time.nextTimestamp(1000)]).toEqual([
       START_MS,
       START_MS,
       START_MS + 10,
@@ -26,9 +26,9 @@ describe('log time', () => {
     const time = new LogTime(clusterTime(START_MS), 0);
     time.follow(START_MS + HOUR_MS, 100);
     expect(time.at(600)).toBe(START_MS + HOUR_MS + 500);
-    expect(time.stamp(1100)).toBe(START_MS + HOUR_MS + 1000);
+    expect(time.nextTimestamp(1100)).toBe(START_MS + HOUR_MS + 1000);
     expect(time.aheadOfClusterMs(1100)).toBe(HOUR_MS - 100);
-    for (let nowMs = 1100; nowMs < 60_000; nowMs += 7) time.stamp(nowMs);
+    for (let nowMs = 1100; nowMs < 60_000; nowMs += 7) time.nextTimestamp(nowMs);
     expect(time.at(61_100)).toBe(START_MS + HOUR_MS + 61_000);
   });
 
@@ -42,8 +42,8 @@ describe('log time', () => {
   test('does not go by a wall clock that nobody has confirmed, and waits a moment for the others', () => {
     const time = new LogTime(clusterTime(START_MS + HOUR_MS, ['n1', 'n2', 'n3']), 0);
     time.follow(START_MS, 0);
-    expect(time.mayStamp(500)).toBe(false);
-    expect(time.mayStamp(1000)).toBe(true);
-    expect(time.stamp(1000)).toBe(START_MS + 1000);
+    expect(time.canTimestamp(500)).toBe(false);
+    expect(time.canTimestamp(1000)).toBe(true);
+    expect(time.nextTimestamp(1000)).toBe(START_MS + 1000);
   });
 });

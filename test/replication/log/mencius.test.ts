@@ -12,14 +12,14 @@ function worldOf(options: WorldOptions = {}): ReplicaWorld {
 
 /** Executes a command at this member, retrying as often as needed. */
 function runAt(world: ReplicaWorld, member: Member, ...words: string[]): unknown {
-  return repeatAt(world, member, words, world.request(words).stamp);
+  return repeatAt(world, member, words, world.request(words).requestId);
 }
 
 function repeatAt(
   world: ReplicaWorld,
   { id }: Member,
   words: readonly string[],
-  stamp: TestRequest['stamp'],
+  stamp: TestRequest['requestId'],
 ): unknown {
   for (;;) {
     const attempt = new TestRequest(words, stamp);
@@ -71,8 +71,8 @@ describe('a group that Mencius replicates', () => {
     isCutOff.value = false;
     world.until('both have ended', () => requests.every(({ outcomes }) => outcomes.length > 0));
     // The callers retry the returned requests, in order.
-    for (const { outcome, args, stamp } of requests)
-      if (outcome !== '+OK') repeatAt(world, first, ['SET', ...args.map(String)], stamp);
+    for (const { outcome, args, requestId } of requests)
+      if (outcome !== '+OK') repeatAt(world, first, ['SET', ...args.map(String)], requestId);
     expect(runAt(world, second, 'GET', 'k')).toBe('later');
   });
 

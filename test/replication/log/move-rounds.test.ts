@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
 import type { ClusterMap, ReplicaChanges } from '../../../src/cluster/map.js';
-import { MoveRounds } from '../../../src/replication/log/slot-moves/move-rounds.js';
+import { MigrationRounds } from '../../../src/replication/log/slot-moves/move-rounds.js';
 
 /** A map in which the replicas of `slots` slots change. */
 function changing(slots: number, begun = 5): Pick<ClusterMap, 'replicas'> {
@@ -17,7 +17,7 @@ function changing(slots: number, begun = 5): Pick<ClusterMap, 'replicas'> {
 
 test('slots wait while the replicas of many change, unless that cannot end now or takes for ever', () => {
   let areAllReachable = true;
-  const rounds = new MoveRounds(() => areAllReachable);
+  const rounds = new MigrationRounds(() => areAllReachable);
   const full = changing(LIMITS.maxChangingSlots);
   expect(rounds.mayBegin({}, 0)).toBe(true);
   expect(rounds.mayBegin(changing(LIMITS.maxChangingSlots - 1), 0)).toBe(true);

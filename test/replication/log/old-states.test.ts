@@ -1,7 +1,7 @@
 import { afterAll, expect, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import { ByteReader } from '../../../src/base/bytes.js';
-import { slotOf, tokenOf } from '../../../src/base/slots.js';
+import { computeKeyHash, computeSlot } from '../../../src/base/slots.js';
 import { openLog } from '../../../src/log/write-ahead-log.js';
 import { MESSAGE } from '../../../src/peers/frame.js';
 import { decodeRaftMessage } from '../../../src/protocol/raft/codec.js';
@@ -62,8 +62,8 @@ function stopBefore(world: ReplicaWorld, hasEntry: (member: Member) => boolean):
 /** The disk has damaged these keys. */
 function lose({ life, replica }: Member, keys: readonly string[]): void {
   const engine = life.engines.open(bucketOf(0));
-  for (const key of keys) engine.put(tokenOf(bytes(key)), bytes(key), bytes('damaged'), 1, 0);
-  replica.repairSlots(keys.map((key) => slotOf(bytes(key))));
+  for (const key of keys) engine.put(computeKeyHash(bytes(key)), bytes(key), bytes('damaged'), 1, 0);
+  replica.repairSlots(keys.map((key) => computeSlot(bytes(key))));
 }
 
 const areWhole = (world: ReplicaWorld): boolean =>

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { SimulatedDiskContents, SimulatedDiskStore } from '../../../sim/disk-store.js';
 import { EngineHost } from '../../../src/engine/engine-host.js';
 import { openLog } from '../../../src/log/write-ahead-log.js';
-import { NO_MEMBERS } from '../../../src/protocol/configuration-codec.js';
+import { EMPTY_CONFIGURATION } from '../../../src/protocol/configuration-codec.js';
 import { encodeGroupNote, type GroupNote, groupNoteName } from '../../../src/replication/group-note.js';
 import { recoverGroup } from '../../../src/replication/log/recovery.js';
 import { manualEnv } from '../../support/manual-env.js';
@@ -35,7 +35,7 @@ function found(options: {
       appliedIndex: 0,
       appliedTerm: 0,
       stateMissing: false,
-      head: Buffer.from('head'),
+      metadata: Buffer.from('head'),
       ...options.note,
     };
     contents.notes.set(groupNoteName(1), encodeGroupNote(note));
@@ -56,7 +56,7 @@ function found(options: {
       founders: options.members ?? MEMBERS,
       members: options.members ?? MEMBERS,
       wanted: [...(options.members ?? MEMBERS), ...(options.loggers ?? [])],
-      restoreHead: (head) => heads.push(head.toString()),
+      restoreMetadata: (head) => heads.push(head.toString()),
     });
   return { recover, heads, log: reopened.group(1) };
 }
@@ -72,7 +72,7 @@ describe('what a replica starts from', () => {
 
   test('is a state that is still to come on a node that is no first member', () => {
     expect(found({}).recover('n4')).toMatchObject({
-      configuration: { index: 0, configuration: NO_MEMBERS },
+      configuration: { index: 0, configuration: EMPTY_CONFIGURATION },
       stateMissing: true,
       isNewcomer: true,
     });
@@ -152,7 +152,7 @@ describe('what a replica starts from', () => {
   });
 
   test('is the log alone where the store is from before the node was admitted', () => {
-    const note = { stateMissing: true, configuration: NO_MEMBERS };
+    const note = { stateMissing: true, configuration: EMPTY_CONFIGURATION };
     for (const compacted of [0, 4])
       for (const stored of [{}, { note }, { note: { ...note, snapshotIndex: 0 } }]) {
         const { recover, log } = found({ last: 9, compacted, ...stored });
@@ -166,7 +166,7 @@ describe('what a replica starts from', () => {
   });
 
   test('is nothing where an only member has left the group and stopped before its log was gone', () => {
-    const note = { stateMissing: true, configuration: NO_MEMBERS };
+    const note = { stateMissing: true, configuration: EMPTY_CONFIGURATION };
     for (const compacted of [0, 4]) {
       const { recover, log } = found({ last: 9, compacted, note, members: ['n1'] });
       expect(recover()).toMatchObject({ appliedIndex: 0, stateMissing: true });

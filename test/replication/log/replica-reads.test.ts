@@ -15,7 +15,7 @@ import { bucketOf, bytes, command, plain } from '../../support/test-machine.js';
 const GROUP = 1;
 const NOT_LEADER = 1;
 
-interface Question {
+interface ReadRequest {
   readonly to: string;
   readonly maxStalenessMs: number;
   readonly number: number;
@@ -43,7 +43,7 @@ class Fixture {
   /** Submits a read, and returns whether it was sent to a member, and its replies. */
   ask(changes: Partial<Request> = {}): { readonly isAsked: boolean; readonly replies: unknown[] } {
     const replies: unknown[] = [];
-    const isAsked = this.reads.ask(GROUP, {
+    const isAsked = this.reads.trySend(GROUP, {
       definition: command('GET'),
       bucket: bucketOf(0),
       args: [bytes('k')],
@@ -57,9 +57,9 @@ class Fixture {
   }
 
   /** Returns the requests sent to members since the last call. */
-  questions(): Question[] {
+  requests(): ReadRequest[] {
     this.hub.flush();
-    const questions: Question[] = [];
+    const requests: ReadRequest[] = [];
     for (const link of this.env.network.dials)
       for (const frame of link.sent.splice(0)) {
         const reader = new ByteReader(frame);
@@ -68,10 +68,10 @@ class Fixture {
           if (kind !== MESSAGE.replicaReads) return;
           const fields = new ByteReader(body);
           const maxStalenessMs = fields.f64();
-          questions.push({ to: link.remoteAddress.slice(0, 2), maxStalenessMs, number: fields.varint() });
+          requests.push({ to: link.remoteAddress.slice(0, 2), maxStalenessMs, number: fields.varint() });
         });
       }
-    return questions.sort((one, other) => one.number - other.number);
+    return requests.sort((one, other) => one.number - other.number);
   }
 
   answer(number: number, reply: Reply, status = 0): void {
@@ -80,21 +80,21 @@ class Fixture {
     writer.varint(number);
     writer.u8(status);
     if (status === 0) writeReply(writer, reply);
-    this.reads.answered(writer.take());
+    this.reads.handleReply(writer.take());
   }
 }
 
 test('the members of a group answer reads that may be old in turn, each within its bound', () => {
   const fixture = new Fixture();
   const asked = [fixture.ask(), fixture.ask({ consistency: 'stale' }), fixture.ask()];
-  expect(fixture.questions()).toEqual([
+  expect(fixture.requests()).toEqual([
     { to: 'n2', maxStalenessMs: 500, number: 1 },
     { to: 'n3', maxStalenessMs: Number.POSITIVE_INFINITY, number: 2 },
     { to: 'n2', maxStalenessMs: 500, number: 3 },
   ]);
   for (const number of [3, 1, 2]) fixture.answer(number, bytes(`v${number}`));
   expect(asked.map(({ replies }) => replies)).toEqual([['v1'], ['v2'], ['v3']]);
-  expect([fixture.toLeader, fixture.reads.isAtRest]).toEqual([[], true]);
+  expect([fixture.toLeader, fixture.reads.isIdle]).toEqual([[], true]);
 });
 
 test('the leader answers what must be new, and what tells it that a key is used', () => {
@@ -113,7 +113,7 @@ test('the leader answers what must be new, and what tells it that a key is used'
 test('a read goes to the next member when one gives it back or leaves, and to the leader when none answers', () => {
   const fixture = new Fixture();
   const asked = Array.from({ length: 4 }, () => fixture.ask());
-  const askedNext = (): string[] => fixture.questions().map(({ to, number }) => `${to} ${number}`);
+  const askedNext = (): string[] => fixture.requests().map(({ to, number }) => `${to} ${number}`);
   expect(askedNext()).toEqual(['n2 1', 'n3 2', 'n2 3', 'n3 4']);
   fixture.answer(1, null, NOT_LEADER);
   expect(askedNext()).toEqual(['n3 5']);
@@ -134,7 +134,7 @@ test('a read goes to the next member when one gives it back or leaves, and to th
   for (let count = 0; count < 3; count++) fixture.ask();
   expect(askedNext()).toEqual(['n2 8', 'n2 9', 'n2 10']);
   fixture.reads.stop();
-  expect([fixture.toLeader.length, fixture.reads.isAtRest]).toEqual([7, true]);
+  expect([fixture.toLeader.length, fixture.reads.isIdle]).toEqual([7, true]);
 });
 
 test('a large answer is awaited while it is in transfer, and no other node is asked', () => {
@@ -145,7 +145,7 @@ test('a large answer is awaited while it is in transfer, and no other node is as
   notice.varint(1);
   notice.u8(9);
   notice.varint(60_000 * LIMITS.slowestBytesPerMs);
-  fixture.reads.answered(notice.take());
+  fixture.reads.handleReply(notice.take());
   fixture.env.clock.advance(60_000);
   fixture.reads.tick(fixture.env.clock.nowMs);
   expect([replies, fixture.toLeader]).toEqual([[], []]);

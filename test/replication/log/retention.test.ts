@@ -3,7 +3,7 @@ import { afterEach, describe, expect, test, vi } from 'vitest';
 import { SeededRandom } from '../../../sim/random.js';
 import { RecordStore } from '../../../src/engine/memory/record-store.js';
 import { SlabAllocator } from '../../../src/engine/memory/slab-allocator.js';
-import { encodeTransaction, type QueuedCommand } from '../../../src/store/transaction.js';
+import { encodeTransaction, type TransactionCommand } from '../../../src/store/transaction.js';
 import type { BucketDescription, RetentionPolicy } from '../../../src/store/types.js';
 import { type Member, ReplicaWorld, TestRequest } from '../../support/replica-world.js';
 import { bucketOf, command } from '../../support/test-machine.js';
@@ -219,7 +219,7 @@ describe('a bound of memory', () => {
     world.until('it is answered', () => first.outcomes.length > 0);
     for (let i = 0; world.run('SET', `k${i}`, Buffer.alloc(4000)) === '+OK'; i++)
       expect(i).toBeLessThan(1000);
-    const again = new TestRequest(['SET', 'first', Buffer.alloc(9000)], first.stamp);
+    const again = new TestRequest(['SET', 'first', Buffer.alloc(9000)], first.requestId);
     const fresh = world.request(['SET', 'first', Buffer.alloc(9000)]);
     replica.enqueue(again);
     replica.enqueue(fresh);
@@ -266,12 +266,12 @@ describe('a bound of memory', () => {
     test('is refused as part of a transaction too, before anything else of it makes room', () => {
       const world = fullWorld();
       const keys = Number(keysOf(world));
-      const queued = (...words: (string | Buffer)[]): QueuedCommand => ({
+      const queued = (...words: (string | Buffer)[]): TransactionCommand => ({
         bucketId: 0,
         definition: command(String(words[0])),
         args: words.slice(1).map((word) => Buffer.from(word)),
       });
-      const execute = (...commands: QueuedCommand[]): unknown =>
+      const execute = (...commands: TransactionCommand[]): unknown =>
         world.run('quoin.exec', ...encodeTransaction(Buffer.from('a'), [], commands));
       const tail = Buffer.alloc(BOUND / 3);
       expect(

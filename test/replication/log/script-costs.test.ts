@@ -7,7 +7,7 @@ import { WriteHold } from '../../../src/replication/log/write-hold.js';
 import { ScriptWatch } from '../../../src/replication/script-watch.js';
 import { quoinEval } from '../../../src/store/commands/quoin-eval.js';
 import { encodeCall } from '../../../src/store/scripts/script-call.js';
-import { hashOf } from '../../../src/store/scripts/sources.js';
+import { computeScriptHash } from '../../../src/store/scripts/sources.js';
 import { manualEnv } from '../../support/manual-env.js';
 import { TestRequest } from '../../support/replica-world.js';
 import { bytes, TestMachine } from '../../support/test-machine.js';
@@ -30,18 +30,18 @@ class Fixture {
       ...{ machine: new TestMachine().machine, leading: true, isLogApplied: true },
       host: {
         env: ENV,
-        log: { awaitTurn: NOTHING },
-        pump: { markDirty: NOTHING },
+        log: { admitLargeEntry: NOTHING },
+        driver: { markDirty: NOTHING },
         busy: { announce: () => true },
         scriptWatch: new ScriptWatch(ENV, SILENT_LOGGER, 1),
       },
       ...{ gather: NOTHING, collect: NOTHING, applyCommitted: NOTHING, synced: NOTHING },
     },
     {
-      time: { mayStamp: () => true, stamp: () => 1 },
+      time: { canTimestamp: () => true, nextTimestamp: () => 1 },
       level: { inUse: 1 },
       hold: new WriteHold(),
-      upkeep: { take: () => undefined, settle: NOTHING, admitEffects: () => 'admitted' },
+      maintenance: { take: () => undefined, settle: NOTHING, admitEffects: () => 'admitted' },
       buckets: { forget: NOTHING },
     },
   );
@@ -51,7 +51,7 @@ class Fixture {
     const source = bytes(script);
     const key = bytes('k');
     const args = encodeCall({
-      ...{ routingKey: key, hash: hashOf(source), source },
+      ...{ routingKey: key, hash: computeScriptHash(source), source },
       ...{ keys: [key], args: [], rights: Buffer.alloc(0) },
     });
     const first = this.#entries.length;

@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest';
-import { slotOf, tokenOf } from '../../../src/base/slots.js';
-import { SlotJudge } from '../../../src/replication/log/slot-judge.js';
+import { computeKeyHash, computeSlot } from '../../../src/base/slots.js';
+import { SlotMajorityChecker } from '../../../src/replication/log/slot-judge.js';
 import { type Member, ReplicaWorld } from '../../support/replica-world.js';
 import { bucketOf, bytes } from '../../support/test-machine.js';
 
 const KEYS = Array.from({ length: 10 }, (_, i) => `key-${i}`);
 const WRONG = 'key-3';
-const SLOT = slotOf(bytes(WRONG));
+const SLOT = computeSlot(bytes(WRONG));
 
 function filled(seed: string, members: number): ReplicaWorld {
   const world = new ReplicaWorld({ seed, members, compareIntervalMs: 2000 });
@@ -17,7 +17,7 @@ function filled(seed: string, members: number): ReplicaWorld {
 
 /** Writes a value without informing any other part. */
 function spoil({ life }: Member, key: string, value = 'wrong'): void {
-  life.engines.open(bucketOf(0)).put(tokenOf(bytes(key)), bytes(key), bytes(value), 1, 0);
+  life.engines.open(bucketOf(0)).put(computeKeyHash(bytes(key)), bytes(key), bytes(value), 1, 0);
 }
 
 describe('members that compare their slots', () => {
@@ -67,13 +67,13 @@ test('a majority is one of all voters, those included that are silent', () => {
     ['n2', new Map([[7, 2 ** 34]])],
     ['n3', new Map([[7, 2 ** 34]])],
   ]);
-  expect(new SlotJudge('n1').judge(['n1', 'n2', 'n3'], reports)).toEqual({
+  expect(new SlotMajorityChecker('n1').check(['n1', 'n2', 'n3'], reports)).toEqual({
     wrong: new Map([[7, ['n2', 'n3']]]),
     undecided: [],
   });
-  expect(new SlotJudge('n1').judge(['n1', 'n2', 'n3', 'n4', undefined], reports)).toEqual({
+  expect(new SlotMajorityChecker('n1').check(['n1', 'n2', 'n3', 'n4', undefined], reports)).toEqual({
     wrong: new Map(),
     undecided: [7],
   });
-  expect(new SlotJudge('n2').judge(['n1', 'n2', 'n3'], reports).wrong.size).toBe(0);
+  expect(new SlotMajorityChecker('n2').check(['n1', 'n2', 'n3'], reports).wrong.size).toBe(0);
 });

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
-import { slotOf, tokenOf } from '../../../src/base/slots.js';
+import { computeKeyHash, computeSlot } from '../../../src/base/slots.js';
 import { MESSAGE } from '../../../src/peers/frame.js';
 import { type Member, ReplicaWorld, type TestRequest } from '../../support/replica-world.js';
 import { bucketOf, bytes } from '../../support/test-machine.js';
@@ -26,8 +26,8 @@ function filled(seed: string): ReplicaWorld {
 /** Corrupts these keys in the engine, and notifies the replica. */
 function lose({ life, replica }: Member, keys: readonly string[]): void {
   const engine = life.engines.open(bucketOf(0));
-  for (const key of keys) engine.put(tokenOf(bytes(key)), bytes(key), bytes('damaged'), 1, 0);
-  expect(replica.repairSlots(keys.map((key) => slotOf(bytes(key))))).toBe(true);
+  for (const key of keys) engine.put(computeKeyHash(bytes(key)), bytes(key), bytes('damaged'), 1, 0);
+  expect(replica.repairSlots(keys.map((key) => computeSlot(bytes(key))))).toBe(true);
 }
 
 const areWhole = (world: ReplicaWorld): boolean =>
@@ -58,7 +58,7 @@ describe('members that lack slots', () => {
     ['the leader', true],
   ])('get large ones in parts, while their keys are written: %s', (_who, leads) => {
     restore();
-    restore = changeLimits({ retainedLogEntries: 0, maxFrameBytes: 256, maxGatheredSlotBytes: 600 });
+    restore = changeLimits({ retainedLogEntries: 0, maxFrameBytes: 256, maxBufferedSlotBytes: 600 });
     const world = new ReplicaWorld({ seed: 'large slot' });
     for (let i = 0; i < 60; i++) world.run('SET', `{t}${i}`, 'v'.repeat(50));
     world.agree();
@@ -164,7 +164,7 @@ describe('members that lack slots', () => {
     world.agree();
     for (const [position, { life }] of world.members.entries())
       for (const key of [keys[position]!, keys[3]!]) {
-        const token = tokenOf(bytes(key));
+        const token = computeKeyHash(bytes(key));
         const engine = life.engines.open(bucketOf(0));
         engine.remove(token, bytes(key));
         engine.damage.addRange(token, token + 1);
@@ -181,7 +181,7 @@ describe('members that lack slots', () => {
   test('do not give up what they have when there is no other member', () => {
     const world = new ReplicaWorld({ seed: 'alone', members: 1 });
     world.run('SET', 'k', 'v');
-    expect(world.leader().replica.repairSlots([slotOf(bytes('k'))])).toBe(false);
+    expect(world.leader().replica.repairSlots([computeSlot(bytes('k'))])).toBe(false);
     expect(world.run('GET', 'k')).toBe('v');
   });
 });

@@ -1,14 +1,14 @@
 /** Slots with damage on every replica. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
-import { slotOf, tokenOf } from '../../../src/base/slots.js';
+import { computeKeyHash, computeSlot } from '../../../src/base/slots.js';
 import type { Engine } from '../../../src/engine/types.js';
 import { MESSAGE } from '../../../src/peers/frame.js';
 import { type Member, ReplicaWorld } from '../../support/replica-world.js';
 import { bucketOf, bytes } from '../../support/test-machine.js';
 
 const KEYS = Array.from({ length: 40 }, (_, i) => `{slot}${i}`);
-const SLOT = slotOf(bytes('slot'));
+const SLOT = computeSlot(bytes('slot'));
 
 let restore: () => void;
 
@@ -31,7 +31,7 @@ const engineOf = ({ life }: Member): Engine => life.engines.open(bucketOf(0));
 function loseKeys(member: Member, keys: readonly string[]): void {
   const engine = engineOf(member);
   for (const key of keys) {
-    const token = tokenOf(bytes(key));
+    const token = computeKeyHash(bytes(key));
     engine.remove(token, bytes(key));
     engine.damage.addRange(token, token + 1);
   }
@@ -65,9 +65,9 @@ describe('a slot with damage on every replica', () => {
   test('keeps all other keys when a command needs one that no replica can read', () => {
     const world = filled('needed');
     const key = bytes(KEYS[0]!);
-    const token = tokenOf(key);
+    const token = computeKeyHash(key);
     // The command comes before any repair.
-    world.filter = ({ kind }) => kind !== MESSAGE.recordsWanted;
+    world.filter = ({ kind }) => kind !== MESSAGE.recordsRequest;
     for (const member of world.members) {
       engineOf(member).remove(token, key);
       engineOf(member).damage.add(token, key, 1);

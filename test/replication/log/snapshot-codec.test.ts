@@ -2,8 +2,8 @@ import { expect, test } from 'vitest';
 import { decode, encode } from '../../../src/base/codec.js';
 import {
   SLOT_PROGRESS,
-  SLOT_QUESTION,
-  type SlotQuestion,
+  SLOT_REQUEST,
+  type SlotRequest,
 } from '../../../src/replication/log/slot-transfer-codec.js';
 import {
   PHASE,
@@ -18,7 +18,7 @@ const HEAD: SnapshotMessage = {
   term: 7,
   baseIndex: 300,
   baseTerm: 7,
-  head: Buffer.from('head'),
+  metadata: Buffer.from('head'),
   configuration: { voters: ['n1'], outgoing: [], learners: ['n2'] },
 };
 
@@ -39,18 +39,18 @@ test('reports on the progress of snapshots and slots are pinned to their bytes',
 });
 
 test('a question for slots comes back as it was', () => {
-  const question: Omit<SlotQuestion, 'movement'> = {
+  const request: Omit<SlotRequest, 'movement'> = {
     transferId: 300,
     since: 130,
     lastChange: { version: 5000, timeMs: 1_700_000_000_000 },
-    takesRemains: true,
+    wantsSalvage: true,
     slots: [
       { slot: 16_383, move: 0, fingerprint: 2 ** 52 - 1, sections: [] },
       { slot: 1, move: 300, fingerprint: 0, sections: [0, 77] },
     ],
   };
   for (const movement of [undefined, { logNumber: 2, term: 3, isRepeated: true }]) {
-    const sent = { ...question, movement };
-    expect(decode(SLOT_QUESTION, encode(SLOT_QUESTION, sent))).toEqual(sent);
+    const sent = { ...request, movement };
+    expect(decode(SLOT_REQUEST, encode(SLOT_REQUEST, sent))).toEqual(sent);
   }
 });

@@ -367,7 +367,7 @@ describe('a receiver', () => {
     const leader = world.leader();
     expect(follower.life.log.group(1).firstIndex()).toBeGreaterThan(2);
     const { term } = leader.replica;
-    for (const body of oldSnapshot(term, leader.replica.machine.encodeHead()))
+    for (const body of oldSnapshot(term, leader.replica.machine.encodeMetadata()))
       follower.replica.receiveSnapshot(leader.id, body);
     // The checkpoint that would make it durable, and no later one.
     const { commits } = follower;
@@ -380,11 +380,11 @@ describe('a receiver', () => {
 });
 
 /** Returns the metadata and end messages of a snapshot as of index 1. */
-function oldSnapshot(term: number, head: Buffer): Buffer[] {
+function oldSnapshot(term: number, metadata: Buffer): Buffer[] {
   const header = { snapshotId: 7, term };
   const configuration = { voters: ['n1', 'n2', 'n3'], outgoing: [], learners: [] };
   return [
-    encode(SNAPSHOT_MESSAGE, { ...header, kind: 'head', baseIndex: 1, baseTerm: 1, head, configuration }),
+    encode(SNAPSHOT_MESSAGE, { ...header, kind: 'head', baseIndex: 1, baseTerm: 1, metadata, configuration }),
     encode(SNAPSHOT_MESSAGE, { ...header, kind: 'end' }),
   ];
 }

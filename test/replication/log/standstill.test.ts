@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
-import { type LeaderlessMember, standstillOf } from '../../../src/replication/log/standstill.js';
+import { explainQuorumLoss, type LeaderlessMember } from '../../../src/replication/log/standstill.js';
 
 /** The group has n1, n2 and n3, with the disks that they have now. */
-function standstill(changes: Partial<LeaderlessMember>): string | undefined {
+function quorumLoss(changes: Partial<LeaderlessMember>): string | undefined {
   const voters = ['n1', 'n2@new', 'n3'];
-  return standstillOf({
+  return explainQuorumLoss({
     configuration: { voters, outgoing: [], learners: [] },
-    memberIds: { nodeOf: (member) => (voters.includes(member) ? member.replace('@new', '') : undefined) },
+    memberIds: { getNodeId: (member) => (voters.includes(member) ? member.replace('@new', '') : undefined) },
     lacksState: false,
     othersLackState: false,
     isBehindOthers: false,
@@ -16,30 +16,30 @@ function standstill(changes: Partial<LeaderlessMember>): string | undefined {
 }
 
 test('a group whose members are up, or only away, needs nobody', () => {
-  expect(standstill({})).toBeUndefined();
-  expect(standstill({ away: ['n2', 'n3'] })).toBeUndefined();
-  expect(standstill({ lacksState: true })).toBeUndefined();
+  expect(quorumLoss({})).toBeUndefined();
+  expect(quorumLoss({ away: ['n2', 'n3'] })).toBeUndefined();
+  expect(quorumLoss({ lacksState: true })).toBeUndefined();
 });
 
 test('a member without data names those that may have it', () => {
-  expect(standstill({ lacksState: true, away: ['n1', 'n3'] })).toContain('start n1 or n3');
-  expect(standstill({ lacksState: true, othersLackState: true })).toContain('quoin restore');
+  expect(quorumLoss({ lacksState: true, away: ['n1', 'n3'] })).toContain('start n1 or n3');
+  expect(quorumLoss({ lacksState: true, othersLackState: true })).toContain('quoin restore');
 });
 
 test('the only member with data says so when the logs of the others start after its own', () => {
-  expect(standstill({ othersLackState: true })).toBeUndefined();
-  expect(standstill({ othersLackState: true, isBehindOthers: true })).toMatch(
+  expect(quorumLoss({ othersLackState: true })).toBeUndefined();
+  expect(quorumLoss({ othersLackState: true, isBehindOthers: true })).toMatch(
     /^only this node .*quoin restore/,
   );
 });
 
 test('a group that has lost most of its members for good is named with them, also amid a change', () => {
   const configuration = { voters: ['n1', 'n2@old', 'n3'], outgoing: [], learners: [] };
-  expect(standstill({ configuration })).toBeUndefined();
+  expect(quorumLoss({ configuration })).toBeUndefined();
   const lost = ['n1', 'n2@old', 'n3@old'];
   for (const changed of [
     { ...configuration, voters: lost },
     { ...configuration, outgoing: lost },
   ])
-    expect(standstill({ configuration: changed })).toMatch(/^n2 and n3 lost their disks .*quoin restore/);
+    expect(quorumLoss({ configuration: changed })).toMatch(/^n2 and n3 lost their disks .*quoin restore/);
 });

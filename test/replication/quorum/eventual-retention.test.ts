@@ -3,13 +3,13 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../sim/random.js';
 import { ByteWriter, DecodeError } from '../../../src/base/bytes.js';
-import { TOKEN_END, tokenOf } from '../../../src/base/slots.js';
+import { computeKeyHash, KEY_HASH_END } from '../../../src/base/slots.js';
 import { MemoryEngine } from '../../../src/engine/memory/memory-engine.js';
 import { DELETED_MS } from '../../../src/protocol/quorum/types.js';
 import { composeVersion, MAX_ORDINALS } from '../../../src/protocol/time/hybrid-clock.js';
 import { EventualRetention } from '../../../src/replication/quorum/eventual-retention.js';
 import {
-  decodeRetentionNews,
+  decodeRetentionNotifications,
   encodeRemoval,
   encodeUse,
 } from '../../../src/replication/quorum/retention-codec.js';
@@ -65,7 +65,7 @@ class Replicas {
             return true;
           },
         },
-        replicasOf: () => ({ members: names, includesSelf: true, others }),
+        findReplicas: () => ({ members: names, includesSelf: true, others }),
       });
       return { name, store, retention };
     });
@@ -109,7 +109,7 @@ class Replicas {
 
   /** Is the key stored, as far as counts go? */
   holds(at: number, key: string): boolean {
-    return this.all[at]!.store.versionOf(BUCKET, bytes(key)) !== 0;
+    return this.all[at]!.store.readVersion(BUCKET, bytes(key)) !== 0;
   }
 
   /** Runs one iteration of every replica and delivers their messages. Returns whether any has more to do. */
@@ -141,11 +141,16 @@ class Replicas {
       [this.all[other]!, this.all[one]!],
     ] as const) {
       const moved: Parameters<QuorumStore['contents']['mergeRepaired']>[] = [];
-      from.store.contents.scanRange(BUCKET, 0, TOKEN_END, (_token, key, { value, version, expiresAtMs }) => {
-        if (to.store.versionOf(BUCKET, key) < version)
-          moved.push([BUCKET, key, value, version, expiresAtMs, this.wallMs, Number.POSITIVE_INFINITY]);
-        return true;
-      });
+      from.store.contents.scanRange(
+        BUCKET,
+        0,
+        KEY_HASH_END,
+        (_token, key, { value, version, expiresAtMs }) => {
+          if (to.store.readVersion(BUCKET, key) < version)
+            moved.push([BUCKET, key, value, version, expiresAtMs, this.wallMs, Number.POSITIVE_INFINITY]);
+          return true;
+        },
+      );
       for (const record of moved) {
         const result = to.store.contents.mergeRepaired(...record);
         if (result === 'applied') outcome.applied++;
@@ -161,7 +166,7 @@ class Replicas {
 
   keysOf(at: number): Map<string, number> {
     const keys = new Map<string, number>();
-    this.all[at]!.store.contents.scanVersions(BUCKET, 0, TOKEN_END, (_token, key, version) => {
+    this.all[at]!.store.contents.scanVersions(BUCKET, 0, KEY_HASH_END, (_token, key, version) => {
       keys.set(key.toString('latin1'), version);
       return true;
     });
@@ -196,7 +201,7 @@ describe('news of replicas', () => {
 
   function decode(body: Buffer): News[] {
     const list: News[] = [];
-    decodeRetentionNews(body, {
+    decodeRetentionNotifications(body, {
       removed: (bucketId, reason, name, version) => list.push([reason, bucketId, name, version]),
       used: (bucketId, name, frequency) => list.push(['used', bucketId, name, frequency]),
     });
@@ -316,9 +321,9 @@ describe('a bound of memory', () => {
       world.turn();
     }
     for (const { store } of world.all) {
-      for (let i = 0; i < 200; i++) expect(store.versionOf(BUCKET, bytes(`deleted${i}`))).not.toBe(0);
-      expect(store.versionOf(BUCKET, bytes('session0'))).toBe(0);
-      expect(store.versionOf(BUCKET, bytes('session399'))).toBe(0);
+      for (let i = 0; i < 200; i++) expect(store.readVersion(BUCKET, bytes(`deleted${i}`))).not.toBe(0);
+      expect(store.readVersion(BUCKET, bytes('session0'))).toBe(0);
+      expect(store.readVersion(BUCKET, bytes('session399'))).toBe(0);
       expect(store.read(BUCKET, bytes('k1499'))).toBeDefined();
     }
   });
@@ -403,7 +408,7 @@ describe('how often a key is used', () => {
       const engine = new MemoryEngine();
       const bounds = BucketBounds.of({ engine, policy, remove: () => false })!;
       bounds.noteTime(1000, NOW_MS);
-      engine.merge(tokenOf(key), key, bytes('v'), 1, 0);
+      engine.merge(computeKeyHash(key), key, bytes('v'), 1, 0);
       return { engine, bounds };
     }) as [BoundedEngine, BoundedEngine];
     const told: number[] = [];
@@ -411,9 +416,9 @@ describe('how often a key is used', () => {
       one.bounds.noteTime(nowMs, NOW_MS + nowMs);
       other.bounds.noteTime(nowMs, NOW_MS + nowMs);
       one.bounds.tick();
-      one.engine.get(tokenOf(key), key);
-      expect(one.bounds.use(tokenOf(key), key)).toBe(true);
-      one.bounds.takeNews({
+      one.engine.get(computeKeyHash(key), key);
+      expect(one.bounds.use(computeKeyHash(key), key)).toBe(true);
+      one.bounds.takeUpdates({
         removed: () => expect.unreachable('nothing goes'),
         used: (name, frequency) => {
           told.push(frequency);
@@ -422,7 +427,7 @@ describe('how often a key is used', () => {
         },
       });
     }
-    const known = other.engine.access.frequencyOf(tokenOf(key), key)!;
+    const known = other.engine.access.getFrequency(computeKeyHash(key), key)!;
     expect(known).toBeGreaterThan(15);
     expect(known).toBeGreaterThanOrEqual(told.at(-1)!);
     expect(told).toEqual(told.toSorted((left, right) => left - right));
@@ -491,7 +496,7 @@ describe('a bound of idle time', () => {
     world.pass(2 * MAX_IDLE_MS, () => {
       world.repair(0, 1);
       for (const { store } of world.all) {
-        const version = store.versionOf(BUCKET, bytes('k'));
+        const version = store.readVersion(BUCKET, bytes('k'));
         // A repair repeats what is there.
         if (version > 0) store.merge(BUCKET, bytes('k'), bytes('v'), version, 0, world.wallMs);
         store.contents.digestOfSlot(BUCKET, 0);

@@ -17,7 +17,7 @@ import { DELETED_MS } from '../../../src/protocol/quorum/types.js';
 import { Journal } from '../../../src/replication/quorum/journal.js';
 import { RemoteQueries } from '../../../src/replication/quorum/remote-queries.js';
 import {
-  decodeRetentionNews,
+  decodeRetentionNotifications,
   encodeRemoval,
   encodeUse,
 } from '../../../src/replication/quorum/retention-codec.js';
@@ -40,7 +40,7 @@ const VERSION = 0x1a1b2c3d4e5f6;
 
 describe('the golden file of queries', () => {
   const golden = goldenLines('queries-1.hex');
-  const QUESTIONS: readonly (readonly Word[])[] = [['DBSIZE'], ['KEYS', 'a*'], ['SCAN', '0', 'COUNT', '300']];
+  const REQUESTS: readonly (readonly Word[])[] = [['DBSIZE'], ['KEYS', 'a*'], ['SCAN', '0', 'COUNT', '300']];
   const REPLIES: readonly Reply[] = [
     300,
     [KEY, Buffer.from([0xff])],
@@ -83,12 +83,12 @@ describe('the golden file of queries', () => {
   function asked() {
     const made = fixture();
     const answers: unknown[] = [];
-    for (const [name, ...args] of QUESTIONS) {
-      made.queries.ask('n2', 3, {
+    for (const [name, ...args] of REQUESTS) {
+      made.queries.send('n2', 3, {
         bucketId: 300,
         definition: command(String(name)),
         args: args.map(bytes),
-        answered: (reply) => answers.push(reply === undefined ? 'none' : plain(reply)),
+        onReply: (reply) => answers.push(reply === undefined ? 'none' : plain(reply)),
       });
     }
     return { ...made, answers };
@@ -100,7 +100,7 @@ describe('the golden file of queries', () => {
     for (const { body } of asker.sent) peer.queries.receive('n1', 3, body);
     const messages = [...asker.sent, ...peer.sent];
     expect(messages.map(({ kind }) => kind)).toEqual([
-      ...QUESTIONS.map(() => MESSAGE.query),
+      ...REQUESTS.map(() => MESSAGE.query),
       ...REPLIES.map(() => MESSAGE.queryReply),
     ]);
     expect(hexOf(messages.map(({ body }) => body))).toEqual(hexOf(golden));
@@ -108,14 +108,14 @@ describe('the golden file of queries', () => {
 
   test('can be read', () => {
     const peer = fixture();
-    for (const body of golden.slice(0, QUESTIONS.length)) peer.queries.receive('n1', 3, body);
+    for (const body of golden.slice(0, REQUESTS.length)) peer.queries.receive('n1', 3, body);
     expect(peer.served).toEqual([
       [300, 'dbsize'],
       [300, 'keys', 'a*'],
       [300, 'scan', '0', 'COUNT', '300'],
     ]);
     const asker = asked();
-    for (const body of golden.slice(QUESTIONS.length)) asker.queries.receiveReply('n2', body);
+    for (const body of golden.slice(REQUESTS.length)) asker.queries.receiveReply('n2', body);
     expect(asker.answers).toEqual(REPLIES.map(plain));
   });
 });
@@ -146,7 +146,7 @@ describe('the golden file of news of retention', () => {
   test('can be read', () => {
     const news: unknown[] = [];
     for (const body of golden)
-      decodeRetentionNews(body, {
+      decodeRetentionNotifications(body, {
         removed: (bucketId, reason, key, version) => news.push([reason, bucketId, String(key), version]),
         used: (bucketId, key, frequency) => news.push(['used', bucketId, String(key), frequency]),
       });
@@ -209,8 +209,8 @@ describe("the golden file of the journal's entries", () => {
     new Journal({
       log,
       note: () => undefined,
-      encodeHead: () => Buffer.alloc(0),
-      restoreHead: () => {},
+      encodeMetadata: () => Buffer.alloc(0),
+      restoreMetadata: () => {},
       waitingBytes: () => 0,
     });
 

@@ -20,8 +20,8 @@ class Machine {
     return new Journal({
       log: this.#log,
       note: (name) => (name === groupNoteName(0xffff) ? this.note : undefined),
-      encodeHead: () => Buffer.from('head'),
-      restoreHead: (head) => this.heads.push(head.toString()),
+      encodeMetadata: () => Buffer.from('head'),
+      restoreMetadata: (head) => this.heads.push(head.toString()),
       waitingBytes: () => this.waitingBytes,
     });
   }

@@ -13,7 +13,7 @@ import type {
   WriteOutcome,
 } from '../../../src/protocol/quorum/types.js';
 import { composeVersion } from '../../../src/protocol/time/hybrid-clock.js';
-import { Pump } from '../../../src/replication/pump.js';
+import { Driver } from '../../../src/replication/pump.js';
 import { EventualRetention } from '../../../src/replication/quorum/eventual-retention.js';
 import { HintedHandoff } from '../../../src/replication/quorum/hinted-handoff.js';
 import { Journal } from '../../../src/replication/quorum/journal.js';
@@ -44,15 +44,15 @@ class Fixture {
     this.journal = new Journal({
       log,
       note: () => undefined,
-      encodeHead: () => Buffer.alloc(0),
-      restoreHead: () => {},
+      encodeMetadata: () => Buffer.alloc(0),
+      restoreMetadata: () => {},
       waitingBytes: () => 0,
     });
     this.replica = new QuorumReplica({
       env,
       time: lonelyTime(env.clock),
       peers,
-      pump: new Pump(env.clock, log, peers, (error) => this.failures.push(error)),
+      driver: new Driver(env.clock, log, peers, (error) => this.failures.push(error)),
       journal: this.journal,
       core: new QuorumCore({
         self: 'n1',
@@ -75,25 +75,25 @@ class Fixture {
         random,
         intervalMs: 10_000,
         maxBytesPerSecond: 1e6,
-        answerTimeoutMs: 5000,
+        responseTimeoutMs: 5000,
         graceMs: 3_600_000,
         maxClockDriftMs: 2000,
       }),
       handoff: new HintedHandoff({
         engine: new MemoryEngine(),
-        ordinalOf: (node) => Number(node.slice(1)) - 1,
-        nodeOf: (ordinal) => `n${ordinal + 1}`,
+        getOrdinal: (node) => Number(node.slice(1)) - 1,
+        getNodeId: (ordinal) => `n${ordinal + 1}`,
         knowsBucket: () => true,
         random,
         maxHintBytes: 1e6,
         maxHintAgeMs: 1_800_000,
         bytesPerSecond: 1e6,
-        answerTimeoutMs: 2000,
+        responseTimeoutMs: 2000,
       }),
       retention: new EventualRetention({
         bounded: machine.store.bounded,
         peers,
-        replicasOf: () => undefined,
+        findReplicas: () => undefined,
       }),
       takeRemovals: () => machine.store.takeRemovals(),
       checkpointer: { mayApply: () => this.mayApply },

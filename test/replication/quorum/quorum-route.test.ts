@@ -6,9 +6,9 @@ import type {
   ReplicaSet,
   WriteOutcome,
 } from '../../../src/protocol/quorum/types.js';
-import { AMPLE_ROOM } from '../../../src/replication/disk-room.js';
+import { UNLIMITED_DISK_SPACE } from '../../../src/replication/disk-room.js';
 import { QuorumRoute } from '../../../src/replication/quorum/quorum-route.js';
-import type { Question } from '../../../src/replication/quorum/remote-queries.js';
+import type { RemoteQuery } from '../../../src/replication/quorum/remote-queries.js';
 import type { QuorumChoice, Request } from '../../../src/replication/request.js';
 import { ErrorReply, type Reply } from '../../../src/store/reply.js';
 import { SlotLoads } from '../../../src/store/slots/slot-loads.js';
@@ -24,7 +24,7 @@ function setOf(members: readonly string[]): ReplicaSet {
 class Fixture {
   readonly writes: QuorumWrite[] = [];
   readonly reads: QuorumRead[] = [];
-  readonly asked: { to: string; question: Question }[] = [];
+  readonly asked: { to: string; question: RemoteQuery }[] = [];
   members: readonly string[] = ['n1', 'n2', 'n3'];
   unreachable = new Set<string>();
   readonly replica = {
@@ -50,15 +50,15 @@ class Fixture {
       level: { inUse: 1 },
       replica: this.replica,
       loads: new SlotLoads(0),
-      queries: { ask: (to, _group, question) => this.asked.push({ to, question }) },
+      queries: { send: (to, _group, request) => this.asked.push({ to, question: request }) },
       self: 'n1',
       sets: {
         of: () => setOf(this.members),
-        answering: () => [{ region: 1, members: this.members }],
+        listServingReplicas: () => [{ region: 1, members: this.members }],
       },
       clientClock: { behindClusterMs: () => 0 },
       membership: { reachable: (node) => !this.unreachable.has(node) },
-      room: AMPLE_ROOM,
+      diskSpace: UNLIMITED_DISK_SPACE,
       buckets: this,
     });
   }
@@ -259,10 +259,10 @@ describe('a read over many keys', () => {
     fixture.unreachable.add('n2');
     const replies = fixture.submit(['DBSIZE']);
     expect(fixture.asked.map(({ to }) => to)).toEqual(['n3']);
-    fixture.asked[0]!.question.answered(undefined);
+    fixture.asked[0]!.question.onReply(undefined);
     expect(fixture.asked.map(({ to }) => to)).toEqual(['n3', 'n4']);
     expect(replies).toEqual([]);
-    fixture.asked[1]!.question.answered(12);
+    fixture.asked[1]!.question.onReply(12);
     expect(replies).toEqual([12]);
   });
 
@@ -271,12 +271,12 @@ describe('a read over many keys', () => {
     fixture.isFilling = true;
     const replies = fixture.submit(['DBSIZE']);
     expect(fixture.asked.map(({ to }) => to)).toEqual(['n2']);
-    fixture.asked[0]!.question.answered(ErrorReply.of('STARTING', 'this one is being filled too'));
-    fixture.asked[1]!.question.answered(ErrorReply.of('OVERLOADED', 'this is an answer'));
+    fixture.asked[0]!.question.onReply(ErrorReply.of('STARTING', 'this one is being filled too'));
+    fixture.asked[1]!.question.onReply(ErrorReply.of('OVERLOADED', 'this is an answer'));
     expect(replies).toEqual([expect.stringContaining('this is an answer')]);
     const none = fixture.submit(['SCAN', '0']);
-    fixture.asked[2]!.question.answered(ErrorReply.of('STARTING', 'being filled'));
-    fixture.asked[3]!.question.answered(undefined);
+    fixture.asked[2]!.question.onReply(ErrorReply.of('STARTING', 'being filled'));
+    fixture.asked[3]!.question.onReply(undefined);
     expect(none).toEqual([expect.stringMatching(/^-CLUSTERDOWN/)]);
   });
 
@@ -284,7 +284,7 @@ describe('a read over many keys', () => {
     const fixture = new Fixture();
     fixture.members = ['n2'];
     const replies = fixture.submit(['DBSIZE']);
-    fixture.asked[0]!.question.answered(undefined);
+    fixture.asked[0]!.question.onReply(undefined);
     expect(replies).toEqual([expect.stringMatching(/^-CLUSTERDOWN/)]);
   });
 });

@@ -54,11 +54,11 @@ class Asker {
 
   ask(to: string, words: readonly Word[]): unknown[] {
     const answers: unknown[] = [];
-    this.queries.ask(to, 3, {
+    this.queries.send(to, 3, {
       bucketId: 7,
       definition: command(String(words[0])),
       args: words.slice(1).map(bytes),
-      answered: (reply: Reply | undefined) => answers.push(reply === undefined ? 'none' : plain(reply)),
+      onReply: (reply: Reply | undefined) => answers.push(reply === undefined ? 'none' : plain(reply)),
     });
     return answers;
   }
@@ -68,9 +68,9 @@ describe('a question to a peer', () => {
   test('is carried out there and answered here, once', () => {
     const [asker, peer] = [new Asker(), new Asker()];
     const answers = asker.ask('n2', ['KEYS', 'a*']);
-    const [question] = asker.sent;
-    expect(question).toMatchObject({ to: 'n2', kind: MESSAGE.query, group: 3 });
-    peer.queries.receive('n1', 3, question!.body);
+    const [request] = asker.sent;
+    expect(request).toMatchObject({ to: 'n2', kind: MESSAGE.query, group: 3 });
+    peer.queries.receive('n1', 3, request!.body);
     expect(peer.served).toEqual([[3, 7, 'keys', ['a*']]]);
     const [answer] = peer.sent;
     expect(answer).toMatchObject({ to: 'n1', kind: MESSAGE.queryReply });
@@ -107,11 +107,11 @@ describe('a question to a peer', () => {
   test('may lead to the next one from within its end', () => {
     const asker = new Asker();
     const second: unknown[][] = [];
-    asker.queries.ask('n2', 3, {
+    asker.queries.send('n2', 3, {
       bucketId: 7,
       definition: command('DBSIZE'),
       args: [],
-      answered: () => second.push(asker.ask('n3', ['DBSIZE'])),
+      onReply: () => second.push(asker.ask('n3', ['DBSIZE'])),
     });
     asker.queries.peerReset('n2');
     expect(second).toEqual([[]]);
@@ -127,7 +127,7 @@ describe('a question to a peer', () => {
 });
 
 describe('a question from a peer', () => {
-  function question(words: readonly Word[], changes: { commandId?: number } = {}): Buffer {
+  function request(words: readonly Word[], changes: { commandId?: number } = {}): Buffer {
     const writer = new ByteWriter();
     writer.varint(5);
     writer.varint(7);
@@ -138,7 +138,7 @@ describe('a question from a peer', () => {
   }
 
   test('for a command that writes, or that is not known here, is refused and answered', () => {
-    for (const body of [question(['SET', 'a', 'x']), question(['DBSIZE'], { commandId: 60_000 })]) {
+    for (const body of [request(['SET', 'a', 'x']), request(['DBSIZE'], { commandId: 60_000 })]) {
       const [peer, asker] = [new Asker(), new Asker()];
       peer.queries.receive('n1', 3, body);
       expect(peer.served).toEqual([]);
@@ -150,14 +150,14 @@ describe('a question from a peer', () => {
 
   test('is refused while the answers to it fill the way back', () => {
     const peer = new Asker();
-    peer.queuedBytes = LIMITS.maxPeerAnswerBytes + 1;
-    peer.queries.receive('n1', 3, question(['DBSIZE']));
+    peer.queuedBytes = LIMITS.maxPeerResponseBytes + 1;
+    peer.queries.receive('n1', 3, request(['DBSIZE']));
     expect(peer.served).toEqual([]);
     expect(peer.sent[0]!.body.toString('latin1')).toContain('too many answers');
   });
 
   test('that is cut short, or longer than it says, is no question', () => {
-    const whole = question(['KEYS', 'a*']);
+    const whole = request(['KEYS', 'a*']);
     for (let length = 0; length < whole.length; length++)
       expect(() => new Asker().queries.receive('n1', 3, whole.subarray(0, length))).toThrow(DecodeError);
     expect(() => new Asker().queries.receive('n1', 3, Buffer.concat([whole, bytes('x')]))).toThrow(

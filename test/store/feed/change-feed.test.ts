@@ -18,7 +18,7 @@ class Log {
     const value = Buffer.alloc(valueBytes);
     const change = {
       type: 'put',
-      token: 0,
+      keyHash: 0,
       key: Buffer.from(key),
       value,
       expiresAtMs: 0,

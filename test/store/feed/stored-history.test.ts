@@ -70,7 +70,7 @@ class Replica {
 
   put(key: string, valueBytes = 1): void {
     this.feed.note(BUCKET.id, {
-      ...{ type: 'put', token: 0, key: Buffer.from(key), value: Buffer.alloc(valueBytes) },
+      ...{ type: 'put', keyHash: 0, key: Buffer.from(key), value: Buffer.alloc(valueBytes) },
       ...{ version: ++this.version, expiresAtMs: 0, commandId: 0 },
     });
   }

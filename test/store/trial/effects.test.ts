@@ -2,10 +2,14 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import { RealWatchdog } from '../../../src/env/real/watchdog.js';
-import { asLogged, type EntryTrial, type QueuedCommand } from '../../../src/replication/log/entry-trial.js';
+import {
+  asLogged,
+  type EntryTrial,
+  type QueuedLogCommand,
+} from '../../../src/replication/log/entry-trial.js';
 import { checkArity } from '../../../src/store/arity.js';
 import { encodeTick } from '../../../src/store/batch.js';
-import type { Change } from '../../../src/store/change.js';
+import type { KeyChangeRecord } from '../../../src/store/change.js';
 import { quoinEffects, TRIAL_OUTDATED } from '../../../src/store/commands/quoin-effects.js';
 import { ErrorReply } from '../../../src/store/reply.js';
 import { encodeReply } from '../../../src/store/reply-codec.js';
@@ -34,7 +38,7 @@ const LARGE_STRINGS = ['quoin.piece', 'quoin.piece', 'quoin.with-pieces', 'get',
 function watchChanges({ machine: { feed } }: TrialMachine): Map<string, unknown> {
   const changes = new Map<string, unknown>();
   feed.keep(0, 0);
-  feed.note = (_bucketId, change: Change, readValue = () => change.value) => {
+  feed.note = (_bucketId, change: KeyChangeRecord, readValue = () => change.value) => {
     const { type, key, version, expiresAtMs, commandId } = change;
     changes.set(`${version} ${key.toString('hex')}`, [
       type,
@@ -47,7 +51,7 @@ function watchChanges({ machine: { feed } }: TrialMachine): Map<string, unknown>
 }
 
 const describeState = ({ machine }: TrialMachine): string =>
-  `${machine.contents.digestOf(5)} ${machine.encodeHead().toString('base64')}`;
+  `${machine.contents.getDigest(5)} ${machine.encodeMetadata().toString('base64')}`;
 
 /** Returns the number of scripts that were compared. */
 function compareRun(seed: number, names: readonly string[]): number {
@@ -60,7 +64,7 @@ function compareRun(seed: number, names: readonly string[]): number {
     const commands = several(pick, () => several(pick, () => make(one(pick, names)))).flat();
     return evalWords(SEVERAL_COMMANDS, 'a', ...commands.flatMap((words) => [words.length, ...words]));
   };
-  const isValid = ({ definition, args }: QueuedCommand): boolean =>
+  const isValid = ({ definition, args }: QueuedLogCommand): boolean =>
     (checkArity(definition, args.length) ?? definition.validate?.(args)) === undefined;
   const large = ['hset', 'b', ...Array.from({ length: 80 }, (_, number) => number)] as const;
   let queue = [large, PLACES, ...SORTED_DATA].map((words) => tried.queue(words));

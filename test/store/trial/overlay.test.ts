@@ -1,8 +1,8 @@
 /** An overlay shows what its stored engine would hold after the same writes, and leaves that engine as it is. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { elementsIdOf, placesOf, slotPrefix } from '../../../src/base/key-places.js';
-import { TOKEN_END } from '../../../src/base/slots.js';
+import { getKeyMapping, slotPrefix, toElementsBucketId } from '../../../src/base/key-places.js';
+import { KEY_HASH_END } from '../../../src/base/slots.js';
 import type { Engine } from '../../../src/engine/types.js';
 import { OverlayEngine } from '../../../src/store/trial/overlay-engine.js';
 import { effort } from '../../support/effort.js';
@@ -11,8 +11,8 @@ import { bucketOf } from '../../support/test-machine.js';
 
 const SLOT = 7;
 const KEY_COUNT = 120;
-const ELEMENTS = bucketOf(elementsIdOf(0));
-const PLACES = placesOf(ELEMENTS);
+const ELEMENTS = bucketOf(toElementsBucketId(0));
+const PLACES = getKeyMapping(ELEMENTS);
 
 function toKey(number: number): Buffer {
   const name = Buffer.alloc(4);
@@ -27,8 +27,8 @@ function write(engine: Engine, runs: readonly Run[], version: number): void {
   for (const [isPut, first, length] of runs)
     for (let number = first; number < first + length; number++) {
       const key = toKey(number);
-      if (isPut) engine.put(PLACES.tokenOf(key), key, Buffer.from(`${number}`), version, 0);
-      else engine.remove(PLACES.tokenOf(key), key);
+      if (isPut) engine.put(PLACES.computeKeyHash(key), key, Buffer.from(`${number}`), version, 0);
+      else engine.remove(PLACES.computeKeyHash(key), key);
     }
 }
 
@@ -48,14 +48,17 @@ function observe(engine: Engine, from: number, to: number, limit: number): unkno
     }),
   );
   const scanned: unknown[] = [];
-  engine.scanVersions(0, TOKEN_END, (token, key, version) => scanned.push([token, key, version]) < limit);
+  engine.scanVersions(0, KEY_HASH_END, (token, key, version) => scanned.push([token, key, version]) < limit);
   const key = toKey(from);
-  const record = [engine.get(PLACES.tokenOf(key), key)?.value, engine.versionOf(PLACES.tokenOf(key), key)];
+  const record = [
+    engine.get(PLACES.computeKeyHash(key), key)?.value,
+    engine.getVersion(PLACES.computeKeyHash(key), key),
+  ];
   return {
     walks,
     scanned,
     record,
-    rank: ranks.rankOf(key),
+    rank: ranks.findRank(key),
     at: ranks.keyAt(to),
     count: engine.keyCountInSlot(SLOT),
   };

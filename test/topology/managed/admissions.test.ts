@@ -16,7 +16,7 @@ test.each([
     count++;
     return Promise.reject(error);
   };
-  const peers = { silentMs: () => 0, ask: () => {}, introduce: () => {} };
+  const peers = { silentMs: () => 0, probe: () => {}, introduce: () => {} };
   const host = { env: manualEnv(), known: { current: undefined }, peers, logger: SILENT_LOGGER };
   const admissions = new Admissions(
     host,
@@ -27,6 +27,6 @@ test.each([
   for (let time = 1; time <= 2; time++) {
     admissions.consider(helloOf('n4', { map: '', node: describeNode('n4') }));
     await new Promise((resolve) => setImmediate(resolve));
-    expect([count, admissions.refusalOf('n4')?.reason]).toEqual([time, reason]);
+    expect([count, admissions.getRejection('n4')?.reason]).toEqual([time, reason]);
   }
 });

@@ -106,12 +106,12 @@ describe('forming a cluster', () => {
 
   test('ends for a newcomer that is not let in, and for no other of its id', () => {
     const newcomer = new Fixture('n4', { join: ['n1:9001'] });
-    const refusal = (incarnation: string, address = newcomer.self.grpc) =>
+    const rejection = (incarnation: string, address = newcomer.self.grpc) =>
       new Fixture('n1').hello({ entryRefusal: { incarnation, address, reason: 'there is one' } });
-    newcomer.formation.receive(refusal('another'));
-    newcomer.formation.receive(refusal(newcomer.self.incarnation, 'wrong:9001'));
+    newcomer.formation.receive(rejection('another'));
+    newcomer.formation.receive(rejection(newcomer.self.incarnation, 'wrong:9001'));
     expect(newcomer.outcome).toBe('waiting');
-    newcomer.formation.receive(refusal(newcomer.self.incarnation));
+    newcomer.formation.receive(rejection(newcomer.self.incarnation));
     expect(newcomer.outcome).toBe('NODE_EXISTS');
   });
 
@@ -139,11 +139,11 @@ describe('forming a cluster', () => {
     const newcomer = new Fixture('n4', { join: ['n1:9001', 'n5:9001'] });
     newcomer.formation.receive(new Fixture('n1').hello());
     newcomer.formation.receive(new Fixture('n5', { join: ['n1:9001'] }).hello());
-    expect(newcomer.formation.obstacleAt('n1:9001')).toBe('its cluster has not formed yet');
-    expect(newcomer.formation.obstacleAt('n5:9001')).toBe('it waits to join a cluster itself');
+    expect(newcomer.formation.readinessReasonAt('n1:9001')).toBe('its cluster has not formed yet');
+    expect(newcomer.formation.readinessReasonAt('n5:9001')).toBe('it waits to join a cluster itself');
     const formed = new Fixture('n1', { join: ['n1:9001'] });
     newcomer.formation.receive(formed.hello());
-    expect(newcomer.formation.obstacleAt('n1:9001')).toBeUndefined();
+    expect(newcomer.formation.readinessReasonAt('n1:9001')).toBeUndefined();
   });
 
   test('fails where lists differ, naming both', () => {

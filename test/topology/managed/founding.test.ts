@@ -7,7 +7,7 @@ import { SeededRandom } from '../../../sim/random.js';
 import type { ClusterMap } from '../../../src/cluster/map.js';
 import { encodeMap } from '../../../src/cluster/map-codec.js';
 import type { FoundingVote, Hello } from '../../../src/peers/hello.js';
-import { FOUNDING_PATIENCE_MS, Formation } from '../../../src/topology/managed/formation.js';
+import { FOUNDING_TIMEOUT_MS, Formation } from '../../../src/topology/managed/formation.js';
 import type { VoteFile } from '../../../src/topology/managed/founding-votes.js';
 import { effort } from '../../support/effort.js';
 import { describeNode } from '../../support/fake-node.js';
@@ -131,7 +131,7 @@ class World {
       this.loseAll();
       for (const from of nodes) for (const to of nodes) this.greet(from, to);
       while (this.#onTheWay.length > 0) this.deliver(random);
-      this.pass(FOUNDING_PATIENCE_MS / 10, nodes);
+      this.pass(FOUNDING_TIMEOUT_MS / 10, nodes);
     }
   }
 }
@@ -151,7 +151,7 @@ function clustersAfter(seed: number, bugs: Bugs): number {
       const chance = random.float();
       if (chance < 0.4) world.greet(any(up), any(up));
       else if (chance < 0.86) world.deliver(random, random.float() < 0.2);
-      else if (chance < 0.98) world.pass(FOUNDING_PATIENCE_MS / 3, up);
+      else if (chance < 0.98) world.pass(FOUNDING_TIMEOUT_MS / 3, up);
       else any(up).start(false);
     }
   }
@@ -194,7 +194,7 @@ describe('first nodes of which some are missing', () => {
     while (first.map === undefined && second.map === undefined) {
       world.greet(first, second);
       for (let hello = 0; hello < 2 && second.map === undefined; hello++) world.deliver(random);
-      world.pass(FOUNDING_PATIENCE_MS / 10, [first]);
+      world.pass(FOUNDING_TIMEOUT_MS / 10, [first]);
     }
     world.loseAll();
     const left = first.map === undefined ? first : second;

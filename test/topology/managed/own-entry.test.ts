@@ -19,14 +19,14 @@ const MAP = firstMap({
   buckets: [],
 });
 
-function fixture(self: NodeDescription, answer?: Partial<FrameHeader>, refusal?: QuoinError) {
+function fixture(self: NodeDescription, answer?: Partial<FrameHeader>, rejection?: QuoinError) {
   const asked: string[] = [];
   const moves: NodeDescription[] = [];
   const configured: NodeDescription[] = [];
   const warnings: string[] = [];
   let map: ClusterMap | undefined = MAP;
   let decides = false;
-  const ask = (address: string, done: (answer: FrameHeader | undefined) => void): void => {
+  const probe = (address: string, done: (answer: FrameHeader | undefined) => void): void => {
     asked.push(address);
     const header = { clusterTag: 1, from: 'n1', boot: 'other', incarnation: KNOWN.incarnation, epoch: 1 };
     done(answer === undefined ? undefined : { ...header, ...answer });
@@ -38,7 +38,7 @@ function fixture(self: NodeDescription, answer?: Partial<FrameHeader>, refusal?:
         return map;
       },
     },
-    peers: { ask, silentMs: () => 0, introduce: () => {} },
+    peers: { probe, silentMs: () => 0, introduce: () => {} },
   };
   const administration: Pick<Administration, 'moveNode' | 'configureNode'> = {
     moveNode: (node) => {
@@ -49,7 +49,7 @@ function fixture(self: NodeDescription, answer?: Partial<FrameHeader>, refusal?:
     },
     configureNode: (node) => {
       configured.push(node);
-      if (refusal !== undefined) return Promise.reject(refusal);
+      if (rejection !== undefined) return Promise.reject(rejection);
       map = { ...MAP, epoch: 2, nodes: [node, ...MAP.nodes.slice(1)] };
       return Promise.resolve(node);
     },
@@ -118,8 +118,12 @@ describe('a node that is configured otherwise', () => {
   });
 
   test('warns once when the cluster refuses, and asks again only when the map has changed', async () => {
-    const refusal = new QuoinError('LAST_NODE', 'it is the last one');
-    const { configured, warnings, tick } = fixture({ ...KNOWN, roles: ['coordinator'] }, undefined, refusal);
+    const rejection = new QuoinError('LAST_NODE', 'it is the last one');
+    const { configured, warnings, tick } = fixture(
+      { ...KNOWN, roles: ['coordinator'] },
+      undefined,
+      rejection,
+    );
     for (const nowMs of [1000, 2000, 3000]) await tick(nowMs);
     expect([configured.length, warnings]).toEqual([1, [expect.stringContaining('it is the last one')]]);
   });

@@ -2,7 +2,7 @@
 import type { EventualStatistics } from '../../../replication/quorum/statistics.js';
 import type { Metric, MetricDescription } from './metric.js';
 
-function ofEventual(
+function eventualMetric(
   type: MetricDescription['type'],
   name: string,
   help: string,
@@ -20,91 +20,91 @@ function ofEventual(
 }
 
 export const EVENTUAL_METRICS: readonly Metric[] = [
-  ofEventual(
+  eventualMetric(
     'counter',
     'quoin_eventual_writes_total',
     'Writes of eventual buckets coordinated',
     ({ quorum }) => quorum.writes,
   ),
-  ofEventual(
+  eventualMetric(
     'counter',
     'quoin_eventual_reads_total',
     'Reads of eventual buckets coordinated',
     ({ quorum }) => quorum.reads,
   ),
-  ofEventual(
+  eventualMetric(
     'counter',
     'quoin_eventual_timeouts_total',
     'Reads and writes that timed out waiting for a quorum',
     ({ quorum }) => quorum.timeouts,
   ),
-  ofEventual(
+  eventualMetric(
     'counter',
     'quoin_eventual_batches_shed_total',
     'Batches of mutations from peers refused because too much waits for the disk',
     ({ batchesShed }) => batchesShed,
   ),
-  ofEventual(
+  eventualMetric(
     'counter',
     'quoin_read_repairs_total',
     'Stale replicas repaired after a read',
     ({ quorum }) => quorum.readRepairs,
   ),
-  ofEventual(
+  eventualMetric(
     'counter',
     'quoin_speculative_reads_total',
     'Additional replicas queried because a reply was late',
     ({ quorum }) => quorum.speculativeReads,
   ),
-  ofEventual(
+  eventualMetric(
     'counter',
     'quoin_hints_kept_total',
     'Mutations stored for unreachable nodes',
     ({ handoff }) => handoff.kept,
   ),
-  ofEventual(
+  eventualMetric(
     'counter',
     'quoin_hints_replayed_total',
     'Stored mutations that were delivered',
     ({ handoff }) => handoff.replayed,
   ),
-  ofEventual(
+  eventualMetric(
     'counter',
     'quoin_hints_dropped_total',
     'Stored mutations dropped because of their age or lack of space',
     ({ handoff }) => handoff.expired + handoff.overflowed,
   ),
-  ofEventual(
+  eventualMetric(
     'counter',
     'quoin_repair_sessions_total',
     'Comparisons of replicas started by this node',
     ({ repair }) => repair.sessions,
   ),
-  ofEventual(
+  eventualMetric(
     'counter',
     'quoin_repair_bytes_total',
     'Bytes sent and received in comparisons started by this node',
     ({ repair }) => repair.bytesMoved,
   ),
-  ofEventual(
+  eventualMetric(
     'counter',
     'quoin_repair_keys_total',
     'Records sent and received in comparisons started by this node',
     ({ repair }) => repair.keysMoved,
   ),
-  ofEventual(
+  eventualMetric(
     'counter',
     'quoin_repair_purged_total',
     'Deleted and expired records that were purged',
     ({ repair }) => repair.purged,
   ),
-  ofEventual(
+  eventualMetric(
     'gauge',
     'quoin_hint_bytes',
     'Bytes of keys and values stored for unreachable nodes',
     ({ hintBytes }) => hintBytes,
   ),
-  ofEventual(
+  eventualMetric(
     'gauge',
     'quoin_eventual_filling',
     '1 while this node, after it lost its disk, does not answer reads of eventual buckets',

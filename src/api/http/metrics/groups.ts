@@ -25,7 +25,7 @@ function localLogs(node: NodeServer): LocalLog[] {
   });
 }
 
-function ofLogs(name: string, help: string, value: (local: LocalStatus) => number): Metric {
+function logMetric(name: string, help: string, value: (local: LocalStatus) => number): Metric {
   return {
     name,
     type: 'gauge',
@@ -47,13 +47,15 @@ function lagOfFollowers(node: NodeServer, { labels, local }: LocalLog): readonly
 }
 
 export const GROUP_METRICS: readonly Metric[] = [
-  ofLogs('quoin_group_leads', '1 when this node leads the group', ({ role }) => (role === 'leader' ? 1 : 0)),
-  ofLogs('quoin_group_term', 'Term', ({ term }) => term),
-  ofLogs('quoin_group_last_index', 'Last index in the log', ({ lastIndex }) => lastIndex),
-  ofLogs('quoin_group_durable_index', 'Last index synced here', ({ durableIndex }) => durableIndex),
-  ofLogs('quoin_group_commit_index', 'Last committed index', ({ commitIndex }) => commitIndex),
-  ofLogs('quoin_group_applied_index', 'Last applied index', ({ appliedIndex }) => appliedIndex),
-  ofLogs('quoin_group_pending_requests', 'Requests in flight', ({ pendingRequests }) => pendingRequests),
+  logMetric('quoin_group_leads', '1 when this node leads the group', ({ role }) =>
+    role === 'leader' ? 1 : 0,
+  ),
+  logMetric('quoin_group_term', 'Term', ({ term }) => term),
+  logMetric('quoin_group_last_index', 'Last index in the log', ({ lastIndex }) => lastIndex),
+  logMetric('quoin_group_durable_index', 'Last index synced here', ({ durableIndex }) => durableIndex),
+  logMetric('quoin_group_commit_index', 'Last committed index', ({ commitIndex }) => commitIndex),
+  logMetric('quoin_group_applied_index', 'Last applied index', ({ appliedIndex }) => appliedIndex),
+  logMetric('quoin_group_pending_requests', 'Requests in flight', ({ pendingRequests }) => pendingRequests),
   {
     name: 'quoin_group_follower_lag_entries',
     type: 'gauge',

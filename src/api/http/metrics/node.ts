@@ -1,10 +1,10 @@
 /** Metrics of the node itself: its requests, log, links, disk and cluster membership. */
-import { movingSlotsOf } from '../../../cluster/slot-changes.js';
+import { countMigratingSlots } from '../../../cluster/slot-changes.js';
 import type { MoveProgress } from '../../../server/rebalancing/types.js';
 import type { NodeCounters } from '../../../server/types.js';
 import type { Metric, MetricDescription } from './metric.js';
 
-function counted(
+function nodeMetric(
   type: MetricDescription['type'],
   name: string,
   help: string,
@@ -13,127 +13,137 @@ function counted(
   return { name, type, help, read: ({ node }) => value(node.status.counters()) };
 }
 
-function ofMoves(name: string, help: string, value: (progress: MoveProgress) => number): Metric {
+function migrationMetric(name: string, help: string, value: (progress: MoveProgress) => number): Metric {
   return { name, type: 'gauge', help, read: ({ node }) => value(node.admin.rebalancer.progress) };
 }
 
 export const NODE_METRICS: readonly Metric[] = [
-  counted(
+  nodeMetric(
     'counter',
     'quoin_commands_total',
     'Commands carried out',
     ({ commandsProcessed }) => commandsProcessed,
   ),
-  counted(
+  nodeMetric(
     'counter',
     'quoin_commands_forwarded_total',
     'Commands forwarded to another node',
     ({ commandsForwarded }) => commandsForwarded,
   ),
-  counted('counter', 'quoin_reads_total', 'Reads', ({ reads }) => reads),
-  counted('counter', 'quoin_writes_total', 'Writes', ({ writes }) => writes),
-  counted(
+  nodeMetric('counter', 'quoin_reads_total', 'Reads', ({ reads }) => reads),
+  nodeMetric('counter', 'quoin_writes_total', 'Writes', ({ writes }) => writes),
+  nodeMetric(
     'counter',
     'quoin_entries_applied_total',
     'Log entries applied',
     ({ entriesApplied }) => entriesApplied,
   ),
-  counted(
+  nodeMetric(
     'counter',
     'quoin_slots_repaired_total',
     'Slots copied from another replica because their keys were damaged or wrong',
     ({ slotsRepaired }) => slotsRepaired,
   ),
-  counted(
+  nodeMetric(
     'counter',
     'quoin_slots_wrong_total',
     'Slots whose keys differed from those of most replicas',
     ({ slotsWrong }) => slotsWrong,
   ),
-  counted(
+  nodeMetric(
     'counter',
     'quoin_scrubbed_bytes_total',
     'Bytes of keys and values read in the background to find damage',
     ({ scrubbedBytes }) => scrubbedBytes,
   ),
-  counted(
+  nodeMetric(
     'counter',
     'quoin_records_repaired_total',
     'Damaged records that were repaired from other replicas or from the log',
     ({ recordsRepaired }) => recordsRepaired,
   ),
-  counted('counter', 'quoin_elections_total', 'Elections started by this node', ({ elections }) => elections),
-  counted('counter', 'quoin_peer_frames_sent_total', 'Frames sent to peers', ({ framesSent }) => framesSent),
-  counted(
+  nodeMetric(
+    'counter',
+    'quoin_elections_total',
+    'Elections started by this node',
+    ({ elections }) => elections,
+  ),
+  nodeMetric(
+    'counter',
+    'quoin_peer_frames_sent_total',
+    'Frames sent to peers',
+    ({ framesSent }) => framesSent,
+  ),
+  nodeMetric(
     'counter',
     'quoin_peer_frames_received_total',
     'Frames received from peers',
     ({ framesReceived }) => framesReceived,
   ),
-  counted(
+  nodeMetric(
     'counter',
     'quoin_peer_sent_bytes_total',
     'Bytes sent to peers',
     ({ peerBytesSent }) => peerBytesSent,
   ),
-  counted(
+  nodeMetric(
     'counter',
     'quoin_peer_received_bytes_total',
     'Bytes received from peers',
     ({ peerBytesReceived }) => peerBytesReceived,
   ),
-  counted(
+  nodeMetric(
     'counter',
     'quoin_log_written_bytes_total',
     'Bytes written to the log',
     ({ logWrittenBytes }) => logWrittenBytes,
   ),
-  counted('counter', 'quoin_log_syncs_total', 'Syncs of the log', ({ logSyncs }) => logSyncs),
-  counted(
+  nodeMetric('counter', 'quoin_log_syncs_total', 'Syncs of the log', ({ logSyncs }) => logSyncs),
+  nodeMetric(
     'counter',
     'quoin_log_sync_seconds_total',
     'Time spent in syncs of the log',
     ({ logTotalSyncMs }) => logTotalSyncMs / 1000,
   ),
-  counted(
+  nodeMetric(
     'counter',
     'quoin_log_repaired_places_total',
     'Damaged parts of the log that were repaired when the node started',
-    ({ logRepairedPlaces }) => logRepairedPlaces,
+    ({ logRepairedPlaces: logRepairedLocations }) => logRepairedLocations,
   ),
-  counted(
+  nodeMetric(
     'gauge',
     'quoin_undecided_slots',
     'Slots whose keys differ between replicas without a majority',
     ({ slotsUndecided }) => slotsUndecided,
   ),
-  counted(
+  nodeMetric(
     'gauge',
     'quoin_missing_slots',
     'Slots that this node waits to copy from another replica',
     ({ slotsMissing }) => slotsMissing,
   ),
-  counted(
+  nodeMetric(
     'gauge',
     'quoin_log_copies',
     'Directories with a copy of the log; 1 with storage.mirrorDir means that one of them has failed',
     ({ logCopies }) => logCopies,
   ),
-  counted(
+  nodeMetric(
     'gauge',
     'quoin_damaged_records',
     'Damaged records and ranges that are not repaired yet',
     ({ damagedParts }) => damagedParts,
   ),
-  counted(
+  nodeMetric(
     'gauge',
     'quoin_lost_records',
     'Damaged records and ranges that no replica has',
     ({ lostParts }) => lostParts,
   ),
-  counted('gauge', 'quoin_memory_bytes', 'Memory held by the engines', ({ memoryBytes }) => memoryBytes),
-  counted('gauge', 'quoin_data_bytes', 'Bytes of keys and values', ({ dataBytes }) => dataBytes),
-  counted(
+  nodeMetric('gauge', 'quoin_memory_bytes', 'Memory held by the engines', ({ memoryBytes }) => memoryBytes),
+  nodeMetric('gauge', 'quoin_data_bytes', 'Bytes of keys and values', ({ dataBytes }) => dataBytes),
+  nodeMetric(
     'gauge',
     'quoin_start_time_seconds',
     'When the node started, seconds since 1970',
@@ -200,17 +210,19 @@ export const NODE_METRICS: readonly Metric[] = [
     name: 'quoin_moving_slots',
     type: 'gauge',
     help: 'Slots that are planned to move to another group',
-    read: ({ node }) => movingSlotsOf(node.status.map()),
+    read: ({ node }) => countMigratingSlots(node.status.map()),
   },
-  ofMoves(
+  migrationMetric(
     'quoin_moved_slots',
     'Slots moved to another group since the current moves began',
     ({ movedSlots }) => movedSlots,
   ),
-  ofMoves(
+  migrationMetric(
     'quoin_moves_left_seconds',
     'Estimated time until all slots have moved; NaN if unknown',
     ({ movingSlots, secondsLeft }) => secondsLeft ?? (movingSlots === 0 ? 0 : Number.NaN),
   ),
-  ofMoves('quoin_moves_paused', '1 while moves of slots are paused', ({ paused }) => (paused ? 1 : 0)),
+  migrationMetric('quoin_moves_paused', '1 while moves of slots are paused', ({ paused }) =>
+    paused ? 1 : 0,
+  ),
 ];

@@ -10,11 +10,11 @@ import type { Metric, Sample } from './metric.js';
 
 const DURATIONS = 'quoin_client_request_duration_seconds';
 
-function ofServers(
+function collectServerSamples(
   traffic: ClientTraffic,
-  samplesOf: (server: ServerTraffic, labels: Sample['labels']) => readonly Sample[],
+  getSamples: (server: ServerTraffic, labels: Sample['labels']) => readonly Sample[],
 ): readonly Sample[] {
-  return SERVER_NAMES.flatMap((server) => samplesOf(traffic[server], { server }));
+  return SERVER_NAMES.flatMap((server) => getSamples(traffic[server], { server }));
 }
 
 /** Returns the series of a Prometheus histogram, whose buckets are cumulative. */
@@ -40,7 +40,7 @@ export const TRAFFIC_METRICS: readonly Metric[] = [
     help: 'Duration of requests that read or write keys, from their arrival to the response',
     labels: ['server', 'kind'],
     read: ({ node }) =>
-      ofServers(node.status.traffic, ({ reads, writes }, labels) => [
+      collectServerSamples(node.status.traffic, ({ reads, writes }, labels) => [
         ...histogram(DURATIONS, reads, { ...labels, kind: 'read' }),
         ...histogram(DURATIONS, writes, { ...labels, kind: 'write' }),
       ]),
@@ -51,7 +51,7 @@ export const TRAFFIC_METRICS: readonly Metric[] = [
     help: 'Errors returned to clients, by code; the cause is the cluster or the request',
     labels: ['server', 'code', 'cause'],
     read: ({ node }) =>
-      ofServers(node.status.traffic, ({ errors }, labels) =>
+      collectServerSamples(node.status.traffic, ({ errors }, labels) =>
         [...errors].map(([code, value]) => ({
           labels: { ...labels, code, cause: isClusterFault(code) ? 'cluster' : 'request' },
           value,
@@ -64,7 +64,7 @@ export const TRAFFIC_METRICS: readonly Metric[] = [
     help: 'Open connections of clients',
     labels: ['server'],
     read: ({ node }) =>
-      ofServers(node.status.traffic, ({ openConnections: value }, labels) => [{ labels, value }]),
+      collectServerSamples(node.status.traffic, ({ openConnections: value }, labels) => [{ labels, value }]),
   },
   {
     name: 'quoin_client_connections_accepted_total',
@@ -72,7 +72,9 @@ export const TRAFFIC_METRICS: readonly Metric[] = [
     help: 'Connections of clients that were accepted',
     labels: ['server'],
     read: ({ node }) =>
-      ofServers(node.status.traffic, ({ acceptedConnections: value }, labels) => [{ labels, value }]),
+      collectServerSamples(node.status.traffic, ({ acceptedConnections: value }, labels) => [
+        { labels, value },
+      ]),
   },
   {
     name: 'quoin_client_connections_refused_total',
@@ -80,7 +82,9 @@ export const TRAFFIC_METRICS: readonly Metric[] = [
     help: 'Connections of clients that were refused because there were too many',
     labels: ['server'],
     read: ({ node }) =>
-      ofServers(node.status.traffic, ({ refusedConnections: value }, labels) => [{ labels, value }]),
+      collectServerSamples(node.status.traffic, ({ refusedConnections: value }, labels) => [
+        { labels, value },
+      ]),
   },
   {
     name: 'quoin_bucket_requests_total',

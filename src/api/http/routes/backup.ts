@@ -5,17 +5,17 @@ import { QuoinError } from '../../../base/errors.js';
 import type { BackupRequest } from '../../../server/backup/index.js';
 import { parseDurationMs } from '../../../server/configuration/index.js';
 import { checkRights } from '../../access/access-control.js';
-import { callerOf } from '../guard.js';
-import { BYTES, type Route } from '../route.js';
-import { about, DURATION, listOf, TEXT } from '../schemas.js';
+import { getCaller } from '../guard.js';
+import { BINARY_CONTENT, type HttpRoute } from '../route.js';
+import { arraySchema, DURATION, STRING_SCHEMA, withDescription } from '../schemas.js';
 import type { Query } from '../url.js';
 
-const SHORTEST_MS = 100;
+const MIN_INTERVAL_MS = 100;
 
-function requestIn(query: Query): BackupRequest {
+function parseBackupRequest(query: Query): BackupRequest {
   const every = query.text('every');
   const everyMs = every === undefined ? undefined : parseDurationMs(every);
-  if (every !== undefined && !(everyMs !== undefined && everyMs >= SHORTEST_MS))
+  if (every !== undefined && !(everyMs !== undefined && everyMs >= MIN_INTERVAL_MS))
     throw new QuoinError('WRONG_ARGUMENTS', 'every must be a duration of at least 100ms, such as 2s');
   return { buckets: query.texts('bucket'), everyMs };
 }
@@ -31,38 +31,40 @@ async function* beginningWith(
 ): AsyncGenerator<Buffer, void, undefined> {
   try {
     if (first.done !== true) yield first.value;
-    for await (const piece of rest) {
+    for await (const chunk of rest) {
       check();
-      yield piece;
+      yield chunk;
     }
   } finally {
     await rest.return();
   }
 }
 
-export const backUp: Route = {
+export const backUp: HttpRoute = {
   method: 'GET',
   path: '/v1/backup',
   needs: 'quoin.backup',
   tag: 'Cluster',
   summary: 'Make a backup',
   query: {
-    bucket: about(listOf(TEXT), 'Default: all.'),
-    every: about(DURATION, 'Keep streaming all later changes, at this interval.'),
+    bucket: withDescription(arraySchema(STRING_SCHEMA), 'Default: all.'),
+    every: withDescription(DURATION, 'Keep streaming all later changes, at this interval.'),
   },
-  answers: { 200: { description: 'A backup. Its last chunk says whether it is complete.', content: BYTES } },
+  responses: {
+    200: { description: 'A backup. Its last chunk says whether it is complete.', content: BINARY_CONTENT },
+  },
   async handle({ gateway, query, request, reply }) {
-    const wanted = requestIn(query);
+    const wanted = parseBackupRequest(query);
     const check = (): void => {
       for (const bucket of wanted.buckets ?? [EVERY_BUCKET])
-        checkRights(gateway.access, callerOf(request), { right: 'quoin.backup', bucket });
+        checkRights(gateway.access, getCaller(request), { right: 'quoin.backup', bucket });
     };
     check();
-    reply.type(BYTES.type);
+    reply.type(BINARY_CONTENT.type);
     // A HEAD response has no body, so no backup is started.
     if (request.method === 'HEAD') return reply.send();
-    const pieces = gateway.node.admin.backups.make(wanted);
-    const first = await pieces.next();
-    return reply.send(Readable.from(beginningWith(first, pieces, check), { objectMode: false }));
+    const chunks = gateway.node.admin.backups.make(wanted);
+    const first = await chunks.next();
+    return reply.send(Readable.from(beginningWith(first, chunks, check), { objectMode: false }));
   },
 };

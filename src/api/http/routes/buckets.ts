@@ -1,6 +1,6 @@
 /** Buckets: list, describe, create, change, drop. `quoin bucket` uses these routes. */
 import { QuoinError } from '../../../base/errors.js';
-import { placesOf } from '../../../base/key-places.js';
+import { getKeyMapping } from '../../../base/key-places.js';
 import {
   formatDuration,
   formatSize,
@@ -9,13 +9,13 @@ import {
   parseWantedBucket,
 } from '../../../server/configuration/index.js';
 import { ensureBucket } from '../../../server/ensure-bucket.js';
-import { replicationOf } from '../../../store/replication/index.js';
+import { getReplication } from '../../../store/replication/index.js';
 import type { BucketDescription, QuorumPolicy, RetentionPolicy } from '../../../store/types.js';
 import { ANY_USER } from '../../access/needs.js';
 import { requireBucket } from '../../operations/gateway.js';
 import { jsonObject } from '../json.js';
-import { json, jsonAnswer, type Route } from '../route.js';
-import { about, COUNT, listOf, named, objectOf } from '../schemas.js';
+import { type HttpRoute, json, jsonResponse } from '../route.js';
+import { arraySchema, COUNT_SCHEMA, objectSchema, schemaRef, withDescription } from '../schemas.js';
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -26,11 +26,11 @@ export function bucketJson(bucket: BucketDescription): Json {
     id,
     name,
     replication,
-    linearizable: replicationOf(bucket).linearizable,
+    linearizable: getReplication(bucket).linearizable,
     // Tells clients that a write retried with the same session, sequence and version is applied only once.
     recognizesRepeats: true,
     engine,
-    keys: placesOf(bucket).areTogether ? 'together' : 'spread',
+    keys: getKeyMapping(bucket).areTogether ? 'together' : 'spread',
     ...(slot === undefined ? {} : { slot }),
     ...(quorum === undefined ? {} : quorumJson(quorum)),
     ...(primary === undefined ? {} : { acks: primary.acks }),
@@ -57,18 +57,18 @@ function retentionJson({ maxIdleMs, maxMemoryBytes, eviction }: RetentionPolicy)
   };
 }
 
-export const listBuckets: Route = {
+export const listBuckets: HttpRoute = {
   method: 'GET',
   path: '/v1/buckets',
   needs: ANY_USER,
   tag: 'Buckets',
   summary: 'List buckets',
-  answers: {
-    200: jsonAnswer(
+  responses: {
+    200: jsonResponse(
       'All buckets.',
-      objectOf({
-        buckets: listOf(named('Bucket')),
-        nextId: about(COUNT, 'The id of the next bucket that is created.'),
+      objectSchema({
+        buckets: arraySchema(schemaRef('Bucket')),
+        nextId: withDescription(COUNT_SCHEMA, 'The id of the next bucket that is created.'),
       }),
     ),
   },
@@ -78,30 +78,30 @@ export const listBuckets: Route = {
   },
 };
 
-export const createBucket: Route = {
+export const createBucket: HttpRoute = {
   method: 'POST',
   path: '/v1/buckets',
   needs: 'quoin.bucket|create',
   tag: 'Buckets',
   summary: 'Create a bucket',
-  body: json(named('NewBucket')),
-  answers: { 201: jsonAnswer('Created.', named('Bucket')) },
+  body: json(schemaRef('NewBucket')),
+  responses: { 201: jsonResponse('Created.', schemaRef('Bucket')) },
   async handle({ gateway, body, reply }) {
     const bucket = await gateway.node.admin.buckets.create(parseBucket(jsonObject(body)));
     return reply.code(201).header('location', `/v1/buckets/${bucket.name}`).send(bucketJson(bucket));
   },
 };
 
-export const putBucket: Route = {
+export const putBucket: HttpRoute = {
   method: 'PUT',
   path: '/v1/buckets/:name',
   needs: 'quoin.bucket|create',
   tag: 'Buckets',
   summary: 'Create a bucket unless it exists with the same policy',
-  body: json(named('NewBucket')),
-  answers: {
-    200: jsonAnswer('The bucket exists with this policy.', named('Bucket')),
-    201: jsonAnswer('Created.', named('Bucket')),
+  body: json(schemaRef('NewBucket')),
+  responses: {
+    200: jsonResponse('The bucket exists with this policy.', schemaRef('Bucket')),
+    201: jsonResponse('Created.', schemaRef('Bucket')),
   },
   async handle({ gateway, path, body, reply }) {
     const wanted = parseWantedBucket({ name: path.name, ...jsonObject(body) });
@@ -112,25 +112,25 @@ export const putBucket: Route = {
   },
 };
 
-export const getBucket: Route = {
+export const getBucket: HttpRoute = {
   method: 'GET',
   path: '/v1/buckets/:name',
   needs: ANY_USER,
   tag: 'Buckets',
   summary: 'Describe a bucket',
-  answers: { 200: jsonAnswer('The bucket.', named('Bucket')) },
+  responses: { 200: jsonResponse('The bucket.', schemaRef('Bucket')) },
   handle: ({ gateway, path }) => bucketJson(requireBucket(gateway, path.name)),
 };
 
-export const updateBucket: Route = {
+export const updateBucket: HttpRoute = {
   method: 'PATCH',
   path: '/v1/buckets/:name',
   needs: 'quoin.bucket|update',
   tag: 'Buckets',
   summary: 'Update the mutable settings of a bucket',
-  body: json(named('BucketChanges')),
-  answers: { 200: jsonAnswer('The updated bucket.', named('Bucket')) },
-  checkHead: ({ gateway, path }) => {
+  body: json(schemaRef('BucketChanges')),
+  responses: { 200: jsonResponse('The updated bucket.', schemaRef('Bucket')) },
+  checkHeaders: ({ gateway, path }) => {
     requireBucket(gateway, path.name);
   },
   async handle({ gateway, path, body }) {
@@ -140,13 +140,13 @@ export const updateBucket: Route = {
   },
 };
 
-export const dropBucket: Route = {
+export const dropBucket: HttpRoute = {
   method: 'DELETE',
   path: '/v1/buckets/:name',
   needs: 'quoin.bucket|drop',
   tag: 'Buckets',
   summary: 'Drop a bucket with its data',
-  answers: { 204: { description: 'Dropped.' } },
+  responses: { 204: { description: 'Dropped.' } },
   async handle({ gateway, path, reply }) {
     const bucket = requireBucket(gateway, path.name);
     await gateway.node.admin.buckets.drop(bucket.name);

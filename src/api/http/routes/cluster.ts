@@ -11,23 +11,32 @@ import { QuoinError } from '../../../base/errors.js';
 import type { JsonObject } from '../../../base/json-values.js';
 import type { Release } from '../../../base/levels.js';
 import type { ClusterMap, GroupDescription, NodeDescription } from '../../../cluster/map.js';
-import { formerReplicasIn, slotsHandedOverBy } from '../../../cluster/replica-changes.js';
+import { listFormerReplicas, slotsHandedOverBy } from '../../../cluster/replica-changes.js';
 import type { GroupStatus, LogView } from '../../../replication/log/group-status.js';
 import type { MemberStatus } from '../../../server/types.js';
-import { ringOf } from '../../../topology/chord/ring-view.js';
+import { describeRing } from '../../../topology/chord/ring-view.js';
 import { ANY_USER } from '../../access/needs.js';
 import type { Gateway } from '../../operations/gateway.js';
 import { readJson } from '../json.js';
-import { type HttpGateway, json, jsonAnswer, type Route } from '../route.js';
-import { about, COUNT, listOf, named, objectOf, oneOf, orNull, TEXT } from '../schemas.js';
+import { type HttpGateway, type HttpRoute, json, jsonResponse } from '../route.js';
+import {
+  arraySchema,
+  COUNT_SCHEMA,
+  enumSchema,
+  objectSchema,
+  orNull,
+  STRING_SCHEMA,
+  schemaRef,
+  withDescription,
+} from '../schemas.js';
 import type { Query } from '../url.js';
 import { bucketJson } from './buckets.js';
 import { progressJson } from './rebalance.js';
 
 const DOWN = {
-  down: about(oneOf(['yes']), 'If the node is down, do not wait for data that only it has.'),
+  down: withDescription(enumSchema(['yes']), 'If the node is down, do not wait for data that only it has.'),
 };
-const SUBSTITUTE = objectOf({ by: about(TEXT, 'The id of the spare.') });
+const REPLACEMENT_BODY = objectSchema({ by: withDescription(STRING_SCHEMA, 'The id of the spare.') });
 
 interface SlotRange {
   readonly from: number;
@@ -62,17 +71,19 @@ function nodeJson(gateway: Gateway, node: NodeDescription): Readonly<Record<stri
   const map = gateway.node.status.map();
   // This counts slots of eventual buckets only. For other buckets, the groups show the progress.
   const handsOver = leaving && map !== undefined ? { handsOverSlots: slotsHandedOverBy(map, id) } : {};
-  const problem = self ? undefined : gateway.node.status.peers.problemOf(id);
+  const problem = self ? undefined : gateway.node.status.peers.getProblem(id);
   const described = {
     ...{ id, self, connected, resp, http, grpc, roles, zone, weight, incarnation },
     ...{ forgot, joined, leaving, spare, ...handsOver },
-    ...releaseJson(gateway.node.status.level.releaseOf(id)),
+    ...releaseJson(gateway.node.status.level.getRelease(id)),
   };
   return problem === undefined ? described : { ...described, problem };
 }
 
 /** How far each follower is behind the end of the leader's log, in entries; only the leader knows. */
-export function lagOf({ local }: Pick<LogView, 'local'>): Readonly<Record<string, number>> | undefined {
+export function computeFollowerLag({
+  local,
+}: Pick<LogView, 'local'>): Readonly<Record<string, number>> | undefined {
   if (local === undefined || local.role !== 'leader') return undefined;
   const lag: Record<string, number> = {};
   for (const [node, matchIndex] of Object.entries(local.matchIndexes))
@@ -81,7 +92,7 @@ export function lagOf({ local }: Pick<LogView, 'local'>): Readonly<Record<string
 }
 
 /** One digest over this node's current digests of all these slots. */
-function digestOf(slots: readonly SlotRange[], digestOfSlot: (slot: number) => number): string {
+function combineDigests(slots: readonly SlotRange[], digestOfSlot: (slot: number) => number): string {
   const digests: number[] = [];
   for (const { from, to } of slots)
     for (let slot = from; slot <= to; slot++) digests.push(digestOfSlot(slot));
@@ -92,7 +103,7 @@ function digestOf(slots: readonly SlotRange[], digestOfSlot: (slot: number) => n
 
 function logJson(log: NonNullable<GroupStatus['furtherLogs']>[number]): Readonly<Record<string, unknown>> {
   const { replication, leader = null, local = null } = log;
-  return { replication, leader, local, lag: lagOf(log) ?? null };
+  return { replication, leader, local, lag: computeFollowerLag(log) ?? null };
 }
 
 function groupJson(
@@ -105,7 +116,9 @@ function groupJson(
   const { group, members, leader, local } = status;
   const count = slots.reduce((sum, range) => sum + range.to - range.from + 1, 0);
   const { node } = gateway;
-  const digest = withDigest ? { digest: digestOf(slots, (slot) => node.status.digestOfSlot(slot)) } : {};
+  const digest = withDigest
+    ? { digest: combineDigests(slots, (slot) => node.status.digestOfSlot(slot)) }
+    : {};
   const holds = withDigest && members.includes(node.id);
   return {
     id: group,
@@ -117,9 +130,11 @@ function groupJson(
     slotCount: count,
     slots,
     local: local === undefined ? null : { ...local, ...digest },
-    lag: lagOf(status) ?? null,
+    lag: computeFollowerLag(status) ?? null,
     ...(status.furtherLogs === undefined ? {} : { logs: status.furtherLogs.map(logJson) }),
-    ...(holds ? { eventualDigest: digestOf(slots, (slot) => node.status.eventual.digestOfSlot(slot)) } : {}),
+    ...(holds
+      ? { eventualDigest: combineDigests(slots, (slot) => node.status.eventual.digestOfSlot(slot)) }
+      : {}),
   };
 }
 
@@ -127,7 +142,10 @@ function groupJson(
 function ringJson(map: ClusterMap, members: readonly MemberStatus[]): readonly object[] {
   const rates = new Map(members.map(({ id, load }) => [id, load?.requestsPerSecond ?? 0]));
   const all = [...rates.values()].reduce((sum, rate) => sum + rate, 0);
-  return ringOf(map).map((node) => ({ ...node, load: all === 0 ? 0 : (rates.get(node.id) ?? 0) / all }));
+  return describeRing(map).map((node) => ({
+    ...node,
+    load: all === 0 ? 0 : (rates.get(node.id) ?? 0) / all,
+  }));
 }
 
 function earlierClusterJson({ node }: Gateway, query: Query): Readonly<Record<string, unknown>> {
@@ -176,9 +194,9 @@ export function clusterJson(gateway: HttpGateway, withDigests: boolean): JsonObj
     phase,
     reason,
     ready: node.status.ready(),
-    obstacles: node.status.lifecycle.obstacles(),
+    obstacles: node.status.lifecycle.readinessReasons(),
     disk: node.status.disk(),
-    load: { busyShare: gateway.loopUse.share, hottestSlot: node.status.loads.hottest() ?? null },
+    load: { busyShare: gateway.loopUtilization.share, hottestSlot: node.status.loads.hottest() ?? null },
     warnings: [...gateway.warnings(), ...node.status.level.earlierReleases.warnings],
     certificateExpiresAt:
       gateway.security === undefined ? null : new Date(gateway.security.expiresAtMs).toISOString(),
@@ -188,7 +206,7 @@ export function clusterJson(gateway: HttpGateway, withDigests: boolean): JsonObj
     nodes: (map?.nodes ?? [node.status.self()]).map((description) => nodeJson(gateway, description)),
     groups: node.status.groupStatus().map((status) => {
       const described = map?.groups.find(({ id }) => id === status.group);
-      const former = map === undefined ? [] : formerReplicasIn(map, status.group);
+      const former = map === undefined ? [] : listFormerReplicas(map, status.group);
       return {
         ...groupJson(gateway, status, ranges.get(status.group) ?? [], described, withDigests),
         ...(former.length === 0 ? {} : { formerReplicas: former }),
@@ -196,26 +214,26 @@ export function clusterJson(gateway: HttpGateway, withDigests: boolean): JsonObj
     }),
     ...(map?.history === undefined
       ? {}
-      : { ring: ringJson(map, node.status.membership.states()), place: node.status.ringPlace() ?? null }),
+      : { ring: ringJson(map, node.status.membership.states()), place: node.status.ringPosition() ?? null }),
     moves: map?.moves ?? [],
     moveProgress: progressJson(node.admin.rebalancer.progress),
     buckets: (map?.buckets ?? []).map(bucketJson),
   };
 }
 
-export const getCluster: Route = {
+export const getCluster: HttpRoute = {
   method: 'GET',
   path: '/v1/cluster',
   needs: ANY_USER,
   tag: 'Cluster',
   summary: 'Describe the cluster and the state of this node',
   query: {
-    digests: about(oneOf(['yes']), 'Include digests of the data on this node.'),
-    epoch: about(COUNT, 'Describe the map at this epoch, without the state of this node.'),
+    digests: withDescription(enumSchema(['yes']), 'Include digests of the data on this node.'),
+    epoch: withDescription(COUNT_SCHEMA, 'Describe the map at this epoch, without the state of this node.'),
   },
-  answers: {
-    200: jsonAnswer('The cluster map as this node knows it.', {
-      anyOf: [named('Cluster'), named('EarlierCluster')],
+  responses: {
+    200: jsonResponse('The cluster map as this node knows it.', {
+      anyOf: [schemaRef('Cluster'), schemaRef('EarlierCluster')],
     }),
   },
   handle({ gateway, query }) {
@@ -224,21 +242,21 @@ export const getCluster: Route = {
   },
 };
 
-export const listNodes: Route = {
+export const listNodes: HttpRoute = {
   method: 'GET',
   path: '/v1/nodes',
   needs: 'info',
   tag: 'Cluster',
   summary: 'List the nodes, with the counters of this node',
-  answers: {
-    200: jsonAnswer(
+  responses: {
+    200: jsonResponse(
       'All nodes of the cluster.',
-      objectOf({
-        self: TEXT,
-        version: TEXT,
-        level: orNull(COUNT),
-        nodes: listOf(named('Node')),
-        members: listOf({ type: 'object' }),
+      objectSchema({
+        self: STRING_SCHEMA,
+        version: STRING_SCHEMA,
+        level: orNull(COUNT_SCHEMA),
+        nodes: arraySchema(schemaRef('Node')),
+        members: arraySchema({ type: 'object' }),
         counters: { type: 'object' },
         eventual: { type: ['object', 'null'] },
       }),
@@ -259,39 +277,41 @@ export const listNodes: Route = {
   },
 };
 
-export const removeNode: Route = {
+export const removeNode: HttpRoute = {
   method: 'DELETE',
   path: '/v1/nodes/:id',
   needs: 'quoin.cluster|remove',
   tag: 'Cluster',
   summary: 'Remove a node from the cluster',
   query: DOWN,
-  answers: { 202: jsonAnswer('The node, which leaves once other nodes have its data.', named('Node')) },
+  responses: {
+    202: jsonResponse('The node, which leaves once other nodes have its data.', schemaRef('Node')),
+  },
   async handle({ gateway, path, query, reply }) {
-    const node = await gateway.node.admin.nodes.remove(path.id, isGivenUp(query));
+    const node = await gateway.node.admin.nodes.remove(path.id, parseDownFlag(query));
     return reply.code(202).send(nodeJson(gateway, node));
   },
 };
 
-export const replaceNode: Route = {
+export const replaceNode: HttpRoute = {
   method: 'POST',
   path: '/v1/nodes/:id/replacement',
   needs: 'quoin.cluster|replace',
   tag: 'Cluster',
   summary: 'Replace a node with a spare',
   query: DOWN,
-  body: json(SUBSTITUTE),
-  answers: { 202: jsonAnswer('The spare.', named('Node')) },
+  body: json(REPLACEMENT_BODY),
+  responses: { 202: jsonResponse('The spare.', schemaRef('Node')) },
   async handle({ gateway, path, query, body, reply }) {
-    const { by } = readJson(SUBSTITUTE, body);
+    const { by } = readJson(REPLACEMENT_BODY, body);
     if (by === '') throw new QuoinError('WRONG_ARGUMENTS', 'by: must be the id of a spare');
-    const node = await gateway.node.admin.nodes.replace(path.id, by, isGivenUp(query));
+    const node = await gateway.node.admin.nodes.replace(path.id, by, parseDownFlag(query));
     return reply.code(202).send(nodeJson(gateway, node));
   },
 };
 
 /** Parses `?down=yes`, which means that if the node is down, the others do not wait for data that only it may have. */
-function isGivenUp(query: Query): boolean {
+function parseDownFlag(query: Query): boolean {
   const down = query.text('down');
   if (down !== undefined && down !== 'yes')
     throw new QuoinError('WRONG_ARGUMENTS', 'down must be yes, or left out');

@@ -11,66 +11,79 @@ import { RightsGuard } from '../../access/rights-guard.js';
 import { waitUntilReady } from '../../operations/blocking.js';
 import {
   authorizeCollectionCall,
-  checkWordCount,
+  checkArgCount,
   parseCollectionCall,
   toPlainReply,
 } from '../../operations/collection-call.js';
 import { executeCommand, requireBucket } from '../../operations/gateway.js';
-import { TOKEN, tokenOf } from '../choices.js';
-import { SESSION, sessionStamp } from '../conditions.js';
-import { callerOf } from '../guard.js';
+import { FENCING_TOKEN_QUERY, parseFencingTokenQuery } from '../choices.js';
+import { parseRequestIdHeaders, SESSION } from '../conditions.js';
+import { getCaller } from '../guard.js';
 import { jsonList } from '../json.js';
-import { bytesOf } from '../operation.js';
-import { endOf, type HttpCall, json, jsonAnswer, type Route } from '../route.js';
-import { about, DURATION, FLAG, listOf, named, objectOf } from '../schemas.js';
-import { waitIn } from './watch.js';
+import { parseJsonBytes } from '../operation.js';
+import { createAbortSignal, type HttpRoute, json, jsonResponse, type RouteContext } from '../route.js';
+import {
+  arraySchema,
+  BOOLEAN_SCHEMA,
+  DURATION,
+  objectSchema,
+  schemaRef,
+  withDescription,
+} from '../schemas.js';
+import { parseWaitParameter } from './watch.js';
 
-const WORDS = json(listOf({ anyOf: [named('Bytes'), { type: 'number' }] }));
+const ARGV_BODY = json(arraySchema({ anyOf: [schemaRef('Bytes'), { type: 'number' }] }));
 const DEFAULT_WAIT_MS = 10_000;
 
-function wordsIn(body: Buffer | undefined): Buffer[] {
+function parseArgv(body: Buffer | undefined): Buffer[] {
   const items = jsonList(body);
-  checkWordCount(items.length);
-  return items.map((item, index) => bytesOf(typeof item === 'number' ? String(item) : item, `[${index}]`));
+  checkArgCount(items.length);
+  return items.map((item, index) =>
+    parseJsonBytes(typeof item === 'number' ? String(item) : item, `[${index}]`),
+  );
 }
 
-function sizeOf(reply: PlainReply): number {
+function countReplyBytes(reply: PlainReply): number {
   if (reply === null || typeof reply === 'number') return 0;
-  return Buffer.isBuffer(reply) ? reply.length : reply.reduce<number>((sum, item) => sum + sizeOf(item), 0);
+  return Buffer.isBuffer(reply)
+    ? reply.length
+    : reply.reduce<number>((sum, item) => sum + countReplyBytes(item), 0);
 }
 
-function headOf({ gateway, path, query, request }: HttpCall) {
+function parseOptions({ gateway, path, query, request }: RouteContext) {
   const bucket = requireBucket(gateway, path.bucket);
-  return { bucket, token: tokenOf(query), session: sessionStamp(request.headers) };
+  return { bucket, token: parseFencingTokenQuery(query), session: parseRequestIdHeaders(request.headers) };
 }
 
-export const runCommand: Route = {
+export const runCommand: HttpRoute = {
   method: 'POST',
   path: '/v1/commands/:bucket',
   needs: EACH_OPERATION,
   tag: 'Keys',
   summary: 'Run a command on a hash, list, set, sorted set or stream',
-  query: TOKEN,
+  query: FENCING_TOKEN_QUERY,
   headers: SESSION,
-  body: WORDS,
+  body: ARGV_BODY,
   maxBodyBytes: LIMITS.maxRequestBytes,
-  answers: {
-    200: jsonAnswer(
+  responses: {
+    200: jsonResponse(
       'The reply of the command.',
-      objectOf({ reply: about({}, 'As in RESP2: null, an integer, bytes, or a list of these.') }),
+      objectSchema({
+        reply: withDescription({}, 'As in RESP2: null, an integer, bytes, or a list of these.'),
+      }),
     ),
   },
-  checkHead: (call) => {
-    headOf(call);
+  checkHeaders: (call) => {
+    parseOptions(call);
   },
   async handle(call) {
     const { gateway, body, request } = call;
-    const { bucket, token, session } = headOf(call);
-    const target = { bucket, token, limits: gateway };
-    const command = authorizeCollectionCall(gateway.access, callerOf(request), wordsIn(body), target);
-    const reply = toPlainReply(await executeCommand(gateway, bucket, command, { token, session }));
+    const { bucket, token: fencingToken, session } = parseOptions(call);
+    const target = { bucket, fencingToken, limits: gateway };
+    const command = authorizeCollectionCall(gateway.access, getCaller(request), parseArgv(body), target);
+    const reply = toPlainReply(await executeCommand(gateway, bucket, command, { fencingToken, session }));
     // Only reads are limited: a write has already been applied, so its reply is sent whatever its size.
-    if (!command.definition.isWrite && sizeOf(reply) > LIMITS.maxPostedReplyBytes)
+    if (!command.definition.isWrite && countReplyBytes(reply) > LIMITS.maxPostedReplyBytes)
       throw new QuoinError(
         'REQUEST_TOO_LARGE',
         `the reply has more than ${LIMITS.maxPostedReplyBytes} bytes`,
@@ -80,28 +93,43 @@ export const runCommand: Route = {
   },
 };
 
-export const awaitCommand: Route = {
+export const awaitCommand: HttpRoute = {
   method: 'POST',
   path: '/v1/commands/:bucket/ready',
   needs: EACH_OPERATION,
   tag: 'Keys',
   summary: 'Wait until a blocking command would return an element, without running it',
-  query: { wait: about(DURATION, 'The maximum time to wait. Default: 10s.') },
-  body: WORDS,
+  query: { wait: withDescription(DURATION, 'The maximum time to wait. Default: 10s.') },
+  body: ARGV_BODY,
   // Large enough for the arguments of XREADGROUP: a key, a group and a consumer.
   maxBodyBytes: 32 * LIMITS.maxKeyBytes,
-  answers: { 200: jsonAnswer('Whether the command is ready; false if the wait timed out.', objectOf({ ready: FLAG })) },
+  responses: {
+    200: jsonResponse(
+      'Whether the command is ready; false if the wait timed out.',
+      objectSchema({ ready: BOOLEAN_SCHEMA }),
+    ),
+  },
   async handle(call) {
     const { gateway, path, body, request } = call;
     const bucket = requireBucket(gateway, path.bucket);
-    const waitMs = waitIn(call) ?? DEFAULT_WAIT_MS;
-    const command = parseCollectionCall(wordsIn(body), { bucket, token: undefined, limits: gateway });
+    const waitMs = parseWaitParameter(call) ?? DEFAULT_WAIT_MS;
+    const command = parseCollectionCall(parseArgv(body), {
+      bucket,
+      fencingToken: undefined,
+      limits: gateway,
+    });
     const { access, node } = gateway;
     const guard = new RightsGuard(access, () =>
-      checkCommandRights(access, callerOf(request), bucket.name, command),
+      checkCommandRights(access, getCaller(request), bucket.name, command),
     );
     return {
-      ready: await waitUntilReady(node, { bucket, call: command, waitMs, signal: endOf(call), guard }),
+      ready: await waitUntilReady(node, {
+        bucket,
+        call: command,
+        waitMs,
+        signal: createAbortSignal(call),
+        guard,
+      }),
     };
   },
 };

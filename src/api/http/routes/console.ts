@@ -4,12 +4,12 @@ import { LIMITS } from '../../../base/limits.js';
 import { ErrorReply } from '../../../store/reply.js';
 import { EACH_OPERATION } from '../../access/needs.js';
 import { requireBucket } from '../../operations/gateway.js';
-import { callerOf } from '../guard.js';
+import { getCaller } from '../guard.js';
 import { jsonList } from '../json.js';
-import { bytesOf } from '../operation.js';
+import { parseJsonBytes } from '../operation.js';
 import { formatReply } from '../reply-text.js';
-import { endOf, json, jsonAnswer, type Route } from '../route.js';
-import { about, listOf, named, objectOf, TEXT } from '../schemas.js';
+import { createAbortSignal, type HttpRoute, json, jsonResponse } from '../route.js';
+import { arraySchema, objectSchema, STRING_SCHEMA, schemaRef, withDescription } from '../schemas.js';
 
 /** Parses a JSON list of commands, each of which is a list of its name and its arguments. */
 export function parseCommands(body: Buffer | undefined): Buffer[][] {
@@ -19,14 +19,16 @@ export function parseCommands(body: Buffer | undefined): Buffer[][] {
   return commands.map((command, index) => {
     if (!Array.isArray(command)) throw new QuoinError('WRONG_ARGUMENTS', `[${index}]: must be a list`);
     return command.map((arg: unknown, position) =>
-      bytesOf(typeof arg === 'number' ? String(arg) : arg, `[${index}][${position}]`),
+      parseJsonBytes(typeof arg === 'number' ? String(arg) : arg, `[${index}][${position}]`),
     );
   });
 }
 
-export const COMMANDS = json(listOf(listOf({ anyOf: [named('Bytes'), { type: 'number' }] })));
+export const COMMAND_LIST_BODY = json(
+  arraySchema(arraySchema({ anyOf: [schemaRef('Bytes'), { type: 'number' }] })),
+);
 
-export const runConsoleCommands: Route = {
+export const runConsoleCommands: HttpRoute = {
   method: 'POST',
   path: '/v1/console/:bucket',
   needs: EACH_OPERATION,
@@ -35,12 +37,16 @@ export const runConsoleCommands: Route = {
   countsAs: 'nothing',
   summary: 'Run Redis commands, and get their replies as readable text',
   query: {},
-  body: COMMANDS,
+  body: COMMAND_LIST_BODY,
   maxBodyBytes: LIMITS.maxConsoleRequestBytes,
-  answers: {
-    200: jsonAnswer(
+  responses: {
+    200: jsonResponse(
       'One reply for each command. Long replies are truncated.',
-      objectOf({ replies: listOf(objectOf({ text: TEXT, 'error?': about(TEXT, 'The error code.') })) }),
+      objectSchema({
+        replies: arraySchema(
+          objectSchema({ text: STRING_SCHEMA, 'error?': withDescription(STRING_SCHEMA, 'The error code.') }),
+        ),
+      }),
     ),
   },
   async handle(call) {
@@ -49,11 +55,11 @@ export const runConsoleCommands: Route = {
       throw new QuoinError('NOT_SUPPORTED', 'this node does not serve the Redis protocol');
     const replies: { readonly text: string; readonly error?: string }[] = [];
     await gateway.resp.run({
-      account: callerOf(request).account,
+      account: getCaller(request).account,
       ends: request.raw.socket,
       bucket: requireBucket(gateway, path.bucket),
       commands: parseCommands(body),
-      signal: endOf(call),
+      signal: createAbortSignal(call),
       onReply: (reply) =>
         replies.push({ text: formatReply(reply), ...(reply instanceof ErrorReply && { error: reply.code }) }),
     });

@@ -9,19 +9,19 @@ import { QuoinError } from '../../../base/errors.js';
 import type { NodeDescription } from '../../../cluster/map.js';
 import { ANY_USER } from '../../access/needs.js';
 import { type Gateway, toPhaseErrorCode } from '../../operations/gateway.js';
-import { jsonAnswer, type Route } from '../route.js';
-import { named } from '../schemas.js';
+import { type HttpRoute, jsonResponse } from '../route.js';
+import { schemaRef } from '../schemas.js';
 
 /** How many coordinators each server of this process has handed out. */
 const handedOut = new WeakMap<Gateway, number>();
 
-export const getCoordinator: Route = {
+export const getCoordinator: HttpRoute = {
   method: 'GET',
   path: '/v1/coordinator',
   needs: ANY_USER,
   tag: 'Cluster',
   summary: 'Get the addresses of a coordinator, chosen round-robin',
-  answers: { 200: jsonAnswer('A coordinator.', named('Coordinator')) },
+  responses: { 200: jsonResponse('A coordinator.', schemaRef('Coordinator')) },
   handle({ gateway }) {
     const coordinators = healthyCoordinators(gateway);
     const count = handedOut.get(gateway) ?? 0;

@@ -5,14 +5,22 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { QuoinError } from '../../../base/errors.js';
 import { sourceUrl } from '../../../base/source-folder.js';
 import { keepsLogsFor } from '../../../cluster/logs.js';
-import { replicationOf } from '../../../store/replication/index.js';
+import { getReplication } from '../../../store/replication/index.js';
 import { ANY_USER, ANYBODY, EACH_OPERATION } from '../../access/needs.js';
 import { submit } from '../../operations/gateway.js';
 import type { BucketUsage } from '../../status/key-details.js';
 import { isAllowed } from '../guard.js';
-import { overviewOf } from '../overview.js';
-import { jsonAnswer, type Route } from '../route.js';
-import { about, COUNT, FLAG, listOf, named, objectOf, TEXT } from '../schemas.js';
+import { getOverview } from '../overview.js';
+import { type HttpRoute, jsonResponse } from '../route.js';
+import {
+  arraySchema,
+  BOOLEAN_SCHEMA,
+  COUNT_SCHEMA,
+  objectSchema,
+  STRING_SCHEMA,
+  schemaRef,
+  withDescription,
+} from '../schemas.js';
 
 /** Made by the build (`scripts/dashboard.mjs`): one file with its script and its style. */
 const PAGE = 'dashboard/page.html';
@@ -59,13 +67,13 @@ async function readPage(): Promise<Page> {
 /** Read at the first request, since it never changes. */
 let page: Promise<Page> | undefined;
 
-export const getDashboard: Route = {
+export const getDashboard: HttpRoute = {
   method: 'GET',
   path: '/',
   needs: ANYBODY,
   tag: 'Node',
   summary: 'Get the dashboard page',
-  answers: { 200: { description: 'The page.', content: { type: 'text/html', schema: TEXT } } },
+  responses: { 200: { description: 'The page.', content: { type: 'text/html', schema: STRING_SCHEMA } } },
   async handle({ request, reply }) {
     page ??= readPage();
     const { html, entityTag, policy } = await page.catch((error: unknown) => {
@@ -83,85 +91,93 @@ export const getDashboard: Route = {
   },
 };
 
-export const getClusterStatus: Route = {
+export const getClusterStatus: HttpRoute = {
   method: 'GET',
   path: '/v1/cluster/status',
   needs: ANY_USER,
   tag: 'Cluster',
   summary: 'Get the status of all nodes and the health of the cluster',
-  answers: {
-    200: jsonAnswer(
+  responses: {
+    200: jsonResponse(
       'The same document that `quoin cluster status --json` prints.',
-      objectOf({
-        name: TEXT,
+      objectSchema({
+        name: STRING_SCHEMA,
         epoch: { type: ['integer', 'null'] },
-        nodes: listOf({ type: 'object' }),
-        groups: listOf({ type: 'object' }),
-        buckets: listOf(named('Bucket')),
-        verdict: objectOf({
-          healthy: FLAG,
-          text: TEXT,
-          troubles: listOf(objectOf({ text: TEXT, 'advice?': TEXT })),
-          changes: listOf(TEXT),
-          buckets: listOf(objectOf({ name: TEXT, ability: TEXT })),
+        nodes: arraySchema({ type: 'object' }),
+        groups: arraySchema({ type: 'object' }),
+        buckets: arraySchema(schemaRef('Bucket')),
+        verdict: objectSchema({
+          healthy: BOOLEAN_SCHEMA,
+          text: STRING_SCHEMA,
+          troubles: arraySchema(objectSchema({ text: STRING_SCHEMA, 'advice?': STRING_SCHEMA })),
+          changes: arraySchema(STRING_SCHEMA),
+          buckets: arraySchema(objectSchema({ name: STRING_SCHEMA, ability: STRING_SCHEMA })),
         }),
-        remarks: listOf(objectOf({ node: TEXT, text: TEXT })),
-        backups: listOf({ type: 'object' }),
+        remarks: arraySchema(objectSchema({ node: STRING_SCHEMA, text: STRING_SCHEMA })),
+        backups: arraySchema({ type: 'object' }),
       }),
     ),
   },
-  handle: ({ gateway }) => overviewOf(gateway).status(),
+  handle: ({ gateway }) => getOverview(gateway).status(),
 };
 
-const RATES = listOf({ type: 'number' });
-const DURATIONS = objectOf({
-  p50: listOf({ type: ['number', 'null'] }),
-  p99: listOf({ type: ['number', 'null'] }),
+const RATES = arraySchema({ type: 'number' });
+const DURATIONS = objectSchema({
+  p50: arraySchema({ type: ['number', 'null'] }),
+  p99: arraySchema({ type: ['number', 'null'] }),
 });
 
-export const getClusterRates: Route = {
+export const getClusterRates: HttpRoute = {
   method: 'GET',
   path: '/v1/cluster/rates',
   needs: 'info',
   tag: 'Cluster',
   summary: 'Get the request rates and latencies of all nodes for the last hour',
-  query: { after: about(COUNT, 'Only steps after this time, the `toMs` of an earlier response.') },
-  answers: {
-    200: jsonAnswer(
+  query: {
+    after: withDescription(COUNT_SCHEMA, 'Only steps after this time, the `toMs` of an earlier response.'),
+  },
+  responses: {
+    200: jsonResponse(
       'Rates per second, summed over all nodes. Each list has an entry for each step.',
-      objectOf({
-        stepMs: COUNT,
-        fromMs: COUNT,
-        toMs: COUNT,
+      objectSchema({
+        stepMs: COUNT_SCHEMA,
+        fromMs: COUNT_SCHEMA,
+        toMs: COUNT_SCHEMA,
         reads: RATES,
         writes: RATES,
         errors: RATES,
         readMs: DURATIONS,
         writeMs: DURATIONS,
-        nodes: listOf({ type: 'object' }),
-        buckets: listOf(objectOf({ name: TEXT, reads: { type: 'number' }, writes: { type: 'number' } })),
+        nodes: arraySchema({ type: 'object' }),
+        buckets: arraySchema(
+          objectSchema({ name: STRING_SCHEMA, reads: { type: 'number' }, writes: { type: 'number' } }),
+        ),
       }),
     ),
   },
   handle({ gateway, query }) {
     const afterMs = query.integer('after', { min: 0, max: Number.MAX_SAFE_INTEGER }, 0);
-    return overviewOf(gateway).rates(afterMs);
+    return getOverview(gateway).rates(afterMs);
   },
 };
 
 /** A bucket that has lost its quorum must not hold up the figures of the others. */
 const COUNT_TIMEOUT_MS = 3000;
 
-export const getBucketUsage: Route = {
+export const getBucketUsage: HttpRoute = {
   method: 'GET',
   path: '/v1/cluster/usage',
   needs: EACH_OPERATION,
   tag: 'Cluster',
   summary: 'Get the key count and size of each bucket',
-  answers: {
-    200: jsonAnswer(
+  responses: {
+    200: jsonResponse(
       'A value is absent if the user may not see it, or if the bucket does not respond.',
-      objectOf({ buckets: listOf(objectOf({ name: TEXT, 'keys?': COUNT, 'dataBytes?': COUNT })) }),
+      objectSchema({
+        buckets: arraySchema(
+          objectSchema({ name: STRING_SCHEMA, 'keys?': COUNT_SCHEMA, 'dataBytes?': COUNT_SCHEMA }),
+        ),
+      }),
     ),
   },
   async handle({ gateway, request }) {
@@ -172,10 +188,10 @@ export const getBucketUsage: Route = {
       if (map === undefined || !isAllowed(request, 'dbsize', bucket.name)) return undefined;
       // The first request to a built-in bucket permanently starts its logs in all groups. Until then the bucket is empty, so do
       // not send one.
-      if (replicationOf(bucket).linearizable && !keepsLogsFor(map, bucket.replication)) return 0;
+      if (getReplication(bucket).linearizable && !keepsLogsFor(map, bucket.replication)) return 0;
       return await Promise.race([submit(gateway, 'dbsize', bucket, []).catch(() => undefined), timeout]);
     });
-    const bytes = isAllowed(request, 'info') ? await overviewOf(gateway).bucketBytes() : undefined;
+    const bytes = isAllowed(request, 'info') ? await getOverview(gateway).bucketBytes() : undefined;
     const counts = await Promise.all(counting);
     return {
       buckets: buckets.map(({ id, name }, index): BucketUsage => {
@@ -190,31 +206,34 @@ export const getBucketUsage: Route = {
   },
 };
 
-export const getSlowLog: Route = {
+export const getSlowLog: HttpRoute = {
   method: 'GET',
   path: '/v1/cluster/slowlog',
   needs: 'slowlog|get',
   tag: 'Cluster',
   summary: 'List the latest slow Redis commands of all nodes',
-  answers: {
-    200: jsonAnswer(
+  responses: {
+    200: jsonResponse(
       'The newest command comes first.',
-      objectOf({
-        commands: listOf(
-          objectOf({
-            node: TEXT,
-            id: COUNT,
-            atMs: COUNT,
+      objectSchema({
+        commands: arraySchema(
+          objectSchema({
+            node: STRING_SCHEMA,
+            id: COUNT_SCHEMA,
+            atMs: COUNT_SCHEMA,
             durationMs: { type: 'number' },
-            command: TEXT,
-            client: TEXT,
-            clientName: TEXT,
+            command: STRING_SCHEMA,
+            client: STRING_SCHEMA,
+            clientName: STRING_SCHEMA,
           }),
         ),
         thresholdMs: { type: 'number' },
-        missingNodes: about(listOf(TEXT), 'Nodes that are down, or run an older release.'),
+        missingNodes: withDescription(
+          arraySchema(STRING_SCHEMA),
+          'Nodes that are down, or run an older release.',
+        ),
       }),
     ),
   },
-  handle: ({ gateway }) => overviewOf(gateway).slowLog(),
+  handle: ({ gateway }) => getOverview(gateway).slowLog(),
 };

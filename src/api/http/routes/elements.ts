@@ -16,32 +16,48 @@ import {
 import { commitSteps } from '../../operations/commit.js';
 import {
   COLLECTION_TYPES,
-  type CollectionType,
   type Element,
-  isCollectionType,
+  isPagedCollectionType,
   LENGTH_COMMANDS,
   PAGE_COMMANDS,
+  type PagedCollectionType,
   readElementPage,
 } from '../../operations/element-pages.js';
-import { checkKey, executeCommand, requireBucket, submit, toQuoinError } from '../../operations/gateway.js';
+import {
+  checkKeySize,
+  executeCommand,
+  requireBucket,
+  submit,
+  toQuoinError,
+} from '../../operations/gateway.js';
 import { truncateBytes } from '../../quoted-bytes.js';
 import type { ElementJson, ElementPageJson, Preview } from '../../status/key-details.js';
-import { callerOf } from '../guard.js';
-import { jsonBytes } from '../json.js';
-import { type HttpCall, jsonAnswer, type Route } from '../route.js';
-import { about, COUNT, FLAG, listOf, named, objectOf, oneOf, orNull, TEXT } from '../schemas.js';
-import { COMMANDS, parseCommands } from './console.js';
+import { getCaller } from '../guard.js';
+import { bytesToJson } from '../json.js';
+import { type HttpRoute, jsonResponse, type RouteContext } from '../route.js';
+import {
+  arraySchema,
+  BOOLEAN_SCHEMA,
+  COUNT_SCHEMA,
+  enumSchema,
+  objectSchema,
+  orNull,
+  STRING_SCHEMA,
+  schemaRef,
+  withDescription,
+} from '../schemas.js';
+import { COMMAND_LIST_BODY, parseCommands } from './console.js';
 
 const PREVIEW_BYTES = 1024;
 const PREVIEW_FIELDS = 32;
 
 function toPreview(bytes: Buffer): Preview {
-  return { start: jsonBytes(truncateBytes(bytes, PREVIEW_BYTES)), sizeBytes: bytes.length };
+  return { start: bytesToJson(truncateBytes(bytes, PREVIEW_BYTES)), sizeBytes: bytes.length };
 }
 
 function toJson({ name, value, fields }: Element): ElementJson {
   return {
-    name: jsonBytes(name),
+    name: bytesToJson(name),
     ...(value !== undefined && { value: toPreview(value) }),
     ...(fields !== undefined && {
       fields: fields.slice(0, PREVIEW_FIELDS).map((pair) => [toPreview(pair[0]), toPreview(pair[1])]),
@@ -52,20 +68,20 @@ function toJson({ name, value, fields }: Element): ElementJson {
 
 /** Throws unless the command is valid and the caller may run it. */
 function checkCommand(
-  { gateway, request }: HttpCall,
+  { gateway, request }: RouteContext,
   bucket: BucketDescription,
-  words: readonly Buffer[],
+  argv: readonly Buffer[],
 ): CollectionCall {
-  const target = { bucket, token: undefined, limits: gateway };
-  return authorizeCollectionCall(gateway.access, callerOf(request), words, target);
+  const target = { bucket, fencingToken: undefined, limits: gateway };
+  return authorizeCollectionCall(gateway.access, getCaller(request), argv, target);
 }
 
 /** Returns how many elements of average size fit into a page, so that the node does not read a hundred values of 100 MB at once. */
 async function estimatePageSize(
-  { gateway }: HttpCall,
+  { gateway }: RouteContext,
   bucket: BucketDescription,
   key: Buffer,
-  type: CollectionType,
+  type: PagedCollectionType,
 ): Promise<number> {
   const [bytes, count] = await Promise.all([
     submit(gateway, 'quoin.size', bucket, [key]),
@@ -74,47 +90,50 @@ async function estimatePageSize(
   return Math.max(1, Math.floor((LIMITS.maxListedBytes * (Number(count) + 1)) / (Number(bytes) + 1)));
 }
 
-const PREVIEW = objectOf({ start: named('Bytes'), sizeBytes: COUNT });
+const PREVIEW = objectSchema({ start: schemaRef('Bytes'), sizeBytes: COUNT_SCHEMA });
 
-export const listElements: Route = {
+export const listElements: HttpRoute = {
   method: 'GET',
   path: '/v1/elements/:bucket',
   needs: EACH_OPERATION,
   tag: 'Keys',
   summary: 'List the elements of a collection, page by page, with the start of each value',
   query: {
-    'key!': TEXT,
-    'type!': oneOf(COLLECTION_TYPES),
-    limit: COUNT,
-    cursor: about(TEXT, 'The cursor from the previous page. For a list or a sorted set it is an index.'),
-    reverse: about(FLAG, 'Begin with the last element of a sorted set or a stream.'),
+    'key!': STRING_SCHEMA,
+    'type!': enumSchema(COLLECTION_TYPES),
+    limit: COUNT_SCHEMA,
+    cursor: withDescription(
+      STRING_SCHEMA,
+      'The cursor from the previous page. For a list or a sorted set it is an index.',
+    ),
+    reverse: withDescription(BOOLEAN_SCHEMA, 'Begin with the last element of a sorted set or a stream.'),
   },
-  answers: {
-    200: jsonAnswer(
+  responses: {
+    200: jsonResponse(
       'A page, which may be short.',
-      objectOf({
-        elements: listOf(
-          objectOf({
-            name: named('Bytes'),
+      objectSchema({
+        elements: arraySchema(
+          objectSchema({
+            name: schemaRef('Bytes'),
             'value?': PREVIEW,
-            'fields?': listOf(listOf(PREVIEW)),
-            'fieldCount?': COUNT,
+            'fields?': arraySchema(arraySchema(PREVIEW)),
+            'fieldCount?': COUNT_SCHEMA,
           }),
         ),
-        cursor: orNull(TEXT),
-        version: TEXT,
+        cursor: orNull(STRING_SCHEMA),
+        version: STRING_SCHEMA,
       }),
     ),
   },
   async handle(call): Promise<ElementPageJson> {
     const { gateway, path, query, request } = call;
     const bucket = requireBucket(gateway, path.bucket);
-    const key = checkKey(gateway, query.required('key'));
+    const key = checkKeySize(gateway, query.required('key'));
     const type = query.required('type').toString();
-    if (!isCollectionType(type))
+    if (!isPagedCollectionType(type))
       throw new QuoinError('WRONG_ARGUMENTS', `type must be one of ${COLLECTION_TYPES.join(', ')}`);
     const wanted = query.integer('limit', { min: 1, max: LIMITS.maxListedElements }, 100);
-    checkRights(gateway.access, callerOf(request), { right: PAGE_COMMANDS[type], bucket: bucket.name, key });
+    checkRights(gateway.access, getCaller(request), { right: PAGE_COMMANDS[type], bucket: bucket.name, key });
     const [version, fitting] = await Promise.all([
       // The version is read before the page, so a write that depends on it fails if the page is any newer.
       submit(gateway, 'quoin.version', bucket, [key]),
@@ -132,16 +151,18 @@ export const listElements: Route = {
   },
 };
 
-export const changeElements: Route = {
+export const changeElements: HttpRoute = {
   method: 'POST',
   path: '/v1/elements/:bucket',
   needs: EACH_OPERATION,
   tag: 'Keys',
   summary: 'Run commands on one collection in a transaction, if it has not changed',
-  query: { 'version!': about(TEXT, 'The version that was returned with a page of the elements.') },
-  body: COMMANDS,
+  query: {
+    'version!': withDescription(STRING_SCHEMA, 'The version that was returned with a page of the elements.'),
+  },
+  body: COMMAND_LIST_BODY,
   maxBodyBytes: LIMITS.maxListedBytes,
-  answers: { 204: { description: 'Done.' } },
+  responses: { 204: { description: 'Done.' } },
   async handle(call) {
     const { gateway, path, query, body, reply } = call;
     const bucket = requireBucket(gateway, path.bucket);
@@ -149,10 +170,10 @@ export const changeElements: Route = {
     const version = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
     if (!Number.isSafeInteger(version))
       throw new QuoinError('WRONG_ARGUMENTS', 'version must come from a page of elements');
-    const commands = parseCommands(body).map((words) => checkCommand(call, bucket, words));
+    const commands = parseCommands(body).map((argv) => checkCommand(call, bucket, argv));
     const key = commands[0]?.key;
     const isOnKey = ({ definition, key: other }: CollectionCall): boolean =>
-      definition.keysOf === undefined && definition.lastKey === 1 && key?.equals(other) === true;
+      definition.getKeyShape === undefined && definition.lastKey === 1 && key?.equals(other) === true;
     if (key === undefined || !commands.every(isOnKey))
       throw new QuoinError('WRONG_ARGUMENTS', 'the commands must all have the same single key');
     const replies = await commitSteps(gateway, bucket, [{ key, version, commands }]);

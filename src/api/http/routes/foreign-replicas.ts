@@ -15,9 +15,9 @@ import { checkRights } from '../../access/access-control.js';
 import { type Gateway, requireBucket, submit } from '../../operations/gateway.js';
 import { decodeStoredValue } from '../../operations/keys.js';
 import { readKeyPage } from '../../operations/listing.js';
-import { callerOf } from '../guard.js';
-import { DONE, type HttpCall, jsonAnswer, PLAIN_TYPE, type Route } from '../route.js';
-import { about, objectOf, TEXT } from '../schemas.js';
+import { getCaller } from '../guard.js';
+import { DONE, type HttpRoute, jsonResponse, PLAIN_TYPE, type RouteContext } from '../route.js';
+import { objectSchema, STRING_SCHEMA, withDescription } from '../schemas.js';
 
 const MAX_REPLICAS = 100;
 const PAGE_KEYS = 100;
@@ -33,7 +33,7 @@ interface Pair {
  * Returns whether `back` is the replica's echo of `given`. Responses are JSON text, so bytes that are not UTF-8 come back as
  * replacement characters.
  */
-function isShownAs(given: Buffer, back: Buffer): boolean {
+function matchesEcho(given: Buffer, back: Buffer): boolean {
   return given.equals(back) || Buffer.from(given.toString('utf8'), 'utf8').equals(back);
 }
 
@@ -52,7 +52,7 @@ export class ForeignReplica {
 
   async next(): Promise<Pair | undefined> {
     if (this.#given !== undefined) return this.#given;
-    if (this.#keys.length === 0) await this.#readOn();
+    if (this.#keys.length === 0) await this.#fetchMoreKeys();
     const key = this.#keys[0];
     if (key === undefined) return undefined;
     const bucket = requireBucket(this.#gateway, 'default');
@@ -64,13 +64,13 @@ export class ForeignReplica {
 
   confirm({ key, value }: Pair): void {
     const given = this.#given;
-    if (given === undefined || !isShownAs(given.key, key) || !isShownAs(given.value, value))
+    if (given === undefined || !matchesEcho(given.key, key) || !matchesEcho(given.value, value))
       throw new QuoinError('CONDITION_FAILED', 'this is not the pair that the replica was given last');
     this.#given = undefined;
     this.#keys.shift();
   }
 
-  async #readOn(): Promise<void> {
+  async #fetchMoreKeys(): Promise<void> {
     const { node } = this.#gateway;
     const bucket = requireBucket(this.#gateway, 'default');
     const written = this.#positions && node.data.keysWritten(bucket, this.#positions);
@@ -97,13 +97,13 @@ export class ForeignReplica {
 }
 
 /** The replicas of each server in this process, by name, ordered from least to most recently seen. */
-const replicasOf = new WeakMap<Gateway, Map<string, ForeignReplica>>();
+const replicasByServer = new WeakMap<Gateway, Map<string, ForeignReplica>>();
 
 /** The replica that a request comes from, by the name that it gives, or else by its address. */
-function replicaOf({ gateway, query, request }: HttpCall): ForeignReplica {
-  checkRights(gateway.access, callerOf(request), { right: 'quoin.backup', bucket: 'default' });
-  const replicas = replicasOf.get(gateway) ?? new Map<string, ForeignReplica>();
-  replicasOf.set(gateway, replicas);
+function getReplica({ gateway, query, request }: RouteContext): ForeignReplica {
+  checkRights(gateway.access, getCaller(request), { right: 'quoin.backup', bucket: 'default' });
+  const replicas = replicasByServer.get(gateway) ?? new Map<string, ForeignReplica>();
+  replicasByServer.set(gateway, replicas);
   const name = query.text('replica') ?? request.ip;
   const replica = replicas.get(name) ?? new ForeignReplica(gateway);
   replicas.delete(name);
@@ -113,7 +113,7 @@ function replicaOf({ gateway, query, request }: HttpCall): ForeignReplica {
   return replica;
 }
 
-export const getNextReplicationKey: Route = {
+export const getNextReplicationKey: HttpRoute = {
   method: 'GET',
   path: '/get-next-replication-key',
   needs: 'quoin.backup',
@@ -121,27 +121,34 @@ export const getNextReplicationKey: Route = {
   isChange: true,
   tag: 'Other replicas',
   summary: 'Get the next key and value for an external replica',
-  query: { replica: about(TEXT, 'A name that distinguishes replicas at the same address.') },
-  answers: { 200: jsonAnswer('The key and its value. Both are empty if there is nothing to replicate.', objectOf({ Key: TEXT, Value: TEXT })) },
+  query: {
+    replica: withDescription(STRING_SCHEMA, 'A name that distinguishes replicas at the same address.'),
+  },
+  responses: {
+    200: jsonResponse(
+      'The key and its value. Both are empty if there is nothing to replicate.',
+      objectSchema({ Key: STRING_SCHEMA, Value: STRING_SCHEMA }),
+    ),
+  },
   async handle(call) {
-    const pair = await replicaOf(call).next();
+    const pair = await getReplica(call).next();
     return { Key: pair?.key.toString('utf8') ?? '', Value: pair?.value.toString('utf8') ?? '' };
   },
 };
 
-export const confirmReplicationKey: Route = {
+export const confirmReplicationKey: HttpRoute = {
   method: 'GET',
   path: '/delete-next-replication-key',
   needs: 'quoin.backup',
   isChange: true,
   tag: 'Other replicas',
   summary: 'Confirm that an external replica has stored the last key and value',
-  query: { key: TEXT, value: TEXT, replica: TEXT },
-  answers: { 200: DONE },
+  query: { key: STRING_SCHEMA, value: STRING_SCHEMA, replica: STRING_SCHEMA },
+  responses: { 200: DONE },
   handle(call) {
     const { query, reply } = call;
     const key = query.bytes('key') ?? NOTHING;
-    replicaOf(call).confirm({ key, value: query.bytes('value') ?? NOTHING });
+    getReplica(call).confirm({ key, value: query.bytes('value') ?? NOTHING });
     return reply.type(PLAIN_TYPE).send('OK\n');
   },
 };

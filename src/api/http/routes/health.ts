@@ -4,79 +4,86 @@
  * reached.
  */
 import type { ErrorCode } from '../../../base/errors.js';
-import { describeObstacles } from '../../../replication/obstacle.js';
+import { describeReadinessReasons } from '../../../replication/obstacle.js';
 import { ANYBODY } from '../../access/needs.js';
 import { type Gateway, toPhaseErrorCode } from '../../operations/gateway.js';
-import { problemOf, sendProblem } from '../problem.js';
-import { jsonAnswer, PLAIN, type Route } from '../route.js';
-import { about, FLAG, listOf, objectOf, TEXT } from '../schemas.js';
+import { createProblem, sendProblem } from '../problem.js';
+import { type HttpRoute, jsonResponse, TEXT_CONTENT } from '../route.js';
+import { arraySchema, BOOLEAN_SCHEMA, objectSchema, STRING_SCHEMA, withDescription } from '../schemas.js';
 
 /** Nodes that cannot be reached, with the reason. With too many of them groups have no leader. */
-function unreached({ node }: Gateway): string[] {
+function listUnreachableNodes({ node }: Gateway): string[] {
   return (node.status.map()?.nodes ?? []).flatMap(({ id }) => {
-    const problem = id === node.id ? undefined : node.status.peers.problemOf(id);
+    const problem = id === node.id ? undefined : node.status.peers.getProblem(id);
     return problem === undefined ? [] : [`${id} is not reached (${problem})`];
   });
 }
 
-export const getHealth: Route = {
+export const getHealth: HttpRoute = {
   method: 'GET',
   path: '/healthz',
   needs: ANYBODY,
   tag: 'Node',
   summary: 'Check whether the node is alive',
-  answers: { 200: jsonAnswer('The node is alive.', objectOf({ status: TEXT, phase: TEXT })) },
+  responses: {
+    200: jsonResponse('The node is alive.', objectSchema({ status: STRING_SCHEMA, phase: STRING_SCHEMA })),
+  },
   handle({ gateway, reply }) {
     const { phase, reason } = gateway.node.status.state();
-    if (phase === 'failed') return sendProblem(reply, problemOf(toPhaseErrorCode(phase), reason, 503));
+    if (phase === 'failed') return sendProblem(reply, createProblem(toPhaseErrorCode(phase), reason, 503));
     return { status: 'ok', phase };
   },
 };
 
-export const getReadiness: Route = {
+export const getReadiness: HttpRoute = {
   method: 'GET',
   path: '/readyz',
   needs: ANYBODY,
   tag: 'Node',
   summary: 'Check whether the node is ready for clients',
-  query: { verbose: about(TEXT, 'Add warnings.') },
+  query: { verbose: withDescription(STRING_SCHEMA, 'Add warnings.') },
   ignoresOtherParameters: true,
-  answers: {
-    200: jsonAnswer('The node is ready.', objectOf({ ready: FLAG, node: TEXT, 'warnings?': listOf(TEXT) })),
+  responses: {
+    200: jsonResponse(
+      'The node is ready.',
+      objectSchema({ ready: BOOLEAN_SCHEMA, node: STRING_SCHEMA, 'warnings?': arraySchema(STRING_SCHEMA) }),
+    ),
   },
   handle({ gateway, query, reply }) {
     const { phase, reason } = gateway.node.status.state();
     const more = query.text('verbose') !== undefined ? { warnings: gateway.warnings() } : {};
-    const obstacles = gateway.node.status.lifecycle.obstacles();
-    if (phase === 'serving' && obstacles.length === 0)
+    const readinessReasons = gateway.node.status.lifecycle.readinessReasons();
+    if (phase === 'serving' && readinessReasons.length === 0)
       return reply.send({ ready: true, node: gateway.node.id, ...more });
-    const leaderless = obstacles.flatMap(({ isLeaderless, group }) =>
+    const leaderless = readinessReasons.flatMap(({ isLeaderless, group }) =>
       isLeaderless === true && group !== undefined ? [group] : [],
     );
     // While the node does not serve, its state has the reason.
     const detail =
-      phase === 'serving' ? [...describeObstacles(obstacles), ...unreached(gateway)].join('; ') : reason;
+      phase === 'serving'
+        ? [...describeReadinessReasons(readinessReasons), ...listUnreachableNodes(gateway)].join('; ')
+        : reason;
     const code: ErrorCode =
       phase === 'serving' && leaderless.length === 0 ? 'STARTING' : toPhaseErrorCode(phase);
     // These are extension members of the problem document (RFC 9457, 3.2).
     const detailed = {
-      ...problemOf(code, detail, 503),
+      ...createProblem(code, detail, 503),
       phase,
       leaderless: [...new Set(leaderless)],
       ...more,
-      covered: phase === 'serving' && obstacles.every(({ isCovered }) => isCovered === true),
+      covered: phase === 'serving' && readinessReasons.every(({ isCovered }) => isCovered === true),
     };
     return sendProblem(reply, detailed);
   },
 };
 
-export const getMetrics: Route = {
+export const getMetrics: HttpRoute = {
   method: 'GET',
   path: '/metrics',
   needs: 'info',
   tag: 'Node',
   summary: 'Get metrics for Prometheus',
-  answers: { 200: { description: 'The metrics in the Prometheus text format.', content: PLAIN } },
+  responses: { 200: { description: 'The metrics in the Prometheus text format.', content: TEXT_CONTENT } },
   async handle({ gateway: { metrics }, reply }) {
     return reply.type(metrics.registry.contentType).send(await metrics.registry.metrics());
   },

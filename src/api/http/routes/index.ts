@@ -4,7 +4,7 @@
 
 import { ANYBODY } from '../../access/needs.js';
 import { openApiDocument } from '../openapi.js';
-import { jsonAnswer, type Route } from '../route.js';
+import { type HttpRoute, jsonResponse } from '../route.js';
 import { backUp } from './backup.js';
 import { createBucket, dropBucket, getBucket, listBuckets, putBucket, updateBucket } from './buckets.js';
 import { listChangedKeys } from './changed.js';
@@ -33,20 +33,20 @@ import { watchKeys } from './watch.js';
 /** Made at the first request, since it never changes. */
 let document: string | undefined;
 
-const getDescription: Route = {
+const getDescription: HttpRoute = {
   method: 'GET',
   path: '/openapi.json',
   needs: ANYBODY,
   tag: 'Node',
   summary: 'Get this OpenAPI document',
-  answers: { 200: jsonAnswer('An OpenAPI document.', { type: 'object' }) },
+  responses: { 200: jsonResponse('An OpenAPI document.', { type: 'object' }) },
   handle({ reply }) {
     document ??= JSON.stringify(openApiDocument(ROUTES));
     return reply.type('application/json; charset=utf-8').send(document);
   },
 };
 
-export const ROUTES: Readonly<Record<string, Route>> = {
+export const ROUTES: Readonly<Record<string, HttpRoute>> = {
   getKey,
   putKey,
   deleteKey,

@@ -4,17 +4,25 @@ import { LIMITS } from '../../../base/limits.js';
 import { type Reply, SimpleString } from '../../../store/reply.js';
 import type { BucketDescription } from '../../../store/types.js';
 import { EACH_OPERATION } from '../../access/needs.js';
-import { isCollectionType, LENGTH_COMMANDS } from '../../operations/element-pages.js';
-import { checkKey, requireBucket, submit } from '../../operations/gateway.js';
+import { isPagedCollectionType, LENGTH_COMMANDS } from '../../operations/element-pages.js';
+import { checkKeySize, requireBucket, submit } from '../../operations/gateway.js';
 import type { KeyDetails } from '../../status/key-details.js';
 import { isAllowed } from '../guard.js';
 import { jsonList } from '../json.js';
-import { bytesOf } from '../operation.js';
-import { type HttpCall, json, jsonAnswer, type Route } from '../route.js';
-import { about, COUNT, listOf, named, objectOf, orNull, TEXT } from '../schemas.js';
+import { parseJsonBytes } from '../operation.js';
+import { type HttpRoute, json, jsonResponse, type RouteContext } from '../route.js';
+import {
+  arraySchema,
+  COUNT_SCHEMA,
+  objectSchema,
+  orNull,
+  STRING_SCHEMA,
+  schemaRef,
+  withDescription,
+} from '../schemas.js';
 
 async function describeKey(
-  { gateway, request }: HttpCall,
+  { gateway, request }: RouteContext,
   bucket: BucketDescription,
   key: Buffer,
 ): Promise<KeyDetails> {
@@ -34,7 +42,7 @@ async function describeKey(
   let size: Reply | undefined;
   // Unlike STRLEN, `quoin.size` does not count as a use of the key in buckets that evict.
   if (type === 'string') size = await read('strlen', 'quoin.size');
-  else if (isCollectionType(type)) size = await read(LENGTH_COMMANDS[type]);
+  else if (isPagedCollectionType(type)) size = await read(LENGTH_COMMANDS[type]);
   return {
     ...(type !== undefined && { type }),
     ...(typeof size === 'number' && { size }),
@@ -42,7 +50,7 @@ async function describeKey(
   };
 }
 
-export const describeKeys: Route = {
+export const describeKeys: HttpRoute = {
   method: 'POST',
   path: '/v1/describe/:bucket',
   needs: EACH_OPERATION,
@@ -50,17 +58,20 @@ export const describeKeys: Route = {
   countsAs: 'read',
   summary: 'Get the type, size and time to live of keys',
   query: {},
-  body: json(listOf(named('Bytes'))),
+  body: json(arraySchema(schemaRef('Bytes'))),
   maxBodyBytes: LIMITS.maxListedBytes,
-  answers: {
-    200: jsonAnswer(
+  responses: {
+    200: jsonResponse(
       'One object for each key, in order. Fields that the user may not read are omitted.',
-      objectOf({
-        keys: listOf(
-          objectOf({
-            'type?': about(TEXT, 'The type as TYPE reports it: `none` if the key does not exist.'),
-            'size?': about(COUNT, 'The bytes of a string, or the elements of a collection.'),
-            'ttlMs?': about(orNull(COUNT), 'Null when the key does not expire.'),
+      objectSchema({
+        keys: arraySchema(
+          objectSchema({
+            'type?': withDescription(
+              STRING_SCHEMA,
+              'The type as TYPE reports it: `none` if the key does not exist.',
+            ),
+            'size?': withDescription(COUNT_SCHEMA, 'The bytes of a string, or the elements of a collection.'),
+            'ttlMs?': withDescription(orNull(COUNT_SCHEMA), 'Null when the key does not expire.'),
           }),
         ),
       }),
@@ -75,7 +86,7 @@ export const describeKeys: Route = {
         'REQUEST_TOO_LARGE',
         `a request describes at most ${LIMITS.maxDescribedKeys} keys`,
       );
-    const keys = items.map((item, index) => checkKey(gateway, bytesOf(item, `[${index}]`)));
+    const keys = items.map((item, index) => checkKeySize(gateway, parseJsonBytes(item, `[${index}]`)));
     return { keys: await Promise.all(keys.map((key) => describeKey(call, bucket, key))) };
   },
 };

@@ -9,29 +9,43 @@ import {
   CONDITION_FAILED,
   type Condition,
   encodeCondition,
-  holds,
+  isConditionMet,
   parseCondition,
 } from '../../../store/condition.js';
-import { refusalOf } from '../../../store/quorum/commands.js';
-import { replicationOf } from '../../../store/replication/index.js';
+import { unsupportedCommandError } from '../../../store/quorum/commands.js';
+import { getReplication } from '../../../store/replication/index.js';
 import { ErrorReply } from '../../../store/reply.js';
-import type { BucketDescription, SessionStamp } from '../../../store/types.js';
-import { checkKey, requireBucket, submit, toQuoinError, unexpectedReply } from '../../operations/gateway.js';
-import { deleteKeyEntry, getKeyEntry, putKeyEntry } from '../../operations/keys.js';
-import { CONSISTENCY, consistencyOf, quorumOf, R, TOKEN, tokenOf, W } from '../choices.js';
+import type { BucketDescription, RequestId } from '../../../store/types.js';
 import {
-  alreadyHas,
+  checkKeySize,
+  requireBucket,
+  submit,
+  toQuoinError,
+  unexpectedReply,
+} from '../../operations/gateway.js';
+import { deleteKeyEntry, getKeyEntry, putKeyEntry } from '../../operations/keys.js';
+import {
+  CONSISTENCY_QUERY,
+  FENCING_TOKEN_QUERY,
+  parseConsistencyQuery,
+  parseFencingTokenQuery,
+  parseQuorumQuery,
+  READ_QUORUM_QUERY,
+  WRITE_QUORUM_QUERY,
+} from '../choices.js';
+import {
   entityTag,
+  failsIfMatch,
   IF_MATCH,
+  matchesIfNoneMatch,
+  parseRequestIdHeaders,
+  parseWriteCondition,
   SESSION,
-  sessionStamp,
-  wantsAnother,
-  writeCondition,
 } from '../conditions.js';
-import { ELSEWHERE, REDIRECT, redirectionOf } from '../redirection.js';
-import { BYTES, type HttpCall, type Route } from '../route.js';
-import { about, DURATION, TEXT } from '../schemas.js';
-import { keyOfTarget } from '../url.js';
+import { findRedirectUrl, REDIRECT, REDIRECT_RESPONSE } from '../redirection.js';
+import { BINARY_CONTENT, type HttpRoute, type RouteContext } from '../route.js';
+import { DURATION, STRING_SCHEMA, withDescription } from '../schemas.js';
+import { parseKeyFromTarget } from '../url.js';
 
 const NO_BODY = Buffer.alloc(0);
 
@@ -43,24 +57,24 @@ export function parseTtlMs(text: string | undefined): number | undefined {
 }
 
 /** The parameters of a `PUT`, parsed from its URL and headers. */
-interface PutHead {
+interface PutOptions {
   readonly bucket: BucketDescription;
   readonly quorum: QuorumChoice | undefined;
   readonly key: Buffer;
   readonly condition: Condition;
   readonly ttlMs: number | undefined;
-  readonly session: SessionStamp | undefined;
-  readonly token: number | undefined;
+  readonly session: RequestId | undefined;
+  readonly fencingToken: number | undefined;
   /** The address to which the client is redirected. */
-  readonly elsewhere: string | undefined;
+  readonly redirectUrl: string | undefined;
 }
 
-function putOf(call: HttpCall): PutHead {
+function parsePutOptions(call: RouteContext): PutOptions {
   const { gateway, path, query, request } = call;
   const { originalUrl, headers } = request;
   const bucket = requireBucket(gateway, path.bucket);
-  const quorum = quorumOf(query, bucket);
-  const key = checkKey(gateway, keyOfTarget(originalUrl));
+  const quorum = parseQuorumQuery(query, bucket);
+  const key = checkKeySize(gateway, parseKeyFromTarget(originalUrl));
   // Part of a value would replace all of it (RFC 9110, 14.5).
   if (headers['content-range'] !== undefined)
     throw new QuoinError('WRONG_ARGUMENTS', 'a value is written whole: Content-Range is not supported');
@@ -68,40 +82,40 @@ function putOf(call: HttpCall): PutHead {
     bucket,
     quorum,
     key,
-    condition: writeCondition(headers),
+    condition: parseWriteCondition(headers),
     ttlMs: parseTtlMs(query.text('ttl')),
-    session: sessionStamp(headers),
-    token: tokenOf(query),
-    elsewhere: redirectionOf(call, bucket, key),
+    session: parseRequestIdHeaders(headers),
+    fencingToken: parseFencingTokenQuery(query),
+    redirectUrl: findRedirectUrl(call, bucket, key),
   };
 }
 
 /** Refuses a write whose condition does not hold now, so that its value need not be sent. The write itself checks it again. */
 async function checkPrecondition(
-  { gateway }: HttpCall,
-  { bucket, key, condition, session }: PutHead,
+  { gateway }: RouteContext,
+  { bucket, key, condition, session }: PutOptions,
 ): Promise<void> {
   const wanted = parseCondition(encodeCondition(condition));
   // A retried write gets its original response, however the key has changed since.
   if (wanted === 'any' || wanted instanceof ErrorReply || session !== undefined) return;
-  if (!replicationOf(bucket).linearizable) throw toQuoinError(refusalOf(quoinPut, bucket));
+  if (!getReplication(bucket).linearizable) throw toQuoinError(unsupportedCommandError(quoinPut, bucket));
   const version = await submit(gateway, 'quoin.version', bucket, [key]);
   if (typeof version !== 'number') throw unexpectedReply('quoin.version');
-  if (!holds(wanted, version === 0 ? undefined : version)) throw toQuoinError(CONDITION_FAILED);
+  if (!isConditionMet(wanted, version === 0 ? undefined : version)) throw toQuoinError(CONDITION_FAILED);
 }
 
-export const getKey: Route = {
+export const getKey: HttpRoute = {
   method: 'GET',
   path: '/v1/kv/:bucket/:key',
   needs: 'get',
   tag: 'Keys',
   summary: 'Read a value',
-  query: { ...CONSISTENCY, ...R, ...REDIRECT },
-  headers: { 'If-None-Match': about(TEXT, 'The version that the caller has.') },
-  answers: {
+  query: { ...CONSISTENCY_QUERY, ...READ_QUORUM_QUERY, ...REDIRECT },
+  headers: { 'If-None-Match': withDescription(STRING_SCHEMA, 'The version that the caller has.') },
+  responses: {
     200: {
       description: 'The value.',
-      content: BYTES,
+      content: BINARY_CONTENT,
       headers: {
         ETag: 'The version.',
         'Quoin-TTL': 'Seconds until the key expires.',
@@ -109,19 +123,19 @@ export const getKey: Route = {
       },
     },
     304: { description: 'The caller has this version.' },
-    307: ELSEWHERE,
+    307: REDIRECT_RESPONSE,
   },
   async handle(call) {
     const { gateway, path, query, request, reply } = call;
     const bucket = requireBucket(gateway, path.bucket);
-    const consistency = consistencyOf(query, bucket);
-    const quorum = quorumOf(query, bucket);
-    const key = checkKey(gateway, keyOfTarget(request.originalUrl));
-    const elsewhere = redirectionOf(call, bucket, key);
-    if (elsewhere !== undefined) return reply.redirect(elsewhere, 307);
+    const consistency = parseConsistencyQuery(query, bucket);
+    const quorum = parseQuorumQuery(query, bucket);
+    const key = checkKeySize(gateway, parseKeyFromTarget(request.originalUrl));
+    const redirectUrl = findRedirectUrl(call, bucket, key);
+    if (redirectUrl !== undefined) return reply.redirect(redirectUrl, 307);
     const stored = await getKeyEntry(gateway, bucket, key, { consistency, quorum });
     if (stored === undefined) throw new QuoinError('NOT_FOUND', `no such key in bucket '${bucket.name}'`);
-    if (wantsAnother(request.headers, stored.version))
+    if (failsIfMatch(request.headers, stored.version))
       throw new QuoinError('CONDITION_FAILED', `the key is at version ${entityTag(stored.version)}`);
     // A cache may keep the value, but must revalidate it for each use.
     reply.header('etag', entityTag(stored.version)).header('cache-control', 'no-cache');
@@ -130,66 +144,74 @@ export const getKey: Route = {
       reply.header('quoin-ttl', String(Math.ceil(remainingMs / 1000)));
       reply.header('quoin-expires-at', String(stored.expiresAtMs));
     }
-    if (alreadyHas(request.headers, stored.version))
+    if (matchesIfNoneMatch(request.headers, stored.version))
       // For HEAD the framework derives the length from the payload: it must be the length of the value (RFC 9110, 8.6).
       return reply.code(304).send(request.method === 'HEAD' ? stored.value : undefined);
     return reply.type('application/octet-stream').send(stored.value);
   },
 };
 
-export const putKey: Route = {
+export const putKey: HttpRoute = {
   method: 'PUT',
   path: '/v1/kv/:bucket/:key',
   needs: 'set',
   tag: 'Keys',
   summary: 'Write a value',
   query: {
-    ttl: about(DURATION, 'The time to live, or `0` for no expiry. Default: the TTL of the bucket.'),
-    ...W,
-    ...TOKEN,
+    ttl: withDescription(DURATION, 'The time to live, or `0` for no expiry. Default: the TTL of the bucket.'),
+    ...WRITE_QUORUM_QUERY,
+    ...FENCING_TOKEN_QUERY,
     ...REDIRECT,
   },
   headers: {
     ...IF_MATCH,
-    'If-None-Match': about(TEXT, 'With `*`, the write fails if the key exists.'),
+    'If-None-Match': withDescription(STRING_SCHEMA, 'With `*`, the write fails if the key exists.'),
     ...SESSION,
   },
-  body: BYTES,
-  answers: { 204: { description: 'Written.', headers: { ETag: 'The new version.' } }, 307: ELSEWHERE },
-  async checkHead(call) {
-    const head = putOf(call);
-    if (head.elsewhere !== undefined) return call.reply.redirect(head.elsewhere, 307);
-    await checkPrecondition(call, head);
+  body: BINARY_CONTENT,
+  responses: {
+    204: { description: 'Written.', headers: { ETag: 'The new version.' } },
+    307: REDIRECT_RESPONSE,
+  },
+  async checkHeaders(call) {
+    const put = parsePutOptions(call);
+    if (put.redirectUrl !== undefined) return call.reply.redirect(put.redirectUrl, 307);
+    await checkPrecondition(call, put);
     return undefined;
   },
   async handle(call) {
     const { gateway, body, reply } = call;
-    const { bucket, quorum, key, condition, ttlMs, session, token, elsewhere } = putOf(call);
-    if (elsewhere !== undefined) return reply.redirect(elsewhere, 307);
+    const { bucket, quorum, key, condition, ttlMs, session, fencingToken, redirectUrl } =
+      parsePutOptions(call);
+    if (redirectUrl !== undefined) return reply.redirect(redirectUrl, 307);
     const put = { key, value: body ?? NO_BODY, ttlMs, condition };
-    const version = await putKeyEntry(gateway, bucket, put, { session, quorum, token });
+    const version = await putKeyEntry(gateway, bucket, put, { session, quorum, fencingToken });
     return reply.code(204).header('etag', entityTag(version)).send();
   },
 };
 
-export const deleteKey: Route = {
+export const deleteKey: HttpRoute = {
   method: 'DELETE',
   path: '/v1/kv/:bucket/:key',
   needs: 'del',
   tag: 'Keys',
   summary: 'Delete a key',
-  query: { ...W, ...TOKEN, ...REDIRECT },
+  query: { ...WRITE_QUORUM_QUERY, ...FENCING_TOKEN_QUERY, ...REDIRECT },
   headers: { ...IF_MATCH, ...SESSION },
-  answers: { 204: { description: 'Deleted.' }, 307: ELSEWHERE },
+  responses: { 204: { description: 'Deleted.' }, 307: REDIRECT_RESPONSE },
   async handle(call) {
     const { gateway, path, query, request, reply } = call;
     const bucket = requireBucket(gateway, path.bucket);
-    const quorum = quorumOf(query, bucket);
-    const key = checkKey(gateway, keyOfTarget(request.originalUrl));
-    const elsewhere = redirectionOf(call, bucket, key);
-    if (elsewhere !== undefined) return reply.redirect(elsewhere, 307);
-    const condition = writeCondition(request.headers);
-    const options = { session: sessionStamp(request.headers), quorum, token: tokenOf(query) };
+    const quorum = parseQuorumQuery(query, bucket);
+    const key = checkKeySize(gateway, parseKeyFromTarget(request.originalUrl));
+    const redirectUrl = findRedirectUrl(call, bucket, key);
+    if (redirectUrl !== undefined) return reply.redirect(redirectUrl, 307);
+    const condition = parseWriteCondition(request.headers);
+    const options = {
+      session: parseRequestIdHeaders(request.headers),
+      quorum,
+      fencingToken: parseFencingTokenQuery(query),
+    };
     const existed = await deleteKeyEntry(gateway, bucket, { key, condition }, options);
     if (!existed) throw new QuoinError('NOT_FOUND', `no such key in bucket '${bucket.name}'`);
     return reply.code(204).send();

@@ -4,27 +4,32 @@
  */
 import { QuoinError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import { jsonBytes } from '../../http/json.js';
+import { bytesToJson } from '../../http/json.js';
 import { requireBucket } from '../../operations/gateway.js';
 import { isListCursor, readKeyPage } from '../../operations/listing.js';
-import { CONSISTENCY, consistencyOf } from '../choices.js';
-import { jsonAnswer, type Route } from '../route.js';
-import { about, COUNT, named, TEXT } from '../schemas.js';
+import { CONSISTENCY_QUERY, parseConsistencyQuery } from '../choices.js';
+import { type HttpRoute, jsonResponse } from '../route.js';
+import { COUNT_SCHEMA, STRING_SCHEMA, schemaRef, withDescription } from '../schemas.js';
 
 /** A page ends after this time, also when it is short or empty because few keys match. */
 const PAGE_TIME_MS = 2000;
 
-export const listKeys: Route = {
+export const listKeys: HttpRoute = {
   method: 'GET',
   path: '/v1/kv/:bucket',
   needs: 'scan',
   tag: 'Keys',
   summary: 'List keys, page by page',
-  query: { prefix: TEXT, limit: COUNT, cursor: about(TEXT, 'The cursor from the previous page.'), ...CONSISTENCY },
-  answers: { 200: jsonAnswer('A page, which may be short or empty.', named('Keys')) },
+  query: {
+    prefix: STRING_SCHEMA,
+    limit: COUNT_SCHEMA,
+    cursor: withDescription(STRING_SCHEMA, 'The cursor from the previous page.'),
+    ...CONSISTENCY_QUERY,
+  },
+  responses: { 200: jsonResponse('A page, which may be short or empty.', schemaRef('Keys')) },
   async handle({ gateway, path, query }) {
     const bucket = requireBucket(gateway, path.bucket);
-    const consistency = consistencyOf(query, bucket);
+    const consistency = parseConsistencyQuery(query, bucket);
     const prefix = query.bytes('prefix') ?? Buffer.alloc(0);
     const limit = query.integer('limit', { min: 1, max: LIMITS.maxListedKeys }, 1000);
     let cursor = query.text('cursor');
@@ -52,6 +57,6 @@ export const listKeys: Route = {
       sizeBytes < LIMITS.maxListedBytes &&
       performance.now() < closesAtMs
     );
-    return { keys: keys.map(jsonBytes), cursor: cursor ?? null };
+    return { keys: keys.map(bytesToJson), cursor: cursor ?? null };
   },
 };

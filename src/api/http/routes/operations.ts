@@ -12,26 +12,32 @@ import { ERRORS, QuoinError } from '../../../base/errors.js';
 import type { JsonObject } from '../../../base/json-values.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { QuorumChoice } from '../../../replication/request.js';
-import { replicationOf } from '../../../store/replication/index.js';
+import { getReplication } from '../../../store/replication/index.js';
 import type { BucketDescription } from '../../../store/types.js';
 import { checkRights } from '../../access/access-control.js';
 import { EACH_OPERATION } from '../../access/needs.js';
 import { commitSteps } from '../../operations/commit.js';
 import { checkFencingSupport } from '../../operations/fencing.js';
 import { executeCommand, type Gateway, requireBucket, toQuoinError } from '../../operations/gateway.js';
-import { quorumOf, R, TOKEN, tokenOf, W } from '../choices.js';
-import { entityTag, SESSION, sessionStamp } from '../conditions.js';
-import { callerOf } from '../guard.js';
+import {
+  FENCING_TOKEN_QUERY,
+  parseFencingTokenQuery,
+  parseQuorumQuery,
+  READ_QUORUM_QUERY,
+  WRITE_QUORUM_QUERY,
+} from '../choices.js';
+import { entityTag, parseRequestIdHeaders, SESSION } from '../conditions.js';
+import { getCaller } from '../guard.js';
 import { jsonList } from '../json.js';
-import { type Operation, parseOperation, resultOf } from '../operation.js';
-import { type HttpCall, json, jsonAnswer, type Route } from '../route.js';
-import { listOf, named, objectOf } from '../schemas.js';
+import { type PostedOperation, parseOperation, toOperationResult } from '../operation.js';
+import { type HttpRoute, json, jsonResponse, type RouteContext } from '../route.js';
+import { arraySchema, objectSchema, schemaRef } from '../schemas.js';
 
 /** Carries out the operations separately, for eventual buckets. */
-async function oneByOne(
+async function runSeparately(
   gateway: Gateway,
   bucket: BucketDescription,
-  operations: readonly Operation[],
+  operations: readonly PostedOperation[],
   quorum: QuorumChoice | undefined,
 ): Promise<readonly JsonObject[]> {
   if (operations.some(({ version }) => version !== undefined)) {
@@ -47,19 +53,19 @@ async function oneByOne(
   );
   const failed = outcomes.find((outcome) => outcome.status === 'rejected');
   if (failed !== undefined) {
-    const mayStand = commands.some(
-      ({ definition }, index) => definition.isWrite && !isUndone(outcomes[index]!),
+    const mayHaveWritten = commands.some(
+      ({ definition }, index) => definition.isWrite && !hadNoEffect(outcomes[index]!),
     );
-    if (!mayStand) throw failed.reason;
-    throw new QuoinError('OUTCOME_UNKNOWN', `carried out in part: ${messageOf(failed.reason)}`);
+    if (!mayHaveWritten) throw failed.reason;
+    throw new QuoinError('OUTCOME_UNKNOWN', `carried out in part: ${getErrorMessage(failed.reason)}`);
   }
   return operations.map((operation, index) => {
     const outcome = outcomes[index]!;
-    return resultOf(operation, outcome.status === 'fulfilled' ? outcome.value : null);
+    return toOperationResult(operation, outcome.status === 'fulfilled' ? outcome.value : null);
   });
 }
 
-function isUndone(outcome: PromiseSettledResult<unknown>): boolean {
+function hadNoEffect(outcome: PromiseSettledResult<unknown>): boolean {
   return (
     outcome.status === 'rejected' &&
     outcome.reason instanceof QuoinError &&
@@ -67,35 +73,45 @@ function isUndone(outcome: PromiseSettledResult<unknown>): boolean {
   );
 }
 
-function messageOf(error: unknown): string {
+function getErrorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-function headOf({ gateway, path, query, request }: HttpCall) {
+function parseOptions({ gateway, path, query, request }: RouteContext) {
   const bucket = requireBucket(gateway, path.bucket);
-  const token = tokenOf(query);
-  const refusal = token === undefined ? undefined : checkFencingSupport(bucket);
-  if (refusal !== undefined) throw toQuoinError(refusal);
-  return { bucket, quorum: quorumOf(query, bucket), token, session: sessionStamp(request.headers) };
+  const fencingToken = parseFencingTokenQuery(query);
+  const rejection = fencingToken === undefined ? undefined : checkFencingSupport(bucket);
+  if (rejection !== undefined) throw toQuoinError(rejection);
+  return {
+    bucket,
+    quorum: parseQuorumQuery(query, bucket),
+    token: fencingToken,
+    session: parseRequestIdHeaders(request.headers),
+  };
 }
 
-export const runOperations: Route = {
+export const runOperations: HttpRoute = {
   method: 'POST',
   path: '/v1/kv/:bucket',
   needs: EACH_OPERATION,
   tag: 'Keys',
   summary: 'Run several operations, atomically in linearizable buckets',
-  query: { ...R, ...W, ...TOKEN },
+  query: { ...READ_QUORUM_QUERY, ...WRITE_QUORUM_QUERY, ...FENCING_TOKEN_QUERY },
   headers: SESSION,
-  body: json(listOf(named('Operation'))),
+  body: json(arraySchema(schemaRef('Operation'))),
   maxBodyBytes: LIMITS.maxRequestBytes,
-  answers: { 200: jsonAnswer('One result for each operation, in order.', objectOf({ results: listOf(named('OperationResult')) })) },
-  checkHead: (call) => {
-    headOf(call);
+  responses: {
+    200: jsonResponse(
+      'One result for each operation, in order.',
+      objectSchema({ results: arraySchema(schemaRef('OperationResult')) }),
+    ),
+  },
+  checkHeaders: (call) => {
+    parseOptions(call);
   },
   async handle(call) {
     const { gateway, body } = call;
-    const { bucket, quorum, token, session } = headOf(call);
+    const { bucket, quorum, token: fencingToken, session } = parseOptions(call);
     const items = jsonList(body);
     if (items.length > LIMITS.maxPostedOperations)
       throw new QuoinError(
@@ -104,12 +120,12 @@ export const runOperations: Route = {
       );
     const operations = items.map((item, index) => parseOperation(gateway, item, index));
     for (const { kind, key } of operations)
-      checkRights(gateway.access, callerOf(call.request), { right: kind.right, bucket: bucket.name, key });
+      checkRights(gateway.access, getCaller(call.request), { right: kind.right, bucket: bucket.name, key });
     if (operations.length === 0) return { results: [] };
-    if (!replicationOf(bucket).linearizable)
-      return { results: await oneByOne(gateway, bucket, operations, quorum) };
+    if (!getReplication(bucket).linearizable)
+      return { results: await runSeparately(gateway, bucket, operations, quorum) };
     const replies = await commitSteps(gateway, bucket, operations, {
-      token,
+      fencingToken,
       session,
       describeCrossSlot: (index) => `the keys of [0] and [${index}] lie in different slots`,
     });
@@ -121,6 +137,8 @@ export const runOperations: Route = {
         `a key is not at the version asked for (${conditions.slice(0, 8).join(', ')}); nothing was done`,
       );
     }
-    return { results: operations.map((operation, index) => resultOf(operation, replies[index]!.at(-1))) };
+    return {
+      results: operations.map((operation, index) => toOperationResult(operation, replies[index]!.at(-1))),
+    };
   },
 };

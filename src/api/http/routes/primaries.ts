@@ -2,42 +2,58 @@
 import { QuoinError } from '../../../base/errors.js';
 import { ANY_USER } from '../../access/needs.js';
 import { readJson } from '../json.js';
-import { json, jsonAnswer, type Route } from '../route.js';
-import { about, COUNT, listOf, named, objectOf, TEXT } from '../schemas.js';
+import { type HttpRoute, json, jsonResponse } from '../route.js';
+import {
+  arraySchema,
+  COUNT_SCHEMA,
+  objectSchema,
+  STRING_SCHEMA,
+  schemaRef,
+  withDescription,
+} from '../schemas.js';
 
-const SUCCESSOR = objectOf({ 'to?': about(TEXT, 'The new primary. Default: the best candidate.') });
+const FAILOVER_BODY = objectSchema({
+  'to?': withDescription(STRING_SCHEMA, 'The new primary. Default: the best candidate.'),
+});
 
-export const listPrimaries: Route = {
+export const listPrimaries: HttpRoute = {
   method: 'GET',
   path: '/v1/cluster/primaries',
   needs: ANY_USER,
   tag: 'Cluster',
   summary: 'List the primaries for buckets of primary replication',
-  answers: { 200: jsonAnswer('The primary of each group.', objectOf({ primaries: listOf(named('Primary')) })) },
+  responses: {
+    200: jsonResponse(
+      'The primary of each group.',
+      objectSchema({ primaries: arraySchema(schemaRef('Primary')) }),
+    ),
+  },
   handle: ({ gateway: { node } }) => ({
     primaries: (node.status.map()?.groups ?? [])
       .filter(({ id }) => id !== 0)
       .map(({ id, name, members }) => ({
         group: id,
         ...(name === undefined ? {} : { name }),
-        primary: node.admin.failovers.primaryOf(id) ?? null,
+        primary: node.admin.failovers.getPrimary(id) ?? null,
         members,
       })),
   }),
 };
 
-export const changePrimary: Route = {
+export const changePrimary: HttpRoute = {
   method: 'POST',
   path: '/v1/cluster/primaries/:group',
   needs: 'quoin.cluster|failover',
   tag: 'Cluster',
   summary: 'Fail over to another primary',
-  body: json(SUCCESSOR),
-  answers: { 200: jsonAnswer('The new primary.', objectOf({ group: COUNT, primary: TEXT })) },
+  body: json(FAILOVER_BODY),
+  responses: {
+    200: jsonResponse('The new primary.', objectSchema({ group: COUNT_SCHEMA, primary: STRING_SCHEMA })),
+  },
   async handle({ gateway, path, body }) {
     const group = Number(path.group);
     if (!Number.isInteger(group)) throw new QuoinError('WRONG_ARGUMENTS', 'a group is named by its number');
-    const { to } = body === undefined || body.length === 0 ? {} : readJson(SUCCESSOR, body);
+    const { to } = body === undefined || body.length === 0 ? {} : readJson(FAILOVER_BODY, body);
     return { group, primary: await gateway.node.admin.failovers.order(group, to) };
   },
 };

@@ -2,8 +2,8 @@
 import { MEASURES, type MoveProgress, type RebalancePlan } from '../../../server/rebalancing/types.js';
 import { ANY_USER } from '../../access/needs.js';
 import { readJson } from '../json.js';
-import { json, jsonAnswer, type Route } from '../route.js';
-import { FLAG, named, objectOf, oneOf } from '../schemas.js';
+import { type HttpRoute, json, jsonResponse } from '../route.js';
+import { BOOLEAN_SCHEMA, enumSchema, objectSchema, schemaRef } from '../schemas.js';
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -20,29 +20,29 @@ function planJson({ moves, movedSlotCount, ...plan }: RebalancePlan, dryRun: boo
   };
 }
 
-const PAUSED = objectOf({ paused: FLAG });
-const OPTIONS = objectOf({ 'by?': oneOf(MEASURES), 'dryRun?': FLAG });
+const PAUSED = objectSchema({ paused: BOOLEAN_SCHEMA });
+const OPTIONS = objectSchema({ 'by?': enumSchema(MEASURES), 'dryRun?': BOOLEAN_SCHEMA });
 
-export const getMoveProgress: Route = {
+export const getMoveProgress: HttpRoute = {
   method: 'GET',
   path: '/v1/cluster/rebalance',
   needs: ANY_USER,
   tag: 'Cluster',
   summary: 'Get the progress of slot migration',
-  answers: { 200: jsonAnswer('The progress as this node sees it.', named('MoveProgress')) },
+  responses: { 200: jsonResponse('The progress as this node sees it.', schemaRef('MoveProgress')) },
   handle: ({ gateway }) => progressJson(gateway.node.admin.rebalancer.progress),
 };
 
-export const rebalance: Route = {
+export const rebalance: HttpRoute = {
   method: 'POST',
   path: '/v1/cluster/rebalance',
   needs: 'quoin.cluster|rebalance',
   tag: 'Cluster',
   summary: 'Balance the groups',
   body: json(OPTIONS),
-  answers: {
-    200: jsonAnswer('A dry run: nothing moves.', named('Rebalancing')),
-    202: jsonAnswer('The migrations that have been started.', named('Rebalancing')),
+  responses: {
+    200: jsonResponse('A dry run: nothing moves.', schemaRef('Rebalancing')),
+    202: jsonResponse('The migrations that have been started.', schemaRef('Rebalancing')),
   },
   async handle({ gateway, body, reply }) {
     const { by = 'slots', dryRun = false } = readJson(OPTIONS, body);
@@ -51,26 +51,26 @@ export const rebalance: Route = {
   },
 };
 
-export const pauseMoves: Route = {
+export const pauseMoves: HttpRoute = {
   method: 'POST',
   path: '/v1/cluster/rebalance/pause',
   needs: 'quoin.cluster|pause',
   tag: 'Cluster',
   summary: 'Pause slot migration',
-  answers: { 200: jsonAnswer('Paused.', PAUSED) },
+  responses: { 200: jsonResponse('Paused.', PAUSED) },
   async handle({ gateway }) {
     await gateway.node.admin.slots.pause(true);
     return { paused: true };
   },
 };
 
-export const resumeMoves: Route = {
+export const resumeMoves: HttpRoute = {
   method: 'POST',
   path: '/v1/cluster/rebalance/resume',
   needs: 'quoin.cluster|pause',
   tag: 'Cluster',
   summary: 'Resume slot migration',
-  answers: { 200: jsonAnswer('Resumed.', PAUSED) },
+  responses: { 200: jsonResponse('Resumed.', PAUSED) },
   async handle({ gateway }) {
     await gateway.node.admin.slots.pause(false);
     return { paused: false };

@@ -3,12 +3,12 @@ import { QuoinError } from '../../../base/errors.js';
 import type { ClusterMap } from '../../../cluster/map.js';
 import { parseShards } from '../../../server/configuration/index.js';
 import type { NodeServer } from '../../../server/types.js';
-import { isResharding, leavingShardsOf, shardsOf } from '../../../topology/static/shard-map.js';
+import { describeShards, isResharding, listLeavingShards } from '../../../topology/static/shard-map.js';
 import type { ShardDescription } from '../../../topology/static/shards.js';
 import { ANY_USER } from '../../access/needs.js';
 import { jsonObject } from '../json.js';
-import { json, jsonAnswer, type Route } from '../route.js';
-import { listOf, named, objectOf } from '../schemas.js';
+import { type HttpRoute, json, jsonResponse } from '../route.js';
+import { arraySchema, objectSchema, schemaRef } from '../schemas.js';
 
 export interface ShardsView {
   readonly shards: readonly ShardDescription[];
@@ -18,16 +18,16 @@ export interface ShardsView {
 }
 
 function shardsJson(map: ClusterMap): ShardsView {
-  const leaving = leavingShardsOf(map);
+  const leaving = listLeavingShards(map);
   return {
-    shards: shardsOf(map),
+    shards: describeShards(map),
     isResharding: isResharding(map),
     ...(leaving.length === 0 ? {} : { leaving }),
   };
 }
 
 /** Throws NOT_SUPPORTED when the cluster has no shards, and STARTING while the node does not know them. */
-export function shardsSeenBy(node: NodeServer): ShardsView {
+export function getShardsView(node: NodeServer): ShardsView {
   const map = node.status.map();
   if (node.topology !== 'static')
     throw new QuoinError(
@@ -46,24 +46,24 @@ export async function reshard(node: NodeServer, body: unknown): Promise<ShardsVi
   return shardsJson(await node.admin.shards.reshard(parseShards(body)));
 }
 
-export const listShards: Route = {
+export const listShards: HttpRoute = {
   method: 'GET',
   path: '/v1/cluster/shards',
   needs: ANY_USER,
   tag: 'Cluster',
   summary: 'List the shards of a sharded store',
-  answers: { 200: jsonAnswer('The shards, in order.', named('Shards')) },
-  handle: ({ gateway }) => shardsSeenBy(gateway.node),
+  responses: { 200: jsonResponse('The shards, in order.', schemaRef('Shards')) },
+  handle: ({ gateway }) => getShardsView(gateway.node),
 };
 
-export const doubleShards: Route = {
+export const doubleShards: HttpRoute = {
   method: 'POST',
   path: '/v1/cluster/shards',
   needs: 'quoin.cluster|reshard',
   tag: 'Cluster',
   summary: 'Double or halve the number of shards',
-  body: json(objectOf({ shards: listOf(named('Shard')) })),
-  answers: { 202: jsonAnswer('Resharding has started.', named('Shards')) },
+  body: json(objectSchema({ shards: arraySchema(schemaRef('Shard')) })),
+  responses: { 202: jsonResponse('Resharding has started.', schemaRef('Shards')) },
   handle: async ({ gateway, body, reply }) =>
     reply.code(202).send(await reshard(gateway.node, jsonObject(body))),
 };

@@ -7,35 +7,41 @@
  * A node also answers requests for keys of other shards, unless the client asks for a redirection.
  */
 import { ANY_USER } from '../../access/needs.js';
-import { checkKey, checkValue, requireBucket } from '../../operations/gateway.js';
+import { checkKeySize, checkValueSize, requireBucket } from '../../operations/gateway.js';
 import { getKeyEntry, putKeyEntry } from '../../operations/keys.js';
-import { CONSISTENCY, consistencyOf, quorumOf, R } from '../choices.js';
-import { ELSEWHERE, REDIRECT, redirectionOf } from '../redirection.js';
-import { DONE, PLAIN, PLAIN_TYPE, type Route } from '../route.js';
-import { TEXT } from '../schemas.js';
+import { CONSISTENCY_QUERY, parseConsistencyQuery, parseQuorumQuery, READ_QUORUM_QUERY } from '../choices.js';
+import { findRedirectUrl, REDIRECT, REDIRECT_RESPONSE } from '../redirection.js';
+import { DONE, type HttpRoute, PLAIN_TYPE, TEXT_CONTENT } from '../route.js';
+import { STRING_SCHEMA } from '../schemas.js';
 
-export const getDefault: Route = {
+export const getDefault: HttpRoute = {
   method: 'GET',
   path: '/get',
   needs: 'get',
   hasKeyInQuery: true,
   tag: 'Keys',
   summary: 'Read a value of the default bucket',
-  query: { 'key!': TEXT, ...CONSISTENCY, ...R, ...REDIRECT },
-  answers: { 200: { description: 'The value, or an empty body if the key does not exist.', content: PLAIN }, 307: ELSEWHERE },
+  query: { 'key!': STRING_SCHEMA, ...CONSISTENCY_QUERY, ...READ_QUORUM_QUERY, ...REDIRECT },
+  responses: {
+    200: { description: 'The value, or an empty body if the key does not exist.', content: TEXT_CONTENT },
+    307: REDIRECT_RESPONSE,
+  },
   async handle(call) {
     const { gateway, query, reply } = call;
-    const key = checkKey(gateway, query.required('key'));
+    const key = checkKeySize(gateway, query.required('key'));
     const bucket = requireBucket(gateway, 'default');
-    const choices = { consistency: consistencyOf(query, bucket), quorum: quorumOf(query, bucket) };
-    const elsewhere = redirectionOf(call, bucket, key);
-    if (elsewhere !== undefined) return reply.redirect(elsewhere, 307);
+    const choices = {
+      consistency: parseConsistencyQuery(query, bucket),
+      quorum: parseQuorumQuery(query, bucket),
+    };
+    const redirectUrl = findRedirectUrl(call, bucket, key);
+    if (redirectUrl !== undefined) return reply.redirect(redirectUrl, 307);
     const stored = await getKeyEntry(gateway, bucket, key, choices);
     return reply.type(PLAIN_TYPE).send(stored?.value ?? Buffer.alloc(0));
   },
 };
 
-export const putDefault: Route = {
+export const putDefault: HttpRoute = {
   method: 'GET',
   path: '/put',
   needs: 'set',
@@ -43,28 +49,28 @@ export const putDefault: Route = {
   isChange: true,
   tag: 'Keys',
   summary: 'Write a value to the default bucket',
-  query: { 'key!': TEXT, 'value!': TEXT, ...REDIRECT },
-  answers: { 200: DONE, 307: ELSEWHERE },
+  query: { 'key!': STRING_SCHEMA, 'value!': STRING_SCHEMA, ...REDIRECT },
+  responses: { 200: DONE, 307: REDIRECT_RESPONSE },
   async handle(call) {
     const { gateway, query, reply } = call;
-    const key = checkKey(gateway, query.required('key'));
-    const value = checkValue(gateway, query.required('value'));
+    const key = checkKeySize(gateway, query.required('key'));
+    const value = checkValueSize(gateway, query.required('value'));
     const bucket = requireBucket(gateway, 'default');
-    const elsewhere = redirectionOf(call, bucket, key);
-    if (elsewhere !== undefined) return reply.redirect(elsewhere, 307);
+    const redirectUrl = findRedirectUrl(call, bucket, key);
+    if (redirectUrl !== undefined) return reply.redirect(redirectUrl, 307);
     await putKeyEntry(gateway, bucket, { key, value });
     return reply.type(PLAIN_TYPE).send('OK\n');
   },
 };
 
-export const waitUntilClean: Route = {
+export const waitUntilClean: HttpRoute = {
   method: 'GET',
   path: '/clean',
   needs: ANY_USER,
   hasNoHead: true,
   tag: 'Node',
   summary: 'Wait until this node holds no keys of other shards',
-  answers: { 200: DONE },
+  responses: { 200: DONE },
   async handle({ gateway, reply }) {
     await gateway.node.admin.clean();
     return reply.type(PLAIN_TYPE).send('OK\n');

@@ -1,36 +1,46 @@
 /** Shows which group owns each slot and which slots are moving, and moves slots. */
-import type { SlotMovement } from '../../../cluster/map.js';
+import type { SlotMigration } from '../../../cluster/map.js';
 import { ownedRanges } from '../../../cluster/map-codec.js';
 import { ANY_USER } from '../../access/needs.js';
 import { readJson } from '../json.js';
-import { json, jsonAnswer, type Route } from '../route.js';
-import { about, COUNT, listOf, named, OWNED_SLOTS, objectOf } from '../schemas.js';
+import { type HttpRoute, json, jsonResponse } from '../route.js';
+import {
+  arraySchema,
+  COUNT_SCHEMA,
+  OWNED_SLOTS,
+  objectSchema,
+  schemaRef,
+  withDescription,
+} from '../schemas.js';
 
 type Json = Readonly<Record<string, unknown>>;
 
-function moveJson({ first, last, from, to }: SlotMovement): Json {
+function moveJson({ first, last, from, to }: SlotMigration): Json {
   return { first, last, fromGroup: from, toGroup: to };
 }
 
-const MOVES = objectOf({ moves: listOf(named('SlotMove')) });
-const PLAN = objectOf({
+const MOVES = objectSchema({ moves: arraySchema(schemaRef('SlotMove')) });
+const PLAN = objectSchema({
   ...OWNED_SLOTS,
-  'epoch?': about(COUNT, 'The expected epoch of the cluster map. The request fails at any other epoch.'),
+  'epoch?': withDescription(
+    COUNT_SCHEMA,
+    'The expected epoch of the cluster map. The request fails at any other epoch.',
+  ),
 });
 
-export const getSlots: Route = {
+export const getSlots: HttpRoute = {
   method: 'GET',
   path: '/v1/cluster/slots',
   needs: ANY_USER,
   tag: 'Cluster',
   summary: 'List the owners of all slots',
-  answers: {
-    200: jsonAnswer(
+  responses: {
+    200: jsonResponse(
       'The owners of all slots, and the pending migrations.',
-      objectOf({
+      objectSchema({
         epoch: { type: ['integer', 'null'] },
-        owners: listOf(named('OwnedSlots')),
-        moves: listOf(named('SlotMove')),
+        owners: arraySchema(schemaRef('OwnedSlots')),
+        moves: arraySchema(schemaRef('SlotMove')),
       }),
     ),
   },
@@ -44,14 +54,14 @@ export const getSlots: Route = {
   },
 };
 
-export const moveSlots: Route = {
+export const moveSlots: HttpRoute = {
   method: 'POST',
   path: '/v1/cluster/slots',
   needs: 'quoin.cluster|move',
   tag: 'Cluster',
   summary: 'Move slots to a group',
   body: json(PLAN),
-  answers: { 202: jsonAnswer('All planned migrations.', MOVES) },
+  responses: { 202: jsonResponse('All planned migrations.', MOVES) },
   async handle({ gateway, body, reply }) {
     const { epoch, ...owned } = readJson(PLAN, body);
     const moves = await gateway.node.admin.slots.plan([owned], epoch);

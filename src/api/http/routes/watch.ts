@@ -10,18 +10,18 @@ import type { WatchEvent } from '../../../server/watches/watch.js';
 import { requireBucket } from '../../operations/gateway.js';
 import { EventStream, listWatchNeeds, pollEvents, type WatchedKeys } from '../../operations/watch.js';
 import { guardNeeds } from '../guard.js';
-import { jsonBytes } from '../json.js';
-import { endOf, type HttpCall, type Route } from '../route.js';
-import { about, DURATION, TEXT } from '../schemas.js';
+import { bytesToJson } from '../json.js';
+import { createAbortSignal, type HttpRoute, type RouteContext } from '../route.js';
+import { DURATION, STRING_SCHEMA, withDescription } from '../schemas.js';
 
 /** The interval at which an idle stream reports its position, so that proxies keep it open and its client can resume from there. */
 const PROGRESS_MS = 10_000;
-const LONGEST_WAIT_MS = 60_000;
+const MAX_WAIT_MS = 60_000;
 
-export function waitIn({ query }: HttpCall): number | undefined {
+export function parseWaitParameter({ query }: RouteContext): number | undefined {
   const text = query.text('wait');
   const waitMs = text === undefined ? undefined : parseDurationMs(text);
-  if (text === undefined || (waitMs !== undefined && waitMs <= LONGEST_WAIT_MS)) return waitMs;
+  if (text === undefined || (waitMs !== undefined && waitMs <= MAX_WAIT_MS)) return waitMs;
   throw new QuoinError('WRONG_ARGUMENTS', 'wait must be a duration of at most 60s, such as 10s');
 }
 
@@ -31,7 +31,7 @@ export interface CallerStream {
 }
 
 /** Begins to watch what the caller asks for, until it disconnects or the server closes. */
-export function openStream(call: HttpCall): CallerStream {
+export function openStream(call: RouteContext): CallerStream {
   const { gateway, path, query, request } = call;
   const bucket = requireBucket(gateway, path.bucket);
   const prefix = query.bytes('prefix') ?? Buffer.alloc(0);
@@ -39,14 +39,14 @@ export function openStream(call: HttpCall): CallerStream {
   const after = typeof resumed === 'string' && resumed !== '' ? resumed : query.text('after');
   const watched = { bucket, prefix, after };
   const stream = new EventStream(gateway.node, watched, guardNeeds(call, listWatchNeeds(watched)));
-  endOf(call).addEventListener('abort', () => stream.close());
+  createAbortSignal(call).addEventListener('abort', () => stream.close());
   return { watched, stream };
 }
 
 interface ChangeJson {
   readonly type: string;
-  readonly key?: ReturnType<typeof jsonBytes>;
-  readonly value?: ReturnType<typeof jsonBytes>;
+  readonly key?: ReturnType<typeof bytesToJson>;
+  readonly value?: ReturnType<typeof bytesToJson>;
   readonly version?: number;
   readonly position: string;
 }
@@ -54,16 +54,16 @@ interface ChangeJson {
 /** JSON needs up to this many bytes for one byte of text. */
 const ESCAPE_BYTES = 6;
 
-/** Like `jsonBytes`, but a value whose escapes would exceed what a client reads, such as a large bitmap, goes in base64. */
-function toJsonValue(value: Buffer): ReturnType<typeof jsonBytes> {
-  if (value.length * ESCAPE_BYTES <= LIMITS.maxRequestBytes) return jsonBytes(value);
+/** Like `bytesToJson`, but a value whose escapes would exceed what a client reads, such as a large bitmap, goes in base64. */
+function toJsonValue(value: Buffer): ReturnType<typeof bytesToJson> {
+  if (value.length * ESCAPE_BYTES <= LIMITS.maxRequestBytes) return bytesToJson(value);
   let sizeBytes = value.length;
   for (let at = 0; at < value.length && sizeBytes <= LIMITS.maxRequestBytes; at++) {
     const byte = value[at]!;
     if (byte === 0x0a || byte === 0x22 || byte === 0x5c) sizeBytes++;
     else if (byte < 0x20) sizeBytes += ESCAPE_BYTES - 1;
   }
-  return sizeBytes <= LIMITS.maxRequestBytes ? jsonBytes(value) : { base64: value.toString('base64') };
+  return sizeBytes <= LIMITS.maxRequestBytes ? bytesToJson(value) : { base64: value.toString('base64') };
 }
 
 /** The changes of one event. Changes of one transaction have the same position. */
@@ -71,7 +71,7 @@ function jsonChanges({ kind, changes }: WatchEvent, position: string): readonly 
   if (kind === 'reset') return [{ type: 'reset', position }];
   return changes.map(({ type, key, value, version }) => ({
     type,
-    key: jsonBytes(key),
+    key: bytesToJson(key),
     ...(type === 'put' ? { value: toJsonValue(value) } : {}),
     version,
     position,
@@ -84,7 +84,7 @@ async function* serverSentEvents(stream: EventStream): AsyncGenerator<string, vo
     while (!stream.isClosed) {
       const events = await stream.next(PROGRESS_MS);
       for (const event of events) {
-        const position = stream.textOf(event);
+        const position = stream.formatPosition(event);
         const data = jsonChanges(event, position).map((change) => `data: ${JSON.stringify(change)}\n`);
         yield `id: ${position}\n${data.join('')}\n`;
       }
@@ -97,7 +97,7 @@ async function* serverSentEvents(stream: EventStream): AsyncGenerator<string, vo
   }
 }
 
-export const watchKeys: Route = {
+export const watchKeys: HttpRoute = {
   method: 'GET',
   path: '/v1/watch/:bucket',
   needs: 'scan',
@@ -105,24 +105,38 @@ export const watchKeys: Route = {
   summary: 'Watch the changes of keys',
   hasNoHead: true,
   query: {
-    prefix: about(TEXT, 'Only keys with this prefix. Default: all keys.'),
-    after: about(TEXT, 'The position to resume after, or 0 to begin with a snapshot. Default: the current position.'),
-    wait: about(DURATION, 'Long-poll: respond once, in JSON, when there are changes or after this time.'),
+    prefix: withDescription(STRING_SCHEMA, 'Only keys with this prefix. Default: all keys.'),
+    after: withDescription(
+      STRING_SCHEMA,
+      'The position to resume after, or 0 to begin with a snapshot. Default: the current position.',
+    ),
+    wait: withDescription(
+      DURATION,
+      'Long-poll: respond once, in JSON, when there are changes or after this time.',
+    ),
   },
-  headers: { 'last-event-id': about(TEXT, 'The same as `after`. Browsers send it when they reconnect.') },
-  answers: {
+  headers: {
+    'last-event-id': withDescription(
+      STRING_SCHEMA,
+      'The same as `after`. Browsers send it when they reconnect.',
+    ),
+  },
+  responses: {
     200: {
       description: 'Events until the client ends the stream, each with a change in JSON.',
-      content: { type: 'text/event-stream', schema: TEXT },
+      content: { type: 'text/event-stream', schema: STRING_SCHEMA },
     },
   },
   async handle(call) {
     const { reply } = call;
-    const waitMs = waitIn(call);
+    const waitMs = parseWaitParameter(call);
     const { stream, watched } = openStream(call);
     if (waitMs !== undefined) {
       const { events, position } = await pollEvents(stream, waitMs, watched.after === undefined);
-      return { changes: events.flatMap((event) => jsonChanges(event, stream.textOf(event))), position };
+      return {
+        changes: events.flatMap((event) => jsonChanges(event, stream.formatPosition(event))),
+        position,
+      };
     }
     reply.type('text/event-stream').header('cache-control', 'no-store').header('x-accel-buffering', 'no');
     return reply.send(Readable.from(serverSentEvents(stream), { objectMode: false }));

@@ -1,20 +1,20 @@
 /** ACL: users and their rules. `src/access` defines the rules. */
 import { randomBytes } from 'node:crypto';
 import { CATEGORIES, COMMAND_RIGHTS, isCategory } from '../../../access/commands.js';
-import { bucketText, commandText, describeUser } from '../../../access/rules.js';
+import { describeUser, formatBucketRules, formatCommandRules } from '../../../access/rules.js';
 import { allUsers, DEFAULT_USER, type Permissions, type UserDescription } from '../../../access/user.js';
 import { QuoinError } from '../../../base/errors.js';
-import { NOT_AN_INTEGER, quotedWord } from '../../../store/arguments.js';
+import { NOT_AN_INTEGER, quoteArg } from '../../../store/arguments.js';
 import { DoubleReply, MapReply, OK, type Reply } from '../../../store/reply.js';
-import { denialText } from '../../access/access-control.js';
+import { formatDenial } from '../../access/access-control.js';
 import type { DenialEntry } from '../../access/denial-log.js';
 import { editUser } from '../../access/user-editor.js';
 import { container } from '../container.js';
 import { invalidArgument, notSupported, wrongArity } from '../messages.js';
-import { denialOf } from '../rights.js';
+import { findDenial } from '../rights.js';
 import type { ServerState } from '../server-state.js';
 import type { ClientSession } from '../session.js';
-import { bulk, integer, lower } from '../words.js';
+import { bulk, lower, parseIntegerArg } from '../words.js';
 import { checkCarriedCommand } from './quoin-call.js';
 
 const MAX_PASSWORD_BITS = 4096;
@@ -22,7 +22,7 @@ const MAX_PASSWORD_BITS = 4096;
 const SHOWN_DENIALS = 10;
 
 function generatePassword(args: readonly Buffer[]): Reply {
-  const bits = args.length === 0 ? 256 : integer(args[0]);
+  const bits = args.length === 0 ? 256 : parseIntegerArg(args[0]);
   if (bits === undefined) return NOT_AN_INTEGER;
   if (args.length > 1 || bits < 1 || bits > MAX_PASSWORD_BITS)
     return invalidArgument(
@@ -36,27 +36,27 @@ function generatePassword(args: readonly Buffer[]): Reply {
   );
 }
 
-function tryOut(client: ClientSession, args: readonly Buffer[], server: ServerState): Reply {
-  const [user, name, ...words] = args as [Buffer, Buffer, ...Buffer[]];
-  const account = server.access.accountNamed(user.toString('utf8'));
-  if (account === undefined) return invalidArgument(`User '${quotedWord(user)}' not found`);
+function dryRun(client: ClientSession, args: readonly Buffer[], server: ServerState): Reply {
+  const [user, name, ...commandArgs] = args as [Buffer, Buffer, ...Buffer[]];
+  const account = server.access.findAccount(user.toString('utf8'));
+  if (account === undefined) return invalidArgument(`User '${quoteArg(user)}' not found`);
   const entry = server.table.byName(name);
-  if (entry === undefined) return invalidArgument(`Command '${quotedWord(name)}' not found`);
-  if (words.length < entry.leastArgs || words.length > entry.mostArgs) return wrongArity(entry.name);
+  if (entry === undefined) return invalidArgument(`Command '${quoteArg(name)}' not found`);
+  if (commandArgs.length < entry.minArgs || commandArgs.length > entry.maxArgs) return wrongArity(entry.name);
   if (entry.allowedUnauthenticated) return OK;
   const denial =
-    denialOf(account.rights, client, entry, words) ??
-    (entry.name === 'quoin.call' ? checkCarriedCommand(account.rights, words, server) : undefined);
+    findDenial(account.rights, client, entry, commandArgs) ??
+    (entry.name === 'quoin.call' ? checkCarriedCommand(account.rights, commandArgs, server) : undefined);
   // As in Redis, a command that reports a missing right itself, such as SORT with BY, passes the dry run.
   return denial === undefined || denial.message !== undefined
     ? OK
-    : bulk(denialText(account.name, denial, true));
+    : bulk(formatDenial(account.name, denial, true));
 }
 
 function permissionRows(permissions: Permissions): [Reply, Reply][] {
-  const buckets = bucketText(permissions);
+  const buckets = formatBucketRules(permissions);
   return [
-    [bulk('commands'), bulk(commandText(permissions))],
+    [bulk('commands'), bulk(formatCommandRules(permissions))],
     [bulk('keys'), bulk(permissions.keys.join(' '))],
     [bulk('channels'), bulk(permissions.channels.join(' '))],
     ...(buckets === '' ? [] : [[bulk('buckets'), bulk(buckets)] satisfies [Reply, Reply]]),
@@ -74,9 +74,9 @@ function userReply(user: UserDescription): Reply {
 }
 
 async function setUser(_client: ClientSession, args: readonly Buffer[], server: ServerState): Promise<Reply> {
-  const [name = '', ...rules] = args.map((word) => {
-    const text = word.toString('utf8');
-    if (!Buffer.from(text, 'utf8').equals(word))
+  const [name = '', ...rules] = args.map((arg) => {
+    const text = arg.toString('utf8');
+    if (!Buffer.from(text, 'utf8').equals(arg))
       throw new QuoinError('WRONG_ARGUMENTS', 'names of users and rules are UTF-8 text');
     return text;
   });
@@ -89,9 +89,9 @@ async function deleteUsers(
   args: readonly Buffer[],
   server: ServerState,
 ): Promise<Reply> {
-  const names = new Set(args.map((word) => word.toString('utf8')));
+  const names = new Set(args.map((arg) => arg.toString('utf8')));
   if (names.has(DEFAULT_USER)) return invalidArgument("The 'default' user cannot be removed");
-  const known = [...names].filter((name) => server.access.accountNamed(name) !== undefined);
+  const known = [...names].filter((name) => server.access.findAccount(name) !== undefined);
   if (known.length > 0) await server.node.admin.users.remove(known);
   return known.length;
 }
@@ -115,7 +115,7 @@ function log(_client: ClientSession, args: readonly Buffer[], server: ServerStat
     denials.clear();
     return OK;
   }
-  const count = args.length === 0 ? SHOWN_DENIALS : integer(args[0]);
+  const count = args.length === 0 ? SHOWN_DENIALS : parseIntegerArg(args[0]);
   if (count === undefined) return NOT_AN_INTEGER;
   return denials.entries.slice(0, Math.max(0, count)).map(denialReply);
 }
@@ -170,7 +170,7 @@ export const acl = container({
       since: '6.0.0',
       usage: '<username> [<rule> ...]',
       summary: 'Make or change a user by rules, such as on >password ~app:* +@read.',
-      answersLater: true,
+      isAsync: true,
       run: setUser,
     },
     {
@@ -179,7 +179,7 @@ export const acl = container({
       since: '6.0.0',
       usage: '<username> [<username> ...]',
       summary: 'Remove users and end their connections.',
-      answersLater: true,
+      isAsync: true,
       run: deleteUsers,
     },
     {
@@ -212,7 +212,7 @@ export const acl = container({
       since: '7.0.0',
       usage: '<username> <command> [<arg> ...]',
       summary: 'Return whether a user may run a command, without running it.',
-      run: tryOut,
+      run: dryRun,
     },
     { name: 'save', arity: 2, since: '6.0.0', summary: 'There is no ACL file.', run: () => NO_FILE },
     { name: 'load', arity: 2, since: '6.0.0', summary: 'There is no ACL file.', run: () => NO_FILE },

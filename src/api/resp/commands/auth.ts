@@ -3,7 +3,7 @@ import { DEFAULT_USER } from '../../../access/user.js';
 import { SYNTAX_ERROR } from '../../../store/arguments.js';
 import { OK } from '../../../store/reply.js';
 import { type ConnectionCommand, KEYLESS } from '../connection-command.js';
-import { logIn } from '../login.js';
+import { logInClient } from '../login.js';
 import { invalidArgument } from '../messages.js';
 
 const NO_PASSWORD = invalidArgument(
@@ -25,6 +25,6 @@ export const auth: ConnectionCommand = {
     if (args.length > 2) return SYNTAX_ERROR;
     if (args.length === 1 && server.access.openAccount !== undefined) return NO_PASSWORD;
     const name = args.length === 2 ? args[0]!.toString('utf8') : DEFAULT_USER;
-    return logIn(client, server, 'AUTH', name, args.at(-1)!, () => OK);
+    return logInClient(client, server, 'AUTH', name, args.at(-1)!, () => OK);
   },
 };

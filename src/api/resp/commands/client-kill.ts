@@ -1,11 +1,11 @@
 /** CLIENT KILL: the old form takes an address and returns OK; the new one takes filters and returns the number of closed connections. */
 import { SYNTAX_ERROR } from '../../../store/arguments.js';
 import { OK, type Reply } from '../../../store/reply.js';
-import { clientsOfType } from '../client-list.js';
+import { createTypeFilter } from '../client-list.js';
 import { invalidArgument } from '../messages.js';
 import type { ServerState } from '../server-state.js';
 import type { ClientSession } from '../session.js';
-import { integer, lower } from '../words.js';
+import { lower, parseIntegerArg } from '../words.js';
 
 type Filter = (client: ClientSession) => boolean;
 
@@ -14,7 +14,7 @@ function filterFor(option: string, value: Buffer, server: ServerState): Filter |
   const text = value.toString('utf8');
   switch (option) {
     case 'id': {
-      const id = integer(value);
+      const id = parseIntegerArg(value);
       if (id === undefined || id < 1) return invalidArgument('client-id should be greater than 0');
       return (client) => client.id === id;
     }
@@ -23,10 +23,10 @@ function filterFor(option: string, value: Buffer, server: ServerState): Filter |
     case 'laddr':
       return (client) => client.link.localAddress === text;
     case 'user':
-      if (server.access.accountNamed(text) === undefined) return invalidArgument(`No such user '${text}'`);
+      if (server.access.findAccount(text) === undefined) return invalidArgument(`No such user '${text}'`);
       return (client) => client.account.name === text;
     case 'type': {
-      return clientsOfType(text.toLowerCase()) ?? invalidArgument(`Unknown client type '${text}'`);
+      return createTypeFilter(text.toLowerCase()) ?? invalidArgument(`Unknown client type '${text}'`);
     }
     default:
       return SYNTAX_ERROR;
@@ -54,9 +54,9 @@ export function killClients(own: ClientSession, args: readonly Buffer[], server:
     const option = lower(args[i]);
     const value = args[i + 1]!;
     if (option === 'skipme') {
-      const word = lower(value);
-      if (word !== 'yes' && word !== 'no') return SYNTAX_ERROR;
-      skipOwn = word === 'yes';
+      const arg = lower(value);
+      if (arg !== 'yes' && arg !== 'no') return SYNTAX_ERROR;
+      skipOwn = arg === 'yes';
       continue;
     }
     const filter = filterFor(option, value, server);

@@ -1,17 +1,17 @@
 /** CLIENT TRACKING, CACHING, TRACKINGINFO and GETREDIR: the client keeps keys in its own memory, and is told when they change. */
-import { NOT_AN_INTEGER, quotedWord, SYNTAX_ERROR } from '../../../store/arguments.js';
+import { NOT_AN_INTEGER, quoteArg, SYNTAX_ERROR } from '../../../store/arguments.js';
 import { ErrorReply, MapReply, OK, type Reply, SetReply } from '../../../store/reply.js';
-import { denialText } from '../../access/access-control.js';
+import { formatDenial } from '../../access/access-control.js';
 import type { CommandOutcome } from '../connection-command.js';
 import type { RunnableSubcommand } from '../container.js';
 import { invalidArgument } from '../messages.js';
 import type { ServerState } from '../server-state.js';
 import type { ClientSession } from '../session.js';
-import { ClientTracking, denialOfListener, type TrackingMode } from '../tracking/client-tracking.js';
-import { bulk, integer, lower } from '../words.js';
+import { ClientTracking, findBroadcastDenial, type TrackingMode } from '../tracking/client-tracking.js';
+import { bulk, lower, parseIntegerArg } from '../words.js';
 
 /** The maximum time to wait for the bucket's groups to report their starting positions. */
-const LONGEST_BEGINNING_MS = 1000;
+const START_TIMEOUT_MS = 1000;
 
 const NO_REDIRECTION = invalidArgument('The client ID you want redirect to does not exist');
 const SECOND_REDIRECTION = invalidArgument('A client can only redirect to a single other client');
@@ -32,18 +32,18 @@ const NO_CHOICE = invalidArgument(
 );
 
 interface Options {
-  readonly words: ReadonlySet<string>;
+  readonly flags: ReadonlySet<string>;
   readonly prefixes: readonly Buffer[];
   readonly redirect: TrackingMode['redirect'];
 }
 
 /** The messages name keys, so they go only to a connection of the same user. The id 0 means no redirection. */
 function parseRedirect(
-  word: Buffer,
+  arg: Buffer,
   client: ClientSession,
   { sessions }: ServerState,
 ): TrackingMode['redirect'] | ErrorReply {
-  const id = integer(word);
+  const id = parseIntegerArg(arg);
   if (id === undefined) return NOT_AN_INTEGER;
   if (id === 0) return undefined;
   if (!sessions.has(id)) return NO_REDIRECTION;
@@ -59,40 +59,40 @@ function readOptions(
   args: readonly Buffer[],
   server: ServerState,
 ): Options | ErrorReply {
-  const words = new Set<string>();
+  const flags = new Set<string>();
   const prefixes: Buffer[] = [];
   let redirect: TrackingMode['redirect'];
   for (let at = 0; at < args.length; at++) {
-    const word = lower(args[at]);
+    const arg = lower(args[at]);
     const value = args[at + 1];
-    if (word === 'prefix' && value !== undefined) {
+    if (arg === 'prefix' && value !== undefined) {
       prefixes.push(value);
       at++;
-    } else if (word === 'redirect' && value !== undefined) {
+    } else if (arg === 'redirect' && value !== undefined) {
       const parsed = redirect === undefined ? parseRedirect(value, client, server) : SECOND_REDIRECTION;
       if (parsed instanceof ErrorReply) return parsed;
       redirect = parsed;
       at++;
-    } else if (['bcast', 'optin', 'optout', 'noloop'].includes(word)) words.add(word);
+    } else if (['bcast', 'optin', 'optout', 'noloop'].includes(arg)) flags.add(arg);
     else return SYNTAX_ERROR;
   }
-  return { words, prefixes, redirect };
+  return { flags, prefixes, redirect };
 }
 
-function modeOf(
-  { words, prefixes, redirect }: Options,
-  present: TrackingMode | undefined,
+function toTrackingMode(
+  { flags, prefixes, redirect }: Options,
+  current: TrackingMode | undefined,
 ): TrackingMode | ErrorReply {
-  const isBroadcast = words.has('bcast');
-  const [optsIn, optsOut] = [words.has('optin'), words.has('optout')];
+  const isBroadcast = flags.has('bcast');
+  const [optsIn, optsOut] = [flags.has('optin'), flags.has('optout')];
   if (!isBroadcast && prefixes.length > 0) return PREFIX_WITHOUT_BROADCAST;
-  if (present !== undefined && present.isBroadcast !== isBroadcast) return OTHER_BROADCAST;
+  if (current !== undefined && current.isBroadcast !== isBroadcast) return OTHER_BROADCAST;
   if (isBroadcast && (optsIn || optsOut)) return CHOICE_IN_BROADCAST;
   if (optsIn && optsOut) return BOTH_CHOICES;
-  if ((optsIn && present?.keeps === 'all but chosen') || (optsOut && present?.keeps === 'chosen'))
+  if ((optsIn && current?.keeps === 'all but chosen') || (optsOut && current?.keeps === 'chosen'))
     return OTHER_CHOICE;
   const keeps = optsIn ? 'chosen' : optsOut ? 'all but chosen' : 'all';
-  return { isBroadcast, keeps, knowsOwnWrites: words.has('noloop'), redirect };
+  return { isBroadcast, keeps, knowsOwnWrites: flags.has('noloop'), redirect };
 }
 
 /** Returns the prefixes that contain another one or are contained in one. In sorted order such prefixes follow the shortest of them. */
@@ -107,27 +107,27 @@ function findOverlapping(prefixes: readonly string[]): ReadonlySet<string> {
 }
 
 /** The error for prefixes of which one contains another. */
-function overlapOf(prefixes: readonly Buffer[], present: ReadonlySet<string>): ErrorReply | undefined {
+function checkOverlap(prefixes: readonly Buffer[], current: ReadonlySet<string>): ErrorReply | undefined {
   const names = prefixes.map((prefix) => prefix.toString('latin1'));
   const overlaps = (one: string, other: string): boolean => one.startsWith(other) || other.startsWith(one);
-  const refusal = (prefix: string, what: string, other: string): ErrorReply => {
-    const [quoted, otherQuoted] = [prefix, other].map((text) => quotedWord(Buffer.from(text, 'latin1')));
+  const rejection = (prefix: string, what: string, other: string): ErrorReply => {
+    const [quoted, otherQuoted] = [prefix, other].map((text) => quoteArg(Buffer.from(text, 'latin1')));
     return invalidArgument(
       `Prefix '${quoted}' overlaps with ${what} prefix '${otherQuoted}'. Prefixes for a single client must not overlap.`,
     );
   };
-  const overlapping = findOverlapping([...present, ...names]);
+  const overlapping = findOverlapping([...current, ...names]);
   for (const [index, name] of names.entries()) {
     if (!overlapping.has(name)) continue;
-    for (const known of present) if (overlaps(name, known)) return refusal(name, 'an existing', known);
+    for (const known of current) if (overlaps(name, known)) return rejection(name, 'an existing', known);
     for (const later of names.slice(index + 1))
-      if (overlaps(name, later)) return refusal(name, 'another provided', later);
+      if (overlaps(name, later)) return rejection(name, 'another provided', later);
   }
   return undefined;
 }
 
 /** Turns tracking on. Rejects if the bucket cannot be watched. */
-async function begin(
+async function enableTracking(
   client: ClientSession,
   mode: TrackingMode,
   prefixes: readonly Buffer[],
@@ -144,9 +144,9 @@ async function begin(
   let timer: NodeJS.Timeout | undefined;
   // Reply once the watch has begun, so that what the client reads afterwards need not be invalidated and read again.
   await Promise.race([
-    followed.begun,
+    followed.started,
     new Promise((resolve) => {
-      timer = setTimeout(resolve, LONGEST_BEGINNING_MS);
+      timer = setTimeout(resolve, START_TIMEOUT_MS);
     }),
   ]);
   clearTimeout(timer);
@@ -159,34 +159,34 @@ async function begin(
 function track(client: ClientSession, args: readonly Buffer[], server: ServerState): CommandOutcome {
   const options = readOptions(client, args.slice(1), server);
   if (options instanceof ErrorReply) return options;
-  const word = lower(args[0]);
-  if (word === 'off') {
+  const arg = lower(args[0]);
+  if (arg === 'off') {
     client.endTracking();
     return OK;
   }
-  if (word !== 'on') return SYNTAX_ERROR;
-  const mode = modeOf(options, client.tracking?.mode);
+  if (arg !== 'on') return SYNTAX_ERROR;
+  const mode = toTrackingMode(options, client.tracking?.mode);
   if (mode instanceof ErrorReply) return mode;
   const { prefixes } = options;
-  const overlap = overlapOf(prefixes, client.tracking?.prefixes ?? new Set());
+  const overlap = checkOverlap(prefixes, client.tracking?.prefixes ?? new Set());
   if (overlap !== undefined) return overlap;
   if (mode.isBroadcast)
     for (const prefix of prefixes.length === 0 ? [Buffer.alloc(0)] : prefixes) {
-      const denial = denialOfListener(client.account.rights, client.bucket, prefix.toString('latin1'));
+      const denial = findBroadcastDenial(client.account.rights, client.bucket, prefix.toString('latin1'));
       if (denial !== undefined)
-        return ErrorReply.of('NOT_PERMITTED', denialText(client.account.name, denial));
+        return ErrorReply.of('NOT_PERMITTED', formatDenial(client.account.name, denial));
     }
-  return begin(client, mode, prefixes, server);
+  return enableTracking(client, mode, prefixes, server);
 }
 
-function choose({ tracking }: ClientSession, args: readonly Buffer[]): Reply {
+function setCaching({ tracking }: ClientSession, args: readonly Buffer[]): Reply {
   if (tracking === undefined) return NO_CHOICE;
-  const word = lower(args[0]);
-  if (word !== 'yes' && word !== 'no') return SYNTAX_ERROR;
-  const [wanted, option] = word === 'yes' ? ['chosen', 'OPTIN'] : ['all but chosen', 'OPTOUT'];
+  const arg = lower(args[0]);
+  if (arg !== 'yes' && arg !== 'no') return SYNTAX_ERROR;
+  const [wanted, option] = arg === 'yes' ? ['chosen', 'OPTIN'] : ['all but chosen', 'OPTOUT'];
   if (tracking.mode.keeps !== wanted)
     return invalidArgument(
-      `CLIENT CACHING ${word.toUpperCase()} is only valid when tracking is enabled in ${option} mode.`,
+      `CLIENT CACHING ${arg.toUpperCase()} is only valid when tracking is enabled in ${option} mode.`,
     );
   tracking.chooseNext();
   return OK;
@@ -217,7 +217,7 @@ export const trackingSubcommands: readonly RunnableSubcommand[] = [
     usage:
       '(ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> [PREFIX <prefix> ...]] [OPTIN] [OPTOUT] [NOLOOP]',
     summary: 'Notify this connection when keys that it has read change.',
-    answersLater: true,
+    isAsync: true,
     run: track,
   },
   {
@@ -226,7 +226,7 @@ export const trackingSubcommands: readonly RunnableSubcommand[] = [
     since: '6.0.0',
     usage: '(YES|NO)',
     summary: 'With OPTIN or OPTOUT, set whether the keys of the next command are tracked.',
-    run: choose,
+    run: setCaching,
   },
   {
     name: 'trackinginfo',

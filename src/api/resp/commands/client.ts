@@ -2,15 +2,15 @@
 import { LIMITS } from '../../../base/limits.js';
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../../../store/arguments.js';
 import { OK, type Reply, VerbatimReply } from '../../../store/reply.js';
-import { clientsOfType, describeClient, isValidName, NAME_REFUSED } from '../client-list.js';
+import { createTypeFilter, describeClient, isValidName, NAME_REFUSED } from '../client-list.js';
 import { container, type RunnableSubcommand } from '../container.js';
 import { invalidArgument } from '../messages.js';
 import type { ServerState } from '../server-state.js';
 import type { ClientSession } from '../session.js';
-import { bulk, integer, lower } from '../words.js';
+import { bulk, lower, parseIntegerArg } from '../words.js';
 import { killClients } from './client-kill.js';
 import { trackingSubcommands } from './client-tracking.js';
-import { noteFormerChoice } from './promised-copies.js';
+import { recordWriteQuorum } from './promised-copies.js';
 
 function onOff(
   name: string,
@@ -24,9 +24,9 @@ function onOff(
     usage: '(ON|OFF)',
     summary: 'Accepted for compatibility: Quoin evicts no client and keeps no access times.',
     run(client, args) {
-      const word = lower(args[0]);
-      if (word !== 'on' && word !== 'off') return SYNTAX_ERROR;
-      apply(client, word === 'on');
+      const arg = lower(args[0]);
+      if (arg !== 'on' && arg !== 'off') return SYNTAX_ERROR;
+      apply(client, arg === 'on');
       return OK;
     },
   };
@@ -37,14 +37,14 @@ function listClients(_client: ClientSession, args: readonly Buffer[], server: Se
   if (args.length > 0) {
     const option = lower(args[0]);
     if (option === 'type' && args.length === 2) {
-      const isOfType = clientsOfType(lower(args[1]));
+      const isOfType = createTypeFilter(lower(args[1]));
       if (isOfType === undefined)
         return invalidArgument(`Unknown client type '${args[1]!.toString('utf8')}'`);
       clients = clients.filter(isOfType);
     } else if (option === 'id' && args.length > 1) {
       const wanted = new Set<number>();
       for (const arg of args.slice(1)) {
-        const id = integer(arg);
+        const id = parseIntegerArg(arg);
         if (id === undefined || id < 1) return invalidArgument('Invalid client ID');
         wanted.add(id);
       }
@@ -71,7 +71,7 @@ function setInfo(client: ClientSession, args: readonly Buffer[]): Reply {
 }
 
 function pause(_client: ClientSession, args: readonly Buffer[], server: ServerState): Reply {
-  const timeoutMs = integer(args[0]);
+  const timeoutMs = parseIntegerArg(args[0]);
   const mode = args.length === 1 ? 'all' : lower(args[1]);
   if (args.length > 2) return SYNTAX_ERROR;
   if (mode !== 'all' && mode !== 'write') return invalidArgument('CLIENT PAUSE mode must be WRITE or ALL');
@@ -95,13 +95,13 @@ function reply(client: ClientSession, args: readonly Buffer[]): Reply {
 function quorum(client: ClientSession, args: readonly Buffer[]): Reply {
   if (args.length === 0) {
     const { r, w } = client.quorum ?? {};
-    const words: Reply[] = [];
-    if (r !== undefined) words.push(bulk('r'), r);
-    if (w !== undefined) words.push(bulk('w'), w);
-    return words;
+    const choice: Reply[] = [];
+    if (r !== undefined) choice.push(bulk('r'), r);
+    if (w !== undefined) choice.push(bulk('w'), w);
+    return choice;
   }
   if (args.length === 1 && lower(args[0]) === 'default') {
-    noteFormerChoice(client);
+    recordWriteQuorum(client);
     client.quorum = undefined;
     return OK;
   }
@@ -110,15 +110,15 @@ function quorum(client: ClientSession, args: readonly Buffer[]): Reply {
   for (let i = 0; i < args.length; i += 2) {
     if (lower(args[i + 1]) === 'default')
       return invalidArgument("CLIENT QUORUM DEFAULT goes back to the bucket's own r and w, both at once");
-    const replicas = integer(args[i + 1]);
+    const replicas = parseIntegerArg(args[i + 1]);
     if (replicas === undefined || replicas < 1 || replicas > LIMITS.maxReplicas)
       return invalidArgument(`the number of replicas must lie between 1 and ${LIMITS.maxReplicas}`);
-    const word = lower(args[i]);
-    if (word === 'r') r = replicas;
-    else if (word === 'w') w = replicas;
+    const arg = lower(args[i]);
+    if (arg === 'r') r = replicas;
+    else if (arg === 'w') w = replicas;
     else return SYNTAX_ERROR;
   }
-  noteFormerChoice(client);
+  recordWriteQuorum(client);
   client.quorum = { r, w };
   return OK;
 }
@@ -211,9 +211,9 @@ export const client = container({
       summary:
         "Whether error replies end with Quoin's code, as in `ERR no such bucket 'x' [UNKNOWN_BUCKET]`.",
       run(one, args) {
-        const word = lower(args[0]);
-        if (word !== 'codes' && word !== 'plain') return SYNTAX_ERROR;
-        one.showsErrorCodes = word === 'codes';
+        const arg = lower(args[0]);
+        if (arg !== 'codes' && arg !== 'plain') return SYNTAX_ERROR;
+        one.showsErrorCodes = arg === 'codes';
         return OK;
       },
     },
@@ -233,8 +233,7 @@ export const client = container({
       arity: -2,
       since: '0.1.0',
       usage: '[DEFAULT | [R <replicas>] [W <replicas>]]',
-      summary:
-        'Set the read and write quorums of this connection for eventual buckets.',
+      summary: 'Set the read and write quorums of this connection for eventual buckets.',
       run: quorum,
     },
     {
@@ -265,7 +264,7 @@ export const client = container({
         if (args.length > 2) return SYNTAX_ERROR;
         if (args.length === 2 && !['timeout', 'error'].includes(lower(args[1])))
           return invalidArgument('CLIENT UNBLOCK reason should be TIMEOUT or ERROR');
-        const id = integer(args[0]);
+        const id = parseIntegerArg(args[0]);
         if (id === undefined) return NOT_AN_INTEGER;
         return server.sessions.get(id)?.wait?.unblock(lower(args[1]) === 'error') === true ? 1 : 0;
       },

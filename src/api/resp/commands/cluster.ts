@@ -1,23 +1,23 @@
 /** CLUSTER: shows the cluster map as Redis Cluster's clients expect it. Subcommands that would change it are refused. */
 import { splitAddress } from '../../../base/address.js';
-import { SLOT_COUNT, slotOf } from '../../../base/slots.js';
+import { computeSlot, SLOT_COUNT } from '../../../base/slots.js';
 import type { NodeDescription } from '../../../cluster/map.js';
-import { NOT_AN_INTEGER, quotedWord } from '../../../store/arguments.js';
+import { NOT_AN_INTEGER, quoteArg } from '../../../store/arguments.js';
 import { MapReply, type Reply } from '../../../store/reply.js';
-import { clusterInfo, clusterNodeId, nodeLines, shardsOf } from '../cluster-view.js';
+import { clusterInfo, clusterNodeId, listClusterShards, nodeLines } from '../cluster-view.js';
 import { container, type RunnableSubcommand } from '../container.js';
 import { invalidArgument, notSupported } from '../messages.js';
 import type { ServerState } from '../server-state.js';
 import type { ClientSession } from '../session.js';
-import { keysInSlot } from '../slot-keys.js';
-import { bulk, integer } from '../words.js';
+import { listKeysInSlot } from '../slot-keys.js';
+import { bulk, parseIntegerArg } from '../words.js';
 
 function slots(client: ClientSession, _args: readonly Buffer[], server: ServerState): Reply {
   const describe = (node: NodeDescription): Reply => {
     const { host, port } = splitAddress(node.resp);
     return [bulk(host), port, bulk(clusterNodeId(node.id)), []];
   };
-  const ranges = shardsOf(server.node, client.bucket).flatMap((shard) =>
+  const ranges = listClusterShards(server.node, client.bucket).flatMap((shard) =>
     shard.ranges.map((range) => ({ range, nodes: [shard.master, ...shard.replicas] })),
   );
   ranges.sort((left, right) => left.range.first - right.range.first);
@@ -27,7 +27,7 @@ function slots(client: ClientSession, _args: readonly Buffer[], server: ServerSt
 function shards(client: ClientSession, _args: readonly Buffer[], server: ServerState): Reply {
   const { node } = server;
   const status = new Map(node.status.groupStatus().map((one) => [one.group, one]));
-  return shardsOf(node, client.bucket).map((shard) => {
+  return listClusterShards(node, client.bucket).map((shard) => {
     const local = status.get(shard.group.id)?.local;
     const describe = (one: NodeDescription): Reply => {
       const offset = one.id === node.id ? local?.appliedIndex : local?.matchIndexes[one.id];
@@ -51,7 +51,7 @@ function shards(client: ClientSession, _args: readonly Buffer[], server: ServerS
 }
 
 function unknownNode(id: Buffer): Reply {
-  return invalidArgument(`Unknown node ${quotedWord(id)}`);
+  return invalidArgument(`Unknown node ${quoteArg(id)}`);
 }
 
 function replicas(client: ClientSession, args: readonly Buffer[], server: ServerState): Reply {
@@ -78,8 +78,8 @@ function failureReports(_client: ClientSession, args: readonly Buffer[], server:
   return member.state === 'dead' ? 1 : 0;
 }
 
-function parseSlot(word: Buffer | undefined): number | undefined {
-  const slot = integer(word);
+function parseSlot(arg: Buffer | undefined): number | undefined {
+  const slot = parseIntegerArg(arg);
   return slot === undefined || slot < 0 || slot >= SLOT_COUNT ? undefined : slot;
 }
 
@@ -145,7 +145,7 @@ export const cluster = container({
       since: '3.0.0',
       usage: '<key>',
       summary: 'Return the slot of a key.',
-      run: (_, args) => slotOf(args[0]!),
+      run: (_, args) => computeSlot(args[0]!),
     },
     {
       name: 'myid',
@@ -162,8 +162,8 @@ export const cluster = container({
       summary: 'Return the number of keys in a slot.',
       async run(client, args) {
         const slot = parseSlot(args[0]);
-        if (slot === undefined) return integer(args[0]) === undefined ? NOT_AN_INTEGER : INVALID_SLOT;
-        const keys = await keysInSlot(client, slot, Number.POSITIVE_INFINITY);
+        if (slot === undefined) return parseIntegerArg(args[0]) === undefined ? NOT_AN_INTEGER : INVALID_SLOT;
+        const keys = await listKeysInSlot(client, slot, Number.POSITIVE_INFINITY);
         return Array.isArray(keys) ? keys.length : keys;
       },
     },
@@ -175,10 +175,10 @@ export const cluster = container({
       summary: 'Return keys of a slot.',
       async run(client, args) {
         const slot = parseSlot(args[0]);
-        const count = integer(args[1]);
-        if (integer(args[0]) === undefined || count === undefined) return NOT_AN_INTEGER;
+        const count = parseIntegerArg(args[1]);
+        if (parseIntegerArg(args[0]) === undefined || count === undefined) return NOT_AN_INTEGER;
         if (slot === undefined || count < 0) return invalidArgument('Invalid slot or number of keys');
-        return keysInSlot(client, slot, count);
+        return listKeysInSlot(client, slot, count);
       },
     },
     { name: 'replicas', since: '5.0.0', ...LIST_REPLICAS },

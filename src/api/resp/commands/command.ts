@@ -1,5 +1,5 @@
 /** COMMAND: describes all commands. Clients learn arities and key positions from it. */
-import { type CommandRight, rightTo } from '../../../access/commands.js';
+import { type CommandRight, findRight } from '../../../access/commands.js';
 import { SYNTAX_ERROR } from '../../../store/arguments.js';
 import { keyCount, keyIndex } from '../../../store/command-keys.js';
 import { GlobPattern } from '../../../store/glob.js';
@@ -12,7 +12,7 @@ import {
   SimpleString,
 } from '../../../store/reply.js';
 import type { CommandEntry } from '../command-entry.js';
-import { describeArguments, parseSyntax, syntaxOfUsage } from '../command-syntax.js';
+import { describeArguments, parseSyntax, usageToSyntax } from '../command-syntax.js';
 import { container } from '../container.js';
 import { invalidArgument } from '../messages.js';
 import type { ServerState } from '../server-state.js';
@@ -60,7 +60,7 @@ function describeSubcommands(entry: CommandEntry): Reply {
     0,
     0,
     0,
-    categories(rightTo(`${entry.name}|${one.name}`) ?? entry.right),
+    categories(findRight(`${entry.name}|${one.name}`) ?? entry.right),
     [],
     [],
     [],
@@ -105,7 +105,7 @@ function document(entry: CommandEntry): Reply {
         [bulk('group'), bulk(shape.category)],
         ...(one.usage === undefined
           ? []
-          : [[bulk('arguments'), describeArguments(parseSyntax(syntaxOfUsage(one.usage)))] as const]),
+          : [[bulk('arguments'), describeArguments(parseSyntax(usageToSyntax(one.usage)))] as const]),
       ]),
     ]);
     rows.push([bulk('subcommands'), new MapReply(documents)]);
@@ -134,7 +134,7 @@ function list(_client: ClientSession, args: readonly Buffer[], server: ServerSta
 }
 
 /** The access to the keys of a command, as flags of Redis's key specifications. */
-function accessOf({ data, isWrite }: CommandEntry): readonly string[] {
+function getKeyAccessFlags({ data, isWrite }: CommandEntry): readonly string[] {
   if (!isWrite) return ['RO', 'access'];
   if (data?.inEventualBuckets !== 'write') return ['RW', 'access', 'update'];
   // A blind write either removes or replaces.
@@ -145,7 +145,7 @@ function getKeysAndFlags(client: ClientSession, args: readonly Buffer[], server:
   const keys = getKeys(client, args, server);
   const entry = server.table.byName(args[0]!);
   if (!isArrayReply(keys) || entry === undefined) return keys;
-  const flags = new SetReply(accessOf(entry).map((flag) => new SimpleString(flag)));
+  const flags = new SetReply(getKeyAccessFlags(entry).map((flag) => new SimpleString(flag)));
   return keys.map((key) => [key, flags]);
 }
 
@@ -155,12 +155,12 @@ function getKeys(_client: ClientSession, args: readonly Buffer[], server: Server
   const count = args.length - 1;
   if ((entry.shape.firstKey === 0 && !entry.movesKeys) || entry.right.channels !== undefined)
     return invalidArgument('The command has no key arguments');
-  if (count < entry.leastArgs || count > entry.mostArgs) {
+  if (count < entry.minArgs || count > entry.maxArgs) {
     return invalidArgument('Invalid number of arguments specified for command');
   }
-  const words = args.slice(1);
-  const shape = entry.keysOf(words);
-  return Array.from({ length: keyCount(shape, count) }, (_, n) => words[keyIndex(shape, n)]!);
+  const commandArgs = args.slice(1);
+  const shape = entry.getKeyShape(commandArgs);
+  return Array.from({ length: keyCount(shape, count) }, (_, n) => commandArgs[keyIndex(shape, n)]!);
 }
 
 export const command = container({

@@ -3,39 +3,39 @@
  *
  * A source with an error is refused here, so that no log gets it.
  */
-import { placesOf } from '../../../base/key-places.js';
+import { getKeyMapping } from '../../../base/key-places.js';
 import { LIMITS } from '../../../base/limits.js';
 import { NOT_AN_INTEGER } from '../../../store/arguments.js';
-import { type KeyShape, SEVERAL_SLOTS, slotOfKeys } from '../../../store/command-keys.js';
+import { computeCommandSlot, type KeyShape, SEVERAL_SLOTS } from '../../../store/command-keys.js';
 import { quoinEval } from '../../../store/commands/quoin-eval.js';
 import { quoinEvalRo } from '../../../store/commands/quoin-eval-ro.js';
-import { replicationOf } from '../../../store/replication/index.js';
+import { getReplication } from '../../../store/replication/index.js';
 import { ErrorReply } from '../../../store/reply.js';
 import { encodeCall } from '../../../store/scripts/script-call.js';
-import { checkSource, firstKeyOf, NO_SCRIPT } from '../../../store/scripts/scripts.js';
-import { hashOf } from '../../../store/scripts/sources.js';
-import { ANSWERED, type ConnectionCommand, KEYLESS, type StoreCall } from '../connection-command.js';
+import { checkSource, findFirstScriptKey, NO_SCRIPT } from '../../../store/scripts/scripts.js';
+import { computeScriptHash } from '../../../store/scripts/sources.js';
+import { type ConnectionCommand, KEYLESS, type StoreCall, SUBMITTED } from '../connection-command.js';
 import { CROSS_SLOT, invalidArgument, notSupported } from '../messages.js';
-import { refusalOfKeys } from '../routing.js';
+import { checkKeys } from '../routing.js';
 import { ScriptMessages } from '../script-messages.js';
 import type { ServerState } from '../server-state.js';
 import type { ClientSession } from '../session.js';
-import { integer, lower } from '../words.js';
+import { lower, parseIntegerArg } from '../words.js';
 
 const HASH = /^[0-9a-f]{40}$/;
 /** The number of arguments before the keys: the script and the key count. */
-const WORDS_BEFORE_KEYS = 2;
+const ARGS_BEFORE_KEYS = 2;
 
 /** Returns an error if scripts cannot run in the client's bucket, otherwise undefined. */
-export function refusalOfBucket({ bucket }: ClientSession): ErrorReply | undefined {
-  if (replicationOf(bucket).linearizable) return undefined;
+export function checkBucketSupportsScripts({ bucket }: ClientSession): ErrorReply | undefined {
+  if (getReplication(bucket).linearizable) return undefined;
   return notSupported(
     `bucket '${bucket.name}' of ${bucket.replication} replication runs no scripts: its replicas accept writes side by side, and a script needs the latest values; use a bucket of raft replication`,
   );
 }
 
 /** Returns an error if the script is too large or does not compile, otherwise undefined. */
-export function refusalOfSource(hash: string, source: Buffer, level: number): ErrorReply | undefined {
+export function checkScriptSource(hash: string, source: Buffer, level: number): ErrorReply | undefined {
   if (source.length > LIMITS.maxScriptBytes)
     return ErrorReply.of(
       'REQUEST_TOO_LARGE',
@@ -44,43 +44,44 @@ export function refusalOfSource(hash: string, source: Buffer, level: number): Er
   return checkSource(hash, source, level);
 }
 
-function keysOf(args: readonly Buffer[]): KeyShape {
-  const count = integer(args[1]) ?? 0;
-  if (count <= 0 || count > args.length - WORDS_BEFORE_KEYS) return KEYLESS;
-  return { firstKey: 3, lastKey: WORDS_BEFORE_KEYS + count, keyStep: 1 };
+function getKeyShape(args: readonly Buffer[]): KeyShape {
+  const count = parseIntegerArg(args[1]) ?? 0;
+  if (count <= 0 || count > args.length - ARGS_BEFORE_KEYS) return KEYLESS;
+  return { firstKey: 3, lastKey: ARGS_BEFORE_KEYS + count, keyStep: 1 };
 }
 
 function toStore(
   client: ClientSession,
-  words: readonly Buffer[],
+  args: readonly Buffer[],
   sharedKey: Buffer | undefined,
   server: ServerState,
   { isHash, isReading }: { readonly isHash: boolean; readonly isReading: boolean },
 ): StoreCall | ErrorReply {
   const level = server.node.status.level.inUse;
-  const count = integer(words[1]);
+  const count = parseIntegerArg(args[1]);
   if (count === undefined) return NOT_AN_INTEGER;
-  if (count > words.length - WORDS_BEFORE_KEYS)
+  if (count > args.length - ARGS_BEFORE_KEYS)
     return invalidArgument("Number of keys can't be greater than number of args");
   if (count < 0) return invalidArgument("Number of keys can't be negative");
-  const refusal = refusalOfBucket(client);
-  if (refusal !== undefined) return refusal;
-  if (slotOfKeys(placesOf(client.bucket), keysOf(words), words) === SEVERAL_SLOTS) return CROSS_SLOT;
-  const hash = isHash ? lower(words[0]) : hashOf(words[0]!);
+  const rejection = checkBucketSupportsScripts(client);
+  if (rejection !== undefined) return rejection;
+  if (computeCommandSlot(getKeyMapping(client.bucket), getKeyShape(args), args) === SEVERAL_SLOTS)
+    return CROSS_SLOT;
+  const hash = isHash ? lower(args[0]) : computeScriptHash(args[0]!);
   if (!HASH.test(hash)) return NO_SCRIPT;
-  const source = isHash ? undefined : words[0]!;
-  const wrong = source === undefined ? undefined : refusalOfSource(hash, source, level);
+  const source = isHash ? undefined : args[0]!;
+  const wrong = source === undefined ? undefined : checkScriptSource(hash, source, level);
   if (wrong !== undefined) return wrong;
-  const keys = words.slice(WORDS_BEFORE_KEYS, WORDS_BEFORE_KEYS + count);
+  const keys = args.slice(ARGS_BEFORE_KEYS, ARGS_BEFORE_KEYS + count);
   const call = {
     hash,
     source,
     keys,
-    args: words.slice(WORDS_BEFORE_KEYS + count),
+    args: args.slice(ARGS_BEFORE_KEYS + count),
     rights: client.account.rights.forScripts(client.bucket.name),
   };
   // A script without keys can run anywhere, so it is routed by its hash.
-  const routingKey = keys[0] ?? sharedKey ?? firstKeyOf(call, level) ?? Buffer.from(hash);
+  const routingKey = keys[0] ?? sharedKey ?? findFirstScriptKey(call, level) ?? Buffer.from(hash);
   return { definition: isReading ? quoinEvalRo : quoinEval, args: encodeCall({ ...call, routingKey }) };
 }
 
@@ -104,17 +105,17 @@ function evalLike(name: string, since: string, summary: string): ConnectionComma
     syntax: `${isHash ? 'sha1' : 'script'} numkeys [key [key ...]] [arg [arg ...]]`,
     complexity: 'What the script does',
     inTransaction: 'queued',
-    keysOf,
+    getKeyShape,
     toStore: (client, args, sharedKey, server) =>
       toStore(client, args, sharedKey, server, { isHash, isReading }),
     run(client, args, server) {
-      const refusal = refusalOfKeys(client, server.table.byName(Buffer.from(name))!, args, server);
-      if (refusal !== undefined) return refusal;
+      const rejection = checkKeys(client, server.table.byName(Buffer.from(name))!, args, server);
+      if (rejection !== undefined) return rejection;
       const call = toStore(client, args, undefined, server, { isHash, isReading });
       if (call instanceof ErrorReply) return call;
       if (!isReading) client.lastWrittenKey = call.args[0];
       client.link.submit(client.lastCommand, call.definition, call.args, new ScriptMessages(server));
-      return ANSWERED;
+      return SUBMITTED;
     },
   };
 }
@@ -122,8 +123,4 @@ function evalLike(name: string, since: string, summary: string): ConnectionComma
 export const evalCommand = evalLike('eval', '2.6.0', 'Runs a script in Lua.');
 export const evalsha = evalLike('evalsha', '2.6.0', 'Runs a cached script by its SHA-1.');
 export const evalRo = evalLike('eval_ro', '7.0.0', 'Runs a read-only script in Lua.');
-export const evalshaRo = evalLike(
-  'evalsha_ro',
-  '7.0.0',
-  'Runs a cached read-only script by its SHA-1.',
-);
+export const evalshaRo = evalLike('evalsha_ro', '7.0.0', 'Runs a cached read-only script by its SHA-1.');

@@ -1,16 +1,16 @@
 /** EXEC: see `transaction.ts`. */
 import { EMPTY } from '../../../store/arguments.js';
-import { firstKeyIn, NO_KEYS, SEVERAL_SLOTS } from '../../../store/command-keys.js';
+import { findFirstKey, NO_KEYS, SEVERAL_SLOTS } from '../../../store/command-keys.js';
 import { quoinRemoveAll } from '../../../store/commands/quoin-remove-all.js';
 import { commandByName } from '../../../store/registry.js';
 import { ErrorReply, type Reply } from '../../../store/reply.js';
 import { encodeTransaction } from '../../../store/transaction.js';
 import {
-  ANSWERED,
   type CommandOutcome,
   type ConnectionCommand,
   KEYLESS,
   type StoreCall,
+  SUBMITTED,
 } from '../connection-command.js';
 import { ExecutionPlan } from '../execution-plan.js';
 import { CROSS_SLOT, invalidArgument, notSupported } from '../messages.js';
@@ -38,7 +38,7 @@ async function submitLater(
   await Promise.all(plan.preceding);
   const reply = client.link.request(definition, args);
   client.tracking?.submitted(client.bucket, definition, args);
-  if (flushes(plan)) client.tracking?.forget(undefined);
+  if (flushes(plan)) client.tracking?.invalidate(undefined);
   return plan.transform(await reply);
 }
 
@@ -52,7 +52,7 @@ function execute(client: ClientSession, _args: readonly Buffer[], server: Server
   if (slot === SEVERAL_SLOTS) return CROSS_SLOT;
 
   const plan = new ExecutionPlan(client, server, transaction, watched);
-  const keys = plan.nested.map(({ definition, args }) => firstKeyIn(definition, args));
+  const keys = plan.nested.map(({ definition, args }) => findFirstKey(definition, args));
   // Any key will do for commands without one: OBJECT HELP runs in any group, and DBSIZE only where all keys share a slot.
   const anyKey = plan.nested.length > 0 ? EMPTY : undefined;
   const routingKey = keys.find((key) => key !== undefined) ?? watched[0]?.key ?? anyKey;
@@ -65,13 +65,13 @@ function execute(client: ClientSession, _args: readonly Buffer[], server: Server
   const bucketId = client.bucket.id;
   const commands = plan.nested.map((command) => ({ bucketId, ...command }));
   for (const { definition: nested, args } of plan.nested) {
-    if (nested.isWrite) client.lastWrittenKey = firstKeyIn(nested, args);
+    if (nested.isWrite) client.lastWrittenKey = findFirstKey(nested, args);
   }
   const encoded = encodeTransaction(routingKey, watched, commands);
   if (plan.preceding.length > 0) return submitLater(client, { definition, args: encoded }, plan);
   client.link.submit(client.lastCommand, definition, encoded, plan);
-  if (flushes(plan)) client.tracking?.forget(undefined);
-  return ANSWERED;
+  if (flushes(plan)) client.tracking?.invalidate(undefined);
+  return SUBMITTED;
 }
 
 export const exec: ConnectionCommand = {

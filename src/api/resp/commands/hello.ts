@@ -3,10 +3,10 @@ import { ErrorReply, MapReply, type Reply } from '../../../store/reply.js';
 import { isValidName, NAME_REFUSED } from '../client-list.js';
 import { COMPATIBLE_VERSION } from '../compatibility.js';
 import { type ConnectionCommand, KEYLESS } from '../connection-command.js';
-import { logIn } from '../login.js';
+import { logInClient } from '../login.js';
 import { invalidArgument } from '../messages.js';
 import type { ClientSession } from '../session.js';
-import { bulk, integer, lower } from '../words.js';
+import { bulk, lower, parseIntegerArg } from '../words.js';
 
 const UNSUPPORTED = new ErrorReply('WRONG_ARGUMENTS', 'NOPROTO unsupported protocol version');
 const NOT_AUTHENTICATED = new ErrorReply(
@@ -30,7 +30,7 @@ export const hello: ConnectionCommand = {
     let name: string | undefined;
     let login: { readonly user: string; readonly password: Buffer } | undefined;
     if (args.length > 0) {
-      const wanted = integer(args[0]);
+      const wanted = parseIntegerArg(args[0]);
       if (wanted === undefined) return invalidArgument('Protocol version is not an integer or out of range');
       if (wanted !== 2 && wanted !== 3) return UNSUPPORTED;
       version = wanted;
@@ -55,7 +55,9 @@ export const hello: ConnectionCommand = {
       client.protocol = version === 3 ? 3 : 2;
       return greeting(client);
     };
-    return login === undefined ? greet() : logIn(client, server, 'HELLO', login.user, login.password, greet);
+    return login === undefined
+      ? greet()
+      : logInClient(client, server, 'HELLO', login.user, login.password, greet);
   },
 };
 

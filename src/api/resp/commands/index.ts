@@ -43,16 +43,16 @@ import { readwrite } from './readwrite.js';
 import { reset } from './reset.js';
 import { role } from './role.js';
 import { script } from './script.js';
-import { select } from './select.js';
+import { selectCommand } from './select.js';
 import { shutdown } from './shutdown.js';
 import { slowlog } from './slowlog.js';
 import { psubscribe, ssubscribe, subscribe } from './subscribe.js';
-import { time } from './time.js';
+import { timeCommand } from './time.js';
 import { punsubscribe, sunsubscribe, unsubscribe } from './unsubscribe.js';
 import { unwatch } from './unwatch.js';
 import { wait } from './wait.js';
 import { waitaof } from './waitaof.js';
-import { watch } from './watch.js';
+import { watchCommand } from './watch.js';
 
 export const CONNECTION_COMMANDS: readonly ConnectionCommand[] = [
   acl,
@@ -100,19 +100,19 @@ export const CONNECTION_COMMANDS: readonly ConnectionCommand[] = [
   reset,
   role,
   script,
-  select,
+  selectCommand,
   shutdown,
   slowlog,
   spublish,
   ssubscribe,
   subscribe,
   sunsubscribe,
-  time,
+  timeCommand,
   unsubscribe,
   unwatch,
   wait,
   waitaof,
-  watch,
+  watchCommand,
 ];
 
 /** The commands of one server. */
@@ -124,7 +124,7 @@ export function createCommandTable(): CommandTable {
         data,
         inTransaction: 'queued',
         checkSubcommand: data.checkSubcommand,
-        keysOf: data.keysOf,
+        getKeyShape: data.getKeyShape,
       }),
   );
   return new CommandTable([

@@ -11,7 +11,7 @@ import { bulk } from '../words.js';
 const BAR_WIDTH = 60;
 
 /** As in Redis: the cumulative number of calls up to each duration in microseconds, without repeated numbers. */
-function histogramOf({ calls, durations }: CommandEntry): Reply {
+function buildHistogram({ calls, durations }: CommandEntry): Reply {
   const rows: [Reply, Reply][] = [];
   let total = 0;
   for (const [power, count] of durations.entries()) {
@@ -28,7 +28,7 @@ function histogram(_client: ClientSession, names: readonly Buffer[], server: Ser
   const { table } = server;
   const entries = names.length === 0 ? table.entries : names.flatMap((name) => table.byName(name) ?? []);
   return new MapReply(
-    entries.filter(({ calls }) => calls > 0).map((entry) => [bulk(entry.name), histogramOf(entry)]),
+    entries.filter(({ calls }) => calls > 0).map((entry) => [bulk(entry.name), buildHistogram(entry)]),
   );
 }
 

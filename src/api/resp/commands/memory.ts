@@ -2,21 +2,21 @@
 import { quoinSize } from '../../../store/commands/quoin-size.js';
 import { checkUsageOptions, toUsage } from '../../../store/memory-usage.js';
 import { DoubleReply, MapReply, OK, type Reply, VerbatimReply } from '../../../store/reply.js';
-import { ANSWERED } from '../connection-command.js';
+import { SUBMITTED } from '../connection-command.js';
 import { container } from '../container.js';
 import type { ServerState } from '../server-state.js';
 import type { ClientSession } from '../session.js';
 import { bulk } from '../words.js';
 
 /** Submitted like any command of the store, so that pipelined ones run concurrently. */
-function usage(client: ClientSession, args: readonly Buffer[]): Reply | typeof ANSWERED {
+function usage(client: ClientSession, args: readonly Buffer[]): Reply | typeof SUBMITTED {
   const key = args[0]!;
   const error = checkUsageOptions(args.slice(1));
   if (error !== undefined) return error;
   client.link.submit(client.lastCommand, quoinSize, [key], {
     transform: (size) => toUsage(key, size),
   });
-  return ANSWERED;
+  return SUBMITTED;
 }
 
 function stats(_client: ClientSession, _args: readonly Buffer[], server: ServerState): Reply {

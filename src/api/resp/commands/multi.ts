@@ -2,7 +2,7 @@
 import { OK } from '../../../store/reply.js';
 import { type ConnectionCommand, KEYLESS } from '../connection-command.js';
 import { invalidArgument } from '../messages.js';
-import { Transaction } from '../transaction.js';
+import { ClientTransaction } from '../transaction.js';
 
 const NESTED = invalidArgument('MULTI calls can not be nested');
 
@@ -19,7 +19,7 @@ export const multi: ConnectionCommand = {
   inTransaction: 'immediate',
   run(client) {
     if (client.transaction !== undefined) return NESTED;
-    client.transaction = new Transaction();
+    client.transaction = new ClientTransaction();
     return OK;
   },
 };

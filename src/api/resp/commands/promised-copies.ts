@@ -6,23 +6,23 @@
  * whether or not a write was made with it.
  */
 import type { Copies } from '../../../store/replication/kind.js';
-import type { ClientSession, FormerChoices } from '../session.js';
+import type { ClientSession, PastWriteQuorums } from '../session.js';
 
-const NONE: FormerChoices = { least: Number.POSITIVE_INFINITY, own: false };
+const NONE: PastWriteQuorums = { least: Number.POSITIVE_INFINITY, own: false };
 
 /** Records the connection's current write quorum. Called before CLIENT QUORUM changes it. */
-export function noteFormerChoice(client: ClientSession): void {
+export function recordWriteQuorum(client: ClientSession): void {
   if (client.lastWrittenKey === undefined) return;
-  const { least, own } = client.formerChoices ?? NONE;
+  const { least, own } = client.pastWriteQuorums ?? NONE;
   const w = client.quorum?.w;
-  client.formerChoices = {
+  client.pastWriteQuorums = {
     least: Math.min(least, w ?? Number.POSITIVE_INFINITY),
     own: own || w === undefined,
   };
 }
 
 /** Replicas that have every acknowledged write of the connection, in a bucket of this policy. */
-export function promisedCopies(client: ClientSession, { n, w }: Copies): number {
-  const { least, own } = client.formerChoices ?? NONE;
+export function countGuaranteedReplicas(client: ClientSession, { n, w }: Copies): number {
+  const { least, own } = client.pastWriteQuorums ?? NONE;
   return Math.min(n, client.quorum?.w ?? w, least, own ? w : n);
 }

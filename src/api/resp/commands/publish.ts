@@ -1,6 +1,6 @@
 /** PUBLISH channel message; SPUBLISH for sharded channels */
 import { type ConnectionCommand, KEYLESS, PipelinedReply } from '../connection-command.js';
-import { refusalOfChannels } from '../messages.js';
+import { checkChannelNames } from '../messages.js';
 
 type Details = Pick<
   ConnectionCommand,
@@ -20,7 +20,7 @@ function publishing(details: Details, isSharded: boolean): ConnectionCommand {
     run(_client, args, { node, limits }) {
       const [channel, payload] = args as [Buffer, Buffer];
       return (
-        refusalOfChannels([channel], limits) ??
+        checkChannelNames([channel], limits) ??
         new PipelinedReply(node.data.channels.publish(channel, payload, isSharded))
       );
     },

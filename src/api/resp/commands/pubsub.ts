@@ -35,7 +35,7 @@ function subscriberCounts(name: string, since: string, kind: SubscriptionKind): 
     summary: 'Return these channels, each with the number of its subscribers; patterns do not count.',
     async run(_client, args, { node }) {
       if (args.length === 0) return [];
-      const counts = await node.data.channels.countsOf(kind, args);
+      const counts = await node.data.channels.countSubscribers(kind, args);
       return args.flatMap((channel, index): Reply[] => [channel, counts[index] ?? 0]);
     },
   };

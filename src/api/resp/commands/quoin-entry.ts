@@ -1,17 +1,17 @@
 /** QUOIN.ENTRY bucket key [R replicas] -> value (or its length, as QUOIN.READ), version, when it expires in milliseconds since 1970 */
 import { quoinGet } from '../../../store/commands/quoin-get.js';
 import { isArrayReply } from '../../../store/reply.js';
-import { CallOptions, submitCall } from '../bucket-call.js';
+import { BucketCallOptions, submitBucketCall } from '../bucket-call.js';
 import type { ConnectionCommand } from '../connection-command.js';
 import type { ReplyTransform } from '../transaction.js';
-import { KEY_BEHIND_BUCKET, lengthWhereLong, READ_OPTIONS } from './quoin-read.js';
+import { KEY_AFTER_BUCKET, READ_OPTIONS, replaceLongValueWithLength } from './quoin-read.js';
 
 const SHORT_VALUES: ReplyTransform = {
-  transform: (reply) => (isArrayReply(reply) ? reply.map(lengthWhereLong) : reply),
+  transform: (reply) => (isArrayReply(reply) ? reply.map(replaceLongValueWithLength) : reply),
 };
 
 export const quoinEntry: ConnectionCommand = {
-  ...KEY_BEHIND_BUCKET,
+  ...KEY_AFTER_BUCKET,
   name: 'quoin.entry',
   arity: -3,
   flags: ['readonly', 'fast'],
@@ -21,10 +21,10 @@ export const quoinEntry: ConnectionCommand = {
   syntax: 'bucket key [R replicas]',
   complexity: 'O(1)',
   inTransaction: 'refused',
-  run(client, words, server) {
-    const options = new CallOptions();
-    const wrong = options.read(words, 2, READ_OPTIONS);
-    if (wrong !== undefined) return wrong;
-    return submitCall(client, server, quoinGet, words, [words[1]!], options, SHORT_VALUES);
+  run(client, callArgs, server) {
+    const options = new BucketCallOptions();
+    const error = options.read(callArgs, 2, READ_OPTIONS);
+    if (error !== undefined) return error;
+    return submitBucketCall(client, server, quoinGet, callArgs, [callArgs[1]!], options, SHORT_VALUES);
   },
 };

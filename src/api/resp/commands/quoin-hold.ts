@@ -6,13 +6,13 @@
  */
 import { parseCount } from '../../../store/arguments.js';
 import { ErrorReply } from '../../../store/reply.js';
-import { BAD_TOKEN, findBucket } from '../bucket-call.js';
+import { BAD_FENCING_TOKEN, findBucket } from '../bucket-call.js';
 import type { ConnectionCommand } from '../connection-command.js';
 import { HeldLocks } from '../held-locks.js';
-import { KEY_BEHIND_BUCKET } from './quoin-read.js';
+import { KEY_AFTER_BUCKET } from './quoin-read.js';
 
 export const quoinHold: ConnectionCommand = {
-  ...KEY_BEHIND_BUCKET,
+  ...KEY_AFTER_BUCKET,
   name: 'quoin.hold',
   arity: 5,
   flags: ['write', 'fast'],
@@ -22,13 +22,13 @@ export const quoinHold: ConnectionCommand = {
   syntax: 'bucket key token (address|OFF)',
   complexity: 'O(1)',
   inTransaction: 'refused',
-  run(client, words, server) {
-    const bucket = findBucket(words[0], server);
+  run(client, callArgs, server) {
+    const bucket = findBucket(callArgs[0], server);
     if (bucket instanceof ErrorReply) return bucket;
-    const token = parseCount(words[2]);
-    if (token === undefined || token === 0) return BAD_TOKEN;
-    const lock = { bucket, name: words[1]!, token };
-    const address = words[3]!.toString('latin1');
+    const fencingToken = parseCount(callArgs[2]);
+    if (fencingToken === undefined || fencingToken === 0) return BAD_FENCING_TOKEN;
+    const lock = { bucket, name: callArgs[1]!, fencingToken };
+    const address = callArgs[3]!.toString('latin1');
     if (address.toLowerCase() === 'off') {
       client.heldLocks?.forget(lock);
       return 1;

@@ -1,5 +1,5 @@
 /**
- * Some of Redis's commands on one key, extended with a bucket name and, for writes, an idempotency key (`STAMP`):
+ * Some of Redis's commands on one key, extended with a bucket name and, for writes, an idempotency key (`WRITE_OPTIONS_SYNTAX`):
  *
  *   QUOIN.HAS bucket key [R replicas]                -> 1, or 0 when there is no such key (EXISTS)
  *   QUOIN.INCREMENT bucket key increment [TTL ms] [TOKEN token] [STAMP ...] -> the sum (INCRBY); TTL is for a new key
@@ -15,13 +15,13 @@ import { quoinExec } from '../../../store/commands/quoin-exec.js';
 import { ErrorReply } from '../../../store/reply.js';
 import { encodeExpiringIncrement, unwrapSum } from '../../operations/counters.js';
 import { buildTouch } from '../../operations/keys.js';
-import { CallOptions, findBucket, submitCall } from '../bucket-call.js';
+import { BucketCallOptions, findBucket, submitBucketCall } from '../bucket-call.js';
 import type { ConnectionCommand } from '../connection-command.js';
 import type { ReplyTransform } from '../transaction.js';
-import { KEY_BEHIND_BUCKET, READ_OPTIONS } from './quoin-read.js';
+import { KEY_AFTER_BUCKET, READ_OPTIONS } from './quoin-read.js';
 
 export const WRITE_OPTIONS: ReadonlySet<string> = new Set(['token', 'stamp']);
-const STAMP = '[TOKEN token] [STAMP session sequence acknowledged-below version]';
+const WRITE_OPTIONS_SYNTAX = '[TOKEN token] [STAMP session sequence acknowledged-below version]';
 const INCREMENT_OPTIONS: ReadonlySet<string> = new Set([...WRITE_OPTIONS, 'ttl']);
 const SUM: ReplyTransform = { transform: unwrapSum };
 
@@ -34,7 +34,7 @@ function onKey(
   const optionsFrom = 2 + argumentCount;
   const writeOptions = definition === incrby ? INCREMENT_OPTIONS : WRITE_OPTIONS;
   return {
-    ...KEY_BEHIND_BUCKET,
+    ...KEY_AFTER_BUCKET,
     ...traits,
     arity: -(optionsFrom + 1),
     flags: definition.flags,
@@ -42,22 +42,22 @@ function onKey(
     since: '0.3.0',
     complexity: 'O(1)',
     inTransaction: 'refused',
-    run(client, words, server) {
-      const options = new CallOptions();
-      const wrong = options.read(words, optionsFrom, definition.isWrite ? writeOptions : READ_OPTIONS);
-      if (wrong !== undefined) return wrong;
-      const args = words.slice(1, optionsFrom);
+    run(client, callArgs, server) {
+      const options = new BucketCallOptions();
+      const error = options.read(callArgs, optionsFrom, definition.isWrite ? writeOptions : READ_OPTIONS);
+      if (error !== undefined) return error;
+      const args = callArgs.slice(1, optionsFrom);
       if (options.ttl !== undefined) {
-        const bucket = findBucket(words[0], server);
+        const bucket = findBucket(callArgs[0], server);
         if (bucket instanceof ErrorReply) return bucket;
-        const transaction = encodeExpiringIncrement(bucket, args, options.ttl, options.token);
+        const transaction = encodeExpiringIncrement(bucket, args, options.ttl, options.fencingToken);
         if (transaction instanceof ErrorReply) return transaction;
         // The transaction carries the token.
-        options.token = undefined;
-        return submitCall(client, server, quoinExec, words, transaction, options, SUM);
+        options.fencingToken = undefined;
+        return submitBucketCall(client, server, quoinExec, callArgs, transaction, options, SUM);
       }
       const command = definition === pexpire ? buildTouch(args[0]!, args[1]!) : { definition, args };
-      return submitCall(client, server, command.definition, words, command.args, options, undefined);
+      return submitBucketCall(client, server, command.definition, callArgs, command.args, options, undefined);
     },
   };
 }
@@ -76,7 +76,7 @@ export const quoinIncrement = onKey(
   {
     name: 'quoin.increment',
     summary: 'Adds a number to the integer value of a key of any bucket.',
-    syntax: `bucket key increment [TTL milliseconds] ${STAMP}`,
+    syntax: `bucket key increment [TTL milliseconds] ${WRITE_OPTIONS_SYNTAX}`,
   },
   incrby,
   1,
@@ -86,7 +86,7 @@ export const quoinTake = onKey(
   {
     name: 'quoin.take',
     summary: 'Removes a key of any bucket and returns the value it had.',
-    syntax: `bucket key ${STAMP}`,
+    syntax: `bucket key ${WRITE_OPTIONS_SYNTAX}`,
   },
   getdel,
   0,
@@ -96,7 +96,7 @@ export const quoinTouch = onKey(
   {
     name: 'quoin.touch',
     summary: 'Sets the time to live of a key of any bucket; 0: it never expires.',
-    syntax: `bucket key milliseconds ${STAMP}`,
+    syntax: `bucket key milliseconds ${WRITE_OPTIONS_SYNTAX}`,
   },
   pexpire,
   1,

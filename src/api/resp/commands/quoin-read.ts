@@ -2,22 +2,22 @@
 import { LIMITS } from '../../../base/limits.js';
 import { get } from '../../../store/commands/get.js';
 import type { Reply } from '../../../store/reply.js';
-import { CallOptions, submitCall } from '../bucket-call.js';
+import { BucketCallOptions, submitBucketCall } from '../bucket-call.js';
 import type { ConnectionCommand } from '../connection-command.js';
 import type { ReplyTransform } from '../transaction.js';
 
-export const KEY_BEHIND_BUCKET = { firstKey: 2, lastKey: 2, keyStep: 1 } as const;
+export const KEY_AFTER_BUCKET = { firstKey: 2, lastKey: 2, keyStep: 1 } as const;
 export const READ_OPTIONS: ReadonlySet<string> = new Set(['r']);
 
 /** A long value would delay all replies behind it, so the client fetches it on another connection. */
-export function lengthWhereLong(value: Reply): Reply {
+export function replaceLongValueWithLength(value: Reply): Reply {
   return Buffer.isBuffer(value) && value.length > LIMITS.maxPipelinedValueBytes ? value.length : value;
 }
 
-const SHORT_VALUES: ReplyTransform = { transform: lengthWhereLong };
+const SHORT_VALUES: ReplyTransform = { transform: replaceLongValueWithLength };
 
 export const quoinRead: ConnectionCommand = {
-  ...KEY_BEHIND_BUCKET,
+  ...KEY_AFTER_BUCKET,
   name: 'quoin.read',
   arity: -3,
   flags: ['readonly', 'fast'],
@@ -27,13 +27,13 @@ export const quoinRead: ConnectionCommand = {
   syntax: 'bucket key [R replicas]',
   complexity: 'O(1)',
   inTransaction: 'refused',
-  run(client, words, server) {
-    let options: CallOptions | undefined;
-    if (words.length > 2) {
-      options = new CallOptions();
-      const wrong = options.read(words, 2, READ_OPTIONS);
-      if (wrong !== undefined) return wrong;
+  run(client, callArgs, server) {
+    let options: BucketCallOptions | undefined;
+    if (callArgs.length > 2) {
+      options = new BucketCallOptions();
+      const error = options.read(callArgs, 2, READ_OPTIONS);
+      if (error !== undefined) return error;
     }
-    return submitCall(client, server, get, words, [words[1]!], options, SHORT_VALUES);
+    return submitBucketCall(client, server, get, callArgs, [callArgs[1]!], options, SHORT_VALUES);
   },
 };

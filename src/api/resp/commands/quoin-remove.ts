@@ -1,13 +1,13 @@
 /** QUOIN.REMOVE bucket key [IF condition] [W replicas] [TOKEN token] [STAMP session sequence acknowledged-below version] -> 1, or 0 when there was nothing */
 import { encodeDeleteArguments, quoinDelete } from '../../../store/commands/quoin-delete.js';
-import { CallOptions, submitCall } from '../bucket-call.js';
+import { BucketCallOptions, submitBucketCall } from '../bucket-call.js';
 import type { ConnectionCommand } from '../connection-command.js';
-import { KEY_BEHIND_BUCKET } from './quoin-read.js';
+import { KEY_AFTER_BUCKET } from './quoin-read.js';
 
 const OPTIONS: ReadonlySet<string> = new Set(['if', 'w', 'token', 'stamp']);
 
 export const quoinRemove: ConnectionCommand = {
-  ...KEY_BEHIND_BUCKET,
+  ...KEY_AFTER_BUCKET,
   name: 'quoin.remove',
   arity: -3,
   flags: ['write', 'fast'],
@@ -18,11 +18,11 @@ export const quoinRemove: ConnectionCommand = {
     'bucket key [IF any|absent|present|version] [W replicas] [TOKEN token] [STAMP session sequence acknowledged-below version]',
   complexity: 'O(1)',
   inTransaction: 'refused',
-  run(client, words, server) {
-    const options = new CallOptions();
-    const wrong = options.read(words, 2, OPTIONS);
-    if (wrong !== undefined) return wrong;
-    const args = encodeDeleteArguments(words[1]!, options.condition);
-    return submitCall(client, server, quoinDelete, words, args, options, undefined);
+  run(client, callArgs, server) {
+    const options = new BucketCallOptions();
+    const error = options.read(callArgs, 2, OPTIONS);
+    if (error !== undefined) return error;
+    const args = encodeDeleteArguments(callArgs[1]!, options.condition);
+    return submitBucketCall(client, server, quoinDelete, callArgs, args, options, undefined);
   },
 };

@@ -2,7 +2,7 @@
 import { OK } from '../../../store/reply.js';
 import { type ConnectionCommand, KEYLESS } from '../connection-command.js';
 import { invalidArgument, wrongArity } from '../messages.js';
-import { integer, lower } from '../words.js';
+import { lower, parseIntegerArg } from '../words.js';
 
 export const readonly: ConnectionCommand = {
   ...KEYLESS,
@@ -19,7 +19,7 @@ export const readonly: ConnectionCommand = {
   run(client, args) {
     // Redis accepts no arguments.
     if (args.length > 2 || (args.length > 0 && lower(args[0]) !== 'stale')) return wrongArity('readonly');
-    const maxStalenessMs = integer(args[1]);
+    const maxStalenessMs = parseIntegerArg(args[1]);
     if (args.length === 2 && (maxStalenessMs === undefined || maxStalenessMs < 0))
       return invalidArgument('the staleness must be a number of milliseconds');
     if (maxStalenessMs !== undefined) client.readConsistency = { maxStalenessMs };

@@ -1,7 +1,7 @@
 /** RESET */
 import { SimpleString } from '../../../store/reply.js';
 import { type ConnectionCommand, KEYLESS } from '../connection-command.js';
-import { noteFormerChoice } from './promised-copies.js';
+import { recordWriteQuorum } from './promised-copies.js';
 
 const RESET = new SimpleString('RESET');
 
@@ -17,9 +17,9 @@ export const reset: ConnectionCommand = {
   complexity: 'O(1)',
   inTransaction: 'immediate',
   run(client, _args, server) {
-    noteFormerChoice(client);
+    recordWriteQuorum(client);
     server.monitors.remove(client);
-    server.places?.logIn(client.link.ends, undefined);
+    server.connectionLimiter?.logIn(client.link.ends, undefined);
     client.reset(server.defaultBucket() ?? client.bucket, server.access.defaultAccount);
     return RESET;
   },

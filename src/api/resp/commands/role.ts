@@ -7,7 +7,7 @@ import type { ClientSession } from '../session.js';
 import { bulk } from '../words.js';
 
 /** A node that leads any group is a master, with the other members as replicas. Otherwise it is a replica. */
-function roleOf(_client: ClientSession, _args: readonly Buffer[], server: ServerState): Reply {
+function describeRole(_client: ClientSession, _args: readonly Buffer[], server: ServerState): Reply {
   const { node } = server;
   const nodes = new Map((node.status.map()?.nodes ?? []).map((one) => [one.id, one]));
   const groups = node.status.groupStatus().filter((group) => group.local !== undefined);
@@ -48,5 +48,5 @@ export const role: ConnectionCommand = {
   syntax: '',
   complexity: 'O(1)',
   inTransaction: 'queued',
-  run: roleOf,
+  run: describeRole,
 };

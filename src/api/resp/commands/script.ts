@@ -3,11 +3,11 @@ import { quoinFlushScripts } from '../../../store/commands/quoin-flush-scripts.j
 import { quoinHasScripts } from '../../../store/commands/quoin-has-scripts.js';
 import { quoinLoadScript } from '../../../store/commands/quoin-load-script.js';
 import { ErrorReply } from '../../../store/reply.js';
-import { hashOf } from '../../../store/scripts/sources.js';
+import { computeScriptHash } from '../../../store/scripts/sources.js';
 import { container } from '../container.js';
 import { invalidArgument } from '../messages.js';
 import { lower } from '../words.js';
-import { refusalOfBucket, refusalOfSource } from './eval.js';
+import { checkBucketSupportsScripts, checkScriptSource } from './eval.js';
 
 const NOT_BUSY = new ErrorReply('WRONG_ARGUMENTS', 'NOTBUSY No scripts in execution right now.');
 
@@ -27,9 +27,10 @@ export const script = container({
       summary: 'Make a script known to the whole cluster. Returns its SHA-1.',
       precedesTransaction: true,
       run(client, [source], { node }) {
-        const refusal =
-          refusalOfBucket(client) ?? refusalOfSource(hashOf(source!), source!, node.status.level.inUse);
-        return refusal ?? client.link.request(quoinLoadScript, [source!]);
+        const rejection =
+          checkBucketSupportsScripts(client) ??
+          checkScriptSource(computeScriptHash(source!), source!, node.status.level.inUse);
+        return rejection ?? client.link.request(quoinLoadScript, [source!]);
       },
     },
     {
@@ -38,8 +39,8 @@ export const script = container({
       since: '2.6.0',
       usage: '<sha1> [<sha1> ...]',
       summary: 'Return which of these scripts are known.',
-      answersLater: true,
-      run: (client, args) => refusalOfBucket(client) ?? client.link.request(quoinHasScripts, args),
+      isAsync: true,
+      run: (client, args) => checkBucketSupportsScripts(client) ?? client.link.request(quoinHasScripts, args),
     },
     {
       name: 'flush',
@@ -47,11 +48,11 @@ export const script = container({
       since: '2.6.0',
       usage: '[ASYNC|SYNC]',
       summary: 'Forget all scripts.',
-      answersLater: true,
+      isAsync: true,
       run(client, args) {
         if (args.length > 1 || (args.length === 1 && !/^a?sync$/.test(lower(args[0]))))
           return invalidArgument('SCRIPT FLUSH only support SYNC|ASYNC option');
-        return refusalOfBucket(client) ?? client.link.request(quoinFlushScripts, []);
+        return checkBucketSupportsScripts(client) ?? client.link.request(quoinFlushScripts, []);
       },
     },
     {

@@ -4,7 +4,7 @@ import type { BucketDescription } from '../../../store/types.js';
 import { type ConnectionCommand, KEYLESS } from '../connection-command.js';
 import { describeMissingDatabase } from '../database-hints.js';
 import type { ServerState } from '../server-state.js';
-import { integer } from '../words.js';
+import { parseIntegerArg } from '../words.js';
 
 function findBucket(wanted: number | string, server: ServerState): BucketDescription | ErrorReply {
   const { node } = server;
@@ -18,7 +18,7 @@ function findBucket(wanted: number | string, server: ServerState): BucketDescrip
     : ErrorReply.of('UNKNOWN_BUCKET', `no such bucket '${wanted.slice(0, 128)}'`);
 }
 
-export const select: ConnectionCommand = {
+export const selectCommand: ConnectionCommand = {
   ...KEYLESS,
   name: 'select',
   arity: 2,
@@ -30,7 +30,7 @@ export const select: ConnectionCommand = {
   complexity: 'O(1)',
   inTransaction: 'refused',
   run(client, args, server) {
-    const id = integer(args[0]);
+    const id = parseIntegerArg(args[0]);
     const found = findBucket(id ?? args[0]!.toString('utf8'), server);
     if (found instanceof ErrorReply) {
       client.noteFailedSelect(args[0], found);

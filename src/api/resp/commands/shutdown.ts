@@ -1,12 +1,12 @@
 /** SHUTDOWN [NOSAVE | SAVE] [NOW] [FORCE] [ABORT] */
 import { SYNTAX_ERROR } from '../../../store/arguments.js';
 import { OK } from '../../../store/reply.js';
-import { ANSWERED, type ConnectionCommand, KEYLESS } from '../connection-command.js';
+import { type ConnectionCommand, KEYLESS, SUBMITTED } from '../connection-command.js';
 import { invalidArgument } from '../messages.js';
-import { noteChange } from '../rights.js';
+import { auditCommand } from '../rights.js';
 import { lower } from '../words.js';
 
-const NONE_UNDER_WAY = invalidArgument('No shutdown in progress.');
+const NOT_IN_PROGRESS = invalidArgument('No shutdown in progress.');
 
 export const shutdown: ConnectionCommand = {
   ...KEYLESS,
@@ -23,15 +23,15 @@ export const shutdown: ConnectionCommand = {
     const options = args.map(lower);
     if (options.includes('save') && options.includes('nosave')) return SYNTAX_ERROR;
     for (const option of options) {
-      if (option === 'abort') return args.length === 1 ? NONE_UNDER_WAY : SYNTAX_ERROR;
+      if (option === 'abort') return args.length === 1 ? NOT_IN_PROGRESS : SYNTAX_ERROR;
       if (option !== 'nosave' && option !== 'save' && option !== 'now' && option !== 'force')
         return SYNTAX_ERROR;
     }
     // As in Redis, success has no reply: the connection ends with the process, when the data directory is free.
     const entry = server.table.byName(Buffer.from('shutdown'));
-    if (entry !== undefined) noteChange(client, entry, args, OK, server.access);
+    if (entry !== undefined) auditCommand(client, entry, args, OK, server.access);
     client.link.keepUntilEnd();
     server.shutDown();
-    return ANSWERED;
+    return SUBMITTED;
   },
 };

@@ -2,7 +2,7 @@
 import { OK } from '../../../store/reply.js';
 import { container } from '../container.js';
 import { invalidArgument } from '../messages.js';
-import { bulk, integer } from '../words.js';
+import { bulk, parseIntegerArg } from '../words.js';
 
 const DEFAULT_COUNT = 10;
 
@@ -21,7 +21,7 @@ export const slowlog = container({
       usage: '[<count>]',
       summary: `Return the newest <count> entries (default ${DEFAULT_COUNT}, -1 for all).`,
       run(_client, args, server) {
-        const count = args.length === 0 ? DEFAULT_COUNT : integer(args[0]);
+        const count = args.length === 0 ? DEFAULT_COUNT : parseIntegerArg(args[0]);
         if (count === undefined || count < -1 || args.length > 1) {
           return invalidArgument('count should be greater than or equal to -1');
         }
@@ -32,7 +32,7 @@ export const slowlog = container({
             entry.id,
             Math.floor(entry.wallMs / 1000),
             entry.durationMicros,
-            entry.words,
+            entry.argv,
             bulk(entry.address),
             bulk(entry.clientName),
           ]);

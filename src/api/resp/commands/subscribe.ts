@@ -1,7 +1,7 @@
 /** SUBSCRIBE channel [channel ...]; PSUBSCRIBE for patterns, SSUBSCRIBE for sharded channels */
 import type { SubscriptionKind } from '../../../server/channels/subscriptions.js';
 import { type ConnectionCommand, KEYLESS, PipelinedReply } from '../connection-command.js';
-import { refusalOfChannels } from '../messages.js';
+import { checkChannelNames } from '../messages.js';
 import { ClientSubscriptions } from '../subscriptions.js';
 
 interface Details extends Pick<ConnectionCommand, 'name' | 'since' | 'summary' | 'syntax'> {
@@ -20,8 +20,8 @@ function subscribing({ kind, position = KEYLESS, ...details }: Details): Connect
     complexity: 'O(N) where N is the number of channels or patterns',
     inTransaction: 'queued',
     run(client, args, server) {
-      const refusal = refusalOfChannels(args, server.limits);
-      if (refusal !== undefined) return refusal;
+      const rejection = checkChannelNames(args, server.limits);
+      if (rejection !== undefined) return rejection;
       client.subscriptions ??= new ClientSubscriptions(client, server);
       const following = server.node.data.channels.events.follow(kind, args);
       const reply = client.subscriptions.subscribe(kind, args);

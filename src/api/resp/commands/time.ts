@@ -4,7 +4,7 @@ import { bulk } from '../words.js';
 
 const MAX_DIFFERENCE_MS = 2;
 
-export const time: ConnectionCommand = {
+export const timeCommand: ConnectionCommand = {
   ...KEYLESS,
   name: 'time',
   arity: 1,

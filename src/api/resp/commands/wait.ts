@@ -2,23 +2,23 @@
  * WAIT numreplicas timeout. In an eventual bucket an answered write is on w replicas, so there is nothing to wait for. The reply is about
  * the selected bucket; failed writes are not counted.
  */
-import { placesOf } from '../../../base/key-places.js';
+import { getKeyMapping } from '../../../base/key-places.js';
 import { NOT_AN_INTEGER } from '../../../store/arguments.js';
-import { replicationOf } from '../../../store/replication/index.js';
+import { getReplication } from '../../../store/replication/index.js';
 import { ErrorReply } from '../../../store/reply.js';
 import { type ConnectionCommand, KEYLESS } from '../connection-command.js';
 import { invalidArgument } from '../messages.js';
 import type { ServerState } from '../server-state.js';
 import type { ClientSession } from '../session.js';
-import { integer } from '../words.js';
-import { promisedCopies } from './promised-copies.js';
+import { parseIntegerArg } from '../words.js';
+import { countGuaranteedReplicas } from './promised-copies.js';
 
 /** A timeout of 0 waits as long as a timer can. */
 const FOREVER_MS = 2 ** 31 - 1;
 const NO_KEY = Buffer.alloc(0);
 
-export function parseTimeout(word: Buffer | undefined): number | ErrorReply {
-  const timeoutMs = integer(word);
+export function parseTimeout(arg: Buffer | undefined): number | ErrorReply {
+  const timeoutMs = parseIntegerArg(arg);
   if (timeoutMs === undefined) return invalidArgument('timeout is not an integer or out of range');
   if (timeoutMs < 0) return invalidArgument('timeout is negative');
   return timeoutMs === 0 ? FOREVER_MS : Math.min(timeoutMs, FOREVER_MS);
@@ -32,12 +32,12 @@ export function waitForReplicas(
   { node }: ServerState,
 ): Promise<number> {
   const { bucket, link } = client;
-  const chosen = replicationOf(bucket).copiesOf(bucket);
+  const chosen = getReplication(bucket).getCopies(bucket);
   if (chosen !== undefined) {
-    const copies = promisedCopies(client, chosen);
+    const copies = countGuaranteedReplicas(client, chosen);
     return link.idle().then(() => copies - 1);
   }
-  const slot = placesOf(bucket).slotOf(client.lastWrittenKey ?? NO_KEY);
+  const slot = getKeyMapping(bucket).computeSlot(client.lastWrittenKey ?? NO_KEY);
   return link.idle().then(() => node.data.waitForReplicas(slot, Math.max(0, replicas), timeoutMs, bucket));
 }
 
@@ -53,7 +53,7 @@ export const wait: ConnectionCommand = {
   complexity: 'O(1)',
   inTransaction: 'refused',
   run(client, args, server) {
-    const replicas = integer(args[0]);
+    const replicas = parseIntegerArg(args[0]);
     if (replicas === undefined) return NOT_AN_INTEGER;
     const timeoutMs = parseTimeout(args[1]);
     return timeoutMs instanceof ErrorReply ? timeoutMs : waitForReplicas(client, replicas, timeoutMs, server);

@@ -8,15 +8,16 @@ import { type ConnectionCommand, KEYLESS } from '../connection-command.js';
 import { invalidArgument, notSupported } from '../messages.js';
 import type { ServerState } from '../server-state.js';
 import type { ClientSession } from '../session.js';
-import { integer } from '../words.js';
-import { promisedCopies } from './promised-copies.js';
+import { parseIntegerArg } from '../words.js';
+import { countGuaranteedReplicas } from './promised-copies.js';
 import { parseTimeout, waitForReplicas } from './wait.js';
 
 /** Returns why the client's writes are acknowledged before they are synced, or undefined if they are not. */
 function explainUnsynced(client: ClientSession, { sync }: ServerState): string | undefined {
   if (sync !== 'always') return `storage.sync is ${sync}`;
   const { quorum } = client.bucket;
-  const isFromMemory = quorum !== undefined && quorum.durable !== true && promisedCopies(client, quorum) < 2;
+  const isFromMemory =
+    quorum !== undefined && quorum.durable !== true && countGuaranteedReplicas(client, quorum) < 2;
   return isFromMemory ? 'w is 1 in a bucket that is not durable' : undefined;
 }
 
@@ -32,11 +33,11 @@ export const waitaof: ConnectionCommand = {
   complexity: 'O(1)',
   inTransaction: 'refused',
   run(client, args, server) {
-    const local = integer(args[0]);
+    const local = parseIntegerArg(args[0]);
     if (local === undefined) return NOT_AN_INTEGER;
     if (local !== 0 && local !== 1)
       return invalidArgument('value is out of range, value must between 0 and 1');
-    const replicas = integer(args[1]) ?? -1;
+    const replicas = parseIntegerArg(args[1]) ?? -1;
     if (replicas < 0) return invalidArgument('value is out of range, must be positive');
     const timeoutMs = parseTimeout(args[2]);
     if (timeoutMs instanceof ErrorReply) return timeoutMs;

@@ -1,19 +1,19 @@
 /** WATCH key [key ...]: records the versions of the keys. EXEC runs only if they have not changed. */
-import { placesOf } from '../../../base/key-places.js';
-import { SEVERAL_SLOTS, slotOfKeys } from '../../../store/command-keys.js';
+import { getKeyMapping } from '../../../base/key-places.js';
+import { computeCommandSlot, SEVERAL_SLOTS } from '../../../store/command-keys.js';
 import { quoinWatch } from '../../../store/commands/quoin-watch.js';
-import { replicationOf } from '../../../store/replication/index.js';
+import { getReplication } from '../../../store/replication/index.js';
 import { ErrorReply, OK, type Reply } from '../../../store/reply.js';
 import type { ConnectionCommand } from '../connection-command.js';
 import { CROSS_SLOT, invalidArgument, notSupported } from '../messages.js';
-import { refusalOfKeys } from '../routing.js';
+import { checkKeys } from '../routing.js';
 import type { ClientSession } from '../session.js';
 
 const INSIDE_MULTI = invalidArgument('WATCH inside MULTI is not allowed');
 
 async function remember(client: ClientSession, keys: readonly Buffer[]): Promise<Reply> {
   const { bucket } = client;
-  if (!replicationOf(bucket).linearizable) {
+  if (!getReplication(bucket).linearizable) {
     return ErrorReply.of(
       'READ_MODIFY_WRITE',
       `WATCH needs a bucket of raft replication; '${bucket.name}' is eventually consistent`,
@@ -35,7 +35,7 @@ async function remember(client: ClientSession, keys: readonly Buffer[]): Promise
   return OK;
 }
 
-export const watch: ConnectionCommand = {
+export const watchCommand: ConnectionCommand = {
   name: 'watch',
   arity: -2,
   flags: ['noscript', 'loading', 'stale', 'fast'],
@@ -52,9 +52,10 @@ export const watch: ConnectionCommand = {
     if (client.transaction !== undefined) return INSIDE_MULTI;
     const entry = client.lastCommand;
     if (entry !== undefined) {
-      const refusal = refusalOfKeys(client, entry, args, server);
-      if (refusal !== undefined) return refusal;
-      if (slotOfKeys(placesOf(client.bucket), entry.shape, args) === SEVERAL_SLOTS) return CROSS_SLOT;
+      const rejection = checkKeys(client, entry, args, server);
+      if (rejection !== undefined) return rejection;
+      if (computeCommandSlot(getKeyMapping(client.bucket), entry.shape, args) === SEVERAL_SLOTS)
+        return CROSS_SLOT;
     }
     return remember(client, args);
   },

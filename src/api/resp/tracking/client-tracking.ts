@@ -6,22 +6,22 @@
  * right after their replies, so its next read is never older than they are. With REDIRECT the messages go to another connection
  * and are not ordered with the replies, as in Redis.
  */
-import { rightTo } from '../../../access/commands.js';
+import { findRight } from '../../../access/commands.js';
 import type { Denial, Rights } from '../../../access/rights.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { ReadConsistency } from '../../../replication/request.js';
-import type { Change } from '../../../store/change.js';
+import type { KeyChangeRecord } from '../../../store/change.js';
 import type { CommandDefinition } from '../../../store/command.js';
-import { replicationOf } from '../../../store/replication/index.js';
+import { getReplication } from '../../../store/replication/index.js';
 import { PushReply, type Reply } from '../../../store/reply.js';
 import { ONE_KEY } from '../../../store/shapes.js';
 import type { BucketDescription } from '../../../store/types.js';
 import { bulk } from '../words.js';
 import { type TouchedKey, touchedKeys } from './touched-keys.js';
-import type { KeyHolder } from './tracked-bucket.js';
+import type { CachingClient } from './tracked-bucket.js';
 import type { Tracking } from './tracking.js';
 
-const TRACKING_RIGHT = rightTo('client|tracking')!;
+const TRACKING_RIGHT = findRight('client|tracking')!;
 const INVALIDATE = bulk('invalidate');
 const MESSAGE = bulk('message');
 const INVALIDATION_CHANNEL = bulk('__redis__:invalidate');
@@ -30,8 +30,8 @@ const REDIRECT_BROKEN = bulk('tracking-redir-broken');
  * Limits for NOLOOP: how many of the client's own writes are remembered until the watch reports them, and the longest such value.
  * Writes beyond these limits are invalidated like those of other clients.
  */
-const MOST_OWN_WRITES = 1000;
-const LONGEST_OWN_VALUE = 1024;
+const MAX_OWN_WRITES = 1000;
+const MAX_OWN_VALUE_BYTES = 1024;
 
 /** The session and the connection of a client, as far as tracking needs them. */
 interface TrackedClient {
@@ -57,13 +57,13 @@ function push({ link }: TrackedClient, message: readonly Reply[]): void {
  * Returns why a user may not get invalidations for all keys with this prefix, or undefined if it may. The user needs the rights
  * to list and read those keys.
  */
-export function denialOfListener(
+export function findBroadcastDenial(
   rights: Rights,
   { name }: BucketDescription,
   prefix: string,
 ): Denial | undefined {
   for (const need of ['scan', 'get']) {
-    const request = { right: rightTo(need)!, bucket: name, shape: ONE_KEY, args: [] };
+    const request = { right: findRight(need)!, bucket: name, shape: ONE_KEY, args: [] };
     const denial = rights.denial({ ...request, prefix: Buffer.from(prefix, 'latin1') });
     if (denial !== undefined) return denial;
   }
@@ -91,7 +91,7 @@ interface OwnWrite {
   readonly value: Buffer;
 }
 
-export class ClientTracking implements KeyHolder {
+export class ClientTracking implements CachingClient {
   mode: TrackingMode;
   /** The BCAST prefixes, as latin-1 strings. */
   readonly prefixes = new Set<string>();
@@ -136,18 +136,18 @@ export class ClientTracking implements KeyHolder {
     this.#choice = this.#choice === 'next' ? 'present' : undefined;
   }
 
-  get #keepsPresent(): boolean {
+  get #tracksCurrentCommand(): boolean {
     const { keeps } = this.mode;
     return keeps === 'all' || (keeps === 'chosen') === (this.#choice === 'present');
   }
 
   /** Called when a request of the client has gone to the store. */
   submitted(bucket: BucketDescription, definition: CommandDefinition, args: readonly Buffer[]): void {
-    const forgotten: string[] = [];
+    const invalidated: string[] = [];
     for (const touched of touchedKeys(definition, args))
       if (touched.isWritten ? this.#writes(bucket, touched) : this.#reads(bucket, touched))
-        forgotten.push(touched.key);
-    if (forgotten.length > 0) this.forget(forgotten);
+        invalidated.push(touched.key);
+    if (invalidated.length > 0) this.invalidate(invalidated);
   }
 
   /** Handles a write by the client. Returns whether the key must be invalidated immediately. */
@@ -155,9 +155,9 @@ export class ClientTracking implements KeyHolder {
     const bucket = this.#tracking.bucketById(id);
     if (bucket === undefined) return false;
     const { isBroadcast, knowsOwnWrites } = this.mode;
-    if (knowsOwnWrites && value !== undefined && value.length <= LONGEST_OWN_VALUE) {
+    if (knowsOwnWrites && value !== undefined && value.length <= MAX_OWN_VALUE_BYTES) {
       this.#ownWrites.push({ bucketId: id, key, value: Buffer.from(value) });
-      if (this.#ownWrites.length > MOST_OWN_WRITES) this.#ownWrites.shift();
+      if (this.#ownWrites.length > MAX_OWN_WRITES) this.#ownWrites.shift();
       return false;
     }
     // On another connection the message could arrive before the write has happened, so it is left to the watch.
@@ -168,10 +168,10 @@ export class ClientTracking implements KeyHolder {
   /** Tracks a read by the client. Returns whether the key must be invalidated immediately, because its changes cannot be tracked. */
   #reads(bucket: BucketDescription, { key }: TouchedKey): boolean {
     if (this.mode.isBroadcast) return bucket.id !== this.bucket.id;
-    if (!this.#keepsPresent) return false;
+    if (!this.#tracksCurrentCommand) return false;
     const consistency = this.#client?.readConsistency;
     const isNewest = consistency === 'linearizable' || consistency === 'follower';
-    if (!isNewest || !replicationOf(bucket).linearizable) return true;
+    if (!isNewest || !getReplication(bucket).linearizable) return true;
     try {
       this.#tracking.follow(bucket).add(key, this);
       return false;
@@ -186,7 +186,7 @@ export class ClientTracking implements KeyHolder {
     return false;
   }
 
-  recognizes(bucketId: number, key: string, { type, value, isValueOmitted }: Change): boolean {
+  recognizes(bucketId: number, key: string, { type, value, isValueOmitted }: KeyChangeRecord): boolean {
     if (type !== 'put' || isValueOmitted === true) return false;
     const index = this.#ownWrites.findIndex(
       (own) => own.key === key && own.bucketId === bucketId && own.value.equals(value),
@@ -197,10 +197,10 @@ export class ClientTracking implements KeyHolder {
 
   /** Called when a write was rejected or its outcome is unknown. The client may have cached a value that was never stored. */
   writeFailed(): void {
-    if (this.#ownWrites.length > 0) this.forget(undefined);
+    if (this.#ownWrites.length > 0) this.invalidate(undefined);
   }
 
-  forget(keys: readonly string[] | undefined): void {
+  invalidate(keys: readonly string[] | undefined): void {
     // A change of the user may end this tracking.
     this.#tracking.access.follow();
     const client = this.#client;
@@ -224,7 +224,7 @@ export class ClientTracking implements KeyHolder {
     const rights = this.#client?.account.rights;
     return (
       rights?.mayAtAll(TRACKING_RIGHT) === true &&
-      [...this.prefixes].every((prefix) => denialOfListener(rights, this.bucket, prefix) === undefined)
+      [...this.prefixes].every((prefix) => findBroadcastDenial(rights, this.bucket, prefix) === undefined)
     );
   }
 
@@ -240,7 +240,7 @@ export class ClientTracking implements KeyHolder {
     next.#choice = this.#choice;
     this.#tracking.enter(next);
     this.end();
-    next.forget(undefined);
+    next.invalidate(undefined);
     return next;
   }
 

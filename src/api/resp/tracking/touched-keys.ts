@@ -1,7 +1,7 @@
 /** Which keys a request of the store reads or writes, those in transactions and scripts included. */
 
 import type { CommandDefinition } from '../../../store/command.js';
-import { keyCount, keyIndex, shapeOf } from '../../../store/command-keys.js';
+import { keyCount, keyIndex, resolveKeyShape } from '../../../store/command-keys.js';
 import { quoinEval } from '../../../store/commands/quoin-eval.js';
 import { quoinEvalRo } from '../../../store/commands/quoin-eval-ro.js';
 import { quoinExec } from '../../../store/commands/quoin-exec.js';
@@ -23,11 +23,11 @@ export function* touchedKeys(definition: CommandDefinition, args: readonly Buffe
   if (definition === quoinExec) {
     const transaction = parseTransaction(args[1]!);
     if (transaction instanceof ErrorReply) return;
-    for (const { commandId, args: words } of transaction.commands) {
+    for (const { commandId, args: queuedArgs } of transaction.commands) {
       const queued = commandById(commandId);
       if (queued === undefined) continue;
       // A later command may write the same key.
-      for (const touched of touchedKeys(queued, words)) yield { ...touched, value: undefined };
+      for (const touched of touchedKeys(queued, queuedArgs)) yield { ...touched, value: undefined };
     }
     return;
   }
@@ -36,7 +36,7 @@ export function* touchedKeys(definition: CommandDefinition, args: readonly Buffe
       yield { key: key.toString('latin1'), isWritten: isWrite, value: undefined };
     return;
   }
-  const shape = shapeOf(definition, args);
+  const shape = resolveKeyShape(definition, args);
   for (let n = 0; n < keyCount(shape, args.length); n++) {
     const key = args[keyIndex(shape, n)]!.toString('latin1');
     // With options SET may write nothing.

@@ -9,46 +9,46 @@
 import { LIMITS } from '../../../base/limits.js';
 import type { NodeServer } from '../../../server/types.js';
 import type { Watch, WatchEvent } from '../../../server/watches/watch.js';
-import type { Change } from '../../../store/change.js';
+import type { KeyChangeRecord } from '../../../store/change.js';
 import type { BucketDescription } from '../../../store/types.js';
 import { TrackedKeys } from './tracked-keys.js';
 
 /** All caches are invalidated when the other nodes have not confirmed for this long that the watch is up to date. */
-const CUT_MS = 2000;
+const PARTITION_TIMEOUT_MS = 2000;
 
 /** A client that caches keys. Keys are latin-1 strings here. */
-export interface KeyHolder {
+export interface CachingClient {
   /** Invalidates these keys, or the client's whole cache if `keys` is undefined. */
-  forget(keys: readonly string[] | undefined): void;
+  invalidate(keys: readonly string[] | undefined): void;
   /** Returns whether the client wants invalidations for this key even if it has not read it (BCAST). */
   listensTo(key: string): boolean;
   /** Returns whether the change is one of the client's own writes (NOLOOP). Each write is matched only once. */
-  recognizes(bucketId: number, key: string, change: Change): boolean;
+  recognizes(bucketId: number, key: string, change: KeyChangeRecord): boolean;
 }
 
 export class TrackedBucket {
   /** Resolves when the watch has begun, or has ended. */
-  readonly begun: Promise<void>;
+  readonly started: Promise<void>;
   /** Whether the watch has failed, for example because the bucket was dropped. */
-  isOver = false;
+  hasFailed = false;
   /** The BCAST clients, which get invalidations for all keys with their prefixes. */
-  readonly listeners = new Set<KeyHolder>();
-  readonly #keys = new TrackedKeys<KeyHolder>();
+  readonly listeners = new Set<CachingClient>();
+  readonly #keys = new TrackedKeys<CachingClient>();
   /** Clients that have read a key since the last full invalidation. */
-  readonly #readers = new Set<KeyHolder>();
+  readonly #readers = new Set<CachingClient>();
   readonly #node: NodeServer;
   readonly #bucket: BucketDescription;
   #watch: Watch;
-  #markBegun: () => void = () => {};
+  #markStarted: () => void = () => {};
   #isTaking = false;
-  #askedAtMs = performance.now();
+  #requestedAtMs = performance.now();
 
   /** Throws when the bucket cannot be watched. */
   constructor(node: NodeServer, bucket: BucketDescription) {
     this.#node = node;
     this.#bucket = bucket;
-    this.begun = new Promise((resolve) => {
-      this.#markBegun = resolve;
+    this.started = new Promise((resolve) => {
+      this.#markStarted = resolve;
     });
     this.#watch = this.#open();
   }
@@ -68,11 +68,11 @@ export class TrackedBucket {
   }
 
   /** Tracks a key that the client is about to read. Above the memory limit, the oldest keys are invalidated. */
-  add(key: string, client: KeyHolder): void {
+  add(key: string, client: CachingClient): void {
     this.#keys.add(key, client);
     this.#readers.add(client);
     for (let oldest = this.#surplus; oldest !== undefined; oldest = this.#surplus)
-      for (const reader of this.#keys.take(oldest)) reader.forget([oldest]);
+      for (const reader of this.#keys.take(oldest)) reader.invalidate([oldest]);
   }
 
   get #surplus(): string | undefined {
@@ -80,12 +80,12 @@ export class TrackedBucket {
   }
 
   /** Returns whether the client had the key. */
-  remove(key: string, client: KeyHolder): boolean {
+  remove(key: string, client: CachingClient): boolean {
     return this.#keys.remove(key, client);
   }
 
   /** Removes a client that has disconnected. It stays listed under its keys until they change. */
-  leave(client: KeyHolder): void {
+  leave(client: CachingClient): void {
     this.#readers.delete(client);
     this.listeners.delete(client);
   }
@@ -102,18 +102,18 @@ export class TrackedBucket {
       events = this.#watch.take();
     } catch {
       // The bucket was dropped, or the node stops.
-      this.isOver = true;
-      this.#forgetAll();
-      this.#markBegun();
+      this.hasFailed = true;
+      this.#invalidateAll();
+      this.#markStarted();
       return;
     }
     for (const event of events) {
       if (event.kind === 'begun') {
         // Keys that were read before the watch began may have changed unnoticed.
-        this.#forgetAll();
-        this.#markBegun();
+        this.#invalidateAll();
+        this.#markStarted();
       } else if (event.kind === 'reset') {
-        this.#forgetAll();
+        this.#invalidateAll();
         // The snapshot that follows a reset is of no use here, so start a new watch.
         this.#watch.close();
         this.#watch = this.#open();
@@ -123,40 +123,40 @@ export class TrackedBucket {
   }
 
   #changed({ changes }: WatchEvent): void {
-    const told = new Map<KeyHolder, string[]>();
-    const tell = (client: KeyHolder, key: string): void => {
-      const keys = told.get(client);
-      if (keys === undefined) told.set(client, [key]);
+    const keysByClient = new Map<CachingClient, string[]>();
+    const notify = (client: CachingClient, key: string): void => {
+      const keys = keysByClient.get(client);
+      if (keys === undefined) keysByClient.set(client, [key]);
       else keys.push(key);
     };
     for (const change of changes) {
       const key = change.key.toString('latin1');
       for (const client of this.#keys.take(key))
         if (client.recognizes(this.#bucket.id, key, change)) this.#keys.add(key, client);
-        else tell(client, key);
+        else notify(client, key);
       for (const client of this.listeners)
-        if (client.listensTo(key) && !client.recognizes(this.#bucket.id, key, change)) tell(client, key);
+        if (client.listensTo(key) && !client.recognizes(this.#bucket.id, key, change)) notify(client, key);
     }
-    for (const [client, keys] of told) client.forget(keys);
+    for (const [client, keys] of keysByClient) client.invalidate(keys);
   }
 
   /** Called every second, with the time of `performance.now`. */
   tick(nowMs: number): void {
-    if (!this.#watch.isPresent && nowMs - this.#askedAtMs < CUT_MS) return;
-    if (!this.#watch.isPresent) this.#forgetAll();
-    this.#askedAtMs = nowMs;
-    this.#watch.seekPresent();
+    if (!this.#watch.isSynced && nowMs - this.#requestedAtMs < PARTITION_TIMEOUT_MS) return;
+    if (!this.#watch.isSynced) this.#invalidateAll();
+    this.#requestedAtMs = nowMs;
+    this.#watch.startSync();
   }
 
-  #forgetAll(): void {
+  #invalidateAll(): void {
     const clients = new Set([...this.#readers, ...this.listeners]);
     this.#keys.clear();
     this.#readers.clear();
-    for (const client of clients) client.forget(undefined);
+    for (const client of clients) client.invalidate(undefined);
   }
 
   close(): void {
     this.#watch.close();
-    this.#markBegun();
+    this.#markStarted();
   }
 }

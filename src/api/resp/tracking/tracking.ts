@@ -2,14 +2,14 @@
 import type { NodeServer } from '../../../server/types.js';
 import type { BucketDescription } from '../../../store/types.js';
 import type { AccessControl } from '../../access/access-control.js';
-import { type KeyHolder, TrackedBucket } from './tracked-bucket.js';
+import { type CachingClient, TrackedBucket } from './tracked-bucket.js';
 
 const TICK_MS = 1000;
 
 export class Tracking {
   readonly access: Pick<AccessControl, 'follow'>;
   readonly #node: NodeServer;
-  readonly #clients = new Set<KeyHolder>();
+  readonly #clients = new Set<CachingClient>();
   readonly #buckets = new Map<number, TrackedBucket>();
   #timer: NodeJS.Timeout | undefined;
 
@@ -28,12 +28,12 @@ export class Tracking {
     return count;
   }
 
-  enter(client: KeyHolder): void {
+  enter(client: CachingClient): void {
     this.#clients.add(client);
     this.#timer ??= setInterval(() => this.#tick(), TICK_MS).unref();
   }
 
-  leave(client: KeyHolder): void {
+  leave(client: CachingClient): void {
     this.#clients.delete(client);
     for (const bucket of this.#buckets.values()) bucket.leave(client);
     if (this.#clients.size === 0) this.close();
@@ -46,7 +46,7 @@ export class Tracking {
   /** Throws when the bucket cannot be watched. */
   follow(bucket: BucketDescription): TrackedBucket {
     const known = this.#buckets.get(bucket.id);
-    if (known?.isOver === false) return known;
+    if (known?.hasFailed === false) return known;
     const tracked = new TrackedBucket(this.#node, bucket);
     for (const client of known?.listeners ?? []) tracked.listeners.add(client);
     this.#buckets.set(bucket.id, tracked);

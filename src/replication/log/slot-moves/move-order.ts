@@ -13,7 +13,7 @@ import type { ClusterMap } from '../../../cluster/map.js';
 import type { GroupStateMachine } from '../../../store/group-state-machine.js';
 import type { ReplicationName } from '../../../store/replication/index.js';
 import { primary } from '../../../store/replication/primary.js';
-import type { SlotMove } from '../../../store/slots/slot-table.js';
+import type { MigratingSlot } from '../../../store/slots/slot-table.js';
 
 /** A replica of another log of the group. */
 interface SiblingReplica {
@@ -24,7 +24,7 @@ interface SiblingReplica {
 /** Returns this node's replica of a group for a replication kind, if that replica has a state. */
 type FindReplica = (replication: string, group: number) => SiblingReplica | undefined;
 
-export class MoveOrder {
+export class MigrationOrder {
   readonly #replication: ReplicationName;
   readonly #findReplica: FindReplica;
 
@@ -42,20 +42,30 @@ export class MoveOrder {
   }
 
   /** Selects the migrating slots that the previous log has already imported, as far as this node knows. */
-  inTurn<Slot extends SlotMove>(map: ClusterMap, group: number, coming: readonly Slot[]): readonly Slot[] {
+  selectEligible<Slot extends MigratingSlot>(
+    map: ClusterMap,
+    group: number,
+    incoming: readonly Slot[],
+  ): readonly Slot[] {
     const replications = loggedReplications(map);
     const before = replications[replications.indexOf(this.#replication) - 1];
-    if (before === undefined) return coming;
+    if (before === undefined) return incoming;
     const table = this.#findReplica(before, group)?.machine.slotTable;
-    return table === undefined ? [] : coming.filter(({ slot, move }) => table.moveOf(slot) >= move);
+    return table === undefined
+      ? []
+      : incoming.filter(({ slot, move }) => table.getLatestMigration(slot) >= move);
   }
 
   /** Selects the slots whose import all earlier logs are certain to keep. A primary applies entries that its group can still lose. */
-  committedEarlier(map: ClusterMap, group: number, slots: readonly SlotMove[]): readonly SlotMove[] {
+  committedEarlier(
+    map: ClusterMap,
+    group: number,
+    slots: readonly MigratingSlot[],
+  ): readonly MigratingSlot[] {
     const replications = loggedReplications(map);
     if (!replications.slice(0, replications.indexOf(this.#replication)).includes(primary.name)) return slots;
     const replica = this.#findReplica(primary.name, group);
     if (replica?.areMigrationsCommitted !== true) return [];
-    return slots.filter(({ slot, move }) => replica.machine.slotTable.moveOf(slot) >= move);
+    return slots.filter(({ slot, move }) => replica.machine.slotTable.getLatestMigration(slot) >= move);
   }
 }

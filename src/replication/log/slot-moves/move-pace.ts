@@ -6,7 +6,7 @@
 /** Unused credit accumulates for at most this long. */
 const CREDIT_SECONDS = 0.5;
 
-export class MovePace {
+export class MigrationThrottle {
   readonly #bytesPerSecond: number;
   #creditBytes = 0;
   #countedAtMs = Number.NEGATIVE_INFINITY;
@@ -16,14 +16,14 @@ export class MovePace {
   }
 
   /** A slot of any size can start while there is credit. The next slot waits until the average is within the limit again. */
-  mayGive(nowMs: number): boolean {
+  maySend(nowMs: number): boolean {
     const earned = ((nowMs - this.#countedAtMs) / 1000) * this.#bytesPerSecond;
     this.#creditBytes = Math.min(this.#bytesPerSecond * CREDIT_SECONDS, this.#creditBytes + earned);
     this.#countedAtMs = nowMs;
     return this.#creditBytes > 0;
   }
 
-  noteGiven(sizeBytes: number): void {
+  noteSent(sizeBytes: number): void {
     this.#creditBytes -= sizeBytes;
   }
 }

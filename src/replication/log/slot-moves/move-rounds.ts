@@ -9,9 +9,9 @@ import { LIMITS } from '../../../base/limits.js';
 import type { ClusterMap, ReplicaChanges } from '../../../cluster/map.js';
 
 /** Time after which slots move even if changes have not completed, for example because the memory of a bucket is full. */
-const PATIENCE_MS = 600_000;
+const TIMEOUT_MS = 600_000;
 
-export class MoveRounds {
+export class MigrationRounds {
   readonly #areAllReachable: () => boolean;
   #replicas: ReplicaChanges | undefined;
   #isFull = false;
@@ -26,7 +26,7 @@ export class MoveRounds {
   /** Returns whether further slots may start to migrate. */
   mayBegin({ replicas }: Pick<ClusterMap, 'replicas'>, nowMs: number): boolean {
     if (replicas !== this.#replicas) this.#follow(replicas, nowMs);
-    return !this.#isFull || nowMs - this.#begunAtMs > PATIENCE_MS || !this.#areAllReachable();
+    return !this.#isFull || nowMs - this.#begunAtMs > TIMEOUT_MS || !this.#areAllReachable();
   }
 
   #follow(replicas: ReplicaChanges | undefined, nowMs: number): void {

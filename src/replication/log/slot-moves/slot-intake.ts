@@ -21,14 +21,14 @@ import { ByteReader } from '../../../base/bytes.js';
 import { decode, encode } from '../../../base/codec.js';
 import { MESSAGE } from '../../../peers/frame.js';
 import type { NodeId } from '../../../protocol/log-core.js';
-import type { Adoption, Freeze } from '../../../store/slots/slot-entries.js';
-import type { SlotMove } from '../../../store/slots/slot-table.js';
+import type { FetchedImport, Freeze } from '../../../store/slots/slot-entries.js';
+import type { MigratingSlot } from '../../../store/slots/slot-table.js';
 import { SlotReceiver, type SlotTarget } from '../slot-receiver.js';
 import type { SlotReplica } from '../slot-replica.js';
-import { decodeSlotChunk, SLOT_PROGRESS, SLOT_QUESTION, type SlotChunk } from '../slot-transfer-codec.js';
+import { decodeSlotChunk, SLOT_PROGRESS, SLOT_REQUEST, type SlotChunk } from '../slot-transfer-codec.js';
 import { mayLoseFreeze } from './given-slots.js';
-import { PROGRESS, SLOT_REPORT, type SlotOrder } from './slot-intake-codec.js';
-import type { GiverHere } from './types.js';
+import { PROGRESS, SLOT_REPORT, type SlotFetchOrder } from './slot-intake-codec.js';
+import type { LocalSourceReplica } from './types.js';
 
 /** Pause before another member is asked for a slot. */
 const RETRY_MS = 100;
@@ -37,82 +37,90 @@ const REPEAT_MS = 1000;
 /** After this time without a message the sender counts as gone. */
 const SILENCE_MS = 4000;
 /** How long slots are collected so that one checkpoint makes them all durable. */
-const GATHER_MS = 200;
+const BATCH_DELAY_MS = 200;
 
 /** The log stops waiting for slots when none of their data has arrived for this long. */
 const GIVE_UP_MS = 10_000;
 
 const NO_CHANGE = { version: 0, timeMs: 0 };
 
-interface ComingSlot extends SlotMove {
+interface IncomingSlot extends MigratingSlot {
   /** An `index` of 0 means that the slot is not frozen yet. */
   freeze: Freeze;
   /** The last reported progress. */
   progress: number;
   transfer: SlotReceiver | undefined;
   /** Position of the member to ask next. */
-  turn: number;
-  nextQuestionMs: number;
+  nextMemberIndex: number;
+  nextRequestMs: number;
 }
 
-export class SlotIntake implements SlotTarget {
+export class SlotImporter implements SlotTarget {
   readonly keepsOldContent = false;
   readonly #replica: SlotReplica;
-  readonly #coming = new Map<number, ComingSlot>();
+  readonly #incoming = new Map<number, IncomingSlot>();
   /** The slots that are being fetched, by the number of their transfer. */
-  readonly #fetched = new Map<number, ComingSlot>();
+  readonly #fetched = new Map<number, IncomingSlot>();
   /** Slots that have made progress since the last checkpoint began. */
-  readonly #reached = new Map<ComingSlot, number>();
+  readonly #reached = new Map<IncomingSlot, number>();
   /** The number of slots that should make progress before the next checkpoint, as of the last tick. */
   #openCount = 0;
   /** The slots of the entry for which the log waits, and when the last part of any of them came. */
   #awaited: { readonly slots: ReadonlySet<number>; heardAtMs: number } | undefined;
   #leader: NodeId | undefined;
   #isWriting = false;
-  #gatheringSinceMs: number | undefined;
+  #batchingSinceMs: number | undefined;
 
   constructor(replica: SlotReplica) {
     this.#replica = replica;
   }
 
   get isBusy(): boolean {
-    for (const { progress } of this.#coming.values()) if (progress !== PROGRESS.all) return true;
+    for (const { progress } of this.#incoming.values()) if (progress !== PROGRESS.all) return true;
     return false;
   }
 
   /** Handles the leader's message that names the slots to fetch next. */
-  ordered(leader: NodeId, { freeze, slots }: SlotOrder): void {
+  ordered(leader: NodeId, { freeze, slots }: SlotFetchOrder): void {
     this.#leader = leader;
     const wanted = new Map(slots.map((ordered) => [ordered.slot, ordered]));
-    for (const coming of this.#coming.values())
-      if (wanted.get(coming.slot)?.move !== coming.move && this.#awaited?.slots.has(coming.slot) !== true)
-        this.#forget(coming);
+    for (const incoming of this.#incoming.values())
+      if (
+        wanted.get(incoming.slot)?.move !== incoming.move &&
+        this.#awaited?.slots.has(incoming.slot) !== true
+      )
+        this.#forget(incoming);
     for (const ordered of slots) this.#add(ordered, ordered.isFrozen ? freeze : { ...freeze, index: 0 });
     this.tick(this.#nowMs);
     this.#report();
   }
 
-  #forget(coming: ComingSlot): void {
-    this.#endTransfer(coming);
-    this.#reached.delete(coming);
-    this.#coming.delete(coming.slot);
+  #forget(incoming: IncomingSlot): void {
+    this.#endTransfer(incoming);
+    this.#reached.delete(incoming);
+    this.#incoming.delete(incoming.slot);
   }
 
-  #endTransfer(coming: ComingSlot): void {
-    if (coming.transfer !== undefined) this.#fetched.delete(coming.transfer.transferId);
-    coming.transfer = undefined;
+  #endTransfer(incoming: IncomingSlot): void {
+    if (incoming.transfer !== undefined) this.#fetched.delete(incoming.transfer.transferId);
+    incoming.transfer = undefined;
   }
 
-  #add({ slot, move }: SlotMove, freeze: Freeze): void {
-    const present = this.#coming.get(slot);
-    if (present?.move !== move) {
-      if (present !== undefined) this.#forget(present);
-      const begun = { progress: PROGRESS.little, transfer: undefined, turn: slot, nextQuestionMs: 0 };
-      this.#coming.set(slot, { slot, move, freeze, ...begun });
+  #add({ slot, move }: MigratingSlot, freeze: Freeze): void {
+    const current = this.#incoming.get(slot);
+    if (current?.move !== move) {
+      if (current !== undefined) this.#forget(current);
+      const begun = {
+        progress: PROGRESS.little,
+        transfer: undefined,
+        nextMemberIndex: slot,
+        nextRequestMs: 0,
+      };
+      this.#incoming.set(slot, { slot, move, freeze, ...begun });
     } else if (freeze.index > 0) {
-      if (present.freeze.index === 0) present.nextQuestionMs = 0;
-      else if (present.freeze.term !== freeze.term && this.#mayLose(freeze)) this.#endTransfer(present);
-      present.freeze = freeze;
+      if (current.freeze.index === 0) current.nextRequestMs = 0;
+      else if (current.freeze.term !== freeze.term && this.#mayLose(freeze)) this.#endTransfer(current);
+      current.freeze = freeze;
     }
     if (freeze.index > 0) this.#discardOutdated({ slot, move }, freeze);
   }
@@ -121,23 +129,23 @@ export class SlotIntake implements SlotTarget {
     return mayLoseFreeze(this.#replica.host.slots.map(), from);
   }
 
-  #discardOutdated(moved: SlotMove, { term }: Freeze): void {
+  #discardOutdated(moved: MigratingSlot, { term }: Freeze): void {
     const { incomingSlots } = this.#replica.machine;
     if (incomingSlots.isOutdated(moved.slot, term)) incomingSlots.begin(moved);
   }
 
   /** Imports a slot from the source's replica on this node, if that replica has applied exactly this freeze. */
-  #importLocally(moved: SlotMove, { from, index, term }: Freeze): void {
-    const source = this.#replica.host.slots.replicaHere(from);
+  #importLocally(moved: MigratingSlot, { from, index, term }: Freeze): void {
+    const source = this.#replica.host.slots.findLocalReplica(from);
     if (index === 0 || source?.hasApplied(index, term) !== true) return;
     if (source.machine.slotTable.hasFrozen(moved.slot, moved.move))
       this.#replica.machine.incomingSlots.takeOver(moved);
   }
 
   /** Called before an import entry is applied. Afterwards the only complete incoming slots are those that reflect its freeze. */
-  prepareAdoption({ slots, freeze }: Adoption): void {
+  prepareSlotImport({ slots, freeze }: FetchedImport): void {
     for (const moved of slots) {
-      if (!this.#replica.machine.slotTable.mayAdopt(moved)) continue;
+      if (!this.#replica.machine.slotTable.mayImport(moved)) continue;
       this.#discardOutdated(moved, freeze);
       this.#importLocally(moved, freeze);
     }
@@ -148,10 +156,10 @@ export class SlotIntake implements SlotTarget {
    * until every member here has them. If no member of that group can be reached, the slots have to come from this group after
    * all.
    */
-  mustWaitFor({ slots, freeze }: Adoption): boolean {
+  mustWaitFor({ slots, freeze }: FetchedImport): boolean {
     const { slotTable, incomingSlots } = this.#replica.machine;
     const lacking = slots.filter(
-      (moved) => slotTable.mayAdopt(moved) && !incomingSlots.hasFrozen(moved.slot, moved.move),
+      (moved) => slotTable.mayImport(moved) && !incomingSlots.hasFrozen(moved.slot, moved.move),
     );
     const nowMs = this.#nowMs;
     const heardAtMs = this.#awaited?.heardAtMs ?? nowMs;
@@ -178,95 +186,96 @@ export class SlotIntake implements SlotTarget {
    * member may never have had a slot that has been frozen since. One that was created after this group had requested the slot
    * leaves it to this group.
    */
-  #giverOf(coming: ComingSlot): GiverHere | undefined {
-    const giver = this.#replica.host.slots.replicaHere(coming.freeze.from);
-    if (giver?.isReady !== true) return giver;
-    const { slotTable } = giver.machine;
-    const isHere = this.#replica.machine.incomingSlots.has(coming.slot) && !slotTable.isHeld(coming.slot);
-    return isHere || slotTable.hasLeft(coming) ? undefined : giver;
+  #findLocalSource(incoming: IncomingSlot): LocalSourceReplica | undefined {
+    const source = this.#replica.host.slots.findLocalReplica(incoming.freeze.from);
+    if (source?.isReady !== true) return source;
+    const { slotTable } = source.machine;
+    const isHere = this.#replica.machine.incomingSlots.has(incoming.slot) && !slotTable.isHeld(incoming.slot);
+    return isHere || slotTable.hasLeft(incoming) ? undefined : source;
   }
 
   tick(nowMs: number): void {
     if (!this.#replica.isReady) return;
     this.#openCount = 0;
-    for (const coming of this.#coming.values()) {
-      this.#goOn(coming, nowMs);
-      this.#note(coming);
-      const target = coming.freeze.index > 0 ? PROGRESS.all : PROGRESS.nearlyAll;
-      if (coming.progress < target) this.#openCount++;
+    for (const incoming of this.#incoming.values()) {
+      this.#advance(incoming, nowMs);
+      this.#note(incoming);
+      const target = incoming.freeze.index > 0 ? PROGRESS.all : PROGRESS.nearlyAll;
+      if (incoming.progress < target) this.#openCount++;
     }
     this.#makeDurable(nowMs);
   }
 
-  #goOn(coming: ComingSlot, nowMs: number): void {
-    const giver = this.#giverOf(coming);
+  #advance(incoming: IncomingSlot, nowMs: number): void {
+    const source = this.#findLocalSource(incoming);
     // Once a slot is imported, whatever this replica still lacks of it comes from its own group.
-    const isAdopted = this.#replica.machine.slotTable.moveOf(coming.slot) >= coming.move;
-    const isOver = isAdopted || this.#progressOf(coming) === PROGRESS.all;
-    if (isOver || giver !== undefined) this.#endTransfer(coming);
+    const isImported = this.#replica.machine.slotTable.getLatestMigration(incoming.slot) >= incoming.move;
+    const isOver = isImported || this.#getProgress(incoming) === PROGRESS.all;
+    if (isOver || source !== undefined) this.#endTransfer(incoming);
     if (isOver) return;
-    if (giver !== undefined) {
-      this.#importLocally(coming, coming.freeze);
+    if (source !== undefined) {
+      this.#importLocally(incoming, incoming.freeze);
       return;
     }
-    const { transfer } = coming;
+    const { transfer } = incoming;
     if (transfer !== undefined) {
       transfer.tick(nowMs);
       if (transfer.isOver || nowMs - transfer.lastHeardMs >= SILENCE_MS) {
-        this.#endTransfer(coming);
-        coming.nextQuestionMs = nowMs + RETRY_MS;
+        this.#endTransfer(incoming);
+        incoming.nextRequestMs = nowMs + RETRY_MS;
       }
     }
-    if (nowMs >= coming.nextQuestionMs) this.#ask(coming, nowMs);
+    if (nowMs >= incoming.nextRequestMs) this.#requestSlot(incoming, nowMs);
   }
 
-  #ask(coming: ComingSlot, nowMs: number): void {
-    const { from, index, term } = coming.freeze;
+  #requestSlot(incoming: IncomingSlot, nowMs: number): void {
+    const { from, index, term } = incoming.freeze;
     const { group, host, machine } = this.#replica;
     const node = host.slots;
-    const isRepeated = coming.transfer !== undefined;
-    if (coming.transfer === undefined) {
+    const isRepeated = incoming.transfer !== undefined;
+    if (incoming.transfer === undefined) {
       const members = node.map()?.groups.find(({ id }) => id === from)?.members ?? [];
       const connected = members.filter((member) => host.peers.connected(member));
-      const member = connected[coming.turn++ % Math.max(1, connected.length)];
+      const member = connected[incoming.nextMemberIndex++ % Math.max(1, connected.length)];
       if (member === undefined) return;
-      machine.incomingSlots.begin(coming);
-      coming.transfer = new SlotReceiver(node.logOf(from), host, member, this);
-      this.#fetched.set(coming.transfer.transferId, coming);
+      machine.incomingSlots.begin(incoming);
+      incoming.transfer = new SlotReceiver(node.getLogNumber(from), host, member, this);
+      this.#fetched.set(incoming.transfer.transferId, incoming);
     }
-    coming.nextQuestionMs = nowMs + REPEAT_MS;
-    const { transfer, slot, move } = coming;
-    const question = encode(SLOT_QUESTION, {
+    incoming.nextRequestMs = nowMs + REPEAT_MS;
+    const { transfer, slot, move } = incoming;
+    const request = encode(SLOT_REQUEST, {
       transferId: transfer.transferId,
       since: index,
       lastChange: NO_CHANGE,
-      takesRemains: false,
+      wantsSalvage: false,
       slots: [{ slot, move, fingerprint: 0, sections: [] }],
-      movement: { logNumber: node.logOf(group), term, isRepeated },
+      movement: { logNumber: node.getLogNumber(group), term, isRepeated },
     });
-    host.peers.sendMessage(transfer.from, MESSAGE.slotQuestion, node.logOf(from), question);
-    host.pump.schedule();
+    host.peers.sendMessage(transfer.from, MESSAGE.slotRequest, node.getLogNumber(from), request);
+    host.driver.schedule();
   }
 
   /** How much of the slot is here now, durable or not. */
-  #progressOf(coming: ComingSlot): number {
-    const { slot, move, transfer } = coming;
+  #getProgress(incoming: IncomingSlot): number {
+    const { slot, move, transfer } = incoming;
     const { slotTable, missingSlots, incomingSlots } = this.#replica.machine;
-    if (slotTable.moveOf(slot) >= move) return missingSlots.has(slot) ? PROGRESS.little : PROGRESS.all;
+    if (slotTable.getLatestMigration(slot) >= move)
+      return missingSlots.has(slot) ? PROGRESS.little : PROGRESS.all;
     if (incomingSlots.hasFrozen(slot, move)) return PROGRESS.all;
-    const giver = this.#giverOf(coming);
+    const source = this.#findLocalSource(incoming);
     const hasNearlyAll =
-      giver === undefined
+      source === undefined
         ? transfer?.hasNearlyAll === true
-        : giver.isReady && giver.machine.slotTable.isHeld(slot) && !giver.machine.missingSlots.has(slot);
+        : source.isReady && source.machine.slotTable.isHeld(slot) && !source.machine.missingSlots.has(slot);
     return hasNearlyAll ? PROGRESS.nearlyAll : PROGRESS.little;
   }
 
-  #note(coming: ComingSlot): void {
-    const progress = this.#progressOf(coming);
+  #note(incoming: IncomingSlot): void {
+    const progress = this.#getProgress(incoming);
     // A slot that was dropped needs another checkpoint once it is complete again.
-    if (coming.progress === PROGRESS.all) coming.progress = progress;
-    if (progress > coming.progress) this.#reached.set(coming, progress);
+    if (incoming.progress === PROGRESS.all) incoming.progress = progress;
+    if (progress > incoming.progress) this.#reached.set(incoming, progress);
   }
 
   /**
@@ -275,75 +284,77 @@ export class SlotIntake implements SlotTarget {
    */
   #makeDurable(nowMs: number): void {
     if (this.#isWriting || this.#reached.size === 0) return;
-    this.#gatheringSinceMs ??= nowMs;
-    if (this.#reached.size < this.#openCount && nowMs - this.#gatheringSinceMs < GATHER_MS) return;
-    this.#gatheringSinceMs = undefined;
+    this.#batchingSinceMs ??= nowMs;
+    if (this.#reached.size < this.#openCount && nowMs - this.#batchingSinceMs < BATCH_DELAY_MS) return;
+    this.#batchingSinceMs = undefined;
     this.#isWriting = true;
     const reached = [...this.#reached];
     this.#reached.clear();
     this.#replica.host.checkpointer.request(() => {
       this.#isWriting = false;
-      for (const [coming, progress] of reached) coming.progress = progress;
+      for (const [incoming, progress] of reached) incoming.progress = progress;
       this.#report();
     });
   }
 
   #report(): void {
     const { group, host, machine, isReady, areMigrationsCommitted } = this.#replica;
-    if (this.#leader === undefined || this.#coming.size === 0) return;
+    if (this.#leader === undefined || this.#incoming.size === 0) return;
     // If the group loses the import entry, the imported records are dropped together with the state.
-    const mayBeDropped = (moved: SlotMove): boolean =>
-      !isReady || (!areMigrationsCommitted && !machine.slotTable.mayAdopt(moved));
-    const report = [...this.#coming.values()].map((coming) => ({
-      slot: coming.slot,
-      move: coming.move,
+    const mayBeDropped = (moved: MigratingSlot): boolean =>
+      !isReady || (!areMigrationsCommitted && !machine.slotTable.mayImport(moved));
+    const report = [...this.#incoming.values()].map((incoming) => ({
+      slot: incoming.slot,
+      move: incoming.move,
       // Another group of this node may have taken the slot over since the checkpoint.
-      progress: mayBeDropped(coming) ? PROGRESS.little : Math.min(coming.progress, this.#progressOf(coming)),
+      progress: mayBeDropped(incoming)
+        ? PROGRESS.little
+        : Math.min(incoming.progress, this.#getProgress(incoming)),
     }));
     host.slots.toNode(this.#leader, group, MESSAGE.slotsHeld, encode(SLOT_REPORT, report));
   }
 
   // Transfers from members of the source group
 
-  chunkCame(from: NodeId, body: Buffer): void {
+  onChunk(from: NodeId, body: Buffer): void {
     if (this.#fetched.size === 0) return;
     const chunk = decodeSlotChunk(body);
-    const coming = this.#fetched.get(chunk.transferId);
-    if (coming?.transfer?.from !== from) return;
-    coming.transfer.receive(chunk);
-    this.#note(coming);
+    const incoming = this.#fetched.get(chunk.transferId);
+    if (incoming?.transfer?.from !== from) return;
+    incoming.transfer.receive(chunk);
+    this.#note(incoming);
     this.#makeDurable(this.#nowMs);
   }
 
   /** Handles the sender's keepalive, which says that the transfer is still in progress. */
-  reassured(from: NodeId, body: Buffer): void {
+  onKeepalive(from: NodeId, body: Buffer): void {
     const transfer = this.#fetched.get(decode(SLOT_PROGRESS, body).transferId)?.transfer;
     if (transfer?.from === from) transfer.lastHeardMs = this.#nowMs;
   }
 
-  mayPlace(): boolean {
+  mayInstall(): boolean {
     return true;
   }
 
-  placing({ buckets }: SlotChunk): boolean {
+  beforeInstall({ buckets }: SlotChunk): boolean {
     for (const bucket of buckets) this.#replica.machine.installBucket(bucket);
     return true;
   }
 
-  placePart(slot: number, part: Buffer): void {
+  installPart(slot: number, part: Buffer): void {
     const { machine } = this.#replica;
     if (this.#awaited?.slots.has(slot) === true) this.#awaited.heardAtMs = this.#nowMs;
     if (machine.incomingSlots.has(slot)) machine.installSlotPart(slot, new ByteReader(part));
   }
 
-  placed(slot: number): void {
-    const coming = this.#coming.get(slot);
-    if (coming === undefined) return;
-    const { freeze } = coming;
-    this.#replica.machine.incomingSlots.complete(coming, this.#mayLose(freeze) ? freeze.term : 0);
+  onSlotInstalled(slot: number): void {
+    const incoming = this.#incoming.get(slot);
+    if (incoming === undefined) return;
+    const { freeze } = incoming;
+    this.#replica.machine.incomingSlots.complete(incoming, this.#mayLose(freeze) ? freeze.term : 0);
   }
 
   slotLeft(): void {}
-  chunkPlaced(): void {}
-  placeRemains(): void {}
+  onChunkInstalled(): void {}
+  installSalvage(): void {}
 }

@@ -10,12 +10,12 @@ import type { Clock } from '../../../env/env.js';
 import type { LogCore } from '../../../protocol/log-core.js';
 
 /** The time within which a replica that keeps up is expected to have an entry. */
-const PATIENCE_MS = 1000;
+const TIMEOUT_MS = 1000;
 
 export class SlotWitnesses {
   readonly #core: Pick<LogCore, 'primary'>;
   /** Whether an operator appoints the leaders. */
-  readonly isDecidedByHand: boolean;
+  readonly hasManualFailover: boolean;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
   /** The index of the last entry about migrating slots, or the end of the log that this leader inherited. */
   #index = 0;
@@ -26,9 +26,9 @@ export class SlotWitnesses {
   /** No replica had the entry in time, and none has caught up since then. */
   #isAlone = false;
 
-  constructor(core: Pick<LogCore, 'primary'>, isDecidedByHand: boolean, clock: Pick<Clock, 'monotonicMs'>) {
+  constructor(core: Pick<LogCore, 'primary'>, hasManualFailover: boolean, clock: Pick<Clock, 'monotonicMs'>) {
     this.#core = core;
-    this.isDecidedByHand = isDecidedByHand;
+    this.hasManualFailover = hasManualFailover;
     this.#clock = clock;
   }
 
@@ -52,14 +52,14 @@ export class SlotWitnesses {
   }
 
   /** Called before the state is dropped or replaced. */
-  stateGoes(): void {
+  onStateDiscarded(): void {
     this.#appliedIndex = undefined;
   }
 
   /** Returns whether no election can undo what the state as of `appliedIndex` says about slots. Followers can tell too. */
   isCommitted(appliedIndex: number): boolean {
     const { primary } = this.#core;
-    if (primary === undefined || this.isDecidedByHand) return true;
+    if (primary === undefined || this.hasManualFailover) return true;
     this.#appliedIndex ??= appliedIndex;
     return primary.settledIndex >= this.#appliedIndex;
   }
@@ -79,8 +79,8 @@ export class SlotWitnesses {
     const isStored = this.#isStoredBy(1);
     this.#isAlone =
       !isStored &&
-      this.isDecidedByHand &&
-      (this.#isAlone || this.#clock.monotonicMs() - this.#sinceMs >= PATIENCE_MS);
+      this.hasManualFailover &&
+      (this.#isAlone || this.#clock.monotonicMs() - this.#sinceMs >= TIMEOUT_MS);
     return isStored || this.#isAlone;
   }
 

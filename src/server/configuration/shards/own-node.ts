@@ -4,14 +4,19 @@
  */
 import { formatAddress, parseAddress, splitAddress } from '../../../base/address.js';
 import { QuoinError } from '../../../base/errors.js';
-import { nearest } from '../../../base/suggestion.js';
+import { findNearestWord } from '../../../base/suggestion.js';
 import { holdsReplication } from '../../../topology/names.js';
-import { faultsOf, nodesOf, type ShardDescription, type ShardNode } from '../../../topology/static/shards.js';
-import type { Complaint } from '../complaints.js';
+import {
+  listShardNodes,
+  type ShardDescription,
+  type ShardNode,
+  validateShards,
+} from '../../../topology/static/shards.js';
+import type { ConfigIssue } from '../complaints.js';
 import type { ConfigurationDocument } from '../schema.js';
 
 /** Options of the command line that describe this node. In a static store they select a node of the file. */
-export interface NodeChoice {
+export interface NodeSelection {
   readonly shard?: string | undefined;
   /**
    * The address of the replica, or `true` for the replica at `httpAddress` or the shard's only replica. Absent if this node is
@@ -25,13 +30,13 @@ export interface NodeChoice {
 
 interface Outcome {
   readonly document: ConfigurationDocument;
-  readonly complaints: readonly Complaint[];
+  readonly issues: readonly ConfigIssue[];
 }
 
 const LISTENERS = ['resp', 'http', 'grpc'] as const;
 
-function listed(words: readonly string[]): string {
-  return words.length < 2 ? words.join('') : `${words.slice(0, -1).join(', ')} and ${words.at(-1)}`;
+function listed(names: readonly string[]): string {
+  return names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`;
 }
 
 function normal(option: string, text: string): string {
@@ -40,10 +45,10 @@ function normal(option: string, text: string): string {
   return formatAddress(parsed.host, parsed.port);
 }
 
-function replicaOf(
+function selectReplica(
   shard: ShardDescription,
   replicas: readonly ShardNode[],
-  choice: NodeChoice,
+  choice: NodeSelection,
   fileName: string,
 ): ShardNode {
   const wanted = choice.replica === true ? choice.httpAddress : choice.replica;
@@ -61,10 +66,10 @@ function replicaOf(
   return found;
 }
 
-function chosenNode(
+function selectNode(
   nodes: readonly ShardNode[],
   shards: readonly ShardDescription[],
-  choice: NodeChoice,
+  choice: NodeSelection,
   fileName: string,
 ): ShardNode {
   const names = shards.map(({ name }) => name);
@@ -80,12 +85,12 @@ function chosenNode(
   const index = names.indexOf(choice.shard);
   const shard = shards[index];
   if (shard === undefined) {
-    const guess = nearest(choice.shard, names);
+    const guess = findNearestWord(choice.shard, names);
     const hint = guess === undefined ? `it has ${listed(names)}` : `did you mean ${guess}?`;
     throw new QuoinError('USAGE', `--shard ${choice.shard}: ${fileName} has no such shard; ${hint}`);
   }
   const [primary, ...replicas] = nodes.filter((node) => node.shard === index);
-  const node = choice.replica === undefined ? primary! : replicaOf(shard, replicas, choice, fileName);
+  const node = choice.replica === undefined ? primary! : selectReplica(shard, replicas, choice, fileName);
   if (choice.httpAddress !== undefined && normal('--http-address', choice.httpAddress) !== node.http)
     throw new QuoinError(
       'USAGE',
@@ -95,12 +100,12 @@ function chosenNode(
 }
 
 /** Returns issues for keys that contradict the shards. */
-function contradictions(
+function findContradictions(
   { node, advertise, cluster, listen, buckets }: ConfigurationDocument,
   own: ShardNode,
   derived: Pick<ConfigurationDocument['cluster'], 'join' | 'replicas'>,
   given: ReadonlySet<string>,
-): Complaint[] {
+): ConfigIssue[] {
   const { host } = splitAddress(own.http);
   const areKept: readonly (readonly [path: readonly [string, ...string[]], isKept: boolean])[] = [
     [['cluster', 'join'], cluster.join.length === 0 || cluster.join.join() === derived.join.join()],
@@ -112,27 +117,27 @@ function contradictions(
     [['node', 'roles'], node.roles.includes('storage') && node.roles.includes('coordinator')],
     [['advertise'], advertise === undefined || advertise === host],
   ];
-  const complaints: Complaint[] = areKept
+  const issues: ConfigIssue[] = areKept
     .filter(([, isKept]) => !isKept)
     .map(([path]) => ({
       path,
       message: 'in the topology static cluster.shards says this; leave the key out',
     }));
-  for (const door of LISTENERS) {
-    const { port } = splitAddress(own[door]);
-    if (given.has(`listen.${door}`) && splitAddress(listen[door]).port !== port)
-      complaints.push({
-        path: ['listen', door],
+  for (const listener of LISTENERS) {
+    const { port } = splitAddress(own[listener]);
+    if (given.has(`listen.${listener}`) && splitAddress(listen[listener]).port !== port)
+      issues.push({
+        path: ['listen', listener],
         message: `must have port ${port}, which follows from ${own.http}`,
       });
   }
   for (const [index, { replication }] of buckets.entries())
     if (!holdsReplication('static', replication))
-      complaints.push({
+      issues.push({
         path: ['buckets', index, 'replication'],
         message: `the topology static cannot hold buckets of ${replication} replication; use primary`,
       });
-  return complaints;
+  return issues;
 }
 
 /** The dotted keys that the sections of a configuration set. */
@@ -147,10 +152,10 @@ function givenKeys(value: unknown): ReadonlySet<string> {
 }
 
 /** Completes the document for one node of the shards. Throws USAGE when the options select none of them. */
-export function inShards(
+export function applyShards(
   document: ConfigurationDocument,
   value: unknown,
-  choice: NodeChoice | undefined,
+  choice: NodeSelection | undefined,
   fileName: string,
 ): Outcome {
   const { shards, topology } = document.cluster;
@@ -161,26 +166,26 @@ export function inShards(
         'USAGE',
         `--shard and --replica need a file that describes shards; ${fileName} does not`,
       );
-    const complaints = shards.length === 0 ? [] : [{ path, message: 'belongs to the topology static' }];
-    if (choice?.httpAddress === undefined) return { document, complaints };
+    const issues = shards.length === 0 ? [] : [{ path, message: 'belongs to the topology static' }];
+    if (choice?.httpAddress === undefined) return { document, issues };
     const http = normal('--http-address', choice.httpAddress);
-    return { document: { ...document, listen: { ...document.listen, http } }, complaints };
+    return { document: { ...document, listen: { ...document.listen, http } }, issues };
   }
   if (shards.length === 0)
-    return { document, complaints: [{ path, message: 'is missing: the topology static is made of shards' }] };
-  const faults = faultsOf(shards);
+    return { document, issues: [{ path, message: 'is missing: the topology static is made of shards' }] };
+  const faults = validateShards(shards);
   if (faults.length > 0)
     return {
       document,
-      complaints: faults.map(({ index, key, message }) => ({ path: [...path, index, key], message })),
+      issues: faults.map(({ index, key, message }) => ({ path: [...path, index, key], message })),
     };
-  const nodes = nodesOf(shards);
+  const nodes = listShardNodes(shards);
   const given = givenKeys(value);
   const named = given.has('node.id') ? nodes.find(({ id }) => id === document.node.id) : undefined;
   if (choice?.shard === undefined && given.has('node.id') && named === undefined)
     return {
       document,
-      complaints: [
+      issues: [
         {
           path: ['node', 'id'],
           message: `must be one of ${listed(nodes.map(({ id }) => id))}, as cluster.shards has them`,
@@ -188,12 +193,15 @@ export function inShards(
       ],
     };
   const isChosen = choice?.shard !== undefined || named === undefined;
-  const own = isChosen ? chosenNode(nodes, shards, choice ?? {}, fileName) : named;
+  const own = isChosen ? selectNode(nodes, shards, choice ?? {}, fileName) : named;
   const join = nodes.map(({ grpc }) => grpc);
   const replicas = Math.max(...shards.map((shard) => shard.replicas.length + 1));
-  const complaints = contradictions(document, own, { join, replicas }, given);
+  const issues = findContradictions(document, own, { join, replicas }, given);
   const listen = Object.fromEntries(
-    LISTENERS.map((door) => [door, given.has(`listen.${door}`) ? document.listen[door] : own[door]]),
+    LISTENERS.map((listener) => [
+      listener,
+      given.has(`listen.${listener}`) ? document.listen[listener] : own[listener],
+    ]),
   ) as ConfigurationDocument['listen'];
   return {
     document: {
@@ -203,6 +211,6 @@ export function inShards(
       advertise: splitAddress(own.http).host,
       cluster: { ...document.cluster, join, replicas, placement: 'modulo' },
     },
-    complaints,
+    issues,
   };
 }

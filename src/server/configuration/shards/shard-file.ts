@@ -14,10 +14,10 @@
 import * as z from 'zod';
 import { formatAddress, parseAddress } from '../../../base/address.js';
 import { QuoinError } from '../../../base/errors.js';
-import { faultsOf, type ShardDescription } from '../../../topology/static/shards.js';
-import { type Complaint, complaintsOf, joinComplaints, keyAndMessage } from '../complaints.js';
+import { type ShardDescription, validateShards } from '../../../topology/static/shards.js';
+import { type ConfigIssue, joinIssues, keyAndMessage, toIssues } from '../complaints.js';
 import { ConfigurationSource } from '../document.js';
-import { listOf } from '../schema.js';
+import { listSetting } from '../schema.js';
 
 /** Matches the key at the beginning of a line, or in braces. The configuration of a node has no such key. */
 const SHARD_KEY = /^[\ufeff \t{]*["']?shard["']?[ \t]*:/im;
@@ -36,7 +36,7 @@ const shardSchema = z.strictObject({
       .regex(/^\s*\d{1,6}\s*$/, { error: "must be the shard's number, from 0 on" })
       .transform(Number),
     Address: wanted('the HTTP address of the primary, host:port'),
-    Replicas: listOf(wanted('the HTTP address of a replica, host:port'))
+    Replicas: listSetting(wanted('the HTTP address of a replica, host:port'))
       .transform((addresses) => addresses.filter((address) => !/^(~|null)$/i.test(address)))
       .default([]),
   }),
@@ -70,13 +70,13 @@ function withoutTabs(text: string, width: number): string {
   });
 }
 
-function documentsIn(text: string, fileName: string): ConfigurationSource[] {
+function parseDocuments(text: string, fileName: string): ConfigurationSource[] {
   // Concatenated files have byte-order marks in the middle.
   const plain = text.replaceAll('\ufeff', '');
   let error: unknown;
   for (const width of TAB_WIDTHS)
     try {
-      return ConfigurationSource.listOfText(withoutTabs(plain, width), fileName);
+      return ConfigurationSource.listFromText(withoutTabs(plain, width), fileName);
     } catch (cause) {
       error ??= cause;
     }
@@ -84,20 +84,18 @@ function documentsIn(text: string, fileName: string): ConfigurationSource[] {
 }
 
 /** An issue with one shard, with the YAML document that it refers to. */
-interface Placed {
+interface LocatedIssue {
   readonly source: ConfigurationSource;
-  readonly complaint: Complaint;
+  readonly issue: ConfigIssue;
 }
 
-function invalid(placed: readonly Placed[]): QuoinError {
-  const texts = placed.map(
-    ({ source, complaint }) => `${source.place(complaint.path)}: ${keyAndMessage(complaint)}`,
-  );
-  return new QuoinError('CONFIG_INVALID', joinComplaints(texts));
+function invalid(located: readonly LocatedIssue[]): QuoinError {
+  const texts = located.map(({ source, issue }) => `${source.locate(issue.path)}: ${keyAndMessage(issue)}`);
+  return new QuoinError('CONFIG_INVALID', joinIssues(texts));
 }
 
 /** Checks that the indexes of the shards have no gap and no repetition. */
-function misnumbered(shards: readonly Shard[], sources: readonly ConfigurationSource[]): Placed[] {
+function misnumbered(shards: readonly Shard[], sources: readonly ConfigurationSource[]): LocatedIssue[] {
   return shards.flatMap(({ Name, Index }, position) => {
     const other = shards.slice(0, position).find((earlier) => earlier.Index === Index);
     const message =
@@ -107,8 +105,8 @@ function misnumbered(shards: readonly Shard[], sources: readonly ConfigurationSo
           ? `${Index} leaves a gap: ${shards.length} shards have the indexes 0 to ${shards.length - 1}`
           : undefined;
     if (message === undefined) return [];
-    const complaint = { path: ['Shard', 'Index'], message: `${message} (${Name})` };
-    return [{ source: sources[position]!, complaint }];
+    const issue = { path: ['Shard', 'Index'], message: `${message} (${Name})` };
+    return [{ source: sources[position]!, issue }];
   });
 }
 
@@ -123,16 +121,14 @@ function normalAddress(text: string): string {
 
 /** Returns the shards in the order of their indexes. Throws CONFIG_INVALID with the lines of all problems. */
 export function readShardFile(text: string, fileName: string): ShardDescription[] {
-  const sources = documentsIn(text, fileName);
-  const wrong: Placed[] = [];
+  const sources = parseDocuments(text, fileName);
+  const wrong: LocatedIssue[] = [];
   const shards: Shard[] = [];
   for (const source of sources) {
     const value = withKnownKeys(source.value);
     const parsed = shardSchema.safeParse(value);
     if (parsed.success) shards.push(parsed.data.Shard);
-    else
-      for (const complaint of complaintsOf(parsed.error, shardSchema, value))
-        wrong.push({ source, complaint });
+    else for (const issue of toIssues(parsed.error, shardSchema, value)) wrong.push({ source, issue });
   }
   if (wrong.length === 0) wrong.push(...misnumbered(shards, sources));
   if (wrong.length > 0) throw invalid(wrong);
@@ -141,9 +137,9 @@ export function readShardFile(text: string, fileName: string): ShardDescription[
     const { Name: name, Address: address, Replicas: replicas } = shards[position]!;
     return { name: name.trim(), address: normalAddress(address), replicas: replicas.map(normalAddress) };
   });
-  const faults = faultsOf(described).map(({ index, key, message }) => ({
+  const faults = validateShards(described).map(({ index, key, message }) => ({
     source: sources[ordered[index]!]!,
-    complaint: { path: ['Shard', `${key[0]!.toUpperCase()}${key.slice(1)}`], message },
+    issue: { path: ['Shard', `${key[0]!.toUpperCase()}${key.slice(1)}`], message },
   }));
   if (faults.length > 0) throw invalid(faults);
   return described;
@@ -155,7 +151,7 @@ function scalar(address: string): string {
 }
 
 /** Formats the shards as a shard file. `first` is the index of the first one, for shards that are appended to others. */
-export function shardFileText(shards: readonly ShardDescription[], first = 0): string {
+export function formatShardFile(shards: readonly ShardDescription[], first = 0): string {
   return shards
     .map(({ name, address, replicas }, index) =>
       [
@@ -171,10 +167,10 @@ export function shardFileText(shards: readonly ShardDescription[], first = 0): s
 }
 
 /** Returns the text of a shard file reduced to the documents of the first `count` shards, as they are written. */
-export function textOfFirstShards(text: string, fileName: string, count: number): string {
+export function truncateShardFile(text: string, fileName: string, count: number): string {
   const documents = text.split(/^(?=---)/m);
   const kept = documents.filter((document) =>
-    documentsIn(document, fileName).every(({ value }) => {
+    parseDocuments(document, fileName).every(({ value }) => {
       const parsed = shardSchema.safeParse(withKnownKeys(value));
       return !parsed.success || parsed.data.Shard.Index < count;
     }),

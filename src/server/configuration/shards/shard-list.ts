@@ -1,8 +1,8 @@
 /** Parses the shards in the body of a request, with the keys and rules of the configuration file. */
 import * as z from 'zod';
 import { QuoinError } from '../../../base/errors.js';
-import { faultsOf, type ShardDescription } from '../../../topology/static/shards.js';
-import { complaintsOf, joinComplaints, keyAndMessage } from '../complaints.js';
+import { type ShardDescription, validateShards } from '../../../topology/static/shards.js';
+import { joinIssues, keyAndMessage, toIssues } from '../complaints.js';
 import { shardSchema } from '../schema.js';
 
 const bodySchema = z.strictObject({
@@ -12,12 +12,12 @@ const bodySchema = z.strictObject({
 /** Parses the shards in a request body. Throws WRONG_ARGUMENTS. */
 export function parseShards(body: unknown): readonly ShardDescription[] {
   const parsed = bodySchema.safeParse(body);
-  const complaints = parsed.success
-    ? faultsOf(parsed.data.shards).map(({ index, key, message }) => ({
+  const issues = parsed.success
+    ? validateShards(parsed.data.shards).map(({ index, key, message }) => ({
         path: ['shards', index, key],
         message,
       }))
-    : complaintsOf(parsed.error, bodySchema, body);
-  if (parsed.success && complaints.length === 0) return parsed.data.shards;
-  throw new QuoinError('WRONG_ARGUMENTS', joinComplaints(complaints.map(keyAndMessage)));
+    : toIssues(parsed.error, bodySchema, body);
+  if (parsed.success && issues.length === 0) return parsed.data.shards;
+  throw new QuoinError('WRONG_ARGUMENTS', joinIssues(issues.map(keyAndMessage)));
 }

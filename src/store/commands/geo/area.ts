@@ -3,19 +3,19 @@
  * large as the area. Grid and order are those of Redis, so that unsorted results and `COUNT ... ANY` are the same.
  */
 
-import type { ScoredMember, SortedSet, Span } from '../../collections/sorted-set.js';
-import { cos } from './angles.js';
+import type { SortedSet, SortedSetMember, Span } from '../../collections/sorted-set.js';
+import { taylorCos } from './angles.js';
 import {
   type Cell,
-  cellOf,
-  cornerOf,
+  decodeLocation,
   EARTH_RADIUS_METERS,
   FINEST_BITS,
-  farCornerOf,
+  findCell,
+  type GeoLocation,
+  getNorthEastCorner,
+  getSouthWestCorner,
   metersBetween,
   metersBetweenLatitudes,
-  type Place,
-  placeOfScore,
   RADIANS_PER_DEGREE,
   scoreOfCell,
   scoresInCell,
@@ -38,22 +38,22 @@ const AROUND = [
 /** Members that are read at a time, so that a search with a limit ends early. */
 const PAGE = 256;
 
-export interface Extent {
+export interface SearchExtent {
   readonly isCircle: boolean;
   /** From the centre to the edge; in a circle both are the radius. */
   readonly halfWidthMeters: number;
   readonly halfHeightMeters: number;
 }
 
-export interface FoundMember extends ScoredMember {
-  readonly place: Place;
+export interface FoundMember extends SortedSetMember {
+  readonly location: GeoLocation;
   readonly distanceMeters: number;
 }
 
 /** Bits of the finest grid whose cells are about as large as the area. Cells get narrower towards the poles. */
 function gridFor(
-  { latitude }: Place,
-  { isCircle, halfWidthMeters: width, halfHeightMeters: height }: Extent,
+  { latitude }: GeoLocation,
+  { isCircle, halfWidthMeters: width, halfHeightMeters: height }: SearchExtent,
 ): number {
   const radiusMeters = isCircle ? width : Math.sqrt(width * width + height * height);
   if (radiusMeters === 0) return FINEST_BITS;
@@ -64,23 +64,23 @@ function gridFor(
   return Math.min(Math.max(1, bits), FINEST_BITS);
 }
 
-function cellsFor(centre: Place, extent: Extent): Cell[] {
+function cellsFor(centre: GeoLocation, extent: SearchExtent): Cell[] {
   const { longitude, latitude } = centre;
   const tall = extent.halfHeightMeters / EARTH_RADIUS_METERS / RADIANS_PER_DEGREE;
   // The area spans most degrees at its edge that is nearer to the pole.
-  const narrowing = cos((latitude < 0 ? latitude - tall : latitude + tall) * RADIANS_PER_DEGREE);
+  const narrowing = taylorCos((latitude < 0 ? latitude - tall : latitude + tall) * RADIANS_PER_DEGREE);
   const wide = extent.halfWidthMeters / EARTH_RADIUS_METERS / narrowing / RADIANS_PER_DEGREE;
   const [west, east, south, north] = [longitude - wide, longitude + wide, latitude - tall, latitude + tall];
-  let middle = cellOf(centre, gridFor(centre, extent));
+  let middle = findCell(centre, gridFor(centre, extent));
   const beside = (eastward: number, northward: number): Cell => {
     const { column, row, bits } = middle;
     return { column: (column + eastward) & (2 ** bits - 1), row: (row + northward) & (2 ** bits - 1), bits };
   };
-  const [low, high] = [cornerOf(beside(-1, -1)), farCornerOf(beside(1, 1))];
+  const [low, high] = [getSouthWestCorner(beside(-1, -1)), getNorthEastCorner(beside(1, 1))];
   const isTooFine =
     low.longitude > west || low.latitude > south || high.longitude < east || high.latitude < north;
-  if (isTooFine && middle.bits > 1) middle = cellOf(centre, middle.bits - 1);
-  const [near, far] = [cornerOf(middle), farCornerOf(middle)];
+  if (isTooFine && middle.bits > 1) middle = findCell(centre, middle.bits - 1);
+  const [near, far] = [getSouthWestCorner(middle), getNorthEastCorner(middle)];
   const isNeedless = (eastward: number, northward: number): boolean =>
     (eastward < 0 && near.longitude < west) ||
     (eastward > 0 && far.longitude > east) ||
@@ -93,19 +93,24 @@ function cellsFor(centre: Place, extent: Extent): Cell[] {
 }
 
 /** Returns the distance of a location from the centre, or undefined if it is outside the area. */
-function distanceWithin(centre: Place, extent: Extent, place: Place): number | undefined {
+function distanceWithin(
+  centre: GeoLocation,
+  extent: SearchExtent,
+  location: GeoLocation,
+): number | undefined {
   if (extent.isCircle) {
-    const meters = metersBetween(centre, place);
+    const meters = metersBetween(centre, location);
     return meters > extent.halfWidthMeters ? undefined : meters;
   }
   const isOutside =
-    metersBetweenLatitudes(place.latitude, centre.latitude) > extent.halfHeightMeters ||
-    metersBetween(place, { longitude: centre.longitude, latitude: place.latitude }) > extent.halfWidthMeters;
-  return isOutside ? undefined : metersBetween(centre, place);
+    metersBetweenLatitudes(location.latitude, centre.latitude) > extent.halfHeightMeters ||
+    metersBetween(location, { longitude: centre.longitude, latitude: location.latitude }) >
+      extent.halfWidthMeters;
+  return isOutside ? undefined : metersBetween(centre, location);
 }
 
 /** Yields the ranks of the members in each cell that a search reads. */
-export function* findSpans(set: SortedSet, centre: Place, extent: Extent): Generator<Span> {
+export function* findSpans(set: SortedSet, centre: GeoLocation, extent: SearchExtent): Generator<Span> {
   const cells = cellsFor(centre, extent);
   // On the coarsest grid a cell is a neighbour on both sides.
   for (const score of new Set(cells.map(scoreOfCell)))
@@ -116,15 +121,20 @@ export function* findSpans(set: SortedSet, centre: Place, extent: Extent): Gener
 }
 
 /** Returns the first `limit` members that the search finds in the area. */
-export function membersWithin(set: SortedSet, centre: Place, extent: Extent, limit: number): FoundMember[] {
+export function membersWithin(
+  set: SortedSet,
+  centre: GeoLocation,
+  extent: SearchExtent,
+  limit: number,
+): FoundMember[] {
   const found: FoundMember[] = [];
   for (const { first, end } of findSpans(set, centre, extent)) {
     for (let rank = first; rank < end && found.length < limit; rank += PAGE) {
       for (const member of set.members({ first: rank, end }, false, PAGE)) {
-        const place = placeOfScore(member.score);
-        const distanceMeters = distanceWithin(centre, extent, place);
+        const location = decodeLocation(member.score);
+        const distanceMeters = distanceWithin(centre, extent, location);
         if (distanceMeters !== undefined && found.length < limit)
-          found.push({ ...member, place, distanceMeters });
+          found.push({ ...member, location, distanceMeters });
       }
     }
   }

@@ -2,10 +2,10 @@
  * Geographic locations as scores of a sorted set, as Redis stores them: longitude and latitude are each cut into 2^26 steps, and
  * the bits of the two numbers alternate (a geohash). Locations in one cell of a coarser grid have adjacent scores.
  */
-import { asin, cos, sin } from './angles.js';
+import { taylorAsin, taylorCos, taylorSin } from './angles.js';
 
 /** A geographic location, in degrees. */
-export interface Place {
+export interface GeoLocation {
   readonly longitude: number;
   readonly latitude: number;
 }
@@ -26,14 +26,18 @@ export const RADIANS_PER_DEGREE = Math.PI / 180;
 
 const ALPHABET = '0123456789bcdefghjkmnpqrstuvwxyz';
 
-export function cellOf({ longitude, latitude }: Place, bits: number, maxLatitude = MAX_LATITUDE): Cell {
+export function findCell(
+  { longitude, latitude }: GeoLocation,
+  bits: number,
+  maxLatitude = MAX_LATITUDE,
+): Cell {
   const step = (degrees: number, max: number): number =>
     Math.floor(((degrees + max) / (2 * max)) * 2 ** bits);
   return { column: step(longitude, MAX_LONGITUDE), row: step(latitude, maxLatitude), bits };
 }
 
 /** The corner in the south-west. */
-export function cornerOf({ column, row, bits }: Cell): Place {
+export function getSouthWestCorner({ column, row, bits }: Cell): GeoLocation {
   return {
     longitude: -MAX_LONGITUDE + (column / 2 ** bits) * (2 * MAX_LONGITUDE),
     latitude: -MAX_LATITUDE + (row / 2 ** bits) * (2 * MAX_LATITUDE),
@@ -41,8 +45,8 @@ export function cornerOf({ column, row, bits }: Cell): Place {
 }
 
 /** The corner in the north-east. */
-export function farCornerOf({ column, row, bits }: Cell): Place {
-  return cornerOf({ column: column + 1, row: row + 1, bits });
+export function getNorthEastCorner({ column, row, bits }: Cell): GeoLocation {
+  return getSouthWestCorner({ column: column + 1, row: row + 1, bits });
 }
 
 /** Returns the lowest score of the locations in a cell. */
@@ -61,14 +65,14 @@ export function scoresInCell(bits: number): number {
  * Returns the centre of the finest cell with this score. ZADD can store any score: one outside of the map gives a location at its
  * edge.
  */
-export function placeOfScore(score: number): Place {
+export function decodeLocation(score: number): GeoLocation {
   let rest = Math.floor(Math.min(Math.max(0, score), 2 ** 64 - 2 ** 11));
   const cell = { column: 0, row: 0, bits: FINEST_BITS };
   for (let weight = 1; rest > 0; weight *= 2, rest = Math.floor(rest / 4)) {
     cell.row += (rest % 2) * weight;
     if (rest % 4 >= 2) cell.column += weight;
   }
-  const [near, far] = [cornerOf(cell), farCornerOf(cell)];
+  const [near, far] = [getSouthWestCorner(cell), getNorthEastCorner(cell)];
   return {
     longitude: Math.min(MAX_LONGITUDE, (near.longitude + far.longitude) / 2),
     latitude: Math.min(MAX_LATITUDE, (near.latitude + far.latitude) / 2),
@@ -79,8 +83,8 @@ export function placeOfScore(score: number): Place {
  * Returns the standard geohash, whose latitudes reach the poles. A score has too few bits for the last of its 11 characters,
  * which is always 0.
  */
-export function geohashText(place: Place): string {
-  const hash = scoreOfCell(cellOf(place, FINEST_BITS, 90));
+export function geohashText(location: GeoLocation): string {
+  const hash = scoreOfCell(findCell(location, FINEST_BITS, 90));
   const characters = Array.from(
     { length: 10 },
     (_, n) => ALPHABET[Math.floor(hash / 2 ** (47 - 5 * n)) % 32],
@@ -94,11 +98,11 @@ export function metersBetweenLatitudes(one: number, other: number): number {
 }
 
 /** Returns the great-circle distance, by the haversine formula. */
-export function metersBetween(one: Place, other: Place): number {
-  const across = sin((other.longitude * RADIANS_PER_DEGREE - one.longitude * RADIANS_PER_DEGREE) / 2);
+export function metersBetween(one: GeoLocation, other: GeoLocation): number {
+  const across = taylorSin((other.longitude * RADIANS_PER_DEGREE - one.longitude * RADIANS_PER_DEGREE) / 2);
   if (across === 0) return metersBetweenLatitudes(one.latitude, other.latitude);
   const [from, to] = [one.latitude * RADIANS_PER_DEGREE, other.latitude * RADIANS_PER_DEGREE];
-  const along = sin((to - from) / 2);
-  const haversine = along * along + cos(from) * cos(to) * across * across;
-  return 2 * EARTH_RADIUS_METERS * asin(Math.sqrt(Math.min(1, haversine)));
+  const along = taylorSin((to - from) / 2);
+  const haversine = along * along + taylorCos(from) * taylorCos(to) * across * across;
+  return 2 * EARTH_RADIUS_METERS * taylorAsin(Math.sqrt(Math.min(1, haversine)));
 }

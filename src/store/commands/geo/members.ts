@@ -1,5 +1,5 @@
 /** GEOADD, GEOPOS, GEOHASH and GEODIST. */
-import { integerText, isWord, SYNTAX_ERROR } from '../../arguments.js';
+import { encodeInteger, isKeyword, SYNTAX_ERROR } from '../../arguments.js';
 import { SortedSet } from '../../collections/sorted-set.js';
 import { defineCommand } from '../../command.js';
 import type { KeySpace } from '../../key-space-contract.js';
@@ -7,29 +7,29 @@ import { ErrorReply, NULL_ARRAY } from '../../reply.js';
 import { ONE_KEY } from '../../shapes.js';
 import { zadd } from '../sorted-set/zadd.js';
 import {
-  cellOf,
+  decodeLocation,
   FINEST_BITS,
+  findCell,
+  type GeoLocation,
   geohashText,
   metersBetween,
-  type Place,
-  placeOfScore,
   scoreOfCell,
 } from './geohash.js';
-import { distanceReply, parsePlace, parseUnit, placeReply } from './words.js';
+import { distanceReply, locationReply, parseLocation, parseUnit } from './words.js';
 
 /** Translates the arguments of GEOADD to those of the equivalent ZADD. */
 function asScores(args: readonly Buffer[]): Buffer[] | ErrorReply {
   let at = 1;
-  while (at < args.length && ['NX', 'XX', 'CH'].some((option) => isWord(args[at]!, option))) at++;
-  const words = args.slice(0, at);
-  const has = (option: string): boolean => words.slice(1).some((word) => isWord(word, option));
+  while (at < args.length && ['NX', 'XX', 'CH'].some((option) => isKeyword(args[at]!, option))) at++;
+  const zaddArgs = args.slice(0, at);
+  const has = (option: string): boolean => zaddArgs.slice(1).some((arg) => isKeyword(arg, option));
   if ((args.length - at) % 3 !== 0 || (has('NX') && has('XX'))) return SYNTAX_ERROR;
   for (; at < args.length; at += 3) {
-    const place = parsePlace(args[at]!, args[at + 1]!);
-    if (place instanceof ErrorReply) return place;
-    words.push(integerText(scoreOfCell(cellOf(place, FINEST_BITS))), args[at + 2]!);
+    const location = parseLocation(args[at]!, args[at + 1]!);
+    if (location instanceof ErrorReply) return location;
+    zaddArgs.push(encodeInteger(scoreOfCell(findCell(location, FINEST_BITS))), args[at + 2]!);
   }
-  return words;
+  return zaddArgs;
 }
 
 export const geoadd = defineCommand({
@@ -44,25 +44,28 @@ export const geoadd = defineCommand({
   syntax: 'key [NX|XX] [CH] (longitude latitude member)...',
   complexity: 'O(log N) for each member, in a set of N members',
   validate(args) {
-    const words = asScores(args);
-    return words instanceof ErrorReply ? words : zadd.validate?.(words);
+    const zaddArgs = asScores(args);
+    return zaddArgs instanceof ErrorReply ? zaddArgs : zadd.validate?.(zaddArgs);
   },
   execute(context, args) {
-    const words = asScores(args);
-    return words instanceof ErrorReply ? words : zadd.execute(context, words);
+    const zaddArgs = asScores(args);
+    return zaddArgs instanceof ErrorReply ? zaddArgs : zadd.execute(context, zaddArgs);
   },
 });
 
 /** Returns the location of each member, or undefined for one that does not exist. */
-function placesOf(keyspace: KeySpace, [key, ...members]: readonly Buffer[]): (Place | undefined)[] {
+function findLocations(
+  keyspace: KeySpace,
+  [key, ...members]: readonly Buffer[],
+): (GeoLocation | undefined)[] {
   const set = SortedSet.find(keyspace, key!);
   return members.map((member) => {
-    const score = set?.scoreOf(member);
-    return score === undefined ? undefined : placeOfScore(score);
+    const score = set?.getScore(member);
+    return score === undefined ? undefined : decodeLocation(score);
   });
 }
 
-const READS_PLACES = {
+const READS_LOCATIONS = {
   ...ONE_KEY,
   flags: ['readonly'],
   category: 'geo',
@@ -71,31 +74,33 @@ const READS_PLACES = {
 } as const;
 
 export const geopos = defineCommand({
-  ...READS_PLACES,
+  ...READS_LOCATIONS,
   name: 'geopos',
   id: 451,
   arity: -2,
   summary: 'Returns the longitude and latitude of members.',
   syntax: 'key [member...]',
   execute: ({ keyspace }, args) =>
-    placesOf(keyspace, args).map((place) => (place === undefined ? NULL_ARRAY : placeReply(place))),
+    findLocations(keyspace, args).map((location) =>
+      location === undefined ? NULL_ARRAY : locationReply(location),
+    ),
 });
 
 export const geohash = defineCommand({
-  ...READS_PLACES,
+  ...READS_LOCATIONS,
   name: 'geohash',
   id: 452,
   arity: -2,
   summary: 'Returns the locations of members as geohash strings.',
   syntax: 'key [member...]',
   execute: ({ keyspace }, args) =>
-    placesOf(keyspace, args).map((place) =>
-      place === undefined ? null : Buffer.from(geohashText(place), 'latin1'),
+    findLocations(keyspace, args).map((location) =>
+      location === undefined ? null : Buffer.from(geohashText(location), 'latin1'),
     ),
 });
 
 export const geodist = defineCommand({
-  ...READS_PLACES,
+  ...READS_LOCATIONS,
   name: 'geodist',
   id: 453,
   arity: -4,
@@ -105,7 +110,7 @@ export const geodist = defineCommand({
     if (args.length > 4) return SYNTAX_ERROR;
     const unitMeters = args[3] === undefined ? 1 : parseUnit(args[3]);
     if (unitMeters instanceof ErrorReply) return unitMeters;
-    const [one, other] = placesOf(keyspace, args.slice(0, 3));
+    const [one, other] = findLocations(keyspace, args.slice(0, 3));
     return one === undefined || other === undefined
       ? null
       : distanceReply(metersBetween(one, other) / unitMeters);

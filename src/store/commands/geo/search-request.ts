@@ -1,11 +1,11 @@
 /** The arguments of GEOSEARCH, GEOSEARCHSTORE, and their older forms GEORADIUS and GEORADIUSBYMEMBER. */
-import { clampToSafe, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
-import { Refusal } from '../../collections/refusal.js';
+import { clampToSafe, isKeyword, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
+import { CommandRejection } from '../../collections/refusal.js';
 import { parseScore } from '../../collections/scores.js';
 import { ErrorReply } from '../../reply.js';
-import type { Extent } from './area.js';
-import type { Place } from './geohash.js';
-import { parsePlace, parseUnit } from './words.js';
+import type { SearchExtent } from './area.js';
+import type { GeoLocation } from './geohash.js';
+import { parseLocation, parseUnit } from './words.js';
 
 export interface SearchForm {
   readonly name: string;
@@ -20,8 +20,8 @@ const FLAGS = ['WITHDIST', 'WITHHASH', 'WITHCOORD', 'ANY'] as const;
 export interface SearchRequest {
   readonly key: Buffer;
   /** A location, or the member whose location is the centre. */
-  readonly centre: Place | Buffer;
-  readonly extent: Extent;
+  readonly centre: GeoLocation | Buffer;
+  readonly extent: SearchExtent;
   readonly unitMeters: number;
   readonly flags: ReadonlySet<(typeof FLAGS)[number]>;
   /** 1: the nearest first; -1: the farthest first; 0: as they are found. */
@@ -37,17 +37,17 @@ function invalid(message: string): ErrorReply {
 }
 
 function accepted<Value>(value: Value | ErrorReply): Value {
-  if (value instanceof ErrorReply) throw new Refusal(value);
+  if (value instanceof ErrorReply) throw new CommandRejection(value);
   return value;
 }
 
-/** Its methods throw `Refusal`. */
+/** Its methods throw `CommandRejection`. */
 class SearchReader {
   readonly #form: SearchForm;
   readonly #args: readonly Buffer[];
   #at = 0;
-  #centre: Place | Buffer | undefined;
-  #extent: Extent | undefined;
+  #centre: GeoLocation | Buffer | undefined;
+  #extent: SearchExtent | undefined;
   #unitMeters = 1;
   readonly #flags = new Set<(typeof FLAGS)[number]>();
   #direction = 0;
@@ -65,12 +65,12 @@ class SearchReader {
     if (destination === 'first') this.#storeAt = this.#at++;
     const key = this.#next();
     if (centre !== 'options') {
-      this.#centre = centre === 'member' ? this.#next() : this.#place();
+      this.#centre = centre === 'member' ? this.#next() : this.#location();
       this.#readCircle();
     }
     while (this.#at < this.#args.length)
       if (!this.#readCommonOption() && !this.#readStore() && !this.#readArea())
-        throw new Refusal(SYNTAX_ERROR);
+        throw new CommandRejection(SYNTAX_ERROR);
     return accepted(this.#request(key));
   }
 
@@ -103,20 +103,20 @@ class SearchReader {
   }
 
   #next(): Buffer {
-    const word = this.#args[this.#at++];
-    if (word === undefined) throw new Refusal(SYNTAX_ERROR);
-    return word;
+    const arg = this.#args[this.#at++];
+    if (arg === undefined) throw new CommandRejection(SYNTAX_ERROR);
+    return arg;
   }
 
   /** Consumes the option, and returns true, if it is the next argument and at least `values` arguments follow it. */
   #takes(option: string, values = 0): boolean {
-    const isNext = this.#at + values < this.#args.length && isWord(this.#args[this.#at]!, option);
+    const isNext = this.#at + values < this.#args.length && isKeyword(this.#args[this.#at]!, option);
     if (isNext) this.#at++;
     return isNext;
   }
 
-  #place(): Place {
-    return accepted(parsePlace(this.#next(), this.#next()));
+  #location(): GeoLocation {
+    return accepted(parseLocation(this.#next(), this.#next()));
   }
 
   #length(what: string): number {
@@ -125,13 +125,13 @@ class SearchReader {
 
   #readCircle(): void {
     const radius = this.#length('radius');
-    if (radius < 0) throw new Refusal(invalid('radius cannot be negative'));
+    if (radius < 0) throw new CommandRejection(invalid('radius cannot be negative'));
     this.#readUnit(true, radius, radius);
   }
 
   #readBox(): void {
     const [width, height] = [this.#length('width'), this.#length('height')];
-    if (width < 0 || height < 0) throw new Refusal(invalid('height or width cannot be negative'));
+    if (width < 0 || height < 0) throw new CommandRejection(invalid('height or width cannot be negative'));
     this.#readUnit(false, width / 2, height / 2);
   }
 
@@ -150,7 +150,7 @@ class SearchReader {
     else if (this.#takes('DESC')) this.#direction = -1;
     else if (this.#takes('COUNT', 1)) {
       this.#count = clampToSafe(accepted(parseInteger(this.#next()) ?? NOT_AN_INTEGER));
-      if (this.#count <= 0) throw new Refusal(invalid('COUNT must be > 0'));
+      if (this.#count <= 0) throw new CommandRejection(invalid('COUNT must be > 0'));
     } else return false;
     return true;
   }
@@ -170,7 +170,7 @@ class SearchReader {
     if (this.#form.centre !== 'options') return false;
     const isMember = this.#centre && Buffer.isBuffer(this.#centre);
     if (isMember !== false && this.#takes('FROMMEMBER', 1)) this.#centre = this.#next();
-    else if (isMember !== true && this.#takes('FROMLONLAT', 2)) this.#centre = this.#place();
+    else if (isMember !== true && this.#takes('FROMLONLAT', 2)) this.#centre = this.#location();
     else if (this.#extent?.isCircle !== false && this.#takes('BYRADIUS', 2)) this.#readCircle();
     else if (this.#extent?.isCircle !== true && this.#takes('BYBOX', 3)) this.#readBox();
     else return false;
@@ -182,7 +182,7 @@ export function parseSearch(form: SearchForm, args: readonly Buffer[]): SearchRe
   try {
     return new SearchReader(form, args).read();
   } catch (error) {
-    if (error instanceof Refusal) return error.reply;
+    if (error instanceof CommandRejection) return error.reply;
     throw error;
   }
 }

@@ -7,17 +7,17 @@ import type { KeySpace } from '../../key-space-contract.js';
 import { ErrorReply, type Reply } from '../../reply.js';
 import { ONE_KEY, TWO_KEYS } from '../../shapes.js';
 import { type FoundMember, findSpans, membersWithin } from './area.js';
-import { type Place, placeOfScore } from './geohash.js';
+import { decodeLocation, type GeoLocation } from './geohash.js';
 import { parseSearch, type SearchForm, type SearchRequest } from './search-request.js';
-import { distanceReply, placeReply } from './words.js';
+import { distanceReply, locationReply } from './words.js';
 
 const NO_MEMBER = ErrorReply.of('WRONG_ARGUMENTS', 'could not decode requested zset member');
 
 /** Returns undefined if the centre is a member that the set does not have. */
-function findCentre(set: SortedSet, centre: Place | Buffer): Place | undefined {
+function findCentre(set: SortedSet, centre: GeoLocation | Buffer): GeoLocation | undefined {
   if (!Buffer.isBuffer(centre)) return centre;
-  const score = set.scoreOf(centre);
-  return score === undefined ? undefined : placeOfScore(score);
+  const score = set.getScore(centre);
+  return score === undefined ? undefined : decodeLocation(score);
 }
 
 function find(
@@ -26,21 +26,21 @@ function find(
 ): FoundMember[] | ErrorReply {
   const set = SortedSet.find(keyspace, key);
   if (set === undefined) return [];
-  const place = findCentre(set, centre);
-  if (place === undefined) return NO_MEMBER;
-  const found = membersWithin(set, place, extent, flags.has('ANY') ? count : Number.POSITIVE_INFINITY);
+  const location = findCentre(set, centre);
+  if (location === undefined) return NO_MEMBER;
+  const found = membersWithin(set, location, extent, flags.has('ANY') ? count : Number.POSITIVE_INFINITY);
   if (direction !== 0) found.sort((one, other) => direction * (one.distanceMeters - other.distanceMeters));
   return found.slice(0, count);
 }
 
 function memberReply(
-  { member, score, place, distanceMeters }: FoundMember,
+  { member, score, location, distanceMeters }: FoundMember,
   { flags, unitMeters }: SearchRequest,
 ): Reply {
   const details: Reply[] = [];
   if (flags.has('WITHDIST')) details.push(distanceReply(distanceMeters / unitMeters));
   if (flags.has('WITHHASH')) details.push(Number.isSafeInteger(score) ? score : BigInt(Math.floor(score)));
-  if (flags.has('WITHCOORD')) details.push(placeReply(place));
+  if (flags.has('WITHCOORD')) details.push(locationReply(location));
   return details.length === 0 ? member : [member, ...details];
 }
 
@@ -64,15 +64,15 @@ function estimateSearch(sizes: CollectionSizes, form: SearchForm, args: readonly
   const { key, centre, extent, count, storeAt } = request;
   const readCount = sizes.countPart(key, Number.POSITIVE_INFINITY, () => {
     const set = SortedSet.find(sizes.keyspace, key);
-    const place = set && findCentre(set, centre);
-    if (set === undefined || place === undefined) return 0;
-    return [...findSpans(set, place, extent)].reduce((sum, { first, end }) => sum + end - first, 0);
+    const location = set && findCentre(set, centre);
+    if (set === undefined || location === undefined) return 0;
+    return [...findSpans(set, location, extent)].reduce((sum, { first, end }) => sum + end - first, 0);
   });
   if (storeAt !== undefined) sizes.store(args[storeAt], Math.min(count, readCount));
   return readCount;
 }
 
-function keysOf(form: SearchForm, args: readonly Buffer[]): KeyShape {
+function getKeyShape(form: SearchForm, args: readonly Buffer[]): KeyShape {
   const request = parseSearch(form, args);
   const storeAt = request instanceof ErrorReply ? undefined : request.storeAt;
   return storeAt === undefined ? ONE_KEY : { firstKey: 1, lastKey: storeAt + 1, keyStep: storeAt };
@@ -87,7 +87,7 @@ const AREAS = {
   options: `(FROMMEMBER member|FROMLONLAT longitude latitude) (BYRADIUS radius ${UNIT}|BYBOX width height ${UNIT})`,
 };
 
-function traitsOf(form: SearchForm) {
+function getTraits(form: SearchForm) {
   const area = `${AREAS[form.centre]} ${ORDER}`;
   if (form.destination === undefined)
     return {
@@ -104,21 +104,21 @@ function traitsOf(form: SearchForm) {
     } as const;
   return {
     ...ONE_KEY,
-    keysOf: (args: readonly Buffer[]) => keysOf(form, args),
+    getKeyShape: (args: readonly Buffer[]) => getKeyShape(form, args),
     flags: ['write', 'denyoom'],
     keyAccess: ['read', 'write'],
     syntax: `key ${area} ${DETAILS} [STORE key|STOREDIST key]`,
   } as const;
 }
 
-function searching(
+function defineSearch(
   form: SearchForm & Required<Pick<CommandDefinition, 'id' | 'arity' | 'since'>>,
 ): CommandDefinition {
   const { name, id, arity, since, centre, destination } = form;
   const verb =
     destination === undefined ? 'Returns' : destination === 'first' ? 'Stores' : 'Returns or stores';
   return defineCommand({
-    ...traitsOf(form),
+    ...getTraits(form),
     name,
     id,
     arity,
@@ -137,8 +137,8 @@ function searching(
 
 /** In the order of their ids. */
 export const GEO_SEARCHES: readonly CommandDefinition[] = [
-  searching({ name: 'geosearch', id: 454, arity: -7, since: '6.2.0', centre: 'options' }),
-  searching({
+  defineSearch({ name: 'geosearch', id: 454, arity: -7, since: '6.2.0', centre: 'options' }),
+  defineSearch({
     name: 'geosearchstore',
     id: 455,
     arity: -8,
@@ -146,7 +146,7 @@ export const GEO_SEARCHES: readonly CommandDefinition[] = [
     centre: 'options',
     destination: 'first',
   }),
-  searching({
+  defineSearch({
     name: 'georadius',
     id: 456,
     arity: -6,
@@ -154,8 +154,8 @@ export const GEO_SEARCHES: readonly CommandDefinition[] = [
     centre: 'place',
     destination: 'option',
   }),
-  searching({ name: 'georadius_ro', id: 457, arity: -6, since: '3.2.10', centre: 'place' }),
-  searching({
+  defineSearch({ name: 'georadius_ro', id: 457, arity: -6, since: '3.2.10', centre: 'place' }),
+  defineSearch({
     name: 'georadiusbymember',
     id: 458,
     arity: -5,
@@ -163,5 +163,5 @@ export const GEO_SEARCHES: readonly CommandDefinition[] = [
     centre: 'member',
     destination: 'option',
   }),
-  searching({ name: 'georadiusbymember_ro', id: 459, arity: -5, since: '3.2.10', centre: 'member' }),
+  defineSearch({ name: 'georadiusbymember_ro', id: 459, arity: -5, since: '3.2.10', centre: 'member' }),
 ];

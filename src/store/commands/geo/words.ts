@@ -1,8 +1,8 @@
 /** Locations, units and distances in the arguments and replies of the GEO commands. */
-import { isWord, NOT_A_FLOAT } from '../../arguments.js';
+import { isKeyword, NOT_A_FLOAT } from '../../arguments.js';
 import { parseScore } from '../../collections/scores.js';
 import { DoubleReply, ErrorReply, type Reply } from '../../reply.js';
-import { MAX_LATITUDE, MAX_LONGITUDE, type Place } from './geohash.js';
+import { type GeoLocation, MAX_LATITUDE, MAX_LONGITUDE } from './geohash.js';
 
 const UNITS = [
   ['M', 1],
@@ -12,8 +12,8 @@ const UNITS = [
 ] as const;
 const UNKNOWN_UNIT = ErrorReply.of('WRONG_ARGUMENTS', 'unsupported unit provided. please use M, KM, FT, MI');
 
-export function parsePlace(longitudeWord: Buffer, latitudeWord: Buffer): Place | ErrorReply {
-  const [longitude, latitude] = [parseScore(longitudeWord), parseScore(latitudeWord)];
+export function parseLocation(longitudeArg: Buffer, latitudeArg: Buffer): GeoLocation | ErrorReply {
+  const [longitude, latitude] = [parseScore(longitudeArg), parseScore(latitudeArg)];
   if (longitude === undefined || latitude === undefined) return NOT_A_FLOAT;
   if (Math.abs(longitude) <= MAX_LONGITUDE && Math.abs(latitude) <= MAX_LATITUDE)
     return { longitude, latitude };
@@ -22,11 +22,11 @@ export function parsePlace(longitudeWord: Buffer, latitudeWord: Buffer): Place |
 }
 
 /** Returns the length of the unit in meters. */
-export function parseUnit(word: Buffer): number | ErrorReply {
-  return UNITS.find(([name]) => isWord(word, name))?.[1] ?? UNKNOWN_UNIT;
+export function parseUnit(arg: Buffer): number | ErrorReply {
+  return UNITS.find(([name]) => isKeyword(arg, name))?.[1] ?? UNKNOWN_UNIT;
 }
 
-export function placeReply({ longitude, latitude }: Place): Reply {
+export function locationReply({ longitude, latitude }: GeoLocation): Reply {
   return [new DoubleReply(longitude), new DoubleReply(latitude)];
 }
 

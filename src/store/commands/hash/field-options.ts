@@ -1,8 +1,8 @@
 /** The arguments of HGETEX and HSETEX. As in Redis 8.8, options may come before or after the fields. */
 import { HIGHEST_LEVEL } from '../../../base/levels.js';
-import { isWord, parseInteger, quotedWord } from '../../arguments.js';
+import { isKeyword, parseInteger, quoteArg } from '../../arguments.js';
 import { parseFieldExpiry } from '../../collections/field-expiry.js';
-import { type ExpiryClock, type ExpiryUnit, expiryOnOtherClock, expiryUnit } from '../../expiry.js';
+import { type ExpiryClock, type ExpiryUnit, expiryOnOtherClock, parseExpiryUnit } from '../../expiry.js';
 import { ErrorReply } from '../../reply.js';
 
 export interface FieldSyntax {
@@ -38,9 +38,9 @@ export function parseFieldOptions(
 ): FieldOptions | ErrorReply {
   const options: FieldOptions = { fields: [], hasUntimedOption: false };
   for (let i = 1; i < args.length; i++) {
-    const [word, next] = [args[i]!, args[i + 1]];
-    const unit = expiryUnit(word);
-    if (isWord(word, 'FIELDS')) {
+    const [arg, next] = [args[i]!, args[i + 1]];
+    const unit = parseExpiryUnit(arg);
+    if (isKeyword(arg, 'FIELDS')) {
       if (options.fields.length > 0) return invalid('FIELDS keyword specified multiple times');
       const count = next && parseInteger(next);
       if (typeof count !== 'number' || count < 1) return invalid('invalid number of fields');
@@ -48,7 +48,7 @@ export function parseFieldOptions(
       if (end > args.length) return invalid('wrong number of arguments');
       options.fields = args.slice(i + 2, end);
       i = end - 1;
-    } else if (unit !== undefined || isWord(word, untimedOption)) {
+    } else if (unit !== undefined || isKeyword(arg, untimedOption)) {
       if (options.expiry !== undefined || options.hasUntimedOption)
         return invalid(`Only one of EX, PX, EXAT, PXAT or ${untimedOption} arguments can be specified`);
       options.hasUntimedOption = unit === undefined;
@@ -57,11 +57,11 @@ export function parseFieldOptions(
       const atMs = parseFieldExpiry(next, unit, clock, commandName);
       if (atMs instanceof ErrorReply) return atMs;
       options.expiry = { atMs, unit, index: ++i };
-    } else if (hasValues && (isWord(word, 'FNX') || isWord(word, 'FXX'))) {
+    } else if (hasValues && (isKeyword(arg, 'FNX') || isKeyword(arg, 'FXX'))) {
       if (options.mustExist !== undefined)
         return invalid('Only one of FXX or FNX arguments can be specified');
-      options.mustExist = isWord(word, 'FXX');
-    } else return invalid(`unknown argument: ${quotedWord(word)}`);
+      options.mustExist = isKeyword(arg, 'FXX');
+    } else return invalid(`unknown argument: ${quoteArg(arg)}`);
   }
   return options.fields.length === 0 ? invalid('missing FIELDS argument') : options;
 }

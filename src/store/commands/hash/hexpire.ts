@@ -1,5 +1,5 @@
 /** The commands that set or remove the expiry of hash fields. */
-import { checkFields, fieldExpiryCommand, persistFields } from '../../collections/field-expiry.js';
+import { checkFieldList, fieldExpiryCommand, persistFields } from '../../collections/field-expiry.js';
 import { type CommandDefinition, defineCommand } from '../../command.js';
 import { EX, EXAT, expiryOnOtherClock, PX, PXAT } from '../../expiry.js';
 import { ONE_KEY } from '../../shapes.js';
@@ -84,6 +84,6 @@ export const hpersist = defineCommand({
   summary: 'Removes the expiry of fields.',
   syntax: 'key FIELDS numfields field...',
   complexity: 'O(N) for N fields',
-  validate: checkFields,
+  validate: checkFieldList,
   execute: persistFields,
 });

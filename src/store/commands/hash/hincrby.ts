@@ -1,5 +1,5 @@
 /** HINCRBY key field increment */
-import { addIntegers, integerText, NOT_AN_INTEGER, parseInteger } from '../../arguments.js';
+import { addIntegers, encodeInteger, NOT_AN_INTEGER, parseInteger } from '../../arguments.js';
 import { Hash } from '../../collections/hash.js';
 import { defineCommand } from '../../command.js';
 import { OVERFLOW } from '../../increment.js';
@@ -26,11 +26,11 @@ export const hincrby = defineCommand({
     if (by === undefined) return NOT_AN_INTEGER;
     const hash = Hash.open(keyspace, args[0]!);
     const old = hash.get(args[1]!);
-    const present = old === undefined ? 0 : parseInteger(old.value);
-    if (present === undefined) return NO_INTEGER_THERE;
-    const sum = addIntegers(present, by);
+    const current = old === undefined ? 0 : parseInteger(old.value);
+    if (current === undefined) return NO_INTEGER_THERE;
+    const sum = addIntegers(current, by);
     if (sum === undefined) return OVERFLOW;
-    hash.set(args[1]!, integerText(sum), old?.expiresAtMs);
+    hash.set(args[1]!, encodeInteger(sum), old?.expiresAtMs);
     hash.save();
     return sum;
   },

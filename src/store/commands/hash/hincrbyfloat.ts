@@ -35,9 +35,9 @@ export const hincrbyfloat = defineCommand({
     if (by === INFINITY) return INFINITE_INCREMENT;
     const hash = Hash.open(keyspace, args[0]!);
     const old = hash.get(args[1]!);
-    const present = old === undefined ? ZERO : parseExtendedFloat(old.value);
-    if (present === undefined) return NO_FLOAT_THERE;
-    const sum = present === INFINITY ? INFINITY : addExtendedFloats(present, by);
+    const current = old === undefined ? ZERO : parseExtendedFloat(old.value);
+    if (current === undefined) return NO_FLOAT_THERE;
+    const sum = current === INFINITY ? INFINITY : addExtendedFloats(current, by);
     if (sum === INFINITY) return NOT_FINITE;
     const value = Buffer.from(formatExtendedFloat(sum), 'latin1');
     hash.set(args[1]!, value, old?.expiresAtMs);

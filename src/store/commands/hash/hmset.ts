@@ -2,7 +2,7 @@
 import { defineCommand } from '../../command.js';
 import { OK } from '../../reply.js';
 import { ONE_KEY } from '../../shapes.js';
-import { checkFields, checkPairs, setFields } from './hset.js';
+import { checkFieldPairs, checkPairs, setFields } from './hset.js';
 
 export const hmset = defineCommand({
   ...ONE_KEY,
@@ -15,7 +15,7 @@ export const hmset = defineCommand({
   summary: 'Sets fields of a hash.',
   syntax: 'key (field value)...',
   complexity: 'O(N) for N fields',
-  validate: (args) => checkFields(args, 'hmset'),
+  validate: (args) => checkFieldPairs(args, 'hmset'),
   execute({ keyspace }, args) {
     const error = checkPairs(args, 'hmset');
     if (error !== undefined) return error;

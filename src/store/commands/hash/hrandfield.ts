@@ -1,7 +1,7 @@
 /** HRANDFIELD key [count [WITHVALUES]]; a negative count may return a field several times */
-import { isWord, SYNTAX_ERROR } from '../../arguments.js';
+import { isKeyword, SYNTAX_ERROR } from '../../arguments.js';
 import { Hash } from '../../collections/hash.js';
-import { Dice, parsePickCount, pickMembers } from '../../collections/picks.js';
+import { parsePickCount, pickMembers, SeededRandom } from '../../collections/picks.js';
 import { defineCommand } from '../../command.js';
 import { ErrorReply, PairsReply } from '../../reply.js';
 import { ONE_KEY } from '../../shapes.js';
@@ -10,7 +10,9 @@ function check(args: readonly Buffer[]): ErrorReply | undefined {
   if (args.length === 1) return undefined;
   const count = parsePickCount(args[1]!);
   if (count instanceof ErrorReply) return count;
-  return args.length > 3 || (args.length === 3 && !isWord(args[2]!, 'WITHVALUES')) ? SYNTAX_ERROR : undefined;
+  return args.length > 3 || (args.length === 3 && !isKeyword(args[2]!, 'WITHVALUES'))
+    ? SYNTAX_ERROR
+    : undefined;
 }
 
 export const hrandfield = defineCommand({
@@ -32,7 +34,7 @@ export const hrandfield = defineCommand({
     const hash = Hash.find(keyspace, args[0]!);
     if (hash === undefined) return count === undefined ? null : [];
     const pairs: [Buffer, Buffer][] = [];
-    for (const field of pickMembers(hash.fields, hash.size, count ?? 1, new Dice(seed))) {
+    for (const field of pickMembers(hash.fields, hash.size, count ?? 1, new SeededRandom(seed))) {
       // The field may have expired.
       const record = hash.get(field);
       if (record !== undefined) pairs.push([field, record.value]);

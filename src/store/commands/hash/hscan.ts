@@ -1,6 +1,6 @@
 /** HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES] */
 import { Hash } from '../../collections/hash.js';
-import { checkCursor, NO_MEMBERS, parseMemberScan, scanMembers } from '../../collections/members.js';
+import { checkCursor, EMPTY_SCAN_REPLY, parseMemberScan, scanMembers } from '../../collections/members.js';
 import { defineCommand } from '../../command.js';
 import { ErrorReply, type Reply } from '../../reply.js';
 import { ONE_KEY } from '../../shapes.js';
@@ -19,7 +19,7 @@ export const hscan = defineCommand({
   validate: (args) => checkCursor(args[1]!),
   execute({ keyspace }, args) {
     const hash = Hash.find(keyspace, args[0]!);
-    if (hash === undefined) return NO_MEMBERS;
+    if (hash === undefined) return EMPTY_SCAN_REPLY;
     const options = parseMemberScan(args.slice(1), true);
     if (options instanceof ErrorReply) return options;
     const { next, members } = scanMembers(hash.fields, options);

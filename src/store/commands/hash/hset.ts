@@ -1,6 +1,6 @@
 /** HSET key field value [field value ...] -> how many fields are new */
 import { wrongArgumentCount } from '../../arguments.js';
-import { refusalOfNames } from '../../collections/collection.js';
+import { checkNameLengths } from '../../collections/collection.js';
 import { Hash } from '../../collections/hash.js';
 import { defineCommand } from '../../command.js';
 import type { KeySpace } from '../../key-space-contract.js';
@@ -13,9 +13,9 @@ export function checkPairs(args: readonly Buffer[], commandName: string): ErrorR
 }
 
 /** Like `checkPairs`, and also rejects a field that is too long. */
-export function checkFields(args: readonly Buffer[], commandName: string): ErrorReply | undefined {
+export function checkFieldPairs(args: readonly Buffer[], commandName: string): ErrorReply | undefined {
   const fields = args.filter((_, position) => position % 2 === 1);
-  return checkPairs(args, commandName) ?? refusalOfNames(fields);
+  return checkPairs(args, commandName) ?? checkNameLengths(fields);
 }
 
 /** Returns how many fields are new. */
@@ -40,6 +40,6 @@ export const hset = defineCommand({
   summary: 'Sets fields of a hash, and returns how many are new.',
   syntax: 'key (field value)...',
   complexity: 'O(N) for N fields',
-  validate: (args) => checkFields(args, 'hset'),
+  validate: (args) => checkFieldPairs(args, 'hset'),
   execute: ({ keyspace }, args) => checkPairs(args, 'hset') ?? setFields(keyspace, args),
 });

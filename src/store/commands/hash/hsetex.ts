@@ -1,5 +1,5 @@
 /** HSETEX key [FNX | FXX] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL] FIELDS count field value [field value ...] -> 1, or 0 if nothing was set */
-import { refusalOfNames } from '../../collections/collection.js';
+import { checkNameLengths } from '../../collections/collection.js';
 import { Hash } from '../../collections/hash.js';
 import { type CommandDefinition, defineCommand } from '../../command.js';
 import { noteEvents } from '../../noted-events.js';
@@ -28,7 +28,7 @@ export const hsetex: CommandDefinition = defineCommand({
   complexity: 'O(N) for N fields',
   validate(args) {
     const options = parseFieldOptions(args, SYNTAX);
-    return options instanceof ErrorReply ? options : refusalOfNames(dropValues(options.fields));
+    return options instanceof ErrorReply ? options : checkNameLengths(dropValues(options.fields));
   },
   timedFromArguments: 7,
   onOtherClock(args, aheadMs) {

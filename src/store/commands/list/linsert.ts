@@ -1,14 +1,14 @@
 /** LINSERT key BEFORE|AFTER pivot element */
 
-import { isWord, SYNTAX_ERROR } from '../../arguments.js';
-import { List, type PlacedElement } from '../../collections/list.js';
+import { isKeyword, SYNTAX_ERROR } from '../../arguments.js';
+import { List, type ListElement } from '../../collections/list.js';
 import { defineCommand } from '../../command.js';
 import type { ErrorReply } from '../../reply.js';
 import { ONE_KEY } from '../../shapes.js';
 import { estimateSearch } from './search-size.js';
 
 function check(args: readonly Buffer[]): ErrorReply | undefined {
-  return isWord(args[1]!, 'BEFORE') || isWord(args[1]!, 'AFTER') ? undefined : SYNTAX_ERROR;
+  return isKeyword(args[1]!, 'BEFORE') || isKeyword(args[1]!, 'AFTER') ? undefined : SYNTAX_ERROR;
 }
 
 export const linsert = defineCommand({
@@ -30,13 +30,13 @@ export const linsert = defineCommand({
     if (error !== undefined) return error;
     const list = List.find(keyspace, args[0]!);
     if (list === undefined) return 0;
-    let pivot: PlacedElement | undefined;
+    let pivot: ListElement | undefined;
     list.walk((element) => {
       if (element.value.equals(args[2]!)) pivot = element;
       return pivot === undefined;
     });
     if (pivot === undefined) return -1;
-    list.insert(args[3]!, pivot, isWord(args[1]!, 'BEFORE'));
+    list.insert(args[3]!, pivot, isKeyword(args[1]!, 'BEFORE'));
     list.save();
     return list.length;
   },

@@ -1,7 +1,7 @@
 /** LMOVE source destination LEFT|RIGHT LEFT|RIGHT, and RPOPLPUSH source destination */
 
-import { levelOf } from '../../../base/levels.js';
-import { isWord, SYNTAX_ERROR } from '../../arguments.js';
+import { getLevel } from '../../../base/levels.js';
+import { isKeyword, SYNTAX_ERROR } from '../../arguments.js';
 import { List, type ListEnd } from '../../collections/list.js';
 import { type CommandDefinition, defineCommand, type ExecutionContext } from '../../command.js';
 import { noteEvents } from '../../noted-events.js';
@@ -9,9 +9,9 @@ import type { ErrorReply } from '../../reply.js';
 import { TWO_KEYS } from '../../shapes.js';
 
 /** Parses LEFT or RIGHT. Returns undefined for any other argument. */
-export function endOf(word: Buffer): ListEnd | undefined {
-  if (isWord(word, 'LEFT')) return 'left';
-  return isWord(word, 'RIGHT') ? 'right' : undefined;
+export function parseListEnd(arg: Buffer): ListEnd | undefined {
+  if (isKeyword(arg, 'LEFT')) return 'left';
+  return isKeyword(arg, 'RIGHT') ? 'right' : undefined;
 }
 
 /** Returns the moved element, or null if the source has none. */
@@ -29,7 +29,7 @@ function moveElement(
   List.find(keyspace, newKey);
   const [popped] = source.pop(from);
   // The list has lost its elements. At level 1, replicas move an empty string in that case.
-  if (popped === undefined && levelOf(context) >= 2) return null;
+  if (popped === undefined && getLevel(context) >= 2) return null;
   const element = popped ?? Buffer.alloc(0);
   const [pop, push] = [from === 'left' ? 'lpop' : 'rpop', to === 'left' ? 'lpush' : 'rpush'] as const;
   if (key.equals(newKey)) {
@@ -49,7 +49,7 @@ function moveElement(
 }
 
 function check(args: readonly Buffer[]): ErrorReply | undefined {
-  return args.slice(2).some((word) => endOf(word) === undefined) ? SYNTAX_ERROR : undefined;
+  return args.slice(2).some((arg) => parseListEnd(arg) === undefined) ? SYNTAX_ERROR : undefined;
 }
 
 const MOVES: Pick<CommandDefinition, 'flags' | 'category' | 'complexity' | 'keyAccess'> = {
@@ -69,7 +69,8 @@ export const lmove = defineCommand({
   summary: 'Moves an element from one end of a list to an end of another one, and returns it.',
   syntax: 'source destination (LEFT|RIGHT) (LEFT|RIGHT)',
   validate: check,
-  execute: (context, args) => check(args) ?? moveElement(context, args, endOf(args[2]!)!, endOf(args[3]!)!),
+  execute: (context, args) =>
+    check(args) ?? moveElement(context, args, parseListEnd(args[2]!)!, parseListEnd(args[3]!)!),
 });
 
 export const rpoplpush = defineCommand({

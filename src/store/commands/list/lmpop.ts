@@ -1,12 +1,12 @@
 /** LMPOP numkeys key [key ...] LEFT|RIGHT [COUNT count] */
 
-import { clampToSafe, isWord, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
+import { clampToSafe, isKeyword, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
 import { List, type ListEnd } from '../../collections/list.js';
 import { defineCommand } from '../../command.js';
 import { noteEvents } from '../../noted-events.js';
 import { ErrorReply, NULL_ARRAY } from '../../reply.js';
 import { countedKeys, MOVING_KEYS } from '../../shapes.js';
-import { endOf } from './lmove.js';
+import { parseListEnd } from './lmove.js';
 
 const NO_KEYS = ErrorReply.of('WRONG_ARGUMENTS', 'numkeys should be greater than 0');
 const NO_COUNT = ErrorReply.of('WRONG_ARGUMENTS', 'count should be greater than 0');
@@ -21,12 +21,12 @@ function parse(args: readonly Buffer[]): Wanted | ErrorReply {
   const keyCount = parseInteger(args[0]!);
   if (keyCount === undefined || keyCount < 1) return NO_KEYS;
   const endAt = clampToSafe(keyCount) + 1;
-  const end = args[endAt] && endOf(args[endAt]);
+  const end = args[endAt] && parseListEnd(args[endAt]);
   if (end === undefined) return SYNTAX_ERROR;
   const keys = args.slice(1, endAt);
   const [option, argument, ...others] = args.slice(endAt + 1);
   if (option === undefined) return { keys, end, count: 1 };
-  if (argument === undefined || !isWord(option, 'COUNT')) return SYNTAX_ERROR;
+  if (argument === undefined || !isKeyword(option, 'COUNT')) return SYNTAX_ERROR;
   const count = parseInteger(argument);
   if (count === undefined || count < 1) return NO_COUNT;
   return others.length > 0 ? SYNTAX_ERROR : { keys, end, count: clampToSafe(count) };
@@ -34,7 +34,7 @@ function parse(args: readonly Buffer[]): Wanted | ErrorReply {
 
 export const lmpop = defineCommand({
   ...MOVING_KEYS,
-  keysOf: countedKeys(1),
+  getKeyShape: countedKeys(1),
   name: 'lmpop',
   id: 296,
   arity: -4,

@@ -4,7 +4,7 @@ import {
   clampToSafe,
   INT64_MAX,
   INT64_MIN,
-  isWord,
+  isKeyword,
   NOT_AN_INTEGER,
   parseInteger,
   SYNTAX_ERROR,
@@ -39,14 +39,14 @@ function parse(args: readonly Buffer[]): Search | ErrorReply {
     const [option, argument] = [args[i]!, args[i + 1]];
     if (argument === undefined) return SYNTAX_ERROR;
     const value = parseInteger(argument);
-    if (isWord(option, 'RANK')) {
+    if (isKeyword(option, 'RANK')) {
       if (value === undefined) return NOT_AN_INTEGER;
       if (value === 0) return NO_RANK;
       if (value === INT64_MIN) return OUT_OF_RANGE;
       search.rank = clampToSafe(value);
       continue;
     }
-    const name = ['COUNT', 'MAXLEN'].find((word) => isWord(option, word));
+    const name = ['COUNT', 'MAXLEN'].find((arg) => isKeyword(option, arg));
     if (name === undefined) return SYNTAX_ERROR;
     if (value === undefined || value < 0)
       return ErrorReply.of('WRONG_ARGUMENTS', `${name} can't be negative`);

@@ -11,8 +11,8 @@ function check(args: readonly Buffer[]): ErrorReply | undefined {
 }
 
 /** Returns the ranks of the range, with `end` exclusive. They are equal if the range is empty. */
-function ranksIn(list: List, args: readonly Buffer[]): { readonly first: number; readonly end: number } {
-  const [start, stop] = args.slice(1).map((index) => list.rankOf(clampToSafe(parseInteger(index)!)));
+function resolveRanks(list: List, args: readonly Buffer[]): { readonly first: number; readonly end: number } {
+  const [start, stop] = args.slice(1).map((index) => list.toRank(clampToSafe(parseInteger(index)!)));
   const first = Math.max(0, start!);
   const end = Math.min(list.length, stop! + 1);
   return first < end ? { first, end } : { first: 0, end: 0 };
@@ -36,7 +36,7 @@ export const lrange = defineCommand({
     if (error !== undefined) return error;
     const list = List.find(keyspace, args[0]!);
     if (list === undefined) return [];
-    const { first, end } = ranksIn(list, args);
+    const { first, end } = resolveRanks(list, args);
     return list.range(first, end - first);
   },
 });
@@ -60,7 +60,7 @@ export const ltrim = defineCommand({
     if (error !== undefined) return error;
     const list = List.find(keyspace, args[0]!);
     if (list === undefined) return OK;
-    const { first, end } = ranksIn(list, args);
+    const { first, end } = resolveRanks(list, args);
     list.trim(first, end, level);
     list.save();
     return OK;

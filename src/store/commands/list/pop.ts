@@ -9,7 +9,7 @@ const OUT_OF_RANGE = ErrorReply.of('WRONG_ARGUMENTS', 'value is out of range, mu
 
 type Details = Pick<CommandDefinition, 'name' | 'id' | 'summary'>;
 
-function popping(end: ListEnd, details: Details): CommandDefinition {
+function definePop(end: ListEnd, details: Details): CommandDefinition {
   const check = (args: readonly Buffer[]): ErrorReply | undefined => {
     if (args.length > 2) return wrongArgumentCount(details.name);
     const count = args[1] === undefined ? 0 : parseInteger(args[1]);
@@ -41,13 +41,13 @@ function popping(end: ListEnd, details: Details): CommandDefinition {
   });
 }
 
-export const lpop = popping('left', {
+export const lpop = definePop('left', {
   name: 'lpop',
   id: 284,
   summary: 'Removes the first elements of a list, and returns them.',
 });
 
-export const rpop = popping('right', {
+export const rpop = definePop('right', {
   name: 'rpop',
   id: 285,
   summary: 'Removes the last elements of a list, and returns them.',

@@ -5,7 +5,7 @@ import { ONE_KEY } from '../../shapes.js';
 
 type Details = Pick<CommandDefinition, 'name' | 'id' | 'since' | 'summary'>;
 
-function pushing(end: ListEnd, createsList: boolean, details: Details): CommandDefinition {
+function definePush(end: ListEnd, createsList: boolean, details: Details): CommandDefinition {
   return defineCommand({
     ...ONE_KEY,
     ...details,
@@ -24,28 +24,28 @@ function pushing(end: ListEnd, createsList: boolean, details: Details): CommandD
   });
 }
 
-export const lpush = pushing('left', true, {
+export const lpush = definePush('left', true, {
   name: 'lpush',
   id: 280,
   since: '1.0.0',
   summary: 'Puts elements at the beginning of a list, and returns its length.',
 });
 
-export const rpush = pushing('right', true, {
+export const rpush = definePush('right', true, {
   name: 'rpush',
   id: 281,
   since: '1.0.0',
   summary: 'Puts elements at the end of a list, and returns its length.',
 });
 
-export const lpushx = pushing('left', false, {
+export const lpushx = definePush('left', false, {
   name: 'lpushx',
   id: 282,
   since: '2.2.0',
   summary: 'Puts elements at the beginning of a list that exists.',
 });
 
-export const rpushx = pushing('right', false, {
+export const rpushx = definePush('right', false, {
   name: 'rpushx',
   id: 283,
   since: '2.2.0',

@@ -1,5 +1,5 @@
 /** SADD key member [member ...] */
-import { refusalOfNames } from '../../collections/collection.js';
+import { checkNameLengths } from '../../collections/collection.js';
 import { MemberSet } from '../../collections/member-set.js';
 import { defineCommand } from '../../command.js';
 import { ONE_KEY } from '../../shapes.js';
@@ -15,7 +15,7 @@ export const sadd = defineCommand({
   summary: 'Adds members to a set, and returns how many are new.',
   syntax: 'key member...',
   complexity: 'O(N) for N members',
-  validate: (args) => refusalOfNames(args.slice(1)),
+  validate: (args) => checkNameLengths(args.slice(1)),
   execute({ keyspace }, args) {
     const set = MemberSet.open(keyspace, args[0]!);
     const added = set.addAll(args.slice(1));

@@ -1,5 +1,5 @@
 /** SDIFF key [key ...] */
-import { differenceOf } from '../../collections/set-algebra.js';
+import { subtractSets } from '../../collections/set-algebra.js';
 import { defineCommand } from '../../command.js';
 import { SetReply } from '../../reply.js';
 import { ALL_KEYS } from '../../shapes.js';
@@ -16,5 +16,5 @@ export const sdiff = defineCommand({
   syntax: 'key...',
   complexity: 'O(N) for N members in all sets',
   estimateElements: (sizes, args) => sizes.countCombined('difference', args),
-  execute: ({ keyspace }, args) => new SetReply([...differenceOf(keyspace, args)]),
+  execute: ({ keyspace }, args) => new SetReply([...subtractSets(keyspace, args)]),
 });

@@ -1,6 +1,6 @@
 /** SDIFFSTORE destination key [key ...] -> how many members are stored */
 import { MemberSet } from '../../collections/member-set.js';
-import { differenceOf } from '../../collections/set-algebra.js';
+import { subtractSets } from '../../collections/set-algebra.js';
 import { defineCommand } from '../../command.js';
 import { ALL_KEYS } from '../../shapes.js';
 
@@ -18,7 +18,7 @@ export const sdiffstore = defineCommand({
   keyAccess: ['write', 'read'],
   estimateElements: (sizes, args) => sizes.countCombined('difference', args.slice(1), args[0]),
   execute({ keyspace }, args) {
-    const members = [...differenceOf(keyspace, args.slice(1))];
+    const members = [...subtractSets(keyspace, args.slice(1))];
     return MemberSet.store(keyspace, args[0]!, members);
   },
 });

@@ -1,5 +1,5 @@
 /** SINTER key [key ...] */
-import { intersectionOf } from '../../collections/set-algebra.js';
+import { intersectSets } from '../../collections/set-algebra.js';
 import { defineCommand } from '../../command.js';
 import { SetReply } from '../../reply.js';
 import { ALL_KEYS } from '../../shapes.js';
@@ -16,5 +16,5 @@ export const sinter = defineCommand({
   syntax: 'key...',
   complexity: 'O(N*M) for N members of the smallest of M sets',
   estimateElements: (sizes, args) => sizes.countCombined('intersection', args),
-  execute: ({ keyspace }, args) => new SetReply([...intersectionOf(keyspace, args)]),
+  execute: ({ keyspace }, args) => new SetReply([...intersectSets(keyspace, args)]),
 });

@@ -1,27 +1,27 @@
 /** SINTERCARD numkeys key [key ...] [LIMIT limit] */
-import { isWord, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
-import { intersectionOf } from '../../collections/set-algebra.js';
+import { isKeyword, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
+import { intersectSets } from '../../collections/set-algebra.js';
 import { defineCommand } from '../../command.js';
 import { ErrorReply } from '../../reply.js';
 import { countedKeys, MOVING_KEYS } from '../../shapes.js';
 
 const NO_KEYS = ErrorReply.of('WRONG_ARGUMENTS', 'numkeys should be greater than 0');
-const TOO_FEW_WORDS = ErrorReply.of('WRONG_ARGUMENTS', "Number of keys can't be greater than number of args");
+const TOO_FEW_ARGS = ErrorReply.of('WRONG_ARGUMENTS', "Number of keys can't be greater than number of args");
 const NEGATIVE_LIMIT = ErrorReply.of('WRONG_ARGUMENTS', "LIMIT can't be negative");
 
-interface Question {
+interface Request {
   readonly keys: readonly Buffer[];
   readonly limit: number;
 }
 
-function parse(args: readonly Buffer[]): Question | ErrorReply {
+function parse(args: readonly Buffer[]): Request | ErrorReply {
   const count = parseInteger(args[0]!);
   if (typeof count !== 'number' || count < 1) return NO_KEYS;
-  if (count > args.length - 1) return TOO_FEW_WORDS;
+  if (count > args.length - 1) return TOO_FEW_ARGS;
   let limit = 0;
   for (let i = count + 1; i < args.length; i += 2) {
     const argument = args[i + 1];
-    if (argument === undefined || !isWord(args[i]!, 'LIMIT')) return SYNTAX_ERROR;
+    if (argument === undefined || !isKeyword(args[i]!, 'LIMIT')) return SYNTAX_ERROR;
     const wanted = parseInteger(argument);
     if (wanted === undefined || wanted < 0) return NEGATIVE_LIMIT;
     limit = Number(wanted);
@@ -31,7 +31,7 @@ function parse(args: readonly Buffer[]): Question | ErrorReply {
 
 export const sintercard = defineCommand({
   ...MOVING_KEYS,
-  keysOf: countedKeys(1),
+  getKeyShape: countedKeys(1),
   name: 'sintercard',
   id: 255,
   arity: -3,
@@ -42,18 +42,18 @@ export const sintercard = defineCommand({
   syntax: 'numkeys key... [LIMIT limit]',
   complexity: 'O(N*M) for N members of the smallest of M sets',
   validate(args) {
-    const question = parse(args);
-    return question instanceof ErrorReply ? question : undefined;
+    const request = parse(args);
+    return request instanceof ErrorReply ? request : undefined;
   },
   estimateElements(sizes, args) {
-    const question = parse(args);
-    return question instanceof ErrorReply ? 0 : sizes.countCombined('intersection', question.keys);
+    const request = parse(args);
+    return request instanceof ErrorReply ? 0 : sizes.countCombined('intersection', request.keys);
   },
   execute({ keyspace }, args) {
-    const question = parse(args);
-    if (question instanceof ErrorReply) return question;
+    const request = parse(args);
+    if (request instanceof ErrorReply) return request;
     let count = 0;
-    for (const _member of intersectionOf(keyspace, question.keys)) if (++count >= question.limit) break;
+    for (const _member of intersectSets(keyspace, request.keys)) if (++count >= request.limit) break;
     return count;
   },
 });

@@ -1,6 +1,6 @@
 /** SINTERSTORE destination key [key ...] -> how many members are stored */
 import { MemberSet } from '../../collections/member-set.js';
-import { intersectionOf } from '../../collections/set-algebra.js';
+import { intersectSets } from '../../collections/set-algebra.js';
 import { defineCommand } from '../../command.js';
 import { ALL_KEYS } from '../../shapes.js';
 
@@ -18,7 +18,7 @@ export const sinterstore = defineCommand({
   keyAccess: ['write', 'read'],
   estimateElements: (sizes, args) => sizes.countCombined('intersection', args.slice(1), args[0]),
   execute({ keyspace }, args) {
-    const members = [...intersectionOf(keyspace, args.slice(1))];
+    const members = [...intersectSets(keyspace, args.slice(1))];
     return MemberSet.store(keyspace, args[0]!, members);
   },
 });

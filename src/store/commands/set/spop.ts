@@ -2,7 +2,7 @@
 import { FIRST_LEVEL } from '../../../base/levels.js';
 import { parseInteger, SYNTAX_ERROR } from '../../arguments.js';
 import { MemberSet } from '../../collections/member-set.js';
-import { Dice } from '../../collections/picks.js';
+import { SeededRandom } from '../../collections/picks.js';
 import { defineCommand } from '../../command.js';
 import { ErrorReply, SetReply } from '../../reply.js';
 import { ONE_KEY } from '../../shapes.js';
@@ -35,7 +35,7 @@ export const spop = defineCommand({
     if (error !== undefined) return error;
     const count = args[1] === undefined ? undefined : Number(parseInteger(args[1]));
     const set = MemberSet.find(keyspace, args[0]!);
-    const picked = set?.pop(count ?? 1, new Dice(seed), level) ?? [];
+    const picked = set?.pop(count ?? 1, new SeededRandom(seed), level) ?? [];
     if (picked.length > 0) set?.save();
     return count === undefined ? (picked[0] ?? null) : new SetReply(picked);
   },

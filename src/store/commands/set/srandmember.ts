@@ -1,7 +1,7 @@
 /** SRANDMEMBER key [count]; a negative count may return a member several times */
 import { SYNTAX_ERROR } from '../../arguments.js';
 import { MemberSet } from '../../collections/member-set.js';
-import { Dice, parsePickCount, pickMembers } from '../../collections/picks.js';
+import { parsePickCount, pickMembers, SeededRandom } from '../../collections/picks.js';
 import { defineCommand } from '../../command.js';
 import { ErrorReply } from '../../reply.js';
 import { ONE_KEY } from '../../shapes.js';
@@ -30,7 +30,8 @@ export const srandmember = defineCommand({
     const count = args[1] === undefined ? undefined : parsePickCount(args[1]);
     if (count instanceof ErrorReply) return count;
     const set = MemberSet.find(keyspace, args[0]!);
-    const picked = set === undefined ? [] : pickMembers(set.members, set.size, count ?? 1, new Dice(seed));
+    const picked =
+      set === undefined ? [] : pickMembers(set.members, set.size, count ?? 1, new SeededRandom(seed));
     return count === undefined ? (picked[0] ?? null) : picked;
   },
 });

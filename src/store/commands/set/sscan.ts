@@ -1,6 +1,6 @@
 /** SSCAN key cursor [MATCH pattern] [COUNT count] */
 import { MemberSet } from '../../collections/member-set.js';
-import { checkCursor, NO_MEMBERS, parseMemberScan, scanMembers } from '../../collections/members.js';
+import { checkCursor, EMPTY_SCAN_REPLY, parseMemberScan, scanMembers } from '../../collections/members.js';
 import { defineCommand } from '../../command.js';
 import { ErrorReply } from '../../reply.js';
 import { ONE_KEY } from '../../shapes.js';
@@ -19,7 +19,7 @@ export const sscan = defineCommand({
   validate: (args) => checkCursor(args[1]!),
   execute({ keyspace }, args) {
     const set = MemberSet.find(keyspace, args[0]!);
-    if (set === undefined) return NO_MEMBERS;
+    if (set === undefined) return EMPTY_SCAN_REPLY;
     const options = parseMemberScan(args.slice(1));
     if (options instanceof ErrorReply) return options;
     const { next, members } = scanMembers(set.members, options);

@@ -1,5 +1,5 @@
 /** SUNION key [key ...] */
-import { unionOf } from '../../collections/set-algebra.js';
+import { uniteSets } from '../../collections/set-algebra.js';
 import { defineCommand } from '../../command.js';
 import { SetReply } from '../../reply.js';
 import { ALL_KEYS } from '../../shapes.js';
@@ -16,5 +16,5 @@ export const sunion = defineCommand({
   syntax: 'key...',
   complexity: 'O(N) for N members in all sets',
   estimateElements: (sizes, args) => sizes.countCombined('union', args),
-  execute: ({ keyspace }, args) => new SetReply([...unionOf(keyspace, args)]),
+  execute: ({ keyspace }, args) => new SetReply([...uniteSets(keyspace, args)]),
 });

@@ -1,6 +1,6 @@
 /** SUNIONSTORE destination key [key ...] -> how many members are stored */
 import { MemberSet } from '../../collections/member-set.js';
-import { unionOf } from '../../collections/set-algebra.js';
+import { uniteSets } from '../../collections/set-algebra.js';
 import { defineCommand } from '../../command.js';
 import { ALL_KEYS } from '../../shapes.js';
 
@@ -18,7 +18,7 @@ export const sunionstore = defineCommand({
   keyAccess: ['write', 'read'],
   estimateElements: (sizes, args) => sizes.countCombined('union', args.slice(1), args[0]),
   execute({ keyspace }, args) {
-    const members = [...unionOf(keyspace, args.slice(1))];
+    const members = [...uniteSets(keyspace, args.slice(1))];
     return MemberSet.store(keyspace, args[0]!, members);
   },
 });

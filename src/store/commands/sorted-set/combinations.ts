@@ -1,9 +1,9 @@
 /** Unions, intersections and differences of sorted sets, and of sets, whose members have the score 1. */
-import { clampToSafe, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
+import { clampToSafe, isKeyword, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
 import { MemberSet } from '../../collections/member-set.js';
 import { parseScore } from '../../collections/scores.js';
-import { type ScoredMember, SortedSet } from '../../collections/sorted-set.js';
-import { typeOfStored } from '../../collections/stored-value.js';
+import { SortedSet, type SortedSetMember } from '../../collections/sorted-set.js';
+import { getStoredType } from '../../collections/stored-value.js';
 import { type CommandDefinition, defineCommand } from '../../command.js';
 import type { KeyShape } from '../../command-keys.js';
 import type { KeySpace } from '../../key-space-contract.js';
@@ -28,11 +28,11 @@ const AGGREGATES = {
 
 interface Source {
   readonly size: number;
-  readonly members: () => Iterable<ScoredMember>;
-  readonly scoreOf: (member: Buffer) => number | undefined;
+  readonly members: () => Iterable<SortedSetMember>;
+  readonly getScore: (member: Buffer) => number | undefined;
 }
 
-interface Question {
+interface Request {
   readonly keys: readonly Buffer[];
   readonly weights: readonly number[];
   readonly aggregate: keyof typeof AGGREGATES;
@@ -47,7 +47,7 @@ function parse(
   operation: Operation,
   purpose: Purpose,
   name: string,
-): Question | ErrorReply {
+): Request | ErrorReply {
   const count = parseInteger(args[0]!);
   if (count === undefined) return NOT_AN_INTEGER;
   if (count < 1)
@@ -56,24 +56,24 @@ function parse(
   if (end > args.length) return SYNTAX_ERROR;
   const keys = args.slice(1, end);
   let weights = keys.map(() => 1);
-  let aggregate: Question['aggregate'] = 'SUM';
+  let aggregate: Request['aggregate'] = 'SUM';
   let withScores = false;
   let limit = 0;
   const mayWeigh = operation !== 'difference' && purpose !== 'count';
   for (let i = end; i < args.length; i++) {
     const [option, argument] = [args[i]!, args[i + 1]];
-    if (mayWeigh && isWord(option, 'WEIGHTS') && args.length - i > keys.length) {
+    if (mayWeigh && isKeyword(option, 'WEIGHTS') && args.length - i > keys.length) {
       const given = args.slice(i + 1, i + 1 + keys.length).map(parseScore);
       if (given.includes(undefined)) return NO_WEIGHT;
       weights = given as number[];
       i += keys.length;
-    } else if (mayWeigh && isWord(option, 'AGGREGATE') && argument !== undefined) {
-      const chosen = (['SUM', 'MIN', 'MAX'] as const).find((word) => isWord(argument, word));
+    } else if (mayWeigh && isKeyword(option, 'AGGREGATE') && argument !== undefined) {
+      const chosen = (['SUM', 'MIN', 'MAX'] as const).find((arg) => isKeyword(argument, arg));
       if (chosen === undefined) return SYNTAX_ERROR;
       aggregate = chosen;
       i++;
-    } else if (purpose === 'members' && isWord(option, 'WITHSCORES')) withScores = true;
-    else if (purpose === 'count' && isWord(option, 'LIMIT') && argument !== undefined) {
+    } else if (purpose === 'members' && isKeyword(option, 'WITHSCORES')) withScores = true;
+    else if (purpose === 'count' && isKeyword(option, 'LIMIT') && argument !== undefined) {
       const wanted = parseInteger(argument);
       if (wanted === undefined || wanted < 0) return NEGATIVE_LIMIT;
       limit = clampToSafe(wanted);
@@ -84,46 +84,46 @@ function parse(
 }
 
 /** Returns undefined if the key does not exist. */
-function sourceUnder(keyspace: KeySpace, key: Buffer): Source | undefined {
+function findSource(keyspace: KeySpace, key: Buffer): Source | undefined {
   const record = keyspace.find(key);
   if (record === undefined) return undefined;
-  if (typeOfStored(record.value) === 'set') {
+  if (getStoredType(record.value) === 'set') {
     const set = MemberSet.find(keyspace, key)!;
     return {
       size: set.size,
       members: () => set.all().map((member) => ({ member, score: 1 })),
-      scoreOf: (member) => (set.has(member) ? 1 : undefined),
+      getScore: (member) => (set.has(member) ? 1 : undefined),
     };
   }
   const set = SortedSet.find(keyspace, key);
-  return set && { size: set.size, members: () => set.all(), scoreOf: (member) => set.scoreOf(member) };
+  return set && { size: set.size, members: () => set.all(), getScore: (member) => set.getScore(member) };
 }
 
 /** Sorts by score, then by member. */
-function inOrder(members: ScoredMember[]): ScoredMember[] {
+function inOrder(members: SortedSetMember[]): SortedSetMember[] {
   return members.sort((left, right) =>
     left.score === right.score ? left.member.compare(right.member) : left.score - right.score,
   );
 }
 
-function combine(keyspace: KeySpace, operation: Operation, question: Question): ScoredMember[] {
-  const { keys, weights, limit } = question;
-  const aggregate = AGGREGATES[question.aggregate];
+function combine(keyspace: KeySpace, operation: Operation, request: Request): SortedSetMember[] {
+  const { keys, weights, limit } = request;
+  const aggregate = AGGREGATES[request.aggregate];
   const sources = keys.map((key, position) => ({
-    source: sourceUnder(keyspace, key),
+    source: findSource(keyspace, key),
     weigh: (score: number) => score * weights[position]! || 0,
   }));
-  const found: ScoredMember[] = [];
+  const found: SortedSetMember[] = [];
   if (operation === 'union') {
-    const scores = new Map<string, ScoredMember>();
+    const scores = new Map<string, SortedSetMember>();
     for (const { source, weigh } of sources)
       for (const { member, score } of source?.members() ?? []) {
         const name = member.toString('latin1');
-        const present = scores.get(name);
+        const current = scores.get(name);
         const weighed = weigh(score);
         scores.set(name, {
           member,
-          score: present === undefined ? weighed : aggregate(present.score, weighed),
+          score: current === undefined ? weighed : aggregate(current.score, weighed),
         });
       }
     return inOrder([...scores.values()]);
@@ -131,14 +131,14 @@ function combine(keyspace: KeySpace, operation: Operation, question: Question): 
   if (operation === 'difference') {
     const [first, ...others] = sources;
     for (const each of first?.source?.members() ?? [])
-      if (others.every(({ source }) => source?.scoreOf(each.member) === undefined)) found.push(each);
+      if (others.every(({ source }) => source?.getScore(each.member) === undefined)) found.push(each);
     return inOrder(found);
   }
   if (sources.some(({ source }) => source === undefined)) return [];
   const bySize = sources.toSorted((left, right) => left.source!.size - right.source!.size);
   const [smallest, ...others] = bySize;
   for (const { member, score } of smallest!.source!.members()) {
-    const scores = others.map(({ source }) => source!.scoreOf(member));
+    const scores = others.map(({ source }) => source!.getScore(member));
     if (scores.includes(undefined)) continue;
     const total = scores.reduce<number>(
       (sum, other, position) => aggregate(sum, others[position]!.weigh(other!)),
@@ -153,31 +153,35 @@ type Details = Pick<CommandDefinition, 'name' | 'id' | 'since' | 'summary'>;
 
 const COMPLEXITY = 'O(N log N) for N members of all sets';
 
-function returning(operation: Operation, purpose: 'members' | 'count', details: Details): CommandDefinition {
+function defineCombine(
+  operation: Operation,
+  purpose: 'members' | 'count',
+  details: Details,
+): CommandDefinition {
   const { name } = details;
   const weighed = operation === 'difference' ? '' : ' [WEIGHTS weight...] [AGGREGATE SUM|MIN|MAX]';
   return defineCommand({
     ...MOVING_KEYS,
     ...details,
-    keysOf: countedKeys(1),
+    getKeyShape: countedKeys(1),
     arity: -3,
     flags: ['readonly'],
     category: 'sorted-set',
     syntax: purpose === 'count' ? 'numkeys key... [LIMIT limit]' : `numkeys key...${weighed} [WITHSCORES]`,
     complexity: COMPLEXITY,
     validate(args) {
-      const question = parse(args, operation, purpose, name);
-      return question instanceof ErrorReply ? question : undefined;
+      const request = parse(args, operation, purpose, name);
+      return request instanceof ErrorReply ? request : undefined;
     },
     estimateElements(sizes, args) {
-      const question = parse(args, operation, purpose, name);
-      return question instanceof ErrorReply ? 0 : sizes.countCombined(operation, question.keys);
+      const request = parse(args, operation, purpose, name);
+      return request instanceof ErrorReply ? 0 : sizes.countCombined(operation, request.keys);
     },
     execute({ keyspace }, args) {
-      const question = parse(args, operation, purpose, name);
-      if (question instanceof ErrorReply) return question;
-      const members = combine(keyspace, operation, question);
-      return purpose === 'count' ? members.length : membersReply(members, question.withScores);
+      const request = parse(args, operation, purpose, name);
+      if (request instanceof ErrorReply) return request;
+      const members = combine(keyspace, operation, request);
+      return purpose === 'count' ? members.length : membersReply(members, request.withScores);
     },
   });
 }
@@ -188,13 +192,13 @@ function storingKeys(args: readonly Buffer[]): KeyShape {
   return shape.firstKey === 0 ? ONE_KEY : { ...shape, ownKey: 1 };
 }
 
-function storing(operation: Operation, details: Details): CommandDefinition {
+function defineCombineStore(operation: Operation, details: Details): CommandDefinition {
   const { name } = details;
   const weighed = operation === 'difference' ? '' : ' [WEIGHTS weight...] [AGGREGATE SUM|MIN|MAX]';
   return defineCommand({
     ...ONE_KEY,
     ...details,
-    keysOf: storingKeys,
+    getKeyShape: storingKeys,
     arity: -4,
     flags: ['write', 'denyoom'],
     category: 'sorted-set',
@@ -202,58 +206,58 @@ function storing(operation: Operation, details: Details): CommandDefinition {
     complexity: COMPLEXITY,
     keyAccess: ['write', 'read'],
     validate(args) {
-      const question = parse(args.slice(1), operation, 'store', name);
-      return question instanceof ErrorReply ? question : undefined;
+      const request = parse(args.slice(1), operation, 'store', name);
+      return request instanceof ErrorReply ? request : undefined;
     },
     estimateElements(sizes, args) {
-      const question = parse(args.slice(1), operation, 'store', name);
-      return question instanceof ErrorReply ? 0 : sizes.countCombined(operation, question.keys, args[0]);
+      const request = parse(args.slice(1), operation, 'store', name);
+      return request instanceof ErrorReply ? 0 : sizes.countCombined(operation, request.keys, args[0]);
     },
     execute({ keyspace }, args) {
-      const question = parse(args.slice(1), operation, 'store', name);
-      if (question instanceof ErrorReply) return question;
-      return SortedSet.store(keyspace, args[0]!, combine(keyspace, operation, question));
+      const request = parse(args.slice(1), operation, 'store', name);
+      if (request instanceof ErrorReply) return request;
+      return SortedSet.store(keyspace, args[0]!, combine(keyspace, operation, request));
     },
   });
 }
 
-export const zunion = returning('union', 'members', {
+export const zunion = defineCombine('union', 'members', {
   name: 'zunion',
   id: 345,
   since: '6.2.0',
   summary: 'Returns the members of several sorted sets.',
 });
-export const zunionstore = storing('union', {
+export const zunionstore = defineCombineStore('union', {
   name: 'zunionstore',
   id: 346,
   since: '2.0.0',
   summary: 'Stores the members of several sorted sets.',
 });
-export const zinter = returning('intersection', 'members', {
+export const zinter = defineCombine('intersection', 'members', {
   name: 'zinter',
   id: 347,
   since: '6.2.0',
   summary: 'Returns the members that several sorted sets have in common.',
 });
-export const zinterstore = storing('intersection', {
+export const zinterstore = defineCombineStore('intersection', {
   name: 'zinterstore',
   id: 348,
   since: '2.0.0',
   summary: 'Stores the members that several sorted sets have in common.',
 });
-export const zdiff = returning('difference', 'members', {
+export const zdiff = defineCombine('difference', 'members', {
   name: 'zdiff',
   id: 349,
   since: '6.2.0',
   summary: 'Returns the members of a sorted set that others do not have.',
 });
-export const zdiffstore = storing('difference', {
+export const zdiffstore = defineCombineStore('difference', {
   name: 'zdiffstore',
   id: 350,
   since: '6.2.0',
   summary: 'Stores the members of a sorted set that others do not have.',
 });
-export const zintercard = returning('intersection', 'count', {
+export const zintercard = defineCombine('intersection', 'count', {
   name: 'zintercard',
   id: 351,
   since: '7.0.0',

@@ -1,7 +1,7 @@
 /** Commands that look up single members of a sorted set, or remove them. */
 
-import { levelOf } from '../../../base/levels.js';
-import { isWord, SYNTAX_ERROR, wrongArgumentCount } from '../../arguments.js';
+import { getLevel } from '../../../base/levels.js';
+import { isKeyword, SYNTAX_ERROR, wrongArgumentCount } from '../../arguments.js';
 import { SortedSet } from '../../collections/sorted-set.js';
 import { type CommandDefinition, defineCommand, type ExecutionContext } from '../../command.js';
 import { DoubleReply, NULL_ARRAY, type Reply } from '../../reply.js';
@@ -13,7 +13,7 @@ const READS: Pick<CommandDefinition, 'flags' | 'category'> = {
 };
 
 function scoreReply(set: SortedSet | undefined, member: Buffer): Reply {
-  const score = set?.scoreOf(member);
+  const score = set?.getScore(member);
   return score === undefined ? null : new DoubleReply(score);
 }
 
@@ -81,11 +81,11 @@ export const zmscore = defineCommand({
 });
 
 function findRank(context: ExecutionContext, args: readonly Buffer[], command: CommandDefinition): Reply {
-  if (args.length > (levelOf(context) >= 2 ? 3 : 2)) return wrongArgumentCount(command.name);
+  if (args.length > (getLevel(context) >= 2 ? 3 : 2)) return wrongArgumentCount(command.name);
   const [key, member, option] = args as readonly [Buffer, Buffer, Buffer?];
-  if (option !== undefined && !isWord(option, 'WITHSCORE')) return SYNTAX_ERROR;
+  if (option !== undefined && !isKeyword(option, 'WITHSCORE')) return SYNTAX_ERROR;
   const set = SortedSet.find(context.keyspace, key);
-  const ascending = set?.rankOf(member);
+  const ascending = set?.findRank(member);
   if (set === undefined || ascending === undefined) return option === undefined ? null : NULL_ARRAY;
   const rank = command === zrank ? ascending : set.size - 1 - ascending;
   return option === undefined ? rank : [rank, scoreReply(set, member)];

@@ -1,9 +1,9 @@
 /** ZADD key [NX|XX] [GT|LT] [CH] [INCR] score member [score member ...], and ZINCRBY key increment member */
 
-import { isWord, NOT_A_FLOAT, SYNTAX_ERROR } from '../../arguments.js';
-import { refusalOfNames } from '../../collections/collection.js';
+import { isKeyword, NOT_A_FLOAT, SYNTAX_ERROR } from '../../arguments.js';
+import { checkNameLengths } from '../../collections/collection.js';
 import { parseScore } from '../../collections/scores.js';
-import { type ScoredMember, SortedSet } from '../../collections/sorted-set.js';
+import { SortedSet, type SortedSetMember } from '../../collections/sorted-set.js';
 import { type CommandDefinition, defineCommand } from '../../command.js';
 import type { KeySpace } from '../../key-space-contract.js';
 import { noteEvents } from '../../noted-events.js';
@@ -26,28 +26,28 @@ type Option = (typeof OPTIONS)[number];
 
 interface Addition {
   readonly options: ReadonlySet<Option>;
-  readonly members: readonly ScoredMember[];
+  readonly members: readonly SortedSetMember[];
 }
 
 function parse(args: readonly Buffer[]): Addition | ErrorReply {
   const options = new Set<Option>();
   let at = 1;
   for (; at < args.length; at++) {
-    const option = OPTIONS.find((word) => isWord(args[at]!, word));
+    const option = OPTIONS.find((arg) => isKeyword(args[at]!, arg));
     if (option === undefined) break;
     options.add(option);
   }
-  const words = args.slice(at);
-  if (words.length === 0 || words.length % 2 !== 0) return SYNTAX_ERROR;
+  const pairs = args.slice(at);
+  if (pairs.length === 0 || pairs.length % 2 !== 0) return SYNTAX_ERROR;
   const [nx, xx, gt, lt] = OPTIONS.map((option) => options.has(option));
   if (nx && xx) return NX_AND_XX;
   if ((nx && (gt || lt)) || (gt && lt)) return GT_LT_AND_NX;
-  if (options.has('INCR') && words.length > 2) return SEVERAL_INCREMENTS;
-  const members: ScoredMember[] = [];
-  for (let i = 0; i < words.length; i += 2) {
-    const score = parseScore(words[i]!);
+  if (options.has('INCR') && pairs.length > 2) return SEVERAL_INCREMENTS;
+  const members: SortedSetMember[] = [];
+  for (let i = 0; i < pairs.length; i += 2) {
+    const score = parseScore(pairs[i]!);
     if (score === undefined) return NOT_A_FLOAT;
-    members.push({ member: words[i + 1]!, score });
+    members.push({ member: pairs[i + 1]!, score });
   }
   return { options, members };
 }
@@ -58,13 +58,13 @@ function parse(args: readonly Buffer[]): Addition | ErrorReply {
  */
 function scoreFor(
   options: ReadonlySet<Option>,
-  present: number | undefined,
+  current: number | undefined,
   given: number,
 ): number | undefined {
-  if (present === undefined) return options.has('XX') ? undefined : given;
+  if (current === undefined) return options.has('XX') ? undefined : given;
   if (options.has('NX')) return undefined;
-  const score = options.has('INCR') ? present + given : given;
-  const isKept = (options.has('GT') && score <= present) || (options.has('LT') && score >= present);
+  const score = options.has('INCR') ? current + given : given;
+  const isKept = (options.has('GT') && score <= current) || (options.has('LT') && score >= current);
   return isKept ? undefined : score;
 }
 
@@ -76,12 +76,12 @@ function add(keyspace: KeySpace, key: Buffer, { options, members }: Addition): R
   let last: number | undefined;
   set?.addMany(members.length, () => {
     for (const { member, score: given } of members) {
-      const present = set.scoreOf(member);
-      last = scoreFor(options, present, given);
+      const current = set.getScore(member);
+      last = scoreFor(options, current, given);
       if (Number.isNaN(last)) return;
-      if (last === undefined || last === present) continue;
-      set.replace(member, present, last);
-      if (present === undefined) added++;
+      if (last === undefined || last === current) continue;
+      set.replace(member, current, last);
+      if (current === undefined) added++;
       else changed++;
     }
   });
@@ -95,7 +95,7 @@ function check(args: readonly Buffer[]): ErrorReply | undefined {
   const addition = parse(args);
   return addition instanceof ErrorReply
     ? addition
-    : refusalOfNames(addition.members.map(({ member }) => member));
+    : checkNameLengths(addition.members.map(({ member }) => member));
 }
 
 const ADDS: Pick<CommandDefinition, 'flags' | 'category'> = {

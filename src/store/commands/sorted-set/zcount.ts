@@ -8,14 +8,14 @@ import { estimateSpan, parseSpan, type RangeKind } from './spans.js';
 
 type Details = Pick<CommandDefinition, 'name' | 'id' | 'since' | 'summary'>;
 
-function checkOf(kind: RangeKind): (args: readonly Buffer[]) => ErrorReply | undefined {
+function createValidator(kind: RangeKind): (args: readonly Buffer[]) => ErrorReply | undefined {
   return (args) => {
     const span = parseSpan(kind, args[1]!, args[2]!);
     return span instanceof ErrorReply ? span : undefined;
   };
 }
 
-function counting(kind: RangeKind, details: Details): CommandDefinition {
+function defineCount(kind: RangeKind, details: Details): CommandDefinition {
   return defineCommand({
     ...ONE_KEY,
     ...details,
@@ -24,32 +24,32 @@ function counting(kind: RangeKind, details: Details): CommandDefinition {
     category: 'sorted-set',
     syntax: 'key min max',
     complexity: 'O(log N) for N members',
-    validate: checkOf(kind),
+    validate: createValidator(kind),
     execute({ keyspace }, args) {
-      const spanIn = parseSpan(kind, args[1]!, args[2]!);
-      if (spanIn instanceof ErrorReply) return spanIn;
+      const findSpan = parseSpan(kind, args[1]!, args[2]!);
+      if (findSpan instanceof ErrorReply) return findSpan;
       const set = SortedSet.find(keyspace, args[0]!);
-      const { first, end } = set === undefined ? { first: 0, end: 0 } : spanIn(set);
+      const { first, end } = set === undefined ? { first: 0, end: 0 } : findSpan(set);
       return Math.max(0, end - first);
     },
   });
 }
 
-export const zcount = counting('score', {
+export const zcount = defineCount('score', {
   name: 'zcount',
   id: 328,
   since: '2.0.0',
   summary: 'Returns how many members have a score in a range.',
 });
 
-export const zlexcount = counting('member', {
+export const zlexcount = defineCount('member', {
   name: 'zlexcount',
   id: 329,
   since: '2.8.9',
   summary: 'Returns how many members of equal score are in a range.',
 });
 
-function removing(kind: RangeKind, details: Details): CommandDefinition {
+function defineRemoveRange(kind: RangeKind, details: Details): CommandDefinition {
   return defineCommand({
     ...ONE_KEY,
     ...details,
@@ -58,7 +58,7 @@ function removing(kind: RangeKind, details: Details): CommandDefinition {
     category: 'sorted-set',
     syntax: kind === 'rank' ? 'key start stop' : 'key min max',
     complexity: 'O(M log N) for a set of N, and M members that are removed or that stay, whichever are fewer',
-    validate: checkOf(kind),
+    validate: createValidator(kind),
     estimateElements(sizes, args) {
       if (kind === 'rank') return sizes.countTrim(args[0]!, sizes.countRanks(args[0]!, args[1]!, args[2]!));
       const findSpan = parseSpan(kind, args[1]!, args[2]!);
@@ -67,31 +67,31 @@ function removing(kind: RangeKind, details: Details): CommandDefinition {
         : sizes.countTrim(args[0]!, estimateSpan(sizes, args[0]!, findSpan));
     },
     execute({ keyspace, level = FIRST_LEVEL }, args) {
-      const spanIn = parseSpan(kind, args[1]!, args[2]!);
-      if (spanIn instanceof ErrorReply) return spanIn;
+      const findSpan = parseSpan(kind, args[1]!, args[2]!);
+      if (findSpan instanceof ErrorReply) return findSpan;
       const set = SortedSet.find(keyspace, args[0]!);
-      const removedCount = set?.removeSpan(spanIn(set), level) ?? 0;
+      const removedCount = set?.removeSpan(findSpan(set), level) ?? 0;
       if (removedCount > 0) set?.save();
       return removedCount;
     },
   });
 }
 
-export const zremrangebyrank = removing('rank', {
+export const zremrangebyrank = defineRemoveRange('rank', {
   name: 'zremrangebyrank',
   id: 337,
   since: '2.0.0',
   summary: 'Removes the members from one rank to another.',
 });
 
-export const zremrangebyscore = removing('score', {
+export const zremrangebyscore = defineRemoveRange('score', {
   name: 'zremrangebyscore',
   id: 338,
   since: '1.2.0',
   summary: 'Removes the members with a score in a range.',
 });
 
-export const zremrangebylex = removing('member', {
+export const zremrangebylex = defineRemoveRange('member', {
   name: 'zremrangebylex',
   id: 339,
   since: '2.8.9',

@@ -1,8 +1,8 @@
 /** ZPOPMIN key [count], ZPOPMAX key [count], ZMPOP numkeys key [key ...] MIN|MAX [COUNT count] */
 
 import { FIRST_LEVEL } from '../../../base/levels.js';
-import { clampToSafe, isWord, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
-import { type ScoredMember, SortedSet } from '../../collections/sorted-set.js';
+import { clampToSafe, isKeyword, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
+import { SortedSet, type SortedSetMember } from '../../collections/sorted-set.js';
 import { type CommandDefinition, defineCommand } from '../../command.js';
 import { noteEvents } from '../../noted-events.js';
 import { DoubleReply, ErrorReply, NULL_ARRAY } from '../../reply.js';
@@ -13,7 +13,7 @@ const OUT_OF_RANGE = ErrorReply.of('WRONG_ARGUMENTS', 'value is out of range, mu
 const NO_KEYS = ErrorReply.of('WRONG_ARGUMENTS', 'numkeys should be greater than 0');
 const NO_COUNT = ErrorReply.of('WRONG_ARGUMENTS', 'count should be greater than 0');
 
-function pop(set: SortedSet, isReverse: boolean, count: number, level = FIRST_LEVEL): ScoredMember[] {
+function pop(set: SortedSet, isReverse: boolean, count: number, level = FIRST_LEVEL): SortedSetMember[] {
   const members = set.members({ first: 0, end: set.size }, isReverse, count);
   const first = isReverse ? set.size - members.length : 0;
   set.removeSpan({ first, end: first + members.length }, level, members);
@@ -27,7 +27,7 @@ function check(args: readonly Buffer[]): ErrorReply | undefined {
   return count === undefined || count < 0 ? OUT_OF_RANGE : undefined;
 }
 
-function popping(
+function definePop(
   isReverse: boolean,
   details: Pick<CommandDefinition, 'name' | 'id' | 'summary'>,
 ): CommandDefinition {
@@ -55,13 +55,13 @@ function popping(
   });
 }
 
-export const zpopmin = popping(false, {
+export const zpopmin = definePop(false, {
   name: 'zpopmin',
   id: 340,
   summary: 'Removes the members with the lowest scores, and returns them.',
 });
 
-export const zpopmax = popping(true, {
+export const zpopmax = definePop(true, {
   name: 'zpopmax',
   id: 341,
   summary: 'Removes the members with the highest scores, and returns them.',
@@ -78,11 +78,11 @@ function parse(args: readonly Buffer[]): Wanted | ErrorReply {
   if (keyCount === undefined || keyCount < 1) return NO_KEYS;
   const endAt = clampToSafe(keyCount) + 1;
   const end = args[endAt];
-  if (end === undefined || !(isWord(end, 'MIN') || isWord(end, 'MAX'))) return SYNTAX_ERROR;
-  const wanted = { keys: args.slice(1, endAt), isReverse: isWord(end, 'MAX') };
+  if (end === undefined || !(isKeyword(end, 'MIN') || isKeyword(end, 'MAX'))) return SYNTAX_ERROR;
+  const wanted = { keys: args.slice(1, endAt), isReverse: isKeyword(end, 'MAX') };
   const [option, argument, ...others] = args.slice(endAt + 1);
   if (option === undefined) return { ...wanted, count: 1 };
-  if (argument === undefined || !isWord(option, 'COUNT')) return SYNTAX_ERROR;
+  if (argument === undefined || !isKeyword(option, 'COUNT')) return SYNTAX_ERROR;
   const count = parseInteger(argument);
   if (count === undefined || count < 1) return NO_COUNT;
   return others.length > 0 ? SYNTAX_ERROR : { ...wanted, count: clampToSafe(count) };
@@ -90,7 +90,7 @@ function parse(args: readonly Buffer[]): Wanted | ErrorReply {
 
 export const zmpop = defineCommand({
   ...MOVING_KEYS,
-  keysOf: countedKeys(1),
+  getKeyShape: countedKeys(1),
   name: 'zmpop',
   id: 342,
   arity: -4,

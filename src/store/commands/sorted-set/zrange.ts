@@ -1,8 +1,8 @@
 /** ZRANGE key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count] [WITHSCORES], its older forms, and ZRANGESTORE */
 
-import { clampToSafe, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
+import { clampToSafe, isKeyword, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
 import type { CollectionSizes } from '../../collections/collection-sizes.js';
-import { type ScoredMember, SortedSet } from '../../collections/sorted-set.js';
+import { SortedSet, type SortedSetMember } from '../../collections/sorted-set.js';
 import { type CommandDefinition, defineCommand } from '../../command.js';
 import { DoubleReply, ErrorReply, PairsReply, type Reply } from '../../reply.js';
 import { ONE_KEY, TWO_KEYS } from '../../shapes.js';
@@ -24,9 +24,9 @@ interface Form {
   readonly stores?: boolean;
 }
 
-interface Question {
+interface Request {
   readonly kind: RangeKind;
-  readonly spanIn: SpanFinder;
+  readonly findSpan: SpanFinder;
   readonly isReverse: boolean;
   readonly offset: number;
   /** The count of LIMIT. A negative count means all. */
@@ -35,23 +35,23 @@ interface Question {
 }
 
 /** `args`: the key, the ends of the range and the options. */
-function parse(args: readonly Buffer[], form: Form): Question | ErrorReply {
+function parse(args: readonly Buffer[], form: Form): Request | ErrorReply {
   let { kind, isReverse } = form;
   let withScores = false;
   let offset = 0;
   let limit = -1;
   for (let i = 3; i < args.length; i++) {
-    const word = args[i]!;
-    if (form.stores !== true && isWord(word, 'WITHSCORES')) withScores = true;
-    else if (isWord(word, 'LIMIT') && i + 2 < args.length) {
+    const arg = args[i]!;
+    if (form.stores !== true && isKeyword(arg, 'WITHSCORES')) withScores = true;
+    else if (isKeyword(arg, 'LIMIT') && i + 2 < args.length) {
       const [from, count] = [parseInteger(args[i + 1]!), parseInteger(args[i + 2]!)];
       if (from === undefined || count === undefined) return NOT_AN_INTEGER;
       offset = clampToSafe(from);
       limit = clampToSafe(count);
       i += 2;
-    } else if (isReverse === undefined && isWord(word, 'REV')) isReverse = true;
-    else if (kind === undefined && isWord(word, 'BYLEX')) kind = 'member';
-    else if (kind === undefined && isWord(word, 'BYSCORE')) kind = 'score';
+    } else if (isReverse === undefined && isKeyword(arg, 'REV')) isReverse = true;
+    else if (kind === undefined && isKeyword(arg, 'BYLEX')) kind = 'member';
+    else if (kind === undefined && isKeyword(arg, 'BYSCORE')) kind = 'score';
     else return SYNTAX_ERROR;
   }
   isReverse ??= false;
@@ -64,42 +64,42 @@ function parse(args: readonly Buffer[], form: Form): Question | ErrorReply {
   const [min, max] = isReverse && kind !== 'rank' ? [args[2]!, args[1]!] : [args[1]!, args[2]!];
   const found = parseSpan(kind, min, max);
   if (found instanceof ErrorReply) return found;
-  const spanIn: SpanFinder = (set) => {
+  const findSpan: SpanFinder = (set) => {
     const span = found(set);
     // The ranks of a reverse range count from the end.
     return isReverse && kind === 'rank' ? { first: set.size - span.end, end: set.size - span.first } : span;
   };
-  return { kind, spanIn, isReverse, offset, limit, withScores };
+  return { kind, findSpan, isReverse, offset, limit, withScores };
 }
 
-function membersOf(set: SortedSet | undefined, question: Question): ScoredMember[] {
-  const { spanIn, isReverse, offset, limit } = question;
+function selectMembers(set: SortedSet | undefined, request: Request): SortedSetMember[] {
+  const { findSpan, isReverse, offset, limit } = request;
   if (set === undefined || offset < 0) return [];
-  const { first, end } = spanIn(set);
+  const { first, end } = findSpan(set);
   const span = isReverse ? { first, end: end - offset } : { first: first + offset, end };
   return set.members(span, isReverse, limit < 0 ? undefined : limit);
 }
 
 function estimateRange(sizes: CollectionSizes, args: readonly Buffer[], form: Form): number {
-  const question = parse(args, form);
-  if (question instanceof ErrorReply) return 0;
-  const { kind, spanIn, offset, limit } = question;
+  const request = parse(args, form);
+  if (request instanceof ErrorReply) return 0;
+  const { kind, findSpan, offset, limit } = request;
   if (kind === 'rank') return sizes.countRanks(args[0]!, args[1]!, args[2]!);
   const findRest: SpanFinder = (set) => {
-    const { first, end } = spanIn(set);
+    const { first, end } = findSpan(set);
     return { first: first + Math.max(0, offset), end };
   };
   return estimateSpan(sizes, args[0]!, findRest, limit < 0 ? undefined : limit);
 }
 
-export function membersReply(members: readonly ScoredMember[], withScores: boolean): Reply {
+export function membersReply(members: readonly SortedSetMember[], withScores: boolean): Reply {
   if (!withScores) return members.map(({ member }) => member);
   return new PairsReply(members.map(({ member, score }) => [member, new DoubleReply(score)]));
 }
 
 type Details = Pick<CommandDefinition, 'name' | 'id' | 'since' | 'summary' | 'syntax'>;
 
-function ranging(form: Form, details: Details): CommandDefinition {
+function defineRange(form: Form, details: Details): CommandDefinition {
   return defineCommand({
     ...ONE_KEY,
     ...details,
@@ -108,19 +108,19 @@ function ranging(form: Form, details: Details): CommandDefinition {
     category: 'sorted-set',
     complexity: 'O(log N+M) for N members, M of which are returned',
     validate(args) {
-      const question = parse(args, form);
-      return question instanceof ErrorReply ? question : undefined;
+      const request = parse(args, form);
+      return request instanceof ErrorReply ? request : undefined;
     },
     estimateElements: (sizes, args) => estimateRange(sizes, args, form),
     execute({ keyspace }, args) {
-      const question = parse(args, form);
-      if (question instanceof ErrorReply) return question;
-      return membersReply(membersOf(SortedSet.find(keyspace, args[0]!), question), question.withScores);
+      const request = parse(args, form);
+      if (request instanceof ErrorReply) return request;
+      return membersReply(selectMembers(SortedSet.find(keyspace, args[0]!), request), request.withScores);
     },
   });
 }
 
-export const zrange = ranging(
+export const zrange = defineRange(
   {},
   {
     name: 'zrange',
@@ -131,7 +131,7 @@ export const zrange = ranging(
   },
 );
 
-export const zrevrange = ranging(
+export const zrevrange = defineRange(
   { kind: 'rank', isReverse: true },
   {
     name: 'zrevrange',
@@ -142,7 +142,7 @@ export const zrevrange = ranging(
   },
 );
 
-export const zrangebyscore = ranging(
+export const zrangebyscore = defineRange(
   { kind: 'score', isReverse: false },
   {
     name: 'zrangebyscore',
@@ -153,7 +153,7 @@ export const zrangebyscore = ranging(
   },
 );
 
-export const zrevrangebyscore = ranging(
+export const zrevrangebyscore = defineRange(
   { kind: 'score', isReverse: true },
   {
     name: 'zrevrangebyscore',
@@ -164,7 +164,7 @@ export const zrevrangebyscore = ranging(
   },
 );
 
-export const zrangebylex = ranging(
+export const zrangebylex = defineRange(
   { kind: 'member', isReverse: false },
   {
     name: 'zrangebylex',
@@ -175,7 +175,7 @@ export const zrangebylex = ranging(
   },
 );
 
-export const zrevrangebylex = ranging(
+export const zrevrangebylex = defineRange(
   { kind: 'member', isReverse: true },
   {
     name: 'zrevrangebylex',
@@ -201,13 +201,13 @@ export const zrangestore = defineCommand({
   complexity: 'O(log N+M log M) for N members, M of which are stored',
   keyAccess: ['write', 'read'],
   validate(args) {
-    const question = parse(args.slice(1), STORES);
-    return question instanceof ErrorReply ? question : undefined;
+    const request = parse(args.slice(1), STORES);
+    return request instanceof ErrorReply ? request : undefined;
   },
   estimateElements: (sizes, args) => sizes.store(args[0], estimateRange(sizes, args.slice(1), STORES)),
   execute({ keyspace }, args) {
-    const question = parse(args.slice(1), STORES);
-    if (question instanceof ErrorReply) return question;
-    return SortedSet.store(keyspace, args[0]!, membersOf(SortedSet.find(keyspace, args[1]!), question));
+    const request = parse(args.slice(1), STORES);
+    if (request instanceof ErrorReply) return request;
+    return SortedSet.store(keyspace, args[0]!, selectMembers(SortedSet.find(keyspace, args[1]!), request));
   },
 });

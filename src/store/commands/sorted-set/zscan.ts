@@ -1,8 +1,8 @@
 /** ZSCAN key cursor [MATCH pattern] [COUNT count], and ZRANDMEMBER key [count [WITHSCORES]] */
-import { isWord, SYNTAX_ERROR } from '../../arguments.js';
-import { checkCursor, NO_MEMBERS, parseMemberScan, scanMembers } from '../../collections/members.js';
-import { Dice, parsePickCount, pickMembers } from '../../collections/picks.js';
-import { scoreText } from '../../collections/scores.js';
+import { isKeyword, SYNTAX_ERROR } from '../../arguments.js';
+import { checkCursor, EMPTY_SCAN_REPLY, parseMemberScan, scanMembers } from '../../collections/members.js';
+import { parsePickCount, pickMembers, SeededRandom } from '../../collections/picks.js';
+import { formatScore } from '../../collections/scores.js';
 import { SortedSet } from '../../collections/sorted-set.js';
 import { defineCommand } from '../../command.js';
 import { ErrorReply } from '../../reply.js';
@@ -23,11 +23,11 @@ export const zscan = defineCommand({
   validate: (args) => checkCursor(args[1]!),
   execute({ keyspace }, args) {
     const set = SortedSet.find(keyspace, args[0]!);
-    if (set === undefined) return NO_MEMBERS;
+    if (set === undefined) return EMPTY_SCAN_REPLY;
     const options = parseMemberScan(args.slice(1));
     if (options instanceof ErrorReply) return options;
     const { next, members } = scanMembers(set.scores, options);
-    const found = members.flatMap((member) => [member, Buffer.from(scoreText(set.scoreOf(member)!))]);
+    const found = members.flatMap((member) => [member, Buffer.from(formatScore(set.getScore(member)!))]);
     return [Buffer.from(String(next)), found];
   },
 });
@@ -36,7 +36,9 @@ function check(args: readonly Buffer[]): ErrorReply | undefined {
   if (args.length === 1) return undefined;
   const count = parsePickCount(args[1]!);
   if (count instanceof ErrorReply) return count;
-  return args.length > 3 || (args.length === 3 && !isWord(args[2]!, 'WITHSCORES')) ? SYNTAX_ERROR : undefined;
+  return args.length > 3 || (args.length === 3 && !isKeyword(args[2]!, 'WITHSCORES'))
+    ? SYNTAX_ERROR
+    : undefined;
 }
 
 export const zrandmember = defineCommand({
@@ -56,9 +58,10 @@ export const zrandmember = defineCommand({
     const count = args[1] === undefined ? undefined : parsePickCount(args[1]);
     if (count instanceof ErrorReply) return count;
     const set = SortedSet.find(keyspace, args[0]!);
-    const picked = set === undefined ? [] : pickMembers(set.scores, set.size, count ?? 1, new Dice(seed));
+    const picked =
+      set === undefined ? [] : pickMembers(set.scores, set.size, count ?? 1, new SeededRandom(seed));
     if (count === undefined) return picked[0] ?? null;
-    const members = picked.map((member) => ({ member, score: set!.scoreOf(member)! }));
+    const members = picked.map((member) => ({ member, score: set!.getScore(member)! }));
     return membersReply(members, args.length > 2);
   },
 });

@@ -6,7 +6,7 @@ import type { Stream } from '../../collections/stream.js';
 import { type StreamGroup, UNKNOWN } from '../../collections/stream-group.js';
 import type { StreamId } from '../../collections/stream-id.js';
 
-export class Progress {
+export class GroupProgress {
   readonly #stream: Stream;
   readonly #firstId: StreamId;
   /** Whether XDEL has removed an entry that came after the first one. */
@@ -45,7 +45,7 @@ export class Progress {
   }
 
   /** Returns the number of entries that the group has not delivered yet, or undefined if it is unknown. */
-  lagOf({ entriesRead, lastId }: StreamGroup): bigint | undefined {
+  computeLag({ entriesRead, lastId }: StreamGroup): bigint | undefined {
     const { entriesAdded, length } = this.#stream;
     if (entriesAdded === 0n) return 0n;
     if (this.#seesTrims && (length === 0 || (lastId < this.#firstId && !this.#hasGaps)))

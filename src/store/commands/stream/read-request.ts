@@ -3,7 +3,7 @@
  *
  *   [GROUP group consumer] [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key [key ...] id [id ...]
  */
-import { clampToSafe, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
+import { clampToSafe, isKeyword, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
 import { INVALID_ID, isSign, parseId, type StreamId } from '../../collections/stream-id.js';
 import type { KeyShape } from '../../command-keys.js';
 import { ErrorReply } from '../../reply.js';
@@ -54,39 +54,39 @@ function readOption(
   options: ReadOptions,
   args: readonly Buffer[],
   at: number,
-  isOfGroup: boolean,
+  isGroupRead: boolean,
 ): number | ErrorReply {
-  const [word, first, second] = [args[at]!, args[at + 1], args[at + 2]];
-  if (first !== undefined && isWord(word, 'BLOCK')) {
+  const [arg, first, second] = [args[at]!, args[at + 1], args[at + 2]];
+  if (first !== undefined && isKeyword(arg, 'BLOCK')) {
     const blockMs = parseInteger(first);
     if (blockMs === undefined) return NO_TIMEOUT;
     if (blockMs < 0) return NEGATIVE_TIMEOUT;
     options.blockMs = clampToSafe(blockMs);
     return 2;
   }
-  if (first !== undefined && isWord(word, 'COUNT')) {
+  if (first !== undefined && isKeyword(arg, 'COUNT')) {
     const count = parseInteger(first);
     if (count === undefined) return NOT_AN_INTEGER;
     options.count = count > 0 ? clampToSafe(count) : Number.POSITIVE_INFINITY;
     return 2;
   }
-  if (first !== undefined && second !== undefined && isWord(word, 'GROUP')) {
+  if (first !== undefined && second !== undefined && isKeyword(arg, 'GROUP')) {
     options.group = { name: first, consumer: second };
-    return isOfGroup ? 3 : GROUP_IN_XREAD;
+    return isGroupRead ? 3 : GROUP_IN_XREAD;
   }
-  if (!isWord(word, 'NOACK')) return SYNTAX_ERROR;
+  if (!isKeyword(arg, 'NOACK')) return SYNTAX_ERROR;
   options.skipsPending = true;
-  return isOfGroup ? 1 : NOACK_IN_XREAD;
+  return isGroupRead ? 1 : NOACK_IN_XREAD;
 }
 
-function parseReadId(word: Buffer, isOfGroup: boolean): ReadId | ErrorReply {
-  if (isSign(word, '$')) return isOfGroup ? LAST_IN_GROUP : '$';
-  if (isSign(word, '>')) return isOfGroup ? '>' : NEW_WITHOUT_GROUP;
-  return parseId(word) ?? INVALID_ID;
+function parseReadId(arg: Buffer, isGroupRead: boolean): ReadId | ErrorReply {
+  if (isSign(arg, '$')) return isGroupRead ? LAST_IN_GROUP : '$';
+  if (isSign(arg, '>')) return isGroupRead ? '>' : NEW_WITHOUT_GROUP;
+  return parseId(arg) ?? INVALID_ID;
 }
 
-/** `isOfGroup`: the command is XREADGROUP. */
-export function parseReadRequest(args: readonly Buffer[], isOfGroup: boolean): ReadRequest | ErrorReply {
+/** `isGroupRead`: the command is XREADGROUP. */
+export function parseReadRequest(args: readonly Buffer[], isGroupRead: boolean): ReadRequest | ErrorReply {
   const options: ReadOptions = {
     blockMs: undefined,
     count: Number.POSITIVE_INFINITY,
@@ -94,19 +94,19 @@ export function parseReadRequest(args: readonly Buffer[], isOfGroup: boolean): R
     skipsPending: false,
   };
   let at = 0;
-  while (at < args.length && !isWord(args[at]!, 'STREAMS')) {
-    const words = readOption(options, args, at, isOfGroup);
-    if (words instanceof ErrorReply) return words;
-    at += words;
+  while (at < args.length && !isKeyword(args[at]!, 'STREAMS')) {
+    const consumed = readOption(options, args, at, isGroupRead);
+    if (consumed instanceof ErrorReply) return consumed;
+    at += consumed;
   }
-  const streamWords = args.length - at - 1;
-  if (streamWords <= 0) return SYNTAX_ERROR;
-  if (streamWords % 2 !== 0) return UNBALANCED;
-  if (isOfGroup && options.group === undefined) return GROUP_MISSING;
-  const idsAt = args.length - streamWords / 2;
+  const streamArgCount = args.length - at - 1;
+  if (streamArgCount <= 0) return SYNTAX_ERROR;
+  if (streamArgCount % 2 !== 0) return UNBALANCED;
+  if (isGroupRead && options.group === undefined) return GROUP_MISSING;
+  const idsAt = args.length - streamArgCount / 2;
   const ids: ReadId[] = [];
-  for (const word of args.slice(idsAt)) {
-    const id = parseReadId(word, isOfGroup);
+  for (const arg of args.slice(idsAt)) {
+    const id = parseReadId(arg, isGroupRead);
     if (id instanceof ErrorReply) return id;
     ids.push(id);
   }
@@ -117,11 +117,11 @@ export function parseReadRequest(args: readonly Buffer[], isOfGroup: boolean): R
  * Returns the positions of the keys. It skips the options without parsing their values, because it is called several times for a
  * request.
  */
-export function keysOfRead(args: readonly Buffer[]): KeyShape {
+export function getReadKeyShape(args: readonly Buffer[]): KeyShape {
   let at = 0;
-  while (at < args.length && !isWord(args[at]!, 'STREAMS')) {
-    if (isWord(args[at]!, 'GROUP')) at += 3;
-    else at += isWord(args[at]!, 'NOACK') ? 1 : 2;
+  while (at < args.length && !isKeyword(args[at]!, 'STREAMS')) {
+    if (isKeyword(args[at]!, 'GROUP')) at += 3;
+    else at += isKeyword(args[at]!, 'NOACK') ? 1 : 2;
   }
   const count = (args.length - at - 1) / 2;
   return count > 0 && Number.isInteger(count)

@@ -1,9 +1,9 @@
 /** What XGROUP and XINFO share: a table of subcommands, each of which takes a key after its name, and HELP. */
-import { quotedWord, wrongArgumentCount } from '../../arguments.js';
+import { quoteArg, wrongArgumentCount } from '../../arguments.js';
 import type { CommandDefinition, ExecutionContext } from '../../command.js';
 import { ErrorReply, type Reply, SimpleString } from '../../reply.js';
 import { ONE_KEY } from '../../shapes.js';
-import { errorIn, invalid } from './replies.js';
+import { invalid, toValidationError } from './replies.js';
 
 export interface StreamSubcommand {
   /** Lower case. */
@@ -34,7 +34,7 @@ type Container = Pick<
 /** Returns the error for options that a subcommand does not know. */
 export function wrongOptions(command: string, args: readonly Buffer[]): ErrorReply {
   return invalid(
-    `unknown subcommand or wrong number of arguments for '${quotedWord(args[0]!)}'. Try ${command} HELP.`,
+    `unknown subcommand or wrong number of arguments for '${quoteArg(args[0]!)}'. Try ${command} HELP.`,
   );
 }
 
@@ -48,16 +48,14 @@ export function withSubcommands(name: string, subcommands: readonly StreamSubcom
   ].map((line) => new SimpleString(line));
   const all = [...subcommands, { name: 'help', arity: 2, execute: () => help }];
   const find = (args: readonly Buffer[]): Pick<StreamSubcommand, 'execute'> | ErrorReply => {
-    const word = quotedWord(args[0]!);
-    const found = all.find(
-      (each) => each.name.length === args[0]!.length && each.name === word.toLowerCase(),
-    );
+    const arg = quoteArg(args[0]!);
+    const found = all.find((each) => each.name.length === args[0]!.length && each.name === arg.toLowerCase());
     if (found === undefined)
-      return ErrorReply.of('UNKNOWN_COMMAND', `unknown subcommand '${word}'. Try ${title} HELP.`);
+      return ErrorReply.of('UNKNOWN_COMMAND', `unknown subcommand '${arg}'. Try ${title} HELP.`);
     const fits = found.arity < 0 ? args.length + 1 >= -found.arity : args.length + 1 === found.arity;
     return fits ? found : wrongArgumentCount(`${name}|${found.name}`);
   };
-  const check = (args: readonly Buffer[]): ErrorReply | undefined => errorIn(find(args));
+  const check = (args: readonly Buffer[]): ErrorReply | undefined => toValidationError(find(args));
   return {
     ...ONE_KEY,
     firstKey: 2,

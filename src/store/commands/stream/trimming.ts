@@ -5,8 +5,8 @@
  */
 import {
   clampToSafe,
-  integerText,
-  isWord,
+  encodeInteger,
+  isKeyword,
   NOT_AN_INTEGER,
   parseInteger,
   SYNTAX_ERROR,
@@ -30,7 +30,7 @@ const BLOCKS = Buffer.from('BLOCKS');
 
 type Threshold = { readonly maxLength: number } | { readonly minId: StreamId };
 
-export interface TrimOptions {
+export interface StreamTrimOptions {
   threshold: Threshold | undefined;
   isApproximate: boolean;
   /** The maximum number of entries to remove. 0 means no limit. */
@@ -41,18 +41,18 @@ export interface TrimOptions {
   end: number;
 }
 
-function parseCount(word: Buffer, whenNegative: ErrorReply): number | ErrorReply {
-  const count = parseInteger(word);
+function parseCount(arg: Buffer, whenNegative: ErrorReply): number | ErrorReply {
+  const count = parseInteger(arg);
   if (count === undefined) return NOT_AN_INTEGER;
   return count < 0 ? whenNegative : clampToSafe(count);
 }
 
-function parseThreshold(option: Buffer, word: Buffer): Threshold | ErrorReply {
-  if (isWord(option, 'MINID')) {
-    const minId = parseId(word);
+function parseThreshold(option: Buffer, arg: Buffer): Threshold | ErrorReply {
+  if (isKeyword(option, 'MINID')) {
+    const minId = parseId(arg);
     return minId === undefined ? INVALID_ID : { minId };
   }
-  const maxLength = parseCount(word, NEGATIVE_LENGTH);
+  const maxLength = parseCount(arg, NEGATIVE_LENGTH);
   return maxLength instanceof ErrorReply ? maxLength : { maxLength };
 }
 
@@ -61,7 +61,7 @@ export function withLimits(
   { streamBlockEntries }: EncodingLimits,
 ): readonly Buffer[] {
   if (streamBlockEntries === DEFAULT_LIMITS.streamBlockEntries) return args;
-  return [args[0]!, BLOCKS, integerText(streamBlockEntries), ...args.slice(1)];
+  return [args[0]!, BLOCKS, encodeInteger(streamBlockEntries), ...args.slice(1)];
 }
 
 /** Parses the options after the key, up to the first argument that is not an option. */
@@ -69,9 +69,9 @@ export function parseOptions(
   args: readonly Buffer[],
   isAdding: boolean,
   isFromLog: boolean,
-): TrimOptions | ErrorReply {
+): StreamTrimOptions | ErrorReply {
   const hasBlocks = isFromLog && args[1]!.equals(BLOCKS);
-  const options: TrimOptions = {
+  const options: StreamTrimOptions = {
     threshold: undefined,
     isApproximate: false,
     limit: undefined,
@@ -80,30 +80,30 @@ export function parseOptions(
     end: hasBlocks ? 3 : 1,
   };
   for (; options.end < args.length; options.end++) {
-    const [word, next] = [args[options.end]!, args[options.end + 1]];
-    if (next !== undefined && (isWord(word, 'MAXLEN') || isWord(word, 'MINID'))) {
+    const [arg, next] = [args[options.end]!, args[options.end + 1]];
+    if (next !== undefined && (isKeyword(arg, 'MAXLEN') || isKeyword(arg, 'MINID'))) {
       if (options.threshold !== undefined) return TWO_THRESHOLDS;
       const hasSign = options.end + 2 < args.length && (isSign(next, '~') || isSign(next, '='));
       options.isApproximate = hasSign && isSign(next, '~');
       options.end += hasSign ? 2 : 1;
-      const threshold = parseThreshold(word, args[options.end]!);
+      const threshold = parseThreshold(arg, args[options.end]!);
       if (threshold instanceof ErrorReply) return threshold;
       options.threshold = threshold;
-    } else if (next !== undefined && isWord(word, 'LIMIT')) {
+    } else if (next !== undefined && isKeyword(arg, 'LIMIT')) {
       const limit = parseCount(next, NEGATIVE_LIMIT);
       if (limit instanceof ErrorReply) return limit;
       options.limit = limit;
       options.end++;
     } else if (!isAdding) return SYNTAX_ERROR;
-    else if (isWord(word, 'NOMKSTREAM')) options.createsStream = false;
+    else if (isKeyword(arg, 'NOMKSTREAM')) options.createsStream = false;
     else break;
   }
   return options;
 }
 
 /** Rejects invalid combinations of options. */
-export function checkOptions(
-  { threshold, limit, isApproximate }: TrimOptions,
+export function checkTrimOptions(
+  { threshold, limit, isApproximate }: StreamTrimOptions,
   isAdding: boolean,
 ): ErrorReply | undefined {
   if (threshold === undefined && (limit ?? 0) > 0) return LIMIT_ALONE;
@@ -112,7 +112,7 @@ export function checkOptions(
 }
 
 /** Returns the number of removed entries. */
-export function trim(stream: Stream, options: TrimOptions): number {
+export function trim(stream: Stream, options: StreamTrimOptions): number {
   const { threshold, isApproximate, limit = DEFAULT_BLOCKS * options.blockEntries } = options;
   if (threshold === undefined) return 0;
   const excess =

@@ -1,12 +1,12 @@
 /** What XREAD and XREADGROUP wait for with BLOCK (`../../waiting.ts`). */
-import { typeOfStored } from '../../collections/stored-value.js';
+import { getStoredType } from '../../collections/stored-value.js';
 import { Stream } from '../../collections/stream.js';
-import { idText, MAX_ID, type StreamId } from '../../collections/stream-id.js';
+import { formatStreamId, MAX_ID, type StreamId } from '../../collections/stream-id.js';
 import { type CommandDefinition, type Demand, defineCommand, type Waiting } from '../../command.js';
 import type { KeySpace } from '../../key-space-contract.js';
 import { ErrorReply } from '../../reply.js';
 import { MOVING_KEYS } from '../../shapes.js';
-import { keysOfRead, parseReadRequest, type ReadRequest } from './read-request.js';
+import { getReadKeyShape, parseReadRequest, type ReadRequest } from './read-request.js';
 
 const STREAM_GONE = new ErrorReply('WRONG_ARGUMENTS', 'UNBLOCKED the stream key no longer exists');
 const GROUP_GONE = new ErrorReply(
@@ -17,7 +17,7 @@ const GROUP_GONE = new ErrorReply(
 /** Replies with the arguments of an XREAD in which each `$` is replaced by the last id of its stream, so that it stays the same while the client waits. */
 export const quoinStreamEnds = defineCommand({
   ...MOVING_KEYS,
-  keysOf: keysOfRead,
+  getKeyShape: getReadKeyShape,
   name: 'quoin.stream-ends',
   id: 438,
   arity: -4,
@@ -28,7 +28,7 @@ export const quoinStreamEnds = defineCommand({
     const request = parseReadRequest(args, false);
     if (request instanceof ErrorReply) return request;
     const ids = request.ids.map((id, n) =>
-      idText(typeof id === 'bigint' ? id : (Stream.find(keyspace, request.keys[n]!)?.lastId ?? 0n)),
+      formatStreamId(typeof id === 'bigint' ? id : (Stream.find(keyspace, request.keys[n]!)?.lastId ?? 0n)),
     );
     return [...args.slice(0, request.idsAt), ...ids];
   },
@@ -44,7 +44,7 @@ function countAfter(stream: Stream, id: StreamId): number {
   return id >= stream.lastId ? 0 : stream.countEntries() - stream.countBefore(id + 1n);
 }
 
-export function waitingOfRead(args: readonly Buffer[]): Waiting | undefined {
+export function getBlockingRead(args: readonly Buffer[]): Waiting | undefined {
   const request = parseReadRequest(args, false);
   if (request instanceof ErrorReply || request.blockMs === undefined) return undefined;
   const demands = request.keys.map((key, n): Demand => {
@@ -52,10 +52,10 @@ export function waitingOfRead(args: readonly Buffer[]): Waiting | undefined {
     const after = typeof id === 'bigint' ? id : MAX_ID;
     return {
       key,
-      line: `after ${after}`,
-      appetite: 0,
+      waitQueue: `after ${after}`,
+      maxCount: 0,
       args: argumentsFor(request, args, n),
-      supplyIn(keyspace) {
+      countAvailable(keyspace) {
         const stream = Stream.find(keyspace, key);
         return stream === undefined ? 0 : countAfter(stream, after);
       },
@@ -69,16 +69,16 @@ export function waitingOfRead(args: readonly Buffer[]): Waiting | undefined {
  * Returns the number of entries that a group has not delivered, or the error for a blocked consumer if the stream or the group is
  * gone.
  */
-export function undelivered(keyspace: KeySpace, key: Buffer, name: Buffer): number | ErrorReply {
+export function countUndelivered(keyspace: KeySpace, key: Buffer, name: Buffer): number | ErrorReply {
   const record = keyspace.find(key);
-  const isStream = record !== undefined && typeOfStored(record.value) === 'stream';
+  const isStream = record !== undefined && getStoredType(record.value) === 'stream';
   const stream = isStream ? Stream.find(keyspace, key) : undefined;
   if (stream === undefined) return STREAM_GONE;
   const group = stream.group(name);
   return group === undefined ? GROUP_GONE : countAfter(stream, group.lastId);
 }
 
-export function waitingOfGroupRead(args: readonly Buffer[], woken: CommandDefinition): Waiting | undefined {
+export function getBlockingGroupRead(args: readonly Buffer[], woken: CommandDefinition): Waiting | undefined {
   const request = parseReadRequest(args, true);
   if (request instanceof ErrorReply || request.blockMs === undefined) return undefined;
   // A read of pending entries always replies at once.
@@ -87,11 +87,11 @@ export function waitingOfGroupRead(args: readonly Buffer[], woken: CommandDefini
   const demands = request.keys.map(
     (key, n): Demand => ({
       key,
-      line: `group ${name.toString('latin1')}`,
-      appetite: request.count,
+      waitQueue: `group ${name.toString('latin1')}`,
+      maxCount: request.count,
       args: argumentsFor(request, args, n),
-      supplyIn(keyspace) {
-        const count = undelivered(keyspace, key, name);
+      countAvailable(keyspace) {
+        const count = countUndelivered(keyspace, key, name);
         // All consumers are woken, and get the error.
         return count instanceof ErrorReply ? Number.POSITIVE_INFINITY : count;
       },

@@ -7,11 +7,11 @@
 import { wrongArgumentCount } from '../../arguments.js';
 import { Stream } from '../../collections/stream.js';
 import {
+  formatStreamId,
+  getIdMs,
   INVALID_ID,
-  idText,
   isSign,
   MAX_ID,
-  msOf,
   parseId,
   type StreamId,
   streamId,
@@ -20,8 +20,8 @@ import { type CommandDefinition, defineCommand } from '../../command.js';
 import { ErrorReply } from '../../reply.js';
 import { ONE_KEY } from '../../shapes.js';
 import { STREAM_CHANGE } from './events.js';
-import { errorIn, invalid } from './replies.js';
-import { checkOptions, parseOptions, type TrimOptions, trim, withLimits } from './trimming.js';
+import { invalid, toValidationError } from './replies.js';
+import { checkTrimOptions, parseOptions, type StreamTrimOptions, trim, withLimits } from './trimming.js';
 
 const ZERO_ID = invalid('The ID specified in XADD must be greater than 0-0');
 const LOW_ID = invalid('The ID specified in XADD is equal or smaller than the target stream top item');
@@ -35,31 +35,31 @@ const MAX_ID_BYTES = 128;
 type WantedId = { readonly aheadMs: number } | { readonly ms: bigint } | { readonly id: StreamId };
 
 interface Addition {
-  readonly options: TrimOptions;
+  readonly options: StreamTrimOptions;
   readonly wanted: WantedId;
 }
 
-function parseWantedId(word: Buffer, isFromLog: boolean): WantedId | undefined {
-  if (isSign(word, '*')) return { aheadMs: 0 };
-  const text = word.toString('latin1', 0, MAX_ID_BYTES);
+function parseWantedId(arg: Buffer, isFromLog: boolean): WantedId | undefined {
+  if (isSign(arg, '*')) return { aheadMs: 0 };
+  const text = arg.toString('latin1', 0, MAX_ID_BYTES);
   const aheadMs = isFromLog ? ON_OTHER_CLOCK.exec(text)?.[1] : undefined;
   if (aheadMs !== undefined) return { aheadMs: Number(aheadMs) };
   const isOpen = text.endsWith('-*');
-  const id = parseId(isOpen ? Buffer.from(`${text.slice(0, -1)}0`, 'latin1') : word);
+  const id = parseId(isOpen ? Buffer.from(`${text.slice(0, -1)}0`, 'latin1') : arg);
   if (id === undefined) return undefined;
-  return isOpen ? { ms: msOf(id) } : { id };
+  return isOpen ? { ms: getIdMs(id) } : { id };
 }
 
 function parseAddition(args: readonly Buffer[], isFromLog: boolean): Addition | ErrorReply {
   const options = parseOptions(args, true, isFromLog);
   if (options instanceof ErrorReply) return options;
-  const word = args[options.end];
-  const wanted = word && parseWantedId(word, isFromLog);
-  if (word !== undefined && wanted === undefined) return INVALID_ID;
-  const refusal = checkOptions(options, true);
-  if (refusal !== undefined) return refusal;
-  const fieldWords = args.length - options.end - 1;
-  if (wanted === undefined || fieldWords < 2 || fieldWords % 2 !== 0) return wrongArgumentCount('xadd');
+  const arg = args[options.end];
+  const wanted = arg && parseWantedId(arg, isFromLog);
+  if (arg !== undefined && wanted === undefined) return INVALID_ID;
+  const rejection = checkTrimOptions(options, true);
+  if (rejection !== undefined) return rejection;
+  const fieldArgCount = args.length - options.end - 1;
+  if (wanted === undefined || fieldArgCount < 2 || fieldArgCount % 2 !== 0) return wrongArgumentCount('xadd');
   return 'id' in wanted && wanted.id === 0n ? ZERO_ID : { options, wanted };
 }
 
@@ -67,8 +67,8 @@ function nextId(lastId: StreamId, wanted: WantedId, nowMs: number): StreamId | E
   if (lastId === MAX_ID) return EXHAUSTED;
   if ('id' in wanted) return wanted.id > lastId ? wanted.id : LOW_ID;
   const ms = 'ms' in wanted ? wanted.ms : BigInt(Math.max(0, Math.floor(nowMs - wanted.aheadMs)));
-  const id = ms > msOf(lastId) ? streamId(ms, 0n) : lastId + 1n;
-  return 'ms' in wanted && msOf(id) !== ms ? LOW_ID : id;
+  const id = ms > getIdMs(lastId) ? streamId(ms, 0n) : lastId + 1n;
+  return 'ms' in wanted && getIdMs(id) !== ms ? LOW_ID : id;
 }
 
 export const xadd: CommandDefinition = defineCommand({
@@ -82,13 +82,13 @@ export const xadd: CommandDefinition = defineCommand({
   summary: 'Appends an entry to a stream, and returns its id.',
   syntax: 'key [NOMKSTREAM] [(MAXLEN|MINID) [=|~] threshold [LIMIT count]] id (field value)...',
   complexity: 'O(log N) for N entries',
-  validate: (args) => errorIn(parseAddition(args, false)),
+  validate: (args) => toValidationError(parseAddition(args, false)),
   withLimits,
   onOtherClock(args, aheadMs) {
     const addition = parseAddition(args, true);
     if (addition instanceof ErrorReply || !('aheadMs' in addition.wanted)) return undefined;
-    const word = Buffer.from(`*@${Math.round(addition.wanted.aheadMs + aheadMs)}`, 'latin1');
-    return { definition: xadd, args: args.with(addition.options.end, word) };
+    const arg = Buffer.from(`*@${Math.round(addition.wanted.aheadMs + aheadMs)}`, 'latin1');
+    return { definition: xadd, args: args.with(addition.options.end, arg) };
   },
   execute({ keyspace, nowMs }, args) {
     const addition = parseAddition(args, true);
@@ -101,13 +101,13 @@ export const xadd: CommandDefinition = defineCommand({
     stream.add({ id, fields: args.slice(options.end + 1) }, options.blockEntries);
     if (trim(stream, options) > 0) keyspace.commandId = STREAM_CHANGE.addAndTrim;
     stream.save();
-    return idText(id);
+    return formatStreamId(id);
   },
 });
 
-function parseTrim(args: readonly Buffer[], isFromLog: boolean): TrimOptions | ErrorReply {
+function parseTrim(args: readonly Buffer[], isFromLog: boolean): StreamTrimOptions | ErrorReply {
   const options = parseOptions(args, false, isFromLog);
-  return options instanceof ErrorReply ? options : (checkOptions(options, false) ?? options);
+  return options instanceof ErrorReply ? options : (checkTrimOptions(options, false) ?? options);
 }
 
 export const xtrim = defineCommand({
@@ -121,7 +121,7 @@ export const xtrim = defineCommand({
   summary: 'Removes the oldest entries of a stream, and returns their number.',
   syntax: 'key (MAXLEN|MINID) [=|~] threshold [LIMIT count]',
   complexity: 'O(log N) for N entries; many are removed in the background',
-  validate: (args) => errorIn(parseTrim(args, false)),
+  validate: (args) => toValidationError(parseTrim(args, false)),
   withLimits,
   execute({ keyspace }, args) {
     const options = parseTrim(args, true);

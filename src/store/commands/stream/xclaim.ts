@@ -2,19 +2,19 @@
 
 import {
   clampToSafe,
+  encodeInteger,
   INT64_MAX,
-  integerText,
-  isWord,
+  isKeyword,
   parseInteger,
-  quotedWord,
+  quoteArg,
   SYNTAX_ERROR,
 } from '../../arguments.js';
-import { refusalOfNames } from '../../collections/collection.js';
+import { checkNameLengths } from '../../collections/collection.js';
 import { Stream } from '../../collections/stream.js';
 import type { PendingEntry, StreamGroup } from '../../collections/stream-group.js';
 import {
+  formatStreamId,
   INVALID_ID,
-  idText,
   MAX_ID,
   parseId,
   parseStart,
@@ -23,9 +23,9 @@ import {
 import { type CommandDefinition, defineCommand, type ExecutionContext } from '../../command.js';
 import { ErrorReply, type Reply } from '../../reply.js';
 import { ONE_KEY } from '../../shapes.js';
-import { seeConsumer } from './consumers.js';
+import { touchConsumer } from './consumers.js';
 import { estimatePending } from './estimates.js';
-import { errorIn, invalid, noKeyOrGroup } from './replies.js';
+import { invalid, noKeyOrGroup, toValidationError } from './replies.js';
 
 const WRONG_COUNT = invalid('COUNT must be > 0');
 const DEFAULT_COUNT = 100;
@@ -33,7 +33,7 @@ const MAX_COUNT = INT64_MAX / 16n;
 /** XAUTOCLAIM looks at this many pending entries for each that it may claim. */
 const ATTEMPTS = 10;
 
-interface Terms {
+interface ClaimOptions {
   readonly consumerName: Buffer;
   readonly minIdleMs: number;
   /** JUSTID: the reply has no fields, and the claim is not counted as a delivery. */
@@ -49,51 +49,51 @@ class Claims {
   readonly replies: Reply[] = [];
   readonly #stream: Stream;
   readonly #group: StreamGroup;
-  readonly #terms: Terms;
+  readonly #claimOptions: ClaimOptions;
   readonly #context: ExecutionContext;
   readonly #nowMs: number;
   #owner: number | undefined;
 
-  constructor(stream: Stream, group: StreamGroup, terms: Terms, context: ExecutionContext) {
+  constructor(stream: Stream, group: StreamGroup, claimOptions: ClaimOptions, context: ExecutionContext) {
     this.#stream = stream;
     this.#group = group;
-    this.#terms = terms;
+    this.#claimOptions = claimOptions;
     this.#context = context;
     this.#nowMs = context.nowMs;
   }
 
   takeIfIdle({ id, deliveredAtMs, deliveries }: PendingEntry): void {
-    const { minIdleMs } = this.#terms;
+    const { minIdleMs } = this.#claimOptions;
     if (minIdleMs <= 0 || this.#nowMs - deliveredAtMs >= minIdleMs) this.take(id, deliveries);
   }
 
   take(id: StreamId, deliveriesSoFar: bigint): void {
-    const { consumerName, isIdAlone, deliveries } = this.#terms;
-    this.#owner ??= seeConsumer(this.#context, this.#stream, this.#group, consumerName).number;
+    const { consumerName, isIdAlone, deliveries } = this.#claimOptions;
+    this.#owner ??= touchConsumer(this.#context, this.#stream, this.#group, consumerName).number;
     this.#group.putPending({
       id,
       owner: this.#owner,
       deliveredAtMs: this.#deliveredAtMs,
       deliveries: deliveries >= 0n ? deliveries : deliveriesSoFar + (isIdAlone ? 0n : 1n),
     });
-    this.replies.push(isIdAlone ? idText(id) : [idText(id), this.#stream.fieldsOf(id)!]);
+    this.replies.push(isIdAlone ? formatStreamId(id) : [formatStreamId(id), this.#stream.readFields(id)!]);
   }
 
   /** A time before 1970 or in the future counts as now. */
   get #deliveredAtMs(): number {
-    const { delivered = { idleMs: 0 } } = this.#terms;
+    const { delivered = { idleMs: 0 } } = this.#claimOptions;
     const atMs = 'atMs' in delivered ? delivered.atMs : this.#nowMs - delivered.idleMs;
     return atMs < 0 || atMs > this.#nowMs ? this.#nowMs : atMs;
   }
 }
 
-function parseTerms(args: readonly Buffer[], command: string): Terms | ErrorReply {
+function parseClaimOptions(args: readonly Buffer[], command: string): ClaimOptions | ErrorReply {
   const minIdleMs = parseInteger(args[3]!);
   if (minIdleMs === undefined) return invalid(`Invalid min-idle-time argument for ${command}`);
   return { consumerName: args[2]!, minIdleMs: clampToSafe(minIdleMs), isIdAlone: false, deliveries: -1n };
 }
 
-interface Claim extends Terms {
+interface Claim extends ClaimOptions {
   readonly ids: StreamId[];
   /** FORCE: entries that are not pending are claimed too. */
   isForced: boolean;
@@ -102,17 +102,17 @@ interface Claim extends Terms {
 
 /** Parses the option whose value is at `index` into `claim`. */
 function readOption(claim: Claim, args: readonly Buffer[], index: number): ErrorReply | undefined {
-  const [option, word] = [args[index - 1]!, args[index]];
-  const name = ['IDLE', 'TIME', 'RETRYCOUNT', 'LASTID'].find((each) => isWord(option, each));
-  if (name === undefined || word === undefined)
-    return invalid(`Unrecognized XCLAIM option '${quotedWord(option)}'`);
+  const [option, arg] = [args[index - 1]!, args[index]];
+  const name = ['IDLE', 'TIME', 'RETRYCOUNT', 'LASTID'].find((each) => isKeyword(option, each));
+  if (name === undefined || arg === undefined)
+    return invalid(`Unrecognized XCLAIM option '${quoteArg(option)}'`);
   if (name === 'LASTID') {
-    const id = parseId(word);
+    const id = parseId(arg);
     if (id === undefined) return INVALID_ID;
     claim.lastId = id;
     return undefined;
   }
-  const value = parseInteger(word);
+  const value = parseInteger(arg);
   if (value === undefined) return invalid(`Invalid ${name} option argument for XCLAIM`);
   if (name === 'RETRYCOUNT') claim.deliveries = BigInt(value);
   else
@@ -121,9 +121,9 @@ function readOption(claim: Claim, args: readonly Buffer[], index: number): Error
 }
 
 function parseClaim(args: readonly Buffer[]): Claim | ErrorReply {
-  const terms = parseTerms(args, 'XCLAIM');
-  if (terms instanceof ErrorReply) return terms;
-  const claim: Claim = { ...terms, ids: [], isForced: false, lastId: 0n };
+  const claimOptions = parseClaimOptions(args, 'XCLAIM');
+  if (claimOptions instanceof ErrorReply) return claimOptions;
+  const claim: Claim = { ...claimOptions, ids: [], isForced: false, lastId: 0n };
   let i = 4;
   for (; i < args.length; i++) {
     const id = parseId(args[i]!);
@@ -131,8 +131,8 @@ function parseClaim(args: readonly Buffer[]): Claim | ErrorReply {
     claim.ids.push(id);
   }
   for (; i < args.length; i++) {
-    if (isWord(args[i]!, 'FORCE')) claim.isForced = true;
-    else if (isWord(args[i]!, 'JUSTID')) claim.isIdAlone = true;
+    if (isKeyword(args[i]!, 'FORCE')) claim.isForced = true;
+    else if (isKeyword(args[i]!, 'JUSTID')) claim.isIdAlone = true;
     else {
       const error = readOption(claim, args, ++i);
       if (error !== undefined) return error;
@@ -153,14 +153,14 @@ export const xclaim: CommandDefinition = defineCommand({
   syntax:
     'key group consumer min-idle-time id... [IDLE milliseconds] [TIME unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID last-id]',
   complexity: 'O(log N) for each id, with N pending entries',
-  validate: (args) => refusalOfNames([args[2]!]),
+  validate: (args) => checkNameLengths([args[2]!]),
   timedFromArguments: 6,
   onOtherClock(args, aheadMs) {
     const claim = parseClaim(args);
     const delivered = claim instanceof ErrorReply ? undefined : claim.delivered;
     if (delivered === undefined || !('atMs' in delivered) || delivered.atMs < 0) return undefined;
     const atMs = Math.max(0, Math.round(delivered.atMs + aheadMs));
-    return { definition: xclaim, args: args.with(delivered.index, integerText(atMs)) };
+    return { definition: xclaim, args: args.with(delivered.index, encodeInteger(atMs)) };
   },
   execute(context, args) {
     const { keyspace } = context;
@@ -184,23 +184,23 @@ export const xclaim: CommandDefinition = defineCommand({
   },
 });
 
-interface Search extends Terms {
+interface Search extends ClaimOptions {
   readonly start: StreamId;
   count: number;
 }
 
 function parseSearch(args: readonly Buffer[]): Search | ErrorReply {
-  const terms = parseTerms(args, 'XAUTOCLAIM');
-  if (terms instanceof ErrorReply) return terms;
+  const claimOptions = parseClaimOptions(args, 'XAUTOCLAIM');
+  if (claimOptions instanceof ErrorReply) return claimOptions;
   const start = parseStart(args[4]!);
   if (start instanceof ErrorReply) return start;
-  const search = { ...terms, start, count: DEFAULT_COUNT };
+  const search = { ...claimOptions, start, count: DEFAULT_COUNT };
   for (let i = 5; i < args.length; i++) {
-    if (isWord(args[i]!, 'COUNT') && i + 1 < args.length) {
+    if (isKeyword(args[i]!, 'COUNT') && i + 1 < args.length) {
       const count = parseInteger(args[++i]!);
       if (count === undefined || count < 1 || count > MAX_COUNT) return WRONG_COUNT;
       search.count = clampToSafe(count);
-    } else if (isWord(args[i]!, 'JUSTID')) search.isIdAlone = true;
+    } else if (isKeyword(args[i]!, 'JUSTID')) search.isIdAlone = true;
     else return SYNTAX_ERROR;
   }
   return search;
@@ -214,10 +214,11 @@ export const xautoclaim = defineCommand({
   flags: ['write', 'fast'],
   category: 'stream',
   since: '6.2.0',
-  summary: 'Transfers pending entries that have been idle for long enough to another consumer, and returns them.',
+  summary:
+    'Transfers pending entries that have been idle for long enough to another consumer, and returns them.',
   syntax: 'key group consumer min-idle-time first-id [COUNT count] [JUSTID]',
   complexity: 'O(M log N) for a COUNT of M, with N pending entries',
-  validate: (args) => errorIn(parseSearch(args)) ?? refusalOfNames([args[2]!]),
+  validate: (args) => toValidationError(parseSearch(args)) ?? checkNameLengths([args[2]!]),
   estimateElements(sizes, args) {
     const search = parseSearch(args);
     if (search instanceof ErrorReply) return 0;
@@ -238,10 +239,10 @@ export const xautoclaim = defineCommand({
       if (stream.has(next.id)) claims.takeIfIdle(next);
       else {
         group.acknowledge(next.id);
-        lost.push(idText(next.id));
+        lost.push(formatStreamId(next.id));
       }
       [next] = group.pendingRange(next.id + 1n, MAX_ID, 1);
     }
-    return [idText(next?.id ?? 0n), claims.replies, lost];
+    return [formatStreamId(next?.id ?? 0n), claims.replies, lost];
   },
 });

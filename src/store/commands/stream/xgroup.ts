@@ -1,7 +1,7 @@
 /** XGROUP CREATE | SETID | DESTROY | CREATECONSUMER | DELCONSUMER key group ... */
 
-import { isWord, NOT_AN_INTEGER, parseInteger } from '../../arguments.js';
-import { refusalOfNames } from '../../collections/collection.js';
+import { isKeyword, NOT_AN_INTEGER, parseInteger } from '../../arguments.js';
+import { checkNameLengths } from '../../collections/collection.js';
 import { Stream } from '../../collections/stream.js';
 import { type StreamGroup, UNKNOWN } from '../../collections/stream-group.js';
 import { INVALID_ID, isSign, parseId, parseIdOrSign } from '../../collections/stream-id.js';
@@ -30,8 +30,8 @@ interface Options {
 function parseOptions(args: readonly Buffer[], isCreating: boolean): Options | ErrorReply {
   const options = { createsStream: false, entriesRead: UNKNOWN };
   for (let i = OPTIONS_AT; i < args.length; i++) {
-    if (isCreating && isWord(args[i]!, 'MKSTREAM')) options.createsStream = true;
-    else if (isWord(args[i]!, 'ENTRIESREAD') && i + 1 < args.length) {
+    if (isCreating && isKeyword(args[i]!, 'MKSTREAM')) options.createsStream = true;
+    else if (isKeyword(args[i]!, 'ENTRIESREAD') && i + 1 < args.length) {
       const read = parseInteger(args[++i]!);
       if (read === undefined) return NOT_AN_INTEGER;
       if (read < UNKNOWN) return NEGATIVE_READ;
@@ -101,7 +101,7 @@ function createConsumer({ keyspace, nowMs }: ExecutionContext, args: readonly Bu
   if (found instanceof ErrorReply) return found;
   const [stream, group] = found;
   if (group.consumer(args[3]!) !== undefined) return 0;
-  group.see(args[3]!, nowMs);
+  group.touchConsumer(args[3]!, nowMs);
   saveAs('createconsumer', keyspace, stream);
   return 1;
 }
@@ -159,9 +159,9 @@ export const xgroup = defineCommand({
   syntax: '(CREATE|CREATECONSUMER|DELCONSUMER|DESTROY|SETID) key group [argument...]',
   complexity:
     'O(log N) for N records of the stream; DELCONSUMER takes that for each pending entry of the consumer',
-  validate: (args) => container.validate(args) ?? refusalOfNames(args.slice(2, OPTIONS_AT)),
+  validate: (args) => container.validate(args) ?? checkNameLengths(args.slice(2, OPTIONS_AT)),
   estimateElements: (sizes, args) =>
-    args.length === 4 && isWord(args[0]!, 'DELCONSUMER')
+    args.length === 4 && isKeyword(args[0]!, 'DELCONSUMER')
       ? estimatePending(sizes, args[1]!, args[2]!, args[3])
       : 0,
 });

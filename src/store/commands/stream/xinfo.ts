@@ -7,7 +7,7 @@
 import { FIRST_LEVEL } from '../../../base/levels.js';
 import {
   clampToSafe,
-  isWord,
+  isKeyword,
   NO_SUCH_KEY,
   NOT_AN_INTEGER,
   parseInteger,
@@ -15,10 +15,10 @@ import {
 } from '../../arguments.js';
 import { Stream } from '../../collections/stream.js';
 import { type StreamGroup, UNKNOWN } from '../../collections/stream-group.js';
-import { idText, MAX_ID } from '../../collections/stream-id.js';
+import { formatStreamId, MAX_ID } from '../../collections/stream-id.js';
 import { type CommandDefinition, defineCommand, type ExecutionContext } from '../../command.js';
 import { isArrayReply, MapReply, type Reply } from '../../reply.js';
-import { Progress } from './progress.js';
+import { GroupProgress } from './progress.js';
 import { entryReply, noGroup } from './replies.js';
 import { withSubcommands, wrongOptions } from './subcommands.js';
 
@@ -27,53 +27,53 @@ const DEFAULT_COUNT = 10;
 
 type Fields = Readonly<Record<string, Reply>>;
 
-function mapOf(fields: Fields): MapReply {
+function toMapReply(fields: Fields): MapReply {
   return new MapReply(Object.entries(fields).map(([name, value]) => [Buffer.from(name, 'latin1'), value]));
 }
 
-function positionOf(group: StreamGroup, progress: Progress): Fields {
-  const lag = progress.lagOf(group);
+function describePosition(group: StreamGroup, progress: GroupProgress): Fields {
+  const lag = progress.computeLag(group);
   return {
-    'last-delivered-id': idText(group.lastId),
+    'last-delivered-id': formatStreamId(group.lastId),
     'entries-read': group.entriesRead === UNKNOWN ? null : toInteger(group.entriesRead),
     lag: lag === undefined ? null : toInteger(BigInt.asIntN(64, lag)),
   };
 }
 
-function countersOf(stream: Stream): Fields {
+function describeCounters(stream: Stream): Fields {
   const { blockCount } = stream;
   return {
     length: stream.length,
     'radix-tree-keys': blockCount,
     'radix-tree-nodes': blockCount + 1,
-    'last-generated-id': idText(stream.lastId),
-    'max-deleted-entry-id': idText(stream.maxDeletedId),
+    'last-generated-id': formatStreamId(stream.lastId),
+    'max-deleted-entry-id': formatStreamId(stream.maxDeletedId),
     'entries-added': toInteger(stream.entriesAdded),
-    'recorded-first-entry-id': idText(stream.firstId),
+    'recorded-first-entry-id': formatStreamId(stream.firstId),
   };
 }
 
-function fullGroup(group: StreamGroup, progress: Progress, count: number): Reply {
-  return mapOf({
+function fullGroup(group: StreamGroup, progress: GroupProgress, count: number): Reply {
+  return toMapReply({
     name: group.name,
-    ...positionOf(group, progress),
+    ...describePosition(group, progress),
     'pel-count': group.pendingCount(),
     pending: group
       .pendingRange(0n, MAX_ID, count)
       .map((entry) => [
-        idText(entry.id),
+        formatStreamId(entry.id),
         group.nameOfOwner(entry),
         entry.deliveredAtMs,
         toInteger(entry.deliveries),
       ]),
     consumers: group.consumers().map((consumer) =>
-      mapOf({
+      toMapReply({
         name: consumer.name,
         'seen-time': consumer.seenAtMs,
         'pel-count': group.pendingCount(consumer),
         pending: group
           .pendingRange(0n, MAX_ID, count, { consumer })
-          .map((entry) => [idText(entry.id), entry.deliveredAtMs, toInteger(entry.deliveries)]),
+          .map((entry) => [formatStreamId(entry.id), entry.deliveredAtMs, toInteger(entry.deliveries)]),
       }),
     ),
   });
@@ -82,23 +82,23 @@ function fullGroup(group: StreamGroup, progress: Progress, count: number): Reply
 function describeStream({ keyspace, level = FIRST_LEVEL }: ExecutionContext, args: readonly Buffer[]): Reply {
   const stream = Stream.find(keyspace, args[1]!);
   if (stream === undefined) return NO_SUCH_KEY;
-  const [full, option, word, ...others] = args.slice(2);
+  const [full, option, arg, ...others] = args.slice(2);
   if (full === undefined)
-    return mapOf({
-      ...countersOf(stream),
+    return toMapReply({
+      ...describeCounters(stream),
       groups: stream.groupCount,
       'first-entry': stream.range(0n, MAX_ID, 1).map(entryReply)[0] ?? null,
       'last-entry': stream.range(0n, MAX_ID, 1, true).map(entryReply)[0] ?? null,
     });
   const hasCount =
-    option !== undefined && word !== undefined && isWord(option, 'COUNT') && others.length === 0;
-  if (!isWord(full, 'FULL') || (option !== undefined && !hasCount)) return wrongOptions('XINFO', args);
-  const given = hasCount ? parseInteger(word) : DEFAULT_COUNT;
+    option !== undefined && arg !== undefined && isKeyword(option, 'COUNT') && others.length === 0;
+  if (!isKeyword(full, 'FULL') || (option !== undefined && !hasCount)) return wrongOptions('XINFO', args);
+  const given = hasCount ? parseInteger(arg) : DEFAULT_COUNT;
   if (given === undefined) return NOT_AN_INTEGER;
   const count = given < 0 ? DEFAULT_COUNT : clampToSafe(given) || Number.POSITIVE_INFINITY;
-  const progress = new Progress(stream, level);
-  return mapOf({
-    ...countersOf(stream),
+  const progress = new GroupProgress(stream, level);
+  return toMapReply({
+    ...describeCounters(stream),
     entries: stream.range(0n, MAX_ID, count).map(entryReply),
     groups: stream.groups().map((group) => fullGroup(group, progress, count)),
   });
@@ -107,13 +107,13 @@ function describeStream({ keyspace, level = FIRST_LEVEL }: ExecutionContext, arg
 function describeGroups({ keyspace, level = FIRST_LEVEL }: ExecutionContext, args: readonly Buffer[]): Reply {
   const stream = Stream.find(keyspace, args[1]!);
   if (stream === undefined) return NO_SUCH_KEY;
-  const progress = new Progress(stream, level);
+  const progress = new GroupProgress(stream, level);
   return stream.groups().map((group) =>
-    mapOf({
+    toMapReply({
       name: group.name,
       consumers: group.consumerCount,
       pending: group.pendingCount(),
-      ...positionOf(group, progress),
+      ...describePosition(group, progress),
     }),
   );
 }
@@ -124,7 +124,7 @@ function describeConsumers({ keyspace, nowMs }: ExecutionContext, args: readonly
   const group = stream.group(args[2]!);
   if (group === undefined) return noGroup(args[1]!, args[2]!);
   return group.consumers().map((consumer) =>
-    mapOf({
+    toMapReply({
       name: consumer.name,
       pending: group.pendingCount(consumer),
       idle: Math.max(0, nowMs - consumer.seenAtMs),

@@ -2,8 +2,8 @@
 
 import {
   clampToSafe,
-  integerText,
-  isWord,
+  encodeInteger,
+  isKeyword,
   NOT_AN_INTEGER,
   parseInteger,
   SYNTAX_ERROR,
@@ -12,7 +12,7 @@ import {
 import { Stream } from '../../collections/stream.js';
 import type { StreamGroup } from '../../collections/stream-group.js';
 import {
-  idText,
+  formatStreamId,
   MAX_ID,
   parseEnd,
   parseIds,
@@ -23,7 +23,7 @@ import { defineCommand } from '../../command.js';
 import { ErrorReply, NULL_ARRAY, type Reply } from '../../reply.js';
 import { ONE_KEY } from '../../shapes.js';
 import { estimatePending } from './estimates.js';
-import { errorIn, noKeyOrGroup } from './replies.js';
+import { noKeyOrGroup, toValidationError } from './replies.js';
 
 export const xack = defineCommand({
   ...ONE_KEY,
@@ -56,16 +56,16 @@ interface Query {
 function parse(args: readonly Buffer[]): Query | undefined | ErrorReply {
   if (args.length === 2) return undefined;
   if (args.length < 5 || args.length > 8) return SYNTAX_ERROR;
-  const hasIdle = isWord(args[2]!, 'IDLE');
+  const hasIdle = isKeyword(args[2]!, 'IDLE');
   const minIdleMs = hasIdle ? parseInteger(args[3]!) : 0;
   if (minIdleMs === undefined) return NOT_AN_INTEGER;
-  const [startWord, endWord, countWord, consumerName] = args.slice(hasIdle ? 4 : 2);
-  if (countWord === undefined) return SYNTAX_ERROR;
-  const count = parseInteger(countWord);
+  const [startArg, endArg, countArg, consumerName] = args.slice(hasIdle ? 4 : 2);
+  if (countArg === undefined) return SYNTAX_ERROR;
+  const count = parseInteger(countArg);
   if (count === undefined) return NOT_AN_INTEGER;
-  const start = parseStart(startWord!);
+  const start = parseStart(startArg!);
   if (start instanceof ErrorReply) return start;
-  const end = parseEnd(endWord!);
+  const end = parseEnd(endArg!);
   if (end instanceof ErrorReply) return end;
   return {
     minIdleMs: clampToSafe(minIdleMs),
@@ -76,17 +76,17 @@ function parse(args: readonly Buffer[]): Query | undefined | ErrorReply {
   };
 }
 
-function summaryOf(group: StreamGroup): Reply {
+function summarizePending(group: StreamGroup): Reply {
   const [first] = group.pendingRange(0n, MAX_ID, 1);
   if (first === undefined) return [0, null, null, NULL_ARRAY];
   const owners = group.consumers().flatMap((consumer) => {
     const count = group.pendingCount(consumer);
-    return count === 0 ? [] : [[consumer.name, integerText(count)]];
+    return count === 0 ? [] : [[consumer.name, encodeInteger(count)]];
   });
-  return [group.pendingCount(), idText(first.id), idText(group.lastPendingId!), owners];
+  return [group.pendingCount(), formatStreamId(first.id), formatStreamId(group.lastPendingId!), owners];
 }
 
-function listOf(
+function listPending(
   group: StreamGroup,
   { minIdleMs, start, end, count, consumerName }: Query,
   nowMs: number,
@@ -97,7 +97,7 @@ function listOf(
   return group
     .pendingRange(start, end, count, { consumer, deliveredByMs })
     .map((entry) => [
-      idText(entry.id),
+      formatStreamId(entry.id),
       consumerName ?? group.nameOfOwner(entry),
       Math.max(0, nowMs - entry.deliveredAtMs),
       toInteger(entry.deliveries),
@@ -115,7 +115,7 @@ export const xpending = defineCommand({
   summary: 'Returns the entries that consumers of a group have received and not acknowledged.',
   syntax: 'key group [[IDLE min-idle-time] first-id last-id count [consumer]]',
   complexity: 'O(N) for N entries that are looked at, or N consumers in the summary',
-  validate: (args) => errorIn(parse(args)),
+  validate: (args) => toValidationError(parse(args)),
   estimateElements(sizes, args) {
     const query = parse(args);
     if (query === undefined || query instanceof ErrorReply) return 0;
@@ -128,6 +128,6 @@ export const xpending = defineCommand({
     if (query instanceof ErrorReply) return query;
     const group = Stream.find(keyspace, args[0]!)?.group(args[1]!);
     if (group === undefined) return noKeyOrGroup(args[0]!, args[1]!);
-    return query === undefined ? summaryOf(group) : listOf(group, query, nowMs);
+    return query === undefined ? summarizePending(group) : listPending(group, query, nowMs);
   },
 });

@@ -1,13 +1,13 @@
 /** XLEN, XRANGE and XREVRANGE. */
 
-import { clampToSafe, isWord, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
+import { clampToSafe, isKeyword, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
 import { Stream } from '../../collections/stream.js';
 import { parseEnd, parseStart, type StreamId } from '../../collections/stream-id.js';
 import { type CommandDefinition, defineCommand } from '../../command.js';
 import { ErrorReply, NULL_ARRAY } from '../../reply.js';
 import { ONE_KEY } from '../../shapes.js';
 import { estimateRange } from './estimates.js';
-import { entryReply, errorIn } from './replies.js';
+import { entryReply, toValidationError } from './replies.js';
 
 export const xlen = defineCommand({
   ...ONE_KEY,
@@ -37,7 +37,7 @@ function parse(args: readonly Buffer[], isReverse: boolean): Range | ErrorReply 
   if (end instanceof ErrorReply) return end;
   let count = Number.POSITIVE_INFINITY;
   for (let i = 3; i < args.length; i += 2) {
-    if (!isWord(args[i]!, 'COUNT') || i + 1 === args.length) return SYNTAX_ERROR;
+    if (!isKeyword(args[i]!, 'COUNT') || i + 1 === args.length) return SYNTAX_ERROR;
     const given = parseInteger(args[i + 1]!);
     if (given === undefined) return NOT_AN_INTEGER;
     count = Math.max(0, clampToSafe(given));
@@ -45,7 +45,7 @@ function parse(args: readonly Buffer[], isReverse: boolean): Range | ErrorReply 
   return { start, end, count };
 }
 
-function ranging(
+function defineRange(
   isReverse: boolean,
   details: Pick<CommandDefinition, 'name' | 'id' | 'summary'>,
 ): CommandDefinition {
@@ -58,7 +58,7 @@ function ranging(
     since: '5.0.0',
     syntax: `key ${isReverse ? 'last-id first-id' : 'first-id last-id'} [COUNT count]`,
     complexity: 'O(log N+M) for N entries, M of which are returned',
-    validate: (args) => errorIn(parse(args, isReverse)),
+    validate: (args) => toValidationError(parse(args, isReverse)),
     estimateElements(sizes, args) {
       const range = parse(args, isReverse);
       return range instanceof ErrorReply
@@ -76,13 +76,13 @@ function ranging(
   });
 }
 
-export const xrange = ranging(false, {
+export const xrange = defineRange(false, {
   name: 'xrange',
   id: 383,
   summary: 'Returns the entries of a stream from one id to another.',
 });
 
-export const xrevrange = ranging(true, {
+export const xrevrange = defineRange(true, {
   name: 'xrevrange',
   id: 384,
   summary: 'Returns the entries of a stream from one id to another, the last one first.',

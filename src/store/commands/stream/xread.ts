@@ -6,13 +6,13 @@ import { defineCommand } from '../../command.js';
 import { ErrorReply, NestedMapReply, NULL_ARRAY, type Reply } from '../../reply.js';
 import { MOVING_KEYS } from '../../shapes.js';
 import { estimateRead } from './estimates.js';
-import { keysOfRead, parseReadRequest } from './read-request.js';
-import { entryReply, errorIn } from './replies.js';
-import { waitingOfRead } from './waiting.js';
+import { getReadKeyShape, parseReadRequest } from './read-request.js';
+import { entryReply, toValidationError } from './replies.js';
+import { getBlockingRead } from './waiting.js';
 
 export const xread = defineCommand({
   ...MOVING_KEYS,
-  keysOf: keysOfRead,
+  getKeyShape: getReadKeyShape,
   name: 'xread',
   id: 386,
   arity: -4,
@@ -22,8 +22,8 @@ export const xread = defineCommand({
   summary: 'Returns the entries of streams that come after the given ids.',
   syntax: '[COUNT count] [BLOCK milliseconds] STREAMS key... id...',
   complexity: 'O(log N+M) for each stream of N entries, M of which are returned',
-  validate: (args) => errorIn(parseReadRequest(args, false)),
-  waitingOf: waitingOfRead,
+  validate: (args) => toValidationError(parseReadRequest(args, false)),
+  getBlockingRequest: getBlockingRead,
   estimateElements: (sizes, args) => estimateRead(sizes, parseReadRequest(args, false)),
   execute({ keyspace }, args) {
     const request = parseReadRequest(args, false);

@@ -5,20 +5,20 @@
  * is first served.
  */
 
-import { levelOf } from '../../../base/levels.js';
-import { refusalOfNames } from '../../collections/collection.js';
+import { getLevel } from '../../../base/levels.js';
+import { checkNameLengths } from '../../collections/collection.js';
 import { Stream } from '../../collections/stream.js';
 import type { StreamGroup } from '../../collections/stream-group.js';
-import { idText, MAX_ID, type StreamId } from '../../collections/stream-id.js';
+import { formatStreamId, MAX_ID, type StreamId } from '../../collections/stream-id.js';
 import { defineCommand, type ExecutionContext } from '../../command.js';
 import { ErrorReply, NestedMapReply, NULL_ARRAY, type Reply } from '../../reply.js';
 import { MOVING_KEYS } from '../../shapes.js';
-import { seeConsumer } from './consumers.js';
+import { touchConsumer } from './consumers.js';
 import { estimateRead } from './estimates.js';
-import { Progress } from './progress.js';
-import { keysOfRead, parseReadRequest, type ReadRequest } from './read-request.js';
+import { GroupProgress } from './progress.js';
+import { getReadKeyShape, parseReadRequest, type ReadRequest } from './read-request.js';
 import { entryReply, noKeyOrGroup } from './replies.js';
-import { undelivered, waitingOfGroupRead } from './waiting.js';
+import { countUndelivered, getBlockingGroupRead } from './waiting.js';
 
 /** Delivers entries that no consumer of the group has received yet. Returns undefined if there are none. */
 function deliverNew(
@@ -30,8 +30,8 @@ function deliverNew(
   const { nowMs } = context;
   const entries = stream.range(group.lastId + 1n, MAX_ID, request.count);
   if (entries.length === 0) return undefined;
-  const owner = seeConsumer(context, stream, group, request.group!.consumer).number;
-  const progress = new Progress(stream, levelOf(context));
+  const owner = touchConsumer(context, stream, group, request.group!.consumer).number;
+  const progress = new GroupProgress(stream, getLevel(context));
   for (const { id } of entries) {
     progress.advance(group, id);
     if (!request.skipsPending) group.putPending({ id, owner, deliveredAtMs: nowMs, deliveries: 1n });
@@ -49,18 +49,18 @@ function deliverAgain(
   after: StreamId,
 ): Reply[] {
   const { nowMs } = context;
-  const consumer = seeConsumer(context, stream, group, request.group!.consumer);
+  const consumer = touchConsumer(context, stream, group, request.group!.consumer);
   return group.pendingRange(after + 1n, MAX_ID, request.count, { consumer }).map((pending) => {
-    const fields = stream.fieldsOf(pending.id);
+    const fields = stream.readFields(pending.id);
     if (fields !== undefined)
       group.putPending({ ...pending, deliveredAtMs: nowMs, deliveries: pending.deliveries + 1n });
-    return [idText(pending.id), fields ?? NULL_ARRAY];
+    return [formatStreamId(pending.id), fields ?? NULL_ARRAY];
   });
 }
 
 export const xreadgroup = defineCommand({
   ...MOVING_KEYS,
-  keysOf: keysOfRead,
+  getKeyShape: getReadKeyShape,
   name: 'xreadgroup',
   id: 387,
   arity: -7,
@@ -73,9 +73,9 @@ export const xreadgroup = defineCommand({
   keyAccess: ['read'],
   validate(args) {
     const request = parseReadRequest(args, true);
-    return request instanceof ErrorReply ? request : refusalOfNames([request.group!.consumer]);
+    return request instanceof ErrorReply ? request : checkNameLengths([request.group!.consumer]);
   },
-  waitingOf: (args) => waitingOfGroupRead(args, quoinWokenRead),
+  getBlockingRequest: (args) => getBlockingGroupRead(args, quoinWokenRead),
   estimateElements: (sizes, args) => estimateRead(sizes, parseReadRequest(args, true)),
   execute(context, args) {
     const { keyspace } = context;
@@ -110,7 +110,7 @@ export const xreadgroup = defineCommand({
  */
 export const quoinWokenRead = defineCommand({
   ...MOVING_KEYS,
-  keysOf: keysOfRead,
+  getKeyShape: getReadKeyShape,
   name: 'quoin.woken-read',
   id: 439,
   arity: xreadgroup.arity,
@@ -121,7 +121,7 @@ export const quoinWokenRead = defineCommand({
   execute(context, args) {
     const request = parseReadRequest(args, true);
     if (request instanceof ErrorReply) return request;
-    const count = undelivered(context.keyspace, request.keys[0]!, request.group!.name);
+    const count = countUndelivered(context.keyspace, request.keys[0]!, request.group!.name);
     if (count instanceof ErrorReply) return count;
     // The state machine runs it as a client command, so that its changes are undone if it hits a damaged record.
     const { control, bucketId = 0 } = context;

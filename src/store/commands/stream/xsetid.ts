@@ -1,11 +1,11 @@
 /** XSETID key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id] */
-import { isWord, NO_SUCH_KEY, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
+import { isKeyword, NO_SUCH_KEY, NOT_AN_INTEGER, parseInteger, SYNTAX_ERROR } from '../../arguments.js';
 import { Stream } from '../../collections/stream.js';
 import { INVALID_ID, parseId, type StreamId } from '../../collections/stream-id.js';
 import { defineCommand } from '../../command.js';
 import { ErrorReply, OK } from '../../reply.js';
 import { ONE_KEY } from '../../shapes.js';
-import { errorIn, invalid } from './replies.js';
+import { invalid, toValidationError } from './replies.js';
 
 const NEGATIVE_ADDED = invalid('entries_added must be positive');
 const BELOW_DELETED = invalid('The ID specified in XSETID is smaller than the provided max_deleted_entry_id');
@@ -26,14 +26,14 @@ function parse(args: readonly Buffer[]): Wanted | ErrorReply {
   if (lastId === undefined) return INVALID_ID;
   const wanted: Wanted = { lastId, maxDeletedId: 0n };
   for (let i = 2; i < args.length; i += 2) {
-    const [option, word] = [args[i]!, args[i + 1]];
-    if (word !== undefined && isWord(option, 'ENTRIESADDED')) {
-      const added = parseInteger(word);
+    const [option, arg] = [args[i]!, args[i + 1]];
+    if (arg !== undefined && isKeyword(option, 'ENTRIESADDED')) {
+      const added = parseInteger(arg);
       if (added === undefined) return NOT_AN_INTEGER;
       if (added < 0) return NEGATIVE_ADDED;
       wanted.entriesAdded = BigInt(added);
-    } else if (word !== undefined && isWord(option, 'MAXDELETEDID')) {
-      const id = parseId(word);
+    } else if (arg !== undefined && isKeyword(option, 'MAXDELETEDID')) {
+      const id = parseId(arg);
       if (id === undefined) return INVALID_ID;
       if (lastId < id) return BELOW_DELETED;
       wanted.maxDeletedId = id;
@@ -53,7 +53,7 @@ export const xsetid = defineCommand({
   summary: 'Sets the last id of a stream.',
   syntax: 'key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]',
   complexity: 'O(log N) for N entries',
-  validate: (args) => errorIn(parse(args)),
+  validate: (args) => toValidationError(parse(args)),
   execute({ keyspace }, args) {
     const wanted = parse(args);
     if (wanted instanceof ErrorReply) return wanted;
