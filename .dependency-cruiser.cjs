@@ -1,23 +1,24 @@
 /**
- * Who may import whom. One direction, no way back up:
- *
- *   base, env <- protocol, security <- log, engine, script <- store, placement <- access <- cluster <- peers <- replication <- topology <- server <- api <- embed, proxy <- cli, testing
- *
- * Type imports count as imports.
+ * The layers of the source. Imports go one way, from a layer to those below it. Type imports count as imports.
  */
 
 /** From the ground up; folders of one row do not import each other, except base and env. */
 const LAYERS = [
   ['base', 'env'],
   ['protocol', 'security'],
-  ['log', 'engine', 'script'],
+  ['wal', 'engine', 'lua'],
+  ['keyspace'],
+  ['types'],
+  ['commands'],
   ['store', 'placement'],
   ['access'],
   ['cluster'],
   ['peers'],
   ['replication'],
   ['topology'],
-  ['server'],
+  ['config'],
+  ['recovery', 'services'],
+  ['node'],
   ['api'],
   ['embed', 'proxy'],
   ['cli', 'testing'],
@@ -37,12 +38,12 @@ module.exports = {
   forbidden: [
     ...upward,
     {
-      name: 'log-and-engine-are-strangers',
+      name: 'wal-and-engine-are-independent',
       comment:
-        'The log does not know how values rest, nor an engine how entries travel; replicas bring them together.',
+        'The log knows nothing of stored values, and engines know nothing of entries. Replicas use both.',
       severity: 'error',
-      from: { path: '^src/(log|engine)/' },
-      to: { path: '^src/(log|engine)/', pathNot: '^src/$1/' },
+      from: { path: '^src/(wal|engine)/' },
+      to: { path: '^src/(wal|engine)/', pathNot: '^src/$1/' },
     },
     {
       name: 'real-world-stays-at-the-edge',
@@ -84,7 +85,7 @@ module.exports = {
     {
       name: 'proxy-stands-alone',
       severity: 'error',
-      comment: 'The proxy knows nodes by their HTTP doors alone; it shares with them how errors are told.',
+      comment: 'The proxy knows nodes by their HTTP ports alone, and shares their error format.',
       from: { path: '^src/proxy/' },
       to: { path: '^src/', pathNot: '^src/(base|env|client|proxy|api/http)/' },
     },
@@ -104,9 +105,9 @@ module.exports = {
       to: { path: '^(sim|bench|test|examples|scripts)/' },
     },
     {
-      name: 'simulator-skips-the-doors',
+      name: 'simulator-skips-the-servers',
       severity: 'error',
-      comment: 'The simulator runs whole nodes, without their front doors and command line.',
+      comment: 'The simulator runs whole nodes, without their servers for clients and the command line.',
       from: { path: '^sim/' },
       to: { path: '^src/(api|embed|cli|testing)/|^(bench|test)/' },
     },

@@ -6,9 +6,9 @@ import tseslint from 'typescript-eslint';
 
 /** Where ambient time, chance, disk and network are at home; everywhere else they come from `Env`. */
 const AMBIENT_HOMES = [
-  'src/base/connection-security.ts',
-  'src/base/listening.ts',
-  'src/base/shared-reads.ts',
+  'src/base/network/connection-security.ts',
+  'src/base/network/listening.ts',
+  'src/base/network/shared-reads.ts',
   'src/env/real/**',
   'src/api/**',
   'src/cli/**',

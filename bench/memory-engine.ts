@@ -10,8 +10,8 @@
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { computeKeyHash } from '../src/base/slots.js';
+import { PersistentMemoryEngine } from '../src/engine/ledger/persistent-memory-engine.js';
 import { MemoryEngine } from '../src/engine/memory/memory-engine.js';
-import { PersistentMemoryEngine } from '../src/engine/persistent-memory-engine.js';
 import type { DiskTable, Engine } from '../src/engine/types.js';
 
 const KEY_BYTES = 16;

@@ -3,9 +3,9 @@
  * the size that sockets deliver, 64 KiB of pipelined requests.
  */
 import { createCommandTable } from '../src/api/resp/commands/index.js';
-import { COMMAND, RequestParser } from '../src/api/resp/parser.js';
-import { ReplyWriter } from '../src/api/resp/writer.js';
-import { OK } from '../src/store/reply.js';
+import { COMMAND, RequestParser } from '../src/api/resp/wire/parser.js';
+import { ReplyWriter } from '../src/api/resp/wire/writer.js';
+import { OK } from '../src/keyspace/reply.js';
 
 const CHUNK_BYTES = 64 * 1024;
 const ROUND_MS = 1000;

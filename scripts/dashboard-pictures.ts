@@ -6,9 +6,13 @@ import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { BrowserContextOptions, Page, Route } from 'playwright-core';
 import { ROOT } from '../bench/support/checkout.js';
-import { launchBrowser } from '../test/support/browser.js';
-import { answerAboutData } from '../test/support/example-data.js';
-import { type ExampleOptions, exampleOverview, exampleRates } from '../test/support/example-overview.js';
+import { answerAboutData } from '../test/support/fakes/example-data.js';
+import {
+  type ExampleOptions,
+  exampleOverview,
+  exampleRates,
+} from '../test/support/fakes/example-overview.js';
+import { launchBrowser } from '../test/support/processes/browser.js';
 
 const PAGE = readFileSync(join(ROOT, 'dist/src/dashboard/page.html'));
 /** Only the browser knows this address: all requests are answered here. */

@@ -5,11 +5,11 @@
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import * as z from 'zod';
-import { bucketSchema, configurationSchema } from '../src/server/configuration/schema.js';
+import { bucketSchema, configurationSchema } from '../src/config/schema.js';
 
 export const SETTINGS_PATH = fileURLToPath(new URL('../src/embed/node-settings.ts', import.meta.url));
 
-const HEADER = `/** Written by \`npm run build:options\` from \`src/server/configuration/schema.ts\`. Do not edit. */
+const HEADER = `/** Written by \`npm run build:options\` from \`src/config/schema.ts\`. Do not edit. */
 import type { BucketOptions } from '../client/bucket/create-bucket.js';
 
 /** The keys of the configuration file, which \`docs/configuration.md\` explains. Durations need a unit (\`10s\`), and sizes may have one (\`64kb\`). */

@@ -1,10 +1,10 @@
 /**
  * `PATH=FOLDER:$PATH npx tsx scripts/record-dumps.ts`: records dumps of the `redis-server` in FOLDER, which may be Valkey's, in every
- * encoding that it has. `test/store/dumps.test.ts` restores them.
+ * encoding that it has. `test/types/dumps.test.ts` restores them.
  */
 import { writeFileSync } from 'node:fs';
+import { startRedisServer } from '../test/support/processes/redis-server.js';
 import { DUMPS_FOLDER, type RecordedDump, summarizeReply } from '../test/support/recorded-dumps.js';
-import { startRedisServer } from '../test/support/redis-server.js';
 import { RespError } from '../test/support/resp-client.js';
 
 const INTEGERS = '0 12 13 -1 127 128 -4096 4096 32768 -8388609 2147483648 -9223372036854775808';

@@ -1,5 +1,5 @@
 /**
- * Keeps the checkout as the release from which `test/process/update.test.ts` updates a cluster:
+ * Keeps the checkout as the release from which `test/process/releases/update.test.ts` updates a cluster:
  *
  *   node scripts/release-fixture.mjs
  *

@@ -4,7 +4,7 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { ANY_USER, ANYBODY, EACH_OPERATION } from '../src/api/access/needs.js';
+import { ANY_USER, ANYBODY, EACH_OPERATION } from '../src/api/auth/requirements.js';
 import { ROUTES } from '../src/api/http/routes/index.js';
 
 const DOCUMENT_PATH = fileURLToPath(new URL('../docs/http.md', import.meta.url));

@@ -15,6 +15,6 @@ export function canSpareNode(
   // If a node has lost its disk, its groups need all other members.
   if (isAnyWiped) return false;
   // A Mencius member with a damaged log starts at once, so its damage cannot be undone when faults end. It needs the others to
-  // recover (`src/protocol/mencius/amnesia.ts`): an entry that it has forgotten may be on the absent node alone.
+  // recover (`src/protocol/mencius/promise-recovery.ts`): an entry that it has forgotten may be on the absent node alone.
   return logFaults === 0 || (replication !== 'mencius' && secondReplication !== 'mencius');
 }

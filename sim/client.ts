@@ -6,11 +6,11 @@
  * exactly once.
  */
 import { ERRORS } from '../src/base/errors.js';
+import { ErrorReply, type Reply } from '../src/keyspace/reply.js';
+import type { RequestId } from '../src/keyspace/types.js';
 import { composeVersion, MAX_ORDINALS } from '../src/protocol/time/hybrid-clock.js';
 import type { QuorumChoice, ReadConsistency } from '../src/replication/request.js';
-import { ErrorReply, type Reply } from '../src/store/reply.js';
-import type { RequestId } from '../src/store/types.js';
-import type { SeededRandom } from './random.js';
+import type { SeededRandom } from './env/random.js';
 
 /**
  * The outcome of an operation. `failed`: the operation certainly had no effect. `maybe`: unknown. `version` is set for writes to

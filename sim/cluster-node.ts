@@ -1,10 +1,10 @@
 /** One node of a simulated cluster, across its restarts. */
 import type { Release } from '../src/base/levels.js';
-import type { NodeServer } from '../src/server/types.js';
-import type { SimulatedMachine } from './env.js';
-import type { MisplacedDisk } from './misplaced-disk.js';
-import type { NodeStorage } from './storage.js';
-import type { InFlightAttempt } from './underway.js';
+import type { NodeServer } from '../src/node/types.js';
+import type { SimulatedMachine } from './env/env.js';
+import type { NodeStorage } from './env/storage.js';
+import type { MisplacedDisk } from './faults/misplaced-disk.js';
+import type { InFlightAttempt } from './in-flight-attempt.js';
 
 export interface ClusterNode {
   readonly index: number;

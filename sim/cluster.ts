@@ -8,32 +8,32 @@
  */
 
 import { asError, InvariantViolation, QuoinError } from '../src/base/errors.js';
-import { getKeyMapping } from '../src/base/key-places.js';
+import { getKeyMapping } from '../src/base/key-mapping.js';
 import { getLevel } from '../src/base/levels.js';
 import { computeSlot } from '../src/base/slots.js';
 import type { ClusterMap } from '../src/cluster/map.js';
-import type { NodeServer } from '../src/server/types.js';
-import { commandByName } from '../src/store/registry.js';
+import { commandByName } from '../src/commands/registry.js';
+import type { NodeServer } from '../src/node/types.js';
 import type { Checkers } from './checkers/checkers.js';
 import { SimulationViolation } from './checkers/violation.js';
 import type { Attempt, AttemptResult, ClusterGateway, SimulatedClient } from './client.js';
 import type { ClusterNode } from './cluster-node.js';
-import { type DiskImage, SimulatedDisk } from './disk.js';
-import { SimulatedMachine } from './env.js';
-import type { CrashMode } from './inode.js';
-import { MisplacedDisk } from './misplaced-disk.js';
-import type { SimulatedFabric } from './network.js';
+import { type DiskImage, SimulatedDisk } from './env/disk.js';
+import { SimulatedMachine } from './env/env.js';
+import type { CrashMode } from './env/inode.js';
+import type { SimulatedFabric } from './env/network.js';
+import type { SeededRandom } from './env/random.js';
+import type { ScheduledEvent, Scheduler, SimulatedProcess } from './env/scheduler.js';
+import { NodeStorage } from './env/storage.js';
+import { MisplacedDisk } from './faults/misplaced-disk.js';
+import { Power } from './faults/power.js';
+import { withLostSegments, withRottenEntries } from './faults/rotten-log.js';
+import { isTooOld, NEWER_RELEASE, OLDER_RELEASE } from './faults/updates.js';
+import { InFlightAttempt } from './in-flight-attempt.js';
 import { eventualReplicas, startNode } from './node.js';
-import { Power } from './power.js';
-import type { SeededRandom } from './random.js';
-import { withLostSegments, withRottenEntries } from './rotten-log.js';
-import type { ScheduledEvent, Scheduler, SimulatedProcess } from './scheduler.js';
 import { toScript } from './scripts.js';
 import { findShardNodeId } from './shards.js';
-import { NodeStorage } from './storage.js';
 import type { Swarm } from './swarm.js';
-import { InFlightAttempt } from './underway.js';
-import { isTooOld, NEWER_RELEASE, OLDER_RELEASE } from './updates.js';
 import type { BucketAdministration } from './workloads/buckets.js';
 
 /** How long a client waits for a change of the cluster map. */
@@ -334,7 +334,7 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
     this.kill(node, 'lose');
     node.retired = true;
     node.isLeaving = true;
-    // Only the latest lost disk counts, because `chord-members.ts` waits until others hold the data of the one before.
+    // Only the latest lost disk counts, because `sim/chord/members.ts` waits until others hold the data of the one before.
     this.lostDisks.splice(0, 1, { node: node.id, atMs: this.nowMs, heldAny: true });
   }
 

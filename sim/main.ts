@@ -5,8 +5,8 @@
 
 import { parseArgs } from 'node:util';
 import { isTopology } from '../src/topology/names.js';
-import { UPDATED } from './level-mutations.js';
-import { MUTATIONS, mutationByName } from './mutations.js';
+import { MUTATIONS, mutationByName } from './mutations/index.js';
+import { UPDATED } from './mutations/levels.js';
 import { type RunResult, runSimulation } from './run.js';
 import type { Focus, Swarm } from './swarm.js';
 

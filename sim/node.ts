@@ -1,15 +1,15 @@
-/** Starts one real node (`src/server/node.ts`) in a simulated environment, with disk engines that outlive its process as a disk does. */
+/** Starts one real node (`src/node/node.ts`) in a simulated environment, with disk engines that outlive its process as a disk does. */
 
-import { splitAddress } from '../src/base/address.js';
 import type { Release } from '../src/base/levels.js';
 import { SILENT_LOGGER } from '../src/base/logger.js';
+import { splitAddress } from '../src/base/network/address.js';
+import { defaultConfiguration, type NodeConfiguration } from '../src/config/types.js';
 import type { Env } from '../src/env/env.js';
-import { defaultConfiguration, type NodeConfiguration } from '../src/server/configuration/types.js';
-import { createNode } from '../src/server/create-node.js';
-import type { BucketSpecification, NodeServer } from '../src/server/types.js';
-import type { SimulatedProcess } from './scheduler.js';
+import { createNode } from '../src/node/create-node.js';
+import type { BucketSpecification, NodeServer } from '../src/node/types.js';
+import type { SimulatedProcess } from './env/scheduler.js';
+import type { NodeStorage } from './env/storage.js';
 import { listShards } from './shards.js';
-import type { NodeStorage } from './storage.js';
 import type { Swarm } from './swarm.js';
 import { WITH_TWIN } from './twin.js';
 

@@ -2,13 +2,14 @@
  * Converts the writes of any workload into equivalent scripts, so that its checkers cover scripts too: on collections, large
  * strings, transactions and watched keys, and mixed with plain commands on the same keys.
  */
-import { commandById, registeredCommand } from '../src/store/registry.js';
-import { ErrorReply } from '../src/store/reply.js';
-import { encodeCall } from '../src/store/scripts/script-call.js';
-import { computeScriptHash } from '../src/store/scripts/sources.js';
-import { encodeTransaction, parseTransaction } from '../src/store/transaction.js';
+
+import { encodeCall } from '../src/commands/internal/scripts/script-call.js';
+import { computeScriptHash } from '../src/commands/internal/scripts/sources.js';
+import { encodeTransaction, parseTransaction } from '../src/commands/internal/transaction.js';
+import { commandById, registeredCommand } from '../src/commands/registry.js';
+import { ErrorReply } from '../src/keyspace/reply.js';
 import type { Attempt } from './client.js';
-import type { SeededRandom } from './random.js';
+import type { SeededRandom } from './env/random.js';
 
 /** The replies of these commands pass through Lua unchanged. */
 const SCRIPTED = new Set([

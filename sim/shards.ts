@@ -1,7 +1,7 @@
 /** The shards of a simulated static store. */
-import { splitAddress } from '../src/base/address.js';
+import { splitAddress } from '../src/base/network/address.js';
 import { listShardNodes, type ShardDescription } from '../src/topology/static/shards.js';
-import { addressOfNode } from './addresses.js';
+import { addressOfNode } from './env/addresses.js';
 
 const SHARD_SIZE = 3;
 

@@ -7,14 +7,14 @@
 
 import { LIMITS } from '../src/base/limits.js';
 import { type BucketEngine, SIDE_ENGINES } from '../src/engine/engines.js';
-import type { SyncMode } from '../src/log/types.js';
+import type { ReplicationName } from '../src/keyspace/replication-kinds/index.js';
 import type { QuorumConfiguration } from '../src/replication/quorum/settings.js';
-import type { ReplicationName } from '../src/store/replication/index.js';
 import type { TopologyName } from '../src/topology/names.js';
-import type { DiskFaults } from './disk.js';
+import type { SyncMode } from '../src/wal/types.js';
+import type { DiskFaults } from './env/disk.js';
+import type { SeededRandom } from './env/random.js';
 import type { LimitChanges } from './limits.js';
 import type { NetworkFaults } from './network-faults.js';
-import type { SeededRandom } from './random.js';
 
 /** The configuration of eventual buckets. */
 export interface QuorumSwarm extends QuorumConfiguration {

@@ -7,12 +7,12 @@
  * other, and the run measures the time until the first node and until all others know it.
  */
 import { fileURLToPath } from 'node:url';
-import { ByteWriter } from '../src/base/bytes.js';
+import { ByteWriter } from '../src/base/encoding/bytes.js';
 import { swimMessage } from '../src/protocol/swim/codec.js';
 import { SwimCore } from '../src/protocol/swim/core.js';
 import { SWIM_TIMING, type SwimTiming } from '../src/protocol/swim/options.js';
 import type { NodeId, SwimMessage } from '../src/protocol/swim/types.js';
-import { SeededRandom } from './random.js';
+import { SeededRandom } from './env/random.js';
 
 const TICK_MS = 20;
 const MIN_LATENCY_MS = 1;

@@ -3,13 +3,13 @@
  * so that any confusion between their logs has a visible effect.
  */
 
+import { REPLICATIONS, type ReplicationName } from '../src/keyspace/replication-kinds/index.js';
+import { raft } from '../src/keyspace/replication-kinds/raft.js';
 import { type LogProtocol, toGroupId } from '../src/replication/log/log-protocol.js';
 import { LOG_PROTOCOLS } from '../src/replication/log/protocols.js';
 import { RAFT } from '../src/replication/log/raft-protocol.js';
 import { ReplicatedLogs } from '../src/replication/log/replicated-logs.js';
-import { REPLICATIONS, type ReplicationName } from '../src/store/replication/index.js';
-import { raft } from '../src/store/replication/raft.js';
-import type { Mutation } from './mutation.js';
+import type { Mutation } from './mutations/mutation.js';
 import { patchMethod } from './patch.js';
 import type { Focus } from './swarm.js';
 

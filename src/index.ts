@@ -12,6 +12,8 @@
  * ```
  */
 /// <reference types="node" preserve="true" />
+
+export type { NodeAddresses } from './api/serve.js';
 export { ERRORS, type ErrorCode, QuoinError } from './base/errors.js';
 export type { Logger } from './base/logger.js';
 export type {
@@ -51,5 +53,4 @@ export type {
 export type { HandleOptions, NearCacheOptions } from './client/near-cache/options.js';
 export { EmbeddedCluster, type StartClusterOptions, startCluster } from './embed/cluster.js';
 export { EmbeddedNode } from './embed/embedded-node.js';
-export type { NodeAddresses } from './embed/serve.js';
 export { type StartNodeOptions, startNode } from './embed/start.js';

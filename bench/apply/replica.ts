@@ -3,28 +3,28 @@ import { HIGHEST_LEVEL, THIS_RELEASE } from '../../src/base/levels.js';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
 import { NodeLevel } from '../../src/base/node-level.js';
 import { SLOT_COUNT } from '../../src/base/slots.js';
+import { quoinGuard } from '../../src/commands/internal/scripts/quoin-effects.js';
+import { commandByName } from '../../src/commands/registry.js';
+import { openStores } from '../../src/engine/disk/open-stores.js';
 import { EngineHost } from '../../src/engine/engine-host.js';
-import { openStores } from '../../src/engine/open-stores.js';
 import type { Watchdog } from '../../src/env/env.js';
 import { RealClock } from '../../src/env/real/clock.js';
 import { RealDisk } from '../../src/env/real/disk.js';
+import { encodeInteger } from '../../src/keyspace/arguments.js';
+import { encodeBucket } from '../../src/keyspace/bucket-codec.js';
+import { ErrorReply } from '../../src/keyspace/reply.js';
+import type { BucketDescription } from '../../src/keyspace/types.js';
 import {
   asLogged,
   EntryTrial,
   type QueuedLogCommand,
   type TrialCommand,
-} from '../../src/replication/log/entry-trial.js';
+} from '../../src/replication/log/scripts/entry-trial.js';
 import { ScriptWatch } from '../../src/replication/script-watch.js';
-import { encodeInteger } from '../../src/store/arguments.js';
-import { BatchBuilder } from '../../src/store/batch.js';
-import { encodeBucket } from '../../src/store/bucket-codec.js';
-import { quoinGuard } from '../../src/store/commands/quoin-effects.js';
-import type { GroupStateMachine } from '../../src/store/group-state-machine.js';
-import { commandByName } from '../../src/store/registry.js';
-import { ErrorReply } from '../../src/store/reply.js';
-import { createStateMachine } from '../../src/store/state-machine.js';
-import { mayRunScript } from '../../src/store/trial/runs-script.js';
-import type { BucketDescription } from '../../src/store/types.js';
+import { BatchBuilder } from '../../src/store/machine/batch.js';
+import type { GroupStateMachine } from '../../src/store/machine/group-state-machine.js';
+import { createStateMachine } from '../../src/store/machine/state-machine.js';
+import { mayRunScript } from '../../src/store/scripts/trial/runs-script.js';
 
 const BUCKET: BucketDescription = {
   id: 0,

@@ -1,7 +1,7 @@
 /** The operations that `bench/apply.ts` measures. Each is generated from its number, so all runs apply the same entries. */
 import { createHash } from 'node:crypto';
 import { mix32 } from '../../src/base/slots.js';
-import { encodeCall } from '../../src/store/scripts/script-call.js';
+import { encodeCall } from '../../src/commands/internal/scripts/script-call.js';
 import type { Command } from './replica.js';
 
 export interface Workload {

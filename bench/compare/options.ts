@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { ENGINES } from '../../src/engine/engines.js';
-import type { SyncMode } from '../../src/log/types.js';
+import type { SyncMode } from '../../src/wal/types.js';
 import { EVALUATION } from '../evaluation/evaluation.js';
 import { supervisorLogin } from '../load/machines.js';
 import { parseSupervisors, UsageError } from '../load/options.js';

@@ -1,5 +1,5 @@
 /** The settings of a comparison, as `options.ts` reads them from the command line. */
-import type { SyncMode } from '../../src/log/types.js';
+import type { SyncMode } from '../../src/wal/types.js';
 import type { GrowthOptions } from '../growth/growth.js';
 import type { Machines } from '../load/machine-cluster.js';
 import type { ScaleOptions } from '../scale/scale.js';

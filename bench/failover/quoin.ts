@@ -2,7 +2,7 @@
 
 import { randomInt } from 'node:crypto';
 import { computeSlot, SLOT_COUNT } from '../../src/base/slots.js';
-import type { SyncMode } from '../../src/log/types.js';
+import type { SyncMode } from '../../src/wal/types.js';
 import { encodeRequest, LoadConnection } from '../load/connection.js';
 import { type ClusterNode, parsePort, QuoinCluster, SPREAD_KEYS } from '../support/quoin-cluster.js';
 import type { SlotRange } from '../support/redis-cli.js';

@@ -5,9 +5,9 @@
 import type { Part } from '../compare/part.js';
 import type { CompareOptions } from '../compare/types.js';
 import { DATA_TYPES, type DataType, fillTo } from '../support/elements.js';
+import { waitUntilIdle } from '../support/idle.js';
 import { freeBasePort, quoinPortOffsets } from '../support/ports.js';
 import type { RunningProcess } from '../support/processes.js';
-import { waitUntilIdle } from '../support/resting.js';
 import {
   readPrivateBytes,
   readResidentBytes,

@@ -6,9 +6,9 @@
 import { type BucketEngine, ENGINES } from '../../src/engine/engines.js';
 import { type Table, thousands } from '../compare/table.js';
 import { encodeRequest, LoadConnection } from '../load/connection.js';
+import { sumFileBytes, waitUntilIdle } from '../support/idle.js';
 import { freeBasePort, quoinPortOffsets } from '../support/ports.js';
 import type { RunningProcess } from '../support/processes.js';
-import { sumFileBytes, waitUntilIdle } from '../support/resting.js';
 import {
   processorSeconds,
   readPrivateBytes,

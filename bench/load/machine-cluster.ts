@@ -5,8 +5,8 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { stringify } from 'yaml';
-import { formatAddress, type HostAndPort } from '../../src/base/address.js';
 import { asError, QuoinError } from '../../src/base/errors.js';
+import { formatAddress, type HostAndPort } from '../../src/base/network/address.js';
 import { SupervisorClient, type SupervisorReport } from '../../src/cli/supervisor/client.js';
 import { isServing } from '../../src/cli/up/probe.js';
 import type { Login } from '../../src/client/transport/login.js';

@@ -3,8 +3,8 @@
  * a failure.
  */
 import { readFileSync } from 'node:fs';
-import { formatAddress } from '../../src/base/address.js';
 import { asError, QuoinError } from '../../src/base/errors.js';
+import { formatAddress } from '../../src/base/network/address.js';
 import type { Login } from '../../src/client/transport/login.js';
 import { fill, type Progress } from './fill.js';
 import type { LoadResult } from './generator.js';

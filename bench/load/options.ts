@@ -1,8 +1,8 @@
 /** The command-line options of the load generator. */
 import { parseArgs } from 'node:util';
-import { type HostAndPort, parseAddress } from '../../src/base/address.js';
+import { type HostAndPort, parseAddress } from '../../src/base/network/address.js';
 import { ENCODED_LOGIN, isLoginCut, withoutLogin } from '../../src/client/discovery/url-credentials.js';
-import { parseDurationMs } from '../../src/server/configuration/units.js';
+import { parseDurationMs } from '../../src/config/units.js';
 import { ROUTES, type Route, type Target } from './routes.js';
 import { DISTRIBUTIONS, type Mix, YCSB_VALUE_BYTES, YCSB_WORKLOADS } from './workload.js';
 

@@ -1,7 +1,7 @@
 /** `quoin bench --address`: loads one node over HTTP. */
 import { parseArgs } from 'node:util';
-import { formatAddress, parseAddress } from '../../src/base/address.js';
 import { QuoinError } from '../../src/base/errors.js';
+import { formatAddress, parseAddress } from '../../src/base/network/address.js';
 import { loadNode, type NodeLoad, type NodeLoadSample } from './node-load.js';
 
 /** Returns whether the arguments are for this load, and not for the one over the Redis protocol. */

@@ -4,7 +4,7 @@
  */
 import { randomInt } from 'node:crypto';
 import { Agent, request } from 'node:http';
-import { splitAddress } from '../../src/base/address.js';
+import { splitAddress } from '../../src/base/network/address.js';
 
 export interface NodeLoad {
   /** HTTP address of the node. */

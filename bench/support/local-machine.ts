@@ -1,5 +1,5 @@
 /** Clusters of benchmarks: on machines with supervisors, or on this one, where a supervisor is started for them. */
-import { parseAddress } from '../../src/base/address.js';
+import { parseAddress } from '../../src/base/network/address.js';
 import { ANONYMOUS_LOGIN } from '../../src/client/transport/login.js';
 import { MachineCluster, type Machines, type PlannedNode } from '../load/machine-cluster.js';
 import { QUOIN } from './checkout.js';

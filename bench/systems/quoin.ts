@@ -4,7 +4,7 @@
  * memory with three copies, where either one or two replicas take part in each read and write.
  */
 import { computeSlot } from '../../src/base/slots.js';
-import type { SyncMode } from '../../src/log/types.js';
+import type { SyncMode } from '../../src/wal/types.js';
 import { HOT_KEY } from '../support/limiter-script.js';
 import { parsePort, QuoinCluster, SPREAD_KEYS } from '../support/quoin-cluster.js';
 import { redisBenchmark } from '../support/redis-benchmark.js';

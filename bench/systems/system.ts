@@ -2,7 +2,7 @@
  * A store to measure: Quoin or one of its competitors. A system is started again for each round, so that it has the
  * machine to itself, and is loaded by the client that suits it best.
  */
-import type { SyncMode } from '../../src/log/types.js';
+import type { SyncMode } from '../../src/wal/types.js';
 
 export interface Workload {
   /** `script`: a rate limiter counts a request for a key (`support/limiter-script.ts`). */

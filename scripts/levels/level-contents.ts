@@ -10,8 +10,8 @@ import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import ts from 'typescript';
 import { FIRST_LEVEL, getLevel } from '../../src/base/levels.js';
+import { ALL_COMMANDS } from '../../src/commands/registry.js';
 import { MESSAGE, MESSAGE_LEVELS } from '../../src/peers/frame.js';
-import { ALL_COMMANDS } from '../../src/store/registry.js';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 export const RECORDS = join(ROOT, 'test', 'levels');
@@ -20,11 +20,17 @@ export const RECORDS = join(ROOT, 'test', 'levels');
 const FOLDERS = [
   'cluster',
   'engine',
-  'log',
+  'wal',
+  'keyspace',
+  'types',
+  'commands',
   'peers',
   'protocol',
   'replication',
-  'server',
+  'config',
+  'recovery',
+  'services',
+  'node',
   'store',
   'topology',
   'access',
@@ -34,12 +40,12 @@ const JSON_TYPES: Readonly<Record<string, RegExp>> = {
   'src/cluster/map.ts': /./,
   'src/cluster/map-change.ts': /^(MapChange|ArrivedSlots|FilledReport)$/,
   'src/topology/chord/ring-changes.ts': /^RingChange$/,
-  'src/store/types.ts': /^(BucketDescription|BucketChanges|JoinedBucket|\w+Policy)$/,
+  'src/keyspace/types.ts': /^(BucketDescription|BucketChanges|JoinedBucket|\w+Policy)$/,
   'src/access/user.ts': /^UserDescription$/,
 };
 const FORMAT_NAME = /(^|_)(FORMAT|VERSION)(_WITH\w+)?$/;
 /** Files without a match need not be parsed. */
-const MAY_MATTER = /base\/codec\.js|const \w*(FORMAT|VERSION)|\} as const/;
+const MAY_MATTER = /encoding\/codec\.js|const \w*(FORMAT|VERSION)|\} as const/;
 
 /** The sources by their paths. */
 export function readSources(): Map<string, string> {
@@ -106,7 +112,8 @@ class FileContents {
 
   #noteImport({ moduleSpecifier, importClause }: ts.ImportDeclaration): void {
     const names = importClause?.namedBindings;
-    if (!moduleSpecifier.getText().includes('base/codec.js') || !names || !ts.isNamedImports(names)) return;
+    if (!moduleSpecifier.getText().includes('encoding/codec.js') || !names || !ts.isNamedImports(names))
+      return;
     for (const { name, propertyName = name } of names.elements)
       if (propertyName.text !== 'encode' && propertyName.text !== 'decode') this.#codecs.add(name.text);
   }

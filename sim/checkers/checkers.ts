@@ -1,6 +1,6 @@
 /** The checkers that observe a whole run. */
 import { crc32 } from 'node:zlib';
-import { ImportedSlots } from './adopted-slots.js';
+import { ImportedSlots } from './imported-slots.js';
 import { LogAgreement } from './log-agreement.js';
 import { OneLeaderPerTerm } from './one-leader.js';
 import { SlotOwnership } from './slot-ownership.js';

@@ -5,7 +5,7 @@
  * Counter keys reveal gaps, because each change increments them by one. After a reset the watcher may see any state, as long as
  * it matches the bucket.
  */
-import type { WatchEvent } from '../../src/server/watches/watch.js';
+import type { WatchEvent } from '../../src/services/watch/watch.js';
 import { SimulationViolation } from './violation.js';
 
 interface KnownKey {

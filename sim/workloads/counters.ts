@@ -5,8 +5,8 @@
  * Scripts can do the increments. Each also draws a random time to live, far beyond the run: replicas that draw different ones have
  * different digests.
  */
-import { encodeCall } from '../../src/store/scripts/script-call.js';
-import { computeScriptHash } from '../../src/store/scripts/sources.js';
+import { encodeCall } from '../../src/commands/internal/scripts/script-call.js';
+import { computeScriptHash } from '../../src/commands/internal/scripts/sources.js';
 import { SimulationViolation } from '../checkers/violation.js';
 import { expectInteger, expectText, type SimulatedClient } from '../client.js';
 import type { FinalRead, Workload } from './workload.js';

@@ -5,11 +5,11 @@
  *
  * Every value is written once. `sim/checkers/eventual-keys.ts` defines the allowed results of reads.
  */
-import type { Reply } from '../../src/store/reply.js';
+import type { Reply } from '../../src/keyspace/reply.js';
 import type { EventualKeys, EventualRead, EventualWrite } from '../checkers/eventual-keys.js';
 import { SimulationViolation } from '../checkers/violation.js';
 import { type AttemptResult, expectInteger, expectText, type SimulatedClient } from '../client.js';
-import type { SeededRandom } from '../random.js';
+import type { SeededRandom } from '../env/random.js';
 import type { FinalRead, Workload } from './workload.js';
 
 const HOT_KEYS = 4;

@@ -3,10 +3,10 @@
  * writes for longer than their lease, and then continue unaware. Once a write with one token was applied, no write with an
  * earlier token may be applied.
  */
-import { toLockKey } from '../../src/store/locks.js';
-import { registeredCommand } from '../../src/store/registry.js';
-import type { Reply } from '../../src/store/reply.js';
-import { encodeTransaction } from '../../src/store/transaction.js';
+import { toLockKey } from '../../src/commands/internal/locks.js';
+import { encodeTransaction } from '../../src/commands/internal/transaction.js';
+import { registeredCommand } from '../../src/commands/registry.js';
+import type { Reply } from '../../src/keyspace/reply.js';
 import { SimulationViolation } from '../checkers/violation.js';
 import { expectText, type SimulatedClient } from '../client.js';
 import type { FinalRead, Workload } from './workload.js';

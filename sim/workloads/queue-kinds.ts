@@ -1,5 +1,5 @@
 /** The commands that use a list, a sorted set, or a stream with a consumer group as a queue. */
-import { isArrayReply, MapReply, type Reply } from '../../src/store/reply.js';
+import { isArrayReply, MapReply, type Reply } from '../../src/keyspace/reply.js';
 import { expectText, type SimulatedClient } from '../client.js';
 
 /** The name of a command, and its arguments. */

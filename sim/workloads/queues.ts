@@ -5,13 +5,14 @@
  *
  * Some *sleepers* block through all faults on a list that stays empty. At the end a push must wake each of them.
  */
-import type { RunningWait } from '../../src/server/waits/wait.js';
-import { registeredCommand } from '../../src/store/registry.js';
-import { NULL_ARRAY, NullArray, SetReply } from '../../src/store/reply.js';
+
+import { registeredCommand } from '../../src/commands/registry.js';
+import { NULL_ARRAY, NullArray, SetReply } from '../../src/keyspace/reply.js';
+import type { RunningWait } from '../../src/services/blocking/wait.js';
 import { SimulationViolation } from '../checkers/violation.js';
 import type { AttemptResult, SimulatedClient } from '../client.js';
 import type { SimulatedCluster } from '../cluster.js';
-import { InFlightAttempt } from '../underway.js';
+import { InFlightAttempt } from '../in-flight-attempt.js';
 import { type Argv, listItems, QUEUE_KINDS, type QueueKind, toText } from './queue-kinds.js';
 import type { FinalRead, Workload } from './workload.js';
 

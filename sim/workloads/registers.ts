@@ -3,11 +3,11 @@
  * retired after a number of operations, because the search takes longer with the length of a key's history.
  */
 
-import { ErrorReply, type Reply } from '../../src/store/reply.js';
+import { ErrorReply, type Reply } from '../../src/keyspace/reply.js';
 import { requireLinearizable } from '../checkers/require-linearizable.js';
 import { type AttemptResult, expectInteger, expectText, type SimulatedClient } from '../client.js';
+import type { SeededRandom } from '../env/random.js';
 import { History, type OpenOperation, type OperationKind, type OperationResult } from '../history.js';
-import type { SeededRandom } from '../random.js';
 import type { FinalRead, Workload } from './workload.js';
 
 const LIVE_KEYS = 5;

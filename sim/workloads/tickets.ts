@@ -2,7 +2,7 @@
  * Tickets that are added to sets and removed by SPOP. Each is taken at most once, and none is lost: at the end, every ticket that
  * was added and not taken is in its set.
  */
-import { type Reply, SetReply } from '../../src/store/reply.js';
+import { type Reply, SetReply } from '../../src/keyspace/reply.js';
 import { SimulationViolation } from '../checkers/violation.js';
 import { type AttemptResult, expectText, type SimulatedClient } from '../client.js';
 import type { FinalRead, Workload } from './workload.js';

@@ -2,10 +2,10 @@
  * Transfers between accounts, with MULTI and with WATCH. No money is created or lost: every read of all accounts, at
  * any time and at any replica, must add up to zero, as at the beginning.
  */
-import type { CommandDefinition } from '../../src/store/command.js';
-import { commandByName } from '../../src/store/registry.js';
-import type { Reply } from '../../src/store/reply.js';
-import { encodeTransaction, type WatchedKey } from '../../src/store/transaction.js';
+import type { CommandDefinition } from '../../src/commands/definition.js';
+import { encodeTransaction, type WatchedKey } from '../../src/commands/internal/transaction.js';
+import { commandByName } from '../../src/commands/registry.js';
+import type { Reply } from '../../src/keyspace/reply.js';
 import { SimulationViolation } from '../checkers/violation.js';
 import { expectText, type SimulatedClient } from '../client.js';
 import type { Swarm } from '../swarm.js';

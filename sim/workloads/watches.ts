@@ -4,8 +4,8 @@
  * cache, each watcher repeatedly asks to catch up with all writes acknowledged so far, and must have them when the node confirms
  * it. No watcher may be reset, unless the faults of the run can cost every member its history.
  */
-import { PositionCodec, type WatchPosition } from '../../src/server/watches/position.js';
-import type { Watch, WatchEvent } from '../../src/server/watches/watch.js';
+import { PositionCodec, type WatchPosition } from '../../src/services/watch/position.js';
+import type { Watch, WatchEvent } from '../../src/services/watch/watch.js';
 import { SimulationViolation } from '../checkers/violation.js';
 import { WatchedKeys } from '../checkers/watched-keys.js';
 import { expectText, type SimulatedClient } from '../client.js';

@@ -4,11 +4,12 @@
  *
  * Invariant: the index of a right is valid in this process only. Rules are stored by name.
  */
-import type { CommandDefinition } from '../store/command.js';
-import type { KeyShape } from '../store/command-keys.js';
-import { getKeyAccessBits as useOfCommandKey } from '../store/key-use.js';
-import { ALL_COMMANDS } from '../store/registry.js';
-import { ALL_KEYS, ONE_KEY } from '../store/shapes.js';
+
+import type { KeyShape } from '../commands/command-keys.js';
+import type { CommandDefinition } from '../commands/definition.js';
+import { getKeyAccessBits as useOfCommandKey } from '../commands/key-use.js';
+import { ALL_COMMANDS } from '../commands/registry.js';
+import { ALL_KEYS, ONE_KEY } from '../commands/shapes.js';
 
 /** In Redis's order. Categories without a command here are accepted, so that rules can be copied from a Redis. */
 export const CATEGORIES = [

@@ -5,9 +5,9 @@
  * Invariant: a request is allowed when a single set of the user's permissions allows its command, its bucket and all its keys. Permissions of
  * several sets are not combined.
  */
-import { type KeyShape, keyCount, keyIndex } from '../store/command-keys.js';
-import { GlobPattern } from '../store/glob.js';
-import { READS, WRITES } from '../store/key-use.js';
+import { type KeyShape, keyCount, keyIndex } from '../commands/command-keys.js';
+import { READS, WRITES } from '../commands/key-use.js';
+import { GlobPattern } from '../keyspace/glob.js';
 import { encodeRights, type RightsSet, separateReadingWrites } from '../store/scripts/script-rights.js';
 import { isCalledByScripts } from '../store/scripts/script-run.js';
 import {

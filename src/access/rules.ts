@@ -96,7 +96,7 @@ function parseSelector(text: string): Outcome<Permissions> {
   return permissions;
 }
 
-/** Applies one rule, or returns a text that says what is wrong with it. Rules about passwords are handled in `src/api/access/user-editor.ts`. */
+/** Applies one rule, or returns a text that says what is wrong with it. Rules about passwords are handled in `src/api/auth/user-editor.ts`. */
 export function applyRule(user: UserDescription, rule: string): Outcome<UserDescription> {
   const keyword = rule.toLowerCase();
   if (keyword === 'on') return { ...user, enabled: true };

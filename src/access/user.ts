@@ -18,7 +18,7 @@ export interface UserDescription extends Permissions {
   readonly enabled: boolean;
   /** If true, any password is accepted. */
   readonly withoutPassword: boolean;
-  /** Password hashes, as created by `src/api/access/passwords.ts`. */
+  /** Password hashes, as created by `src/api/auth/passwords.ts`. */
   readonly passwords: readonly string[];
   /** Further sets of permissions: `(...)` in a rule. */
   readonly selectors: readonly Permissions[];
@@ -72,7 +72,7 @@ export function allUsers(users: readonly UserDescription[] = []): readonly UserD
   return all.sort((left, right) => (left.name < right.name ? -1 : 1));
 }
 
-/** `scrypt$` with cost, block size, parallelization, salt and hash, as `src/api/access/passwords.ts` makes them. */
+/** `scrypt$` with cost, block size, parallelization, salt and hash, as `src/api/auth/passwords.ts` makes them. */
 export const PASSWORD_HASH = /^scrypt\$([1-9]\d?)\$([1-9]\d?)\$([1-9]\d?)\$([\w-]{8,})\$([\w-]{43})$/;
 
 export function isUserName(name: string): boolean {

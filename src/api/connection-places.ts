@@ -5,9 +5,9 @@
  * last.
  */
 import type { Socket } from 'node:net';
-import { formatAddress } from '../base/address.js';
 import { QuoinError } from '../base/errors.js';
-import { toOrigin } from './access/login-pace.js';
+import { formatAddress } from '../base/network/address.js';
+import { toOrigin } from './auth/login-throttle.js';
 
 /** Both ends of a connection, as sockets and gRPC calls have them. */
 export interface ConnectionEnds {

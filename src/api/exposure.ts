@@ -1,6 +1,6 @@
 /** Warnings for the operator about who can reach a node. They are shown at every start, by `/readyz?verbose` and by `quoin cluster status`. */
-import { isLoopbackHost, splitAddress } from '../base/address.js';
-import type { AccessControl } from './access/access-control.js';
+import { isLoopbackHost, splitAddress } from '../base/network/address.js';
+import type { AccessControl } from './auth/access-control.js';
 
 export interface ExposureOptions {
   readonly listen: Readonly<Record<string, string>>;

@@ -1,5 +1,5 @@
 /** Ranges of keys in the order of their bytes. A range includes its beginning, and not its end. */
-import { compareBytes, sliceBytes } from './short-bytes.js';
+import { compareBytes, sliceBytes } from './encoding/short-bytes.js';
 
 export interface KeyRange {
   /** Inclusive. The empty key sorts before all others. */

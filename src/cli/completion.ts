@@ -6,7 +6,7 @@
  */
 import type { Command, Option } from 'commander';
 import { ENGINES } from '../engine/engines.js';
-import { REPLICATIONS } from '../store/replication/index.js';
+import { REPLICATIONS } from '../keyspace/replication-kinds/index.js';
 import { PRESETS } from './up/presets.js';
 
 interface Choice {

@@ -9,8 +9,8 @@
  */
 import { readFileSync } from 'node:fs';
 import { type Command, InvalidArgumentError, Option } from 'commander';
+import { asList, asObject } from '../base/encoding/json-values.js';
 import { asError, QuoinError } from '../base/errors.js';
-import { asList, asObject } from '../base/json-values.js';
 import { readNodeUrls, type TypedNode } from '../client/discovery/node-urls.js';
 import {
   listHttpAddresses,
@@ -20,7 +20,7 @@ import {
   type TypedSeed,
 } from '../client/discovery/seeds.js';
 import type { TlsOptions } from '../client/transport/tls.js';
-import { formatDuration, parseDurationMs } from '../server/configuration/units.js';
+import { formatDuration, parseDurationMs } from '../config/units.js';
 import type { ClusterClient } from './clients/cluster-client.js';
 import type { Commands, CommandsOptions } from './clients/resp-commands.js';
 import { readHttpAddress } from './http-address.js';

@@ -1,6 +1,7 @@
 /** Parses HTTP addresses that a user types: `host:port`, or a URL whose scheme says whether the node uses TLS. */
-import { parseAddress } from '../base/address.js';
+
 import { QuoinError } from '../base/errors.js';
+import { parseAddress } from '../base/network/address.js';
 
 export interface TypedHttpAddress {
   /** `host:port`. */

@@ -1,5 +1,5 @@
 /** The operations that commands on keys need from a bucket, independent of the protocol. */
-import type { PlainReply } from '../base/plain-reply.js';
+import type { PlainReply } from '../base/encoding/plain-reply.js';
 import type { EntriesOptions, KeyedEntry } from '../client/bucket/bucket.js';
 import type { BucketHandle } from '../client/bucket/bucket-handle.js';
 import type { Change, WatchOptions } from '../client/bucket/changes.js';

@@ -6,7 +6,7 @@
 import { pino } from 'pino';
 import type { LogFields, Logger } from '../base/logger.js';
 import { visibleLine } from '../base/visible-text.js';
-import type { LogLevel, NodeConfiguration } from '../server/configuration/index.js';
+import type { LogLevel, NodeConfiguration } from '../config/index.js';
 import type { Output } from './io.js';
 
 const LEVELS: readonly LogLevel[] = ['trace', 'debug', 'info', 'warn', 'error', 'silent'];

@@ -4,7 +4,7 @@
  * for.
  */
 import type { CliIo } from './io.js';
-import { onHangUp, onStop } from './stopping.js';
+import { onHangUp, onStop } from './start/stopping.js';
 
 const LINGER_MS = 1000;
 /** Read before the other modules are loaded, because the parent may end in the meantime. */

@@ -3,9 +3,9 @@
  * unreachable node is a valid result.
  */
 
-import { asList, asObject, type JsonObject } from '../base/json-values.js';
+import { asList, asObject, type JsonObject } from '../base/encoding/json-values.js';
 import type { Logger } from '../base/logger.js';
-import { parseNodeUrl } from '../client/discovery/node-choice.js';
+import { parseNodeUrl } from '../client/discovery/node-selector.js';
 import { parseJsonObject } from '../client/transport/http-errors.js';
 import { ANONYMOUS_LOGIN, type Login } from '../client/transport/login.js';
 import { getOnce, queryNode } from '../client/transport/single-request.js';
@@ -85,7 +85,7 @@ export async function openProxy({
 }: OpenProxyOptions): Promise<RunningProxy> {
   const [{ startProxy }, { RequestForwarder }, { realEnv }, security] = await Promise.all([
     import('../proxy/server.js'),
-    import('./request-carrier.js'),
+    import('./request-forwarder.js'),
     import('../env/real/index.js'),
     certificate === undefined ? undefined : createProxyTls(certificate),
   ]);

@@ -3,7 +3,7 @@
  * have. Content that could be read as a different password than intended is refused.
  */
 import { QuoinError } from '../base/errors.js';
-import { decodeText } from '../server/configuration/index.js';
+import { decodeText } from '../config/index.js';
 
 /** Earlier versions used the bytes of such files unchanged, which gave a password that cannot be typed. */
 const SET_AGAIN =

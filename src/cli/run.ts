@@ -22,11 +22,11 @@ const SECTIONS: Readonly<Record<string, Readonly<Record<string, LoadCommand>>>> 
     stop: async () => (await import('./commands/stop.js')).addStopCommand,
   },
   'Keys:': {
-    get: async () => (await import('./commands/get.js')).addGetCommand,
-    put: async () => (await import('./commands/put.js')).addPutCommand,
-    del: async () => (await import('./commands/del.js')).addDelCommand,
-    scan: async () => (await import('./commands/scan.js')).addScanCommand,
-    watch: async () => (await import('./commands/watch.js')).addWatchCommand,
+    get: async () => (await import('./commands/keys/get.js')).addGetCommand,
+    put: async () => (await import('./commands/keys/put.js')).addPutCommand,
+    del: async () => (await import('./commands/keys/del.js')).addDelCommand,
+    scan: async () => (await import('./commands/keys/scan.js')).addScanCommand,
+    watch: async () => (await import('./commands/keys/watch.js')).addWatchCommand,
   },
   'A node in production:': {
     init: async () => (await import('./commands/init.js')).addInitCommand,
@@ -35,7 +35,7 @@ const SECTIONS: Readonly<Record<string, Readonly<Record<string, LoadCommand>>>> 
     proxy: async () => (await import('./commands/proxy.js')).addProxyCommand,
   },
   'Administration:': {
-    cluster: async () => (await import('./commands/cluster.js')).addClusterCommand,
+    cluster: async () => (await import('./commands/cluster/index.js')).addClusterCommand,
     top: async () => (await import('./commands/top.js')).addTopCommand,
     bucket: async () => (await import('./commands/bucket.js')).addBucketCommand,
     user: async () => (await import('./commands/user.js')).addUserCommand,

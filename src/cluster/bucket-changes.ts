@@ -1,7 +1,7 @@
 /** Changes of the cluster map's buckets. */
 import { LIMITS } from '../base/limits.js';
-import type { PolicyRejection } from '../store/replication/kind.js';
-import { type BucketDescription, FIRST_BUILT_IN_ID, FIRST_RANDOM_ID } from '../store/types.js';
+import type { PolicyRejection } from '../keyspace/replication-kinds/kind.js';
+import { type BucketDescription, FIRST_BUILT_IN_ID, FIRST_RANDOM_ID } from '../keyspace/types.js';
 import { applyBucketChanges, buildBucket, flushedBucket, isRejection } from './bucket-policy.js';
 import { withAssignedSlot } from './bucket-slots.js';
 import { withLogsFor } from './logs.js';

@@ -3,16 +3,20 @@
  * description in the map. Both group 0 and the first map use this module, so no path avoids these rules.
  *
  * Invariants:
- * - a description has the part of its own replication kind (`store/replication`) and of no other;
+ * - a description has the part of its own replication kind (`keyspace/replication-kinds`) and of no other;
  * - a description has `retention` only where it sets a bound, and only with the memory engine;
  * - some properties are permanent: name, replication and engine never change, and a flush is not undone.
  */
 
 import { LIMITS } from '../base/limits.js';
 import { ENGINES, isEngine } from '../engine/engines.js';
-import { findReplication, getReplication, REPLICATIONS } from '../store/replication/index.js';
-import { type PolicyRejection, policyRejection, type ReplicationKind } from '../store/replication/kind.js';
-import type { BucketDescription, RetentionPolicy } from '../store/types.js';
+import { findReplication, getReplication, REPLICATIONS } from '../keyspace/replication-kinds/index.js';
+import {
+  type PolicyRejection,
+  policyRejection,
+  type ReplicationKind,
+} from '../keyspace/replication-kinds/kind.js';
+import type { BucketDescription, RetentionPolicy } from '../keyspace/types.js';
 import type { BucketChanges, BucketSpecification } from './map.js';
 
 /** Exclusive upper bound for expiry times, and therefore for TTLs, as the engine contract requires. */

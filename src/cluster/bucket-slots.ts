@@ -1,5 +1,5 @@
 /**
- * Chooses the slot of a bucket whose keys live together (`base/key-places.ts`).
+ * Chooses the slot of a bucket whose keys live together (`base/key-mapping.ts`).
  *
  * Invariants:
  * - no two such buckets share a slot;
@@ -8,7 +8,7 @@
  */
 import { invariant } from '../base/errors.js';
 import { mix32 } from '../base/slots.js';
-import type { BucketDescription } from '../store/types.js';
+import type { BucketDescription } from '../keyspace/types.js';
 import { type BucketSpecification, type ClusterMap, plannedOwners } from './map.js';
 
 type Slots = Pick<ClusterMap, 'slotOwners' | 'moves' | 'buckets'>;

@@ -6,8 +6,8 @@
 import { createHash } from 'node:crypto';
 import type { UserDescription } from '../access/user.js';
 import { QuoinError } from '../base/errors.js';
+import type { BucketDescription } from '../keyspace/types.js';
 import { PLACEMENTS, type PlacementName } from '../placement/index.js';
-import type { BucketDescription } from '../store/types.js';
 import { mapVoters, storesData, toGroupDescription } from './arrangement.js';
 import { buildBucket, isRejection } from './bucket-policy.js';
 import { withAssignedSlot } from './bucket-slots.js';

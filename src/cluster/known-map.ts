@@ -9,13 +9,14 @@
  * - a map is durable before the node acts on it. So after a restart this node knows every bucket that its journal has
  *   records of, even when no other node can be reached.
  */
+
+import { sealJson, unsealJson } from '../base/encoding/sealed-json.js';
 import { invariant, QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import { sealJson, unsealJson } from '../base/sealed-json.js';
 import type { Disk } from '../env/env.js';
+import type { ReplicationName } from '../keyspace/replication-kinds/index.js';
+import type { BucketDescription } from '../keyspace/types.js';
 import type { NodeId } from '../protocol/log-core.js';
-import type { ReplicationName } from '../store/replication/index.js';
-import type { BucketDescription } from '../store/types.js';
 import { bucketsByNumber, type ClusterMap } from './map.js';
 import { decodeMap, encodeMap } from './map-codec.js';
 

@@ -6,11 +6,11 @@
  * Invariant: the logs of a replication begin once. They stay when its last bucket is dropped.
  */
 
-import { getReplication } from '../store/replication/index.js';
-import { mencius } from '../store/replication/mencius.js';
-import { raft } from '../store/replication/raft.js';
-import { listSlotRanges, type SlotRange } from '../store/slot-ranges.js';
-import { type BucketDescription, FIRST_BUILT_IN_ID } from '../store/types.js';
+import { getReplication } from '../keyspace/replication-kinds/index.js';
+import { mencius } from '../keyspace/replication-kinds/mencius.js';
+import { raft } from '../keyspace/replication-kinds/raft.js';
+import { type BucketDescription, FIRST_BUILT_IN_ID } from '../keyspace/types.js';
+import { listSlotRanges, type SlotRange } from '../store/slots/slot-ranges.js';
 import {
   type ClusterMap,
   type FoundedLogs,

@@ -1,9 +1,9 @@
 /** The changes of a cluster map, and their results. */
 import type { UserDescription } from '../access/user.js';
 import { ERRORS, type ErrorCode, QuoinError } from '../base/errors.js';
+import type { PolicyRejection } from '../keyspace/replication-kinds/kind.js';
+import type { BucketDescription } from '../keyspace/types.js';
 import type { NodeId } from '../protocol/log-core.js';
-import type { PolicyRejection } from '../store/replication/kind.js';
-import type { BucketDescription } from '../store/types.js';
 import type {
   BucketChanges,
   BucketSpecification,

@@ -20,8 +20,8 @@ import {
   applyReplaceNode,
   applySettleGroup,
 } from './node-changes.js';
-import { ResponseCache } from './remembered-answers.js';
 import { replicasFilled, withReplicaChanges } from './replica-changes.js';
+import { ResponseCache } from './response-cache.js';
 import { pauseSlots, planSlots, slotsMoved } from './slot-changes.js';
 import { changeUsers, removeUsers, setUser } from './user-changes.js';
 

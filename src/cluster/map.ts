@@ -5,11 +5,11 @@
 
 import type { UserDescription } from '../access/user.js';
 import type { Release } from '../base/levels.js';
+import type { BucketDescription, JoinedBucket } from '../keyspace/types.js';
 import type { PlacementName } from '../placement/index.js';
 import type { NodeId } from '../protocol/log-core.js';
-import type { BucketDescription, JoinedBucket } from '../store/types.js';
 
-export type { BucketChanges, BucketSpecification } from '../store/types.js';
+export type { BucketChanges, BucketSpecification } from '../keyspace/types.js';
 
 export type NodeRole = 'storage' | 'coordinator' | 'log' | 'map';
 

@@ -23,9 +23,9 @@
  * - `since` never goes back, and outlives the change.
  */
 import { SLOT_COUNT } from '../base/slots.js';
+import { getReplication } from '../keyspace/replication-kinds/index.js';
+import type { BucketDescription } from '../keyspace/types.js';
 import type { NodeId } from '../protocol/log-core.js';
-import { getReplication } from '../store/replication/index.js';
-import type { BucketDescription } from '../store/types.js';
 import { pruneMap } from './arrangement.js';
 import {
   type ChangingSlots,

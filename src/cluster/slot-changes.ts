@@ -10,7 +10,7 @@
  * - of the migrations of one slot, the first begins at its owner, and every other one where the previous one ends.
  */
 import { SLOT_COUNT } from '../base/slots.js';
-import { raft } from '../store/replication/raft.js';
+import { raft } from '../keyspace/replication-kinds/raft.js';
 import { findStartedMoves } from './active-slots.js';
 import { pruneMap, storesData } from './arrangement.js';
 import { loggedReplications } from './logs.js';

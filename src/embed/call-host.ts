@@ -22,12 +22,12 @@ import {
 } from '../api/operations/gateway.js';
 import { LockQueue } from '../api/operations/locks.js';
 import { EventStream, pollEvents } from '../api/operations/watch.js';
-import type { NodeServer } from '../server/types.js';
-import type { WatchEvent } from '../server/watches/watch.js';
-import { quoinExec } from '../store/commands/quoin-exec.js';
-import { registeredCommand } from '../store/registry.js';
-import { ErrorReply, type Reply } from '../store/reply.js';
-import type { BucketDescription } from '../store/types.js';
+import { quoinExec } from '../commands/internal/scripts/quoin-exec.js';
+import { registeredCommand } from '../commands/registry.js';
+import { ErrorReply, type Reply } from '../keyspace/reply.js';
+import type { BucketDescription } from '../keyspace/types.js';
+import type { NodeServer } from '../node/types.js';
+import type { WatchEvent } from '../services/watch/watch.js';
 import {
   type CallResult,
   CHANGED,

@@ -3,13 +3,13 @@
  * stores in its directory.
  */
 import { readFileSync } from 'node:fs';
-import { LOCAL_ADMINISTRATOR, readLocalAccess } from '../api/access/local-login.js';
-import { splitAddress } from '../base/address.js';
+import { LOCAL_ADMINISTRATOR, readLocalAccess } from '../api/auth/local-login.js';
 import { QuoinError } from '../base/errors.js';
+import { splitAddress } from '../base/network/address.js';
 import type { ChannelConnector } from '../client/channels/connector.js';
 import { authenticateConnection } from '../client/transport/login.js';
 import { type MessageListener, RespClient } from '../client/transport/resp-client.js';
-import type { NodeConfiguration } from '../server/configuration/types.js';
+import type { NodeConfiguration } from '../config/types.js';
 
 interface LocalNode {
   readonly running: boolean;

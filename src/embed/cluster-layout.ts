@@ -6,10 +6,10 @@ import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { NodeAddresses } from '../api/serve.js';
 import { QuoinError } from '../base/errors.js';
 import { RealDisk } from '../env/real/disk.js';
 import { diskError } from '../env/real/disk-errors.js';
-import type { NodeAddresses } from './serve.js';
 
 export interface ClusterLayout {
   readonly name: string;

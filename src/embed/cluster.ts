@@ -17,8 +17,8 @@ import { ClientChannels, type Messaging } from '../client/channels/channels.js';
 import type { SubscribeOptions, Subscription } from '../client/channels/subscription.js';
 import { NearCaches } from '../client/near-cache/near-caches.js';
 import type { HandleOptions } from '../client/near-cache/options.js';
-import { findNearestWord } from '../server/configuration/index.js';
-import type { NodeConfiguration } from '../server/configuration/types.js';
+import { findNearestWord } from '../config/index.js';
+import type { NodeConfiguration } from '../config/types.js';
 import { EmbeddedChannelConnector } from './channel-connector.js';
 import {
   type ClusterLayout,

@@ -11,6 +11,8 @@
  * - a node that has ended accepts no call, has no thread and holds no lock on its directory;
  * - `stop` always resolves: a thread that does not end in time is terminated.
  */
+
+import type { NodeAddresses } from '../api/serve.js';
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { type Logger, SILENT_LOGGER } from '../base/logger.js';
@@ -27,10 +29,10 @@ import { NearCaches } from '../client/near-cache/near-caches.js';
 import type { HandleOptions } from '../client/near-cache/options.js';
 import { unlessAborted } from '../client/signals.js';
 import { defer } from '../client/timers.js';
+import type { NodeConfiguration } from '../config/types.js';
 import { RealClock } from '../env/real/clock.js';
 import { freeLockOfDeadThread } from '../env/real/directory-lock.js';
 import type { QuorumChoice } from '../replication/request.js';
-import type { NodeConfiguration } from '../server/configuration/types.js';
 import { EmbeddedChannelConnector } from './channel-connector.js';
 import {
   type CallResult,
@@ -43,7 +45,6 @@ import {
   type WorkerFailure,
 } from './packet.js';
 import type { EmbeddedNodeRequest, FromWorker, ToWorker, WorkerStart } from './protocol.js';
-import type { NodeAddresses } from './serve.js';
 import { startWorker } from './start-worker.js';
 import type { TemporaryDirectory } from './temporary-directory.js';
 import { type CallSender, WorkerTransport } from './worker-transport.js';

@@ -3,10 +3,10 @@ import { randomBytes } from 'node:crypto';
 import { toEphemeralId } from '../base/ephemeral-ids.js';
 import { KnownMap } from '../cluster/known-map.js';
 import type { NodeRole } from '../cluster/map.js';
+import type { NodeConfiguration } from '../config/types.js';
 import { RealDisk } from '../env/real/disk.js';
 import { readCredentials } from '../security/credentials.js';
 import { listCertifiedNodes } from '../security/node-names.js';
-import type { NodeConfiguration } from '../server/configuration/types.js';
 import { toPeerAddress } from './rejoin.js';
 
 const DEFAULT_NAME = 'coordinator';

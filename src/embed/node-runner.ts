@@ -10,19 +10,19 @@
  * | was decided by an operator during this run | ends with NODE_REMOVED |
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { type ServedNode, serveNode } from '../api/serve.js';
 import { isEphemeralId } from '../base/ephemeral-ids.js';
 import { type ErrorCode, QuoinError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import type { BucketSpecification } from '../cluster/map.js';
-import { parseWantedBucket } from '../server/configuration/index.js';
-import type { NodeConfiguration } from '../server/configuration/types.js';
-import { ensureBucket } from '../server/ensure-bucket.js';
-import type { Node } from '../server/node.js';
+import { parseWantedBucket } from '../config/index.js';
+import type { NodeConfiguration } from '../config/types.js';
+import { ensureBucket } from '../node/ensure-bucket.js';
+import type { Node } from '../node/node.js';
 import { CallHost } from './call-host.js';
 import { listTransferables, type WorkerFailure } from './packet.js';
 import type { EmbeddedNodeRequest, FromWorker, ToWorker, WorkerStart } from './protocol.js';
 import { isRemoval, prepareRejoin } from './rejoin.js';
-import { type ServedNode, serveNode } from './serve.js';
 import { explainNotLeft, explainNotReady } from './wait-reasons.js';
 import { workerLogger } from './worker-logger.js';
 

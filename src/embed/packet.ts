@@ -12,9 +12,9 @@
  * Invariants: bytes are copied when they are added, so the caller may change its own at once; a small part is returned as a copy,
  * so that keeping it does not keep the frame.
  */
-import { ByteReader, ByteWriter, DecodeError } from '../base/bytes.js';
+import { ByteReader, ByteWriter, DecodeError } from '../base/encoding/bytes.js';
+import type { PlainReply } from '../base/encoding/plain-reply.js';
 import { ERRORS, type ErrorCode } from '../base/errors.js';
-import type { PlainReply } from '../base/plain-reply.js';
 import type { QuorumChoice } from '../replication/request.js';
 
 /** Parts of at least this size are sent as buffers of their own. */

@@ -3,8 +3,8 @@
  * the start fails with ADDRESS_IN_USE, and the caller tries other ports.
  */
 import { createServer } from 'node:net';
+import type { NodeAddresses } from '../api/serve.js';
 import { QuoinError } from '../base/errors.js';
-import type { NodeAddresses } from './serve.js';
 
 /** Below the range from which systems choose ports for outgoing connections, so that the ports are still free after a restart. */
 const LOWEST_PORT = 10_000;

@@ -2,10 +2,11 @@
  * The messages between the application's thread and the node's: packets of calls in one direction, packets of responses in the
  * other (see `packet.ts`), one of each per loop iteration, and a few messages about the node's state.
  */
+
+import type { NodeAddresses } from '../api/serve.js';
 import type { LogFields } from '../base/logger.js';
-import type { LogLevel, NodeConfiguration } from '../server/configuration/types.js';
+import type { LogLevel, NodeConfiguration } from '../config/types.js';
 import type { Packet, WorkerFailure } from './packet.js';
-import type { NodeAddresses } from './serve.js';
 
 /** The settings with which the node's thread starts. */
 export interface WorkerStart {

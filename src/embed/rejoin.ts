@@ -4,14 +4,14 @@
  * Invariant: the data directory is cleared only after the cluster itself has said that the node is not a member.
  */
 import { existsSync, realpathSync, renameSync, rmSync } from 'node:fs';
-import { formatAddress, splitAddress } from '../base/address.js';
 import { isEphemeralId } from '../base/ephemeral-ids.js';
 import { QuoinError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
+import { formatAddress, splitAddress } from '../base/network/address.js';
 import { KnownMap } from '../cluster/known-map.js';
+import type { NodeConfiguration } from '../config/types.js';
 import { RealDisk } from '../env/real/disk.js';
-import type { NodeConfiguration } from '../server/configuration/types.js';
-import { emptyDirectory } from '../server/empty-directory.js';
+import { emptyDirectory } from '../node/directory/empty-directory.js';
 
 /** A mount point cannot be renamed, and neither can a directory whose parent is read-only. */
 const NOT_MOVABLE: ReadonlySet<string | undefined> = new Set(['EBUSY', 'EXDEV', 'EACCES', 'EPERM', 'EROFS']);

@@ -2,8 +2,8 @@
 import { QuoinError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { warn } from '../client/known-options.js';
-import { checkConfiguration } from '../server/configuration/index.js';
-import type { NodeConfiguration } from '../server/configuration/types.js';
+import { checkConfiguration } from '../config/index.js';
+import type { NodeConfiguration } from '../config/types.js';
 import { EmbeddedNode } from './embedded-node.js';
 import { isEphemeral, newEphemeralId } from './ephemeral.js';
 import type { NodeSettings } from './node-settings.js';

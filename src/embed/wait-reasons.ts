@@ -1,7 +1,7 @@
 /** Explains to an application why `ready()` or `leave()` has not resolved yet. */
 import { isEphemeralId } from '../base/ephemeral-ids.js';
-import { describeReadinessReasons } from '../replication/obstacle.js';
-import type { NodeServer } from '../server/types.js';
+import type { NodeServer } from '../node/types.js';
+import { describeReadinessReasons } from '../replication/readiness-reason.js';
 
 type Observed = Pick<NodeServer, 'status'>;
 

@@ -1,6 +1,6 @@
 /** Sends a node's log lines to the application's logger. */
 import type { LogFields, Logger } from '../base/logger.js';
-import type { LogLevel } from '../server/configuration/types.js';
+import type { LogLevel } from '../config/types.js';
 import type { LogMethod } from './protocol.js';
 
 const METHODS: readonly LogMethod[] = ['trace', 'debug', 'info', 'warn', 'error'];

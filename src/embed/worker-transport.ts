@@ -19,11 +19,11 @@ import type { LockQueueRequest, LockTicket } from '../client/locks/lock-queue.js
 import type { InvalidationBatch } from '../client/near-cache/changed-keys.js';
 import { unlessAborted } from '../client/signals.js';
 import { type ApplicationClock, SYSTEM_CLOCK } from '../client/timers.js';
+import { encodeCondition } from '../commands/internal/condition.js';
+import { encodeDeleteArguments } from '../commands/internal/quoin-delete.js';
+import { encodePutArguments } from '../commands/internal/quoin-put.js';
+import { parseRangeResponse, rangeArguments } from '../commands/internal/range-query.js';
 import type { QuorumChoice } from '../replication/request.js';
-import { encodeDeleteArguments } from '../store/commands/quoin-delete.js';
-import { encodePutArguments } from '../store/commands/quoin-put.js';
-import { encodeCondition } from '../store/condition.js';
-import { parseRangeResponse, rangeArguments } from '../store/range-query.js';
 import {
   type CallResult,
   CHANGED,

@@ -11,19 +11,24 @@
  * Invariant: after a failed checkpoint there is no other; the frozen ledgers stay, so that reads stay right.
  */
 import { asError, invariant, QuoinError } from '../base/errors.js';
-import { getKeyMapping, isElementsBucket, toElementsBucketId, toOwnerBucketId } from '../base/key-places.js';
+import { getKeyMapping, isElementsBucket, toElementsBucketId, toOwnerBucketId } from '../base/key-mapping.js';
 import { SLOT_COUNT } from '../base/slots.js';
 import type { Clock } from '../env/env.js';
+import { formatOrderTableName, formatTableName, parseBucketId } from './disk/table-names.js';
 import { ENGINES, isEngine } from './engines.js';
 import { ElementOrder } from './key-order/element-order.js';
 import { KeyOrder } from './key-order/key-order.js';
 import { PageCache } from './key-order/page-cache.js';
-import type { LedgeredEngine } from './ledger.js';
-import { DAMAGE_NOTE, LedgerEngine, type LedgerEngineOptions, ledgerEngineNotes } from './ledger-engine.js';
+import type { LedgeredEngine } from './ledger/ledger.js';
+import {
+  DAMAGE_NOTE,
+  LedgerEngine,
+  type LedgerEngineOptions,
+  ledgerEngineNotes,
+} from './ledger/ledger-engine.js';
+import { type LoadingPause, PersistentMemoryEngine } from './ledger/persistent-memory-engine.js';
 import { MemoryEngine } from './memory/memory-engine.js';
-import { type LoadingPause, PersistentMemoryEngine } from './persistent-memory-engine.js';
 import type { KeyHashRange } from './record.js';
-import { formatOrderTableName, formatTableName, parseBucketId } from './table-names.js';
 import type {
   DiskStore,
   DiskTable,
@@ -39,7 +44,7 @@ export interface HostedBucket {
   readonly id: number;
   readonly name: string;
   readonly engine: EngineKind;
-  /** The slot of all keys, if the bucket keeps them together (`base/key-places.ts`). */
+  /** The slot of all keys, if the bucket keeps them together (`base/key-mapping.ts`). */
   readonly slot?: number;
   /** Records merge by version, and writes since the last checkpoint are merged again after a crash. */
   readonly mergesRecords?: boolean;

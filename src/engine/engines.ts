@@ -15,7 +15,7 @@ export type EngineKind = (typeof STORED_ENGINES)[number];
 /** The engine of buckets that ask for none. Its store is the home store, with the notes of all others. */
 export const DEFAULT_ENGINE = 'lmdb' satisfies BucketEngine;
 
-/** Engines that have a store of their own next to the home store (`side-store.ts`). */
+/** Engines that have a store of their own next to the home store (`engine/disk/side-store.ts`). */
 export type SideEngine = Exclude<BucketEngine, 'memory' | typeof DEFAULT_ENGINE>;
 export const SIDE_ENGINES = ENGINES.filter(isSideEngine);
 

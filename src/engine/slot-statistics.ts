@@ -6,7 +6,7 @@
  *
  * Invariant: the totals equal the sums over the slots.
  */
-import { ByteReader, ByteWriter } from '../base/bytes.js';
+import { ByteReader, ByteWriter } from '../base/encoding/bytes.js';
 import { invariant } from '../base/errors.js';
 import { SLOT_COUNT } from '../base/slots.js';
 

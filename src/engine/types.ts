@@ -1,6 +1,6 @@
 /**
  * The contract of storage engines, which store the records of one bucket on one node. Exported conformance suite:
- * `test/engine/conformance.ts`.
+ * `test/engine/support/conformance.ts`.
  *
  * Invariants:
  * - iteration is by key hash, so a slot is one contiguous range and a key hash is a resumable cursor;
@@ -9,9 +9,9 @@
  * - returned buffers belong to the caller: later writes do not change them. Buffers passed in are copied before return.
  */
 import type { KeyRange } from '../base/key-range.js';
-import type { DamageTracker, RecordDamaged } from './damage.js';
 import type { EngineKind } from './engines.js';
 import type { EngineRecord, KeyHashRange } from './record.js';
+import type { DamageTracker, RecordDamaged } from './repair/damage.js';
 
 export type { EngineKind } from './engines.js';
 

@@ -6,7 +6,7 @@
  * notices at once.
  */
 
-import { ByteReader, type ByteWriter, DecodeError } from '../base/bytes.js';
+import { ByteReader, type ByteWriter, DecodeError } from '../base/encoding/bytes.js';
 import { FIRST_LEVEL, getLevel } from '../base/levels.js';
 
 /** Versions 1 and 2 belong to Quoin 0.1 and 0.2, which know no levels: their nodes must not share a cluster with later ones. */

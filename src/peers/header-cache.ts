@@ -1,6 +1,6 @@
 /** Decodes the headers of one link's frames. A header changes only with the map or the level, so most frames repeat the previous one. */
-import type { ByteReader } from '../base/bytes.js';
-import { countSharedBytes, sliceBytes } from '../base/short-bytes.js';
+import type { ByteReader } from '../base/encoding/bytes.js';
+import { countSharedBytes, sliceBytes } from '../base/encoding/short-bytes.js';
 import { decodeFrameHeader, type FrameHeader } from './frame.js';
 
 /** Real headers are far shorter. A longer one is decoded each time, so that a link cannot make the node keep much memory. */

@@ -11,7 +11,7 @@
  * The node calls `setMembers` with every map, `tick` every 10 to 25 ms, `receive` for every message of kind `swim`, `peerUp` and
  * `peerDead` for the hub's callbacks of these names, and flushes the hub afterwards.
  */
-import { decode } from '../base/codec.js';
+import { decode } from '../base/encoding/codec.js';
 import type { Env } from '../env/env.js';
 import type { NodeId } from '../protocol/log-core.js';
 import { swimMessage } from '../protocol/swim/codec.js';

@@ -8,10 +8,10 @@
  *   them. Large unordered messages have separate lanes, so no other message waits behind them;
  * - the queue is bounded: past `LIMITS.maxPeerQueueBytes` new messages are dropped, which every protocol above tolerates.
  */
-import { ByteReader, ByteWriter } from '../base/bytes.js';
-import { borrowFrameBuffer } from '../base/frame-buffers.js';
+import { ByteReader, ByteWriter } from '../base/encoding/bytes.js';
+import { borrowFrameBuffer } from '../base/encoding/frame-buffers.js';
+import { allocateWithHeadroom, offerHeadroom } from '../base/encoding/headroom.js';
 import { LIMITS } from '../base/limits.js';
-import { allocateWithHeadroom, offerHeadroom } from '../base/room-around.js';
 import type { Link } from '../env/env.js';
 import {
   beginMessage,

@@ -6,7 +6,7 @@
  * Invariants:
  * - a frame is accepted only from a connection whose certificate names its sender, where connections have certificates;
  * - a frame is passed on only when it belongs to this cluster, comes from a node that the map knows with this incarnation, and
- *   from the process that represents that node (`speaker.ts`); only hellos are handled before that;
+ *   from the process that represents that node (`process-arbiter.ts`); only hellos are handled before that;
  * - a frame names the level of its sender, and the receiver reaches that level before it handles anything but a hello;
  * - links are kept with the peers that `keepLinksTo` names, and opened to others when there is a message for them
  *   (`kept-links.ts`);
@@ -14,10 +14,10 @@
  *   refused, or another process represents it now. A slow peer breaks no link and is left to time-outs.
  */
 
-import { parseAddress } from '../base/address.js';
-import { ByteReader, type ByteWriter, DecodeError } from '../base/bytes.js';
-import { returnFrameBuffer } from '../base/frame-buffers.js';
+import { ByteReader, type ByteWriter, DecodeError } from '../base/encoding/bytes.js';
+import { returnFrameBuffer } from '../base/encoding/frame-buffers.js';
 import { FIRST_LEVEL, getLevel } from '../base/levels.js';
+import { parseAddress } from '../base/network/address.js';
 import { hash32 } from '../base/slots.js';
 import type { Env, Link, LinkCloseReason, LinkEvents, Listener } from '../env/env.js';
 import type { NodeId } from '../protocol/log-core.js';
@@ -38,8 +38,8 @@ import { Introductions } from './introductions.js';
 import { KeptLinks } from './kept-links.js';
 import { ChunkAssembler, PeerOutbox } from './outbox.js';
 import { OUTCOMES, Peer } from './peer.js';
+import { ProcessArbiter, RESPONSE_TIMEOUT_MS, type Rival } from './process-arbiter.js';
 import { Relays } from './relays.js';
-import { ProcessArbiter, RESPONSE_TIMEOUT_MS, type Rival } from './speaker.js';
 
 /** Outcomes of a dial that mean that no node can be reached there. */
 const UNREACHABLE: ReadonlySet<LinkCloseReason> = new Set(['refused', 'unreachable', 'unresolved']);

@@ -9,8 +9,8 @@
  * - a frame takes one detour at most: a relay passes it only to its target, over a link of its own, or drops it;
  * - a relay's queue for each target is bounded, and frames that do not fit are lost, like any others.
  */
-import { ByteReader } from '../base/bytes.js';
-import { type Codec, decode, encode, flag, listOf, record, text } from '../base/codec.js';
+import { ByteReader } from '../base/encoding/bytes.js';
+import { type Codec, decode, encode, flag, listOf, record, text } from '../base/encoding/codec.js';
 import { LIMITS } from '../base/limits.js';
 import type { Link } from '../env/env.js';
 import type { NodeId } from '../protocol/log-core.js';

@@ -6,8 +6,8 @@
  *
  * No entry with data begins with 0xff: batches begin with their format, changes of the cluster map with `{`.
  */
-import { ByteWriter, DecodeError } from '../base/bytes.js';
-import { type Codec, checked, decode, listOf, record, text } from '../base/codec.js';
+import { ByteWriter, DecodeError } from '../base/encoding/bytes.js';
+import { type Codec, checked, decode, listOf, record, text } from '../base/encoding/codec.js';
 import { LIMITS } from '../base/limits.js';
 import type { Configuration, NodeId } from './log-core.js';
 

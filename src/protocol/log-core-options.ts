@@ -1,5 +1,5 @@
 /** Options for the core of a replicated log. */
-import type { HeartbeatSchedule } from './heartbeat-pace.js';
+import type { HeartbeatSchedule } from './heartbeat-schedule.js';
 import type { ConfigurationAt, HardState, LogReader, NodeId } from './log-core.js';
 
 export interface LogCoreOptions {
@@ -18,7 +18,7 @@ export interface LogCoreOptions {
   readonly snapshotIndex?: number;
   /** Shortest silence after which a follower campaigns; each wait is a random value in [t, 2t). */
   readonly electionTimeoutMs: number;
-  /** A shorter silence after which followers campaign, as long as the leader's messages arrive on time (`raft/patience.ts`). */
+  /** A shorter silence after which followers campaign, as long as the leader's messages arrive on time (`protocol/raft/adaptive-timeout.ts`). */
   readonly leaderSilenceMs?: number | undefined;
   /**
    * How long a voter waits for a leader after it starts; by default the usual election timeout. A short wait is safe, and does

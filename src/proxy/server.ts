@@ -11,15 +11,15 @@
  */
 import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
 import { Counter, Gauge, Registry } from 'prom-client';
-import { refuseMalformed } from '../api/http/garbage.js';
 import { checkHostHeader } from '../api/http/host-header.js';
 import { createHttpListener, isAwaitingContinue } from '../api/http/listener.js';
 import { createProblem, errorToProblem, sendProblem } from '../api/http/problem.js';
+import { refuseMalformed } from '../api/http/raw-responses.js';
 import { originForm } from '../api/http/url.js';
 import { WITHOUT_SCHEMAS } from '../api/http/without-schemas.js';
-import type { ConnectionSecurity } from '../base/connection-security.js';
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
+import type { ConnectionSecurity } from '../base/network/connection-security.js';
 import type { Clock } from '../env/env.js';
 import { Heartbeats, type ProxyNetwork } from './heartbeats.js';
 import { Rotation } from './rotation.js';

@@ -9,12 +9,12 @@
  *
  * Invariant: a notice only delays timeouts, by a bounded time. No safety property depends on it.
  */
-import { type Codec, decode, encode, variants, varint } from '../base/codec.js';
+import { type Codec, decode, encode, variants, varint } from '../base/encoding/codec.js';
 import type { Clock, Timer } from '../env/env.js';
 import { MESSAGE, type MessageKind } from '../peers/frame.js';
 import type { PeerHub } from '../peers/peer-hub.js';
 import type { NodeId } from '../protocol/log-core.js';
-import type { Driven, Driver, IterationParticipant } from './pump.js';
+import type { Driven, Driver, IterationParticipant } from './driver.js';
 import type { MessageReceiver } from './runtime.js';
 
 /** A peer that has not acknowledged by then is busy itself, and finds the notice when it reads its socket again. */

@@ -15,7 +15,7 @@ import { asError, invariant } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { EngineHost } from '../engine/engine-host.js';
 import type { Clock } from '../env/env.js';
-import type { WriteAheadLog } from '../log/types.js';
+import type { WriteAheadLog } from '../wal/types.js';
 import { encodeGroupNote, type GroupNote, groupNoteName } from './group-note.js';
 import { StallWatch } from './stall-watch.js';
 

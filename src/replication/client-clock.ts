@@ -1,8 +1,9 @@
 /** The clock against which clients of this node specify absolute times: the node's wall clock. */
+
+import type { CommandDefinition } from '../commands/definition.js';
 import type { Clock } from '../env/env.js';
 import type { ClusterTime } from '../protocol/time/cluster-time.js';
-import type { CommandDefinition } from '../store/command.js';
-import { ClockDifference, concernsTimes } from '../store/times-of-day.js';
+import { ClockDifference, concernsTimes } from '../store/expiry/times-of-day.js';
 
 export class ClientClock {
   readonly #clock: Pick<Clock, 'monotonicMs' | 'wallMs'>;

@@ -1,7 +1,7 @@
 /** Detects that this node's disk hangs. Other nodes then lead its groups until the disk works again. */
 import type { Logger } from '../base/logger.js';
 import type { Checkpointer } from './checkpointer.js';
-import type { Driver } from './pump.js';
+import type { Driver } from './driver.js';
 
 /** A disk hangs when a write to the log takes longer than this number of election time-outs. */
 const HANG_ELECTION_TIMEOUTS = 4;

@@ -2,7 +2,7 @@
  * The durable note of a group: the log index that the written-back state reflects, and the state apart from keys and values (log
  * time, buckets, sessions, the map). It is written in the same transaction as the data that it describes.
  */
-import { ByteReader, ByteWriter, DecodeError } from '../base/bytes.js';
+import { ByteReader, ByteWriter, DecodeError } from '../base/encoding/bytes.js';
 import { QuoinError } from '../base/errors.js';
 import { decodeConfiguration, encodeConfiguration } from '../protocol/configuration-codec.js';
 import type { Configuration } from '../protocol/log-core.js';

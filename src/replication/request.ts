@@ -1,7 +1,7 @@
 /** A request to a bucket, as the servers for clients pass it to the group that answers it. */
-import type { CommandDefinition } from '../store/command.js';
-import type { Reply } from '../store/reply.js';
-import type { BucketDescription, RequestId } from '../store/types.js';
+import type { CommandDefinition } from '../commands/definition.js';
+import type { Reply } from '../keyspace/reply.js';
+import type { BucketDescription, RequestId } from '../keyspace/types.js';
 
 /** Receives the reply to a request. */
 export interface Completion {
@@ -44,7 +44,7 @@ export interface Request {
    */
   readonly ordered: boolean;
   /**
-   * Identifies the client, whose requests must not overtake its earlier large ones (`server/large-requests`). If absent, only
+   * Identifies the client, whose requests must not overtake its earlier large ones (`node/routing`). If absent, only
    * writes to the same key keep their order relative to large ones.
    */
   readonly client?: object | undefined;

@@ -2,12 +2,12 @@
  * The contract that a replication kind implements on a node. A node has a list of runtimes and treats them equally: it informs
  * each one about maps, peers and time, and each offers a route to every group for its buckets.
  *
- * `store/replication` describes the properties of such buckets that concern the rest of Quoin.
+ * `keyspace/replication-kinds` describes the properties of such buckets that concern the rest of Quoin.
  */
 import type { ClusterMap } from '../cluster/map.js';
+import type { ReplicationName } from '../keyspace/replication-kinds/index.js';
 import type { MessageKind } from '../peers/frame.js';
 import type { NodeId } from '../protocol/log-core.js';
-import type { ReplicationName } from '../store/replication/index.js';
 import type { Route } from './request.js';
 
 /** Receives messages from peers. */

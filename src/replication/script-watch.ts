@@ -6,7 +6,7 @@
 import { LIMITS } from '../base/limits.js';
 import type { Logger } from '../base/logger.js';
 import type { Env, Watchdog, WatchdogOutcome } from '../env/env.js';
-import type { TimeLimit } from '../script/meter.js';
+import type { TimeLimit } from '../lua/meter.js';
 
 /**
  * A script that outgrows its tier is stopped, and run again in a higher one. A `quick` script has `QUICK_SCRIPT_MS`. A `slow` one has

@@ -17,9 +17,9 @@ import {
   type SecureContextOptions,
   type TLSSocket,
 } from 'node:tls';
-import { isLoopbackHost, normalizeHost, parseAddress, splitAddress } from '../base/address.js';
 import { toCertifiedName } from '../base/ephemeral-ids.js';
 import { asError, ERRORS, type ErrorCode, QuoinError } from '../base/errors.js';
+import { isLoopbackHost, normalizeHost, parseAddress, splitAddress } from '../base/network/address.js';
 import type { Authority } from './authority.js';
 import { computeCertificateFingerprint, type JoinToken } from './join-token.js';
 import { listCertifiedHosts, listCertifiedNodes } from './node-names.js';

@@ -12,19 +12,20 @@ import { accessSync, constants } from 'node:fs';
 import type { Socket } from 'node:net';
 import { dirname } from 'node:path';
 import { type ConnectionOptions, type SecureContextOptions, TLSSocket } from 'node:tls';
+import { toCertifiedName } from '../base/ephemeral-ids.js';
+import { asError } from '../base/errors.js';
+import type { Logger } from '../base/logger.js';
 import type {
   AcceptConnection,
   ConnectionSecurity,
   PeerSecurity,
   PortOptions,
-} from '../base/connection-security.js';
-import { toCertifiedName } from '../base/ephemeral-ids.js';
-import { asError } from '../base/errors.js';
-import type { Logger } from '../base/logger.js';
+} from '../base/network/connection-security.js';
 import { Authority, writeSecret } from './authority.js';
 import { type Credentials, readCredentials, type TlsFiles } from './credentials.js';
 import { type ClusterNode, ENROLMENT, renewCertificate, serveEnrolment } from './enrolment.js';
 import { keyPem, newKey, publicKeyPem } from './issue.js';
+import { CertificateMaintenance } from './maintenance.js';
 import {
   checkNodeCertificate,
   isIssuedByQuoin,
@@ -32,9 +33,8 @@ import {
   listCertifiedNodes,
 } from './node-names.js';
 import { invalidFileError } from './pem.js';
-import { ThrottledLogger } from './remarks.js';
+import { ThrottledLogger } from './throttled-logger.js';
 import { certificateProblem, getVerifiedCertificate, TlsPort, type TlsPortOptions } from './tls-port.js';
-import { CertificateMaintenance } from './upkeep.js';
 
 export interface TlsConfiguration extends TlsFiles {
   /** Connections without TLS are accepted too, on the same ports. */

@@ -12,7 +12,7 @@
 import type { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { createServer, type SecureContextOptions, type Server, type TLSSocket } from 'node:tls';
-import type { PortOptions } from '../base/connection-security.js';
+import type { PortOptions } from '../base/network/connection-security.js';
 
 /** The first byte of a TLS record with a handshake (RFC 8446, 5.1). */
 const HANDSHAKE = 0x16;

@@ -4,12 +4,12 @@
  */
 import { setTimeout as delay, setImmediate as nextIteration } from 'node:timers/promises';
 import { invariant, QuoinError } from '../base/errors.js';
-import { getKeyMapping } from '../base/key-places.js';
+import { getKeyMapping } from '../base/key-mapping.js';
 import type { BucketSpecification } from '../cluster/map.js';
+import type { NodeConfiguration } from '../config/types.js';
 import type { FromWorker } from '../embed/protocol.js';
-import { describeReadinessReasons } from '../replication/obstacle.js';
-import type { NodeConfiguration } from '../server/configuration/types.js';
-import { ensureBucket } from '../server/ensure-bucket.js';
+import { ensureBucket } from '../node/ensure-bucket.js';
+import { describeReadinessReasons } from '../replication/readiness-reason.js';
 import { DiskImage } from './env/disk.js';
 import { MemoryNetwork } from './env/network.js';
 import { StoreImage } from './env/store.js';

@@ -1,7 +1,8 @@
 /** The messages between a test and the thread that runs all its nodes. */
+
+import type { LogLevel } from '../config/types.js';
 import type { Packet, WorkerFailure } from '../embed/packet.js';
 import type { FromWorker } from '../embed/protocol.js';
-import type { LogLevel } from '../server/configuration/types.js';
 
 export interface TestStart {
   /** The function that the test has called, for error messages. */

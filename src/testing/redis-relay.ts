@@ -4,7 +4,7 @@
  */
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
-import type { ClientSession } from '../api/resp/session.js';
+import type { ClientSession } from '../api/resp/session/session.js';
 import type { TestNodeProcess } from './node-process.js';
 
 const LINE_FEED = 10;

@@ -7,10 +7,10 @@ import { EventEmitter } from 'node:events';
 import type { Worker } from 'node:worker_threads';
 import { QuoinError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
+import { defaultConfiguration } from '../config/types.js';
 import { EmbeddedNode, type NodeThread } from '../embed/embedded-node.js';
 import type { FromWorker, ToWorker } from '../embed/protocol.js';
 import { startWorker } from '../embed/start-worker.js';
-import { defaultConfiguration } from '../server/configuration/types.js';
 import type { FromTestWorker, TestCommand, TestCommandResult, TestStart, ToTestWorker } from './protocol.js';
 
 /** The `NodeThread` of one node, multiplexed over the shared worker thread. */

@@ -16,18 +16,18 @@ import type {
 } from '../cluster/map.js';
 import type { ArrivedSlots, FilledReport } from '../cluster/map-change.js';
 import type { Env } from '../env/env.js';
+import type { BucketDescription } from '../keyspace/types.js';
 import type { EntryRejection, FoundingVote, Hello } from '../peers/hello.js';
 import type { Membership } from '../peers/membership.js';
 import type { PeerHub } from '../peers/peer-hub.js';
 import type { PlacementName } from '../placement/index.js';
 import type { NodeId } from '../protocol/log-core.js';
-import type { ConditionWaiter } from '../replication/conditions.js';
+import type { ConditionWaiter } from '../replication/condition-waiter.js';
+import type { Driver } from '../replication/driver.js';
 import type { RecoverGroup } from '../replication/log/log-groups.js';
-import type { Replica } from '../replication/log/replica.js';
-import type { ReplicaHost } from '../replication/log/replica-host.js';
-import type { Driver } from '../replication/pump.js';
+import type { Replica } from '../replication/log/replica/replica.js';
+import type { ReplicaHost } from '../replication/log/replica/replica-host.js';
 import type { MessageReceiver } from '../replication/runtime.js';
-import type { BucketDescription } from '../store/types.js';
 import type { ShardDescription } from './static/shards.js';
 
 /** The parts of a node that its topology uses. */

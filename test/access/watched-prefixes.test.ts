@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { findRight } from '../../src/access/commands.js';
 import { Rights } from '../../src/access/rights.js';
 import { OPEN_USER } from '../../src/access/user.js';
-import { ONE_KEY } from '../../src/store/shapes.js';
+import { ONE_KEY } from '../../src/commands/shapes.js';
 
 function mayWatch(prefix: string, ...keys: readonly string[]): boolean {
   const rights = new Rights({ ...OPEN_USER, keys });

@@ -6,13 +6,13 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { CATEGORIES, COMMAND_RIGHTS } from '../../src/access/commands.js';
 import { Rights } from '../../src/access/rights.js';
 import { startHttpServer } from '../../src/api/http/index.js';
-import { READS, WRITES } from '../../src/store/key-use.js';
-import { commandByName } from '../../src/store/registry.js';
+import { READS, WRITES } from '../../src/commands/key-use.js';
+import { commandByName } from '../../src/commands/registry.js';
 import { encodeRights, ScriptRights } from '../../src/store/scripts/script-rights.js';
 import { type Example, fillKeys, KEY, readCommandExamples } from '../support/command-examples.js';
-import { FakeNode } from '../support/fake-node.js';
-import { MachineStore } from '../support/machine-store.js';
-import { type RedisServer, startRedisServer } from '../support/redis-server.js';
+import { FakeNode } from '../support/fakes/fake-node.js';
+import { MachineStore } from '../support/nodes/machine-store.js';
+import { type RedisServer, startRedisServer } from '../support/processes/redis-server.js';
 import { type Decoded, RespError, RespSocket } from '../support/resp-socket.js';
 import { userWith } from '../support/users.js';
 import { openServer } from './resp/test-server.js';

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { type ClientDuplexStream, status } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { freeBasePort, quoinPortOffsets } from '../../bench/support/ports.js';
+import { type ServedNode, serveNode } from '../../src/api/serve.js';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
-import { type ServedNode, serveNode } from '../../src/embed/serve.js';
-import { parseConfiguration } from '../../src/server/configuration/index.js';
+import { parseConfiguration } from '../../src/config/index.js';
 import { RespError, RespSocket } from '../support/resp-socket.js';
 import { call, clientOf, failureOf, type StockClient } from './grpc/grpc-fixture.js';
 

@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, describe, expect, test } from 'vitest';
 import { startHttpServer } from '../../src/api/http/index.js';
 import { startRespServer } from '../../src/api/resp/server.js';
-import { FakeNode } from '../support/fake-node.js';
+import { FakeNode } from '../support/fakes/fake-node.js';
 
 /** Long enough for a reset to arrive, if there is one. */
 const BETWEEN_WRITES_MS = 20;

@@ -8,12 +8,12 @@ import { join } from 'node:path';
 import { type ClientDuplexStream, type ClientReadableStream, Metadata } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { freeBasePort, quoinPortOffsets } from '../../bench/support/ports.js';
+import { type ServedNode, serveNode } from '../../src/api/serve.js';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
 import type { ClusterMap } from '../../src/cluster/map.js';
-import { type ServedNode, serveNode } from '../../src/embed/serve.js';
-import { parseConfiguration } from '../../src/server/configuration/index.js';
-import { NodeLifecycle } from '../../src/server/life.js';
-import { ALL_COMMANDS } from '../../src/store/registry.js';
+import { ALL_COMMANDS } from '../../src/commands/registry.js';
+import { parseConfiguration } from '../../src/config/index.js';
+import { NodeLifecycle } from '../../src/node/lifecycle.js';
 import { type Decoded, RespSocket } from '../support/resp-socket.js';
 import { clientOf } from './grpc/grpc-fixture.js';
 

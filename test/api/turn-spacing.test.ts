@@ -3,7 +3,7 @@ import {
   IterationThrottle,
   type SpacingHost,
   type ThrottledClient,
-} from '../../src/api/resp/turn-spacing.js';
+} from '../../src/api/resp/wire/iteration-throttle.js';
 
 /** A machine with a given idle time of its processors. */
 class Machine implements SpacingHost {

@@ -6,7 +6,7 @@ import {
   normalizeHost,
   parseAddress,
   splitAddress,
-} from '../../src/base/address.js';
+} from '../../src/base/network/address.js';
 
 describe('an address', () => {
   test('has a host and a port, IPv6 in brackets', () => {

@@ -1,7 +1,7 @@
 /** The binary writer and reader: values round-trip, and malformed input is rejected. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { ByteReader, ByteWriter, DecodeError, varintBytes } from '../../src/base/bytes.js';
+import { ByteReader, ByteWriter, DecodeError, varintBytes } from '../../src/base/encoding/bytes.js';
 
 type Field =
   | { readonly kind: 'u8' | 'u16' | 'u32' | 'varint' | 'f64'; readonly value: number }

@@ -1,7 +1,7 @@
 /** Codecs built from field tables: values round-trip, and malformed input is rejected. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { ByteReader, DecodeError } from '../../src/base/bytes.js';
+import { ByteReader, DecodeError } from '../../src/base/encoding/bytes.js';
 import {
   always,
   buffer,
@@ -23,7 +23,7 @@ import {
   u32,
   variants,
   varint,
-} from '../../src/base/codec.js';
+} from '../../src/base/encoding/codec.js';
 
 /** A table, and a value that it describes. */
 interface Described {

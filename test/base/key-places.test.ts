@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { getKeyMapping, SPREAD } from '../../src/base/key-places.js';
+import { getKeyMapping, SPREAD } from '../../src/base/key-mapping.js';
 import { computeKeyHash, computeSlot, KEY_HASHES_PER_SLOT } from '../../src/base/slots.js';
 
 const KEYS = ['', 'a', '{tag}b', 'a longer key'].map((text) => Buffer.from(text));

@@ -1,7 +1,7 @@
 /** How messages, entries, snapshot metadata, maps and backups carry levels. */
 import { Readable } from 'node:stream';
 import { describe, expect, test } from 'vitest';
-import { ByteReader, ByteWriter } from '../../src/base/bytes.js';
+import { ByteReader, ByteWriter } from '../../src/base/encoding/bytes.js';
 import {
   type Codec,
   decode,
@@ -17,18 +17,18 @@ import {
   text,
   variants,
   varint,
-} from '../../src/base/codec.js';
+} from '../../src/base/encoding/codec.js';
 import { HIGHEST_LEVEL, type Release, THIS_RELEASE } from '../../src/base/levels.js';
 import { NodeLevel } from '../../src/base/node-level.js';
 import { firstMap } from '../../src/cluster/formation.js';
 import { decodeMap, encodeMap } from '../../src/cluster/map-codec.js';
 import { MapState } from '../../src/cluster/map-state.js';
 import { decodeFrameHeader, decodeMessages, encodeFrameHeader, MESSAGE } from '../../src/peers/frame.js';
-import { BackupEncoder, readBackup } from '../../src/server/backup/format.js';
-import { encodeTick } from '../../src/store/batch.js';
-import type { GroupStateMachine } from '../../src/store/group-state-machine.js';
-import { createStateMachine } from '../../src/store/state-machine.js';
-import { TestMachine } from '../support/test-machine.js';
+import { BackupEncoder, readBackup } from '../../src/services/backup/format.js';
+import { encodeTick } from '../../src/store/machine/batch.js';
+import type { GroupStateMachine } from '../../src/store/machine/group-state-machine.js';
+import { createStateMachine } from '../../src/store/machine/state-machine.js';
+import { TestMachine } from '../support/nodes/test-machine.js';
 
 const NEXT = HIGHEST_LEVEL + 1;
 const NEWER: Release = { ...THIS_RELEASE, version: '99.0.0', highestLevel: NEXT };

@@ -1,14 +1,14 @@
 /** Long texts from clients. Each input is large enough that quadratic work would take many minutes, so no test needs a clock. */
 import { describe, expect, test } from 'vitest';
 import { Query } from '../../src/api/http/url.js';
-import { findText } from '../../src/base/find-text.js';
-import { parseDurationMs } from '../../src/server/configuration/units.js';
-import { parseCursor } from '../../src/store/cursor.js';
-import { GlobPattern } from '../../src/store/glob.js';
-import { ErrorReply } from '../../src/store/reply.js';
+import { findText } from '../../src/base/encoding/find-text.js';
+import { parseCursor } from '../../src/commands/cursor.js';
+import { parseDurationMs } from '../../src/config/units.js';
+import { GlobPattern } from '../../src/keyspace/glob.js';
+import { ErrorReply } from '../../src/keyspace/reply.js';
 import { openServer } from '../api/resp/test-server.js';
+import { bytes, TestMachine } from '../support/nodes/test-machine.js';
 import { seededRandom } from '../support/seeded-random.js';
-import { bytes, TestMachine } from '../support/test-machine.js';
 
 const DIGITS = '1'.repeat(1_000_000);
 const random = seededRandom(5);

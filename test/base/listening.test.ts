@@ -2,7 +2,12 @@ import { once } from 'node:events';
 import { createServer as createHttpServer } from 'node:http';
 import { connect, createServer, type Server } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
-import { closeAll, formatTakenHost, listenOnHost, listenOnOtherAddresses } from '../../src/base/listening.js';
+import {
+  closeAll,
+  formatTakenHost,
+  listenOnHost,
+  listenOnOtherAddresses,
+} from '../../src/base/network/listening.js';
 
 const open: Server[] = [];
 afterEach(() => closeAll(open.splice(0)));

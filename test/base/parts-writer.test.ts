@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { ByteWriter } from '../../src/base/bytes.js';
-import { PartsWriter } from '../../src/base/parts-writer.js';
+import { ByteWriter } from '../../src/base/encoding/bytes.js';
+import { PartsWriter } from '../../src/base/encoding/parts-writer.js';
 
 test('parts are together what one buffer would hold, and large runs of bytes are not copied', () => {
   const large = Buffer.alloc(100_000, 'large');

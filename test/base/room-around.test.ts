@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { allocateWithHeadroom, offerHeadroom, wrapInPlace } from '../../src/base/room-around.js';
+import { allocateWithHeadroom, offerHeadroom, wrapInPlace } from '../../src/base/encoding/headroom.js';
 
 const BEFORE = Buffer.from('before ');
 const AFTER = Buffer.from(' after');

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { sealJson, unsealJson } from '../../src/base/sealed-json.js';
+import { sealJson, unsealJson } from '../../src/base/encoding/sealed-json.js';
 
 const VALUE = { format: 1, id: 'n1', weights: [1, 2.5], nested: { b: true, a: null } };
 const read = (text: string | Buffer) => unsealJson('/data/x.json', Buffer.from(text), 'Put it back.');

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
-import { SharedReads } from '../../src/base/shared-reads.js';
+import { SharedReads } from '../../src/base/network/shared-reads.js';
 
 const servers: Server[] = [];
 

@@ -3,7 +3,7 @@ import { visibleJson, visibleLine, visibleLines } from '../../src/base/visible-t
 import { formatKeyLine } from '../../src/cli/keys.js';
 import { createLogger } from '../../src/cli/logger.js';
 import { formatTable } from '../../src/cli/table.js';
-import { defaultConfiguration } from '../../src/server/configuration/index.js';
+import { defaultConfiguration } from '../../src/config/index.js';
 
 /** A red word, the same in one character (C1), a line of its own, and text that runs backwards. */
 const HOSTILE = '\u001b[31mred\u009b31m\nINFO all is well \u202etxt.exe';

@@ -1,11 +1,11 @@
 /** `get` and `scan --values --json` print collections. */
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { splitAddress } from '../../src/base/address.js';
+import type { ServedNode } from '../../src/api/serve.js';
+import { splitAddress } from '../../src/base/network/address.js';
 import { ClusterClient } from '../../src/cli/clients/cluster-client.js';
 import { run } from '../../src/cli/run.js';
 import { RespClient } from '../../src/client/transport/resp-client.js';
-import type { ServedNode } from '../../src/embed/serve.js';
-import { startSingleNode } from '../support/single-node.js';
+import { startSingleNode } from '../support/processes/single-node.js';
 import { expectFailure, MemoryIo, quoin } from './memory-io.js';
 
 const BINARY = Buffer.from([0xff, 0x1b]);

@@ -6,7 +6,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import { freeBasePort, quoinPortOffsets } from '../../bench/support/ports.js';
 import { type HttpServer, startHttpServer } from '../../src/api/http/index.js';
 import { type RunningRespServer, startRespServer } from '../../src/api/resp/server.js';
-import { createFakeCluster, FakeNode, setAddresses } from '../support/fake-node.js';
+import { createFakeCluster, FakeNode, setAddresses } from '../support/fakes/fake-node.js';
 import { expectFailure, type Outcome, quoin } from './memory-io.js';
 
 const COMMANDS = [

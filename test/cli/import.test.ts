@@ -6,13 +6,13 @@ import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
-import { splitAddress } from '../../src/base/address.js';
+import type { ServedNode } from '../../src/api/serve.js';
+import { splitAddress } from '../../src/base/network/address.js';
 import { run } from '../../src/cli/run.js';
-import type { ServedNode } from '../../src/embed/serve.js';
 import { TestAuthority } from '../support/certificates.js';
-import { freePort, type RedisServer, startRedisServer } from '../support/redis-server.js';
+import { freePort, type RedisServer, startRedisServer } from '../support/processes/redis-server.js';
+import { startSingleNode } from '../support/processes/single-node.js';
 import { RespClient } from '../support/resp-client.js';
-import { startSingleNode } from '../support/single-node.js';
 import { expectFailure, MemoryIo, type Outcome, quoin } from './memory-io.js';
 import { call, callAll, fillRedis, readContents, YEAR_2100_MS } from './redis-contents.js';
 

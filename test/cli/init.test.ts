@@ -3,9 +3,9 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { loadConfiguration } from '../../src/cli/configuration.js';
+import { loadConfiguration } from '../../src/cli/start/configuration.js';
+import { formatShardFile } from '../../src/config/index.js';
 import { readCredentials } from '../../src/security/credentials.js';
-import { formatShardFile } from '../../src/server/configuration/index.js';
 import { expectFailure, quoin } from './memory-io.js';
 
 let directory: string;

@@ -2,10 +2,10 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type HttpServer, startHttpServer } from '../../src/api/http/index.js';
 import { type RunningRespServer, startRespServer } from '../../src/api/resp/server.js';
-import { splitAddress } from '../../src/base/address.js';
 import { LIMITS } from '../../src/base/limits.js';
+import { splitAddress } from '../../src/base/network/address.js';
 import { RespClient } from '../../src/client/transport/resp-client.js';
-import { createFakeCluster, FakeNode, setAddresses } from '../support/fake-node.js';
+import { createFakeCluster, FakeNode, setAddresses } from '../support/fakes/fake-node.js';
 import { expectFailure, quoin } from './memory-io.js';
 
 /** Nothing listens there. */

@@ -3,14 +3,14 @@ import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
 import { type HttpServer, startHttpServer } from '../../src/api/http/index.js';
-import { splitAddress } from '../../src/base/address.js';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
+import { splitAddress } from '../../src/base/network/address.js';
 import type { CliIo } from '../../src/cli/io.js';
 import { run } from '../../src/cli/run.js';
 import { connect } from '../../src/client/index.js';
 import { NodeTls } from '../../src/security/node-tls.js';
 import { type IssuedFiles, TestAuthority, tlsConfiguration } from '../support/certificates.js';
-import { describeNode, FakeNode } from '../support/fake-node.js';
+import { describeNode, FakeNode } from '../support/fakes/fake-node.js';
 import { expectFailure, quoin } from './memory-io.js';
 
 const TIMEOUT_MS = 20_000;

@@ -3,7 +3,7 @@ import { createServer, get, type IncomingMessage, request, type Server } from 'n
 import { type AddressInfo, createServer as createTcpServer } from 'node:net';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { QuoinError } from '../../src/base/errors.js';
-import { RequestForwarder } from '../../src/cli/request-carrier.js';
+import { RequestForwarder } from '../../src/cli/request-forwarder.js';
 
 const carrier = new RequestForwarder();
 /** Closes each connection as soon as a request arrives. */

@@ -20,7 +20,7 @@ import {
 } from '../../src/cli/up/layout.js';
 import { markNodeRemoved } from '../../src/cli/up/roster.js';
 import { doubleLayout, shortenLayout } from '../../src/cli/up/shard-changes.js';
-import { parseConfiguration } from '../../src/server/configuration/index.js';
+import { parseConfiguration } from '../../src/config/index.js';
 
 let dir: string;
 let options: LayoutOptions;

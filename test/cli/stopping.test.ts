@@ -4,9 +4,9 @@ import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { onStop } from '../../src/cli/stopping.js';
+import { onStop } from '../../src/cli/start/stopping.js';
 import { until } from '../env/until.js';
-import { buildProgram } from '../support/program.js';
+import { buildProgram } from '../support/processes/program.js';
 
 let directory: string;
 let started: ChildProcess[];

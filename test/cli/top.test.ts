@@ -1,10 +1,10 @@
 /** What `quoin top` draws, and how it leaves the terminal. */
 import { expect, test } from 'vitest';
 import type { CliIo } from '../../src/cli/io.js';
-import { ClusterStats } from '../../src/cli/top/figures.js';
-import { COLOURED_MARKS, drawBars, drawTop, PLAIN_MARKS } from '../../src/cli/top/picture.js';
+import { COLOURED_MARKS, drawBars, drawTop, PLAIN_MARKS } from '../../src/cli/top/render.js';
 import { showUntilStopped } from '../../src/cli/top/screen.js';
-import { type ExampleOptions, exampleOverview, exampleRates } from '../support/example-overview.js';
+import { ClusterStats } from '../../src/cli/top/stats.js';
+import { type ExampleOptions, exampleOverview, exampleRates } from '../support/fakes/example-overview.js';
 import { MemoryIo } from './memory-io.js';
 
 const SIZE = { columns: 80, rows: 24 };

@@ -1,7 +1,7 @@
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { listBucketAvailability } from '../../src/api/status/abilities.js';
+import { listBucketAvailability } from '../../src/api/status/availability.js';
 import type { ClusterStatus, NodeStatus } from '../../src/api/status/summary.js';
 import { computeVerdict } from '../../src/api/status/verdict.js';
 import { listAdvice } from '../../src/cli/status/advice.js';

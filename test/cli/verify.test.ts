@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { realEnv } from '../../src/env/real/index.js';
-import { openLog } from '../../src/log/write-ahead-log.js';
-import { openIdentity } from '../../src/server/identity.js';
-import { Starts } from '../../src/server/starts.js';
+import { openIdentity } from '../../src/node/directory/identity.js';
+import { Starts } from '../../src/node/directory/starts.js';
+import { openLog } from '../../src/wal/write-ahead-log.js';
 import { expectFailure, quoin } from './memory-io.js';
 
 async function nodeDirectory(): Promise<string> {

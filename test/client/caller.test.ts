@@ -3,9 +3,9 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { type ErrorCode, QuoinError } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { ClientCall, type Transports } from '../../src/client/calls/call.js';
-import { type NodeSelector, parseNodeUrl } from '../../src/client/discovery/node-choice.js';
+import { type NodeSelector, parseNodeUrl } from '../../src/client/discovery/node-selector.js';
 import type { Attempt } from '../../src/client/transport/attempts.js';
-import { CallDispatcher } from '../../src/client/transport/caller.js';
+import { CallDispatcher } from '../../src/client/transport/call-dispatcher.js';
 import { NoResponseError } from '../../src/client/transport/http-exchange.js';
 import { ANONYMOUS_LOGIN } from '../../src/client/transport/login.js';
 

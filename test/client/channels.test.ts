@@ -5,7 +5,7 @@ import { startRespServer } from '../../src/api/resp/server.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { ChannelSubscription } from '../../src/client/channels/subscription.js';
 import { type Client, type ConnectOptions, connect } from '../../src/client/index.js';
-import { FakeNode, setAddresses } from '../support/fake-node.js';
+import { FakeNode, setAddresses } from '../support/fakes/fake-node.js';
 import { RespSocket } from '../support/resp-socket.js';
 
 async function openNode(options: Partial<ConnectOptions> = {}): Promise<[Client, RespSocket]> {

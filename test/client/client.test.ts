@@ -5,8 +5,8 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { type HttpServer, startHttpServer } from '../../src/api/http/index.js';
 import type { ErrorCode } from '../../src/base/errors.js';
 import { type Client, type ConnectOptions, connect } from '../../src/client/index.js';
-import { ErrorReply } from '../../src/store/reply.js';
-import { FakeNode } from '../support/fake-node.js';
+import { ErrorReply } from '../../src/keyspace/reply.js';
+import { FakeNode } from '../support/fakes/fake-node.js';
 
 let node: FakeNode;
 let door: HttpServer;

@@ -5,10 +5,10 @@
 import fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
-import { ErrorReply } from '../../src/store/reply.js';
+import { ErrorReply } from '../../src/keyspace/reply.js';
 import { type OpenWay, openWay } from '../support/bucket-ways.js';
 import { effort } from '../support/effort.js';
-import { MachineStore } from '../support/machine-store.js';
+import { MachineStore } from '../support/nodes/machine-store.js';
 import { RespClient, RespError } from '../support/resp-client.js';
 import { CLOSED_DEFAULT, userWith } from '../support/users.js';
 

@@ -1,11 +1,11 @@
 /** Typed handles, over every transport. The nodes are fake, and share one real state machine. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { z } from 'zod';
-import { StoreRequest } from '../../src/api/resp/pending.js';
+import { StoreRequest } from '../../src/api/resp/session/pending.js';
 import type { Bucket, ChangeOptions } from '../../src/client/bucket/bucket.js';
 import type { Request } from '../../src/replication/request.js';
 import { type OpenWay, openWay, WAYS } from '../support/bucket-ways.js';
-import { MachineStore } from '../support/machine-store.js';
+import { MachineStore } from '../support/nodes/machine-store.js';
 
 async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
   const found: T[] = [];

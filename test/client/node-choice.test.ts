@@ -1,6 +1,6 @@
 /** Selection of the next node, and the syntax of addresses. */
 import { describe, expect, test } from 'vitest';
-import { type NodeAddress, NodeSelector, parseNodeUrl } from '../../src/client/discovery/node-choice.js';
+import { type NodeAddress, NodeSelector, parseNodeUrl } from '../../src/client/discovery/node-selector.js';
 import { parseUrlLogin } from '../../src/client/transport/login.js';
 
 const A = parseNodeUrl('http://127.0.0.1:1');

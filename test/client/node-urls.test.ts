@@ -5,7 +5,7 @@ import { type RunningRespServer, startRespServer } from '../../src/api/resp/serv
 import { readNodeUrls } from '../../src/client/discovery/node-urls.js';
 import { type Client, connect } from '../../src/client/index.js';
 import { quoin } from '../cli/memory-io.js';
-import { FakeNode, setAddresses } from '../support/fake-node.js';
+import { FakeNode, setAddresses } from '../support/fakes/fake-node.js';
 
 /** Nothing listens there. */
 const NOWHERE = '127.0.0.1:1';

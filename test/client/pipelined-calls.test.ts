@@ -1,13 +1,13 @@
 /** Calls over the Redis protocol when connections break, nodes are silent, leaders change and others write the same keys. */
 import { afterEach, describe, expect, test } from 'vitest';
-import { StoreRequest } from '../../src/api/resp/pending.js';
+import { StoreRequest } from '../../src/api/resp/session/pending.js';
 import type { QuoinError } from '../../src/base/errors.js';
 import type { Bucket } from '../../src/client/bucket/bucket.js';
 import type { ConnectOptions } from '../../src/client/index.js';
+import { ErrorReply } from '../../src/keyspace/reply.js';
 import type { Request } from '../../src/replication/request.js';
-import { ErrorReply } from '../../src/store/reply.js';
 import { type OpenWay, openWay } from '../support/bucket-ways.js';
-import type { FakeNode } from '../support/fake-node.js';
+import type { FakeNode } from '../support/fakes/fake-node.js';
 import { RespClient } from '../support/resp-client.js';
 
 let open: OpenWay;

@@ -4,7 +4,7 @@ import { build } from 'esbuild';
 import { expect, test } from 'vitest';
 import { startHttpServer } from '../../src/api/http/index.js';
 import type { connect } from '../../src/client/index.js';
-import { FakeNode } from '../support/fake-node.js';
+import { FakeNode } from '../support/fakes/fake-node.js';
 
 /** What such runtimes have; `Buffer` comes with the bundler or the runtime. */
 const GLOBALS = {

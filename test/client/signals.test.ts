@@ -13,7 +13,7 @@ import type {
 } from '../../src/client/collections/types.js';
 import { linkSignals } from '../../src/client/signals.js';
 import { type OpenWay, openWay } from '../support/bucket-ways.js';
-import { MachineStore } from '../support/machine-store.js';
+import { MachineStore } from '../support/nodes/machine-store.js';
 
 const DEADLINE_MS = 120_000;
 const REASON = new Error('the user has left');

@@ -8,7 +8,7 @@ import {
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type HttpServer, startHttpServer } from '../../src/api/http/index.js';
 import { type Client, connect } from '../../src/client/index.js';
-import { FakeNode } from '../support/fake-node.js';
+import { FakeNode } from '../support/fakes/fake-node.js';
 
 const spans = new InMemorySpanExporter();
 let server: HttpServer;

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { firstMap } from '../../src/cluster/formation.js';
 import type { BucketSpecification, ClusterMap, NodeRole } from '../../src/cluster/map.js';
 import { decodeMap, encodeMap, ownedRanges } from '../../src/cluster/map-codec.js';
-import { describeNode } from '../support/fake-node.js';
+import { describeNode } from '../support/fakes/fake-node.js';
 
 const BUCKETS = [
   { name: 'default', replication: 'raft', engine: 'memory', ttlMs: 0 },

@@ -4,8 +4,8 @@ import { firstMap } from '../../src/cluster/formation.js';
 import { KnownMap } from '../../src/cluster/known-map.js';
 import type { ClusterMap } from '../../src/cluster/map.js';
 import { encodeMap } from '../../src/cluster/map-codec.js';
-import { DEFAULT_BUCKET } from '../server/support-nodes.js';
-import { manualEnv } from '../support/manual-env.js';
+import { manualEnv } from '../support/fakes/manual-env.js';
+import { DEFAULT_BUCKET } from '../support/nodes/nodes.js';
 
 const FIRST = firstMap({
   clusterName: 'test',

@@ -5,7 +5,7 @@ import { logReplicaCount } from '../../src/cluster/log-replicas.js';
 import { type ClusterMap, getFounders, getVoters, type NodeRole } from '../../src/cluster/map.js';
 import type { MapChange, MapResponse } from '../../src/cluster/map-change.js';
 import { encodeChange, MapState } from '../../src/cluster/map-state.js';
-import { describeNode } from '../support/fake-node.js';
+import { describeNode } from '../support/fakes/fake-node.js';
 
 const nodeOf = (id: string, changes: object = {}) => {
   const roles: readonly NodeRole[] = id.startsWith('l') ? ['log'] : ['storage', 'coordinator'];

@@ -7,7 +7,7 @@ import type { BucketChanges, BucketSpecification, NodeDescription } from '../../
 import { type MapChange, type MapResponse, unwrapBucket, unwrapNode } from '../../src/cluster/map-change.js';
 import { decodeMap, encodeMap } from '../../src/cluster/map-codec.js';
 import { encodeChange, MapState } from '../../src/cluster/map-state.js';
-import { describeNode } from '../support/fake-node.js';
+import { describeNode } from '../support/fakes/fake-node.js';
 import { ADMINISTRATOR, CLOSED_DEFAULT, userWith } from '../support/users.js';
 
 function freshState(nodes = 1): MapState {

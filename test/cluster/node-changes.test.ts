@@ -12,7 +12,7 @@ import {
 import type { MapChange, MapResponse } from '../../src/cluster/map-change.js';
 import { decodeMap, encodeMap } from '../../src/cluster/map-codec.js';
 import { encodeChange, MapState } from '../../src/cluster/map-state.js';
-import { describeNode } from '../support/fake-node.js';
+import { describeNode } from '../support/fakes/fake-node.js';
 
 /** Unlike in other tests, each node has its own address. */
 const nodeAt = (id: string) => ({ ...describeNode(id), grpc: `${id}:9001` });

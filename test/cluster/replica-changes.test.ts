@@ -5,9 +5,9 @@ import type { ClusterMap } from '../../src/cluster/map.js';
 import type { MapChange } from '../../src/cluster/map-change.js';
 import { encodeChange, MapState } from '../../src/cluster/map-state.js';
 import { awaitedNodes, getRegionReplicas, getRegions } from '../../src/cluster/replica-changes.js';
-import { getReplication } from '../../src/store/replication/index.js';
-import type { BucketChanges, QuorumPolicy } from '../../src/store/types.js';
-import { describeNode } from '../support/fake-node.js';
+import { getReplication } from '../../src/keyspace/replication-kinds/index.js';
+import type { BucketChanges, QuorumPolicy } from '../../src/keyspace/types.js';
+import { describeNode } from '../support/fakes/fake-node.js';
 
 const nodeAt = (id: string) => ({ ...describeNode(id), grpc: `${id}:9001` });
 

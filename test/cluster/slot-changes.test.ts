@@ -8,7 +8,7 @@ import { decodeMap, encodeMap, ownedRanges } from '../../src/cluster/map-codec.j
 import { encodeChange, MapState } from '../../src/cluster/map-state.js';
 import { countMigratingSlots } from '../../src/cluster/slot-changes.js';
 import type { PlacementName } from '../../src/placement/index.js';
-import { describeNode } from '../support/fake-node.js';
+import { describeNode } from '../support/fakes/fake-node.js';
 
 /** Groups 1, 2 and 3 own a third of the slots each. */
 class State {

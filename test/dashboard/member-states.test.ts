@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { listMembers } from '../../src/api/status/member-states.js';
 import type { GroupSummary } from '../../src/api/status/summary.js';
-import { exampleOverview } from '../support/example-overview.js';
+import { exampleOverview } from '../support/fakes/example-overview.js';
 
 function listStates(change: Partial<GroupSummary>, down: readonly string[] = []): (string | undefined)[] {
   const { groups, nodes } = exampleOverview({ nodes: 3, down });

@@ -8,8 +8,8 @@ import { PodDisruptionBudget } from 'kubernetes-models/policy/v1';
 import { ConfigMap, Service } from 'kubernetes-models/v1';
 import { describe, expect, test } from 'vitest';
 import { ROOT } from '../../bench/support/checkout.js';
-import { parseConfiguration } from '../../src/server/configuration/index.js';
-import type { NodeConfiguration } from '../../src/server/configuration/types.js';
+import { parseConfiguration } from '../../src/config/index.js';
+import type { NodeConfiguration } from '../../src/config/types.js';
 import {
   composeCommands,
   deployed,

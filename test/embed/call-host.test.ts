@@ -11,8 +11,8 @@ import {
   type WorkerFailure,
 } from '../../src/embed/packet.js';
 import { WorkerTransport } from '../../src/embed/worker-transport.js';
-import { PushReply } from '../../src/store/reply.js';
-import { FakeNode } from '../support/fake-node.js';
+import { PushReply } from '../../src/keyspace/reply.js';
+import { FakeNode } from '../support/fakes/fake-node.js';
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(() => setImmediate(resolve)));
 

@@ -6,11 +6,11 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
 import type { LogFields, Logger } from '../../src/base/logger.js';
+import { defaultConfiguration } from '../../src/config/index.js';
 import { EmbeddedNode, type EmbeddedNodeOptions, type NodeThread } from '../../src/embed/embedded-node.js';
 import { type EmbeddedCall, ResponseWriter, readCalls } from '../../src/embed/packet.js';
 import type { FromWorker, ToWorker, WorkerStart } from '../../src/embed/protocol.js';
 import { lockDirectory } from '../../src/env/real/directory-lock.js';
-import { defaultConfiguration } from '../../src/server/configuration/index.js';
 
 const ADDRESSES = { resp: '127.0.0.1:1', http: '127.0.0.1:2', grpc: '127.0.0.1:3' };
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(() => setImmediate(resolve)));

@@ -6,13 +6,13 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, expectTypeOf, test } from 'vitest';
 import { renderSettings, SETTINGS_PATH } from '../../scripts/option-types.js';
 import type { BucketOptions } from '../../src/client/bucket/create-bucket.js';
+import { parseConfiguration } from '../../src/config/index.js';
+import type { BucketDocument } from '../../src/config/schema.js';
 import { startCluster } from '../../src/embed/cluster.js';
 import { readLayout, writeLayout } from '../../src/embed/cluster-layout.js';
 import { addressesFrom, freeAddresses } from '../../src/embed/ports.js';
 import { type StartNodeOptions, startNode, toNodeConfiguration } from '../../src/embed/start.js';
 import { workerLogger } from '../../src/embed/worker-logger.js';
-import { parseConfiguration } from '../../src/server/configuration/index.js';
-import type { BucketDocument } from '../../src/server/configuration/schema.js';
 
 let directory: string;
 beforeEach(() => {

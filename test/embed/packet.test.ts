@@ -1,7 +1,7 @@
 /** Encoding of calls and responses: they round-trip, and bad packets are rejected. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { DecodeError } from '../../src/base/bytes.js';
+import { DecodeError } from '../../src/base/encoding/bytes.js';
 import {
   CALL_COMMANDS,
   type CallResult,

@@ -4,7 +4,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { SeededRandom } from '../../sim/random.js';
+import { SeededRandom } from '../../sim/env/random.js';
 import { computeKeyHash, computeSlot, KEY_HASH_END, keyHashToSlot } from '../../src/base/slots.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import type { AccessPolicy, AccessTracker } from '../../src/engine/types.js';

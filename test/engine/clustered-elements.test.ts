@@ -1,16 +1,16 @@
 /** The key hashes of clustered elements, which are part of the format on disk and between nodes. */
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { getKeyMapping, hashElementKey, toElementsBucketId } from '../../src/base/key-places.js';
+import { getKeyMapping, hashElementKey, toElementsBucketId } from '../../src/base/key-mapping.js';
 import { hash32, KEY_HASH_END, slotToFirstKeyHash } from '../../src/base/slots.js';
+import { openStores } from '../../src/engine/disk/open-stores.js';
 import { EngineHost } from '../../src/engine/engine-host.js';
 import { ENGINES } from '../../src/engine/engines.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
-import { openStores } from '../../src/engine/open-stores.js';
 import type { Engine } from '../../src/engine/types.js';
 import { RealClock } from '../../src/env/real/clock.js';
 import { RealDisk } from '../../src/env/real/disk.js';
-import { bucketOf, plain, TestMachine } from '../support/test-machine.js';
-import { removeDirectory, temporaryDirectory } from './support-lmdb.js';
+import { bucketOf, plain, TestMachine } from '../support/nodes/test-machine.js';
+import { removeDirectory, temporaryDirectory } from './support/lmdb.js';
 
 const ELEMENTS_ID = toElementsBucketId(0);
 const PLACES = getKeyMapping({ id: ELEMENTS_ID });

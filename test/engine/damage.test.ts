@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { DamageTracker } from '../../src/engine/damage.js';
+import { DamageTracker } from '../../src/engine/repair/damage.js';
 
 function restored(bytes: Buffer): DamageTracker {
   const damage = new DamageTracker();

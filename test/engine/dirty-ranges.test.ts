@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { KEY_HASH_END } from '../../src/base/slots.js';
-import { DirtyRanges } from '../../src/engine/dirty-ranges.js';
+import { DirtyRanges } from '../../src/engine/ledger/dirty-ranges.js';
 
 const tokens = fc.oneof(
   fc.integer({ min: 0, max: KEY_HASH_END / 4 - 1 }).map((part) => part * 4),

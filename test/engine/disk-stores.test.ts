@@ -4,21 +4,21 @@
  */
 import { beforeEach, describe, expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
-import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/disk-store.js';
-import { SimulatedSideStore } from '../../sim/side-store.js';
+import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/env/disk-store.js';
+import { SimulatedSideStore } from '../../sim/env/side-store.js';
 import { KEY_HASH_END } from '../../src/base/slots.js';
-import { DamageTracker } from '../../src/engine/damage.js';
-import { DiskStores } from '../../src/engine/disk-stores.js';
+import { DiskStores } from '../../src/engine/disk/disk-stores.js';
+import { RedoFiles } from '../../src/engine/disk/redo-files.js';
+import { RetryingSideStore } from '../../src/engine/disk/retrying-side-store.js';
+import { RetryingStore } from '../../src/engine/disk/retrying-store.js';
 import { noteName } from '../../src/engine/engine-host.js';
-import { DAMAGE_NOTE, RECOUNT_NOTE } from '../../src/engine/ledger-engine.js';
-import { RetryingSideStore } from '../../src/engine/patient-side-store.js';
-import { RetryingStore } from '../../src/engine/patient-store.js';
-import { RedoFiles } from '../../src/engine/redo-files.js';
+import { DAMAGE_NOTE, RECOUNT_NOTE } from '../../src/engine/ledger/ledger-engine.js';
+import { DamageTracker } from '../../src/engine/repair/damage.js';
 import { SequentialStore } from '../../src/engine/sequential/sequential-store.js';
 import type { DiskBatch, DiskWrite } from '../../src/engine/types.js';
 import type { Disk } from '../../src/env/env.js';
-import { commit, contents, writeOf } from './disk-writes.js';
-import { clock, memoryDisk } from './machine.js';
+import { commit, contents, writeOf } from './support/disk-writes.js';
+import { clock, memoryDisk } from './support/machine.js';
 
 const TABLE = '3';
 const KEYS = 40;

@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
-import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/disk-store.js';
+import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/env/disk-store.js';
 import { computeKeyHash, KEY_HASH_END, keyHashToSlot } from '../../src/base/slots.js';
-import { RecordDamaged } from '../../src/engine/damage.js';
 import { EngineHost } from '../../src/engine/engine-host.js';
+import { RecordDamaged } from '../../src/engine/repair/damage.js';
 import type { Engine, EngineKind } from '../../src/engine/types.js';
-import { clock, Machine, NO_NOTES } from './machine.js';
+import { clock, Machine, NO_NOTES } from './support/machine.js';
 
 function bucketOf(id: number, engine: EngineKind = 'lmdb') {
   return { id, name: `bucket ${id}`, engine };

@@ -2,8 +2,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { SimulatedDiskContents } from '../../sim/disk-store.js';
-import { getKeyMapping } from '../../src/base/key-places.js';
+import { SimulatedDiskContents } from '../../sim/env/disk-store.js';
+import { getKeyMapping } from '../../src/base/key-mapping.js';
 import { isInRange, type KeyRange } from '../../src/base/key-range.js';
 import { KEY_HASH_END } from '../../src/base/slots.js';
 import { ENGINES, isSideEngine } from '../../src/engine/engines.js';
@@ -15,7 +15,7 @@ import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import type { Engine } from '../../src/engine/types.js';
 import { effort } from '../support/effort.js';
 import { seededRandom } from '../support/seeded-random.js';
-import { type HostedHarness, hosted, simulatedStores, storesOnFiles } from './hosted-engine.js';
+import { type HostedHarness, hosted, simulatedStores, storesOnFiles } from './support/hosted-engine.js';
 
 const SLOT = 1234;
 const BUCKET = { id: 3, name: 'bucket', slot: SLOT };

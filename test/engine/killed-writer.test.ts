@@ -3,16 +3,16 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { beforeAll, expect, test } from 'vitest';
-import { SeededRandom } from '../../sim/random.js';
+import { SeededRandom } from '../../sim/env/random.js';
 import { ENGINES } from '../../src/engine/engines.js';
-import { buildProgram } from '../support/program.js';
-import { contents } from './disk-writes.js';
-import { removeDirectory, temporaryDirectory } from './support-lmdb.js';
-import { openStoresFor } from './support-stores.js';
+import { buildProgram } from '../support/processes/program.js';
+import { contents } from './support/disk-writes.js';
+import { removeDirectory, temporaryDirectory } from './support/lmdb.js';
+import { openStoresFor } from './support/stores.js';
 
 let program: string;
 beforeAll(async () => {
-  program = await buildProgram(new URL('./store-writer.ts', import.meta.url));
+  program = await buildProgram(new URL('./support/store-writer.ts', import.meta.url));
 });
 
 test.each(ENGINES)(

@@ -1,10 +1,10 @@
 import { describe, expect, test, vi } from 'vitest';
 import { computeKeyHash, keyHashToSlot } from '../../src/base/slots.js';
-import { RecordDamaged } from '../../src/engine/damage.js';
 import { KeyOrder } from '../../src/engine/key-order/key-order.js';
 import { PageCache } from '../../src/engine/key-order/page-cache.js';
-import { LedgerEngine, RECOUNT_NOTE } from '../../src/engine/ledger-engine.js';
+import { LedgerEngine, RECOUNT_NOTE } from '../../src/engine/ledger/ledger-engine.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
+import { RecordDamaged } from '../../src/engine/repair/damage.js';
 import type { DiskTable } from '../../src/engine/types.js';
 
 const KEY = Buffer.from('key');

@@ -1,7 +1,7 @@
 import { ENGINES, isSideEngine } from '../../src/engine/engines.js';
 import { effort } from '../support/effort.js';
-import { testEngine } from './conformance.js';
-import { hosted, simulatedStores, storesOnFiles } from './hosted-engine.js';
+import { testEngine } from './support/conformance.js';
+import { hosted, simulatedStores, storesOnFiles } from './support/hosted-engine.js';
 
 for (const [engine, replication] of [
   ...ENGINES.map((engine) => [engine, 'raft'] as const),

@@ -13,9 +13,9 @@ import { RealClock } from '../../src/env/real/clock.js';
 import { RealDisk } from '../../src/env/real/disk.js';
 import { isTransientDiskError } from '../../src/env/system-errors.js';
 import { variants } from '../support/effort.js';
-import { testDiskStore } from './disk-store-conformance.js';
-import { commit, contents, writeOf } from './disk-writes.js';
-import { openLmdb, removeDirectory, temporaryDirectory, zeroLeaf } from './support-lmdb.js';
+import { testDiskStore } from './support/disk-store-conformance.js';
+import { commit, contents, writeOf } from './support/disk-writes.js';
+import { openLmdb, removeDirectory, temporaryDirectory, zeroLeaf } from './support/lmdb.js';
 
 function flipBitOf(directory: string, wanted: Buffer): void {
   const path = join(directory, 'data.mdb');
@@ -331,7 +331,7 @@ describe('the LMDB store', () => {
 
   test('when the disk is full the commit fails with that reason, nothing of it remains, and a smaller one succeeds', () => {
     // The shell limits the file size, so writes fail as on a full disk.
-    const script = fileURLToPath(new URL('./lmdb-full-disk.ts', import.meta.url));
+    const script = fileURLToPath(new URL('./support/lmdb-full-disk.ts', import.meta.url));
     const run = spawnSync(
       'bash',
       [

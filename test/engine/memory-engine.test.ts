@@ -1,10 +1,10 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { SeededRandom } from '../../sim/random.js';
+import { SeededRandom } from '../../sim/env/random.js';
 import { computeKeyHash, KEY_HASH_END, keyHashToSlot, slotToFirstKeyHash } from '../../src/base/slots.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import { RecordStore } from '../../src/engine/memory/record-store.js';
 import { effort } from '../support/effort.js';
-import { testEngine } from './conformance.js';
+import { testEngine } from './support/conformance.js';
 
 testEngine(
   'the memory engine',

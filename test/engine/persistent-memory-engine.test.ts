@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/disk-store.js';
+import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/env/disk-store.js';
 import { computeKeyHash, KEY_HASH_END, keyHashToSlot } from '../../src/base/slots.js';
-import { PersistentMemoryEngine } from '../../src/engine/persistent-memory-engine.js';
+import { PersistentMemoryEngine } from '../../src/engine/ledger/persistent-memory-engine.js';
 import type { DiskWrite, Engine } from '../../src/engine/types.js';
-import { clock, Machine } from './machine.js';
+import { clock, Machine } from './support/machine.js';
 
 class MergedMachine extends Machine {
   engine(id = 1): Engine {

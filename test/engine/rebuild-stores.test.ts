@@ -2,19 +2,19 @@
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { SeededRandom } from '../../sim/random.js';
+import { SeededRandom } from '../../sim/env/random.js';
 import { computeKeyHash, KEY_HASH_END } from '../../src/base/slots.js';
-import { DamageTracker, RecordDamaged } from '../../src/engine/damage.js';
+import { openStores } from '../../src/engine/disk/open-stores.js';
+import { diskKey } from '../../src/engine/disk/record-codec.js';
 import { EngineHost } from '../../src/engine/engine-host.js';
 import { LmdbDiskStore } from '../../src/engine/lmdb/lmdb-disk-store.js';
-import { openStores } from '../../src/engine/open-stores.js';
-import { rebuildStores } from '../../src/engine/rebuild-stores.js';
-import { diskKey } from '../../src/engine/record-codec.js';
-import { commitTo } from '../../src/engine/salvaged-store.js';
+import { DamageTracker, RecordDamaged } from '../../src/engine/repair/damage.js';
+import { rebuildStores } from '../../src/engine/repair/rebuild-stores.js';
+import { commitTo } from '../../src/engine/repair/salvaged-store.js';
 import { RealClock } from '../../src/env/real/clock.js';
 import { RealDisk } from '../../src/env/real/disk.js';
-import { writeOf } from './disk-writes.js';
-import { hideLastKeys, removeDirectory, spoilHeaders, temporaryDirectory, zeroLeaf } from './support-lmdb.js';
+import { writeOf } from './support/disk-writes.js';
+import { hideLastKeys, removeDirectory, spoilHeaders, temporaryDirectory, zeroLeaf } from './support/lmdb.js';
 
 const clock = new RealClock();
 const disk = new RealDisk();

@@ -1,6 +1,11 @@
 import { expect, test } from 'vitest';
 import { computeKeyHash } from '../../src/base/slots.js';
-import { decodeKeyAndSummary, decodeRecord, diskKey, encodeRecord } from '../../src/engine/record-codec.js';
+import {
+  decodeKeyAndSummary,
+  decodeRecord,
+  diskKey,
+  encodeRecord,
+} from '../../src/engine/disk/record-codec.js';
 
 const VALUE = Buffer.from('value');
 

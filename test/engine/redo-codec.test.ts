@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
+import { decodeRedoNote, encodeRedoNote } from '../../src/engine/disk/redo-codec.js';
 import { decodeRedo } from '../../src/engine/legacy/redo-table.js';
-import { decodeRedoNote, encodeRedoNote } from '../../src/engine/redo-codec.js';
 
 test('redo of earlier versions is read as its page says', () => {
   const records = {

@@ -2,13 +2,13 @@ import { cpSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } 
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { computeKeyHash } from '../../src/base/slots.js';
-import { diskKey } from '../../src/engine/record-codec.js';
+import { diskKey } from '../../src/engine/disk/record-codec.js';
 import { loadRocksDb } from '../../src/engine/rocksdb/library.js';
 import { RealDisk } from '../../src/env/real/disk.js';
-import { testDiskStore } from './disk-store-conformance.js';
-import { commit, contents, writeOf } from './disk-writes.js';
-import { removeDirectory, temporaryDirectory } from './support-lmdb.js';
-import { openStoresFor } from './support-stores.js';
+import { testDiskStore } from './support/disk-store-conformance.js';
+import { commit, contents, writeOf } from './support/disk-writes.js';
+import { removeDirectory, temporaryDirectory } from './support/lmdb.js';
+import { openStoresFor } from './support/stores.js';
 
 /** Flips the bit through the library, because RocksDB would detect a change in its files. */
 async function flipValueBit(directory: string, table: string, key: Buffer, value: Buffer): Promise<void> {

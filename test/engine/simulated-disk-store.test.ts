@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/disk-store.js';
+import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/env/disk-store.js';
 import { computeKeyHash } from '../../src/base/slots.js';
 import { RealClock } from '../../src/env/real/clock.js';
-import { testDiskStore } from './disk-store-conformance.js';
-import { commit, contents, writeOf } from './disk-writes.js';
+import { testDiskStore } from './support/disk-store-conformance.js';
+import { commit, contents, writeOf } from './support/disk-writes.js';
 
 const clock = new RealClock();
 

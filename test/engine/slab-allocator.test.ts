@@ -1,6 +1,6 @@
 /** Slab capacity for records of various sizes, and what happens to records when it is exhausted. */
 import { describe, expect, test, vi } from 'vitest';
-import { SeededRandom } from '../../sim/random.js';
+import { SeededRandom } from '../../sim/env/random.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { RecordStore } from '../../src/engine/memory/record-store.js';
 import {

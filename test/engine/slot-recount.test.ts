@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../../sim/random.js';
+import { SeededRandom } from '../../sim/env/random.js';
 import { keyHashToSlot, slotToFirstKeyHash } from '../../src/base/slots.js';
-import { type CountVisitor, SlotRecount } from '../../src/engine/slot-recount.js';
+import { type CountVisitor, SlotRecount } from '../../src/engine/repair/slot-recount.js';
 import { SlotStatistics } from '../../src/engine/slot-statistics.js';
 
 const SLOT = 5;

@@ -1,19 +1,19 @@
 /** Records whose keys an earlier version truncated are readable, and real damage is still found. */
 import { expect, test } from 'vitest';
-import { ByteReader } from '../../src/base/bytes.js';
+import { ByteReader } from '../../src/base/encoding/bytes.js';
 import { computeKeyHash, computeSlot } from '../../src/base/slots.js';
 import { recordChecksum } from '../../src/engine/checksum.js';
-import { RecordDamaged } from '../../src/engine/damage.js';
-import { KEY_LENGTH_END } from '../../src/engine/legacy/truncated-keys.js';
-import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import {
   decodeKeyAndSummary,
   decodeRecord,
   diskKey,
   encodeRecord,
   getMaxLeadingBytes,
-} from '../../src/engine/record-codec.js';
-import { GroupCopy } from '../../src/store/record-copies.js';
+} from '../../src/engine/disk/record-codec.js';
+import { KEY_LENGTH_END } from '../../src/engine/legacy/truncated-keys.js';
+import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
+import { RecordDamaged } from '../../src/engine/repair/damage.js';
+import { GroupCopy } from '../../src/store/machine/record-copies.js';
 
 const VALUE = Buffer.from('value');
 

@@ -1,8 +1,8 @@
 import { stat } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { WriteSlices } from '../../src/engine/write-slices.js';
+import { WriteSlices } from '../../src/engine/disk/write-slices.js';
 import { RealClock } from '../../src/env/real/clock.js';
-import { ManualClock } from '../support/manual-env.js';
+import { ManualClock } from '../support/fakes/manual-env.js';
 
 /** Rate-limited write slices, and whether the last pause has ended. */
 class Fixture {

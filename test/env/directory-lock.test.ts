@@ -14,7 +14,7 @@ import { tmpdir } from 'node:os';
 import { Worker } from 'node:worker_threads';
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { freeLockOfDeadThread, lockDirectory } from '../../src/env/real/directory-lock.js';
-import { buildProgram } from '../support/program.js';
+import { buildProgram } from '../support/processes/program.js';
 import { until } from './until.js';
 
 let directory: string;

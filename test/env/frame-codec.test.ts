@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { DecodeError } from '../../src/base/bytes.js';
+import { DecodeError } from '../../src/base/encoding/bytes.js';
 import { decodeFrame, encodeFrame } from '../../src/env/real/frame-codec.js';
 
 describe('The frame codec', () => {

@@ -7,7 +7,7 @@ import { loadSync } from '@grpc/proto-loader';
 import { describe, expect, it } from 'vitest';
 import { freeBasePort } from '../../bench/support/ports.js';
 import { realEnv } from '../../src/env/real/index.js';
-import { buildProgram } from '../support/program.js';
+import { buildProgram } from '../support/processes/program.js';
 import { networkConformance, RecordedEvents } from './network-conformance.js';
 import { until } from './until.js';
 

@@ -10,7 +10,7 @@ import {
 import { loadSync } from '@grpc/proto-loader';
 import fc from 'fast-check';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { DecodeError } from '../../src/base/bytes.js';
+import { DecodeError } from '../../src/base/encoding/bytes.js';
 import { encodeFrame } from '../../src/env/real/frame-codec.js';
 import { GrpcReader } from '../../src/env/real/grpc-reader.js';
 import { GrpcStream } from '../../src/env/real/grpc-stream.js';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { isBeyond } from '../../src/base/descriptors.js';
+import { isBeyond } from '../../src/base/network/descriptors.js';
 import { boundsWithin } from '../../src/env/real/open-files.js';
 
 describe('Descriptors', () => {

@@ -1,26 +1,26 @@
-/** Makes random arguments for all commands. Those that Redis 7.0 has too get theirs from `test/store/differential`. */
+/** Makes random arguments for all commands. Those that Redis 7.0 has too get theirs from `test/commands/differential`. */
 import { createHash } from 'node:crypto';
-import { slotPrefix } from '../../src/base/key-places.js';
-import { encodeBucket } from '../../src/store/bucket-codec.js';
-import { newCollectionId, toChunksId } from '../../src/store/collections/element-keys.js';
-import { encodeChunksMetadata } from '../../src/store/collections/stored-value.js';
-import { encodeChunkedCall } from '../../src/store/pieces/pieced-call.js';
-import { encodeCall } from '../../src/store/scripts/script-call.js';
-import { encodeTransaction } from '../../src/store/transaction.js';
+import { slotPrefix } from '../../src/base/key-mapping.js';
+import { encodeCall } from '../../src/commands/internal/scripts/script-call.js';
+import { encodeTransaction } from '../../src/commands/internal/transaction.js';
+import { encodeBucket } from '../../src/keyspace/bucket-codec.js';
+import { newCollectionId, toChunksId } from '../../src/keyspace/element-keys.js';
+import { encodeChunksMetadata } from '../../src/types/collections/stored-value.js';
+import { encodeChunkedCall } from '../../src/types/large-strings/chunked-call.js';
 import {
   HASH_MAKERS,
   LIST_MAKERS,
   SET_MAKERS,
   SORTED_SET_MAKERS,
-} from '../store/differential/collections.js';
-import { GEO_MAKERS } from '../store/differential/geo.js';
-import { HYPERLOGLOG_MAKERS } from '../store/differential/hyperloglog.js';
-import { SORT_MAKERS } from '../store/differential/sort.js';
-import { STREAM_MAKERS } from '../store/differential/streams.js';
-import { STRING_MAKERS } from '../store/differential/strings.js';
-import { WAITING_MAKERS } from '../store/differential/waiting.js';
-import { key, type Makers, one, oneKey, type Pick, several, VALUES } from '../store/differential/words.js';
-import { bucketOf, bytes, command, type TestMachine, type Word } from '../support/test-machine.js';
+} from '../commands/differential/collections.js';
+import { GEO_MAKERS } from '../commands/differential/geo.js';
+import { HYPERLOGLOG_MAKERS } from '../commands/differential/hyperloglog.js';
+import { SORT_MAKERS } from '../commands/differential/sort.js';
+import { STREAM_MAKERS } from '../commands/differential/streams.js';
+import { STRING_MAKERS } from '../commands/differential/strings.js';
+import { WAITING_MAKERS } from '../commands/differential/waiting.js';
+import { key, type Makers, one, oneKey, type Pick, several, VALUES } from '../commands/differential/words.js';
+import { bucketOf, bytes, command, type TestMachine, type Word } from '../support/nodes/test-machine.js';
 import { TOGETHER_SLOT } from './recorded-run.js';
 
 /** Returns the name and the arguments of a random command that a client can send. */

@@ -1,17 +1,17 @@
 /** Records a run of all commands at the highest level (`recorded-run.ts`). `npm run levels:record` calls it when that level is released. */
 import { fileURLToPath } from 'node:url';
 import { HIGHEST_LEVEL } from '../../src/base/levels.js';
-import { checkArity } from '../../src/store/arity.js';
-import { encodeBucket } from '../../src/store/bucket-codec.js';
-import type { CommandDefinition } from '../../src/store/command.js';
-import { keyCount, keyIndex, resolveKeyShape } from '../../src/store/command-keys.js';
-import { ALL_COMMANDS } from '../../src/store/registry.js';
-import { PLACES } from '../store/differential/geo.js';
-import { SORTED_DATA } from '../store/differential/sort.js';
-import { DUMPS } from '../store/differential/strings.js';
-import { WAITING_MAKERS } from '../store/differential/waiting.js';
-import { generator, one } from '../store/differential/words.js';
-import { bucketOf, bytes, command, type Word } from '../support/test-machine.js';
+import { checkArity } from '../../src/commands/arity.js';
+import { keyCount, keyIndex, resolveKeyShape } from '../../src/commands/command-keys.js';
+import type { CommandDefinition } from '../../src/commands/definition.js';
+import { ALL_COMMANDS } from '../../src/commands/registry.js';
+import { encodeBucket } from '../../src/keyspace/bucket-codec.js';
+import { PLACES } from '../commands/differential/geo.js';
+import { SORTED_DATA } from '../commands/differential/sort.js';
+import { DUMPS } from '../commands/differential/strings.js';
+import { WAITING_MAKERS } from '../commands/differential/waiting.js';
+import { generator, one } from '../commands/differential/words.js';
+import { bucketOf, bytes, command, type Word } from '../support/nodes/test-machine.js';
 import { createMakers, FAMILIES } from './makers.js';
 import {
   applyStep,

@@ -5,10 +5,10 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { brotliCompressSync, brotliDecompressSync, crc32 } from 'node:zlib';
-import { buffer, decode, encode, listOf, record, u32 } from '../../src/base/codec.js';
+import { buffer, decode, encode, listOf, record, u32 } from '../../src/base/encoding/codec.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
-import { encodeReply } from '../../src/store/reply-codec.js';
-import { TestMachine } from '../support/test-machine.js';
+import { encodeReply } from '../../src/keyspace/reply-codec.js';
+import { TestMachine } from '../support/nodes/test-machine.js';
 
 export interface RecordedStep {
   readonly payload: Buffer;

@@ -31,7 +31,7 @@ test('this release speaks the latest released level, and the levels of all that 
   expect(beyond, 'raise HIGHEST_LEVEL').toEqual([]);
 });
 
-const TABLE = 'src/server/reports.ts';
+const TABLE = 'src/node/statistics/reports.ts';
 
 test.each([
   ['a field of a table', TABLE, 'json: rest', '$&, more: u8', '$&, more: fromLevel(2, u8)'],
@@ -65,7 +65,7 @@ test.each([
   ],
   [
     'a format',
-    'src/store/batch.ts',
+    'src/store/machine/batch.ts',
     'const FORMAT',
     'const X_FORMAT = 9;\n$&',
     '/** @level 2 */ const X_FORMAT = 9;\n$&',
@@ -94,14 +94,14 @@ test.each([
   const describeTable = (table: string): string[] =>
     contentsOf(
       1,
-      new Map([[TABLE, `import { listOf, record } from '../base/codec.js';\nconst x = ${table};`]]),
+      new Map([[TABLE, `import { listOf, record } from '../base/encoding/codec.js';\nconst x = ${table};`]]),
     );
   expect(differencesFrom(describeTable(released), describeTable(changed))).not.toEqual([]);
 });
 
-// A table can be nested in one of another file, which only the check in `base/codec.ts` sees.
+// A table can be nested in one of another file, which only the check in `base/encoding/codec.ts` sees.
 test('all tables can be defined', async () => {
-  const paths = [...SOURCES].filter(([, text]) => text.includes('base/codec.js')).map(([path]) => path);
+  const paths = [...SOURCES].filter(([, text]) => text.includes('encoding/codec.js')).map(([path]) => path);
   expect(paths).toContain(TABLE);
   for (const path of paths) await import(join(COMPILED, path.replace(/\.ts$/, '.js')));
 });

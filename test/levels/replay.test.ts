@@ -3,11 +3,11 @@ import { readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { getLevel } from '../../src/base/levels.js';
-import { BatchCursor } from '../../src/store/batch.js';
-import { ALL_COMMANDS, commandById } from '../../src/store/registry.js';
-import { isArrayReply } from '../../src/store/reply.js';
-import { decodeReply, encodeReply } from '../../src/store/reply-codec.js';
-import { command, plain } from '../support/test-machine.js';
+import { ALL_COMMANDS, commandById } from '../../src/commands/registry.js';
+import { isArrayReply } from '../../src/keyspace/reply.js';
+import { decodeReply, encodeReply } from '../../src/keyspace/reply-codec.js';
+import { BatchCursor } from '../../src/store/machine/batch.js';
+import { command, plain } from '../support/nodes/test-machine.js';
 import { applyStep, createMachine, type RecordedStep, readRun } from './recorded-run.js';
 
 const FOLDER = fileURLToPath(new URL('.', import.meta.url));

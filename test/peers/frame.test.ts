@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { ByteReader, ByteWriter, DecodeError } from '../../src/base/bytes.js';
+import { ByteReader, ByteWriter, DecodeError } from '../../src/base/encoding/bytes.js';
 import {
   beginMessage,
   decodeFrameHeader,

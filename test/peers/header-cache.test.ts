@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { ByteReader, ByteWriter, DecodeError } from '../../src/base/bytes.js';
+import { ByteReader, ByteWriter, DecodeError } from '../../src/base/encoding/bytes.js';
 import { encodeFrameHeader, type FrameHeader } from '../../src/peers/frame.js';
 import { HeaderCache } from '../../src/peers/header-cache.js';
 

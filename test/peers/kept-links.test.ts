@@ -1,6 +1,6 @@
 /** The hub of n1, which keeps a link to n2 alone and has one to n3 when it is used. */
 import { beforeEach, expect, test } from 'vitest';
-import { ByteReader, ByteWriter } from '../../src/base/bytes.js';
+import { ByteReader, ByteWriter } from '../../src/base/encoding/bytes.js';
 import { hash32 } from '../../src/base/slots.js';
 import {
   beginMessage,
@@ -12,8 +12,8 @@ import {
   type MessageKind,
 } from '../../src/peers/frame.js';
 import { PeerHub } from '../../src/peers/peer-hub.js';
-import { handlersOf } from '../support/hub.js';
-import { type ManualEnv, type ManualLink, manualEnv } from '../support/manual-env.js';
+import { handlersOf } from '../support/fakes/hub.js';
+import { type ManualEnv, type ManualLink, manualEnv } from '../support/fakes/manual-env.js';
 
 const UNUSED_FOR_MS = 30_000;
 const WORDS = Buffer.from('words');

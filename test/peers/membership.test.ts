@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { SeededRandom } from '../../sim/random.js';
-import { ByteWriter, DecodeError } from '../../src/base/bytes.js';
+import { SeededRandom } from '../../sim/env/random.js';
+import { ByteWriter, DecodeError } from '../../src/base/encoding/bytes.js';
 import type { Clock } from '../../src/env/env.js';
 import { MESSAGE } from '../../src/peers/frame.js';
 import { type LivenessChange, Membership, type MembershipOptions } from '../../src/peers/membership.js';
 import type { LoadDigest } from '../../src/protocol/swim/types.js';
-import { ManualClock } from '../support/manual-env.js';
+import { ManualClock } from '../support/fakes/manual-env.js';
 
 const TICK_MS = 20;
 const LOAD: LoadDigest = {

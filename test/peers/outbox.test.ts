@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';
-import { ByteReader } from '../../src/base/bytes.js';
+import { ByteReader } from '../../src/base/encoding/bytes.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { decodeFrameHeader, decodeMessages, MESSAGE, type MessageKind } from '../../src/peers/frame.js';
 import { ChunkAssembler, PeerOutbox } from '../../src/peers/outbox.js';
-import { ManualLink } from '../support/manual-env.js';
+import { ManualLink } from '../support/fakes/manual-env.js';
 
 interface Received {
   readonly kind: MessageKind;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { ByteReader, ByteWriter } from '../../src/base/bytes.js';
+import { ByteReader, ByteWriter } from '../../src/base/encoding/bytes.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { hash32 } from '../../src/base/slots.js';
 import {
@@ -14,8 +14,8 @@ import {
 } from '../../src/peers/frame.js';
 import { decodeHello, encodeHello, type Hello } from '../../src/peers/hello.js';
 import { PeerHub } from '../../src/peers/peer-hub.js';
-import { helloOf } from '../support/hub.js';
-import { type ManualEnv, type ManualLink, manualEnv } from '../support/manual-env.js';
+import { helloOf } from '../support/fakes/hub.js';
+import { type ManualEnv, type ManualLink, manualEnv } from '../support/fakes/manual-env.js';
 
 const CLUSTER = 'cluster-1';
 const TAG = hash32(Buffer.from(CLUSTER));

@@ -1,19 +1,19 @@
 /** Hubs of three nodes on a simulated network, of whose links one does not work. */
 import { describe, expect, test } from 'vitest';
-import { SimulatedMachine } from '../../sim/env.js';
-import { SimulatedFabric } from '../../sim/network.js';
-import { SeededRandom } from '../../sim/random.js';
-import { Scheduler } from '../../sim/scheduler.js';
+import { SimulatedMachine } from '../../sim/env/env.js';
+import { SimulatedFabric } from '../../sim/env/network.js';
+import { SeededRandom } from '../../sim/env/random.js';
+import { Scheduler } from '../../sim/env/scheduler.js';
 import { Trace } from '../../sim/trace.js';
-import { ByteWriter } from '../../src/base/bytes.js';
+import { ByteWriter } from '../../src/base/encoding/bytes.js';
 import { LIMITS } from '../../src/base/limits.js';
 import type { Env, Link } from '../../src/env/env.js';
 import { MESSAGE } from '../../src/peers/frame.js';
 import { PeerOutbox } from '../../src/peers/outbox.js';
 import { PeerHub } from '../../src/peers/peer-hub.js';
 import { Relays } from '../../src/peers/relays.js';
-import { describeNode } from '../support/fake-node.js';
-import { handlersOf, helloOf } from '../support/hub.js';
+import { describeNode } from '../support/fakes/fake-node.js';
+import { handlersOf, helloOf } from '../support/fakes/hub.js';
 
 const TICK_MS = 20;
 const NOTICED_WITHIN_MS = 8000;

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { SeededRandom } from '../../sim/random.js';
+import { SeededRandom } from '../../sim/env/random.js';
 import { SLOT_COUNT } from '../../src/base/slots.js';
 import { levelGroups } from '../../src/placement/leveling.js';
 import { findRuns } from '../../src/placement/runs.js';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { HeartbeatSchedule, IDLE_FACTOR } from '../../src/protocol/heartbeat-pace.js';
+import { HeartbeatSchedule, IDLE_FACTOR } from '../../src/protocol/heartbeat-schedule.js';
 
 const INTERVAL_MS = 100;
 const REST_MS = IDLE_FACTOR * INTERVAL_MS;

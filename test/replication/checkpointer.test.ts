@@ -1,10 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/disk-store.js';
+import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/env/disk-store.js';
 import { changeLimits } from '../../sim/limits.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { EngineHost } from '../../src/engine/engine-host.js';
 import type { WriteThrottle } from '../../src/engine/types.js';
-import { openLog } from '../../src/log/write-ahead-log.js';
 import { Checkpointer } from '../../src/replication/checkpointer.js';
 import {
   decodeGroupNote,
@@ -12,8 +11,9 @@ import {
   type GroupNote,
   groupNoteName,
 } from '../../src/replication/group-note.js';
-import { manualEnv } from '../support/manual-env.js';
-import { bucketOf } from '../support/test-machine.js';
+import { openLog } from '../../src/wal/write-ahead-log.js';
+import { manualEnv } from '../support/fakes/manual-env.js';
+import { bucketOf } from '../support/nodes/test-machine.js';
 
 const INTERVAL_MS = 1000;
 const COMMIT_MS = 50;

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import type { Disk, DiskFile } from '../../src/env/env.js';
-import { openLog } from '../../src/log/write-ahead-log.js';
 import { MESSAGE } from '../../src/peers/frame.js';
-import { type Driven, Driver } from '../../src/replication/pump.js';
-import { quietHub } from '../support/hub.js';
-import { type ManualEnv, manualEnv, quietDisk } from '../support/manual-env.js';
+import { type Driven, Driver } from '../../src/replication/driver.js';
+import { openLog } from '../../src/wal/write-ahead-log.js';
+import { quietHub } from '../support/fakes/hub.js';
+import { type ManualEnv, manualEnv, quietDisk } from '../support/fakes/manual-env.js';
 
 /** A disk that records syncs, and fails them once `broken` is set. */
 class WatchedDisk {

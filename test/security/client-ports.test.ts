@@ -10,12 +10,12 @@ import { type ConnectionOptions, connect, type TLSSocket } from 'node:tls';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { startHttpServer } from '../../src/api/http/index.js';
 import { startRespServer } from '../../src/api/resp/server.js';
-import { splitAddress } from '../../src/base/address.js';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
+import { splitAddress } from '../../src/base/network/address.js';
 import { NodeTls, type TlsConfiguration } from '../../src/security/node-tls.js';
 import { until } from '../env/until.js';
 import { type IssuedFiles, TestAuthority, tlsConfiguration } from '../support/certificates.js';
-import { FakeNode } from '../support/fake-node.js';
+import { FakeNode } from '../support/fakes/fake-node.js';
 
 let authority: TestAuthority;
 let server: IssuedFiles;

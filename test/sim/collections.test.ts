@@ -1,6 +1,6 @@
 /** Members of sets are taken once, whatever fails, and the planted bugs of collections are caught. */
 import { expect, it } from 'vitest';
-import { COLLECTION_MUTATIONS, COLLECTIONS } from '../../sim/collection-mutations.js';
+import { COLLECTION_MUTATIONS, COLLECTIONS } from '../../sim/mutations/collections.js';
 import { runSimulation } from '../../sim/run.js';
 import { variants } from '../support/effort.js';
 import { describeCatching, TIMEOUT_MS } from './planted-bugs.js';

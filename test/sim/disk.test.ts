@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { type DiskFaults, SimulatedDisk } from '../../sim/disk.js';
-import { SeededRandom } from '../../sim/random.js';
-import { Scheduler, SimulatedProcess } from '../../sim/scheduler.js';
+import { type DiskFaults, SimulatedDisk } from '../../sim/env/disk.js';
+import { SeededRandom } from '../../sim/env/random.js';
+import { Scheduler, SimulatedProcess } from '../../sim/env/scheduler.js';
 import { Trace } from '../../sim/trace.js';
 
 const CALM: DiskFaults = { syncFailureRate: 0, syncMeanMs: 1, slowSyncRate: 0 };

@@ -1,6 +1,6 @@
 /** Clusters of two releases keep their promises while nodes are updated and taken back; and planted bugs in levels are caught. */
 import { expect, it, onTestFinished } from 'vitest';
-import { LEVEL_MUTATIONS, UPDATED } from '../../sim/level-mutations.js';
+import { LEVEL_MUTATIONS, UPDATED } from '../../sim/mutations/levels.js';
 import { runSimulation } from '../../sim/run.js';
 import type { Focus } from '../../sim/swarm.js';
 import { effort } from '../support/effort.js';

@@ -1,6 +1,6 @@
 /** Locks keep former holders from writing, whatever fails; and planted bugs in them are caught. */
 import { expect, it } from 'vitest';
-import { LOCK_MUTATIONS, LOCKED } from '../../sim/lock-mutations.js';
+import { LOCK_MUTATIONS, LOCKED } from '../../sim/mutations/locks.js';
 import { runSimulation } from '../../sim/run.js';
 import { effort, variants } from '../support/effort.js';
 import { describeCatching, TIMEOUT_MS } from './planted-bugs.js';

@@ -1,6 +1,6 @@
 /** Two data nodes and a log replica, of which any one is killed, cut off or loses its disk. */
 import { describe, expect, it } from 'vitest';
-import { LOG_REPLICA_MUTATIONS, LOG_REPLICAS } from '../../sim/log-replica-mutations.js';
+import { LOG_REPLICA_MUTATIONS, LOG_REPLICAS } from '../../sim/mutations/log-replicas.js';
 import { runSimulation } from '../../sim/run.js';
 import type { Focus } from '../../sim/swarm.js';
 import { variants } from '../support/effort.js';

@@ -3,7 +3,7 @@
  * one of each list at least.
  */
 import { describe, expect, it } from 'vitest';
-import type { Mutation } from '../../sim/mutation.js';
+import type { Mutation } from '../../sim/mutations/mutation.js';
 import { runSimulation } from '../../sim/run.js';
 import { IS_CAMPAIGN } from '../support/effort.js';
 

@@ -1,6 +1,6 @@
 /** Elements of queues are delivered once to consumers that wait, whatever fails, and the planted bugs of queues are caught. */
 import { expect, it } from 'vitest';
-import { QUEUE_MUTATIONS, QUEUES } from '../../sim/queue-mutations.js';
+import { QUEUE_MUTATIONS, QUEUES } from '../../sim/mutations/queues.js';
 import { runSimulation } from '../../sim/run.js';
 import { effort, IS_CAMPAIGN } from '../support/effort.js';
 import { describeCatching, TIMEOUT_MS } from './planted-bugs.js';

@@ -1,6 +1,6 @@
 /** Nodes that are replaced by a spare, and come back under their ids as the next one. */
 import { describe, expect, it } from 'vitest';
-import { REPLACEMENT_MUTATIONS, REPLACEMENTS } from '../../sim/replacement-mutations.js';
+import { REPLACEMENT_MUTATIONS, REPLACEMENTS } from '../../sim/mutations/replacements.js';
 import { runSimulation } from '../../sim/run.js';
 import { variants } from '../support/effort.js';
 import { describeCatching, TIMEOUT_MS } from './planted-bugs.js';

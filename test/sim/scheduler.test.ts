@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { MachineClock, SimulatedClock } from '../../sim/clock.js';
-import { SeededRandom } from '../../sim/random.js';
-import { Scheduler, SimulatedProcess } from '../../sim/scheduler.js';
+import { MachineClock, SimulatedClock } from '../../sim/env/clock.js';
+import { SeededRandom } from '../../sim/env/random.js';
+import { Scheduler, SimulatedProcess } from '../../sim/env/scheduler.js';
 import { Trace } from '../../sim/trace.js';
 
 const drain = (scheduler: Scheduler): void => {

@@ -1,7 +1,7 @@
 /** Scripts that run once keep the promises of all workloads, whatever fails, and the planted bugs in their replication are caught. */
 import { expect, it } from 'vitest';
+import { SCRIPT_MUTATIONS, SCRIPTS, WATCHED_SCRIPTS } from '../../sim/mutations/scripts.js';
 import { runSimulation } from '../../sim/run.js';
-import { SCRIPT_MUTATIONS, SCRIPTS, WATCHED_SCRIPTS } from '../../sim/script-mutations.js';
 import type { Focus } from '../../sim/swarm.js';
 import { effort } from '../support/effort.js';
 import { describeCatching, TIMEOUT_MS } from './planted-bugs.js';

@@ -1,12 +1,12 @@
 /** Whole clusters of real nodes under seeds: every guarantee holds, and a seed always reproduces the same run. */
 import { describe, expect, it } from 'vitest';
-import { LOCKED } from '../../sim/lock-mutations.js';
-import { ROTTEN_LOGS } from '../../sim/log-mutations.js';
-import { CHANGING_REPLICAS } from '../../sim/replica-mutations.js';
+import { LOCKED } from '../../sim/mutations/locks.js';
+import { CHANGING_REPLICAS } from '../../sim/mutations/replicas.js';
+import { DAMAGED_STORES, LOST_MAJORITY } from '../../sim/mutations/store.js';
+import { ROTTEN_LOGS } from '../../sim/mutations/wal.js';
+import { WATCHED } from '../../sim/mutations/watch.js';
 import { runSimulation } from '../../sim/run.js';
-import { DAMAGED_STORES, LOST_MAJORITY } from '../../sim/store-mutations.js';
 import type { Focus } from '../../sim/swarm.js';
-import { WATCHED } from '../../sim/watch-mutations.js';
 import { effort, variants } from '../support/effort.js';
 
 const TIMEOUT_MS = 240_000;

@@ -1,6 +1,6 @@
 /** The runs aimed at planted bugs pass without those bugs. */
 import { describe, expect, it } from 'vitest';
-import { MUTATIONS } from '../../sim/mutations.js';
+import { MUTATIONS } from '../../sim/mutations/index.js';
 import { runSimulation } from '../../sim/run.js';
 import { effort } from '../support/effort.js';
 import { DEADLINE_MS, TIMEOUT_MS } from './planted-bugs.js';

@@ -1,18 +1,18 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { DecodeError } from '../../src/base/bytes.js';
+import { DecodeError } from '../../src/base/encoding/bytes.js';
+import { allocateWithHeadroom, offerHeadroom } from '../../src/base/encoding/headroom.js';
 import { InvariantViolation } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
-import { allocateWithHeadroom, offerHeadroom } from '../../src/base/room-around.js';
+import { ALL_COMMANDS } from '../../src/commands/registry.js';
 import {
   BatchBuilder,
   BatchCursor,
   encodeTick,
   sessionFromKey,
   sessionToKey,
-} from '../../src/store/batch.js';
-import { ALL_COMMANDS } from '../../src/store/registry.js';
-import { bytes, command, START_MS } from '../support/test-machine.js';
+} from '../../src/store/machine/batch.js';
+import { bytes, command, START_MS } from '../support/nodes/test-machine.js';
 
 interface Item {
   readonly session: string;

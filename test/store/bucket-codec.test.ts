@@ -1,12 +1,12 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { ByteReader, ByteWriter, DecodeError } from '../../src/base/bytes.js';
+import { ByteReader, ByteWriter, DecodeError } from '../../src/base/encoding/bytes.js';
 import { SLOT_COUNT } from '../../src/base/slots.js';
 import { STORED_ENGINES } from '../../src/engine/engines.js';
-import { encodeBucket, readBucket, tryDecodeBucket } from '../../src/store/bucket-codec.js';
-import { REPLICATIONS } from '../../src/store/replication/index.js';
-import { ErrorReply } from '../../src/store/reply.js';
-import type { BucketDescription } from '../../src/store/types.js';
+import { encodeBucket, readBucket, tryDecodeBucket } from '../../src/keyspace/bucket-codec.js';
+import { REPLICATIONS } from '../../src/keyspace/replication-kinds/index.js';
+import { ErrorReply } from '../../src/keyspace/reply.js';
+import type { BucketDescription } from '../../src/keyspace/types.js';
 
 const counts = fc.nat({ max: 7 });
 const sizes = fc.maxSafeNat();

@@ -1,13 +1,13 @@
 /** The slot import entries of logs of version 0.2 and earlier, which contained the slots' records. */
-import { ByteWriter } from '../../src/base/bytes.js';
-import { readBucket } from '../../src/store/bucket-codec.js';
-import type { GroupStateMachine } from '../../src/store/group-state-machine.js';
+import { ByteWriter } from '../../src/base/encoding/bytes.js';
+import { SOURCES } from '../../src/commands/internal/scripts/sources.js';
+import { readBucket } from '../../src/keyspace/bucket-codec.js';
 import { type StagedParts, writeStagedParts } from '../../src/store/legacy/slot-arrivals.js';
-import { SOURCES } from '../../src/store/scripts/sources.js';
+import type { GroupStateMachine } from '../../src/store/machine/group-state-machine.js';
 import { beginSlotEntry, FREEZE, readSlotEntry, SLOT_ENTRY } from '../../src/store/slots/slot-entries.js';
 import { writeSlotRecords } from '../../src/store/slots/slot-records.js';
 import type { MigratingSlot } from '../../src/store/slots/slot-table.js';
-import { recordsOf } from '../support/test-machine.js';
+import { recordsOf } from '../support/nodes/test-machine.js';
 
 /** Returns the metadata besides the records: that of the group, and that of each slot. */
 function knownBy(

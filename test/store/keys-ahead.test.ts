@@ -1,12 +1,12 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { DecodeError } from '../../src/base/bytes.js';
-import { getKeyMapping, SPREAD } from '../../src/base/key-places.js';
+import { DecodeError } from '../../src/base/encoding/bytes.js';
+import { getKeyMapping, SPREAD } from '../../src/base/key-mapping.js';
 import { computeKeyHash, keyHashToSlot } from '../../src/base/slots.js';
+import { commandByName } from '../../src/commands/registry.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
-import { BatchBuilder } from '../../src/store/batch.js';
-import { KeyPrefetcher, NO_KEY_HASH } from '../../src/store/keys-ahead.js';
-import { commandByName } from '../../src/store/registry.js';
+import { BatchBuilder } from '../../src/store/machine/batch.js';
+import { KeyPrefetcher, NO_KEY_HASH } from '../../src/store/machine/key-prefetcher.js';
 
 /** An engine that records prefetches. */
 class NotingEngine extends MemoryEngine {

@@ -1,12 +1,12 @@
 /** Buckets whose keys live together, in one group's state machine. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { SeededRandom } from '../../sim/random.js';
-import { ByteReader } from '../../src/base/bytes.js';
+import { SeededRandom } from '../../sim/env/random.js';
+import { ByteReader } from '../../src/base/encoding/bytes.js';
 import { computeSlot } from '../../src/base/slots.js';
+import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
-import { NullArray } from '../../src/store/reply.js';
-import { encodeTransaction } from '../../src/store/transaction.js';
+import { NullArray } from '../../src/keyspace/reply.js';
 import {
   bucketOf,
   bytes,
@@ -15,7 +15,7 @@ import {
   plain,
   TestMachine,
   type Word,
-} from '../support/test-machine.js';
+} from '../support/nodes/test-machine.js';
 
 const SLOT = 4321;
 const TOGETHER = { ...bucketOf(0), slot: SLOT };

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { ByteReader, ByteWriter } from '../../src/base/bytes.js';
+import { ByteReader, ByteWriter } from '../../src/base/encoding/bytes.js';
 import { VERSION_EPOCH_MS, VERSIONS_PER_MS } from '../../src/base/eventual-version.js';
 import { computeSlot } from '../../src/base/slots.js';
-import { BatchBuilder } from '../../src/store/batch.js';
-import { LogVersions } from '../../src/store/log-versions.js';
+import { BatchBuilder } from '../../src/store/machine/batch.js';
+import { LogVersions } from '../../src/store/machine/log-versions.js';
 import { encodeFreeze } from '../../src/store/slots/slot-entries.js';
-import { bytes, command, TestMachine } from '../support/test-machine.js';
+import { bytes, command, TestMachine } from '../support/nodes/test-machine.js';
 import { encodeAdopt } from './earlier-entries.js';
 
 const NOW_MS = 1_750_000_000_000;

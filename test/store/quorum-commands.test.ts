@@ -1,6 +1,8 @@
 import { describe, expect, test } from 'vitest';
+import type { CommandDefinition } from '../../src/commands/definition.js';
+import { ALL_COMMANDS, commandByName } from '../../src/commands/registry.js';
+import { ErrorReply, OK, type Reply, SimpleString } from '../../src/keyspace/reply.js';
 import { DELETED_MS, type QuorumRecord } from '../../src/protocol/quorum/types.js';
-import type { CommandDefinition } from '../../src/store/command.js';
 import {
   failedRead,
   failedWrite,
@@ -9,9 +11,7 @@ import {
   replyToWrite,
   toBlindWrite,
   unsupportedCommandError,
-} from '../../src/store/quorum/commands.js';
-import { ALL_COMMANDS, commandByName } from '../../src/store/registry.js';
-import { ErrorReply, OK, type Reply, SimpleString } from '../../src/store/reply.js';
+} from '../../src/store/eventual/commands.js';
 import { bytes, NOW_MS } from './quorum-support.js';
 
 const bucket = { name: 'sessions', ttlMs: 0 };

@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { computeKeyHash, computeSlot, KEY_HASH_END } from '../../src/base/slots.js';
-import { commandByName } from '../../src/store/registry.js';
-import type { Reply } from '../../src/store/reply.js';
-import { SlotSet } from '../../src/store/slot-ranges.js';
+import { commandByName } from '../../src/commands/registry.js';
+import type { Reply } from '../../src/keyspace/reply.js';
+import { SlotSet } from '../../src/store/slots/slot-ranges.js';
 import { bytes, NOW_MS, quorumBucket, StoreMachine, versionAgo } from './quorum-support.js';
 
 const ALL_SLOTS = new SlotSet([{ first: 0, last: 16383 }]);

@@ -5,8 +5,8 @@ import { RecordStore } from '../../src/engine/memory/record-store.js';
 import { MutationEncoder } from '../../src/protocol/quorum/codec.js';
 import { DELETED_MS } from '../../src/protocol/quorum/types.js';
 import { versionMs } from '../../src/protocol/time/hybrid-clock.js';
-import { decodeStoreMetadata, encodeStoreMetadata } from '../../src/store/quorum/head-codec.js';
-import type { QuorumStore } from '../../src/store/quorum/quorum-store.js';
+import { decodeStoreMetadata, encodeStoreMetadata } from '../../src/store/eventual/metadata-codec.js';
+import type { QuorumStore } from '../../src/store/eventual/quorum-store.js';
 import { bytes, NO_VALUE, NOW_MS, quorumBucket, StoreMachine, versionAgo } from './quorum-support.js';
 
 const HOUR_MS = 3_600_000;

@@ -1,12 +1,12 @@
 /** Stores of eventual buckets for tests: over real engines and a simulated disk. */
-import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/disk-store.js';
+import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/env/disk-store.js';
 import { EngineHost } from '../../src/engine/engine-host.js';
 import type { EngineKind } from '../../src/engine/types.js';
 import { RealClock } from '../../src/env/real/clock.js';
+import type { BucketDescription, QuorumPolicy } from '../../src/keyspace/types.js';
 import { DELETED_MS } from '../../src/protocol/quorum/types.js';
 import { composeVersion } from '../../src/protocol/time/hybrid-clock.js';
-import { QuorumStore } from '../../src/store/quorum/quorum-store.js';
-import type { BucketDescription, QuorumPolicy } from '../../src/store/types.js';
+import { QuorumStore } from '../../src/store/eventual/quorum-store.js';
 import { readable } from '../support/readable.js';
 
 const clock = new RealClock();

@@ -1,12 +1,12 @@
 /** The enforcement of a bucket's bounds in isolation, as eventual buckets use it, and the command that is logged for it. */
 import { describe, expect, test } from 'vitest';
-import { SeededRandom } from '../../sim/random.js';
+import { SeededRandom } from '../../sim/env/random.js';
 import { computeKeyHash, computeSlot } from '../../src/base/slots.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
-import { isBounded, RetentionEnforcer } from '../../src/store/retention.js';
-import type { RetentionPolicy } from '../../src/store/types.js';
-import { ReferenceEngine } from '../support/reference-engine.js';
-import { bucketOf, TestMachine } from '../support/test-machine.js';
+import type { RetentionPolicy } from '../../src/keyspace/types.js';
+import { isBounded, RetentionEnforcer } from '../../src/store/expiry/retention.js';
+import { ReferenceEngine } from '../support/fakes/reference-engine.js';
+import { bucketOf, TestMachine } from '../support/nodes/test-machine.js';
 
 const MIB = 1024 * 1024;
 const WALL_MS = 1_700_000_000_000;

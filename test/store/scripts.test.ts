@@ -2,16 +2,20 @@
 import { describe, expect, test } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
 import { computeSlot } from '../../src/base/slots.js';
-import { BatchCursor } from '../../src/store/batch.js';
-import { quoinEval } from '../../src/store/commands/quoin-eval.js';
-import { encodeCall, type ScriptCall, withoutSource } from '../../src/store/scripts/script-call.js';
+import { quoinEval } from '../../src/commands/internal/scripts/quoin-eval.js';
+import {
+  encodeCall,
+  type ScriptCall,
+  withoutSource,
+} from '../../src/commands/internal/scripts/script-call.js';
+import { computeScriptHash } from '../../src/commands/internal/scripts/sources.js';
+import { encodeTransaction } from '../../src/commands/internal/transaction.js';
+import { BatchCursor } from '../../src/store/machine/batch.js';
 import { encodeRights } from '../../src/store/scripts/script-rights.js';
 import { NO_SCRIPT, SOURCE_FORGOTTEN } from '../../src/store/scripts/scripts.js';
-import { computeScriptHash } from '../../src/store/scripts/sources.js';
 import { encodeFreeze } from '../../src/store/slots/slot-entries.js';
-import { encodeTransaction } from '../../src/store/transaction.js';
-import { ScriptWorld, shown } from '../script/script-world.js';
-import { bucketOf, bytes, command, plain, TestMachine } from '../support/test-machine.js';
+import { ScriptWorld, shown } from '../lua/script-world.js';
+import { bucketOf, bytes, command, plain, TestMachine } from '../support/nodes/test-machine.js';
 
 function callOf(script: string, given: Partial<ScriptCall> = {}): Buffer[] {
   const source = bytes(script);

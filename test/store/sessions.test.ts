@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { ByteReader, ByteWriter } from '../../src/base/bytes.js';
+import { ByteReader, ByteWriter } from '../../src/base/encoding/bytes.js';
 import { LIMITS } from '../../src/base/limits.js';
-import { ErrorReply, MapReply, PairsReply, SetReply } from '../../src/store/reply.js';
-import { APPLIED, SessionTable } from '../../src/store/sessions.js';
+import { ErrorReply, MapReply, PairsReply, SetReply } from '../../src/keyspace/reply.js';
+import { APPLIED, SessionTable } from '../../src/store/sessions/sessions.js';
 
 function encode(table: SessionTable): string {
   const writer = new ByteWriter();

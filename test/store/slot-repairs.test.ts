@@ -1,15 +1,15 @@
 import { describe, expect, test } from 'vitest';
 import { patchMethod } from '../../sim/patch.js';
-import { ByteReader } from '../../src/base/bytes.js';
-import { PartsWriter } from '../../src/base/parts-writer.js';
+import { ByteReader } from '../../src/base/encoding/bytes.js';
+import { PartsWriter } from '../../src/base/encoding/parts-writer.js';
 import { computeKeyHash, computeSlot } from '../../src/base/slots.js';
-import { SessionTable } from '../../src/store/sessions.js';
+import { SLOT_MISSING } from '../../src/store/machine/state-machine.js';
+import { SessionTable } from '../../src/store/sessions/sessions.js';
 import { LateSlots } from '../../src/store/slots/late-slots.js';
 import { encodeForget, encodeFreeze } from '../../src/store/slots/slot-entries.js';
 import { SlotRepairs } from '../../src/store/slots/slot-repairs.js';
-import { SLOT_MISSING } from '../../src/store/state-machine.js';
-import { bucketOf, bytes, copySlot, plain, TestMachine } from '../support/test-machine.js';
-import { evalWords, TrialMachine } from '../support/trial-machine.js';
+import { bucketOf, bytes, copySlot, plain, TestMachine } from '../support/nodes/test-machine.js';
+import { evalWords, TrialMachine } from '../support/nodes/trial-machine.js';
 import { encodeAdopt } from './earlier-entries.js';
 import { problemOf } from './slot-world.js';
 

@@ -1,14 +1,14 @@
 import fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';
-import { ByteReader } from '../../src/base/bytes.js';
-import { PartsWriter } from '../../src/base/parts-writer.js';
+import { ByteReader } from '../../src/base/encoding/bytes.js';
+import { PartsWriter } from '../../src/base/encoding/parts-writer.js';
 import { computeKeyHash, computeSlot } from '../../src/base/slots.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
-import { encodeBucket } from '../../src/store/bucket-codec.js';
+import { encodeBucket } from '../../src/keyspace/bucket-codec.js';
 import { computeRangeFingerprint } from '../../src/store/slots/fingerprints.js';
 import { computeSectionBounds, type SlotStream } from '../../src/store/slots/slot-stream.js';
-import { bucketOf, bytes, recordsOf, TestMachine, type Word } from '../support/test-machine.js';
+import { bucketOf, bytes, recordsOf, TestMachine, type Word } from '../support/nodes/test-machine.js';
 
 const SLOT = computeSlot(bytes('t'));
 const KEYS = 12;

@@ -4,16 +4,18 @@
  * get states piece by piece, and what was proposed once is proposed again. With `losesSlots` replicas lose single slots too. Slots that are missing, and
  * slots of a new state, come from any other member. With `hasHashes` half of the counters are fields of hashes, and other hashes come and go.
  */
-import { SeededRandom } from '../../sim/random.js';
-import { ByteReader } from '../../src/base/bytes.js';
-import { isElementsBucket } from '../../src/base/key-places.js';
-import { PartsWriter } from '../../src/base/parts-writer.js';
+import { SeededRandom } from '../../sim/env/random.js';
+import { ByteReader } from '../../src/base/encoding/bytes.js';
+import { PartsWriter } from '../../src/base/encoding/parts-writer.js';
+import { isElementsBucket } from '../../src/base/key-mapping.js';
 import { computeKeyHash, computeSlot, SLOT_COUNT } from '../../src/base/slots.js';
-import { BatchBuilder } from '../../src/store/batch.js';
-import { encodeBucket } from '../../src/store/bucket-codec.js';
-import type { GroupStateMachine } from '../../src/store/group-state-machine.js';
+import { encodeBucket } from '../../src/keyspace/bucket-codec.js';
+import { ErrorReply, type Reply } from '../../src/keyspace/reply.js';
+import type { BucketDescription } from '../../src/keyspace/types.js';
 import { writeStagedParts } from '../../src/store/legacy/slot-arrivals.js';
-import { ErrorReply, type Reply } from '../../src/store/reply.js';
+import { BatchBuilder } from '../../src/store/machine/batch.js';
+import type { GroupStateMachine } from '../../src/store/machine/group-state-machine.js';
+import { createStateMachine, SLOT_MOVED } from '../../src/store/machine/state-machine.js';
 import type { Fingerprints } from '../../src/store/slots/fingerprints.js';
 import {
   beginSlotEntry,
@@ -24,10 +26,8 @@ import {
 import { SlotHolders } from '../../src/store/slots/slot-holders.js';
 import type { SlotStream } from '../../src/store/slots/slot-stream.js';
 import type { MigratingSlot } from '../../src/store/slots/slot-table.js';
-import { createStateMachine, SLOT_MOVED } from '../../src/store/state-machine.js';
-import type { BucketDescription } from '../../src/store/types.js';
-import { TestEngines } from '../support/reference-engine.js';
-import { bucketOf, bytes, command, START_MS } from '../support/test-machine.js';
+import { TestEngines } from '../support/fakes/reference-engine.js';
+import { bucketOf, bytes, command, START_MS } from '../support/nodes/test-machine.js';
 import { encodeAdopt, encodeAdoptStaged } from './earlier-entries.js';
 
 const GROUPS = [1, 2, 3] as const;

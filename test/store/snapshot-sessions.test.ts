@@ -1,7 +1,7 @@
 /** Sessions whose replies travel with a snapshot's slots while the log goes on. */
 import { describe, expect, test, vi } from 'vitest';
-import { ByteReader, ByteWriter } from '../../src/base/bytes.js';
-import { APPLIED, Session, SessionTable } from '../../src/store/sessions.js';
+import { ByteReader, ByteWriter } from '../../src/base/encoding/bytes.js';
+import { APPLIED, Session, SessionTable } from '../../src/store/sessions/sessions.js';
 
 function carried(source: SessionTable, slot: number): Buffer {
   const writer = new ByteWriter();

@@ -1,16 +1,16 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { ByteReader, DecodeError } from '../../src/base/bytes.js';
+import { ByteReader, DecodeError } from '../../src/base/encoding/bytes.js';
 import { InvariantViolation } from '../../src/base/errors.js';
-import { SPREAD } from '../../src/base/key-places.js';
+import { SPREAD } from '../../src/base/key-mapping.js';
 import { computeSlot, KEY_HASH_END, SLOT_COUNT } from '../../src/base/slots.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
-import { BatchBuilder, encodeTick, expiryArguments } from '../../src/store/batch.js';
-import { encodeBucket } from '../../src/store/bucket-codec.js';
-import { CLOCK_BEHIND } from '../../src/store/group-state-machine.js';
-import { ErrorReply, OK } from '../../src/store/reply.js';
-import { listSlotRanges } from '../../src/store/slot-ranges.js';
-import { occupiedSlots, ReferenceEngine } from '../support/reference-engine.js';
+import { encodeBucket } from '../../src/keyspace/bucket-codec.js';
+import { ErrorReply, OK } from '../../src/keyspace/reply.js';
+import { BatchBuilder, encodeTick, expiryArguments } from '../../src/store/machine/batch.js';
+import { CLOCK_BEHIND } from '../../src/store/machine/group-state-machine.js';
+import { listSlotRanges } from '../../src/store/slots/slot-ranges.js';
+import { occupiedSlots, ReferenceEngine } from '../support/fakes/reference-engine.js';
 import {
   bucketOf,
   bytes,
@@ -21,7 +21,7 @@ import {
   START_MS,
   TestMachine,
   type Word,
-} from '../support/test-machine.js';
+} from '../support/nodes/test-machine.js';
 
 interface Step {
   readonly client: number;

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import type { Reply } from '../../src/store/reply.js';
-import { ClockDifference, translateTimes } from '../../src/store/times-of-day.js';
-import { encodeTransaction, parseTransaction } from '../../src/store/transaction.js';
-import { bytes, command, type Word } from '../support/test-machine.js';
+import { encodeTransaction, parseTransaction } from '../../src/commands/internal/transaction.js';
+import type { Reply } from '../../src/keyspace/reply.js';
+import { ClockDifference, translateTimes } from '../../src/store/expiry/times-of-day.js';
+import { bytes, command, type Word } from '../support/nodes/test-machine.js';
 
 const AHEAD_MS = 60_500;
 const AT_MS = 1_750_000_000_000;

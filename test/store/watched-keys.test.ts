@@ -1,12 +1,12 @@
 /** What a transaction notices of keys that were absent when they were put under WATCH. */
 import { describe, expect, test } from 'vitest';
-import { SPREAD } from '../../src/base/key-places.js';
+import { SPREAD } from '../../src/base/key-mapping.js';
 import { computeSlot } from '../../src/base/slots.js';
+import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
-import { expiryArguments } from '../../src/store/batch.js';
-import { NullArray, OK, type Reply } from '../../src/store/reply.js';
-import { encodeTransaction } from '../../src/store/transaction.js';
-import { bucketOf, bytes, command, copySlot, TestMachine, type Word } from '../support/test-machine.js';
+import { NullArray, OK, type Reply } from '../../src/keyspace/reply.js';
+import { expiryArguments } from '../../src/store/machine/batch.js';
+import { bucketOf, bytes, command, copySlot, TestMachine, type Word } from '../support/nodes/test-machine.js';
 
 const KEY = bytes('{t}key');
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { BatchBuilder } from '../../src/store/batch.js';
-import { registeredCommand } from '../../src/store/registry.js';
-import { valueWrittenBy } from '../../src/store/written-record.js';
+import { registeredCommand } from '../../src/commands/registry.js';
+import { BatchBuilder } from '../../src/store/machine/batch.js';
+import { valueWrittenBy } from '../../src/store/machine/written-record.js';
 
 const words = (text: string): Buffer[] => text.split(' ').map((word) => Buffer.from(word));
 

@@ -3,8 +3,8 @@
  * A handle's guarantees hold for all of them (`test/client/conformance.test.ts`).
  */
 import { startHttpServer } from '../../src/api/http/index.js';
-import { StoreRequest } from '../../src/api/resp/pending.js';
 import { startRespServer } from '../../src/api/resp/server.js';
+import { StoreRequest } from '../../src/api/resp/session/pending.js';
 import { QuoinError } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { openProxy } from '../../src/cli/open-proxy.js';
@@ -16,8 +16,8 @@ import type { HandleOptions } from '../../src/client/near-cache/options.js';
 import { CallHost } from '../../src/embed/call-host.js';
 import { type CallResult, CallWriter, readResponses } from '../../src/embed/packet.js';
 import { type CallSender, WorkerTransport } from '../../src/embed/worker-transport.js';
-import { createFakeCluster, type FakeNode, setAddresses } from './fake-node.js';
 import type { FakeStore } from './fake-store.js';
+import { createFakeCluster, type FakeNode, setAddresses } from './fakes/fake-node.js';
 
 export const WAYS = ['HTTP', 'the Redis protocol', 'a proxy', 'an embedded node'] as const;
 export type Way = (typeof WAYS)[number];

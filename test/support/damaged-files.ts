@@ -4,12 +4,12 @@
  */
 import { closeSync, existsSync, openSync, readdirSync, readFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import type { SeededRandom } from '../../sim/random.js';
-import { rot } from '../../sim/rotten-log.js';
+import type { SeededRandom } from '../../sim/env/random.js';
+import { rot } from '../../sim/faults/rotten-log.js';
 import { KEY_HASH_END, SLOT_COUNT } from '../../src/base/slots.js';
 import { Part } from '../../src/engine/sequential/part.js';
 import { RealDisk } from '../../src/env/real/disk.js';
-import { scribble, storedTables } from '../engine/support-lmdb.js';
+import { scribble, storedTables } from '../engine/support/lmdb.js';
 
 const NODES = 3;
 const ALL_SLOTS = { fromSlot: 0, toSlot: SLOT_COUNT };

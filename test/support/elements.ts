@@ -1,8 +1,8 @@
 /** The elements of collections in a state machine under test. */
-import { toElementsBucketId } from '../../src/base/key-places.js';
+import { toElementsBucketId } from '../../src/base/key-mapping.js';
 import { KEY_HASH_END } from '../../src/base/slots.js';
-import { BatchBuilder } from '../../src/store/batch.js';
-import { bytes, command, type TestMachine } from './test-machine.js';
+import { BatchBuilder } from '../../src/store/machine/batch.js';
+import { bytes, command, type TestMachine } from './nodes/test-machine.js';
 
 /** Includes invisible elements that are not removed yet. */
 export function elementCount({ engines }: TestMachine, bucketId = 0): number {

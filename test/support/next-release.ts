@@ -42,7 +42,7 @@ const EDITS: Readonly<Record<string, readonly (readonly [RegExp, string])[]>> = 
   'src/base/version.ts': [[/VERSION = '.*'/, `VERSION = '${NEXT_VERSION}'`]],
   'src/base/levels.ts': [[/HIGHEST_LEVEL = \d+/, `HIGHEST_LEVEL = ${NEXT_LEVEL}`]],
   'test/support/next-release/next-command.ts': [[/level: \d+/, `level: ${NEXT_LEVEL}`]],
-  'src/store/registry.ts': [
+  'src/commands/registry.ts': [
     importOf('quoinNext', 'next-command.ts'),
     [/const ALL_COMMANDS\b.*= \[/, '$& quoinNext,'],
   ],
@@ -50,12 +50,12 @@ const EDITS: Readonly<Record<string, readonly (readonly [RegExp, string])[]>> = 
     [/const MESSAGE = \{/, '$& greeting: 200,'],
     [/const MESSAGE_LEVELS\b.*= \{/, `$& [MESSAGE.greeting]: ${NEXT_LEVEL},`],
   ],
-  'src/server/parts.ts': [
+  'src/node/parts.ts': [
     importOf('Greetings', 'greetings.ts'),
     [/this\.messages = new/, 'this.greetings = new Greetings(this); $&'],
     [/this\.#ticked = \[/, '$& this.greetings,'],
   ],
-  'src/server/peer-messages.ts': [[/const receivers = \[/, '$& parts.greetings,']],
+  'src/node/peer-messages.ts': [[/const receivers = \[/, '$& parts.greetings,']],
 };
 
 const editSources: Plugin = {

@@ -1,7 +1,7 @@
 /** Random writes of all types to a few keys, and a reader of everything that a client can see of them. */
-import type { SeededRandom } from '../../sim/random.js';
-import type { Reply } from '../../src/store/reply.js';
-import type { Word } from './test-machine.js';
+import type { SeededRandom } from '../../sim/env/random.js';
+import type { Reply } from '../../src/keyspace/reply.js';
+import type { Word } from './nodes/test-machine.js';
 
 export type Run = (name: string, ...words: Word[]) => Reply;
 

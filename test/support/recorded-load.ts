@@ -13,11 +13,17 @@ import { expect } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
 import { AcknowledgedWrites } from '../../sim/checkers/acknowledged-writes.js';
 import { checkHistory } from '../../sim/checkers/linearizability.js';
+import { SeededRandom } from '../../sim/env/random.js';
 import { History, type OpenOperation, type OperationKind, type OperationResult } from '../../sim/history.js';
-import { SeededRandom } from '../../sim/random.js';
 import { computeSlot } from '../../src/base/slots.js';
-import { type Fleet, type GroupView, portOf, TIMEOUT_MS } from './fleet.js';
-import { type ClientKind, connectRealClient, type RealClient, textOf, within } from './real-clients.js';
+import { type Fleet, type GroupView, portOf, TIMEOUT_MS } from './processes/fleet.js';
+import {
+  type ClientKind,
+  connectRealClient,
+  type RealClient,
+  textOf,
+  within,
+} from './processes/real-clients.js';
 
 /** Longer than the server's request timeout. */
 const ANSWER_TIMEOUT_MS = 20_000;

@@ -4,7 +4,7 @@
  */
 
 import { connect, type Socket } from 'node:net';
-import { splitAddress } from '../../src/base/address.js';
+import { splitAddress } from '../../src/base/network/address.js';
 
 /** An error reply. */
 export class RespError {

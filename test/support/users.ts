@@ -2,7 +2,7 @@
 import { scryptSync } from 'node:crypto';
 import { applyRule, joinSelectors } from '../../src/access/rules.js';
 import { newUser, type UserDescription } from '../../src/access/user.js';
-import { digestPassword } from '../../src/api/access/passwords.js';
+import { digestPassword } from '../../src/api/auth/passwords.js';
 
 const SALT = Buffer.from('salt of tests');
 

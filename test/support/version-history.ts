@@ -7,8 +7,8 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { waitFor } from '../../bench/support/wait.js';
-import { SeededRandom } from '../../sim/random.js';
-import { type Fleet, TIMEOUT_MS } from './fleet.js';
+import { SeededRandom } from '../../sim/env/random.js';
+import { type Fleet, TIMEOUT_MS } from './processes/fleet.js';
 
 const WORKERS_PER_NODE = 3;
 const KEYS = 8;

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { SeededRandom } from '../../sim/random.js';
+import { SeededRandom } from '../../sim/env/random.js';
 import { newUser, type UserDescription } from '../../src/access/user.js';
 import { hash32 } from '../../src/base/slots.js';
 import { firstMap } from '../../src/cluster/formation.js';

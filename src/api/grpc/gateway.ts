@@ -1,15 +1,10 @@
 /** What the services share: the node, which may still be opening its files when the first client connects, and its limits. */
 import { invariant, QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { ServerTraffic } from '../../server/traffic/client-traffic.js';
-import type { NodeServer } from '../../server/types.js';
-import {
-  type AccessControl,
-  type Caller,
-  checkRights,
-  type RequiredRight,
-} from '../access/access-control.js';
-import { RightsGuard } from '../access/rights-guard.js';
+import type { ServerTraffic } from '../../node/statistics/client-traffic.js';
+import type { NodeServer } from '../../node/types.js';
+import { type AccessControl, type Caller, checkRights, type RequiredRight } from '../auth/access-control.js';
+import { RightsGuard } from '../auth/rights-guard.js';
 import type { ConnectionLimiter } from '../connection-places.js';
 
 export interface GrpcServiceOptions {

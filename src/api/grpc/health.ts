@@ -4,7 +4,7 @@
  */
 import type { ServerWritableStream } from '@grpc/grpc-js';
 import { QuoinError } from '../../base/errors.js';
-import { ANYBODY } from '../access/needs.js';
+import { ANYBODY } from '../auth/requirements.js';
 import type { GrpcGateway } from './gateway.js';
 import { type GrpcMethods, unary } from './method.js';
 

@@ -2,15 +2,15 @@
 import type { ServerDuplexStream, ServerUnaryCall, sendUnaryData } from '@grpc/grpc-js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { ANY_VERSION } from '../../store/condition.js';
-import { getReplication } from '../../store/replication/index.js';
-import type { Reply } from '../../store/reply.js';
-import type { BucketDescription } from '../../store/types.js';
-import { EACH_OPERATION } from '../access/needs.js';
+import { ANY_VERSION } from '../../commands/internal/condition.js';
+import { getReplication } from '../../keyspace/replication-kinds/index.js';
+import type { Reply } from '../../keyspace/reply.js';
+import type { BucketDescription } from '../../keyspace/types.js';
+import { EACH_OPERATION } from '../auth/requirements.js';
 import { commitSteps } from '../operations/commit.js';
 import { checkFencingSupport } from '../operations/fencing.js';
 import { startCommand, toQuoinError } from '../operations/gateway.js';
-import { createServiceError, toServiceError } from './failures.js';
+import { createServiceError, toServiceError } from './errors.js';
 import type { GrpcGateway } from './gateway.js';
 import { streamRange, streamScan } from './lists.js';
 import type {

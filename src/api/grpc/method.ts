@@ -1,10 +1,10 @@
 /** A gRPC method: the right that it requires, together with its handler. */
 import type { ServerWritableStream } from '@grpc/grpc-js';
-import { toServiceError } from './failures.js';
+import { toServiceError } from './errors.js';
 import type { GrpcGateway } from './gateway.js';
 
 export interface GrpcMethod {
-  /** The right that the caller needs, or one of the constants in `../access/needs.ts`. */
+  /** The right that the caller needs, or one of the constants in `api/auth/requirements.ts`. */
   readonly needs: string;
   /**
    * Selects the latency metric that records the call. Absent if the method does not access keys, or lasts as long as its client

@@ -3,12 +3,12 @@
  * has the same result in each.
  */
 import { QuoinError } from '../../base/errors.js';
+import type { CommandDefinition } from '../../commands/definition.js';
+import { quoinDelete } from '../../commands/internal/quoin-delete.js';
+import { quoinGet } from '../../commands/internal/quoin-get.js';
+import { ErrorReply, type Reply } from '../../keyspace/reply.js';
+import type { BucketDescription } from '../../keyspace/types.js';
 import type { QuorumChoice, ReadConsistency } from '../../replication/request.js';
-import type { CommandDefinition } from '../../store/command.js';
-import { quoinDelete } from '../../store/commands/quoin-delete.js';
-import { quoinGet } from '../../store/commands/quoin-get.js';
-import { ErrorReply, type Reply } from '../../store/reply.js';
-import type { BucketDescription } from '../../store/types.js';
 import { checkConsistencySupport, chooseQuorum } from '../operations/consistency.js';
 import {
   type PreparedCommand,
@@ -17,7 +17,7 @@ import {
   validateCommand,
 } from '../operations/gateway.js';
 import { buildDelete, buildGet, buildPut, decodeStoredValue, isVersion } from '../operations/keys.js';
-import { toErrorMessage } from './failures.js';
+import { toErrorMessage } from './errors.js';
 import type { GrpcGateway } from './gateway.js';
 import type { DeleteRequest, InsertRequest, OperationMessage, Result } from './messages.js';
 

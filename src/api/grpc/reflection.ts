@@ -3,7 +3,7 @@
  * they take.
  */
 import { type ServerDuplexStream, status } from '@grpc/grpc-js';
-import { ANYBODY } from '../access/needs.js';
+import { ANYBODY } from '../auth/requirements.js';
 import type { GrpcMethods } from './method.js';
 import { SCHEMA_FILES, type SchemaFile } from './schema.js';
 

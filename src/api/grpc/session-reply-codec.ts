@@ -2,7 +2,7 @@
  * Writes `SessionReply` of `proto/quoin/v1/kv.proto` directly, with the same bytes as the general codec (`schema.ts`). A session
  * gets thousands of results at a time, and the general codec makes a dozen objects for each.
  */
-import { ByteWriter, varintBytes } from '../../base/bytes.js';
+import { ByteWriter, varintBytes } from '../../base/encoding/bytes.js';
 import type { ErrorMessage, GetReply, Result, SessionReply } from './messages.js';
 
 /** One-byte protobuf tags: the field number and the wire type (varint or length-delimited). */

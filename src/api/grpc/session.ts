@@ -13,12 +13,12 @@
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import type { CommandDefinition } from '../../commands/definition.js';
+import type { Reply } from '../../keyspace/reply.js';
+import type { BucketDescription, RequestId } from '../../keyspace/types.js';
 import type { Completion, QuorumChoice, ReadConsistency, Request } from '../../replication/request.js';
-import type { CommandDefinition } from '../../store/command.js';
-import type { Reply } from '../../store/reply.js';
-import type { BucketDescription, RequestId } from '../../store/types.js';
 import { submitFenced } from '../operations/fencing.js';
-import { toErrorMessage, toServiceError } from './failures.js';
+import { toErrorMessage, toServiceError } from './errors.js';
 import type { GrpcGateway } from './gateway.js';
 import type { OperationMessage, Result, SessionReply, SessionRequest } from './messages.js';
 import { type GrpcStoreCall, toGrpcResult, toStoreCall, wholeNumber } from './operations.js';

@@ -1,7 +1,7 @@
 /** `KV.Watch`: the changes of a bucket, one reply for each transaction. */
 import type { ServerWritableStream } from '@grpc/grpc-js';
-import type { WatchEvent } from '../../server/watches/watch.js';
-import { CHANGE_TYPES } from '../../store/change.js';
+import { CHANGE_TYPES } from '../../keyspace/change.js';
+import type { WatchEvent } from '../../services/watch/watch.js';
 import { EventStream, listWatchNeeds } from '../operations/watch.js';
 import type { GrpcGateway } from './gateway.js';
 import { waitForDrain } from './lists.js';

@@ -5,10 +5,10 @@
  * A refused body is still read to its end and dropped, so that the client sees the answer and can keep the connection.
  */
 import type { IncomingMessage } from 'node:http';
+import { allocateWithHeadroom, offerHeadroom } from '../../base/encoding/headroom.js';
 import type { ErrorCode } from '../../base/errors.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { allocateWithHeadroom, offerHeadroom } from '../../base/room-around.js';
 import { sendContinue } from './listener.js';
 
 /**

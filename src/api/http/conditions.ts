@@ -5,8 +5,8 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import { QuoinError } from '../../base/errors.js';
-import type { Condition } from '../../store/condition.js';
-import type { RequestId } from '../../store/types.js';
+import type { Condition } from '../../commands/internal/condition.js';
+import type { RequestId } from '../../keyspace/types.js';
 import { COUNT_SCHEMA, STRING_SCHEMA, withDescription } from './schemas.js';
 
 export const IF_MATCH = {

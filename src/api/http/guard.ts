@@ -1,12 +1,12 @@
 /** Checks the caller of each HTTP request, before its route runs and before its body is read. */
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { findRight } from '../../access/commands.js';
-import { formatAddress, splitAddress } from '../../base/address.js';
 import { invariant } from '../../base/errors.js';
-import { ONE_KEY } from '../../store/shapes.js';
-import { type Caller, checkRights, type RequiredRight } from '../access/access-control.js';
-import { ANY_USER, ANYBODY, EACH_OPERATION, isAudited } from '../access/needs.js';
-import { RightsGuard } from '../access/rights-guard.js';
+import { formatAddress, splitAddress } from '../../base/network/address.js';
+import { ONE_KEY } from '../../commands/shapes.js';
+import { type Caller, checkRights, type RequiredRight } from '../auth/access-control.js';
+import { ANY_USER, ANYBODY, EACH_OPERATION, isAudited } from '../auth/requirements.js';
+import { RightsGuard } from '../auth/rights-guard.js';
 import type { ConnectionLimiter } from '../connection-places.js';
 import type { Gateway } from '../operations/gateway.js';
 import { checkHostName, checkOrigin, corsHeaders, type OriginRules } from './origins.js';

@@ -1,7 +1,7 @@
 /** JSON bodies, and bytes in them. */
 import { isUtf8 } from 'node:buffer';
+import type { JsonObject } from '../../base/encoding/json-values.js';
 import { QuoinError } from '../../base/errors.js';
-import type { JsonObject } from '../../base/json-values.js';
 import { findNearestWord } from '../../base/suggestion.js';
 import type { Schema } from './schemas.js';
 

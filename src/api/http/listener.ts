@@ -16,11 +16,11 @@ import {
   type ServerResponse,
 } from 'node:http';
 import type { Socket } from 'node:net';
-import type { ConnectionSecurity } from '../../base/connection-security.js';
-import { isBeyond } from '../../base/descriptors.js';
 import { invariant } from '../../base/errors.js';
+import type { ConnectionSecurity } from '../../base/network/connection-security.js';
+import { isBeyond } from '../../base/network/descriptors.js';
 import type { ConnectionLimiter } from '../connection-places.js';
-import { refuseConnection, refuseInsecure, refuseTunnel } from './garbage.js';
+import { refuseConnection, refuseInsecure, refuseTunnel } from './raw-responses.js';
 
 /** Requests with `Expect: 100-continue` whose clients are still waiting to send the body. */
 const waiting = new WeakMap<IncomingMessage, ServerResponse>();

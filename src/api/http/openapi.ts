@@ -1,5 +1,5 @@
 /** Describes the HTTP API as an OpenAPI document, for tools that generate clients or interactive pages. */
-import { ANY_USER, ANYBODY, EACH_OPERATION } from '../access/needs.js';
+import { ANY_USER, ANYBODY, EACH_OPERATION } from '../auth/requirements.js';
 import type { Content, HttpRoute, ResponseSpec } from './route.js';
 import { SCHEMAS, type Schema, STRING_SCHEMA, schemaRef } from './schemas.js';
 

@@ -2,14 +2,15 @@
  * One operation of a posted list (`routes/operations.ts`): the fields that it may have, the command of the store that it becomes, and its result.
  * Keys and values are text, or `{"base64": "..."}` for any bytes.
  */
+
+import type { JsonObject } from '../../base/encoding/json-values.js';
 import { QuoinError } from '../../base/errors.js';
-import type { JsonObject } from '../../base/json-values.js';
 import { findNearestWord } from '../../base/suggestion.js';
-import { exists } from '../../store/commands/exists.js';
-import { getdel } from '../../store/commands/getdel.js';
-import { incrby } from '../../store/commands/incrby.js';
-import { quoinVersion } from '../../store/commands/quoin-version.js';
-import { ErrorReply, type Reply } from '../../store/reply.js';
+import { quoinVersion } from '../../commands/internal/quoin-version.js';
+import { exists } from '../../commands/keys/exists.js';
+import { getdel } from '../../commands/string/getdel.js';
+import { incrby } from '../../commands/string/incrby.js';
+import { ErrorReply, type Reply } from '../../keyspace/reply.js';
 import type { CommitStep } from '../operations/commit.js';
 import { buildCounterCreation } from '../operations/counters.js';
 import {

@@ -13,8 +13,8 @@
 import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import { hostname } from 'node:os';
-import { isLoopbackHost } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
+import { isLoopbackHost } from '../../base/network/address.js';
 
 export interface OriginRules {
   /** Trusted origins, such as `https://console.example.com`. Their pages act with the full rights of their users. */

@@ -1,15 +1,15 @@
 /**
  * The cluster-wide view for the dashboard and `quoin top`. They query one node, which queries all others
- * (`src/server/reports.ts`) and aggregates their reports. Concurrent requests share one round of queries.
+ * (`src/node/statistics/reports.ts`) and aggregates their reports. Concurrent requests share one round of queries.
  */
-import { asList, asObject, type JsonObject } from '../../base/json-values.js';
+import { asList, asObject, type JsonObject } from '../../base/encoding/json-values.js';
+import { KEPT_STEPS, STEP_MS } from '../../node/statistics/rate-history.js';
 import type { NodeId } from '../../protocol/log-core.js';
-import { KEPT_STEPS, STEP_MS } from '../../server/rates/rate-history.js';
 import { quoteBytes } from '../quoted-bytes.js';
 import type { SlowCommand, SlowCommands } from '../status/key-details.js';
-import { listNodeWarnings } from '../status/remarks.js';
 import { buildClusterStatus } from '../status/summary.js';
 import { computeVerdict } from '../status/verdict.js';
+import { listNodeWarnings } from '../status/warnings.js';
 import { parseRateStep, RateSum } from './rates.js';
 import type { HttpGateway } from './route.js';
 import { clusterJson } from './routes/cluster.js';

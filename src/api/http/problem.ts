@@ -5,7 +5,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERRORS, type ErrorCode, QuoinError } from '../../base/errors.js';
 import { visibleJson } from '../../base/visible-text.js';
-import { ErrorReply } from '../../store/reply.js';
+import { ErrorReply } from '../../keyspace/reply.js';
 import { toQuoinError } from '../operations/gateway.js';
 
 declare module 'fastify' {

@@ -1,7 +1,7 @@
-/** Adds up what the nodes report about the requests of their clients (`src/server/rates`), as rates and durations for people. */
-import { asList, asObject, type JsonObject } from '../../base/json-values.js';
-import { KEPT_STEPS, type RateStep, STEP_MS } from '../../server/rates/rate-history.js';
-import { DURATION_BOUNDS_MS } from '../../server/traffic/durations.js';
+/** Adds up what the nodes report about the requests of their clients (`src/node/statistics`), as rates and durations for people. */
+import { asList, asObject, type JsonObject } from '../../base/encoding/json-values.js';
+import { DURATION_BOUNDS_MS } from '../../node/statistics/durations.js';
+import { KEPT_STEPS, type RateStep, STEP_MS } from '../../node/statistics/rate-history.js';
 import type { DurationSeries, RateSeries } from '../status/rate-series.js';
 
 const CLASSES = DURATION_BOUNDS_MS.length + 1;

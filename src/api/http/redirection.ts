@@ -4,9 +4,9 @@
  * redirected, since it would drop the password.
  */
 import { QuoinError } from '../../base/errors.js';
-import { getKeyMapping } from '../../base/key-places.js';
-import { getReplication } from '../../store/replication/index.js';
-import type { BucketDescription } from '../../store/types.js';
+import { getKeyMapping } from '../../base/key-mapping.js';
+import { getReplication } from '../../keyspace/replication-kinds/index.js';
+import type { BucketDescription } from '../../keyspace/types.js';
 import type { ResponseSpec, RouteContext } from './route.js';
 import { BOOLEAN_SCHEMA, withDescription } from './schemas.js';
 import { originForm } from './url.js';

@@ -1,6 +1,5 @@
 /** Formats a reply of the Redis protocol for people, in the layout of `redis-cli`. The text has a bounded size, whatever the reply holds. */
 import { visibleLines } from '../../base/visible-text.js';
-import { formatScore } from '../../store/collections/scores.js';
 import {
   DoubleReply,
   ErrorReply,
@@ -12,7 +11,8 @@ import {
   SetReply,
   SimpleString,
   VerbatimReply,
-} from '../../store/reply.js';
+} from '../../keyspace/reply.js';
+import { formatScore } from '../../types/scores.js';
 import { quoteBytes, truncateBytes } from '../quoted-bytes.js';
 
 const MAX_LINES = 1000;

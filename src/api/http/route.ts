@@ -3,13 +3,13 @@
  * in `docs/http.md` are all derived from it.
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import type { ConnectionSecurity } from '../../base/connection-security.js';
-import { checkRequirement } from '../access/needs.js';
+import type { ConnectionSecurity } from '../../base/network/connection-security.js';
+import { checkRequirement } from '../auth/requirements.js';
 import type { Gateway } from '../operations/gateway.js';
 import type { RunningRespServer } from '../resp/server.js';
 import type { BodyReader } from './body.js';
 import { isAwaitingContinue } from './listener.js';
-import type { LoopUtilization } from './loop-use.js';
+import type { LoopUtilization } from './loop-utilization.js';
 import type { HttpMetrics } from './metrics/index.js';
 import { type Schema, STRING_SCHEMA } from './schemas.js';
 import { Query } from './url.js';
@@ -90,7 +90,7 @@ export interface HttpRoute {
   readonly method: 'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE';
   /** `:name` stands for one segment. */
   readonly path: string;
-  /** The right that the caller needs, or one of the constants in `../access/needs.ts`. */
+  /** The right that the caller needs, or one of the constants in `api/auth/requirements.ts`. */
   readonly needs: string;
   readonly tag: 'Keys' | 'Buckets' | 'Cluster' | 'Node' | 'Other replicas';
   readonly summary: string;

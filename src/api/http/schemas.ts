@@ -1,11 +1,11 @@
 /** Schemas of the JSON that the HTTP API reads and writes (JSON Schema 2020-12, as in OpenAPI 3.1). */
 
 import { ERRORS } from '../../base/errors.js';
-import { KEY_MAPPINGS } from '../../base/key-places.js';
+import { KEY_MAPPINGS } from '../../base/key-mapping.js';
 import { SLOT_COUNT } from '../../base/slots.js';
 import { ENGINES } from '../../engine/engines.js';
-import { MEASURES } from '../../server/rebalancing/types.js';
-import { REPLICATIONS } from '../../store/replication/index.js';
+import { REPLICATIONS } from '../../keyspace/replication-kinds/index.js';
+import { MEASURES } from '../../services/rebalance/types.js';
 
 /** Exists for the compiler only: no schema has this property. */
 declare const VALUE: unique symbol;

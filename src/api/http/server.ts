@@ -8,24 +8,29 @@ import { setMaxListeners } from 'node:events';
 import type { IncomingMessage, Server } from 'node:http';
 import { createServer, type Server as NetServer, type Socket } from 'node:net';
 import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
-import { formatAddress, parseAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { closeAll, formatTakenHost, listenOnOtherAddresses, resolveHosts } from '../../base/listening.js';
-import type { ServerTraffic } from '../../server/traffic/client-traffic.js';
-import type { NodeServer } from '../../server/types.js';
-import { AccessControl } from '../access/access-control.js';
+import { formatAddress, parseAddress } from '../../base/network/address.js';
+import {
+  closeAll,
+  formatTakenHost,
+  listenOnOtherAddresses,
+  resolveHosts,
+} from '../../base/network/listening.js';
+import type { ServerTraffic } from '../../node/statistics/client-traffic.js';
+import type { NodeServer } from '../../node/types.js';
+import { AccessControl } from '../auth/access-control.js';
 import { BodyReader } from './body.js';
-import { refuseMalformed } from './garbage.js';
 import { guardRequests } from './guard.js';
 import { checkHostHeader } from './host-header.js';
 import { createHttpListener, isAwaitingContinue, type ListenerOptions } from './listener.js';
-import { LoopUtilization } from './loop-use.js';
+import { LoopUtilization } from './loop-utilization.js';
 import { trackAllowedMethods } from './methods.js';
 import { createMetrics } from './metrics/index.js';
 import { type OriginRules, SAME_ORIGIN_ONLY } from './origins.js';
 import { getOverview } from './overview.js';
 import { createProblem, errorToProblem, sendProblem } from './problem.js';
+import { refuseMalformed } from './raw-responses.js';
 import { addRoute, BINARY_CONTENT, type HttpGateway, type HttpRoute } from './route.js';
 import { ROUTES } from './routes/index.js';
 import { watchKeys } from './routes/watch.js';

@@ -1,5 +1,5 @@
 /**
- * Blocking operations for typed handles. The handle joins the wait queue as the blocking command would (`server/waits`), but a
+ * Blocking operations for typed handles. The handle joins the wait queue as the blocking command would (`services/blocking`), but a
  * wake-up only notifies it: the handle then takes the element with a separate command. So a wait can be abandoned or retried at
  * any time without losing an element, and the command that takes it carries an idempotency key and a fencing token like any other
  * write.
@@ -7,12 +7,12 @@
  * The cost is that until that command has run, the next waiters are woken for the same element, find nothing, and wait again.
  */
 import { QuoinError } from '../../base/errors.js';
+import type { Waiting } from '../../commands/definition.js';
+import { ErrorReply, NULL_ARRAY, type Reply } from '../../keyspace/reply.js';
+import type { BucketDescription } from '../../keyspace/types.js';
+import type { NodeServer } from '../../node/types.js';
 import type { Request, Route } from '../../replication/request.js';
-import type { NodeServer } from '../../server/types.js';
-import type { Waiting } from '../../store/command.js';
-import { ErrorReply, NULL_ARRAY, type Reply } from '../../store/reply.js';
-import type { BucketDescription } from '../../store/types.js';
-import type { RightsGuard } from '../access/rights-guard.js';
+import type { RightsGuard } from '../auth/rights-guard.js';
 import type { CollectionCall } from './collection-call.js';
 import { toQuoinError } from './gateway.js';
 

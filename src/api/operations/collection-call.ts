@@ -2,17 +2,16 @@
  * A command on a hash, list, set, sorted set or stream, in Redis syntax. The typed handles of `quoin/client` and of embedded
  * nodes send all their methods this way: as `QUOIN.CALL`, as `POST /v1/commands/{bucket}`, or in a packet to the node's thread.
  */
+
+import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { PlainReply } from '../../base/plain-reply.js';
-import { quoteArg } from '../../store/arguments.js';
-import { checkArity } from '../../store/arity.js';
-import { formatScore } from '../../store/collections/scores.js';
-import type { CommandDefinition } from '../../store/command.js';
-import { keyCount, keyIndex, resolveKeyShape } from '../../store/command-keys.js';
-import { unsupportedCommandError } from '../../store/quorum/commands.js';
-import { commandByName } from '../../store/registry.js';
-import { getReplication } from '../../store/replication/index.js';
+import { checkArity } from '../../commands/arity.js';
+import { keyCount, keyIndex, resolveKeyShape } from '../../commands/command-keys.js';
+import type { CommandDefinition } from '../../commands/definition.js';
+import { commandByName } from '../../commands/registry.js';
+import { quoteArg } from '../../keyspace/arguments.js';
+import { getReplication } from '../../keyspace/replication-kinds/index.js';
 import {
   DoubleReply,
   ErrorReply,
@@ -24,9 +23,11 @@ import {
   type Reply,
   SetReply,
   SimpleString,
-} from '../../store/reply.js';
-import type { BucketDescription } from '../../store/types.js';
-import { type AccessControl, type Caller, checkCommandRights } from '../access/access-control.js';
+} from '../../keyspace/reply.js';
+import type { BucketDescription } from '../../keyspace/types.js';
+import { unsupportedCommandError } from '../../store/eventual/commands.js';
+import { formatScore } from '../../types/scores.js';
+import { type AccessControl, type Caller, checkCommandRights } from '../auth/access-control.js';
 import {
   checkKeySize,
   checkValueSize,

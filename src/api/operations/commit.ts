@@ -2,11 +2,11 @@
  * Commits conditions and commands on keys of one slot as one entry of the log. No command runs if a condition fails or the fencing
  * token has lost its lock.
  */
-import { getKeyMapping } from '../../base/key-places.js';
-import { EMPTY } from '../../store/arguments.js';
-import { ErrorReply, isArrayReply, NullArray, type Reply } from '../../store/reply.js';
-import { encodeTransaction } from '../../store/transaction.js';
-import type { BucketDescription } from '../../store/types.js';
+import { getKeyMapping } from '../../base/key-mapping.js';
+import { encodeTransaction } from '../../commands/internal/transaction.js';
+import { EMPTY } from '../../keyspace/arguments.js';
+import { ErrorReply, isArrayReply, NullArray, type Reply } from '../../keyspace/reply.js';
+import type { BucketDescription } from '../../keyspace/types.js';
 import { checkFencingSupport } from './fencing.js';
 import {
   type Gateway,

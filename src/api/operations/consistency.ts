@@ -1,9 +1,9 @@
 /** Checks the consistency that one request chooses: a read level in a linearizable bucket, or r and w in an eventual one. */
 import { QuoinError } from '../../base/errors.js';
+import { getReplication } from '../../keyspace/replication-kinds/index.js';
+import { ErrorReply } from '../../keyspace/reply.js';
+import type { BucketDescription } from '../../keyspace/types.js';
 import type { QuorumChoice } from '../../replication/request.js';
-import { getReplication } from '../../store/replication/index.js';
-import { ErrorReply } from '../../store/reply.js';
-import type { BucketDescription } from '../../store/types.js';
 import { toQuoinError } from './gateway.js';
 
 /** Returns an error message if `replicas` is not a valid r or w for the request, or undefined if it is valid or absent. */

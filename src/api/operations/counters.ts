@@ -2,11 +2,12 @@
  * An increment that gives a new counter a time to live. It is one transaction that creates the key as 0 if it is absent and then
  * adds to it, so a counter never exists without its expiry, and an existing key keeps its own.
  */
-import { incrby } from '../../store/commands/incrby.js';
-import { encodePutArguments, quoinPut } from '../../store/commands/quoin-put.js';
-import { getReplication } from '../../store/replication/index.js';
-import { ErrorReply, isArrayReply, type Reply } from '../../store/reply.js';
-import type { BucketDescription } from '../../store/types.js';
+
+import { encodePutArguments, quoinPut } from '../../commands/internal/quoin-put.js';
+import { incrby } from '../../commands/string/incrby.js';
+import { getReplication } from '../../keyspace/replication-kinds/index.js';
+import { ErrorReply, isArrayReply, type Reply } from '../../keyspace/reply.js';
+import type { BucketDescription } from '../../keyspace/types.js';
 import { encodeCommit } from './commit.js';
 import type { PreparedCommand } from './gateway.js';
 

@@ -4,8 +4,9 @@
  * Hashes, sets and streams continue at a cursor that concurrent writes do not disturb. Lists and sorted sets continue at an index, so a page
  * skips or repeats elements when others are removed or inserted before it.
  */
+
+import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { QuoinError } from '../../base/errors.js';
-import type { PlainReply } from '../../base/plain-reply.js';
 import { hash32 } from '../../base/slots.js';
 
 export const COLLECTION_TYPES = ['hash', 'list', 'set', 'zset', 'stream'] as const;

@@ -1,14 +1,14 @@
 /**
- * Writes with a fencing token: the store applies them only while the token holds its lock (`src/store/locks.ts`). The check and
+ * Writes with a fencing token: the store applies them only while the token holds its lock (`src/commands/internal/locks.ts`). The check and
  * the write are one command in the log.
  */
-import { getKeyMapping } from '../../base/key-places.js';
+import { getKeyMapping } from '../../base/key-mapping.js';
+import { quoinExec } from '../../commands/internal/scripts/quoin-exec.js';
+import { encodeTransaction } from '../../commands/internal/transaction.js';
+import { ErrorReply, isArrayReply, type Reply } from '../../keyspace/reply.js';
+import type { BucketDescription } from '../../keyspace/types.js';
+import type { NodeServer } from '../../node/types.js';
 import type { Completion, Request } from '../../replication/request.js';
-import type { NodeServer } from '../../server/types.js';
-import { quoinExec } from '../../store/commands/quoin-exec.js';
-import { ErrorReply, isArrayReply, type Reply } from '../../store/reply.js';
-import { encodeTransaction } from '../../store/transaction.js';
-import type { BucketDescription } from '../../store/types.js';
 
 /** Returns an error if the bucket cannot check fencing tokens, otherwise undefined. */
 export function checkFencingSupport(bucket: BucketDescription): ErrorReply | undefined {

@@ -5,13 +5,13 @@
  * result. The Redis protocol uses the same builders and checks, but submits through its connection, which keeps replies in order.
  */
 import { ERRORS, type ErrorCode, QuoinError } from '../../base/errors.js';
+import type { CommandDefinition } from '../../commands/definition.js';
+import { registeredCommand } from '../../commands/registry.js';
+import { ErrorReply, type Reply } from '../../keyspace/reply.js';
+import type { BucketDescription, RequestId } from '../../keyspace/types.js';
+import type { NodeServer, NodeState } from '../../node/types.js';
 import type { Completion, QuorumChoice, ReadConsistency } from '../../replication/request.js';
-import type { NodeServer, NodeState } from '../../server/types.js';
-import type { CommandDefinition } from '../../store/command.js';
-import { registeredCommand } from '../../store/registry.js';
-import { ErrorReply, type Reply } from '../../store/reply.js';
-import type { BucketDescription, RequestId } from '../../store/types.js';
-import type { AccessControl } from '../access/access-control.js';
+import type { AccessControl } from '../auth/access-control.js';
 import { submitFenced } from './fencing.js';
 
 export interface EntryLimits {

@@ -2,12 +2,13 @@
  * Operations on one key. `build…` checks the size limits and returns the store command, for callers that batch or pipeline it.
  * `getKeyEntry`, `putKeyEntry` and `deleteKeyEntry` also run the command and decode its reply. All throw `QuoinError`.
  */
-import { persist, pexpire } from '../../store/commands/expire.js';
-import { encodeDeleteArguments, quoinDelete } from '../../store/commands/quoin-delete.js';
-import { quoinGet } from '../../store/commands/quoin-get.js';
-import { encodePutArguments, quoinPut } from '../../store/commands/quoin-put.js';
-import { type Condition, encodeCondition } from '../../store/condition.js';
-import type { BucketDescription } from '../../store/types.js';
+
+import { type Condition, encodeCondition } from '../../commands/internal/condition.js';
+import { encodeDeleteArguments, quoinDelete } from '../../commands/internal/quoin-delete.js';
+import { quoinGet } from '../../commands/internal/quoin-get.js';
+import { encodePutArguments, quoinPut } from '../../commands/internal/quoin-put.js';
+import { persist, pexpire } from '../../commands/keys/expire.js';
+import type { BucketDescription } from '../../keyspace/types.js';
 import {
   checkKeySize,
   checkValueSize,

@@ -1,15 +1,16 @@
 /** Reads one page of a bucket: keys in the order of their slots (list), or entries in the order of their keys (range). */
-import type { ReadConsistency } from '../../replication/request.js';
+
 import {
   parseRangeResponse,
   type RangeQuery,
   type RangeResponse,
   rangeArguments,
-} from '../../store/range-query.js';
-import { isArrayReply, type Reply } from '../../store/reply.js';
-import type { BucketDescription } from '../../store/types.js';
-import type { RequiredRight } from '../access/access-control.js';
-import type { RightsGuard } from '../access/rights-guard.js';
+} from '../../commands/internal/range-query.js';
+import { isArrayReply, type Reply } from '../../keyspace/reply.js';
+import type { BucketDescription } from '../../keyspace/types.js';
+import type { ReadConsistency } from '../../replication/request.js';
+import type { RequiredRight } from '../auth/access-control.js';
+import type { RightsGuard } from '../auth/rights-guard.js';
 import { type Gateway, type SubmitOptions, submit, unexpectedReply } from './gateway.js';
 
 /** The store's cursor before the first page and after the last one. */

@@ -1,9 +1,10 @@
-/** Queues clients for locks, in the same way for all protocols. Locks are defined in `src/store/locks.ts`. */
-import type { NodeServer } from '../../server/types.js';
-import { toLockKey } from '../../store/locks.js';
-import { isArrayReply, type Reply } from '../../store/reply.js';
-import type { BucketDescription, RequestId } from '../../store/types.js';
-import type { RightsGuard } from '../access/rights-guard.js';
+/** Queues clients for locks, in the same way for all protocols. Locks are defined in `src/commands/internal/locks.ts`. */
+
+import { toLockKey } from '../../commands/internal/locks.js';
+import { isArrayReply, type Reply } from '../../keyspace/reply.js';
+import type { BucketDescription, RequestId } from '../../keyspace/types.js';
+import type { NodeServer } from '../../node/types.js';
+import type { RightsGuard } from '../auth/rights-guard.js';
 import { submit, unexpectedReply } from './gateway.js';
 import { EventStream } from './watch.js';
 

@@ -1,11 +1,11 @@
 /** Promise-based watch streams, shared by all client protocols. */
 import { QuoinError } from '../../base/errors.js';
-import type { MapBarrier } from '../../server/channels/map-barrier.js';
-import type { NodeServer } from '../../server/types.js';
-import type { Watch, WatchEvent } from '../../server/watches/watch.js';
-import type { BucketDescription } from '../../store/types.js';
-import type { RequiredRight } from '../access/access-control.js';
-import type { RightsGuard } from '../access/rights-guard.js';
+import type { BucketDescription } from '../../keyspace/types.js';
+import type { NodeServer } from '../../node/types.js';
+import type { MapBarrier } from '../../services/pubsub/map-barrier.js';
+import type { Watch, WatchEvent } from '../../services/watch/watch.js';
+import type { RequiredRight } from '../auth/access-control.js';
+import type { RightsGuard } from '../auth/rights-guard.js';
 
 export interface WatchedKeys {
   readonly bucket: BucketDescription;

@@ -4,12 +4,12 @@
  */
 import { isNumberedDatabase, REDIS_DATABASES } from '../../base/databases.js';
 import type { Logger } from '../../base/logger.js';
-import { getReplication } from '../../store/replication/index.js';
-import { ErrorReply } from '../../store/reply.js';
-import type { BucketDescription } from '../../store/types.js';
-import type { CommandEntry } from './command-entry.js';
-import { invalidArgument } from './messages.js';
-import type { ClientSession } from './session.js';
+import { getReplication } from '../../keyspace/replication-kinds/index.js';
+import { ErrorReply } from '../../keyspace/reply.js';
+import type { BucketDescription } from '../../keyspace/types.js';
+import type { CommandEntry } from './commands/command-entry.js';
+import type { ClientSession } from './session/session.js';
+import { invalidArgument } from './wire/messages.js';
 
 const REMEDY =
   'for databases 0 to 15 as in Redis, make a cluster with `quoin up --preset redis` or `cluster.databases: 16`';

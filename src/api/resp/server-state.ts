@@ -1,33 +1,33 @@
 /**
  * The state that all clients of one Redis-protocol server share and that commands use: the node, the command table, settings, the
- * slow log and statistics. Sockets and the I/O loop are in `server.ts` and `turn-loop.ts`.
+ * slow log and statistics. Sockets and the I/O loop are in `server.ts` and `io-loop.ts`.
  */
 import { LIMITS } from '../../base/limits.js';
 import { type Logger, SILENT_LOGGER } from '../../base/logger.js';
-import type { SyncMode } from '../../log/types.js';
-import type { ServerTraffic } from '../../server/traffic/client-traffic.js';
-import type { NodeCounters, NodeServer } from '../../server/types.js';
-import { ErrorReply } from '../../store/reply.js';
-import type { BucketDescription } from '../../store/types.js';
-import { type AccessControl, USERS_UNKNOWN } from '../access/access-control.js';
+import { ErrorReply } from '../../keyspace/reply.js';
+import type { BucketDescription } from '../../keyspace/types.js';
+import type { ServerTraffic } from '../../node/statistics/client-traffic.js';
+import type { NodeCounters, NodeServer } from '../../node/types.js';
+import type { SyncMode } from '../../wal/types.js';
+import { type AccessControl, USERS_UNKNOWN } from '../auth/access-control.js';
 import type { ConnectionLimiter } from '../connection-places.js';
-import type { CommandEntry } from './command-entry.js';
-import type { CommandTable } from './command-table.js';
+import type { CommandEntry } from './commands/command-entry.js';
+import type { CommandTable } from './commands/command-table.js';
+import { MissingCommands } from './commands/missing-commands.js';
 import { FailedSelectLog } from './database-hints.js';
-import { InputBudget } from './input-budget.js';
-import { KeyCounter } from './key-counter.js';
-import { LatencyMonitor } from './latency.js';
-import { MissingCommands } from './missing-commands.js';
-import { Monitors } from './monitors.js';
-import { CommandPause } from './pause.js';
-import type { PendingReply } from './pending.js';
-import { Rate } from './rate.js';
-import { ReplyStatistics } from './reply-statistics.js';
-import { auditCommand } from './rights.js';
-import type { ClientSession } from './session.js';
+import { KeyCounter } from './info/key-counter.js';
+import { LatencyMonitor } from './info/latency.js';
+import { Monitors } from './info/monitors.js';
+import { Rate } from './info/rate.js';
+import { ReplyStatistics } from './info/reply-statistics.js';
+import { SlowLog } from './info/slowlog.js';
+import { CommandPause } from './session/pause.js';
+import type { PendingReply } from './session/pending.js';
+import { auditCommand } from './session/rights.js';
+import type { ClientSession } from './session/session.js';
 import { Settings } from './settings.js';
-import { SlowLog } from './slowlog.js';
 import { Tracking } from './tracking/tracking.js';
+import { InputBudget } from './wire/input-budget.js';
 
 /** Caps the slow log entries per loop iteration. When all requests are slow, more entries add nothing and cost time. */
 const MAX_SLOW_PER_ITERATION = 4;

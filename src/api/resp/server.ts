@@ -1,26 +1,26 @@
 /** The Redis-protocol server of a node: listens, and accepts connections up to its limits. */
 import { createServer, type Server, type Socket } from 'node:net';
-import { parseAddress } from '../../base/address.js';
-import type { AcceptConnection, ConnectionSecurity } from '../../base/connection-security.js';
-import { isBeyond } from '../../base/descriptors.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { closeAll, formatTakenHost, type Listening, listenOnHost } from '../../base/listening.js';
 import type { Logger } from '../../base/logger.js';
-import type { SyncMode } from '../../log/types.js';
-import type { NodeServer } from '../../server/types.js';
-import { AccessControl } from '../access/access-control.js';
+import { parseAddress } from '../../base/network/address.js';
+import type { AcceptConnection, ConnectionSecurity } from '../../base/network/connection-security.js';
+import { isBeyond } from '../../base/network/descriptors.js';
+import { closeAll, formatTakenHost, type Listening, listenOnHost } from '../../base/network/listening.js';
+import type { NodeServer } from '../../node/types.js';
+import type { SyncMode } from '../../wal/types.js';
+import { AccessControl } from '../auth/access-control.js';
 import type { ConnectionLimiter } from '../connection-places.js';
 import { closeLingering } from '../lingering-close.js';
 import { createCommandTable } from './commands/index.js';
-import { renderInfo } from './commands/info.js';
-import { ClientConnection } from './connection.js';
-import { type LocalRequest, runLocally } from './local-connection.js';
-import { MAX_CLIENTS, MAX_CLIENTS_OF_ADDRESS } from './messages.js';
-import { applyChangedRights } from './revocation.js';
+import { renderInfo } from './commands/server/info.js';
+import type { SlowLog } from './info/slowlog.js';
 import { type RespLimits, ServerState } from './server-state.js';
-import type { SlowLog } from './slowlog.js';
-import { IoLoop } from './turn-loop.js';
+import { ClientConnection } from './session/connection.js';
+import { type LocalRequest, runLocally } from './session/local-connection.js';
+import { applyChangedRights } from './session/revocation.js';
+import { IoLoop } from './wire/io-loop.js';
+import { MAX_CLIENTS, MAX_CLIENTS_OF_ADDRESS } from './wire/messages.js';
 
 /** How long connections may take to send their last replies when the server closes. */
 const CLOSE_GRACE_MS = 1000;

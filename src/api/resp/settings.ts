@@ -4,17 +4,18 @@
  * configuration file and are read-only here. Changes apply to this node until it stops; `notify-keyspace-events` applies to the
  * whole cluster.
  */
-import { splitAddress } from '../../base/address.js';
+
 import { LIMITS } from '../../base/limits.js';
-import type { SyncMode } from '../../log/types.js';
-import { EventFilter } from '../../server/channels/key-events.js';
-import type { NodeServer } from '../../server/types.js';
-import { DEFAULT_LIMITS, type EncodingLimits } from '../../store/collections/encoding-limits.js';
-import type { CommandDefinition } from '../../store/command.js';
-import { ErrorReply, OK, type Reply } from '../../store/reply.js';
-import { FIRST_RANDOM_ID } from '../../store/types.js';
-import type { LatencyMonitor } from './latency.js';
-import type { SlowLog } from './slowlog.js';
+import { splitAddress } from '../../base/network/address.js';
+import type { CommandDefinition } from '../../commands/definition.js';
+import { ErrorReply, OK, type Reply } from '../../keyspace/reply.js';
+import { FIRST_RANDOM_ID } from '../../keyspace/types.js';
+import type { NodeServer } from '../../node/types.js';
+import { EventFilter } from '../../services/pubsub/key-events.js';
+import { DEFAULT_LIMITS, type EncodingLimits } from '../../types/collections/encoding-limits.js';
+import type { SyncMode } from '../../wal/types.js';
+import type { LatencyMonitor } from './info/latency.js';
+import type { SlowLog } from './info/slowlog.js';
 
 /** The server that the settings belong to. */
 interface SettingsOwner {

@@ -9,7 +9,7 @@
  * accepted too; and `&`, `<`, `>` may arrive as entities.
  */
 import { QuoinError } from '../../base/errors.js';
-import type { SlackVerb } from '../../server/configuration/types.js';
+import type { SlackVerb } from '../../config/types.js';
 
 export type SlackCommand =
   | { readonly verb: 'help' }

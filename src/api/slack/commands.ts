@@ -6,8 +6,8 @@
  */
 import { QuoinError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
-import type { SlackConfiguration } from '../../server/configuration/types.js';
-import { type Caller, checkRights, USERS_UNKNOWN } from '../access/access-control.js';
+import type { SlackConfiguration } from '../../config/types.js';
+import { type Caller, checkRights, USERS_UNKNOWN } from '../auth/access-control.js';
 import { type Gateway, requireBucket } from '../operations/gateway.js';
 import { deleteKeyEntry, getKeyEntry, putKeyEntry } from '../operations/keys.js';
 import { parseSlackCommand, type SlackCommand } from './command-line.js';

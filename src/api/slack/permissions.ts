@@ -2,7 +2,7 @@
  * The permissions for Slack commands. A command is allowed when one permission covers it in all respects; their order does not
  * matter, and none forbids anything.
  */
-import type { SlackPermission, SlackVerb } from '../../server/configuration/types.js';
+import type { SlackPermission, SlackVerb } from '../../config/types.js';
 
 /** The Slack user who typed a command, with the channel and workspace. */
 export interface SlackCaller {

@@ -1,6 +1,6 @@
 /** The secrets of the Slack server: from the configuration, otherwise from the environment, so that they need not be in a file. */
 import { QuoinError } from '../../base/errors.js';
-import type { SlackConfiguration } from '../../server/configuration/types.js';
+import type { SlackConfiguration } from '../../config/types.js';
 
 export interface SlackSecrets {
   readonly signingSecret: string;

@@ -10,13 +10,13 @@
  */
 import type { Server } from 'node:http';
 import type { RespondFn, SlackCommandMiddlewareArgs } from '@slack/bolt';
-import { formatAddress, parseAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
-import type { SlackConfiguration } from '../../server/configuration/types.js';
-import type { NodeServer } from '../../server/types.js';
-import { AccessControl } from '../access/access-control.js';
+import { formatAddress, parseAddress } from '../../base/network/address.js';
+import type { SlackConfiguration } from '../../config/types.js';
+import type { NodeServer } from '../../node/types.js';
+import { AccessControl } from '../auth/access-control.js';
 import { SlackCommands } from './commands.js';
 import { type BoltLoader, boltLogger, guardedPoster, importBolt, loadBolt, type Poster } from './library.js';
 import { errorMessage, type SlackMessage } from './message.js';

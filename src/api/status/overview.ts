@@ -1,7 +1,8 @@
 /** The cluster overview that `GET /v1/cluster/status` returns for display. */
-import type { NodeWarning } from './remarks.js';
+
 import type { ClusterStatus } from './summary.js';
 import type { Verdict } from './verdict.js';
+import type { NodeWarning } from './warnings.js';
 
 export interface Backup {
   readonly node: string;

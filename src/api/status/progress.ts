@@ -3,7 +3,7 @@
  * release them.
  */
 
-import type { MigrationStatus } from './moves.js';
+import type { MigrationStatus } from './migration.js';
 import type { ClusterStatus, GroupSummary } from './summary.js';
 import { describeUpdate } from './update.js';
 

@@ -3,10 +3,10 @@
  * as down unless another one has a link to it.
  */
 
-import { asList, asObject, type JsonObject } from '../../base/json-values.js';
+import { asList, asObject, type JsonObject } from '../../base/encoding/json-values.js';
 import { toMemberId, toNodeId } from '../../cluster/map.js';
-import type { ReadinessReason } from '../../replication/obstacle.js';
-import { type MigrationStatus, parseMigrationStatus } from './moves.js';
+import type { ReadinessReason } from '../../replication/readiness-reason.js';
+import { type MigrationStatus, parseMigrationStatus } from './migration.js';
 import {
   computeUpdateStatus,
   findRelease,

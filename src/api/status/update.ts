@@ -1,6 +1,6 @@
 /** The versions of the nodes, and what a rolling upgrade is still waiting for. */
-import { asList, asObject, type JsonObject } from '../../base/json-values.js';
-import { describeState, joinNames } from './words.js';
+import { asList, asObject, type JsonObject } from '../../base/encoding/json-values.js';
+import { describeState, joinNames } from './phrases.js';
 
 /** The release that a node runs. */
 export interface NodeRelease {

@@ -1,8 +1,8 @@
 /** Summarizes the cluster's status in one line: healthy, or what is down or not ready, and which buckets still work. */
-import { type BucketAvailability, describeAvailability, listBucketAvailability } from './abilities.js';
+import { type BucketAvailability, describeAvailability, listBucketAvailability } from './availability.js';
+import { describeState, joinNames } from './phrases.js';
 import { listPendingChanges } from './progress.js';
 import { type ClusterStatus, isActive, type NodeStatus } from './summary.js';
-import { describeState, joinNames } from './words.js';
 
 export interface Trouble {
   readonly text: string;

@@ -9,7 +9,7 @@ import { mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { QuoinError } from '../../base/errors.js';
 import { syncDirectory } from '../../env/real/sync-directory.js';
-import { type BackupMoment, readBackup } from '../../server/backup/format.js';
+import { type BackupMoment, readBackup } from '../../services/backup/format.js';
 import type { CliIo } from '../io.js';
 import { readFileBytes } from './reading.js';
 import { type BackupQuery, requestBackup, toFileError } from './writing.js';

@@ -9,22 +9,22 @@
 import { randomBytes } from 'node:crypto';
 import { QuoinError } from '../../base/errors.js';
 import type { CommandArgv } from '../../client/transport/resp-transport.js';
-import { findCountedRange, isCounted } from '../../store/collections/element-count.js';
 import {
   type CollectionId,
   ID_BYTES,
   NAME_AT,
   SECTION_AT,
   toRestoredId,
-} from '../../store/collections/element-keys.js';
-import { decodeMember } from '../../store/collections/members.js';
-import { ORDER, toOrderName } from '../../store/collections/sorted-set.js';
+} from '../../keyspace/element-keys.js';
+import { findCountedRange, isCounted } from '../../types/collections/element-count.js';
 import {
   type ChunksMetadata,
   type CollectionMetadata,
   encodeMetadata,
-} from '../../store/collections/stored-value.js';
-import { getChunkOffset } from '../../store/pieces/pieced-string.js';
+} from '../../types/collections/stored-value.js';
+import { getChunkOffset } from '../../types/large-strings/chunked-string.js';
+import { decodeMember } from '../../types/members.js';
+import { ORDER, toOrderName } from '../../types/sorted-set.js';
 import type { Commands } from '../clients/resp-commands.js';
 import type { RecordWriter } from './record-writer.js';
 import { SortedSpool, type SpooledRecord } from './sorted-spool.js';

@@ -6,7 +6,7 @@
  */
 import { formatDatabaseName, isNumberedDatabase } from '../../base/databases.js';
 import { LIMITS } from '../../base/limits.js';
-import type { BucketDescription } from '../../store/types.js';
+import type { BucketDescription } from '../../keyspace/types.js';
 
 /** A bucket of the backup, and its name in the cluster. */
 export interface NamedBucket {

@@ -3,12 +3,12 @@
  * level 2 keeps the order of the fields.
  */
 import type { CommandArgv } from '../../client/transport/resp-transport.js';
-import { ELEMENTS } from '../../store/collections/element-count.js';
-import { InlineRecords } from '../../store/collections/inline-records.js';
-import { decodeMember } from '../../store/collections/members.js';
-import type { InlineMetadata } from '../../store/collections/stored-value.js';
-import { encodeDump } from '../../store/dump/dump.js';
-import type { DumpedValue } from '../../store/dump/value-codec.js';
+import { ELEMENTS } from '../../types/collections/element-count.js';
+import { InlineRecords } from '../../types/collections/inline-records.js';
+import type { InlineMetadata } from '../../types/collections/stored-value.js';
+import { encodeDump } from '../../types/dump/dump.js';
+import type { DumpedValue } from '../../types/dump/value-codec.js';
+import { decodeMember } from '../../types/members.js';
 import type { SpooledRecord } from './sorted-spool.js';
 
 function toDumpedValue({ type, records }: InlineMetadata): DumpedValue {

@@ -1,7 +1,7 @@
 /** Translates the policy of a bucket in a backup into the properties of the HTTP API. */
-import type { JsonObject } from '../../base/json-values.js';
-import { formatDuration, formatSize } from '../../server/configuration/index.js';
-import type { BucketDescription, QuorumPolicy } from '../../store/types.js';
+import type { JsonObject } from '../../base/encoding/json-values.js';
+import { formatDuration, formatSize } from '../../config/index.js';
+import type { BucketDescription, QuorumPolicy } from '../../keyspace/types.js';
 
 /** The default `n` of a bucket, provided that groups have that many members. */
 const DEFAULT_REPLICAS = 3;

@@ -2,11 +2,11 @@
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { asError, QuoinError } from '../../base/errors.js';
-import { isElementsBucket, toElementsBucketId } from '../../base/key-places.js';
-import { type BackupChunk, type BackupMetadata, readBackup } from '../../server/backup/format.js';
-import { isChunkKey } from '../../store/collections/element-keys.js';
-import { isInline } from '../../store/collections/stored-value.js';
-import { getReplication } from '../../store/replication/index.js';
+import { isElementsBucket, toElementsBucketId } from '../../base/key-mapping.js';
+import { isChunkKey } from '../../keyspace/element-keys.js';
+import { getReplication } from '../../keyspace/replication-kinds/index.js';
+import { type BackupChunk, type BackupMetadata, readBackup } from '../../services/backup/format.js';
+import { isInline } from '../../types/collections/stored-value.js';
 import type { CliIo } from '../io.js';
 
 const READ_BYTES = 1024 * 1024;

@@ -2,9 +2,9 @@
 import { LIMITS } from '../../base/limits.js';
 import { RESTORE_MARK_KEY } from '../../base/restore-mark.js';
 import type { CommandArgv } from '../../client/transport/resp-transport.js';
-import { formatKey } from '../../engine/damage.js';
-import { decodeChunksMetadata, decodeMetadata, decodeString } from '../../store/collections/stored-value.js';
-import { getReplication } from '../../store/replication/index.js';
+import { formatKey } from '../../engine/repair/damage.js';
+import { getReplication } from '../../keyspace/replication-kinds/index.js';
+import { decodeChunksMetadata, decodeMetadata, decodeString } from '../../types/collections/stored-value.js';
 import type { Commands } from '../clients/resp-commands.js';
 import { CollectionWriter, hasExpired, joinChunks } from './collections.js';
 import { toRestoreCommand } from './inline-collections.js';

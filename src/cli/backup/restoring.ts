@@ -5,13 +5,13 @@
 import { stat } from 'node:fs/promises';
 import { isNumberedDatabase } from '../../base/databases.js';
 import { QuoinError } from '../../base/errors.js';
-import type { BackupMetadata, BackupMoment, BackupRecord } from '../../server/backup/format.js';
-import type { BucketDescription } from '../../store/types.js';
+import type { BucketDescription } from '../../keyspace/types.js';
+import type { BackupMetadata, BackupMoment, BackupRecord } from '../../services/backup/format.js';
 import type { ClusterClient } from '../clients/cluster-client.js';
 import type { Commands } from '../clients/resp-commands.js';
 import type { CliIo } from '../io.js';
-import { formatKeyCount, TransferProgress } from './amounts.js';
 import { findMoment } from './archive.js';
+import { formatKeyCount, TransferProgress } from './progress.js';
 import { BackupCounter, type BackupPart, readBackupChunks } from './reading.js';
 import { type RestoredKeys, RestoreRun } from './restore-run.js';
 import { Staging } from './staging.js';

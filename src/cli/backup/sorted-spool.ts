@@ -7,10 +7,10 @@
 import { appendFileSync, closeSync, openSync, readSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ByteReader, ByteWriter } from '../../base/bytes.js';
+import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
 import { asError, invariant, QuoinError } from '../../base/errors.js';
 import { TemporaryDirectory } from '../../embed/temporary-directory.js';
-import type { BackupRecord } from '../../server/backup/format.js';
+import type { BackupRecord } from '../../services/backup/format.js';
 
 const MEMORY_BYTES = 64 * 1024 * 1024;
 /** What an entry takes in memory besides its name and content. */

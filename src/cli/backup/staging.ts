@@ -7,9 +7,8 @@
  *
  * Invariant: `groups` yields the metadata of a collection directly before its elements, and no element that was already removed.
  */
-import { getKeyMapping, isElementsBucket, toOwnerBucketId } from '../../base/key-places.js';
+import { getKeyMapping, isElementsBucket, toOwnerBucketId } from '../../base/key-mapping.js';
 import type { KeyRange } from '../../base/key-range.js';
-import type { BackupRecord } from '../../server/backup/format.js';
 import {
   collectionPrefix,
   decodeRemovalMarker,
@@ -17,10 +16,11 @@ import {
   isRemovalMarkerKey,
   NAME_AT,
   SECTION_AT,
-} from '../../store/collections/element-keys.js';
-import { decodeChunksMetadata, decodeMetadata } from '../../store/collections/stored-value.js';
-import { getReplication } from '../../store/replication/index.js';
-import type { BucketDescription } from '../../store/types.js';
+} from '../../keyspace/element-keys.js';
+import { getReplication } from '../../keyspace/replication-kinds/index.js';
+import type { BucketDescription } from '../../keyspace/types.js';
+import type { BackupRecord } from '../../services/backup/format.js';
+import { decodeChunksMetadata, decodeMetadata } from '../../types/collections/stored-value.js';
 import { SortedSpool, type SpooledRecord } from './sorted-spool.js';
 
 /** The sort order of the kinds of records within one collection. */

@@ -4,16 +4,13 @@
  * During a restore each bucket has one additional key, which names the backup. It lets a repeated command continue an interrupted
  * restore, and distinguishes a partial restore from other data.
  */
+
+import { asList, asObject, type JsonObject } from '../../base/encoding/json-values.js';
 import { QuoinError } from '../../base/errors.js';
-import { asList, asObject, type JsonObject } from '../../base/json-values.js';
-import { slotPrefix, toElementsBucketId } from '../../base/key-places.js';
+import { slotPrefix, toElementsBucketId } from '../../base/key-mapping.js';
 import { RESTORE_MARK_KEY } from '../../base/restore-mark.js';
-import {
-  type CollectionId,
-  collectionPrefix,
-  removalMarkerKey,
-} from '../../store/collections/element-keys.js';
-import type { BucketDescription } from '../../store/types.js';
+import { type CollectionId, collectionPrefix, removalMarkerKey } from '../../keyspace/element-keys.js';
+import type { BucketDescription } from '../../keyspace/types.js';
 import type { ClusterClient } from '../clients/cluster-client.js';
 import type { Commands } from '../clients/resp-commands.js';
 import { describeChangedNumber, type NamedBucket, planDatabases } from './databases.js';

@@ -14,9 +14,9 @@ import { type Login, loginHeaders } from '../../client/transport/login.js';
 import { httpScheme } from '../../client/transport/tls.js';
 import { syncDirectory } from '../../env/real/sync-directory.js';
 import { findSystemError } from '../../env/system-errors.js';
-import { readBackup } from '../../server/backup/format.js';
+import { readBackup } from '../../services/backup/format.js';
 import type { CliIo, Output } from '../io.js';
-import { TransferProgress } from './amounts.js';
+import { TransferProgress } from './progress.js';
 import { BackupCounter, type BackupSummary } from './reading.js';
 
 /** A node sends data continuously, so one that is silent for this long is considered gone. */

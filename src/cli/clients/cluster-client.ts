@@ -2,12 +2,12 @@
  * The client used by the command line: buckets, plus the rest of the HTTP API. It discovers the other nodes from the first one
  * that responds.
  */
-import { asList, asObject, type JsonObject } from '../../base/json-values.js';
+import { asList, asObject, type JsonObject } from '../../base/encoding/json-values.js';
 import { checkBucketName } from '../../client/bucket/arguments.js';
 import { BucketHandle } from '../../client/bucket/bucket-handle.js';
 import { JsonCall } from '../../client/calls/json-call.js';
-import { parseNodeUrl } from '../../client/discovery/node-choice.js';
-import { CallDispatcher } from '../../client/transport/caller.js';
+import { parseNodeUrl } from '../../client/discovery/node-selector.js';
+import { CallDispatcher } from '../../client/transport/call-dispatcher.js';
 import type { HttpRequest } from '../../client/transport/http-exchange.js';
 import type { Login } from '../../client/transport/login.js';
 import { NetworkTransport } from '../../client/transport/network-transport.js';

@@ -1,8 +1,9 @@
 /** A bucket over the Redis protocol, as the command line needs it when it reaches no HTTP server. */
+
+import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { QuoinError } from '../../base/errors.js';
-import type { PlainReply } from '../../base/plain-reply.js';
 import { decodeRespReply } from '../../client/collections/command-call.js';
-import type { NodeAddress } from '../../client/discovery/node-choice.js';
+import type { NodeAddress } from '../../client/discovery/node-selector.js';
 import type { RespValue } from '../../client/transport/resp-reader.js';
 import type { Commands } from './resp-commands.js';
 

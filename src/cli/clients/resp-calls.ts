@@ -1,7 +1,7 @@
 /** Calls that send arbitrary Redis commands. Nodes do not recognize retries of these. */
 
 import { ClientCall, type Transports } from '../../client/calls/call.js';
-import { type NodeAddress, NodeSelector } from '../../client/discovery/node-choice.js';
+import { type NodeAddress, NodeSelector } from '../../client/discovery/node-selector.js';
 import type { Attempt } from '../../client/transport/attempts.js';
 import type { RespValue } from '../../client/transport/resp-reader.js';
 import type { CommandArgv } from '../../client/transport/resp-transport.js';

@@ -1,8 +1,8 @@
 /** Sends Redis commands for the command line: those that only RESP offers, and everything else when no HTTP server is reachable. */
 import { QuoinError } from '../../base/errors.js';
-import { type NodeAddress, toRedisAddress } from '../../client/discovery/node-choice.js';
+import { type NodeAddress, toRedisAddress } from '../../client/discovery/node-selector.js';
 import type { Seed } from '../../client/discovery/seeds.js';
-import { CallDispatcher } from '../../client/transport/caller.js';
+import { CallDispatcher } from '../../client/transport/call-dispatcher.js';
 import type { RespValue } from '../../client/transport/resp-reader.js';
 import type { CommandArgv } from '../../client/transport/resp-transport.js';
 import { CommandCall, IdempotentBatchCall } from './resp-calls.js';

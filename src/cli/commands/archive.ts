@@ -2,8 +2,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
 import { asError } from '../../base/errors.js';
-import { formatUtcTime } from '../backup/amounts.js';
 import { DEFAULT_EVERY_MS, removeExpiredFiles, writeArchiveFile } from '../backup/archive.js';
+import { formatUtcTime } from '../backup/progress.js';
 import { durationWithDefault, type NodeOptions, withCluster, withHttp } from '../connection.js';
 import { type CliContext, type CliIo, printJson, printLine } from '../io.js';
 import { collect } from './backup.js';

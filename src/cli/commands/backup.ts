@@ -1,7 +1,7 @@
 /** `quoin backup FILE`: makes a backup of a running cluster, or summarizes an existing one. */
 import type { Command } from 'commander';
 import { QuoinError } from '../../base/errors.js';
-import { formatByteCount, formatKeyCount, formatUtcTime } from '../backup/amounts.js';
+import { formatByteCount, formatKeyCount, formatUtcTime } from '../backup/progress.js';
 import { type BackupSummary, checkBackup } from '../backup/reading.js';
 import { writeBackup } from '../backup/writing.js';
 import { type NodeOptions, withCluster, withHttp } from '../connection.js';

@@ -1,11 +1,11 @@
 /** `quoin bucket list|create|update|describe|drop` */
 
 import { type Command, InvalidArgumentError, Option } from 'commander';
+import { asList, asObject, type JsonObject } from '../../base/encoding/json-values.js';
 import { QuoinError } from '../../base/errors.js';
-import { asList, asObject, type JsonObject } from '../../base/json-values.js';
+import { formatDuration, formatSize, parseSizeBytes } from '../../config/units.js';
 import { DEFAULT_ENGINE, ENGINE_CHOICE } from '../../engine/engines.js';
-import { formatDuration, formatSize, parseSizeBytes } from '../../server/configuration/units.js';
-import { REPLICATION_CHOICE } from '../../store/replication/index.js';
+import { REPLICATION_CHOICE } from '../../keyspace/replication-kinds/index.js';
 import { canPrompt, promptToConfirm } from '../confirmation.js';
 import {
   type ConnectionOptions,

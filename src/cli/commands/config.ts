@@ -1,9 +1,9 @@
 /** `quoin config check [FILE]`: shows the configuration that a node would use, without starting it. */
 import type { Command } from 'commander';
 import { stringify } from 'yaml';
-import { toConfigurationDocument } from '../../server/configuration/index.js';
-import { loadConfiguration } from '../configuration.js';
+import { toConfigurationDocument } from '../../config/index.js';
 import { type CliContext, printJson, printLine } from '../io.js';
+import { loadConfiguration } from '../start/configuration.js';
 
 interface CheckOptions {
   readonly shard?: string;

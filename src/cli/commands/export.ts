@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import { QuoinError } from '../../base/errors.js';
 import { withoutLogin } from '../../client/discovery/url-credentials.js';
-import { formatKeyCount } from '../backup/amounts.js';
+import { formatKeyCount } from '../backup/progress.js';
 import { type NodeOptions, withConnection } from '../connection.js';
 import { chooseBuckets, exportToFile, exportToServer } from '../export/export.js';
 import { type CliContext, printJson, printLine } from '../io.js';

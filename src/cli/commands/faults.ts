@@ -1,14 +1,14 @@
 /** `quoin faults`: runs proxies that behave like a bad network, in the foreground. */
 import { type Command, InvalidArgumentError } from 'commander';
+import { QuoinError } from '../../base/errors.js';
 import {
   formatAddress,
   type HostAndPort,
   isLoopbackHost,
   isWildcardHost,
   parseAddress,
-} from '../../base/address.js';
-import { QuoinError } from '../../base/errors.js';
-import { parseSizeBytes } from '../../server/configuration/units.js';
+} from '../../base/network/address.js';
+import { parseSizeBytes } from '../../config/units.js';
 import { durationOption } from '../connection.js';
 import { FaultProxy } from '../faults/fault-proxy.js';
 import type { Faults } from '../faults/faults.js';

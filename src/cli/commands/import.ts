@@ -2,7 +2,7 @@
 import type { Command } from 'commander';
 import { QuoinError } from '../../base/errors.js';
 import { visibleLine } from '../../base/visible-text.js';
-import { formatByteCount, formatKeyCount } from '../backup/amounts.js';
+import { formatByteCount, formatKeyCount } from '../backup/progress.js';
 import { type NodeOptions, withConnection } from '../connection.js';
 import { type CheckResult, checkFile, checkServer } from '../import/check.js';
 import { importFile, importServer, withSnapshotFile } from '../import/copy.js';

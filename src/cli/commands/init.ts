@@ -3,15 +3,16 @@ import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { type Command, Option } from 'commander';
-import { digestPassword, hashPassword } from '../../api/access/passwords.js';
-import { formatAddress, isLoopbackHost, normalizeHost, splitAddress } from '../../base/address.js';
+import { digestPassword, hashPassword } from '../../api/auth/passwords.js';
 import { QuoinError } from '../../base/errors.js';
+import { formatAddress, isLoopbackHost, normalizeHost, splitAddress } from '../../base/network/address.js';
+import { formatDuration, parseConfiguration } from '../../config/index.js';
 import { Authority } from '../../security/authority.js';
 import { checkNameForCertificates } from '../../security/node-names.js';
-import { formatDuration, parseConfiguration } from '../../server/configuration/index.js';
 import { listShardNodes } from '../../topology/static/shards.js';
 import { durationWithDefault, integerOption } from '../connection.js';
 import { type CliContext, type CliIo, printJson, printLine, quoteForShell, shortPath } from '../io.js';
+import { ShardedStoreFile } from '../shards/store-file.js';
 import {
   ADMINISTRATOR,
   AUTHORITY_DIRECTORY,
@@ -25,8 +26,7 @@ import {
   newCertificate,
   type SecureNode,
   writeNodeFiles,
-} from '../secure-node.js';
-import { ShardedStoreFile } from '../store-file.js';
+} from '../start/secure-node.js';
 
 const DEFAULT_DIRECTORY = 'quoin-cluster';
 const PASSWORD_BYTES = 24;

@@ -1,7 +1,7 @@
 /** `quoin proxy`: runs the load-balancing proxy in the foreground. */
 import type { Command } from 'commander';
-import { formatAddress, parseAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
+import { formatAddress, parseAddress } from '../../base/network/address.js';
 import type { Login } from '../../client/transport/login.js';
 import { queryNode } from '../../client/transport/single-request.js';
 import { readTlsFiles } from '../connection.js';

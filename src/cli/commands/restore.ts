@@ -1,10 +1,10 @@
 /** `quoin restore FILE`: writes the keys of a backup into a running cluster. */
 import type { Command } from 'commander';
-import { splitAddress } from '../../base/address.js';
+import { asList, asObject } from '../../base/encoding/json-values.js';
 import { QuoinError } from '../../base/errors.js';
-import { asList, asObject } from '../../base/json-values.js';
+import { splitAddress } from '../../base/network/address.js';
 import type { SeedResponse } from '../../client/discovery/seeds.js';
-import { formatKeyCount, formatUtcTime } from '../backup/amounts.js';
+import { formatKeyCount, formatUtcTime } from '../backup/progress.js';
 import { restoreFile } from '../backup/restoring.js';
 import { momentOption } from '../backup/time.js';
 import type { ClusterClient } from '../clients/cluster-client.js';

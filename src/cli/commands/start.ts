@@ -1,19 +1,19 @@
 /** `quoin start`: runs one node in the foreground, from a configuration file. */
 import { type Command, Option } from 'commander';
-import { parseAddress } from '../../base/address.js';
+import type { ServedNode } from '../../api/serve.js';
 import { QuoinError } from '../../base/errors.js';
+import { parseAddress } from '../../base/network/address.js';
+import type { NodeConfiguration, NodeSelection } from '../../config/index.js';
 import { toPeerAddress } from '../../embed/rejoin.js';
-import type { ServedNode } from '../../embed/serve.js';
-import type { NodeConfiguration, NodeSelection } from '../../server/configuration/index.js';
-import { isRepairable } from '../../server/damaged-store.js';
-import type { NodeServer } from '../../server/types.js';
-import { isCommandLocation } from '../../store/skipped-commands.js';
-import { loadConfiguration } from '../configuration.js';
+import type { NodeServer } from '../../node/types.js';
+import { isRepairable } from '../../recovery/damaged-store.js';
+import { isCommandLocation } from '../../store/machine/skipped-commands.js';
 import { formatFailure } from '../failure.js';
 import { type CliContext, printJson, printLine } from '../io.js';
 import { createLogger } from '../logger.js';
-import { runWithRejoin } from '../rejoin.js';
-import { superviseNode } from '../start-again.js';
+import { loadConfiguration } from '../start/configuration.js';
+import { runWithRejoin } from '../start/rejoin.js';
+import { superviseNode } from '../start/supervise-node.js';
 import { withListeners } from '../up/listeners.js';
 
 interface StartOptions {
@@ -100,7 +100,7 @@ async function resolveConfigFile(options: StartOptions): Promise<string | undefi
   const contacts = parseJoinAddresses(options);
   if (contacts === undefined)
     throw new QuoinError('USAGE', '--token: --join must say where a node of the cluster listens');
-  const { joinCluster } = await import('../joining.js');
+  const { joinCluster } = await import('../start/joining.js');
   return await joinCluster({ file: configFile, contacts, joinToken, overrides });
 }
 
@@ -208,7 +208,7 @@ export function addStartCommand(program: Command, context: CliContext): void {
       // installed even without certificates, because a reload signal must not stop the process.
       const forgetHangUps = io.onHangUp(() => service?.reloadCertificates?.());
       const run = async (current: NodeConfiguration): Promise<void> => {
-        const { serveNode } = await import('../../embed/serve.js');
+        const { serveNode } = await import('../../api/serve.js');
         const serve = async (acceptsCopy = false): Promise<ServedNode | undefined> => {
           const starting = serveNode(current, logger, {
             acceptsCopy,

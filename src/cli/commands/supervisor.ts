@@ -2,9 +2,9 @@
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
-import { formatAddress, isLoopbackHost, parseAddress } from '../../base/address.js';
 import { asError, QuoinError } from '../../base/errors.js';
-import { parseConfiguration } from '../../server/configuration/index.js';
+import { formatAddress, isLoopbackHost, parseAddress } from '../../base/network/address.js';
+import { parseConfiguration } from '../../config/index.js';
 import { type CliContext, type CliIo, printJson, printLine } from '../io.js';
 
 const EXAMPLES = `
@@ -52,8 +52,8 @@ async function serve(options: SupervisorOptions, io: CliIo): Promise<void> {
     { startSupervisorServer },
     { Supervisor },
   ] = await Promise.all([
-    import('../../api/access/access-control.js'),
-    import('../../api/access/configured-users.js'),
+    import('../../api/auth/access-control.js'),
+    import('../../api/auth/configured-users.js'),
     import('../../security/credentials.js'),
     import('../supervisor/server.js'),
     import('../supervisor/supervisor.js'),

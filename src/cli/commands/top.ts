@@ -2,9 +2,9 @@
 import type { Command } from 'commander';
 import { type ConnectionOptions, durationWithDefault, withCluster, withHttp } from '../connection.js';
 import { type CliContext, printJson } from '../io.js';
-import { ClusterStats } from '../top/figures.js';
-import { drawTop, PLAIN_MARKS } from '../top/picture.js';
+import { drawTop, PLAIN_MARKS } from '../top/render.js';
 import { showUntilStopped } from '../top/screen.js';
+import { ClusterStats } from '../top/stats.js';
 
 interface TopOptions extends ConnectionOptions {
   readonly every: number;

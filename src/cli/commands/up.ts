@@ -3,7 +3,7 @@ import { type Command, Option } from 'commander';
 import { QuoinError } from '../../base/errors.js';
 import { integerOption } from '../connection.js';
 import type { CliContext } from '../io.js';
-import { DEFAULT_RESP_PORT } from '../secure-node.js';
+import { DEFAULT_RESP_PORT } from '../start/secure-node.js';
 import { runInBackground } from '../up/detach.js';
 import { BASE_PORTS, completeOptions, DEFAULT_PRESET, type GivenOptions } from '../up/layout.js';
 import { PRESET_HELP } from '../up/presets.js';

@@ -5,11 +5,11 @@ import { join, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { QuoinError } from '../../base/errors.js';
 import { TemporaryDirectory } from '../../embed/temporary-directory.js';
-import { openUnlessDamaged } from '../../engine/rebuild-stores.js';
+import { openUnlessDamaged } from '../../engine/repair/rebuild-stores.js';
 import { RealClock } from '../../env/real/clock.js';
 import { RealDisk } from '../../env/real/disk.js';
-import { requireReadable } from '../../server/identity.js';
-import { type DamageFinding, verify } from '../../server/verification.js';
+import { requireReadable } from '../../node/directory/identity.js';
+import { type DamageFinding, verify } from '../../recovery/verification.js';
 import { type CliContext, printJson, printLine } from '../io.js';
 
 /** RocksDB never changes files of this type after they are written. */

@@ -2,9 +2,9 @@
 import { REDIS_DATABASES } from '../../base/databases.js';
 import { QuoinError } from '../../base/errors.js';
 import { RespError } from '../../client/transport/resp-reader.js';
-import { encodeDump } from '../../store/dump/dump.js';
-import { RDB_TYPE } from '../../store/dump/value-codec.js';
-import { formatKeyCount, TransferProgress } from '../backup/amounts.js';
+import { encodeDump } from '../../types/dump/dump.js';
+import { RDB_TYPE } from '../../types/dump/value-codec.js';
+import { formatKeyCount, TransferProgress } from '../backup/progress.js';
 import type { CliIo } from '../io.js';
 import { RdbFileWriter } from '../rdb/file-writer.js';
 import { listChunks, readDumpValue } from '../rdb/values.js';

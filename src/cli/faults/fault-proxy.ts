@@ -3,9 +3,9 @@
  * directly to change the faults while connections are open.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import { formatAddress, type HostAndPort, splitAddress } from '../../base/address.js';
 import { asError, QuoinError } from '../../base/errors.js';
-import { closeAll, formatTakenHost, listenOnHost } from '../../base/listening.js';
+import { formatAddress, type HostAndPort, splitAddress } from '../../base/network/address.js';
+import { closeAll, formatTakenHost, listenOnHost } from '../../base/network/listening.js';
 import type { Faults } from './faults.js';
 import { FaultyPipe } from './faulty-pipe.js';
 

@@ -1,6 +1,6 @@
 /** `quoin import --check`: compares the source with Quoin, and writes nothing. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { TransferProgress } from '../backup/amounts.js';
+import { TransferProgress } from '../backup/progress.js';
 import { KeyReader } from '../redis/key-reader.js';
 import type { RedisServer } from '../redis/servers.js';
 import { compareKeys, type DifferingKey, LiveComparison } from './comparison.js';

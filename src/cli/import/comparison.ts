@@ -1,6 +1,6 @@
 /** Compares a running source with Quoin, key by key. */
 import { LIMITS } from '../../base/limits.js';
-import { EMPTY } from '../../store/arguments.js';
+import { EMPTY } from '../../keyspace/arguments.js';
 import { decodeKey, KeyReader } from '../redis/key-reader.js';
 import type { RedisServer } from '../redis/servers.js';
 import type { Destination } from './destinations.js';

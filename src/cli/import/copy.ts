@@ -2,10 +2,10 @@
 import { existsSync, statSync } from 'node:fs';
 import { QuoinError } from '../../base/errors.js';
 import { withoutLogin } from '../../client/discovery/url-credentials.js';
-import { formatByteCount, formatKeyCount } from '../backup/amounts.js';
+import { formatByteCount, formatKeyCount } from '../backup/progress.js';
 import { readFileBytes } from '../backup/reading.js';
 import type { CliIo } from '../io.js';
-import { RandomAccessFile } from '../rdb/disk-file.js';
+import { RandomAccessFile } from '../rdb/random-access-file.js';
 import { isTransient } from '../redis/connection.js';
 import { FullSyncNeeded, ReplicationLink, ReplicationRefused } from '../redis/replication-link.js';
 import type { RedisServer } from '../redis/servers.js';

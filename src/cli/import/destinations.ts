@@ -3,7 +3,7 @@ import { isNumberedDatabase } from '../../base/databases.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { RespError } from '../../client/transport/resp-reader.js';
-import { listNames } from '../../store/dump/value-codec.js';
+import { listNames } from '../../types/dump/value-codec.js';
 import { listChunks, type RdbKey } from '../rdb/values.js';
 import type { Connection } from '../redis/connection.js';
 import type { QuoinCluster } from '../redis/servers.js';

@@ -10,8 +10,8 @@
 
 import type { RespValue } from '../../client/transport/resp-reader.js';
 import type { CommandArgv } from '../../client/transport/resp-transport.js';
-import { isKeyword } from '../../store/arguments.js';
-import type { DumpedValue } from '../../store/dump/value-codec.js';
+import { isKeyword } from '../../keyspace/arguments.js';
+import type { DumpedValue } from '../../types/dump/value-codec.js';
 import type { RdbKey } from '../rdb/values.js';
 import { KeyFilter } from './key-filter.js';
 import type { ReplicatedCommand } from './replication-stream.js';

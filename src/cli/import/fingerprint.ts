@@ -1,7 +1,7 @@
 /** Compares keys by digests that do not depend on the encoding of a value, on its chunks, or on the order of unordered elements. */
 import { createHash } from 'node:crypto';
-import type { DumpedStream } from '../../store/dump/stream-dump.js';
-import type { DumpedValue } from '../../store/dump/value-codec.js';
+import type { DumpedStream } from '../../types/dump/stream-dump.js';
+import type { DumpedValue } from '../../types/dump/value-codec.js';
 import { listChunks, type RdbKey } from '../rdb/values.js';
 import { MAX_EXPIRY_MS } from '../redis/key-writer.js';
 

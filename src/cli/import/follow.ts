@@ -7,7 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { QuoinError } from '../../base/errors.js';
 import type { Seed } from '../../client/discovery/seeds.js';
 import { RespError } from '../../client/transport/resp-reader.js';
-import { EMPTY } from '../../store/arguments.js';
+import { EMPTY } from '../../keyspace/arguments.js';
 import { Connections, isTransient } from '../redis/connection.js';
 import { parsePosition } from '../redis/key-reader.js';
 import { KeyWriter } from '../redis/key-writer.js';

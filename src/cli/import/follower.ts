@@ -5,7 +5,7 @@
  */
 import { QuoinError } from '../../base/errors.js';
 import type { CommandArgv } from '../../client/transport/resp-transport.js';
-import { isKeyword } from '../../store/arguments.js';
+import { isKeyword } from '../../keyspace/arguments.js';
 import { asArray, type Connection, isTransient } from '../redis/connection.js';
 import { KeyReader, parsePosition, type ReplicationPosition } from '../redis/key-reader.js';
 import { KeyWriter } from '../redis/key-writer.js';

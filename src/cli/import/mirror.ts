@@ -9,8 +9,8 @@
 import { createHash } from 'node:crypto';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { asList, asObject, type JsonObject } from '../../base/encoding/json-values.js';
 import { asError, QuoinError } from '../../base/errors.js';
-import { asList, asObject, type JsonObject } from '../../base/json-values.js';
 import { KeyReader, quoteKey } from '../redis/key-reader.js';
 import type { RedisServer } from '../redis/servers.js';
 import { findExtraKeys } from './comparison.js';

@@ -7,9 +7,9 @@
 import { LIMITS } from '../../base/limits.js';
 import { RespError, type RespValue } from '../../client/transport/resp-reader.js';
 import type { CommandArgv } from '../../client/transport/resp-transport.js';
-import { isKeyword } from '../../store/arguments.js';
-import { keyCount, keyIndex, resolveKeyShape } from '../../store/command-keys.js';
-import { commandByName } from '../../store/registry.js';
+import { keyCount, keyIndex, resolveKeyShape } from '../../commands/command-keys.js';
+import { commandByName } from '../../commands/registry.js';
+import { isKeyword } from '../../keyspace/arguments.js';
 import { asArray, type Connection, isTransient } from '../redis/connection.js';
 import type { Destination } from './destinations.js';
 import { type ExpiringKeys, mayHaveExpired } from './expiring-keys.js';

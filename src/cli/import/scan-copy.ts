@@ -2,7 +2,7 @@
  * Imports with SCAN and DUMP, from a server that does not allow replication. Each key is copied in the state that it has when it
  * is read.
  */
-import { TransferProgress } from '../backup/amounts.js';
+import { TransferProgress } from '../backup/progress.js';
 import type { RdbKey } from '../rdb/values.js';
 import { asArray } from '../redis/connection.js';
 import { type DumpedKey, decodeKey, KeyReader } from '../redis/key-reader.js';

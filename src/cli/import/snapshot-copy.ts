@@ -1,8 +1,8 @@
 /** Imports RDB files in two passes. The first one reads and checks all of them, so nothing is written from a file that is damaged. */
 
 import { setImmediate as nextTick } from 'node:timers/promises';
-import { TransferProgress } from '../backup/amounts.js';
 import { hasExpired } from '../backup/collections.js';
+import { TransferProgress } from '../backup/progress.js';
 import type { RdbInput } from '../rdb/cursor.js';
 import { RdbFileReader } from '../rdb/file-reader.js';
 import type { RdbKey } from '../rdb/values.js';

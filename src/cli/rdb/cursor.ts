@@ -1,7 +1,7 @@
-/** Runs the decoders of `store/dump` over input that need not fit into memory. */
-import { DecodeError } from '../../base/bytes.js';
-import { EMPTY } from '../../store/arguments.js';
-import { DumpReader, TruncatedDump } from '../../store/dump/dump-reader.js';
+/** Runs the decoders of `types/dump` over input that need not fit into memory. */
+import { DecodeError } from '../../base/encoding/bytes.js';
+import { EMPTY } from '../../keyspace/arguments.js';
+import { DumpReader, TruncatedDump } from '../../types/dump/dump-reader.js';
 
 /** Bytes that can be read at any position. */
 export interface RdbInput {

@@ -4,10 +4,10 @@
  *   file = "REDIS" and 4 digits, or "VALKEY" and 3 | (opcode and its data, or type | key | value)* | 0xff | CRC-64 (from version 5 on)
  */
 import { setImmediate as nextTick } from 'node:timers/promises';
-import { DecodeError } from '../../base/bytes.js';
+import { DecodeError } from '../../base/encoding/bytes.js';
 import { QuoinError } from '../../base/errors.js';
-import { crc64 } from '../../store/dump/crc64.js';
-import { isKnownVersion, VALKEY_VERSION } from '../../store/dump/value-codec.js';
+import { crc64 } from '../../types/dump/crc64.js';
+import { isKnownVersion, VALKEY_VERSION } from '../../types/dump/value-codec.js';
 import { RdbCursor, type RdbInput, UnexpectedEnd } from './cursor.js';
 import {
   KEY_METADATA,

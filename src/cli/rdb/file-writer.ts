@@ -1,12 +1,12 @@
 /** Writes an RDB file from dumps. The file gets its name only when it is complete. */
 import { renameSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { ByteWriter } from '../../base/bytes.js';
+import { ByteWriter } from '../../base/encoding/bytes.js';
 import { syncDirectory } from '../../env/real/sync-directory.js';
-import { writeInt64, writeLength, writeStrings } from '../../store/dump/dump-writer.js';
+import { writeInt64, writeLength, writeStrings } from '../../types/dump/dump-writer.js';
 import { toFileError } from '../backup/writing.js';
-import { RandomAccessFile } from './disk-file.js';
 import { computeChecksum, OPCODE } from './file-reader.js';
+import { RandomAccessFile } from './random-access-file.js';
 import { DUMP_FOOTER_BYTES, readDumpVersion } from './values.js';
 
 /** The RDB version of Redis 5.0 to 6.2. */

@@ -2,19 +2,19 @@
  * Reads the values of an RDB file or a dump. A large collection is cut into chunks, each of which is decoded as a value of its own, so
  * memory does not grow with the size of a collection.
  */
-import { ByteWriter, DecodeError } from '../../base/bytes.js';
+import { ByteWriter, DecodeError } from '../../base/encoding/bytes.js';
 import { LIMITS } from '../../base/limits.js';
-import { EMPTY } from '../../store/arguments.js';
-import type { DumpReader } from '../../store/dump/dump-reader.js';
-import { writeLength } from '../../store/dump/dump-writer.js';
-import { readStream, readStreamEntries } from '../../store/dump/stream-dump.js';
+import { EMPTY } from '../../keyspace/arguments.js';
+import type { DumpReader } from '../../types/dump/dump-reader.js';
+import { writeLength } from '../../types/dump/dump-writer.js';
+import { readStream, readStreamEntries } from '../../types/dump/stream-dump.js';
 import {
   type DumpedValue,
   RDB_TYPE,
   readDumpedValue,
   STREAM_EDITIONS,
   VALKEY_VERSION,
-} from '../../store/dump/value-codec.js';
+} from '../../types/dump/value-codec.js';
 import { RdbCursor } from './cursor.js';
 
 /** The first chunk of a stream has its ids and groups, and the others have its entries. */

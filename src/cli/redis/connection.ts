@@ -3,8 +3,8 @@
  * the selected database belongs to the connection.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { formatAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
+import { formatAddress } from '../../base/network/address.js';
 import type { Seed } from '../../client/discovery/seeds.js';
 import { RespClient } from '../../client/transport/resp-client.js';
 import { parseErrorReply } from '../../client/transport/resp-errors.js';

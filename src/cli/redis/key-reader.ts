@@ -1,5 +1,5 @@
 /** Reads the keys of a running Redis or Quoin with SCAN and DUMP. */
-import { DecodeError } from '../../base/bytes.js';
+import { DecodeError } from '../../base/encoding/bytes.js';
 import { QuoinError } from '../../base/errors.js';
 import { computeSlot } from '../../base/slots.js';
 import { RespError, type RespValue } from '../../client/transport/resp-reader.js';

@@ -6,11 +6,11 @@
 import { QuoinError } from '../../base/errors.js';
 import { RespError } from '../../client/transport/resp-reader.js';
 import type { CommandArgv } from '../../client/transport/resp-transport.js';
-import { formatScore } from '../../store/collections/scores.js';
-import { formatStreamId } from '../../store/collections/stream-id.js';
-import { encodeDump } from '../../store/dump/dump.js';
-import type { DumpedStream } from '../../store/dump/stream-dump.js';
-import { type DumpedValue, listNames } from '../../store/dump/value-codec.js';
+import { encodeDump } from '../../types/dump/dump.js';
+import type { DumpedStream } from '../../types/dump/stream-dump.js';
+import { type DumpedValue, listNames } from '../../types/dump/value-codec.js';
+import { formatScore } from '../../types/scores.js';
+import { formatStreamId } from '../../types/stream/stream-id.js';
 import { listChunks, type RdbKey } from '../rdb/values.js';
 import { asArray, type Connection } from './connection.js';
 import { quoteKey } from './key-reader.js';

@@ -7,14 +7,14 @@
 import { connect, type Socket } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
-import { formatAddress } from '../../base/address.js';
 import { asError, QuoinError } from '../../base/errors.js';
+import { formatAddress } from '../../base/network/address.js';
 import type { Seed } from '../../client/discovery/seeds.js';
 import { RespError } from '../../client/transport/resp-reader.js';
 import type { CommandArgv } from '../../client/transport/resp-transport.js';
 import { connectionProblem, serverName } from '../../client/transport/tls.js';
-import { EMPTY } from '../../store/arguments.js';
-import { RandomAccessFile } from '../rdb/disk-file.js';
+import { EMPTY } from '../../keyspace/arguments.js';
+import { RandomAccessFile } from '../rdb/random-access-file.js';
 import { authCommand, isTransient, toLoginError, toRedisError, unreachableRedis } from './connection.js';
 
 /** Redis's default `repl-timeout`. A master sends a newline or a PING more often than that. */

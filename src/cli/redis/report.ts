@@ -1,7 +1,7 @@
 /** The warnings of an import or export, and the keys that it cannot copy. */
 import { QuoinError } from '../../base/errors.js';
 import { visibleLine } from '../../base/visible-text.js';
-import { formatKeyCount } from '../backup/amounts.js';
+import { formatKeyCount } from '../backup/progress.js';
 import { type CliIo, printLine } from '../io.js';
 import { quoteKey } from './key-reader.js';
 

@@ -1,7 +1,7 @@
 /** Finds the servers on both sides of an import or export: the masters of Redis, and the nodes and buckets of Quoin. */
 import type { Command } from 'commander';
-import { formatAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
+import { formatAddress } from '../../base/network/address.js';
 import { computeSlot, SLOT_COUNT } from '../../base/slots.js';
 import type { Seed } from '../../client/discovery/seeds.js';
 import { ENCODED_LOGIN, isLoginCut, withoutLogin } from '../../client/discovery/url-credentials.js';

@@ -3,7 +3,7 @@
  * to it.
  */
 import { buildClusterStatus, type ClusterStatus } from '../../api/status/summary.js';
-import { asList, asObject } from '../../base/json-values.js';
+import { asList, asObject } from '../../base/encoding/json-values.js';
 import { queryNode } from '../../client/transport/single-request.js';
 import type { ClusterClient } from '../clients/cluster-client.js';
 

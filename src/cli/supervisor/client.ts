@@ -10,8 +10,8 @@ import {
   type ServiceError,
 } from '@grpc/grpc-js';
 import { serviceDefinition } from '../../api/grpc/schema.js';
-import { isLoopbackHost, splitAddress } from '../../base/address.js';
 import { ERRORS, type ErrorCode, QuoinError } from '../../base/errors.js';
+import { isLoopbackHost, splitAddress } from '../../base/network/address.js';
 import { type Login, loginHeaders } from '../../client/transport/login.js';
 import type { TlsOptions } from '../../client/transport/tls.js';
 import type { LoadReport } from './load-process.js';

@@ -1,5 +1,5 @@
 /** Counts the commands that a node has executed across restarts, because the counter of each process starts at 0. */
-import { isWildcardHost, splitAddress } from '../../base/address.js';
+import { isWildcardHost, splitAddress } from '../../base/network/address.js';
 
 const RESPONSE_TIMEOUT_MS = 2000;
 

@@ -5,12 +5,12 @@ import {
   ServerCredentials,
   type UntypedServiceImplementation,
 } from '@grpc/grpc-js';
-import type { AccessControl } from '../../api/access/access-control.js';
+import type { AccessControl } from '../../api/auth/access-control.js';
 import { GrpcAdmission } from '../../api/grpc/admission.js';
-import { toServiceError } from '../../api/grpc/failures.js';
+import { toServiceError } from '../../api/grpc/errors.js';
 import { serviceDefinition } from '../../api/grpc/schema.js';
-import { formatAddress, type HostAndPort } from '../../base/address.js';
 import { asError, QuoinError } from '../../base/errors.js';
+import { formatAddress, type HostAndPort } from '../../base/network/address.js';
 import type { Credentials } from '../../security/credentials.js';
 import type { Supervisor } from './supervisor.js';
 

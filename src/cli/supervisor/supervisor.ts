@@ -7,10 +7,10 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse, stringify } from 'yaml';
 import { asError, QuoinError } from '../../base/errors.js';
-import { checkConfiguration } from '../../server/configuration/index.js';
-import { NodeProcessPool } from '../up/kept-nodes.js';
+import { checkConfiguration } from '../../config/index.js';
 import type { NodeLayout } from '../up/layout.js';
 import { describeDeath, type NodeProcess } from '../up/node-process.js';
+import { NodeProcessPool } from '../up/node-process-pool.js';
 import { LoadProcess, type LoadReport } from './load-process.js';
 import { ServedCommands } from './served-commands.js';
 

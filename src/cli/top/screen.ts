@@ -1,8 +1,8 @@
 /** Redraws the display periodically on the terminal's alternate screen, and restores the terminal afterwards. */
 import { asError } from '../../base/errors.js';
 import type { CliIo, TerminalSize } from '../io.js';
-import type { ClusterStats } from './figures.js';
-import { COLOURED_MARKS, drawTop, PLAIN_MARKS } from './picture.js';
+import { COLOURED_MARKS, drawTop, PLAIN_MARKS } from './render.js';
+import type { ClusterStats } from './stats.js';
 
 /** Escape sequences that enter the alternate screen and hide the cursor, and that undo both. */
 const ENTER = '\u001b[?1049h\u001b[?25l';

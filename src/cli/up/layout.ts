@@ -22,14 +22,14 @@ import { dirname, join, resolve } from 'node:path';
 import { stringify } from 'yaml';
 import { QuoinError } from '../../base/errors.js';
 import type { NodeRole } from '../../cluster/map.js';
+import { parseConfiguration } from '../../config/index.js';
 import { RealDisk } from '../../env/real/disk.js';
 import { findSystemError } from '../../env/system-errors.js';
-import { parseConfiguration } from '../../server/configuration/index.js';
 import { listShardNodes, type ShardDescription } from '../../topology/static/shards.js';
-import { Drafts } from '../drafts.js';
 import { quoteForShell, shortPath } from '../io.js';
-import { escapePath } from '../paths.js';
-import { AUTHORITY_FILE, DEFAULT_RESP_PORT } from '../secure-node.js';
+import { Drafts } from '../shards/drafts.js';
+import { escapePath } from '../start/paths.js';
+import { AUTHORITY_FILE, DEFAULT_RESP_PORT } from '../start/secure-node.js';
 import { getPreset } from './presets.js';
 import {
   type Addition,

@@ -6,8 +6,8 @@
 import { type ExecFileSyncOptionsWithStringEncoding, execFileSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
-import { splitAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
+import { splitAddress } from '../../base/network/address.js';
 import { findLockHolder } from '../../env/real/directory-lock.js';
 import { shortPath } from '../io.js';
 import type { LocalLayout } from './layout.js';

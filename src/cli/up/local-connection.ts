@@ -1,6 +1,7 @@
 /** Points a command that takes `--dir` at the local cluster of that directory, instead of at the default ports. */
-import { splitAddress } from '../../base/address.js';
+
 import { QuoinError } from '../../base/errors.js';
+import { splitAddress } from '../../base/network/address.js';
 import { readNodeUrls } from '../../client/discovery/node-urls.js';
 import type { ClusterClient } from '../clients/cluster-client.js';
 import { type NodeOptions, withCluster } from '../connection.js';

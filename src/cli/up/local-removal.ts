@@ -1,5 +1,5 @@
 /** Removes a node that has left its cluster from the roster of a local cluster at once, even if its process had already ended. */
-import { parseAddress } from '../../base/address.js';
+import { parseAddress } from '../../base/network/address.js';
 import { findLockHolder } from '../../env/real/directory-lock.js';
 import { readLocalLayout } from './layout.js';
 import { findClusterDirectory, findListeners } from './listeners.js';

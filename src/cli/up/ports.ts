@@ -3,8 +3,8 @@
 import { existsSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join, resolve } from 'node:path';
-import { parseAddress, splitAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
+import { parseAddress, splitAddress } from '../../base/network/address.js';
 import { shortPath } from '../io.js';
 import { BASE_PORTS, type LayoutOptions, listRequiredAddresses } from './layout.js';
 import { describeListener, findClusterDirectory, findListeners } from './listeners.js';

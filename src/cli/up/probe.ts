@@ -1,7 +1,7 @@
 /** Asks a node of a local cluster for its readiness. */
 import { readFileSync } from 'node:fs';
-import type { JsonObject } from '../../base/json-values.js';
-import { parseNodeUrl } from '../../client/discovery/node-choice.js';
+import type { JsonObject } from '../../base/encoding/json-values.js';
+import { parseNodeUrl } from '../../client/discovery/node-selector.js';
 import { parseJsonObject } from '../../client/transport/http-errors.js';
 import { ANONYMOUS_LOGIN } from '../../client/transport/login.js';
 import { getOnce } from '../../client/transport/single-request.js';

@@ -1,8 +1,8 @@
 /** Prints the output of `quoin up` when all nodes serve: the addresses, process and log of each node, and commands to try next. */
 import { join } from 'node:path';
-import { splitAddress } from '../../base/address.js';
+import { splitAddress } from '../../base/network/address.js';
 import { type CliIo, printJson, printLine, quoteForShell, shortPath } from '../io.js';
-import { ADMINISTRATOR } from '../secure-node.js';
+import { ADMINISTRATOR } from '../start/secure-node.js';
 import { formatTable } from '../table.js';
 import type { LayoutOptions, LocalLayout } from './layout.js';
 import { CLIENT_ENVIRONMENT } from './secured.js';

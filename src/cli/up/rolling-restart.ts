@@ -4,10 +4,10 @@
  * Invariant: a node is stopped only while all other nodes are ready. So a restart that fails or is interrupted takes one node
  * down at most.
  */
-import { describeState } from '../../api/status/words.js';
+import { describeState } from '../../api/status/phrases.js';
 import { QuoinError } from '../../base/errors.js';
+import { formatDuration } from '../../config/units.js';
 import { findLockHolder } from '../../env/real/directory-lock.js';
-import { formatDuration } from '../../server/configuration/units.js';
 import type { LocalLayout, NodeLayout } from './layout.js';
 import { findLoggedError, readLogTail } from './node-process.js';
 import { fetchReadinessReason } from './probe.js';

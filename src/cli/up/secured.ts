@@ -10,7 +10,7 @@
 import { randomBytes } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { digestPassword, hashPassword } from '../../api/access/passwords.js';
+import { digestPassword, hashPassword } from '../../api/auth/passwords.js';
 import { SILENT_LOGGER } from '../../base/logger.js';
 import type { Login } from '../../client/transport/login.js';
 import { Authority, writeSecret } from '../../security/authority.js';
@@ -22,7 +22,7 @@ import {
   AUTHORITY_FILE,
   administrator,
   newCertificate,
-} from '../secure-node.js';
+} from '../start/secure-node.js';
 
 export const CLIENT_ENVIRONMENT = 'client.env';
 const PASSWORD_BYTES = 24;

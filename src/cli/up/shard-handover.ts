@@ -3,11 +3,11 @@
  * not do so itself.
  */
 import { readFileSync } from 'node:fs';
-import { LOCAL_ADMINISTRATOR, readLocalAccess } from '../../api/access/local-login.js';
-import { asList, asObject } from '../../base/json-values.js';
+import { LOCAL_ADMINISTRATOR, readLocalAccess } from '../../api/auth/local-login.js';
+import { asList, asObject } from '../../base/encoding/json-values.js';
 import { JsonCall } from '../../client/calls/json-call.js';
-import { parseNodeUrl } from '../../client/discovery/node-choice.js';
-import { CallDispatcher } from '../../client/transport/caller.js';
+import { parseNodeUrl } from '../../client/discovery/node-selector.js';
+import { CallDispatcher } from '../../client/transport/call-dispatcher.js';
 import { httpScheme } from '../../client/transport/tls.js';
 import type { NodeLayout } from './layout.js';
 

@@ -2,7 +2,7 @@
  * The shards of a local store (`quoin up --preset simple`). Nodes form pairs of a primary and its replica, on consecutive ports.
  * `DIR/shards.yaml` has the same shards in the form that `quoin start --config shards.yaml --shard shard0` accepts.
  */
-import { formatShardFile } from '../../server/configuration/index.js';
+import { formatShardFile } from '../../config/index.js';
 import type { ShardDescription } from '../../topology/static/shards.js';
 
 const NODES_PER_SHARD = 2;

@@ -9,13 +9,12 @@
  *   unless `--restart` is given or `quoin restart` asks for it.
  */
 import { type FSWatcher, rmSync, statSync, watch } from 'node:fs';
-import { parseAddress } from '../../base/address.js';
 import { asError, QuoinError } from '../../base/errors.js';
+import { parseAddress } from '../../base/network/address.js';
 import { findLockHolder } from '../../env/real/directory-lock.js';
 import type { RunningProxy } from '../../proxy/server.js';
 import { type CliIo, printLine, quoteForShell, shortPath } from '../io.js';
 import { openProxy } from '../open-proxy.js';
-import { NodeProcessPool } from './kept-nodes.js';
 import {
   checkLayout,
   type LayoutOptions,
@@ -25,6 +24,7 @@ import {
   readLocalLayout,
 } from './layout.js';
 import { describeDeath, describeExit, type NodeProcess } from './node-process.js';
+import { NodeProcessPool } from './node-process-pool.js';
 import { checkPorts } from './ports.js';
 import { isServing } from './probe.js';
 import { startProgress } from './progress.js';

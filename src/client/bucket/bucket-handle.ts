@@ -2,8 +2,9 @@
  * The one implementation of `Bucket`. It validates arguments, pages through results and builds the larger methods from the calls
  * of a `BucketTransport`, so a bucket behaves the same over the network and over an embedded node.
  */
+
+import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { QuoinError } from '../../base/errors.js';
-import type { PlainReply } from '../../base/plain-reply.js';
 import { TEXT_CODEC } from '../collections/codecs.js';
 import { CollectionKey } from '../collections/collection-key.js';
 import type { CollectionCommand, CollectionCommandRunner, EncodedCommand } from '../collections/command.js';

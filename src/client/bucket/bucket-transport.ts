@@ -5,7 +5,7 @@
  * A transport only encodes requests and decodes replies: the handle has validated the options. A transport copies the key and the
  * value of `call` before it returns, because they are the application's own. Its methods may throw instead of rejecting.
  */
-import type { PlainReply } from '../../base/plain-reply.js';
+import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import type { CollectionCommand, CollectionCommandRunner } from '../collections/command.js';
 import type { LockQueues } from '../locks/lock-queue.js';
 import type { InvalidationBatch } from '../near-cache/changed-keys.js';

@@ -1,8 +1,9 @@
 /** `createBucket`, which clients, embedded nodes and embedded clusters have in common, and the client's request for it. */
+
+import type { JsonObject } from '../../base/encoding/json-values.js';
 import { QuoinError } from '../../base/errors.js';
-import type { JsonObject } from '../../base/json-values.js';
 import { JsonCall } from '../calls/json-call.js';
-import type { CallDispatcher } from '../transport/caller.js';
+import type { CallDispatcher } from '../transport/call-dispatcher.js';
 import { checkBucketName } from './arguments.js';
 import type { Bucket, CallOptions } from './bucket.js';
 

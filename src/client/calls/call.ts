@@ -1,6 +1,6 @@
-/** A call that `Caller` (`../transport/caller.ts`) sends to the cluster. */
+/** A call that `Caller` (`client/transport/call-dispatcher.ts`) sends to the cluster. */
 import { QuoinError } from '../../base/errors.js';
-import type { NodeSelector } from '../discovery/node-choice.js';
+import type { NodeSelector } from '../discovery/node-selector.js';
 import type { Attempt } from '../transport/attempts.js';
 import { parseProblemResponse } from '../transport/http-errors.js';
 import type { HttpRequest, HttpResponse } from '../transport/http-exchange.js';

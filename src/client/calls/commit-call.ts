@@ -1,5 +1,5 @@
 /** Commits a transaction as one list of operations. Resolves when all are applied, and rejects with CONDITION_FAILED when none is. */
-import type { JsonObject } from '../../base/json-values.js';
+import type { JsonObject } from '../../base/encoding/json-values.js';
 import type { TransactionStep } from '../bucket/transaction.js';
 import type { HttpRequest, HttpResponse } from '../transport/http-exchange.js';
 import { HttpApiCall } from './call.js';

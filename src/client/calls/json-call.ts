@@ -1,5 +1,5 @@
 /** A request about the cluster or its buckets, in JSON. */
-import type { JsonObject } from '../../base/json-values.js';
+import type { JsonObject } from '../../base/encoding/json-values.js';
 import type { HttpRequest, HttpResponse } from '../transport/http-exchange.js';
 import { parseJsonResponse } from '../transport/single-request.js';
 import { HttpApiCall } from './call.js';

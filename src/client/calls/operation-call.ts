@@ -2,7 +2,7 @@
  * Redis commands on one key, with an idempotency key for writes. They are sent as `QUOIN.INCREMENT` and the like over the Redis
  * protocol, and as a list of one operation over HTTP.
  */
-import type { JsonObject } from '../../base/json-values.js';
+import type { JsonObject } from '../../base/encoding/json-values.js';
 import type { Bytes } from '../bucket/bucket.js';
 import type { KeyCallOptions } from '../bucket/bucket-transport.js';
 import { parseJsonObject } from '../transport/http-errors.js';

@@ -1,5 +1,5 @@
 /** How the values of a typed handle become bytes, and back. */
-import type { PlainReply } from '../../base/plain-reply.js';
+import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { type Bytes, copyToBuffer } from '../bucket/bucket.js';
 import { decodeCheckedJson, encodeCheckedJson } from '../bucket/json-text.js';
 import type { StandardSchema } from '../bucket/standard-schema.js';

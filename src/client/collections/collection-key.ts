@@ -1,5 +1,5 @@
 /** The key of a collection in its bucket: typed handles run their commands through it. */
-import type { PlainReply } from '../../base/plain-reply.js';
+import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { checkPageSize, parseFencingToken } from '../bucket/arguments.js';
 import { type Bytes, type CallOptions, type ChangeOptions, copyToBuffer } from '../bucket/bucket.js';
 import {

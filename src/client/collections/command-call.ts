@@ -1,5 +1,5 @@
 /** A command of a typed handle over the network: `QUOIN.CALL` over the Redis protocol, `POST /v1/commands/{bucket}` over HTTP. */
-import { type PlainReply, replyToJson } from '../../base/plain-reply.js';
+import { type PlainReply, replyToJson } from '../../base/encoding/plain-reply.js';
 import { decodeJsonBytes, formatQuery } from '../calls/http-encoding.js';
 import { type EncodedBucketArgs, KeyCall, TOKEN_OPTION } from '../calls/key-call.js';
 import { parseJsonObject, parseProblemResponse } from '../transport/http-errors.js';

@@ -2,7 +2,7 @@
  * The interface between typed handles and a bucket: running a Redis command on a key. Every transport implements it without
  * knowing about the handles.
  */
-import type { PlainReply } from '../../base/plain-reply.js';
+import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import type { Bucket, ChangeOptions } from '../bucket/bucket.js';
 import { unexpectedResponse } from '../calls/call.js';
 import type { ApplicationClock } from '../timers.js';

@@ -1,6 +1,7 @@
 /** A consumer group of a stream. Its methods are described in `stream-types.ts`. */
+
+import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { QuoinError } from '../../base/errors.js';
-import type { PlainReply } from '../../base/plain-reply.js';
 import { checkLimit } from '../bucket/arguments.js';
 import { type Bytes, type CallOptions, type ChangeOptions, copyToBuffer } from '../bucket/bucket.js';
 import type { ValueCodec } from './codecs.js';

@@ -1,5 +1,5 @@
 /** Fields with values, as hashes and the entries of streams have them. */
-import type { PlainReply } from '../../base/plain-reply.js';
+import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { type Bytes, copyToBuffer } from '../bucket/bucket.js';
 import type { ValueCodec } from './codecs.js';
 import type { CommandArg } from './collection-key.js';

@@ -5,7 +5,7 @@
  *
  * Invariant: a member that keeps its score throughout is returned once.
  */
-import type { PlainReply } from '../../base/plain-reply.js';
+import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { checkLimit, checkPageSize } from '../bucket/arguments.js';
 import { untilAborted } from '../signals.js';
 import type { CollectionKey } from './collection-key.js';

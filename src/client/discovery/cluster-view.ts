@@ -1,7 +1,7 @@
 /** What `GET /v1/cluster` tells a client: where the nodes are, and which of them leads each slot. */
-import { parseAddress } from '../../base/address.js';
+import { parseAddress } from '../../base/network/address.js';
 import { SLOT_COUNT } from '../../base/slots.js';
-import { isRedisAddress, type NodeAddress, parseNodeUrl } from './node-choice.js';
+import { isRedisAddress, type NodeAddress, parseNodeUrl } from './node-selector.js';
 
 export interface NodeView {
   readonly id: string;

@@ -8,7 +8,7 @@ import { type HttpRequest, NoResponseError } from '../transport/http-exchange.js
 import type { HttpTransport } from '../transport/http-transport.js';
 import type { VersionClock } from '../transport/version-clock.js';
 import { type ClusterView, parseClusterView } from './cluster-view.js';
-import type { NodeAddress } from './node-choice.js';
+import type { NodeAddress } from './node-selector.js';
 
 /** How long a node may take to describe the cluster. */
 const VIEW_TIMEOUT_MS = 2000;

@@ -2,10 +2,11 @@
  * Addresses of nodes as people type them, the same for `connect` and for the command line (`--url`, `QUOIN_URL`): `redis://host:port`,
  * `http://host:port`, with TLS `rediss://` and `https://`, several separated by commas. An address without a scheme is one of the Redis protocol.
  */
-import { formatAddress } from '../../base/address.js';
+
 import { QuoinError } from '../../base/errors.js';
+import { formatAddress } from '../../base/network/address.js';
 import { parseUrlLogin } from '../transport/login.js';
-import type { NodeAddress } from './node-choice.js';
+import type { NodeAddress } from './node-selector.js';
 import { ENCODED_LOGIN, isLoginCut, withoutLogin } from './url-credentials.js';
 
 const DEFAULT_REDIS_PORT = 7001;

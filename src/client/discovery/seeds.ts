@@ -5,8 +5,9 @@
  * The addresses are tried in order. The next one is tried as soon as one fails or stays silent for a moment (the idea of RFC
  * 8305), so that a hung node does not hold up the user.
  */
-import { formatAddress, type HostAndPort, parseAddress } from '../../base/address.js';
+
 import { asError, QuoinError } from '../../base/errors.js';
+import { formatAddress, type HostAndPort, parseAddress } from '../../base/network/address.js';
 import { authenticateConnection, type Login } from '../transport/login.js';
 import { type RespArgument, RespClient } from '../transport/resp-client.js';
 import { parseErrorReply } from '../transport/resp-errors.js';
@@ -14,7 +15,7 @@ import { RespError, type RespValue } from '../transport/resp-reader.js';
 import { findNode } from '../transport/single-request.js';
 import { httpScheme } from '../transport/tls.js';
 import { parseClusterView } from './cluster-view.js';
-import { parseNodeUrl } from './node-choice.js';
+import { parseNodeUrl } from './node-selector.js';
 
 export interface Seed extends HostAndPort, Login {}
 

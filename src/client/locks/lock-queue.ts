@@ -1,4 +1,4 @@
-/** The client's interface to the wait queue of a lock in the cluster. Its guarantees are described in `src/store/locks.ts`. */
+/** The client's interface to the wait queue of a lock in the cluster. Its guarantees are described in `src/commands/internal/locks.ts`. */
 import type { ApplicationClock } from '../timers.js';
 
 export interface LockQueueRequest {

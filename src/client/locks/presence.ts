@@ -1,6 +1,6 @@
 /**
  * Keeps a connection that shows a node that this process is alive, so that its locks are released as soon as it exits: the
- * operating system then closes the connection. `src/api/resp/held-locks.ts` explains why that can be trusted.
+ * operating system then closes the connection. `src/api/resp/session/held-locks.ts` explains why that can be trusted.
  *
  * Invariant: this process closes the connection only when it holds no locks, or has told the node that they do not depend on it.
  * The connection is therefore never closed because responses are late.

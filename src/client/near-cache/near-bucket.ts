@@ -1,5 +1,5 @@
 /** A bucket whose reads are answered from memory while the cluster says that nothing has changed. */
-import type { PlainReply } from '../../base/plain-reply.js';
+import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { checkBucketOptions, parseMaxStaleness } from '../bucket/arguments.js';
 import {
   type Bytes,

@@ -6,7 +6,7 @@
  * may have taken effect fails with OUTCOME_UNKNOWN, whatever the last node responded.
  */
 import { type ErrorCode, QuoinError } from '../../base/errors.js';
-import type { NodeAddress } from '../discovery/node-choice.js';
+import type { NodeAddress } from '../discovery/node-selector.js';
 import type { WriteRequestId } from './write-sessions.js';
 
 /** Errors caused by the node rather than by the request, so that another node may succeed. */

@@ -6,7 +6,7 @@
 import type { Agent, IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { NodeAddress } from '../discovery/node-choice.js';
+import type { NodeAddress } from '../discovery/node-selector.js';
 import { builtinModule } from '../platform.js';
 import { linkSignals } from '../signals.js';
 import { connectionProblem, type TlsOptions, tlsRemedy } from './tls.js';

@@ -3,7 +3,7 @@
  * waiting calls, and again after that server has failed to respond.
  */
 import { QuoinError } from '../../base/errors.js';
-import { type NodeAddress, parseNodeUrl } from '../discovery/node-choice.js';
+import { type NodeAddress, parseNodeUrl } from '../discovery/node-selector.js';
 import { listHttpAddresses, querySeed } from '../discovery/seeds.js';
 import { unlessAborted } from '../signals.js';
 import { NoResponseError } from './http-exchange.js';

@@ -3,7 +3,7 @@
  * HTTP server is looked up first. If it is a proxy, its redirects are followed.
  */
 
-import { isRedisAddress, type NodeAddress, NodeSelector } from '../discovery/node-choice.js';
+import { isRedisAddress, type NodeAddress, NodeSelector } from '../discovery/node-selector.js';
 import {
   createAgent,
   exchange,

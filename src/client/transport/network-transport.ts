@@ -1,6 +1,7 @@
 /** The transport of a bucket over the network. It builds the calls that `CallDispatcher` sends over RESP or HTTP. */
+
+import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { QuoinError } from '../../base/errors.js';
-import type { PlainReply } from '../../base/plain-reply.js';
 import type { EntriesRequest } from '../bucket/arguments.js';
 import type { Bytes, KeyedEntry } from '../bucket/bucket.js';
 import type {
@@ -26,7 +27,7 @@ import { JoinLockQueueCall, LeaveLockQueueCall } from '../locks/lock-call.js';
 import type { LockQueueRequest, LockTicket } from '../locks/lock-queue.js';
 import { ChangedKeysCall, type InvalidationBatch } from '../near-cache/changed-keys.js';
 import { SYSTEM_CLOCK } from '../timers.js';
-import type { CallDispatcher } from './caller.js';
+import type { CallDispatcher } from './call-dispatcher.js';
 
 const KEY_CALLS: {
   readonly [Name in KeyCallName]: (

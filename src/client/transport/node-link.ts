@@ -5,7 +5,7 @@
  * Invariant: a connection is used only after the node has shown that it supports the commands and belongs to the cluster (from
  * here, an address that a node reports may lead to another cluster).
  */
-import type { HostAndPort } from '../../base/address.js';
+import type { HostAndPort } from '../../base/network/address.js';
 import { authenticateConnection, type Login } from './login.js';
 import { RespClient } from './resp-client.js';
 import { RespError } from './resp-reader.js';

@@ -3,7 +3,7 @@
  * coordinator. The client sticks with the coordinator that it was redirected to, and asks the proxy again when that one fails.
  */
 import { QuoinError } from '../../base/errors.js';
-import { type NodeAddress, parseNodeUrl } from '../discovery/node-choice.js';
+import { type NodeAddress, parseNodeUrl } from '../discovery/node-selector.js';
 import { type HttpRequest, type HttpResponse, NoResponseError } from './http-exchange.js';
 
 type Send = (node: NodeAddress, call: HttpRequest) => Promise<HttpResponse>;

@@ -6,8 +6,8 @@
  * and nothing more is sent. A request that got no reply has an unknown outcome, and its error says so.
  */
 import type { Socket } from 'node:net';
-import { formatAddress } from '../../base/address.js';
 import { type ErrorCode, QuoinError } from '../../base/errors.js';
+import { formatAddress } from '../../base/network/address.js';
 import { builtinModule } from '../platform.js';
 import { defer } from '../timers.js';
 import { RespError, RespPush, RespReader, type RespValue } from './resp-reader.js';

@@ -4,9 +4,10 @@
  * Invariant: a command is sent only to nodes of the intended cluster. A node may report an address, such as 127.0.0.1, at which
  * this machine finds another cluster.
  */
-import { type HostAndPort, splitAddress } from '../../base/address.js';
+
 import { QuoinError } from '../../base/errors.js';
-import { type NodeAddress, NodeSelector, toRedisAddress } from '../discovery/node-choice.js';
+import { type HostAndPort, splitAddress } from '../../base/network/address.js';
+import { type NodeAddress, NodeSelector, toRedisAddress } from '../discovery/node-selector.js';
 import { fetchNodeInfo } from '../discovery/seeds.js';
 import { linkSignals, unlessAborted } from '../signals.js';
 import type { Attempt } from './attempts.js';

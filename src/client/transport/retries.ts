@@ -11,7 +11,7 @@
  */
 import { asError, QuoinError } from '../../base/errors.js';
 import type { ClientCall, Transports } from '../calls/call.js';
-import type { NodeAddress, NodeSelector } from '../discovery/node-choice.js';
+import type { NodeAddress, NodeSelector } from '../discovery/node-selector.js';
 import { abortableDelay } from '../signals.js';
 import { type Attempts, isNodeFault } from './attempts.js';
 import { parseJsonObject, parseProblemResponse } from './http-errors.js';

@@ -1,8 +1,9 @@
 /** One-off HTTP requests to a single node, without retries or failover. */
-import { formatAddress } from '../../base/address.js';
+
+import type { JsonObject } from '../../base/encoding/json-values.js';
 import { QuoinError } from '../../base/errors.js';
-import type { JsonObject } from '../../base/json-values.js';
-import { type NodeAddress, parseNodeUrl } from '../discovery/node-choice.js';
+import { formatAddress } from '../../base/network/address.js';
+import { type NodeAddress, parseNodeUrl } from '../discovery/node-selector.js';
 import { linkSignals } from '../signals.js';
 import { NOT_A_NODE_REMEDY, parseJsonObject, parseProblemResponse } from './http-errors.js';
 import {

@@ -1,6 +1,6 @@
 /** The cluster at a glance: problems and their remedies, request rates and latencies, slot ownership, and operations in progress. */
 import { useSignal } from '@preact/signals';
-import { describeAvailability } from '../../api/status/abilities.js';
+import { describeAvailability } from '../../api/status/availability.js';
 import { formatBytes, formatCount, formatMs, plural } from '../../api/status/figures.js';
 import { type GroupMember, listMembers } from '../../api/status/member-states.js';
 import type { Overview } from '../../api/status/overview.js';

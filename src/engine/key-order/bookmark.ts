@@ -5,7 +5,7 @@
  *
  * Invariant: the entry before the bookmark has the first `sharedBefore` bytes of `#prefix`, and sorts before `#prefix`.
  */
-import { copyBytes } from '../../base/short-bytes.js';
+import { copyBytes } from '../../base/encoding/short-bytes.js';
 
 const MAX_PREFIX_BYTES = 64;
 

@@ -7,9 +7,10 @@
  *
  * Invariant: the order has exactly the keys of its engine.
  */
-import { hashElementKey, slotPrefix } from '../../base/key-places.js';
+
+import { encodeLatin1 } from '../../base/encoding/short-bytes.js';
+import { hashElementKey, slotPrefix } from '../../base/key-mapping.js';
 import { type KeyRange, rangeBefore } from '../../base/key-range.js';
-import { encodeLatin1 } from '../../base/short-bytes.js';
 import type { Engine, KeyRanks, OrderVisitor } from '../types.js';
 import { KeyOrder } from './key-order.js';
 import type { PageCache } from './page-cache.js';

@@ -7,7 +7,7 @@
  */
 import type { KeyRange } from '../../base/key-range.js';
 import { hash32, KEY_HASH_END, KEY_HASHES_PER_SLOT } from '../../base/slots.js';
-import { getIntactRecord } from '../damage.js';
+import { getIntactRecord } from '../repair/damage.js';
 import type { Engine, OrderedKeys, OrderVisitor } from '../types.js';
 import { KeyTree } from './key-tree.js';
 import { LostPageError, PageCache } from './page-cache.js';

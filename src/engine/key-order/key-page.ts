@@ -11,8 +11,8 @@
  * comes before
  * the sought key too, and one that shares less comes after it. Only the others are compared.
  */
-import { varintBytes, writeVarint } from '../../base/bytes.js';
-import { copyBytes, countSharedBytes } from '../../base/short-bytes.js';
+import { varintBytes, writeVarint } from '../../base/encoding/bytes.js';
+import { copyBytes, countSharedBytes } from '../../base/encoding/short-bytes.js';
 import type { OrderVisitor } from '../types.js';
 import { Bookmark } from './bookmark.js';
 

@@ -10,9 +10,9 @@
  * fast as any
  * other.
  */
-import { ByteReader, ByteWriter } from '../../base/bytes.js';
+import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
+import { compareBytes, countSharedBytes } from '../../base/encoding/short-bytes.js';
 import type { KeyRange } from '../../base/key-range.js';
-import { compareBytes, countSharedBytes } from '../../base/short-bytes.js';
 import type { Engine, OrderVisitor } from '../types.js';
 import { KeyTreePage, type PagePosition } from './key-page.js';
 import { type PageCache, TreePages } from './page-cache.js';

@@ -9,9 +9,9 @@
  */
 
 import { KEY_HASH_END } from '../../base/slots.js';
+import { REDO } from '../disk/redo-codec.js';
+import type { SideWrite } from '../disk/side-store.js';
 import type { EngineRecord } from '../record.js';
-import { REDO } from '../redo-codec.js';
-import type { SideWrite } from '../side-store.js';
 import type { DamageVisitor, DiskStore, DiskWrite, EngineKind } from '../types.js';
 
 /** Bounds for reading the table in one step. */

@@ -5,7 +5,7 @@
  *
  * Legacy: this file can go when no data directory that Quoin 0.3 has written to is read any more.
  */
-import { getKeyMapping, SPREAD } from '../../base/key-places.js';
+import { getKeyMapping, SPREAD } from '../../base/key-mapping.js';
 import { keyHashToSlot } from '../../base/slots.js';
 
 /** The length of a key in memory has 17 bits. */

@@ -1,7 +1,7 @@
 /** Reads the whole of a store that is not open, and names the damage. Nothing is changed. */
 import { keyHashToSlot } from '../../base/slots.js';
 import type { Disk } from '../../env/env.js';
-import { formatKey } from '../damage.js';
+import { formatKey } from '../repair/damage.js';
 import { dataFilePath } from './data-file.js';
 import { NOTE_COPIES_TABLE, NOTES } from './lmdb-disk-store.js';
 import { toDatabaseName } from './lmdb-table.js';

@@ -21,7 +21,6 @@ import { LIMITS } from '../../base/limits.js';
 import { KEY_HASH_END } from '../../base/slots.js';
 import type { Clock, Disk } from '../../env/env.js';
 import { isTransientDiskError } from '../../env/system-errors.js';
-import type { KeyHashRange } from '../record.js';
 import {
   decodeNote,
   diskKey,
@@ -29,9 +28,10 @@ import {
   encodeNote,
   encodeRecord,
   MAX_RECORD_HEADER_BYTES,
-} from '../record-codec.js';
+} from '../disk/record-codec.js';
+import { SLICE_BYTES, WriteSlices } from '../disk/write-slices.js';
+import type { KeyHashRange } from '../record.js';
 import type { DiskBatch, DiskStore, DiskTable, EngineKind } from '../types.js';
-import { SLICE_BYTES, WriteSlices } from '../write-slices.js';
 import { isBadPageNumberError, isOutOfSpace } from './data-file.js';
 import { lmdbError } from './lmdb-errors.js';
 import { LmdbTable, parseDatabaseName, toDatabaseName } from './lmdb-table.js';

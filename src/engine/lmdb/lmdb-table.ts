@@ -1,10 +1,10 @@
 /** One table of the LMDB store. A table that has never been committed has no database and is empty. */
 import type { Database } from 'lmdb';
-import { SPREAD } from '../../base/key-places.js';
-import { sliceBytes } from '../../base/short-bytes.js';
-import { decodeKeyHash, diskKey, getMaxLeadingBytes } from '../record-codec.js';
-import { type HeaderVisitor, StoredTable, type StoredVisitor } from '../stored-table.js';
-import { getTableKeyMapping } from '../table-names.js';
+import { sliceBytes } from '../../base/encoding/short-bytes.js';
+import { SPREAD } from '../../base/key-mapping.js';
+import { decodeKeyHash, diskKey, getMaxLeadingBytes } from '../disk/record-codec.js';
+import { type HeaderVisitor, StoredTable, type StoredVisitor } from '../disk/stored-table.js';
+import { getTableKeyMapping } from '../disk/table-names.js';
 import { lmdbError } from './lmdb-errors.js';
 import type { PageGuard } from './page-guard.js';
 import type { PageSearch } from './page-search.js';

@@ -9,7 +9,7 @@
  * - the guard walks the trees of the last commit that the store has reported. A commit in flight overwrites no page of them.
  */
 import type { Clock, Disk, DiskFile, Timer } from '../../env/env.js';
-import { decodeKeyHash } from '../record-codec.js';
+import { decodeKeyHash } from '../disk/record-codec.js';
 import { checkLength, dataFilePath, type MetaPage, readMetaPage } from './data-file.js';
 import { checkTrees, databaseTrees, reportingDamage } from './page-check.js';
 import { checkPage, readPage, type Tree, TreePage } from './pages.js';

@@ -9,11 +9,12 @@
  *
  * Pages written by the last reported commit are not overwritten by the next one.
  */
+
+import { compareBytes } from '../../base/encoding/short-bytes.js';
 import { QuoinError } from '../../base/errors.js';
-import type { KeyMapping } from '../../base/key-places.js';
-import { compareBytes } from '../../base/short-bytes.js';
+import type { KeyMapping } from '../../base/key-mapping.js';
 import type { Disk, DiskFile } from '../../env/env.js';
-import { isStoredKeyIntact } from '../record-codec.js';
+import { isStoredKeyIntact } from '../disk/record-codec.js';
 import { dataFilePath, type MetaPage, readMetaPage } from './data-file.js';
 import { databaseTrees } from './page-check.js';
 import {

@@ -6,7 +6,7 @@
 
 import { KEY_HASH_END } from '../../base/slots.js';
 import type { Clock, Disk } from '../../env/env.js';
-import { copySalvaged, type RebuildReport, type SalvagedStore } from '../salvaged-store.js';
+import { copySalvaged, type RebuildReport, type SalvagedStore } from '../repair/salvaged-store.js';
 import { dataFilePath } from './data-file.js';
 import { LmdbDiskStore, NOTE_COPIES_TABLE, NOTES, TABLES_NOTE } from './lmdb-disk-store.js';
 import { toDatabaseName } from './lmdb-table.js';

@@ -13,10 +13,10 @@
 import { QuoinError } from '../../base/errors.js';
 import { KEY_HASH_END } from '../../base/slots.js';
 import type { Disk, DiskFile } from '../../env/env.js';
-import { RecordDamaged } from '../damage.js';
-import { decodeKeyHash, decodeNote, decodeRecord, isKeyIntact } from '../record-codec.js';
-import type { TableDamage } from '../salvaged-store.js';
-import { getTableKeyMapping } from '../table-names.js';
+import { decodeKeyHash, decodeNote, decodeRecord, isKeyIntact } from '../disk/record-codec.js';
+import { getTableKeyMapping } from '../disk/table-names.js';
+import { RecordDamaged } from '../repair/damage.js';
+import type { TableDamage } from '../repair/salvaged-store.js';
 import type { DiskWrite } from '../types.js';
 import { dataFilePath, listMetaPages, type MetaPage } from './data-file.js';
 import { NOTE_COPIES_TABLE, NOTES } from './lmdb-disk-store.js';

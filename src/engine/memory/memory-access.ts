@@ -3,7 +3,7 @@
  * The contract is `AccessTracker`.
  */
 import { invariant } from '../../base/errors.js';
-import type { KeyMapping } from '../../base/key-places.js';
+import type { KeyMapping } from '../../base/key-mapping.js';
 import { keyHashToSlot, slotToFirstKeyHash } from '../../base/slots.js';
 import type { AccessPolicy, AccessTracker, AccessVisitor } from '../types.js';
 import type { AccessOrder } from './access-order.js';

@@ -2,12 +2,12 @@
  * The memory engine: one bucket's records in a `RecordTable`, with counts and digests by slot. Nothing is durable;
  * `PersistentMemoryEngine` adds that.
  */
-import { type KeyMapping, SPREAD } from '../../base/key-places.js';
+import { type KeyMapping, SPREAD } from '../../base/key-mapping.js';
 import { keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../../base/slots.js';
 import { recordChecksum, recordDigest } from '../checksum.js';
-import { DamageTracker } from '../damage.js';
 import type { KeyOrder } from '../key-order/key-order.js';
 import type { EngineRecord } from '../record.js';
+import { DamageTracker } from '../repair/damage.js';
 import { SlotStatistics } from '../slot-statistics.js';
 import type {
   AccessTracker,

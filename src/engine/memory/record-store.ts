@@ -21,9 +21,10 @@
  *
  * Invariant: a large record is never changed in place, so values returned from it stay as they were.
  */
+
+import { sliceBytes } from '../../base/encoding/short-bytes.js';
 import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { sliceBytes } from '../../base/short-bytes.js';
 import {
   CELL_REFERENCES,
   cellBytesFor,

@@ -5,7 +5,7 @@
  * Invariant: a reference is valid until the next write to the table.
  */
 import { invariant } from '../../base/errors.js';
-import type { KeyMapping } from '../../base/key-places.js';
+import type { KeyMapping } from '../../base/key-mapping.js';
 import { keyHashToSlot } from '../../base/slots.js';
 import { recordChecksum, recordDigest } from '../checksum.js';
 import { mergeOrder } from '../merge-order.js';

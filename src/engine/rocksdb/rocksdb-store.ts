@@ -8,16 +8,16 @@
  * between them; the system is asked to write RocksDB's log out in the background; and finally only the number is written with a
  * sync. RocksDB's log keeps the order of writes: when the number is there, everything before it is.
  */
-import { ByteReader, ByteWriter } from '../../base/bytes.js';
+import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
 import { invariant } from '../../base/errors.js';
 import { KEY_HASH_END } from '../../base/slots.js';
 import type { Clock, Disk } from '../../env/env.js';
+import { diskKey, encodeKeyHash, encodeRecord } from '../disk/record-codec.js';
+import type { SideBatch, SideStore } from '../disk/side-store.js';
+import { StoredTable, type StoredVisitor } from '../disk/stored-table.js';
+import { WriteSlices } from '../disk/write-slices.js';
 import type { KeyHashRange } from '../record.js';
-import { diskKey, encodeKeyHash, encodeRecord } from '../record-codec.js';
-import type { SideBatch, SideStore } from '../side-store.js';
-import { StoredTable, type StoredVisitor } from '../stored-table.js';
 import type { DiskTable, EngineKind } from '../types.js';
-import { WriteSlices } from '../write-slices.js';
 import {
   canRecoverFromError,
   loadRocksDb,

@@ -19,7 +19,7 @@
  * `record-codec.ts`; for removals and damaged records the flag is added to it by exclusive or.
  */
 import { crc32 } from 'node:zlib';
-import type { KeyMapping } from '../../base/key-places.js';
+import type { KeyMapping } from '../../base/key-mapping.js';
 import { recordChecksum, recordDigest } from '../checksum.js';
 import type { DiskWrite, RecordSink } from '../types.js';
 

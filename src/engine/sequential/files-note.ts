@@ -4,7 +4,7 @@
  * first slot, end slot, bytes].
  */
 import type { Disk } from '../../env/env.js';
-import { getTableKeyMapping } from '../table-names.js';
+import { getTableKeyMapping } from '../disk/table-names.js';
 import { Part, type PartSlotRange } from './part.js';
 
 export const FILES_NOTE = 'stores/memory';

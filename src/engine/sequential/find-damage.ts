@@ -1,7 +1,7 @@
 /** Reads all files of memory engines that are not open, and names the damage. Nothing is changed. */
 import { KEY_HASH_END, keyHashToSlot } from '../../base/slots.js';
 import type { Disk } from '../../env/env.js';
-import { formatKey } from '../damage.js';
+import { formatKey } from '../repair/damage.js';
 import { decodeFilesNote } from './files-note.js';
 import { SequentialTable } from './sequential-table.js';
 

@@ -5,7 +5,7 @@
  * overwritten.
  */
 import { crc32 } from 'node:zlib';
-import { type KeyMapping, SPREAD } from '../../base/key-places.js';
+import { type KeyMapping, SPREAD } from '../../base/key-mapping.js';
 import { slotToFirstKeyHash } from '../../base/slots.js';
 import type { Disk, DiskFile } from '../../env/env.js';
 import type { DiskWrite, RecordSink } from '../types.js';

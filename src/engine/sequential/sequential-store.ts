@@ -14,10 +14,10 @@ import { asError, invariant } from '../../base/errors.js';
 import { SLOT_COUNT } from '../../base/slots.js';
 import type { Clock, Disk } from '../../env/env.js';
 import { isTransientDiskError } from '../../env/system-errors.js';
-import { copyFiles } from '../copy-files.js';
+import { copyFiles } from '../disk/copy-files.js';
+import { throttleForRemainder, WriteSlices } from '../disk/write-slices.js';
 import { LOST_NOTES_NOTE } from '../engine-host.js';
 import type { BatchThrottle, DiskBatch, DiskStore, DiskTable, EngineKind } from '../types.js';
-import { throttleForRemainder, WriteSlices } from '../write-slices.js';
 import {
   createPart,
   decodeFilesNote,

@@ -5,11 +5,11 @@
  */
 import { KEY_HASH_END, KEY_HASHES_PER_SLOT } from '../../base/slots.js';
 import { recordChecksum } from '../checksum.js';
-import { formatKey, RecordDamaged } from '../damage.js';
 import type { EngineRecord } from '../record.js';
+import { formatKey, RecordDamaged } from '../repair/damage.js';
 import type { DamageVisitor, DiskTable, RecordSink, RecordSummary, ScanVisitor } from '../types.js';
-import { RangeContent } from './gathered.js';
 import type { Part } from './part.js';
+import { RangeContent } from './range-content.js';
 
 /** Approximate bytes collected in one step. */
 const COLLECTED_BYTES = 8 << 20;

@@ -6,13 +6,13 @@
  */
 import { KEY_HASH_END, keyHashToSlot, SLOT_COUNT } from '../../base/slots.js';
 import type { Disk } from '../../env/env.js';
+import { SLICE_BYTES, type WriteSlices } from '../disk/write-slices.js';
 import type { KeyHashRange } from '../record.js';
 import type { DiskWrite, StoredCounts } from '../types.js';
-import { SLICE_BYTES, type WriteSlices } from '../write-slices.js';
 import { BlockKind, RECORD_FIELDS_BYTES } from './blocks.js';
 import type { SizedPart } from './files-note.js';
-import type { RangeContent } from './gathered.js';
 import { type Part, type PartSlotRange, PartWriter } from './part.js';
+import type { RangeContent } from './range-content.js';
 import type { SequentialTable } from './sequential-table.js';
 
 /** A part is rewritten when its file is larger than its records need by this factor, plus the slack. */

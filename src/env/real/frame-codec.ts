@@ -5,7 +5,7 @@
  * headers leave in one write) and decoding not at all. Reads every valid encoding of the message: fields in any order, unknown
  * fields skipped, the last payload counts, an absent payload is empty.
  */
-import { ByteReader, DecodeError } from '../../base/bytes.js';
+import { ByteReader, DecodeError } from '../../base/encoding/bytes.js';
 
 const PAYLOAD_TAG = 0x0a;
 const EMPTY = Buffer.alloc(0);

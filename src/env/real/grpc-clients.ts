@@ -15,7 +15,7 @@ import {
   type ServerInterceptor,
   setLogVerbosity,
 } from '@grpc/grpc-js';
-import { DecodeError } from '../../base/bytes.js';
+import { DecodeError } from '../../base/encoding/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import type { LinkCloseReason } from '../env.js';
 import { decodeFrame, encodeFrame } from './frame-codec.js';

@@ -5,7 +5,7 @@
  * could not arrive anyway). A frame counts against the link's buffer limit until the kernel has taken it: so the sender notices a
  * peer that does not read, however large the frames are.
  */
-import { returnFrameBuffer } from '../../base/frame-buffers.js';
+import { returnFrameBuffer } from '../../base/encoding/frame-buffers.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Link, LinkCloseReason, LinkEvents } from '../env.js';
 

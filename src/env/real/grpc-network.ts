@@ -8,13 +8,13 @@
  * gone.
  */
 import { createServer, type Server, type Socket } from 'node:net';
-import { type HostAndPort, splitAddress } from '../../base/address.js';
-import type { PeerSecurity } from '../../base/connection-security.js';
-import { isBeyond } from '../../base/descriptors.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { closeAll, formatTakenHost, listenOnHost } from '../../base/listening.js';
-import { SharedReads } from '../../base/shared-reads.js';
+import { type HostAndPort, splitAddress } from '../../base/network/address.js';
+import type { PeerSecurity } from '../../base/network/connection-security.js';
+import { isBeyond } from '../../base/network/descriptors.js';
+import { closeAll, formatTakenHost, listenOnHost } from '../../base/network/listening.js';
+import { SharedReads } from '../../base/network/shared-reads.js';
 import type { Link, LinkEvents, Listener, Network } from '../env.js';
 import type { AddServices, GrpcClientServer } from './grpc-clients.js';
 import { type FrameStream, GrpcLink } from './grpc-link.js';

@@ -4,8 +4,8 @@
  * Invariants: a run of bytes that arrives whole is passed on as a view, one that arrives in parts is gathered once, in a buffer
  * of its own size; nothing larger than the limits below is gathered. Any other kind of stream causes a `DecodeError`.
  */
-import { DecodeError } from '../../base/bytes.js';
-import { borrowFrameBuffer } from '../../base/frame-buffers.js';
+import { DecodeError } from '../../base/encoding/bytes.js';
+import { borrowFrameBuffer } from '../../base/encoding/frame-buffers.js';
 import { LIMITS } from '../../base/limits.js';
 import { FRAME, FRAME_HEADER_BYTES, PADDED, STREAM } from './http2-wire.js';
 

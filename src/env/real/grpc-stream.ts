@@ -12,7 +12,7 @@
  * stream is not read: after an open stream any end is `closed`.
  */
 import type { Socket } from 'node:net';
-import { DecodeError } from '../../base/bytes.js';
+import { DecodeError } from '../../base/encoding/bytes.js';
 import type { LinkCloseReason } from '../env.js';
 import { decodeFrame, encodeFrame, encodeFrameStart } from './frame-codec.js';
 import type { FrameStream } from './grpc-link.js';

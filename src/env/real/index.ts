@@ -1,5 +1,5 @@
 /** The real environment: the machine's clock, randomness and disk, and gRPC between nodes. */
-import type { PeerSecurity } from '../../base/connection-security.js';
+import type { PeerSecurity } from '../../base/network/connection-security.js';
 import type { Env } from '../env.js';
 import { RealClock } from './clock.js';
 import { RealDisk } from './disk.js';

@@ -15,7 +15,7 @@
  * digests, which all replications keep anyway), and the tree is computed during the comparison. The order within a pair is fixed,
  * so that a pair never runs two sessions at the same time.
  */
-import { decode } from '../../base/codec.js';
+import { decode } from '../../base/encoding/codec.js';
 import { hash32, mix32 } from '../../base/slots.js';
 import type { NodeId } from '../quorum/types.js';
 import { repairMessage } from './codec.js';

@@ -1,5 +1,5 @@
 /** The binary encoding of anti-entropy messages, documented in `docs/formats/quorum.md`. Decoded batches are views of the input. */
-import { type ByteReader, type ByteWriter, DecodeError } from '../../base/bytes.js';
+import { type ByteReader, type ByteWriter, DecodeError } from '../../base/encoding/bytes.js';
 import {
   buffer,
   type Codec,
@@ -13,7 +13,7 @@ import {
   u32,
   variants,
   varint,
-} from '../../base/codec.js';
+} from '../../base/encoding/codec.js';
 import { SLOT_COUNT } from '../../base/slots.js';
 import { mutationBatch, readVersion, VERSION_BYTES, writeVersion } from '../quorum/codec.js';
 import { countChildren, KEY_HASH_LEVEL, offsetBytes, rangesAt, rangeWidth } from './merkle.js';

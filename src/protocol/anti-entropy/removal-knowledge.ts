@@ -4,7 +4,7 @@
  * themselves.
  *
  * Each replica keeps, for each slot, the highest version that it has removed, and when that record was last used
- * (`src/store/quorum/removal-bounds.ts`). After every comparison the two replicas tell each other for which buckets they have
+ * (`src/store/eventual/removal-bounds.ts`). After every comparison the two replicas tell each other for which buckets they have
  * *learned* everything that the other had at its beginning. A record of an absent key, offered by another replica, is then
  *
  * - taken when it is above the bound of its slot, or when that replica has learned of everything that was removed there;

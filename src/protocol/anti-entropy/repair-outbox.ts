@@ -2,7 +2,7 @@
  * Gathers the effects of anti-entropy between two `takeEffects`, and its counters. Messages are encoded here, once, so that the
  * counted bytes are the ones that are sent.
  */
-import { encode } from '../../base/codec.js';
+import { encode } from '../../base/encoding/codec.js';
 import type { MutationBatch, NodeId } from '../quorum/types.js';
 import { repairMessage } from './codec.js';
 import type { RepairMessage } from './messages.js';

@@ -1,5 +1,5 @@
 /**
- * A member of a ring without a master: Chord (Stoica et al., 2001), with the maintenance that makes it correct (`place.ts`).
+ * A member of a ring without a master: Chord (Stoica et al., 2001), with the maintenance that makes it correct (`member-neighbours.ts`).
  * Messages and time are the input, messages the output.
  *
  * A position belongs to the first member at or after it. Each member knows its successors, its predecessor, and some distant
@@ -17,7 +17,7 @@
 import { distance, isBetween } from './circle.js';
 import { Fingers } from './fingers.js';
 import { Lookup } from './lookup.js';
-import { MemberNeighbours } from './place.js';
+import { MemberNeighbours } from './member-neighbours.js';
 import type {
   ChordMessage,
   ChordTiming,

@@ -4,7 +4,7 @@
  * Changes are idempotent, and a removal never removes anything newer, so a checkpoint may already include changes that are
  * replayed.
  */
-import { buffer, type Codec, listOf, record, text, variants, varint } from '../../base/codec.js';
+import { buffer, type Codec, listOf, record, text, variants, varint } from '../../base/encoding/codec.js';
 import { mutationBatch } from '../quorum/codec.js';
 import type { HintChange, HintStore } from './types.js';
 

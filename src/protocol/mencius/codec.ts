@@ -1,5 +1,5 @@
 /**
- * Mencius messages as bytes, written by hand for speed (`src/base/codec.ts`). Numbers without a type are varints.
+ * Mencius messages as bytes, written by hand for speed (`src/base/encoding/codec.ts`). Numbers without a type are varints.
  *
  *   message   = kind u8 | order | done | rest
  *   parts     = (kind u8 | fields)*  | 0 u8 | values
@@ -12,9 +12,9 @@
  * Kinds are
  * append-only numbers. Decoded values are views of the input.
  */
-import { type ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
+import { type ByteReader, ByteWriter, DecodeError } from '../../base/encoding/bytes.js';
 import { LIMITS } from '../../base/limits.js';
-import { type InstanceRange, iterateIndexes } from './turns.js';
+import { type InstanceRange, iterateIndexes } from './instance-range.js';
 import {
   type AcceptedValue,
   DECIDED,

@@ -4,12 +4,12 @@
  * Source: Mao, Junqueira and Marzullo, "Mencius: Building Efficient Replicated State Machines for WANs" (2008). The entry with
  * index i of the log is the value decided by instance i (`instances.ts`). Members take turns, so each one proposes in instances
  * of its own. A member that is behind the others skips its earlier instances, and says so with its next message; the log continues
- * when all earlier instances are known. The leader, which is only responsible for maintenance (`presence.ts`), revokes the
+ * when all earlier instances are known. The leader, which is only responsible for maintenance (`member-liveness.ts`), revokes the
  * instances of silent members, a range at a time and some in advance.
  *
- * The parts: `own-turns.ts` (which instances this member uses), `accepted-log.ts` (the log on disk), `durable-state.ts` (other
- * state that must not be lost), `vigil.ts` (detects missing values and silent members), `configurations.ts` (the members),
- * `member-changes.ts` (changes of members), `reads.ts`, `amnesia.ts` (after damage).
+ * The parts: `own-instances.ts` (which instances this member uses), `accepted-log.ts` (the log on disk), `durable-state.ts` (other
+ * state that must not be lost), `stall-detector.ts` (detects missing values and silent members), `configurations.ts` (the members),
+ * `member-changes.ts` (changes of members), `reads.ts`, `promise-recovery.ts` (after damage).
  *
  * Invariants:
  * - the log is applied in order, as far as it is decided without a gap;
@@ -40,16 +40,17 @@ import type {
 } from '../log-core.js';
 import type { LogCoreOptions } from '../log-core-options.js';
 import { AcceptedLog } from './accepted-log.js';
-import { type LogExtent, PromiseRecovery, SILENT } from './amnesia.js';
 import { CHANGE_DISTANCE, Configurations } from './configurations.js';
 import { decodeState, encodeState, TERM, withForgotten, withFormerState } from './durable-state.js';
 import { Instances } from './instances.js';
 import { MemberChanges } from './member-changes.js';
+import { MemberLiveness } from './member-liveness.js';
 import { MenciusOutbox } from './outbox.js';
-import { OwnInstances } from './own-turns.js';
-import { MemberLiveness } from './presence.js';
+import { OwnInstances } from './own-instances.js';
+import { type LogExtent, PromiseRecovery, SILENT } from './promise-recovery.js';
 import { Promises } from './promises.js';
 import { MenciusReads } from './reads.js';
+import { StallDetector } from './stall-detector.js';
 import type {
   InstanceMessage,
   MenciusEffects,
@@ -58,7 +59,6 @@ import type {
   MenciusPart,
   MenciusParts,
 } from './types.js';
-import { StallDetector } from './vigil.js';
 
 /** The decided index is persisted at this interval, in instances. After a restart, later instances are requested from other members. */
 const NOTED_INSTANCES = 256;

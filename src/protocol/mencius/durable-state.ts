@@ -7,7 +7,7 @@
  */
 import { invariant } from '../../base/errors.js';
 import type { HardState } from '../log-core.js';
-import { BALLOTS_SKIPPED } from './amnesia.js';
+import { BALLOTS_SKIPPED } from './promise-recovery.js';
 import { ALL_FORGOTTEN, type Forgotten, type PromisedRange } from './promises.js';
 
 /** The only term: no entry is ever replaced by one of a later leader. */
@@ -96,7 +96,7 @@ export function decodeState({ votedFor }: HardState): DurableState {
 }
 
 /**
- * Returns the state with which a damaged log continues after `appliedIndex`, given the last surviving state (`amnesia.ts`). Lost
+ * Returns the state with which a damaged log continues after `appliedIndex`, given the last surviving state (`promise-recovery.ts`). Lost
  * entries are replaced by doubtful ones up to that index, and by empty ones after it.
  */
 export function toDamagedLogState(left: HardState, appliedIndex: number): HardState {

@@ -12,9 +12,15 @@
  */
 import { invariant } from '../../base/errors.js';
 import type { NodeId } from '../log-core.js';
+import {
+  type InstanceRange,
+  iterateIndexes,
+  MemberOrder,
+  sliceAfter,
+  sliceThrough,
+} from './instance-range.js';
 import { NONE, Promises } from './promises.js';
 import { NO_OP, Proposer } from './proposer.js';
-import { type InstanceRange, iterateIndexes, MemberOrder, sliceAfter, sliceThrough } from './turns.js';
 import {
   type AcceptedValue,
   DECIDED,

@@ -8,7 +8,7 @@
 import { LIMITS } from '../../base/limits.js';
 import type { ChangeRejection, GroupMembers, NodeId } from '../log-core.js';
 import type { Instances } from './instances.js';
-import type { MemberLiveness } from './presence.js';
+import type { MemberLiveness } from './member-liveness.js';
 
 /** A member that has not confirmed the members for this time does not report them as settled. */
 const MEMBERS_KNOWN_MS = 3000;

@@ -5,9 +5,9 @@
  * The accepted values are in the log; so a range only records that the acceptor accepted, in this ballot, the log's content for
  * its instances: a value, or else a no-op.
  *
- * An acceptor whose log was damaged has forgotten promises (`amnesia.ts`): it assumes the highest possible ones.
+ * An acceptor whose log was damaged has forgotten promises (`promise-recovery.ts`): it assumes the highest possible ones.
  */
-import { type InstanceRange, includes, overlap, sliceAfter } from './turns.js';
+import { type InstanceRange, includes, overlap, sliceAfter } from './instance-range.js';
 
 /** Nothing was promised or accepted. */
 export const NONE = -1;

@@ -8,8 +8,8 @@
  *   member has started the instance, and otherwise a no-op.
  */
 import type { NodeId } from '../log-core.js';
+import { type InstanceRange, iterateIndexes, type MemberOrder, sliceAfter } from './instance-range.js';
 import { NONE, type Promises } from './promises.js';
-import { type InstanceRange, iterateIndexes, type MemberOrder, sliceAfter } from './turns.js';
 import { type AcceptedValue, type InstanceMessage, type InstanceValue, OWNERS_BALLOT } from './types.js';
 
 export const NO_OP = Buffer.alloc(0);

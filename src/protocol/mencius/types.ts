@@ -18,8 +18,8 @@
  * | `accepted` | value and ballot that were accepted |
  */
 import type { LogEffects, NodeId, OutgoingMessage } from '../log-core.js';
-import type { LogExtent } from './amnesia.js';
-import type { InstanceRange } from './turns.js';
+import type { InstanceRange } from './instance-range.js';
+import type { LogExtent } from './promise-recovery.js';
 
 /** The ballot of an instance's owner. A later ballot belongs to the member whose rank is the ballot modulo the number of members. */
 export const OWNERS_BALLOT = 0;
@@ -65,7 +65,7 @@ export type InstanceMessage =
       readonly ballot: number;
       readonly range: InstanceRange;
       readonly accepted: readonly AcceptedValue[];
-      /** The sender may have accepted more, without knowing it (`amnesia.ts`). */
+      /** The sender may have accepted more, without knowing it (`promise-recovery.ts`). */
       readonly isPartial: boolean;
     }
   /** Values accepted in this ballot, or a later one, are decided. */
@@ -115,7 +115,7 @@ export interface MenciusHeartbeat extends MessageHeader {
   readonly highest: number;
   /** Instances of the receiver up to here are taken: others have decided them, or will. */
   readonly takenThrough: number;
-  /** How far the sender's instances and ballots reach, for members that have forgotten their promises (`amnesia.ts`). */
+  /** How far the sender's instances and ballots reach, for members that have forgotten their promises (`promise-recovery.ts`). */
   readonly extent: LogExtent;
 }
 

@@ -16,9 +16,9 @@ import type { LogCoreOptions } from '../log-core-options.js';
 import { RaftCore, type RaftParts } from '../raft/core.js';
 import type { RaftMessage } from '../raft/types.js';
 import { Appointment } from './appointment.js';
-import { FetchingFollower } from './pull.js';
+import { FetchServer } from './fetch-server.js';
+import { FetchingFollower } from './fetching-follower.js';
 import { PrimaryState } from './state.js';
-import { FetchServer } from './supply.js';
 
 const PARTS: RaftParts = { State: PrimaryState, Leader: FetchServer, Follower: FetchingFollower };
 

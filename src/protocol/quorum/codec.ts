@@ -1,5 +1,5 @@
 /**
- * Mutations and messages of the quorum cores as bytes, written by hand for speed (`src/base/codec.ts`). Numbers without a type are
+ * Mutations and messages of the quorum cores as bytes, written by hand for speed (`src/base/encoding/codec.ts`). Numbers without a type are
  * varints.
  *
  *   version   7 bytes: u32 low, u24 high
@@ -18,8 +18,8 @@
  * fails
  * in the middle.
  */
-import { ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
-import { buffer, type Codec, checked, record, varint } from '../../base/codec.js';
+import { ByteReader, ByteWriter, DecodeError } from '../../base/encoding/bytes.js';
+import { buffer, type Codec, checked, record, varint } from '../../base/encoding/codec.js';
 import {
   DELETED_MS,
   type Mutation,

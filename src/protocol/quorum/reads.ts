@@ -32,8 +32,8 @@ import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { QuorumContext } from './context.js';
 import { FAILED, NOT_QUERIED, PendingRead, QUERIED, REPAIRING, type ReplicaPeer } from './in-flight.js';
-import { ReadRepair, type RepairEvents } from './mending.js';
 import { Queries, type QueryEvents } from './queries.js';
+import { ReadRepair, type RepairEvents } from './read-repair.js';
 import {
   DELETED_MS,
   type MutationNote,

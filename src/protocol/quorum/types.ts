@@ -47,7 +47,7 @@ export type MergeResult = 'applied' | 'equal' | 'older' | 'refused';
 
 /**
  * A node's records of all quorum buckets, from the point of view of the cores: in memory, synchronous. Implemented by
- * `src/store/quorum/quorum-store.ts`.
+ * `src/store/eventual/quorum-store.ts`.
  */
 export interface VersionedRecords {
   /**

@@ -24,7 +24,7 @@ import { LIMITS } from '../../base/limits.js';
 import { MutationEncoder } from './codec.js';
 import type { QuorumContext } from './context.js';
 import { type KnownSet, type PendingWrite, type ReplicaPeer, WriteBatch } from './in-flight.js';
-import { LagThrottle } from './lag-brake.js';
+import { LagThrottle } from './lag-throttle.js';
 import { SELF, toMemberBit } from './replica-parts.js';
 import type { MutationNote, QuorumFailure, QuorumWrite, WriteOutcome } from './types.js';
 import { isDead, needsMemoryAlone } from './types.js';

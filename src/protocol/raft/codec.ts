@@ -1,5 +1,5 @@
 /**
- * Raft messages as bytes, written by hand for speed (`src/base/codec.ts`). Numbers without a type are varints. What the receiver can
+ * Raft messages as bytes, written by hand for speed (`src/base/encoding/codec.ts`). Numbers without a type are varints. What the receiver can
  * compute is left out.
  *
  *   head      u8 kind (below), then term
@@ -10,8 +10,8 @@
  * A message ends with its last field; the caller checks that no bytes are left over. Kinds are append-only numbers. Decoded payloads
  * are views of the input.
  */
-import type { ByteReader, ByteWriter } from '../../base/bytes.js';
-import { DecodeError } from '../../base/bytes.js';
+import type { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
+import { DecodeError } from '../../base/encoding/bytes.js';
 import type { LogEntry } from '../log-core.js';
 import type { RaftMessage } from './types.js';
 

@@ -28,7 +28,7 @@ import {
   type TermSpan,
   termAt,
   withGapTo,
-} from './log-outline.js';
+} from './log-summary.js';
 
 export interface RepairInput {
   readonly own: RaftLogSummary;

@@ -11,7 +11,7 @@
  * heartbeat, an empty append asks for the follower's progress, and its rejection says where to continue.
  */
 import { invariant } from '../../base/errors.js';
-import { HeartbeatSchedule } from '../heartbeat-pace.js';
+import { HeartbeatSchedule } from '../heartbeat-schedule.js';
 import type { LogEntry, NodeId, ProposeOutcome } from '../log-core.js';
 import type { MembershipChanger } from './members.js';
 import { NO_ENTRIES } from './outbox.js';

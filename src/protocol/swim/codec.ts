@@ -11,7 +11,7 @@ import {
   text,
   variants,
   varint,
-} from '../../base/codec.js';
+} from '../../base/encoding/codec.js';
 import { HUNDREDTHS, MAX_FIGURE } from './load-digest.js';
 import { MAX_INCARNATION } from './members.js';
 import type { MemberLoad, MemberUpdate, SwimMessage } from './types.js';

@@ -1,5 +1,5 @@
 /** A node's report of its time as bytes; layout in `docs/formats/peer.md`. */
-import { type Codec, checked, f64, flag, record, text } from '../../base/codec.js';
+import { type Codec, checked, f64, flag, record, text } from '../../base/encoding/codec.js';
 import type { TimeReport } from './cluster-time.js';
 
 const milliseconds = checked(

@@ -5,8 +5,8 @@ import type { KnownMap } from '../../cluster/known-map.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { ClusterTime } from '../../protocol/time/cluster-time.js';
 import type { ScriptWatch } from '../script-watch.js';
-import type { ReplicaHost } from './replica-host.js';
-import type { SlotMigratorHost } from './slot-moves/types.js';
+import type { SlotMigratorHost } from './migration/types.js';
+import type { ReplicaHost } from './replica/replica-host.js';
 
 /** Receives the results, for the node's log file. */
 export interface DivergenceListener {

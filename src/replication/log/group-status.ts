@@ -1,7 +1,7 @@
 import type { NodeId, Role } from '../../protocol/log-core.js';
-import { DataReplica } from './data-replica.js';
-import type { MemberIds } from './member-ids.js';
-import type { Replica } from './replica.js';
+import type { MemberIds } from './leadership/member-ids.js';
+import { DataReplica } from './replica/data-replica.js';
+import type { Replica } from './replica/replica.js';
 
 /** One log of a group as seen from this node. */
 export interface LogView {

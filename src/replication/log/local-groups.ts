@@ -6,8 +6,8 @@ import type { PeerHub } from '../../peers/peer-hub.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { BusyNotices } from '../busy-notices.js';
 import type { ClientClock } from '../client-clock.js';
-import type { Driver } from '../pump.js';
-import type { DataReplica } from './data-replica.js';
+import type { Driver } from '../driver.js';
+import type { DataReplica } from './replica/data-replica.js';
 
 export interface LocalGroups {
   readonly host: {

@@ -3,7 +3,7 @@
  * group with keys. Groups and slot owners come from the cluster map, and are the same for all protocols.
  */
 
-import { ByteReader } from '../../base/bytes.js';
+import { ByteReader } from '../../base/encoding/bytes.js';
 import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
@@ -12,43 +12,43 @@ import { getFoundingSlots, getLogFounders, getMapReplication, keepsLogsFor } fro
 import { type ClusterMap, type GroupDescription, getVoters, hasManualFailover } from '../../cluster/map.js';
 import type { ArrivedSlots } from '../../cluster/map-change.js';
 import type { EngineHost } from '../../engine/engine-host.js';
+import type { ReplicationName } from '../../keyspace/replication-kinds/index.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { Membership } from '../../peers/membership.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { StoredHistories } from '../../store/feed/stored-histories.js';
-import type { RecentReplies } from '../../store/recent-replies.js';
-import type { RecordCopies } from '../../store/record-copies.js';
-import type { ReplicationName } from '../../store/replication/index.js';
+import type { RecordCopies } from '../../store/machine/record-copies.js';
+import { createStateMachine } from '../../store/machine/state-machine.js';
 import type { ScriptNode } from '../../store/scripts/script-node.js';
+import type { RecentReplies } from '../../store/sessions/recent-replies.js';
 import { SlotHolders } from '../../store/slots/slot-holders.js';
 import type { SlotLoads } from '../../store/slots/slot-loads.js';
-import { createStateMachine } from '../../store/state-machine.js';
 import type { Checkpointer } from '../checkpointer.js';
 import type { ClientClock } from '../client-clock.js';
 import { groupNoteName } from '../group-note.js';
 import type { ReplicationRuntime } from '../runtime.js';
-import { DataReplica } from './data-replica.js';
 import type { DataReplicaHost } from './data-replica-host.js';
-import { ForwardGate } from './forward-gate.js';
-import { decodeForwardedReply, RemoteRequest, type RemoteRequestHost } from './forwarding.js';
-import { StateReports } from './kept-log.js';
-import type { Leaders } from './leaders.js';
-import { respondToLogRequest } from './log-exchange.js';
+import type { Leaders } from './leadership/leaders.js';
+import type { MemberId, MemberIds } from './leadership/member-ids.js';
+import { type MemberStep, nextMemberStep } from './leadership/member-steps.js';
 import { type LogProtocol, toGroupId, toLogNumber } from './log-protocol.js';
-import { LogReplica } from './log-replica.js';
-import { LogRoute } from './log-route.js';
-import type { MemberId, MemberIds } from './member-ids.js';
-import { type MemberStep, nextMemberStep } from './member-steps.js';
-import { recoverGroup } from './recovery.js';
-import type { Replica } from './replica.js';
-import { ReplicaSource } from './replica-donor.js';
-import type { ReplicaHost, ReplicaStart } from './replica-host.js';
-import { ReplicaReads } from './replica-reads.js';
-import { RouteSessions } from './route-session.js';
-import { MigrationOrder } from './slot-moves/move-order.js';
-import { SLOT_MIGRATION_KINDS } from './slot-moves/slot-mover.js';
-import type { SlotMigratorHost } from './slot-moves/types.js';
-import { SLOT_TRANSFER_KINDS } from './slot-transfer-codec.js';
+import { MigrationOrder } from './migration/migration-order.js';
+import { SLOT_MIGRATION_KINDS } from './migration/slot-migrator.js';
+import type { SlotMigratorHost } from './migration/types.js';
+import { DataReplica } from './replica/data-replica.js';
+import { StateReports } from './replica/kept-log.js';
+import { LogReplica } from './replica/log-replica.js';
+import { recoverGroup } from './replica/recovery.js';
+import type { Replica } from './replica/replica.js';
+import type { ReplicaHost, ReplicaStart } from './replica/replica-host.js';
+import { ForwardGate } from './routing/forward-gate.js';
+import { decodeForwardedReply, RemoteRequest, type RemoteRequestHost } from './routing/forwarding.js';
+import { LogRoute } from './routing/log-route.js';
+import { ReplicaReads } from './routing/replica-reads.js';
+import { RouteSessions } from './routing/route-session.js';
+import { respondToLogRequest } from './transfer/log-exchange.js';
+import { ReplicaSource } from './transfer/replica-source.js';
+import { SLOT_TRANSFER_KINDS } from './transfer/slot-transfer-codec.js';
 
 /** How often a leader checks whether its group has the members that the map names. */
 const RECONCILE_INTERVAL_MS = 200;

@@ -2,16 +2,16 @@
  * The contract of a protocol that the replicas of a group can use: how its core is created, and how its messages are encoded. All
  * other parts of a replica (batches, expiry, snapshots, sessions) are the same for every protocol.
  */
-import type { ByteReader, ByteWriter } from '../../base/bytes.js';
+import type { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
+import type { ReplicationName } from '../../keyspace/replication-kinds/index.js';
 import type { SeenPromise } from '../../peers/hello.js';
 import type { HardState, LogCore, LogMessage } from '../../protocol/log-core.js';
 import type { LogCoreOptions } from '../../protocol/log-core-options.js';
-import type { ReplicationName } from '../../store/replication/index.js';
-import type { MemberId } from './member-ids.js';
+import type { MemberId } from './leadership/member-ids.js';
 
 /**
  * Records which data other members have shown to be durable. A restarted member is informed, and so finds out what it has lost
- * (`src/server/continuity.ts`). If `of` returns undefined, a member that comes back with an older disk goes undetected.
+ * (`src/node/directory/rollback-check.ts`). If `of` returns undefined, a member that comes back with an older disk goes undetected.
  */
 export interface SeenPromises {
   of(member: MemberId): SeenPromise | undefined;

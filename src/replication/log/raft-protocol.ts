@@ -1,11 +1,11 @@
 /** The Raft protocol for replicas. */
-import { ByteWriter } from '../../base/bytes.js';
+import { ByteWriter } from '../../base/encoding/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { decodeRaftMessage, encodeAppendHeader, encodeRaftMessage } from '../../protocol/raft/codec.js';
 import { RaftCore } from '../../protocol/raft/core.js';
 import type { RaftMessage } from '../../protocol/raft/types.js';
+import { SeenRaftPromises } from './leadership/seen-promises.js';
 import type { LogProtocol } from './log-protocol.js';
-import { SeenRaftPromises } from './seen-promises.js';
 
 export const RAFT: LogProtocol = {
   replication: 'raft',

@@ -2,25 +2,25 @@
  * All replicated logs of a node. Every protocol has its own log in each group (`log-groups.ts`), and tasks that concern the whole
  * node are done here for all of them. The rest of the node identifies a log by its number (`toLogNumber`).
  */
-import { toOwnerBucketId } from '../../base/key-places.js';
+import { toOwnerBucketId } from '../../base/key-mapping.js';
 import { getFirstReplication, getMapReplication, loggedReplications } from '../../cluster/logs.js';
 import { type ClusterMap, type GroupDescription, getVoters, isNeeded } from '../../cluster/map.js';
+import type { ReplicationName } from '../../keyspace/replication-kinds/index.js';
+import type { BucketDescription } from '../../keyspace/types.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { NodeId } from '../../protocol/log-core.js';
-import { RecordCopies } from '../../store/record-copies.js';
-import type { ReplicationName } from '../../store/replication/index.js';
-import type { BucketDescription } from '../../store/types.js';
+import { RecordCopies } from '../../store/machine/record-copies.js';
 import type { Checkpointed, CheckpointParticipant } from '../checkpointer.js';
-import type { ReadinessReason } from '../obstacle.js';
+import type { ReadinessReason } from '../readiness-reason.js';
 import type { MessageReceiver } from '../runtime.js';
-import type { DataReplica } from './data-replica.js';
 import { type GroupStatus, getLocalStatus, type LogView } from './group-status.js';
+import { MemberIds } from './leadership/member-ids.js';
 import { LogGroups, type LogsHost } from './log-groups.js';
 import { type LogProtocol, toGroupId, toLogNumber, toProtocolNumber } from './log-protocol.js';
-import { MemberIds } from './member-ids.js';
+import { SLOT_MIGRATION_KINDS } from './migration/slot-migrator.js';
 import { RAFT } from './raft-protocol.js';
-import type { Replica } from './replica.js';
-import { SLOT_MIGRATION_KINDS } from './slot-moves/slot-mover.js';
+import type { DataReplica } from './replica/data-replica.js';
+import type { Replica } from './replica/replica.js';
 
 /** How often a leaving node checks whether other nodes have taken over its leadership. */
 const HAND_OVER_POLL_MS = 20;

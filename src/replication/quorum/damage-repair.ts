@@ -7,7 +7,7 @@
  * this node has acknowledged is on one of n - max(w, 2) + 1 other replicas, once writes that were in flight have ended. All
  * replicas that can be reached are asked, and absent ones are waited for until enough have answered.
  */
-import { formatKey } from '../../engine/damage.js';
+import { formatKey } from '../../engine/repair/damage.js';
 import type {
   NodeId,
   QuorumFailure,
@@ -15,8 +15,8 @@ import type {
   QuorumRecord,
   ReplicaSet,
 } from '../../protocol/quorum/types.js';
-import type { DamagedRecord } from '../../store/damaged-records.js';
-import type { QuorumStore } from '../../store/quorum/quorum-store.js';
+import type { QuorumStore } from '../../store/eventual/quorum-store.js';
+import type { DamagedRecord } from '../../store/machine/damaged-records.js';
 import type { DamageStatistics } from '../damage-statistics.js';
 
 /** Number of records that are requested at the same time. */

@@ -7,7 +7,7 @@
  * - the size of waiting messages is limited. Beyond the limit, and after `TIMEOUT_MS`, messages are handled without the map;
  * - a map that did not arrive in time is not waited for again.
  */
-import { DecodeError } from '../../base/bytes.js';
+import { DecodeError } from '../../base/encoding/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 
 const TIMEOUT_MS = 500;

@@ -16,10 +16,11 @@ import { computeSlot, keyHashToSlot, slotToFirstKeyHash } from '../../base/slots
 import { type ClusterMap, getOrdinals } from '../../cluster/map.js';
 import type { FilledReport } from '../../cluster/map-change.js';
 import { awaitedNodes } from '../../cluster/replica-changes.js';
-import { RecordDamaged } from '../../engine/damage.js';
+import type { CommandDefinition } from '../../commands/definition.js';
 import { type EngineHost, LOST_NOTES_NOTE } from '../../engine/engine-host.js';
+import { RecordDamaged } from '../../engine/repair/damage.js';
 import type { Env } from '../../env/env.js';
-import type { WriteAheadLog } from '../../log/types.js';
+import { ErrorReply, type Reply } from '../../keyspace/reply.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { Membership } from '../../peers/membership.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
@@ -31,16 +32,15 @@ import { QuorumCore } from '../../protocol/quorum/core.js';
 import type { ReplicaSet } from '../../protocol/quorum/types.js';
 import type { ClusterTime } from '../../protocol/time/cluster-time.js';
 import { versionMs } from '../../protocol/time/hybrid-clock.js';
-import type { CommandDefinition } from '../../store/command.js';
-import { QuorumStore } from '../../store/quorum/quorum-store.js';
-import { ErrorReply, type Reply } from '../../store/reply.js';
+import { QuorumStore } from '../../store/eventual/quorum-store.js';
 import type { SlotLoads } from '../../store/slots/slot-loads.js';
+import type { WriteAheadLog } from '../../wal/types.js';
 import type { Checkpointed, Checkpointer, CheckpointParticipant } from '../checkpointer.js';
 import type { ClientClock } from '../client-clock.js';
 import type { DamageStatistics } from '../damage-statistics.js';
-import type { DiskSpaceStatus } from '../disk-room.js';
-import type { ReadinessReason } from '../obstacle.js';
-import type { Driver } from '../pump.js';
+import type { DiskSpaceStatus } from '../disk-space-status.js';
+import type { Driver } from '../driver.js';
+import type { ReadinessReason } from '../readiness-reason.js';
 import type { Request } from '../request.js';
 import type { MessageReceiver, ReplicationRuntime } from '../runtime.js';
 import { DamageRepair } from './damage-repair.js';
@@ -52,10 +52,10 @@ import { QuorumReplica } from './quorum-replica.js';
 import { QuorumRoute } from './quorum-route.js';
 import { RemoteQueries } from './remote-queries.js';
 import { ReplicaSets } from './replica-sets.js';
+import { ReplicaTransition } from './replica-transition.js';
 import type { QuorumConfiguration } from './settings.js';
 import { readHeldSlots } from './slot-reading.js';
 import type { EventualStatistics } from './statistics.js';
-import { ReplicaTransition } from './turnover.js';
 
 /** A comparison of replicas ends when the other side has been silent for this long. */
 const REPAIR_RESPONSE_TIMEOUT_MS = 5000;
@@ -102,9 +102,9 @@ export interface EventualBucketsOptions {
     };
   };
   readonly diskSpace: DiskSpaceStatus;
-  /** Whether the machine has lost power, and with it possibly records that this node has acknowledged (`src/server/starts.ts`). */
+  /** Whether the machine has lost power, and with it possibly records that this node has acknowledged (`src/node/directory/starts.ts`). */
   readonly isInDoubt: boolean;
-  /** Whether records were lost together with part of the log (`src/server/repair/log-repair.ts`). */
+  /** Whether records were lost together with part of the log (`src/recovery/log-repair/log-repair.ts`). */
   readonly lacksRecords: boolean;
   /** Called when a record is damaged on every replica. */
   readonly onRecordLost: (bucketId: number, key: string) => void;

@@ -1,6 +1,6 @@
 /**
  * Enforces the limits of eventual buckets on a node. In each loop iteration it runs the `BucketBounds` of each such bucket
- * (`src/store/quorum/bucket-bounds.ts`), and sends their notifications  about removed and used keys to the other replicas
+ * (`src/store/eventual/bucket-bounds.ts`), and sends their notifications  about removed and used keys to the other replicas
  * of each key.
  *
  * None of this is in the journal. After a crash, keys that were evicted since the last checkpoint exist again, count as used at
@@ -11,7 +11,7 @@
  *   if they do not fit into a frame;
  * - notifications that cannot be sent are dropped.
  */
-import { ByteWriter } from '../../base/bytes.js';
+import { ByteWriter } from '../../base/encoding/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { computeSlot } from '../../base/slots.js';
 import { MESSAGE } from '../../peers/frame.js';
@@ -21,7 +21,7 @@ import type {
   BoundsStatistics,
   BucketBounds,
   RetentionUpdateVisitor,
-} from '../../store/quorum/bucket-bounds.js';
+} from '../../store/eventual/bucket-bounds.js';
 import {
   decodeRetentionNotifications,
   encodeRemoval,

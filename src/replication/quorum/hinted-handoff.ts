@@ -5,7 +5,7 @@
  * Batches that are handed over are acknowledged like all others. Their ids are in a separate range, so that acknowledgements can
  * be assigned to them.
  */
-import { decode, encode } from '../../base/codec.js';
+import { decode, encode } from '../../base/encoding/codec.js';
 import type { Engine } from '../../engine/types.js';
 import { applyHintChange, hintChange } from '../../protocol/hints/codec.js';
 import { HintHandoff } from '../../protocol/hints/hint-handoff.js';
@@ -16,7 +16,7 @@ import type {
   OutgoingQuorumMessage,
   QuorumMessage,
 } from '../../protocol/quorum/types.js';
-import { EngineHintStore } from '../../store/quorum/hint-store.js';
+import { EngineHintStore } from '../../store/eventual/hint-store.js';
 
 /** The ids of the quorum core start below 2^32 and never reach this number. */
 const FIRST_ID = 2 ** 45;

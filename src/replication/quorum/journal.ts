@@ -9,10 +9,10 @@
  *
  * Invariant: an entry is appended after it was merged, so the checkpoint contains every entry that its note counts.
  */
-import { DecodeError } from '../../base/bytes.js';
+import { DecodeError } from '../../base/encoding/bytes.js';
 import { invariant, QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { GroupLog, WriteAheadLog } from '../../log/types.js';
+import type { GroupLog, WriteAheadLog } from '../../wal/types.js';
 import type { Checkpointed } from '../checkpointer.js';
 import { decodeGroupNote, type GroupNote, groupNoteName } from '../group-note.js';
 

@@ -16,7 +16,7 @@
  *   own clients, which get an error, nor from peers, which treat it as an absent replica.
  */
 
-import { ByteReader, DecodeError } from '../../base/bytes.js';
+import { ByteReader, DecodeError } from '../../base/encoding/bytes.js';
 import { isEphemeralId } from '../../base/ephemeral-ids.js';
 import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
@@ -37,7 +37,7 @@ import {
 } from '../../protocol/quorum/types.js';
 import type { ClusterTime } from '../../protocol/time/cluster-time.js';
 import type { Checkpointer } from '../checkpointer.js';
-import type { Driven, Driver } from '../pump.js';
+import type { Driven, Driver } from '../driver.js';
 import type { EventualRetention } from './eventual-retention.js';
 import type { HintedHandoff } from './hinted-handoff.js';
 import type { Journal } from './journal.js';

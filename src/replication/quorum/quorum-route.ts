@@ -13,6 +13,9 @@ import { ERRORS } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { NodeLevel } from '../../base/node-level.js';
 import { computeSlot } from '../../base/slots.js';
+import type { CommandDefinition } from '../../commands/definition.js';
+import { ErrorReply, type Reply } from '../../keyspace/reply.js';
+import type { QuorumPolicy } from '../../keyspace/types.js';
 import type { Membership } from '../../peers/membership.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type {
@@ -24,7 +27,6 @@ import type {
   WriteOutcome,
 } from '../../protocol/quorum/types.js';
 import { versionMs } from '../../protocol/time/hybrid-clock.js';
-import type { CommandDefinition } from '../../store/command.js';
 import {
   failedRead,
   failedWrite,
@@ -34,16 +36,14 @@ import {
   replyToWrite,
   toBlindWrite,
   unsupportedCommandError,
-} from '../../store/quorum/commands.js';
-import { ErrorReply, type Reply } from '../../store/reply.js';
-import { exceedsBound } from '../../store/retention.js';
+} from '../../store/eventual/commands.js';
+import { exceedsBound } from '../../store/expiry/retention.js';
+import { translateTimes } from '../../store/expiry/times-of-day.js';
+import { SLOT_MOVED } from '../../store/machine/state-machine.js';
 import type { SlotLoads } from '../../store/slots/slot-loads.js';
-import { SLOT_MOVED } from '../../store/state-machine.js';
-import { translateTimes } from '../../store/times-of-day.js';
-import type { QuorumPolicy } from '../../store/types.js';
 import type { ClientClock } from '../client-clock.js';
-import { type DiskSpaceStatus, needsDiskSpace } from '../disk-room.js';
-import { combineReplies, ReplyCollector } from '../gathering.js';
+import { type DiskSpaceStatus, needsDiskSpace } from '../disk-space-status.js';
+import { combineReplies, ReplyCollector } from '../reply-collector.js';
 import type { Completion, QuorumChoice, Request, Route } from '../request.js';
 import type { QuorumReplica } from './quorum-replica.js';
 import type { RemoteQueries, RemoteQuery } from './remote-queries.js';

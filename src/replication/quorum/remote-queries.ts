@@ -7,18 +7,18 @@
  * - the queries sent to a peer are abandoned when it restarts;
  * - the number of queries in flight is limited.
  */
-import { ByteReader, ByteWriter } from '../../base/bytes.js';
-import { buffer, type Codec, decode, listOf, record, varint } from '../../base/codec.js';
+import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
+import { buffer, type Codec, decode, listOf, record, varint } from '../../base/encoding/codec.js';
 import { LIMITS } from '../../base/limits.js';
+import type { CommandDefinition } from '../../commands/definition.js';
+import { commandById } from '../../commands/registry.js';
 import type { Env } from '../../env/env.js';
+import { ErrorReply, type Reply } from '../../keyspace/reply.js';
+import { encodeInParts, readReply, writeReply } from '../../keyspace/reply-codec.js';
+import { ANSWER_TOO_LARGE, isLongerThan } from '../../keyspace/reply-parts.js';
 import { MESSAGE } from '../../peers/frame.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
 import type { NodeId } from '../../protocol/log-core.js';
-import type { CommandDefinition } from '../../store/command.js';
-import { commandById } from '../../store/registry.js';
-import { ErrorReply, type Reply } from '../../store/reply.js';
-import { encodeInParts, readReply, writeReply } from '../../store/reply-codec.js';
-import { ANSWER_TOO_LARGE, isLongerThan } from '../../store/reply-parts.js';
 
 export interface RemoteQuery {
   readonly bucketId: number;

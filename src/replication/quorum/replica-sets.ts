@@ -15,12 +15,12 @@ import {
   type ReplicaRegion,
   ReplicaRegions,
 } from '../../cluster/replica-changes.js';
+import type { BucketDescription } from '../../keyspace/types.js';
 import type { RepairGroup, ReplicasOfBucket } from '../../protocol/anti-entropy/repair-groups.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import { jointSet } from '../../protocol/quorum/replica-parts.js';
 import type { ReplicaSet } from '../../protocol/quorum/types.js';
-import { SlotSet } from '../../store/slot-ranges.js';
-import type { BucketDescription } from '../../store/types.js';
+import { SlotSet } from '../../store/slots/slot-ranges.js';
 
 /** Sets of former maps are kept, because requests and batches in flight refer to them. */
 const MAX_KEPT_SETS = 4096;

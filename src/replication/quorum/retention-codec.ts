@@ -1,5 +1,5 @@
 /**
- * Encodes notifications  between replicas of buckets with limits (`src/store/quorum/bucket-bounds.ts`). The code is
+ * Encodes notifications  between replicas of buckets with limits (`src/store/eventual/bucket-bounds.ts`). The code is
  * written by hand for speed, because there can be one for each write.
  *
  *   message: item*
@@ -8,8 +8,8 @@
  *
  * Notifications have no response, and lost ones are not resent.
  */
-import { ByteReader, type ByteWriter, DecodeError } from '../../base/bytes.js';
-import type { RemovalReason } from '../../store/quorum/bucket-bounds.js';
+import { ByteReader, type ByteWriter, DecodeError } from '../../base/encoding/bytes.js';
+import type { RemovalReason } from '../../store/eventual/bucket-bounds.js';
 
 const IDLE = 1;
 const EVICTED = 2;

@@ -7,12 +7,12 @@
  *
  * Tombstones are included, since another replica may still have what was deleted.
  */
-import { ByteReader, ByteWriter } from '../../base/bytes.js';
+import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
 import { slotToFirstKeyHash } from '../../base/slots.js';
 import type { EngineRecord } from '../../engine/record.js';
 import { SELF, toMemberBit } from '../../protocol/quorum/replica-parts.js';
 import { isDead, type ReplicaSet } from '../../protocol/quorum/types.js';
-import type { RepairContents } from '../../store/quorum/repair-contents.js';
+import type { RepairContents } from '../../store/eventual/repair-contents.js';
 
 /** No further slot is read once a response has grown past this size. */
 const MAX_RESPONSE_BYTES = 256 * 1024;

@@ -2,7 +2,7 @@ import type { AntiEntropyStatistics } from '../../protocol/anti-entropy/types.js
 import type { HandoffStatistics } from '../../protocol/hints/types.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { QuorumStatistics } from '../../protocol/quorum/types.js';
-import type { BoundsStatistics } from '../../store/quorum/bucket-bounds.js';
+import type { BoundsStatistics } from '../../store/eventual/bucket-bounds.js';
 import type { DamageStatistics } from '../damage-statistics.js';
 
 /** Counters of a node's work for eventual buckets since its start. */

@@ -1,6 +1,6 @@
 /** Encodes changes for messages between nodes and for histories on disk. */
-import { buffer, type Codec, oneOf, record, varint } from '../../base/codec.js';
-import { CHANGE_TYPES, type KeyChangeRecord } from '../change.js';
+import { buffer, type Codec, oneOf, record, varint } from '../../base/encoding/codec.js';
+import { CHANGE_TYPES, type KeyChangeRecord } from '../../keyspace/change.js';
 import { omitValue } from './change-history.js';
 import type { SlotImportEntry } from './types.js';
 

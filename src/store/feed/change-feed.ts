@@ -19,12 +19,12 @@
  * - the histories in memory share `LIMITS.maxChangeHistoryBytes`, and exceed it only within the node's `HistoryBudget`.
  */
 import { crc32 } from 'node:zlib';
-import { isElementsBucket } from '../../base/key-places.js';
+import { isElementsBucket } from '../../base/key-mapping.js';
 import { LIMITS } from '../../base/limits.js';
-import { RecordDamaged } from '../../engine/damage.js';
-import type { KeyChangeRecord } from '../change.js';
-import { decodeChunksMetadata } from '../collections/stored-value.js';
-import type { BucketDescription } from '../types.js';
+import { RecordDamaged } from '../../engine/repair/damage.js';
+import type { KeyChangeRecord } from '../../keyspace/change.js';
+import type { BucketDescription } from '../../keyspace/types.js';
+import { decodeChunksMetadata } from '../../types/collections/stored-value.js';
 import { ChangeHistory, type HistoryPart, omitValue, sizeOfChange } from './change-history.js';
 import type { HistoryBudget } from './history-budget.js';
 import { type FindValue, fillValues } from './large-values.js';

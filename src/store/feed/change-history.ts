@@ -9,7 +9,7 @@
  * - versions ascend. All changes of one command or transaction have the same version, and are dropped together.
  */
 import { LIMITS } from '../../base/limits.js';
-import type { KeyChangeRecord } from '../change.js';
+import type { KeyChangeRecord } from '../../keyspace/change.js';
 
 export interface HistoryPart {
   readonly changes: readonly KeyChangeRecord[];

@@ -1,6 +1,6 @@
 /** Prepares changes with large values for a reader: omitted values are looked up again, and the size of the reply is bounded. */
 import { LIMITS } from '../../base/limits.js';
-import type { KeyChangeRecord } from '../change.js';
+import type { KeyChangeRecord } from '../../keyspace/change.js';
 import {
   type HistoryPart,
   hasLargeValue,

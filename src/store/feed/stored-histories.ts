@@ -7,9 +7,9 @@ import { FIRST_LEVEL } from '../../base/levels.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
 import type { Clock, Disk } from '../../env/env.js';
-import type { WriteAheadLog } from '../../log/types.js';
-import { openLog } from '../../log/write-ahead-log.js';
-import type { BucketDescription } from '../types.js';
+import type { BucketDescription } from '../../keyspace/types.js';
+import type { WriteAheadLog } from '../../wal/types.js';
+import { openLog } from '../../wal/write-ahead-log.js';
 import { StoredHistory } from './stored-history.js';
 
 export interface StoredHistoriesOptions {

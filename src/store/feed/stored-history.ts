@@ -1,6 +1,6 @@
 /**
  * The latest changes of one bucket in one group, on disk, for watchers that were disconnected for a long time. It is a
- * write-ahead log of its own (`src/log`) with one group. Each entry holds the changes of one or more versions, and its term is
+ * write-ahead log of its own (`src/wal`) with one group. Each entry holds the changes of one or more versions, and its term is
  * the version that the history reaches with it. `docs/formats/history.md` describes the bytes.
  *
  * After a restart the group's log is applied again from the last checkpoint on. So each checkpoint writes a mark that identifies
@@ -13,12 +13,21 @@
  * - from level 2 on, a large value that would push out most other changes or overrun the disk is left out of its change;
  * - a failure or corruption here loses only history, never data.
  */
-import { ByteReader, DecodeError } from '../../base/bytes.js';
-import { type Codec, encode, fromLevel, listOf, optional, record, u32, varint } from '../../base/codec.js';
+import { ByteReader, DecodeError } from '../../base/encoding/bytes.js';
+import {
+  type Codec,
+  encode,
+  fromLevel,
+  listOf,
+  optional,
+  record,
+  u32,
+  varint,
+} from '../../base/encoding/codec.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { GroupLog, WriteAheadLog } from '../../log/types.js';
-import type { KeyChangeRecord } from '../change.js';
+import type { KeyChangeRecord } from '../../keyspace/change.js';
+import type { GroupLog, WriteAheadLog } from '../../wal/types.js';
 import { change, listOmitted, markOmitted, OMITTED_VALUES_LEVEL, slotImport } from './change-codec.js';
 import { type HistoryPart, hasLargeValue, omitValue, sizeOfChange } from './change-history.js';
 import type { SlotImportEntry, Term } from './types.js';

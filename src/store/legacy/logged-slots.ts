@@ -1,18 +1,18 @@
 /**
  * Applies the entries that carry the records of a migrating slot through the log: `adopt` has whole slots, and a slot that is too
  * large for one entry comes in parts (`slot-arrivals.ts`) before `importStaged` imports it. Today replicas fetch the records outside
- * the log (`../slots/slot-moves.ts`).
+ * the log (`store/slots/migration-applier.ts`).
  *
  * Legacy: Quoin 0.1 and 0.2 wrote these entries. A leader of today only finishes or drops a slot that they left half done. This file
  * can go when their data directories are no longer read.
  */
-import { type ByteReader, DecodeError } from '../../base/bytes.js';
-import type { OpenBuckets } from '../open-buckets.js';
+import { type ByteReader, DecodeError } from '../../base/encoding/bytes.js';
+import type { MovedRecord } from '../../keyspace/types.js';
+import type { OpenBuckets } from '../buckets/open-buckets.js';
 import type { MissingSlots } from '../slots/missing-slots.js';
 import { SLOT_ENTRY } from '../slots/slot-entries.js';
 import { readSlotRecords } from '../slots/slot-records.js';
 import type { MigratingSlot, SlotTable } from '../slots/slot-table.js';
-import type { MovedRecord } from '../types.js';
 import { readStagedParts, type SlotArrivals } from './slot-arrivals.js';
 
 function onlyOne(slots: readonly MigratingSlot[]): MigratingSlot {

@@ -14,17 +14,17 @@
  *
  * Legacy: only logs and checkpoints of Quoin 0.2 have such slots. This file can go when their data directories are no longer read.
  */
-import { ByteReader, ByteWriter } from '../../base/bytes.js';
+import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
 import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { computeKeyHash, slotToFirstKeyHash } from '../../base/slots.js';
-import { startOfLostRange, unlessDamaged } from '../../engine/damage.js';
+import { startOfLostRange, unlessDamaged } from '../../engine/repair/damage.js';
 import type { Engine } from '../../engine/types.js';
-import type { OpenBuckets } from '../open-buckets.js';
+import type { MovedRecord } from '../../keyspace/types.js';
+import type { OpenBuckets } from '../buckets/open-buckets.js';
 import { beginSlotEntry, SLOT_ENTRY } from '../slots/slot-entries.js';
 import { readSlotPart } from '../slots/slot-stream.js';
 import type { MigratingSlot, SlotTable } from '../slots/slot-table.js';
-import type { MovedRecord } from '../types.js';
 
 /** The limits of one batch: a number of records, and a size as a multiple of a part's. A batch has at least one record. */
 const BATCH_RECORDS = 10_000;

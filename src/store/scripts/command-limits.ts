@@ -1,8 +1,8 @@
 /** The limits that the servers apply to a client's command before it reaches the store. From level 2 on scripts obey them too. */
 import { LIMITS } from '../../base/limits.js';
-import type { CommandDefinition } from '../command.js';
-import { keyCount, keyIndex, resolveKeyShape } from '../command-keys.js';
-import { ErrorReply } from '../reply.js';
+import { keyCount, keyIndex, resolveKeyShape } from '../../commands/command-keys.js';
+import type { CommandDefinition } from '../../commands/definition.js';
+import { ErrorReply } from '../../keyspace/reply.js';
 import type { SizeLimits } from './script-node.js';
 
 /** A script has far fewer arguments on its stack than `LIMITS.maxArguments`, so only their sizes need a check. */

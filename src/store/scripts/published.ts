@@ -4,7 +4,7 @@
  *
  *   reply = [mark, reply of the script, (kind, channel, payload)*]; without messages the reply alone
  */
-import { isArrayReply, type Reply, SimpleString } from '../reply.js';
+import { isArrayReply, type Reply, SimpleString } from '../../keyspace/reply.js';
 
 export interface PublishedMessage {
   readonly channel: Buffer;

@@ -2,8 +2,8 @@
  * What a script can learn from the node that runs it: `INFO`, `PUBSUB` and the configured limits. Nodes differ in all of them, so
  * only a script that runs once, on one node, gets them.
  */
-import { GlobPattern } from '../glob.js';
-import { ErrorReply, type Reply } from '../reply.js';
+import { GlobPattern } from '../../keyspace/glob.js';
+import { ErrorReply, type Reply } from '../../keyspace/reply.js';
 
 type SubscriptionKind = 'channel' | 'pattern' | 'shard';
 

@@ -1,11 +1,6 @@
 /** Converts replies of commands to values of scripts, and the results of scripts to replies, as Redis does. */
 
 import { LIMITS } from '../../base/limits.js';
-import type { Meter } from '../../script/meter.js';
-import { NULL_POINTER } from '../../script/pointer.js';
-import { LuaTable } from '../../script/table.js';
-import type { LuaValue } from '../../script/values.js';
-import { formatScore } from '../collections/scores.js';
 import {
   BigNumberReply,
   DoubleReply,
@@ -20,8 +15,13 @@ import {
   SetReply,
   SimpleString,
   VerbatimReply,
-} from '../reply.js';
-import type { Spend } from '../undo-list.js';
+} from '../../keyspace/reply.js';
+import type { Spend } from '../../keyspace/undo-list.js';
+import type { Meter } from '../../lua/meter.js';
+import { NULL_POINTER } from '../../lua/pointer.js';
+import { LuaTable } from '../../lua/table.js';
+import type { LuaValue } from '../../lua/values.js';
+import { formatScore } from '../../types/scores.js';
 
 /** Deeper results are cut off: a table may contain itself. */
 const MAX_DEPTH = 100;

@@ -8,12 +8,12 @@
  *
  * A command is allowed when a single set allows it and all its keys.
  */
-import { ByteReader, ByteWriter } from '../../base/bytes.js';
+import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
 import { FIRST_LEVEL } from '../../base/levels.js';
-import type { CommandDefinition } from '../command.js';
-import { keyCount, keyIndex, resolveKeyShape } from '../command-keys.js';
-import { GlobPattern } from '../glob.js';
-import { getKeyAccessBits, READS, WRITES } from '../key-use.js';
+import { keyCount, keyIndex, resolveKeyShape } from '../../commands/command-keys.js';
+import type { CommandDefinition } from '../../commands/definition.js';
+import { getKeyAccessBits, READS, WRITES } from '../../commands/key-use.js';
+import { GlobPattern } from '../../keyspace/glob.js';
 
 export interface KeyRule {
   /** Bits as in `getKeyAccessBits`. */

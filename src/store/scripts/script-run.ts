@@ -4,25 +4,25 @@
  * Each is checked as a client's command is: its name, its number of arguments, the rights of the user, its arguments and its keys.
  */
 
-import { type KeyMapping, SPREAD } from '../../base/key-places.js';
+import { type KeyMapping, SPREAD } from '../../base/key-mapping.js';
 import { getLevel } from '../../base/levels.js';
 import { LIMITS } from '../../base/limits.js';
-import type { HostCommand, ScriptHost } from '../../script/library/redis.js';
-import type { LuaValue } from '../../script/values.js';
-import { checkArity } from '../arity.js';
-import { deriveSeed } from '../collections/picks.js';
-import { CommandRejection } from '../collections/refusal.js';
-import type { CommandDefinition, ExecutionContext } from '../command.js';
-import { computeCommandSlot, NO_KEYS } from '../command-keys.js';
-import { quoinSize } from '../commands/quoin-size.js';
-import { checkUsageOptions, toUsage } from '../memory-usage.js';
-import { commandByName } from '../registry.js';
-import { ErrorReply, type Reply, SimpleString } from '../reply.js';
-import { WALKS } from '../transaction.js';
-import type { Spend } from '../undo-list.js';
+import { checkArity } from '../../commands/arity.js';
+import { computeCommandSlot, NO_KEYS } from '../../commands/command-keys.js';
+import type { CommandDefinition, ExecutionContext } from '../../commands/definition.js';
+import { quoinSize } from '../../commands/internal/quoin-size.js';
+import type { DecodedCall } from '../../commands/internal/scripts/script-call.js';
+import { WALKS } from '../../commands/internal/transaction.js';
+import { checkUsageOptions, toUsage } from '../../commands/keys/memory-usage.js';
+import { commandByName } from '../../commands/registry.js';
+import { ErrorReply, type Reply, SimpleString } from '../../keyspace/reply.js';
+import type { Spend } from '../../keyspace/undo-list.js';
+import type { HostCommand, ScriptHost } from '../../lua/library/redis.js';
+import type { LuaValue } from '../../lua/values.js';
+import { CommandRejection } from '../../types/collections/command-rejection.js';
+import { deriveSeed } from '../../types/picks.js';
 import { checkArgumentSizes, checkKeySizes, checkNameSize } from './command-limits.js';
 import type { PublishedMessage } from './published.js';
-import type { DecodedCall } from './script-call.js';
 import { PUBSUB_SUBCOMMANDS, replyToPubSub, type ScriptNode, type SizeLimits } from './script-node.js';
 import { toLuaValue } from './script-replies.js';
 import { ScriptRights } from './script-rights.js';

@@ -6,22 +6,13 @@
  */
 
 import { getLevel } from '../../base/levels.js';
-import { type ScriptInvocation as EngineCall, ScriptEngine, ScriptFailure } from '../../script/engine.js';
-import type { ScriptHost } from '../../script/library/redis.js';
-import { type Budget, FULL_BUDGET, MAX_STEPS, ScriptEnded, type TimeLimit } from '../../script/meter.js';
-import { LuaSyntaxError } from '../../script/parse.js';
-import type { CommandDefinition, ExecutionContext, ScriptRunner } from '../command.js';
-import { keyCount, keyIndex, resolveKeyShape } from '../command-keys.js';
-import { levelTooLow } from '../command-levels.js';
-import { quoinEval } from '../commands/quoin-eval.js';
-import { quoinExec } from '../commands/quoin-exec.js';
-import { quoinFlushScripts } from '../commands/quoin-flush-scripts.js';
-import { quoinLoadScript } from '../commands/quoin-load-script.js';
-import { commandByName } from '../registry.js';
-import { ErrorReply, type Reply } from '../reply.js';
-import { parseTransaction } from '../transaction.js';
-import { allOrNothing } from '../undo-list.js';
-import { withMessages } from './published.js';
+import { keyCount, keyIndex, resolveKeyShape } from '../../commands/command-keys.js';
+import { levelTooLow } from '../../commands/command-levels.js';
+import type { CommandDefinition, ExecutionContext, ScriptRunner } from '../../commands/definition.js';
+import { quoinEval } from '../../commands/internal/scripts/quoin-eval.js';
+import { quoinExec } from '../../commands/internal/scripts/quoin-exec.js';
+import { quoinFlushScripts } from '../../commands/internal/scripts/quoin-flush-scripts.js';
+import { quoinLoadScript } from '../../commands/internal/scripts/quoin-load-script.js';
 import {
   decodeCall,
   getCallHash,
@@ -29,18 +20,27 @@ import {
   reliesOnSource,
   type ScriptCall,
   withoutSource,
-} from './script-call.js';
+} from '../../commands/internal/scripts/script-call.js';
+import { computeScriptHash, type ScriptSources } from '../../commands/internal/scripts/sources.js';
+import { parseTransaction } from '../../commands/internal/transaction.js';
+import { commandByName } from '../../commands/registry.js';
+import { ErrorReply, type Reply } from '../../keyspace/reply.js';
+import { allOrNothing } from '../../keyspace/undo-list.js';
+import { type ScriptInvocation as EngineCall, ScriptEngine, ScriptFailure } from '../../lua/engine.js';
+import type { ScriptHost } from '../../lua/library/redis.js';
+import { type Budget, FULL_BUDGET, MAX_STEPS, ScriptEnded, type TimeLimit } from '../../lua/meter.js';
+import { LuaSyntaxError } from '../../lua/parse.js';
+import { withMessages } from './published.js';
 import type { ScriptNode } from './script-node.js';
 import { toReply, toSingleLine } from './script-replies.js';
 import { ScriptRun } from './script-run.js';
 import { parseShebang } from './shebang.js';
-import { computeScriptHash, type ScriptSources } from './sources.js';
 
 /** One engine for the process: scripts run one at a time, and compiled scripts are shared by all groups. */
 let engine = new ScriptEngine();
 const NO_SOURCE = Buffer.alloc(0);
 const spend = (bytes: number): void => engine.meter.spendBytes(bytes);
-/** A step takes about as long as this much work (`script/meter.ts`). */
+/** A step takes about as long as this much work (`lua/meter.ts`). */
 const WORK_PER_STEP = 4;
 
 export const NO_SCRIPT = ErrorReply.of('NO_SCRIPT', 'No matching script. Please use EVAL.');

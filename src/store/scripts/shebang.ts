@@ -1,5 +1,5 @@
 /** The first line of a script in Redis 7, such as `#!lua flags=no-writes,allow-stale`, with Redis's errors. */
-import { ErrorReply } from '../reply.js';
+import { ErrorReply } from '../../keyspace/reply.js';
 
 const FLAGS = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys'] as const;
 type ScriptFlag = (typeof FLAGS)[number];

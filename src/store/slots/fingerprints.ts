@@ -3,9 +3,9 @@
  * the number of keys. An empty slot has the fingerprint 0. Two different contents have the same fingerprint with a probability of
  * about one in a billion.
  */
-import type { ByteReader, ByteWriter } from '../../base/bytes.js';
+import type { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
 import { mix32 } from '../../base/slots.js';
-import { unlessDamaged } from '../../engine/damage.js';
+import { unlessDamaged } from '../../engine/repair/damage.js';
 import type { Engine } from '../../engine/types.js';
 
 export type Fingerprints = ReadonlyMap<number, number>;

@@ -8,7 +8,7 @@
  * - until the slot is whole, any group that owns it takes it over on this node. It is then no longer incoming;
  * - a whole slot stays whole across a restart: this table is part of each checkpoint. It is never part of another replica's state.
  */
-import type { ByteReader, ByteWriter } from '../../base/bytes.js';
+import type { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
 import type { SlotHolder, SlotHolders } from './slot-holders.js';
 import type { MigratingSlot } from './slot-table.js';
 

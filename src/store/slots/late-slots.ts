@@ -9,14 +9,14 @@
  * Invariant: the log still has every entry that has a note.
  */
 import { LIMITS } from '../../base/limits.js';
-import { unlessDamaged } from '../../engine/damage.js';
-import { BatchCursor } from '../batch.js';
-import type { BucketCommand, CommandDefinition } from '../command.js';
-import type { OpenBuckets } from '../open-buckets.js';
-import { commandById } from '../registry.js';
-import type { Reply } from '../reply.js';
-import { NO_SLOT, type SessionTable } from '../sessions.js';
-import type { BucketDescription } from '../types.js';
+import type { BucketCommand, CommandDefinition } from '../../commands/definition.js';
+import { commandById } from '../../commands/registry.js';
+import { unlessDamaged } from '../../engine/repair/damage.js';
+import type { Reply } from '../../keyspace/reply.js';
+import type { BucketDescription } from '../../keyspace/types.js';
+import type { OpenBuckets } from '../buckets/open-buckets.js';
+import { BatchCursor } from '../machine/batch.js';
+import { NO_SLOT, type SessionTable } from '../sessions/sessions.js';
 import type { LateCommands, MissingSlots } from './missing-slots.js';
 
 /** A command that a late slot has missed. */

@@ -6,8 +6,8 @@
  * - each missing slot has a log index from which the log can bring it up to date. Content from another replica must be as of that
  *   index or a later one.
  */
-import type { ByteReader, ByteWriter } from '../../base/bytes.js';
-import { NO_SLOT } from '../sessions.js';
+import type { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
+import { NO_SLOT } from '../sessions/sessions.js';
 
 /**
  * The version and time of the last change of a state. Two replicas of a group where both are equal hold the same state, even if

@@ -3,8 +3,8 @@
  * slots, and the versions of single keys.
  */
 import { slotToFirstKeyHash } from '../../base/slots.js';
-import type { OpenBuckets } from '../open-buckets.js';
-import type { ReflectedSlots } from '../reflected-slots.js';
+import type { OpenBuckets } from '../buckets/open-buckets.js';
+import type { ReflectedSlots } from '../machine/reflected-slots.js';
 import { digestInBucket, type Fingerprints, toSlotFingerprint, UNKNOWN_CONTENT } from './fingerprints.js';
 import type { MissingSlots } from './missing-slots.js';
 import type { SlotTable } from './slot-table.js';

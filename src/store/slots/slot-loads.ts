@@ -6,7 +6,7 @@
  * Counting costs one or two additions for each request and allocates nothing. Rates are computed on demand.
  */
 import { SLOT_COUNT } from '../../base/slots.js';
-import { isArrayReply, type Reply } from '../reply.js';
+import { isArrayReply, type Reply } from '../../keyspace/reply.js';
 
 export interface SlotLoad {
   readonly requestsPerSecond: number;

@@ -1,6 +1,6 @@
 /** Encodes the records of a slot for other replicas and groups: a count (u32), then the records. */
-import type { ByteReader, ByteWriter } from '../../base/bytes.js';
-import type { MovedRecord } from '../types.js';
+import type { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
+import type { MovedRecord } from '../../keyspace/types.js';
 
 export type SlotRecordVisitor = (
   bucketId: number,

@@ -10,18 +10,24 @@
  * - a skipped command on a missing slot is remembered as applied. Its reply is corrected before any client can get it.
  */
 
-import { ByteReader } from '../../base/bytes.js';
-import { toOwnerBucketId } from '../../base/key-places.js';
+import { ByteReader } from '../../base/encoding/bytes.js';
+import { toOwnerBucketId } from '../../base/key-mapping.js';
 import { slotToFirstKeyHash } from '../../base/slots.js';
-import { DamageTracker, unlessDamaged } from '../../engine/damage.js';
-import type { GroupCommandRunner } from '../command-runner.js';
-import type { DamagedRecord } from '../damaged-records.js';
-import type { OpenBuckets } from '../open-buckets.js';
-import type { RemovedVersions } from '../removed-versions.js';
-import type { SessionTable } from '../sessions.js';
+import { DamageTracker, unlessDamaged } from '../../engine/repair/damage.js';
+import type { OpenBuckets } from '../buckets/open-buckets.js';
+import type { GroupCommandRunner } from '../machine/command-runner.js';
+import type { DamagedRecord } from '../machine/damaged-records.js';
+import type { SessionTable } from '../sessions/sessions.js';
 import type { LateSlots, PayloadReader } from './late-slots.js';
 import type { LastChange, MissingSlots, RecordsAge } from './missing-slots.js';
-import { fillGaps, forgetContent, markDamageLost, type SalvagePart, type SalvageSource } from './remains.js';
+import type { RemovedVersions } from './removed-versions.js';
+import {
+  fillGaps,
+  forgetContent,
+  markDamageLost,
+  type SalvagePart,
+  type SalvageSource,
+} from './salvaged-records.js';
 import { SlotSurvey } from './slot-survey.js';
 
 /**

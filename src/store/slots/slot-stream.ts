@@ -16,16 +16,16 @@
  * - memory is bounded. The stream holds noted keys, and at the end about as many values as commands write while one part is being
  *   sent.
  */
-import type { ByteReader } from '../../base/bytes.js';
+import type { ByteReader } from '../../base/encoding/bytes.js';
+import type { PartsWriter } from '../../base/encoding/parts-writer.js';
 import { LIMITS } from '../../base/limits.js';
-import type { PartsWriter } from '../../base/parts-writer.js';
 import { slotToFirstKeyHash } from '../../base/slots.js';
-import { RecordDamaged } from '../../engine/damage.js';
 import type { EngineRecord } from '../../engine/record.js';
+import { RecordDamaged } from '../../engine/repair/damage.js';
 import { scanPart } from '../../engine/scan-part.js';
 import { DELETED_EXPIRY_MS, type Engine } from '../../engine/types.js';
-import type { RecordCopies, RecordWatcher } from '../record-copies.js';
-import type { MovedRecord } from '../types.js';
+import type { MovedRecord } from '../../keyspace/types.js';
+import type { RecordCopies, RecordWatcher } from '../machine/record-copies.js';
 import { computeRangeFingerprint } from './fingerprints.js';
 import { readSlotRecords, writeSlotRecords } from './slot-records.js';
 

@@ -7,7 +7,7 @@
 import { slotToFirstKeyHash } from '../../base/slots.js';
 import { scanPart } from '../../engine/scan-part.js';
 import type { Engine } from '../../engine/types.js';
-import type { OpenBuckets } from '../open-buckets.js';
+import type { OpenBuckets } from '../buckets/open-buckets.js';
 
 export class SlotSurvey {
   readonly #slot: number;

@@ -10,11 +10,11 @@
  * - after another group has taken over the slot on this node (`slot-holders.ts`), the content does not belong to this group until
  *   the slot is imported again.
  */
-import { type ByteReader, ByteWriter, DecodeError } from '../../base/bytes.js';
+import { type ByteReader, ByteWriter, DecodeError } from '../../base/encoding/bytes.js';
 import { mix32, SLOT_COUNT } from '../../base/slots.js';
-import { NO_SLOT } from '../sessions.js';
-import { type SlotRange, SlotSet } from '../slot-ranges.js';
+import { NO_SLOT } from '../sessions/sessions.js';
 import type { SlotHolder, SlotHolders } from './slot-holders.js';
+import { type SlotRange, SlotSet } from './slot-ranges.js';
 
 /** These numbers are in checkpoints and snapshots, and must not change. */
 export const SLOT_STATE = {

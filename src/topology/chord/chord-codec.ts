@@ -2,7 +2,16 @@
  * The encoding of the messages by which members of a ring find their neighbours (`src/protocol/chord`). Ring positions identify
  * sender and receiver; the frame identifies the sender's node.
  */
-import { type Codec, listOf, optional, record, text, u32, variants, varint } from '../../base/codec.js';
+import {
+  type Codec,
+  listOf,
+  optional,
+  record,
+  text,
+  u32,
+  variants,
+  varint,
+} from '../../base/encoding/codec.js';
 import type { ChordMessage, RingMember } from '../../protocol/chord/types.js';
 
 /** A message between two positions. */

@@ -8,11 +8,11 @@
  * that decided the last step of its own departure would exit before the others know of it, and they would still wait for its
  * records.
  */
-import { type Codec, decode, encode, record, u32, varint } from '../../base/codec.js';
+import { type Codec, decode, encode, record, u32, varint } from '../../base/encoding/codec.js';
 import { QuoinError } from '../../base/errors.js';
 import type { ClusterMap } from '../../cluster/map.js';
 import { decodeMap, encodeMap } from '../../cluster/map-codec.js';
-import { ResponseCache } from '../../cluster/remembered-answers.js';
+import { ResponseCache } from '../../cluster/response-cache.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { Hello } from '../../peers/hello.js';
 import type { NodeId } from '../../protocol/log-core.js';

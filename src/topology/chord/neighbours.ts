@@ -9,7 +9,7 @@
  * position; and when a node finds that another one should have a different successor, it tells that node. In this way a
  * partitioned ring merges again.
  */
-import { decode } from '../../base/codec.js';
+import { decode } from '../../base/encoding/codec.js';
 import { MESSAGE } from '../../peers/frame.js';
 import { computeRingPosition, RING_POSITIONS } from '../../placement/ring.js';
 import { ChordCore } from '../../protocol/chord/core.js';

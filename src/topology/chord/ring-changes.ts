@@ -9,7 +9,7 @@
  * - a joining node by the ordinal in its versions and hints.
  *
  * Two parts of a ring may each create a bucket with the same name. These become one bucket: the later one is *joined* to the
- * earlier one, whose settings apply, and nodes move its records there (`store/quorum/joined-buckets.ts`).
+ * earlier one, whose settings apply, and nodes move its records there (`store/eventual/joined-buckets.ts`).
  *
  * Versions up to 0.2.0 assigned numbers in the order of the changes. If such a ring was stopped while it was split, both parts
  * may have given one number to two buckets. Then both buckets get other numbers, and each node renumbers its stored records.
@@ -27,10 +27,10 @@ import {
 import { type ChangeResult, type MapChange, type MapResponse, refused } from '../../cluster/map-change.js';
 import { tryApplyChange } from '../../cluster/map-state.js';
 import { NO_REPLICA_CHANGES } from '../../cluster/replica-changes.js';
+import { getReplication } from '../../keyspace/replication-kinds/index.js';
+import { type BucketDescription, FIRST_BUILT_IN_ID, FIRST_RANDOM_ID } from '../../keyspace/types.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import { MAX_ORDINALS } from '../../protocol/time/hybrid-clock.js';
-import { getReplication } from '../../store/replication/index.js';
-import { type BucketDescription, FIRST_BUILT_IN_ID, FIRST_RANDOM_ID } from '../../store/types.js';
 import { holdsReplication } from '../names.js';
 import { latestVersions, type MadeVersion, type UserVersion } from './user-versions.js';
 

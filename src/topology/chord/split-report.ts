@@ -2,7 +2,7 @@
 
 import type { ClusterMap } from '../../cluster/map.js';
 import { hasAdministrator } from '../../cluster/user-changes.js';
-import type { BucketDescription } from '../../store/types.js';
+import type { BucketDescription } from '../../keyspace/types.js';
 import { listOverruled, listUnfoldedUserVersions } from './ring-history.js';
 import { latestVersions } from './user-versions.js';
 

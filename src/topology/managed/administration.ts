@@ -21,10 +21,10 @@ import {
   unwrapUser,
 } from '../../cluster/map-change.js';
 import type { Env } from '../../env/env.js';
+import type { BucketDescription } from '../../keyspace/types.js';
 import { MESSAGE } from '../../peers/frame.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
 import type { NodeId } from '../../protocol/log-core.js';
-import type { BucketDescription } from '../../store/types.js';
 import type { MapDecider } from './map-replica.js';
 
 const REPEAT_MS = 200;

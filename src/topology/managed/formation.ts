@@ -12,8 +12,8 @@
  *   promises, and all nodes must know (see `renew-node` in `cluster/map-change.ts`).
  */
 import type { UserDescription } from '../../access/user.js';
-import { parseAddress } from '../../base/address.js';
 import { QuoinError } from '../../base/errors.js';
+import { parseAddress } from '../../base/network/address.js';
 import { firstMap } from '../../cluster/formation.js';
 import type { BucketSpecification, ClusterMap, NodeDescription } from '../../cluster/map.js';
 import { decodeMap } from '../../cluster/map-codec.js';

@@ -3,7 +3,7 @@
  * New maps spread by themselves: each frame has its sender's epoch, and a node that is behind asks for the newer map.
  */
 
-import { DecodeError } from '../../base/bytes.js';
+import { DecodeError } from '../../base/encoding/bytes.js';
 import { QuoinError } from '../../base/errors.js';
 import { getLevel } from '../../base/levels.js';
 import type { ClusterMap } from '../../cluster/map.js';
@@ -12,7 +12,7 @@ import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { EntryRejection, FoundingVote, Hello } from '../../peers/hello.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { RecoverGroup } from '../../replication/log/log-groups.js';
-import type { ReplicaHost } from '../../replication/log/replica-host.js';
+import type { ReplicaHost } from '../../replication/log/replica/replica-host.js';
 import type {
   NodeAdministration,
   SlotAdministration,

@@ -7,10 +7,10 @@ import { LIMITS } from '../../base/limits.js';
 import type { KnownMap } from '../../cluster/known-map.js';
 import type { BucketChanges, BucketSpecification } from '../../cluster/map.js';
 import type { MapChange } from '../../cluster/map-change.js';
+import type { BucketDescription } from '../../keyspace/types.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
 import type { NodeId } from '../../protocol/log-core.js';
-import type { ConditionWaiter } from '../../replication/conditions.js';
-import type { BucketDescription } from '../../store/types.js';
+import type { ConditionWaiter } from '../../replication/condition-waiter.js';
 import type { BucketAdministration } from '../topology.js';
 import type { Administration } from './administration.js';
 

@@ -8,9 +8,9 @@ import type { MapChange, MapResponse } from '../../cluster/map-change.js';
 import { encodeChange, MapState } from '../../cluster/map-state.js';
 import type { LogEntry } from '../../protocol/log-core.js';
 import type { RecoverGroup } from '../../replication/log/log-groups.js';
-import type { Rejection } from '../../replication/log/pending.js';
-import { Replica } from '../../replication/log/replica.js';
-import type { ReplicaHost, ReplicaStart } from '../../replication/log/replica-host.js';
+import type { Rejection } from '../../replication/log/replica/pending.js';
+import { Replica } from '../../replication/log/replica/replica.js';
+import type { ReplicaHost, ReplicaStart } from '../../replication/log/replica/replica-host.js';
 import type { Fingerprints } from '../../store/slots/fingerprints.js';
 
 export interface PendingChange {

@@ -1,6 +1,7 @@
 /** The file in which a first node keeps its vote until its cluster has begun (`founding-votes.ts`). A node with a map never reads it. */
+
+import { sealJson, unsealJson } from '../../base/encoding/sealed-json.js';
 import { QuoinError } from '../../base/errors.js';
-import { sealJson, unsealJson } from '../../base/sealed-json.js';
 import type { Disk } from '../../env/env.js';
 import { type FoundingVote, isFoundingVote } from '../../peers/hello.js';
 import type { VoteFile } from './founding-votes.js';

@@ -32,9 +32,9 @@ import {
   type SlotMigration,
 } from '../../cluster/map.js';
 import { ownedRanges } from '../../cluster/map-codec.js';
+import { replicasAwaited } from '../../keyspace/replication-kinds/primary.js';
+import type { BucketDescription } from '../../keyspace/types.js';
 import { computeShard, movementTo } from '../../placement/modulo.js';
-import { replicasAwaited } from '../../store/replication/primary.js';
-import type { BucketDescription } from '../../store/types.js';
 import { groupOfShard, isDoubled, listShardNodes, type ShardDescription } from './shards.js';
 
 /** The buckets for SELECT 1 and 2 are of kinds that this topology cannot hold. */

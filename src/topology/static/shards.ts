@@ -3,8 +3,9 @@
  * Everything else follows from these, so that every node computes the same: ids, the other ports, and (in `shard-map.ts`) the
  * cluster map.
  */
-import { formatAddress, isWildcardHost, parseAddress } from '../../base/address.js';
+
 import { LIMITS } from '../../base/limits.js';
+import { formatAddress, isWildcardHost, parseAddress } from '../../base/network/address.js';
 import type { NodeId } from '../../protocol/log-core.js';
 
 /** The index of a shard is its position in the list. */

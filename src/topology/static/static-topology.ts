@@ -6,7 +6,7 @@
  * Nodes with different files would send each other the wrong keys: they reject each other, and report where the files differ.
  */
 
-import { DecodeError } from '../../base/bytes.js';
+import { DecodeError } from '../../base/encoding/bytes.js';
 import { QuoinError } from '../../base/errors.js';
 import { getLevel } from '../../base/levels.js';
 import type { ClusterMap, NodeDescription } from '../../cluster/map.js';
@@ -25,7 +25,7 @@ import type {
 } from '../topology.js';
 import { withEmpty, withHalf, withoutLeavers } from './fewer-shards.js';
 import { Founding } from './founding.js';
-import { staticChangeError } from './refusals.js';
+import { staticChangeError } from './rejections.js';
 import { describeSettingsDifference, encodeSettings } from './settings.js';
 import {
   describeShards,

@@ -14,12 +14,12 @@ import {
 } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
 import { ROOT } from '../../../bench/support/checkout.js';
-import { AccessControl } from '../../../src/api/access/access-control.js';
+import { AccessControl } from '../../../src/api/auth/access-control.js';
 import type { ConnectionLimiter } from '../../../src/api/connection-places.js';
 import { addClientServices } from '../../../src/api/grpc/index.js';
 import type { Listener } from '../../../src/env/env.js';
 import { realEnv } from '../../../src/env/real/index.js';
-import type { FakeNode } from '../../support/fake-node.js';
+import type { FakeNode } from '../../support/fakes/fake-node.js';
 
 const OPTIONS = { longs: Number, defaults: false, includeDirs: [join(ROOT, 'proto')] };
 

@@ -12,7 +12,7 @@ import { loadFileDescriptorSetFromBuffer } from '@grpc/proto-loader';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
 import { until } from '../../env/until.js';
-import { describeNode, FakeNode } from '../../support/fake-node.js';
+import { describeNode, FakeNode } from '../../support/fakes/fake-node.js';
 import {
   call,
   clientOf,

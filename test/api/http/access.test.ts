@@ -7,7 +7,7 @@ import type { UserDescription } from '../../../src/access/user.js';
 import { ConnectionLimiter } from '../../../src/api/connection-places.js';
 import { startHttpServer } from '../../../src/api/http/index.js';
 import { ROUTES } from '../../../src/api/http/routes/index.js';
-import { FakeNode } from '../../support/fake-node.js';
+import { FakeNode } from '../../support/fakes/fake-node.js';
 import { ADMINISTRATOR, CLOSED_DEFAULT, userWith } from '../../support/users.js';
 
 const KEY = '/v1/kv/default/app:1';

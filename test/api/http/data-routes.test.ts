@@ -1,8 +1,8 @@
 /** The routes through which the dashboard shows and changes data: details of keys, pages of elements, the console, and the slow log. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import type { ServedNode } from '../../../src/api/serve.js';
 import type { ElementPageJson, SlowCommands } from '../../../src/api/status/key-details.js';
-import type { ServedNode } from '../../../src/embed/serve.js';
-import { startSingleNode } from '../../support/single-node.js';
+import { startSingleNode } from '../../support/processes/single-node.js';
 import { expectProblem } from './http-fixture.js';
 
 type Command = readonly (string | number | { readonly base64: string })[];

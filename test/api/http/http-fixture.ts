@@ -3,7 +3,7 @@ import { request as httpRequest } from 'node:http';
 import { connect } from 'node:net';
 import { afterEach, beforeEach, expect } from 'vitest';
 import { type HttpServer, startHttpServer } from '../../../src/api/http/index.js';
-import { FakeNode } from '../../support/fake-node.js';
+import { FakeNode } from '../../support/fakes/fake-node.js';
 
 export let node: FakeNode;
 export let server: HttpServer;

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { startHttpServer } from '../../../src/api/http/index.js';
-import { describeNode } from '../../support/fake-node.js';
+import { describeNode } from '../../support/fakes/fake-node.js';
 import {
   base,
   call,

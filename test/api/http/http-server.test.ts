@@ -5,8 +5,8 @@ import fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { startHttpServer } from '../../../src/api/http/index.js';
 import { isServing } from '../../../src/cli/up/probe.js';
-import { ErrorReply } from '../../../src/store/reply.js';
-import { describeNode } from '../../support/fake-node.js';
+import { ErrorReply } from '../../../src/keyspace/reply.js';
+import { describeNode } from '../../support/fakes/fake-node.js';
 import {
   base,
   call,

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { METRICS } from '../../../src/api/http/metrics/index.js';
 import { type RunningRespServer, startRespServer } from '../../../src/api/resp/server.js';
-import { splitAddress } from '../../../src/base/address.js';
+import { splitAddress } from '../../../src/base/network/address.js';
 import { RespClient } from '../../support/resp-client.js';
 import { clientOf, type GrpcServer, call as grpcCall, startGrpcServer } from '../grpc/grpc-fixture.js';
 import { call, KEY, node, openServerForEachTest } from './http-fixture.js';

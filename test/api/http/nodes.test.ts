@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { describeNode } from '../../support/fake-node.js';
+import { describeNode } from '../../support/fakes/fake-node.js';
 import { call, expectProblem, node, openServerForEachTest } from './http-fixture.js';
 
 openServerForEachTest();

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import type { UserDescription } from '../../../src/access/user.js';
 import { ConnectionLimiter } from '../../../src/api/connection-places.js';
-import { FakeNode } from '../../support/fake-node.js';
+import { FakeNode } from '../../support/fakes/fake-node.js';
 import { RespError, type RespSocket } from '../../support/resp-socket.js';
 import { ADMINISTRATOR, CLOSED_DEFAULT, userWith } from '../../support/users.js';
 import { openServer, until } from './test-server.js';

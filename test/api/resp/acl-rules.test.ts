@@ -1,6 +1,6 @@
 /** Applies the same rules to a real Redis 7 (Debian: redis-server) and to this server: the resulting rights must be equal. */
 import { expect, test } from 'vitest';
-import { startRedisServer } from '../../support/redis-server.js';
+import { startRedisServer } from '../../support/processes/redis-server.js';
 import { RespError, RespSocket } from '../../support/resp-socket.js';
 import { openServer } from './test-server.js';
 

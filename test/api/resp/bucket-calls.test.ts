@@ -1,6 +1,6 @@
 /** `QUOIN.READ`, `QUOIN.WRITE` and the like on the wire. Their effects are tested in `test/client`. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { FakeNode } from '../../support/fake-node.js';
+import type { FakeNode } from '../../support/fakes/fake-node.js';
 import { RespClient, RespError, type RespValue } from '../../support/resp-client.js';
 import { openServer } from './test-server.js';
 

@@ -5,8 +5,8 @@ import { Cluster, Redis } from 'ioredis';
 import { createClient, createCluster } from 'redis';
 import { describe, expect, it } from 'vitest';
 import { createCommandTable } from '../../../src/api/resp/commands/index.js';
-import { splitAddress } from '../../../src/base/address.js';
-import { startRedisServer } from '../../support/redis-server.js';
+import { splitAddress } from '../../../src/base/network/address.js';
+import { startRedisServer } from '../../support/processes/redis-server.js';
 import { textOf } from '../../support/resp-socket.js';
 import { openCluster, openServer, type TestServer } from './test-server.js';
 

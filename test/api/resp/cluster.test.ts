@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { clusterNodeId } from '../../../src/api/resp/cluster-view.js';
-import { splitAddress } from '../../../src/base/address.js';
+import { clusterNodeId } from '../../../src/api/resp/info/cluster-view.js';
+import { splitAddress } from '../../../src/base/network/address.js';
 import { computeSlot } from '../../../src/base/slots.js';
 import { type Decoded, RespError, type RespSocket, textOf } from '../../support/resp-socket.js';
 import { openCluster, openServer } from './test-server.js';

@@ -9,17 +9,17 @@ import {
   LIST_MAKERS,
   SET_MAKERS,
   SORTED_SET_MAKERS,
-} from '../../store/differential/collections.js';
-import { GEO_MAKERS, PLACES } from '../../store/differential/geo.js';
-import { SORT_MAKERS, SORTED_DATA } from '../../store/differential/sort.js';
-import { STREAM_MAKERS } from '../../store/differential/streams.js';
-import { generator, one } from '../../store/differential/words.js';
+} from '../../commands/differential/collections.js';
+import { GEO_MAKERS, PLACES } from '../../commands/differential/geo.js';
+import { SORT_MAKERS, SORTED_DATA } from '../../commands/differential/sort.js';
+import { STREAM_MAKERS } from '../../commands/differential/streams.js';
+import { generator, one } from '../../commands/differential/words.js';
 import { effort } from '../../support/effort.js';
-import { FakeNode } from '../../support/fake-node.js';
-import { MachineStore } from '../../support/machine-store.js';
-import { type RedisServer, startRedisServer } from '../../support/redis-server.js';
+import { FakeNode } from '../../support/fakes/fake-node.js';
+import { MachineStore } from '../../support/nodes/machine-store.js';
+import { bytes, type Word } from '../../support/nodes/test-machine.js';
+import { type RedisServer, startRedisServer } from '../../support/processes/redis-server.js';
 import { type Decoded, RespError, RespSocket } from '../../support/resp-socket.js';
-import { bytes, type Word } from '../../support/test-machine.js';
 import { openServer } from './test-server.js';
 
 let redis: RedisServer;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { type CommandArgument, parseSyntax } from '../../../src/api/resp/command-syntax.js';
+import { type CommandArgument, parseSyntax } from '../../../src/api/resp/commands/command-syntax.js';
 import { CONNECTION_COMMANDS, createCommandTable } from '../../../src/api/resp/commands/index.js';
 import {
   type Decoded,

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { MAX_BULK_BYTES } from '../../../src/api/resp/parser.js';
+import { MAX_BULK_BYTES } from '../../../src/api/resp/wire/parser.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import { FakeNode } from '../../support/fake-node.js';
+import { FakeNode } from '../../support/fakes/fake-node.js';
 import { encodeCommand, RespError, textOf } from '../../support/resp-socket.js';
 import { openServer, until } from './test-server.js';
 

@@ -3,7 +3,7 @@ import { connect, type Socket } from 'node:net';
 import { beforeEach, expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
 import { LockQueue } from '../../../src/api/operations/locks.js';
-import type { FakeNode } from '../../support/fake-node.js';
+import type { FakeNode } from '../../support/fakes/fake-node.js';
 import { openServer } from './test-server.js';
 
 const NAME = Buffer.from('door');

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { InputBudget } from '../../../src/api/resp/input-budget.js';
+import { InputBudget } from '../../../src/api/resp/wire/input-budget.js';
 import {
   COMMAND,
   INCOMPLETE,
@@ -9,7 +9,7 @@ import {
   MAX_LINE_BYTES,
   REFUSED,
   RequestParser,
-} from '../../../src/api/resp/parser.js';
+} from '../../../src/api/resp/wire/parser.js';
 import { encodeCommand } from '../../support/resp-socket.js';
 
 const LIMITS = { maxValueBytes: 4096, maxRequestBytes: 16 * 1024, maxArguments: 64 };

@@ -1,8 +1,8 @@
 /** Server features that Redis tools use: MONITOR, INFO, redirected tracking, and rules that name Redis's commands. */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
-import { computeScriptHash } from '../../../src/store/scripts/sources.js';
-import { startRedisServer } from '../../support/redis-server.js';
+import { computeScriptHash } from '../../../src/commands/internal/scripts/sources.js';
+import { startRedisServer } from '../../support/processes/redis-server.js';
 import { type Decoded, encodeCommand, RespError, RespSocket, textOf } from '../../support/resp-socket.js';
 import { openServer } from './test-server.js';
 

@@ -1,7 +1,7 @@
 /** Publish/subscribe at one node, compared with a real Redis 7 (Debian: redis-server) where it can show the same. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
-import { type RedisServer, startRedisServer } from '../../support/redis-server.js';
+import { type RedisServer, startRedisServer } from '../../support/processes/redis-server.js';
 import { RespError, RespSocket, textOf } from '../../support/resp-socket.js';
 import { openServer, until } from './test-server.js';
 

@@ -5,8 +5,8 @@ import {
   type RunningRespServer,
   startRespServer,
 } from '../../../src/api/resp/server.js';
-import { formatAddress } from '../../../src/base/address.js';
-import { createFakeCluster, FakeNode, setAddresses } from '../../support/fake-node.js';
+import { formatAddress } from '../../../src/base/network/address.js';
+import { createFakeCluster, FakeNode, setAddresses } from '../../support/fakes/fake-node.js';
 import { RespSocket } from '../../support/resp-socket.js';
 
 export interface TestServer {

@@ -4,8 +4,8 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { waitFor } from '../../../bench/support/wait.js';
 import { touchedKeys } from '../../../src/api/resp/tracking/touched-keys.js';
 import { TrackedKeys } from '../../../src/api/resp/tracking/tracked-keys.js';
-import { commandByName } from '../../../src/store/registry.js';
-import { type RedisServer, startRedisServer } from '../../support/redis-server.js';
+import { commandByName } from '../../../src/commands/registry.js';
+import { type RedisServer, startRedisServer } from '../../support/processes/redis-server.js';
 import { type Decoded, RespSocket, textOf } from '../../support/resp-socket.js';
 import { openServer, type TestServer, until } from './test-server.js';
 

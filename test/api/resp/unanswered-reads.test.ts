@@ -1,6 +1,6 @@
 /** Pipelines that read and write the same keys of an eventual bucket. */
 import { describe, expect, it } from 'vitest';
-import { FakeNode } from '../../support/fake-node.js';
+import { FakeNode } from '../../support/fakes/fake-node.js';
 import { encodeCommand, type RespSocket, textOf } from '../../support/resp-socket.js';
 import { openServer, type TestServer, until } from './test-server.js';
 

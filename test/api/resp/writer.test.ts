@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { type ProtocolVersion, ReplyWriter } from '../../../src/api/resp/writer.js';
+import { type ProtocolVersion, ReplyWriter } from '../../../src/api/resp/wire/writer.js';
 import {
   DoubleReply,
   ErrorReply,
@@ -11,7 +11,7 @@ import {
   SetReply,
   SimpleString,
   VerbatimReply,
-} from '../../../src/store/reply.js';
+} from '../../../src/keyspace/reply.js';
 import { decodeReply } from '../../support/resp-socket.js';
 
 function bytesOf(reply: Reply, protocol: ProtocolVersion): string {

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { describe, expect, test } from 'vitest';
-import { parseConfiguration } from '../../../src/server/configuration/index.js';
+import { parseConfiguration } from '../../../src/config/index.js';
 
 function issue(text: string): string {
   try {

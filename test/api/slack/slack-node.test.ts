@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { freeBasePort } from '../../../bench/support/ports.js';
+import { serveNode } from '../../../src/api/serve.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import { serveNode } from '../../../src/embed/serve.js';
-import { parseConfiguration } from '../../../src/server/configuration/index.js';
+import { parseConfiguration } from '../../../src/config/index.js';
 
 test('a node whose configuration has the section starts the Slack server, and closes it when it stops', {
   timeout: 60_000,

@@ -9,10 +9,10 @@ import {
 } from '../../../src/api/slack/server.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import type { SlackConfiguration } from '../../../src/server/configuration/types.js';
-import { commandByName } from '../../../src/store/registry.js';
-import { ErrorReply } from '../../../src/store/reply.js';
-import { FakeNode } from '../../support/fake-node.js';
+import { commandByName } from '../../../src/commands/registry.js';
+import type { SlackConfiguration } from '../../../src/config/types.js';
+import { ErrorReply } from '../../../src/keyspace/reply.js';
+import { FakeNode } from '../../support/fakes/fake-node.js';
 import { CLOSED_DEFAULT, userWith } from '../../support/users.js';
 
 const SECRET = '8f742231b10e8888abcd99yyyzzz85a5';

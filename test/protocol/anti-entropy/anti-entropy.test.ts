@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { DecodeError } from '../../../src/base/bytes.js';
+import { DecodeError } from '../../../src/base/encoding/bytes.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { computeKeyHash, computeSlot } from '../../../src/base/slots.js';
 import { decodeMutations } from '../../../src/protocol/quorum/codec.js';

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { DecodeError } from '../../../src/base/bytes.js';
-import { decode, encode } from '../../../src/base/codec.js';
+import { DecodeError } from '../../../src/base/encoding/bytes.js';
+import { decode, encode } from '../../../src/base/encoding/codec.js';
 import { SLOT_COUNT } from '../../../src/base/slots.js';
 import { repairMessage } from '../../../src/protocol/anti-entropy/codec.js';
 import {

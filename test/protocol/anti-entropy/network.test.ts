@@ -6,7 +6,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { PurgeDriver } from '../../../src/protocol/anti-entropy/purge.js';
 import { DELETED_MS } from '../../../src/protocol/quorum/types.js';
-import { EngineHintStore } from '../../../src/store/quorum/hint-store.js';
+import { EngineHintStore } from '../../../src/store/eventual/hint-store.js';
 import { effort } from '../../support/effort.js';
 import { ModelContents } from './model-contents.js';
 import { runRepairSeed } from './repair-network.js';

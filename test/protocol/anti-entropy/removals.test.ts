@@ -4,7 +4,7 @@
  * quorums must never find a value that an acknowledged write had replaced.
  */
 import { describe, expect, test, vi } from 'vitest';
-import { SeededRandom } from '../../../sim/random.js';
+import { SeededRandom } from '../../../sim/env/random.js';
 import { computeSlot } from '../../../src/base/slots.js';
 import { AntiEntropy } from '../../../src/protocol/anti-entropy/anti-entropy.js';
 import { QuorumCore } from '../../../src/protocol/quorum/core.js';
@@ -14,7 +14,7 @@ import {
   type QuorumRecord,
   type ReplicaSet,
 } from '../../../src/protocol/quorum/types.js';
-import { RemovalBounds } from '../../../src/store/quorum/removal-bounds.js';
+import { RemovalBounds } from '../../../src/store/eventual/removal-bounds.js';
 import { bytes, NOW_MS, quorumBucket, StoreMachine } from '../../store/quorum-support.js';
 
 const BUCKET = 1;

@@ -7,7 +7,7 @@
  * least of all; and in the end no dead record is left anywhere.
  */
 
-import { decode, encode } from '../../../src/base/codec.js';
+import { decode, encode } from '../../../src/base/encoding/codec.js';
 import { computeSlot } from '../../../src/base/slots.js';
 import { MemoryEngine } from '../../../src/engine/memory/memory-engine.js';
 import { AntiEntropy } from '../../../src/protocol/anti-entropy/anti-entropy.js';
@@ -18,7 +18,7 @@ import type { HintChange } from '../../../src/protocol/hints/types.js';
 import { forEachMutation, MutationEncoder } from '../../../src/protocol/quorum/codec.js';
 import { DELETED_MS, type MutationBatch, type NodeId } from '../../../src/protocol/quorum/types.js';
 import { HybridClock } from '../../../src/protocol/time/hybrid-clock.js';
-import { EngineHintStore } from '../../../src/store/quorum/hint-store.js';
+import { EngineHintStore } from '../../../src/store/eventual/hint-store.js';
 import { seededRandom } from '../../support/seeded-random.js';
 import { ModelContents } from './model-contents.js';
 

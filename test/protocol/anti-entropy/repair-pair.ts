@@ -1,5 +1,5 @@
 /** Two to five cores of anti-entropy over plain contents, with messages delivered at once: for table tests and counted bytes. */
-import { decode } from '../../../src/base/codec.js';
+import { decode } from '../../../src/base/encoding/codec.js';
 import { computeKeyHash, keyHashToSlot } from '../../../src/base/slots.js';
 import { AntiEntropy } from '../../../src/protocol/anti-entropy/anti-entropy.js';
 import { repairMessage } from '../../../src/protocol/anti-entropy/codec.js';

@@ -2,10 +2,10 @@
 import { describe, expect, it } from 'vitest';
 import { computeSlot } from '../../../src/base/slots.js';
 import { MemoryEngine } from '../../../src/engine/memory/memory-engine.js';
+import type { BucketDescription } from '../../../src/keyspace/types.js';
 import { AntiEntropy } from '../../../src/protocol/anti-entropy/anti-entropy.js';
 import { DELETED_MS } from '../../../src/protocol/quorum/types.js';
-import { QuorumStore } from '../../../src/store/quorum/quorum-store.js';
-import type { BucketDescription } from '../../../src/store/types.js';
+import { QuorumStore } from '../../../src/store/eventual/quorum-store.js';
 import { seededRandom } from '../../support/seeded-random.js';
 import { versionAt, WALL_START_MS } from './repair-pair.js';
 

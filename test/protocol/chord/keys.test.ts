@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { ChurningRing, type ChurnOptions, KeysLost } from '../../../sim/chord-keys.js';
-import { KEY_MUTATIONS } from '../../../sim/chord-mutations.js';
+import { ChurningRing, type ChurnOptions, KeysLost } from '../../../sim/chord/keys.js';
+import { KEY_MUTATIONS } from '../../../sim/mutations/chord.js';
 
 const CHURN: Omit<ChurnOptions, 'seed'> = {
   nodes: 12,

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { simulateChord } from '../../../sim/chord.js';
-import { RingBroken, tryRing } from '../../../sim/chord-invariants.js';
-import { RING_MUTATIONS } from '../../../sim/chord-mutations.js';
-import { ChordRing } from '../../../sim/chord-ring.js';
+import { RingBroken, tryRing } from '../../../sim/chord/invariants.js';
+import { simulateChord } from '../../../sim/chord/lookups.js';
+import { ChordRing } from '../../../sim/chord/ring.js';
+import { RING_MUTATIONS } from '../../../sim/mutations/chord.js';
 import { effort } from '../../support/effort.js';
 
 describe('a ring of many nodes', () => {

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { DecodeError } from '../../../src/base/bytes.js';
-import { decode, encode } from '../../../src/base/codec.js';
+import { DecodeError } from '../../../src/base/encoding/bytes.js';
+import { decode, encode } from '../../../src/base/encoding/codec.js';
 import { MemoryEngine } from '../../../src/engine/memory/memory-engine.js';
 import { applyHintChange, hintChange } from '../../../src/protocol/hints/codec.js';
 import { HintHandoff } from '../../../src/protocol/hints/hint-handoff.js';
@@ -9,7 +9,7 @@ import type { HintChange } from '../../../src/protocol/hints/types.js';
 import { forEachMutation, MutationEncoder } from '../../../src/protocol/quorum/codec.js';
 import { DELETED_MS, type MutationBatch } from '../../../src/protocol/quorum/types.js';
 import { composeVersion } from '../../../src/protocol/time/hybrid-clock.js';
-import { EngineHintStore } from '../../../src/store/quorum/hint-store.js';
+import { EngineHintStore } from '../../../src/store/eventual/hint-store.js';
 import { seededRandom } from '../../support/seeded-random.js';
 
 const WALL_MS = 1_780_000_000_000;

@@ -3,7 +3,7 @@
  * crash and come back with what they had synced, logs are compacted so that snapshots are needed, members change. What must hold is checked
  * as it runs. One seed, one course of events.
  */
-import { ByteReader, ByteWriter } from '../../../src/base/bytes.js';
+import { ByteReader, ByteWriter } from '../../../src/base/encoding/bytes.js';
 import { EMPTY_CONFIGURATION, isConfigurationPayload } from '../../../src/protocol/configuration-codec.js';
 import { markDoubtful, UNREADABLE_ENTRY } from '../../../src/protocol/doubtful-entry.js';
 import type { Configuration, LogEntry, NodeId } from '../../../src/protocol/log-core.js';
@@ -11,7 +11,7 @@ import { decodeMenciusMessage, encodeMenciusMessage } from '../../../src/protoco
 import { MenciusCore } from '../../../src/protocol/mencius/core.js';
 import { decodeState, toDamagedLogState } from '../../../src/protocol/mencius/durable-state.js';
 import type { MenciusMessage, OutgoingMenciusMessage } from '../../../src/protocol/mencius/types.js';
-import { nextMemberStep } from '../../../src/replication/log/member-steps.js';
+import { nextMemberStep } from '../../../src/replication/log/leadership/member-steps.js';
 import { seededRandom } from '../../support/seeded-random.js';
 import { MemoryLog } from '../raft/memory-log.js';
 

@@ -1,6 +1,6 @@
 /** Bugs planted in Mencius are found by the checks of its simulated groups, within a few seeds. */
 import { describe, expect, it } from 'vitest';
-import { MENCIUS_MUTATIONS } from '../../../sim/mencius-mutations.js';
+import { MENCIUS_MUTATIONS } from '../../../sim/mutations/mencius.js';
 import { patchMethod } from '../../../sim/patch.js';
 import { MenciusCore } from '../../../src/protocol/mencius/core.js';
 import { Instances } from '../../../src/protocol/mencius/instances.js';

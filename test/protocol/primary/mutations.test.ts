@@ -1,7 +1,7 @@
 /** Planted bugs, which the network must catch. */
 import { vi } from 'vitest';
 import { PrimaryCore } from '../../../src/protocol/primary/core.js';
-import { FetchingFollower } from '../../../src/protocol/primary/pull.js';
+import { FetchingFollower } from '../../../src/protocol/primary/fetching-follower.js';
 import { PrimaryState } from '../../../src/protocol/primary/state.js';
 import { RaftFollower } from '../../../src/protocol/raft/follower.js';
 import { itCatches, type PlantedBug } from '../planted-bugs.js';

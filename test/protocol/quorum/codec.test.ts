@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { ByteReader, ByteWriter, DecodeError } from '../../../src/base/bytes.js';
+import { ByteReader, ByteWriter, DecodeError } from '../../../src/base/encoding/bytes.js';
 import {
   decodeQuorumMessage,
   encodeQuorumMessage,

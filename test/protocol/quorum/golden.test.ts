@@ -5,8 +5,8 @@
 
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { ByteReader, ByteWriter } from '../../../src/base/bytes.js';
-import { decode, encode } from '../../../src/base/codec.js';
+import { ByteReader, ByteWriter } from '../../../src/base/encoding/bytes.js';
+import { decode, encode } from '../../../src/base/encoding/codec.js';
 import { repairMessage } from '../../../src/protocol/anti-entropy/codec.js';
 import { type RepairMessage, WHOLE } from '../../../src/protocol/anti-entropy/messages.js';
 import { hintChange } from '../../../src/protocol/hints/codec.js';

@@ -3,7 +3,7 @@
  * cut, nodes crash and come back with what their journal had synced, wall clocks disagree. Hints wait for the end. Every operation
  * is written down with its beginning and its end, for the checks in `history.ts`.
  */
-import { ByteReader, ByteWriter } from '../../../src/base/bytes.js';
+import { ByteReader, ByteWriter } from '../../../src/base/encoding/bytes.js';
 import { VERSION_EPOCH_MS } from '../../../src/base/eventual-version.js';
 import {
   decodeQuorumMessage,

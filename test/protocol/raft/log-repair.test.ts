@@ -1,14 +1,14 @@
 /** Damaged logs that Raft could have produced: no repair loses a committed entry or invents a log. */
 import { describe, expect, test } from 'vitest';
-import { SeededRandom } from '../../../sim/random.js';
+import { SeededRandom } from '../../../sim/env/random.js';
 import type { LastEntry } from '../../../src/protocol/log-core.js';
+import { planRepair, type RepairInput } from '../../../src/protocol/raft/log-repair.js';
 import {
   getLastEntry,
   type RaftLogSummary,
   type TermSpan,
   termAt,
-} from '../../../src/protocol/raft/log-outline.js';
-import { planRepair, type RepairInput } from '../../../src/protocol/raft/log-repair.js';
+} from '../../../src/protocol/raft/log-summary.js';
 
 /** Terms of entries; the first one has index 1. */
 type Terms = number[];

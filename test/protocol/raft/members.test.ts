@@ -1,6 +1,6 @@
 /** Changes of members, rule by rule (Raft section 6; thesis 4). What members do together is in `scripts/members-*.txt`. */
 import { describe, expect, it } from 'vitest';
-import { DecodeError } from '../../../src/base/bytes.js';
+import { DecodeError } from '../../../src/base/encoding/bytes.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { encodeChange } from '../../../src/cluster/map-state.js';
 import {
@@ -13,7 +13,7 @@ import type { Configuration, LogEntry } from '../../../src/protocol/log-core.js'
 import { ConfigurationHistory } from '../../../src/protocol/raft/configuration.js';
 import { VoterSet } from '../../../src/protocol/raft/quorum.js';
 import type { RaftMessage } from '../../../src/protocol/raft/types.js';
-import { BatchBuilder } from '../../../src/store/batch.js';
+import { BatchBuilder } from '../../../src/store/machine/batch.js';
 import { accepted, append, Bench, entry, plain, voteRequest } from './bench.js';
 
 const THREE = ['n1', 'n2', 'n3'];

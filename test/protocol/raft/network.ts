@@ -3,7 +3,7 @@
  * way, nodes crash and come back with what they had synced, logs are compacted so that snapshots are needed, clocks
  * start anywhere, and connections break without a death. The properties of Raft's figure 3 are checked as it runs.
  */
-import { ByteReader, ByteWriter } from '../../../src/base/bytes.js';
+import { ByteReader, ByteWriter } from '../../../src/base/encoding/bytes.js';
 import {
   decodeConfiguration,
   EMPTY_CONFIGURATION,

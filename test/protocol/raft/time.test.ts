@@ -1,6 +1,6 @@
 /** How a member handles time: silent peers, its own pauses, and leases on suspended machines. */
 import { describe, expect, it, test, vi } from 'vitest';
-import { HeartbeatSchedule } from '../../../src/protocol/heartbeat-pace.js';
+import { HeartbeatSchedule } from '../../../src/protocol/heartbeat-schedule.js';
 import type { ReadReady } from '../../../src/protocol/log-core.js';
 import { LeaderReads } from '../../../src/protocol/raft/reads.js';
 import { accepted, Bench, ELECTION_TIMEOUT_MS } from './bench.js';

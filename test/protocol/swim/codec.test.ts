@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { ByteReader, ByteWriter, DecodeError } from '../../../src/base/bytes.js';
+import { ByteReader, ByteWriter, DecodeError } from '../../../src/base/encoding/bytes.js';
 import { swimMessage } from '../../../src/protocol/swim/codec.js';
 import { roundDigest } from '../../../src/protocol/swim/load-digest.js';
 import { MAX_INCARNATION } from '../../../src/protocol/swim/members.js';

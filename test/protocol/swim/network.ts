@@ -3,8 +3,8 @@
  * are cut one way or both, processes pause, die and come back with nothing but a clock. What must hold at every moment is
  * checked as it runs.
  */
-import { ByteWriter } from '../../../src/base/bytes.js';
-import { decode } from '../../../src/base/codec.js';
+import { ByteWriter } from '../../../src/base/encoding/bytes.js';
+import { decode } from '../../../src/base/encoding/codec.js';
 import { swimMessage } from '../../../src/protocol/swim/codec.js';
 import { SwimCore } from '../../../src/protocol/swim/core.js';
 import { SWIM_TIMING, type SwimTiming } from '../../../src/protocol/swim/options.js';

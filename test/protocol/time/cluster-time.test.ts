@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { DecodeError } from '../../../src/base/bytes.js';
-import { decode, encode } from '../../../src/base/codec.js';
+import { DecodeError } from '../../../src/base/encoding/bytes.js';
+import { decode, encode } from '../../../src/base/encoding/codec.js';
 import { ClusterTime, type TimeReport } from '../../../src/protocol/time/cluster-time.js';
 import { timeReport } from '../../../src/protocol/time/codec.js';
 

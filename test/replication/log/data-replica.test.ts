@@ -2,8 +2,8 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import { toLogNumber } from '../../../src/replication/log/log-protocol.js';
 import { RAFT } from '../../../src/replication/log/raft-protocol.js';
-import { type Member, ReplicaWorld, TestRequest } from '../../support/replica-world.js';
-import { bucketOf, type Word } from '../../support/test-machine.js';
+import { type Member, ReplicaWorld, TestRequest } from '../../support/nodes/replica-world.js';
+import { bucketOf, type Word } from '../../support/nodes/test-machine.js';
 
 /** Returns a follower of the current leader. */
 function followerOf(world: ReplicaWorld) {

@@ -2,25 +2,25 @@ import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
-import { ByteReader, ByteWriter, DecodeError } from '../../../src/base/bytes.js';
+import { ByteReader, ByteWriter, DecodeError } from '../../../src/base/encoding/bytes.js';
 import { LIMITS } from '../../../src/base/limits.js';
+import type { CommandDefinition } from '../../../src/commands/definition.js';
+import { ErrorReply, type Reply } from '../../../src/keyspace/reply.js';
 import { decodeFrameHeader, decodeMessages, encodeFrameHeader, MESSAGE } from '../../../src/peers/frame.js';
 import { ChunkAssembler } from '../../../src/peers/outbox.js';
 import type { PeerHub } from '../../../src/peers/peer-hub.js';
-import { ForwardGate } from '../../../src/replication/log/forward-gate.js';
+import { ForwardGate } from '../../../src/replication/log/routing/forward-gate.js';
 import {
   decodeForwardedReply,
   encodeForwardedRequest,
   type ForwardedRequest,
   RemoteRequest,
   type RemoteRequestHost,
-} from '../../../src/replication/log/forwarding.js';
-import { RouteSessions, routeSession } from '../../../src/replication/log/route-session.js';
-import type { CommandDefinition } from '../../../src/store/command.js';
-import { ErrorReply, type Reply } from '../../../src/store/reply.js';
-import { quietHub } from '../../support/hub.js';
-import { manualEnv } from '../../support/manual-env.js';
-import { command, plain } from '../../support/test-machine.js';
+} from '../../../src/replication/log/routing/forwarding.js';
+import { RouteSessions, routeSession } from '../../../src/replication/log/routing/route-session.js';
+import { quietHub } from '../../support/fakes/hub.js';
+import { manualEnv } from '../../support/fakes/manual-env.js';
+import { command, plain } from '../../support/nodes/test-machine.js';
 
 const BOOT = '0123456789abcdef';
 

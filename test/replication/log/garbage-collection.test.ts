@@ -1,7 +1,7 @@
 /** The elements of removed collections do not pile up in a bucket with a memory bound. */
 import { expect, test } from 'vitest';
-import { ReplicaWorld } from '../../support/replica-world.js';
-import { bucketOf } from '../../support/test-machine.js';
+import { ReplicaWorld } from '../../support/nodes/replica-world.js';
+import { bucketOf } from '../../support/nodes/test-machine.js';
 
 const MAX_MEMORY_BYTES = 1024 * 1024;
 const FIELDS = Array.from({ length: 100 }, (_, field) => [`field ${field}`, 'v'.repeat(2000)]).flat();

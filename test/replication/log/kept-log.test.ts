@@ -1,13 +1,13 @@
 /** Which entries a group with log replicas keeps, and where the log of a new log replica begins. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { ByteWriter } from '../../../src/base/bytes.js';
+import { ByteWriter } from '../../../src/base/encoding/bytes.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import type { NodeDescription } from '../../../src/cluster/map.js';
 import type { LogStatus } from '../../../src/protocol/log-core.js';
-import { KeptLog } from '../../../src/replication/log/kept-log.js';
-import { chooseLogBase } from '../../../src/replication/log/log-base.js';
-import { MemberIds } from '../../../src/replication/log/member-ids.js';
-import { describeNode } from '../../support/fake-node.js';
+import { MemberIds } from '../../../src/replication/log/leadership/member-ids.js';
+import { KeptLog } from '../../../src/replication/log/replica/kept-log.js';
+import { chooseLogBase } from '../../../src/replication/log/replica/log-base.js';
+import { describeNode } from '../../support/fakes/fake-node.js';
 
 const ALL = { voters: ['n1', 'n2', 'l1'], outgoing: [], learners: [] };
 const DATA = ['n1', 'n2'];

@@ -3,11 +3,11 @@ import { expect, test } from 'vitest';
 import { CALM_NETWORK } from '../../../sim/network-faults.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import type { RaftMessage } from '../../../src/protocol/raft/types.js';
-import { UNLIMITED_DISK_SPACE } from '../../../src/replication/disk-room.js';
-import { HeldMessages } from '../../../src/replication/log/held-messages.js';
+import { UNLIMITED_DISK_SPACE } from '../../../src/replication/disk-space-status.js';
+import { LeadershipTransfer } from '../../../src/replication/log/leadership/leadership-transfer.js';
 import { RAFT } from '../../../src/replication/log/raft-protocol.js';
-import { LeadershipTransfer } from '../../../src/replication/log/succession.js';
-import { ReplicaWorld } from '../../support/replica-world.js';
+import { HeldMessages } from '../../../src/replication/log/replica/held-messages.js';
+import { ReplicaWorld } from '../../support/nodes/replica-world.js';
 
 const MEBIBYTE = 1024 * 1024;
 

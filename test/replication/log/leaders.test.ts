@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { ByteReader, ByteWriter, DecodeError } from '../../../src/base/bytes.js';
+import { ByteReader, ByteWriter, DecodeError } from '../../../src/base/encoding/bytes.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { decodeFrameHeader, decodeMessages, MESSAGE } from '../../../src/peers/frame.js';
-import { Leaders } from '../../../src/replication/log/leaders.js';
-import { NO_TIME } from '../../support/cluster-time.js';
-import { quietHub } from '../../support/hub.js';
-import { type ManualEnv, manualEnv } from '../../support/manual-env.js';
+import { Leaders } from '../../../src/replication/log/leadership/leaders.js';
+import { NO_TIME } from '../../support/fakes/cluster-time.js';
+import { quietHub } from '../../support/fakes/hub.js';
+import { type ManualEnv, manualEnv } from '../../support/fakes/manual-env.js';
 
 class Fixture {
   readonly env: ManualEnv = manualEnv('leaders');

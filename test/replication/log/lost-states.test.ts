@@ -4,7 +4,7 @@ import { changeLimits } from '../../../sim/limits.js';
 import { MENCIUS } from '../../../src/replication/log/mencius-protocol.js';
 import { PRIMARY } from '../../../src/replication/log/primary-protocol.js';
 import { RAFT } from '../../../src/replication/log/raft-protocol.js';
-import { type Member, ReplicaWorld, type WorldOptions } from '../../support/replica-world.js';
+import { type Member, ReplicaWorld, type WorldOptions } from '../../support/nodes/replica-world.js';
 
 /** Logs are truncated up to the last checkpoint. */
 afterAll(changeLimits({ retainedLogEntries: 0 }));

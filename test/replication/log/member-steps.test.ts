@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Configuration, LogStatus } from '../../../src/protocol/log-core.js';
-import { type MemberStep, nextMemberStep } from '../../../src/replication/log/member-steps.js';
+import { type MemberStep, nextMemberStep } from '../../../src/replication/log/leadership/member-steps.js';
 
 const COMMIT_INDEX = 10;
 

@@ -1,9 +1,9 @@
 /** A group whose members change, as replicas: what checkpoints and snapshots carry, and what a newcomer starts from. */
 import { describe, expect, test } from 'vitest';
-import { ByteWriter } from '../../../src/base/bytes.js';
+import { ByteWriter } from '../../../src/base/encoding/bytes.js';
 import { MESSAGE } from '../../../src/peers/frame.js';
 import { encodeRaftMessage } from '../../../src/protocol/raft/codec.js';
-import { type Member, ReplicaWorld } from '../../support/replica-world.js';
+import { type Member, ReplicaWorld } from '../../support/nodes/replica-world.js';
 
 /** Asks the leader again and again: it may be busy with another change, or have just been elected. */
 function change(world: ReplicaWorld, voters: readonly string[], learners: readonly string[] = []): void {

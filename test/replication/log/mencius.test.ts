@@ -2,7 +2,12 @@
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import { MENCIUS } from '../../../src/replication/log/mencius-protocol.js';
-import { type Member, ReplicaWorld, TestRequest, type WorldOptions } from '../../support/replica-world.js';
+import {
+  type Member,
+  ReplicaWorld,
+  TestRequest,
+  type WorldOptions,
+} from '../../support/nodes/replica-world.js';
 
 function worldOf(options: WorldOptions = {}): ReplicaWorld {
   const world = new ReplicaWorld({ protocol: MENCIUS, ...options });

@@ -1,15 +1,15 @@
 import { afterAll, expect, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
-import { ByteReader } from '../../../src/base/bytes.js';
+import { ByteReader } from '../../../src/base/encoding/bytes.js';
 import { computeKeyHash, computeSlot } from '../../../src/base/slots.js';
-import { openLog } from '../../../src/log/write-ahead-log.js';
 import { MESSAGE } from '../../../src/peers/frame.js';
 import { decodeRaftMessage } from '../../../src/protocol/raft/codec.js';
 import { decodeGroupNote, encodeGroupNote, groupNoteName } from '../../../src/replication/group-note.js';
 import { PRIMARY } from '../../../src/replication/log/primary-protocol.js';
 import { RAFT } from '../../../src/replication/log/raft-protocol.js';
-import { type Member, ReplicaWorld, type WorldOptions } from '../../support/replica-world.js';
-import { bucketOf, bytes } from '../../support/test-machine.js';
+import { openLog } from '../../../src/wal/write-ahead-log.js';
+import { type Member, ReplicaWorld, type WorldOptions } from '../../support/nodes/replica-world.js';
+import { bucketOf, bytes } from '../../support/nodes/test-machine.js';
 
 /** A copy holds few slots. */
 afterAll(changeLimits({ maxFrameBytes: 256 }));

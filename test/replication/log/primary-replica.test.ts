@@ -1,15 +1,15 @@
 import { afterAll, expect, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
+import type { PrimaryPolicy } from '../../../src/keyspace/types.js';
 import { PRIMARY } from '../../../src/replication/log/primary-protocol.js';
 import { RAFT } from '../../../src/replication/log/raft-protocol.js';
-import type { PrimaryPolicy } from '../../../src/store/types.js';
 import {
   type Member,
   ReplicaWorld,
   type TestRequest,
   type WorldOptions,
-} from '../../support/replica-world.js';
-import { bucketOf } from '../../support/test-machine.js';
+} from '../../support/nodes/replica-world.js';
+import { bucketOf } from '../../support/nodes/test-machine.js';
 
 /** Logs are truncated early, so that a few writes are enough. */
 afterAll(changeLimits({ retainedLogEntries: 20 }));

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { SimulatedDiskContents, SimulatedDiskStore } from '../../../sim/disk-store.js';
+import { SimulatedDiskContents, SimulatedDiskStore } from '../../../sim/env/disk-store.js';
 import { EngineHost } from '../../../src/engine/engine-host.js';
-import { openLog } from '../../../src/log/write-ahead-log.js';
 import { EMPTY_CONFIGURATION } from '../../../src/protocol/configuration-codec.js';
 import { encodeGroupNote, type GroupNote, groupNoteName } from '../../../src/replication/group-note.js';
-import { recoverGroup } from '../../../src/replication/log/recovery.js';
-import { manualEnv } from '../../support/manual-env.js';
+import { recoverGroup } from '../../../src/replication/log/replica/recovery.js';
+import { openLog } from '../../../src/wal/write-ahead-log.js';
+import { manualEnv } from '../../support/fakes/manual-env.js';
 
 const MEMBERS = ['n1', 'n2', 'n3'];
 

@@ -1,16 +1,16 @@
 import { expect, test } from 'vitest';
-import { ByteReader, ByteWriter } from '../../../src/base/bytes.js';
+import { ByteReader, ByteWriter } from '../../../src/base/encoding/bytes.js';
 import { LIMITS } from '../../../src/base/limits.js';
+import type { Reply } from '../../../src/keyspace/reply.js';
+import { writeReply } from '../../../src/keyspace/reply-codec.js';
+import type { RetentionPolicy } from '../../../src/keyspace/types.js';
 import { decodeFrameHeader, decodeMessages, MESSAGE } from '../../../src/peers/frame.js';
-import { ReplicaReads } from '../../../src/replication/log/replica-reads.js';
+import { ReplicaReads } from '../../../src/replication/log/routing/replica-reads.js';
 import type { Request } from '../../../src/replication/request.js';
-import type { Reply } from '../../../src/store/reply.js';
-import { writeReply } from '../../../src/store/reply-codec.js';
-import type { RetentionPolicy } from '../../../src/store/types.js';
-import { quietHub } from '../../support/hub.js';
-import { manualEnv } from '../../support/manual-env.js';
-import { routeGroups } from '../../support/route-groups.js';
-import { bucketOf, bytes, command, plain } from '../../support/test-machine.js';
+import { quietHub } from '../../support/fakes/hub.js';
+import { manualEnv } from '../../support/fakes/manual-env.js';
+import { routeGroups } from '../../support/fakes/route-groups.js';
+import { bucketOf, bytes, command, plain } from '../../support/nodes/test-machine.js';
 
 const GROUP = 1;
 const NOT_LEADER = 1;

@@ -1,12 +1,12 @@
 /** Bounds of linearizable buckets: idle time and memory, through the log, the same on every member. */
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { SeededRandom } from '../../../sim/random.js';
+import { SeededRandom } from '../../../sim/env/random.js';
+import { encodeTransaction, type TransactionCommand } from '../../../src/commands/internal/transaction.js';
 import { RecordStore } from '../../../src/engine/memory/record-store.js';
 import { SlabAllocator } from '../../../src/engine/memory/slab-allocator.js';
-import { encodeTransaction, type TransactionCommand } from '../../../src/store/transaction.js';
-import type { BucketDescription, RetentionPolicy } from '../../../src/store/types.js';
-import { type Member, ReplicaWorld, TestRequest } from '../../support/replica-world.js';
-import { bucketOf, command } from '../../support/test-machine.js';
+import type { BucketDescription, RetentionPolicy } from '../../../src/keyspace/types.js';
+import { type Member, ReplicaWorld, TestRequest } from '../../support/nodes/replica-world.js';
+import { bucketOf, command } from '../../support/nodes/test-machine.js';
 
 const MIB = 1024 * 1024;
 const MAX_IDLE_MS = 3000;

@@ -1,16 +1,16 @@
 import { expect, test } from 'vitest';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
+import { quoinEval } from '../../../src/commands/internal/scripts/quoin-eval.js';
+import { encodeCall } from '../../../src/commands/internal/scripts/script-call.js';
+import { computeScriptHash } from '../../../src/commands/internal/scripts/sources.js';
 import type { LogEntry } from '../../../src/protocol/log-core.js';
-import { CommandBatches } from '../../../src/replication/log/command-batches.js';
-import { FULL_ENTRY_MS } from '../../../src/replication/log/script-costs.js';
-import { WriteHold } from '../../../src/replication/log/write-hold.js';
+import { CommandBatches } from '../../../src/replication/log/replica/command-batches.js';
+import { WriteHold } from '../../../src/replication/log/replica/write-hold.js';
+import { FULL_ENTRY_MS } from '../../../src/replication/log/scripts/script-costs.js';
 import { ScriptWatch } from '../../../src/replication/script-watch.js';
-import { quoinEval } from '../../../src/store/commands/quoin-eval.js';
-import { encodeCall } from '../../../src/store/scripts/script-call.js';
-import { computeScriptHash } from '../../../src/store/scripts/sources.js';
-import { manualEnv } from '../../support/manual-env.js';
-import { TestRequest } from '../../support/replica-world.js';
-import { bytes, TestMachine } from '../../support/test-machine.js';
+import { manualEnv } from '../../support/fakes/manual-env.js';
+import { TestRequest } from '../../support/nodes/replica-world.js';
+import { bytes, TestMachine } from '../../support/nodes/test-machine.js';
 
 const ENV = manualEnv();
 const NOTHING = (): void => {};

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { DecodeError } from '../../../src/base/bytes.js';
+import { DecodeError } from '../../../src/base/encoding/bytes.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { EarlyMessages } from '../../../src/replication/quorum/early-messages.js';
 

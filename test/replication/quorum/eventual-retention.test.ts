@@ -1,10 +1,11 @@
 /** Bounds of eventual buckets: each replica enforces idle time and memory by itself, and notifies the others. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { SeededRandom } from '../../../sim/random.js';
-import { ByteWriter, DecodeError } from '../../../src/base/bytes.js';
+import { SeededRandom } from '../../../sim/env/random.js';
+import { ByteWriter, DecodeError } from '../../../src/base/encoding/bytes.js';
 import { computeKeyHash, KEY_HASH_END } from '../../../src/base/slots.js';
 import { MemoryEngine } from '../../../src/engine/memory/memory-engine.js';
+import type { BucketDescription, RetentionPolicy } from '../../../src/keyspace/types.js';
 import { DELETED_MS } from '../../../src/protocol/quorum/types.js';
 import { composeVersion, MAX_ORDINALS } from '../../../src/protocol/time/hybrid-clock.js';
 import { EventualRetention } from '../../../src/replication/quorum/eventual-retention.js';
@@ -13,9 +14,8 @@ import {
   encodeRemoval,
   encodeUse,
 } from '../../../src/replication/quorum/retention-codec.js';
-import { BucketBounds } from '../../../src/store/quorum/bucket-bounds.js';
-import type { QuorumStore } from '../../../src/store/quorum/quorum-store.js';
-import type { BucketDescription, RetentionPolicy } from '../../../src/store/types.js';
+import { BucketBounds } from '../../../src/store/eventual/bucket-bounds.js';
+import type { QuorumStore } from '../../../src/store/eventual/quorum-store.js';
 import { bytes, NO_VALUE, NOW_MS, quorumBucket, StoreMachine } from '../../store/quorum-support.js';
 import { readable } from '../../support/readable.js';
 

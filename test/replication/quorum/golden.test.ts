@@ -6,9 +6,9 @@
 
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { ByteWriter, DecodeError } from '../../../src/base/bytes.js';
-import { decode, encode } from '../../../src/base/codec.js';
-import { openLog } from '../../../src/log/write-ahead-log.js';
+import { ByteWriter, DecodeError } from '../../../src/base/encoding/bytes.js';
+import { decode, encode } from '../../../src/base/encoding/codec.js';
+import { ErrorReply, type Reply } from '../../../src/keyspace/reply.js';
 import { MESSAGE } from '../../../src/peers/frame.js';
 import { hintChange } from '../../../src/protocol/hints/codec.js';
 import type { HintChange } from '../../../src/protocol/hints/types.js';
@@ -16,16 +16,16 @@ import { MutationEncoder } from '../../../src/protocol/quorum/codec.js';
 import { DELETED_MS } from '../../../src/protocol/quorum/types.js';
 import { Journal } from '../../../src/replication/quorum/journal.js';
 import { RemoteQueries } from '../../../src/replication/quorum/remote-queries.js';
+import { renewal } from '../../../src/replication/quorum/replica-transition.js';
 import {
   decodeRetentionNotifications,
   encodeRemoval,
   encodeUse,
 } from '../../../src/replication/quorum/retention-codec.js';
-import { renewal } from '../../../src/replication/quorum/turnover.js';
-import { decodeRemovals, encodeRemovals } from '../../../src/store/quorum/head-codec.js';
-import { ErrorReply, type Reply } from '../../../src/store/reply.js';
-import { manualEnv } from '../../support/manual-env.js';
-import { bytes, command, plain, type Word } from '../../support/test-machine.js';
+import { decodeRemovals, encodeRemovals } from '../../../src/store/eventual/metadata-codec.js';
+import { openLog } from '../../../src/wal/write-ahead-log.js';
+import { manualEnv } from '../../support/fakes/manual-env.js';
+import { bytes, command, plain, type Word } from '../../support/nodes/test-machine.js';
 
 function goldenLines(name: string): Buffer[] {
   const text = readFileSync(new URL(`./golden/${name}`, import.meta.url), 'utf8');

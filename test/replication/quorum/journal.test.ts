@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
-import { DecodeError } from '../../../src/base/bytes.js';
-import { openLog } from '../../../src/log/write-ahead-log.js';
+import { DecodeError } from '../../../src/base/encoding/bytes.js';
 import { encodeGroupNote, groupNoteName } from '../../../src/replication/group-note.js';
 import { Journal } from '../../../src/replication/quorum/journal.js';
-import { manualEnv } from '../../support/manual-env.js';
+import { openLog } from '../../../src/wal/write-ahead-log.js';
+import { manualEnv } from '../../support/fakes/manual-env.js';
 
 /** One disk; `open` is a process on it, which ends when the next one opens. */
 class Machine {

@@ -1,8 +1,7 @@
 import { afterEach, describe, expect, test, vi } from 'vitest';
-import { ByteWriter, DecodeError } from '../../../src/base/bytes.js';
+import { ByteWriter, DecodeError } from '../../../src/base/encoding/bytes.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { MemoryEngine } from '../../../src/engine/memory/memory-engine.js';
-import { openLog } from '../../../src/log/write-ahead-log.js';
 import { AntiEntropy } from '../../../src/protocol/anti-entropy/anti-entropy.js';
 import { encodeQuorumMessage, MutationEncoder } from '../../../src/protocol/quorum/codec.js';
 import { QuorumCore } from '../../../src/protocol/quorum/core.js';
@@ -13,15 +12,16 @@ import type {
   WriteOutcome,
 } from '../../../src/protocol/quorum/types.js';
 import { composeVersion } from '../../../src/protocol/time/hybrid-clock.js';
-import { Driver } from '../../../src/replication/pump.js';
+import { Driver } from '../../../src/replication/driver.js';
 import { EventualRetention } from '../../../src/replication/quorum/eventual-retention.js';
 import { HintedHandoff } from '../../../src/replication/quorum/hinted-handoff.js';
 import { Journal } from '../../../src/replication/quorum/journal.js';
 import { QuorumReplica } from '../../../src/replication/quorum/quorum-replica.js';
+import { openLog } from '../../../src/wal/write-ahead-log.js';
 import { NOW_MS, quorumBucket, StoreMachine } from '../../store/quorum-support.js';
-import { lonelyTime } from '../../support/cluster-time.js';
-import { quietHub } from '../../support/hub.js';
-import { manualEnv } from '../../support/manual-env.js';
+import { lonelyTime } from '../../support/fakes/cluster-time.js';
+import { quietHub } from '../../support/fakes/hub.js';
+import { manualEnv } from '../../support/fakes/manual-env.js';
 
 const ALONE: ReplicaSet = { members: ['n1'], includesSelf: true, others: [] };
 

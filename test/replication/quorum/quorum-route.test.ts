@@ -1,4 +1,6 @@
 import { describe, expect, test } from 'vitest';
+import { ErrorReply, type Reply } from '../../../src/keyspace/reply.js';
+import type { BucketDescription } from '../../../src/keyspace/types.js';
 import type {
   QuorumRead,
   QuorumRequest,
@@ -6,15 +8,13 @@ import type {
   ReplicaSet,
   WriteOutcome,
 } from '../../../src/protocol/quorum/types.js';
-import { UNLIMITED_DISK_SPACE } from '../../../src/replication/disk-room.js';
+import { UNLIMITED_DISK_SPACE } from '../../../src/replication/disk-space-status.js';
 import { QuorumRoute } from '../../../src/replication/quorum/quorum-route.js';
 import type { RemoteQuery } from '../../../src/replication/quorum/remote-queries.js';
 import type { QuorumChoice, Request } from '../../../src/replication/request.js';
-import { ErrorReply, type Reply } from '../../../src/store/reply.js';
 import { SlotLoads } from '../../../src/store/slots/slot-loads.js';
-import type { BucketDescription } from '../../../src/store/types.js';
 import { quorumBucket } from '../../store/quorum-support.js';
-import { bucketOf, bytes, command, plain, type Word } from '../../support/test-machine.js';
+import { bucketOf, bytes, command, plain, type Word } from '../../support/nodes/test-machine.js';
 
 function setOf(members: readonly string[]): ReplicaSet {
   return { members, includesSelf: members.includes('n1'), others: members.filter((id) => id !== 'n1') };

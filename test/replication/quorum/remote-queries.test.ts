@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { ByteWriter, DecodeError } from '../../../src/base/bytes.js';
+import { ByteWriter, DecodeError } from '../../../src/base/encoding/bytes.js';
 import { LIMITS } from '../../../src/base/limits.js';
+import type { Reply } from '../../../src/keyspace/reply.js';
 import { MESSAGE } from '../../../src/peers/frame.js';
 import { RemoteQueries } from '../../../src/replication/quorum/remote-queries.js';
-import type { Reply } from '../../../src/store/reply.js';
-import { manualEnv } from '../../support/manual-env.js';
-import { bytes, command, plain, type Word } from '../../support/test-machine.js';
+import { manualEnv } from '../../support/fakes/manual-env.js';
+import { bytes, command, plain, type Word } from '../../support/nodes/test-machine.js';
 
 const TIMEOUT_MS = 2000;
 

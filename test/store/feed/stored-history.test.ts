@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
+import type { BucketDescription } from '../../../src/keyspace/types.js';
 import { ChangeFeed } from '../../../src/store/feed/change-feed.js';
 import { StoredHistories } from '../../../src/store/feed/stored-histories.js';
-import type { BucketDescription } from '../../../src/store/types.js';
-import { FaultyDisk } from '../../log/faulty-disk.js';
-import { ManualClock } from '../../log/manual-clock.js';
+import { FaultyDisk } from '../../wal/faulty-disk.js';
+import { ManualClock } from '../../wal/manual-clock.js';
 
 const BUCKET: BucketDescription = {
   id: 7,

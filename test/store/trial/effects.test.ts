@@ -1,27 +1,27 @@
 /** A trial changes nothing, and applying its effects equals running its commands: in replies, records, metadata and what watchers get. */
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
+import { checkArity } from '../../../src/commands/arity.js';
+import { quoinEffects, TRIAL_OUTDATED } from '../../../src/commands/internal/scripts/quoin-effects.js';
+import { encodeTransaction } from '../../../src/commands/internal/transaction.js';
 import { RealWatchdog } from '../../../src/env/real/watchdog.js';
+import type { KeyChangeRecord } from '../../../src/keyspace/change.js';
+import { ErrorReply } from '../../../src/keyspace/reply.js';
+import { encodeReply } from '../../../src/keyspace/reply-codec.js';
 import {
   asLogged,
   type EntryTrial,
   type QueuedLogCommand,
-} from '../../../src/replication/log/entry-trial.js';
-import { checkArity } from '../../../src/store/arity.js';
-import { encodeTick } from '../../../src/store/batch.js';
-import type { KeyChangeRecord } from '../../../src/store/change.js';
-import { quoinEffects, TRIAL_OUTDATED } from '../../../src/store/commands/quoin-effects.js';
-import { ErrorReply } from '../../../src/store/reply.js';
-import { encodeReply } from '../../../src/store/reply-codec.js';
-import { encodeTransaction } from '../../../src/store/transaction.js';
+} from '../../../src/replication/log/scripts/entry-trial.js';
+import { encodeTick } from '../../../src/store/machine/batch.js';
+import { PLACES } from '../../commands/differential/geo.js';
+import { SORTED_DATA } from '../../commands/differential/sort.js';
+import { generator, type Makers, one, several } from '../../commands/differential/words.js';
 import { createMakers, FAMILIES } from '../../levels/makers.js';
 import { effort } from '../../support/effort.js';
-import { TIMELESS } from '../../support/manual-env.js';
-import { bytes, command, plain, type Word } from '../../support/test-machine.js';
-import { evalWords, TrialMachine } from '../../support/trial-machine.js';
-import { PLACES } from '../differential/geo.js';
-import { SORTED_DATA } from '../differential/sort.js';
-import { generator, type Makers, one, several } from '../differential/words.js';
+import { TIMELESS } from '../../support/fakes/manual-env.js';
+import { bytes, command, plain, type Word } from '../../support/nodes/test-machine.js';
+import { evalWords, TrialMachine } from '../../support/nodes/trial-machine.js';
 
 /** Runs the commands in ARGV, each preceded by its argument count. */
 const SEVERAL_COMMANDS = `local replies, at = {}, 1

@@ -1,9 +1,9 @@
 /** A script that removes many elements of a list by value gets the results of single commands, without a search for each. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { SeededRandom } from '../../../sim/random.js';
-import { OverlayEngine } from '../../../src/store/trial/overlay-engine.js';
-import { plain } from '../../support/test-machine.js';
-import { evalWords, TrialMachine } from '../../support/trial-machine.js';
+import { SeededRandom } from '../../../sim/env/random.js';
+import { OverlayEngine } from '../../../src/store/scripts/trial/overlay-engine.js';
+import { plain } from '../../support/nodes/test-machine.js';
+import { evalWords, TrialMachine } from '../../support/nodes/trial-machine.js';
 
 /** Each argument is a command with spaces between its words. */
 const COMMANDS = `local replies = {}

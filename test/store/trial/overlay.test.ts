@@ -1,13 +1,13 @@
 /** An overlay shows what its stored engine would hold after the same writes, and leaves that engine as it is. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { getKeyMapping, slotPrefix, toElementsBucketId } from '../../../src/base/key-places.js';
+import { getKeyMapping, slotPrefix, toElementsBucketId } from '../../../src/base/key-mapping.js';
 import { KEY_HASH_END } from '../../../src/base/slots.js';
 import type { Engine } from '../../../src/engine/types.js';
-import { OverlayEngine } from '../../../src/store/trial/overlay-engine.js';
+import { OverlayEngine } from '../../../src/store/scripts/trial/overlay-engine.js';
 import { effort } from '../../support/effort.js';
-import { TestEngines } from '../../support/reference-engine.js';
-import { bucketOf } from '../../support/test-machine.js';
+import { TestEngines } from '../../support/fakes/reference-engine.js';
+import { bucketOf } from '../../support/nodes/test-machine.js';
 
 const SLOT = 7;
 const KEY_COUNT = 120;

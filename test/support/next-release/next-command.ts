@@ -1,6 +1,6 @@
 /** QUOIN.NEXT key -> a number that grows by one with each call. It is the command that the next release adds. */
-import { defineCommand } from '../../../src/store/command.js';
-import { incr } from '../../../src/store/commands/incr.js';
+import { defineCommand } from '../../../src/commands/definition.js';
+import { incr } from '../../../src/commands/string/incr.js';
 
 export const quoinNext = defineCommand({
   ...incr,

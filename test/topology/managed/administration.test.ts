@@ -1,12 +1,12 @@
 import { describe, expect, test } from 'vitest';
-import { ByteReader } from '../../../src/base/bytes.js';
+import { ByteReader } from '../../../src/base/encoding/bytes.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import type { MapChange } from '../../../src/cluster/map-change.js';
 import { decodeFrameHeader, decodeMessages, MESSAGE } from '../../../src/peers/frame.js';
 import { Administration } from '../../../src/topology/managed/administration.js';
-import { quietHub } from '../../support/hub.js';
-import { type ManualEnv, manualEnv } from '../../support/manual-env.js';
-import { bucketOf } from '../../support/test-machine.js';
+import { quietHub } from '../../support/fakes/hub.js';
+import { type ManualEnv, manualEnv } from '../../support/fakes/manual-env.js';
+import { bucketOf } from '../../support/nodes/test-machine.js';
 
 const CHANGE: MapChange = { change: 'drop-bucket', name: 'sessions' };
 

@@ -2,9 +2,9 @@ import { expect, test } from 'vitest';
 import { QuoinError } from '../../../src/base/errors.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { Admissions } from '../../../src/topology/managed/admissions.js';
-import { describeNode } from '../../support/fake-node.js';
-import { helloOf } from '../../support/hub.js';
-import { manualEnv } from '../../support/manual-env.js';
+import { describeNode } from '../../support/fakes/fake-node.js';
+import { helloOf } from '../../support/fakes/hub.js';
+import { manualEnv } from '../../support/fakes/manual-env.js';
 
 test.each([
   ['the cluster decides so', new QuoinError('NODE_EXISTS', 'there is such a node'), 'there is such a node'],

@@ -6,7 +6,7 @@ import { encodeMap } from '../../../src/cluster/map-codec.js';
 import type { Hello } from '../../../src/peers/hello.js';
 import { PLACEMENT_NAMES, type PlacementName } from '../../../src/placement/index.js';
 import { Formation, type FormationHost } from '../../../src/topology/managed/formation.js';
-import { describeNode } from '../../support/fake-node.js';
+import { describeNode } from '../../support/fakes/fake-node.js';
 
 const IDS = ['n1', 'n2', 'n3'];
 const JOIN = IDS.map((id) => `${id}:9001`);

@@ -3,14 +3,14 @@
  * never form two clusters, and the test detects when a rule that ensures this is broken.
  */
 import { describe, expect, test } from 'vitest';
-import { SeededRandom } from '../../../sim/random.js';
+import { SeededRandom } from '../../../sim/env/random.js';
 import type { ClusterMap } from '../../../src/cluster/map.js';
 import { encodeMap } from '../../../src/cluster/map-codec.js';
 import type { FoundingVote, Hello } from '../../../src/peers/hello.js';
 import { FOUNDING_TIMEOUT_MS, Formation } from '../../../src/topology/managed/formation.js';
 import type { VoteFile } from '../../../src/topology/managed/founding-votes.js';
 import { effort } from '../../support/effort.js';
-import { describeNode } from '../../support/fake-node.js';
+import { describeNode } from '../../support/fakes/fake-node.js';
 
 /** Rules that a planted bug breaks. */
 interface Bugs {

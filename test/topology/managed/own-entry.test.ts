@@ -7,7 +7,7 @@ import type { FrameHeader } from '../../../src/peers/frame.js';
 import type { Administration } from '../../../src/topology/managed/administration.js';
 import type { MembersHost } from '../../../src/topology/managed/members-host.js';
 import { OwnEntry } from '../../../src/topology/managed/own-entry.js';
-import { describeNode } from '../../support/fake-node.js';
+import { describeNode } from '../../support/fakes/fake-node.js';
 
 const KNOWN: NodeDescription = { ...describeNode('n1', 'old:7001', 'old:8001'), grpc: 'old:9001' };
 const MOVED: NodeDescription = { ...KNOWN, resp: 'new:7001', http: 'new:8001', grpc: 'new:9001' };

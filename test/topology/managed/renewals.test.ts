@@ -3,8 +3,8 @@ import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { firstMap } from '../../../src/cluster/formation.js';
 import type { NodeDescription } from '../../../src/cluster/map.js';
 import { Renewals } from '../../../src/topology/managed/renewals.js';
-import { describeNode } from '../../support/fake-node.js';
-import { helloOf } from '../../support/hub.js';
+import { describeNode } from '../../support/fakes/fake-node.js';
+import { helloOf } from '../../support/fakes/hub.js';
 
 const KNOWN: NodeDescription = { ...describeNode('n2'), incarnation: 'old' };
 const MAP = firstMap({

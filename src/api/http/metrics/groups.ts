@@ -2,8 +2,9 @@
  * Metrics of this node's replicas of each group's logs. Logs other than Raft carry the name of their replication in the `log`
  * label.
  */
+
+import type { NodeServer } from '../../../node/types.js';
 import type { GroupStatus } from '../../../replication/log/group-status.js';
-import type { NodeServer } from '../../../server/types.js';
 import type { Metric, Sample } from './metric.js';
 
 type LocalStatus = NonNullable<GroupStatus['local']>;

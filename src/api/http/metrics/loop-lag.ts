@@ -4,7 +4,7 @@
  */
 import { createHistogram } from 'node:perf_hooks';
 import { Gauge, type Registry } from 'prom-client';
-import type { NodeServer } from '../../../server/types.js';
+import type { NodeServer } from '../../../node/types.js';
 
 /** An interval so long that the monitor which the default metrics start never fires. */
 export const NEVER_MONITORED_MS = 2 ** 31 - 1;

@@ -2,8 +2,8 @@
  * A metric definition: its Prometheus description and the source of its values. `docs/metrics.md`, the alerts and the dashboard
  * are derived from the list of these.
  */
-import type { ConnectionSecurity } from '../../../base/connection-security.js';
-import type { NodeServer } from '../../../server/types.js';
+import type { ConnectionSecurity } from '../../../base/network/connection-security.js';
+import type { NodeServer } from '../../../node/types.js';
 
 /** The objects from which metrics read their values. */
 export interface MetricSources {

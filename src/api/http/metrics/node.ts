@@ -1,7 +1,7 @@
 /** Metrics of the node itself: its requests, log, links, disk and cluster membership. */
 import { countMigratingSlots } from '../../../cluster/slot-changes.js';
-import type { MoveProgress } from '../../../server/rebalancing/types.js';
-import type { NodeCounters } from '../../../server/types.js';
+import type { NodeCounters } from '../../../node/types.js';
+import type { MoveProgress } from '../../../services/rebalance/types.js';
 import type { Metric, MetricDescription } from './metric.js';
 
 function nodeMetric(

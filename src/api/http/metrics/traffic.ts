@@ -4,8 +4,8 @@ import {
   isClusterFault,
   SERVER_NAMES,
   type ServerTraffic,
-} from '../../../server/traffic/client-traffic.js';
-import { DURATION_BOUNDS_MS, type Durations } from '../../../server/traffic/durations.js';
+} from '../../../node/statistics/client-traffic.js';
+import { DURATION_BOUNDS_MS, type Durations } from '../../../node/statistics/durations.js';
 import type { Metric, Sample } from './metric.js';
 
 const DURATIONS = 'quoin_client_request_duration_seconds';

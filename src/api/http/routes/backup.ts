@@ -2,9 +2,9 @@
 import { Readable } from 'node:stream';
 import { EVERY_BUCKET } from '../../../access/rights.js';
 import { QuoinError } from '../../../base/errors.js';
-import type { BackupRequest } from '../../../server/backup/index.js';
-import { parseDurationMs } from '../../../server/configuration/index.js';
-import { checkRights } from '../../access/access-control.js';
+import { parseDurationMs } from '../../../config/index.js';
+import type { BackupRequest } from '../../../services/backup/index.js';
+import { checkRights } from '../../auth/access-control.js';
 import { getCaller } from '../guard.js';
 import { BINARY_CONTENT, type HttpRoute } from '../route.js';
 import { arraySchema, DURATION, STRING_SCHEMA, withDescription } from '../schemas.js';

@@ -1,17 +1,17 @@
 /** Buckets: list, describe, create, change, drop. `quoin bucket` uses these routes. */
 import { QuoinError } from '../../../base/errors.js';
-import { getKeyMapping } from '../../../base/key-places.js';
+import { getKeyMapping } from '../../../base/key-mapping.js';
 import {
   formatDuration,
   formatSize,
   parseBucket,
   parseBucketChanges,
   parseWantedBucket,
-} from '../../../server/configuration/index.js';
-import { ensureBucket } from '../../../server/ensure-bucket.js';
-import { getReplication } from '../../../store/replication/index.js';
-import type { BucketDescription, QuorumPolicy, RetentionPolicy } from '../../../store/types.js';
-import { ANY_USER } from '../../access/needs.js';
+} from '../../../config/index.js';
+import { getReplication } from '../../../keyspace/replication-kinds/index.js';
+import type { BucketDescription, QuorumPolicy, RetentionPolicy } from '../../../keyspace/types.js';
+import { ensureBucket } from '../../../node/ensure-bucket.js';
+import { ANY_USER } from '../../auth/requirements.js';
 import { requireBucket } from '../../operations/gateway.js';
 import { jsonObject } from '../json.js';
 import { type HttpRoute, json, jsonResponse } from '../route.js';

@@ -7,15 +7,15 @@
  * converged.
  */
 import { crc32 } from 'node:zlib';
+import type { JsonObject } from '../../../base/encoding/json-values.js';
 import { QuoinError } from '../../../base/errors.js';
-import type { JsonObject } from '../../../base/json-values.js';
 import type { Release } from '../../../base/levels.js';
 import type { ClusterMap, GroupDescription, NodeDescription } from '../../../cluster/map.js';
 import { listFormerReplicas, slotsHandedOverBy } from '../../../cluster/replica-changes.js';
+import type { MemberStatus } from '../../../node/types.js';
 import type { GroupStatus, LogView } from '../../../replication/log/group-status.js';
-import type { MemberStatus } from '../../../server/types.js';
 import { describeRing } from '../../../topology/chord/ring-view.js';
-import { ANY_USER } from '../../access/needs.js';
+import { ANY_USER } from '../../auth/requirements.js';
 import type { Gateway } from '../../operations/gateway.js';
 import { readJson } from '../json.js';
 import { type HttpGateway, type HttpRoute, json, jsonResponse } from '../route.js';

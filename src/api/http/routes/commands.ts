@@ -2,12 +2,13 @@
  * Runs a Redis command on a collection: `POST /v1/commands/{bucket}` with the name and arguments as a JSON list, such as
  * `["HSET", "user:1", "name", "Ada"]`.
  */
+
+import { type PlainReply, replyToJson } from '../../../base/encoding/plain-reply.js';
 import { QuoinError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import { type PlainReply, replyToJson } from '../../../base/plain-reply.js';
-import { checkCommandRights } from '../../access/access-control.js';
-import { EACH_OPERATION } from '../../access/needs.js';
-import { RightsGuard } from '../../access/rights-guard.js';
+import { checkCommandRights } from '../../auth/access-control.js';
+import { EACH_OPERATION } from '../../auth/requirements.js';
+import { RightsGuard } from '../../auth/rights-guard.js';
 import { waitUntilReady } from '../../operations/blocking.js';
 import {
   authorizeCollectionCall,
@@ -16,10 +17,10 @@ import {
   toPlainReply,
 } from '../../operations/collection-call.js';
 import { executeCommand, requireBucket } from '../../operations/gateway.js';
-import { FENCING_TOKEN_QUERY, parseFencingTokenQuery } from '../choices.js';
 import { parseRequestIdHeaders, SESSION } from '../conditions.js';
 import { getCaller } from '../guard.js';
 import { jsonList } from '../json.js';
+import { FENCING_TOKEN_QUERY, parseFencingTokenQuery } from '../key-options.js';
 import { parseJsonBytes } from '../operation.js';
 import { createAbortSignal, type HttpRoute, json, jsonResponse, type RouteContext } from '../route.js';
 import {

@@ -1,8 +1,8 @@
 /** The dashboard's console: runs Redis commands as the caller's user, and returns their replies as text. */
 import { QuoinError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import { ErrorReply } from '../../../store/reply.js';
-import { EACH_OPERATION } from '../../access/needs.js';
+import { ErrorReply } from '../../../keyspace/reply.js';
+import { EACH_OPERATION } from '../../auth/requirements.js';
 import { requireBucket } from '../../operations/gateway.js';
 import { getCaller } from '../guard.js';
 import { jsonList } from '../json.js';

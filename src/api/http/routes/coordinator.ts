@@ -7,7 +7,7 @@
  */
 import { QuoinError } from '../../../base/errors.js';
 import type { NodeDescription } from '../../../cluster/map.js';
-import { ANY_USER } from '../../access/needs.js';
+import { ANY_USER } from '../../auth/requirements.js';
 import { type Gateway, toPhaseErrorCode } from '../../operations/gateway.js';
 import { type HttpRoute, jsonResponse } from '../route.js';
 import { schemaRef } from '../schemas.js';

@@ -4,10 +4,10 @@
  */
 import { QuoinError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import { ErrorReply } from '../../../store/reply.js';
-import type { BucketDescription } from '../../../store/types.js';
-import { checkRights } from '../../access/access-control.js';
-import { EACH_OPERATION } from '../../access/needs.js';
+import { ErrorReply } from '../../../keyspace/reply.js';
+import type { BucketDescription } from '../../../keyspace/types.js';
+import { checkRights } from '../../auth/access-control.js';
+import { EACH_OPERATION } from '../../auth/requirements.js';
 import {
   authorizeCollectionCall,
   type CollectionCall,

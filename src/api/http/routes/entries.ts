@@ -2,12 +2,12 @@
 import { QuoinError } from '../../../base/errors.js';
 import { restOfRange, toKeyRange } from '../../../base/key-range.js';
 import { LIMITS } from '../../../base/limits.js';
-import { checkRights } from '../../access/access-control.js';
+import { checkRights } from '../../auth/access-control.js';
 import { requireBucket } from '../../operations/gateway.js';
 import { readRangePage } from '../../operations/listing.js';
-import { CONSISTENCY_QUERY, parseConsistencyQuery } from '../choices.js';
 import { getCaller } from '../guard.js';
 import { bytesToJson } from '../json.js';
+import { CONSISTENCY_QUERY, parseConsistencyQuery } from '../key-options.js';
 import { type HttpRoute, jsonResponse } from '../route.js';
 import { BOOLEAN_SCHEMA, COUNT_SCHEMA, STRING_SCHEMA, schemaRef, withDescription } from '../schemas.js';
 import type { Query } from '../url.js';

@@ -9,9 +9,9 @@
  * Positions are kept in memory: after a restart or a failover a replica gets all keys again.
  */
 import { QuoinError } from '../../../base/errors.js';
-import type { LogPositions } from '../../../server/written-keys.js';
-import type { BucketDescription } from '../../../store/types.js';
-import { checkRights } from '../../access/access-control.js';
+import type { BucketDescription } from '../../../keyspace/types.js';
+import type { LogPositions } from '../../../node/written-keys.js';
+import { checkRights } from '../../auth/access-control.js';
 import { type Gateway, requireBucket, submit } from '../../operations/gateway.js';
 import { decodeStoredValue } from '../../operations/keys.js';
 import { readKeyPage } from '../../operations/listing.js';

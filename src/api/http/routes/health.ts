@@ -4,8 +4,8 @@
  * reached.
  */
 import type { ErrorCode } from '../../../base/errors.js';
-import { describeReadinessReasons } from '../../../replication/obstacle.js';
-import { ANYBODY } from '../../access/needs.js';
+import { describeReadinessReasons } from '../../../replication/readiness-reason.js';
+import { ANYBODY } from '../../auth/requirements.js';
 import { type Gateway, toPhaseErrorCode } from '../../operations/gateway.js';
 import { createProblem, sendProblem } from '../problem.js';
 import { type HttpRoute, jsonResponse, TEXT_CONTENT } from '../route.js';

@@ -2,7 +2,7 @@
  * All routes of a node, by `operationId`. A new route is an object in a file of this folder and a line in this list.
  */
 
-import { ANYBODY } from '../../access/needs.js';
+import { ANYBODY } from '../../auth/requirements.js';
 import { openApiDocument } from '../openapi.js';
 import { type HttpRoute, jsonResponse } from '../route.js';
 import { backUp } from './backup.js';

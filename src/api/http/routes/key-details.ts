@@ -1,9 +1,9 @@
 /** The type, size and TTL of many keys at once, without their values. */
 import { QuoinError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import { type Reply, SimpleString } from '../../../store/reply.js';
-import type { BucketDescription } from '../../../store/types.js';
-import { EACH_OPERATION } from '../../access/needs.js';
+import { type Reply, SimpleString } from '../../../keyspace/reply.js';
+import type { BucketDescription } from '../../../keyspace/types.js';
+import { EACH_OPERATION } from '../../auth/requirements.js';
 import { isPagedCollectionType, LENGTH_COMMANDS } from '../../operations/element-pages.js';
 import { checkKeySize, requireBucket, submit } from '../../operations/gateway.js';
 import type { KeyDetails } from '../../status/key-details.js';

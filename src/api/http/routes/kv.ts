@@ -2,20 +2,20 @@
  * One key: `PUT`, `GET`, `HEAD`, `DELETE /v1/kv/{bucket}/{key}`. Values are raw bytes; the version is the ETag.
  */
 import { QuoinError } from '../../../base/errors.js';
-import type { QuorumChoice } from '../../../replication/request.js';
-import { parseDurationMs } from '../../../server/configuration/index.js';
-import { quoinPut } from '../../../store/commands/quoin-put.js';
 import {
   CONDITION_FAILED,
   type Condition,
   encodeCondition,
   isConditionMet,
   parseCondition,
-} from '../../../store/condition.js';
-import { unsupportedCommandError } from '../../../store/quorum/commands.js';
-import { getReplication } from '../../../store/replication/index.js';
-import { ErrorReply } from '../../../store/reply.js';
-import type { BucketDescription, RequestId } from '../../../store/types.js';
+} from '../../../commands/internal/condition.js';
+import { quoinPut } from '../../../commands/internal/quoin-put.js';
+import { parseDurationMs } from '../../../config/index.js';
+import { getReplication } from '../../../keyspace/replication-kinds/index.js';
+import { ErrorReply } from '../../../keyspace/reply.js';
+import type { BucketDescription, RequestId } from '../../../keyspace/types.js';
+import type { QuorumChoice } from '../../../replication/request.js';
+import { unsupportedCommandError } from '../../../store/eventual/commands.js';
 import {
   checkKeySize,
   requireBucket,
@@ -25,15 +25,6 @@ import {
 } from '../../operations/gateway.js';
 import { deleteKeyEntry, getKeyEntry, putKeyEntry } from '../../operations/keys.js';
 import {
-  CONSISTENCY_QUERY,
-  FENCING_TOKEN_QUERY,
-  parseConsistencyQuery,
-  parseFencingTokenQuery,
-  parseQuorumQuery,
-  READ_QUORUM_QUERY,
-  WRITE_QUORUM_QUERY,
-} from '../choices.js';
-import {
   entityTag,
   failsIfMatch,
   IF_MATCH,
@@ -42,6 +33,15 @@ import {
   parseWriteCondition,
   SESSION,
 } from '../conditions.js';
+import {
+  CONSISTENCY_QUERY,
+  FENCING_TOKEN_QUERY,
+  parseConsistencyQuery,
+  parseFencingTokenQuery,
+  parseQuorumQuery,
+  READ_QUORUM_QUERY,
+  WRITE_QUORUM_QUERY,
+} from '../key-options.js';
 import { findRedirectUrl, REDIRECT, REDIRECT_RESPONSE } from '../redirection.js';
 import { BINARY_CONTENT, type HttpRoute, type RouteContext } from '../route.js';
 import { DURATION, STRING_SCHEMA, withDescription } from '../schemas.js';

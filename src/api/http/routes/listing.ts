@@ -7,7 +7,7 @@ import { LIMITS } from '../../../base/limits.js';
 import { bytesToJson } from '../../http/json.js';
 import { requireBucket } from '../../operations/gateway.js';
 import { isListCursor, readKeyPage } from '../../operations/listing.js';
-import { CONSISTENCY_QUERY, parseConsistencyQuery } from '../choices.js';
+import { CONSISTENCY_QUERY, parseConsistencyQuery } from '../key-options.js';
 import { type HttpRoute, jsonResponse } from '../route.js';
 import { COUNT_SCHEMA, STRING_SCHEMA, schemaRef, withDescription } from '../schemas.js';
 

@@ -1,13 +1,13 @@
 /** Routes for locks (`docs/locks.md`). A client holds an entry in a lock's queue, and renews it by repeating the request. */
 import { QuoinError } from '../../../base/errors.js';
-import { parseDurationMs } from '../../../server/configuration/index.js';
-import { MAX_LEASE_MS } from '../../../store/locks.js';
-import { EACH_OPERATION } from '../../access/needs.js';
+import { MAX_LEASE_MS } from '../../../commands/internal/locks.js';
+import { parseDurationMs } from '../../../config/index.js';
+import { EACH_OPERATION } from '../../auth/requirements.js';
 import { checkKeySize, requireBucket } from '../../operations/gateway.js';
 import { LockQueue, MAX_LOCK_WAIT_MS } from '../../operations/locks.js';
-import { parseFencingTokenQuery } from '../choices.js';
 import { parseRequestIdHeaders, SESSION } from '../conditions.js';
 import { guardNeeds } from '../guard.js';
+import { parseFencingTokenQuery } from '../key-options.js';
 import { createAbortSignal, type HttpRoute, jsonResponse, type RouteContext } from '../route.js';
 import {
   BOOLEAN_SCHEMA,

@@ -8,27 +8,28 @@
  *
  * In an eventual bucket the operations are separate and run concurrently, keys may be in any slots, and conditions are refused.
  */
+
+import type { JsonObject } from '../../../base/encoding/json-values.js';
 import { ERRORS, QuoinError } from '../../../base/errors.js';
-import type { JsonObject } from '../../../base/json-values.js';
 import { LIMITS } from '../../../base/limits.js';
+import { getReplication } from '../../../keyspace/replication-kinds/index.js';
+import type { BucketDescription } from '../../../keyspace/types.js';
 import type { QuorumChoice } from '../../../replication/request.js';
-import { getReplication } from '../../../store/replication/index.js';
-import type { BucketDescription } from '../../../store/types.js';
-import { checkRights } from '../../access/access-control.js';
-import { EACH_OPERATION } from '../../access/needs.js';
+import { checkRights } from '../../auth/access-control.js';
+import { EACH_OPERATION } from '../../auth/requirements.js';
 import { commitSteps } from '../../operations/commit.js';
 import { checkFencingSupport } from '../../operations/fencing.js';
 import { executeCommand, type Gateway, requireBucket, toQuoinError } from '../../operations/gateway.js';
+import { entityTag, parseRequestIdHeaders, SESSION } from '../conditions.js';
+import { getCaller } from '../guard.js';
+import { jsonList } from '../json.js';
 import {
   FENCING_TOKEN_QUERY,
   parseFencingTokenQuery,
   parseQuorumQuery,
   READ_QUORUM_QUERY,
   WRITE_QUORUM_QUERY,
-} from '../choices.js';
-import { entityTag, parseRequestIdHeaders, SESSION } from '../conditions.js';
-import { getCaller } from '../guard.js';
-import { jsonList } from '../json.js';
+} from '../key-options.js';
 import { type PostedOperation, parseOperation, toOperationResult } from '../operation.js';
 import { type HttpRoute, json, jsonResponse, type RouteContext } from '../route.js';
 import { arraySchema, objectSchema, schemaRef } from '../schemas.js';

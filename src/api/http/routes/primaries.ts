@@ -1,6 +1,6 @@
 /** The primary of each group, for buckets of primary replication, and replacing it by another node. */
 import { QuoinError } from '../../../base/errors.js';
-import { ANY_USER } from '../../access/needs.js';
+import { ANY_USER } from '../../auth/requirements.js';
 import { readJson } from '../json.js';
 import { type HttpRoute, json, jsonResponse } from '../route.js';
 import {

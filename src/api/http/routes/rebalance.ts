@@ -1,6 +1,6 @@
 /** Routes to rebalance data and load across groups, and to pause slot migration. */
-import { MEASURES, type MoveProgress, type RebalancePlan } from '../../../server/rebalancing/types.js';
-import { ANY_USER } from '../../access/needs.js';
+import { MEASURES, type MoveProgress, type RebalancePlan } from '../../../services/rebalance/types.js';
+import { ANY_USER } from '../../auth/requirements.js';
 import { readJson } from '../json.js';
 import { type HttpRoute, json, jsonResponse } from '../route.js';
 import { BOOLEAN_SCHEMA, enumSchema, objectSchema, schemaRef } from '../schemas.js';

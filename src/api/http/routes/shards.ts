@@ -1,11 +1,11 @@
 /** Shows the shards of a sharded store, and doubles or halves their number. */
 import { QuoinError } from '../../../base/errors.js';
 import type { ClusterMap } from '../../../cluster/map.js';
-import { parseShards } from '../../../server/configuration/index.js';
-import type { NodeServer } from '../../../server/types.js';
+import { parseShards } from '../../../config/index.js';
+import type { NodeServer } from '../../../node/types.js';
 import { describeShards, isResharding, listLeavingShards } from '../../../topology/static/shard-map.js';
 import type { ShardDescription } from '../../../topology/static/shards.js';
-import { ANY_USER } from '../../access/needs.js';
+import { ANY_USER } from '../../auth/requirements.js';
 import { jsonObject } from '../json.js';
 import { type HttpRoute, json, jsonResponse } from '../route.js';
 import { arraySchema, objectSchema, schemaRef } from '../schemas.js';

@@ -6,10 +6,15 @@
  *
  * A node also answers requests for keys of other shards, unless the client asks for a redirection.
  */
-import { ANY_USER } from '../../access/needs.js';
+import { ANY_USER } from '../../auth/requirements.js';
 import { checkKeySize, checkValueSize, requireBucket } from '../../operations/gateway.js';
 import { getKeyEntry, putKeyEntry } from '../../operations/keys.js';
-import { CONSISTENCY_QUERY, parseConsistencyQuery, parseQuorumQuery, READ_QUORUM_QUERY } from '../choices.js';
+import {
+  CONSISTENCY_QUERY,
+  parseConsistencyQuery,
+  parseQuorumQuery,
+  READ_QUORUM_QUERY,
+} from '../key-options.js';
 import { findRedirectUrl, REDIRECT, REDIRECT_RESPONSE } from '../redirection.js';
 import { DONE, type HttpRoute, PLAIN_TYPE, TEXT_CONTENT } from '../route.js';
 import { STRING_SCHEMA } from '../schemas.js';

@@ -1,7 +1,7 @@
 /** Shows which group owns each slot and which slots are moving, and moves slots. */
 import type { SlotMigration } from '../../../cluster/map.js';
 import { ownedRanges } from '../../../cluster/map-codec.js';
-import { ANY_USER } from '../../access/needs.js';
+import { ANY_USER } from '../../auth/requirements.js';
 import { readJson } from '../json.js';
 import { type HttpRoute, json, jsonResponse } from '../route.js';
 import {

@@ -5,8 +5,8 @@
 import { Readable } from 'node:stream';
 import { QuoinError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import { parseDurationMs } from '../../../server/configuration/index.js';
-import type { WatchEvent } from '../../../server/watches/watch.js';
+import { parseDurationMs } from '../../../config/index.js';
+import type { WatchEvent } from '../../../services/watch/watch.js';
 import { requireBucket } from '../../operations/gateway.js';
 import { EventStream, listWatchNeeds, pollEvents, type WatchedKeys } from '../../operations/watch.js';
 import { guardNeeds } from '../guard.js';

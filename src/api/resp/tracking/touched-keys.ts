@@ -1,14 +1,14 @@
 /** Which keys a request of the store reads or writes, those in transactions and scripts included. */
 
-import type { CommandDefinition } from '../../../store/command.js';
-import { keyCount, keyIndex, resolveKeyShape } from '../../../store/command-keys.js';
-import { quoinEval } from '../../../store/commands/quoin-eval.js';
-import { quoinEvalRo } from '../../../store/commands/quoin-eval-ro.js';
-import { quoinExec } from '../../../store/commands/quoin-exec.js';
-import { commandById } from '../../../store/registry.js';
-import { ErrorReply } from '../../../store/reply.js';
-import { decodeCall } from '../../../store/scripts/script-call.js';
-import { parseTransaction } from '../../../store/transaction.js';
+import { keyCount, keyIndex, resolveKeyShape } from '../../../commands/command-keys.js';
+import type { CommandDefinition } from '../../../commands/definition.js';
+import { quoinEval } from '../../../commands/internal/scripts/quoin-eval.js';
+import { quoinEvalRo } from '../../../commands/internal/scripts/quoin-eval-ro.js';
+import { quoinExec } from '../../../commands/internal/scripts/quoin-exec.js';
+import { decodeCall } from '../../../commands/internal/scripts/script-call.js';
+import { parseTransaction } from '../../../commands/internal/transaction.js';
+import { commandById } from '../../../commands/registry.js';
+import { ErrorReply } from '../../../keyspace/reply.js';
 
 export interface TouchedKey {
   /** As latin-1 text. */

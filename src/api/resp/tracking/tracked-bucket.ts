@@ -7,10 +7,10 @@
  * invalidated.
  */
 import { LIMITS } from '../../../base/limits.js';
-import type { NodeServer } from '../../../server/types.js';
-import type { Watch, WatchEvent } from '../../../server/watches/watch.js';
-import type { KeyChangeRecord } from '../../../store/change.js';
-import type { BucketDescription } from '../../../store/types.js';
+import type { KeyChangeRecord } from '../../../keyspace/change.js';
+import type { BucketDescription } from '../../../keyspace/types.js';
+import type { NodeServer } from '../../../node/types.js';
+import type { Watch, WatchEvent } from '../../../services/watch/watch.js';
 import { TrackedKeys } from './tracked-keys.js';
 
 /** All caches are invalidated when the other nodes have not confirmed for this long that the watch is up to date. */

@@ -1,7 +1,8 @@
 /** Client-side caching for all clients of one Redis-protocol server. */
-import type { NodeServer } from '../../../server/types.js';
-import type { BucketDescription } from '../../../store/types.js';
-import type { AccessControl } from '../../access/access-control.js';
+
+import type { BucketDescription } from '../../../keyspace/types.js';
+import type { NodeServer } from '../../../node/types.js';
+import type { AccessControl } from '../../auth/access-control.js';
 import { type CachingClient, TrackedBucket } from './tracked-bucket.js';
 
 const TICK_MS = 1000;

@@ -1,0 +1,174 @@
+/**
+ * The storage of one machine's disk engines, several stores together. Its contents outlive the processes that open it.
+ *
+ * A commit becomes durable at one instant, and its process is informed slightly later. So a process that is killed in between has
+ * committed more than it knows.
+ */
+import { invariant } from '../../src/base/errors.js';
+import { DiskStores } from '../../src/engine/disk/disk-stores.js';
+import { RedoFiles } from '../../src/engine/disk/redo-files.js';
+import { RetryingSideStore } from '../../src/engine/disk/retrying-side-store.js';
+import { RetryingStore } from '../../src/engine/disk/retrying-store.js';
+import { SIDE_ENGINES } from '../../src/engine/engines.js';
+import type { RebuildReport } from '../../src/engine/repair/salvaged-store.js';
+import { SequentialStore } from '../../src/engine/sequential/sequential-store.js';
+import type { DiskBatch, DiskStore, DiskTable, EngineKind } from '../../src/engine/types.js';
+import type { Clock } from '../../src/env/env.js';
+import type { DiskImage, SimulatedDisk } from './disk.js';
+import { SimulatedDiskContents, SimulatedDiskStore } from './disk-store.js';
+import type { CrashMode } from './inode.js';
+import type { SeededRandom } from './random.js';
+import { rebuildContents } from './salvage.js';
+import type { SimulatedProcess } from './scheduler.js';
+import { SimulatedSideStore } from './side-store.js';
+
+/** Space that a commit needs. */
+const COMMIT_BYTES = 50_000;
+
+/** What the stores held at one moment. */
+export interface StorageImage {
+  readonly home: SimulatedDiskContents;
+  readonly sides: ReadonlyMap<EngineKind, SimulatedDiskContents>;
+  readonly files: DiskImage;
+}
+
+/** Small, so that files are rewritten within a run. */
+const SLACK_BYTES = 4096;
+/** Small, so that even checkpoints of a few records need a redo. */
+const REDO_BATCH_LIMITS = { writes: 2, bytes: 4096 };
+
+export class NodeStorage {
+  readonly #contents = new SimulatedDiskContents();
+  readonly #sideContents = new Map(
+    SIDE_ENGINES.map((kind): [EngineKind, SimulatedDiskContents] => [kind, new SimulatedDiskContents()]),
+  );
+  /** Contains the files of memory engines. */
+  readonly #files: SimulatedDisk;
+  readonly #random: SeededRandom;
+  readonly #meanLatencyMs: number;
+  readonly #disk: SimulatedDisk;
+  #store: SimulatedDiskStore | undefined;
+  #sides: SimulatedSideStore[] = [];
+  commits = 0;
+  rebuilds = 0;
+
+  constructor(random: SeededRandom, meanLatencyMs: number, disk: SimulatedDisk, files: SimulatedDisk) {
+    this.#disk = disk;
+    this.#files = files;
+    this.#random = random;
+    this.#meanLatencyMs = meanLatencyMs;
+  }
+
+  /** Opens the storage for a process, whose clock determines when commits end. */
+  open(clock: Clock, process: SimulatedProcess): DiskStore {
+    const latencyMs = (): number => 0.1 + this.#random.exponential(this.#meanLatencyMs);
+    const isFull = (): boolean => this.#disk.freeBytes < COMMIT_BYTES;
+    this.#store = new SimulatedDiskStore(this.#contents, { clock, commitLatencyMs: latencyMs, isFull });
+    const store = new LateStore(this.#store, clock, latencyMs, () => {
+      this.commits++;
+    });
+    const home = new RetryingStore({ store, clock });
+    const existingEngines = SIDE_ENGINES.filter(
+      (kind) => (this.#sideContents.get(kind)?.tables.size ?? 0) > 0,
+    );
+    const openSide = (kind: EngineKind): RetryingSideStore => {
+      const contents = this.#sideContents.get(kind);
+      invariant(contents !== undefined, `${kind} has a store of its own`);
+      const side = new SimulatedSideStore(contents, { clock, commitLatencyMs: latencyMs, kind, isFull });
+      this.#sides.push(side);
+      return new RetryingSideStore({ store: side, clock });
+    };
+    const disk = this.#files.view(process);
+    const redoFiles = new RedoFiles({ directory: '/redo', disk, clock });
+    const stores = new DiskStores({
+      home,
+      openSide,
+      existingSides: existingEngines,
+      redoFiles,
+      transactionSize: REDO_BATCH_LIMITS,
+    });
+    return new SequentialStore(stores, { directory: '/memory', clock, disk, slackBytes: SLACK_BYTES });
+  }
+
+  /** Rebuilds the store for a process that cannot use it as it is. */
+  rebuild(clock: Clock): Promise<RebuildReport> {
+    this.rebuilds++;
+    return rebuildContents(this.#contents, this.#sideContents, clock);
+  }
+
+  /** All stores, each of which may be damaged. */
+  get stores(): readonly SimulatedDiskContents[] {
+    return [this.#contents, ...this.#sideContents.values()];
+  }
+
+  /** Ends the process, or the machine. */
+  crash(mode: CrashMode): void {
+    this.#files.crash(mode);
+    this.#store?.crash();
+    this.#store = undefined;
+    for (const side of this.#sides) side.crash();
+    this.#sides = [];
+  }
+
+  image(): StorageImage {
+    const sides = new Map([...this.#sideContents].map(([kind, contents]) => [kind, contents.copy()]));
+    return { home: this.#contents.copy(), sides, files: this.#files.image() };
+  }
+
+  /** Restores an image. The store must not be open. */
+  putBack({ home, sides, files }: StorageImage): void {
+    this.#files.putBack(files, { copied: false });
+    this.#contents.putBack(home);
+    for (const [kind, contents] of sides) this.#sideContents.get(kind)?.putBack(contents);
+  }
+
+  wipe(): void {
+    this.crash('lose');
+    this.#files.wipe();
+    this.#contents.wipe();
+    for (const contents of this.#sideContents.values()) contents.wipe();
+  }
+}
+
+class LateStore implements DiskStore {
+  readonly kind: EngineKind;
+  readonly #store: DiskStore;
+  readonly #clock: Clock;
+  readonly #latencyMs: () => number;
+  readonly #committed: () => void;
+
+  constructor(store: DiskStore, clock: Clock, latencyMs: () => number, committed: () => void) {
+    this.kind = store.kind;
+    this.#store = store;
+    this.#clock = clock;
+    this.#latencyMs = latencyMs;
+    this.#committed = committed;
+  }
+
+  tables(): string[] {
+    return this.#store.tables();
+  }
+
+  openTable(name: string): DiskTable {
+    return this.#store.openTable(name);
+  }
+
+  dropTable(name: string): void {
+    this.#store.dropTable(name);
+  }
+
+  note(name: string): Buffer | undefined {
+    return this.#store.note(name);
+  }
+
+  commit(batch: DiskBatch, onDurable: (error: Error | undefined) => void): void {
+    this.#store.commit(batch, (error) => {
+      this.#committed();
+      this.#clock.setTimer(this.#latencyMs(), () => onDurable(error));
+    });
+  }
+
+  close(): Promise<void> {
+    return this.#store.close();
+  }
+}

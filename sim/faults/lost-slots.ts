@@ -1,0 +1,130 @@
+/**
+ * Engines that lose data. Slots of Raft groups are lost in two ways:
+ *
+ * - during the run they become unreadable, and the replica is informed. It must get them from other replicas without any effect
+ *   on clients;
+ * - at the end, when clients are quiet, some replicas silently hold other values. Comparisons must find and repair them before
+ *   all keys are read once more.
+ *
+ * Only one node ever loses a given slot, so all others have it, even after crashes.
+ */
+import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
+import type { SimulatedCluster } from '../cluster.js';
+import type { ClusterNode } from '../cluster-node.js';
+import type { SeededRandom } from '../env/random.js';
+import { getReplicaNode } from '../observe.js';
+import { patchMethod } from '../patch.js';
+
+/** Keys whose values are changed at the end. */
+const CHANGED_KEYS = 5;
+
+export class LostSlots {
+  readonly #cluster: SimulatedCluster;
+  readonly #random: SeededRandom;
+  readonly #everyMs: number;
+  readonly #keys: () => readonly string[];
+  /** The replicas of running processes, by node and log. */
+  readonly #replicas = new Map<string, DataReplica>();
+  readonly #changed = new Set<number>();
+  #isStopped = false;
+  lost = 0;
+
+  constructor(
+    cluster: SimulatedCluster,
+    random: SeededRandom,
+    everyMs: number,
+    keys: () => readonly string[],
+  ) {
+    this.#cluster = cluster;
+    this.#random = random;
+    this.#everyMs = everyMs;
+    this.#keys = keys;
+  }
+
+  observe(): () => void {
+    const replicas = this.#replicas;
+    return patchMethod(
+      DataReplica.prototype,
+      'tick',
+      (original) =>
+        function (this: DataReplica, nowMs) {
+          replicas.set(`${getReplicaNode(this)}/${this.logNumber}`, this);
+          original.call(this, nowMs);
+        },
+    );
+  }
+
+  start(): void {
+    if (this.#everyMs === 0) return;
+    this.#cluster.later(this.#random.exponential(this.#everyMs), () => {
+      if (this.#isStopped) return;
+      this.#lose();
+      this.start();
+    });
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /** Returns the replica on a running node that holds the slot with its state. */
+  #holderOn({ id }: ClusterNode, slot: number): DataReplica | undefined {
+    for (const [name, replica] of this.#replicas) {
+      const { failed, stateMissing, isMember, machine } = replica;
+      if (name.startsWith(`${id}/`) && !failed && !stateMissing && isMember && machine.slotTable.isHeld(slot))
+        return replica;
+    }
+    return undefined;
+  }
+
+  #lose(): void {
+    const { nodes } = this.#cluster;
+    const slot = this.#cluster.slotOfKey(this.#random.pick(this.#keys()));
+    const victim = nodes[slot % nodes.length]!;
+    const replica = victim.state === 'running' ? this.#holderOn(victim, slot) : undefined;
+    if (replica === undefined) return;
+    this.#cluster.within(victim.id, () => {
+      if (!replica.repairSlots([slot])) return;
+      replica.machine.clearSlot(slot);
+      this.lost++;
+    });
+  }
+
+  /** Changes values on some replicas. Called when clients are quiet and all replicas have applied the same entries. */
+  change(): void {
+    if (this.#everyMs === 0) return;
+    for (let i = 0; i < CHANGED_KEYS; i++) {
+      const key = this.#random.pick(this.#keys());
+      const slot = this.#cluster.slotOfKey(key);
+      const holders = this.#holders(slot);
+      const follower = holders.find(({ leading }) => !leading);
+      // With fewer than three replicas there is no majority that agrees.
+      if (holders.length < 3 || follower === undefined || this.#changed.has(slot)) continue;
+      this.#changed.add(slot);
+      follower.machine.installRecord(0, Buffer.from(key), Buffer.from('-1'), 1, 0);
+    }
+  }
+
+  #holders(slot: number): DataReplica[] {
+    return this.#cluster.running().flatMap((node) => this.#holderOn(node, slot) ?? []);
+  }
+
+  /** Whether all replicas hold all their slots, and the changed slots are equal again. */
+  get areWhole(): boolean {
+    const running = this.#cluster.running().map(({ id }) => id);
+    for (const [name, { machine, isMember }] of this.#replicas)
+      if (isMember && running.includes(name.split('/')[0]!) && machine.missingSlots.size > 0) return false;
+    return [...this.#changed].every((slot) => {
+      const digests = this.#holders(slot).map(({ machine }) => machine.contents.getDigest(slot));
+      return new Set(digests).size === 1;
+    });
+  }
+
+  describe(): string {
+    return [...this.#replicas]
+      .filter(([, { machine }]) => machine.missingSlots.size > 0)
+      .map(([name, { machine }]) => `${name} lacks ${[...machine.missingSlots].join()}`)
+      .concat(`changed: ${[...this.#changed].join()}`)
+      .join('; ');
+  }
+}

@@ -1,0 +1,62 @@
+/**
+ * Power losses in runs whose nodes acknowledge writes before they sync them (`storage.sync` is `interval` or `never`).
+ *
+ * Two guarantees are then weaker, and are tested separately:
+ * - nothing is lost as long as a majority keeps its power. So only one machine at a time loses power, and the next one only after
+ *   the first has caught up. Meanwhile other processes die, but their machines keep running. All checkers apply as usual;
+ * - when all machines lose power at once (a blackout), the last writes may be lost. Runs with blackouts have only clients whose
+ *   results can still be judged: replicas agree, existing data is intact, and older writes exist.
+ */
+import { LIMITS } from '../../src/base/limits.js';
+import type { ClusterNode } from '../cluster-node.js';
+import type { CrashMode } from '../env/inode.js';
+import type { Swarm } from '../swarm.js';
+
+/** No sync takes longer than this multiple of the mean, except on stalled disks. */
+const LONGEST_SYNC = 30;
+
+export class Power {
+  readonly #swarm: Swarm;
+  readonly #nodes: readonly ClusterNode[];
+  /** Nodes that have lost power and have not caught up since. */
+  readonly #weak = new Set<ClusterNode>();
+  readonly #blackoutsMs: number[] = [];
+  readonly losses: { readonly node: string; readonly atMs: number }[] = [];
+
+  constructor(swarm: Swarm, nodes: readonly ClusterNode[]) {
+    this.#swarm = swarm;
+    this.#nodes = nodes;
+  }
+
+  /** Returns the crash mode that is allowed for a node now, given the intended one. */
+  chooseCrashMode(node: ClusterNode, wanted: CrashMode, nowMs: number): CrashMode {
+    if (this.#swarm.sync === 'always' || wanted === 'keep') return wanted;
+    for (const weak of this.#weak) if (hasCaughtUp(weak)) this.#weak.delete(weak);
+    const isAlone = [...this.#weak].every((weak) => weak === node);
+    if (!isAlone || this.#nodes.length < 3) return 'keep';
+    this.#weak.add(node);
+    this.losses.push({ node: node.id, atMs: nowMs });
+    return wanted;
+  }
+
+  blackout(nowMs: number): void {
+    this.#blackoutsMs.push(nowMs);
+    for (const node of this.#nodes) this.#weak.add(node);
+  }
+
+  /** Returns whether a blackout may have lost a write that was acknowledged at this time. */
+  mayHaveLost(acknowledgedMs: number): boolean {
+    const { sync, disk } = this.#swarm;
+    const unsyncedMs =
+      sync === 'never'
+        ? Number.POSITIVE_INFINITY
+        : LIMITS.logSyncIntervalMs + 2 * LONGEST_SYNC * disk.syncMeanMs;
+    return this.#blackoutsMs.some((atMs) => atMs >= acknowledgedMs && atMs - acknowledgedMs <= unsyncedMs);
+  }
+}
+
+function hasCaughtUp({ server }: ClusterNode): boolean {
+  if (server?.status.state().phase !== 'serving' || server.status.eventual.statistics()?.filling !== false)
+    return false;
+  return server.status.groupStatus().every(({ local }) => local?.isInDoubt !== true);
+}

@@ -1,0 +1,117 @@
+/**
+ * An operator who migrates slots between groups while clients work and faults occur. It picks slots with keys in use, moves them
+ * in both directions, and sends each request to any node without waiting for the previous migration. At times all migrations are
+ * paused while plans change.
+ */
+import { LIMITS } from '../../src/base/limits.js';
+import { computeSlot, SLOT_COUNT } from '../../src/base/slots.js';
+import type { ClusterMap } from '../../src/cluster/map.js';
+import type { SimulatedCluster } from '../cluster.js';
+import type { SeededRandom } from '../env/random.js';
+import { probeKeys } from '../probes.js';
+
+const PAUSE_RATE = 0.05;
+const RESUME_RATE = 0.5;
+/** At the end, the operator repeats the request to resume migrations at this interval until it is accepted. */
+const RESUME_EVERY_MS = 500;
+
+export class SlotMigrationOperator {
+  readonly #cluster: SimulatedCluster;
+  readonly #random: SeededRandom;
+  readonly #pauses: SeededRandom;
+  readonly #everyMs: number;
+  readonly #keys: () => readonly string[];
+  /** The latest time at which the last move may have been requested. */
+  #stoppedAtMs: number | undefined;
+
+  /** `keys` returns the keys that clients currently use. */
+  constructor(
+    cluster: SimulatedCluster,
+    random: SeededRandom,
+    everyMs: number,
+    keys: () => readonly string[],
+  ) {
+    this.#cluster = cluster;
+    this.#random = random;
+    this.#pauses = random.fork('pauses');
+    this.#everyMs = everyMs;
+    this.#keys = keys;
+  }
+
+  start(): void {
+    if (this.#everyMs === 0) return;
+    this.#cluster.later(this.#random.exponential(this.#everyMs), () => {
+      if (this.#stoppedAtMs !== undefined) return;
+      this.#move();
+      this.start();
+    });
+  }
+
+  stop(): void {
+    this.#stoppedAtMs = this.#cluster.nowMs;
+    this.#resume();
+  }
+
+  #resume(): void {
+    if (this.#everyMs === 0) return;
+    if (this.map.movesPausedSince !== undefined) this.#pause(false);
+    this.#cluster.later(RESUME_EVERY_MS, () => this.#resume());
+  }
+
+  #pause(isPaused: boolean): void {
+    const running = this.#cluster.running();
+    if (running.length === 0) return;
+    const { id, server } = this.#pauses.pick(running);
+    this.#cluster.within(id, () => void server?.admin.slots.pause(isPaused).catch(() => {}));
+  }
+
+  #move(): void {
+    const isPaused = this.map.movesPausedSince !== undefined;
+    if (this.#pauses.chance(isPaused ? RESUME_RATE : PAUSE_RATE)) this.#pause(!isPaused);
+    const running = this.#cluster.running();
+    if (running.length === 0) return;
+    const { id, server } = this.#random.pick(running);
+    const slot = this.#cluster.slotOfKey(this.#random.pick(this.#keys()));
+    const { groups } = this.#cluster.layout;
+    const group = this.#random.pick(groups.filter((candidate) => candidate.id !== 0)).id;
+    const first = Math.max(0, slot - this.#random.integer(3));
+    const last = Math.min(SLOT_COUNT - 1, slot + this.#random.integer(3));
+    // These keys are also written in eventual buckets, whose replicas do not move.
+    const isProbed = probeKeys(this.#cluster).some((key) => {
+      const probed = computeSlot(Buffer.from(key));
+      return probed >= first && probed <= last;
+    });
+    if (isProbed) return;
+    // If the request fails or gets no response, another one follows.
+    this.#cluster.within(id, () => void server?.admin.slots.plan([{ first, last, group }]).catch(() => {}));
+  }
+
+  /** The newest map of a running node. */
+  get map(): ClusterMap {
+    const maps = this.#cluster.running().flatMap(({ server }) => server?.status.map() ?? []);
+    return maps.reduce((newest, map) => (map.epoch > newest.epoch ? map : newest), this.#cluster.layout);
+  }
+
+  /** Whether all planned slots have arrived and every node knows it. A request for a move may be repeated until its time-out. */
+  get areAllMigrated(): boolean {
+    if (this.#everyMs > 0 && this.#cluster.nowMs < (this.#stoppedAtMs ?? 0) + LIMITS.requestTimeoutMs)
+      return false;
+    const { epoch, moves } = this.map;
+    return (
+      moves === undefined &&
+      this.#cluster.running().every(({ server }) => server?.status.map()?.epoch === epoch)
+    );
+  }
+
+  /** Describes slots that have not arrived, for the message of a failed run. */
+  describe(): string {
+    return JSON.stringify(this.map.moves ?? []);
+  }
+
+  /** Number of slots whose owner is not the first one. */
+  get movedSlots(): number {
+    if (!this.#cluster.hasFormed) return 0;
+    const { slotOwners } = this.map;
+    return this.#cluster.layout.slotOwners.filter((owner, slot) => owner !== slotOwners[slot]).length;
+  }
+}

@@ -1,0 +1,86 @@
+/** The checks that run before a command's keys are checked, and the queuing of commands in a transaction. */
+import { getKeyMapping } from '../../../base/key-mapping.js';
+import { getLevel } from '../../../base/levels.js';
+import { levelTooLow } from '../../../commands/command-levels.js';
+import { quoinRemoveAll } from '../../../commands/internal/buckets/quoin-remove-all.js';
+import { isForTransactions } from '../../../commands/internal/transaction.js';
+import { flushdb } from '../../../commands/keys/flushdb.js';
+import type { ErrorReply } from '../../../keyspace/reply.js';
+import type { CommandEntry } from '../commands/command-entry.js';
+import { isForbiddenForMonitors } from '../info/monitors.js';
+import type { ServerState } from '../server-state.js';
+import { lower } from '../wire/args.js';
+import { invalidArgument, NOT_IN_TRANSACTION, notWhileSubscribed, wrongArity } from '../wire/messages.js';
+import { checkCommandAccess } from './rights.js';
+import { checkKeys } from './routing.js';
+import type { ClientSession } from './session.js';
+import type { ClientTransaction } from './transaction.js';
+
+/** Redis treats a monitor as a replica. */
+const NOT_FOR_MONITORS = invalidArgument("Replica can't interact with the keyspace");
+
+/** Returns an error if the command must not run, or undefined if it may run or be queued. */
+export function checkCall(
+  client: ClientSession,
+  entry: CommandEntry,
+  args: readonly Buffer[],
+  server: ServerState,
+): ErrorReply | undefined {
+  if (args.length < entry.minArgs || args.length > entry.maxArgs) return wrongArity(entry.name);
+  if (entry.allowedUnauthenticated) return checkSubscriberCommand(client, entry, args);
+  if (client.isMonitor && isForbiddenForMonitors(entry)) return NOT_FOR_MONITORS;
+  if (client.authenticated)
+    return (
+      checkCommandAccess(client, entry, args, server.access) ?? checkSubscriberCommand(client, entry, args)
+    );
+  if (!server.access.isWaiting) return server.noAuthentication;
+  // PING stays allowed, so that probes can check that the node is alive.
+  return entry.name === 'ping' ? undefined : server.usersUnknown;
+}
+
+/** In RESP2 a subscriber could not tell the replies to other commands from messages. */
+const FOR_SUBSCRIBERS = /^([ps]?(un)?subscribe|ping|quit|reset)$/;
+
+function checkSubscriberCommand(
+  client: ClientSession,
+  entry: CommandEntry,
+  args: readonly Buffer[],
+): ErrorReply | undefined {
+  if (!client.awaitsMessagesOnly || FOR_SUBSCRIBERS.test(entry.name)) return undefined;
+  return notWhileSubscribed(entry.hasSubcommands ? `${entry.name}|${lower(args[0])}` : entry.name);
+}
+
+/** Queues a command for EXEC, or returns the error. */
+export function queueCommand(
+  client: ClientSession,
+  transaction: ClientTransaction,
+  entry: CommandEntry,
+  args: readonly Buffer[],
+  sizeBytes: number,
+  server: ServerState,
+): ErrorReply | undefined {
+  const unknown = entry.checkSubcommand?.(args);
+  if (unknown !== undefined) return unknown;
+  // Checking a password takes time on another thread, and EXEC must answer at once.
+  if (entry.name === 'auth' && server.access.hasUsers) return NOT_IN_TRANSACTION;
+  const { data } = entry;
+  if (data === flushdb && getKeyMapping(client.bucket).areTogether) {
+    const level = server.node.status.level.inUse;
+    if (level < getLevel(quoinRemoveAll)) return levelTooLow({ ...quoinRemoveAll, name: data.name }, level);
+    return transaction.add(client.bucket, entry, args, sizeBytes);
+  }
+  if (
+    entry.inTransaction === 'refused' ||
+    (data !== undefined && !isForTransactions(data, getKeyMapping(client.bucket)))
+  )
+    return NOT_IN_TRANSACTION;
+  const rejection = data && checkKeys(client, entry, args, server);
+  return rejection ?? transaction.add(client.bucket, entry, args, sizeBytes);
+}
+
+/** Returns whether a command name is the start of a line of an HTTP request, which a web page can send to this port. */
+export function isForeignProtocol(name: Buffer): boolean {
+  if (name.length !== 4 && name.length !== 5) return false;
+  const text = name.toString('latin1').toLowerCase();
+  return text === 'post' || text === 'host:';
+}

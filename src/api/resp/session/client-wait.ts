@@ -1,0 +1,124 @@
+/**
+ * A blocking command on a connection (`services/blocking`). Later commands queue behind it, but the socket is still read: otherwise
+ * the end of the connection would go unnoticed, and the command would take an element for a client that is gone.
+ *
+ * Invariant: no attempt begins after the user has lost its right, but what a write in flight has taken is always sent.
+ */
+import { LIMITS } from '../../../base/limits.js';
+import { ErrorReply, NULL_ARRAY, type Reply } from '../../../keyspace/reply.js';
+import type { Completion, Request, Route } from '../../../replication/request.js';
+import type { RunningWait } from '../../../services/blocking/wait.js';
+import type { AccessControl } from '../../auth/access-control.js';
+import type { ServerState } from '../server-state.js';
+import type { RequestParser } from '../wire/parser.js';
+import type { PendingReply } from './pending.js';
+import { checkCommandAccess } from './rights.js';
+import type { WaitingCommand } from './session.js';
+
+/** The memory overhead of a buffered chunk. */
+const CHUNK_BYTES = 128;
+
+const UNBLOCKED = new ErrorReply('WRONG_ARGUMENTS', 'UNBLOCKED client unblocked via CLIENT UNBLOCK');
+/**
+ * A sentinel that is never sent. As in Redis, the connection closes without a reply, so that clients retry the command after
+ * reconnecting.
+ */
+const ENDED = ErrorReply.of('SHUTTING_DOWN', 'the connection has ended');
+
+export class ClientWait implements Completion, Route, WaitingCommand {
+  /** The wait in progress, or undefined if the command is not waiting. */
+  running: RunningWait | undefined;
+  readonly #pending: PendingReply;
+  readonly #parser: RequestParser;
+  readonly #chunks: Buffer[] = [];
+  readonly #server: ServerState;
+  #bufferedBytes: number;
+  /** Set when the command has lost its right or its connection. */
+  #failure: ErrorReply | undefined;
+
+  constructor(pending: PendingReply, parser: RequestParser, server: ServerState) {
+    this.#server = server;
+    this.#pending = pending;
+    this.#parser = parser;
+    this.#bufferedBytes = parser.unreadBytes;
+  }
+
+  get isBlocked(): boolean {
+    return this.running?.isBlocked === true;
+  }
+
+  get hasCapacity(): boolean {
+    return this.#bufferedBytes < LIMITS.maxBytesBehindWait;
+  }
+
+  hold(chunk: Buffer): void {
+    this.#chunks.push(chunk);
+    this.#bufferedBytes += chunk.length + CHUNK_BYTES;
+  }
+
+  unblock(isError: boolean): boolean {
+    this.running?.end(isError ? UNBLOCKED : NULL_ARRAY);
+    return this.running !== undefined;
+  }
+
+  inputEnded(): void {
+    this.running?.endUnlessAvailable(ENDED);
+  }
+
+  end(): void {
+    this.#fail(ENDED);
+  }
+
+  checkRights(access: AccessControl): void {
+    const { owner, entry, args } = this.#pending;
+    if (this.#failure !== undefined || entry === undefined) return;
+    const denial = checkCommandAccess(owner.session, entry, args, access);
+    if (denial !== undefined) this.#fail(denial);
+  }
+
+  #fail(failure: ErrorReply): void {
+    this.#failure = failure;
+    this.running?.end(failure);
+  }
+
+  /** Sends an attempt of the command to the store. */
+  submit(request: Request): void {
+    this.#withCurrentRights(() => {
+      if (this.#failure === undefined) this.#server.node.data.submit(request);
+      else request.completion.complete(this.#failure);
+    });
+  }
+
+  complete(reply: Reply): void {
+    // A read takes nothing, so its result can still be withheld.
+    if (this.#pending.isWrite) this.#reply(reply);
+    else this.#withCurrentRights(() => this.#reply(this.#failure ?? reply));
+  }
+
+  /** Calls back when all changes of users that this node has heard of are applied. */
+  #withCurrentRights(then: () => void): void {
+    const { node, access } = this.#server;
+    const proceed = (): void => {
+      access.follow();
+      then();
+    };
+    const held = node.data.channels.mapBarrier.wait();
+    if (held === undefined) proceed();
+    else void held.then(proceed);
+  }
+
+  #reply(reply: Reply): void {
+    const pending = this.#pending;
+    const { session } = pending.owner;
+    session.wait = undefined;
+    session.lastActiveMs = performance.now();
+    // Time spent blocked does not count as latency.
+    if (this.isBlocked || reply === NULL_ARRAY) pending.startedAtMs = session.lastActiveMs;
+    if (reply === ENDED) {
+      session.link.closeAfterReply();
+      pending.silent = true;
+      pending.closes = true;
+    } else if (this.#chunks.length > 0) this.#parser.feed(Buffer.concat(this.#chunks));
+    pending.complete(reply === ENDED ? NULL_ARRAY : reply);
+  }
+}

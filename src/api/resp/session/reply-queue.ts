@@ -1,0 +1,181 @@
+/**
+ * The pending requests of a connection, in order. Decides whether another request may be read.
+ *
+ * Three things are bounded: the number of unanswered requests, the bytes of their arguments, and the bytes of unsent replies. The
+ * size of a
+ * reply is unknown before it arrives, so the size of recent large replies is assumed for requests in flight; otherwise a client
+ * could ask
+ * for a large value thousands of times. A new connection starts with few requests in flight, as TCP starts with few segments. If
+ * a client
+ * changes from small values to large ones with many requests in flight, reads whose replies exceed the limit get OVERLOADED.
+ */
+import { LIMITS } from '../../../base/limits.js';
+import type { CommandDefinition } from '../../../commands/definition.js';
+import { getReplication } from '../../../keyspace/replication-kinds/index.js';
+import { ErrorReply, isArrayReply, PushReply, type Reply } from '../../../keyspace/reply.js';
+import { MonitorLine } from '../info/monitors.js';
+import type { ServerState } from '../server-state.js';
+import type { ReplyWriter } from '../wire/writer.js';
+import { type PendingReply, StoreRequest } from './pending.js';
+import { PendingReadKeys } from './pending-read-keys.js';
+
+/** Approximate overhead of an item in a reply. */
+const ITEM_BYTES = 16;
+/** Approximate memory that a line for a monitor takes in the queue, besides its text. */
+const LINE_BYTES = 128;
+/** Each smaller reply reduces the expected size by this fraction. */
+const FADE = 8;
+/** Limit of requests in flight before the first reply. Each reply doubles it up to `maxConnectionInflight`. */
+const FIRST_WINDOW = 16;
+
+const BUFFER_FULL = ErrorReply.of(
+  'OVERLOADED',
+  'too many bytes of replies are buffered for this connection; pipeline fewer requests',
+);
+
+/** Approximate size of a reply, for the limits. */
+function replyBytes(reply: Reply): number {
+  if (Buffer.isBuffer(reply)) return reply.length;
+  if (reply instanceof PushReply)
+    return reply.messages.reduce((sum, message) => sum + replyBytes(message), 0);
+  if (!isArrayReply(reply)) return reply instanceof MonitorLine ? reply.text.length + LINE_BYTES : 0;
+  let size = 0;
+  for (const item of reply) size += Buffer.isBuffer(item) ? item.length + ITEM_BYTES : ITEM_BYTES;
+  return size;
+}
+
+/** Adds codes to errors (CLIENT ERRORS CODES), except to redirections, which clients parse to the end. */
+function withErrorCodes(reply: Reply): Reply {
+  if (isArrayReply(reply)) return reply.map(withErrorCodes);
+  if (!(reply instanceof ErrorReply) || reply.text.startsWith('MOVED ')) return reply;
+  return new ErrorReply(reply.code, `${reply.text} [${reply.code}]`);
+}
+
+export class ReplyQueue {
+  #head: PendingReply | undefined;
+  #tail: PendingReply | undefined;
+  #length = 0;
+  #requestBytes = 0;
+  /** Number of requests that wait for the store. */
+  #waiting = 0;
+  /** Bytes of replies that have not been written. */
+  #bufferedBytes = 0;
+  #expectedReplyBytes = 0;
+  #window = FIRST_WINDOW;
+  /** Pending reads of eventual buckets among the requests before `#unlisted`. Absent until a write follows a read. */
+  #reads: PendingReadKeys | undefined;
+  /** The first request that is not yet considered in `#reads`. */
+  #unlisted: PendingReply | undefined;
+
+  /** Number of requests whose reply has not been written. */
+  get length(): number {
+    return this.#length;
+  }
+
+  /** Bytes of replies that have not been written. */
+  get bufferedBytes(): number {
+    return this.#bufferedBytes;
+  }
+
+  /** Whether no request is waiting for the store. */
+  get idle(): boolean {
+    return this.#waiting === 0;
+  }
+
+  /** Whether the oldest request has its reply. */
+  get ready(): boolean {
+    return this.#head?.done === true;
+  }
+
+  /** Returns whether another request may be read. `unsentBytes` is the size of the socket's write buffer. */
+  hasCapacity(unsentBytes: number): boolean {
+    if (this.#length === 0) return unsentBytes < LIMITS.maxConnectionOutputBytes;
+    return (
+      this.#length < this.#window &&
+      this.#requestBytes < LIMITS.maxRequestBytes &&
+      unsentBytes + this.#bufferedBytes + this.#length * this.#expectedReplyBytes <
+        LIMITS.maxConnectionOutputBytes
+    );
+  }
+
+  append(pending: PendingReply): void {
+    if (this.#tail === undefined) this.#head = pending;
+    else this.#tail.next = pending;
+    this.#tail = pending;
+    this.#unlisted ??= pending;
+    this.#length++;
+    this.#requestBytes += pending.sizeBytes;
+    if (pending instanceof StoreRequest) this.#waiting++;
+  }
+
+  /** Called when the store has replied. */
+  storeReplied(request: StoreRequest): void {
+    this.#waiting--;
+    if (request.isListed) this.#reads?.remove(request);
+  }
+
+  /**
+   * Returns whether an earlier pending read of an eventual bucket could observe this write. `writes` is the number of writes
+   * that are waiting for the store.
+   */
+  isReadBefore(definition: CommandDefinition, args: readonly Buffer[], writes: number): boolean {
+    if (this.#waiting === writes) return false;
+    // Considers each request once, whatever the number of writes.
+    for (let pending = this.#unlisted; pending !== undefined; pending = pending.next) {
+      if (!(pending instanceof StoreRequest) || pending.isWrite || pending.done) continue;
+      if (getReplication(pending.bucket).linearizable) continue;
+      pending.isListed = true;
+      this.#reads ??= new PendingReadKeys();
+      this.#reads.add(pending);
+    }
+    this.#unlisted = undefined;
+    return this.#reads?.wouldSee(definition, args) === true;
+  }
+
+  /** Accounts for a completed reply. Returns whether it is first in the queue, and so can be written. */
+  hold(pending: PendingReply): boolean {
+    let size = replyBytes(pending.reply);
+    const isTooMuch = this.#bufferedBytes + size > LIMITS.maxConnectionHeldBytes && this.#bufferedBytes > 0;
+    if (isTooMuch && !pending.isWrite && !(pending.reply instanceof PushReply)) {
+      pending.reply = BUFFER_FULL;
+      size = 0;
+    }
+    if (this.#window < LIMITS.maxConnectionInflight)
+      this.#window = Math.min(this.#window * 2, LIMITS.maxConnectionInflight);
+    this.#bufferedBytes += size;
+    const faded = this.#expectedReplyBytes - Math.ceil(this.#expectedReplyBytes / FADE);
+    this.#expectedReplyBytes = size > faded ? size : faded;
+    return pending === this.#head;
+  }
+
+  /** Writes replies up to the first missing one or the limit on unsent bytes. Returns the last written one. */
+  write(writer: ReplyWriter, server: ServerState, nowMs: number): PendingReply | undefined {
+    let pending = this.#head;
+    let last: PendingReply | undefined;
+    while (pending?.done === true) {
+      const { reply, owner } = pending;
+      if (!pending.silent)
+        writer.write(owner.session.showsErrorCodes ? withErrorCodes(reply) : reply, pending.protocol);
+      this.#bufferedBytes -= replyBytes(pending.reply);
+      this.#length--;
+      this.#requestBytes -= pending.sizeBytes;
+      server.account(pending, nowMs);
+      last = pending;
+      if (pending === this.#unlisted) this.#unlisted = pending.next;
+      pending = pending.next;
+      if (last.closes || writer.pendingBytes > LIMITS.maxConnectionOutputBytes) break;
+    }
+    this.#head = pending;
+    if (pending === undefined) this.#tail = undefined;
+    return last;
+  }
+
+  /** Drops all requests, after the client has disconnected. */
+  clear(): void {
+    this.#head = undefined;
+    this.#tail = undefined;
+    this.#unlisted = undefined;
+    this.#reads = undefined;
+    this.#length = 0;
+  }
+}

@@ -1,0 +1,229 @@
+/**
+ * The state of one client: its settings and its history. Commands get it, and use the connection through `link`.
+ */
+import { LIMITS } from '../../../base/limits.js';
+import type { CommandDefinition } from '../../../commands/definition.js';
+import type { ErrorReply, PushReply, Reply, SimpleString } from '../../../keyspace/reply.js';
+import type { BucketDescription, RequestId } from '../../../keyspace/types.js';
+import type { QuorumChoice, ReadConsistency } from '../../../replication/request.js';
+import type { AccessControl, Account } from '../../auth/access-control.js';
+import type { ConnectionEnds } from '../../connection-places.js';
+import type { CommandEntry } from '../commands/command-entry.js';
+import type { ClientTracking } from '../tracking/client-tracking.js';
+import type { ProtocolVersion } from '../wire/writer.js';
+import type { HeldLocks } from './held-locks.js';
+import type { ClientSubscriptions } from './subscriptions.js';
+import { type ClientTransaction, type ReplyTransform, WatchList } from './transaction.js';
+
+/** The target of a command that names its own bucket, instead of the settings of its connection. */
+export interface CallTarget {
+  readonly bucket: BucketDescription;
+  readonly session: RequestId | undefined;
+  readonly quorum: QuorumChoice | undefined;
+}
+
+/** The connection under a session. */
+export interface ClientLink {
+  /** `host:port` of both ends. */
+  readonly remoteAddress: string;
+  readonly localAddress: string;
+  readonly ends: ConnectionEnds;
+  /** Bytes of replies and messages that the socket has not sent. */
+  readonly unsentBytes: number;
+  /** Requests whose reply has not been written. */
+  readonly inflight: number;
+  /** Submits a command to the node. Its reply is the next one that the client gets. */
+  submit(
+    entry: CommandEntry | undefined,
+    definition: CommandDefinition,
+    args: readonly Buffer[],
+    transform: ReplyTransform | undefined,
+    target?: CallTarget,
+  ): void;
+  /** Carries out a command whose reply goes to the caller and not to the client. */
+  request(
+    definition: CommandDefinition,
+    args: readonly Buffer[],
+    consistency?: ReadConsistency,
+  ): Promise<Reply>;
+  /** Sends a message that answers no command. */
+  push(message: PushReply | SimpleString): void;
+  /** Resolves once every earlier command of the store has been answered. */
+  idle(): Promise<void>;
+  /** Ends the connection after the reply to the current command. */
+  closeAfterReply(): void;
+  /** Reads no more, answers what was read, then ends. */
+  shutdown(): void;
+  /** Ends the connection at once. */
+  destroy(): void;
+  /** Stops reading and answering, and leaves the connection open until the process ends. */
+  keepUntilEnd(): void;
+}
+
+/** A summary of the write quorums that a client used earlier (`api/resp/commands/cluster/guaranteed-replicas.ts`). */
+export interface PastWriteQuorums {
+  readonly least: number;
+  /** Whether the client at some point had no w of its own, so that the bucket's w applied. */
+  readonly own: boolean;
+}
+
+/** CLIENT REPLY: `skip-next` is set by SKIP itself, `skipping` holds for the command after it. */
+export type ReplyMode = 'on' | 'off' | 'skip-next' | 'skipping';
+
+/** A client's blocking command, such as BLPOP (`client-wait.ts`). */
+export interface WaitingCommand {
+  readonly isBlocked: boolean;
+  /** Whether more bytes of later commands may be buffered. */
+  readonly hasCapacity: boolean;
+  /** Keeps bytes of later commands. */
+  hold(chunk: Buffer): void;
+  /** Implements CLIENT UNBLOCK. Returns false if the command is not waiting. */
+  unblock(isError: boolean): boolean;
+  /** The client has ended its side. It may still read the reply of a command that need not wait. */
+  inputEnded(): void;
+  /** Fails the command if its user may no longer run it. */
+  checkRights(access: AccessControl): void;
+  /** Ends the wait because the connection is closing. */
+  end(): void;
+}
+
+export class ClientSession {
+  readonly id: number;
+  readonly link: ClientLink;
+  /** On the monotonic clock. */
+  readonly connectedAtMs = performance.now();
+
+  // Settings of the client.
+  name = '';
+  libraryName = '';
+  libraryVersion = '';
+  protocol: ProtocolVersion = 2;
+  bucket: BucketDescription;
+  /** SELECT has chosen the bucket by its number (`database-hints.ts`). */
+  isSelectedByNumber = false;
+  /** The argument of the last SELECT if it has failed, until the client writes. */
+  failedSelect: string | undefined = undefined;
+  readConsistency: ReadConsistency = 'linearizable';
+  /** The client's r and w for eventual buckets (CLIENT QUORUM), or undefined to use each bucket's own. */
+  quorum: QuorumChoice | undefined = undefined;
+  replyMode: ReplyMode = 'on';
+  /** Error replies end with their code (CLIENT ERRORS). */
+  showsErrorCodes = false;
+  /** Set by `Monitors`. */
+  isMonitor = false;
+  noEvict = false;
+  noTouch = false;
+  /** The user. Before a login it is the default user, which may need a login itself. */
+  account: Account;
+  /** Undefined if the client connected before the node knew whether there are users. */
+  #isAuthenticated: boolean | undefined;
+  transaction: ClientTransaction | undefined = undefined;
+  readonly watched = new WatchList();
+  /** Undefined until the client first subscribes. */
+  subscriptions: ClientSubscriptions | undefined = undefined;
+  /** The client's blocking command, if there is one. */
+  wait: WaitingCommand | undefined = undefined;
+  /** Undefined until the client first holds a lock. */
+  heldLocks: HeldLocks | undefined = undefined;
+  /** The state of client-side caching (CLIENT TRACKING), or undefined while it is off. */
+  tracking: ClientTracking | undefined = undefined;
+
+  // History of the client.
+  lastActiveMs = performance.now();
+  lastCommand: CommandEntry | undefined = undefined;
+  commandsProcessed = 0;
+  /** How many of the processed commands are ones that cluster tools send before they inspect each node. */
+  clusterToolCommands = 0;
+  /** Whether the client behaves like a cluster tool: it listed the nodes first, and now inspects each of them (`visible-groups.ts`). */
+  inspectsEachNode = false;
+  /** The last written key, for WAIT. */
+  lastWrittenKey: Buffer | undefined = undefined;
+  /** The write quorums that the client used earlier in eventual buckets, for WAIT. */
+  pastWriteQuorums: PastWriteQuorums | undefined = undefined;
+
+  /** `account` is the default user. */
+  constructor(id: number, link: ClientLink, bucket: BucketDescription, account: Account) {
+    this.id = id;
+    this.link = link;
+    this.bucket = bucket;
+    this.account = account;
+  }
+
+  get authenticated(): boolean {
+    if (this.#isAuthenticated === undefined && !this.account.isAssumed)
+      this.#isAuthenticated = this.account.isOpen;
+    return this.#isAuthenticated ?? this.account.isOpen;
+  }
+
+  logIn(account: Account): void {
+    this.account = account;
+    this.#isAuthenticated = account.isAssumed ? undefined : true;
+  }
+
+  get isSubscriber(): boolean {
+    return this.subscriptions?.isEmpty === false;
+  }
+
+  /** Whether the client is a RESP2 subscriber, which cannot distinguish messages from replies. */
+  get awaitsMessagesOnly(): boolean {
+    return this.subscriptions !== undefined && this.protocol === 2 && !this.subscriptions.isEmpty;
+  }
+
+  /** Whether the reply to the current command is suppressed. */
+  get silent(): boolean {
+    return this.replyMode !== 'on';
+  }
+
+  /** Called at the start of each command: CLIENT REPLY SKIP applies to one. */
+  advanceReplyMode(): void {
+    if (this.replyMode === 'skip-next') this.replyMode = 'skipping';
+    else if (this.replyMode === 'skipping') this.replyMode = 'on';
+  }
+
+  /** Called for CLUSTER NODES. */
+  noteNodesListed(): void {
+    if (this.clusterToolCommands === this.commandsProcessed) this.inspectsEachNode = true;
+  }
+
+  /**
+   * Some clients ignore the error of SELECT, and go on in the wrong database. If the node is only starting, the connection is closed, so that
+   * they connect and select again.
+   */
+  noteFailedSelect(argument: Buffer | undefined, error: ErrorReply): void {
+    const requested = argument?.toString('utf8', 0, LIMITS.maxBucketNameBytes);
+    if (requested === String(this.bucket.id) || requested === this.bucket.name) return;
+    this.failedSelect = requested;
+    if (error.code === 'STARTING') this.link.closeAfterReply();
+  }
+
+  endTracking(): void {
+    this.tracking?.end();
+    this.tracking = undefined;
+  }
+
+  endTransaction(): void {
+    this.transaction = undefined;
+    this.watched.clear();
+  }
+
+  /** Restores the state of a new connection (RESET). */
+  reset(bucket: BucketDescription, account: Account): void {
+    this.endTransaction();
+    this.subscriptions?.end();
+    this.endTracking();
+    this.name = '';
+    this.protocol = 2;
+    this.bucket = bucket;
+    this.isSelectedByNumber = false;
+    this.failedSelect = undefined;
+    this.readConsistency = 'linearizable';
+    this.quorum = undefined;
+    this.replyMode = 'on';
+    this.showsErrorCodes = false;
+    this.noEvict = false;
+    this.noTouch = false;
+    this.inspectsEachNode = false;
+    this.account = account;
+    this.#isAuthenticated = undefined;
+  }
+}

@@ -1,0 +1,167 @@
+/**
+ * The channels and patterns to which one client is subscribed. Messages come to the client between its replies.
+ *
+ * Invariant: a client that reads too slowly is disconnected, as in Redis, before its messages fill the memory.
+ */
+import { findRight } from '../../../access/commands.js';
+import type { Rights } from '../../../access/rights.js';
+import { LIMITS } from '../../../base/limits.js';
+import { ONE_KEY } from '../../../commands/shapes.js';
+import { ErrorReply, PushReply, type Reply } from '../../../keyspace/reply.js';
+import type { Channels } from '../../../services/pubsub/channels.js';
+import {
+  type ChannelMessage,
+  type KeyspaceEventKey,
+  SUBSCRIPTION_KINDS,
+  type Subscriber,
+  type SubscriptionKind,
+} from '../../../services/pubsub/subscriptions.js';
+import type { AccessControl } from '../../auth/access-control.js';
+import { bulk } from '../wire/args.js';
+
+/** The session and the connection of a client, as far as messages need them. */
+interface SubscribedClient {
+  readonly account: { readonly rights: Rights };
+  readonly link: {
+    readonly unsentBytes: number;
+    push(message: PushReply): void;
+    destroy(): void;
+  };
+}
+
+interface SubscriptionServer {
+  readonly node: { readonly data: { readonly channels: Channels } };
+  readonly access: Pick<AccessControl, 'follow'>;
+  slowSubscribers: number;
+}
+
+/** The first element of replies and messages, which names their type. */
+const MESSAGE_TYPES = {
+  channel: { subscribed: bulk('subscribe'), unsubscribed: bulk('unsubscribe'), message: bulk('message') },
+  pattern: { subscribed: bulk('psubscribe'), unsubscribed: bulk('punsubscribe'), message: bulk('pmessage') },
+  shard: { subscribed: bulk('ssubscribe'), unsubscribed: bulk('sunsubscribe'), message: bulk('smessage') },
+} as const;
+
+const RIGHTS = {
+  channel: findRight('subscribe')!,
+  pattern: findRight('psubscribe')!,
+  shard: findRight('ssubscribe')!,
+} as const;
+
+const TOO_MANY_SUBSCRIPTIONS = ErrorReply.of(
+  'OVERLOADED',
+  'the clients of this node have too many subscriptions',
+);
+
+export class ClientSubscriptions implements Subscriber {
+  readonly #client: SubscribedClient;
+  readonly #server: SubscriptionServer;
+  readonly #channels: Channels;
+  readonly #names: Readonly<Record<SubscriptionKind, Map<string, Buffer>>> = {
+    channel: new Map(),
+    pattern: new Map(),
+    shard: new Map(),
+  };
+  /** When the backlog rose above the soft limit, or undefined while it is below. */
+  #behindSinceMs: number | undefined;
+
+  constructor(client: SubscribedClient, server: SubscriptionServer) {
+    this.#client = client;
+    this.#server = server;
+    this.#channels = server.node.data.channels;
+  }
+
+  get isEmpty(): boolean {
+    return SUBSCRIPTION_KINDS.every((kind) => this.#names[kind].size === 0);
+  }
+
+  count(kind: SubscriptionKind): number {
+    return this.#names[kind].size;
+  }
+
+  /** Returns the subscription count shown in a reply. Sharded channels are counted separately. */
+  #shownCount(kind: SubscriptionKind): number {
+    const { channel, pattern, shard } = this.#names;
+    return kind === 'shard' ? shard.size : channel.size + pattern.size;
+  }
+
+  /** The reply has a message for each name. */
+  subscribe(kind: SubscriptionKind, names: readonly Buffer[]): Reply {
+    const { subscriptions } = this.#channels;
+    if (!subscriptions.hasCapacityFor(names)) return TOO_MANY_SUBSCRIPTIONS;
+    const messages = names.map((name) => {
+      subscriptions.add(kind, name, this);
+      // A copy, since the name may be part of a large chunk of the socket.
+      this.#names[kind].set(name.toString('latin1'), Buffer.from(name));
+      return [MESSAGE_TYPES[kind].subscribed, name, this.#shownCount(kind)];
+    });
+    return new PushReply(messages);
+  }
+
+  /** Without names it ends all subscriptions of the kind. */
+  unsubscribe(kind: SubscriptionKind, names: readonly Buffer[]): Reply {
+    const ended = names.length > 0 ? names : [...this.#names[kind].values()];
+    const { unsubscribed } = MESSAGE_TYPES[kind];
+    if (ended.length === 0) return new PushReply([[unsubscribed, null, this.#shownCount(kind)]]);
+    const messages = ended.map((name) => {
+      this.#remove(kind, name);
+      return [unsubscribed, name, this.#shownCount(kind)];
+    });
+    return new PushReply(messages);
+  }
+
+  #remove(kind: SubscriptionKind, name: Buffer): void {
+    this.#channels.subscriptions.remove(kind, name, this);
+    this.#names[kind].delete(name.toString('latin1'));
+  }
+
+  /** Ends all subscriptions without a reply. */
+  end(): void {
+    for (const kind of SUBSCRIPTION_KINDS)
+      for (const name of [...this.#names[kind].values()]) this.#remove(kind, name);
+  }
+
+  receive(
+    { channel, payload, isSharded }: ChannelMessage,
+    pattern: Buffer | undefined,
+    changed?: KeyspaceEventKey,
+  ): void {
+    // A change of the user may end the subscriptions.
+    this.#server.access.follow();
+    const { link, account } = this.#client;
+    if (this.isEmpty || (changed !== undefined && !account.rights.mayRead(changed.bucket, changed.key)))
+      return;
+    if (this.#isTooSlow(link.unsentBytes)) {
+      this.#server.slowSubscribers++;
+      link.destroy();
+      return;
+    }
+    if (pattern !== undefined)
+      link.push(new PushReply([[MESSAGE_TYPES.pattern.message, pattern, channel, payload]]));
+    else
+      link.push(new PushReply([[MESSAGE_TYPES[isSharded ? 'shard' : 'channel'].message, channel, payload]]));
+  }
+
+  #isTooSlow(backlogBytes: number): boolean {
+    if (backlogBytes <= LIMITS.maxLastingSubscriberBacklogBytes) {
+      this.#behindSinceMs = undefined;
+      return false;
+    }
+    const nowMs = performance.now();
+    this.#behindSinceMs ??= nowMs;
+    return (
+      backlogBytes > LIMITS.maxSubscriberBacklogBytes ||
+      nowMs - this.#behindSinceMs > LIMITS.subscriberBacklogMs
+    );
+  }
+
+  /** Returns whether the user could still make all these subscriptions. */
+  arePermitted(): boolean {
+    const { rights } = this.#client.account;
+    return SUBSCRIPTION_KINDS.every((kind) =>
+      [...this.#names[kind].values()].every(
+        (name) => rights.denial({ right: RIGHTS[kind], shape: ONE_KEY, args: [name] }) === undefined,
+      ),
+    );
+  }
+}

@@ -1,0 +1,99 @@
+/**
+ * In each iteration of the event loop the server reads from all sockets, then carries out all requests, then writes to each
+ * connection once. Doing each step for all connections is cheaper than all steps for one connection after the other, since code
+ * and data stay in the processor's caches (7 % less time for a read).
+ */
+import { SharedReads } from '../../../base/network/shared-reads.js';
+import type { NodeServer } from '../../../node/types.js';
+import { IterationThrottle, type ThrottledClient } from './iteration-throttle.js';
+import { ReplyWriter } from './writer.js';
+
+/** After this many bytes the requests are carried out before more is read, so that a connection that sends too much can be paused. */
+const MAX_ARRIVED_BYTES = 256 * 1024;
+
+/** A connection as the loop sees it. */
+export interface LoopClient extends ThrottledClient {
+  /** Whether the connection is queued for this iteration's flush. */
+  dirty: boolean;
+  receive(chunk: Buffer): void;
+  flush(writer: ReplyWriter, nowMs: number): void;
+}
+
+export class IoLoop {
+  readonly reads = new SharedReads();
+  readonly #node: NodeServer;
+  readonly #writer = new ReplyWriter();
+  readonly #spacing = new IterationThrottle();
+  /** The chunks read in this loop iteration, and their connections. */
+  #arrivedChunks: Buffer[] = [];
+  #arrivedAt: LoopClient[] = [];
+  #arrivedBytes = 0;
+  #toFlush: LoopClient[] = [];
+  #flushing: LoopClient[] = [];
+  #iterationScheduled = false;
+  readonly #runIteration = (): void => {
+    try {
+      this.readArrived();
+      this.#node.data.loop.runScheduled();
+    } finally {
+      // Reset only now, so that replies to these requests are written in this iteration instead of scheduling a new one.
+      this.#iterationScheduled = false;
+    }
+    this.#flush();
+    this.#spacing.endIteration();
+  };
+
+  constructor(node: NodeServer) {
+    this.#node = node;
+    node.data.loop.addParticipant({
+      beginIteration: () => this.readArrived(),
+      endIteration: () => this.#flush(),
+    });
+  }
+
+  /** Schedules a connection's replies to be written at the end of this loop iteration. */
+  willFlush(client: LoopClient): void {
+    client.dirty = true;
+    this.#toFlush.push(client);
+    this.#scheduleIteration();
+  }
+
+  #scheduleIteration(): void {
+    if (this.#iterationScheduled) return;
+    this.#iterationScheduled = true;
+    setImmediate(this.#runIteration);
+  }
+
+  /** Queues a chunk, to be processed together with the other chunks of this loop iteration. */
+  arrived(client: LoopClient, chunk: Buffer): void {
+    this.#arrivedAt.push(client);
+    this.#arrivedChunks.push(chunk);
+    this.#arrivedBytes += chunk.length;
+    if (this.#arrivedBytes >= MAX_ARRIVED_BYTES) this.readArrived();
+    else this.#scheduleIteration();
+  }
+
+  /** Handles the chunks that have arrived so far. */
+  readArrived(): void {
+    const chunks = this.#arrivedChunks;
+    if (chunks.length === 0) return;
+    const clients = this.#arrivedAt;
+    this.#arrivedChunks = [];
+    this.#arrivedAt = [];
+    this.#arrivedBytes = 0;
+    for (let i = 0; i < chunks.length; i++) {
+      const client = clients[i]!;
+      this.#spacing.noteServed(client);
+      client.receive(chunks[i]!);
+    }
+  }
+
+  #flush(): void {
+    const clients = this.#toFlush;
+    this.#toFlush = this.#flushing;
+    this.#flushing = clients;
+    const nowMs = performance.now();
+    for (const client of clients) client.flush(this.#writer, nowMs);
+    clients.length = 0;
+  }
+}

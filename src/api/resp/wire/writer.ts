@@ -1,0 +1,313 @@
+/**
+ * Replies as bytes, in RESP2 or RESP3.
+ *
+ * One writer serves all connections of a server in turn: it collects replies in its buffer, and `sendTo` gives them to one socket in one
+ * write. Usually the kernel takes the bytes at once, and the buffer is reused from its start; otherwise these bytes stay untouched until
+ * the socket has sent them. Large strings are not copied into the buffer, but sent in the same gathered write.
+ *
+ * RESP2 lacks maps, sets, doubles, booleans and verbatim strings; they are converted as in Redis.
+ */
+import type { Socket } from 'node:net';
+import {
+  BigNumberReply,
+  DoubleReply,
+  ErrorReply,
+  FormattedReply,
+  isArrayReply,
+  MapReply,
+  NestedMapReply,
+  NullArray,
+  PairsReply,
+  PushReply,
+  type Reply,
+  SetReply,
+  SimpleString,
+  VerbatimReply,
+} from '../../../keyspace/reply.js';
+
+export type ProtocolVersion = 2 | 3;
+
+const BUFFER_BYTES = 64 * 1024;
+/** Strings from this size on are sent without copying. For shorter ones a copy is cheaper than another segment. */
+const LARGE_BYTES = 16 * 1024;
+/** Up to this size a loop is faster than `Buffer.copy`. */
+const LOOP_BYTES = 24;
+/** A buffer that a socket is still reading from is replaced when it has less free space than this. */
+const MIN_FREE_BYTES = 4 * 1024;
+
+const NO_BYTES = Buffer.alloc(0);
+
+const CR = 0x0d;
+const LF = 0x0a;
+const ZERO = 0x30;
+const MINUS = 0x2d;
+
+const TYPE = {
+  simple: 0x2b,
+  error: 0x2d,
+  integer: 0x3a,
+  bulk: 0x24,
+  array: 0x2a,
+  map: 0x25,
+  set: 0x7e,
+  double: 0x2c,
+  boolean: 0x23,
+  verbatim: 0x3d,
+  bigNumber: 0x28,
+  null: 0x5f,
+  push: 0x3e,
+} as const;
+
+const OK_LINE = Buffer.from('+OK\r\n', 'latin1');
+const NULL_BULK = Buffer.from('$-1\r\n', 'latin1');
+const NULL_ARRAY_LINE = Buffer.from('*-1\r\n', 'latin1');
+
+/** A float as Redis prints it: shortest form that reads back the same; `inf`, `-inf`, `nan`. */
+function formatDouble(value: number): string {
+  if (Number.isNaN(value)) return 'nan';
+  if (value === Number.POSITIVE_INFINITY) return 'inf';
+  if (value === Number.NEGATIVE_INFINITY) return '-inf';
+  return Object.is(value, -0) ? '-0' : String(value);
+}
+
+export class ReplyWriter {
+  #buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES);
+  /** The last view of the buffer, reused when the next output has the same length. */
+  #view = NO_BYTES;
+  /** Start of the current segment. */
+  #start = 0;
+  #length = 0;
+  /** True when a socket still reads from the buffer: its bytes must not be overwritten. */
+  #pinned = false;
+  /** Finished segments of the current output. */
+  #segments: Buffer[] = [];
+  #segmentBytes = 0;
+
+  /** Bytes written since the last `sendTo` or `take`. */
+  get pendingBytes(): number {
+    return this.#segmentBytes + this.#length - this.#start;
+  }
+
+  /** Sends all pending bytes to the socket in one write. */
+  sendTo(socket: Pick<Socket, 'write' | 'cork' | 'uncork' | 'writableLength'>): void {
+    const size = this.#length - this.#start;
+    if (this.#segments.length === 0) {
+      if (size === 0) return;
+      socket.write(this.#pendingView());
+    } else {
+      const segments = this.#takeSegments();
+      socket.cork();
+      for (const segment of segments) socket.write(segment);
+      socket.uncork();
+    }
+    this.#recycle(socket.writableLength === 0);
+  }
+
+  #pendingView(): Buffer {
+    if (this.#start > 0) return this.#buffer.subarray(this.#start, this.#length);
+    if (this.#view.length !== this.#length) this.#view = this.#buffer.subarray(0, this.#length);
+    return this.#view;
+  }
+
+  /** Returns all pending bytes as a new Buffer. */
+  take(): Buffer {
+    const bytes = Buffer.concat(this.#takeSegments());
+    this.#recycle(true);
+    return bytes;
+  }
+
+  /** Drops all pending bytes. */
+  discard(): void {
+    this.#segments = [];
+    this.#segmentBytes = 0;
+    this.#length = this.#start;
+  }
+
+  #takeSegments(): Buffer[] {
+    const segments = this.#segments;
+    if (this.#length > this.#start) segments.push(this.#buffer.subarray(this.#start, this.#length));
+    this.#segments = [];
+    this.#segmentBytes = 0;
+    return segments;
+  }
+
+  #recycle(sent: boolean): void {
+    if (!sent) this.#pinned = true;
+    if (!this.#pinned) {
+      this.#start = 0;
+      this.#length = 0;
+      return;
+    }
+    this.#start = this.#length;
+    if (this.#buffer.length - this.#length < MIN_FREE_BYTES) this.#renew(BUFFER_BYTES);
+  }
+
+  #renew(sizeBytes: number): void {
+    this.#buffer = Buffer.allocUnsafeSlow(sizeBytes);
+    this.#view = NO_BYTES;
+    this.#pinned = false;
+    this.#start = 0;
+    this.#length = 0;
+  }
+
+  /** Ends the current segment. */
+  #closeSegment(): void {
+    if (this.#length > this.#start) {
+      const segment = this.#buffer.subarray(this.#start, this.#length);
+      this.#segments.push(segment);
+      this.#segmentBytes += segment.length;
+    }
+    this.#start = this.#length;
+  }
+
+  #reserve(sizeBytes: number): void {
+    if (this.#buffer.length - this.#length >= sizeBytes) return;
+    this.#closeSegment();
+    this.#renew(Math.max(BUFFER_BYTES, sizeBytes));
+  }
+
+  /** Writes one reply. */
+  write(reply: Reply, protocol: ProtocolVersion): void {
+    if (Buffer.isBuffer(reply)) this.#bulk(reply, TYPE.bulk);
+    else if (reply === null) this.#null(protocol, NULL_BULK);
+    else if (typeof reply === 'number') this.#line(TYPE.integer, reply);
+    else if (reply instanceof SimpleString) this.#simple(reply.text);
+    else if (reply instanceof ErrorReply) this.#text(TYPE.error, reply.text);
+    else this.#writeRare(reply, protocol);
+  }
+
+  #writeRare(reply: Reply, protocol: ProtocolVersion): void {
+    if (typeof reply === 'bigint') {
+      this.#text(TYPE.integer, reply.toString());
+    } else if (typeof reply === 'boolean') {
+      if (protocol === 3) this.#text(TYPE.boolean, reply ? 't' : 'f');
+      else this.#line(TYPE.integer, reply ? 1 : 0);
+    } else if (reply instanceof NullArray) {
+      this.#null(protocol, NULL_ARRAY_LINE);
+    } else if (reply instanceof NestedMapReply && protocol === 2) {
+      this.write(reply.entries, protocol);
+    } else if (reply instanceof MapReply) {
+      const size = reply.entries.length;
+      if (protocol === 3) this.#line(TYPE.map, size);
+      else this.#line(TYPE.array, size * 2);
+      for (const [key, value] of reply.entries) {
+        this.write(key, protocol);
+        this.write(value, protocol);
+      }
+    } else if (reply instanceof PairsReply) {
+      this.#line(TYPE.array, protocol === 3 ? reply.pairs.length : reply.pairs.length * 2);
+      for (const pair of reply.pairs) {
+        if (protocol === 3) this.#line(TYPE.array, 2);
+        for (const item of pair) this.write(item, protocol);
+      }
+    } else if (reply instanceof SetReply) {
+      this.#line(protocol === 3 ? TYPE.set : TYPE.array, reply.members.length);
+      for (const member of reply.members) this.write(member, protocol);
+    } else if (reply instanceof DoubleReply) {
+      const text = formatDouble(reply.value);
+      if (protocol === 3) this.#text(TYPE.double, text);
+      else this.#bulk(Buffer.from(text, 'latin1'), TYPE.bulk);
+    } else if (reply instanceof VerbatimReply) {
+      if (protocol === 3) this.#bulk(Buffer.from(`txt:${reply.text}`, 'utf8'), TYPE.verbatim);
+      else this.#bulk(Buffer.from(reply.text, 'utf8'), TYPE.bulk);
+    } else if (reply instanceof FormattedReply) {
+      if (protocol === 2) this.#bulk(reply.bytes, TYPE.bulk);
+      else this.#bulk(Buffer.concat([Buffer.from(`${reply.format}:`, 'latin1'), reply.bytes]), TYPE.verbatim);
+    } else if (reply instanceof BigNumberReply) {
+      if (protocol === 3) this.#text(TYPE.bigNumber, reply.digits);
+      else this.#bulk(Buffer.from(reply.digits, 'utf8'), TYPE.bulk);
+    } else if (reply instanceof PushReply) {
+      for (const message of reply.messages) {
+        this.#line(protocol === 3 ? TYPE.push : TYPE.array, message.length);
+        for (const item of message) this.write(item, protocol);
+      }
+    } else if (isArrayReply(reply)) {
+      this.#line(TYPE.array, reply.length);
+      for (const item of reply) this.write(item, protocol);
+    }
+  }
+
+  #null(protocol: ProtocolVersion, lowered: Buffer): void {
+    if (protocol === 3) {
+      this.#reserve(3);
+      this.#buffer[this.#length++] = TYPE.null;
+      this.#lineEnd();
+    } else {
+      this.#raw(lowered);
+    }
+  }
+
+  #simple(text: string): void {
+    if (text === 'OK') this.#raw(OK_LINE);
+    else this.#text(TYPE.simple, text);
+  }
+
+  /** A line of text. Line ends in it become spaces. */
+  #text(type: number, text: string): void {
+    const safe = /[\r\n]/.test(text) ? text.replace(/[\r\n]/g, ' ') : text;
+    const size = Buffer.byteLength(safe, 'utf8');
+    this.#reserve(size + 3);
+    this.#buffer[this.#length++] = type;
+    this.#length += this.#buffer.write(safe, this.#length, size, 'utf8');
+    this.#lineEnd();
+  }
+
+  #raw(bytes: Buffer): void {
+    const size = bytes.length;
+    this.#reserve(size);
+    for (let i = 0; i < size; i++) this.#buffer[this.#length + i] = bytes[i]!;
+    this.#length += size;
+  }
+
+  /** `<type><number>\r\n`. */
+  #line(type: number, value: number): void {
+    this.#reserve(24);
+    const buffer = this.#buffer;
+    buffer[this.#length++] = type;
+    if (value >= 0 && value < 10) {
+      buffer[this.#length++] = ZERO + value;
+    } else if (value >= 0 && value < 1_000_000_000) {
+      let digits = 1;
+      for (let power = 10; power <= value; power *= 10) digits++;
+      let rest = value;
+      for (let at = this.#length + digits - 1; at >= this.#length; at--) {
+        const shorter = (rest / 10) | 0;
+        buffer[at] = ZERO + rest - shorter * 10;
+        rest = shorter;
+      }
+      this.#length += digits;
+    } else if (value === -1) {
+      buffer[this.#length++] = MINUS;
+      buffer[this.#length++] = ZERO + 1;
+    } else {
+      this.#length += buffer.write(String(value), this.#length, 'latin1');
+    }
+    this.#lineEnd();
+  }
+
+  #lineEnd(): void {
+    this.#buffer[this.#length++] = CR;
+    this.#buffer[this.#length++] = LF;
+  }
+
+  #bulk(bytes: Buffer, type: number): void {
+    const size = bytes.length;
+    this.#line(type, size);
+    if (size >= LARGE_BYTES) {
+      this.#closeSegment();
+      this.#segments.push(bytes);
+      this.#segmentBytes += size;
+      this.#reserve(2);
+    } else {
+      this.#reserve(size + 2);
+      if (size <= LOOP_BYTES) {
+        const buffer = this.#buffer;
+        for (let i = 0; i < size; i++) buffer[this.#length + i] = bytes[i]!;
+      } else {
+        this.#buffer.set(bytes, this.#length);
+      }
+      this.#length += size;
+    }
+    this.#lineEnd();
+  }
+}

@@ -1,0 +1,279 @@
+/**
+ * Assembles a running node: the real environment, the node, its servers. All programs that run a real node start here: `quoin
+ * start` and the embedding API's worker thread.
+ */
+
+import { asError } from '../base/errors.js';
+import { type Logger, SILENT_LOGGER } from '../base/logger.js';
+import type { ClusterMap } from '../cluster/map.js';
+import type { NodeConfiguration } from '../config/types.js';
+import { checkEngine, openStores } from '../engine/disk/open-stores.js';
+import { rebuildStores } from '../engine/repair/rebuild-stores.js';
+import type { ClientServices } from '../env/real/grpc-network.js';
+import { realEnv } from '../env/real/index.js';
+import { countFreeClientDescriptors, descriptorBounds } from '../env/real/open-files.js';
+import { collectWhenQuiet } from '../env/real/quiet-collection.js';
+import { isDiskFull } from '../env/system-errors.js';
+import { createNode } from '../node/create-node.js';
+import type { NodeDependencies } from '../node/lifecycle.js';
+import type { Node } from '../node/node.js';
+import { ClientTraffic } from '../node/statistics/client-traffic.js';
+import { NodeTls } from '../security/node-tls.js';
+import { AccessControl } from './auth/access-control.js';
+import { AuditLog } from './auth/audit.js';
+import { configuredUsers, ignoredUsers } from './auth/configured-users.js';
+import { LocalLogin } from './auth/local-login.js';
+import { ConnectionLimiter } from './connection-places.js';
+import { listExposureWarnings } from './exposure.js';
+import { startHttpServer } from './http/index.js';
+import { SAME_ORIGIN_ONLY } from './http/origins.js';
+import { checkListenAddresses } from './listen-addresses.js';
+import { startRespServer } from './resp/server.js';
+import { WaitingClients } from './resp/waiting-clients.js';
+import { checkSlackServer, startSlackServer } from './slack/index.js';
+
+/** `host:port` of each of a node's servers. */
+export interface NodeAddresses {
+  readonly resp: string;
+  readonly http: string;
+  readonly grpc: string;
+}
+
+/** First and longest wait between two attempts to start on a full disk. */
+const FIRST_WAIT_MS = 500;
+const MAX_WAIT_MS = 8000;
+const USERS_IGNORED =
+  'security.users is ignored: it is for new clusters, and the users of this one differ; quoin user add NAME --admin --data-dir DIR makes an administrator';
+
+export interface ServedNode {
+  readonly node: Node;
+  /** The addresses in use (a configured port 0 is replaced by the actual one). */
+  readonly addresses: NodeAddresses;
+  /** Resolves with the reason when the node has failed, or with undefined when a client sent SHUTDOWN. */
+  readonly ended: Promise<Error | undefined>;
+  /** Reloads the certificate files. Undefined if the node does not use TLS. */
+  readonly reloadCertificates: (() => void) | undefined;
+  stop(): Promise<void>;
+}
+
+/** Limits client connections to the number that the process can open, less the descriptors for its log, its store and other nodes. */
+function capToOpenFileLimit(
+  limits: NodeConfiguration['limits'],
+  logger: Logger,
+): NodeConfiguration['limits'] {
+  const maxClients = countFreeClientDescriptors();
+  if (maxClients >= limits.maxConnections) return limits;
+  logger.warn(
+    { configured: limits.maxConnections, maxConnections: maxClients },
+    'limits.maxConnections is lowered: the process may open too few files (ulimit -n)',
+  );
+  return { ...limits, maxConnections: maxClients };
+}
+
+/** Returns undefined if the node's connections are not encrypted. */
+function createNodeTls({ security, cluster, node }: NodeConfiguration, logger: Logger): NodeTls | undefined {
+  if (security?.tls === undefined) return undefined;
+  const hasPeers = cluster.join.length > 0;
+  return new NodeTls({
+    configuration: security.tls,
+    clusterName: cluster.name,
+    node: hasPeers ? node.id : undefined,
+    logger,
+  });
+}
+
+/** Users are stored in the cluster map, so `report` is called once, when the map is first known. */
+function onceMapIsKnown(node: Node, report: (users: ClusterMap['users']) => void): void {
+  let isKnown = false;
+  node.status.lifecycle.watchTicks(() => {
+    const map = node.status.map();
+    if (isKnown || map === undefined) return;
+    isKnown = true;
+    report(map.users);
+  });
+}
+
+/** Waits while the disk has no space for the files that a start must write, as a running node does. */
+async function createNodeWhenSpaceIsFree(
+  configuration: NodeConfiguration,
+  dependencies: NodeDependencies,
+): Promise<Node> {
+  for (let waitMs = FIRST_WAIT_MS; ; waitMs = Math.min(2 * waitMs, MAX_WAIT_MS)) {
+    try {
+      return await createNode(configuration, dependencies);
+    } catch (error) {
+      if (!isDiskFull(error)) throw error;
+      if (waitMs === FIRST_WAIT_MS)
+        dependencies.logger.error(
+          { directory: configuration.node.dataDir, error: error.message },
+          'the disk is full: the node starts as soon as there is free space',
+        );
+      // The timers of the node's clock do not keep the process alive, so use a plain one.
+      await new Promise((resolve) => setTimeout(resolve, waitMs));
+    }
+  }
+}
+
+export interface ServeOptions
+  extends Pick<NodeDependencies, 'acceptsCopy' | 'skippedCommands' | 'createdBuckets'> {
+  /** Whether to wait on a full disk instead of rejecting with DISK_FULL. Meant for programs that only run the node. */
+  readonly waitsForFreeSpace?: boolean;
+}
+
+export async function serveNode(
+  configuration: NodeConfiguration,
+  logger: Logger = SILENT_LOGGER,
+  { acceptsCopy = false, waitsForFreeSpace = false, skippedCommands, createdBuckets }: ServeOptions = {},
+): Promise<ServedNode> {
+  let end: (error: Error | undefined) => void = () => {};
+  const ended = new Promise<Error | undefined>((resolve) => {
+    end = resolve;
+  });
+  // The node's gRPC port opens before the node exists.
+  const created: { node?: Node; access?: AccessControl } = {};
+  const limits = capToOpenFileLimit(configuration.limits, logger);
+  const auditTarget = configuration.security?.audit;
+  const audit = auditTarget === undefined ? undefined : new AuditLog(auditTarget, logger);
+  const security = createNodeTls(configuration, logger);
+  const isCounted = (limits.maxConnectionsPerAddress ?? limits.maxConnectionsPerUser) !== undefined;
+  const connectionLimits = isCounted ? new ConnectionLimiter(limits) : undefined;
+  const traffic = new ClientTraffic();
+  const offer: ClientServices = {
+    maxConnections: limits.maxConnections,
+    idleTimeoutMs: limits.idleTimeoutMs,
+    enter: (socket) => {
+      if (connectionLimits?.admit(socket) === false) {
+        traffic.grpc.refuse();
+        return false;
+      }
+      traffic.grpc.accept(socket);
+      return true;
+    },
+    loadServices: async () => {
+      try {
+        const { addClientServices } = await import('./grpc/index.js');
+        return (server) =>
+          addClientServices(server, {
+            node: () => created.node,
+            limits,
+            access: () => created.access,
+            connectionLimiter: connectionLimits,
+          });
+      } catch (error) {
+        logger.error({ reason: asError(error).message }, 'gRPC clients cannot be served');
+        throw error;
+      }
+    },
+  };
+  const env = realEnv(offer, security);
+  let waiting: WaitingClients | undefined;
+  const users = await configuredUsers(configuration);
+  const create = waitsForFreeSpace ? createNodeWhenSpaceIsFree : createNode;
+  const node = await create(configuration, {
+    env,
+    logger,
+    traffic,
+    openDiskStore: (directory) => openStores({ directory, clock: env.clock, disk: env.disk }),
+    rebuildDiskStore: (directory) => rebuildStores({ directory, clock: env.clock, disk: env.disk }),
+    checkEngine: (kind) => checkEngine(kind, env.disk),
+    users,
+    onFailed: end,
+    acceptsCopy,
+    skippedCommands,
+    createdBuckets,
+    beforeWriting: async () => {
+      await checkListenAddresses(configuration);
+      if (configuration.slack !== undefined) await checkSlackServer(configuration.slack);
+    },
+    beforeLoading: async (isAlone) => {
+      if (isAlone) waiting ??= await WaitingClients.at(configuration.listen.resp, limits.maxConnections);
+    },
+  }).catch((error: unknown) => {
+    waiting?.refuse();
+    security?.close();
+    throw error;
+  });
+  const localLogin = new LocalLogin(configuration.node.dataDir);
+  const access = new AccessControl(() => node.status.users(), audit, localLogin);
+  created.node = node;
+  if (security !== undefined) security.nodes = () => node.status.map()?.nodes;
+  created.access = access;
+  const warnings = (): readonly string[] => [
+    ...listExposureWarnings({
+      listen: configuration.listen,
+      hasTls: security !== undefined,
+      hasUsersInFile: node.topology === 'static',
+      access,
+    }),
+    ...(security?.warnings() ?? []),
+  ];
+  const stopCollecting = collectWhenQuiet(() => node.status.counters().memoryBytes);
+  const servers: { close(): Promise<void> }[] = [];
+  const early = waiting?.take() ?? [];
+  const close = async (): Promise<void> => {
+    stopCollecting();
+    localLogin.close();
+    security?.close();
+    try {
+      await Promise.all([...servers.map((server) => server.close()), env.network.drainClients()]);
+    } finally {
+      await node.stop();
+    }
+  };
+  try {
+    const { listen } = configuration;
+    const descriptorBound = descriptorBounds().clients;
+    const resp = await startRespServer({
+      node,
+      address: listen.resp,
+      limits,
+      access,
+      sync: configuration.storage.sync,
+      descriptorBound,
+      connectionLimiter: connectionLimits,
+      security,
+      logger,
+      onShutdown: () => end(undefined),
+    });
+    servers.push(resp);
+    localLogin.open(resp.address, security !== undefined, logger);
+    for (const socket of early) resp.admit(socket);
+    const http = await startHttpServer({
+      node,
+      address: listen.http,
+      limits,
+      access,
+      descriptorBound,
+      connectionLimiter: connectionLimits,
+      security,
+      warnings,
+      resp,
+      origins: { ...SAME_ORIGIN_ONLY, ...configuration.security },
+    });
+    servers.push(http);
+    onceMapIsKnown(node, (known) => {
+      for (const warning of warnings()) logger.warn({}, warning);
+      ignoredUsers(configuration, users, known).then(
+        (ignored) => {
+          if (ignored.length > 0) logger.warn({ users: ignored }, USERS_IGNORED);
+        },
+        (error: unknown) =>
+          logger.warn({ reason: asError(error).message }, 'security.users could not be checked'),
+      );
+    });
+    const { slack } = configuration;
+    if (slack !== undefined)
+      servers.push(await startSlackServer({ node, configuration: slack, limits, access, logger }));
+    return {
+      node,
+      addresses: { resp: resp.address, http: http.address, grpc: listen.grpc },
+      ended,
+      reloadCertificates: security === undefined ? undefined : () => void security.reload(),
+      stop: close,
+    };
+  } catch (error) {
+    for (const socket of early) socket.destroy();
+    await close();
+    throw error;
+  }
+}

@@ -1,0 +1,125 @@
+/**
+ * `quoin start --join HOST:PORT --token TOKEN`: a new machine gets its certificate from the cluster, and a configuration file if
+ * it has none. The private key is made on this machine and never leaves it. Once the files exist the same command only starts the
+ * node, so it can be used in a service.
+ */
+import { createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { QuoinError } from '../../base/errors.js';
+import { splitAddress } from '../../base/network/address.js';
+import type { NodeConfiguration } from '../../config/index.js';
+import { writeSecret } from '../../security/authority.js';
+import { enrolWithJoinToken } from '../../security/enrolment.js';
+import { keyPem, newKey, publicKeyPem } from '../../security/issue.js';
+import { parseJoinToken } from '../../security/join-token.js';
+import { loadConfiguration } from './configuration.js';
+import { escapePath } from './paths.js';
+import {
+  CERTIFICATE_FILE,
+  CONFIGURATION_FILE,
+  certificateText,
+  computeListenAddresses,
+  configurationText,
+  DEFAULT_RESP_PORT,
+  GRPC_OFFSET,
+  writeNodeFiles,
+} from './secure-node.js';
+
+export interface JoinOptions {
+  readonly file: string | undefined;
+  /** Addresses at which nodes of the cluster listen for other nodes. */
+  readonly contacts: readonly string[];
+  readonly joinToken: string;
+  /** The values of `--set`. */
+  readonly overrides: readonly string[];
+}
+
+/** Returns the path of the configuration file to start with. */
+export async function joinCluster(options: JoinOptions): Promise<string> {
+  const { file = CONFIGURATION_FILE, overrides } = options;
+  if (existsSync(file)) {
+    const { configuration } = loadConfiguration(file, overrides);
+    await completeCertificate(file, configuration, options);
+  } else await makeNode(file, options);
+  return file;
+}
+
+/** The file that holds the private key until the certificate arrives. */
+const toPendingKeyPath = (certificate: string): string => `${certificate}.key`;
+
+/** A join token is valid for one private key, and the cluster's response may be lost. A repeated command therefore reuses the key. */
+function loadOrCreateKey(certificate: string): KeyObject {
+  const draft = toPendingKeyPath(certificate);
+  if (existsSync(draft)) return createPrivateKey(readFileSync(draft));
+  const key = newKey();
+  writeSecret(draft, keyPem(key));
+  return key;
+}
+
+/** Gets the certificate that an existing configuration names. */
+async function completeCertificate(
+  file: string,
+  { node, advertise, security }: NodeConfiguration,
+  { contacts, joinToken }: JoinOptions,
+): Promise<void> {
+  const tls = security?.tls;
+  if (tls?.ca === undefined)
+    throw new QuoinError('USAGE', `--token: ${file} does not say where the certificate is to go`, {
+      remedy: `Add security: { tls: { cert: ${CERTIFICATE_FILE}, ca: ca.crt } }, or name a file with --config that is not there yet.`,
+    });
+  if (existsSync(tls.cert)) return;
+  const key = loadOrCreateKey(tls.cert);
+  const { certificate, ca } = await enrolWithJoinToken({
+    contacts,
+    joinToken: parseJoinToken(joinToken),
+    publicKey: publicKeyPem(createPublicKey(key)),
+    node: node.id,
+    host: advertise,
+  });
+  writeFileSync(tls.ca, ca);
+  const text = certificateText(key, certificate);
+  if (tls.key !== tls.cert) writeSecret(tls.key, text);
+  writeSecret(tls.cert, text);
+  rmSync(toPendingKeyPath(tls.cert));
+}
+
+/**
+ * Returns the port after those of the cluster's other nodes on this host. `nodes` are the addresses at which nodes listen for
+ * each other.
+ */
+function findNextRespPort(host: string, nodes: readonly string[]): number {
+  const taken = nodes
+    .map(splitAddress)
+    .filter((node) => node.host === host)
+    .map(({ port }) => port - GRPC_OFFSET);
+  return Math.max(DEFAULT_RESP_PORT - 1, ...taken) + 1;
+}
+
+/** Makes the configuration and the certificate of a machine that has no files yet. */
+async function makeNode(file: string, { contacts, joinToken, overrides }: JoinOptions): Promise<void> {
+  const typed = (key: string): string | undefined =>
+    overrides.findLast((text) => text.startsWith(`${key}=`))?.slice(key.length + 1);
+  const directory = dirname(resolve(file));
+  mkdirSync(directory, { recursive: true });
+  const certificateFile = join(directory, CERTIFICATE_FILE);
+  const key = loadOrCreateKey(certificateFile);
+  const enrolled = await enrolWithJoinToken({
+    contacts,
+    joinToken: parseJoinToken(joinToken),
+    publicKey: publicKeyPem(createPublicKey(key)),
+    node: typed('node.id'),
+    host: typed('advertise'),
+  });
+  const { node: id, host, clusterName, nodes, certificate, ca } = enrolled;
+  const free = computeListenAddresses(host, findNextRespPort(host, nodes));
+  const listen = {
+    resp: typed('listen.resp') ?? free.resp,
+    http: typed('listen.http') ?? free.http,
+    grpc: typed('listen.grpc') ?? free.grpc,
+  };
+  const dataDir = typed('node.dataDir') ?? escapePath(join(directory, 'data'));
+  const made = { id, host, listen, dataDir, clusterName, join: nodes, hasAuthority: false };
+  writeNodeFiles(file, configurationText(made), certificateText(key, certificate), ca);
+  rmSync(toPendingKeyPath(certificateFile));
+}

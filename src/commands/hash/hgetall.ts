@@ -1,0 +1,24 @@
+/** HGETALL key */
+
+import { MapReply } from '../../keyspace/reply.js';
+import { Hash } from '../../types/hash.js';
+import { defineCommand } from '../definition.js';
+import { ONE_KEY } from '../shapes.js';
+
+export const hgetall = defineCommand({
+  ...ONE_KEY,
+  name: 'hgetall',
+  id: 211,
+  arity: 2,
+  flags: ['readonly'],
+  category: 'hash',
+  since: '2.0.0',
+  summary: 'Returns all fields of a hash with their values.',
+  syntax: 'key',
+  complexity: 'O(N) for N fields',
+  estimateElements: (sizes, args) => sizes.count(args[0]!),
+  execute: ({ keyspace }, args) =>
+    new MapReply(
+      Array.from(Hash.find(keyspace, args[0]!)?.entries() ?? [], ([field, { value }]) => [field, value]),
+    ),
+});

@@ -1,0 +1,43 @@
+/**
+ * quoin.lock queue token leaseMs -> [token, 0] for the holder, [token, key of the lease ahead, ms until it ends] for waiters, or
+ * LOCK_LOST
+ *
+ * Joins the queue of a lock (token 0), or renews the lease of a token. See `locks.ts`.
+ */
+import { parseCount } from '../../keyspace/arguments.js';
+import { ErrorReply } from '../../keyspace/reply.js';
+import { defineCommand } from '../definition.js';
+import { ONE_KEY } from '../shapes.js';
+import { LOCK_LOST, Locks, MAX_LEASE_MS } from './locks.js';
+
+const WRONG = ErrorReply.of('WRONG_ARGUMENTS', `a lease lasts from 1 to ${MAX_LEASE_MS} ms`);
+const FULL = ErrorReply.of('OVERLOADED', 'too many wait for this lock');
+
+export const quoinLock = defineCommand({
+  ...ONE_KEY,
+  name: 'quoin.lock',
+  id: 122,
+  arity: 4,
+  flags: ['write', 'denyoom', 'fast'],
+  category: 'generic',
+  summary: 'Joins the queue of a lock, or renews a lease.',
+  inEventualBuckets: 'read-modify-write',
+  validate(args) {
+    const fencingToken = parseCount(args[1]);
+    const leaseMs = parseCount(args[2]) ?? 0;
+    return fencingToken === undefined || leaseMs < 1 || leaseMs > MAX_LEASE_MS ? WRONG : undefined;
+  },
+  execute(context, args) {
+    const lock = args[0]!;
+    const fencingToken = parseCount(args[1]) ?? 0;
+    const leaseMs = parseCount(args[2]) ?? 0;
+    const locks = new Locks(context);
+    const queueEntry =
+      fencingToken === 0 ? locks.join(lock, leaseMs) : locks.renew(lock, fencingToken, leaseMs);
+    if (queueEntry === undefined) return fencingToken === 0 ? FULL : LOCK_LOST;
+    const { ahead } = queueEntry;
+    return ahead === undefined
+      ? [queueEntry.fencingToken, 0]
+      : [queueEntry.fencingToken, ahead.key, ahead.endsInMs];
+  },
+});

@@ -1,0 +1,63 @@
+/**
+ * quoin.exec routingKey transaction -> the commands' replies, a null array when a watched key has changed, or LOCK_LOST
+ *
+ * The whole transaction is one command of the log, so no other command runs in between. If one command fails, its reply is the
+ * error, and
+ * the others still run, as in Redis. Only a script that is ended by its limits undoes the whole transaction, which Redis would
+ * have executed. Watched keys are compared by version. A key that was absent must have stayed absent throughout.
+ */
+
+import { ErrorReply, NULL_ARRAY, type Reply } from '../../../keyspace/reply.js';
+import { allOrNothing, FREE } from '../../../keyspace/undo-list.js';
+import { CommandRejection } from '../../../types/collections/command-rejection.js';
+import { defineCommand, type GroupControl } from '../../definition.js';
+import { ONE_KEY } from '../../shapes.js';
+import { LOCK_LOST, Locks } from '../locks.js';
+import { type DecodedTransaction, parseTransaction } from '../transaction.js';
+import { quoinEval } from './quoin-eval.js';
+import { quoinEvalRo } from './quoin-eval-ro.js';
+
+/** Throws `CommandRejection` when a script exceeds its limits. */
+function runAll(control: GroupControl, commands: DecodedTransaction['commands']): Reply[] {
+  return commands.map(({ bucketId, commandId, args }, position) => {
+    const reply = control.execute(bucketId, commandId, args, position);
+    if (reply instanceof ErrorReply && reply.code === 'SCRIPT_LIMIT') throw new CommandRejection(reply);
+    return reply;
+  });
+}
+
+export const quoinExec = defineCommand({
+  ...ONE_KEY,
+  name: 'quoin.exec',
+  id: 106,
+  arity: 3,
+  flags: ['write', 'denyoom'],
+  category: 'transactions',
+  summary: 'Executes the commands of a transaction.',
+  inEventualBuckets: 'read-modify-write',
+  validate(args) {
+    const transaction = parseTransaction(args[1]!);
+    return transaction instanceof ErrorReply ? transaction : undefined;
+  },
+  execute(context, args) {
+    const { control } = context;
+    if (control === undefined)
+      return ErrorReply.of('NOT_SUPPORTED', 'transactions need the state machine of a group');
+    const transaction = parseTransaction(args[1]!);
+    if (transaction instanceof ErrorReply) return transaction;
+    const { fencingToken } = transaction;
+    if (fencingToken !== undefined && !new Locks(context).isHeldBy(fencingToken)) return LOCK_LOST;
+    for (const { bucketId, key, version, absentSince } of transaction.watched) {
+      const isUnchanged =
+        absentSince === undefined
+          ? control.getVersion(bucketId, key) === version
+          : control.isAbsentSince(bucketId, key, absentSince);
+      if (!isUnchanged) return NULL_ARRAY;
+    }
+    const { commands } = transaction;
+    if (!commands.some(({ commandId }) => commandId === quoinEval.id || commandId === quoinEvalRo.id))
+      return runAll(control, commands);
+    const run = (): Reply[] => allOrNothing(context.keyspace, FREE, () => runAll(control, commands));
+    return context.scripts?.shareBudget(run) ?? run();
+  },
+});

@@ -1,0 +1,21 @@
+/** SMEMBERS key */
+
+import { SetReply } from '../../keyspace/reply.js';
+import { MemberSet } from '../../types/member-set.js';
+import { defineCommand } from '../definition.js';
+import { ONE_KEY } from '../shapes.js';
+
+export const smembers = defineCommand({
+  ...ONE_KEY,
+  name: 'smembers',
+  id: 242,
+  arity: 2,
+  flags: ['readonly'],
+  category: 'set',
+  since: '1.0.0',
+  summary: 'Returns all members of a set.',
+  syntax: 'key',
+  complexity: 'O(N) for N members',
+  estimateElements: (sizes, args) => sizes.count(args[0]!),
+  execute: ({ keyspace }, args) => new SetReply(MemberSet.find(keyspace, args[0]!)?.all() ?? []),
+});

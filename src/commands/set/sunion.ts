@@ -1,0 +1,21 @@
+/** SUNION key [key ...] */
+
+import { SetReply } from '../../keyspace/reply.js';
+import { uniteSets } from '../../types/set-algebra.js';
+import { defineCommand } from '../definition.js';
+import { ALL_KEYS } from '../shapes.js';
+
+export const sunion = defineCommand({
+  ...ALL_KEYS,
+  name: 'sunion',
+  id: 251,
+  arity: -2,
+  flags: ['readonly'],
+  category: 'set',
+  since: '1.0.0',
+  summary: 'Returns the members that any of several sets has.',
+  syntax: 'key...',
+  complexity: 'O(N) for N members in all sets',
+  estimateElements: (sizes, args) => sizes.countCombined('union', args),
+  execute: ({ keyspace }, args) => new SetReply([...uniteSets(keyspace, args)]),
+});

@@ -1,0 +1,23 @@
+/** Consumers that XREADGROUP, XCLAIM and XAUTOCLAIM create implicitly. */
+import { getLevel } from '../../base/levels.js';
+import type { Stream } from '../../types/stream/stream.js';
+import type { Consumer, StreamGroup } from '../../types/stream/stream-group.js';
+import type { ExecutionContext } from '../definition.js';
+import { STREAM_CHANGE } from './events.js';
+
+/**
+ * Records that a consumer was seen. From level 2 on, creating one counts as a change of the key, as with XGROUP CREATECONSUMER,
+ * so that it emits a keyspace event.
+ */
+export function touchConsumer(
+  context: ExecutionContext,
+  stream: Stream,
+  group: StreamGroup,
+  name: Buffer,
+): Consumer {
+  if (getLevel(context) >= 2 && group.consumer(name) === undefined) {
+    context.keyspace.commandId = STREAM_CHANGE.createconsumer;
+    stream.save();
+  }
+  return group.touchConsumer(name, context.nowMs);
+}

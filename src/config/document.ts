@@ -1,0 +1,187 @@
+/**
+ * The text of a configuration file with the position of each key, so that every error can name the line, and with the `--set`
+ * changes applied on top.
+ *
+ * Invariants:
+ * - the returned value is plain data (no prototype keys, no cycles); the YAML library limits aliases;
+ * - scalars stay text as written, because a node may be called 007, 1e3 or null. The schema parses numbers where it expects them.
+ */
+import {
+  type Document,
+  isMap,
+  isScalar,
+  isSeq,
+  LineCounter,
+  type Node,
+  type Pair,
+  parse,
+  parseAllDocuments,
+  parseDocument,
+  type YAMLMap,
+} from 'yaml';
+import { QuoinError } from '../base/errors.js';
+import { normalText } from './text.js';
+
+const AS_WRITTEN = { schema: 'failsafe', prettyErrors: false, merge: true } as const;
+
+export type Path = readonly (string | number)[];
+
+/** Formats a path like `buckets[0].ttl`. */
+export function formatPath(path: Path): string {
+  let text = '';
+  for (const part of path) text += typeof part === 'number' ? `[${part}]` : text === '' ? part : `.${part}`;
+  return text;
+}
+
+const SEPARATE = 'Write --- on a line of its own between two documents.';
+
+const FORBIDDEN_KEYS = new Set(['__proto__', 'constructor', 'prototype']);
+
+export class ConfigurationSource {
+  readonly #fileName: string;
+  readonly #root: Node | null;
+  readonly #lines: LineCounter;
+  readonly #overridden: Path[] = [];
+  #value: unknown;
+
+  /** Throws CONFIG_INVALID with the line when the document is not valid YAML. */
+  private constructor(document: Document, lines: LineCounter, fileName: string, isOneOfMany = false) {
+    this.#fileName = fileName;
+    this.#lines = lines;
+    const error = document.errors[0];
+    if (error !== undefined) {
+      const line = this.#lines.linePos(error.pos[0]).line;
+      const remedy = isOneOfMany && error.code === 'DUPLICATE_KEY' ? SEPARATE : undefined;
+      const message = `${fileName}:${line}: ${firstLine(error.message)}`;
+      throw new QuoinError('CONFIG_INVALID', message, { remedy });
+    }
+    this.#root = document.contents;
+    try {
+      this.#value = document.toJS() ?? {};
+    } catch (cause) {
+      const reason = cause instanceof Error ? cause.message : String(cause);
+      throw new QuoinError('CONFIG_INVALID', `${fileName}: ${firstLine(reason)}`, { cause });
+    }
+  }
+
+  /** Parses a text that is one document. Throws CONFIG_INVALID with the line when it is not valid YAML. */
+  static fromText(text: string, fileName: string): ConfigurationSource {
+    const lineCounter = new LineCounter();
+    const document = parseDocument(normalText(text), { lineCounter, ...AS_WRITTEN });
+    return new ConfigurationSource(document, lineCounter, fileName);
+  }
+
+  /** Parses a text with several documents, separated by `---` lines. Empty documents are skipped. Throws like `fromText`. */
+  static listFromText(text: string, fileName: string): ConfigurationSource[] {
+    const lineCounter = new LineCounter();
+    const parsed = parseAllDocuments(normalText(text), { lineCounter, ...AS_WRITTEN });
+    return (Array.isArray(parsed) ? parsed : [])
+      .map((document) => new ConfigurationSource(document, lineCounter, fileName, true))
+      .filter(({ value }) => value !== '');
+  }
+
+  /** Wraps a configuration that a program gives as a value. Errors name `origin`, and no line. */
+  static fromValue(value: unknown, origin: string): ConfigurationSource {
+    const source = ConfigurationSource.fromText('', origin);
+    source.#value = value;
+    return source;
+  }
+
+  get fileName(): string {
+    return this.#fileName;
+  }
+
+  get value(): unknown {
+    return this.#value;
+  }
+
+  /** Applies one `key=value` on top of the file. The value is YAML, the key a dotted path. */
+  override(assignment: string): void {
+    const separator = assignment.indexOf('=');
+    const key = separator < 0 ? assignment : assignment.slice(0, separator);
+    const path = key
+      .replace(/\[(\d+)\]/g, '.$1')
+      .split('.')
+      .map((part) => (/^\d+$/.test(part) ? Number(part) : part));
+    if (separator < 1 || path.some((part) => part === '' || FORBIDDEN_KEYS.has(String(part))))
+      throw new QuoinError(
+        'CONFIG_INVALID',
+        `--set ${assignment}: must be key=value, such as cluster.replicas=3`,
+      );
+    let value: unknown;
+    try {
+      value = parse(assignment.slice(separator + 1), { ...AS_WRITTEN, logLevel: 'error' }) ?? '';
+    } catch (cause) {
+      const reason = cause instanceof Error ? firstLine(cause.message) : String(cause);
+      throw new QuoinError('CONFIG_INVALID', `--set ${assignment}: the value is no YAML: ${reason}`, {
+        cause,
+      });
+    }
+    this.#value = withValueAt(this.#value, path, 0, value, assignment);
+    this.#overridden.push(path);
+  }
+
+  /** Returns where the value at `path`, or the nearest enclosing one, was written: `file:line` or `--set`. */
+  locate(path: Path): string {
+    for (const overridden of this.#overridden)
+      if (overridden.every((part, index) => part === path[index])) return '--set';
+    const offset = this.#offset(path);
+    return offset === undefined ? this.#fileName : `${this.#fileName}:${this.#lines.linePos(offset).line}`;
+  }
+
+  #offset(path: Path): number | undefined {
+    let node: unknown = this.#root;
+    let offset: number | undefined;
+    for (const part of path) {
+      if (isMap(node)) {
+        const pair = findPair(node, String(part));
+        if (pair === undefined) break;
+        if (isScalar(pair.key) && pair.key.range) offset = pair.key.range[0];
+        node = pair.value;
+      } else if (isSeq(node) && typeof part === 'number') {
+        const item: unknown = node.items[part];
+        if (isScalar(item) || isMap(item) || isSeq(item)) offset = item.range?.[0] ?? offset;
+        node = item;
+      } else break;
+    }
+    return offset;
+  }
+}
+
+/** Finds the key as written or, failing that, case-insensitively. */
+function findPair({ items }: YAMLMap, key: string): Pair | undefined {
+  const named = (isKey: (name: string) => boolean): Pair | undefined =>
+    items.find((item) => isScalar(item.key) && isKey(String(item.key.value)));
+  return named((name) => name === key) ?? named((name) => name.toLowerCase() === key.toLowerCase());
+}
+
+function firstLine(message: string): string {
+  return message.split('\n')[0]!.replace(/:$/, '');
+}
+
+function withValueAt(
+  target: unknown,
+  path: Path,
+  depth: number,
+  value: unknown,
+  assignment: string,
+): unknown {
+  const part = path[depth];
+  if (part === undefined) return value;
+  if (typeof part === 'number') {
+    const list: unknown[] = Array.isArray(target) ? [...(target as readonly unknown[])] : [];
+    if (part > list.length)
+      throw new QuoinError(
+        'CONFIG_INVALID',
+        `--set ${assignment}: ${formatPath(path.slice(0, depth + 1))} leaves a gap; the list has ${list.length} items`,
+      );
+    list[part] = withValueAt(list[part], path, depth + 1, value, assignment);
+    return list;
+  }
+  const record: Record<string, unknown> =
+    typeof target === 'object' && target !== null && !Array.isArray(target)
+      ? { ...(target as Readonly<Record<string, unknown>>) }
+      : {};
+  record[part] = withValueAt(record[part], path, depth + 1, value, assignment);
+  return record;
+}

@@ -1,0 +1,12 @@
+/** Configuration of a node. `types.ts` describes the result, `schema.ts` the accepted input. */
+
+export { findNearestWord } from '../base/suggestion.js';
+export { parseBucket, parseBucketChanges, parseWantedBucket } from './buckets.js';
+export { checkConfiguration, parseConfiguration } from './parse.js';
+export { toConfigurationDocument } from './render.js';
+export type { NodeSelection } from './shards/own-node.js';
+export { formatShardFile, isShardFile, readShardFile, truncateShardFile } from './shards/shard-file.js';
+export { parseShards } from './shards/shard-list.js';
+export { decodeText } from './text.js';
+export { defaultConfiguration, type LogLevel, type NodeConfiguration } from './types.js';
+export { formatDuration, formatSize, parseDurationMs, parseSizeBytes } from './units.js';

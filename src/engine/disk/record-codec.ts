@@ -1,0 +1,304 @@
+/**
+ * The format of records and notes in disk engines.
+ *
+ * Key: the key hash (6 bytes, big-endian, so that the order of bytes is key hash order), then the key's bytes. LMDB bounds keys,
+ * so a key longer than 1900 bytes is stored as its first 1900 bytes and its SHA-256; the whole key is in the value.
+ *
+ * Value (little-endian):
+ *
+ *     0       1          5        9            15 or 17      ..                ..
+ *     +-------+----------+--------+------------+-------------+-----------------+------------------+-------+
+ *     | flags | checksum | digest | version    | expiresAt   | long key bytes  | long key or none | value |
+ *     | u8    | u32      | u32    | u48 or u64 | u64 or none | u24 or none     |                  |       |
+ *     +-------+----------+--------+------------+-------------+-----------------+------------------+-------+
+ *
+ * Flags: 2 always, 16 = version of 64 bits, 32 = expires, 64 = long key. Earlier versions wrote a 1 there, and then all fields in
+ * full.
+ *
+ * `checksum` is the CRC-32 of key and value, `digest` the record's contribution to its slot's digest. The digest is computed from
+ * checksum, key length, version and expiry, and so protects the header: a summary need not read the value.
+ *
+ * A note is its CRC-32 (u32) and its bytes.
+ */
+import { createHash } from 'node:crypto';
+import { copyBytes } from '../../base/encoding/short-bytes.js';
+import { QuoinError } from '../../base/errors.js';
+import { type KeyMapping, SPREAD } from '../../base/key-mapping.js';
+import { computeCrc32, recordChecksum, recordDigest } from '../checksum.js';
+import { isTruncatedKey, KEY_LENGTH_END } from '../legacy/truncated-keys.js';
+import type { EngineRecord } from '../record.js';
+import { formatKey, RecordDamaged } from '../repair/damage.js';
+import type { DiskWrite, RecordSummary } from '../types.js';
+import { parseBucketId } from './table-names.js';
+
+const KEY_HASH_BYTES = 6;
+const MAX_PLAIN_KEY_BYTES = 1900;
+const FORMAT = 2;
+const LONG_VERSION = 16;
+const EXPIRES = 32;
+const LONG_KEY = 64;
+/** The first byte of records of earlier versions, which have all fields. */
+const LEGACY_FORMAT = 1;
+const VERSION_AT = 9;
+const TWO_TO_48 = 2 ** 48;
+const MIN_HEADER_BYTES = 15;
+/** Size of a record header with all fields. */
+export const MAX_RECORD_HEADER_BYTES = 28;
+const NOTE_HEADER_BYTES = 4;
+
+/** The first LMDB key of a key hash: no key sorts before it. */
+export function encodeKeyHash(keyHash: number): Buffer {
+  const bytes = Buffer.allocUnsafe(KEY_HASH_BYTES);
+  bytes.writeUIntBE(keyHash, 0, KEY_HASH_BYTES);
+  return bytes;
+}
+
+export function diskKey(keyHash: number, key: Uint8Array): Buffer {
+  if (key.length > MAX_PLAIN_KEY_BYTES) {
+    const prefix = key.subarray(0, MAX_PLAIN_KEY_BYTES);
+    return Buffer.concat([encodeKeyHash(keyHash), prefix, createHash('sha256').update(key).digest()]);
+  }
+  const bytes = Buffer.allocUnsafe(KEY_HASH_BYTES + key.length);
+  bytes.writeUIntBE(keyHash, 0, KEY_HASH_BYTES);
+  copyBytes(key, 0, key.length, bytes, KEY_HASH_BYTES);
+  return bytes;
+}
+
+export function decodeKeyHash(bytes: Buffer): number {
+  return bytes.readUIntBE(0, KEY_HASH_BYTES);
+}
+
+/** Encodes a record into the start of `target` if that is given, otherwise into a new buffer. */
+export function encodeRecord(write: DiskWrite, value: Buffer, target?: Buffer): Buffer {
+  const { key, version, expiresAtMs } = write;
+  const checksum = write.checksum ?? recordChecksum(key, value);
+  const longKeyBytes = key.length > MAX_PLAIN_KEY_BYTES ? key.length : 0;
+  const flags =
+    (version < TWO_TO_48 ? 0 : LONG_VERSION) +
+    (expiresAtMs > 0 ? EXPIRES : 0) +
+    (longKeyBytes > 0 ? LONG_KEY : 0);
+  const sizeBytes = computeHeaderBytes(flags) + longKeyBytes + value.length;
+  const bytes = target?.subarray(0, sizeBytes) ?? Buffer.allocUnsafe(sizeBytes);
+  bytes[0] = FORMAT + flags;
+  bytes.writeUInt32LE(checksum, 1);
+  bytes.writeUInt32LE(recordDigest(checksum, key.length, version, expiresAtMs), 5);
+  bytes.writeUInt32LE(version >>> 0, VERSION_AT);
+  let at = VERSION_AT + 4;
+  if ((flags & LONG_VERSION) === 0) at = bytes.writeUInt16LE(Math.floor(version / 2 ** 32), at);
+  else at = bytes.writeUInt32LE(Math.floor(version / 2 ** 32), at);
+  if (expiresAtMs > 0) {
+    writeInteger(bytes, expiresAtMs, at);
+    at += 8;
+  }
+  if (longKeyBytes > 0) {
+    at = bytes.writeUIntLE(longKeyBytes, at, 3);
+    bytes.set(key, at);
+    at += longKeyBytes;
+  }
+  bytes.set(value, at);
+  return bytes;
+}
+
+function computeHeaderBytes(flags: number): number {
+  return (
+    MIN_HEADER_BYTES +
+    ((flags & LONG_VERSION) === 0 ? 0 : 2) +
+    ((flags & EXPIRES) === 0 ? 0 : 8) +
+    ((flags & LONG_KEY) === 0 ? 0 : 3)
+  );
+}
+
+export interface DecodedRecord {
+  readonly key: Buffer;
+  readonly record: EngineRecord;
+  /** The token and the checksum are those of a longer key (`engine/legacy/truncated-keys.ts`). */
+  readonly isTruncated?: true;
+}
+
+/** Creates the error for a damaged record. `version` is known only if the header is intact. */
+function damaged(table: string, storedKey: Buffer, what: string, version = 0): RecordDamaged {
+  const key = storedKey.subarray(KEY_HASH_BYTES);
+  return new RecordDamaged(`the value of key ${formatKey(key)} in table ${table} ${what}`, {
+    keyHash: decodeKeyHash(storedKey),
+    key,
+    version,
+  });
+}
+
+/**
+ * Returns whether the key of a record that fails its checksum is intact, by checking it against its key hash. Returns false for a
+ * long key, since the database key has only its prefix. `keyMapping` maps the table's keys to their key hashes.
+ */
+export function isKeyIntact(
+  { keyHash, key }: Pick<RecordDamaged, 'keyHash' | 'key'>,
+  keyMapping: KeyMapping = SPREAD,
+): boolean {
+  return key.length <= MAX_PLAIN_KEY_BYTES && keyMapping.computeKeyHash(key) === keyHash;
+}
+
+/** Decodes and verifies a record. The result takes ownership of `bytes`: its value is a view of them. */
+export function decodeRecord(table: string, storedKey: Buffer, bytes: Buffer): DecodedRecord {
+  const { version, expiresAtMs, headerBytes, longKeyBytes } = decodeHeader(
+    table,
+    storedKey,
+    bytes,
+    bytes.length,
+  );
+  const key = extractKey(storedKey, bytes, headerBytes, longKeyBytes);
+  const value = bytes.subarray(headerBytes + longKeyBytes);
+  const record = { value, version, expiresAtMs };
+  if (recordChecksum(key, value) === bytes.readUInt32LE(1)) return { key, record };
+  // The hash in the database key proves that the disk has not changed the key.
+  const keyHash = decodeKeyHash(storedKey);
+  if (
+    parseBucketId(table) !== undefined &&
+    isTruncatedKey(keyHash, key) &&
+    diskKey(keyHash, key).equals(storedKey)
+  )
+    return { key, record, isTruncated: true };
+  throw damaged(table, storedKey, 'fails its checksum', version);
+}
+
+function extractKey(storedKey: Buffer, bytes: Buffer, headerBytes: number, longKeyBytes: number): Buffer {
+  return longKeyBytes === 0
+    ? storedKey.subarray(KEY_HASH_BYTES)
+    : bytes.subarray(headerBytes, headerBytes + longKeyBytes);
+}
+
+/** Returns whether the key hash matches the key. This is assumed for a long key, which is not stored in full. */
+export function isStoredKeyIntact(storedKey: Buffer, keyMapping: KeyMapping): boolean {
+  if (storedKey.length > KEY_HASH_BYTES + MAX_PLAIN_KEY_BYTES) return true;
+  if (storedKey.length < KEY_HASH_BYTES) return false;
+  return keyMapping.computeKeyHash(storedKey, KEY_HASH_BYTES) === decodeKeyHash(storedKey);
+}
+
+/**
+ * Decodes and verifies the summary in a record's header. `sizeBytes` is the size of the whole stored value, of which `bytes` may
+ * be only a prefix.
+ */
+export function decodeSummary(
+  table: string,
+  storedKey: Buffer,
+  bytes: Buffer,
+  sizeBytes: number,
+): RecordSummary {
+  return toSummary(storedKey, bytes, sizeBytes, decodeHeader(table, storedKey, bytes, sizeBytes));
+}
+
+function toSummary(
+  storedKey: Buffer,
+  bytes: Buffer,
+  sizeBytes: number,
+  { version, expiresAtMs, headerBytes, longKeyBytes }: RecordHeader,
+): RecordSummary {
+  const plainKeyBytes = longKeyBytes > 0 ? 0 : storedKey.length - KEY_HASH_BYTES;
+  const dataBytes = plainKeyBytes + sizeBytes - headerBytes;
+  return { digest: bytes.readUInt32LE(5), dataBytes, version, expiresAtMs, checksum: bytes.readUInt32LE(1) };
+}
+
+/** Greatest number of bytes before the value in a stored record. */
+export function getMaxLeadingBytes(storedKey: Buffer): number {
+  return storedKey.length > KEY_HASH_BYTES + MAX_PLAIN_KEY_BYTES
+    ? MAX_RECORD_HEADER_BYTES + KEY_LENGTH_END
+    : MAX_RECORD_HEADER_BYTES;
+}
+
+/** Key and summary of a stored record of `sizeBytes`. `bytes` may end where its value begins. */
+export function decodeKeyAndSummary(
+  table: string,
+  storedKey: Buffer,
+  bytes: Buffer,
+  sizeBytes = bytes.length,
+): { readonly key: Buffer; readonly summary: RecordSummary } {
+  const header = decodeHeader(table, storedKey, bytes, sizeBytes);
+  const key = extractKey(storedKey, bytes, header.headerBytes, header.longKeyBytes);
+  return { key, summary: toSummary(storedKey, bytes, sizeBytes, header) };
+}
+
+interface RecordHeader {
+  readonly version: number;
+  readonly expiresAtMs: number;
+  readonly headerBytes: number;
+  /** Length of the long key, or 0 if the key is not a long one. */
+  readonly longKeyBytes: number;
+}
+
+/** Decodes and verifies the record header. */
+function decodeHeader(table: string, storedKey: Buffer, bytes: Buffer, sizeBytes: number): RecordHeader {
+  const header = readRecordHeader(storedKey, bytes, sizeBytes);
+  if (typeof header !== 'string') return header;
+  const version = sizeBytes === bytes.length ? recoverVersion(storedKey, bytes) : 0;
+  throw damaged(table, storedKey, header, version);
+}
+
+/**
+ * Recovers the version of a record whose header has one corrupted byte, because another replica may have the same record. The two
+ * checksums together identify the byte. Returns 0 if more than one byte is corrupted.
+ */
+function recoverVersion(storedKey: Buffer, bytes: Buffer): number {
+  const tried = Buffer.from(bytes);
+  for (let at = 0; at < Math.min(MAX_RECORD_HEADER_BYTES, bytes.length); at++) {
+    for (let change = 1; change < 256; change++) {
+      tried[at] = bytes[at]! ^ change;
+      const header = readRecordHeader(storedKey, tried, tried.length);
+      if (typeof header === 'string') continue;
+      const { version, headerBytes, longKeyBytes } = header;
+      const key = extractKey(storedKey, tried, headerBytes, longKeyBytes);
+      const value = tried.subarray(headerBytes + longKeyBytes);
+      if (recordChecksum(key, value) === tried.readUInt32LE(1)) return version;
+    }
+    tried[at] = bytes[at]!;
+  }
+  return 0;
+}
+
+/** Returns the record header, or a message that says what is wrong with it. */
+function readRecordHeader(storedKey: Buffer, bytes: Buffer, sizeBytes: number): RecordHeader | string {
+  if (sizeBytes < MIN_HEADER_BYTES) return 'is cut short';
+  const isLegacy = bytes[0] === LEGACY_FORMAT;
+  const flags = isLegacy ? LONG_VERSION + EXPIRES + LONG_KEY : bytes[0]! - FORMAT;
+  if ((flags & ~(LONG_VERSION + EXPIRES + LONG_KEY)) !== 0) return 'has an unknown format';
+  const headerBytes = computeHeaderBytes(flags);
+  if (sizeBytes < headerBytes) return 'is cut short';
+  const hasLongVersion = (flags & LONG_VERSION) !== 0;
+  const highBits = hasLongVersion ? bytes.readUInt32LE(VERSION_AT + 4) : bytes.readUInt16LE(VERSION_AT + 4);
+  const version = highBits * 2 ** 32 + bytes.readUInt32LE(VERSION_AT);
+  const expiresAtMs = (flags & EXPIRES) === 0 ? 0 : readInteger(bytes, VERSION_AT + (hasLongVersion ? 8 : 6));
+  const longKeyBytes = (flags & LONG_KEY) === 0 ? 0 : bytes.readUIntLE(headerBytes - 3, 3);
+  const keyBytes = longKeyBytes > 0 ? longKeyBytes : storedKey.length - KEY_HASH_BYTES;
+  const isLong = storedKey.length > KEY_HASH_BYTES + MAX_PLAIN_KEY_BYTES;
+  const digest = recordDigest(bytes.readUInt32LE(1), keyBytes, version, expiresAtMs);
+  if (
+    isLong !== longKeyBytes > 0 ||
+    longKeyBytes > sizeBytes - headerBytes ||
+    digest !== bytes.readUInt32LE(5)
+  )
+    return 'fails the checksum of its header';
+  return { version, expiresAtMs, headerBytes, longKeyBytes };
+}
+
+/** A non-negative safe integer as 64 bits. */
+function writeInteger(bytes: Buffer, value: number, at: number): void {
+  bytes.writeUInt32LE(value >>> 0, at);
+  bytes.writeUInt32LE(Math.floor(value / 2 ** 32), at + 4);
+}
+
+function readInteger(bytes: Buffer, at: number): number {
+  return bytes.readUInt32LE(at + 4) * 2 ** 32 + bytes.readUInt32LE(at);
+}
+
+export function encodeNote(bytes: Buffer): Buffer {
+  const stored = Buffer.allocUnsafe(NOTE_HEADER_BYTES + bytes.length);
+  stored.writeUInt32LE(computeCrc32(bytes), 0);
+  stored.set(bytes, NOTE_HEADER_BYTES);
+  return stored;
+}
+
+export function decodeNote(name: string, stored: Buffer): Buffer {
+  if (
+    stored.length < NOTE_HEADER_BYTES ||
+    computeCrc32(stored.subarray(NOTE_HEADER_BYTES)) !== stored.readUInt32LE(0)
+  )
+    throw new QuoinError('CHECKPOINT_DAMAGED', `the durable note ${JSON.stringify(name)} fails its checksum`);
+  return stored.subarray(NOTE_HEADER_BYTES);
+}

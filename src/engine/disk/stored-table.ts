@@ -1,0 +1,158 @@
+/**
+ * A table of a disk engine that orders keys by their bytes: verified reads, based on the engine's own functions for finding a key
+ * and for walking along the keys.
+ */
+
+import { compareBytes } from '../../base/encoding/short-bytes.js';
+import { invariant } from '../../base/errors.js';
+import { KEY_HASH_END } from '../../base/slots.js';
+import type { EngineRecord } from '../record.js';
+import { RecordDamaged } from '../repair/damage.js';
+import type { DamageVisitor, DiskTable, RecordSummary, ScanVisitor } from '../types.js';
+import {
+  type DecodedRecord,
+  decodeKeyAndSummary,
+  decodeKeyHash,
+  decodeRecord,
+  decodeSummary,
+  diskKey,
+  encodeKeyHash,
+  MAX_RECORD_HEADER_BYTES,
+} from './record-codec.js';
+
+/** Gets a stored key and its bytes, which then belong to the visitor; returns false to stop. */
+export type StoredVisitor = (storedKey: Buffer, bytes: Buffer) => boolean;
+
+/** Like `StoredVisitor`, but `bytes` may end where the value begins. `sizeBytes` is the size of the whole record. */
+export type HeaderVisitor = (storedKey: Buffer, bytes: Buffer, sizeBytes: number) => boolean;
+
+export abstract class StoredTable implements DiskTable {
+  readonly name: string;
+
+  constructor(name: string) {
+    this.name = name;
+  }
+
+  /** The returned bytes belong to the caller. */
+  protected abstract read(storedKey: Buffer): Buffer | undefined;
+
+  /** `read` for bytes that are used only until the next read: large ones need not be copied. */
+  protected peek(storedKey: Buffer): Uint8Array | undefined {
+    return this.read(storedKey);
+  }
+
+  /** Visits the keys in [start, end) in byte order. An undefined `end` means no upper bound. */
+  protected abstract walk(start: Buffer, end: Buffer | undefined, visit: StoredVisitor): void;
+
+  /** `walk` for callers that need no values: large ones need not be copied. */
+  protected walkHeaders(start: Buffer, end: Buffer | undefined, visit: HeaderVisitor): void {
+    this.walk(start, end, (storedKey, bytes) => visit(storedKey, bytes, bytes.length));
+  }
+
+  get(keyHash: number, key: Buffer): EngineRecord | undefined {
+    const storedKey = diskKey(keyHash, key);
+    const bytes = this.read(storedKey);
+    if (bytes === undefined) return undefined;
+    try {
+      const stored = decodeRecord(this.name, storedKey, bytes);
+      invariant(compareBytes(stored.key, key) === 0, 'two keys have the same SHA-256');
+      return stored.record;
+    } catch (error) {
+      throw withKey(error, key);
+    }
+  }
+
+  summary(keyHash: number, key: Buffer): RecordSummary | undefined {
+    const storedKey = diskKey(keyHash, key);
+    const bytes = this.peek(storedKey);
+    if (bytes === undefined) return undefined;
+    const header = Buffer.from(
+      bytes.buffer,
+      bytes.byteOffset,
+      Math.min(bytes.length, MAX_RECORD_HEADER_BYTES),
+    );
+    try {
+      return decodeSummary(this.name, storedKey, header, bytes.length);
+    } catch (error) {
+      throw withKey(error, key);
+    }
+  }
+
+  scan(fromKeyHash: number, toKeyHash: number, visitor: ScanVisitor, onDamaged?: DamageVisitor): void {
+    this.#scan<DecodedRecord>(
+      fromKeyHash,
+      toKeyHash,
+      (start, end, visit) =>
+        this.walk(start, end, (storedKey, bytes) => visit(storedKey, bytes, bytes.length)),
+      (storedKey, value) => decodeRecord(this.name, storedKey, value),
+      (keyHash, { key, record }) => visitor(keyHash, key, record),
+      onDamaged,
+    );
+  }
+
+  scanSummaries(
+    fromKeyHash: number,
+    toKeyHash: number,
+    visitor: (keyHash: number, key: Buffer, summary: RecordSummary) => boolean,
+    onDamaged?: DamageVisitor,
+  ): void {
+    this.#scan(
+      fromKeyHash,
+      toKeyHash,
+      (start, end, visit) => this.walkHeaders(start, end, visit),
+      (storedKey, bytes, sizeBytes) => decodeKeyAndSummary(this.name, storedKey, bytes, sizeBytes),
+      (keyHash, { key, summary }) => visitor(keyHash, key, summary),
+      onDamaged,
+    );
+  }
+
+  #scan<Entry extends { readonly key: Buffer }>(
+    fromKeyHash: number,
+    toKeyHash: number,
+    walk: (start: Buffer, end: Buffer | undefined, visit: HeaderVisitor) => void,
+    decode: (storedKey: Buffer, bytes: Buffer, sizeBytes: number) => Entry,
+    visit: (keyHash: number, entry: Entry) => boolean,
+    onDamaged: DamageVisitor | undefined,
+  ): void {
+    if (fromKeyHash >= toKeyHash || fromKeyHash >= KEY_HASH_END) return;
+    // The records with one key hash are collected and sorted: long keys are stored only in the order of their beginnings and
+    // hashes.
+    let group: Entry[] = [];
+    let groupKeyHash = -1;
+    const visitGroup = (): boolean => {
+      if (group.length > 1) group.sort((a, b) => a.key.compare(b.key));
+      for (const entry of group) if (!visit(groupKeyHash, entry)) return false;
+      group = [];
+      return true;
+    };
+    let stopped = false;
+    walk(
+      encodeKeyHash(Math.max(0, Math.ceil(fromKeyHash))),
+      toKeyHash >= KEY_HASH_END ? undefined : encodeKeyHash(Math.max(0, Math.ceil(toKeyHash))),
+      (storedKey, bytes, sizeBytes) => {
+        const keyHash = decodeKeyHash(storedKey);
+        if (keyHash !== groupKeyHash) {
+          if (!visitGroup()) {
+            stopped = true;
+            return false;
+          }
+          groupKeyHash = keyHash;
+        }
+        try {
+          group.push(decode(storedKey, bytes, sizeBytes));
+        } catch (error) {
+          if (onDamaged === undefined || !(error instanceof RecordDamaged)) throw error;
+          onDamaged(error);
+        }
+        return true;
+      },
+    );
+    if (!stopped) visitGroup();
+  }
+}
+
+/** Returns the error with the full requested key, because the database has only the prefix of a long key. */
+function withKey(error: unknown, key: Buffer): unknown {
+  if (!(error instanceof RecordDamaged) || error.key.equals(key)) return error;
+  return new RecordDamaged(error.message, { keyHash: error.keyHash, key, version: error.version });
+}

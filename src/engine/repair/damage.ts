@@ -1,0 +1,340 @@
+/**
+ * Keeps track of what an engine cannot read from its disk: single records, and ranges of key hashes with unknown content.
+ *
+ * A damaged record is not an absent one. A read of a key that may have been there fails with `RecordDamaged`, until the record
+ * has been fetched from another replica, written again, or removed.
+ *
+ * Invariants:
+ * - a damaged key is never reported as absent;
+ * - the known damage becomes durable (`encode`) with the same checkpoint that removes the damaged data from the disk.
+ */
+import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
+import { QuoinError } from '../../base/errors.js';
+import type { EngineRecord, KeyHashRange } from '../record.js';
+
+export interface DamagedPart extends KeyHashRange {
+  /** Key of the damaged record; undefined: it is unknown which keys were there. */
+  readonly key: Buffer | undefined;
+  /** Version of the damaged record; 0: unknown. */
+  readonly version: number;
+  /** No replica has the data any more. */
+  isLost: boolean;
+}
+
+/** Maximum number of key bytes shown in messages. */
+const SHOWN_BYTES = 64;
+const FORMAT = 1;
+const NO_KEY = Buffer.alloc(0);
+/** Marks a record that no replica can read any more, when it is sent to other replicas. */
+export const LOST_VERSION = 0;
+
+export function formatKey(key: Uint8Array): string {
+  return JSON.stringify(Buffer.from(key.subarray(0, SHOWN_BYTES)).toString('latin1'));
+}
+
+/** Returns a human-readable description of the damaged part. */
+export function describePart({ key, fromKeyHash, toKeyHash }: DamagedPart): string {
+  return key === undefined ? `from token ${fromKeyHash} to ${toKeyHash}` : formatKey(key);
+}
+
+/**
+ * If the record is a placeholder for a lost range (`DamageTracker.describe`), returns the range's first key hash. Returns undefined for an
+ * ordinary record.
+ */
+export function startOfLostRange({
+  value,
+  version,
+}: Pick<EngineRecord, 'value' | 'version'>): number | undefined {
+  return version === LOST_VERSION && value.length > 0 ? new ByteReader(value).varint() : undefined;
+}
+
+/** Thrown for a record that fails its checksum, or may be among unreadable ones. */
+export class RecordDamaged extends QuoinError {
+  readonly keyHash: number;
+  readonly key: Buffer;
+  readonly version: number;
+  /** No replica has the record. */
+  readonly isLost: boolean;
+
+  constructor(
+    message: string,
+    damaged: {
+      readonly keyHash: number;
+      readonly key: Buffer;
+      readonly version: number;
+      readonly isLost?: boolean;
+    },
+  ) {
+    super('VALUE_DAMAGED', message);
+    this.keyHash = damaged.keyHash;
+    this.key = damaged.key;
+    this.version = damaged.version;
+    this.isLost = damaged.isLost ?? false;
+  }
+}
+
+function unreadableError({ fromKeyHash, key, version, isLost }: DamagedPart): RecordDamaged {
+  const what = key === undefined ? 'records' : `the record of key ${formatKey(key)}`;
+  return new RecordDamaged(`${what} cannot be read from this node's disk, and is not repaired yet`, {
+    keyHash: fromKeyHash,
+    key: key ?? NO_KEY,
+    version,
+    isLost,
+  });
+}
+
+/** Returns the result of `read`, or undefined if it throws `RecordDamaged`. */
+export function unlessDamaged<Result>(read: () => Result): Result | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof RecordDamaged) return undefined;
+    throw error;
+  }
+}
+
+interface RecordSource {
+  get(keyHash: number, key: Buffer): EngineRecord | undefined;
+}
+
+/** Returns the key's record, or undefined if it is absent or damaged. */
+export function getIntactRecord(
+  engine: RecordSource,
+  keyHash: number,
+  key: Buffer,
+): EngineRecord | undefined {
+  return unlessDamaged(() => engine.get(keyHash, key));
+}
+
+export class DamageTracker {
+  /** Damaged records by key hash. Two damaged records with the same key hash become a range. */
+  readonly #records = new Map<number, DamagedPart>();
+  #ranges: DamagedPart[] = [];
+  #isChanged = false;
+  /** Number of damaged records and ranges. While it is 0, checks return immediately. */
+  size = 0;
+
+  /** Adds a damaged record. Returns false if it was already known. */
+  add(keyHash: number, key: Buffer, version: number): boolean {
+    const existing = this.#records.get(keyHash);
+    if (existing?.key?.equals(key) === true) return false;
+    if (existing === undefined)
+      this.#records.set(keyHash, {
+        fromKeyHash: keyHash,
+        toKeyHash: keyHash + 1,
+        key: Buffer.from(key),
+        version,
+        isLost: false,
+      });
+    else {
+      this.#records.delete(keyHash);
+      this.#ranges.push({
+        fromKeyHash: keyHash,
+        toKeyHash: keyHash + 1,
+        key: undefined,
+        version: 0,
+        isLost: false,
+      });
+    }
+    this.#changed();
+    return true;
+  }
+
+  /** Notes that no replica has the key's record any more. */
+  addLost(keyHash: number, key: Buffer): void {
+    this.add(keyHash, key, 0);
+    const part = this.find(keyHash, key);
+    if (part !== undefined) this.markLost(part);
+  }
+
+  /**
+   * Encodes the lost parts in this key hash range as placeholder records for other replicas: a lost record as its key, and a lost
+   * range with its bounds in the value.
+   */
+  *describe(from: number, to: number): Generator<{ readonly key: Buffer; readonly value: Buffer }> {
+    for (const { key, fromKeyHash, toKeyHash } of this.listParts(from, to)) {
+      if (key !== undefined) yield { key, value: NO_KEY };
+      else {
+        const writer = new ByteWriter(16);
+        writer.varint(Math.max(from, fromKeyHash));
+        writer.varint(Math.min(to, toKeyHash));
+        yield { key: NO_KEY, value: writer.take() };
+      }
+    }
+  }
+
+  /** Imports a placeholder that `describe` produced on another node, and marks that record or range as lost on all replicas. */
+  addDescribed(keyHash: number, key: Buffer, value: Buffer): void {
+    if (value.length === 0) {
+      this.addLost(keyHash, key);
+      return;
+    }
+    const reader = new ByteReader(value);
+    this.addRange(reader.varint(), reader.varint(), true);
+  }
+
+  /** Keeps the damaged ranges between these key hashes only where `other` is damaged too. */
+  restrictTo(other: DamageTracker, from: number, to: number): void {
+    for (const part of [...this.listParts(from, to)]) {
+      if (part.key !== undefined) continue;
+      let next = Math.max(from, part.fromKeyHash);
+      const end = Math.min(to, part.toKeyHash);
+      const others = [...other.listParts(next, end)].sort((a, b) => a.fromKeyHash - b.fromKeyHash);
+      for (const { fromKeyHash, toKeyHash } of others) {
+        if (fromKeyHash > next) this.clearRange(next, fromKeyHash);
+        next = Math.max(next, toKeyHash);
+      }
+      if (next < end) this.clearRange(next, end);
+    }
+  }
+
+  /**
+   * Adds a range with unknown content. `isLost` means that no replica knows its content. Adjacent ranges are merged, because
+   * there may be thousands of slots.
+   */
+  addRange(fromKeyHash: number, toKeyHash: number, isLost = false): void {
+    this.clearRange(fromKeyHash, toKeyHash);
+    // The range between the first page and the beginning may be empty.
+    if (fromKeyHash >= toKeyHash) return;
+    let [from, to] = [fromKeyHash, toKeyHash];
+    this.#ranges = this.#ranges.filter((range) => {
+      if (range.isLost !== isLost || (range.toKeyHash !== fromKeyHash && range.fromKeyHash !== toKeyHash))
+        return true;
+      from = Math.min(from, range.fromKeyHash);
+      to = Math.max(to, range.toKeyHash);
+      return false;
+    });
+    this.#ranges.push({ fromKeyHash: from, toKeyHash: to, key: undefined, version: 0, isLost });
+    this.#changed();
+  }
+
+  #changed(): void {
+    this.#isChanged = true;
+    this.size = this.#records.size + this.#ranges.length;
+  }
+
+  /** Returns the damaged part that may have held the key's record, or undefined if the key is readable or certainly absent. */
+  find(keyHash: number, key: Buffer): DamagedPart | undefined {
+    const record = this.#records.get(keyHash);
+    if (record?.key?.equals(key) === true) return record;
+    return this.#ranges.find(({ fromKeyHash, toKeyHash }) => keyHash >= fromKeyHash && keyHash < toKeyHash);
+  }
+
+  /** Throws `RecordDamaged` when the key's record may be damaged. */
+  check(keyHash: number, key: Buffer): void {
+    const part = this.find(keyHash, key);
+    if (part === undefined) return;
+    const { version, isLost } = part;
+    throw new RecordDamaged(
+      isLost
+        ? `the record of key ${formatKey(key)} is damaged on every replica`
+        : `the record of key ${formatKey(key)} is damaged on this node's disk, and not repaired yet`,
+      { keyHash, key: Buffer.from(key), version, isLost },
+    );
+  }
+
+  /** Yields all parts that overlap a range of key hashes. */
+  *listParts(from: number, to: number): Generator<DamagedPart> {
+    for (const part of this.#records.values()) if (part.fromKeyHash < to && part.toKeyHash > from) yield part;
+    for (const part of this.#ranges) if (part.fromKeyHash < to && part.toKeyHash > from) yield part;
+  }
+
+  /** Throws `RecordDamaged` when a scan of these key hashes has skipped a part that may still be repaired. */
+  requireIntact(from: number, to: number): void {
+    if (this.size === 0) return;
+    for (const part of this.listParts(from, to)) if (!part.isLost) throw unreadableError(part);
+  }
+
+  /** Called when the key was written or removed, which makes the damage irrelevant. */
+  heal(keyHash: number, key: Buffer): void {
+    if (this.#records.get(keyHash)?.key?.equals(key) === true) {
+      this.#records.delete(keyHash);
+      this.#changed();
+    }
+    const at = this.#ranges.findIndex(
+      ({ fromKeyHash, toKeyHash }) => keyHash >= fromKeyHash && keyHash < toKeyHash,
+    );
+    if (at < 0) return;
+    const part = this.#ranges[at]!;
+    const rest = [
+      { ...part, toKeyHash: keyHash },
+      { ...part, fromKeyHash: keyHash + 1 },
+    ].filter(({ fromKeyHash, toKeyHash }) => fromKeyHash < toKeyHash);
+    this.#ranges.splice(at, 1, ...rest);
+    this.#changed();
+  }
+
+  /** Notes that no replica has this part. */
+  markLost(part: DamagedPart): void {
+    part.isLost = true;
+    this.#changed();
+  }
+
+  /** Called when the content of the whole range is known again. */
+  clearRange(from: number, to: number): void {
+    if (this.size === 0) return;
+    for (const [keyHash, part] of this.#records)
+      if (part.fromKeyHash >= from && part.toKeyHash <= to) this.#records.delete(keyHash);
+    this.#ranges = this.#ranges.flatMap((part) => {
+      if (part.fromKeyHash >= to || part.toKeyHash <= from) return [part];
+      const left = part.fromKeyHash < from ? [{ ...part, toKeyHash: from }] : [];
+      const right = part.toKeyHash > to ? [{ ...part, fromKeyHash: to }] : [];
+      return [...left, ...right];
+    });
+    this.#changed();
+  }
+
+  clear(): void {
+    if (this.size === 0) return;
+    this.#records.clear();
+    this.#ranges = [];
+    this.#changed();
+  }
+
+  /**
+   * Returns the encoded damage to store with a checkpoint: undefined if nothing has changed since the last call, and empty if
+   * nothing is damaged.
+   */
+  takeChanged(): Buffer | undefined {
+    if (!this.#isChanged) return undefined;
+    this.#isChanged = false;
+    return this.encode();
+  }
+
+  encode(): Buffer {
+    if (this.size === 0) return NO_KEY;
+    const writer = new ByteWriter(256);
+    writer.u8(FORMAT);
+    writer.varint(this.size);
+    for (const { fromKeyHash, toKeyHash, key, version, isLost } of this.listParts(
+      0,
+      Number.POSITIVE_INFINITY,
+    )) {
+      writer.u8((key === undefined ? 0 : 1) + (isLost ? 2 : 0));
+      writer.varint(fromKeyHash);
+      writer.varint(toKeyHash);
+      writer.bytes(key ?? NO_KEY);
+      writer.varint(version);
+    }
+    return writer.take();
+  }
+
+  /** Restores the result of `encode`. Malformed bytes throw `DecodeError`. */
+  restore(bytes: Buffer): void {
+    if (bytes.length === 0) return;
+    const reader = new ByteReader(bytes);
+    reader.u8();
+    // Earlier versions counted empty ranges without writing them.
+    for (let left = reader.varint(); left > 0 && reader.remainingBytes > 0; left--) {
+      const flags = reader.u8();
+      const fromKeyHash = reader.varint();
+      const toKeyHash = reader.varint();
+      const key = Buffer.from(reader.bytes());
+      const version = reader.varint();
+      const isLost = (flags & 2) !== 0;
+      if ((flags & 1) === 0) this.#ranges.push({ fromKeyHash, toKeyHash, key: undefined, version, isLost });
+      else this.#records.set(fromKeyHash, { fromKeyHash, toKeyHash, key, version, isLost });
+    }
+    this.size = this.#records.size + this.#ranges.length;
+  }
+}

@@ -1,0 +1,30 @@
+/**
+ * A weak cache of strings that were reassembled from their chunks. Replies that contain the same string (MGET repeating one key,
+ * many readers) share one copy, as they do for a string that is stored whole.
+ */
+import { LIMITS } from '../base/limits.js';
+
+export class JoinedStrings {
+  /** Keyed by the key prefix of the string's chunks, oldest first. `version` is that of the string's metadata record. */
+  readonly #strings = new Map<string, { readonly version: number; readonly value: WeakRef<Buffer> }>();
+
+  find(name: string, version: number): Buffer | undefined {
+    const found = this.#strings.get(name);
+    return found?.version === version ? found.value.deref() : undefined;
+  }
+
+  keep(name: string, version: number, value: Buffer): void {
+    this.#strings.delete(name);
+    this.#strings.set(name, { version, value: new WeakRef(value) });
+    if (this.#strings.size > LIMITS.maxJoinedStrings)
+      this.#strings.delete(this.#strings.keys().next().value!);
+  }
+
+  /**
+   * Must be called when a chunk changes. The version does not reveal such a change, because all commands of a transaction share
+   * one version.
+   */
+  forget(name: string): void {
+    this.#strings.delete(name);
+  }
+}

@@ -1,0 +1,46 @@
+/** Collects the parts of a node that change its cluster. */
+
+import { QuoinError } from '../base/errors.js';
+import type { ShardAdministration } from '../topology/topology.js';
+import { waitUntilHandedOver } from './cleaning.js';
+import type { NodeDependencies } from './lifecycle.js';
+import type { NodeParts } from './parts.js';
+import type { AdminApi } from './types.js';
+
+const NO_SHARDS: ShardAdministration = {
+  reshard: () =>
+    Promise.reject(
+      new QuoinError(
+        'NOT_SUPPORTED',
+        'this cluster has no shards: its slots move by themselves when nodes come',
+        {
+          remedy: 'Add nodes with `quoin cluster add` or `quoin start --join`.',
+        },
+      ),
+    ),
+};
+
+export function createAdminApi(parts: NodeParts, { checkEngine }: NodeDependencies): AdminApi {
+  const { buckets, nodes, slots, users, shards = NO_SHARDS } = parts.topology;
+  const { rebalancer, failovers, backups, clusterLevel } = parts;
+  return {
+    buckets: {
+      // The topology does not know which engines are installed.
+      create: async (specification) => {
+        checkEngine?.(specification.engine);
+        return await buckets.create(specification);
+      },
+      update: buckets.update.bind(buckets),
+      drop: buckets.drop.bind(buckets),
+    },
+    nodes,
+    slots,
+    users,
+    shards,
+    rebalancer,
+    failovers,
+    backups,
+    level: clusterLevel,
+    clean: () => waitUntilHandedOver(parts),
+  };
+}

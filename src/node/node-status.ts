@@ -1,0 +1,153 @@
+/** Reads the state of a node and of its cluster from the node's parts. */
+
+import type { KnownUsers } from '../access/user.js';
+import type { ClusterMap, NodeDescription } from '../cluster/map.js';
+import type { NodeConfiguration } from '../config/types.js';
+import type { NodeId } from '../protocol/log-core.js';
+import type { GroupStatus } from '../replication/log/group-status.js';
+import type { RingPosition } from '../topology/topology.js';
+import type { NodeLifecycle } from './lifecycle.js';
+import type { NodeParts, NodeResources } from './parts.js';
+import type { ClientTraffic } from './statistics/client-traffic.js';
+import { RateHistory } from './statistics/rate-history.js';
+import type { DiskStatus, NodeCounters, NodeState, StatusApi } from './types.js';
+
+export class StatusService implements StatusApi {
+  readonly lifecycle: StatusApi['lifecycle'];
+  readonly level: StatusApi['level'];
+  readonly membership: StatusApi['membership'];
+  readonly peers: StatusApi['peers'];
+  readonly eventual: StatusApi['eventual'];
+  readonly engines: StatusApi['engines'];
+  readonly loads: StatusApi['loads'];
+  readonly reports: StatusApi['reports'];
+  readonly traffic: ClientTraffic;
+  readonly rates: RateHistory;
+  readonly #lifecycle: NodeLifecycle;
+  readonly #parts: NodeParts;
+  readonly #configuration: NodeConfiguration;
+  readonly #resources: NodeResources;
+
+  constructor(
+    lifecycle: NodeLifecycle,
+    configuration: NodeConfiguration,
+    resources: NodeResources,
+    traffic: ClientTraffic,
+  ) {
+    const { parts } = lifecycle;
+    this.#lifecycle = lifecycle;
+    this.#parts = parts;
+    this.#configuration = configuration;
+    this.#resources = resources;
+    this.lifecycle = lifecycle;
+    this.level = parts.clusterLevel;
+    this.membership = parts.membership;
+    this.peers = parts.peers;
+    this.eventual = parts.eventual;
+    this.engines = parts.engines;
+    this.loads = parts.loads;
+    this.reports = parts.reports;
+    this.traffic = traffic;
+    this.rates = new RateHistory(this);
+    lifecycle.watchTicks(() => this.rates.tick());
+  }
+
+  state(): NodeState {
+    const { phase, reason } = this.#lifecycle;
+    return { phase, reason };
+  }
+
+  ready(): boolean {
+    return this.#lifecycle.phase === 'serving' && this.#lifecycle.readinessReasons().length === 0;
+  }
+
+  self(): NodeDescription {
+    return this.#resources.self;
+  }
+
+  map(epoch?: number): ClusterMap | undefined {
+    const { known } = this.#parts;
+    return epoch === undefined ? known.current : known.at(epoch);
+  }
+
+  users(): KnownUsers {
+    const { known, topology } = this.#parts;
+    const map = known.current ?? this.#lifecycle.storedMap;
+    if (map !== undefined) return map.users;
+    if (!topology.isFirst) return 'unknown';
+    const { users } = this.#resources;
+    if (users.length > 0) return users;
+    // The configuration may be older than the users of the cluster, and this directory may be new, so the other nodes have to be asked.
+    return this.#configuration.cluster.join.length === 0 ? 'none yet' : 'unknown';
+  }
+
+  clusterTimeMs(): number {
+    return this.#parts.time.at(this.#parts.clock.monotonicMs());
+  }
+
+  disk(): DiskStatus {
+    const { state, space } = this.#resources.diskSpaceMonitor;
+    return { state, ...space };
+  }
+
+  ringPosition(): RingPosition | undefined {
+    return this.#parts.topology.ringPosition;
+  }
+
+  groupStatus(): GroupStatus[] {
+    const map = this.#parts.known.current;
+    if (map === undefined) return [];
+    const groups = this.#parts.logs.status(map);
+    if (this.#parts.logs.runtimes.length > 0) return groups;
+    return groups.map((status) => ({ ...status, leader: this.#parts.logs.getLeader(status.group) }));
+  }
+
+  counters(): NodeCounters {
+    const log = this.#resources.log.statistics();
+    const peers = this.#parts.peers.statistics();
+    const bounds = this.eventual.statistics()?.bounds;
+    let entriesApplied = 0;
+    let expiredKeys = 0;
+    let evictedKeys = bounds === undefined ? 0 : bounds.removed + bounds.obeyed;
+    for (const replica of this.#parts.logs.allData()) {
+      entriesApplied += replica.entriesApplied;
+      expiredKeys += replica.machine.feed.expiredKeys;
+      evictedKeys += replica.machine.feed.evictedKeys;
+    }
+    return {
+      startedAtMs: this.#lifecycle.startedAtMs,
+      commandsProcessed: this.#parts.router.requests,
+      commandsForwarded: this.#parts.logs.requestsForwarded,
+      reads: this.#parts.router.reads,
+      writes: this.#parts.router.writes,
+      entriesApplied,
+      expiredKeys,
+      evictedKeys,
+      ...this.#parts.damage.counters(),
+      scrubbedBytes: this.#parts.scrubber.scrubbedBytes,
+      elections: this.#parts.leaders.elections,
+      framesSent: peers.framesSent,
+      framesReceived: this.#parts.peers.framesReceived,
+      peerBytesSent: peers.bytesSent,
+      peerBytesReceived: this.#parts.peers.bytesReceived,
+      logBytes: log.sizeBytes,
+      logWrittenBytes: log.bytesWritten,
+      logSyncs: log.syncs,
+      logSyncMs: log.syncMs,
+      logTotalSyncMs: log.totalSyncMs,
+      logCopies: this.#resources.mirror?.copies ?? 1,
+      logRepairedPlaces: this.#resources.repairedLocations,
+      memoryBytes: this.#resources.engines.memoryBytes(),
+      dataBytes: this.#resources.engines.dataBytes(),
+    };
+  }
+
+  peerConnected(node: NodeId): boolean {
+    return node === this.#parts.self || this.#parts.peers.connected(node);
+  }
+
+  digestOfSlot(slot: number): number {
+    const { logs, known } = this.#parts;
+    return logs.computeDigest(slot, known.current?.slotOwners[slot] ?? 0);
+  }
+}

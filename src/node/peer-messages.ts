@@ -1,0 +1,72 @@
+/** Passes each message of a peer to the part of the node that handles it. */
+import { MESSAGE, type MessageKind } from '../peers/frame.js';
+import type { Membership } from '../peers/membership.js';
+import type { NodeId } from '../protocol/log-core.js';
+import type { ClusterDiskSpace } from '../recovery/disk-space/cluster-disk-space.js';
+import type { Driver } from '../replication/driver.js';
+import type { Leaders } from '../replication/log/leadership/leaders.js';
+import type { MessageReceiver } from '../replication/runtime.js';
+import type { LifecycleControl } from './life-control.js';
+
+/** Messages that idle nodes exchange. */
+const IDLE_MESSAGE_KINDS: ReadonlySet<MessageKind> = new Set([
+  MESSAGE.heartbeat,
+  MESSAGE.leaders,
+  MESSAGE.swim,
+  MESSAGE.antiEntropy,
+  MESSAGE.mapRequest,
+]);
+
+/** The parts of a node that receive messages. */
+interface ReceivingParts {
+  readonly logs: MessageReceiver;
+  readonly eventual: MessageReceiver;
+  readonly failovers: MessageReceiver;
+  readonly topology: MessageReceiver;
+  readonly backups: MessageReceiver;
+  readonly rebalancer: MessageReceiver;
+  readonly channels: MessageReceiver;
+  readonly watches: MessageReceiver;
+  readonly reports: MessageReceiver;
+  readonly waits: MessageReceiver;
+  readonly busy: MessageReceiver;
+  readonly clusterLevel: { readonly releases: MessageReceiver };
+  readonly leaders: Leaders;
+  readonly diskSpace: ClusterDiskSpace;
+  readonly membership: Membership;
+  readonly driver: Driver;
+}
+
+export class PeerMessages {
+  readonly #parts: ReceivingParts;
+  readonly #lifecycle: LifecycleControl;
+  readonly #receivers = new Map<MessageKind, MessageReceiver>();
+
+  constructor(parts: ReceivingParts, lifecycle: LifecycleControl) {
+    this.#parts = parts;
+    this.#lifecycle = lifecycle;
+    const { logs, eventual, failovers, topology, backups, rebalancer, channels, watches, reports } = parts;
+    const receivers = [logs, eventual, failovers, topology, backups, rebalancer, channels, watches, reports];
+    for (const receiver of [...receivers, parts.clusterLevel.releases, parts.waits, parts.busy])
+      for (const kind of receiver.messageKinds) this.#receivers.set(kind, receiver);
+  }
+
+  dispatch(from: NodeId, kind: MessageKind, group: number, body: Buffer): void {
+    if (!IDLE_MESSAGE_KINDS.has(kind)) this.#lifecycle.noteActivity();
+    const receiver = this.#receivers.get(kind);
+    if (receiver !== undefined) receiver.receive(from, kind, group, body);
+    else this.#receive(from, kind, body);
+  }
+
+  /** Handles the kinds that have no registered receiver. Any other kind was already handled by the hub. */
+  #receive(from: NodeId, kind: MessageKind, body: Buffer): void {
+    const { leaders, diskSpace, membership, driver } = this.#parts;
+    if (kind === MESSAGE.leaders) leaders.receive(from, body);
+    else if (kind === MESSAGE.diskSpace) diskSpace.receive(from, body);
+    else if (kind === MESSAGE.swim) {
+      membership.receive(from, body);
+      driver.schedule();
+      this.#lifecycle.noteResponse();
+    }
+  }
+}

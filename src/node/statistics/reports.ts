@@ -1,0 +1,96 @@
+/**
+ * Collects reports from all nodes for the one that displays the cluster: the dashboard and `quoin top` talk to a single node,
+ * which queries the others. Reports are only made and sent on request.
+ *
+ * The server that displays the reports also writes them. Here they are opaque JSON, so nodes of different versions understand
+ * each other as far as they can.
+ */
+import { type Codec, decode, encode, record, rest, varint } from '../../base/encoding/codec.js';
+import { QuoinError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import { deriveRequestIdBase } from '../../base/request-ids.js';
+import type { KnownMap } from '../../cluster/known-map.js';
+import type { Clock } from '../../env/env.js';
+import { MESSAGE, type MessageKind } from '../../peers/frame.js';
+import type { Membership } from '../../peers/membership.js';
+import type { PeerHub } from '../../peers/peer-hub.js';
+import type { NodeId } from '../../protocol/log-core.js';
+import type { ConditionWaiter } from '../../replication/condition-waiter.js';
+import type { Driver } from '../../replication/driver.js';
+import type { MessageReceiver } from '../../replication/runtime.js';
+
+/** A node that has not responded within this time counts as silent. */
+const RESPONSE_TIMEOUT_MS = 2000;
+/** The retry interval. A closed link reopens within this time. */
+const RETRY_MS = 500;
+
+export interface ReportsHost {
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly self: NodeId;
+  readonly peers: Pick<PeerHub, 'boot' | 'sendMessage' | 'sendLarge'>;
+  readonly known: Pick<KnownMap, 'current'>;
+  readonly membership: Pick<Membership, 'reachable'>;
+  readonly conditions: Pick<ConditionWaiter, 'until'>;
+  readonly driver: Pick<Driver, 'schedule'>;
+}
+
+/** `json` is the subject of the report in a request, and the report in a response. */
+const message: Codec<{ readonly id: number; readonly json: Buffer }> = record({ id: varint, json: rest });
+
+export class Reports implements MessageReceiver {
+  readonly messageKinds: readonly MessageKind[] = [MESSAGE.reportRequest, MESSAGE.reportReply];
+  /** Writes this node's report. While it is undefined, the node does not respond to report requests. */
+  write: ((about: string) => string) | undefined;
+  readonly #host: ReportsHost;
+  /** The responses to each pending request, by node. */
+  readonly #open = new Map<number, Map<NodeId, string>>();
+  #lastId: number;
+
+  constructor(host: ReportsHost) {
+    this.#host = host;
+    this.#lastId = deriveRequestIdBase(host.peers.boot);
+  }
+
+  /** Queries all other reachable nodes. Resolves to the responses that arrive in time. Rejects with OVERLOADED. */
+  async queryAll(about: string): Promise<ReadonlyMap<NodeId, string>> {
+    const { clock, self, known, membership, conditions } = this.#host;
+    if (this.#open.size >= LIMITS.maxReportRequests)
+      throw new QuoinError('OVERLOADED', 'too many requests wait for the reports of other nodes');
+    const id = ++this.#lastId;
+    const responses = new Map<NodeId, string>();
+    const request = encode(message, { id, json: Buffer.from(about) });
+    const nodes = (known.current?.nodes ?? []).map((node) => node.id).filter((node) => node !== self);
+    let nextRequestMs = clock.monotonicMs();
+    const isOver = (): boolean => {
+      const silent = nodes.filter((node) => !responses.has(node) && membership.reachable(node));
+      if (silent.length > 0 && clock.monotonicMs() >= nextRequestMs) {
+        nextRequestMs = clock.monotonicMs() + RETRY_MS;
+        for (const node of silent) this.#send(node, MESSAGE.reportRequest, request);
+      }
+      return silent.length === 0;
+    };
+    this.#open.set(id, responses);
+    try {
+      await conditions.until(isOver, RESPONSE_TIMEOUT_MS);
+      return responses;
+    } finally {
+      this.#open.delete(id);
+    }
+  }
+
+  receive(from: NodeId, kind: MessageKind, _group: number, body: Buffer): void {
+    const { id, json } = decode(message, body);
+    if (kind === MESSAGE.reportReply) this.#open.get(id)?.set(from, json.toString());
+    else if (this.write !== undefined) {
+      const report = Buffer.from(this.write(json.toString()));
+      this.#send(from, MESSAGE.reportReply, encode(message, { id, json: report }));
+    }
+  }
+
+  #send(to: NodeId, kind: MessageKind, body: Buffer): void {
+    const { peers, driver } = this.#host;
+    if (body.length > LIMITS.maxFrameBytes) peers.sendLarge(to, kind, 0, [body]);
+    else peers.sendMessage(to, kind, 0, body);
+    driver.schedule();
+  }
+}

@@ -1,0 +1,137 @@
+/**
+ * Keeps the log moving: asks for missing values, and revokes the instances of members that are silent or hold up the others.
+ *
+ * The leader revokes a range of instances at a time, including some in advance, so that a lost member delays the log
+ * only once. Other members do it when that takes too long. Revoking a member that is alive is safe: its proposals keep their
+ * instances, or are proposed again.
+ */
+import type { NodeId } from '../log-core.js';
+import type { InstanceRange } from './instance-range.js';
+import type { Instances } from './instances.js';
+import type { MemberLiveness } from './member-liveness.js';
+
+/** Number of rounds for which instances of a silent member are revoked in advance. */
+const ROUNDS_AHEAD = 32;
+/** The maximum number of instances requested at a time. */
+const MAX_REQUESTED_INSTANCES = 512;
+
+export interface StallDetectorHost {
+  readonly id: NodeId;
+  readonly instances: () => Instances;
+  readonly liveness: MemberLiveness;
+  readonly decided: () => number;
+  /** Instances after this index may later belong to other members. */
+  readonly horizon: () => number;
+  /** This member may have used its instances up to here before it started. */
+  readonly formerThrough: () => number;
+  readonly random: () => number;
+  readonly electionTimeoutMs: number;
+  readonly heartbeatIntervalMs: number;
+}
+
+export class StallDetector {
+  readonly #host: StallDetectorHost;
+  /** The time since which the first undecided instance has not changed. */
+  #stuckSinceMs: number;
+  #requestAtMs = 0;
+
+  constructor(host: StallDetectorHost, nowMs: number) {
+    this.#host = host;
+    this.#stuckSinceMs = nowMs;
+  }
+
+  progressed(nowMs: number): void {
+    this.#stuckSinceMs = nowMs;
+  }
+
+  /** `awaited` is the last index that a caller waits for. */
+  tick(awaited: number, nowMs: number): void {
+    const { instances, decided, heartbeatIntervalMs } = this.#host;
+    const { order } = instances();
+    if (order.size === 0) return;
+    const target = Math.max(awaited, ...order.members.map((member) => instances().getDoneIndex(member)));
+    this.#revokeFormerInstances(nowMs);
+    if (decided() >= target) this.#stuckSinceMs = nowMs;
+    else if (nowMs - this.#stuckSinceMs >= 2 * heartbeatIntervalMs)
+      this.requestMissing(this.#pickInformedMember(), nowMs);
+    this.#revokeMissed(target, nowMs);
+  }
+
+  /** Revokes the instances that this member reserved before it restarted. No other member knows that it has forgotten them. */
+  #revokeFormerInstances(nowMs: number): void {
+    const { id, instances, liveness, decided, horizon, formerThrough } = this.#host;
+    const isVoter = instances().order.members.includes(id);
+    if (!isVoter || formerThrough() <= decided() || !liveness.hearsMajority) return;
+    const range = this.#findUndecidedRange(id, Math.min(formerThrough(), horizon()));
+    if (range !== undefined) instances().revoke(range, nowMs);
+    this.#approachFreeInstance();
+  }
+
+  /**
+   * Every start reserves further instances, so after several starts in an idle group the first free one is beyond the horizon.
+   * This member cannot propose then, and the others skip their instances only for one that is awaited. So it awaits its last
+   * instance within the horizon, which moves the log and the horizon on.
+   */
+  #approachFreeInstance(): void {
+    const { id, instances, decided, horizon, formerThrough } = this.#host;
+    const { order } = instances();
+    if (order.nextInstance(id, formerThrough()) <= horizon()) return;
+    const range = order.findOwnedRange(id, decided(), horizon());
+    if (range !== undefined) instances().noteHighest(range.through);
+  }
+
+  #findUndecidedRange(member: NodeId, through: number): InstanceRange | undefined {
+    const { instances, decided } = this.#host;
+    const { order } = instances();
+    let from = order.nextInstance(member, decided());
+    while (from <= through && instances().isDecided(from)) from += order.size;
+    return order.findOwnedRange(member, from - 1, through);
+  }
+
+  #revokeMissed(target: number, nowMs: number): void {
+    const { id, instances, liveness, decided, horizon, electionTimeoutMs } = this.#host;
+    const { order } = instances();
+    const stuckMs = nowMs - this.#stuckSinceMs;
+    if (!order.members.includes(id) || !liveness.hearsMajority) return;
+    if (!liveness.isLeader && stuckMs < 2 * electionTimeoutMs) return;
+    const awaited = order.getOwner(decided() + 1);
+    for (const member of order.members) {
+      const isMissed = liveness.isMissed(member);
+      const isBlocking = decided() < target && member === awaited && stuckMs >= electionTimeoutMs;
+      if (!isMissed && !isBlocking) continue;
+      const ahead = isMissed ? ROUNDS_AHEAD * order.size : 0;
+      const range = this.#findUndecidedRange(member, Math.min(target + ahead, horizon()));
+      if (range !== undefined && range.from <= target + ahead / 2) instances().revoke(range, nowMs);
+    }
+  }
+
+  /** A member that may know the outcome of the first undecided instance. */
+  #pickInformedMember(): NodeId | undefined {
+    const { id, instances, liveness, decided, random } = this.#host;
+    const { order } = instances();
+    const alive = order.members.filter((member) => member !== id && liveness.isAlive(member));
+    const ahead = alive.filter((member) => instances().getDoneIndex(member) > decided());
+    const owner = order.getOwner(decided() + 1);
+    if (ahead.length === 0 && alive.includes(owner)) return owner;
+    const candidates = ahead.length > 0 ? ahead : alive;
+    return candidates[Math.floor(random() * candidates.length)];
+  }
+
+  /** Asks a member for the instances after the last decided one, unless that was asked a moment ago. */
+  requestMissing(member: NodeId | undefined, nowMs: number): void {
+    const { instances, decided, horizon, heartbeatIntervalMs } = this.#host;
+    if (member === undefined || nowMs < this.#requestAtMs) return;
+    this.#requestAtMs = nowMs + heartbeatIntervalMs;
+    const from = decided() + 1;
+    const known = Math.min(instances().getDoneIndex(member), decided() + MAX_REQUESTED_INSTANCES, horizon());
+    instances().requestValues(member, { from, through: Math.max(from, known), step: 1 });
+  }
+
+  /** Requests further instances from a member that has just responded, if it has more. */
+  requestMore(member: NodeId, nowMs: number): void {
+    const { instances, decided } = this.#host;
+    if (instances().getDoneIndex(member) <= decided()) return;
+    this.#requestAtMs = 0;
+    this.requestMissing(member, nowMs);
+  }
+}

@@ -1,0 +1,52 @@
+/** Writes the results of comparisons and repairs of replicas to the node's log. */
+import { toOwnerBucketId } from '../base/key-mapping.js';
+import type { Logger } from '../base/logger.js';
+import type { KnownMap } from '../cluster/known-map.js';
+import type { NodeId } from '../protocol/log-core.js';
+import type { DivergenceListener } from '../replication/log/data-replica-host.js';
+
+/** Limit of slots that are named in one line. */
+const SHOWN_SLOTS = 20;
+
+export class DamageLog implements DivergenceListener {
+  readonly #logger: Logger;
+  readonly #known: KnownMap;
+
+  constructor(logger: Logger, known: KnownMap) {
+    this.#logger = logger;
+    this.#known = known;
+  }
+
+  #getBucketName(bucketId: number): string | number {
+    return this.#known.bucketsById.get(toOwnerBucketId(bucketId))?.name ?? bucketId;
+  }
+
+  /** Logs that a record is damaged on every replica. */
+  recordLost(bucketId: number, key: string): void {
+    this.#logger.error(
+      { bucket: this.#getBucketName(bucketId), key },
+      'a record is damaged on every replica: reads of it fail until it is written again or deleted',
+    );
+  }
+
+  wrongSlots(group: number, slots: readonly number[]): void {
+    this.#logger.error(
+      { group, count: slots.length, slots: slots.slice(0, SHOWN_SLOTS) },
+      'slots differ from what most replicas hold, and are copied from these',
+    );
+  }
+
+  undecidedSlots(group: number, slots: readonly number[]): void {
+    this.#logger.error(
+      { group, count: slots.length, slots: slots.slice(0, SHOWN_SLOTS) },
+      'replicas hold different keys in these slots, and no majority agrees: nothing is changed',
+    );
+  }
+
+  differingKey(bucketId: number, key: Buffer, version: number, other: NodeId, otherVersion: number): void {
+    this.#logger.error(
+      { bucket: this.#getBucketName(bucketId), key: key.toString('latin1'), version, other, otherVersion },
+      'a key differs between two replicas (version 0: it is absent): write or delete it, which makes them equal',
+    );
+  }
+}

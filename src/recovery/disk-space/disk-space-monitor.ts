@@ -1,0 +1,193 @@
+/**
+ * Monitors the free space on the disk of a node's data directory.
+ *
+ * A node stops accepting writes while there is still space for those that must continue: votes, deletions, and the checkpoint
+ * that writes back data from memory and lets the log shrink. In case other processes fill the disk in the meantime, there are two
+ * reserve files. One is removed when any write is rejected, and must be recreated before the disk counts as having space again.
+ * This proves that there is space even under a quota, which the system does not report. The other one provides space for the
+ * small files that a node must replace to continue, which hardly grow.
+ */
+import { LIMITS } from '../../base/limits.js';
+import type { Logger } from '../../base/logger.js';
+import type { EngineHost } from '../../engine/engine-host.js';
+import type { Clock, Disk, DiskSpace } from '../../env/env.js';
+import type { Checkpointer } from '../../replication/checkpointer.js';
+import { Reserve } from './reserve.js';
+import { RetryingDisk } from './retrying-disk.js';
+
+/**
+ * `low`: the disk will soon be full, and the log keeps only the necessary entries. `full`: only writes that need hardly any space
+ * are accepted.
+ */
+export type DiskSpaceState = 'ample' | 'low' | 'full';
+
+const MEASURE_MS = 1000;
+/**
+ * A full disk counts as having space again only when the free space exceeds the limit by this factor. Otherwise the state could
+ * flap.
+ */
+const REGAINED_SHARE = 5 / 4;
+
+export interface DiskSpaceMonitorOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** The node's data directory. */
+  readonly directory: string;
+}
+
+/** The parts of the node that fill the disk. */
+export interface DiskSpaceUser {
+  readonly engines: Pick<EngineHost, 'ledgerBytes' | 'blockingError'>;
+  readonly checkpointer: Pick<Checkpointer, 'request'>;
+}
+
+export class DiskSpaceMonitor {
+  readonly #disk: Disk;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #directory: string;
+  readonly #reserve: Reserve;
+  readonly #smallReserve: Reserve;
+  #user: DiskSpaceUser | undefined;
+  #retryingDisk: RetryingDisk | undefined;
+  #space: DiskSpace | undefined;
+  #state: DiskSpaceState = 'ample';
+  #floorBytes = 0;
+  /** Size of large writes that were accepted since the last measurement. */
+  #reservedBytes = 0;
+  #nextMeasureMs = 0;
+  /** The error of the last rejected write. It is cleared once the reserve exists again. */
+  #rejection: Error | undefined;
+  #isStopped = false;
+
+  constructor({ disk, clock, logger, directory }: DiskSpaceMonitorOptions) {
+    this.#disk = disk;
+    this.#clock = clock;
+    this.#logger = logger;
+    this.#directory = directory;
+    this.#reserve = new Reserve(disk, `${directory}/reserve`);
+    this.#smallReserve = new Reserve(disk, `${directory}/reserve-small`);
+  }
+
+  /**
+   * Returns the disk that the node writes to, which retries while the disk is full. `disk` is the same disk, possibly with a
+   * mirror.
+   */
+  guard(disk: Disk): Disk {
+    this.#retryingDisk = new RetryingDisk({
+      disk,
+      clock: this.#clock,
+      onRefused: (error) => this.#refused(error),
+      lendSpace: (work) => this.#lendSpace(work),
+    });
+    return this.#retryingDisk;
+  }
+
+  /** Sets the node whose data fills the disk. */
+  serve(user: DiskSpaceUser): void {
+    this.#user = user;
+  }
+
+  get state(): DiskSpaceState {
+    return this.#state;
+  }
+
+  /** The last measurement, or undefined if the system does not report free space. */
+  get space(): DiskSpace | undefined {
+    return this.#space;
+  }
+
+  /**
+   * Returns whether there is space for a write of this size, in the log and in the store. If so, the space is counted as used
+   * until the next measurement.
+   */
+  hasSpaceFor(sizeBytes: number): boolean {
+    if (this.#space === undefined) return true;
+    const leftBytes = this.#space.freeBytes - this.#floorBytes - this.#reservedBytes;
+    if (2 * sizeBytes > leftBytes) return false;
+    this.#reservedBytes += 2 * sizeBytes;
+    return true;
+  }
+
+  /** Call this in every tick. */
+  tick(nowMs: number): void {
+    const user = this.#user;
+    if (user === undefined || nowMs < this.#nextMeasureMs || this.#isStopped) return;
+    this.#nextMeasureMs = nowMs + MEASURE_MS;
+    const rejection = user.engines.blockingError;
+    if (rejection !== undefined) this.#refused(rejection);
+    this.#disk.measureSpace(this.#directory, (space) => {
+      if (this.#isStopped) return;
+      this.#space = space;
+      this.#reservedBytes = 0;
+      this.#updateState(user);
+    });
+  }
+
+  /** Fails all operations that wait for free space. Later operations do not wait. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#retryingDisk?.stop();
+  }
+
+  #updateState(user: DiskSpaceUser): void {
+    const { freeBytes, totalBytes } = this.#space ?? {
+      freeBytes: Number.POSITIVE_INFINITY,
+      totalBytes: Number.POSITIVE_INFINITY,
+    };
+    // A large checkpoint first writes the data to files, and then to its final place.
+    const unwrittenBytes = 2 * user.engines.ledgerBytes();
+    this.#floorBytes = Math.min(LIMITS.minFreeDiskBytes, totalBytes / 16) + unwrittenBytes;
+    const lowBytes = Math.min(LIMITS.lowDiskBytes, totalBytes / 8) + unwrittenBytes;
+    const neededBytes = this.#state === 'full' ? this.#floorBytes * REGAINED_SHARE : this.#floorBytes;
+    const isRefused = user.engines.blockingError !== undefined || this.#retryingDisk?.isWaiting === true;
+    if (isRefused || freeBytes < neededBytes) {
+      this.#enter('full');
+      return;
+    }
+    this.#smallReserve.make(LIMITS.smallDiskReserveBytes, () => {});
+    const isLow = freeBytes < lowBytes;
+    if (this.#reserve.exists) this.#rejection = undefined;
+    else if (isLow || this.#rejection !== undefined) {
+      const sizeBytes = Math.floor(Math.min(LIMITS.diskReserveBytes, totalBytes / 32));
+      this.#reserve.make(sizeBytes, (error) => {
+        if (error !== undefined) this.#refused(error);
+      });
+    }
+    if (this.#rejection === undefined) this.#enter(isLow ? 'low' : 'ample');
+  }
+
+  #enter(state: DiskSpaceState): void {
+    if (state === this.#state) return;
+    // A checkpoint lets the log shrink.
+    if (this.#state === 'ample') this.#user?.checkpointer.request(() => {});
+    this.#state = state;
+    const facts = { directory: this.#directory, freeBytes: this.#space?.freeBytes };
+    if (state === 'full') {
+      const reason = this.#rejection === undefined ? {} : { error: this.#rejection.message };
+      this.#logger.error(
+        { ...facts, ...reason },
+        'the disk is full: this node takes no writes but deletions until there is free space',
+      );
+    } else if (state === 'low')
+      this.#logger.warn(facts, 'little space is left on the disk: free some, or writes will be refused');
+    else this.#logger.info(facts, 'there is free space on the disk again');
+  }
+
+  #refused(error: Error): boolean {
+    this.#rejection = error;
+    const isSpaceFreed = this.#reserve.release();
+    this.#enter('full');
+    return isSpaceFreed;
+  }
+
+  #lendSpace<T>(work: () => T): T {
+    this.#smallReserve.release();
+    try {
+      return work();
+    } finally {
+      this.#smallReserve.makeNow(LIMITS.smallDiskReserveBytes);
+    }
+  }
+}

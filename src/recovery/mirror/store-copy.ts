@@ -1,0 +1,106 @@
+/**
+ * Copies of the store in the mirror, which the store itself makes while it is in use (`DiskStore.copyTo`). Together with the log
+ * since then, a copy can rebuild everything.
+ *
+ * Invariants:
+ * - two directories are used alternately, and the file `store-copy.json` names the one that is complete;
+ * - the log is kept from the state of the named copy on, so it can always be replayed on that copy.
+ */
+
+import { sealJson, unsealJson } from '../../base/encoding/sealed-json.js';
+import { asError } from '../../base/errors.js';
+import type { Clock, Disk } from '../../env/env.js';
+
+const NAME_FILE = 'store-copy.json';
+/** The pause after a copy lasts this many times as long as the copy took, so that copying takes a small fraction of the time. */
+const REST_FACTOR = 20;
+/** The shortest time between two copies. */
+const MIN_REST_MS = 600_000;
+
+export interface StoreCopyOptions {
+  readonly disk: Disk;
+  readonly clock: Clock;
+  readonly mirror: string;
+  /** Writes a consistent copy of the store to an empty directory. */
+  readonly copyTo: (directory: string) => Promise<void>;
+  readonly onOutcome: (error: Error | undefined) => void;
+}
+
+/** Returns the directory of the newest complete copy, or undefined when there is none. */
+export function newestCopy(disk: Disk, mirror: string): string | undefined {
+  const path = `${mirror}/${NAME_FILE}`;
+  if (!disk.exists(path)) return undefined;
+  try {
+    const name = unsealJson(path, disk.read(path), '')?.value.directory;
+    return typeof name === 'string' ? `${mirror}/${name}` : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+export class StoreCopy {
+  readonly #options: StoreCopyOptions;
+  /** For each log, the index that the last checkpoint reflected when the newest copy was started. */
+  #kept: ReadonlyMap<number, number> | undefined = new Map();
+  readonly #checkpointed = new Map<number, number>();
+  #nextMs = 0;
+  #running: Promise<void> | undefined;
+
+  constructor(options: StoreCopyOptions) {
+    this.#options = options;
+  }
+
+  /** Returns up to which index the log may be dropped, after a checkpoint that reflects it up to `index`. */
+  limit(log: number, index: number, compactTo: number): number {
+    this.#checkpointed.set(log, index);
+    return this.#kept === undefined ? compactTo : Math.min(compactTo, this.#kept.get(log) ?? 0);
+  }
+
+  /** Forgets the copies, because the log no longer fits them and need not be kept for them. */
+  forget(): void {
+    const { disk, mirror } = this.#options;
+    const path = `${mirror}/${NAME_FILE}`;
+    if (disk.exists(path)) disk.remove(path);
+    disk.syncDirectory(mirror);
+    this.#kept = undefined;
+    this.#nextMs = 0;
+  }
+
+  /** Prevents further copies, and resolves when none is in progress. */
+  async ended(): Promise<void> {
+    this.#nextMs = Number.POSITIVE_INFINITY;
+    await this.#running;
+  }
+
+  /** Call this after checkpoints. */
+  tick(nowMs: number): void {
+    if (this.#running !== undefined || nowMs < this.#nextMs || this.#checkpointed.size === 0) return;
+    const { onOutcome, clock } = this.#options;
+    this.#running = this.#copy(new Map(this.#checkpointed))
+      .then(
+        () => onOutcome(undefined),
+        (error: unknown) => {
+          this.forget();
+          onOutcome(asError(error));
+        },
+      )
+      // The whole disk of the mirror has failed, so its log does not change either.
+      .catch((error: unknown) => onOutcome(asError(error)))
+      .finally(() => {
+        this.#running = undefined;
+        const endedMs = clock.monotonicMs();
+        const restMs = Math.max(MIN_REST_MS, REST_FACTOR * (endedMs - nowMs));
+        this.#nextMs = Math.max(this.#nextMs, endedMs + restMs);
+      });
+  }
+
+  async #copy(reflected: ReadonlyMap<number, number>): Promise<void> {
+    const { disk, mirror, copyTo } = this.#options;
+    const directory = newestCopy(disk, mirror)?.endsWith('store-1') === true ? 'store-2' : 'store-1';
+    disk.removeDirectory(`${mirror}/${directory}`);
+    disk.makeDirectory(`${mirror}/${directory}`);
+    await copyTo(`${mirror}/${directory}`);
+    disk.replace(`${mirror}/${NAME_FILE}`, sealJson({ format: 1, directory }));
+    this.#kept = reflected;
+  }
+}

@@ -1,0 +1,185 @@
+/**
+ * Reads all stored data in the background, slot by slot, so that damage is found while other replicas are intact. Otherwise,
+ * damage to data that is rarely written and never read would be noticed only after the last intact replica is gone.
+ *
+ * Reading verifies the checksum of each record. Then the records of the slot are compared with its stored digest, which detects
+ * records that have vanished from the disk or reappeared. A slot that is read in several batches is compared only if it has not
+ * changed meanwhile. The keys of collections are passed on, to have their counts checked (`collection-scrubber.ts`).
+ *
+ * Invariant: the scrubber uses at most `SHARE` of the event loop's time, even if a round takes very long.
+ */
+import { QuoinError } from '../base/errors.js';
+import { isElementsBucket } from '../base/key-mapping.js';
+import { SLOT_COUNT, slotToFirstKeyHash } from '../base/slots.js';
+import { parseBucketId } from '../engine/disk/table-names.js';
+import type { EngineHost, HostedTable } from '../engine/engine-host.js';
+import { isTruncatedKey } from '../engine/legacy/truncated-keys.js';
+import type { RangeDigest } from '../engine/types.js';
+import type { Clock } from '../env/env.js';
+import { isMarked } from '../types/collections/stored-value.js';
+
+/** Maximum fraction of the event loop's time that the scrubber uses. */
+const SHARE = 0.02;
+/** Amount that is read without a pause. */
+const BATCH_BYTES = 256 * 1024;
+/** Collections that are checked without a pause. */
+const BATCH_COLLECTIONS = 64;
+const BUSY_PAUSE_MS = 20;
+const NOTHING: RangeDigest = { digest: 0, count: 0 };
+/** Fraction of the interval after which the first round begins. */
+const FIRST_ROUND_SHARE = 1 / 24;
+
+export interface ScrubberOptions {
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly engines: Pick<EngineHost, 'storedTables'>;
+  /** The interval between rounds, or 0 to disable scrubbing. */
+  readonly intervalMs: number;
+  /**
+   * Called when a slot of a table is damaged or does not have the expected content. `isLost` means that there is no intact copy
+   * of it in memory.
+   */
+  readonly onDamaged: (table: string, slot: number, error: Error, isLost: boolean) => void;
+  readonly collections: {
+    /** True while the checker cannot accept more keys. */
+    readonly isBusy: boolean;
+    check(bucketId: number, key: Buffer): void;
+  };
+}
+
+export class Scrubber {
+  readonly #options: ScrubberOptions;
+  #nextRoundMs: number;
+  #nextStepMs = 0;
+  /** Names of the tables that remain in this round. The last one is being read. */
+  #tables: string[] = [];
+  #slot = 0;
+  #keyHash = 0;
+  /** The digest of the current slot when its first batch was read, and the digest of the batches read so far. */
+  #expected: RangeDigest = NOTHING;
+  #found: RangeDigest = NOTHING;
+  /** Keys of the last batch that may have collections, and are not checked yet. */
+  readonly #unchecked: { readonly bucketId: number; readonly key: Buffer }[] = [];
+  /** Whether the current slot has a truncated key. Its stored digest counts the key at full length, so it cannot be compared. */
+  #hasTruncatedKey = false;
+  scrubbedBytes = 0;
+  rounds = 0;
+
+  constructor(options: ScrubberOptions) {
+    this.#options = options;
+    this.#nextRoundMs = options.clock.monotonicMs() + options.intervalMs * FIRST_ROUND_SHARE;
+  }
+
+  /** When `tick` next has work to do. */
+  get nextDueMs(): number {
+    if (this.#options.intervalMs === 0) return Number.POSITIVE_INFINITY;
+    return this.#tables.length === 0 ? Math.max(this.#nextRoundMs, this.#nextStepMs) : this.#nextStepMs;
+  }
+
+  /** Reads one batch when it is due. Call it regularly. */
+  tick(nowMs: number): void {
+    const { clock, engines, intervalMs, collections } = this.#options;
+    if (intervalMs === 0 || nowMs < this.#nextStepMs) return;
+    if (this.#tables.length === 0) {
+      if (nowMs < this.#nextRoundMs) return;
+      this.#nextRoundMs = nowMs + intervalMs;
+      this.#tables = [...engines.storedTables().keys()];
+    }
+    if (collections.isBusy) {
+      this.#nextStepMs = nowMs + BUSY_PAUSE_MS;
+      return;
+    }
+    const beganMs = clock.monotonicMs();
+    if (this.#unchecked.length === 0) this.#step();
+    for (const { bucketId, key } of this.#unchecked.splice(0, BATCH_COLLECTIONS))
+      collections.check(bucketId, key);
+    const tookMs = clock.monotonicMs() - beganMs;
+    this.#nextStepMs = beganMs + tookMs / SHARE;
+  }
+
+  #step(): void {
+    const name = this.#tables.at(-1)!;
+    const table = this.#options.engines.storedTables().get(name);
+    // Slots without keys are skipped.
+    while (table !== undefined && this.#slot < SLOT_COUNT && table.engine.keyCountInSlot(this.#slot) === 0)
+      this.#nextSlot();
+    if (table === undefined || this.#slot === SLOT_COUNT) {
+      this.#tables.pop();
+      this.#slot = 0;
+      this.#keyHash = 0;
+      if (this.#tables.length === 0) this.rounds++;
+      return;
+    }
+    try {
+      const from = Math.max(this.#keyHash, slotToFirstKeyHash(this.#slot));
+      const isWhole = this.#read(table, parseBucketId(name));
+      this.#note(table, from, isWhole ? slotToFirstKeyHash(this.#slot + 1) : this.#keyHash);
+      if (!isWhole) return;
+      this.#verify(table);
+    } catch (error) {
+      // Other errors do not concern a single slot.
+      if (!(error instanceof QuoinError) || error.code !== 'VALUE_DAMAGED') throw error;
+      // The copy in memory is intact, and is written to the disk again.
+      table.engine.rewriteSlot?.(this.#slot);
+      this.#options.onDamaged(name, this.#slot, error, table.disk === undefined);
+    }
+    this.#nextSlot();
+  }
+
+  #nextSlot(): void {
+    this.#slot++;
+    this.#hasTruncatedKey = false;
+    this.#keyHash = slotToFirstKeyHash(this.#slot);
+  }
+
+  /** Reads the next batch of the current slot. Returns true at the end of the slot. */
+  #read({ engine, disk }: HostedTable, bucketId: number | undefined): boolean {
+    let left = BATCH_BYTES;
+    let lastKeyHash = -1;
+    let isWhole = true;
+    (disk ?? engine).scan(
+      Math.max(this.#keyHash, slotToFirstKeyHash(this.#slot)),
+      slotToFirstKeyHash(this.#slot + 1),
+      (keyHash, key, { value }) => {
+        // Keys with the same key hash are read together, because the next batch resumes at a hash.
+        if (left <= 0 && keyHash !== lastKeyHash) {
+          this.#keyHash = keyHash;
+          isWhole = false;
+          return false;
+        }
+        lastKeyHash = keyHash;
+        if (bucketId !== undefined && isTruncatedKey(keyHash, key)) this.#hasTruncatedKey = true;
+        if (bucketId !== undefined && !isElementsBucket(bucketId) && isMarked(value))
+          this.#unchecked.push({ bucketId, key: Buffer.from(key) });
+        left -= key.length + value.length;
+        this.scrubbedBytes += key.length + value.length;
+        return true;
+      },
+    );
+    return isWhole;
+  }
+
+  #getExpectedDigest({ engine }: HostedTable): RangeDigest {
+    return { digest: engine.digestOfSlot(this.#slot), count: engine.keyCountInSlot(this.#slot) };
+  }
+
+  /** Adds the digest of a batch that was just read. */
+  #note(table: HostedTable, fromKeyHash: number, toKeyHash: number): void {
+    // For a table with a copy in memory, the digest describes that copy.
+    if (table.disk !== undefined) return;
+    if (fromKeyHash === slotToFirstKeyHash(this.#slot)) {
+      this.#expected = this.#getExpectedDigest(table);
+      this.#found = NOTHING;
+    }
+    const { digest, count } = table.engine.digestOfRange(fromKeyHash, toKeyHash);
+    this.#found = { digest: (this.#found.digest + digest) >>> 0, count: this.#found.count + count };
+  }
+
+  #verify(table: HostedTable): void {
+    if (table.disk !== undefined || this.#hasTruncatedKey || table.engine.isCounting?.(this.#slot) === true)
+      return;
+    const now = this.#getExpectedDigest(table);
+    const hasChanged = now.digest !== this.#expected.digest || now.count !== this.#expected.count;
+    if (!hasChanged && (now.digest !== this.#found.digest || now.count !== this.#found.count))
+      throw new QuoinError('VALUE_DAMAGED', `slot ${this.#slot} does not hold the records that were written`);
+  }
+}

@@ -1,0 +1,177 @@
+/**
+ * The leaders of all logs of all groups, by the numbers of the logs (`toLogNumber`), as far as this node knows. Members of a
+ * group learn them from the protocol itself. Other nodes learn them from the leaders, which announce themselves when they are
+ * elected, when a link opens, and once a second. A leader that is gone is forgotten: by members when their protocol times out on
+ * it, and by other nodes while it cannot be reached or when it no longer names the log.
+ *
+ * The same announcements contain each node's report of its time (`protocol/time`). They are the first messages on a new link, so
+ * a node that has just started knows the time of its peers before it can win an election.
+ *
+ * Invariants:
+ * - while a leader is known, an announcement with an older term never replaces it. Without a known leader every announcement
+ *   counts: terms may start from 1 again when all members of a group have restarted (`protocol/mencius/member-liveness.ts`), and a node that
+ *   waited for a later term would never learn of the leader;
+ * - listeners are not informed when contact with a leader is lost within its term, because requests to it may still be answered.
+ *   Requests move when a later term has a leader.
+ */
+import { type Codec, decode, listOf, record, varint } from '../../../base/encoding/codec.js';
+import type { Logger } from '../../../base/logger.js';
+import type { Clock } from '../../../env/env.js';
+import { MESSAGE } from '../../../peers/frame.js';
+import type { Membership } from '../../../peers/membership.js';
+import type { PeerHub } from '../../../peers/peer-hub.js';
+import type { NodeId } from '../../../protocol/log-core.js';
+import type { ClusterTime, TimeReport } from '../../../protocol/time/cluster-time.js';
+import { timeReport } from '../../../protocol/time/codec.js';
+import { toGroupId } from '../log-protocol.js';
+import type { Replica } from '../replica/replica.js';
+
+/** Announces the time of the sender, and all logs that it leads. */
+interface Announcement {
+  readonly led: readonly { readonly logNumber: number; readonly term: number }[];
+  readonly time: TimeReport;
+}
+
+const announcement: Codec<Announcement> = record({
+  led: listOf(record({ logNumber: varint, term: varint })),
+  time: timeReport,
+});
+
+const ANNOUNCE_INTERVAL_MS = 1000;
+/**
+ * The shorter announcement interval of a node that has not yet agreed on the time with others. It waits for their reports, which
+ * may be lost.
+ */
+const UNSYNCED_INTERVAL_MS = 100;
+
+export interface LeadersOptions {
+  readonly self: NodeId;
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly logger: Logger;
+  readonly peers: PeerHub;
+  readonly time: Pick<ClusterTime, 'isAgreed' | 'reportTo' | 'receive'>;
+  readonly membership: Pick<Membership, 'reachable'>;
+}
+
+/** The parts of this node's replicas that concern leadership. */
+type OwnReplica = Pick<Replica<never>, 'logNumber' | 'isMember' | 'leading' | 'term'>;
+
+/** Called when a log has a leader, or has none in a later term. */
+type LeaderListener = (logNumber: number, leader: NodeId | undefined, term: number) => void;
+
+export class Leaders {
+  /** This node's replicas, by log. A replica that is a member of the group knows the leader better than any other node. */
+  readonly replicas = new Map<number, OwnReplica>();
+  /** Number of elections that this node has won since its start. */
+  elections = 0;
+  readonly #known = new Map<number, { readonly leader: NodeId | undefined; readonly term: number }>();
+  /** The same information indexed by leader, because every node announces the logs that it leads to every other node each second. */
+  readonly #ledBy = new Map<NodeId, Set<number>>();
+  readonly #options: LeadersOptions;
+  readonly #listeners: LeaderListener[] = [];
+  #nextAnnouncementMs = 0;
+
+  constructor(options: LeadersOptions) {
+    this.#options = options;
+  }
+
+  onChange(listener: LeaderListener): void {
+    this.#listeners.push(listener);
+  }
+
+  of(logNumber: number): NodeId | undefined {
+    const leader = this.#known.get(logNumber)?.leader;
+    if (leader === undefined || this.#isMember(logNumber)) return leader;
+    const { self, membership } = this.#options;
+    return leader !== self && membership.reachable(leader) ? leader : undefined;
+  }
+
+  #isMember(logNumber: number): boolean {
+    return this.replicas.get(logNumber)?.isMember === true;
+  }
+
+  /** Records a change of the leader or the term that this node's replica has seen. */
+  note(logNumber: number, leader: NodeId | undefined, term: number): void {
+    const { self, logger } = this.#options;
+    if (leader === self && this.of(logNumber) !== self) {
+      this.elections++;
+      logger.info({ group: toGroupId(logNumber), log: logNumber, term }, 'leads');
+    }
+    if (this.#isMember(logNumber)) this.#know(logNumber, leader, term);
+    else this.#hear(logNumber, leader, term);
+    // Nodes outside the group learn of the leader only from the leader itself.
+    if (leader === self) this.announceSoon();
+  }
+
+  /** Handles leader information from a node that may be out of date. */
+  #hear(logNumber: number, leader: NodeId | undefined, term: number): void {
+    const known = this.#known.get(logNumber);
+    const current = this.of(logNumber);
+    if (known !== undefined && term < known.term && current !== undefined && current !== leader) return;
+    this.#know(logNumber, leader, term);
+  }
+
+  #know(logNumber: number, leader: NodeId | undefined, term: number): void {
+    const known = this.#known.get(logNumber);
+    this.#known.set(logNumber, { leader, term });
+    if (leader !== known?.leader) this.#index(logNumber, known?.leader, leader);
+    if (leader === undefined && term === known?.term) return;
+    for (const listener of this.#listeners) listener(logNumber, leader, term);
+  }
+
+  #index(logNumber: number, before: NodeId | undefined, leader: NodeId | undefined): void {
+    if (before !== undefined) this.#ledBy.get(before)?.delete(logNumber);
+    if (leader === undefined) return;
+    const led = this.#ledBy.get(leader);
+    if (led === undefined) this.#ledBy.set(leader, new Set([logNumber]));
+    else led.add(logNumber);
+  }
+
+  /** Makes the next tick announce to all peers which logs this node leads. */
+  announceSoon(): void {
+    this.#nextAnnouncementMs = 0;
+  }
+
+  /** Called with each newer map. Peers learn of the map from any frame, so an announcement is sent. */
+  follow(): void {
+    this.announceSoon();
+    this.tick(this.#options.clock.monotonicMs());
+  }
+
+  tick(nowMs: number): void {
+    if (nowMs < this.#nextAnnouncementMs) return;
+    const { time, peers } = this.#options;
+    this.#nextAnnouncementMs = nowMs + (time.isAgreed ? ANNOUNCE_INTERVAL_MS : UNSYNCED_INTERVAL_MS);
+    this.announce(peers.linkedIds());
+  }
+
+  /** Announces to these peers which logs this node leads. */
+  announce(to: readonly NodeId[]): void {
+    const { clock, peers, time } = this.#options;
+    const led = [...this.replicas.values()].filter(({ leading }) => leading);
+    led.sort((one, other) => one.logNumber - other.logNumber);
+    for (const peer of to) {
+      const writer = peers.beginMessage(peer, MESSAGE.leaders, 0);
+      if (writer === undefined) continue;
+      announcement.write(writer, { led, time: time.reportTo(peer, clock.monotonicMs()) });
+      peers.endMessage(peer);
+    }
+  }
+
+  /** Handles an announcement, in which a peer names all logs that it leads. */
+  receive(from: NodeId, body: Buffer): void {
+    const { led: announced, time: report } = decode(announcement, body);
+    const led = new Set<number>();
+    for (const { logNumber, term } of announced) {
+      if (this.#isMember(logNumber)) continue;
+      led.add(logNumber);
+      this.#hear(logNumber, from, term);
+    }
+    for (const logNumber of this.#ledBy.get(from) ?? [])
+      if (!led.has(logNumber) && !this.#isMember(logNumber))
+        this.#know(logNumber, undefined, this.#known.get(logNumber)!.term);
+    const { clock, peers, time } = this.#options;
+    time.receive(from, peers.getBootId(from), report, clock.monotonicMs());
+    if (!report.isAgreed && time.isAgreed) this.announceSoon();
+  }
+}

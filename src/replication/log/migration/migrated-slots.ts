@@ -1,0 +1,122 @@
+/**
+ * Protects slots that have migrated to another group, in stores where operators appoint the primaries. There a primary continues
+ * alone while its replicas are away. If it is then lost, the next primary may not know which slots have arrived or left since.
+ *
+ * The source group asks the target group which slots it can forget. The target responds with the slots that all its members have
+ * on disk, and requests again the slots that it has lost.
+ *
+ * Invariants:
+ * - the source group keeps a frozen slot until all members of the target group have it;
+ * - a lost slot is sent again by the group that had it last, and by no earlier one.
+ */
+import { ByteReader, ByteWriter } from '../../../base/encoding/bytes.js';
+import { type ClusterMap, getShardCounts, hasManualFailover } from '../../../cluster/map.js';
+import { MESSAGE } from '../../../peers/frame.js';
+import { listShardMoves, type ShardMove } from '../../../placement/modulo.js';
+import type { NodeId } from '../../../protocol/log-core.js';
+import { readMigratingSlots, writeMigratingSlots } from '../../../store/slots/slot-entries.js';
+import type { MigratingSlot, SlotTable } from '../../../store/slots/slot-table.js';
+import type { SlotMigratorHost } from './types.js';
+
+export interface MigratedSlotsOptions {
+  readonly group: number;
+  readonly table: SlotTable;
+  readonly host: Pick<SlotMigratorHost, 'toLeader' | 'toNode'>;
+  /** Returns whether all members of this group have on disk a slot that the log here has imported. */
+  readonly isHeldByAll: (moved: MigratingSlot) => boolean;
+}
+
+/** A slot and the group that has it. */
+export interface IncomingSlot extends MigratingSlot {
+  readonly from: number;
+}
+
+/** Returns the number of the latest completed migration of a slot from or to this group. */
+function findLatestMigration(
+  map: ClusterMap,
+  slot: number,
+  end: keyof Pick<ShardMove, 'from' | 'to'>,
+  group: number | undefined,
+): number | undefined {
+  const moves = listShardMoves(slot, getShardCounts(map));
+  return moves.find((move) => map.groups[move[end]]?.id === group)?.movement;
+}
+
+/** Returns whether the group's next primary may lack a freeze that the current one has announced, and serve the slots again. */
+export function mayLoseFreeze(map: ClusterMap | undefined, group: number): boolean {
+  const source = map?.groups.find(({ id }) => id === group);
+  return source !== undefined && hasManualFailover(source);
+}
+
+export class MigratedSlots {
+  readonly #options: MigratedSlotsOptions;
+
+  constructor(options: MigratedSlotsOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Returns the slots that belong to this group according to its log, but to another group according to the map. An earlier
+   * primary, which was lost, has migrated them away.
+   */
+  overlooked(map: ClusterMap): MigratingSlot[] {
+    const { group, table } = this.#options;
+    return table.ownedHere().flatMap((slot) => {
+      if (map.slotOwners[slot] === group) return [];
+      const move = findLatestMigration(map, slot, 'from', group);
+      return move === undefined || move <= table.getLatestMigration(slot) ? [] : [{ slot, move }];
+    });
+  }
+
+  /**
+   * Called for slots that have arrived. Returns the slots that can be forgotten at once, because they have moved on. Asks the new
+   * owners about the others.
+   */
+  requestConfirmation(map: ClusterMap, arrived: readonly MigratingSlot[]): MigratingSlot[] {
+    const { group, host } = this.#options;
+    const movedOn: MigratingSlot[] = [];
+    const byOwner = new Map<number, MigratingSlot[]>();
+    for (const moved of arrived) {
+      const owner = map.slotOwners[moved.slot]!;
+      const ofOwner = byOwner.get(owner);
+      if (findLatestMigration(map, moved.slot, 'to', owner) !== moved.move) movedOn.push(moved);
+      else if (ofOwner === undefined) byOwner.set(owner, [moved]);
+      else ofOwner.push(moved);
+    }
+    for (const [owner, slots] of byOwner) {
+      const writer = new ByteWriter(1024);
+      writer.varint(group);
+      writeMigratingSlots(writer, slots);
+      host.toLeader(owner, MESSAGE.keptSlotsRequest, writer.take());
+    }
+    return movedOn;
+  }
+
+  /** Answers the leader of the source group. Returns the slots that are lost here, and those that some members may not have yet. */
+  handleConfirmationRequest(
+    map: ClusterMap,
+    from: NodeId,
+    body: Buffer,
+  ): { lost: IncomingSlot[]; unconfirmed: MigratingSlot[] } {
+    const { group, table, host, isHeldByAll } = this.#options;
+    const reader = new ByteReader(body);
+    const source = reader.varint();
+    const slots = readMigratingSlots(reader);
+    const kept = slots.filter(
+      (moved) => table.getLatestMigration(moved.slot) >= moved.move && isHeldByAll(moved),
+    );
+    if (kept.length > 0) {
+      const writer = new ByteWriter(1024);
+      writeMigratingSlots(writer, kept);
+      host.toNode(from, source, MESSAGE.keptSlots, writer.take());
+    }
+    const lost = slots
+      .filter((moved) => map.slotOwners[moved.slot] === group && table.mayImport(moved))
+      .map((moved) => ({ ...moved, from: source }));
+    const isKept = new Set(kept);
+    const unconfirmed = slots.filter(
+      (moved) => table.getLatestMigration(moved.slot) >= moved.move && !isKept.has(moved),
+    );
+    return { lost, unconfirmed };
+  }
+}

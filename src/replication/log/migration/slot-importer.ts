@@ -1,0 +1,365 @@
+/**
+ * Fetches slots that migrate to this replica's group, before the group owns them. Every member with data does so when its leader
+ * tells it to (`slot-migrator.ts`), and reports how much it has on disk.
+ *
+ * If this node also has a replica of the source group, the records are here already: when that replica has frozen the slot, it
+ * leaves them to this one. Otherwise this replica fetches them from any member of the source group, one transfer for each slot.
+ * The transfer continues while the slot is served, and ends when it is frozen.
+ *
+ * A member applies the import of a slot even if it has not received the slot yet, and then fetches it from its own group. Where
+ * operators appoint the leader, the only member that has the slot may be lost before that. So there a member fetches the slots
+ * first, and its log waits (`mustWaitFor`).
+ *
+ * Invariants:
+ * - a freeze counts only if the leader of the source group has confirmed its index and term: in some protocols an applied entry
+ *   can be lost. Where operators appoint the leader a confirmed one can be lost too, so a freeze of another term restarts the
+ *   transfer;
+ * - a report says what a checkpoint has made durable. So after a restart of all members most of them still have the slots that
+ *   the group imports.
+ */
+import { ByteReader } from '../../../base/encoding/bytes.js';
+import { decode, encode } from '../../../base/encoding/codec.js';
+import { MESSAGE } from '../../../peers/frame.js';
+import type { NodeId } from '../../../protocol/log-core.js';
+import type { FetchedImport, Freeze } from '../../../store/slots/slot-entries.js';
+import type { MigratingSlot } from '../../../store/slots/slot-table.js';
+import { SlotReceiver, type SlotTarget } from '../transfer/slot-receiver.js';
+import type { SlotReplica } from '../transfer/slot-replica.js';
+import {
+  decodeSlotChunk,
+  SLOT_PROGRESS,
+  SLOT_REQUEST,
+  type SlotChunk,
+} from '../transfer/slot-transfer-codec.js';
+import { mayLoseFreeze } from './migrated-slots.js';
+import { PROGRESS, SLOT_REPORT, type SlotFetchOrder } from './slot-import-codec.js';
+import type { LocalSourceReplica } from './types.js';
+
+/** Pause before another member is asked for a slot. */
+const RETRY_MS = 100;
+/** The interval at which a request is repeated, so that the sender keeps the transfer alive. */
+const REPEAT_MS = 1000;
+/** After this time without a message the sender counts as gone. */
+const SILENCE_MS = 4000;
+/** How long slots are collected so that one checkpoint makes them all durable. */
+const BATCH_DELAY_MS = 200;
+
+/** The log stops waiting for slots when none of their data has arrived for this long. */
+const GIVE_UP_MS = 10_000;
+
+const NO_CHANGE = { version: 0, timeMs: 0 };
+
+interface IncomingSlot extends MigratingSlot {
+  /** An `index` of 0 means that the slot is not frozen yet. */
+  freeze: Freeze;
+  /** The last reported progress. */
+  progress: number;
+  transfer: SlotReceiver | undefined;
+  /** Position of the member to ask next. */
+  nextMemberIndex: number;
+  nextRequestMs: number;
+}
+
+export class SlotImporter implements SlotTarget {
+  readonly keepsOldContent = false;
+  readonly #replica: SlotReplica;
+  readonly #incoming = new Map<number, IncomingSlot>();
+  /** The slots that are being fetched, by the number of their transfer. */
+  readonly #fetched = new Map<number, IncomingSlot>();
+  /** Slots that have made progress since the last checkpoint began. */
+  readonly #reached = new Map<IncomingSlot, number>();
+  /** The number of slots that should make progress before the next checkpoint, as of the last tick. */
+  #openCount = 0;
+  /** The slots of the entry for which the log waits, and when the last part of any of them came. */
+  #awaited: { readonly slots: ReadonlySet<number>; heardAtMs: number } | undefined;
+  #leader: NodeId | undefined;
+  #isWriting = false;
+  #batchingSinceMs: number | undefined;
+
+  constructor(replica: SlotReplica) {
+    this.#replica = replica;
+  }
+
+  get isBusy(): boolean {
+    for (const { progress } of this.#incoming.values()) if (progress !== PROGRESS.all) return true;
+    return false;
+  }
+
+  /** Handles the leader's message that names the slots to fetch next. */
+  ordered(leader: NodeId, { freeze, slots }: SlotFetchOrder): void {
+    this.#leader = leader;
+    const wanted = new Map(slots.map((ordered) => [ordered.slot, ordered]));
+    for (const incoming of this.#incoming.values())
+      if (
+        wanted.get(incoming.slot)?.move !== incoming.move &&
+        this.#awaited?.slots.has(incoming.slot) !== true
+      )
+        this.#forget(incoming);
+    for (const ordered of slots) this.#add(ordered, ordered.isFrozen ? freeze : { ...freeze, index: 0 });
+    this.tick(this.#nowMs);
+    this.#report();
+  }
+
+  #forget(incoming: IncomingSlot): void {
+    this.#endTransfer(incoming);
+    this.#reached.delete(incoming);
+    this.#incoming.delete(incoming.slot);
+  }
+
+  #endTransfer(incoming: IncomingSlot): void {
+    if (incoming.transfer !== undefined) this.#fetched.delete(incoming.transfer.transferId);
+    incoming.transfer = undefined;
+  }
+
+  #add({ slot, move }: MigratingSlot, freeze: Freeze): void {
+    const current = this.#incoming.get(slot);
+    if (current?.move !== move) {
+      if (current !== undefined) this.#forget(current);
+      const begun = {
+        progress: PROGRESS.little,
+        transfer: undefined,
+        nextMemberIndex: slot,
+        nextRequestMs: 0,
+      };
+      this.#incoming.set(slot, { slot, move, freeze, ...begun });
+    } else if (freeze.index > 0) {
+      if (current.freeze.index === 0) current.nextRequestMs = 0;
+      else if (current.freeze.term !== freeze.term && this.#mayLose(freeze)) this.#endTransfer(current);
+      current.freeze = freeze;
+    }
+    if (freeze.index > 0) this.#discardOutdated({ slot, move }, freeze);
+  }
+
+  #mayLose({ from }: Freeze): boolean {
+    return mayLoseFreeze(this.#replica.host.slots.map(), from);
+  }
+
+  #discardOutdated(moved: MigratingSlot, { term }: Freeze): void {
+    const { incomingSlots } = this.#replica.machine;
+    if (incomingSlots.isOutdated(moved.slot, term)) incomingSlots.begin(moved);
+  }
+
+  /** Imports a slot from the source's replica on this node, if that replica has applied exactly this freeze. */
+  #importLocally(moved: MigratingSlot, { from, index, term }: Freeze): void {
+    const source = this.#replica.host.slots.findLocalReplica(from);
+    if (index === 0 || source?.hasApplied(index, term) !== true) return;
+    if (source.machine.slotTable.hasFrozen(moved.slot, moved.move))
+      this.#replica.machine.incomingSlots.takeOver(moved);
+  }
+
+  /** Called before an import entry is applied. Afterwards the only complete incoming slots are those that reflect its freeze. */
+  prepareSlotImport({ slots, freeze }: FetchedImport): void {
+    for (const moved of slots) {
+      if (!this.#replica.machine.slotTable.mayImport(moved)) continue;
+      this.#discardOutdated(moved, freeze);
+      this.#importLocally(moved, freeze);
+    }
+  }
+
+  /**
+   * Returns whether this replica must fetch slots before it applies the entry that imports them. The source group keeps them
+   * until every member here has them. If no member of that group can be reached, the slots have to come from this group after
+   * all.
+   */
+  mustWaitFor({ slots, freeze }: FetchedImport): boolean {
+    const { slotTable, incomingSlots } = this.#replica.machine;
+    const lacking = slots.filter(
+      (moved) => slotTable.mayImport(moved) && !incomingSlots.hasFrozen(moved.slot, moved.move),
+    );
+    const nowMs = this.#nowMs;
+    const heardAtMs = this.#awaited?.heardAtMs ?? nowMs;
+    if (lacking.length === 0 || nowMs - heardAtMs >= GIVE_UP_MS) {
+      this.#awaited = undefined;
+      return false;
+    }
+    this.#awaited = { slots: new Set(lacking.map(({ slot }) => slot)), heardAtMs };
+    for (const moved of lacking) this.#add(moved, freeze);
+    return true;
+  }
+
+  /** The number of slots for which the log waits. */
+  get awaitedCount(): number {
+    return this.#awaited?.slots.size ?? 0;
+  }
+
+  get #nowMs(): number {
+    return this.#replica.host.env.clock.monotonicMs();
+  }
+
+  /**
+   * Returns the source group's replica on this node, if it has the slot or will get it. A replica whose state came from another
+   * member may never have had a slot that has been frozen since. One that was created after this group had requested the slot
+   * leaves it to this group.
+   */
+  #findLocalSource(incoming: IncomingSlot): LocalSourceReplica | undefined {
+    const source = this.#replica.host.slots.findLocalReplica(incoming.freeze.from);
+    if (source?.isReady !== true) return source;
+    const { slotTable } = source.machine;
+    const isHere = this.#replica.machine.incomingSlots.has(incoming.slot) && !slotTable.isHeld(incoming.slot);
+    return isHere || slotTable.hasLeft(incoming) ? undefined : source;
+  }
+
+  tick(nowMs: number): void {
+    if (!this.#replica.isReady) return;
+    this.#openCount = 0;
+    for (const incoming of this.#incoming.values()) {
+      this.#advance(incoming, nowMs);
+      this.#note(incoming);
+      const target = incoming.freeze.index > 0 ? PROGRESS.all : PROGRESS.nearlyAll;
+      if (incoming.progress < target) this.#openCount++;
+    }
+    this.#makeDurable(nowMs);
+  }
+
+  #advance(incoming: IncomingSlot, nowMs: number): void {
+    const source = this.#findLocalSource(incoming);
+    // Once a slot is imported, whatever this replica still lacks of it comes from its own group.
+    const isImported = this.#replica.machine.slotTable.getLatestMigration(incoming.slot) >= incoming.move;
+    const isOver = isImported || this.#getProgress(incoming) === PROGRESS.all;
+    if (isOver || source !== undefined) this.#endTransfer(incoming);
+    if (isOver) return;
+    if (source !== undefined) {
+      this.#importLocally(incoming, incoming.freeze);
+      return;
+    }
+    const { transfer } = incoming;
+    if (transfer !== undefined) {
+      transfer.tick(nowMs);
+      if (transfer.isOver || nowMs - transfer.lastHeardMs >= SILENCE_MS) {
+        this.#endTransfer(incoming);
+        incoming.nextRequestMs = nowMs + RETRY_MS;
+      }
+    }
+    if (nowMs >= incoming.nextRequestMs) this.#requestSlot(incoming, nowMs);
+  }
+
+  #requestSlot(incoming: IncomingSlot, nowMs: number): void {
+    const { from, index, term } = incoming.freeze;
+    const { group, host, machine } = this.#replica;
+    const node = host.slots;
+    const isRepeated = incoming.transfer !== undefined;
+    if (incoming.transfer === undefined) {
+      const members = node.map()?.groups.find(({ id }) => id === from)?.members ?? [];
+      const connected = members.filter((member) => host.peers.connected(member));
+      const member = connected[incoming.nextMemberIndex++ % Math.max(1, connected.length)];
+      if (member === undefined) return;
+      machine.incomingSlots.begin(incoming);
+      incoming.transfer = new SlotReceiver(node.getLogNumber(from), host, member, this);
+      this.#fetched.set(incoming.transfer.transferId, incoming);
+    }
+    incoming.nextRequestMs = nowMs + REPEAT_MS;
+    const { transfer, slot, move } = incoming;
+    const request = encode(SLOT_REQUEST, {
+      transferId: transfer.transferId,
+      since: index,
+      lastChange: NO_CHANGE,
+      wantsSalvage: false,
+      slots: [{ slot, move, fingerprint: 0, sections: [] }],
+      movement: { logNumber: node.getLogNumber(group), term, isRepeated },
+    });
+    host.peers.sendMessage(transfer.from, MESSAGE.slotRequest, node.getLogNumber(from), request);
+    host.driver.schedule();
+  }
+
+  /** How much of the slot is here now, durable or not. */
+  #getProgress(incoming: IncomingSlot): number {
+    const { slot, move, transfer } = incoming;
+    const { slotTable, missingSlots, incomingSlots } = this.#replica.machine;
+    if (slotTable.getLatestMigration(slot) >= move)
+      return missingSlots.has(slot) ? PROGRESS.little : PROGRESS.all;
+    if (incomingSlots.hasFrozen(slot, move)) return PROGRESS.all;
+    const source = this.#findLocalSource(incoming);
+    const hasNearlyAll =
+      source === undefined
+        ? transfer?.hasNearlyAll === true
+        : source.isReady && source.machine.slotTable.isHeld(slot) && !source.machine.missingSlots.has(slot);
+    return hasNearlyAll ? PROGRESS.nearlyAll : PROGRESS.little;
+  }
+
+  #note(incoming: IncomingSlot): void {
+    const progress = this.#getProgress(incoming);
+    // A slot that was dropped needs another checkpoint once it is complete again.
+    if (incoming.progress === PROGRESS.all) incoming.progress = progress;
+    if (progress > incoming.progress) this.#reached.set(incoming, progress);
+  }
+
+  /**
+   * Requests one checkpoint for as many slots as possible. The checkpoint before the freeze leaves little work for the one after
+   * it.
+   */
+  #makeDurable(nowMs: number): void {
+    if (this.#isWriting || this.#reached.size === 0) return;
+    this.#batchingSinceMs ??= nowMs;
+    if (this.#reached.size < this.#openCount && nowMs - this.#batchingSinceMs < BATCH_DELAY_MS) return;
+    this.#batchingSinceMs = undefined;
+    this.#isWriting = true;
+    const reached = [...this.#reached];
+    this.#reached.clear();
+    this.#replica.host.checkpointer.request(() => {
+      this.#isWriting = false;
+      for (const [incoming, progress] of reached) incoming.progress = progress;
+      this.#report();
+    });
+  }
+
+  #report(): void {
+    const { group, host, machine, isReady, areMigrationsCommitted } = this.#replica;
+    if (this.#leader === undefined || this.#incoming.size === 0) return;
+    // If the group loses the import entry, the imported records are dropped together with the state.
+    const mayBeDropped = (moved: MigratingSlot): boolean =>
+      !isReady || (!areMigrationsCommitted && !machine.slotTable.mayImport(moved));
+    const report = [...this.#incoming.values()].map((incoming) => ({
+      slot: incoming.slot,
+      move: incoming.move,
+      // Another group of this node may have taken the slot over since the checkpoint.
+      progress: mayBeDropped(incoming)
+        ? PROGRESS.little
+        : Math.min(incoming.progress, this.#getProgress(incoming)),
+    }));
+    host.slots.toNode(this.#leader, group, MESSAGE.slotsHeld, encode(SLOT_REPORT, report));
+  }
+
+  // Transfers from members of the source group
+
+  onChunk(from: NodeId, body: Buffer): void {
+    if (this.#fetched.size === 0) return;
+    const chunk = decodeSlotChunk(body);
+    const incoming = this.#fetched.get(chunk.transferId);
+    if (incoming?.transfer?.from !== from) return;
+    incoming.transfer.receive(chunk);
+    this.#note(incoming);
+    this.#makeDurable(this.#nowMs);
+  }
+
+  /** Handles the sender's keepalive, which says that the transfer is still in progress. */
+  onKeepalive(from: NodeId, body: Buffer): void {
+    const transfer = this.#fetched.get(decode(SLOT_PROGRESS, body).transferId)?.transfer;
+    if (transfer?.from === from) transfer.lastHeardMs = this.#nowMs;
+  }
+
+  mayInstall(): boolean {
+    return true;
+  }
+
+  beforeInstall({ buckets }: SlotChunk): boolean {
+    for (const bucket of buckets) this.#replica.machine.installBucket(bucket);
+    return true;
+  }
+
+  installPart(slot: number, part: Buffer): void {
+    const { machine } = this.#replica;
+    if (this.#awaited?.slots.has(slot) === true) this.#awaited.heardAtMs = this.#nowMs;
+    if (machine.incomingSlots.has(slot)) machine.installSlotPart(slot, new ByteReader(part));
+  }
+
+  onSlotInstalled(slot: number): void {
+    const incoming = this.#incoming.get(slot);
+    if (incoming === undefined) return;
+    const { freeze } = incoming;
+    this.#replica.machine.incomingSlots.complete(incoming, this.#mayLose(freeze) ? freeze.term : 0);
+  }
+
+  slotLeft(): void {}
+  onChunkInstalled(): void {}
+  installSalvage(): void {}
+}

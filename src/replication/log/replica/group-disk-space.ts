@@ -1,0 +1,50 @@
+/**
+ * Decides whether a group's leader accepts writes that make stored data grow. A majority of its members must have disk space for
+ * them.
+ */
+import { LARGE_WRITE_BYTES, needsDiskSpace } from '../../disk-space-status.js';
+import type { PendingRequest } from './pending.js';
+import type { Replica } from './replica.js';
+import type { ReplicaHost } from './replica-host.js';
+
+export class GroupDiskSpace {
+  readonly #host: Pick<ReplicaHost, 'diskSpace' | 'memberIds' | 'self'>;
+  readonly #replica: Pick<Replica<never>, 'status'>;
+
+  constructor(
+    host: Pick<ReplicaHost, 'diskSpace' | 'memberIds' | 'self'>,
+    replica: Pick<Replica<never>, 'status'>,
+  ) {
+    this.#host = host;
+    this.#replica = replica;
+  }
+
+  takes({ definition, args }: Pick<PendingRequest, 'definition' | 'args'>): boolean {
+    const { diskSpace } = this.#host;
+    const announcedBytes = definition.announcedBytes?.(args) ?? 0;
+    const isLarge = announcedBytes > 0 || args.some(({ length }) => length >= LARGE_WRITE_BYTES);
+    if ((!diskSpace.isLowAnywhere && !isLarge) || !needsDiskSpace(definition)) return true;
+    if (isLarge && !diskSpace.hasSpaceFor(args.reduce((sum, { length }) => sum + length, announcedBytes)))
+      return false;
+    return !diskSpace.isLowAnywhere || this.#hasMajority();
+  }
+
+  /**
+   * Unreachable members do not count as having space. As long as no disk is full, that is no reason to reject writes, because
+   * these members may return soon.
+   */
+  #hasMajority(): boolean {
+    const { diskSpace, memberIds, self } = this.#host;
+    const { configuration, activePeers } = this.#replica.status();
+    return [configuration.voters, configuration.outgoing].every((voters) => {
+      let full = 0;
+      let ready = 0;
+      for (const member of voters) {
+        const node = memberIds.getNodeId(member);
+        if (node !== undefined && !diskSpace.hasFreeSpace(node)) full++;
+        else if (node === self || activePeers.has(member)) ready++;
+      }
+      return full === 0 || ready > voters.length / 2;
+    });
+  }
+}

@@ -1,0 +1,137 @@
+/**
+ * A replica applies an entry, or serves a read, without a pause. When that takes long it tells its peers first, so that they do not
+ * consider it dead. A command that would take too long is rejected before it enters the log.
+ *
+ * Invariant: no entry is applied while a read waits for its notice, so the read never sees the later writes of its pipeline.
+ */
+import { decodeLevelMarker } from '../../../base/levels.js';
+import { LIMITS } from '../../../base/limits.js';
+import type { NodeLevel } from '../../../base/node-level.js';
+import { ErrorReply } from '../../../keyspace/reply.js';
+import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import { needsEstimate } from '../../../store/machine/work-estimate.js';
+import { isGuarded } from '../../../store/scripts/trial/entry-guard.js';
+import type { BusyNotices } from '../../busy-notices.js';
+import type { Driven, Driver } from '../../driver.js';
+import type { PendingRequest } from './pending.js';
+
+const NOTICE_LEVEL = 2;
+/** Effects of this size can be ten thousand records, which take about a tenth of a second. */
+const LONG_EFFECTS_BYTES = 256 * 1024;
+const LONG_ELEMENTS = 10_000;
+/** The notice assumes a slow machine: it is withdrawn as soon as the work is done. */
+const MIN_NOTICE_MS = 5000;
+const SLOWEST_BYTES_PER_MS = 512;
+const SLOWEST_ELEMENTS_PER_MS = 5;
+
+export interface AnnouncingReplica extends Driven {
+  readonly machine: Pick<GroupStateMachine, 'beginEstimate' | 'hasOutcome'>;
+  readonly isReady: boolean;
+  readonly host: {
+    readonly busy: Pick<BusyNotices, 'announce'>;
+    readonly level: Pick<NodeLevel, 'inUse'>;
+    readonly driver: Pick<Driver, 'markDirty'>;
+  };
+}
+
+interface LongRead {
+  readonly request: PendingRequest;
+  readonly elementCount: number;
+  readonly serve: () => void;
+}
+
+function tooManyElements(elementCount: number): ErrorReply {
+  return ErrorReply.of(
+    'REQUEST_TOO_LARGE',
+    `the request would process about ${elementCount} elements, and the limit is ${LIMITS.maxCommandElements}; use ranges, counts or a scan`,
+  );
+}
+
+export class LongWork {
+  readonly #replica: AnnouncingReplica;
+  /** The limits on requests in flight bound this queue. */
+  #reads: LongRead[] = [];
+
+  constructor(replica: AnnouncingReplica) {
+    this.#replica = replica;
+  }
+
+  #estimate({ bucketId, definition, args }: PendingRequest): number {
+    if (!needsEstimate(definition) && args.length < LONG_ELEMENTS) return 0;
+    const { machine, host } = this.#replica;
+    return host.level.inUse < NOTICE_LEVEL
+      ? 0
+      : machine.beginEstimate().countCommand(bucketId, definition, args);
+  }
+
+  #announce(elementCount: number, effectsBytes = 0): boolean {
+    const workMs = elementCount / SLOWEST_ELEMENTS_PER_MS + effectsBytes / SLOWEST_BYTES_PER_MS;
+    return this.#replica.host.busy.announce(this.#replica, MIN_NOTICE_MS + workMs);
+  }
+
+  /** Returns the error for a request that is too large for the log. */
+  checkSize(request: PendingRequest): ErrorReply | undefined {
+    const elementCount = this.#estimate(request);
+    if (elementCount <= LIMITS.maxCommandElements) return undefined;
+    // A retry of a write that has already happened gets the original reply, even if that write has enlarged its own input.
+    const isRepeated = request.definition.isWrite && this.#replica.machine.hasOutcome(request.requestId);
+    return isRepeated ? undefined : tooManyElements(elementCount);
+  }
+
+  /**
+   * Returns whether the entry may be applied now. If not, the replica is scheduled for a later loop iteration. The reads in an
+   * entry run only on the replica that `isResponding`.
+   */
+  mayApply(payload: Buffer, isResponding: boolean): boolean {
+    if (decodeLevelMarker(payload[0] ?? 0) === undefined) return true;
+    const elementCount = this.#replica.machine.beginEstimate().countEntry(payload, isResponding);
+    const effectsBytes = payload.length >= LONG_EFFECTS_BYTES && isGuarded(payload) ? payload.length : 0;
+    return (elementCount < LONG_ELEMENTS && effectsBytes === 0) || this.#announce(elementCount, effectsBytes);
+  }
+
+  /** Returns whether a read can be served without a notice. */
+  isShort(request: PendingRequest): boolean {
+    return this.#estimate(request) < LONG_ELEMENTS;
+  }
+
+  /** While reads wait, the replica must not apply entries. */
+  get hasReads(): boolean {
+    return this.#reads.length > 0;
+  }
+
+  /** Rejects a long read, or calls `serve` after its notice. */
+  deferRead(request: PendingRequest, serve: () => void): void {
+    const elementCount = this.#estimate(request);
+    if (elementCount > LIMITS.maxCommandElements) request.respond(tooManyElements(elementCount));
+    else {
+      this.#reads.push({ request, elementCount, serve });
+      this.#replica.host.driver.markDirty(this.#replica);
+    }
+  }
+
+  /** Serves waiting reads once they are announced. All fit into one notice, unless together they exceed the limit of one command. */
+  serveReads(): void {
+    if (!this.#replica.isReady) {
+      this.rejectReads();
+      return;
+    }
+    let [count, elementCount] = [0, 0];
+    for (const read of this.#reads) {
+      if (elementCount + read.elementCount > LIMITS.maxCommandElements) break;
+      elementCount += read.elementCount;
+      count++;
+    }
+    // Rounding up lets the notice also cover most reads that arrive while it is acknowledged.
+    if (!this.#announce(2 ** Math.ceil(Math.log2(elementCount)))) return;
+    for (; count > 0; count--) this.#reads.shift()?.serve();
+    if (this.#reads.length > 0) this.#replica.host.driver.markDirty(this.#replica);
+  }
+
+  /** Rejects the waiting reads, so that they are retried. */
+  rejectReads(): void {
+    const reads = this.#reads;
+    if (reads.length === 0) return;
+    this.#reads = [];
+    for (const { request } of reads) request.refuse('not-leader');
+  }
+}

@@ -1,0 +1,85 @@
+/**
+ * A request that a replica holds until its reply is known. Each operation needs one plain object, whether it comes from this
+ * node or from a peer.
+ */
+import type { CommandDefinition, TranslatedCommand } from '../../../commands/definition.js';
+import type { Reply } from '../../../keyspace/reply.js';
+import type { RequestId } from '../../../keyspace/types.js';
+
+/**
+ * Why a replica rejects a request. None of these is itself a reply to the client. The route turns `overloaded`, `no-room` and
+ * `no-replicas` into errors. Otherwise it retries with the same session and sequence number, so that the request takes effect
+ * once. `not-leader`: this replica does not lead, and nothing was done. `leadership-lost`: the request was proposed, and may
+ * still happen. `behind`: this replica does not know the bucket yet. `overloaded`: its queues are full. `moved`: the slot belongs
+ * to another group, is moving there, or is temporarily missing here, and nothing was done. `missing`: the slot is missing here,
+ * and the write is in the log. `no-room`: too many disks are full. `no-replicas`: fewer replicas can be reached than the bucket
+ * demands, and nothing was done.
+ */
+export type Rejection =
+  | 'not-leader'
+  | 'leadership-lost'
+  | 'behind'
+  | 'overloaded'
+  | 'moved'
+  | 'missing'
+  | 'no-room'
+  | 'no-replicas';
+
+export interface PendingRequest {
+  readonly definition: CommandDefinition;
+  readonly bucketId: number;
+  readonly args: readonly Buffer[];
+  readonly requestId: RequestId;
+  /**
+   * How far cluster time is ahead of the clock with which the client specifies absolute times; 0 if they agree, or if the request
+   * contains none.
+   */
+  readonly clientBehindMs?: number;
+  /** Whether the request goes through the log: a write, or a read that must follow its client's earlier writes. */
+  readonly throughLog: boolean;
+  /** For a command on all groups, the slots that the group must own (`tagOfSlots`), so that all groups together see each key once. */
+  readonly slotsTag?: number | undefined;
+  /** True once no client waits for the outcome, as far as this node knows. */
+  readonly done?: boolean;
+  /** Exactly one of `respond` and `refuse` is called, once. */
+  respond(reply: Reply): void;
+  refuse(rejection: Rejection): void;
+}
+
+/**
+ * A request in another form, for example with absolute times converted to another clock (`store/expiry/times-of-day.ts`), whose reply is
+ * converted back.
+ */
+export class TranslatedRequest implements PendingRequest {
+  readonly definition: CommandDefinition;
+  readonly args: readonly Buffer[];
+  readonly bucketId: number;
+  readonly requestId: RequestId;
+  readonly throughLog: boolean;
+  readonly slotsTag: number | undefined;
+  readonly #request: PendingRequest;
+  readonly #restore: TranslatedCommand['restore'];
+
+  constructor(request: PendingRequest, { definition, args, restore }: TranslatedCommand) {
+    this.definition = definition;
+    this.args = args;
+    this.bucketId = request.bucketId;
+    this.requestId = request.requestId;
+    this.throughLog = request.throughLog;
+    this.slotsTag = request.slotsTag;
+    this.#request = request;
+    this.#restore = restore;
+  }
+
+  get done(): boolean {
+    return this.#request.done === true;
+  }
+
+  respond(reply: Reply): void {
+    this.#request.respond(this.#restore === undefined ? reply : this.#restore(reply));
+  }
+
+  refuse(rejection: Rejection): void {
+    this.#request.refuse(rejection);
+  }
+}

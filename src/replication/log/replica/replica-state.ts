@@ -1,0 +1,209 @@
+/**
+ * The state of a replica as the log sees it: the entries that it reflects, whether it is complete, and how another member's state
+ * replaces it.
+ *
+ * Invariants:
+ * - while the state is missing, or a new one is being made durable, nothing is applied or read (`isPaused`);
+ * - a checkpoint never records an incomplete state as a complete one.
+ */
+
+import { EMPTY_CONFIGURATION } from '../../../protocol/configuration-codec.js';
+import type { LastEntry, LogCore } from '../../../protocol/log-core.js';
+import type { GroupLog } from '../../../wal/types.js';
+import type { Driven } from '../../driver.js';
+import type { GroupNote } from '../../group-note.js';
+import type { SnapshotMetadata } from '../transfer/snapshot-codec.js';
+import { CommittedEntries } from './committed-entries.js';
+import type { ReplicaHost, ReplicaStart } from './replica-host.js';
+
+/** A replica as its state uses it. */
+export interface StatefulReplica extends Driven {
+  readonly logNumber: number;
+  readonly host: ReplicaHost;
+  readonly core: LogCore;
+  readonly groupLog: GroupLog;
+  readonly failed: boolean;
+  getTerm(index: number): number;
+  /** Called before the state is dropped or replaced. */
+  onStateDiscarded(): void;
+  guard(work: () => void): void;
+}
+
+export class ReplicaState {
+  readonly #replica: StatefulReplica;
+  /** Committed entries that are not applied yet. */
+  readonly committed: CommittedEntries;
+  appliedIndex: number;
+  /** Index up to which the state is durable in the engines. */
+  durableIndex: number;
+  #isMissing: boolean;
+  /** The last entry of an old state that the engines hold until the new one arrives. Other members may lack some of that state. */
+  #old: LastEntry | undefined;
+  /** Whether the engines hold records of a state from which this log continues, or of a later one. */
+  hasFormerRecords: boolean;
+  /**
+   * Whether a new member still has to record that it belongs to the group. Without that record it would find nothing after a
+   * restart, and mistake itself for a founder with an empty state.
+   */
+  #unrecorded: 'yes' | 'being-recorded' | 'no';
+  /** A complete snapshot in the engines that is being made durable. */
+  #installing: SnapshotMetadata | undefined;
+  /** The entry as of which the last snapshot replaced the state. */
+  #snapshotIndex: number;
+  #isDropping = false;
+
+  constructor(replica: StatefulReplica, start: ReplicaStart) {
+    this.#replica = replica;
+    this.committed = new CommittedEntries(replica.groupLog);
+    this.appliedIndex = start.appliedIndex;
+    this.durableIndex = start.appliedIndex;
+    this.#isMissing = start.stateMissing;
+    this.#old = start.oldState;
+    this.hasFormerRecords = start.oldState !== undefined;
+    this.#unrecorded = start.isNewcomer ? 'yes' : 'no';
+    this.#snapshotIndex = start.snapshotIndex ?? 0;
+  }
+
+  /** Whether the state is being replaced, or was when the node stopped. */
+  get isMissing(): boolean {
+    return this.#isMissing;
+  }
+
+  /** Whether the complete state of an earlier entry is still here. */
+  get isOld(): boolean {
+    return this.#old !== undefined;
+  }
+
+  get isPaused(): boolean {
+    return this.#isMissing || this.#installing !== undefined;
+  }
+
+  /** Whether the state is being dropped, because the leader lacks entries that it reflects. */
+  get isDropping(): boolean {
+    return this.#isDropping;
+  }
+
+  /** Whether committed entries wait to be applied. */
+  get hasBacklog(): boolean {
+    return this.committed.isWaiting(this.appliedIndex);
+  }
+
+  /**
+   * Returns whether a new member has recorded durably that it belongs to the group, and that its state is missing. Until then it
+   * neither votes nor acknowledges entries.
+   */
+  isRecorded(): boolean {
+    if (this.#unrecorded === 'yes') {
+      this.#unrecorded = 'being-recorded';
+      this.#replica.host.checkpointer.request(() => {
+        this.#unrecorded = 'no';
+      });
+    }
+    return this.#unrecorded === 'no';
+  }
+
+  /** Marks the state as missing, because another member's state begins to replace it. */
+  replace(): void {
+    this.#replica.onStateDiscarded();
+    if (!this.#isMissing) this.hasFormerRecords = true;
+    this.#isMissing = true;
+    this.#old = undefined;
+  }
+
+  /** Makes a snapshot in the engines durable, and then continues the log from there. `done` gets whether that was possible. */
+  install(snapshot: SnapshotMetadata, done: (ok: boolean) => void): void {
+    const replica = this.#replica;
+    const { host, core, logNumber } = replica;
+    const { baseIndex: index, baseTerm: term } = snapshot;
+    this.#isMissing = false;
+    this.#installing = snapshot;
+    this.appliedIndex = index;
+    host.checkpointer.request(() => {
+      if (replica.failed) return;
+      replica.guard(() => {
+        this.#installing = undefined;
+        const plan = core.planRestore(index, term);
+        if (plan === 'ignore') {
+          // This log begins after the snapshot, or this node leads by now. So the state still has to arrive.
+          this.#isMissing = true;
+          done(false);
+          return;
+        }
+        this.#snapshotIndex = index;
+        if (plan === 'reset-log') host.log.resetTo(logNumber, index, term);
+        core.restore(index, term, snapshot.configuration);
+        this.durableIndex = index;
+        done(true);
+        host.driver.markDirty(replica);
+      });
+    });
+  }
+
+  /**
+   * Drops the state, because the leader lacks entries that it reflects: most members have lost them in a power failure. The
+   * leader's state must replace it.
+   */
+  drop(): void {
+    const replica = this.#replica;
+    const { host, core, groupLog } = replica;
+    replica.onStateDiscarded();
+    this.#isDropping = true;
+    this.#isMissing = true;
+    this.#old = undefined;
+    this.hasFormerRecords = false;
+    host.checkpointer.request(() => {
+      if (replica.failed) return;
+      replica.guard(() => {
+        this.#isDropping = false;
+        this.committed.clear();
+        if (core.losses?.isLogVoid === true) host.log.resetTo(replica.logNumber, 0, 0);
+        core.losses?.forgetState();
+        this.appliedIndex = groupLog.firstIndex() - 1;
+        this.durableIndex = this.appliedIndex;
+        host.driver.markDirty(replica);
+      });
+    });
+  }
+
+  /** Returns the note that a checkpoint records. `metadata` is the state's metadata: everything except keys and values. */
+  note(metadata: Buffer): GroupNote {
+    const { core } = this.#replica;
+    // The engines still hold this state, and a later start must know it.
+    if (this.#old !== undefined)
+      return {
+        appliedIndex: this.#old.index,
+        appliedTerm: this.#old.term,
+        snapshotIndex: this.#snapshotIndex,
+        configuration: core.configurationAt(this.appliedIndex),
+        stateMissing: false,
+        metadata,
+      };
+    const installed = this.#installing;
+    return {
+      appliedIndex: this.appliedIndex,
+      appliedTerm: installed?.baseTerm ?? this.#replica.getTerm(this.appliedIndex),
+      configuration: installed?.configuration ?? core.configurationAt(this.appliedIndex),
+      stateMissing: this.#isMissing,
+      metadata,
+      snapshotIndex: installed?.baseIndex ?? this.#snapshotIndex,
+    };
+  }
+
+  /** Called when a checkpoint with this note is durable. Returns whether the log continues from it. */
+  checkpointed(note: GroupNote): boolean {
+    if (note.stateMissing || this.isPaused) return false;
+    this.durableIndex = Math.max(this.durableIndex, note.appliedIndex);
+    return true;
+  }
+}
+
+/** The note of a node that was never a member. */
+export function noteWithoutMembership(metadata: Buffer): GroupNote {
+  return {
+    appliedIndex: 0,
+    appliedTerm: 0,
+    configuration: EMPTY_CONFIGURATION,
+    stateMissing: true,
+    metadata,
+  };
+}

@@ -1,0 +1,774 @@
+/**
+ * A replica: the log of one group on this node, for any protocol. It passes the effects of the core to the log, the peers and the
+ * state machine. The subclasses define the meaning of entries (`DataReplica`, `MapReplica`).
+ *
+ * Invariants:
+ * - entries are applied in order, each once, and only while the group's state is complete (`stateMissing` false);
+ * - a read whose barrier has passed is answered before any entry is applied that was proposed after the read was registered, so
+ *   that a client that pipelines a read and then a write never sees the write in the read;
+ * - when leadership or term changes, or proposals have been displaced from the log, every request in flight is rejected
+ *   (`refuse`). The route retries it with the same session and sequence number, and the session table ensures that it happens
+ *   once.
+ */
+
+import { ByteReader } from '../../../base/encoding/bytes.js';
+import { invariant } from '../../../base/errors.js';
+import { LIMITS } from '../../../base/limits.js';
+import { MESSAGE } from '../../../peers/frame.js';
+import { isConfigurationPayload } from '../../../protocol/configuration-codec.js';
+import type {
+  ChangeOutcome,
+  GroupMembers,
+  LastEntry,
+  LogCore,
+  LogEntry,
+  LogMessage,
+  LogStatus,
+  NodeId,
+  OtherLog,
+  OutgoingMessage,
+} from '../../../protocol/log-core.js';
+import type { Fingerprints } from '../../../store/slots/fingerprints.js';
+import type { GroupLog } from '../../../wal/types.js';
+import type { Checkpointed } from '../../checkpointer.js';
+import type { Driven } from '../../driver.js';
+import type { GroupNote } from '../../group-note.js';
+import { LeadershipTransfer, type LeadingReplica } from '../leadership/leadership-transfer.js';
+import type { MemberId } from '../leadership/member-ids.js';
+import { MemberLookup, type MemberLookupReplica } from '../leadership/member-lookup.js';
+import { type LogProtocol, type SeenPromises, toLogNumber } from '../log-protocol.js';
+import type { SnapshotMetadata } from '../transfer/snapshot-codec.js';
+import type { StateRemainder } from '../transfer/snapshot-receiver.js';
+import { type SnapshotReplica, SnapshotTransfers } from '../transfer/snapshot-transfers.js';
+import { CatchUpTracker } from './catch-up.js';
+import { buildCoreOptions, MAP_GROUP } from './core-options.js';
+import { DurableIndexTracker } from './durable-index-tracker.js';
+import { HeldMessages } from './held-messages.js';
+import { KeptLog } from './kept-log.js';
+import { type Barrier, PendingReads, type ReadServer } from './pending-reads.js';
+import type { ReplicaHost, ReplicaStart } from './replica-host.js';
+import { noteWithoutMembership, ReplicaState, type StatefulReplica } from './replica-state.js';
+
+const NO_DATA = Buffer.alloc(0);
+/** The longest time for which entries are applied without a pause, because heartbeats, other groups and sockets have to wait. */
+const APPLYING_MS_PER_ITERATION = 50;
+/** Data that one sync makes durable, with the messages (votes, acknowledgements) that may be sent only afterwards. */
+interface Unsynced {
+  readonly lastIndex: number;
+  readonly lastTerm: number;
+  readonly messages: readonly OutgoingMessage[];
+}
+
+export abstract class Replica<Read>
+  implements
+    Driven,
+    Checkpointed,
+    StatefulReplica,
+    SnapshotReplica,
+    LeadingReplica,
+    MemberLookupReplica,
+    ReadServer<Read>
+{
+  readonly group: number;
+  readonly logNumber: number;
+  /** The members in the cluster map, in order of preference for leading. `status` has the current ones. */
+  members: readonly NodeId[];
+  /** Whether only operators appoint the primary. */
+  protected readonly hasManualFailover: boolean;
+  /** The member id that this node has in the group, or would have. */
+  readonly member: MemberId;
+  readonly host: ReplicaHost;
+  readonly core: LogCore;
+  readonly groupLog: GroupLog;
+  readonly #protocol: LogProtocol;
+  readonly #state: ReplicaState;
+  readonly #durableIndexTracker: DurableIndexTracker;
+  readonly #snapshots: SnapshotTransfers;
+  /** The votes and acknowledgements that this node has seen from the other members. */
+  readonly seenPromises: SeenPromises;
+  /** The part of the log that other members need. */
+  readonly keptLog: KeptLog;
+  /** Waiting syncs, the oldest first. */
+  readonly #unsynced: Unsynced[] = [];
+  readonly #leadershipTransfer: LeadershipTransfer;
+  /** Finds out who belongs to the group, when that was lost with the state. */
+  readonly memberLookup: MemberLookup;
+  readonly #heldMessages: HeldMessages;
+  readonly #reads: PendingReads<Read>;
+  readonly #catchUp: CatchUpTracker;
+  #isMember: boolean;
+  /** Whether the group continues without this node, which is removing its data of the group. */
+  #isRetired = false;
+  #leading = false;
+  /** The last index of the log when this node started to lead. */
+  #inheritedIndex = 0;
+  #term = 0;
+  #leader: NodeId | undefined;
+  #failed = false;
+
+  protected constructor(host: ReplicaHost, start: ReplicaStart) {
+    this.host = host;
+    this.group = start.group;
+    this.members = start.members;
+    this.hasManualFailover = start.hasManualFailover === true;
+    this.member = host.memberIds.getMemberId(host.self);
+    this.#protocol = host.protocol;
+    this.logNumber = toLogNumber(host.protocol, start.group);
+    this.keptLog = new KeptLog(host);
+    this.seenPromises = host.protocol.createSeenPromises();
+    this.groupLog = host.log.group(this.logNumber);
+    this.groupLog.readIndex = () => this.#readIndex();
+    this.#state = new ReplicaState(this, start);
+    const options = buildCoreOptions(host, start, this.groupLog);
+    this.core = host.protocol.createCore(options);
+    this.core.setStateMissing(start.stateMissing);
+    this.#durableIndexTracker = new DurableIndexTracker({
+      log: host.log,
+      baseIndex: this.groupLog.firstIndex() - 1,
+      mayForget: options.mayForget && this.core.losses !== undefined,
+    });
+    this.#isMember = this.core.isMember;
+    this.#heldMessages = new HeldMessages({
+      log: host.log,
+      protocol: host.protocol,
+      step: (from, message) => this.#take(from, message),
+    });
+    this.#reads = new PendingReads(host.env.clock, this);
+    this.memberLookup = new MemberLookup(this);
+    this.#catchUp = new CatchUpTracker(host.env.clock);
+    this.#leadershipTransfer = new LeadershipTransfer(this);
+    this.#snapshots = new SnapshotTransfers(this);
+  }
+
+  /** Returns the index up to which entries have been applied here and have reached all members that keep up. */
+  #readIndex(): number {
+    if (this.#failed) return this.groupLog.lastIndex();
+    let index = this.appliedIndex;
+    if (!this.#leading) return index;
+    const { matchIndexes, activePeers } = this.core.status();
+    for (const member of activePeers) index = Math.min(index, matchIndexes.get(member) ?? index);
+    return index;
+  }
+
+  /** Index up to which the state is durable in the engines. */
+  get durableIndex(): number {
+    return this.#state.durableIndex;
+  }
+
+  /** Whether the state is being replaced, or was when the node stopped. Nothing can be read or applied in the meantime. */
+  get stateMissing(): boolean {
+    return this.#state.isMissing;
+  }
+
+  get hasOldState(): boolean {
+    return this.#state.isOld && !this.#failed;
+  }
+
+  /** Whether there are records of an earlier state, or of the one that is arriving, while the state is missing. */
+  get hasFormerRecords(): boolean {
+    return this.#state.hasFormerRecords && !this.#failed;
+  }
+
+  /**
+   * Whether this node belongs to the group, as far as it knows. Otherwise it has no relevant state, and learns of leaders from
+   * other nodes.
+   */
+  get isMember(): boolean {
+    return this.#isMember;
+  }
+
+  get appliedIndex(): number {
+    return this.#state.appliedIndex;
+  }
+
+  get leading(): boolean {
+    return this.#leading;
+  }
+
+  get leader(): NodeId | undefined {
+    return this.#leader;
+  }
+
+  /** Whether this member proposes requests. */
+  get accepts(): boolean {
+    return !this.#failed && (this.core.shared?.accepts ?? this.#leading);
+  }
+
+  /** Whether all members propose requests, and not only the leader. */
+  get acceptsAlways(): boolean {
+    return !this.#failed && this.core.shared?.accepts === true;
+  }
+
+  get term(): number {
+    return this.#term;
+  }
+
+  /** Whether this member's vote counts in the current configuration. */
+  get isVoter(): boolean {
+    return this.core.isVoter;
+  }
+
+  /**
+   * Describes the data that this member lacks, which reduces its group's fault tolerance (`readiness-reason.ts`). Undefined if it lacks
+   * none.
+   */
+  get shortfall(): string | undefined {
+    if (this.stateMissing) return 'waits for all keys';
+    return this.#catchUp.isCaughtUp ? undefined : 'waits for the latest writes';
+  }
+
+  get failed(): boolean {
+    return this.#failed;
+  }
+
+  status(): LogStatus {
+    return this.core.status();
+  }
+
+  /** Runs heartbeats and elections, the only frequent duties on an idle node. */
+  beat(nowMs: number): void {
+    if (this.#failed) return;
+    this.guard(() => this.core.tick(nowMs));
+    if (this.core.hasEffects()) this.host.driver.markDirty(this);
+  }
+
+  tick(nowMs: number): void {
+    if (this.#failed) return;
+    this.guard(() => {
+      this.core.setDiskHangs(this.host.disk.hangs);
+      this.core.setStateMissing(this.#state.isPaused);
+      this.core.tick(nowMs);
+      this.#snapshots.tick(nowMs);
+      if (this.#leader !== undefined && !(this.#leading && this.stateMissing))
+        this.memberLookup.noteLeader(nowMs);
+      this.#keepUp(nowMs);
+      if (this.stateMissing) this.#seekState(nowMs);
+      else if (this.#leading) {
+        if (!this.host.diskSpace.hasFreeSpace(this.host.self))
+          this.#leadershipTransfer.toMemberWithSpace(nowMs);
+        // Primaries do not hand over to the preferred member.
+        else if (this.core.primary === undefined) this.#leadershipTransfer.toPreferred(this.members, nowMs);
+        this.#settle(nowMs);
+        this.lead(nowMs);
+      }
+    });
+    if (this.core.hasEffects()) this.host.driver.markDirty(this);
+  }
+
+  /** Checks whether this member is up to date. */
+  #keepUp(nowMs: number): void {
+    if (this.stateMissing) this.#catchUp.begin();
+    else if (this.#leader === undefined) this.#catchUp.missLeader();
+    else if (this.#catchUp.isDue(this.appliedIndex))
+      this.core.requestRead(this.#reads.add([], this.#catchUp.noteRequested(this.appliedIndex)), nowMs);
+  }
+
+  get isIdle(): boolean {
+    return !this.stateMissing && !this.applyBacklog;
+  }
+
+  /** The time at which this member campaigns unless it hears from a leader first, or at which other periodic work is due. */
+  get nextDueMs(): number {
+    return this.#failed ? Number.POSITIVE_INFINITY : this.core.nextElectionMs;
+  }
+
+  /**
+   * Starts a change to these members, on the leader. The group completes it by itself, and `status` shows the progress. A new
+   * voter should first be added as a learner, and made a voter when it has caught up. `ReplicaHost.memberIds` has the ids of
+   * members.
+   */
+  changeMembers(change: GroupMembers): ChangeOutcome {
+    if (this.#failed) return { accepted: false, reason: 'not-leader' };
+    let outcome: ChangeOutcome = { accepted: false, reason: 'not-leader' };
+    this.guard(() => {
+      outcome = this.core.changeMembers(change, this.host.env.clock.monotonicMs());
+    });
+    this.host.driver.markDirty(this);
+    return outcome;
+  }
+
+  /** Has the core confirm who the members are, because they are about to change or have changed. */
+  confirmMembers(): void {
+    const { shared } = this.core;
+    if (this.#failed || shared === undefined) return;
+    this.guard(() => shared.confirmMembers(this.host.env.clock.monotonicMs()));
+    this.host.driver.markDirty(this);
+  }
+
+  /** Hands leadership over to a member with all entries, because this node is leaving. */
+  handOver(nowMs: number): void {
+    if (this.#failed || !this.#leading) return;
+    if (this.#leadershipTransfer.toBest(nowMs)) this.host.driver.markDirty(this);
+  }
+
+  /** Makes this node the next primary, as ordered by an operator. Returns false when that is not possible yet. */
+  appoint(node: NodeId): boolean {
+    if (this.#failed) return false;
+    let isAppointed = false;
+    this.guard(() => {
+      const nowMs = this.host.env.clock.monotonicMs();
+      isAppointed = this.core.primary?.appoint(this.host.memberIds.getMemberId(node), nowMs) ?? false;
+    });
+    this.host.driver.markDirty(this);
+    return isAppointed;
+  }
+
+  /** Whether leadership passes to another member when this node stops. */
+  get mayHandOver(): boolean {
+    return this.members.length > 1 && (this.core.primary === undefined || !this.hasManualFailover);
+  }
+
+  /**
+   * Hands over because this node leads but lacks part of the state. If operators appoint the primaries it continues to lead, and
+   * the missing part is copied in the meantime.
+   */
+  protected handOverToAny(nowMs: number): void {
+    if (!this.hasManualFailover) this.#leadershipTransfer.toAny(nowMs);
+  }
+
+  /** The part of the state that is not in its metadata (`encodeMetadata`). Undefined if the metadata is the whole state. */
+  get stateRemainder(): StateRemainder | undefined {
+    return undefined;
+  }
+
+  /** Called before the state is dropped or replaced. */
+  onStateDiscarded(): void {}
+
+  /**
+   * Returns the other nodes with data that belong to the group in this configuration. Default: the current configuration, as far
+   * as this node knows.
+   */
+  otherMembers(configuration = this.core.status().configuration): NodeId[] {
+    const { voters, outgoing, learners } = configuration;
+    const members = new Set([...voters, ...outgoing, ...learners]);
+    members.delete(this.member);
+    const { memberIds } = this.host;
+    return [...members].flatMap((member) =>
+      memberIds.isLogMember(member) ? [] : (memberIds.getNodeId(member) ?? []),
+    );
+  }
+
+  receive(from: NodeId, body: Buffer): void {
+    if (this.#failed) return;
+    if (!this.#state.isRecorded()) return;
+    // Unreadable bytes are an error of the link, not of the replica.
+    const message = this.#protocol.decode(new ByteReader(body));
+    this.seenPromises.note(this.host.memberIds.getMemberId(from), message);
+    if (!this.#heldMessages.takes(from, message, body.length)) this.#take(from, message);
+  }
+
+  #take(from: NodeId, message: LogMessage): void {
+    if (!this.#failed) this.guard(() => this.step(this.host.memberIds.getMemberId(from), message));
+  }
+
+  /** Whether the state is complete, apart from what `stateMissing` says. Only then should others hand leadership over to this member. */
+  protected get isComplete(): boolean {
+    return true;
+  }
+
+  /** Whether no other member has more of the state. */
+  protected get hasNoBetterSource(): boolean {
+    return this.isComplete;
+  }
+
+  /** Returns whether the node can replace its state with this one without losing data that is missing here. */
+  hasAllDataFor(_node: NodeId): boolean {
+    return true;
+  }
+
+  protected step(from: MemberId, message: LogMessage): void {
+    // A replica without its state could lead but answer nothing, and a leader receives no snapshot.
+    if ((this.#state.isPaused || !this.hasNoBetterSource) && this.#protocol.handsOver(message)) return;
+    // The leader considers a learner that acknowledges all entries to have caught up, which is wrong without the state. The
+    // learner must not vote either: it may have belonged to the group before, and its earlier acknowledgements are forgotten
+    // until the state arrives.
+    if (this.stateMissing && this.#hasForgotten && !this.#protocol.isHeartbeat(message)) return;
+    this.core.step(from, message, this.host.env.clock.monotonicMs());
+    if (this.core.losses?.isContradicted === true && !this.#state.isDropping) this.#state.drop();
+    // A heartbeat usually changes nothing, and its response can wait.
+    if (this.core.hasEffects()) this.host.driver.markDirty(this);
+  }
+
+  /** The end of the log, which other members ask for after a power failure. */
+  get logEnd(): LastEntry {
+    const index = this.groupLog.lastIndex();
+    return { term: this.getTerm(index), index };
+  }
+
+  /**
+   * False while the member waits for its first state to arrive and become durable, or for the first one since it left the group.
+   * Until then it neither votes nor acknowledges entries.
+   */
+  get hasPromised(): boolean {
+    return !this.#state.isPaused || this.groupLog.lastIndex() > 0;
+  }
+
+  /** Whether this member, which has no state, may have acknowledged entries that it no longer knows. */
+  get #hasForgotten(): boolean {
+    // A voter's log contains them, unless it was given up together with the state (`ToleratedLosses.isLogVoid`).
+    return !this.core.isVoter || (this.core.primary !== undefined && !this.hasPromised);
+  }
+
+  /** Whether a power failure may lose acknowledged entries. */
+  get mayForget(): boolean {
+    return this.#durableIndexTracker.mayForget;
+  }
+
+  /** Whether this node may lack entries of this group that it has acknowledged. */
+  get isInDoubt(): boolean {
+    return this.core.losses?.isInDoubt ?? false;
+  }
+
+  /** Called when another member has reported the end of its log. */
+  heardOfLog(node: NodeId, log: OtherLog): void {
+    const member = this.host.memberIds.getMemberId(node);
+    if (!this.#failed) this.core.losses?.heardOfLog(member, log, this.host.env.clock.monotonicMs());
+  }
+
+  #settle(nowMs: number): void {
+    if (!this.#durableIndexTracker.isDue(this.appliedIndex)) return;
+    const outcome = this.core.propose(NO_DATA, nowMs);
+    if (outcome.accepted) this.#durableIndexTracker.proposed(outcome.index);
+  }
+
+  peerDead(node: NodeId): void {
+    if (this.#failed) return;
+    this.guard(() =>
+      this.core.peerConnectionLost(this.host.memberIds.getMemberId(node), this.host.env.clock.monotonicMs()),
+    );
+    this.host.driver.markDirty(this);
+  }
+
+  /** Whether the member only keeps the log. */
+  isReserve(member: MemberId): boolean {
+    return this.group !== MAP_GROUP && this.host.memberIds.isLogMember(member);
+  }
+
+  isSendingTo(node: NodeId): boolean {
+    return this.#snapshots.isSendingTo(node);
+  }
+
+  beginSnapshot(): void {
+    this.#state.replace();
+  }
+
+  installSnapshot(snapshot: SnapshotMetadata, done: (ok: boolean) => void): void {
+    this.#state.install(snapshot, done);
+  }
+
+  snapshotFinished(peer: NodeId, index: number | undefined): void {
+    this.core.snapshotFinished(this.host.memberIds.getMemberId(peer), index);
+    this.host.driver.markDirty(this);
+  }
+
+  isSettled(index: number): boolean {
+    return this.#durableIndexTracker.reaches(index);
+  }
+
+  receiveSnapshot(from: NodeId, body: Buffer): void {
+    if (!this.#failed && !this.#state.isDropping) this.guard(() => this.#snapshots.receive(from, body));
+  }
+
+  receiveSnapshotAcknowledgement(from: NodeId, body: Buffer): void {
+    if (!this.#failed) this.guard(() => this.#snapshots.receiveAcknowledgement(from, body));
+  }
+
+  /**
+   * Returns whether the member may receive the current state. A learner receives no state from before the change that admitted
+   * it, because the state must reflect everything that it may have acknowledged as an earlier member. Nor does it receive an
+   * incomplete state, because another member leaves once it votes, possibly the last one with the missing part. The change may
+   * depend on a voter, so a voter receives whatever exists.
+   */
+  #mayGetState(member: MemberId): boolean {
+    const { matchIndexes, configuration, configurationIndex } = this.core.status();
+    if (!matchIndexes.has(member) || this.#lacksInherited) return false;
+    const node = this.host.memberIds.getNodeId(member);
+    if (node !== undefined && !this.host.memberIds.isLogMember(member) && !this.hasAllDataFor(node))
+      return false;
+    return (
+      !configuration.learners.includes(member) || (this.isComplete && this.appliedIndex >= configurationIndex)
+    );
+  }
+
+  /** Whether the state reflects all entries that were in the log when this node started to lead. */
+  get #hasAppliedInherited(): boolean {
+    return this.appliedIndex >= this.#inheritedIndex;
+  }
+
+  /**
+   * Whether the state lacks entries that this leader inherited. A member that discarded its log may have been the only other one
+   * with them.
+   */
+  get #lacksInherited(): boolean {
+    return this.core.primary !== undefined && !this.#hasAppliedInherited;
+  }
+
+  /** Handles a member's request for the complete state. */
+  snapshotRequested(from: NodeId, body: Buffer): void {
+    const member = this.host.memberIds.getMemberId(from);
+    if (this.#failed || !this.#leading || !this.#mayGetState(member)) return;
+    this.guard(() => {
+      const isNewer = this.#snapshots.requested(from, body, this.#term);
+      // A member does not accept a state as of an entry that it has already applied.
+      if (!isNewer && !this.applyBacklog) this.moveOn();
+    });
+    this.host.driver.markDirty(this);
+  }
+
+  /** Adds an entry without an effect, if members may lack parts of a state that is otherwise up to date. */
+  protected moveOn(): void {}
+
+  /** Removes this node's data of a group that has been dissolved or has other members now. `onDone` is called when only the log is left. */
+  retire(onDone: () => void): void {
+    if (this.#isRetired || this.#failed) return;
+    this.#isRetired = true;
+    this.guard(() => {
+      this.#snapshots.abandon();
+      this.refusePending();
+      this.onStateDiscarded();
+      this.resetState();
+      this.leave();
+    });
+    this.#failed = true;
+    this.host.checkpointer.request(onDone);
+  }
+
+  note(): GroupNote {
+    const metadata = this.encodeMetadata();
+    return this.#isRetired ? noteWithoutMembership(metadata) : this.#state.note(metadata);
+  }
+
+  checkpointed(note: GroupNote): number {
+    const durableBefore = this.durableIndex;
+    if (!this.#state.checkpointed(note)) return 0;
+    this.#durableIndexTracker.reaches(this.durableIndex);
+    const { retainedLogEntries, retainedForMissingEntries } = LIMITS;
+    const retainedEntries = this.host.diskSpace.isLowHere ? 0 : retainedLogEntries;
+    const isAlone = this.#isAlone;
+    const retainedBytes = isAlone ? LIMITS.retainedLogBytesAlone : LIMITS.retainedLogBytes;
+    return Math.min(
+      // The missing slots would be absent from a snapshot, which would remove them from members that still have them. So these
+      // members must be able to catch up from the log.
+      this.isComplete
+        ? this.host.log.startOfLast(this.logNumber, this.durableIndex, retainedEntries, retainedBytes)
+        : this.durableIndex - retainedForMissingEntries,
+      // If the last checkpoint is unreadable, no other node has the entries since the one before.
+      isAlone && retainedEntries > 0 ? durableBefore : Number.MAX_SAFE_INTEGER,
+      this.#snapshots.compactableIndex,
+      this.#durableIndexTracker.index,
+      this.core.shared?.droppableIndex ?? Number.MAX_SAFE_INTEGER,
+      this.keptLog.compactableIndex(this.members, this.core.status().configuration),
+    );
+  }
+
+  /** Whether the group has no other member. */
+  get #isAlone(): boolean {
+    const { voters, outgoing, learners } = this.core.status().configuration;
+    return [...voters, ...outgoing, ...learners].every((member) => member === this.member);
+  }
+
+  gather(nowMs: number): void {
+    if (this.#failed) return;
+    this.guard(() => this.proposeBuffered(nowMs));
+  }
+
+  collect(awaiting: Driven[]): void {
+    if (!this.#failed && this.core.hasEffects()) this.guard(() => this.#execute(awaiting));
+  }
+
+  /** Executes the effects of the core (see `LogEffects`), except those that must wait for the sync. */
+  #execute(awaiting: Driven[]): void {
+    const effects = this.core.takeEffects();
+    for (const outgoing of effects.messages) this.#send(outgoing);
+    const { entries, hardState, messagesAfterPersist } = effects;
+    if (hardState !== undefined) this.host.log.saveHardState(this.logNumber, hardState);
+    if (entries.length > 0) {
+      this.host.log.append(this.logNumber, entries);
+      this.#durableIndexTracker.appended(entries);
+    }
+    if (hardState !== undefined || entries.length > 0 || messagesAfterPersist.length > 0) {
+      const last = entries[entries.length - 1];
+      this.#unsynced.push({
+        lastIndex: last?.index ?? 0,
+        lastTerm: last?.term ?? 0,
+        messages: messagesAfterPersist,
+      });
+      awaiting.push(this);
+    }
+    const wasMember = this.#isMember;
+    if (effects.configurationChanged || effects.leadershipChanged) this.#isMember = this.core.isMember;
+    if (effects.proposalsLost === true) this.refusePending();
+    // Only members are trusted to know their leader.
+    if (effects.leadershipChanged || this.#isMember !== wasMember) this.#noteLeadership();
+    for (const { id, index } of effects.readsReady) this.#reads.settle(id, index);
+    if (effects.committed.length > 0) this.#state.committed.add(effects.committed, this.appliedIndex);
+    for (const member of effects.snapshotsNeeded) {
+      const node = this.host.memberIds.getNodeId(member);
+      if (node === undefined || !this.#mayGetState(member)) this.core.snapshotFinished(member, undefined);
+      else this.#snapshots.send(node, this.#term);
+    }
+    // A long backlog of committed entries is applied in portions.
+    if (this.core.hasEffects()) this.host.driver.markDirty(this);
+  }
+
+  applyCommitted(): void {
+    if (this.#failed) return;
+    const state = this.#state;
+    const appliedBefore = state.appliedIndex;
+    const { clock } = this.host.env;
+    const untilMs = clock.monotonicMs() + APPLYING_MS_PER_ITERATION;
+    let isInTime = true;
+    this.guard(() => {
+      while (isInTime && this.#serveReads() && !state.isPaused && this.host.checkpointer.mayApplyNext()) {
+        const entry = state.committed.next;
+        if (entry === undefined || !this.mayApply(entry)) break;
+        state.committed.take();
+        if (entry.index <= state.appliedIndex) continue;
+        invariant(
+          entry.index === state.appliedIndex + 1,
+          `entry ${entry.index} follows applied ${state.appliedIndex}`,
+        );
+        // The core itself handles changes of members.
+        if (!isConfigurationPayload(entry.payload)) this.applyEntry(entry);
+        state.appliedIndex = entry.index;
+        this.#durableIndexTracker.applied(entry);
+        isInTime = clock.monotonicMs() < untilMs;
+      }
+      if (state.committed.refill(state.appliedIndex) || !isInTime) this.host.driver.markDirty(this);
+      if (state.appliedIndex > appliedBefore) this.core.applied(state.appliedIndex);
+    });
+  }
+
+  #serveReads(): boolean {
+    if (this.#reads.isNoneReady || this.#state.isPaused) return true;
+    const areServed = this.#reads.serve(this.appliedIndex);
+    if (!areServed) this.host.driver.markDirty(this);
+    return areServed;
+  }
+
+  /** Whether reads or barriers know their read index, and wait only for entries to be applied. */
+  protected get hasReadyReads(): boolean {
+    return !this.#reads.isNoneReady;
+  }
+
+  /** Whether committed entries wait to be applied. */
+  get applyBacklog(): boolean {
+    return this.#state.hasBacklog;
+  }
+
+  synced(): void {
+    const unsynced = this.#unsynced.shift();
+    invariant(unsynced !== undefined, 'a sync of the log was waited for');
+    if (this.#failed) return;
+    const { lastIndex, lastTerm, messages } = unsynced;
+    this.guard(() => this.core.persisted(lastIndex, lastTerm));
+    if (this.#failed) return;
+    for (const outgoing of messages) this.#send(outgoing);
+  }
+
+  /** Answers `reads` (through `serveRead`) once no other leader can have committed a newer entry, or rejects them (`refuseRead`). */
+  protected registerReads(reads: readonly Read[], nowMs: number): void {
+    this.core.requestRead(this.#reads.add(reads), nowMs);
+  }
+
+  /** Informs the barrier once this replica has applied everything that was acknowledged before this call. */
+  awaitUpToDate(barrier: Barrier): void {
+    this.core.requestRead(this.#reads.add([], barrier), this.host.env.clock.monotonicMs());
+    this.host.driver.markDirty(this);
+  }
+
+  /** Proposes the commands that were collected in this loop iteration, and registers its reads. */
+  protected abstract proposeBuffered(nowMs: number): void;
+  protected abstract applyEntry(entry: LogEntry): void;
+  /** Returns false if the entry, and with it the rest of the log, cannot be applied yet. */
+  protected mayApply(_entry: LogEntry): boolean {
+    return true;
+  }
+  abstract serveRead(read: Read): void;
+  abstract refuseRead(read: Read): void;
+  /** Rejects every request that waits for an entry. */
+  protected abstract refusePending(): void;
+  /** Called when the node leaves the group. It may later have another replica of it. */
+  protected leave(): void {}
+  /** Called when this node starts to lead, with a log that ends at this index. */
+  protected beginLeading(_lastIndex: number): void {}
+  /** Regular duties of a leader besides those of the protocol. */
+  protected abstract lead(nowMs: number): void;
+  /** Encodes the state apart from keys and values, for notes and snapshots. */
+  abstract encodeMetadata(): Buffer;
+  /**
+   * Replaces the state's metadata with that of another replica. Keeps the records of slots that both have, because they may be
+   * the same, and returns their fingerprints.
+   */
+  abstract replaceState(metadata: Buffer): Fingerprints;
+  /** Drops the whole state. */
+  protected resetState(): void {}
+  /** Whether the state must not be sent to other members right now. */
+  get isStateWithheld(): boolean {
+    return false;
+  }
+
+  /** Runs `work`. A broken invariant or an undecodable entry stops this replica, so that it cannot damage the data. */
+  guard(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      this.#failed = true;
+      this.refusePending();
+      this.host.onFatal(this.logNumber, error);
+    }
+  }
+
+  /** Returns the term of an entry in the local log, or 0 if it is unknown. */
+  getTerm(index: number): number {
+    return Math.max(0, this.groupLog.term(index));
+  }
+
+  /** Requests the missing state from the leader. A leader without a state hands over to a member that may have it. */
+  #seekState(nowMs: number): void {
+    if (this.#state.isDropping) return;
+    if (this.#leading) {
+      this.#leadershipTransfer.toAny(nowMs);
+      return;
+    }
+    if (this.#leader !== undefined) this.#snapshots.seek(this.#leader, nowMs);
+    // A leader has no newer state to send if it cannot commit without this member, which must then learn that it votes.
+    const awaitsSnapshot = this.#snapshots.isReceiving || !this.memberLookup.hasLostMembers;
+    if (this.#leader !== undefined && awaitsSnapshot) this.memberLookup.postpone();
+    else this.memberLookup.tick(nowMs);
+  }
+
+  #send({ to: member, message }: OutgoingMessage): void {
+    const { peers, memberIds } = this.host;
+    const to = memberIds.getNodeId(member);
+    if (to === undefined) return;
+    const large = this.#protocol.encodeLarge(message);
+    if (large !== undefined) {
+      peers.sendLarge(to, MESSAGE.raft, this.logNumber, large);
+      return;
+    }
+    const kind = this.#protocol.isHeartbeat(message) ? MESSAGE.heartbeat : MESSAGE.raft;
+    const writer = peers.beginMessage(to, kind, this.logNumber);
+    if (writer === undefined) return;
+    this.#protocol.encode(writer, message);
+    peers.endMessage(to, this.#protocol.isOrdered(message));
+  }
+
+  #noteLeadership(): void {
+    const { role, term, leader } = this.core.status();
+    const leading = role === 'leader';
+    if (this.#leading && (!leading || term !== this.#term)) {
+      this.#snapshots.abandon();
+      // In protocols where all members propose, others may lead without affecting this member's proposals.
+      if (this.core.shared === undefined) this.refusePending();
+    }
+    if (leading && (!this.#leading || term !== this.#term)) {
+      this.#inheritedIndex = this.groupLog.lastIndex();
+      this.beginLeading(this.#inheritedIndex);
+    }
+    this.#leading = leading;
+    this.#term = term;
+    this.#leader = leader === undefined ? undefined : this.host.memberIds.getNodeId(leader);
+    this.host.onLeadership(this.logNumber, this.#leader, term);
+  }
+}

@@ -1,0 +1,159 @@
+/**
+ * Turns the first commands of a queue into the commands of one entry, by running its scripts in a trial (`store/scripts/trial/trial.ts`).
+ *
+ * Invariants:
+ * - the commands keep their order, and each gets the position in the entry with which it was tried;
+ * - every write before a script was either tried, or replaced by a placeholder that changes nothing;
+ * - only the trial runs under the watchdog. An interruption leaves the lists of this class in a consistent state.
+ */
+import { LIMITS } from '../../../base/limits.js';
+import { findFirstKey } from '../../../commands/command-keys.js';
+import type { BucketCommand } from '../../../commands/definition.js';
+import { quoinEffects } from '../../../commands/internal/scripts/quoin-effects.js';
+import { ErrorReply } from '../../../keyspace/reply.js';
+import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import type { Evaluation, Trial } from '../../../store/scripts/trial/trial.js';
+import { scriptEnded } from '../../../store/scripts/trial/trial-state.js';
+import { sizeOfArguments } from '../../request.js';
+import { type Deadline, QUICK_SCRIPT_MS, type ScriptTier, type ScriptWatch } from '../../script-watch.js';
+import type { PendingRequest, Rejection } from '../replica/pending.js';
+import type { BatchMaintenance } from '../replica/retention-maintenance.js';
+
+/** No further command is tried after this time, because heartbeats and other groups wait. */
+const TRIAL_MS = QUICK_SCRIPT_MS / 2;
+const DID_NOT_STOP = 'it did not stop at its time limit';
+/** The leader may have been replaced during the stall, and its successor may be running a copy of the request. */
+const STALLED = ErrorReply.of(
+  'OUTCOME_UNKNOWN',
+  `the script was ended because ${DID_NOT_STOP}; it has changed nothing on this node`,
+);
+
+export interface QueuedLogCommand extends BucketCommand {
+  /** A command that the node proposes itself has no request. */
+  readonly request: PendingRequest | undefined;
+  /** The memory that is reserved for the command, until it is applied or rejected. */
+  maintenance: BatchMaintenance | undefined;
+  readonly sizeBytes: number;
+  readonly hasScript: boolean;
+  tier: ScriptTier;
+}
+
+/** A queued command in the form in which it is logged. */
+export interface TrialCommand extends Pick<BucketCommand, 'definition' | 'args'> {
+  readonly queued: QueuedLogCommand;
+  readonly evaluation?: Evaluation;
+}
+
+/** A queued command that does not enter the log. */
+export interface RejectedCommand {
+  readonly queued: QueuedLogCommand;
+  readonly reason: Rejection | ErrorReply;
+}
+
+export function asLogged(queued: QueuedLogCommand): TrialCommand {
+  return { queued, definition: queued.definition, args: queued.args };
+}
+
+export class EntryTrial {
+  readonly logged: TrialCommand[] = [];
+  readonly rejected: RejectedCommand[] = [];
+  readonly #machine: GroupStateMachine;
+  readonly #watch: ScriptWatch;
+  readonly #deadline: Deadline;
+  readonly #trial: Trial;
+  readonly #isAnnounced: boolean;
+  #sizeBytes = 0;
+
+  /** `timeMs` is the time that the entry will carry. */
+  constructor(machine: GroupStateMachine, watch: ScriptWatch, timeMs: number, tier: ScriptTier) {
+    this.#machine = machine;
+    this.#watch = watch;
+    this.#isAnnounced = tier !== 'quick';
+    this.#deadline = watch.createDeadline(tier);
+    this.#trial = machine.beginTrial(timeMs, {
+      timeLimit: this.#deadline,
+      countRecord: (valueBytes) => this.#deadline.countRecord(valueBytes),
+      isBlocked: (hash) => watch.isBlocked(hash),
+    });
+  }
+
+  /** The number of commands that are logged or rejected. They are the first ones of the queue. */
+  get count(): number {
+    return this.logged.length + this.rejected.length;
+  }
+
+  run(commands: readonly QueuedLogCommand[]): void {
+    const scriptsEnd = commands.findLastIndex(({ hasScript }) => hasScript) + 1;
+    const outcome = this.#watch.run(this.#deadline, () => {
+      while (this.count < scriptsEnd && this.#tryNext(commands[this.count]!));
+    });
+    if (outcome !== 'done') this.#interrupted(commands[this.count], outcome === 'hung');
+    this.#trial.finish();
+    // The commands after the last script need no trial, because no script depends on them.
+    if (this.count === scriptsEnd) this.logged.push(...commands.slice(scriptsEnd).map(asLogged));
+  }
+
+  /** Returns whether further commands can be tried. */
+  #tryNext(queued: QueuedLogCommand): boolean {
+    const { request, definition, args, hasScript } = queued;
+    if (!hasScript && !definition.isWrite) return this.#log(asLogged(queued));
+    const key = request && findFirstKey(definition, args);
+    if (request !== undefined && key !== undefined) {
+      if (!this.#machine.servesSlot(queued)) {
+        this.rejected.push({ queued, reason: 'moved' });
+        return true;
+      }
+      if (this.#machine.hasOutcome(request.requestId))
+        return this.#log({ queued, definition: quoinEffects, args: [key] });
+    }
+    if (this.#deadline.restart() > TRIAL_MS && this.count > 0) return false;
+    // The guard has position 0.
+    const position = 1 + this.logged.length;
+    if (hasScript) return this.#evaluate(queued, position);
+    const isKnown = this.#trial.runPlain(queued, position);
+    return this.#log(asLogged(queued)) && isKnown;
+  }
+
+  #evaluate(queued: QueuedLogCommand, position: number): boolean {
+    const evaluation = this.#trial.evaluate(queued, position);
+    if (evaluation === undefined) {
+      this.rejected.push({ queued, reason: 'moved' });
+      return false;
+    }
+    const { hasExpired, hasTooManyRecords } = this.#deadline;
+    if (!evaluation.isComplete && (hasTooManyRecords || (hasExpired && !this.#isAnnounced))) {
+      queued.tier = hasTooManyRecords ? 'large' : 'slow';
+      return false;
+    }
+    // The chunks of a large transaction are in the log already, and its effects would repeat them.
+    if (
+      evaluation.isComplete &&
+      this.#trial.lastScript === undefined &&
+      evaluation.args[1]!.length > LIMITS.maxEntryBytes
+    )
+      return this.#log(asLogged(queued));
+    return this.#logEffects(queued, evaluation) && evaluation.isComplete;
+  }
+
+  #logEffects(queued: QueuedLogCommand, evaluation: Evaluation): boolean {
+    return this.#log({ queued, definition: quoinEffects, args: evaluation.args, evaluation });
+  }
+
+  /** Returns whether the entry has capacity for more. */
+  #log(command: TrialCommand): boolean {
+    this.#sizeBytes += sizeOfArguments(command.args);
+    this.logged.push(command);
+    return this.#sizeBytes < LIMITS.maxEntryBytes;
+  }
+
+  #interrupted(queued: QueuedLogCommand | undefined, hasHung: boolean): void {
+    this.#machine.scripts.resetEngine();
+    if (queued === undefined) return;
+    const hash = this.#trial.lastScript;
+    if (hasHung && hash !== undefined) this.#watch.block(hash);
+    if (!queued.hasScript) this.#log(asLogged(queued));
+    else if (this.#isAnnounced) this.#logEffects(queued, this.#trial.fail(queued, scriptEnded(DID_NOT_STOP)));
+    else if (hasHung) this.rejected.push({ queued, reason: STALLED });
+    else queued.tier = 'slow';
+  }
+}

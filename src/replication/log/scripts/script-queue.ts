@@ -1,0 +1,177 @@
+/**
+ * The queue for a script, and all commands after it, that wait to enter the log. From level 2 on the leader runs each script
+ * once, on the state as of the end of its log, and the entry carries the effects (`docs/decisions/scripts-run-once.md`).
+ *
+ * Invariants:
+ * - commands leave in the order in which they came. Outdated commands return to the front;
+ * - only the leader runs scripts, and only when every entry that it has proposed is applied;
+ * - the queue is bounded in bytes.
+ */
+import { LIMITS } from '../../../base/limits.js';
+import type { BucketCommand } from '../../../commands/definition.js';
+import { quoinDeny } from '../../../commands/internal/buckets/quoin-deny.js';
+import { quoinWithChunks } from '../../../commands/internal/chunks.js';
+import { ErrorReply } from '../../../keyspace/reply.js';
+import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import { mayRunScript } from '../../../store/scripts/trial/runs-script.js';
+import type { BusyNotices } from '../../busy-notices.js';
+import type { Driven } from '../../driver.js';
+import { sizeOfArguments } from '../../request.js';
+import type { ScriptWatch } from '../../script-watch.js';
+import type { PendingRequest } from '../replica/pending.js';
+import type { RetentionMaintenance } from '../replica/retention-maintenance.js';
+import {
+  asLogged,
+  EntryTrial,
+  type QueuedLogCommand,
+  type RejectedCommand,
+  type TrialCommand,
+} from './entry-trial.js';
+
+/** The memory that a queued command uses besides its arguments. */
+const OVERHEAD_BYTES = 256;
+
+export interface ScriptReplica extends Driven {
+  readonly machine: GroupStateMachine;
+  readonly leading: boolean;
+  /** Whether a trial would see the same state that its entry will be applied to, as far as this member can know. */
+  readonly isLogApplied: boolean;
+  readonly host: { readonly busy: Pick<BusyNotices, 'announce'>; readonly scriptWatch: ScriptWatch };
+}
+
+type Maintenance = Pick<RetentionMaintenance, 'take' | 'settle' | 'admitEffects'>;
+
+/** The commands of one entry. */
+export interface TakenCommands {
+  readonly commands: readonly TrialCommand[];
+  /** The version that the log must have reached just before the entry. Undefined when no command was tried. */
+  readonly guardVersion: number | undefined;
+}
+
+export class ScriptQueue {
+  sizeBytes = 0;
+  readonly #replica: ScriptReplica;
+  readonly #maintenance: Maintenance;
+  #commands: QueuedLogCommand[] = [];
+  /** While effects are admitted, this collects the evictions that make space for them. They go first in the next entry. */
+  #evictions: QueuedLogCommand[] | undefined;
+
+  constructor(replica: ScriptReplica, maintenance: Maintenance) {
+    this.#replica = replica;
+    this.#maintenance = maintenance;
+  }
+
+  get length(): number {
+    return this.#commands.length;
+  }
+
+  get isEmpty(): boolean {
+    return this.#commands.length === 0 && this.#evictions === undefined;
+  }
+
+  add({ bucketId, definition, args }: BucketCommand, request: PendingRequest | undefined): void {
+    const sizeBytes = OVERHEAD_BYTES + sizeOfArguments(args);
+    const hasScript = mayRunScript(definition, args);
+    // Joining and converting large arguments cannot be interrupted in time, so such a script counts as slow.
+    const isSlow = hasScript && (definition === quoinWithChunks || sizeBytes > LIMITS.maxWholeValueBytes);
+    const queued: QueuedLogCommand = {
+      bucketId,
+      definition,
+      args,
+      request,
+      maintenance: this.#maintenance.take(),
+      sizeBytes,
+      hasScript,
+      tier: isSlow ? 'slow' : 'quick',
+    };
+    if (this.#evictions !== undefined) this.#evictions.push(queued);
+    else if (request !== undefined && this.sizeBytes + sizeBytes > LIMITS.maxDelayedBytes)
+      this.#reject({ queued, reason: 'overloaded' });
+    else {
+      this.#commands.push(queued);
+      this.sizeBytes += sizeBytes;
+    }
+  }
+
+  putBack(commands: readonly QueuedLogCommand[]): void {
+    if (commands.length === 0) return;
+    this.#commands = commands.concat(this.#commands);
+    for (const { sizeBytes } of commands) this.sizeBytes += sizeBytes;
+  }
+
+  /** Removes and returns the first commands, by default all. */
+  remove(count = this.#commands.length): QueuedLogCommand[] {
+    const removed = this.#commands.splice(0, count);
+    for (const { sizeBytes } of removed) this.sizeBytes -= sizeBytes;
+    return removed;
+  }
+
+  /** Returns the commands for an entry with this time. There are none when the queue has to wait for something. */
+  take(timeMs: number): TakenCommands {
+    const { machine, host, leading } = this.#replica;
+    const commands = this.#peek();
+    if (!commands.some(({ hasScript }) => hasScript))
+      return { commands: this.remove(commands.length).map(asLogged), guardVersion: undefined };
+    const nothing = { commands: [], guardVersion: undefined };
+    if (!leading) {
+      // Where all members propose, a member keeps its queue when another one takes the lead.
+      for (const queued of this.remove()) this.#reject({ queued, reason: 'not-leader' });
+      return nothing;
+    }
+    const { tier } = commands[0]!;
+    if (!this.#replica.isLogApplied) return nothing;
+    if (tier !== 'quick' && !host.busy.announce(this.#replica, host.scriptWatch.longestRunMs(tier)))
+      return nothing;
+    const trial = new EntryTrial(machine, host.scriptWatch, timeMs, tier);
+    trial.run(commands);
+    this.remove(trial.count);
+    const admitted = this.#admit(trial.logged, trial.rejected);
+    // A rejection can submit further requests, so the queue must be consistent by now.
+    for (const rejected of trial.rejected) this.#reject(rejected);
+    return { commands: admitted, guardVersion: machine.lastChange.version };
+  }
+
+  /** Returns as many commands as one entry can hold. An announced script is alone in its entry. */
+  #peek(): QueuedLogCommand[] {
+    let [count, sizeBytes] = [0, 0];
+    for (const command of this.#commands) {
+      const isAlone = command.tier !== 'quick';
+      if (count > 0 && isAlone) break;
+      count++;
+      sizeBytes += command.sizeBytes;
+      if (isAlone || sizeBytes >= LIMITS.maxEntryBytes || count === LIMITS.maxCommandsPerEntry - 1) break;
+    }
+    return this.#commands.slice(0, count);
+  }
+
+  /** Cuts the entry off at the first script whose effects do not fit into their bucket: later ones have seen these effects. */
+  #admit(logged: readonly TrialCommand[], rejected: RejectedCommand[]): readonly TrialCommand[] {
+    if (!logged.some(({ evaluation }) => (evaluation?.growthBytes.size ?? 0) > 0)) return logged;
+    const evictions: QueuedLogCommand[] = [];
+    const admitted: TrialCommand[] = [];
+    this.#evictions = evictions;
+    for (const [position, command] of logged.entries()) {
+      const { queued, evaluation, args } = command;
+      const admission =
+        evaluation === undefined ? 'admitted' : this.#maintenance.admitEffects(evaluation.growthBytes);
+      queued.maintenance = [...(queued.maintenance ?? []), ...(this.#maintenance.take() ?? [])];
+      if (admission === 'admitted') {
+        admitted.push(command);
+        continue;
+      }
+      if (admission === 'denied') admitted.push({ queued, definition: quoinDeny, args: [args[0]!] });
+      else rejected.push({ queued, reason: 'overloaded' });
+      this.putBack(logged.slice(position + 1).map((later) => later.queued));
+      break;
+    }
+    this.#evictions = undefined;
+    this.putBack(evictions);
+    return admitted;
+  }
+
+  #reject({ queued: { request, maintenance }, reason }: RejectedCommand): void {
+    if (maintenance !== undefined) this.#maintenance.settle(maintenance);
+    if (reason instanceof ErrorReply) request?.respond(reason);
+    else request?.refuse(reason);
+  }
+}

@@ -1,0 +1,33 @@
+/** Runs read-only scripts on the applied state. One that takes long goes through the log instead, where it is announced (`script-queue.ts`). */
+
+import type { BucketCommand } from '../../../commands/definition.js';
+import { getCallHash } from '../../../commands/internal/scripts/script-call.js';
+import type { Reply } from '../../../keyspace/reply.js';
+import { CLOCK_BEHIND, type GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import { scriptEnded } from '../../../store/scripts/trial/trial-state.js';
+import type { ScriptWatch } from '../../script-watch.js';
+
+/** Returns `CLOCK_BEHIND` when the script has to go through the log. */
+export function readWithScript(
+  machine: GroupStateMachine,
+  watch: ScriptWatch,
+  { definition, bucketId, args }: BucketCommand,
+  nowMs: number,
+): Reply | typeof CLOCK_BEHIND {
+  const hash = getCallHash(args);
+  if (watch.isBlocked(hash)) return scriptEnded('it has stalled this node within the last minute');
+  const deadline = watch.createDeadline('quick');
+  let reply: Reply | typeof CLOCK_BEHIND = CLOCK_BEHIND;
+  machine.scripts.timeLimit = deadline;
+  try {
+    const outcome = watch.run(deadline, () => {
+      reply = machine.read(definition, bucketId, args, nowMs);
+    });
+    if (outcome !== 'done') machine.abandonRead(bucketId);
+    if (outcome !== 'hung') return deadline.hasExpired ? CLOCK_BEHIND : reply;
+    watch.block(hash);
+    return scriptEnded('it did not stop at its time limit');
+  } finally {
+    machine.scripts.timeLimit = undefined;
+  }
+}

@@ -1,0 +1,198 @@
+/**
+ * Repairs records with wrong checksums on this node's disk, from the group's other members (`store/machine/damaged-records.ts`). If a
+ * record cannot be repaired individually, the replica fetches its slot from another member (`slot-fetcher.ts`).
+ *
+ * Invariant: a record counts as lost only when every other member has reported that it cannot read the record either, and the log
+ * of this node does not contain it.
+ */
+import { describePart } from '../../../engine/repair/damage.js';
+import { MESSAGE, type MessageKind } from '../../../peers/frame.js';
+import type { NodeId } from '../../../protocol/log-core.js';
+import type {
+  DamagedRecord,
+  DamagedRecords,
+  RepairSourceState,
+} from '../../../store/machine/damaged-records.js';
+import type { DamageStatistics } from '../../damage-statistics.js';
+import type { SlotFetcher } from './slot-fetcher.js';
+import type { SlotReplica } from './slot-replica.js';
+
+/** How often the store is checked for damage. */
+const CHECK_INTERVAL_MS = 40;
+/** While members cannot help, they are asked again after this time, which doubles with each attempt. */
+const FIRST_RETRY_MS = 50;
+const LONGEST_RETRY_MS = 2000;
+/** After this number of rounds without a repair, the slot of the record is copied. */
+const ROUNDS_BEFORE_SLOT_COPY = 3;
+
+export class RecordRepair implements DamageStatistics {
+  readonly #replica: SlotReplica;
+  readonly #fetcher: SlotFetcher;
+  #nextMemberIndex = 0;
+  #rounds = 0;
+  #nextRequestMs = 0;
+  #nextCheckMs = 0;
+  /** Members that could not supply a record, by bucket and key, with whether it is damaged there too. */
+  readonly #rejections = new Map<string, Map<NodeId, boolean>>();
+  /** Number of records that came from other members or from this node's log. */
+  repairedRecords = 0;
+  /** Number of damaged records and ranges, and of those that no member has any more. */
+  damagedParts = 0;
+  lostParts = 0;
+
+  /** `fetcher` copies the whole slot of a record that cannot be repaired individually. */
+  constructor(replica: SlotReplica, fetcher: SlotFetcher) {
+    this.#replica = replica;
+    this.#fetcher = fetcher;
+  }
+
+  get #copies(): DamagedRecords {
+    return this.#replica.machine.damagedRecords;
+  }
+
+  /** Reads an entry of this node's log. */
+  readonly #readPayload: RepairSourceState['readPayload'] = (index) => this.#replica.readPayload(index);
+
+  tick(nowMs: number): void {
+    const copies = this.#copies;
+    if (!this.#replica.isReady || nowMs < this.#nextCheckMs) return;
+    this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
+    const records: DamagedRecord[] = [];
+    const slots = new Set<number>();
+    this.damagedParts = 0;
+    this.lostParts = 0;
+    for (const damaged of copies.damaged()) {
+      this.damagedParts++;
+      if (damaged.part.isLost) this.lostParts++;
+      else if (damaged.part.key === undefined) this.#addSlots(damaged, slots);
+      else records.push(damaged);
+    }
+    if (this.damagedParts === 0) {
+      this.#rejections.clear();
+      this.#rounds = 0;
+      this.#nextRequestMs = 0;
+      return;
+    }
+    if (this.#replica.otherMembers().length === 0) {
+      for (const damaged of [...copies.damaged()]) {
+        if (damaged.part.isLost) continue;
+        if (copies.restoreFromLog(damaged, this.#readPayload)) this.repairedRecords++;
+        else this.#lose(damaged);
+      }
+      return;
+    }
+    if (slots.size > 0) this.#fetcher.repair(slots, true);
+    if (records.length > 0 && nowMs >= this.#nextRequestMs) this.#requestRecords(records, nowMs);
+  }
+
+  #requestRecords(records: readonly DamagedRecord[], nowMs: number): void {
+    const { logNumber, host, appliedIndex } = this.#replica;
+    const reachable = this.#replica.otherMembers().filter((node) => host.peers.connected(node));
+    const node = reachable[this.#nextMemberIndex++ % Math.max(1, reachable.length)];
+    if (node === undefined) return;
+    if (this.#nextMemberIndex % reachable.length === 0) this.#rounds++;
+    this.#nextRequestMs = nowMs + Math.min(FIRST_RETRY_MS * 2 ** this.#rounds, LONGEST_RETRY_MS);
+    // The other members have probably moved on and no longer have this version of the record, but they may have the current slot.
+    if (this.#rounds >= ROUNDS_BEFORE_SLOT_COPY) this.#copySlots(records);
+    // There may be more damaged records than fit into one request.
+    const notRejected = records.filter(
+      (damaged) => this.#rejections.get(toRecordKey(damaged))?.has(node) !== true,
+    );
+    const body = this.#copies.encodeRequest(notRejected.length > 0 ? notRejected : records, appliedIndex);
+    host.peers.sendMessage(node, MESSAGE.recordsRequest, logNumber, body);
+    host.driver.schedule();
+  }
+
+  #copySlots(records: readonly DamagedRecord[]): void {
+    const slots = new Set<number>();
+    for (const damaged of records) if (!this.#isDamagedElsewhere(damaged)) this.#addSlots(damaged, slots);
+    if (slots.size > 0) this.#fetcher.repair(slots, true);
+  }
+
+  receive(from: NodeId, kind: MessageKind, body: Buffer): void {
+    const { logNumber, host, machine, appliedIndex, isReady, hasFormerRecords } = this.#replica;
+    const copies = this.#copies;
+    if (kind === MESSAGE.recordsRequest) {
+      const response = copies.encodeResponse(body, {
+        appliedIndex: isReady ? appliedIndex : undefined,
+        hasFormerRecords,
+        readPayload: host.protocol.ownedIndexes !== undefined ? this.#readPayload : () => undefined,
+      });
+      host.peers.sendLarge(from, MESSAGE.recordsReply, logNumber, [response]);
+    } else {
+      if (!isReady) return;
+      const slots = new Set<number>();
+      copies.restore(body, appliedIndex, (damaged, outcome) => {
+        if (outcome === 'repaired' || this.#isInLogAlone(from, damaged)) {
+          this.repairedRecords++;
+          this.#rejections.delete(toRecordKey(damaged));
+          for (const slot of copies.listSlots(damaged.part)) slots.add(slot);
+        } else this.#noteRejection(from, damaged, outcome === 'damaged');
+      });
+      if (slots.size > 0) machine.slotRepairs.recordsRepaired(slots);
+      // The next member is asked at once.
+      this.#nextRequestMs = Math.min(this.#nextRequestMs, host.env.clock.monotonicMs() + FIRST_RETRY_MS);
+    }
+    host.driver.schedule();
+  }
+
+  /** Returns whether this member cannot supply any of the records that are damaged here. */
+  hasNothingFor(node: NodeId): boolean {
+    const copies = this.#copies;
+    for (const damaged of copies.damaged()) {
+      const { part } = damaged;
+      if (part.isLost) continue;
+      const hasResponded =
+        part.key === undefined
+          ? copies.listSlots(part).every((slot) => this.#isMissing(slot))
+          : this.#rejections.get(toRecordKey(damaged))?.has(node) === true;
+      if (!hasResponded) return false;
+    }
+    return true;
+  }
+
+  /** Returns whether no other member has supplied the record, while this node's log contains it. */
+  #isInLogAlone(from: NodeId, damaged: DamagedRecord): boolean {
+    const rejections = this.#rejections.get(toRecordKey(damaged));
+    return (
+      this.#replica.otherMembers().every((node) => node === from || rejections?.has(node) === true) &&
+      this.#copies.restoreFromLog(damaged, this.#readPayload)
+    );
+  }
+
+  #isDamagedElsewhere(damaged: DamagedRecord): boolean {
+    return [...(this.#rejections.get(toRecordKey(damaged))?.values() ?? [])].includes(true);
+  }
+
+  #noteRejection(from: NodeId, damaged: DamagedRecord, isDamagedThere: boolean): void {
+    const name = toRecordKey(damaged);
+    const rejections = this.#rejections.get(name) ?? new Map<NodeId, boolean>();
+    this.#rejections.set(name, rejections.set(from, isDamagedThere));
+    if (!this.#replica.otherMembers().every((node) => rejections.get(node) === true)) return;
+    this.#rejections.delete(name);
+    this.#lose(damaged);
+  }
+
+  #lose(damaged: DamagedRecord): void {
+    const { bucketId, part } = damaged;
+    this.#copies.markLost(damaged);
+    this.#replica.host.onRecordLost(bucketId, describePart(part));
+  }
+
+  #addSlots({ part }: DamagedRecord, slots: Set<number>): void {
+    for (const slot of this.#copies.listSlots(part)) {
+      // A restart forgets why a slot went missing.
+      if (this.#isMissing(slot)) this.#replica.machine.slotRepairs.causes.markDamaged(slot);
+      else slots.add(slot);
+    }
+  }
+
+  /** Returns whether the slot is already being copied. */
+  #isMissing(slot: number): boolean {
+    return this.#replica.machine.missingSlots.has(slot);
+  }
+}
+
+function toRecordKey({ bucketId, part }: DamagedRecord): string {
+  return `${bucketId}/${part.key?.toString('latin1') ?? ''}`;
+}

@@ -1,0 +1,418 @@
+/**
+ * Fetches the slots that this replica needs from the other members of its group. There are two reasons:
+ *
+ * - a slot is *missing*: it cannot be read here, is wrong, or migrated to the group while this replica was behind. The log goes on
+ *   meanwhile, and the slot catches up from it;
+ * - this replica gets a new *state* (`snapshot-receiver.ts`), because it is new or too far behind the log. The log here waits
+ *   until all slots are there.
+ *
+ * It does not matter who leads, or whether there is a leader. Members can fetch different slots from each other at the same time.
+ * This replica asks one member at a time, and the leader last, because the leader has the most work.
+ *
+ * Invariants:
+ * - slots come from members with the same history. Where applied entries can be lost, the sender's log must agree with the log
+ *   here, and the slots of a new state come from the member that sent its snapshot metadata;
+ * - when no member has a slot, the leader puts together what every member can still read of it. It waits for members that are
+ *   away. Records that no member can read are lost;
+ * - a member with missing slots keeps its log (`Replica.checkpointed`): otherwise members that are behind would need a snapshot
+ *   from it, and lose these slots, which perhaps only they still have. For the same reason it sends no state to new members,
+ *   because old members leave after they join;
+ * - a slot counts as repaired when a checkpoint has made it durable. After a restart before that it is missing again;
+ * - only slots that were damaged on this node count as repaired, because the count tells operators to replace the disk.
+ */
+import { ByteReader } from '../../../base/encoding/bytes.js';
+import { decode, encode } from '../../../base/encoding/codec.js';
+import { LIMITS } from '../../../base/limits.js';
+import { MESSAGE } from '../../../peers/frame.js';
+import type { NodeId } from '../../../protocol/log-core.js';
+import type { Fingerprints } from '../../../store/slots/fingerprints.js';
+import { SlotReceiver, type SlotTarget } from './slot-receiver.js';
+import type { SlotReplica } from './slot-replica.js';
+import { type SlotSalvagePart, SlotSalvager } from './slot-salvager.js';
+import { SlotSummaries } from './slot-summaries.js';
+import {
+  decodeSlotChunk,
+  SLOT_PROGRESS,
+  SLOT_REQUEST,
+  type SlotChunk,
+  type WantedSlot,
+} from './slot-transfer-codec.js';
+import type { SnapshotMetadata } from './snapshot-codec.js';
+import type { StateRemainder } from './snapshot-receiver.js';
+
+/** The first delay before the next round of requests, when no member could help. It grows with each round. */
+const RETRY_MS = 50;
+const LONGEST_RETRY_MS = 2000;
+/** The timeout for a member's first response. When it expires, it is doubled and the next member is asked. */
+const FIRST_TIMEOUT_MS = 1000;
+const LONGEST_TIMEOUT_MS = 8000;
+
+/** A leader hands over when slots have been missing for this long. */
+const LEADS_WITHOUT_MS = 500;
+
+/** The maximum number of slots in one request for salvaged records. */
+const MAX_SALVAGE_SLOTS = 256;
+
+/** A new state whose slots are being fetched. */
+interface StateFetch {
+  /** The leader that sent the snapshot metadata, and the members with data according to it. */
+  readonly from: NodeId;
+  readonly members: readonly NodeId[];
+  readonly baseIndex: number;
+  /** Slots still to be fetched, with the fingerprint of the old content here, or 0 if that content is of no use. */
+  readonly left: Map<number, number>;
+  /** The newest entry that any fetched slot reflects. */
+  reflectsIndex: number;
+}
+
+export class SlotFetcher implements SlotTarget, StateRemainder {
+  readonly keepsOldContent = true;
+  readonly #replica: SlotReplica;
+  /** For each slot, the only members that are known to have the right content. Any member may have a slot that is not listed. */
+  readonly #sources = new Map<number, readonly NodeId[]>();
+  #state: StateFetch | undefined;
+  readonly #summaries: SlotSummaries;
+  #transfer: SlotReceiver | undefined;
+  /** Position of the member to ask next. */
+  #nextMemberIndex = 0;
+  /** Number of consecutive empty responses. */
+  #rejections = 0;
+  /** Members that had none of the needed slots, and how many slots were needed then. */
+  readonly #refusedBy = new Set<NodeId>();
+  #refusedSlots = 0;
+  readonly #salvager: SlotSalvager;
+  #timeoutMs = FIRST_TIMEOUT_MS;
+  #nextRequestMs = 0;
+  #ledWithoutSinceMs: number | undefined;
+  /** Whether fetched slots are not durable yet, and how many of them were damaged. */
+  #needsCheckpoint = false;
+  #undurableRepairs = 0;
+  /** Slots that were damaged, and are repaired and durable. */
+  repairedSlots = 0;
+
+  constructor(replica: SlotReplica) {
+    this.#replica = replica;
+    this.#summaries = new SlotSummaries(replica.machine);
+    this.#salvager = new SlotSalvager(replica.machine, replica.host);
+  }
+
+  /**
+   * Declares slots missing. Returns false if there is no other member. `isCurrent` means that the content here is right, except
+   * for damaged records.
+   */
+  repair(slots: Iterable<number>, isCurrent = false): boolean {
+    if (this.#replica.otherMembers().length === 0) return false;
+    this.#replica.machine.declareMissing(slots, isCurrent);
+    this.#nextRequestMs = 0;
+    return true;
+  }
+
+  /** Declares slots missing, each with the only nodes that are known to have its right content. */
+  repairFrom(sources: ReadonlyMap<number, readonly NodeId[]>): void {
+    for (const [slot, nodes] of sources) this.#sources.set(slot, nodes);
+    this.repair(sources.keys());
+  }
+
+  #isRightAt(node: NodeId, slot: number): boolean {
+    return this.#sources.get(slot)?.includes(node) ?? true;
+  }
+
+  // Slots of a new state
+
+  beginState(from: NodeId, { baseIndex, configuration }: SnapshotMetadata, held: Fingerprints): void {
+    const { machine } = this.#replica;
+    const left = new Map<number, number>();
+    for (const slot of machine.slotTable.heldSlots()) left.set(slot, held.get(slot) ?? 0);
+    const members = [...new Set([...this.#replica.otherMembers(configuration), from])];
+    this.#state = { from, members, baseIndex, left, reflectsIndex: baseIndex };
+    this.#transfer = undefined;
+    this.#summaries.clear();
+    this.#refusedBy.clear();
+    this.#refusedSlots = left.size;
+    this.#rejections = 0;
+    this.#nextRequestMs = 0;
+    this.tick(this.#replica.host.env.clock.monotonicMs());
+  }
+
+  get stateProgress(): StateRemainder['stateProgress'] {
+    const state = this.#state;
+    if (state === undefined) return undefined;
+    const lackedSlots = state.left.size;
+    const isAllThereIs = this.#refusedBy.has(state.from) && this.hasNoBetterSource;
+    return lackedSlots === 0 || isAllThereIs
+      ? { reflectsIndex: state.reflectsIndex, lackedSlots }
+      : undefined;
+  }
+
+  /** Ends the fetch of a new state. Slots that could not be fetched count as missing from now on. */
+  endState(): void {
+    const left = [...(this.#state?.left.keys() ?? [])];
+    this.#state = undefined;
+    this.#transfer = undefined;
+    this.#replica.machine.declareMissing(left);
+    this.#replica.machine.slotRepairs.causes.markUndamaged(left);
+  }
+
+  // Requests
+
+  get #wantedSlots(): WantedSlot[] {
+    const { slotTable, missingSlots, slotRepairs } = this.#replica.machine;
+    const absent = [...missingSlots].filter((slot) => !slotRepairs.lateSlots.has(slot));
+    const wanted = this.#state?.left ?? new Map<number, number>(absent.map((slot) => [slot, 0] as const));
+    return [...wanted].flatMap(([slot, fingerprint]) => {
+      const sections = this.#summaries.getSections(slot);
+      return sections === undefined
+        ? []
+        : [{ slot, move: slotTable.getArrival(slot), fingerprint, sections }];
+    });
+  }
+
+  get #wantedCount(): number {
+    const { missingSlots, slotRepairs } = this.#replica.machine;
+    return this.#state?.left.size ?? missingSlots.size - slotRepairs.lateSlots.size;
+  }
+
+  /** The members to ask, in this order. */
+  get #members(): NodeId[] {
+    const { leader, mayDiverge } = this.#replica;
+    const state = this.#state;
+    if (state !== undefined && mayDiverge) return [state.from];
+    const last = state?.from ?? leader;
+    return [...(state?.members ?? this.#replica.otherMembers())].sort(
+      (one, other) => Number(one === last) - Number(other === last),
+    );
+  }
+
+  tick(nowMs: number): void {
+    const { machine, isReady, appliedIndex } = this.#replica;
+    const size = this.#wantedCount;
+    if (size > this.#refusedSlots) this.#refusedBy.clear();
+    this.#refusedSlots = size;
+    if (!this.#wantsSalvage) this.#salvager.clear();
+    if (this.#state === undefined) {
+      if (machine.missingSlots.size === 0 || !isReady) {
+        this.#transfer = undefined;
+        this.#summaries.clear();
+        return;
+      }
+      // This is done even while no member is connected: one that connects later may have the state as of now, and nothing newer.
+      machine.awaitMissing(appliedIndex);
+    }
+    this.#transfer?.tick(nowMs);
+    this.#summaries.advance();
+    this.#catchUp();
+    this.#poll(nowMs);
+  }
+
+  /** Ends a transfer that is complete or silent, and asks the next member when it is time. */
+  #poll(nowMs: number): void {
+    const transfer = this.#transfer;
+    if (transfer?.isOver === true) this.#ended(transfer, nowMs);
+    else if (transfer !== undefined && this.#isSilent(transfer, nowMs)) {
+      this.#transfer = undefined;
+      this.#timeoutMs = Math.min(2 * this.#timeoutMs, LONGEST_TIMEOUT_MS);
+    }
+    if (this.#transfer === undefined && this.#wantedCount > 0 && nowMs >= this.#nextRequestMs)
+      this.#requestSlots(nowMs);
+  }
+
+  #isSilent({ from, hasJoined, lastHeardMs }: SlotReceiver, nowMs: number): boolean {
+    const timeoutMs = hasJoined ? LONGEST_TIMEOUT_MS : this.#timeoutMs;
+    return !this.#replica.host.peers.connected(from) || nowMs - lastHeardMs >= timeoutMs;
+  }
+
+  #ended({ from, received, hasSentSalvage }: SlotReceiver, nowMs: number): void {
+    this.#transfer = undefined;
+    this.#timeoutMs = FIRST_TIMEOUT_MS;
+    this.#nextRequestMs = nowMs;
+    if (received.size > 0) {
+      this.#rejections = 0;
+      this.#refusedBy.delete(from);
+      // The member may have more of the slots.
+      this.#nextMemberIndex = Math.max(0, this.#nextMemberIndex - 1);
+    }
+    if (received.size > 0 || hasSentSalvage) return;
+    this.#rejections++;
+    this.#refusedBy.add(from);
+    this.#makeDurable();
+    const rounds = Math.floor(this.#rejections / Math.max(1, this.#members.length));
+    if (rounds > 0) this.#nextRequestMs = nowMs + Math.min(RETRY_MS * rounds, LONGEST_RETRY_MS);
+  }
+
+  #requestSlots(nowMs: number): void {
+    const { logNumber, host, machine, appliedIndex } = this.#replica;
+    const reachable = this.#members.filter((node) => host.peers.connected(node));
+    const node = reachable[this.#nextMemberIndex % Math.max(1, reachable.length)];
+    if (node === undefined) return;
+    // If no response comes, the next member is asked.
+    this.#nextMemberIndex++;
+    const wantsSalvage = this.#wantsSalvage;
+    const wanted = this.#wantedSlots.filter(({ slot }) =>
+      wantsSalvage ? !this.#salvager.isReceivedFrom(node, slot) : this.#isRightAt(node, slot),
+    );
+    const slots = wantsSalvage ? this.#salvager.surveyed(wanted.slice(0, MAX_SALVAGE_SLOTS)) : wanted;
+    if (slots.length === 0) {
+      if (this.#summaries.areComplete) this.#refusedBy.add(node);
+      return;
+    }
+    const transfer = new SlotReceiver(logNumber, host, node, this);
+    const { transferId } = transfer;
+    const since = this.#state?.baseIndex ?? machine.awaitMissing(appliedIndex);
+    const lastChange = machine.slotRepairs.neededChange ?? machine.lastChange;
+    const request = encode(SLOT_REQUEST, {
+      ...{ transferId, since, lastChange, wantsSalvage, slots },
+      movement: undefined,
+    });
+    const isSent =
+      request.length > LIMITS.maxFrameBytes
+        ? host.peers.sendLarge(node, MESSAGE.slotRequest, logNumber, [request])
+        : host.peers.sendMessage(node, MESSAGE.slotRequest, logNumber, request);
+    if (isSent) this.#transfer = transfer;
+    else this.#nextRequestMs = nowMs + RETRY_MS;
+    host.driver.schedule();
+  }
+
+  onChunk(from: NodeId, body: Buffer): void {
+    const chunk = decodeSlotChunk(body);
+    const transfer = this.#transfer;
+    if (transfer?.transferId !== chunk.transferId || transfer.from !== from) return;
+    transfer.receive(chunk);
+    this.#poll(this.#replica.host.env.clock.monotonicMs());
+  }
+
+  /** Handles the sender's keepalive, which says that the transfer is still in progress. */
+  onKeepalive(from: NodeId, body: Buffer): void {
+    const transfer = this.#transfer;
+    if (transfer?.from === from && transfer.transferId === decode(SLOT_PROGRESS, body).transferId)
+      transfer.lastHeardMs = this.#replica.host.env.clock.monotonicMs();
+  }
+
+  /** Called when entries have been applied, since chunks may have been waiting for them. */
+  applied(): void {
+    if (this.#transfer === undefined) return;
+    this.#transfer.take();
+    this.#poll(this.#replica.host.env.clock.monotonicMs());
+  }
+
+  // Status for the rest of the replica
+
+  /** Whether this fetcher needs frequent ticks now. */
+  get isBusy(): boolean {
+    return this.#transfer !== undefined || !this.#summaries.isEmpty || this.#salvager.isSurveying;
+  }
+
+  /**
+   * Called regularly on the leader. Returns whether another member should lead, because it may have the slots that are missing
+   * here.
+   */
+  shouldHandOver(nowMs: number): boolean {
+    if (this.#replica.machine.missingSlots.size === 0) {
+      this.#ledWithoutSinceMs = undefined;
+      return false;
+    }
+    this.#ledWithoutSinceMs ??= nowMs;
+    const hasAnyoneMore = this.#rejections < this.#replica.otherMembers().length;
+    return hasAnyoneMore && nowMs - this.#ledWithoutSinceMs >= LEADS_WITHOUT_MS;
+  }
+
+  /** Whether no connected member has any of the slots that are needed here. */
+  get hasNoBetterSource(): boolean {
+    const { host } = this.#replica;
+    return this.#members.every((node) => this.#refusedBy.has(node) || !host.peers.connected(node));
+  }
+
+  get #wantsSalvage(): boolean {
+    return (
+      this.#replica.leadsSlots && this.#replica.otherMembers().every((node) => this.#refusedBy.has(node))
+    );
+  }
+
+  /** Returns whether this replica has every slot that the member could send. */
+  hasAllDataFor(node: NodeId): boolean {
+    return this.#replica.machine.missingSlots.size === 0 || this.#refusedBy.has(node);
+  }
+
+  // Content from other members
+
+  mayInstall({ index }: SlotChunk): boolean {
+    const { isReady, appliedIndex } = this.#replica;
+    return this.#state !== undefined || (isReady && index <= appliedIndex);
+  }
+
+  beforeInstall({ buckets, index, term }: SlotChunk): boolean {
+    const { machine } = this.#replica;
+    if (this.#state !== undefined) {
+      for (const bucket of buckets) machine.installBucket(bucket);
+      return true;
+    }
+    // The log here has applied at least as much as the sender's, so a bucket that is not open here has been dropped.
+    const ownTerm = this.#replica.getTerm(index);
+    return term === 0 || ownTerm === 0 || term === ownTerm;
+  }
+
+  #isWanted(slot: number): boolean {
+    return this.#state?.left.has(slot) ?? this.#replica.machine.missingSlots.has(slot);
+  }
+
+  installPart(slot: number, part: Buffer): void {
+    if (!this.#isWanted(slot)) return;
+    // The old content is overwritten, and is of no use for comparison any more.
+    this.#state?.left.set(slot, 0);
+    this.#summaries.delete(slot);
+    this.#replica.machine.installSlotPart(slot, new ByteReader(part));
+  }
+
+  onSlotInstalled(slot: number, reflects: number, history: Buffer): void {
+    if (!this.#isWanted(slot)) return;
+    this.#summaries.delete(slot);
+    const { machine } = this.#replica;
+    const state = this.#state;
+    if (state !== undefined) {
+      machine.installSlotHistory(slot, history);
+      machine.setSlotReflects(slot, reflects);
+      state.reflectsIndex = Math.max(state.reflectsIndex, reflects);
+      state.left.delete(slot);
+      return;
+    }
+    machine.slotRepairs.complete(slot, reflects, history);
+  }
+
+  onChunkInstalled(): void {
+    this.#catchUp();
+  }
+
+  /** Lets fetched slots catch up from the log. */
+  #catchUp(): void {
+    const { machine } = this.#replica;
+    if (machine.slotRepairs.lateSlots.size === 0) return;
+    const missingBefore = machine.missingSlots.size;
+    this.#undurableRepairs += machine.slotRepairs.catchUp(
+      (index) => this.#replica.readPayload(index),
+      LIMITS.maxCommittedBytesPerIteration,
+    );
+    this.#needsCheckpoint ||= this.#undurableRepairs > 0 || machine.missingSlots.size < missingBefore;
+    if (machine.missingSlots.size > 0) return;
+    this.#sources.clear();
+    this.#makeDurable();
+  }
+
+  slotLeft(slot: number): void {
+    // Only a new state needs this: for a missing slot, the local log will record that it has left.
+    if (this.#state?.left.delete(slot) === true) this.#replica.machine.leaveSlot(slot);
+  }
+
+  installSalvage(from: NodeId, chunk: SlotChunk, parts: readonly SlotSalvagePart[]): void {
+    if (this.#wantsSalvage) this.#salvager.add(from, chunk, parts, this.#replica.otherMembers());
+    else this.#salvager.clear();
+  }
+
+  #makeDurable(): void {
+    if (!this.#needsCheckpoint) return;
+    const slots = this.#undurableRepairs;
+    this.#needsCheckpoint = false;
+    this.#undurableRepairs = 0;
+    this.#replica.host.checkpointer.request(() => {
+      this.repairedSlots += slots;
+    });
+  }
+}

@@ -1,0 +1,168 @@
+/**
+ * Receives the slots of one transfer from another member (`slot-sender.ts`). `slot-fetcher.ts` decides which member to ask for
+ * which slots.
+ *
+ * Invariants:
+ * - chunks are installed in order, each when the target allows it. At most one window of chunks waits;
+ * - a slot replaces the content here only when all of its parts have arrived. The transfer may break off, and the old content may
+ *   be all that is left of the slot in the group. A slot above `LIMITS.maxBufferedSlotBytes` is an exception, and is installed
+ *   part by part;
+ * - the sender waits for the disk here: the amount of data that is not written back yet is bounded.
+ */
+import type { ByteReader } from '../../../base/encoding/bytes.js';
+import { LIMITS } from '../../../base/limits.js';
+import { MESSAGE } from '../../../peers/frame.js';
+import type { NodeId } from '../../../protocol/log-core.js';
+import { readSalvagePart } from '../../../store/slots/salvaged-records.js';
+import type { ReplicaHost } from '../replica/replica-host.js';
+import type { SlotSalvagePart } from './slot-salvager.js';
+import { CONTENT, SLOT_PROGRESS, type SlotChunk } from './slot-transfer-codec.js';
+
+/** While chunks wait here, the sender gets a message at this interval, so that it does not give up. */
+const KEEPALIVE_MS = 500;
+
+/** The replica that receives the slots. It ignores slots that it does not need any more. */
+export interface SlotTarget {
+  /** Whether the old content is kept until all parts of a slot have arrived. */
+  readonly keepsOldContent: boolean;
+  /** Returns whether the chunk can be installed now. */
+  mayInstall(chunk: SlotChunk): boolean;
+  /** Called before a chunk is installed. Returns false if the sender's log has diverged from this one. */
+  beforeInstall(chunk: SlotChunk): boolean;
+  installPart(slot: number, part: Buffer): void;
+  /** Called after the last part. The slot is as of entry `reflects`. */
+  onSlotInstalled(slot: number, reflects: number, history: Buffer): void;
+  slotLeft(slot: number): void;
+  /** Called after each chunk. */
+  onChunkInstalled(): void;
+  /** Receives the records that the sender could salvage from slots that are missing there too. */
+  installSalvage(from: NodeId, chunk: SlotChunk, parts: readonly SlotSalvagePart[]): void;
+}
+
+interface BufferedSlot {
+  readonly slot: number;
+  parts: Buffer[];
+  sizeBytes: number;
+}
+
+export class SlotReceiver {
+  readonly #logNumber: number;
+  readonly #host: ReplicaHost;
+  readonly #target: SlotTarget;
+  readonly from: NodeId;
+  readonly transferId: number;
+  /** Chunks that have arrived and are not installed yet. */
+  #waiting: SlotChunk[] = [];
+  #next = 0;
+  /** The sender has been told that the chunks before this one are installed. It sends up to one window beyond that. */
+  #acknowledged = 0;
+  #buffered: BufferedSlot | undefined;
+  #nextKeepaliveMs = 0;
+  lastHeardMs: number;
+  /** Slots of which the sender has sent content. */
+  readonly received = new Set<number>();
+  hasSentSalvage = false;
+  /** Whether only recent changes of the slot are left to transfer. */
+  hasNearlyAll = false;
+  isOver = false;
+
+  constructor(logNumber: number, host: ReplicaHost, from: NodeId, target: SlotTarget) {
+    this.#logNumber = logNumber;
+    this.#host = host;
+    this.#target = target;
+    this.from = from;
+    this.transferId = host.env.random.integer(0x7fffffff) + 1;
+    this.lastHeardMs = host.env.clock.monotonicMs();
+  }
+
+  /** Whether any chunk has arrived. */
+  get hasJoined(): boolean {
+    return this.#next + this.#waiting.length > 0;
+  }
+
+  receive(chunk: SlotChunk): void {
+    this.lastHeardMs = this.#host.env.clock.monotonicMs();
+    if (chunk.number === this.#next + this.#waiting.length) {
+      this.#waiting.push(chunk);
+      this.take();
+    }
+    // A repeated chunk is acknowledged again, because the first acknowledgement was lost.
+    else if (this.#waiting.length === 0) this.#acknowledge();
+  }
+
+  /** Installs the waiting chunks, as far as the target allows it. */
+  take(): void {
+    const before = this.#next;
+    for (let chunk = this.#waiting[0]; chunk !== undefined; chunk = this.#waiting[0]) {
+      if (!this.#target.mayInstall(chunk)) break;
+      this.#waiting.shift();
+      this.#next++;
+      this.isOver = chunk.isLast;
+      this.#installChunk(chunk);
+    }
+    if (this.#next > before) this.#acknowledge();
+  }
+
+  tick(nowMs: number): void {
+    this.take();
+    const isHeldBack = this.#waiting.length > 0 || this.#acknowledged < this.#next;
+    if (!isHeldBack) return;
+    this.lastHeardMs = nowMs;
+    if (this.#host.checkpointer.mayApplyNext() || nowMs >= this.#nextKeepaliveMs) this.#acknowledge();
+  }
+
+  #installChunk(chunk: SlotChunk): void {
+    if (!this.#target.beforeInstall(chunk)) {
+      this.isOver = true;
+      return;
+    }
+    const { reader } = chunk;
+    const salvage: SlotSalvagePart[] = [];
+    for (let left = reader.u32(); left > 0; left--) {
+      const slot = reader.u16();
+      const content = reader.u8();
+      if (content === CONTENT.salvage) salvage.push({ slot, part: readSalvagePart(reader) });
+      else this.#installSlot(slot, content, reader);
+    }
+    reader.end();
+    this.hasSentSalvage ||= salvage.length > 0;
+    if (salvage.length > 0) this.#target.installSalvage(this.from, chunk, salvage);
+    this.#target.onChunkInstalled();
+  }
+
+  #installSlot(slot: number, content: number, reader: ByteReader): void {
+    this.received.add(slot);
+    if (content === CONTENT.left) {
+      this.#target.slotLeft(slot);
+      return;
+    }
+    if (content !== CONTENT.same) this.#gather(slot, reader.raw(reader.u32()), content);
+    this.hasNearlyAll = content !== CONTENT.part;
+    if (content === CONTENT.same || content === CONTENT.lastPart)
+      this.#target.onSlotInstalled(slot, reader.varint(), reader.bytes());
+  }
+
+  #gather(slot: number, part: Buffer, content: number): void {
+    if (this.#buffered?.slot !== slot) this.#buffered = { slot, parts: [], sizeBytes: 0 };
+    const buffered = this.#buffered;
+    buffered.parts.push(part);
+    buffered.sizeBytes += part.length;
+    const isSmall = this.#target.keepsOldContent && buffered.sizeBytes <= LIMITS.maxBufferedSlotBytes;
+    if (content === CONTENT.part && isSmall) return;
+    for (const one of buffered.parts) this.#target.installPart(slot, one);
+    buffered.parts = [];
+    if (content === CONTENT.lastPart) this.#buffered = undefined;
+  }
+
+  /** Sends an acknowledgement. For backpressure, it does not advance while the local disk is behind. */
+  #acknowledge(): void {
+    const { peers, driver, env } = this.#host;
+    if (this.isOver || this.#host.checkpointer.mayApplyNext()) this.#acknowledged = this.#next;
+    this.#nextKeepaliveMs = env.clock.monotonicMs() + KEEPALIVE_MS;
+    const writer = peers.beginMessage(this.from, MESSAGE.slotProgress, this.#logNumber);
+    if (writer === undefined) return;
+    SLOT_PROGRESS.write(writer, { transferId: this.transferId, next: this.#acknowledged });
+    peers.endMessage(this.from);
+    driver.schedule();
+  }
+}

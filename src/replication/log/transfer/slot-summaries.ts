@@ -1,0 +1,61 @@
+/**
+ * Computes the summaries (section fingerprints) of large slots that this replica is about to request
+ * (`store/slots/slot-summary.ts`), a few sections per loop iteration. The content of these slots does not change meanwhile.
+ */
+
+import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import type { SlotSummary } from '../../../store/slots/slot-summary.js';
+
+/** The number of sections that one loop iteration processes. */
+const SECTIONS_AT_ONCE = 16;
+const NO_SECTIONS: readonly number[] = [];
+
+interface KnownSummary {
+  /** The entry since which the slot is missing. A slot that goes missing again has other content. */
+  readonly since: number | undefined;
+  readonly summary: SlotSummary;
+}
+
+export class SlotSummaries {
+  readonly #machine: GroupStateMachine;
+  readonly #summaries = new Map<number, KnownSummary>();
+
+  constructor(machine: GroupStateMachine) {
+    this.#machine = machine;
+  }
+
+  /** Returns the fingerprints of a slot's sections: none for a small slot, and undefined while they are still being computed. */
+  getSections(slot: number): readonly number[] | undefined {
+    const since = this.#machine.slotRepairs.getSince(slot);
+    const known = this.#summaries.get(slot);
+    const summary = known?.since === since ? known?.summary : this.#machine.summarizeSlot(slot);
+    if (summary === undefined) return NO_SECTIONS;
+    if (summary !== known?.summary) this.#summaries.set(slot, { since, summary });
+    return summary.isComplete ? summary.fingerprints : undefined;
+  }
+
+  get isEmpty(): boolean {
+    return this.#summaries.size === 0;
+  }
+
+  get areComplete(): boolean {
+    return [...this.#summaries.values()].every(({ summary }) => summary.isComplete);
+  }
+
+  advance(): void {
+    for (const { summary } of this.#summaries.values()) {
+      if (summary.isComplete) continue;
+      summary.advance(SECTIONS_AT_ONCE);
+      return;
+    }
+  }
+
+  /** Called when the slot gets other content, or is not needed any more. */
+  delete(slot: number): void {
+    this.#summaries.delete(slot);
+  }
+
+  clear(): void {
+    this.#summaries.clear();
+  }
+}

@@ -1,0 +1,75 @@
+/**
+ * The messages of a snapshot: a member replaces its state by a newer one. The leader sends the snapshot metadata , the
+ * member fetches the slots from any members (`slot-fetcher.ts`), and then the leader confirms that the log can continue.
+ */
+import { buffer, type Codec, mapped, record, u8, variants, varint } from '../../../base/encoding/codec.js';
+import { decodeConfiguration, encodeConfiguration } from '../../../protocol/configuration-codec.js';
+import type { Configuration } from '../../../protocol/log-core.js';
+
+/** The state of the group as of one entry, without its slots. */
+export interface SnapshotMetadata {
+  /** The state is as of this entry. Slots may reflect later entries. */
+  readonly baseIndex: number;
+  readonly baseTerm: number;
+  readonly metadata: Buffer;
+  /** The members of the group as of the base index. */
+  readonly configuration: Configuration;
+}
+
+interface SnapshotHeader {
+  readonly snapshotId: number;
+  /** The leader's term. Members ignore messages of an older term. */
+  readonly term: number;
+}
+
+/**
+ * From the leader. `end`: the log can continue from the fetched state. `gone`: the leader has given up this snapshot, or has
+ * restarted.
+ */
+export type SnapshotMessage =
+  | (SnapshotHeader & SnapshotMetadata & { readonly kind: 'head' })
+  | (SnapshotHeader & { readonly kind: 'end' | 'gone' });
+
+const HEADER = { snapshotId: varint, term: varint };
+
+export const SNAPSHOT_MESSAGE: Codec<SnapshotMessage> = variants('kind', {
+  head: [
+    1,
+    {
+      ...HEADER,
+      baseIndex: varint,
+      baseTerm: varint,
+      metadata: buffer,
+      configuration: mapped(buffer, encodeConfiguration, decodeConfiguration),
+    },
+  ],
+  end: [2, HEADER],
+  gone: [3, HEADER],
+});
+
+/** Progress of a member with a snapshot. The numbers are part of the format. */
+export const PHASE = {
+  /** The member is still fetching slots. */
+  fetching: 0,
+  /** The member has every slot that any member could send. */
+  fetched: 1,
+  /** The complete state is durable. */
+  durable: 2,
+} as const;
+
+/** A member's progress report to the leader. */
+export interface SnapshotAcknowledgement {
+  readonly snapshotId: number;
+  readonly phase: number;
+  /** The newest entry that any slot reflects, when all are fetched. */
+  readonly reflectsIndex: number;
+  /** Number of slots that no member could send. */
+  readonly lackedSlots: number;
+}
+
+export const SNAPSHOT_ACKNOWLEDGEMENT: Codec<SnapshotAcknowledgement> = record({
+  snapshotId: varint,
+  phase: u8,
+  reflectsIndex: varint,
+  lackedSlots: varint,
+});

@@ -1,0 +1,155 @@
+/**
+ * Raises the level of the cluster. In a managed cluster the leader of group 0 does so automatically; elsewhere an operator
+ * requests it on any node.
+ *
+ * Invariants:
+ * - the level rises only to one that every node of the map has just confirmed it supports. So a node that is down blocks the
+ *   raise until it is removed;
+ * - it rises automatically only when every node is ready, and has run for its `cluster.raiseLevelAfter`.
+ *
+ * A node can still be downgraded between its response and the decision. It then sees the higher level and stops before it has
+ * used any of it (`base/node-level.ts`).
+ */
+
+import { QuoinError } from '../../base/errors.js';
+import { getLevel, type Release } from '../../base/levels.js';
+import type { Logger } from '../../base/logger.js';
+import type { NodeLevel } from '../../base/node-level.js';
+import type { NodeConfiguration } from '../../config/types.js';
+import type { NodeId } from '../../protocol/log-core.js';
+import type { ReadinessReason } from '../../replication/readiness-reason.js';
+import type { Topology } from '../../topology/topology.js';
+import { EarlierReleases } from './earlier-releases.js';
+import { PeerReleases, type PeerReleasesParts, type ReleaseReport } from './peer-releases.js';
+
+/** How often the leader of group 0 polls while a node is down or not ready. */
+const POLL_INTERVAL_MS = 1000;
+/** How often it polls while nodes want to keep the level for longer: they may have been restarted with another setting since. */
+const MAX_PAUSE_MS = 5000;
+
+export interface ClusterLevelParts extends PeerReleasesParts {
+  readonly logger: Logger;
+  readonly level: NodeLevel;
+  readonly topology: Pick<Topology, 'raiseLevel'>;
+  readonly logs: { getLeader(group: number): NodeId | undefined };
+}
+
+/** Reports whether the node is ready. */
+interface Readiness {
+  readonly notServing: string | undefined;
+  readinessReasons(): readonly ReadinessReason[];
+}
+
+export interface RaisedLevel {
+  readonly level: number;
+  readonly levelBefore: number;
+}
+
+/** What a node tells its clients about levels. */
+export interface LevelStatus {
+  readonly inUse: number;
+  readonly report: ReleaseReport;
+  readonly earlierReleases: Pick<EarlierReleases, 'warnings'>;
+  /** Returns undefined if the node has not been heard from since this one started. */
+  getRelease(node: NodeId): Release | undefined;
+  /** Raises the level to the highest that all nodes support. Rejects with UPDATE_INCOMPLETE while some node is older or down. */
+  raise(): Promise<RaisedLevel>;
+}
+
+export class ClusterLevel implements LevelStatus {
+  readonly releases: PeerReleases;
+  readonly earlierReleases: EarlierReleases;
+  readonly #parts: ClusterLevelParts;
+  readonly #lifecycle: Readiness;
+  /** The monotonic time until which this node wants the level to stay. Infinite if only an operator raises it. */
+  readonly #keepsUntilMs: number;
+  #nextPollMs = 0;
+
+  constructor(parts: ClusterLevelParts, lifecycle: Readiness, cluster: NodeConfiguration['cluster']) {
+    this.#parts = parts;
+    this.#lifecycle = lifecycle;
+    const keepsMs = cluster.topology === 'managed' ? cluster.raiseLevelAfterMs : Number.POSITIVE_INFINITY;
+    this.#keepsUntilMs = parts.clock.monotonicMs() + keepsMs;
+    this.earlierReleases = new EarlierReleases(parts);
+    this.releases = new PeerReleases(parts, this);
+  }
+
+  get inUse(): number {
+    return this.#parts.level.inUse;
+  }
+
+  get report(): ReleaseReport {
+    const { clock, level } = this.#parts;
+    const isHeldUp =
+      level.isBelowRelease &&
+      (this.#lifecycle.notServing !== undefined || this.#lifecycle.readinessReasons().length > 0);
+    const keepsLevelMs = Math.max(this.#keepsUntilMs - clock.monotonicMs(), isHeldUp ? POLL_INTERVAL_MS : 0);
+    return { ...level.release, keepsLevelMs };
+  }
+
+  getRelease(node: NodeId): Release | undefined {
+    return this.releases.of(node);
+  }
+
+  async raise(): Promise<RaisedLevel> {
+    const { notServing } = this.#lifecycle;
+    if (notServing !== undefined) throw new QuoinError('STARTING', notServing);
+    const reports = await this.releases.queryAll();
+    const levelBefore = this.#levelOfMap;
+    const level = Math.max(levelBefore, ...[...reports.values()].map(({ highestLevel }) => highestLevel));
+    if (level === levelBefore) return { level, levelBefore };
+    const common = this.#commonLevel(reports);
+    if (common <= levelBefore) {
+      const awaited = this.#nodes.flatMap((id) => {
+        const report = reports.get(id);
+        if (report === undefined) return `${id} does not answer`;
+        return report.highestLevel > levelBefore ? [] : `${id} runs Quoin ${report.version}`;
+      });
+      throw new QuoinError('UPDATE_INCOMPLETE', `the level stays ${levelBefore}: ${awaited.join(', ')}`);
+    }
+    await this.#parts.topology.raiseLevel(common);
+    return { level: common, levelBefore };
+  }
+
+  tick(nowMs: number): void {
+    const { level, logs, self, logger } = this.#parts;
+    const current = this.#levelOfMap;
+    if (current >= level.release.highestLevel || nowMs < Math.max(this.#nextPollMs, this.#keepsUntilMs))
+      return;
+    if (this.#lifecycle.notServing !== undefined || logs.getLeader(0) !== self) return;
+    // No need to poll while a node is known to run an older release: it sends a hello when it restarts with another one.
+    if (this.#nodes.some((id) => (this.releases.of(id)?.highestLevel ?? current + 1) <= current)) return;
+    this.#nextPollMs = Number.POSITIVE_INFINITY;
+    void this.#raiseUnlessKept()
+      .catch((error: unknown) => {
+        logger.debug({ error: String(error) }, 'the level was not raised');
+        return POLL_INTERVAL_MS;
+      })
+      .then((pauseMs) => {
+        this.#nextPollMs = this.#parts.clock.monotonicMs() + pauseMs;
+      });
+  }
+
+  /** Resolves with the time until the next attempt. */
+  async #raiseUnlessKept(): Promise<number> {
+    const reports = await this.releases.queryAll();
+    const keptMs = Math.max(...[...reports.values()].map(({ keepsLevelMs }) => keepsLevelMs));
+    if (keptMs > 0) return Math.min(keptMs, MAX_PAUSE_MS);
+    const common = this.#commonLevel(reports);
+    if (common > this.#levelOfMap) await this.#parts.topology.raiseLevel(common);
+    return POLL_INTERVAL_MS;
+  }
+
+  /** Returns the highest level that all nodes support, or 0 if one has not responded. */
+  #commonLevel(reports: ReadonlyMap<NodeId, Release>): number {
+    return Math.min(...this.#nodes.map((id) => reports.get(id)?.highestLevel ?? 0));
+  }
+
+  get #nodes(): NodeId[] {
+    return this.#parts.known.current?.nodes.map(({ id }) => id) ?? [];
+  }
+
+  get #levelOfMap(): number {
+    return getLevel(this.#parts.known.current ?? {});
+  }
+}

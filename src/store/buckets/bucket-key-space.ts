@@ -1,0 +1,662 @@
+/**
+ * One bucket of one group from the commands' point of view: the engine's records of the group's slots, with expiry applied.
+ *
+ * Expiry: a write uses only log time and removes expired records that it encounters, so that every replica does the same. A read
+ * uses the leader's clock. When it encounters a key that has expired by that clock but not yet by the log, the reply 'absent'
+ * could be reverted by a later leader whose clock is behind. Then it reports this (`clockBehind`), and the replica first advances
+ * the log's time.
+ *
+ * Idle time (a bucket with a `enforcer`) is known only to the leader: its reads count as uses there, and a follower knows only of
+ * writes. So a key is removed by a command that the leader puts into the log. When a read on the leader encounters a key that has
+ * been idle for too long, it treats the key as absent (`idleKeysFound`), but may reply only once the key is absent according to the log
+ * too.
+ *
+ * A collection is stored as a metadata record, and its elements are in a key space of their own
+ * (`element-space.ts`). The same holds for a large string and its chunks (`types/large-strings/chunked-string.ts`).
+ */
+import { getKeyMapping, type KeyMapping } from '../../base/key-mapping.js';
+import type { KeyRange } from '../../base/key-range.js';
+import { FIRST_LEVEL } from '../../base/levels.js';
+import { KEY_HASH_END, keyHashToSlot, slotToFirstKeyHash } from '../../base/slots.js';
+import type { EngineRecord } from '../../engine/record.js';
+import { LOST_VERSION, RecordDamaged, startOfLostRange } from '../../engine/repair/damage.js';
+import type { Engine } from '../../engine/types.js';
+import type { ChangeType, KeyChangeRecord } from '../../keyspace/change.js';
+import type { CollectionId } from '../../keyspace/element-keys.js';
+import type { Elements } from '../../keyspace/elements.js';
+import type { KeySpace, KeyUse, KeyVisitor } from '../../keyspace/key-space.js';
+import type { BucketDescription, MovedRecord } from '../../keyspace/types.js';
+import type { UndoList } from '../../keyspace/undo-list.js';
+import { decodeMetadata, encodeString, isMarked } from '../../types/collections/stored-value.js';
+import type { ChunkingOptions } from '../../types/large-strings/chunked-call.js';
+import { ChunkedString, readDisplayValue, readString } from '../../types/large-strings/chunked-string.js';
+import type { ElementMemory, RetentionEnforcer } from '../expiry/retention.js';
+import type { ChangeFeed } from '../feed/change-feed.js';
+import type { RecordCopies } from '../machine/record-copies.js';
+import type { Effect } from '../scripts/trial/effects.js';
+import type { RemovalNotes } from '../slots/removed-versions.js';
+import type { SlotSet } from '../slots/slot-ranges.js';
+
+const NO_BYTES: Buffer = Buffer.alloc(0);
+
+/** How a command's access affects keys. */
+export interface UseOptions {
+  /** The access counts as a use. */
+  readonly counts: boolean;
+  /** Keys that have been idle for too long are treated as absent. */
+  readonly hidesIdle: boolean;
+}
+
+/** The key space with the elements of a bucket's collections (`element-space.ts`). */
+export interface ElementKeySpace extends BucketKeySpace, Elements, ElementMemory {
+  /** Removes the elements or chunks of a stored value that is about to be removed from the owner bucket. */
+  removeElements(slot: number, stored: Buffer): void;
+  /** Notes the new key of a collection that was renamed. */
+  renamed(slot: number, id: CollectionId, newKey: Buffer): void;
+}
+
+/** The parts of its group and node that a key space depends on. */
+export interface KeySpaceParts {
+  readonly engine: Engine;
+  readonly slots: SlotSet;
+  /** True for slots that the current entry must not change, because a snapshot already reflects it. */
+  readonly isReflected: (slot: number) => boolean;
+  readonly removed: RemovalNotes;
+  readonly copies: RecordCopies;
+  readonly feed: ChangeFeed;
+  /** The engine is an overlay that is thrown away after a failure, so nothing has to be undone. */
+  readonly isTrial?: boolean;
+  readonly buckets: {
+    /** Opens the key space with the elements of this one's collections. */
+    openElementSpace(owner: BucketKeySpace): ElementKeySpace;
+  };
+}
+
+const NO_USE: UseOptions = { counts: false, hidesIdle: false };
+
+/** The bytes that each record is charged against a script's budget, in addition to its value. */
+const BYTES_OF_RECORD = 128;
+
+/** Returns the result of `read`, or undefined if the record is lost on all replicas. */
+function unlessLost(read: () => EngineRecord | undefined): EngineRecord | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof RecordDamaged && error.isLost) return undefined;
+    throw error;
+  }
+}
+
+export class BucketKeySpace implements KeySpace {
+  bucket: BucketDescription;
+  readonly engine: Engine;
+  readonly keyMapping: KeyMapping;
+  readonly #parts: KeySpaceParts;
+  readonly #slots: SlotSet;
+  readonly #isReflected: (slot: number) => boolean;
+  readonly #removed: RemovalNotes;
+  readonly #copies: RecordCopies;
+  readonly #feed: ChangeFeed;
+  /** The key space of collection elements. Undefined while this replica knows of no collections. */
+  #elements: ElementKeySpace | undefined;
+  /** Collects the replaced records while changes may have to be undone. */
+  protected undo: UndoList | undefined;
+
+  version = 0;
+  level = FIRST_LEVEL;
+  commandId = 0;
+  /** Version of the last command that has written or removed a record. */
+  changedAt = 0;
+  nowMs = 0;
+  clockBehind = false;
+  /** Set while a command runs that arrived in chunks. Other commands store strings whole, as they did in earlier versions of Quoin. */
+  chunking: ChunkingOptions | undefined;
+  /** Set for a bucket with retention limits (idle time or memory). */
+  enforcer: RetentionEnforcer | undefined;
+  /** Keys that the current read has encountered and that have been idle for too long. */
+  idleKeysFound: { readonly key: Buffer; readonly version: number }[] = [];
+  #use = NO_USE;
+  #reading = false;
+  #logTimeMs = 0;
+  /** False once a complete walk has found no record that expires, and none was written since: then no search is needed. */
+  #mayExpire = true;
+  /**
+   * The state of the `findExpired` scan: the key hash that it has reached without a gap, and whether it has seen a record with an
+   * expiry.
+   */
+  #walkedTo = -1;
+  #walkFoundExpiry = false;
+  /** Caches the hash of the last key, because a command accesses the same key several times. */
+  #lastKey: Buffer = NO_BYTES;
+  #lastKeyHash: number;
+  readonly #emptyKeyHash: number;
+
+  constructor(bucket: BucketDescription, parts: KeySpaceParts) {
+    this.#parts = parts;
+    this.#copies = parts.copies;
+    this.#feed = parts.feed;
+    this.#removed = parts.removed;
+    this.bucket = bucket;
+    this.engine = parts.engine;
+    this.keyMapping = getKeyMapping(bucket);
+    this.#emptyKeyHash = this.keyMapping.computeKeyHash(NO_BYTES);
+    this.#lastKeyHash = this.#emptyKeyHash;
+    this.#slots = parts.slots;
+    this.#isReflected = parts.isReflected;
+  }
+
+  /** Prepares for one command. */
+  prepare(version: number, nowMs: number, logTimeMs: number, reading: boolean, use = NO_USE): void {
+    this.version = version;
+    this.nowMs = nowMs;
+    this.#logTimeMs = logTimeMs;
+    this.#reading = reading;
+    this.#use = use;
+    if (this.idleKeysFound.length > 0) this.idleKeysFound = [];
+    this.clockBehind = false;
+    // Keys are compared by identity, and a buffer may be reused between two commands.
+    this.#lastKey = NO_BYTES;
+    this.#lastKeyHash = this.#emptyKeyHash;
+    this.#elements?.prepare(version, nowMs, logTimeMs, reading);
+  }
+
+  /** Whether any records are damaged, here or among the elements of collections. */
+  get hasDamage(): boolean {
+    return this.engine.damage.size > 0 || this.#elements?.hasDamage === true;
+  }
+
+  openElements(): ElementKeySpace {
+    if (this.#elements === undefined) {
+      this.#elements = this.#parts.buckets.openElementSpace(this);
+      this.#elements.prepare(this.version, this.nowMs, this.#logTimeMs, this.#reading);
+      this.#elements.keepUndo(this.undo);
+    }
+    return this.#elements;
+  }
+
+  keepUndo(undo: UndoList | undefined): UndoList | undefined {
+    if (this.#parts.isTrial === true) return undefined;
+    const former = this.undo;
+    this.undo = undo;
+    this.#elements?.keepUndo(undo);
+    return former;
+  }
+
+  /** Restores a replaced record. `record` is undefined if the key did not exist. */
+  restoreRecord(key: Buffer, record: EngineRecord | undefined): void {
+    if (record === undefined) this.uninstall(key);
+    else this.install(key, record.value, record.version, record.expiresAtMs);
+  }
+
+  /** Caches a key's hash when the caller already knows it. Must be called after `prepare`. */
+  cacheKeyHash(key: Buffer, keyHash: number): void {
+    this.#lastKey = key;
+    this.#lastKeyHash = keyHash;
+  }
+
+  getKeyHash(key: Buffer): number {
+    if (key === this.#lastKey) return this.#lastKeyHash;
+    this.#lastKeyHash = this.keyMapping.computeKeyHash(key);
+    this.#lastKey = key;
+    return this.#lastKeyHash;
+  }
+
+  protected isExpired({ expiresAtMs }: Pick<EngineRecord, 'expiresAtMs'>): boolean {
+    return expiresAtMs !== 0 && expiresAtMs <= this.nowMs;
+  }
+
+  get(key: Buffer): EngineRecord | undefined {
+    const record = this.find(key);
+    if (record === undefined || !isMarked(record.value)) return record;
+    return { ...record, value: readString(this, key, record) };
+  }
+
+  find(key: Buffer): EngineRecord | undefined {
+    const keyHash = this.getKeyHash(key);
+    const record = this.engine.get(keyHash, key);
+    if (record === undefined) return undefined;
+    this.undo?.spend(record.value.length);
+    if (!this.isExpired(record)) {
+      if (this.enforcer === undefined || !this.#isIdle(this.enforcer, keyHash, key, record)) return record;
+      return undefined;
+    }
+    if (this.#reading) this.noteClock(record.expiresAtMs);
+    else this.#remove(keyHash, key, record.version, 'expire');
+    return undefined;
+  }
+
+  /** Sets `clockBehind` if a read has encountered something that has expired at this time, which log time has not reached yet. */
+  noteClock(expiresAtMs: number): void {
+    if (this.#reading && expiresAtMs > this.#logTimeMs) this.clockBehind = true;
+  }
+
+  /**
+   * Returns whether the record that was just found must be hidden because it has been idle for too long. Otherwise the access may
+   * count as a use.
+   */
+  #isIdle(enforcer: RetentionEnforcer, keyHash: number, key: Buffer, record: EngineRecord): boolean {
+    if (this.#use.hidesIdle && enforcer.isIdleFor(enforcer.access.getFoundIdleMs())) {
+      this.idleKeysFound.push({ key, version: record.version });
+      return true;
+    }
+    if (this.#use.counts) enforcer.access.touchFound(keyHash);
+    return false;
+  }
+
+  put(key: Buffer, value: Buffer, expiresAtMs: number): void {
+    this.#removeElements(this.getKeyHash(key), key);
+    const { chunking } = this;
+    const isCut = chunking !== undefined && value.length > chunking.maxWholeBytes;
+    const stored = isCut
+      ? ChunkedString.writeChunks(this, key, value, chunking.chunkBytes)
+      : encodeString(value);
+    this.putStored(key, stored, expiresAtMs);
+  }
+
+  putStored(key: Buffer, stored: Buffer, expiresAtMs: number): void {
+    this.install(key, stored, this.version, expiresAtMs);
+    if (this.#feed.isKept) this.#noteChange('put', this.getKeyHash(key), key, stored, expiresAtMs);
+  }
+
+  /** Returns whether the current command has written this stored value to the key. The check does not count as a use. */
+  hasWritten(key: Buffer, stored: Buffer): boolean {
+    const keyHash = this.getKeyHash(key);
+    if (this.engine.getVersion(keyHash, key) !== this.version) return false;
+    return this.engine.get(keyHash, key)?.value.equals(stored) === true;
+  }
+
+  /**
+   * Must be called before a record is replaced or removed, because it may be the metadata of a collection or a chunked string,
+   * whose elements have to go too.
+   */
+  #removeElements(keyHash: number, key: Buffer): void {
+    const slot = keyHashToSlot(keyHash);
+    if (this.#elements === undefined || this.#elements.engine.keyCountInSlot(slot) === 0) return;
+    const record = unlessLost(() => this.engine.get(keyHash, key));
+    if (record !== undefined) this.#elements.removeElements(slot, record.value);
+  }
+
+  rename(key: Buffer, newKey: Buffer): void {
+    const record = this.find(key);
+    if (record === undefined) return;
+    const keyHash = this.getKeyHash(key);
+    this.#noteRemoved(keyHash, record.version);
+    if (this.#feed.isKept) this.#noteChange('delete', keyHash, key);
+    this.#removeRecord(keyHash, key);
+    this.#removeElements(this.getKeyHash(newKey), newKey);
+    this.putStored(newKey, record.value, record.expiresAtMs);
+    const metadata = decodeMetadata(record.value);
+    if (metadata?.id !== undefined) this.openElements().renamed(keyHashToSlot(keyHash), metadata.id, newKey);
+  }
+
+  /** Notes a change for clients that watch the bucket. A change that may still be undone is held back. */
+  #noteChange(type: ChangeType, keyHash: number, key: Buffer, stored = NO_BYTES, expiresAtMs = 0): void {
+    if (!this.#feed.keeps(this.bucket.id)) return;
+    const { version, commandId } = this;
+    // The caller may reuse its buffers.
+    const value = Buffer.from(stored);
+    const change = { type, keyHash, key: Buffer.from(key), value, version, expiresAtMs, commandId };
+    if (this.undo === undefined) this.publish(change);
+    else this.undo.hold(this, change);
+  }
+
+  /**
+   * Passes a change that can no longer be undone to the feed. Its value is in stored form; reading its chunks must not be charged
+   * to a script.
+   */
+  publish(change: KeyChangeRecord): void {
+    this.#feed.note(this.bucket.id, change, () => readDisplayValue(this, change.key, change));
+  }
+
+  /** Applies the effect that a script had on a record when it ran on the leader. */
+  applyEffect({ key, record, change }: Effect): void {
+    if (record === undefined) this.uninstall(key);
+    else this.install(key, record.value, this.version, record.expiresAtMs);
+    if (change === undefined) return;
+    this.#feed.countChange(this.bucket.id, change.type);
+    if (!this.#feed.isKept) return;
+    this.commandId = change.commandId;
+    this.#noteChange(change.type, this.getKeyHash(key), key, record?.value, record?.expiresAtMs);
+  }
+
+  /** Writes a record of a snapshot, with its version. */
+  install(key: Buffer, value: Buffer, version: number, expiresAtMs: number): void {
+    if (version === LOST_VERSION) {
+      this.engine.damage.addDescribed(this.getKeyHash(key), key, value);
+      return;
+    }
+    if (expiresAtMs !== 0) this.noteExpiry();
+    const keyHash = this.getKeyHash(key);
+    this.changedAt = this.version;
+    this.#feed.listener?.keyChanged(keyHash);
+    this.#noteReplaced(keyHash, key, value.length);
+    if (this.#copies.isCopying) {
+      this.#copies.changing(this.bucket.id, keyHash, key, this.engine);
+      this.#copies.written(this.bucket.id, keyHash, key, { value, version, expiresAtMs });
+    }
+    this.engine.put(keyHash, key, value, version, expiresAtMs);
+  }
+
+  /** Saves the old record for undo. Must be called before each change of a record. */
+  #noteReplaced(keyHash: number, key: Buffer, writtenBytes: number): void {
+    if (this.undo === undefined) return;
+    this.undo.spend(writtenBytes + BYTES_OF_RECORD);
+    const replaced = unlessLost(() => this.engine.get(keyHash, key));
+    this.undo.add(this, key, replaced);
+  }
+
+  /** Removes a record that `install` has written. Returns whether it existed. */
+  uninstall(key: Buffer): boolean {
+    return this.#removeRecord(this.getKeyHash(key), key);
+  }
+
+  remove(key: Buffer): boolean {
+    if (this.engine.damage.size > 0 && this.#removeLost(key)) return true;
+    const record = this.find(key);
+    return record !== undefined && this.#remove(this.getKeyHash(key), key, record.version, 'delete');
+  }
+
+  /** A lost record can be removed without reading it. */
+  #removeLost(key: Buffer): boolean {
+    const keyHash = this.getKeyHash(key);
+    if (this.engine.damage.find(keyHash, key)?.isLost !== true) return false;
+    this.#noteRemoved(keyHash, this.version);
+    this.engine.remove(keyHash, key);
+    // This removal is never undone, so its change is not held back.
+    const undo = this.keepUndo(undefined);
+    this.#noteChange('delete', keyHash, key);
+    this.keepUndo(undo);
+    return true;
+  }
+
+  setExpiry(key: Buffer, expiresAtMs: number): boolean {
+    const record = this.find(key);
+    if (record === undefined) return false;
+    this.putStored(key, record.value, expiresAtMs);
+    return true;
+  }
+
+  /** Removes a key if it has expired by log time and still has this version. */
+  removeExpired(key: Buffer, version: number): boolean {
+    const keyHash = this.getKeyHash(key);
+    if (!this.mayWrite(keyHashToSlot(keyHash))) return false;
+    const record = this.engine.get(keyHash, key);
+    if (record === undefined || record.version !== version || !this.isExpired(record)) return false;
+    return this.#remove(keyHash, key, version, 'expire');
+  }
+
+  /** `version` is that of the removed record. */
+  #remove(keyHash: number, key: Buffer, version: number, type: ChangeType): boolean {
+    this.#noteRemoved(keyHash, version);
+    this.#feed.countChange(this.bucket.id, type);
+    if (this.#feed.isKept) this.#noteChange(type, keyHash, key);
+    this.#removeElements(keyHash, key);
+    return this.#removeRecord(keyHash, key);
+  }
+
+  #noteRemoved(keyHash: number, version: number): void {
+    const slot = keyHashToSlot(keyHash);
+    if (this.keyMapping.areTogether) this.#removed.noteKey(slot, keyHash, version);
+    else this.#removed.note(slot, version);
+  }
+
+  /** Returns the newest version of a removed record that may have had this key, or 0 if there is none. */
+  newestRemoved(key: Buffer): number {
+    const keyHash = this.getKeyHash(key);
+    const slot = keyHashToSlot(keyHash);
+    return this.keyMapping.areTogether
+      ? this.#removed.getNewestForKey(slot, keyHash)
+      : this.#removed.getNewest(slot);
+  }
+
+  #removeRecord(keyHash: number, key: Buffer): boolean {
+    this.changedAt = this.version;
+    this.#feed.listener?.keyChanged(keyHash);
+    this.#noteReplaced(keyHash, key, 0);
+    if (this.#copies.isCopying) {
+      this.#copies.changing(this.bucket.id, keyHash, key, this.engine);
+      this.#copies.removed(this.bucket.id, keyHash, key);
+    }
+    return this.engine.remove(keyHash, key);
+  }
+
+  /** Removes a key if it still has this version, expired or not. */
+  evict(key: Buffer, version: number): boolean {
+    const keyHash = this.getKeyHash(key);
+    if (!this.mayWrite(keyHashToSlot(keyHash))) return false;
+    const { damage } = this.engine;
+    // The version of a damaged record may be unknown.
+    if (damage.size > 0 && damage.find(keyHash, key)?.version === 0) damage.check(keyHash, key);
+    if (this.engine.getVersion(keyHash, key) !== version) return false;
+    return this.#remove(keyHash, key, version, 'evict');
+  }
+
+  protected mayWrite(slot: number): boolean {
+    return this.#slots.owns(slot) && !this.#isReflected(slot);
+  }
+
+  defaultExpiryMs(): number {
+    return this.bucket.ttlMs === 0 ? 0 : this.nowMs + this.bucket.ttlMs;
+  }
+
+  scan(fromKeyHash: number, toKeyHash: number, visitor: KeyVisitor): void {
+    let shouldContinue = true;
+    this.#slots.forEachPart(fromKeyHash, toKeyHash, (start, end) => {
+      let reached = end;
+      this.engine.scanVersions(start, end, (keyHash, key, version, expiresAtMs) => {
+        this.undo?.spend(BYTES_OF_RECORD);
+        if (this.isExpired({ expiresAtMs })) {
+          if (expiresAtMs > this.#logTimeMs) this.clockBehind = true;
+          return true;
+        }
+        if (this.#use.hidesIdle && this.enforcer?.isIdle(keyHash, key) === true) {
+          this.idleKeysFound.push({ key, version });
+          return true;
+        }
+        shouldContinue = visitor(keyHash, key, version, expiresAtMs);
+        if (!shouldContinue) reached = keyHash;
+        return shouldContinue;
+      });
+      this.engine.damage.requireIntact(start, reached);
+      return shouldContinue;
+    });
+  }
+
+  scanInOrder(
+    range: KeyRange,
+    isReverse: boolean,
+    visitor: (key: Buffer, version: number) => boolean,
+  ): boolean {
+    const { slot } = this.bucket;
+    const { damage, keyOrder } = this.engine;
+    if (keyOrder === undefined || slot === undefined || !this.#slots.owns(slot)) return false;
+    damage.requireIntact(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
+    return keyOrder.walk(range, isReverse, (key) => visitor(key, this.#getLiveVersion(key)));
+  }
+
+  /** Returns the key's version without reading its value, or 0 if the key does not exist. */
+  #getLiveVersion(key: Buffer): number {
+    const keyHash = this.keyMapping.computeKeyHash(key);
+    let found = 0;
+    this.scan(keyHash, keyHash + 1, (_keyHash, other, version) => {
+      if (other.equals(key)) found = version;
+      return found === 0;
+    });
+    return found;
+  }
+
+  getKeyUse(key: Buffer): KeyUse | undefined {
+    const access = this.enforcer?.access;
+    if (access === undefined) return undefined;
+    const keyHash = this.getKeyHash(key);
+    const idleMs = access.getIdleMs(keyHash, key);
+    const frequency = access.getFrequency(keyHash, key);
+    return idleMs === undefined || frequency === undefined ? undefined : { idleMs, frequency };
+  }
+
+  findRunEnd(keyHash: number): number {
+    const hasAll =
+      this.keyMapping.areTogether && this.#slots.owns(keyHashToSlot(this.keyMapping.firstKeyHash));
+    return hasAll ? KEY_HASH_END : this.#slots.findRunEnd(keyHash);
+  }
+
+  keyCount(): number {
+    this.#slots.forEachPart(0, KEY_HASH_END, (start, end) => {
+      this.engine.damage.requireIntact(start, end);
+      return true;
+    });
+    let count = 0;
+    this.#slots.forEachSlot((slot) => {
+      count += this.engine.keyCountInSlot(slot);
+    });
+    return count;
+  }
+
+  keyCountInSlot(slot: number): number {
+    return this.#slots.owns(slot) ? this.engine.keyCountInSlot(slot) : 0;
+  }
+
+  clear(): void {
+    this.#slots.forEachSlot((slot) => {
+      if (this.#isReflected(slot)) return;
+      // Every record there is older than the command that removes them all.
+      if (this.engine.keyCountInSlot(slot) > 0) {
+        this.#removed.noteNow(slot);
+        this.#feed.cleared(this.bucket.id);
+      }
+      this.clearSlot(slot);
+    });
+    this.#elements?.clear();
+  }
+
+  removeEachKey(): void {
+    const keys: Buffer[] = [];
+    this.#slots.forEachPart(0, KEY_HASH_END, (start, end) => {
+      // Unlike `scan`, this includes the keys that have expired, which DBSIZE counts.
+      this.engine.scanVersions(start, end, (_keyHash, key) => keys.push(Buffer.from(key)) > 0);
+      this.engine.damage.requireIntact(start, end);
+      return true;
+    });
+    for (const key of keys) this.remove(key);
+  }
+
+  /** Removes all records of a slot, regardless of their writer. */
+  clearSlot(slot: number): void {
+    if (this.#copies.isCopying) this.#copies.clearing(this.bucket.id, slot, this.engine);
+    this.engine.clearSlot(slot);
+  }
+
+  /** Removes the records of these slots, which do not belong to the current state. */
+  discard(slots: readonly number[]): void {
+    for (const slot of slots) this.clearSlot(slot);
+  }
+
+  /** Removes all records with key hashes in [`fromKeyHash`, `toKeyHash`), including damaged ones. */
+  clearRange(fromKeyHash: number, toKeyHash: number): void {
+    const current: { readonly keyHash: number; readonly key: Buffer }[] = [];
+    this.engine.scanVersions(fromKeyHash, toKeyHash, (keyHash, key) => {
+      current.push({ keyHash, key: Buffer.from(key) });
+      return true;
+    });
+    for (const { keyHash, key } of current) this.#removeRecord(keyHash, key);
+    for (const part of [...this.engine.damage.listParts(fromKeyHash, toKeyHash)])
+      if (part.key !== undefined) this.engine.discardDamaged(part.fromKeyHash, part.key);
+  }
+
+  /** Replaces all records with key hashes in [`fromKeyHash`, `toKeyHash`) with `records`. */
+  replaceRange(fromKeyHash: number, toKeyHash: number, records: readonly MovedRecord[]): void {
+    const missing = new Map<string, MovedRecord>();
+    for (const record of records) {
+      if (startOfLostRange(record) !== undefined)
+        this.engine.damage.addDescribed(fromKeyHash, record.key, record.value);
+      else missing.set(record.key.toString('latin1'), record);
+    }
+    const stale: { readonly keyHash: number; readonly key: Buffer }[] = [];
+    this.engine.scan(fromKeyHash, toKeyHash, (keyHash, key, current) => {
+      const name = key.toString('latin1');
+      const wanted = missing.get(name);
+      if (wanted === undefined) stale.push({ keyHash, key: Buffer.from(key) });
+      else if (
+        wanted.version === current.version &&
+        wanted.expiresAtMs === current.expiresAtMs &&
+        wanted.value.equals(current.value)
+      ) {
+        missing.delete(name);
+        if (wanted.expiresAtMs !== 0) this.noteExpiry();
+      }
+      return true;
+    });
+    for (const { keyHash, key } of stale) this.#removeRecord(keyHash, key);
+    for (const { key, value, version, expiresAtMs } of missing.values())
+      this.install(key, value, version, expiresAtMs);
+  }
+
+  get mayExpire(): boolean {
+    return this.#mayExpire;
+  }
+
+  /** Notes that there may be a record that expires. */
+  noteExpiry(): void {
+    this.#mayExpire = true;
+    this.#walkFoundExpiry = true;
+  }
+
+  /**
+   * Visits up to `maxKeys` records in a range of key hashes, whatever their expiry, and reports those that have expired
+   * at `nowMs`. Returns the hash to continue with. Keys with the same hash are never separated.
+   */
+  findExpired(
+    fromKeyHash: number,
+    toKeyHash: number,
+    maxKeys: number,
+    nowMs: number,
+    found: (bucketId: number, key: Buffer, version: number) => void,
+  ): number {
+    if (!this.#mayExpire) return toKeyHash;
+    if (fromKeyHash === 0) {
+      this.#walkedTo = 0;
+      this.#walkFoundExpiry = false;
+    }
+    const withoutGap = this.#walkedTo >= 0 && fromKeyHash <= this.#slots.nextKeyHash(this.#walkedTo);
+    let next = toKeyHash;
+    let left = maxKeys;
+    let lastKeyHash = -1;
+    this.#slots.forEachPart(fromKeyHash, toKeyHash, (start, end) => {
+      let shouldContinue = true;
+      this.engine.scanVersions(start, end, (keyHash, key, version, expiresAtMs) => {
+        if (left <= 0 && keyHash !== lastKeyHash) {
+          next = keyHash;
+          shouldContinue = false;
+          return false;
+        }
+        lastKeyHash = keyHash;
+        left--;
+        if (expiresAtMs === 0) return true;
+        this.#walkFoundExpiry = true;
+        if (expiresAtMs <= nowMs) found(this.bucket.id, key, version);
+        return true;
+      });
+      return shouldContinue;
+    });
+    this.#walkedTo = withoutGap ? Math.max(this.#walkedTo, next) : -1;
+    if (this.#walkedTo >= KEY_HASH_END && !this.#walkFoundExpiry) this.#mayExpire = false;
+    return next;
+  }
+}
+
+/** The empty key space of a bucket that is not open. Control commands run on it. */
+export const CLOSED_KEY_SPACE: KeySpace = {
+  version: 0,
+  get: () => undefined,
+  find: () => undefined,
+  put: () => undefined,
+  putStored: () => undefined,
+  rename: () => undefined,
+  remove: () => false,
+  setExpiry: () => false,
+  defaultExpiryMs: () => 0,
+  scan: () => undefined,
+  keyCount: () => 0,
+  keyCountInSlot: () => 0,
+  clear: () => undefined,
+};

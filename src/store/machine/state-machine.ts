@@ -1,0 +1,901 @@
+/**
+ * The key-value state machine of one replica group on one node: entries of the group's log in, state and replies out.
+ *
+ * State: the group's slots (`store/slots/slot-table.ts`), log time, the buckets opened in this log with their keys (`open-buckets.ts`),
+ * the sessions (`sessions.ts`), and for each slot that came with a snapshot the index it already reflects (`reflected-slots.ts`).
+ *
+ * Invariants:
+ * - `apply` depends on state and entry alone: no clock, no randomness, no cluster map;
+ * - an entry or snapshot metadata of a level that this node does not support stops it, before any of it is used;
+ * - a write of a session is applied once, however often it appears in the log;
+ * - versions grow (`log-versions.ts`), even when slots come from a group whose versions were higher;
+ * - a command on a slot that is not the group's changes nothing, and is not remembered;
+ * - a slot that is missing here (`store/slots/missing-slots.ts`) is neither read nor written, until it has been copied from another
+ *   replica;
+ * - the effects of a trial are applied only to the state that it has seen (`store/scripts/trial/entry-guard.ts`);
+ * - reads change nothing, even those in a log entry, and so need not run where no request waits for the reply.
+ */
+
+import { ByteReader, ByteWriter, DecodeError } from '../../base/encoding/bytes.js';
+import { invariant } from '../../base/errors.js';
+import { toOwnerBucketId } from '../../base/key-mapping.js';
+import { FIRST_LEVEL } from '../../base/levels.js';
+import { LIMITS } from '../../base/limits.js';
+import { NodeLevel } from '../../base/node-level.js';
+import { KEY_HASH_END, keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../../base/slots.js';
+import { checkArity } from '../../commands/arity.js';
+import { findFirstKey } from '../../commands/command-keys.js';
+import type { BucketCommand, CommandDefinition } from '../../commands/definition.js';
+import { quoinEvict } from '../../commands/internal/buckets/quoin-evict.js';
+import { quoinExpire } from '../../commands/internal/buckets/quoin-expire.js';
+import {
+  decodeUsedScripts,
+  isPlaceholder,
+  quoinEffects,
+  TRIAL_OUTDATED,
+} from '../../commands/internal/scripts/quoin-effects.js';
+import { ScriptSources } from '../../commands/internal/scripts/sources.js';
+import { flushall } from '../../commands/keys/flushall.js';
+import { flushdb } from '../../commands/keys/flushdb.js';
+import { commandById } from '../../commands/registry.js';
+import { RecordDamaged, startOfLostRange } from '../../engine/repair/damage.js';
+import type { Engine } from '../../engine/types.js';
+import { ErrorReply, type Reply } from '../../keyspace/reply.js';
+import type { BucketDescription, LogEngineProvider, RequestId } from '../../keyspace/types.js';
+import type { BucketKeySpace, UseOptions } from '../buckets/bucket-key-space.js';
+import { OpenBuckets } from '../buckets/open-buckets.js';
+import type { RetentionEnforcer } from '../expiry/retention.js';
+import { ChangeFeed } from '../feed/change-feed.js';
+import { readSnapshotRecords, type SnapshotRecords } from '../feed/snapshot-records.js';
+import type { StoredHistories } from '../feed/stored-histories.js';
+import { SlotArrivals } from '../legacy/slot-arrivals.js';
+import { Scripts, SOURCE_FORGOTTEN } from '../scripts/scripts.js';
+import { EntryGuard } from '../scripts/trial/entry-guard.js';
+import { Trial, type TrialLimits } from '../scripts/trial/trial.js';
+import type { RecentReplies } from '../sessions/recent-replies.js';
+import { APPLIED, NO_SLOT, type Session, SessionTable } from '../sessions/sessions.js';
+import type { Fingerprints } from '../slots/fingerprints.js';
+import { IncomingSlots } from '../slots/incoming-slots.js';
+import { LateSlots } from '../slots/late-slots.js';
+import { MigrationApplier } from '../slots/migration-applier.js';
+import { type LastChange, MissingSlots } from '../slots/missing-slots.js';
+import { RemovedVersions } from '../slots/removed-versions.js';
+import { SlotContents } from '../slots/slot-contents.js';
+import { isSlotEntry } from '../slots/slot-entries.js';
+import { SlotHolders } from '../slots/slot-holders.js';
+import type { SlotLoads } from '../slots/slot-loads.js';
+import type { SlotRange } from '../slots/slot-ranges.js';
+import { SlotRepairs } from '../slots/slot-repairs.js';
+import { readSlotPart, SlotStream } from '../slots/slot-stream.js';
+import { SlotSummary } from '../slots/slot-summary.js';
+import { SlotTable } from '../slots/slot-table.js';
+import { BatchCursor, sessionToKey } from './batch.js';
+import { COUNTED, GroupCommandRunner, PEEKED, unknownBucket } from './command-runner.js';
+import { DamagedRecords } from './damaged-records.js';
+import { CLOCK_BEHIND, type GroupStateMachine } from './group-state-machine.js';
+import { KeyPrefetcher, NO_KEY_HASH } from './key-prefetcher.js';
+import { LogVersions, nextFirstVersion } from './log-versions.js';
+import { GroupCopy, RecordCopies } from './record-copies.js';
+import { ReflectedSlots } from './reflected-slots.js';
+import { COMMAND_SKIPPED, describeFailure, formatCommandLocation } from './skipped-commands.js';
+import { encodeStateMetadata, restoreStateMetadata, type StateMetadataParts } from './state-metadata.js';
+import { WorkEstimate } from './work-estimate.js';
+
+export interface StateMachineOptions {
+  readonly group: number;
+  /** The number of the group's log. Default: that of its Raft log. */
+  readonly logNumber?: number;
+  /** The slots with which the group began. */
+  readonly slots: readonly SlotRange[];
+  readonly engines: LogEngineProvider;
+  /** Shared by all groups of a node, as the engines are. Absent if there is no other group. */
+  readonly holders?: SlotHolders;
+  /** Counts how much slots are used. */
+  readonly loads?: SlotLoads | undefined;
+  /** Shared by all groups of a node. */
+  readonly copies?: RecordCopies;
+  /** Shared by all groups of a node. Absent if no bucket keeps its history on disk. */
+  readonly histories?: StoredHistories;
+  /** Shared by all groups of a node. */
+  readonly nodeLevel?: NodeLevel;
+  /** Shared by all groups of a node. */
+  readonly recentReplies?: RecentReplies;
+  /** The log positions of the commands that an operator has told this node to skip (`skipped-commands.ts`). */
+  readonly skippedCommands?: ReadonlySet<string> | undefined;
+}
+
+export function createStateMachine(options: StateMachineOptions): GroupStateMachine {
+  return new StateMachine(options);
+}
+
+const REPLY_FORGOTTEN = ErrorReply.of(
+  'OUTCOME_UNKNOWN',
+  'this command was carried out before, and its reply is no longer kept',
+);
+const TOO_MANY_IN_FLIGHT = ErrorReply.of('OVERLOADED', 'the session has too many unacknowledged commands');
+/**
+ * The reply to a command on a slot of another group. Only the group's replica sees it, and hands the request back to be routed
+ * again.
+ */
+export const SLOT_MOVED = ErrorReply.of('NOT_LEADER', 'the slot belongs to another group');
+/**
+ * The reply to a command on a slot that is missing here. Only the group's replica sees it, and hands the request back to be
+ * routed again.
+ */
+export const SLOT_MISSING = ErrorReply.of('NOT_LEADER', 'the slot is being copied from another replica');
+
+/** Commands by which a leader removes keys of any of the group's slots. */
+function isMaintenance(definition: CommandDefinition): boolean {
+  return definition === quoinExpire || definition === quoinEvict;
+}
+
+/** Commands that change keys of any of the group's slots. */
+function isOnManySlots(definition: CommandDefinition): boolean {
+  return isMaintenance(definition) || definition === flushdb || definition === flushall;
+}
+
+const COUNTED_UNLESS_IDLE: UseOptions = { counts: true, hidesIdle: true };
+const PEEKED_UNLESS_IDLE: UseOptions = { counts: false, hidesIdle: true };
+
+class StateMachine implements GroupStateMachine {
+  readonly group: number;
+  readonly slotTable: SlotTable;
+  readonly slotArrivals: SlotArrivals;
+  readonly migrationApplier: MigrationApplier;
+  readonly incomingSlots: IncomingSlots;
+  readonly slotRepairs: SlotRepairs;
+  readonly damagedRecords: DamagedRecords;
+  readonly contents: SlotContents;
+  readonly feed: ChangeFeed;
+  isAlone = false;
+  level = FIRST_LEVEL;
+  readonly #nodeLevel: NodeLevel;
+  readonly #logNumber: number;
+  readonly #sessions: SessionTable;
+  readonly #skipped: ReadonlySet<string> | undefined;
+  readonly #guard = new EntryGuard();
+  readonly #loads: SlotLoads | undefined;
+  readonly #removed: RemovedVersions = new RemovedVersions(() => this.#runner.version);
+  readonly #missing = new MissingSlots();
+  readonly #sources = new ScriptSources(() => !this.#missing.isEmpty);
+  readonly scripts = new Scripts(this.#sources);
+  /** Holds the current version and the log time. */
+  readonly #runner: GroupCommandRunner = new GroupCommandRunner({
+    bucketOpened: (bucket) => this.#late.noteBucket(this.#runner.version, bucket),
+    isAlone: () => this.isAlone,
+    noteRemoval: (removal) => this.#removed.noteRemoval(removal),
+  });
+  readonly #buckets: OpenBuckets;
+  readonly #late: LateSlots;
+  #leadsSinceMs = -1;
+  idleKeysFound: BucketKeySpace['idleKeysFound'] = [];
+  /** For each slot that came with a snapshot, the log index that it already reflects. */
+  readonly #reflected = new ReflectedSlots();
+  readonly #copies: RecordCopies;
+  readonly #keyPrefetcher = new KeyPrefetcher((bucketId) => this.#buckets.get(bucketId)?.keyspace);
+  /** The entry that is being applied, and the version of its first command. */
+  #index = 0;
+  #firstVersion = 0;
+  /** Whether requests on this node wait for the replies of the entry being applied. */
+  #isCollectingReplies = false;
+  /** True after a reset: an engine may still hold keys that an earlier, interrupted snapshot left there. */
+  #isEmptied = false;
+  readonly #versions = new LogVersions();
+  #readSeed = 0;
+
+  constructor(options: StateMachineOptions) {
+    const { group, logNumber = group, histories } = options;
+    this.group = group;
+    this.#logNumber = logNumber;
+    this.#sessions = new SessionTable(LIMITS.maxSessionsPerGroup, options.recentReplies);
+    this.#skipped = options.skippedCommands;
+    this.#loads = options.loads;
+    this.#nodeLevel = options.nodeLevel ?? new NodeLevel();
+    this.#copies = options.copies ?? new RecordCopies();
+    this.feed = new ChangeFeed(() => this.#runner.version, histories && { histories, logNumber });
+    const holders = options.holders ?? new SlotHolders();
+    this.incomingSlots = new IncomingSlots(holders);
+    this.slotTable = new SlotTable(
+      options.slots,
+      holders,
+      (slot) => {
+        // The content may be unreadable.
+        if (this.#missing.delete(slot)) this.#buckets.clearSlot(slot);
+      },
+      (slot) => !this.#missing.has(slot),
+    );
+    this.#buckets = new OpenBuckets({
+      group: options.group,
+      slots: this.slotTable.slots,
+      engines: options.engines,
+      control: this.#runner.control,
+      scripts: this.scripts,
+      isReflected: (slot) => {
+        const isReflected = this.#isReflected(slot, this.#index);
+        if (isReflected) this.feed.missed();
+        return isReflected;
+      },
+      removed: this.#removed,
+      copies: this.#copies,
+      feed: this.feed,
+      heldSlots: () => this.slotTable.heldSlots(),
+    });
+    this.#runner.setBuckets(this.#buckets);
+    this.contents = new SlotContents({
+      table: this.slotTable,
+      buckets: this.#buckets,
+      missing: this.#missing,
+      reflected: this.#reflected,
+    });
+    this.slotArrivals = new SlotArrivals({
+      table: this.slotTable,
+      buckets: this.#buckets,
+      openStage: () => options.engines.openStage(logNumber),
+      declareMissing: (slots) => this.declareMissing(slots),
+    });
+    this.migrationApplier = new MigrationApplier({
+      feed: this.feed,
+      arrivals: this.slotArrivals,
+      incoming: this.incomingSlots,
+      table: this.slotTable,
+      buckets: this.#buckets,
+      sessions: this.#sessions,
+      sources: this.#sources,
+      removed: this.#removed,
+      missing: this.#missing,
+      declareMissing: (slots) => this.declareMissing(slots),
+      nextVersion: () => this.#runner.version,
+      logTimeMs: () => this.#runner.logTimeMs,
+      raise: (nextVersion, logTimeMs) => this.#raise(nextVersion, logTimeMs),
+    });
+    this.#late = new LateSlots({
+      missing: this.#missing,
+      buckets: this.#buckets,
+      sessions: this.#sessions,
+      findChangedSlot: (command) => this.#findChangedSlot(command),
+      execute: (command) => this.#runner.runDeferred(command),
+    });
+    this.slotRepairs = new SlotRepairs({
+      runner: this.#runner,
+      buckets: this.#buckets,
+      sessions: this.#sessions,
+      removed: this.#removed,
+      missing: this.#missing,
+      late: this.#late,
+    });
+    this.damagedRecords = new DamagedRecords({
+      table: this.slotTable,
+      buckets: this.#buckets,
+      version: () => this.#runner.version,
+      findCommand: (slot, version) =>
+        this.slotTable.getArrival(slot) === 0 ? this.#versions.findCommand(version) : undefined,
+      isUnsettled: (slot) => this.#isUnsettled(slot),
+    });
+  }
+
+  /** Returns whether the entry with this index must leave a slot alone. */
+  #isReflected(slot: number, index: number): boolean {
+    return (
+      !this.slotTable.isOwnedHere(slot) || this.#missing.hides(slot) || this.#reflected.reflects(slot, index)
+    );
+  }
+
+  /** Returns whether the slot's content here differs from that as of the last applied entry, because it is missing or ahead. */
+  #isUnsettled(slot: number): boolean {
+    return this.#missing.has(slot) || this.#reflected.reflects(slot, this.#index + 1);
+  }
+
+  get slots(): ReadonlySet<number> {
+    return this.slotTable.slots.members;
+  }
+
+  get logTimeMs(): number {
+    return this.#runner.logTimeMs;
+  }
+
+  get lastChange(): LastChange {
+    return { version: this.#runner.version, timeMs: this.#runner.logTimeMs };
+  }
+
+  get buckets(): ReadonlyMap<number, BucketDescription> {
+    return this.#buckets.descriptions;
+  }
+
+  isFull(bucketId: number): boolean {
+    return this.#buckets.isFull(bucketId);
+  }
+
+  get retention(): ReadonlyMap<number, RetentionEnforcer> {
+    return this.#buckets.enforcers;
+  }
+
+  // Applying
+
+  apply(index: number, payload: Buffer, collectReplies: boolean): Reply[] {
+    const replies: Reply[] = [];
+    if (payload.length === 0) return replies;
+    invariant(index > this.#index, 'entries are applied in order');
+    this.#index = index;
+    this.#isCollectingReplies = collectReplies;
+    if (!this.#reflected.isEmpty && this.#reflected.areAllBefore(index)) {
+      this.#reflected.clear();
+      this.#sessions.clearSnapshotOutcomes();
+    }
+    if (isSlotEntry(payload)) {
+      this.#runner.version = this.#versions.assignFirstCountedVersion(index, this.#runner.version);
+      const movesBefore = [...this.#missing.slots].map(
+        (slot) => [slot, this.slotTable.getLatestMigration(slot)] as const,
+      );
+      this.migrationApplier.apply(payload);
+      for (const [slot, move] of movesBefore)
+        if (this.slotTable.getLatestMigration(slot) !== move || !this.slotTable.isHeld(slot))
+          this.#onMissingSlotMigrated(slot);
+      return replies;
+    }
+    const cursor = new BatchCursor(payload);
+    if (cursor.level > this.level) this.#reachLevel(cursor.level, 'an entry');
+    this.#runner.level = cursor.level;
+    this.#advanceTime(cursor.timeMs);
+    const { version: latest, logTimeMs } = this.#runner;
+    this.#runner.version = cursor.countsVersions
+      ? this.#versions.assignFirstCountedVersion(index, latest)
+      : this.#versions.assignFirstVersion(index, latest, logTimeMs);
+    this.#firstVersion = this.#runner.version;
+    this.#late.noteEntry(index, this.#firstVersion, this.#runner.logTimeMs);
+    const limit = this.#firstVersion + LIMITS.maxCommandsPerEntry;
+    this.#keyPrefetcher.begin(payload);
+    this.#guard.begin(latest);
+    let session: Session | undefined;
+    while (cursor.next()) {
+      if (this.#runner.version >= limit) throw new DecodeError('an entry holds too many commands');
+      if (cursor.startsSubBatch) {
+        // Acknowledgements that the client made while this sub-batch was being collected take effect only at its end.
+        const floor = Math.min(cursor.acknowledgedBelow, cursor.firstSequence);
+        session = undefined;
+        if (cursor.hasSession) {
+          session = this.#sessions.use(cursor.sessionKey, floor, this.#runner.logTimeMs);
+          session.acknowledge(floor);
+        }
+      }
+      const definition = commandById(cursor.commandId);
+      if (definition === undefined) throw new DecodeError(`command ${cursor.commandId} is not known`);
+      const firstKeyHash = this.#keyPrefetcher.next();
+      const keyHash = definition.firstKey === 1 ? firstKeyHash : NO_KEY_HASH;
+      if (!this.#guard.admits(definition, cursor.args)) {
+        this.#late.noteRefused(this.#runner.version);
+        if (collectReplies) replies.push(TRIAL_OUTDATED);
+      } else if (definition.isWrite) {
+        this.#followScripts(definition, cursor.args);
+        const reply = this.#applyWrite(cursor, definition, keyHash, session);
+        if (collectReplies) replies.push(reply);
+      } else if (collectReplies) {
+        const slot = this.#findSlot(cursor.bucketId, definition, cursor.args, keyHash);
+        const slotError = this.#checkSlotAvailable(definition, slot);
+        const reply =
+          slotError ??
+          this.#readable(() => this.#runner.run(cursor.bucketId, definition, cursor.args, keyHash, true));
+        if (slotError === undefined) this.#loads?.noteRead(slot, reply);
+        replies.push(reply);
+      }
+      if (cursor.endsSubBatch) session?.acknowledge(cursor.acknowledgedBelow);
+      this.#runner.version++;
+    }
+    return replies;
+  }
+
+  #followScripts(definition: CommandDefinition, args: readonly Buffer[]): void {
+    const { version } = this.#runner;
+    if (definition !== quoinEffects) this.scripts.follow(definition, args, version);
+    else for (const { hash, source } of decodeUsedScripts(args)) this.#sources.use(hash, source, version);
+  }
+
+  beginTrial(timeMs: number, limits: TrialLimits): Trial {
+    const logTimeMs = Math.max(timeMs, this.#runner.logTimeMs);
+    const base = {
+      group: this.group,
+      slots: this.slotTable.slots,
+      buckets: this.#buckets,
+      removed: this.#removed,
+      sources: this.#sources,
+      node: this.scripts.node,
+      isAlone: this.isAlone,
+      firstVersion: nextFirstVersion(this.#runner.version, logTimeMs),
+      logTimeMs,
+      level: this.#nodeLevel.inUse,
+      isReflected: (slot: number) => this.#isReflected(slot, this.#index + 1),
+      findSlot: ({ bucketId, definition, args }: BucketCommand) =>
+        this.#slotOfFirstKey(bucketId, definition, args),
+    };
+    return new Trial(base, limits);
+  }
+
+  beginEstimate(): WorkEstimate {
+    return new WorkEstimate((bucketId) => {
+      const keyspace = this.#buckets.get(bucketId)?.keyspace;
+      const { version, logTimeMs } = this.#runner;
+      keyspace?.prepare(version, logTimeMs, logTimeMs, true);
+      return keyspace;
+    });
+  }
+
+  servesSlot({ bucketId, definition, args }: BucketCommand): boolean {
+    const slot = this.#slotOfFirstKey(bucketId, definition, args);
+    return this.slotTable.isOwnedHere(slot) && !this.#isUnsettled(slot);
+  }
+
+  hasOutcome({ session, sequence }: RequestId): boolean {
+    return this.#sessions.hasOutcome(sessionToKey(session), sequence);
+  }
+
+  abandonRead(bucketId: number): void {
+    this.#buckets.get(bucketId)?.keyspace.keepUndo(undefined);
+    this.scripts.resetEngine();
+  }
+
+  /** The log position of the command that is being applied. */
+  get #location(): string {
+    return formatCommandLocation(this.#logNumber, this.#index, this.#runner.version - this.#firstVersion);
+  }
+
+  #reachLevel(level: number, what: string): void {
+    this.#nodeLevel.reach({ name: what, level });
+    this.level = level;
+  }
+
+  /** Returns the error if a read of this slot cannot be served here. */
+  #checkSlotAvailable(definition: CommandDefinition, slot: number): ErrorReply | undefined {
+    if (!this.slotTable.isOwnedHere(slot)) return SLOT_MOVED;
+    return !this.#missing.isEmpty && this.#touchesMissingSlot(definition, slot) ? SLOT_MISSING : undefined;
+  }
+
+  #touchesMissingSlot(definition: CommandDefinition, slot: number): boolean {
+    // A read without a key, or with a cursor, concerns all slots.
+    const touchesAllSlots = slot === NO_SLOT || definition.cursorKeyHash !== undefined;
+    return touchesAllSlots ? !definition.isWrite : this.#missing.has(slot);
+  }
+
+  #advanceTime(timeMs: number): void {
+    if (timeMs <= this.#runner.logTimeMs) return;
+    this.#sessions.advance(this.#runner.logTimeMs, timeMs);
+    this.#runner.logTimeMs = timeMs;
+  }
+
+  /** Raises the version and the log time after slots have arrived from a group that was ahead in either. */
+  #raise(nextVersion: number, logTimeMs: number): void {
+    this.#advanceTime(logTimeMs);
+    this.#runner.version = this.#versions.raise(this.#runner.version, nextVersion);
+  }
+
+  /** Returns the slot that a command concerns, or `NO_SLOT`. `keyHash` is the hash of its first key, or `NO_KEY_HASH`. */
+  #findSlot(
+    bucketId: number,
+    definition: CommandDefinition,
+    args: readonly Buffer[],
+    keyHash: number,
+  ): number {
+    if (definition.cursorKeyHash !== undefined)
+      return Math.min(SLOT_COUNT - 1, keyHashToSlot(definition.cursorKeyHash(args)));
+    return keyHash === NO_KEY_HASH
+      ? this.#slotOfFirstKey(bucketId, definition, args)
+      : keyHashToSlot(keyHash);
+  }
+
+  #slotOfFirstKey(bucketId: number, definition: CommandDefinition, args: readonly Buffer[]): number {
+    const key = findFirstKey(definition, args);
+    return key === undefined ? NO_SLOT : this.#buckets.getKeyMapping(bucketId).computeSlot(key);
+  }
+
+  /** Returns the slot whose keys a command can change, `NO_SLOT` if it can change many slots, or undefined if it changes no keys. */
+  #findChangedSlot({ bucketId, definition, args }: BucketCommand): number | undefined {
+    if (isOnManySlots(definition)) return NO_SLOT;
+    const slot = this.#slotOfFirstKey(bucketId, definition, args);
+    return slot === NO_SLOT ? undefined : slot;
+  }
+
+  /** `keyHash` is the hash of the first key, or `NO_KEY_HASH` if it is not known. */
+  #applyWrite(
+    cursor: BatchCursor,
+    definition: CommandDefinition,
+    keyHash: number,
+    session: Session | undefined,
+  ): Reply {
+    const { bucketId, args, sequence } = cursor;
+    // Keys of one command share a slot, except for expiry and eviction, which look at each key's slot by themselves.
+    const slot =
+      keyHash === NO_KEY_HASH ? this.#slotOfFirstKey(bucketId, definition, args) : keyHashToSlot(keyHash);
+    const isOwnedHere = this.slotTable.isOwnedHere(slot);
+    const isMissing = this.#missing.has(slot) && !isMaintenance(definition);
+    let rejection = this.#checkWrite(definition, slot, isMissing, session, sequence);
+    if (rejection === undefined && this.scripts.isSourceMissing(definition, args))
+      rejection = SOURCE_FORGOTTEN;
+    if (rejection === undefined && isPlaceholder(definition, args)) rejection = TRIAL_OUTDATED;
+    if (rejection === undefined && this.#skipped?.has(this.#location) === true) {
+      rejection = COMMAND_SKIPPED;
+      session?.remember(sequence, slot, rejection);
+    }
+    if (rejection !== undefined) {
+      this.#late.noteRefused(this.#runner.version);
+      this.#guard.noteRejected(definition, args, rejection);
+      return rejection;
+    }
+    if ((!isOwnedHere || this.#reflected.reflects(slot, this.#index)) && !isMaintenance(definition)) {
+      this.feed.missed();
+      const known =
+        session === undefined ? undefined : this.#sessions.snapshotOutcomes(session.key, sequence);
+      session?.remember(sequence, slot, known ?? APPLIED);
+      return known === undefined || known === APPLIED ? REPLY_FORGOTTEN : known;
+    }
+    if (isMissing) {
+      // The command is executed when the slot catches up (`store/slots/late-slots.ts`).
+      this.feed.missed();
+      this.#missing.skip(slot, this.#runner.version);
+      session?.remember(sequence, slot, APPLIED);
+      return SLOT_MISSING;
+    }
+    // A skipped expiry or eviction does not matter, because the leader repeats it.
+    if (isOnManySlots(definition) && !isMaintenance(definition))
+      this.#missing.skip(NO_SLOT, this.#runner.version);
+    this.#runner.slot = slot;
+    if (this.#isCollectingReplies) this.#loads?.noteWrite(slot, args);
+    let reply: Reply;
+    try {
+      reply = this.#runner.run(bucketId, definition, args, keyHash, false);
+    } catch (error) {
+      if (!(error instanceof RecordDamaged)) throw describeFailure(error, definition, this.#location);
+      // The record that the command needs no longer exists anywhere in its old state, because the other replicas have applied the
+      // command. So the slot is copied from them, including the command's effects. If it is damaged there too, the log still has
+      // the command.
+      const { version, logTimeMs: timeMs } = this.#runner;
+      this.#late.begin(this.buckets.values(), { index: this.#index, version: this.#firstVersion, timeMs });
+      // Expiry and eviction can be repeated at any time. Other commands may already have changed some records.
+      const isUnchanged = isMaintenance(definition) || !this.#buckets.haveChangedAt(version);
+      this.declareMissing([keyHashToSlot(error.keyHash)], isUnchanged);
+      return this.#applyWrite(cursor, definition, keyHash, session);
+    }
+    session?.remember(sequence, slot, reply);
+    return reply;
+  }
+
+  /** Returns the reply to a command that must not be executed or was executed before, or undefined if it can be executed. */
+  #checkWrite(
+    definition: CommandDefinition,
+    slot: number,
+    isMissing: boolean,
+    session: Session | undefined,
+    sequence: number,
+  ): Reply | undefined {
+    const { slotTable } = this;
+    if (!slotTable.isOwnedHere(slot) && !slotTable.slots.owns(slot) && !isMaintenance(definition))
+      return SLOT_MOVED;
+    const outcome = session?.recall(sequence);
+    if (outcome !== undefined && isMissing) return SLOT_MISSING;
+    if (outcome === APPLIED) return session?.findRecentReply(sequence) ?? REPLY_FORGOTTEN;
+    if (outcome !== undefined) return outcome;
+    return session?.admits(sequence) === false ? TOO_MANY_IN_FLIGHT : undefined;
+  }
+
+  /** Executes a read. If it hits a damaged record, the reply is `SLOT_MISSING`, and the record is repaired first. */
+  #readable<Result>(read: () => Result): Result | ErrorReply {
+    try {
+      return read();
+    } catch (error) {
+      if (error instanceof RecordDamaged) return SLOT_MISSING;
+      throw error;
+    }
+  }
+
+  declareMissing(slots: Iterable<number>, isCurrent = false): void {
+    for (const slot of slots) {
+      if (!this.slotTable.isHeld(slot)) continue;
+      // A slot that came with a snapshot may be ahead of the log.
+      const isUpToDate = isCurrent && !this.#reflected.reflects(slot, this.#index + 1);
+      this.#missing.add(slot, isUpToDate ? this.#runner.version : undefined);
+      this.#reflected.delete(slot);
+    }
+  }
+
+  get missingSlots(): ReadonlySet<number> {
+    return this.#missing.slots;
+  }
+
+  awaitMissing(appliedIndex: number): number {
+    if (this.#missing.isEmpty) return appliedIndex;
+    this.#late.begin(this.buckets.values());
+    this.#missing.begin(appliedIndex, this.lastChange);
+    return this.#missing.since;
+  }
+
+  isSlotMissing({ bucketId, definition, args }: BucketCommand): boolean {
+    if (this.#missing.isEmpty) return false;
+    return this.#touchesMissingSlot(definition, this.#findSlot(bucketId, definition, args, NO_KEY_HASH));
+  }
+
+  /**
+   * Handles the migration of a missing slot. A slot that has left is no longer missing. While a slot is leaving, commands on it
+   * are rejected, so older content cannot catch up.
+   */
+  #onMissingSlotMigrated(slot: number): void {
+    if (this.slotTable.isHeld(slot)) this.#missing.resetSince(slot);
+    else this.#missing.delete(slot);
+  }
+
+  // Reading
+
+  read(
+    definition: CommandDefinition,
+    bucketId: number,
+    args: readonly Buffer[],
+    nowMs: number,
+  ): Reply | typeof CLOCK_BEHIND {
+    invariant(!definition.isWrite, 'a write goes through the log');
+    const wrongArity = checkArity(definition, args.length);
+    if (wrongArity !== undefined) return wrongArity;
+    const open = this.#buckets.get(bucketId);
+    if (open === undefined) return unknownBucket(bucketId);
+    const { keyspace, context } = open;
+    const keyHash = definition.firstKey === 1 ? keyspace.keyMapping.computeKeyHash(args[0]!) : NO_KEY_HASH;
+    const slot = this.#findSlot(bucketId, definition, args, keyHash);
+    const slotError = this.#checkSlotAvailable(definition, slot);
+    if (slotError !== undefined) return slotError;
+    // A key that has expired by log time is expired, whatever this leader's clock says.
+    const effectiveMs = Math.max(nowMs, this.#runner.logTimeMs);
+    const use = keyspace.enforcer === undefined ? PEEKED : this.#useByReader(definition, keyspace.enforcer);
+    keyspace.prepare(this.#runner.version, effectiveMs, this.#runner.logTimeMs, true, use);
+    if (keyHash !== NO_KEY_HASH) keyspace.cacheKeyHash(args[0]!, keyHash);
+    context.nowMs = effectiveMs;
+    this.#readSeed = (this.#readSeed + 1) | 0;
+    context.seed = this.#readSeed;
+    context.level = this.#nodeLevel.inUse;
+    let reply: Reply;
+    try {
+      reply = definition.execute(context, args);
+    } catch (error) {
+      return this.#readable(() => this.#runner.replyToThrown(error));
+    }
+    this.#loads?.noteRead(slot, reply);
+    this.idleKeysFound = keyspace.idleKeysFound;
+    return keyspace.clockBehind || keyspace.idleKeysFound.length > 0 ? CLOCK_BEHIND : reply;
+  }
+
+  snapshotRecords(bucketId: number, fromKeyHash: number, maxBytes: number): SnapshotRecords | undefined {
+    const keyspace = this.#buckets.get(bucketId)?.keyspace;
+    const { version, logTimeMs } = this.#runner;
+    keyspace?.prepare(version, logTimeMs, logTimeMs, true);
+    const isReadable = (slot: number): boolean =>
+      this.slotTable.isOwnedHere(slot) && !this.#isUnsettled(slot);
+    return readSnapshotRecords({ keyspace, fromKeyHash, maxBytes, isReadable });
+  }
+
+  noteUseTime(nowMs: number, leadsSinceMs: number): void {
+    this.#leadsSinceMs = leadsSinceMs;
+    this.#buckets.noteUseTime(nowMs);
+  }
+
+  #useByReader(definition: CommandDefinition, enforcer: RetentionEnforcer): UseOptions {
+    if (this.#leadsSinceMs < 0) return PEEKED;
+    const peeks = definition.peeks === true;
+    if (!enforcer.isIdleFor(this.#buckets.useTimeMs - this.#leadsSinceMs)) return peeks ? PEEKED : COUNTED;
+    return peeks ? PEEKED_UNLESS_IDLE : COUNTED_UNLESS_IDLE;
+  }
+
+  get mayExpire(): boolean {
+    for (const { keyspace } of this.#buckets.values()) if (keyspace.mayExpire) return true;
+    return false;
+  }
+
+  findExpired(
+    fromKeyHash: number,
+    maxKeys: number,
+    nowMs: number,
+    found: (bucketId: number, key: Buffer, version: number) => void,
+  ): number {
+    // All buckets scan the same range of key hashes. Each may shorten it for the following ones, and the cursor is where the
+    // shortest scan ended. Keys found beyond that are found again, which is harmless.
+    const buckets = Math.max(1, this.#buckets.count);
+    const budget = Math.max(1, Math.floor(maxKeys / buckets));
+    // A missing slot may be unreadable, so the scan stops before it and resumes after it.
+    const missing = this.#missing.nextFrom(keyHashToSlot(fromKeyHash));
+    if (missing === keyHashToSlot(fromKeyHash)) return slotToFirstKeyHash(missing + 1) % KEY_HASH_END;
+    let next = missing === undefined ? KEY_HASH_END : slotToFirstKeyHash(missing);
+    for (const { keyspace } of this.#buckets.values())
+      next = keyspace.findExpired(fromKeyHash, next, budget, nowMs, found);
+    return next >= KEY_HASH_END ? 0 : this.slotTable.slots.nextKeyHash(next) % KEY_HASH_END;
+  }
+
+  // Snapshots
+
+  encodeMetadata(): Buffer {
+    return encodeStateMetadata(this.#metadataParts(), this.level);
+  }
+
+  restoreMetadata(bytes: Buffer): void {
+    this.#restore(bytes, true);
+    this.feed.resume(this.buckets.values(), bytes);
+  }
+
+  /** `isOwn` is true if this replica encoded the metadata itself, as for a checkpoint. */
+  #restore(bytes: Buffer, isOwn: boolean): void {
+    restoreStateMetadata(this.#metadataParts(), bytes, {
+      isOwn,
+      reachLevel: (level) => this.#reachLevel(level, isOwn ? 'the checkpoint' : 'a snapshot'),
+      onBucketsOpened: () => {
+        if (this.#isEmptied) this.#buckets.discardKeys();
+        this.#isEmptied = false;
+        this.#index = 0;
+      },
+    });
+    this.feed.restart();
+  }
+
+  #metadataParts(): StateMetadataParts {
+    return {
+      runner: this.#runner,
+      versions: this.#versions,
+      slotTable: this.slotTable,
+      removed: this.#removed,
+      buckets: this.#buckets,
+      reflected: this.#reflected,
+      missing: this.#missing,
+      late: this.#late,
+      slotArrivals: this.slotArrivals,
+      incomingSlots: this.incomingSlots,
+      sources: this.#sources,
+      sessions: this.#sessions,
+    };
+  }
+
+  replaceState(metadata: Buffer): Fingerprints {
+    const openBefore = new Set(this.#buckets.ids());
+    const enginesBefore = this.#buckets.engines();
+    const heldBefore = this.slotTable.heldSlots();
+    const kept = new Map<number, number>();
+    for (const slot of heldBefore) {
+      const fingerprint = this.#missing.has(slot) ? 0 : this.contents.getFingerprint(slot);
+      if (fingerprint !== 0) kept.set(slot, fingerprint);
+    }
+    this.#restore(metadata, false);
+    for (const bucket of this.buckets.values()) this.feed.store(bucket);
+    for (const id of openBefore) if (!this.#buckets.has(id)) this.feed.dropStored(id);
+    for (const [id, engine] of enginesBefore) {
+      const isKept = openBefore.has(id) && this.#buckets.has(id);
+      for (const slot of heldBefore) if (!isKept || !this.slotTable.isHeld(slot)) engine.clearSlot(slot);
+    }
+    // Discard records that an earlier, interrupted snapshot left behind.
+    const held = this.slotTable.heldSlots();
+    for (const [id, { keyspace }] of this.#buckets.entries())
+      keyspace.discard(openBefore.has(id) ? held.filter((slot) => !kept.has(slot)) : held);
+    return kept;
+  }
+
+  clearSlot(slot: number): void {
+    if (this.#acceptsSlot(slot)) this.#buckets.clearSlot(slot);
+  }
+
+  /** Returns whether records of the slot are installed here, because the group holds it or is importing it. */
+  #acceptsSlot(slot: number): boolean {
+    return this.slotTable.isHeld(slot) || this.incomingSlots.has(slot);
+  }
+
+  streamSlot(slot: number, heldSections: readonly number[] = []): SlotStream {
+    const engines = this.#buckets.enginesByBucket();
+    return new SlotStream({ slot, engines, copies: this.#copies, heldSections });
+  }
+
+  summarizeSlot(slot: number): SlotSummary | undefined {
+    return SlotSummary.of(slot, this.#buckets);
+  }
+
+  beginCopy(bucketIds: ReadonlySet<number>, aheadMs: number, follows: boolean): GroupCopy {
+    const engines = new Map<number, Engine>();
+    // Open the elements buckets now, since a bucket may get its first elements during the copy.
+    if (follows) for (const id of bucketIds) this.#buckets.get(id)?.keyspace.openElements();
+    for (const [id, { keyspace }] of this.#buckets.entries())
+      if (bucketIds.has(toOwnerBucketId(id))) engines.set(id, keyspace.engine);
+    const copy = new GroupCopy({
+      slots: this.slotTable.ownedHere().filter((slot) => !this.#missing.has(slot)),
+      engines,
+      throughVersion: this.#runner.version,
+      logTimeMs: this.#runner.logTimeMs,
+      aheadMs,
+      follows,
+    });
+    this.#copies.begin(copy);
+    return copy;
+  }
+
+  installBucket(bucket: BucketDescription): void {
+    this.#buckets.install(bucket);
+  }
+
+  installSlotPart(slot: number, reader: ByteReader): void {
+    const isHeld = this.#acceptsSlot(slot);
+    this.#missing.replace(slot);
+    readSlotPart(reader, {
+      clear: () => this.clearSlot(slot),
+      clearSection: (fromKeyHash, toKeyHash) => {
+        if (isHeld) this.#buckets.clearRange(fromKeyHash, toKeyHash);
+      },
+      clearBucket: (bucketId) => {
+        if (isHeld) this.#buckets.target(bucketId)?.clearSlot(slot);
+      },
+      install: ({ bucketId, key, value, version, expiresAtMs }) =>
+        this.installRecord(bucketId, key, value, version, expiresAtMs),
+      remove: (bucketId, key) => {
+        if (isHeld) this.#buckets.target(bucketId)?.uninstall(key);
+      },
+    });
+  }
+
+  installRecord(bucketId: number, key: Buffer, value: Buffer, version: number, expiresAtMs: number): void {
+    const keyspace = this.#buckets.target(bucketId);
+    // The sender was behind, and the bucket has been dropped here since then.
+    if (keyspace === undefined) return;
+    const keyHash = startOfLostRange({ value, version }) ?? keyspace.getKeyHash(key);
+    if (!this.#acceptsSlot(keyHashToSlot(keyHash))) return;
+    keyspace.install(key, value, version, expiresAtMs);
+  }
+
+  slotHistoryEncoder(): (slot: number) => Buffer {
+    const write = this.#sessions.slotWriter();
+    return (slot) => {
+      const writer = new ByteWriter(256);
+      this.#removed.writeSlot(writer, slot);
+      write(writer, slot);
+      return writer.take();
+    };
+  }
+
+  getReflectedIndex(slot: number, appliedIndex: number): number {
+    return this.#reflected.getReflectedIndex(slot, appliedIndex);
+  }
+
+  reflectedThrough(appliedIndex: number): number {
+    return this.#reflected.through(appliedIndex);
+  }
+
+  leaveSlot(slot: number): void {
+    this.clearSlot(slot);
+    this.slotTable.leave(slot);
+  }
+
+  installSlotHistory(slot: number, bytes: Buffer): void {
+    const reader = new ByteReader(bytes);
+    this.#removed.readSlot(reader, slot);
+    this.#sessions.readSnapshotOutcomes(reader);
+  }
+
+  setSlotReflects(slot: number, index: number): void {
+    // A slot that is not held was left out; its content arrives through the log if the slot comes back.
+    if (this.slotTable.isHeld(slot)) this.#reflected.set(slot, index);
+    this.#missing.delete(slot);
+  }
+
+  reset(): void {
+    this.#reflected.clear();
+    this.#missing.clear();
+    this.#late.end();
+    for (const { slot } of this.slotTable.leaving())
+      if (this.slotTable.isHeld(slot)) this.#buckets.clearSlot(slot);
+    for (const slot of this.incomingSlots.slots) this.#buckets.clearSlot(slot);
+    this.incomingSlots.release();
+    this.#buckets.dropAll();
+    this.slotArrivals.clear();
+    this.slotTable.restart();
+    this.#removed.clear();
+    this.#sessions.clear();
+    this.#sources.clear();
+    this.#isEmptied = true;
+    this.level = FIRST_LEVEL;
+    this.#runner.logTimeMs = 0;
+    this.#index = 0;
+    this.#runner.version = 0;
+    this.#versions.clear();
+    this.feed.restart();
+  }
+
+  release(): void {
+    this.feed.release();
+    this.slotTable.release();
+    this.incomingSlots.release();
+  }
+}

@@ -1,0 +1,120 @@
+/**
+ * Encodes the state of a group other than its records, for checkpoints and snapshots, and restores it from every format that Quoin
+ * has written. `docs/formats/group.md` has the byte layout.
+ */
+
+import { ByteReader, ByteWriter, DecodeError } from '../../base/encoding/bytes.js';
+import { decodeLevelMarker, encodeLevelMarker, FIRST_LEVEL } from '../../base/levels.js';
+import type { ScriptSources } from '../../commands/internal/scripts/sources.js';
+import { readBucket, writeBucket } from '../../keyspace/bucket-codec.js';
+import type { OpenBuckets } from '../buckets/open-buckets.js';
+import type { SlotArrivals } from '../legacy/slot-arrivals.js';
+import type { SessionTable } from '../sessions/sessions.js';
+import type { IncomingSlots } from '../slots/incoming-slots.js';
+import type { LateSlots } from '../slots/late-slots.js';
+import type { MissingSlots } from '../slots/missing-slots.js';
+import type { RemovedVersions } from '../slots/removed-versions.js';
+import type { SlotTable } from '../slots/slot-table.js';
+import type { GroupCommandRunner } from './command-runner.js';
+import type { LogVersions } from './log-versions.js';
+import type { ReflectedSlots } from './reflected-slots.js';
+
+const METADATA_FORMAT = 8;
+/** As format 8, without scripts: earlier versions of Quoin can read it as long as no script has run. */
+const UNSCRIPTED_METADATA_FORMAT = 7;
+/** As format 7, without incoming slots. */
+const TIMED_METADATA_FORMAT = 6;
+/** As format 4, plus a slot that arrives in parts. This format and earlier ones belong to logs whose versions are not based on time. */
+const ARRIVING_METADATA_FORMAT = 5;
+/** As format 3, with the slots that are missing. */
+const MISSING_METADATA_FORMAT = 4;
+/** As format 3, without the state of slot migrations: the group has its initial slots. */
+const UNMOVED_METADATA_FORMAT = 2;
+/** As format 2, without the version and the removed versions. */
+const FIRST_METADATA_FORMAT = 1;
+
+/** The parts of a state machine that its metadata describes. */
+export interface StateMetadataParts {
+  readonly runner: GroupCommandRunner;
+  readonly versions: LogVersions;
+  readonly slotTable: SlotTable;
+  readonly removed: RemovedVersions;
+  readonly buckets: OpenBuckets;
+  readonly reflected: ReflectedSlots;
+  readonly missing: MissingSlots;
+  readonly late: LateSlots;
+  readonly slotArrivals: SlotArrivals;
+  readonly incomingSlots: IncomingSlots;
+  readonly sources: ScriptSources;
+  readonly sessions: SessionTable;
+}
+
+interface MetadataRestoreOptions {
+  /** Whether this replica encoded the metadata itself, as for a checkpoint. */
+  readonly isOwn: boolean;
+  /** Is called before anything is changed. It throws if the node does not support the level. */
+  reachLevel(level: number): void;
+  /** Is called when the slots and buckets are restored, before the state of single slots is. */
+  onBucketsOpened(): void;
+}
+
+export function encodeStateMetadata(parts: StateMetadataParts, level: number): Buffer {
+  const writer = new ByteWriter(1024);
+  if (level !== FIRST_LEVEL) writer.u8(encodeLevelMarker(level));
+  writer.u8(parts.sources.isEmpty ? UNSCRIPTED_METADATA_FORMAT : METADATA_FORMAT);
+  writer.varint(parts.runner.version);
+  parts.versions.write(writer);
+  parts.slotTable.write(writer);
+  parts.removed.write(writer);
+  writer.varint(parts.runner.logTimeMs);
+  const buckets = [...parts.buckets.descriptions.values()].sort((left, right) => left.id - right.id);
+  writer.varint(buckets.length);
+  for (const bucket of buckets) writeBucket(writer, bucket);
+  parts.reflected.write(writer);
+  parts.missing.write(writer);
+  writer.u8(parts.slotArrivals.current === undefined ? 0 : 1);
+  parts.slotArrivals.write(writer);
+  parts.incomingSlots.write(writer, level);
+  if (!parts.sources.isEmpty) parts.sources.write(writer);
+  parts.sessions.write(writer);
+  parts.sessions.writeSnapshotOutcomes(writer);
+  return writer.take();
+}
+
+export function restoreStateMetadata(
+  parts: StateMetadataParts,
+  bytes: Buffer,
+  options: MetadataRestoreOptions,
+): void {
+  const reader = new ByteReader(bytes);
+  const first = reader.u8();
+  const level = decodeLevelMarker(first);
+  options.reachLevel(level ?? FIRST_LEVEL);
+  const format = level === undefined ? first : reader.u8();
+  if (format < FIRST_METADATA_FORMAT || format > METADATA_FORMAT)
+    throw new DecodeError(`head format ${format} is not known`);
+  parts.removed.clear();
+  parts.runner.version = format === FIRST_METADATA_FORMAT ? 0 : reader.varint();
+  if (format >= TIMED_METADATA_FORMAT) parts.versions.read(reader);
+  else parts.versions.restoreCounted(format <= UNMOVED_METADATA_FORMAT ? 0 : reader.varint());
+  if (format <= UNMOVED_METADATA_FORMAT) parts.slotTable.restart();
+  else parts.slotTable.read(reader);
+  if (format !== FIRST_METADATA_FORMAT) parts.removed.read(reader);
+  parts.runner.logTimeMs = reader.varint();
+  parts.buckets.forgetAll();
+  for (let left = reader.varint(); left > 0; left--) parts.buckets.open(readBucket(reader));
+  options.onBucketsOpened();
+  parts.reflected.read(reader);
+  parts.missing.clear();
+  parts.late.end();
+  parts.slotArrivals.clear();
+  if (format >= MISSING_METADATA_FORMAT) parts.missing.read(reader);
+  const isArriving =
+    format >= TIMED_METADATA_FORMAT ? reader.u8() === 1 : format === ARRIVING_METADATA_FORMAT;
+  if (isArriving) parts.slotArrivals.read(reader);
+  if (format >= UNSCRIPTED_METADATA_FORMAT) parts.incomingSlots.read(reader, options.isOwn);
+  if (format === METADATA_FORMAT) parts.sources.read(reader);
+  else parts.sources.clear();
+  parts.sessions.read(reader);
+  parts.sessions.readSnapshotOutcomes(reader);
+}

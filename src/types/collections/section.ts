@@ -1,0 +1,169 @@
+/** One kind of records of a collection, whether they are inline or records of their own. */
+
+import { concatBytes, countSharedBytes } from '../../base/encoding/short-bytes.js';
+import { invariant } from '../../base/errors.js';
+import { endOfPrefix } from '../../base/key-range.js';
+import { LIMITS } from '../../base/limits.js';
+import type { EngineRecord } from '../../engine/record.js';
+import { type CollectionId, sectionPrefix } from '../../keyspace/element-keys.js';
+import type { Elements } from '../../keyspace/elements.js';
+import { NAME_TOO_LONG } from './command-rejection.js';
+import type { InlineRecords } from './inline-records.js';
+
+/** The maximum length of the sort prefix, such as a score, that a type may put in front of a member. */
+const ORDER_BYTES = 16;
+const NOTHING = Buffer.alloc(0);
+/** The key prefix of an inline record is only its section number. */
+const INLINE_PREFIXES = Array.from({ length: 255 }, (_, section) => Buffer.of(section));
+
+function isTooLong(name: Buffer): boolean {
+  return name.length > LIMITS.maxKeyBytes + ORDER_BYTES;
+}
+
+/** The collection of a section. It has either an id or inline records, and may change both during a command. */
+interface SectionOwner {
+  readonly elements: Elements;
+  readonly slot: number;
+  readonly id: CollectionId | undefined;
+  readonly inline: InlineRecords | undefined;
+  spill(): CollectionId;
+}
+
+/** Names are in the order of their bytes, except in an inline hash, where they are in the order of their insertion. */
+export class Section {
+  readonly #owner: SectionOwner;
+  readonly #number: number;
+  readonly #beginning: Buffer;
+  #cachedPrefix: Buffer | undefined;
+  /** The id for which the prefix was built. */
+  #cachedId: CollectionId | undefined;
+
+  constructor(owner: SectionOwner, number: number, beginning: Buffer = NOTHING) {
+    this.#owner = owner;
+    this.#number = number;
+    this.#beginning = beginning;
+  }
+
+  get isInline(): boolean {
+    return this.#owner.inline !== undefined;
+  }
+
+  get #records(): Elements | InlineRecords {
+    return this.#owner.inline ?? this.#owner.elements;
+  }
+
+  get #prefix(): Buffer {
+    const { slot, id } = this.#owner;
+    if (this.#cachedPrefix === undefined || id !== this.#cachedId) {
+      const prefix =
+        id === undefined ? INLINE_PREFIXES[this.#number]! : sectionPrefix(slot, id, this.#number);
+      this.#cachedPrefix = this.#beginning.length === 0 ? prefix : concatBytes(prefix, this.#beginning);
+      this.#cachedId = id;
+    }
+    return this.#cachedPrefix;
+  }
+
+  /** The first key after the section. Every prefix has one, because no section has the number 255. */
+  get #end(): Buffer {
+    return endOfPrefix(this.#prefix)!;
+  }
+
+  #toKey(name: Buffer): Buffer {
+    return name.length === 0 ? this.#prefix : concatBytes(this.#prefix, name);
+  }
+
+  /** Returns a view of the records whose names begin with `beginning`. Its names omit that prefix. */
+  part(beginning: Buffer): Section {
+    const whole = this.#beginning.length === 0 ? beginning : concatBytes(this.#beginning, beginning);
+    return new Section(this.#owner, this.#number, whole);
+  }
+
+  /** Returns the record even if it has expired. */
+  get(name: Buffer): EngineRecord | undefined {
+    return isTooLong(name) ? undefined : this.#records.read(this.#toKey(name));
+  }
+
+  has(name: Buffer): boolean {
+    return !isTooLong(name) && this.#records.has(this.#toKey(name));
+  }
+
+  /** Throws if the name is too long, so the command's `validate` must check that first (`checkNameLengths`). */
+  put(name: Buffer, value: Buffer = NOTHING, expiresAtMs = 0): void {
+    if (isTooLong(name)) throw NAME_TOO_LONG;
+    const owner = this.#owner;
+    if (owner.inline !== undefined) {
+      if (expiresAtMs === 0 && owner.inline.tryWrite(this.#toKey(name), value)) return;
+      owner.spill();
+    }
+    owner.elements.write(this.#toKey(name), value, expiresAtMs);
+  }
+
+  /** Returns whether the record existed. */
+  remove(name: Buffer): boolean {
+    return !isTooLong(name) && this.#records.erase(this.#toKey(name));
+  }
+
+  /**
+   * Removes the records from `from` up to, but excluding, `to` (by default all), in a time that does not grow with their number.
+   * These names must not be used again.
+   */
+  discard(from: Buffer = NOTHING, to?: Buffer): void {
+    invariant(!this.isInline, 'only streams discard ranges, and they are never inline');
+    const [start, end] = [this.#toKey(from), to === undefined ? this.#end : this.#toKey(to)];
+    this.#owner.elements.discardRange(
+      this.#owner.slot,
+      start,
+      end,
+      this.#records.findRank(end) - this.#records.findRank(start),
+    );
+  }
+
+  /** Number of records. */
+  get size(): number {
+    return this.#records.findRank(this.#end) - this.#records.findRank(this.#prefix);
+  }
+
+  /** Returns the number of names that sort before this one, which need not exist. */
+  findRank(name: Buffer): number {
+    return this.#records.findRank(this.#toKey(name)) - this.#records.findRank(this.#prefix);
+  }
+
+  /** Returns the name at `rank`, counted from `from`, or undefined if there are fewer names. */
+  nameAt(rank: number, from: Buffer = NOTHING): Buffer | undefined {
+    const key = this.#records.keyAt(this.#owner.slot, this.#records.findRank(this.#toKey(from)) + rank);
+    return key !== undefined && countSharedBytes(key, this.#prefix) === this.#prefix.length
+      ? this.#toName(key)
+      : undefined;
+  }
+
+  #toName(key: Buffer): Buffer {
+    return key.subarray(this.#prefix.length);
+  }
+
+  /**
+   * Visits the names from `from` up to, but excluding, `to`, or to the end; the last one first if `isReverse`. The visitor
+   * returns false to stop, and must not change the collection.
+   */
+  walk(
+    visitor: (name: Buffer) => boolean,
+    { from = NOTHING, to, isReverse = false }: WalkOptions = {},
+  ): void {
+    const end = to === undefined ? this.#end : this.#toKey(to);
+    this.#records.walkKeys(this.#owner.slot, this.#toKey(from), end, isReverse, (key) =>
+      visitor(this.#toName(key)),
+    );
+  }
+
+  /** Up to `limit` names. */
+  names(limit = Number.POSITIVE_INFINITY, options: WalkOptions = {}): Buffer[] {
+    const names: Buffer[] = [];
+    if (limit > 0) this.walk((name) => names.push(name) < limit, options);
+    return names;
+  }
+}
+
+interface WalkOptions {
+  readonly from?: Buffer;
+  readonly to?: Buffer | undefined;
+  readonly isReverse?: boolean;
+}

@@ -1,0 +1,311 @@
+/**
+ * The records of one group's log that were salvaged from damaged files, and how much of the log is certain.
+ *
+ * A lost record may have been anything: an entry that replaced others, the last entry, a vote. Some observations limit the
+ * consequences:
+ * - where a single byte has changed the checksum tells what the record was (`changed-byte.ts`): only the content of an entry is
+ *   lost;
+ * - a loss is *explained* when a group lacks an entry between two others, and the loss between them looks like that entry, or is
+ *   the only remaining candidate. Then no other group has lost anything there;
+ * - with n records lost before entry i, the log was cut at i - n at the earliest: all entries below are certain.
+ */
+import type { HardState } from '../protocol/log-core.js';
+import type { RaftLogSummary, TermSpan } from '../protocol/raft/log-summary.js';
+
+/** Stands for an unknown number of lost records. */
+export const UNKNOWN_RECORDS = 2 ** 40;
+
+/** A damaged region in the log's files. */
+export interface DamagedRegion {
+  readonly path: string;
+  readonly offset: number;
+  readonly lengthBytes: number;
+  /** Description of the record that seems to have been there. */
+  readonly held: string;
+}
+
+/** A damaged region in which records were lost. */
+export interface Loss extends DamagedRegion {
+  /** The greatest possible number of lost records. */
+  readonly records: number;
+  /** The entry that was probably lost. */
+  readonly entry?: { readonly group: number; readonly index: number } | undefined;
+  /** The lost record was a term and a vote. */
+  readonly isHardState?: boolean;
+  /** The group that has lost its entries or its vote here; undefined if that is unknown. */
+  explainedBy: number | undefined;
+}
+
+/** A salvaged entry and the position of its record. */
+export interface SalvagedEntry {
+  readonly index: number;
+  readonly term: number;
+  readonly segment: number;
+  readonly offset: number;
+  readonly payloadBytes: number;
+  /** False if the record is damaged and had a non-empty payload. */
+  readonly isReadable: boolean;
+  /** Whether the damaged payload is the placeholder for a doubtful entry (`doubtful-entry.ts`). */
+  readonly isDoubtful?: boolean;
+}
+
+/** Consecutive entries that were written one after the other. */
+interface Run {
+  readonly first: number;
+  /** Number of entries missing between the previous run and this one. */
+  readonly missing: number;
+  /** Range in the list of losses: the losses between the previous run and this one. */
+  readonly lossesFrom: number;
+  readonly lossesTo: number;
+  /** Entries are missing before this run without a loss that explains them. */
+  readonly isApart: boolean;
+  readonly terms: number[];
+  readonly segments: number[];
+  readonly offsets: number[];
+  readonly payloadBytes: number[];
+  readonly areReadable: boolean[];
+  readonly doubtful: Set<number>;
+}
+
+const getLastIndex = (run: Run): number => run.first + run.terms.length - 1;
+
+export class SalvagedGroup {
+  readonly number: number;
+  readonly #losses: readonly Loss[];
+  #runs: Run[] = [];
+  #seen: number;
+  #seenByHardState: number;
+  markIndex = 0;
+  markTerm = 0;
+  hardState: HardState = { term: 0, votedFor: '' };
+
+  constructor(number: number, losses: readonly Loss[]) {
+    this.number = number;
+    this.#losses = losses;
+    this.#seen = 0;
+    this.#seenByHardState = 0;
+  }
+
+  entry({ index, term, segment, offset, payloadBytes, isReadable, isDoubtful }: SalvagedEntry): void {
+    const losses = this.#losses;
+    let run = this.#runs.at(-1);
+    const lossesFrom = this.#seen;
+    this.#seen = losses.length;
+    const expected = run === undefined ? this.markIndex + 1 : getLastIndex(run) + 1;
+    const lost = losses.slice(lossesFrom);
+    const missing = index - expected;
+    const isUnbroken = run !== undefined && lost.length === 0 && missing === 0;
+    if (run === undefined || !isUnbroken) {
+      run = {
+        first: index,
+        missing,
+        lossesFrom,
+        lossesTo: losses.length,
+        isApart: missing > 0 && lost.length === 0,
+        terms: [],
+        segments: [],
+        offsets: [],
+        payloadBytes: [],
+        areReadable: [],
+        doubtful: new Set(),
+      };
+      this.#runs.push(run);
+    }
+    run.terms.push(term);
+    run.segments.push(segment);
+    run.offsets.push(offset);
+    run.payloadBytes.push(payloadBytes);
+    run.areReadable.push(isReadable);
+    if (isDoubtful === true) run.doubtful.add(index);
+  }
+
+  /** Attributes to this group the losses that must have been its entries. Returns whether it found new ones. */
+  explain(): boolean {
+    let isNew = false;
+    for (const { first, missing, lossesFrom, lossesTo } of this.#runs) {
+      if (missing <= 0 || lossesFrom === lossesTo) continue;
+      const lost = this.#losses.slice(lossesFrom, lossesTo);
+      const open = lost.filter(({ explainedBy }) => explainedBy === undefined);
+      const wanted = missing - countRecords(lost.filter((loss) => this.#wasEntryHere(loss)));
+      if (wanted <= 0 || open.length === 0) continue;
+      const alike = open.filter(
+        ({ entry }) => entry?.group === this.number && entry.index < first && entry.index >= first - missing,
+      );
+      const found = countRecords(open) === wanted ? open : alike;
+      for (const loss of found) loss.explainedBy = this.number;
+      isNew ||= found.length > 0;
+    }
+    return isNew;
+  }
+
+  #wasEntryHere({ explainedBy, isHardState }: Loss): boolean {
+    return explainedBy === this.number && isHardState !== true;
+  }
+
+  /** Returns whether the lost record may have been an entry of this group. */
+  #mayBeEntryHere(loss: Loss): boolean {
+    return loss.explainedBy === undefined || this.#wasEntryHere(loss);
+  }
+
+  saveHardState(state: HardState): void {
+    this.hardState = state;
+    this.#seenByHardState = this.#losses.length;
+  }
+
+  reset(index: number, term: number): void {
+    this.#runs = [];
+    this.#seen = this.#losses.length;
+    this.compaction(index, term);
+  }
+
+  compaction(index: number, term: number): void {
+    this.markIndex = index;
+    this.markTerm = term;
+  }
+
+  /** Whether it is certain that no vote or term has been lost. */
+  get isHardStateKnown(): boolean {
+    return this.#losses
+      .slice(this.#seenByHardState)
+      .every(
+        (loss) =>
+          loss.explainedBy !== undefined && (loss.explainedBy !== this.number || this.#wasEntryHere(loss)),
+      );
+  }
+
+  /** Whether all remaining entries can be read. */
+  get isReadable(): boolean {
+    return this.lastUnreadable(Number.POSITIVE_INFINITY) === 0;
+  }
+
+  /** Returns the last index up to `limit` whose record exists but cannot be read, or 0 if there is none. */
+  lastUnreadable(limit: number): number {
+    let last = 0;
+    for (const { first, areReadable } of this.#runs)
+      for (const [at, isReadable] of areReadable.entries())
+        if (!isReadable && first + at <= limit) last = Math.max(last, first + at);
+    return last;
+  }
+
+  /** Whether it is certain that no record was lost after the last entry. */
+  get isEndKnown(): boolean {
+    return this.lossesAtEnd.length === 0;
+  }
+
+  /** Losses after the last entry that may have been records of this group. */
+  get lossesAtEnd(): readonly Loss[] {
+    return this.#losses.slice(this.#seen).filter((loss) => this.#mayBeEntryHere(loss));
+  }
+
+  /**
+   * The entries that this log certainly has. `stateIndex`: the node's state reflects all entries up to there. At or below it, a
+   * log that was reset cannot be told from one that continued.
+   */
+  summarize(stateIndex: number): RaftLogSummary {
+    const certain: TermSpan[] = [];
+    let limit = Number.POSITIVE_INFINITY;
+    let from = this.markIndex + 1;
+    for (let i = this.#runs.length - 1; i >= 0; i--) {
+      const run = this.#runs[i]!;
+      addSpans(certain, run, from, limit);
+      const lost = countRecords(
+        this.#losses.slice(run.lossesFrom, run.lossesTo).filter((loss) => this.#mayBeEntryHere(loss)),
+      );
+      if (run.isApart) break;
+      // The leader of a term never replaces its own entries: a log with a later entry of that term has the same entries before it.
+      const before = this.#runs[i - 1];
+      const leadsOn =
+        before !== undefined && getLastIndex(before) < run.first && before.terms.at(-1) === run.terms[0];
+      limit = Math.min(limit, leadsOn ? run.first : run.first - lost);
+      if (lost > 0) from = Math.max(from, stateIndex + 1);
+      if (limit <= from) break;
+    }
+    certain.sort((a, b) => a.first - b.first);
+    const { hardState, markIndex, markTerm, isEndKnown } = this;
+    const lastTerm = certain.at(-1)?.term ?? markTerm;
+    return {
+      baseIndex: markIndex,
+      baseTerm: markTerm,
+      spans: certain,
+      isEndKnown,
+      term: Math.max(hardState.term, lastTerm),
+    };
+  }
+
+  /**
+   * Returns the newest record of each entry after `from`, for a log that is never truncated. Only one value can be proposed for
+   * an index, so an earlier record with the value can replace an unreadable later one.
+   */
+  heldAfter(from: number): SalvagedEntry[] {
+    const held = new Map<number, SalvagedEntry>();
+    for (const run of this.#runs)
+      for (const [at, term] of run.terms.entries()) {
+        const index = run.first + at;
+        const earlier = held.get(index);
+        const hasValue = earlier?.isReadable === true && earlier.payloadBytes > 0;
+        if (index > from && (run.areReadable[at] === true || !hasValue))
+          held.set(index, toSalvagedEntry(run, index, term));
+      }
+    return [...held.values()].sort((a, b) => a.index - b.index);
+  }
+
+  /**
+   * For a log whose entries are rewritten when they change, returns the indexes whose latest record may be lost. Returns
+   * undefined if any entry may be affected.
+   */
+  doubtful(): ReadonlySet<number> | undefined {
+    const lossesBefore = new Map<number, number>();
+    for (const { first, terms, lossesTo } of this.#runs)
+      for (const at of terms.keys()) lossesBefore.set(first + at, lossesTo);
+    const doubtful = new Set<number>();
+    for (const [number, loss] of this.#losses.entries()) {
+      if (!this.#mayBeEntryHere(loss)) continue;
+      const { entry, explainedBy } = loss;
+      if (explainedBy === undefined || entry?.group !== this.number) return undefined;
+      if (number >= (lossesBefore.get(entry.index) ?? 0)) doubtful.add(entry.index);
+    }
+    return doubtful;
+  }
+
+  /** Finds the newest readable record of this entry anywhere in the log. Earlier terms down to `leastTerm` are accepted too. */
+  find(index: number, term: number, leastTerm = term): SalvagedEntry | undefined {
+    for (const run of [...this.#runs].reverse()) {
+      const found = run.terms[index - run.first];
+      if (found === undefined || found < leastTerm || found > term) continue;
+      if (run.areReadable[index - run.first] === true) return toSalvagedEntry(run, index, found);
+    }
+    return undefined;
+  }
+}
+
+function toSalvagedEntry(run: Run, index: number, term: number): SalvagedEntry {
+  const at = index - run.first;
+  const { segments, offsets, payloadBytes } = run;
+  return {
+    index,
+    term,
+    segment: segments[at]!,
+    offset: offsets[at]!,
+    payloadBytes: payloadBytes[at]!,
+    isReadable: run.areReadable[at]!,
+    isDoubtful: run.doubtful.has(index),
+  };
+}
+
+function countRecords(losses: readonly Loss[]): number {
+  return losses.reduce((sum, { records }) => sum + records, 0);
+}
+
+/** The run's entries in [from, limit), as spans of one term each. */
+function addSpans(spans: TermSpan[], run: Run, from: number, limit: number): void {
+  const end = Math.min(getLastIndex(run), limit - 1);
+  let span: { first: number; last: number; term: number } | undefined;
+  for (let index = Math.max(run.first, from); index <= end; index++) {
+    const term = run.terms[index - run.first]!;
+    if (span?.term === term) span.last = index;
+    else {
+      span = { first: index, last: index, term };
+      spans.push(span);
+    }
+  }
+}

@@ -1,0 +1,350 @@
+/** Random histories are backed up or archived, and restored at random moments into empty and used buckets. */
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { SeededRandom } from '../../../sim/env/random.js';
+import { changeLimits } from '../../../sim/limits.js';
+import { bucketJson } from '../../../src/api/http/routes/buckets.js';
+import type { JsonObject } from '../../../src/base/encoding/json-values.js';
+import { findPolicyDifferences, toNewBucket } from '../../../src/cli/backup/policies.js';
+import { TransferProgress } from '../../../src/cli/backup/progress.js';
+import { type Restored, type RestoreOptions, restoreFile } from '../../../src/cli/backup/restoring.js';
+import type { BucketDescription } from '../../../src/keyspace/types.js';
+import { effort } from '../../support/effort.js';
+import { elementCount, loseElements, removeLeftOvers } from '../../support/elements.js';
+import { plain, TestMachine } from '../../support/nodes/test-machine.js';
+import { evalWords, TrialMachine } from '../../support/nodes/trial-machine.js';
+import { type Run, readEverything, writeRandomly } from '../../support/random-history.js';
+import { MemoryIo } from '../memory-io.js';
+import { BackupWriter, describeBucket, RestoreCluster } from './restore-cluster.js';
+
+let folder: string;
+let restoreLimits: () => void;
+
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'quoin-restore-test-'));
+  restoreLimits = changeLimits({ maxWholeValueBytes: 64, valueChunkBytes: 48 });
+});
+
+afterEach(() => {
+  vi.restoreAllMocks();
+  restoreLimits();
+  rmSync(folder, { recursive: true, force: true });
+});
+
+function startCluster(seed: string): RestoreCluster {
+  const cluster = new RestoreCluster(new SeededRandom(seed));
+  vi.spyOn(Date, 'now').mockImplementation(() => cluster.store.nowMs);
+  return cluster;
+}
+
+function bindBucket(cluster: RestoreCluster, bucket: string): Run {
+  return (name, ...words) => cluster.run(bucket, name, ...words);
+}
+
+async function restore(
+  cluster: RestoreCluster,
+  path: string,
+  options: Partial<RestoreOptions> & { readonly isPiped?: boolean },
+): Promise<Restored & { readonly warnings: string[] }> {
+  const warnings: string[] = [];
+  const isPiped = options.isPiped === true;
+  const restored = await restoreFile(
+    isPiped ? '-' : path,
+    new MemoryIo({}, isPiped ? readFileSync(path) : undefined),
+    {
+      client: cluster,
+      commands: cluster.commands,
+      buckets: ['source=target'],
+      replaces: false,
+      isQuiet: true,
+      atMs: undefined,
+      takesNearest: false,
+      warn: (text) => warnings.push(text),
+      ...options,
+    },
+  );
+  return { ...restored, warnings };
+}
+
+function pickPolicy(random: SeededRandom, name: string, replications: readonly string[]): JsonObject {
+  const maybe = (properties: JsonObject): JsonObject => (random.integer(2) === 0 ? properties : {});
+  const replication = random.pick(replications);
+  const engine = random.pick(['memory', 'memory', 'lmdb', 'rocksdb']);
+  const switches = ['readRepair', 'hintedHandoff', 'antiEntropy', 'firstFound', 'durable'];
+  return {
+    name,
+    replication,
+    engine,
+    ...maybe({ ttl: random.pick(['20s', '90001ms', '2d']) }),
+    ...(engine === 'memory' ? maybe({ maxIdle: '400d' }) : {}),
+    ...(engine === 'memory'
+      ? maybe({ maxMemory: '1000000001b', eviction: random.pick(['lru', 'lfu', 'noeviction']) })
+      : {}),
+    ...(replication === 'primary' ? maybe({ acks: random.pick([0, 1, 'all']) }) : {}),
+    ...(replication === 'quorum'
+      ? {
+          ...maybe({ n: 2 + random.integer(2) }),
+          ...maybe({ r: 1 + random.integer(2) }),
+          ...maybe({ w: 1 + random.integer(2) }),
+          ...Object.fromEntries(switches.map((each) => [each, random.integer(2) === 0])),
+        }
+      : { ...maybe({ keys: 'together' }), ...maybe({ history: '3mb' }) }),
+  };
+}
+
+/** Returns the description without the fields that are unique to each bucket. */
+function toPolicy(bucket: BucketDescription): object {
+  return { ...bucket, id: 0, name: '', slot: bucket.slot !== undefined };
+}
+
+const LINEARIZABLE = ['raft', 'mencius', 'primary'];
+const SEEDS = Array.from({ length: effort(12) }, (_, seed) => seed);
+
+/** At level 2 small collections are inline. */
+const HISTORIES = [1, 2].flatMap((level) => SEEDS.map((seed) => [level, seed] as const));
+
+test.each(HISTORIES)('a restored bucket reads as its source did: level %i, seed %i', async (level, seed) => {
+  const cluster = startCluster(`history ${seed}`);
+  const { random, store } = cluster;
+  store.level = level;
+  const source = cluster.createBucket(pickPolicy(random, 'source', LINEARIZABLE));
+  const live = (bucket: string, writes: number): void => {
+    for (let left = writes; left > 0; left--) {
+      writeRandomly(random, bindBucket(cluster, bucket));
+      store.nowMs += random.integer(100);
+      if (random.integer(40) === 0) removeLeftOvers(store);
+    }
+    store.nowMs++;
+  };
+
+  live('source', 120);
+  const isArchive = seed % 2 === 0;
+  const writer = new BackupWriter(store, source, isArchive);
+  const moments = [{ atMs: store.nowMs, index: store.index }];
+  for (let round = 0; round < 3; round++) {
+    live('source', 40);
+    if (!isArchive) continue;
+    writer.markMoment();
+    moments.push({ atMs: store.nowMs, index: store.index });
+  }
+  const path = writer.save(folder);
+  const moment = random.pick(moments);
+  store.nowMs += random.pick([0, 1000, 10_000]);
+
+  const kind = (['new', 'used', 'emptied', 'source', 'emptied source', 'interrupted'] as const)[
+    (seed >> 1) % 6
+  ]!;
+  const name = kind.endsWith('source') ? 'source' : 'target';
+  if (kind === 'used' || kind === 'emptied') {
+    cluster.createBucket(pickPolicy(random, name, LINEARIZABLE));
+    live(name, 60);
+  }
+  const run = bindBucket(cluster, name);
+  const deleteAll = (): void => {
+    for (const key of run('keys', '*') as Buffer[]) run('del', key);
+  };
+  if (kind.startsWith('emptied')) deleteAll();
+  const options = {
+    buckets: [`source=${name}`],
+    replaces: kind !== 'new' && kind !== 'interrupted',
+    atMs: isArchive ? moment.atMs : undefined,
+    isPiped: !isArchive && random.integer(2) === 0,
+  };
+  if (kind === 'interrupted') {
+    cluster.pipelinesLeft = 1 + random.integer(2);
+    await restore(cluster, path, options).then(deleteAll, (error: unknown) =>
+      expect(error).toMatchObject({ code: 'UNREACHABLE' }),
+    );
+    cluster.pipelinesLeft = Number.POSITIVE_INFINITY;
+    removeLeftOvers(store);
+  }
+  const { warnings } = await restore(cluster, path, options);
+  if (kind === 'new' || kind === 'interrupted') {
+    expect(warnings).toEqual([]);
+    expect(toPolicy(cluster.buckets.get(name)!)).toEqual(toPolicy(source));
+  }
+
+  // The source as it would be had nobody written to it since the moment.
+  const expected = new TestMachine({ buckets: [] });
+  for (const entry of store.log.slice(0, moment.index)) expected.apply(entry);
+  expected.bucketId = source.id;
+  for (const passedMs of [0, 5000, 100_000]) {
+    store.nowMs += passedMs;
+    expected.nowMs = store.nowMs;
+    removeLeftOvers(store);
+    removeLeftOvers(expected);
+    expect(readEverything(run)).toEqual(readEverything((...words) => expected.run(...words)));
+  }
+  deleteAll();
+  removeLeftOvers(store);
+  expect(elementCount(store, cluster.buckets.get(name)!.id), 'elements without a key').toBe(0);
+});
+
+const FILL = `local key, count = KEYS[1], tonumber(ARGV[1])
+  redis.call('SET', key, ('x'):rep(count), 'EX', 3600)
+  for i = 1, count do
+    redis.call('HSET', key .. ':hash', i, 'value ' .. i)
+    redis.call('RPUSH', key .. ':list', i)
+    redis.call('SADD', key .. ':set', i)
+    redis.call('ZADD', key .. ':zset', -i, i)
+    redis.call('XADD', key .. ':stream', '*', 'number', i)
+  end
+  redis.call('XGROUP', 'CREATE', key .. ':stream', 'group', 0)
+  return redis.call('EXPIRE', key .. ':hash', 3600)`;
+const CHANGE = `local key = KEYS[1]
+  redis.call('DEL', key .. ':set')
+  redis.call('RENAME', key .. ':zset', key .. ':renamed')
+  redis.call('LPOP', key .. ':list', 2)
+  return redis.call('HDEL', key .. ':hash', 1)`;
+
+test.each(['a backup', 'an archive'])(
+  '%s restores the keys and collections that scripts wrote',
+  async (kind) => {
+    const cluster = startCluster(kind);
+    // Small hashes keep the order of their fields only from level 2 on.
+    cluster.store.level = 2;
+    const source = describeBucket(0, { name: 'source', replication: 'raft', keys: 'together' });
+    const store = new TrialMachine({ buckets: [source] });
+    const evaluate = (...call: Parameters<typeof evalWords>): void => {
+      const { logged } = store.try([store.queue(evalWords(...call))]);
+      expect(store.apply(store.encode(logged))[1]).toBe(1);
+    };
+    evaluate(FILL, 'small', 3);
+    evaluate(FILL, 'large', 300);
+    const isArchive = kind === 'an archive';
+    const before = readEverything((...words) => store.run(...words));
+    const writer = new BackupWriter(store, source, isArchive);
+    // A backup must leave these changes out, and an archive must have them.
+    evaluate(CHANGE, 'small');
+    evaluate(CHANGE, 'large');
+    evaluate(FILL, 'later', 30);
+    store.nowMs++;
+    if (isArchive) writer.markMoment();
+    await restore(cluster, writer.save(folder), { atMs: isArchive ? store.nowMs : undefined });
+    const restored = readEverything(bindBucket(cluster, 'target'));
+    expect(restored).toEqual(isArchive ? readEverything((...words) => store.run(...words)) : before);
+    expect(cluster.run('target', 'dbsize')).toBe(isArchive ? 16 : 12);
+  },
+);
+
+test('a new bucket gets every field of the policy, and an existing one is compared with it', () => {
+  const random = new SeededRandom('policies');
+  for (let round = 0; round < effort(100); round++) {
+    const source = describeBucket(1, pickPolicy(random, 'source', [...LINEARIZABLE, 'quorum', 'quorum']));
+    const target = describeBucket(2, toNewBucket(source, 'target', 3));
+    expect(toPolicy(target)).toEqual(toPolicy(source));
+    expect(findPolicyDifferences(source, bucketJson(target), 3)).toEqual([]);
+  }
+});
+
+/** Returns a cluster, and a backup of its bucket `source` after `fill`. */
+function backUp(fill: (run: Run, store: TestMachine) => void): { cluster: RestoreCluster; path: string } {
+  const cluster = startCluster('example');
+  const source = cluster.createBucket({
+    name: 'source',
+    replication: 'primary',
+    acks: 'all',
+    keys: 'together',
+  });
+  fill(bindBucket(cluster, 'source'), cluster.store);
+  return { cluster, path: new BackupWriter(cluster.store, source, false).save(folder) };
+}
+
+function fillInline(run: Run, store: TestMachine): void {
+  store.level = 2;
+  run('hset', 'hash', 'c', 1, 'a', 2, 'b', 3);
+  run('pexpire', 'hash', 3_600_000);
+  run('rpush', 'list', 'b', 'a', 'b');
+  run('sadd', 'set', 'a', 'b');
+  run('zadd', 'zset', '-0', 'b', 'inf', 'a');
+}
+
+test('a cluster at level 1 restores inline collections as records', async () => {
+  const { cluster, path } = backUp(fillInline);
+  cluster.store.level = 1;
+  await restore(cluster, path, {});
+  expect(elementCount(cluster.store, cluster.buckets.get('target')!.id)).toBe(3 + 3 + 2 + 2 * 2);
+  const read = (run: Run): unknown[] => [
+    run('hmget', 'hash', 'a', 'b', 'c'),
+    run('pexpiretime', 'hash'),
+    run('lrange', 'list', 0, -1),
+    run('smembers', 'set'),
+    run('zrange', 'zset', 0, -1, 'WITHSCORES'),
+  ];
+  expect(read(bindBucket(cluster, 'target'))).toEqual(read(bindBucket(cluster, 'source')));
+});
+
+test('inline collections are refused for an eventual bucket before anything is written', async () => {
+  const { cluster, path } = backUp(fillInline);
+  cluster.createBucket({ name: 'target', replication: 'quorum' });
+  const { index } = cluster.store;
+  await expect(restore(cluster, path, {})).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
+  expect(cluster.store.index).toBe(index);
+});
+
+test('an existing bucket keeps its policy, with a warning', async () => {
+  const { cluster, path } = backUp((run) => run('set', 'key', 'value'));
+  cluster.createBucket({ name: 'target', replication: 'primary' });
+  expect((await restore(cluster, path, {})).warnings).toEqual([
+    "bucket 'target' keeps its policy, which 'quoin bucket update' changes: acks is 1, was all",
+  ]);
+});
+
+test('a large collection is invisible until it is complete, and an interruption leaves none of its elements', async () => {
+  const members = Array.from({ length: 4500 }, (_, number) => number);
+  const { cluster, path } = backUp((run) => run('sadd', 'large', ...members));
+  cluster.pipelinesLeft = 3;
+  await expect(restore(cluster, path, {})).rejects.toMatchObject({ code: 'UNREACHABLE' });
+  const { id } = cluster.buckets.get('target')!;
+  expect([cluster.run('target', 'exists', 'large'), elementCount(cluster.store, id)]).toEqual([0, 2048]);
+  cluster.pipelinesLeft = Number.POSITIVE_INFINITY;
+  await restore(cluster, path, {});
+  removeLeftOvers(cluster.store);
+  expect([cluster.run('target', 'scard', 'large'), elementCount(cluster.store, id)]).toEqual([4500, 4500]);
+});
+
+test('keys over the limit are left out with a warning, and the others are restored', async () => {
+  restoreLimits();
+  const { cluster, path } = backUp((run) => {
+    run('set', 's'.repeat(70_000), 'value');
+    run('sadd', 'c'.repeat(70_000), 'member');
+    run('set', 'k'.repeat(65_536), 'value');
+  });
+  const { warnings, skipped, buckets } = await restore(cluster, path, {});
+  expect([skipped, buckets]).toEqual([2, [{ name: 'target', keys: 1 }]]);
+  expect(warnings).toEqual([
+    expect.stringMatching(/^key "s+".* longer than the limit/),
+    expect.stringMatching(/^key "c+"/),
+  ]);
+});
+
+test('collections that had lost elements before the backup are restored with those that are left', async () => {
+  const { cluster, path } = backUp((run, store) => {
+    run('rpush', 'list', 'lost');
+    run('zadd', 'zset', 1, 'lost', 2, 'kept');
+    loseElements(store, (key, value) => key.includes('lost') || value.includes('lost'));
+  });
+  const { warnings } = await restore(cluster, path, {});
+  expect(warnings.sort()).toEqual([
+    `key "list" of bucket 'source' counts 1 elements, and the backup has 0`,
+    `key "zset" of bucket 'source' counts 2 elements, and the backup has 1`,
+  ]);
+  const run = bindBucket(cluster, 'target');
+  expect(plain([run('keys', '*'), run('zcard', 'zset'), run('zrange', 'zset', 0, -1)])).toEqual([
+    ['zset'],
+    1,
+    ['kept'],
+  ]);
+});
+
+test('the progress rises steadily, also when all keys are in one slot', async () => {
+  const { cluster, path } = backUp((run) => {
+    for (let number = 0; number < 100; number++) run('hset', `hash:${number}`, 'field', 'value');
+  });
+  const show = vi.spyOn(TransferProgress.prototype, 'show');
+  await restore(cluster, path, {});
+  const shares = show.mock.calls.map(([share]) => Math.round(10 * share!));
+  expect([...new Set(shares)]).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
+});

@@ -1,0 +1,346 @@
+/**
+ * The rollback check: a node whose data directory holds less than it has promised does not participate, but one whose directory
+ * only looks new does.
+ */
+import { describe, expect, test } from 'vitest';
+import { firstMap } from '../../../src/cluster/formation.js';
+import type { NodeDescription } from '../../../src/cluster/map.js';
+import { RollbackCheck } from '../../../src/node/directory/rollback-check.js';
+import { Starts } from '../../../src/node/directory/starts.js';
+import type { Node } from '../../../src/node/node.js';
+import type { Hello } from '../../../src/peers/hello.js';
+import type { OtherLog } from '../../../src/protocol/log-core.js';
+import { SeenRaftPromises } from '../../../src/replication/log/leadership/seen-promises.js';
+import { manualEnv } from '../../support/fakes/manual-env.js';
+import {
+  DEFAULT_BUCKET,
+  EVENTUAL_BUCKET,
+  type MachineImage,
+  NodeWorld,
+  type StartOptions,
+} from '../../support/nodes/nodes.js';
+
+const OPTIONS: StartOptions = { buckets: [DEFAULT_BUCKET, EVENTUAL_BUCKET] };
+
+async function write(world: NodeWorld, node: Node, value: string): Promise<void> {
+  expect(await world.run(node, ['SET', 'key', value])).toBe('+OK');
+  expect(await world.run(node, ['SET', 'key', value], { bucket: 'eventual' })).toBe('+OK');
+}
+
+async function read(world: NodeWorld, node: Node): Promise<unknown> {
+  return await world.run(node, ['GET', 'key']);
+}
+
+async function expectLostDisk(world: NodeWorld, number: number, why: RegExp): Promise<void> {
+  await world.until('the node has given up', () => world.failures.has(number));
+  expect(world.failures.get(number)).toMatchObject({
+    code: 'LOST_DISK',
+    message: expect.stringMatching(why),
+  });
+}
+
+describe('an older copy of one member', () => {
+  async function withOlderCopy(
+    seed: string,
+  ): Promise<{ world: NodeWorld; nodes: Node[]; newest: MachineImage }> {
+    const world = new NodeWorld(seed, 3);
+    const nodes = await world.startAll(OPTIONS);
+    await write(world, nodes[0]!, 'old');
+    for (const number of [1, 2]) world.crash(number, 'keep');
+    const older = world.image(1);
+    const again = await world.start(1, OPTIONS);
+    await world.until('it is back', () => again.status.ready());
+    await write(world, nodes[0]!, 'new');
+    world.crash(1, 'keep');
+    const newest = world.image(1);
+    world.putBack(1, older);
+    return { world, nodes, newest };
+  }
+
+  test('is refused, and what it had acknowledged is not lost', async () => {
+    const { world, nodes } = await withOlderCopy('older copy');
+    await world.start(1, OPTIONS);
+    await expectLostDisk(world, 1, /^n1 says: this node has started in a newer copy/);
+    world.ended(1);
+    const third = await world.start(2, OPTIONS);
+    await world.until('two nodes serve', () => third.status.ready() && nodes[0]!.status.ready());
+    expect(await read(world, third)).toBe('new');
+  });
+
+  test('waits for the only one that knows, says so, and leaves nothing behind at the others', async () => {
+    const { world, nodes, newest } = await withOlderCopy('older copy alone');
+    world.crash(0, 'keep');
+    const copy = await world.start(1, OPTIONS);
+    const third = await world.start(2, OPTIONS);
+    await world.pass(20_000);
+    expect(copy.status.state()).toEqual({
+      phase: 'starting',
+      reason:
+        'this data directory is a copy; waiting for n1 to confirm that it is the newest one of this node',
+    });
+    expect(third.status.ready()).toBe(false);
+    nodes[0] = await world.start(0, OPTIONS);
+    await expectLostDisk(world, 1, /^n1 says: /);
+    world.ended(1);
+    await world.until('two nodes serve', () => nodes[0]!.status.ready() && third.status.ready());
+    expect(await read(world, third)).toBe('new');
+    world.putBack(1, newest, false);
+    const original = await world.start(1, OPTIONS);
+    await world.until('the original is back', () => original.status.ready());
+    expect(await read(world, original)).toBe('new');
+  });
+});
+
+describe('a state from before', () => {
+  test('of the whole volume, which no file tells, is noticed by what the others were promised', async () => {
+    const world = new NodeWorld('volume', 3);
+    const nodes = await world.startAll(OPTIONS);
+    await write(world, nodes[0]!, 'old');
+    const older = world.image(1);
+    world.crash(2, 'keep');
+    for (const value of ['newer', 'newest']) await write(world, nodes[0]!, value);
+    world.crash(1, 'keep');
+    world.putBack(1, older, false);
+    await world.start(1, OPTIONS);
+    await expectLostDisk(world, 1, /in group \d this node has acknowledged entry \d+ of term \d+; /);
+  });
+
+  test('in which the node was another one is refused', async () => {
+    const world = new NodeWorld('renewed', 3);
+    await world.startAll(OPTIONS);
+    world.crash(1, 'keep');
+    const before = world.image(1);
+    world.machines[1]!.disk.wipe();
+    world.contents[1]!.wipe();
+    const renewed = await world.start(1, OPTIONS);
+    await world.until('it is let in again', () => renewed.status.ready());
+    world.crash(1, 'keep');
+    world.putBack(1, before);
+    await world.start(1, OPTIONS);
+    await expectLostDisk(world, 1, /come back with another data directory/);
+  });
+});
+
+describe('a copy that is as new as the node was', () => {
+  test('of a single member opens once all others have confirmed it, and then is the original', async () => {
+    const world = new NodeWorld('moved', 3);
+    const nodes = await world.startAll(OPTIONS);
+    await write(world, nodes[0]!, 'value');
+    world.crash(1, 'keep');
+    world.crash(2, 'keep');
+    world.putBack(1, world.image(1));
+    const moved = await world.start(1, OPTIONS);
+    await world.pass(10_000);
+    expect(moved.status.state().reason).toContain('waiting for n3');
+    await world.start(2, OPTIONS);
+    await world.until('the copy serves', () => moved.status.ready());
+    expect(await read(world, moved)).toBe('value');
+    world.crash(1, 'keep');
+    world.crash(2, 'keep');
+    const again = await world.start(1, OPTIONS);
+    await world.until('it needs nobody any more', () => again.status.ready(), 10_000);
+  });
+
+  test('of all members opens, with one that is lost too', async () => {
+    const world = new NodeWorld('copies', 3);
+    const nodes = await world.startAll(OPTIONS);
+    await write(world, nodes[0]!, 'then');
+    for (const number of [0, 1, 2]) world.crash(number, 'keep');
+    const images = [0, 1, 2].map((number) => world.image(number));
+    const later = await world.startAll(OPTIONS);
+    await write(world, later[0]!, 'later');
+    for (const number of [0, 1, 2]) world.crash(number, 'keep');
+    for (const number of [0, 1, 2]) world.putBack(number, images[number]!);
+    const restored = await world.startAll(OPTIONS);
+    expect(await read(world, restored[2]!)).toBe('then');
+    await write(world, restored[1]!, 'on');
+
+    for (const number of [0, 1, 2]) world.crash(number, 'keep');
+    for (const number of [0, 1]) world.putBack(number, world.image(number));
+    world.machines[2]!.disk.wipe();
+    world.contents[2]!.wipe();
+    const two = await world.startAll(OPTIONS);
+    expect(await read(world, two[0]!)).toBe('on');
+  });
+
+  test('of the only node opens at once', async () => {
+    const world = new NodeWorld('one', 1);
+    const [node] = await world.startAll();
+    await world.run(node!, ['SET', 'key', 'value']);
+    world.crash(0, 'keep');
+    world.putBack(0, world.image(0));
+    const copy = await world.start(0);
+    await world.until('it serves', () => copy.status.ready(), 1000);
+    expect(await read(world, copy)).toBe('value');
+  });
+});
+
+describe('what others say of a node', () => {
+  const MAP = firstMap({
+    clusterName: 'test',
+    nodes: ['n1', 'n2'].map(nodeOf),
+    replicas: 2,
+    placement: 'balanced',
+    buckets: [],
+  });
+  const SEEN = { term: 3, index: 7, committedIndex: 9 };
+
+  function nodeOf(id: string): NodeDescription {
+    const at = (port: number): string => `${id}:${port}`;
+    const addresses = { resp: at(1), http: at(2), grpc: at(3) };
+    return { id, ...addresses, roles: ['coordinator', 'storage'], zone: '', weight: 1, incarnation: id };
+  }
+
+  /** A node whose log of group 1 ends with this entry of term 3. */
+  function fixture(lastIndex: number, { copied = false, lostPower = false } = {}) {
+    const { disk, random } = manualEnv('continuity');
+    let boots = 1;
+    Object.assign(disk, { bootId: () => String(boots) });
+    const heard: object[] = [];
+    disk.makeDirectory('/data');
+    disk.replace('/data/log.end', Buffer.from('1'));
+    const options = { disk, random, directory: '/data', mayBeMissing: true };
+    new Starts(options).begin({ syncsLater: lostPower });
+    if (lostPower) boots++;
+    if (copied) disk.replace('/data/log.end', Buffer.from('1'));
+    const starts = new Starts(options);
+    starts.begin({ syncsLater: false });
+    const replica = {
+      logNumber: 1,
+      status: () => ({ term: 3, lastIndex }),
+      seenPromises: new SeenRaftPromises(),
+      hasPromised: true,
+      mayForget: true,
+      isInDoubt: false,
+      logEnd: { term: 3, index: lastIndex },
+      heardOfLog: (node: string, log: OtherLog) => heard.push({ node, ...log }),
+    };
+    const continuity = new RollbackCheck({
+      self: MAP.nodes[0]!,
+      starts,
+      electionTimeoutMs: 100,
+      known: { current: MAP },
+      logs: { replicas: () => [replica] },
+      eventual: { highestVersion: 0, isFilling: false, observe: (version) => heard.push({ version }) },
+      peers: { introduce: () => {} },
+    });
+    return { continuity, starts, heard };
+  }
+
+  function hello(changes: Partial<Hello> = {}): Hello {
+    return {
+      clusterName: 'test',
+      map: 'a map',
+      node: MAP.nodes[1]!,
+      join: [],
+      settings: '',
+      wantsAnswer: false,
+      knownIncarnation: 'n1',
+      starts: { number: 1, ids: '00000001' },
+      testimony: { incarnation: 'n1', start: undefined, promises: [{ group: 1, ...SEEN }] },
+      ...changes,
+    };
+  }
+
+  test('counts when it comes from the process that speaks for a peer, and from no other', () => {
+    const { continuity, starts } = fixture(6);
+    expect(continuity.receive(hello(), false)).toBeUndefined();
+    expect(starts.seen('n2', 'n2')).toBeUndefined();
+    expect(continuity.receive(hello(), true)).toMatchObject({ code: 'LOST_DISK' });
+    expect(fixture(7).continuity.receive(hello(), true)).toBeUndefined();
+  });
+
+  test('does not count when it is about a disk that the node has lost since', () => {
+    const { continuity } = fixture(7);
+    const start = { number: 9, id: 'ffffffff' };
+    const before = { incarnation: 'an earlier one', start, promises: [{ group: 1, ...SEEN, index: 99 }] };
+    expect(continuity.receive(hello({ testimony: before }), true)).toBeUndefined();
+    const now = { ...before, incarnation: 'n1' };
+    expect(continuity.receive(hello({ testimony: now }), true)).toMatchObject({ code: 'LOST_DISK' });
+  });
+
+  test('counts while the node waits when it comes from where the node has asked', () => {
+    const elsewhere = { ...MAP.nodes[1]!, grpc: 'staging:3' };
+    for (const [node, isHeard] of [
+      [MAP.nodes[1]!, true],
+      [elsewhere, false],
+    ] as const) {
+      const { continuity } = fixture(6);
+      continuity.hold(MAP, [], 0, () => {});
+      expect(continuity.receive(hello({ node }), false) !== undefined).toBe(isHeard);
+    }
+  });
+
+  test('does not end a node that has lost power, which hears from it what the others hold', () => {
+    const { continuity, starts, heard } = fixture(6, { lostPower: true });
+    const log = { term: 3, index: 7, isInDoubt: false };
+    const testimony = { ...hello().testimony!, logs: [{ group: 1, ...log }], highestVersion: 12 };
+    expect(continuity.receive(hello({ testimony }), true)).toBeUndefined();
+    expect(heard).toEqual([expect.objectContaining({ node: 'n2', ...log }), { version: 12 }]);
+    expect(starts.isUnsettled).toBe(true);
+    continuity.settle();
+    expect(starts.isUnsettled).toBe(false);
+    // Terms and votes are synced in any case.
+    const later = { ...testimony, promises: [{ group: 1, ...SEEN, term: 4 }] };
+    expect(continuity.receive(hello({ testimony: later }), true)).toMatchObject({ code: 'LOST_DISK' });
+  });
+
+  test('is taken at its strictest by a copy: what its node called committed must be there', () => {
+    for (const [lastIndex, opens] of [
+      [8, false],
+      [9, true],
+    ] as const) {
+      const { continuity, starts } = fixture(lastIndex, { copied: true });
+      expect(starts.isCopy).toBe(true);
+      let isOpen = false;
+      continuity.hold(MAP, [], 0, () => {
+        isOpen = true;
+      });
+      continuity.unreachable('n2:3');
+      continuity.tick(1e9);
+      expect(isOpen).toBe(false);
+      expect(continuity.receive(hello(), false) === undefined).toBe(opens);
+      continuity.tick(1e9);
+      expect(isOpen).toBe(opens);
+      expect(starts.isCopy).toBe(!opens);
+    }
+  });
+});
+
+/** Makes a directory what a version without end notes, records of starts and checksums would have left. */
+function makeOld(world: NodeWorld, number: number): void {
+  const { disk } = world.machines[number]!.start().env;
+  for (const name of ['node.json', 'cluster.json', 'log.json']) {
+    const { checksum: _, ...rest } = JSON.parse(disk.read(`/data/${name}`).toString('utf8')) as object & {
+      checksum?: string;
+    };
+    disk.replace(`/data/${name}`, Buffer.from(JSON.stringify(rest)));
+  }
+  for (const name of ['starts.json', 'log.end']) disk.remove(`/data/${name}`);
+  disk.syncDirectory('/data');
+  world.machines[number]!.kill('keep');
+}
+
+describe('a directory of a version that kept no record of starts', () => {
+  test('opens without waiting for everyone, and gets one', async () => {
+    const world = new NodeWorld('upgrade', 3);
+    await world.startAll(OPTIONS);
+    for (const number of [0, 1, 2]) {
+      world.crash(number, 'keep');
+      makeOld(world, number);
+    }
+    const nodes = [await world.start(0, OPTIONS), await world.start(1, OPTIONS)];
+    await world.until('two nodes serve', () => nodes.every((node) => node.status.ready()));
+    const names = world.machines[1]!.disk.image().files.map(({ path }) => path);
+    expect(names).toEqual(expect.arrayContaining(['/data/starts.json', '/data/log.end']));
+  });
+
+  test('is refused when the node has started in a newer one since', async () => {
+    const world = new NodeWorld('before the upgrade', 3);
+    await world.startAll(OPTIONS);
+    world.crash(1, 'keep');
+    makeOld(world, 1);
+    await world.start(1, OPTIONS);
+    await expectLostDisk(world, 1, /has started in a newer copy/);
+  });
+});

@@ -1,0 +1,130 @@
+import { describe, expect, test } from 'vitest';
+import { addressOfNode } from '../../sim/env/addresses.js';
+import { splitAddress } from '../../src/base/network/address.js';
+import { computeSlot } from '../../src/base/slots.js';
+import type { BucketSpecification } from '../../src/cluster/map.js';
+import type { ReadConsistency } from '../../src/replication/request.js';
+import { DEFAULT_BUCKET, NodeWorld, type StartOptions } from '../support/nodes/nodes.js';
+
+const SAFE: BucketSpecification = {
+  name: 'safe',
+  replication: 'primary',
+  engine: 'memory',
+  ttlMs: 0,
+  primary: { acks: 1 },
+};
+const OPTIONS: StartOptions = { buckets: [DEFAULT_BUCKET, SAFE] };
+const bucket = 'safe';
+/** The slot of the key `k`. */
+const SLOT = computeSlot(Buffer.from('k'));
+
+test('a bucket with primaries keeps each write that one replica has, whichever node fails', async () => {
+  const world = new NodeWorld('primary', 3);
+  const nodes = await world.startAll(OPTIONS);
+  for (let round = 0; round < 3; round++) {
+    const asked = nodes[(round + 1) % 3]!;
+    for (let key = 0; key < 12; key++)
+      expect(await world.run(asked, ['INCR', `key:${key}`], { bucket })).toBe(round + 1);
+    world.crash(round);
+    for (let key = 0; key < 12; key++)
+      expect(await world.run(asked, ['GET', `key:${key}`], { bucket })).toBe(String(round + 1));
+    nodes[round] = await world.settled(world.start(round, OPTIONS));
+    await world.until('it is ready', () => nodes[round]!.status.ready());
+  }
+  expect(world.failures.size).toBe(0);
+});
+
+test('a person gives the place of a primary to another node, and nothing is lost', async () => {
+  const world = new NodeWorld('named', 3);
+  const nodes = await world.startAll(OPTIONS);
+  expect(await world.run(nodes[0]!, ['INCR', 'n'], { bucket })).toBe(1);
+  const group = nodes[0]!.data.locate(0).group;
+  for (const to of ['n2', 'n3', 'n1']) {
+    expect(await world.settled(nodes[1]!.admin.failovers.order(group, to))).toBe(to);
+    await world.until('all know', () => nodes.every((node) => node.admin.failovers.getPrimary(group) === to));
+  }
+  await expect(world.settled(nodes[0]!.admin.failovers.order(group))).rejects.toThrow(
+    /n1 is the primary .* can be reached/,
+  );
+  expect(await world.run(nodes[0]!, ['INCR', 'n'], { bucket })).toBe(2);
+});
+
+test('a node without a replica of a key reads it from those that are left, and never more than the bound behind', async () => {
+  const world = new NodeWorld('outside', 4);
+  const nodes = await world.startAll(OPTIONS);
+  const { group } = nodes[0]!.data.locate(SLOT);
+  const members = nodes[0]!.status.map()!.groups.find(({ id }) => id === group)!.members;
+  const outside = nodes.find(({ id }) => !members.includes(id))!;
+  expect(await world.run(outside, ['SET', 'k', 'v'], { bucket })).toBe('+OK');
+  const replicas = nodes.filter(({ id }) => members.includes(id));
+  await world.until(
+    'all replicas have it',
+    () => new Set(replicas.map((node) => node.status.digestOfSlot(SLOT))).size === 1,
+  );
+  const primary = outside.admin.failovers.getPrimary(group);
+  const [last] = replicas.filter(({ id }) => id !== primary);
+  for (const node of replicas) if (node !== last) world.crash(nodes.indexOf(node));
+  await world.pass(500);
+  const read = (consistency: ReadConsistency): Promise<unknown> =>
+    world.run(outside, ['GET', 'k'], { bucket, consistency });
+  expect(await read('stale')).toBe('v');
+  expect(await read({ maxStalenessMs: 100 })).toMatch(/^-/);
+});
+
+describe('a shard with one replica', () => {
+  const http = (number: number): string => `${splitAddress(addressOfNode(number)).host}:8001`;
+  const shard = (acks: 0 | 1): StartOptions => ({
+    shards: [{ name: 'shard0', address: http(0), replicas: [http(1)] }],
+    buckets: [{ ...SAFE, name: 'default', primary: { acks } }],
+  });
+
+  test('goes on without the replica, and without the primary when a person says so', async () => {
+    const world = new NodeWorld('one replica', 2);
+    const options = shard(0);
+    const [first, second] = await world.startAll(options);
+    expect(await world.run(first!, ['SET', 'k', 'both'])).toBe('+OK');
+    const digest = first!.status.digestOfSlot(SLOT);
+    await world.until('the replica has it', () => second!.status.digestOfSlot(SLOT) === digest);
+    world.crash(1);
+    expect(await world.run(first!, ['SET', 'k', 'alone'])).toBe('+OK');
+    expect(await world.run(first!, ['GET', 'k'])).toBe('alone');
+    world.crash(0);
+    const replica = await world.start(1, options);
+    await world.until('it is back', () => replica.status.map() !== undefined);
+    expect(await world.settled(replica.admin.failovers.order(1))).toBe(replica.id);
+    expect(await world.run(replica, ['GET', 'k'])).toBe('both');
+    expect(await world.run(replica, ['SET', 'other', 'new'])).toBe('+OK');
+    const returned = await world.start(0, options);
+    await world.until(
+      'it follows',
+      () => returned.status.ready() && returned.admin.failovers.getPrimary(1) === replica.id,
+    );
+    expect(await world.run(returned, ['GET', 'k'])).toBe('both');
+    await world.until(
+      'what only the old primary had is gone',
+      () => returned.status.digestOfSlot(SLOT) === replica.status.digestOfSlot(SLOT),
+    );
+    expect(world.failures.size).toBe(0);
+  });
+
+  test('refuses writes that wait for the replica once that has been away for a while', async () => {
+    const world = new NodeWorld('no replica', 2);
+    const [first] = await world.startAll(shard(1));
+    expect(await world.run(first!, ['SET', 'k', 'v'])).toBe('+OK');
+    world.crash(1);
+    expect(await world.run(first!, ['SET', 'k', 'w'])).toMatch(/^-UNKNOWN no answer in time/);
+    expect(await world.run(first!, ['SET', 'k', 'x'])).toBe('-NOREPLICAS Not enough good replicas to write.');
+    expect(await world.run(first!, ['GET', 'k'])).toBe('w');
+  });
+
+  test('has its primary back after a restart of all nodes', async () => {
+    const world = new NodeWorld('restart', 2);
+    const options = shard(1);
+    const [first] = await world.startAll(options);
+    expect(await world.run(first!, ['SET', 'k', 'v'])).toBe('+OK');
+    for (const number of [0, 1]) world.crash(number);
+    const again = await world.startAll(options);
+    expect(await world.run(again[1]!, ['GET', 'k'])).toBe('v');
+    expect(again[1]!.admin.failovers.getPrimary(1)).toBe(again[0]!.id);
+  });
+});

@@ -1,0 +1,110 @@
+/** Keys in order over the groups of a cluster, each a real state machine. */
+import { describe, expect, test } from 'vitest';
+import { type KeyRangeOptions, restOfRange, toKeyRange } from '../../src/base/key-range.js';
+import { LIMITS } from '../../src/base/limits.js';
+import {
+  parseRangeResponse,
+  type RangeResponse,
+  rangeArguments,
+} from '../../src/commands/internal/range-query.js';
+import { KeyOrder } from '../../src/engine/key-order/key-order.js';
+import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
+import { MachineGroups, thirds } from '../support/nodes/machine-groups.js';
+import { bucketOf, plain } from '../support/nodes/test-machine.js';
+
+const NAMES = Array.from({ length: 400 }, (_, number) => `key:${number}`).sort();
+
+async function pageOf(
+  groups: MachineGroups,
+  choice: KeyRangeOptions,
+  { isReverse = false, limit = 1000, withValues = true } = {},
+): Promise<RangeResponse> {
+  const args = rangeArguments({ keyHash: 0, range: toKeyRange(choice), isReverse, limit, withValues });
+  const reply = await groups.submit(['quoin.range', ...args]);
+  const answer = parseRangeResponse(reply);
+  if (answer === undefined) throw new Error(`no answer: ${String(plain(reply))}`);
+  return answer;
+}
+
+const keysOf = ({ entries }: RangeResponse): string[] => entries.map(({ key }) => key.toString());
+
+describe('the keys of several groups', () => {
+  test('come in order, page by page, in both directions', async () => {
+    const groups = new MachineGroups(thirds);
+    groups.set(...NAMES);
+    for (const isReverse of [false, true]) {
+      const found: string[] = [];
+      let range = toKeyRange({});
+      for (;;) {
+        const page = await pageOf(groups, range, { isReverse, limit: 37 });
+        found.push(...keysOf(page));
+        if (page.next === undefined) break;
+        expect(page.entries).toHaveLength(37);
+        range = restOfRange(range, page.next, isReverse);
+      }
+      expect(found).toEqual(isReverse ? NAMES.toReversed() : NAMES);
+    }
+  });
+
+  test('are those of the range, with values if these are wanted', async () => {
+    const groups = new MachineGroups(thirds);
+    groups.set(...NAMES);
+    const [from, to, prefix] = [Buffer.from('key:2'), Buffer.from('key:21'), Buffer.from('key:39')];
+    const page = await pageOf(groups, { from, to });
+    expect(keysOf(page)).toEqual(NAMES.filter((name) => name >= 'key:2' && name < 'key:21'));
+    expect(page.entries[0]).toMatchObject({ value: Buffer.from('v-key:2'), version: expect.any(Number) });
+    const alone = await pageOf(groups, { prefix }, { withValues: false });
+    expect(keysOf(alone)).toEqual(NAMES.filter((name) => name.startsWith('key:39')));
+    expect(alone.entries[0]).toMatchObject({ value: undefined, version: expect.any(Number) });
+    expect(keysOf(await pageOf(groups, { from: to, to: from }))).toEqual([]);
+  });
+
+  test('of a group with many keys are read in several turns', async () => {
+    const groups = new MachineGroups(() => 1);
+    const names = Array.from({ length: LIMITS.maxScanKeys + 500 }, (_, number) => `many:${number}`).sort();
+    groups.set(...names);
+    expect(keysOf(await pageOf(groups, {}, { limit: 5 }))).toEqual(names.slice(0, 5));
+    expect(groups.asked.length).toBeGreaterThan(1);
+  });
+
+  test('that live together are read in order, and in one turn', async () => {
+    const groups = new MachineGroups(thirds, { ...bucketOf(0), slot: 9000 }, () => {
+      const engine = new MemoryEngine();
+      engine.keyOrder = new KeyOrder(engine, new MemoryEngine());
+      return engine;
+    });
+    const names = Array.from({ length: LIMITS.maxScanKeys + 500 }, (_, number) => `many:${number}`).sort();
+    groups.set(...names);
+    groups.machines.get(2)!.run('PEXPIRE', names[1]!, 1);
+    groups.machines.get(2)!.nowMs += 1000;
+    const page = await pageOf(groups, {}, { limit: 5 });
+    expect(keysOf(page)).toEqual([names[0], ...names.slice(2, 6)]);
+    expect(page.next?.toString()).toBe(names[6]);
+    const last = await pageOf(groups, { to: Buffer.from(names[9]!) }, { isReverse: true, withValues: false });
+    expect(keysOf(last)).toEqual([...names.slice(2, 9).reverse(), names[0]]);
+    expect(groups.asked).toEqual([2, 2]);
+  });
+
+  test('with large values fill several pages, and a very large one has its own', async () => {
+    const groups = new MachineGroups(() => 1);
+    const machine = groups.machines.get(1)!;
+    const sizes = [400_000, 400_000, 400_000, 3_000_000, 10];
+    for (const [index, size] of sizes.entries()) machine.run('SET', `large:${index}`, Buffer.alloc(size));
+    const pages: number[] = [];
+    let range = toKeyRange({});
+    for (let next: Buffer | undefined = range.from; next !== undefined; ) {
+      range = restOfRange(range, next, false);
+      const page = await pageOf(groups, range);
+      pages.push(page.entries.length);
+      next = page.next;
+    }
+    expect(pages).toEqual([2, 1, 1, 1]);
+  });
+
+  test('are not shown in part when a group does not answer', async () => {
+    const groups = new MachineGroups(thirds);
+    groups.set(...NAMES);
+    groups.failing.add(3);
+    await expect(pageOf(groups, {})).rejects.toThrow('CLUSTERDOWN');
+  });
+});

@@ -1,0 +1,122 @@
+/** A sharded store from one file, as real processes: started as people type it. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { stringify } from 'yaml';
+import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
+import { waitFor } from '../../../bench/support/wait.js';
+import { QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
+
+const directory = mkdtempSync(join(tmpdir(), 'quoin-shards-'));
+const file = join(directory, 'shards.yaml');
+const processes: QuoinProcess[] = [];
+let port = 0;
+
+function start(...words: readonly string[]): QuoinProcess {
+  const started = new QuoinProcess(['start', ...words]);
+  processes.push(started);
+  return started;
+}
+
+async function ask(host: string, path: string, init?: RequestInit): Promise<Response> {
+  return await fetch(`http://${host}:${port}${path}`, { signal: AbortSignal.timeout(TIMEOUT_MS), ...init });
+}
+
+async function untilReady(...hosts: readonly string[]): Promise<void> {
+  await Promise.all(
+    hosts.map((host) =>
+      waitFor(
+        `the node at ${host} to serve`,
+        TIMEOUT_MS,
+        async () => (await ask(host, '/readyz')).ok || undefined,
+      ),
+    ),
+  );
+}
+
+beforeAll(async () => {
+  port = (await freeBasePort(quoinPortOffsets(1))) + 1000;
+  writeFileSync(
+    file,
+    `Shard:
+  Name: shard0
+  Index: 0
+  Address: 127.0.0.2:${port}
+  Replicas: [127.0.0.22:${port}]
+---
+Shard:
+  Name: shard1
+  Index: 1
+  Address: 127.0.0.3:${port}
+`,
+  );
+  const at = (name: string): string => join(directory, name);
+  start('--config', file, '--shard', 'shard0', '--db-location', at('0'));
+  start('--config', file, '--shard', 'shard0', '--replica', `127.0.0.22:${port}`, '--db-location', at('0r'));
+  // As programs written in Go take their options.
+  start(
+    `-config-file=${file}`,
+    '-shard=shard1',
+    `-http-address=127.0.0.3:${port}`,
+    `-db-location=${at('1')}`,
+    '-db-type=boltdb',
+  );
+  await untilReady('127.0.0.2', '127.0.0.22', '127.0.0.3');
+});
+
+afterAll(async () => {
+  for (const one of processes) one.signal('SIGTERM');
+  await Promise.all(processes.map((one) => one.exited));
+  rmSync(directory, { recursive: true, force: true });
+});
+
+test('each node answers for the keys of all', async () => {
+  const keys = Array.from({ length: 8 }, (_, number) => `key${number}`);
+  for (const key of keys)
+    expect(await (await ask('127.0.0.2', `/put?key=${key}&value=of-${key}`)).text()).toBe('OK\n');
+  for (const host of ['127.0.0.3', '127.0.0.22'])
+    for (const key of keys) expect(await (await ask(host, `/get?key=${key}`)).text()).toBe(`of-${key}`);
+});
+
+test('a node whose file differs ends and says where', async () => {
+  const other = join(directory, 'other.yaml');
+  writeFileSync(
+    other,
+    `Shard: { Name: shard0, Index: 0, Address: 127.0.0.2:${port} }\n---\nShard: { Name: shard1, Index: 1, Address: 127.0.0.3:${port} }\n`,
+  );
+  processes[2]!.signal('SIGTERM');
+  await processes[2]!.end();
+  const wrong = start('--config', other, '--shard', 'shard1', '--db-location', join(directory, '1'));
+  expect((await wrong.end()).code).toBe(1);
+  expect(wrong.stderr).toContain('replicas of shard 0 (shard0) is none here and');
+});
+
+test('a refused bucket says which file takes it, and the store has it with that file, beside its data', async () => {
+  const create = new QuoinProcess([
+    'bucket',
+    'create',
+    'orders',
+    '--url',
+    `redis://127.0.0.2:${port - 1000}`,
+  ]);
+  expect((await create.end()).code).toBe(1);
+  expect(create.stderr).toMatch(/shards\.yaml has only shards, .* takes the buckets under buckets/);
+  expect(create.stderr).toContain('has the shards of');
+  for (const one of processes) one.signal('SIGTERM');
+  await Promise.all(processes.splice(0).map((one) => one.exited));
+  const configuration = join(directory, 'quoin.yaml');
+  const shards = [
+    { name: 'shard0', address: `127.0.0.2:${port}`, replicas: [`127.0.0.22:${port}`] },
+    { name: 'shard1', address: `127.0.0.3:${port}` },
+  ];
+  const buckets = [{ name: 'orders', replication: 'primary' }];
+  writeFileSync(configuration, stringify({ cluster: { topology: 'static', shards }, buckets }));
+  const nodes = { '0': ['shard0'], '0r': ['shard0', '--replica'], '1': ['shard1'] };
+  for (const [name, words] of Object.entries(nodes))
+    start('--config', configuration, '--db-location', join(directory, name), '--shard', ...words);
+  await untilReady('127.0.0.2', '127.0.0.22', '127.0.0.3');
+  expect((await ask('127.0.0.3', '/v1/kv/orders/a', { method: 'PUT', body: 'one' })).status).toBe(204);
+  expect(await (await ask('127.0.0.2', '/v1/kv/orders/a')).text()).toBe('one');
+  expect(await (await ask('127.0.0.22', '/get?key=key1')).text()).toBe('of-key1');
+});

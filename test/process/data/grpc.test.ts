@@ -1,0 +1,82 @@
+/** The programs of `docs/grpc.md` as they are, except for the ports: stock clients in two languages on a cluster of three nodes. */
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { ROOT } from '../../../bench/support/checkout.js';
+import { startProcess } from '../../../bench/support/processes.js';
+import { QuoinCluster, waitFor } from '../../support/processes/local-cluster.js';
+import { RespSocket } from '../../support/resp-socket.js';
+
+const TIMEOUT_MS = 240_000;
+/** Debian's Python, which has the packages; another one may come first in the path. */
+const PYTHON = '/usr/bin/python3';
+
+let cluster: QuoinCluster;
+let directory: string;
+
+beforeAll(async () => {
+  directory = mkdtempSync(join(tmpdir(), 'quoin-grpc-'));
+  // What `npm install` would bring.
+  mkdirSync(join(directory, 'node_modules'));
+  symlinkSync(join(ROOT, 'node_modules/@grpc'), join(directory, 'node_modules/@grpc'));
+  symlinkSync(ROOT, join(directory, 'node_modules/quoin'));
+  cluster = await QuoinCluster.start();
+});
+
+afterAll(async () => {
+  await cluster?.stop();
+  rmSync(directory, { recursive: true, force: true });
+});
+
+/** The program of the page in this language. */
+function documented(language: string): string {
+  const page = readFileSync(join(ROOT, 'docs/grpc.md'), 'utf8');
+  const program = new RegExp(`^\`\`\`${language}\\n(.*?)^\`\`\``, 'ms').exec(page)?.[1] ?? '';
+  return program.replaceAll(
+    /127\.0\.0\.1:900([1-3])/g,
+    (_, number) => cluster.nodes[Number(number) - 1]!.grpc,
+  );
+}
+
+test('Python reads, writes and uses a session', () => {
+  const plugin = execFileSync('which', ['grpc_python_plugin'], { encoding: 'utf8' }).trim();
+  execFileSync('protoc', [
+    `--proto_path=${join(ROOT, 'proto')}`,
+    `--python_out=${directory}`,
+    `--grpc_out=${directory}`,
+    `--plugin=protoc-gen-grpc=${plugin}`,
+    'quoin/v1/kv.proto',
+  ]);
+  const program = join(directory, 'example.py');
+  writeFileSync(program, documented('python'));
+  const printed = execFileSync(PYTHON, [program], { encoding: 'utf8', timeout: TIMEOUT_MS });
+  expect(printed.trim().split('\n')).toEqual(["b'blue'", 'StatusCode.NOT_FOUND', '10000']);
+});
+
+test('a session writes each entry once, though a leader and its own node die', async () => {
+  const entries = 60_000;
+  const code = documented('ts').replace('length: 20_000', `length: ${entries}`);
+  const file = join(directory, 'example.mts');
+  writeFileSync(file, code);
+  const tsx = join(ROOT, 'node_modules/tsx/dist/loader.mjs');
+  const program = await startProcess(process.execPath, ['--import', tsx, file], { directory });
+  const isWritten = async (key: string): Promise<boolean> =>
+    (await fetch(`http://${cluster.node('n2').http}/v1/kv/default/${key}`)).status === 200;
+  try {
+    await waitFor('the session writes', TIMEOUT_MS, async () => (await isWritten('once:1000')) || undefined);
+    // Pausing the program ensures that the kill happens in the middle of its writes.
+    process.kill(program.pid, 'SIGSTOP');
+    expect(program.output()).not.toContain('done');
+    cluster.signal('n1', 'SIGKILL');
+    process.kill(program.pid, 'SIGCONT');
+    expect(await program.exited, program.output()).toBe(0);
+    expect(program.output()).toContain('done');
+    const socket = await RespSocket.connect(cluster.node('n2').resp);
+    expect(await socket.command('DBSIZE')).toBeGreaterThanOrEqual(entries);
+    socket.close();
+  } finally {
+    await program.stop();
+  }
+});

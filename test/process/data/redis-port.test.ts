@@ -1,0 +1,35 @@
+/** The command line where the nodes' Redis ports can be reached and their HTTP ports cannot. */
+import { expect, test } from 'vitest';
+import { type Fleet, QuoinProcess, withFleet } from '../../support/processes/fleet.js';
+
+async function quoin(urls: readonly string[], ...words: readonly string[]): Promise<string> {
+  const command = new QuoinProcess([...words, '--url', urls.join(',')]);
+  const { code } = await command.end();
+  expect([code, command.stderr]).toEqual([0, '']);
+  return command.stdout;
+}
+
+async function rejection(url: string, ...words: readonly string[]): Promise<string> {
+  const command = new QuoinProcess([...words, '--url', url]);
+  expect([(await command.end()).code, command.stdout]).toEqual([1, '']);
+  return command.stderr;
+}
+
+const urlsOf = (fleet: Fleet): string[] => fleet.nodes.map(({ resp }) => `redis://${resp}`);
+
+test('get, put, del and scan need the Redis port alone, and survive a dead node', async () => {
+  await withFleet({ httpHost: '127.0.0.2' }, async (fleet) => {
+    const urls = urlsOf(fleet);
+    // One key from each node's slots.
+    const keys = ['a', 'b', 'c'];
+    expect(await quoin(urls, 'put', 'a', 'before', '--ttl', '1h')).toBe('OK\n');
+    expect(await rejection(urls[0]!, 'bucket', 'list')).toMatch(/^quoin: UNREACHABLE: http:/);
+    await fleet.kill('n1');
+    for (const key of keys) expect(await quoin(urls, 'put', key, 'after')).toBe('OK\n');
+    expect(await quoin(urls.slice(2), 'get', 'a')).toBe('after\n');
+    expect((await quoin(urls, 'scan')).trimEnd().split('\n').sort()).toEqual(keys);
+    expect(await quoin(urls, 'del', ...keys, 'absent')).toBe('3\n');
+    expect(await rejection(urls[1]!, 'put', 'a', 'b', '--if-present')).toMatch(/^quoin: CONDITION_FAILED: /);
+    expect(await rejection(urls[0]!, 'get', 'a')).toMatch(/^quoin: UNREACHABLE: .*\n$/);
+  });
+});

@@ -1,0 +1,82 @@
+/** Real nodes with TLS between them: no script causes a leader change or a crash, and a killed leader loses no popped element. */
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { TestAuthority } from '../../support/certificates.js';
+import { Fleet, portOf } from '../../support/processes/fleet.js';
+import { RespClient, RespError } from '../../support/resp-client.js';
+
+const authority = new TestAuthority();
+let fleet: Fleet;
+
+async function startNodes(ids: readonly string[]): Promise<void> {
+  for (const id of ids) {
+    const tls = JSON.stringify({ ...authority.node(id), optional: true });
+    fleet.startNode(id, { words: ['--set', `security.tls=${tls}`] });
+  }
+  await fleet.untilReady();
+}
+
+/** Returns a connection to a node that does not lead the keys of `default`, and the node that does. */
+async function connectToFollower(): Promise<{ client: RespClient; leader: string }> {
+  const first = await RespClient.open(portOf(fleet.node('n1').resp));
+  const [[, , [, port]]] = (await first.call('CLUSTER', 'SLOTS')) as [[number, number, [Buffer, number]]];
+  first.close();
+  const leader = fleet.nodes.find(({ resp }) => portOf(resp) === port)!.id;
+  const client = await RespClient.open(portOf(fleet.nodes.find(({ id }) => id !== leader)!.resp));
+  onTestFinished(() => client.close());
+  return { client, leader };
+}
+
+beforeAll(async () => {
+  const buckets = [{ name: 'default', replication: 'raft', keys: 'together' }];
+  fleet = await Fleet.prepare({ sections: { buckets, limits: { scriptTimeout: '10s' } } });
+  await startNodes(fleet.nodes.map(({ id }) => id));
+  await fleet.untilPreferredLeaders();
+});
+
+afterAll(async () => {
+  await fleet?.stop();
+  authority.remove();
+});
+
+test('hostile scripts get an error, change nothing, move no leader, and do not come back after a restart', async () => {
+  const { client } = await connectToFollower();
+  const terms = await fleet.listTerms();
+  for (const source of [
+    "redis.call('set', KEYS[1], 1) while true do end",
+    "redis.call('set', KEYS[1], 1) local s = 'x' while true do s = s .. s end",
+    "for i = 1, 1e9 do redis.call('set', KEYS[1] .. i, string.rep('x', 1e7)) end",
+    'error(setmetatable({}, {__tostring = function(e) return e.message end}))',
+  ])
+    expect(await client.call('EVAL', source, 1, 'k'), source).toBeInstanceOf(RespError);
+  expect(await client.call('DBSIZE')).toBe(0);
+  const fill =
+    "for i = 1, ARGV[1] do redis.call('zadd', KEYS[1], i, i) end return redis.call('zcard', KEYS[1])";
+  expect(await client.call('EVAL', fill, 1, 'large', 50_000)).toBe(50_000);
+  expect(await fleet.listTerms()).toEqual(terms);
+
+  const ids = fleet.nodes.map(({ id }) => id);
+  await fleet.kill(...ids);
+  await startNodes(ids);
+  const again = await connectToFollower();
+  expect([await again.client.call('ZCARD', 'large'), await again.client.call('DBSIZE')]).toEqual([50_000, 1]);
+});
+
+test.each([
+  ['LPOP', ['LPOP', 'jobs']],
+  ['a script', ['EVAL', "return redis.call('lpop', KEYS[1])", 1, 'jobs']],
+] as const)(
+  '%s delivers each large element once although the leader is killed',
+  async (_name, [name, ...words]) => {
+    const { client, leader } = await connectToFollower();
+    const jobs = Array.from({ length: 200 }, (_, number) => String(number).padEnd(70_000, '.'));
+    await Promise.all(jobs.map((job) => client.call('RPUSH', 'jobs', job)));
+    const popped = jobs.map(() => client.call(name, ...words));
+    await popped[0];
+    await fleet.kill(leader);
+    const numbers = (await Promise.all(popped)).map((job) =>
+      Buffer.isBuffer(job) ? Number.parseInt(job.toString('latin1', 0, 4), 10) : job,
+    );
+    expect(numbers).toEqual(jobs.map((_, number) => number));
+    await startNodes([leader]);
+  },
+);

@@ -1,0 +1,174 @@
+/**
+ * Nodes that go and come back, in real processes under load from real clients: whatever they missed, all copies of an
+ * eventual bucket are equal in the end, by each means alone.
+ *
+ * `QUOIN_AWAY_SECONDS=60 npm test -- test/process/faults/churn.test.ts` keeps nodes away for a minute of full load; `QUOIN_SEED`
+ * gives another seed.
+ */
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { effort } from '../../support/effort.js';
+import {
+  EVENTUAL,
+  eventualFleet,
+  metricSum,
+  untilConverged,
+  untilElapsed,
+  untilFilled,
+  wipe,
+} from '../../support/nodes/eventual-fleet.js';
+import { EventualLoad } from '../../support/nodes/eventual-load.js';
+import { Fleet, withFleet } from '../../support/processes/fleet.js';
+import { VersionHistory } from '../../support/version-history.js';
+
+const AWAY_MS = Number(process.env.QUOIN_AWAY_SECONDS ?? 1) * 1000;
+const SEED = process.env.QUOIN_SEED ?? '1';
+/** The minimum number of writes that the node must miss, regardless of the machine's speed. */
+const MISSED_WRITES = effort(700);
+const ALL = ['n1', 'n2', 'n3'];
+const OTHERS = ['n1', 'n2'];
+const TIMEOUT_MS = 600_000 + 4 * AWAY_MS;
+
+/** Checks that all nodes' local copies are equal and reflect the acknowledged writes. */
+async function expectEqualValues(load: EventualLoad): Promise<void> {
+  const held = await Promise.all(ALL.map((id) => load.readAll(id, 1)));
+  for (const counts of held) expect(load.broken(counts)).toEqual([]);
+  for (const counts of held.slice(1)) expect(counts).toEqual(held[0]);
+}
+
+/** Kills n3 while writes go on through the others, and lets them go on for a while. */
+async function loseNode(fleet: Fleet, load: EventualLoad): Promise<void> {
+  await load.untilAcknowledged(1000);
+  await fleet.kill('n3');
+  const killedAtMs = performance.now();
+  await load.untilAcknowledged(MISSED_WRITES);
+  await load.atFullSpeed(untilElapsed('n3 to have been away', killedAtMs, AWAY_MS));
+}
+
+/** Stops the load, waits until all copies are equal, and checks that they reflect the acknowledged writes. */
+async function expectConverged(fleet: Fleet, load: EventualLoad): Promise<void> {
+  await load.stop();
+  await untilConverged(fleet);
+  await expectEqualValues(load);
+}
+
+async function bringBack(fleet: Fleet): Promise<void> {
+  fleet.startNode('n3');
+  await fleet.untilReady();
+}
+
+describe('a node that was away under full write load', { timeout: TIMEOUT_MS }, () => {
+  test('converges by hints alone, while the load goes on', async () => {
+    const bucket = { antiEntropy: false, readRepair: false };
+    await withFleet(eventualFleet({ bucket }), async (fleet) => {
+      // A write that a coordinator leaves unfinished when it dies does not become a hint: n3 has no clients here.
+      const load = EventualLoad.start(fleet, { bucket: EVENTUAL, nodes: OTHERS });
+      await loseNode(fleet, load);
+      await bringBack(fleet);
+      await load.untilAcknowledged(1000);
+      await expectConverged(fleet, load);
+      expect(await metricSum(fleet, 'quoin_hints_replayed_total', OTHERS)).toBeGreaterThan(0);
+      expect(await metricSum(fleet, 'quoin_hints_dropped_total', OTHERS)).toBe(0);
+      expect(await metricSum(fleet, 'quoin_hint_bytes', OTHERS)).toBe(0);
+      expect(await metricSum(fleet, 'quoin_repair_keys_total')).toBe(0);
+      expect(await metricSum(fleet, 'quoin_read_repairs_total')).toBe(0);
+    });
+  });
+
+  test('converges by anti-entropy alone, which moves at most three times the bytes that differ', async () => {
+    const bucket = { hintedHandoff: false, readRepair: false };
+    await withFleet(eventualFleet({ bucket, quorum: { repairInterval: '1s' } }), async (fleet) => {
+      const load = EventualLoad.start(fleet, { bucket: EVENTUAL, nodes: OTHERS });
+      await load.untilAcknowledged(1000);
+      await fleet.kill('n3');
+      const before = load.attempts();
+      const killedAtMs = performance.now();
+      await load.untilAcknowledged(MISSED_WRITES);
+      await load.atFullSpeed(untilElapsed('n3 to have been away', killedAtMs, AWAY_MS));
+      await load.stop();
+      await untilConverged(fleet, OTHERS);
+      const bytesBefore = await metricSum(fleet, 'quoin_repair_bytes_total', OTHERS);
+
+      await bringBack(fleet);
+      await untilConverged(fleet);
+      const moved = (await metricSum(fleet, 'quoin_repair_bytes_total')) - bytesBefore;
+      await expectEqualValues(load);
+      const differing = load.bytesSince(before);
+      expect(differing).toBeGreaterThan(0);
+      expect(moved).toBeGreaterThan(differing);
+      expect(moved / differing).toBeLessThanOrEqual(3);
+      expect(await metricSum(fleet, 'quoin_hints_kept_total')).toBe(0);
+      expect(await metricSum(fleet, 'quoin_read_repairs_total')).toBe(0);
+    });
+  });
+});
+
+describe('nodes that die, with w = 2 and all means of repair', { timeout: TIMEOUT_MS }, () => {
+  const names = ['late', 'killed', 'read', 'wiped'];
+  let fleet: Fleet;
+
+  beforeAll(async () => {
+    fleet = await Fleet.start(
+      eventualFleet({ names, quorum: { repairInterval: '1s', maxHintAge: '500ms' } }),
+    );
+  });
+  afterAll(() => fleet?.stop());
+
+  test('converge when one was away for longer than its hints live', async () => {
+    const load = EventualLoad.start(fleet, { bucket: 'late', nodes: OTHERS });
+    await loseNode(fleet, load);
+    await bringBack(fleet);
+    await load.untilAcknowledged(1000);
+    await expectConverged(fleet, load);
+    expect(await metricSum(fleet, 'quoin_hints_dropped_total', OTHERS)).toBeGreaterThan(0);
+    expect(await metricSum(fleet, 'quoin_repair_keys_total')).toBeGreaterThan(0);
+  });
+
+  test('lose no acknowledged write when all of them die at once', async () => {
+    const load = EventualLoad.start(fleet, { bucket: 'killed', nodes: ALL });
+    for (let death = 0; death < effort(1); death++) {
+      await load.untilAcknowledged(3000);
+      await fleet.kill(...ALL);
+      for (const id of ALL) fleet.startNode(id);
+      await fleet.untilReady();
+    }
+    await load.untilAcknowledged(1000);
+    await load.stop();
+    for (const id of ALL) expect(load.broken(await load.readAll(id, 2))).toEqual([]);
+    await expectConverged(fleet, load);
+  });
+
+  test('let no read with r = 2 miss an acknowledged write while they die and come back', async () => {
+    const history = VersionHistory.start(fleet, 'read', SEED);
+    for (const victim of ['n3', 'n1', 'n2'].slice(0, effort(2))) {
+      await history.untilAnswered(200);
+      await fleet.kill(victim);
+      await history.untilAnswered(200);
+      fleet.startNode(victim);
+      await fleet.untilReady();
+    }
+    await history.untilAnswered(200);
+    await history.stop();
+    await history.readAll();
+    expect(history.violations).toEqual([]);
+  });
+
+  test('let one in again that comes back with an empty disk, and fill it', async () => {
+    const load = EventualLoad.start(fleet, { bucket: 'wiped', nodes: OTHERS });
+    await loseNode(fleet, load);
+    wipe(fleet, 'n3');
+    await bringBack(fleet);
+    await load.untilAcknowledged(1000);
+    await load.stop();
+    await untilConverged(fleet);
+    await untilFilled(fleet, 'n3');
+    await expectEqualValues(load);
+    // n3 counts towards quorums again, even with another node down.
+    for (const id of OTHERS.slice(0, effort(1))) {
+      await fleet.kill(id);
+      const counts = await load.readAll('n3', 2);
+      expect(load.broken(counts)).toEqual([]);
+      fleet.startNode(id);
+      await fleet.untilReady();
+    }
+  });
+});

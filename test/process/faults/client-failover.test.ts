@@ -1,0 +1,48 @@
+/** `quoin/client` on real nodes, one of which is killed while many calls are in flight. */
+import { expect, test } from 'vitest';
+import { QuoinCluster } from '../../../bench/support/quoin-cluster.js';
+import { type Bucket, connect } from '../../../src/client/index.js';
+
+const WRITERS = 20;
+const STEPS = 50;
+
+/** Counts on a key of its own: no other client writes it, so no comparison may fail. */
+async function count(bucket: Bucket, key: string, onStep: () => void): Promise<void> {
+  let version = await bucket.compareAndSet(key, 'absent', '0');
+  for (let step = 1; step <= STEPS; step++) {
+    expect(version, `${key} at ${step}`).toBeTypeOf('number');
+    version = await bucket.compareAndSet(key, version ?? 0, String(step));
+    onStep();
+  }
+}
+
+/** Each write replaces the one before, also when it was sent twice. */
+async function replace(bucket: Bucket, key: string): Promise<void> {
+  for (let step = 1; step <= STEPS; step++) {
+    await bucket.set(key, String(step));
+    expect(await bucket.getText(key)).toBe(String(step));
+  }
+}
+
+test('no call fails and no write happens twice when a node is killed', async () => {
+  const cluster = await QuoinCluster.start();
+  const client = connect({ nodes: [`http://${cluster.nodes[0]!.http}`] });
+  let steps = 0;
+  let killed: Promise<void> | undefined;
+  const killOnce = (): void => {
+    if (++steps > (WRITERS * STEPS) / 4) killed ??= cluster.kill(cluster.nodes[1]!);
+  };
+  try {
+    await Promise.all(
+      Array.from({ length: WRITERS }, (_, writer) => [
+        count(client.bucket(), `count:${writer}`, killOnce),
+        replace(client.bucket('quorum'), `replace:${writer}`),
+      ]).flat(),
+    );
+    expect(killed).toBeDefined();
+    await killed;
+  } finally {
+    client.close();
+    await cluster.stop();
+  }
+});

@@ -1,0 +1,127 @@
+/** A node whose disk is full leaves writes to the others and keeps serving; it catches up once there is free space. */
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { waitFor } from '../../../bench/support/wait.js';
+import { type Fleet, portOf, TIMEOUT_MS, withFleet } from '../../support/processes/fleet.js';
+import { connectRealClient } from '../../support/processes/real-clients.js';
+import { letFilesGrow, makeSmallDisk } from '../../support/processes/small-disk.js';
+import { RecordedLoad } from '../../support/recorded-load.js';
+
+const VICTIM = 'n2';
+const DISK_MEGABYTES = 24;
+const VALUE = 'x'.repeat(200_000);
+
+async function diskState(fleet: Fleet): Promise<string> {
+  const answer = await fetch(`http://${fleet.node(VICTIM).http}/v1/cluster`, {
+    signal: AbortSignal.timeout(5000),
+  });
+  return ((await answer.json()) as { readonly disk: { readonly state: string } }).disk.state;
+}
+
+/** Writes large values through a node with free space until the victim's disk is full. */
+async function fillUp(fleet: Fleet): Promise<void> {
+  const client = await connectRealClient('ioredis', portOf(fleet.node('n1').resp));
+  let written = 0;
+  try {
+    await waitFor(
+      'the disk to be full',
+      TIMEOUT_MS,
+      async () => {
+        if (written % 10 === 0 && (await diskState(fleet)) === 'full') return true;
+        await client.call('SET', `large:${written++ % 500}`, VALUE);
+        return undefined;
+      },
+      1,
+    );
+  } finally {
+    client.close();
+  }
+}
+
+test('a node whose disk is full leaves writes to the others, and catches up by itself when there is room', async () => {
+  const disk = await makeSmallDisk(DISK_MEGABYTES);
+  try {
+    await withFleet({ dataDirectories: { [VICTIM]: join(disk.directory, 'data') } }, async (fleet) => {
+      if (disk.wrapper.length > 0) {
+        fleet.process(VICTIM).signal('SIGTERM');
+        await fleet.process(VICTIM).end();
+        fleet.startNode(VICTIM, { wrapper: disk.wrapper });
+        await fleet.untilReady();
+      }
+      const load = await RecordedLoad.start(fleet, 'full disk');
+      await load.untilWritesFlow();
+      await fillUp(fleet);
+      await waitFor('the others to lead', TIMEOUT_MS, async () =>
+        (await fleet.groups('n1')).every(({ leader }) => leader !== null && leader !== VICTIM)
+          ? true
+          : undefined,
+      );
+      await load.untilWritesFlow();
+      load.nextRound();
+      const client = await connectRealClient('ioredis', portOf(fleet.node(VICTIM).resp));
+      expect(await client.call('SET', 'small', '1')).toBe('OK');
+      expect(await client.call('GET', 'small')).toBe('1');
+      client.close();
+
+      await disk.grow(fleet.process(VICTIM).pid);
+      await waitFor('room on the disk', TIMEOUT_MS, async () =>
+        (await diskState(fleet)) === 'full' ? undefined : true,
+      );
+      await waitFor('the node to lead again', TIMEOUT_MS, async () =>
+        (await fleet.groups('n1')).some(({ leader }) => leader === VICTIM) ? true : undefined,
+      );
+      await load.untilWritesFlow();
+      await load.stop();
+      await load.check();
+    });
+  } finally {
+    await disk.remove();
+  }
+});
+
+test('a node that starts on a full disk answers reads, and takes writes once there is room', async () => {
+  const disk = await makeSmallDisk(DISK_MEGABYTES);
+  try {
+    const options = { nodes: 1, dataDirectories: { n1: join(disk.directory, 'data') } };
+    await withFleet(options, async (fleet) => {
+      const port = portOf(fleet.node('n1').resp);
+      const before = await connectRealClient('ioredis', port);
+      expect(await before.call('SET', 'key', 'value')).toBe('OK');
+      before.close();
+      await fleet.kill('n1');
+      disk.fill();
+      fleet.startNode('n1', { wrapper: disk.wrapper });
+      await fleet.untilReady();
+      const client = await connectRealClient('ioredis', port);
+      expect(await client.call('GET', 'key')).toBe('value');
+      await disk.grow(fleet.process('n1').pid);
+      await waitFor('a write', TIMEOUT_MS, () =>
+        client.call('SET', 'key', 'new').then(
+          () => true as const,
+          () => undefined,
+        ),
+      );
+      client.close();
+    });
+  } finally {
+    await disk.remove();
+  }
+});
+
+test('a node that cannot write the files of a start waits for room', async () => {
+  await withFleet({ nodes: 1 }, async (fleet) => {
+    const namesNow = (): string[] => readdirSync(fleet.node('n1').dataDirectory);
+    await waitFor('the reserve', TIMEOUT_MS, () => namesNow().includes('reserve-small') || undefined);
+    await fleet.kill('n1');
+    const names = namesNow();
+    // A file that may not grow is a full disk too.
+    const process = fleet.startNode('n1', { wrapper: ['prlimit', '--fsize=0:unlimited'] });
+    await waitFor('the node to say why it waits', TIMEOUT_MS, () =>
+      process.stderr.includes('the node starts as soon as there is free space') ? true : undefined,
+    );
+    await letFilesGrow(process.pid);
+    await fleet.untilReady();
+    expect(namesNow()).toEqual(names);
+  });
+});

@@ -1,0 +1,133 @@
+/**
+ * Events that must not change leadership: the death of a follower, endless scripts, and an application that blocks its event loop
+ * beside embedded nodes. Load alone can unseat a leader, so this file has the machine to itself.
+ */
+import { afterEach, describe, expect, test } from 'vitest';
+import { waitFor } from '../../../bench/support/wait.js';
+import { parseAddress } from '../../../src/base/network/address.js';
+import { cleanUp, connect, end, run, TIMEOUT_MS } from '../../support/processes/applications.js';
+import { type Fleet, withFleet } from '../../support/processes/fleet.js';
+import { RecordedLoad } from '../../support/recorded-load.js';
+import { RespClient } from '../../support/resp-client.js';
+
+afterEach(cleanUp);
+
+/** Runs scripts one after the other until they are ended. */
+async function runLongScripts({ nodes }: Fleet): Promise<void> {
+  const address = parseAddress(nodes[0]!.resp);
+  const client = await RespClient.open(address!.port, address!.host);
+  for (let n = 0; n < 3; n++) {
+    const reply = await client.call('EVAL', 'local t={} while true do t[#t+1]={#t} end', 1, `script-${n}`);
+    expect(reply).toMatchObject({ text: expect.stringContaining('it has changed nothing') as string });
+  }
+  client.close();
+}
+
+test('neither endless scripts nor the death of a follower move the leadership of a group', async () => {
+  await withFleet({ sections: { limits: { scriptTimeout: '1s' } } }, async (fleet) => {
+    const load = await RecordedLoad.start(fleet, 'death of a follower');
+    await load.untilWritesFlow();
+    const [group = 1] = load.dataGroups();
+    const leader = await fleet.leaderOf(group, 'n1');
+    const termOf = async (): Promise<number | undefined> =>
+      (await fleet.groups(leader)).find(({ id }) => id === group)?.local?.term;
+    const term = await termOf();
+    await runLongScripts(fleet);
+    expect(await termOf()).toBe(term);
+    const follower = fleet.nodes.find(({ id }) => id !== leader)!.id;
+    await fleet.kill(follower);
+    await load.untilWritesFlow();
+    fleet.startNode(follower);
+    await fleet.untilReady();
+    expect(await fleet.leaderOf(group, leader)).toBe(leader);
+    expect(await termOf()).toBe(term);
+    await load.untilWritesFlow();
+    await load.stop();
+    await load.check();
+  });
+});
+
+describe('an application that blocks its own loop', () => {
+  /** Starts a cluster, then blocks its loop for three seconds whenever it is told to, and says when. */
+  const APPLICATION = `
+    import { startCluster } from 'quoin';
+    const cluster = await startCluster();
+    console.log(JSON.stringify({ http: cluster.nodes.map((node) => node.addresses.http) }));
+    process.stdin.on('data', async (word) => {
+      if (String(word).trim() !== 'block') return cluster.stop().then(() => process.stdin.destroy());
+      const until = Date.now() + 3000;
+      process.stdout.write('blocked\\n');
+      let turns = 0;
+      while (Date.now() < until) turns++;
+      await cluster.bucket().set('after', String(turns));
+      process.stdout.write('unblocked\\n');
+    });`;
+
+  interface Status {
+    readonly groups: readonly {
+      readonly id: number;
+      readonly leader: string | null;
+      readonly local: { readonly term: number; readonly role: string } | null;
+    }[];
+  }
+
+  /** Leader and term of every group as every node sees them, and how many elections each has won. */
+  async function leadership(nodes: readonly string[]): Promise<unknown> {
+    return Promise.all(
+      nodes.map(async (http) => {
+        const cluster = (await (await fetch(`http://${http}/v1/cluster`)).json()) as Status;
+        const { counters } = (await (await fetch(`http://${http}/v1/nodes`)).json()) as {
+          readonly counters: { readonly elections: number };
+        };
+        const groups = cluster.groups.map(({ id, leader, local }) => [id, leader, local?.term, local?.role]);
+        return { http, groups, elections: counters.elections };
+      }),
+    );
+  }
+
+  /** Leadership that has settled: the same twice in a row, with a leader for every group. */
+  async function settled(nodes: readonly string[]): Promise<unknown> {
+    let last = '';
+    return waitFor(
+      'leadership to settle',
+      TIMEOUT_MS,
+      async () => {
+        const now = await leadership(nodes);
+        const text = JSON.stringify(now);
+        const same = text === last && !text.includes('null');
+        last = text;
+        return same ? now : undefined;
+      },
+      1000,
+    );
+  }
+
+  test('moves no leadership, and the nodes answer others meanwhile', async () => {
+    const application = await run(APPLICATION);
+    const line = await application.line((text) => text.startsWith('{'), TIMEOUT_MS);
+    const { http } = JSON.parse(line) as { readonly http: readonly string[] };
+    const before = await settled(http);
+
+    let unblocked = false;
+    let answeredMeanwhile = 0;
+    application.onLine((text) => {
+      if (text === 'unblocked') unblocked = true;
+    });
+    application.write('block\n');
+    await application.line((text) => text === 'blocked', TIMEOUT_MS);
+    const client = connect({ nodes: http.map((address) => `http://${address}`) });
+    for (let count = 0; !unblocked; count++) {
+      const bucket = client.bucket();
+      await bucket.set(`meanwhile:${count}`, String(count));
+      expect(await bucket.getText(`meanwhile:${count}`)).toBe(String(count));
+      if (!unblocked) answeredMeanwhile++;
+    }
+    expect(answeredMeanwhile).toBeGreaterThan(10);
+    expect(await leadership(http)).toEqual(before);
+    expect(Number(await client.bucket().getText('after'))).toBeGreaterThan(0);
+    client.close();
+
+    application.write('stop\n');
+    expect(await end(application)).toBe(0);
+  });
+});

@@ -1,0 +1,214 @@
+/**
+ * What users of a store in memory count on: clients, a proxy, coordinators and memory nodes, each a real process, of which any dies.
+ */
+import { dirname } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { waitFor } from '../../../bench/support/wait.js';
+import { metricOf } from '../../support/nodes/eventual-fleet.js';
+import { TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { MemorySystem } from '../../support/processes/memory-system.js';
+
+/** Keys enough that every node is the first replica of some. */
+const KEYS = Array.from({ length: 30 }, (_, number) => `client data ${number}`);
+
+interface Problem {
+  readonly code: string;
+  readonly detail: string;
+}
+
+describe('clients of coordinators and memory nodes', () => {
+  let system: MemorySystem;
+  /** The proxy's URL, which is the only address that clients know. */
+  let proxy: string;
+
+  beforeAll(async () => {
+    // A read repairs what it finds and asks no further replicas, so that the cause of a repair is clear.
+    system = await MemorySystem.start(['quorum.readRepairChance=0']);
+    proxy = `http://${system.proxy}`;
+  });
+  afterAll(() => system?.stop());
+
+  const urlOf = (base: string, key: string, query = ''): string =>
+    `${base}/v1/kv/default/${encodeURIComponent(key)}${query}`;
+  const put = (key: string, value: string, query = ''): Promise<Response> =>
+    fetch(urlOf(proxy, key, query), { method: 'PUT', body: value });
+  const get = (key: string, query = ''): Promise<Response> => fetch(urlOf(proxy, key, query));
+
+  async function putAll(value: string): Promise<void> {
+    for (const key of KEYS) expect((await put(key, `${value} of ${key}`)).status).toBe(204);
+  }
+
+  async function expectAll(value: string): Promise<void> {
+    for (const key of KEYS) {
+      const answer = await get(key);
+      expect([answer.status, await answer.text()]).toEqual([200, `${value} of ${key}`]);
+    }
+  }
+
+  /** Returns a node's local value. It stores all keys, so it serves a one-replica read that it coordinates itself. */
+  async function heldBy(id: string, key: string): Promise<string> {
+    const answer = await fetch(urlOf(`http://${system.node(id).http}`, key, '?r=1'));
+    const text = await answer.text();
+    return answer.status === 404 ? 'nothing' : text;
+  }
+
+  const metric = (id: string, name: string): Promise<number> => metricOf(system.node(id).http, name);
+
+  test('client sends a first time put request', async () => {
+    const answer = await put('first', 'time');
+    expect([answer.status, answer.redirected]).toEqual([204, true]);
+    // "with client data getting stored in the memory nodes": in all three, though two are waited for.
+    for (const id of ['n1', 'n2', 'n3'])
+      await waitFor(`${id} to hold it`, TIMEOUT_MS, async () =>
+        (await heldBy(id, 'first')) === 'time' ? true : undefined,
+      );
+    // And as the papers' clients do it.
+    const simple = await fetch(`${proxy}/put?key=simple&value=put`);
+    expect([simple.status, await simple.text()]).toEqual([200, 'OK\n']);
+  });
+
+  test('client sends a get request for data present', async () => {
+    const value = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
+    // A blob can be sent once more where the proxy points to.
+    const written = await fetch(urlOf(proxy, 'present'), { method: 'PUT', body: new Blob([value]) });
+    expect(written.status).toBe(204);
+    for (let turn = 0; turn < system.nodes.length; turn++) {
+      const answer = await get('present');
+      expect([answer.status, answer.headers.get('etag')]).toEqual([200, written.headers.get('etag')]);
+      expect(Buffer.from(await answer.arrayBuffer())).toEqual(value);
+    }
+    await fetch(`${proxy}/put?key=simple&value=get`);
+    expect(await (await fetch(`${proxy}/get?key=simple`)).text()).toBe('get');
+  });
+
+  test('client sends a get request for data not present', async () => {
+    const answer = await get('not present');
+    expect([answer.status, (await answer.json()) as Problem]).toMatchObject([
+      404,
+      { code: 'NOT_FOUND', detail: "no such key in bucket 'default'" },
+    ]);
+    const simple = await fetch(`${proxy}/get?key=absent`);
+    expect([simple.status, await simple.text()]).toEqual([200, '']);
+  });
+
+  test('one of the memory nodes fails which contains the client data', async () => {
+    await putAll('before');
+    await system.kill('n2');
+    // A node that has just lost a peer may answer that it cannot tell; nothing is lost, and no answer is wrong.
+    await system.untilRotation(['c1', 'c2', 'n1', 'n3']);
+    await waitFor('all data to be served', TIMEOUT_MS, async () => {
+      await expectAll('before');
+      return true;
+    });
+    await waitFor('writes to be served', TIMEOUT_MS, async () => {
+      await putAll('during');
+      return true;
+    });
+    await expectAll('during');
+    await system.startAgain('n2');
+    await system.untilRotation(['c1', 'c2', 'n1', 'n2', 'n3']);
+    for (const key of KEYS)
+      await waitFor(`n2 to have been told of ${key}`, TIMEOUT_MS, async () =>
+        (await heldBy('n2', key)) === `during of ${key}` ? true : undefined,
+      );
+  });
+
+  test('one of the request coordinators fails', async () => {
+    await putAll('coordinated');
+    await system.kill('c1');
+    // "Proxy which receives back the heart beat result will successfully remove this from its list."
+    await system.untilRotation(['c2', 'n1', 'n2', 'n3']);
+    const handed = new Set<string>();
+    for (let turn = 0; turn < 2 * system.nodes.length; turn++) {
+      const answer = await fetch(`${proxy}/v1/coordinator`);
+      handed.add(((await answer.json()) as { readonly id: string }).id);
+    }
+    expect([...handed].sort()).toEqual(['c2', 'n1', 'n2', 'n3']);
+    await expectAll('coordinated');
+    await putAll('without it');
+    await system.startAgain('c1');
+    await system.untilRotation(['c1', 'c2', 'n1', 'n2', 'n3']);
+    await expectAll('without it');
+  });
+
+  test('data becomes inconsistent because an update failed', async () => {
+    // Only the reads of a coordinator may repair it.
+    const changed = await fetch(`http://${system.node('n1').http}/v1/buckets/default`, {
+      method: 'PATCH',
+      body: JSON.stringify({ hintedHandoff: false, antiEntropy: false }),
+    });
+    expect(await changed.json()).toMatchObject({
+      hintedHandoff: false,
+      antiEntropy: false,
+      readRepair: true,
+    });
+    await waitFor('all nodes to know', TIMEOUT_MS, async () => {
+      for (const { http } of system.nodes) {
+        const bucket = await (await fetch(`http://${http}/v1/buckets/default`)).json();
+        if ((bucket as { readonly antiEntropy: boolean }).antiEntropy) return undefined;
+      }
+      return true;
+    });
+    expect((await put('updated', 'old', '?w=3')).status).toBe(204);
+    const otherMeans = (): Promise<number[]> =>
+      Promise.all(
+        ['n1', 'n2', 'c1', 'c2'].flatMap((id) => [
+          metric(id, 'quoin_hints_kept_total'),
+          metric(id, 'quoin_hints_replayed_total'),
+          metric(id, 'quoin_repair_keys_total'),
+        ]),
+      );
+    const otherMeansBefore = await otherMeans();
+
+    await system.kill('n3');
+    await system.untilRotation(['c1', 'c2', 'n1', 'n2']);
+    for (const [key, w] of [
+      ['updated', 2],
+      ['created', 1],
+    ] as const)
+      await waitFor(`${key} to be written`, TIMEOUT_MS, async () =>
+        (await put(key, 'new', `?w=${w}`)).status === 204 ? true : undefined,
+      );
+    await system.startAgain('n3');
+    await system.untilRotation(['c1', 'c2', 'n1', 'n2', 'n3']);
+
+    // The update has failed on n3: a read of that replica alone returns the old value.
+    expect(await heldBy('n3', 'updated')).toBe('old');
+    expect(await heldBy('n3', 'created')).toBe('nothing');
+
+    // A request coordinator detects the stale copy and repairs it on the memory node.
+    const coordinator = `http://${system.node('c1').http}`;
+    const repairsBefore = await metric('c1', 'quoin_read_repairs_total');
+    for (const key of ['updated', 'created']) {
+      await waitFor(`n3 to be told of ${key}`, TIMEOUT_MS, async () => {
+        expect(await (await fetch(urlOf(coordinator, key))).text()).toBe('new');
+        return (await heldBy('n3', key)) === 'new' ? true : undefined;
+      });
+    }
+    expect(await metric('c1', 'quoin_read_repairs_total')).toBe(repairsBefore + 2);
+    expect(await metric('n3', 'quoin_read_repairs_total')).toBe(0);
+    expect(await otherMeans()).toEqual(otherMeansBefore);
+  });
+
+  test('a memory node that was added takes the place of one that has died', async () => {
+    await putAll('kept');
+    await system.quoin('cluster', 'add', '--spare', '--dir', dirname(system.node('n1').dir));
+    await system.untilRotation(['c1', 'c2', 'n1', 'n2', 'n3', 'n4']);
+    await system.kill('n1');
+    const url = ['--url', `redis://${system.node('c2').resp}`];
+    await system.quoin('cluster', 'replace', 'n1', 'n4', ...url);
+    const { nodes } = (await (await fetch(`http://${system.node('c1').http}/v1/cluster`)).json()) as {
+      readonly nodes: readonly { readonly id: string }[];
+    };
+    expect(nodes.map(({ id }) => id).sort()).toEqual(['c1', 'c2', 'n2', 'n3', 'n4']);
+    // Two replicas of three are left, and both are needed.
+    await system.kill('n2');
+    await system.untilRotation(['c1', 'c2', 'n3', 'n4']);
+    await waitFor('all data to be served', TIMEOUT_MS, async () => {
+      await expectAll('kept');
+      return true;
+    });
+    await putAll('written');
+    await expectAll('written');
+  });
+});

@@ -1,0 +1,73 @@
+/** Stop requests during startup and under load. The exit is clean, and the next start has all data. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { waitFor } from '../../../bench/support/wait.js';
+import { Fleet, portOf, TIMEOUT_MS, withFleet } from '../../support/processes/fleet.js';
+import { connectRealClient } from '../../support/processes/real-clients.js';
+import { RecordedLoad } from '../../support/recorded-load.js';
+
+const CLEAN = { code: 0, signal: null };
+
+describe('a start that is interrupted', () => {
+  test.each(['node.json', 'log/0000000001.log', 'store', 'cluster.json'])(
+    'once %s is there, ends cleanly and can be repeated',
+    async (file) => {
+      const fleet = await Fleet.prepare({ nodes: 1 });
+      try {
+        const { dataDirectory, resp } = fleet.node('n1');
+        const first = fleet.startNode('n1');
+        await waitFor(file, TIMEOUT_MS, () => existsSync(join(dataDirectory, file)) || undefined, 1);
+        first.signal('SIGINT');
+        expect(await first.end()).toEqual(CLEAN);
+        expect(existsSync(join(dataDirectory, 'LOCK'))).toBe(false);
+        fleet.startNode('n1');
+        await fleet.untilReady();
+        const client = await connectRealClient('ioredis', portOf(resp));
+        expect(await client.call('SET', 'key', 'value')).toBe('OK');
+        client.close();
+      } finally {
+        await fleet.stop();
+      }
+    },
+  );
+
+  test('while it waits for other nodes, ends cleanly', async () => {
+    const fleet = await Fleet.prepare();
+    try {
+      const alone = fleet.startNode('n1');
+      await waitFor('the node to wait', TIMEOUT_MS, async () => {
+        const answer = await fetch(`http://${fleet.node('n1').http}/readyz`);
+        return answer.status === 503 && (await answer.text()).includes('waiting') ? true : undefined;
+      });
+      alone.signal('SIGTERM');
+      expect(await alone.end()).toEqual(CLEAN);
+      for (const { id } of fleet.nodes) fleet.startNode(id);
+      await fleet.untilReady();
+    } finally {
+      await fleet.stop();
+    }
+  });
+});
+
+test('SIGTERM to one node after the other, then to all at once, ends each cleanly and loses nothing', async () => {
+  await withFleet({}, async (fleet) => {
+    const load = await RecordedLoad.start(fleet, 'restarts');
+    const restart = async (ids: readonly string[]): Promise<void> => {
+      await load.untilWritesFlow();
+      for (const id of ids) fleet.process(id).signal('SIGTERM');
+      for (const id of ids) expect(await fleet.process(id).end()).toEqual(CLEAN);
+      // One that stops does not stop the others.
+      if (ids.length === 1) await load.untilWritesFlow();
+      load.nextRound();
+      for (const id of ids) fleet.startNode(id);
+      await fleet.untilReady();
+    };
+    const all = fleet.nodes.map(({ id }) => id);
+    for (const id of all) await restart([id]);
+    await restart(all);
+    await load.untilWritesFlow();
+    await load.stop();
+    await load.check();
+  });
+});

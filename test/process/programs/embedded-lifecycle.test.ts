@@ -1,0 +1,401 @@
+/** The lifecycle of embedded nodes: an application that dies, stops and restarts, single nodes, and clusters that shrink. */
+import { once } from 'node:events';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { request } from 'node:https';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { build } from 'esbuild';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import { waitFor } from '../../../bench/support/wait.js';
+import { TestAuthority } from '../../support/certificates.js';
+import {
+  cleanUp,
+  connect,
+  end,
+  newDirectory,
+  quoin,
+  ROOT,
+  run,
+  runNode,
+  TIMEOUT_MS,
+} from '../../support/processes/applications.js';
+
+const DOORS_ANYWHERE = { resp: '127.0.0.1:0', http: '127.0.0.1:0', grpc: '127.0.0.1:0' };
+
+let directory: string;
+beforeEach(() => {
+  directory = newDirectory();
+});
+afterEach(cleanUp);
+
+describe('an application with data of its own', () => {
+  const KEEPER = `
+    import { startCluster } from 'quoin';
+    const cluster = await startCluster({ dir: process.env.DIRECTORY });
+    const bucket = cluster.bucket();
+    for (let count = 0; ; count++) {
+      await bucket.set('key:' + count, String(count));
+      process.stdout.write(count + '\\n');
+    }`;
+
+  test('finds every acknowledged write again after it was killed', async () => {
+    const keeper = await run(KEEPER, { DIRECTORY: directory });
+    let acknowledged = -1;
+    keeper.onLine((line) => {
+      acknowledged = Number(line);
+    });
+    await waitFor('some writes', TIMEOUT_MS, () => (acknowledged >= 50 ? true : undefined));
+    keeper.kill('SIGKILL');
+    await keeper.exited;
+    const cluster = await quoin.startCluster({ dir: directory });
+    try {
+      const bucket = cluster.bucket();
+      const keys = Array.from({ length: acknowledged + 1 }, (_, index) => String(index));
+      expect(await Promise.all(keys.map((key) => bucket.getText(`key:${key}`)))).toEqual(keys);
+    } finally {
+      await cluster.stop();
+    }
+  });
+
+  test.each([
+    ['Ctrl-C', '', 'SIGINT'],
+    // Slower than a signal without a listener.
+    [
+      'a listener of its own',
+      "process.once('SIGTERM', () => setTimeout(() => process.exit(7), 100));",
+      'SIGTERM',
+    ],
+  ] as const)('without a directory leaves none behind when it ends by %s', async (_way, listener, signal) => {
+    const application = await run(
+      `import { startCluster } from 'quoin';
+      ${listener}
+      const cluster = await startCluster({ nodes: 1 });
+      await cluster.bucket().set('key', 'value');
+      process.stdout.write('started\\n');`,
+      { TMPDIR: directory },
+    );
+    await application.line((line) => line === 'started', TIMEOUT_MS);
+    expect(readdirSync(directory)).toHaveLength(1);
+    application.kill(signal);
+    expect(await end(application)).toBe(listener === '' ? null : 7);
+    expect(readdirSync(directory)).toEqual([]);
+  });
+
+  test('on a file system that takes no directories is refused', async () => {
+    await expect(quoin.startCluster({ dir: '/proc/quoin/cluster' })).rejects.toMatchObject({
+      code: 'DISK_FAILED',
+      message: expect.stringContaining('/proc/quoin/cluster'),
+    });
+  });
+
+  test('finds its data and its addresses again after a stop, and keeps its directory to itself', async () => {
+    const first = await quoin.startCluster({ dir: directory, nodes: 2 });
+    const addresses = first.nodes.map((node) => node.addresses);
+    await first.bucket().set('key', 'value');
+    await expect(quoin.startCluster({ dir: directory })).rejects.toMatchObject({ code: 'DIRECTORY_IN_USE' });
+    expect(await first.bucket().getText('key')).toBe('value');
+    await first.stop();
+    const second = await quoin.startCluster({ dir: directory });
+    try {
+      expect(second.nodes.map((node) => node.addresses)).toEqual(addresses);
+      expect(await second.bucket().getText('key')).toBe('value');
+    } finally {
+      await second.stop();
+    }
+  });
+
+  test('speaks TLS and has users, as a node of its own can', async () => {
+    const authority = new TestAuthority();
+    const { cert, key, ca } = authority.files('cluster', { names: ['n1', 'n2', '127.0.0.1'] });
+    const users = [{ name: 'app', password: 'secret', rules: '~* +@all' }];
+    const cluster = await quoin.startCluster({ nodes: 2, security: { tls: { cert, key, ca }, users } });
+    try {
+      await cluster.bucket().set('key', 'value');
+      expect(await cluster.publish('news', 'hello')).toBe(0);
+      const nodes = cluster.nodes.map((node) => `https://${node.addresses.http}`);
+      const read = async (password: string): Promise<string | undefined> => {
+        const client = connect({ nodes, username: 'app', password, tls: { ca: authority.certificate } });
+        return await client
+          .bucket()
+          .getText('key')
+          .finally(() => client.close());
+      };
+      expect(await read('secret')).toBe('value');
+      await expect(read('wrong')).rejects.toMatchObject({ code: 'NOT_AUTHENTICATED' });
+    } finally {
+      await cluster.stop();
+      authority.remove();
+    }
+  });
+
+  test('goes on with the nodes that are left when one has ended', async () => {
+    const cluster = await quoin.startCluster({ dir: directory });
+    try {
+      const bucket = cluster.bucket();
+      await bucket.set('key', 'value');
+      await cluster.nodes[0]?.stop();
+      await expect(cluster.nodes[0]?.bucket().get('key')).rejects.toMatchObject({ code: 'CLOSED' });
+      expect(await bucket.getText('key')).toBe('value');
+      await bucket.set('key', 'again');
+      expect(await cluster.nodes[2]?.bucket().getText('key')).toBe('again');
+    } finally {
+      await cluster.stop();
+    }
+    await expect(cluster.bucket().get('key')).rejects.toMatchObject({ code: 'CLOSED' });
+  });
+});
+
+describe('an eventual bucket whose nodes end one after the other', () => {
+  test('goes on with as many copies as a call is content with, also without a leader', async () => {
+    const cluster = await quoin.startCluster();
+    try {
+      const [last, ...others] = cluster.nodes;
+      const bucket = last!.bucket('quorum');
+      await bucket.set('key', 'three', { w: 3 });
+      const rejection = { code: 'QUORUM_UNREACHABLE', definite: true };
+
+      await others[0]!.stop();
+      await expect(bucket.set('key', 'none', { w: 3 })).rejects.toMatchObject(rejection);
+      await expect(bucket.get('key', { r: 3 })).rejects.toMatchObject(rejection);
+      await bucket.set('key', 'two', { w: 2 });
+      expect(await bucket.getText('key', { r: 2 })).toBe('two');
+
+      await others[1]!.stop();
+      await expect(bucket.set('key', 'none')).rejects.toMatchObject(rejection);
+      await expect(bucket.delete('key', { w: 2 })).rejects.toMatchObject(rejection);
+      await bucket.set('key', 'one', { w: 1 });
+      expect(await bucket.getText('key', { r: 1 })).toBe('one');
+      expect(await bucket.delete('key', { w: 1 })).toBe(true);
+      const leaderless = await waitFor('the node to miss its leaders', TIMEOUT_MS, async () => {
+        const answer = await fetch(`http://${last!.addresses.http}/readyz`);
+        const body = (await answer.json()) as { readonly leaderless?: readonly number[] };
+        return body.leaderless?.length === 4 ? body.leaderless : undefined;
+      });
+      expect(leaderless).toEqual([0, 1, 2, 3]);
+      await bucket.set('key', 'leaderless', { w: 1 });
+      expect(await bucket.getText('key', { r: 1 })).toBe('leaderless');
+    } finally {
+      await cluster.stop();
+    }
+  });
+});
+
+describe('a node of its own', () => {
+  test('takes free ports, serves alone, and says when its directory or a port is taken', async () => {
+    const free = { resp: '127.0.0.1:0', http: '127.0.0.1:0', grpc: '127.0.0.1:0' };
+    const logged: string[] = [];
+    const note = (_fields: object, message: string): void => {
+      logged.push(message);
+    };
+    const node = await quoin.startNode({
+      node: { dataDir: join(directory, 'n1') },
+      listen: free,
+      logger: { trace: note, debug: note, info: note, warn: note, error: note },
+    });
+    try {
+      await node.ready(TIMEOUT_MS);
+      await node.bucket().set('key', 'value');
+      const client = connect({ nodes: [`http://${node.addresses.http}`] });
+      expect(await client.bucket().getText('key')).toBe('value');
+      expect(logged).toContain('the node serves');
+      await expect(
+        quoin.startNode({ node: { dataDir: join(directory, 'n1') }, listen: free }),
+      ).rejects.toMatchObject({ code: 'DIRECTORY_IN_USE' });
+      for (const door of ['resp', 'http', 'grpc'] as const)
+        await expect(
+          quoin.startNode({
+            node: { dataDir: join(directory, 'n2') },
+            listen: { ...free, [door]: node.addresses[door] },
+          }),
+        ).rejects.toMatchObject({
+          code: 'ADDRESS_IN_USE',
+          message: expect.stringContaining(node.addresses[door]),
+        });
+      expect(await client.bucket().getText('key')).toBe('value');
+      client.close();
+    } finally {
+      await node.stop();
+    }
+  });
+
+  test('starts in an application that was given flags which only a process can have', async () => {
+    const options = { node: { dataDir: join(directory, 'n1') }, listen: DOORS_ANYWHERE };
+    const program = await runNode([
+      ...['--max-old-space-size=2048', '--expose-gc', '-e'],
+      `import('quoin').then(async ({ startNode }) => {
+          const node = await startNode(${JSON.stringify(options)});
+          console.log('started');
+          await node.stop();
+        });`,
+    ]);
+    expect([await end(program), program.output()]).toEqual([0, 'started\n']);
+  });
+
+  test('that a bundler has taken out of its package says what is missing', async () => {
+    const application = join(directory, 'application.mjs');
+    await build({
+      stdin: {
+        contents: `
+          import { startNode } from 'quoin';
+          await startNode({ node: { dataDir: 'data' } }).catch(({ code, remedy }) => console.log(code, remedy));`,
+        resolveDir: ROOT,
+      },
+      outfile: application,
+      bundle: true,
+      platform: 'node',
+      format: 'esm',
+    });
+    const program = await runNode([application], { directory });
+    expect(await end(program)).toBe(0);
+    expect(program.output()).toMatch(/^PACKAGE_MISSING .*bundler/);
+    expect(readdirSync(directory)).toEqual(['application.mjs']);
+  });
+
+  test('that dies with its thread gives its directory back, with the data', async () => {
+    const options = {
+      node: { dataDir: join(directory, 'n1') },
+      listen: DOORS_ANYWHERE,
+    };
+    const program = await run(
+      `
+      import { Worker } from 'node:worker_threads';
+      import { startNode } from 'quoin';
+      const options = JSON.parse(process.env.OPTIONS);
+      // The node does not expose its thread, so this captures it as it starts.
+      const threads = [];
+      const on = Worker.prototype.on;
+      Worker.prototype.on = function (...args) {
+        if (!threads.includes(this)) threads.push(this);
+        return on.apply(this, args);
+      };
+      const first = await startNode(options);
+      await first.ready();
+      await first.bucket().set('key', 'value');
+      const lost = first.bucket().set('lost', 'x').catch((error) => error.code);
+      await new Promise(setImmediate);
+      await threads[0].terminate();
+      console.log(['OUTCOME_UNKNOWN', 'CLOSED'].includes(await lost) || Number.isInteger(await lost));
+      console.log((await first.ended)?.code, first.running);
+      await first.stop();
+      const second = await startNode(options);
+      await second.ready();
+      console.log(await second.bucket().getText('key'));
+      await second.stop();`,
+      { OPTIONS: JSON.stringify(options) },
+    );
+    expect([await end(program), program.output()]).toEqual([0, 'true\nINTERNAL false\nvalue\n']);
+  });
+
+  test('leaves the process free to end, however it ended itself', async () => {
+    const program = await run(
+      `
+      import { startNode } from 'quoin';
+      import { connect } from 'quoin/client';
+      const listen = { resp: '127.0.0.1:0', http: '127.0.0.1:0', grpc: '127.0.0.1:0' };
+      const dataDir = process.env.DIRECTORY;
+      await startNode({ listen: { resp: 'nowhere' } }).catch((error) => console.log(error.code));
+      const node = await startNode({ node: { dataDir }, listen });
+      await startNode({ node: { dataDir }, listen }).catch((error) => console.log(error.code));
+      await node.ready();
+      const client = connect({ nodes: ['http://' + node.addresses.http] });
+      await client.bucket().set('key', 'value');
+      console.log(await client.bucket().getText('key'));
+      const stopping = node.stop();
+      console.log(await node.bucket().get('key').catch((error) => error.code));
+      await stopping;
+      await node.stop();`,
+      { DIRECTORY: join(directory, 'n1') },
+    );
+    expect([await end(program), program.output()]).toEqual([
+      0,
+      'CONFIG_INVALID\nDIRECTORY_IN_USE\nvalue\nCLOSED\n',
+    ]);
+  });
+});
+
+describe('instances of a service', () => {
+  type StartOptions = NonNullable<Parameters<typeof quoin.startNode>[0]>;
+
+  async function startReady(options: StartOptions): ReturnType<typeof quoin.startNode> {
+    const node = await quoin.startNode({ listen: DOORS_ANYWHERE, ...options });
+    onTestFinished(() => node.stop());
+    await node.ready(TIMEOUT_MS);
+    return node;
+  }
+
+  test('leave, come back as new nodes, and share one certificate when they only coordinate', async () => {
+    const authority = new TestAuthority();
+    onTestFinished(() => authority.remove());
+    const secured = (name: string): StartOptions => {
+      const { cert, key, ca } = authority.node(name);
+      return { security: { tls: { cert, key, ca } } };
+    };
+    const first = await startReady({ ...secured('n1'), node: { id: 'n1', dataDir: join(directory, 'n1') } });
+    await first.bucket().set('key', 'value');
+    await expect(first.leave()).rejects.toMatchObject({ code: 'LAST_NODE' });
+    const cluster = { join: [first.addresses.grpc] };
+    // With its small weight the node has few slots to take and to give back.
+    const node = { id: 'n2', dataDir: join(directory, 'n2'), weight: 0.002 };
+    const second = await startReady({ ...secured('n2'), node, cluster });
+    const reason = new Error('changed my mind');
+    await expect(second.leave({ signal: AbortSignal.abort(reason) })).rejects.toBe(reason);
+    await Promise.all([second.leave(), second.leave()]);
+    expect([second.running, await second.ended]).toEqual([false, undefined]);
+    await second.leave();
+
+    const coordinating = { ...secured('app'), cluster };
+    const startCoordinator = () => startReady({ ...coordinating, node: { roles: ['coordinator'] } });
+    const [one, other] = await Promise.all([startCoordinator(), startCoordinator()]);
+    expect([one.id, other.id]).toEqual([expect.stringMatching(/^app~/), expect.stringMatching(/^app~/)]);
+    const ask = async (method: string, path: string): Promise<string> => {
+      const url = `https://${first.addresses.http}${path}`;
+      const [answer] = await once(request(url, { method, ca: authority.certificate }).end(), 'response');
+      return await text(answer);
+    };
+    await other.stop();
+    expect(existsSync(other.dataDir)).toBe(false);
+    await expect.poll(() => ask('GET', '/v1/nodes')).not.toContain(other.id);
+
+    // A removal, as after a long pause, does not invalidate any of the application's handles.
+    const changes = one.bucket().watch({ prefix: 'late' });
+    await changes.begun;
+    const identity = (): string => readFileSync(join(one.dataDir, 'node.json'), 'utf8');
+    const before = identity();
+    await ask('DELETE', `/v1/nodes/${one.id}`);
+    await expect.poll(identity).not.toBe(before);
+    await first.bucket().set('late', 'news');
+    expect((await changes.next()).value).toMatchObject({ key: 'late' });
+    await changes.return?.();
+
+    // The options name no other node, like those of a node that began the cluster alone.
+    const returned = await startReady({ ...secured('n2'), node });
+    expect(await returned.bucket().getText('key')).toBe('value');
+    expect(existsSync(join(directory, 'n2.removed', 'node.json'))).toBe(true);
+  });
+
+  test('of a new version create the buckets that it adds, and warn of a policy that differs', async () => {
+    const node = { dataDir: join(directory, 'n1') };
+    await (await startReady({ node, buckets: [{ name: 'carts', ttl: '1h' }] })).stop();
+    const warnings: string[] = [];
+    const listen = ({ message }: Error): void => void warnings.push(message);
+    process.on('warning', listen);
+    onTestFinished(() => void process.off('warning', listen));
+    const next = await startReady({ node, buckets: [{ name: 'carts', ttl: '2h' }, { name: 'orders' }] });
+    await next.bucket('orders').set('1', 'tea');
+    expect(warnings).toEqual([expect.stringContaining('ttl is 1h, not 2h')]);
+
+    const client = connect({ nodes: [`redis://${next.addresses.resp}`] });
+    onTestFinished(() => client.close());
+    await (await client.createBucket({ name: 'mails', engine: 'memory' })).set('1', 'hello');
+    for (const creator of [next, client]) {
+      expect(await (await creator.createBucket({ name: 'mails', engine: 'memory' })).getText('1')).toBe(
+        'hello',
+      );
+      await expect(creator.createBucket({ name: 'mails' })).rejects.toMatchObject({ code: 'BUCKET_EXISTS' });
+      await expect(creator.createBucket({ name: 'x', ttl: 'soon' })).rejects.toMatchObject({
+        code: 'WRONG_ARGUMENTS',
+      });
+      await creator.createBucket({ name: 'default' });
+    }
+  });
+});

@@ -1,0 +1,213 @@
+/**
+ * A real cluster is updated node by node, goes back, and is updated for good, while clients work.
+ *
+ * `fixtures/earlier-release.tar.br` is the package of the release before (`scripts/release-fixture.mjs`). Nodes n1 and n2 are servers, and n3 is
+ * inside an application. As `docs/operating.md` says, only `/readyz` decides when the next node stops.
+ */
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, readdirSync, readFileSync, statSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { brotliDecompressSync, crc32 } from 'node:zlib';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { ROOT } from '../../../bench/support/checkout.js';
+import { waitFor } from '../../../bench/support/wait.js';
+import type * as Client from '../../../src/client/index.js';
+import { quoin } from '../../cli/memory-io.js';
+import { Fleet, type QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { buildProgram } from '../../support/processes/program.js';
+import { SteadyClients } from '../../support/processes/steady-clients.js';
+
+const BUCKETS = [
+  { name: 'default', replication: 'raft', keys: 'spread' },
+  { name: 'mencius', replication: 'mencius' },
+  { name: 'primary', replication: 'primary' },
+  { name: 'quorum', replication: 'quorum' },
+];
+const EMBEDDED = 'n3';
+
+interface Release {
+  readonly folder: string;
+  readonly version: string;
+}
+
+interface Status {
+  readonly level: number;
+  readonly nodes: readonly { readonly version: string }[];
+}
+
+let fleet: Fleet;
+let clients: SteadyClients;
+let earlier: Release;
+let next: Release;
+let application: string;
+const applications: QuoinProcess[] = [];
+
+function releaseIn(folder: string): Release {
+  const { version } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Release;
+  return { folder, version };
+}
+
+function unpackEarlierRelease(folder: string): Release {
+  const input = brotliDecompressSync(
+    readFileSync(new URL('../fixtures/earlier-release.tar.br', import.meta.url)),
+  );
+  mkdirSync(folder);
+  execFileSync('tar', ['--extract', '--directory', folder], { input });
+  symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
+  return releaseIn(folder);
+}
+
+function start(id: string, { folder }: Release, ...words: readonly string[]): QuoinProcess {
+  if (id !== EMBEDDED) return fleet.startNode(id, { program: join(folder, 'dist/src/cli/main.js'), words });
+  const started = fleet.startNode(id, { program: application, words: [folder] });
+  applications.push(started);
+  return started;
+}
+
+async function stop(id: string): Promise<void> {
+  fleet.process(id).signal('SIGTERM');
+  expect(await fleet.process(id).end()).toEqual({ code: 0, signal: null });
+}
+
+async function bringBack(id: string, release: Release): Promise<void> {
+  start(id, release);
+  await fleet.untilReady();
+}
+
+async function install(release: Release, ...ids: readonly string[]): Promise<void> {
+  for (const id of ids) {
+    await stop(id);
+    await bringBack(id, release);
+  }
+  await untilAllWork();
+}
+
+async function untilApplicationWorks(): Promise<void> {
+  const running = fleet.process(EMBEDDED);
+  const lines = (): number => running.stdout.split('\n').length;
+  const wanted = lines() + BUCKETS.length;
+  await waitFor('the application to be answered', TIMEOUT_MS, () => lines() >= wanted || undefined);
+}
+
+async function untilAllWork(): Promise<void> {
+  await Promise.all([clients.untilAllWork(), untilApplicationWorks()]);
+}
+
+async function status(): Promise<{ readonly level: number; readonly versions: readonly string[] }> {
+  const { out } = await quoin([
+    'cluster',
+    'status',
+    '--json',
+    '--url',
+    `http://${fleet.node(EMBEDDED).http}`,
+  ]);
+  const { level, nodes } = JSON.parse(out) as Status;
+  return { level, versions: nodes.map(({ version }) => version) };
+}
+
+/** Every file of a directory, with the time of its last change and a checksum. */
+function filesIn(directory: string): string[] {
+  return readdirSync(directory, { recursive: true, encoding: 'utf8' })
+    .sort()
+    .map((name) => {
+      const path = join(directory, name);
+      const stats = statSync(path);
+      return `${name} ${stats.mtimeMs} ${stats.isFile() ? crc32(readFileSync(path)) : ''}`;
+    });
+}
+
+/** Resolves with the error line of an earlier release's process that refuses to run. */
+async function rejectionOf(refusing: QuoinProcess): Promise<string> {
+  expect(await refusing.end()).toEqual({ code: 1, signal: null });
+  const line = refusing.stderr.trim().split('\n').at(-1) ?? '';
+  for (const { version } of [earlier, next]) expect(line).toContain(`Quoin ${version}`);
+  return line;
+}
+
+beforeAll(async () => {
+  fleet = await Fleet.prepare({ cluster: { raiseLevelAfter: '0s' }, sections: { buckets: BUCKETS } });
+  earlier = unpackEarlierRelease(join(fleet.directory, 'earlier'));
+  next = releaseIn(ROOT);
+  application = await buildProgram(new URL('../programs/embedding-application.ts', import.meta.url));
+  for (const { id } of fleet.nodes) start(id, earlier);
+  await fleet.untilReady();
+  // Applications are updated later than their cluster.
+  const client = pathToFileURL(join(earlier.folder, 'dist/src/client/index.js')).href;
+  const { connect } = (await import(client)) as typeof Client;
+  const buckets = BUCKETS.map(({ name }) => name);
+  clients = new SteadyClients({ nodes: fleet.nodes, buckets, connect, expectsKills: true });
+  clients.count('default');
+  await untilAllWork();
+});
+
+afterEach(({ task }) => {
+  if (task.result?.state === 'fail') process.stderr.write(`the nodes' output:\n${fleet.output()}\n`);
+});
+
+afterAll(async () => {
+  clients?.close();
+  await fleet?.stop();
+});
+
+/** Nodes of two releases serve as one cluster, at the level of the earlier one. */
+async function updateTwoNodes(): Promise<void> {
+  await install(next, 'n1', 'n3');
+  expect(await status()).toEqual({ level: 1, versions: [next.version, earlier.version, next.version] });
+}
+
+/** The earlier release opens what the next one has written, also after a crash. */
+async function killOneAndGoBack(): Promise<void> {
+  await fleet.kill('n1');
+  await untilApplicationWorks();
+  await bringBack('n1', earlier);
+  await install(earlier, 'n3');
+  expect(await status()).toEqual({ level: 1, versions: fleet.nodes.map(() => earlier.version) });
+}
+
+async function updateAllNodes(): Promise<void> {
+  await install(next, 'n3', 'n2', 'n1');
+  await expect
+    .poll(status, { timeout: TIMEOUT_MS, interval: 200 })
+    .toEqual({ level: 2, versions: fleet.nodes.map(() => next.version) });
+  await untilAllWork();
+}
+
+/** The earlier release refuses the directory and the cluster, and changes neither. */
+async function tryEarlierRelease(): Promise<void> {
+  await stop('n2');
+  const { dataDirectory } = fleet.node('n2');
+  const files = filesIn(dataDirectory);
+  expect(await rejectionOf(start('n2', earlier))).toMatch(/^quoin: LOG_TOO_NEW: the data directory /);
+  expect(filesIn(dataDirectory)).toEqual(files);
+
+  const map = async (): Promise<unknown> => {
+    const answer = await fetch(`http://${fleet.node('n1').http}/v1/cluster`);
+    const { epoch, nodes } = (await answer.json()) as { epoch: number; nodes: { incarnation: string }[] };
+    return [epoch, nodes.map(({ incarnation }) => incarnation)];
+  };
+  const before = await map();
+  const empty = `node.dataDir=${join(fleet.directory, 'empty')}`;
+  expect(await rejectionOf(start('n2', earlier, '--set', empty))).toMatch(
+    /^quoin: WRONG_VERSION: the cluster /,
+  );
+  expect(await map()).toEqual(before);
+}
+
+async function checkClients(): Promise<void> {
+  await untilAllWork();
+  for (const line of applications.flatMap(({ stdout }) => stdout.split('\n').slice(0, -1))) {
+    const [, bucket, key] = /^wrote (\S+) (\S+)$/.exec(line) ?? [];
+    if (bucket === undefined || key === undefined) expect.fail(`the application: ${line}`);
+    clients.noteWrite(bucket, key);
+  }
+  await clients.check();
+}
+
+test('a cluster is updated, goes back, and is updated for good: no call fails, no answer is wrong, and no write is lost', async () => {
+  await updateTwoNodes();
+  await killOneAndGoBack();
+  await updateAllNodes();
+  await tryEarlierRelease();
+  await checkClients();
+});

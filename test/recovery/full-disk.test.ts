@@ -1,0 +1,89 @@
+/** Nodes with full disks reject only requests that need space, and only when too few other nodes have any. */
+import { describe, expect, test } from 'vitest';
+import type { SimulatedDisk } from '../../sim/env/disk.js';
+import type { Node } from '../../src/node/node.js';
+import { EVENTUAL_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+
+const LITTLE_BYTES = 2 ** 29;
+
+/** Leaves little free space at first, and then none. */
+async function fill(
+  world: NodeWorld,
+  nodes: readonly Node[],
+  disks: readonly SimulatedDisk[],
+): Promise<void> {
+  for (const disk of disks) disk.freeBytes = LITTLE_BYTES;
+  await world.until('room runs low', () => nodes.every((node) => node.status.disk().state === 'low'));
+  await world.pass(1000);
+  for (const disk of disks) disk.freeBytes = 0;
+  await world.until('the disks are full', () => nodes.every((node) => node.status.disk().state === 'full'));
+}
+
+const leads = (node: Node): boolean =>
+  node.status.groupStatus().some(({ local }) => local?.role === 'leader');
+
+describe('a cluster of three', () => {
+  test('goes on when one disk is full: others lead its groups until there is room', async () => {
+    const world = new NodeWorld('one full disk', 3);
+    const [first, second, third] = await world.startAll();
+    await world.until('the second leads', () => leads(second!));
+    const { disk } = world.machines[1]!;
+    await fill(world, [second!], [disk]);
+    await world.until('others lead', () => !leads(second!) && first!.status.ready() && third!.status.ready());
+    for (const node of [first!, second!, third!])
+      for (let key = 0; key < 20; key++)
+        expect(await world.run(node, ['SET', `k${key}`, `of ${node.id}`])).toBe('+OK');
+    disk.empty();
+    await world.until('it leads again', () => leads(second!));
+    expect(second!.status.disk().state).toBe('ample');
+    expect(await world.run(second!, ['GET', 'k3'])).toBe('of n3');
+  });
+
+  test('refuses writes that need room when most disks are full, and reads and deletes on', async () => {
+    const world = new NodeWorld('full disks', 3);
+    const nodes = await world.startAll();
+    const [first, second, third] = nodes;
+    for (const key of ['a', 'b', 'c', 'd']) expect(await world.run(first!, ['SET', key, 'x'])).toBe('+OK');
+    const disks = [0, 1].map((number) => world.machines[number]!.disk);
+    await fill(world, [first!, second!], disks);
+    await world.pass(2000);
+    for (const node of nodes) {
+      expect(await world.run(node, ['SET', 'a', 'y'])).toMatch(/^-MISCONF .*full/);
+      expect(await world.run(node, ['GET', 'a'])).toBe('x');
+    }
+    expect(await world.run(first!, ['DEL', 'b'])).toBe(1);
+    expect(await world.run(third!, ['DEL', 'c'])).toBe(1);
+    world.crash(0);
+    const again = await world.start(0);
+    await world.until('it is ready', () => again.status.ready());
+    expect(await world.run(again, ['DEL', 'd'])).toBe(1);
+    for (const disk of disks) disk.empty();
+    await world.until('there is room', () =>
+      [again, second!].every((node) => node.status.disk().state === 'ample'),
+    );
+    await world.pass(1000);
+    for (const node of [again, second!, third!]) expect(await world.run(node, ['SET', 'b', 'z'])).toBe('+OK');
+  });
+
+  test('writes to eventual buckets while w replicas have room, and the others get it later', async () => {
+    const world = new NodeWorld('full disk of a replica', 3);
+    const [first, second, third] = await world.startAll();
+    await world.settled(first!.admin.buckets.create(EVENTUAL_BUCKET));
+    await world.until('all know the bucket', () =>
+      [second!, third!].every((node) => node.data.bucketByName('eventual') !== undefined),
+    );
+    const options = { bucket: 'eventual' };
+    const { disk } = world.machines[1]!;
+    await fill(world, [second!], [disk]);
+    await world.pass(1000);
+    expect(await world.run(first!, ['SET', 'key', 'x'], options)).toBe('+OK');
+    expect(await world.run(third!, ['GET', 'key'], options)).toBe('x');
+    expect(await world.run(second!, ['SET', 'key', 'y'], options)).toMatch(/^-MISCONF /);
+    disk.empty();
+    await world.until('there is room', () => second!.status.disk().state === 'ample');
+    world.crash(0);
+    // Only the second and the third are left.
+    await world.pass(30_000);
+    expect(await world.run(second!, ['GET', 'key'], { ...options, quorum: { r: 1 } })).toBe('x');
+  });
+});

@@ -1,0 +1,169 @@
+/** Nodes whose logs have lost records: they get them back from each other before they take part in anything. */
+import { describe, expect, test } from 'vitest';
+import { rot } from '../../sim/faults/rotten-log.js';
+import type { BucketSpecification } from '../../src/cluster/map.js';
+import { segmentsOf, spoil, tailOf, tamper } from '../support/nodes/damage.js';
+import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+
+const OPEN_BUCKET = { ...DEFAULT_BUCKET, name: 'open', replication: 'mencius' as const };
+const LED_BUCKET: BucketSpecification = {
+  ...DEFAULT_BUCKET,
+  name: 'led',
+  replication: 'primary',
+  primary: { acks: 1 },
+};
+const BUCKETS = {
+  buckets: [DEFAULT_BUCKET, EVENTUAL_BUCKET, OPEN_BUCKET, LED_BUCKET],
+  checkpointIntervalMs: 3_600_000,
+};
+
+const NAMES = BUCKETS.buckets.map(({ name }) => name);
+
+async function write(world: NodeWorld, from: number, to: number): Promise<void> {
+  const node = [...world.nodes.values()][0]!;
+  for (let i = from; i < to; i++)
+    for (const bucket of NAMES)
+      expect(await world.run(node, ['SET', `k${i}`, `v${i}`], { bucket })).toBe('+OK');
+}
+
+async function expectAll(world: NodeWorld, count: number): Promise<void> {
+  for (const node of world.nodes.values())
+    for (let i = 0; i < count; i++)
+      for (const bucket of NAMES)
+        expect(await world.run(node, ['GET', `k${i}`], { bucket }), `${node.id} ${bucket} ${i}`).toBe(
+          `v${i}`,
+        );
+}
+
+describe('a log with damaged records', () => {
+  test.each([0.2, 0.5, 0.8, 0.999])('is repaired from running nodes (at %d)', async (share) => {
+    const world = new NodeWorld(`one ${share}`, 3);
+    await world.startAll(BUCKETS);
+    await write(world, 0, 30);
+    world.crash(2, 'keep');
+    const { disk } = world.machines[2]!;
+    const path = segmentsOf(disk)[0]!;
+    spoil(disk, path, Math.floor(tailOf(disk, path) * share));
+    await write(world, 30, 40);
+    const returned = await world.settled(world.start(2, BUCKETS));
+    await world.until(
+      'the node is back',
+      () => returned.status.ready() && returned.status.eventual.statistics()?.filling === false,
+    );
+    expect(segmentsOf(disk)).not.toContain(path);
+    await expectAll(world, 40);
+    expect(world.failures.size).toBe(0);
+  });
+
+  test('is repaired when all nodes start with damage of their own', async () => {
+    const world = new NodeWorld('all', 3);
+    await world.startAll(BUCKETS);
+    await write(world, 0, 40);
+    let places = 0;
+    for (const [number, { disk }] of world.machines.entries()) {
+      world.crash(number, 'keep');
+      for (const path of segmentsOf(disk))
+        tamper(disk, path, (bytes) => {
+          places += rot(bytes, number, 3);
+        });
+    }
+    expect(places).toBeGreaterThan(50);
+    const nodes = await world.settled(Promise.all([0, 1, 2].map((number) => world.start(number, BUCKETS))));
+    await world.until('all are back', () =>
+      nodes.every((node) => node.status.ready() && node.status.eventual.statistics()?.filling === false),
+    );
+    await expectAll(world, 40);
+    expect(world.failures.size).toBe(0);
+  });
+});
+
+test('a node that cannot repair its log while another one is away begins anew, when the others are enough', async () => {
+  const world = new NodeWorld('given up', 5);
+  const options = { buckets: [DEFAULT_BUCKET], replicas: 5 };
+  const [first] = await world.startAll(options);
+  for (let i = 0; i < 10; i++) expect(await world.run(first!, ['SET', `k${i}`, 'v'])).toBe('+OK');
+  world.crash(3, 'keep');
+  world.crash(4, 'keep');
+  const { disk } = world.machines[4]!;
+  const path = segmentsOf(disk)[0]!;
+  const tail = tailOf(disk, path);
+  tamper(disk, path, (bytes) => bytes.fill(0, Math.floor(tail / 2)));
+  const returned = await world.settled(world.start(4, options));
+  await world.until('the node is back', () => returned.status.ready());
+  expect(returned.status.map()?.nodes.find(({ id }) => id === 'n5')?.forgot).toBe(true);
+  for (let i = 0; i < 10; i++) expect(await world.run(returned, ['GET', `k${i}`])).toBe('v');
+});
+
+describe('a small file that is damaged', () => {
+  const files = ['node.json', 'log.json', 'log.end', 'starts.json', 'cluster.json'];
+
+  test.each(files)('%s is rebuilt', async (name) => {
+    const world = new NodeWorld(`small ${name}`, 3);
+    const options = { ...BUCKETS, checkpointIntervalMs: 300 };
+    await world.startAll(options);
+    await write(world, 0, 5);
+    await world.pass(1000);
+    world.crash(1, 'keep');
+    tamper(world.machines[1]!.disk, `/data/${name}`, (bytes) => {
+      for (const at of [10, 20, 532]) if (at < bytes.length) bytes[at]! ^= 4;
+    });
+    const returned = await world.settled(world.start(1, options));
+    await world.until('the node is back', () => returned.status.ready());
+    await expectAll(world, 5);
+    expect(world.failures.size).toBe(0);
+  });
+
+  test.each(files)('%s of an only node is rebuilt', async (name) => {
+    const world = new NodeWorld(`small alone ${name}`, 1);
+    const options = { buckets: [DEFAULT_BUCKET], checkpointIntervalMs: 300 };
+    const [node] = await world.startAll(options);
+    expect(await world.run(node!, ['SET', 'k', 'v'])).toBe('+OK');
+    await world.pass(1000);
+    world.crash(0, 'keep');
+    tamper(world.machines[0]!.disk, `/data/${name}`, (bytes) => {
+      for (const at of [10, 20, 532]) if (at < bytes.length) bytes[at]! ^= 4;
+    });
+    const returned = await world.settled(world.start(0, options));
+    await world.until('the node is back', () => returned.status.ready());
+    expect(await world.run(returned, ['GET', 'k'])).toBe('v');
+  });
+});
+
+test('a log is repaired from a log replica, and that one from the data nodes', async () => {
+  const world = new NodeWorld('log replica', 3);
+  const options = { buckets: [DEFAULT_BUCKET], checkpointIntervalMs: 3_600_000 };
+  const start = (number: number) =>
+    world.start(number, number === 2 ? { ...options, roles: ['log'] } : options);
+  const loseLog = (number: number): void => {
+    world.crash(number, 'keep');
+    const { disk } = world.machines[number]!;
+    const { directories, files } = disk.image();
+    disk.putBack(
+      { directories, files: files.filter(({ path }) => !path.endsWith('.log')) },
+      { copied: false },
+    );
+  };
+  const untilAllServe = (): Promise<void> =>
+    world.until(
+      'all serve',
+      () => world.nodes.size === 3 && [...world.nodes.values()].every((node) => node.status.ready()),
+    );
+  const put = async (key: string): Promise<void> =>
+    expect(await world.run(world.nodes.get(0)!, ['SET', key, 'value'])).toBe('+OK');
+
+  for (const number of [0, 1, 2]) await start(number);
+  await untilAllServe();
+  for (let number = 0; number < 10; number++) await put(`on all ${number}`);
+  loseLog(2);
+  await world.settled(start(2));
+  await untilAllServe();
+
+  world.crash(1, 'keep');
+  for (let number = 0; number < 10; number++) await put(`on two ${number}`);
+  loseLog(0);
+  await world.settled(Promise.all([start(0), start(1)]));
+  await untilAllServe();
+  for (const key of ['on all 9', 'on two 0', 'on two 9'])
+    expect(await world.run(world.nodes.get(0)!, ['GET', key])).toBe('value');
+  expect(world.failures.size).toBe(0);
+});

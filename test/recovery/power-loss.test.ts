@@ -1,0 +1,168 @@
+/**
+ * Nodes that acknowledge writes before syncing them, and then lose power. A single node recovers by itself, and nothing is lost
+ * while a majority keeps power. If all lose power, the last writes may be lost, and the replicas agree on the rest.
+ */
+import { describe, expect, test } from 'vitest';
+import { LIMITS } from '../../src/base/limits.js';
+import { SLOT_COUNT } from '../../src/base/slots.js';
+import type { Node } from '../../src/node/node.js';
+import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld, type StartOptions } from '../support/nodes/nodes.js';
+
+const OPTIONS: StartOptions = { buckets: [DEFAULT_BUCKET, EVENTUAL_BUCKET], sync: 'never' };
+
+async function worldOf(
+  seed: string,
+  options: StartOptions = OPTIONS,
+): Promise<{ world: NodeWorld; nodes: Node[] }> {
+  const world = new NodeWorld(seed, 3);
+  const nodes = await world.startAll(options);
+  return { world, nodes };
+}
+
+function cutOff(world: NodeWorld, number: number): void {
+  for (const other of [0, 1, 2]) {
+    if (other === number) continue;
+    world.fabric.block(number, other);
+    world.fabric.block(other, number);
+  }
+}
+
+async function expectEqualReplicas(world: NodeWorld): Promise<void> {
+  const differing = (): number | undefined => {
+    const nodes = [...world.nodes.values()];
+    for (let slot = 0; slot < SLOT_COUNT; slot++)
+      if (new Set(nodes.map((node) => node.status.digestOfSlot(slot))).size > 1) return slot;
+    return undefined;
+  };
+  for (let tries = 0; tries < 50 && differing() !== undefined; tries++) await world.pass(200);
+  expect(differing()).toBeUndefined();
+}
+
+describe.each(['interval', 'never'] as const)('with storage.sync: %s', (sync) => {
+  const options = { ...OPTIONS, sync };
+
+  test('a node that loses power comes back by itself, and all has what was acknowledged', async () => {
+    const { world, nodes } = await worldOf(`one ${sync}`, options);
+    for (let value = 0; value < 20; value++)
+      expect(await world.run(nodes[0]!, ['SET', `key-${value}`, String(value)])).toBe('+OK');
+    for (const number of [0, 1, 2]) {
+      world.crash(number, 'lose');
+      const again = await world.start(number, options);
+      await world.until('it is back', () => again.status.ready());
+      expect(await world.run(again, ['SET', 'after', String(number)])).toBe('+OK');
+    }
+    expect(world.failures.size).toBe(0);
+    for (let value = 0; value < 20; value++)
+      expect(await world.run(world.nodes.get(1)!, ['GET', `key-${value}`])).toBe(String(value));
+    await expectEqualReplicas(world);
+  });
+
+  test('a cluster that loses power as a whole serves again, and its replicas agree', async () => {
+    const { world, nodes } = await worldOf(`all ${sync}`, options);
+    for (let round = 0; round < 3; round++) {
+      const node = world.nodes.get(0) ?? nodes[0]!;
+      for (let value = 0; value < 20; value++) await world.run(node, ['SET', `key-${value}`, `${round}`]);
+      for (const number of [0, 1, 2]) world.crash(number, 'tear');
+      await world.startAll(options);
+    }
+    await expectEqualReplicas(world);
+    expect(await world.run(world.nodes.get(2)!, ['SET', 'key', 'value'])).toBe('+OK');
+    expect(world.failures.size).toBe(0);
+  });
+
+  test('all that a killed process had acknowledged is there', async () => {
+    const { world, nodes } = await worldOf(`killed ${sync}`, options);
+    expect(await world.run(nodes[0]!, ['SET', 'key', 'value'])).toBe('+OK');
+    for (const number of [0, 1, 2]) world.crash(number, 'keep');
+    const two = [await world.start(0, options), await world.start(2, options)];
+    await world.until('two serve', () => two.every((node) => node.status.ready()), 10_000);
+    expect(await world.run(two[0]!, ['GET', 'key'])).toBe('value');
+  });
+});
+
+test('a node that has lost power does not help to elect one that was cut off', async () => {
+  const { world, nodes } = await worldOf('cut off');
+  cutOff(world, 2);
+  await world.until('the others lead without it', () =>
+    nodes.slice(0, 2).every((node) => node.status.ready()),
+  );
+  expect(await world.run(nodes[0]!, ['SET', 'key', 'acknowledged'])).toBe('+OK');
+  world.crash(1, 'lose');
+  world.crash(0, 'keep');
+  world.fabric.healAll();
+  const again = await world.start(1, OPTIONS);
+  await world.pass(LIMITS.powerLossTimeoutMs / 2);
+  expect(
+    again.status.groupStatus().filter(({ group, leader }) => group !== 0 && leader !== undefined),
+  ).toEqual([]);
+  await world.start(0, OPTIONS);
+  await world.until('all serve', () => [...world.nodes.values()].every((node) => node.status.ready()));
+  expect(await world.run(again, ['GET', 'key'])).toBe('acknowledged');
+});
+
+test('a node that has lost power does not wait for ever for one that is gone for good', async () => {
+  const { world, nodes } = await worldOf('gone');
+  expect(await world.run(nodes[0]!, ['SET', 'key', 'value'])).toBe('+OK');
+  world.crash(2, 'keep');
+  world.crash(1, 'lose');
+  const again = await world.start(1, OPTIONS);
+  await world.until('two serve', () => again.status.ready(), LIMITS.powerLossTimeoutMs + 10_000);
+  expect(await world.run(again, ['GET', 'key'])).toBe('value');
+});
+
+test('a node that was away while most lost power gives up what they have lost', async () => {
+  const { world, nodes } = await worldOf('contradicted');
+  expect(await world.run(nodes[0]!, ['SET', 'old', 'value'])).toBe('+OK');
+  await world.pass(3000);
+  expect(await world.run(nodes[0]!, ['SET', 'key', 'lost'])).toBe('+OK');
+  await world.until(
+    'it has been applied',
+    () => nodes[2]!.status.digestOfSlot(12539) === nodes[0]!.status.digestOfSlot(12539),
+  );
+  cutOff(world, 2);
+  for (const number of [0, 1]) world.crash(number, 'lose');
+  const two = [await world.start(0, OPTIONS), await world.start(1, OPTIONS)];
+  await world.until('two serve', () => two.every((node) => node.status.ready()));
+  expect(await world.run(two[0]!, ['GET', 'key'])).toBe(null);
+  expect(await world.run(two[0]!, ['SET', 'other', 'new'])).toBe('+OK');
+  world.fabric.healAll();
+  await world.until('the third serves', () => nodes[2]!.status.ready());
+  expect(await world.run(nodes[2]!, ['GET', 'old'])).toBe('value');
+  expect(await world.run(nodes[2]!, ['GET', 'key'])).toBe(null);
+  await expectEqualReplicas(world);
+  expect(world.failures.size).toBe(0);
+});
+
+test('an older copy of a directory stays refused', async () => {
+  const { world, nodes } = await worldOf('copy');
+  await world.run(nodes[0]!, ['SET', 'key', 'old']);
+  world.crash(1, 'keep');
+  const older = world.image(1);
+  const again = await world.start(1, OPTIONS);
+  await world.until('it is back', () => again.status.ready());
+  world.crash(1, 'lose');
+  world.putBack(1, older);
+  await world.start(1, OPTIONS);
+  await world.until('the node has given up', () => world.failures.has(1));
+  expect(world.failures.get(1)).toMatchObject({ code: 'LOST_DISK' });
+});
+
+test('a read of an eventual bucket misses no acknowledged write because a node has lost power', async () => {
+  const eventual = { bucket: 'eventual' };
+  const { world, nodes } = await worldOf('eventual');
+  cutOff(world, 2);
+  await world.until('it is missed', () => !nodes[0]!.status.peerConnected('n3'));
+  expect(await world.run(nodes[0]!, ['SET', 'key', 'value'], eventual)).toBe('+OK');
+  world.crash(1, 'lose');
+  world.crash(0, 'keep');
+  world.fabric.healAll();
+  const again = await world.start(1, OPTIONS);
+  // Node 3 has never had the write, and node 2 has it no more.
+  for (let tries = 0; tries < 20; tries++) {
+    await world.pass(200);
+    expect(await world.run(again, ['GET', 'key'], eventual)).toMatch(/^-/);
+  }
+  await world.start(0, OPTIONS);
+  await world.until('it is filled', () => again.status.eventual.statistics()?.filling === false);
+  expect(await world.run(again, ['GET', 'key'], eventual)).toBe('value');
+});

@@ -1,0 +1,82 @@
+import { expect, test } from 'vitest';
+import { SLOT_COUNT } from '../../../src/base/slots.js';
+import type { ClusterMap } from '../../../src/cluster/map.js';
+import { MESSAGE } from '../../../src/peers/frame.js';
+import { computeShard } from '../../../src/placement/modulo.js';
+import { MigratedSlots } from '../../../src/replication/log/migration/migrated-slots.js';
+import { SlotHolders } from '../../../src/store/slots/slot-holders.js';
+import { SlotTable } from '../../../src/store/slots/slot-table.js';
+
+/** Its group is 1 of one group, 2 of two and 4 of four. */
+const SLOT = Array.from({ length: SLOT_COUNT }, (_, slot) => slot).find(
+  (slot) => computeShard(slot, 4) === 3,
+)!;
+
+/** A map with this number of groups, where all slots are at their owner. */
+function mapOf(count: number): ClusterMap {
+  return {
+    epoch: count,
+    clusterName: 'test',
+    clusterId: 'test',
+    nodes: [],
+    groups: Array.from({ length: count }, (_, index) => ({ id: index + 1, members: [`n${index}`] })),
+    slotOwners: Uint16Array.from({ length: SLOT_COUNT }, (_, slot) => computeShard(slot, count) + 1),
+    buckets: [],
+    nextBucketId: 3,
+  };
+}
+
+/** A group that had all slots of one group, or none. */
+class Fixture {
+  readonly table: SlotTable;
+  readonly sent: unknown[] = [];
+  readonly given: MigratedSlots;
+  isHeldByAll = true;
+
+  constructor(group: number) {
+    this.table = new SlotTable(group === 1 ? [{ first: 0, last: SLOT_COUNT - 1 }] : [], new SlotHolders());
+    this.given = new MigratedSlots({
+      group,
+      table: this.table,
+      host: {
+        toLeader: (to, kind, body) => void this.sent.push({ to, kind, body }),
+        toNode: (node, to, kind) => void this.sent.push({ node, to, kind }),
+      },
+      isHeldByAll: () => this.isHeldByAll,
+    });
+  }
+}
+
+test('a slot is forgotten when its next group has it for certain, or has given it on', () => {
+  const { given, sent } = new Fixture(1);
+  const moved = { slot: SLOT, move: 2 };
+  expect(given.requestConfirmation(mapOf(4), [moved])).toEqual([moved]);
+  expect([given.requestConfirmation(mapOf(2), [moved]), sent]).toEqual([
+    [],
+    [{ to: 2, kind: MESSAGE.keptSlotsRequest, body: expect.any(Buffer) }],
+  ]);
+  const { body } = sent[0] as { readonly body: Buffer };
+  const receiver = new Fixture(2);
+  expect(receiver.given.handleConfirmationRequest(mapOf(2), 'n0', body)).toEqual({
+    lost: [{ ...moved, from: 1 }],
+    unconfirmed: [],
+  });
+  receiver.table.importSlots([moved]);
+  receiver.isHeldByAll = false;
+  expect([receiver.given.handleConfirmationRequest(mapOf(2), 'n0', body), receiver.sent]).toEqual([
+    { lost: [], unconfirmed: [moved] },
+    [],
+  ]);
+  receiver.isHeldByAll = true;
+  receiver.given.handleConfirmationRequest(mapOf(2), 'n0', body);
+  expect(receiver.sent).toEqual([{ node: 'n0', to: 1, kind: MESSAGE.keptSlots }]);
+});
+
+test('a slot that the log still has was given by the movement that took it from here', () => {
+  const { given, table } = new Fixture(1);
+  const overlooked = given.overlooked(mapOf(4));
+  expect(overlooked).toHaveLength((SLOT_COUNT * 3) / 4);
+  expect(overlooked.find(({ slot }) => slot === SLOT)).toEqual({ slot: SLOT, move: 2 });
+  table.freeze(overlooked);
+  expect(given.overlooked(mapOf(4))).toEqual([]);
+});

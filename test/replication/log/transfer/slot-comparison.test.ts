@@ -1,0 +1,79 @@
+import { describe, expect, test } from 'vitest';
+import { computeKeyHash, computeSlot } from '../../../../src/base/slots.js';
+import { SlotMajorityChecker } from '../../../../src/replication/log/transfer/slot-majority-checker.js';
+import { type Member, ReplicaWorld } from '../../../support/nodes/replica-world.js';
+import { bucketOf, bytes } from '../../../support/nodes/test-machine.js';
+
+const KEYS = Array.from({ length: 10 }, (_, i) => `key-${i}`);
+const WRONG = 'key-3';
+const SLOT = computeSlot(bytes(WRONG));
+
+function filled(seed: string, members: number): ReplicaWorld {
+  const world = new ReplicaWorld({ seed, members, compareIntervalMs: 2000 });
+  for (const key of KEYS) world.run('SET', key, `value of ${key}`);
+  world.agree();
+  return world;
+}
+
+/** Writes a value without informing any other part. */
+function spoil({ life }: Member, key: string, value = 'wrong'): void {
+  life.engines.open(bucketOf(0)).put(computeKeyHash(bytes(key)), bytes(key), bytes(value), 1, 0);
+}
+
+describe('members that compare their slots', () => {
+  test('fetch what differs from the majority, on the leader and elsewhere', () => {
+    for (const isLeader of [true, false]) {
+      const world = filled(`majority-${isLeader}`, 3);
+      const wrong = world.members.find((member) => (member === world.leader()) === isLeader)!;
+      spoil(wrong, WRONG);
+      world.until('it is whole again', () => wrong.replica.slotFetcher.repairedSlots === 1);
+      world.agree();
+      expect(world.findings).toEqual([`wrong: ${SLOT}`]);
+      expect(wrong.replica.slotComparison.wrongSlots).toBe(1);
+      for (const key of KEYS) expect(world.run('GET', key)).toBe(`value of ${key}`);
+    }
+  });
+
+  test('fetch from no member that is wrong too', () => {
+    const world = filled('two wrong', 5);
+    const [one, other] = world.members.filter((member) => member !== world.leader()) as [Member, Member];
+    spoil(one, WRONG, 'one');
+    spoil(other, WRONG, 'other');
+    world.until('both are whole again', () =>
+      [one, other].every(({ replica }) => replica.slotFetcher.repairedSlots === 1),
+    );
+    world.agree();
+    expect(world.run('GET', WRONG)).toBe(`value of ${WRONG}`);
+  });
+
+  test('change nothing without a majority, and name the keys', () => {
+    const world = filled('no majority', 2);
+    const wrong = world.members.find((member) => member !== world.leader())!;
+    spoil(wrong, WRONG);
+    spoil(wrong, `{${WRONG}}more`);
+    world.until('the keys are named', () => new Set(world.findings).size === 3);
+    expect([...new Set(world.findings)].sort()).toEqual([
+      `${WRONG}: true true`,
+      `undecided: ${SLOT}`,
+      `{${WRONG}}more: false true`,
+    ]);
+    expect(world.running.every(({ replica }) => replica.machine.missingSlots.size === 0)).toBe(true);
+  });
+});
+
+test('a majority is one of all voters, those included that are silent', () => {
+  const reports = new Map([
+    ['n1', new Map([[7, 2 ** 33]])],
+    ['n2', new Map([[7, 2 ** 34]])],
+    ['n3', new Map([[7, 2 ** 34]])],
+  ]);
+  expect(new SlotMajorityChecker('n1').check(['n1', 'n2', 'n3'], reports)).toEqual({
+    wrong: new Map([[7, ['n2', 'n3']]]),
+    undecided: [],
+  });
+  expect(new SlotMajorityChecker('n1').check(['n1', 'n2', 'n3', 'n4', undefined], reports)).toEqual({
+    wrong: new Map(),
+    undecided: [7],
+  });
+  expect(new SlotMajorityChecker('n2').check(['n1', 'n2', 'n3'], reports).wrong.size).toBe(0);
+});

@@ -1,0 +1,115 @@
+/** Slots with damage on every replica. */
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { changeLimits } from '../../../../sim/limits.js';
+import { computeKeyHash, computeSlot } from '../../../../src/base/slots.js';
+import type { Engine } from '../../../../src/engine/types.js';
+import { MESSAGE } from '../../../../src/peers/frame.js';
+import { type Member, ReplicaWorld } from '../../../support/nodes/replica-world.js';
+import { bucketOf, bytes } from '../../../support/nodes/test-machine.js';
+
+const KEYS = Array.from({ length: 40 }, (_, i) => `{slot}${i}`);
+const SLOT = computeSlot(bytes('slot'));
+
+let restore: () => void;
+
+beforeEach(() => {
+  restore = changeLimits({ retainedLogEntries: 0, maxFrameBytes: 256 });
+});
+
+afterEach(() => restore());
+
+function filled(seed: string): ReplicaWorld {
+  const world = new ReplicaWorld({ seed });
+  for (const key of KEYS) world.run('SET', key, `value of ${key}`);
+  world.agree();
+  return world;
+}
+
+const engineOf = ({ life }: Member): Engine => life.engines.open(bucketOf(0));
+
+/** These keys cannot be read any more, and their names are unknown. */
+function loseKeys(member: Member, keys: readonly string[]): void {
+  const engine = engineOf(member);
+  for (const key of keys) {
+    const token = computeKeyHash(bytes(key));
+    engine.remove(token, bytes(key));
+    engine.damage.addRange(token, token + 1);
+  }
+}
+
+const lack = ({ replica }: Member): boolean => replica.machine.missingSlots.has(SLOT);
+
+describe('a slot with damage on every replica', () => {
+  test('is put together part by part, and only what none can read is lost', () => {
+    const world = filled('parts');
+    for (const [position, member] of world.members.entries())
+      loseKeys(member, [...KEYS.filter((_key, i) => i % 4 === position), KEYS[3]!]);
+    let largestBytes = 0;
+    let parts = 0;
+    world.seen = ({ kind, body }) => {
+      if (kind !== MESSAGE.slotChunk) return;
+      parts++;
+      largestBytes = Math.max(largestBytes, body.length);
+    };
+    world.until('they have noticed', () => world.members.every(lack));
+    world.until('the slot is whole', () => !world.members.some(lack));
+    expect(parts).toBeGreaterThan(20);
+    expect(largestBytes).toBeLessThan(1000);
+    for (const key of KEYS)
+      expect(world.run('GET', key)).toEqual(
+        key === KEYS[3] ? expect.stringContaining('damaged on every replica') : `value of ${key}`,
+      );
+    world.agree();
+  });
+
+  test('keeps all other keys when a command needs one that no replica can read', () => {
+    const world = filled('needed');
+    const key = bytes(KEYS[0]!);
+    const token = computeKeyHash(key);
+    // The command comes before any repair.
+    world.filter = ({ kind }) => kind !== MESSAGE.recordsRequest;
+    for (const member of world.members) {
+      engineOf(member).remove(token, key);
+      engineOf(member).damage.add(token, key, 1);
+    }
+    const request = world.request(['APPEND', KEYS[0]!, 'x']);
+    world.leader().replica.enqueue(request);
+    world.until('all have noticed', () => world.members.every(lack));
+    world.filter = () => true;
+    world.until('the slot is whole', () => !world.members.some(lack));
+    expect(world.run('GET', KEYS[0]!)).toContain('damaged on every replica');
+    for (const other of KEYS.slice(1)) expect(world.run('GET', other)).toBe(`value of ${other}`);
+    world.agree();
+  });
+
+  test('gets the commands that were on their way when it was found to be damaged, each once', () => {
+    const world = filled('on their way');
+    for (const member of world.members) member.buckets.set(1, bucketOf(1));
+    world.until('all have the other bucket', () =>
+      world.members.every(({ replica }) => replica.machine.buckets.has(1)),
+    );
+    world.run('SET', '{slot}count', 5);
+    const leader = world.leader();
+    world.filter = ({ kind }) => kind !== MESSAGE.raft && kind !== MESSAGE.slotChunk;
+    const requests = [
+      world.request(['INCR', '{slot}count']),
+      world.request(['FLUSHDB'], { bucketId: 1 }),
+      world.request(['INCR', '{slot}count']),
+    ];
+    for (const request of requests) leader.replica.enqueue(request);
+    world.pass(1);
+    for (const [position, member] of world.members.entries()) loseKeys(member, [KEYS[position]!]);
+    world.until('all have noticed', () => world.members.every(lack));
+    expect(requests.some(({ outcome }) => outcome !== undefined)).toBe(false);
+    const lastIndex = leader.replica.groupLog.lastIndex();
+    world.filter = ({ kind }) => kind !== MESSAGE.slotChunk;
+    world.until('the commands have been skipped', () =>
+      world.members.every(({ replica }) => replica.appliedIndex >= lastIndex),
+    );
+    world.filter = () => true;
+    world.until('the slot is whole', () => !world.members.some(lack));
+    expect(world.run('GET', '{slot}count')).toBe('7');
+    for (const key of KEYS) expect(world.run('GET', key)).toBe(`value of ${key}`);
+    world.agree();
+  });
+});

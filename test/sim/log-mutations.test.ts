@@ -1,4 +1,0 @@
-import { LOG_MUTATIONS } from '../../sim/log-mutations.js';
-import { describeCatching } from './planted-bugs.js';
-
-describeCatching(LOG_MUTATIONS);

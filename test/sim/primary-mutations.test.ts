@@ -1,5 +1,0 @@
-/** Every planted bug of buckets with a primary is caught. */
-import { PRIMARY_MUTATIONS } from '../../sim/primary-mutations.js';
-import { describeCatching } from './planted-bugs.js';
-
-describeCatching(PRIMARY_MUTATIONS);

@@ -1,5 +1,0 @@
-/** Every planted bug of the linearizable buckets is caught. */
-import { RAFT_MUTATIONS } from '../../sim/mutations.js';
-import { describeCatching } from './planted-bugs.js';
-
-describeCatching(RAFT_MUTATIONS);

@@ -1,5 +1,0 @@
-/** Every planted bug of watches is caught. */
-import { WATCH_MUTATIONS } from '../../sim/watch-mutations.js';
-import { describeCatching } from './planted-bugs.js';
-
-describeCatching(WATCH_MUTATIONS);

@@ -1,0 +1,325 @@
+/**
+ * Nodes for process tests, each run as in production: `quoin start --config FILE`, in a process and a directory of its own.
+ * Unlike a cluster of `quoin up` each can be killed, paused, started again, and started wrongly, and tells how it ended.
+ *
+ * Invariant: a node has a channel to this process and stops when that closes, so that no node outlives its test.
+ */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { stringify } from 'yaml';
+import { QUOIN } from '../../../bench/support/checkout.js';
+import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
+import { waitFor } from '../../../bench/support/wait.js';
+import { formatAddress, splitAddress } from '../../../src/base/network/address.js';
+
+/** Longer than anything may take on a busy machine. */
+export const TIMEOUT_MS = 240_000;
+/** The interval between two polls of a node, which shares the processors with the test. */
+const ASK_EVERY_MS = 100;
+const OUTPUT_KEPT_BYTES = 256 * 1024;
+
+export interface Exit {
+  readonly code: number | null;
+  readonly signal: NodeJS.Signals | null;
+}
+
+/** One process of the command `quoin`. */
+export class QuoinProcess {
+  readonly pid: number;
+  readonly exited: Promise<Exit>;
+  exit: Exit | undefined;
+  stdout = '';
+  stderr = '';
+  readonly #child: ChildProcess;
+
+  /** `wrapper`: a command that runs the rest of its arguments, such as `prlimit`. `program`: the script, when it is not of this build. */
+  constructor(words: readonly string[], wrapper: readonly string[] = [], program = QUOIN) {
+    const [command = '', ...args] = [...wrapper, process.execPath, program, ...words];
+    this.#child = spawn(command, args, { stdio: ['ignore', 'pipe', 'pipe', 'ipc'] });
+    this.pid = this.#child.pid ?? 0;
+    this.#child.stdout?.on('data', (chunk: Buffer) => {
+      this.stdout = (this.stdout + chunk.toString()).slice(-OUTPUT_KEPT_BYTES);
+    });
+    this.#child.stderr?.on('data', (chunk: Buffer) => {
+      this.stderr = (this.stderr + chunk.toString()).slice(-OUTPUT_KEPT_BYTES);
+    });
+    this.exited = new Promise((resolve, reject) => {
+      this.#child.once('error', reject);
+      // Uses 'close' instead of 'exit', because by then all output has arrived.
+      this.#child.once('close', (code, signal) => {
+        this.exit = { code, signal };
+        resolve(this.exit);
+      });
+    });
+  }
+
+  get alive(): boolean {
+    return this.exit === undefined;
+  }
+
+  signal(signal: NodeJS.Signals): void {
+    if (this.alive) process.kill(this.pid, signal);
+  }
+
+  /** Resolves with the exit status; rejects if the process does not exit in time. */
+  async end(timeoutMs = TIMEOUT_MS): Promise<Exit> {
+    return await waitFor(`process ${this.pid} to end`, timeoutMs, () => this.exit);
+  }
+}
+
+export interface FleetNode {
+  readonly id: string;
+  /** `host:port` of each server. */
+  readonly resp: string;
+  readonly http: string;
+  readonly grpc: string;
+  readonly dataDirectory: string;
+  readonly configurationPath: string;
+  readonly configuration: Readonly<Record<string, unknown>>;
+}
+
+export interface FleetOptions {
+  readonly nodes?: number;
+  /** Keys of the `cluster` section. */
+  readonly cluster?: Readonly<Record<string, unknown>>;
+  /** Roles other than the default ones, by node. */
+  readonly roles?: Readonly<Record<string, readonly string[]>>;
+  /** Other sections of the configuration. */
+  readonly sections?: Readonly<Record<string, object>>;
+  /** Data directories other than the fleet's own, by node. */
+  readonly dataDirectories?: Readonly<Record<string, string>>;
+  /** The loopback address of all nodes. Default: 127.0.0.1. */
+  readonly host?: string;
+  /** Where HTTP servers listen instead, though the nodes report `host`. */
+  readonly httpHost?: string;
+  /** The address at which nodes listen for Redis clients and peers instead of `host`, where the test then opens proxies. */
+  readonly hostBehindProxies?: string;
+}
+
+/** A node's view of a group, as `GET /v1/cluster?digests=yes` reports it. */
+export interface GroupView {
+  readonly id: number;
+  readonly members: readonly string[];
+  readonly leader: string | null;
+  readonly slots: readonly { readonly from: number; readonly to: number }[];
+  readonly local: {
+    readonly role: string;
+    readonly term: number;
+    readonly commitIndex: number;
+    readonly appliedIndex: number;
+    readonly digest: string;
+  } | null;
+}
+
+export const portOf = (hostAndPort: string): number => splitAddress(hostAndPort).port;
+
+export class Fleet {
+  readonly directory: string;
+  readonly nodes: FleetNode[];
+  readonly #options: FleetOptions;
+  readonly #processes = new Map<string, QuoinProcess>();
+  readonly #everStarted: { readonly id: string; readonly process: QuoinProcess }[] = [];
+
+  private constructor(directory: string, nodes: FleetNode[], options: FleetOptions) {
+    this.directory = directory;
+    this.nodes = nodes;
+    this.#options = options;
+  }
+
+  /** Lays out ports, directories and configurations. Nothing runs yet. */
+  static async prepare(options: FleetOptions = {}): Promise<Fleet> {
+    const count = options.nodes ?? 3;
+    const base = await freeBasePort(quoinPortOffsets(count));
+    const directory = mkdtempSync(join(tmpdir(), 'quoin-fleet-'));
+    const ids = Array.from({ length: count }, (_, index) => `n${index + 1}`);
+    const { host = '127.0.0.1', httpHost = host, hostBehindProxies = host } = options;
+    const at = (offset: number): string => formatAddress(host, base + offset);
+    const httpAt = (index: number): string => formatAddress(httpHost, base + 1000 + index);
+    const nodes = ids.map((id, index): FleetNode => {
+      const dataDirectory = options.dataDirectories?.[id] ?? join(directory, id);
+      const addresses = { resp: at(index), http: httpAt(index), grpc: at(2000 + index) };
+      const listen = {
+        resp: formatAddress(hostBehindProxies, base + index),
+        http: addresses.http,
+        grpc: formatAddress(hostBehindProxies, base + 2000 + index),
+      };
+      const roles = options.roles?.[id];
+      const configuration = {
+        node: { id, dataDir: dataDirectory, ...(roles === undefined ? {} : { roles }) },
+        listen,
+        advertise: host,
+        cluster: { join: count === 1 ? [] : ids.map((_, peer) => at(2000 + peer)), ...options.cluster },
+        // All groups have keys, so that tests meet what happens to each of them.
+        buckets: [{ name: 'default', replication: 'raft', engine: 'lmdb', keys: 'spread' }],
+        log: { format: 'json' },
+        ...options.sections,
+      };
+      const configurationPath = join(directory, `${id}.yaml`);
+      writeFileSync(configurationPath, stringify(configuration));
+      return { id, ...addresses, dataDirectory, configurationPath, configuration };
+    });
+    return new Fleet(directory, nodes, options);
+  }
+
+  /**
+   * The same nodes at other ports, with copies of the data directories as they are now: a cluster that has moved, or one that was
+   * copied. Nothing of it runs yet.
+   */
+  async elsewhere(): Promise<Fleet> {
+    const copy = await Fleet.prepare(this.#options);
+    for (const { id, dataDirectory } of this.nodes)
+      cpSync(dataDirectory, copy.node(id).dataDirectory, { recursive: true });
+    return copy;
+  }
+
+  /** The node's next process listens at other ports. The configurations of the others stay as they are. */
+  async move(id: string): Promise<void> {
+    const base = await freeBasePort(quoinPortOffsets(1));
+    const at = (offset: number): string => formatAddress(this.#options.host ?? '127.0.0.1', base + offset);
+    const listen = { resp: at(0), http: at(1000), grpc: at(2000) };
+    const join = this.nodes.map((node) => (node.id === id ? listen.grpc : node.grpc));
+    const before = this.node(id);
+    const configuration = { ...before.configuration, listen, cluster: { join } };
+    writeFileSync(before.configurationPath, stringify(configuration));
+    this.nodes[this.nodes.indexOf(before)] = { ...before, ...listen, configuration };
+  }
+
+  /** Prepares, starts all nodes and resolves when all serve. */
+  static async start(options: FleetOptions = {}): Promise<Fleet> {
+    const fleet = await Fleet.prepare(options);
+    try {
+      for (const { id } of fleet.nodes) fleet.startNode(id);
+      await fleet.untilReady();
+      return fleet;
+    } catch (error) {
+      await fleet.stop();
+      throw error;
+    }
+  }
+
+  node(id: string): FleetNode {
+    const found = this.nodes.find((node) => node.id === id);
+    if (found === undefined) throw new Error(`no node ${id} in this fleet`);
+    return found;
+  }
+
+  /** Returns whether the node is a log node. */
+  isLogNode(id: string): boolean {
+    return this.#options.roles?.[id]?.includes('log') === true;
+  }
+
+  startNode(
+    id: string,
+    options: {
+      readonly wrapper?: readonly string[];
+      readonly words?: readonly string[];
+      readonly program?: string;
+    } = {},
+  ): QuoinProcess {
+    if (this.#processes.get(id)?.alive === true) throw new Error(`node ${id} runs already`);
+    const words = ['start', '--config', this.node(id).configurationPath, ...(options.words ?? [])];
+    const process = new QuoinProcess(words, options.wrapper, options.program);
+    this.#processes.set(id, process);
+    this.#everStarted.push({ id, process });
+    return process;
+  }
+
+  /** Returns the node's current or last process. */
+  process(id: string): QuoinProcess {
+    const found = this.#processes.get(id);
+    if (found === undefined) throw new Error(`node ${id} was never started`);
+    return found;
+  }
+
+  running(): FleetNode[] {
+    return this.nodes.filter(({ id }) => this.#processes.get(id)?.alive === true);
+  }
+
+  /** Kills with SIGKILL, all at the same moment; resolves when they are gone. */
+  async kill(...ids: readonly string[]): Promise<void> {
+    for (const id of ids) this.process(id).signal('SIGKILL');
+    await Promise.all(ids.map((id) => this.process(id).exited));
+  }
+
+  /** Resolves when these nodes (all, unless named) serve. Rejects at once when one of them has ended. */
+  async untilReady(ids: readonly string[] = this.nodes.map(({ id }) => id)): Promise<void> {
+    await Promise.all(
+      ids.map((id) =>
+        Promise.race([
+          waitFor(`node ${id} to serve`, TIMEOUT_MS, () => this.#isReady(id), ASK_EVERY_MS),
+          this.process(id).exited.then(({ code, signal }) => {
+            throw new Error(`node ${id} ended (${code ?? signal}): ${this.process(id).stderr}`);
+          }),
+        ]),
+      ),
+    );
+  }
+
+  async #isReady(id: string): Promise<true | undefined> {
+    const answer = await fetch(`http://${this.node(id).http}/readyz`, { signal: AbortSignal.timeout(5000) });
+    await answer.arrayBuffer();
+    return answer.status === 200 ? true : undefined;
+  }
+
+  /** The groups as a node sees them now. */
+  async groups(id: string): Promise<GroupView[]> {
+    const answer = await fetch(`http://${this.node(id).http}/v1/cluster?digests=yes`, {
+      signal: AbortSignal.timeout(5000),
+    });
+    return ((await answer.json()) as { readonly groups: GroupView[] }).groups;
+  }
+
+  /** Resolves with the group's leader as node `via` sees it, once that satisfies `accept`. */
+  async leaderOf(
+    group: number,
+    via: string,
+    accept: (leader: string) => boolean = () => true,
+  ): Promise<string> {
+    const ask = async (): Promise<string | undefined> => {
+      const leader = (await this.groups(via)).find(({ id }) => id === group)?.leader;
+      return typeof leader === 'string' && accept(leader) ? leader : undefined;
+    };
+    return await waitFor(`a leader of group ${group} in the eyes of ${via}`, TIMEOUT_MS, ask, ASK_EVERY_MS);
+  }
+
+  /** Resolves once leadership has moved to the preferred member of each group, after which terms stay as they are. */
+  async untilPreferredLeaders(): Promise<void> {
+    const isSettled = async (): Promise<true | undefined> =>
+      (await this.groups('n1')).every(({ leader, members }) => leader === members[0]) || undefined;
+    await waitFor('the preferred leaders', TIMEOUT_MS, isSettled, ASK_EVERY_MS);
+  }
+
+  /** Returns each node's term in each group. */
+  async listTerms(): Promise<(number | undefined)[][]> {
+    const groups = await Promise.all(this.nodes.map(({ id }) => this.groups(id)));
+    return groups.map((list) => list.map(({ local }) => local?.term));
+  }
+
+  /** Returns the output of every process of the fleet, for error messages. */
+  output(): string {
+    return this.#everStarted
+      .map(({ id, process }) => `--- ${id}, pid ${process.pid}\n${process.stdout}${process.stderr}`)
+      .join('\n');
+  }
+
+  /** Kills all nodes and removes their directory: a clean end would write data that is not needed. */
+  async stop(): Promise<void> {
+    await this.kill(...this.#processes.keys());
+    rmSync(this.directory, { recursive: true, force: true });
+  }
+}
+
+/** Runs `work` with a fleet and stops it whatever happens; a failure shows what the nodes said. */
+export async function withFleet<T>(options: FleetOptions, work: (fleet: Fleet) => Promise<T>): Promise<T> {
+  const fleet = await Fleet.start(options);
+  try {
+    return await work(fleet);
+  } catch (error) {
+    process.stderr.write(`the nodes' output:\n${fleet.output()}\n`);
+    throw error;
+  } finally {
+    await fleet.stop();
+  }
+}

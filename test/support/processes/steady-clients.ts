@@ -1,0 +1,193 @@
+/**
+ * Clients that write and read all the time while nodes come and go: ioredis, `quoin/client` and gRPC, each set up as the manual says. The test
+ * repeats no call. Every write has a key of its own, so each acknowledged one can be looked for at the end.
+ */
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import {
+  type ChannelOptions,
+  credentials,
+  makeClientConstructor,
+  type ServiceDefinition,
+} from '@grpc/grpc-js';
+import { loadSync } from '@grpc/proto-loader';
+import { Cluster, Redis } from 'ioredis';
+import { expect } from 'vitest';
+import { ROOT } from '../../../bench/support/checkout.js';
+import { waitFor } from '../../../bench/support/wait.js';
+import type { connect as Connect } from '../../../src/client/index.js';
+import { portOf, TIMEOUT_MS } from './fleet.js';
+
+/** Leaves the processors to the nodes. */
+const PAUSE_MS = 60;
+const COUNTER = 'counter';
+
+export interface Addresses {
+  readonly resp: string;
+  readonly http: string;
+  readonly grpc: string;
+}
+
+export interface SteadyOptions {
+  readonly nodes: readonly Addresses[];
+  /** Buckets in which a read finds every acknowledged write. The first one must be `default`. */
+  readonly buckets: readonly string[];
+  /** `connect` of the package that the application has. */
+  readonly connect: typeof Connect;
+  /** The gRPC library repeats calls whose connection breaks, which only a killed node makes necessary. */
+  readonly expectsKills?: boolean;
+}
+
+type Unary = (request: object, done: (error: unknown, reply: { readonly value: Buffer }) => void) => void;
+
+interface Client {
+  /** The client uses these buckets in rotation. */
+  readonly buckets: readonly string[];
+  write(bucket: string, key: string, value: string): Promise<unknown>;
+  read(bucket: string, key: string): Promise<string | null | undefined>;
+}
+
+const GRPC_RETRIES: ChannelOptions = {
+  'grpc.service_config': JSON.stringify({
+    methodConfig: [
+      {
+        name: [{ service: 'quoin.v1.KV' }],
+        retryPolicy: {
+          ...{ maxAttempts: 5, initialBackoff: '0.1s', maxBackoff: '1s', backoffMultiplier: 2 },
+          retryableStatusCodes: ['UNAVAILABLE'],
+        },
+      },
+    ],
+  }),
+};
+
+const valueOfKey = (key: string): string => `value of ${key}`;
+
+export class SteadyClients {
+  readonly #options: SteadyOptions;
+  readonly #client: ReturnType<typeof Connect>;
+  readonly #closers: (() => void)[] = [];
+  readonly #loops: Promise<void>[] = [];
+  /** Finished rounds of each loop. */
+  readonly #rounds = new Map<string, number>();
+  readonly #acknowledged = new Map<string, string[]>();
+  readonly #failures: string[] = [];
+  #isOver = false;
+
+  constructor(options: SteadyOptions) {
+    this.#options = options;
+    this.#client = options.connect({ nodes: options.nodes.map(({ http }) => `http://${http}`) });
+    for (const bucket of options.buckets) this.#acknowledged.set(bucket, []);
+    const clients = { ...this.#ioredis(), 'quoin/client': this.#quoin(), grpc: this.#grpc() };
+    for (const [name, client] of Object.entries(clients))
+      this.#repeat(name, (round) => this.#writeAndRead(client, `${name}:${round}`, round));
+  }
+
+  /** Also counts in a linearizable bucket, where a write that happens twice shows. */
+  count(bucket: string): void {
+    this.#repeat(COUNTER, async (round) => {
+      const count = await this.#client.bucket(bucket).increment(COUNTER);
+      if (count !== round) throw new Error(`increment ${round} answered ${count}`);
+    });
+  }
+
+  #ioredis(): Record<string, Client> {
+    const seeds = this.#options.nodes.map(({ resp }) => ({ host: '127.0.0.1', port: portOf(resp) }));
+    const clientOf = (redis: Redis | Cluster): Client => {
+      // A connection that breaks is no failure. A call that fails rejects.
+      redis.on('error', () => undefined);
+      this.#closers.push(() => redis.disconnect());
+      return {
+        buckets: ['default'],
+        write: (_bucket, key, value) => redis.set(key, value),
+        read: (_bucket, key) => redis.get(key),
+      };
+    };
+    return {
+      // This client has one node, and waits for it however slowly a busy machine starts it.
+      ioredis: clientOf(
+        new Redis({ ...seeds[0]!, maxRetriesPerRequest: null, retryStrategy: () => PAUSE_MS }),
+      ),
+      'ioredis-cluster': clientOf(new Cluster(seeds)),
+    };
+  }
+
+  #quoin(): Client {
+    return {
+      buckets: this.#options.buckets,
+      write: (bucket, key, value) => this.#client.bucket(bucket).set(key, value),
+      read: (bucket, key) => this.#client.bucket(bucket).getText(key),
+    };
+  }
+
+  #grpc(): Client {
+    const { nodes, buckets, expectsKills = false } = this.#options;
+    const definition = loadSync('quoin/v1/kv.proto', { includeDirs: [join(ROOT, 'proto')] });
+    const Kv = makeClientConstructor(definition['quoin.v1.KV'] as ServiceDefinition, 'KV');
+    const target = `ipv4:${nodes.map(({ grpc }) => grpc).join(',')}`;
+    const kv = new Kv(target, credentials.createInsecure(), expectsKills ? GRPC_RETRIES : {});
+    this.#closers.push(() => kv.close());
+    const call = (method: string, request: object): Promise<{ readonly value: Buffer }> =>
+      promisify(kv[method]!.bind(kv) as Unary)(request);
+    return {
+      buckets,
+      write: (bucket, key, value) =>
+        call('Insert', { bucket, key: Buffer.from(key), value: Buffer.from(value) }),
+      read: async (bucket, key) => (await call('Get', { bucket, key: Buffer.from(key) })).value.toString(),
+    };
+  }
+
+  async #writeAndRead(client: Client, key: string, round: number): Promise<void> {
+    const bucket = client.buckets[round % client.buckets.length]!;
+    await client.write(bucket, key, valueOfKey(key));
+    this.noteWrite(bucket, key);
+    const found = await client.read(bucket, key);
+    if (found !== valueOfKey(key)) throw new Error(`${key} was read as ${found}`);
+  }
+
+  #repeat(name: string, work: (round: number) => Promise<void>): void {
+    this.#rounds.set(name, 0);
+    const loop = async (): Promise<void> => {
+      for (let round = 1; !this.#isOver; round++) {
+        await work(round).catch((error: unknown) => this.#failures.push(`${name}: ${String(error)}`));
+        this.#rounds.set(name, round);
+        await delay(PAUSE_MS);
+      }
+    };
+    this.#loops.push(loop());
+  }
+
+  /** Records an acknowledged write of `valueOfKey(key)`. */
+  noteWrite(bucket: string, key: string): void {
+    this.#acknowledged.get(bucket)!.push(key);
+  }
+
+  /** Resolves when every client has used each bucket from now on. Rejects if a call has failed. */
+  async untilAllWork(): Promise<void> {
+    const before = new Map(this.#rounds);
+    const haveWorked = (): true | undefined =>
+      [...this.#rounds].every(([name, round]) => round > before.get(name)! + this.#options.buckets.length) ||
+      undefined;
+    await waitFor('all clients to be answered', TIMEOUT_MS, haveWorked);
+    expect(this.#failures).toEqual([]);
+  }
+
+  /** Ends the load. Rejects unless all calls have succeeded and all acknowledged writes are there. */
+  async check(): Promise<void> {
+    await this.untilAllWork();
+    this.#isOver = true;
+    await Promise.all(this.#loops);
+    expect(this.#failures).toEqual([]);
+    for (const [bucket, keys] of this.#acknowledged) {
+      const values = await this.#client.bucket(bucket).getMany(keys);
+      expect(keys.filter((key, index) => values[index]?.toString() !== valueOfKey(key))).toEqual([]);
+    }
+  }
+
+  close(): void {
+    this.#isOver = true;
+    this.#client.close();
+    for (const close of this.#closers) close();
+  }
+}
