@@ -29,6 +29,7 @@ const ENTRIES = [
   'bench/apply.ts',
   'bench/bare-resp-server.ts',
   'bench/memory-engine.ts',
+  'bench/slow-node.ts',
   'bench/without.ts',
 ];
 
