@@ -1,12 +1,12 @@
 /**
- * Writes `docs/errors.md` from the registry of errors (`npm run docs:errors`). A test keeps the two equal, so an error
+ * Writes `docs/reference/errors.md` from the registry of errors (`npm run docs:errors`). A test keeps the two equal, so an error
  * cannot be added without its documentation.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { ERRORS } from '../src/base/errors.js';
 
-const DOCUMENT_PATH = fileURLToPath(new URL('../docs/errors.md', import.meta.url));
+const DOCUMENT_PATH = fileURLToPath(new URL('../docs/reference/errors.md', import.meta.url));
 
 const yesNo = (value: boolean): string => (value ? 'yes' : 'no');
 const cell = (text: string): string => text.replaceAll('|', '\\|');

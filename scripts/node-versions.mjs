@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { ROOT, runScript, SetupError } from './ensure.mjs';
 
-/** Oldest first. `docs/production.md` names them. */
+/** Oldest first. `docs/operate/production.md` names them. */
 export const TESTED_VERSIONS = ['22', '24', '26'];
 
 /** The path of `node` in this version. */

@@ -12,7 +12,7 @@ export const SETTINGS_PATH = fileURLToPath(new URL('../src/embed/node-settings.t
 const HEADER = `/** Written by \`npm run build:options\` from \`src/config/schema.ts\`. Do not edit. */
 import type { BucketOptions } from '../client/bucket/create-bucket.js';
 
-/** The keys of the configuration file, which \`docs/configuration.md\` explains. Durations need a unit (\`10s\`), and sizes may have one (\`64kb\`). */
+/** The keys of the configuration file, which \`docs/reference/configuration.md\` explains. Durations need a unit (\`10s\`), and sizes may have one (\`64kb\`). */
 `;
 
 /** Returns the type that a program passes. The text forms of numbers, switches and lists are for files and `--set`. */

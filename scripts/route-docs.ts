@@ -1,5 +1,5 @@
 /**
- * Writes the table of all routes into `docs/http.md` from the routes themselves (`npm run docs:routes`). A test keeps the two equal,
+ * Writes the table of all routes into `docs/reference/http.md` from the routes themselves (`npm run docs:routes`). A test keeps the two equal,
  * so a route cannot be added without it.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { ANY_USER, ANYBODY, EACH_OPERATION } from '../src/api/auth/requirements.js';
 import { ROUTES } from '../src/api/http/routes/index.js';
 
-const DOCUMENT_PATH = fileURLToPath(new URL('../docs/http.md', import.meta.url));
+const DOCUMENT_PATH = fileURLToPath(new URL('../docs/reference/http.md', import.meta.url));
 const HEADER = '| request | does | right |\n|---|---|---|\n';
 
 const RIGHTS: Readonly<Record<string, string>> = {

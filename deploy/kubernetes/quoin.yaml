@@ -1,5 +1,5 @@
 # Three nodes: kubectl apply --filename deploy/kubernetes/quoin.yaml
-# Put your image and your storage in. Without users and TLS (docs/security.md) every pod of the cluster may do everything.
+# Put your image and your storage in. Without users and TLS (docs/operate/security.md) every pod of the cluster may do everything.
 apiVersion: v1
 kind: ConfigMap
 metadata: { name: quoin }
@@ -99,7 +99,7 @@ spec:
           readinessProbe: { httpGet: { path: /readyz, port: http }, periodSeconds: 2, timeoutSeconds: 2 }
           # The services stop sending new connections to a pod a moment after it was told to end.
           lifecycle: { preStop: { exec: { command: [sleep, '5'] } } }
-          # One core for each node; docs/production.md has the memory for a number of keys.
+          # One core for each node; docs/operate/production.md has the memory for a number of keys.
           resources:
             requests: { cpu: '1', memory: 2Gi }
             limits: { memory: 2Gi }

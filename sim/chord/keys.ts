@@ -5,7 +5,7 @@
  *
  * At all times a key may be lost only if all nodes that held its replicas have died within the time that a repair takes.
  *
- * Run directly (`npx tsx sim/chord/keys.ts`, which takes some minutes), it prints the table of `docs/simulation.md`.
+ * Run directly (`npx tsx sim/chord/keys.ts`, which takes some minutes), it prints the table of `docs/internals/simulation.md`.
  */
 import { fileURLToPath } from 'node:url';
 import { VERSION_EPOCH_MS } from '../../src/base/eventual-version.js';

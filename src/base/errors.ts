@@ -5,7 +5,7 @@
  *
  * A code's `remedy` fits most cases; a `QuoinError` can override it.
  *
- * Invariant: codes are append-only; `docs/errors.md` is generated from this table and a test keeps them equal.
+ * Invariant: codes are append-only; `docs/reference/errors.md` is generated from this table and a test keeps them equal.
  */
 
 interface ErrorDefinition {
@@ -22,7 +22,7 @@ interface ErrorDefinition {
  * nodes that this node is a new member.
  */
 export const LOST_DATA_REMEDY =
-  'When that cannot be done, remove the whole data directory and start the node: while a majority of the other nodes has its data, they restore all of it to this node (docs/backups.md).';
+  'When that cannot be done, remove the whole data directory and start the node: while a majority of the other nodes has its data, they restore all of it to this node (docs/operate/backups.md).';
 
 export const ERRORS = {
   // Requests

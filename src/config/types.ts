@@ -1,6 +1,6 @@
 /**
  * The configuration of a node after parsing: every key has a value, durations are milliseconds and sizes are bytes. `schema.ts`
- * has the text form (YAML, `--set`) and its rules, and `docs/configuration.md` explains each key.
+ * has the text form (YAML, `--set`) and its rules, and `docs/reference/configuration.md` explains each key.
  */
 
 import { LIMITS } from '../base/limits.js';

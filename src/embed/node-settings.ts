@@ -1,7 +1,7 @@
 /** Written by `npm run build:options` from `src/config/schema.ts`. Do not edit. */
 import type { BucketOptions } from '../client/bucket/create-bucket.js';
 
-/** The keys of the configuration file, which `docs/configuration.md` explains. Durations need a unit (`10s`), and sizes may have one (`64kb`). */
+/** The keys of the configuration file, which `docs/reference/configuration.md` explains. Durations need a unit (`10s`), and sizes may have one (`64kb`). */
 export interface NodeSettings {
   readonly node?: {
     readonly id?: string | undefined;

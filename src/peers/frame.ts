@@ -1,6 +1,6 @@
 /**
  * The codec for frames between two nodes. One frame has all messages that one event loop iteration produced for that peer, of
- * all groups (so heartbeats of all groups share a frame). Byte layout in `docs/formats/peer.md`.
+ * all groups (so heartbeats of all groups share a frame). Byte layout in `docs/internals/formats/peer.md`.
  *
  * Every frame names its sender and the sender's map epoch, so that frames need no state of their link and a node that is behind
  * notices at once.

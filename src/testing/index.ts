@@ -1,6 +1,6 @@
 /**
  * A real store for each test file. Its nodes run on a thread of their own, with disks and network in memory and a clock that the
- * test advances. See docs/testing.md.
+ * test advances. See docs/develop/testing.md.
  *
  * ```ts
  * import { createTestStore } from 'quoin/testing';

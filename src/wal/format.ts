@@ -1,5 +1,5 @@
 /**
- * The bytes of the write-ahead log: segment header, batch header, record header. `docs/formats/log.md` draws them; golden files
+ * The bytes of the write-ahead log: segment header, batch header, record header. `docs/internals/formats/log.md` draws them; golden files
  * pin them. All integers are little-endian.
  *
  * Invariants: the segment header keeps its layout in all later versions, so that any version can tell a newer log from a damaged

@@ -2,7 +2,7 @@
  * The write-ahead log of one node, for all its groups (group commit).
  *
  * Queued records are encoded at once into the batch being gathered, and can be read at once. A commit writes the batch with one
- * write and syncs once; meanwhile the next batch is gathered. `docs/formats/log.md` has the bytes, `recovery.ts` the rule that
+ * write and syncs once; meanwhile the next batch is gathered. `docs/internals/formats/log.md` has the bytes, `recovery.ts` the rule that
  * tells a torn tail from damage.
  *
  * Invariants:

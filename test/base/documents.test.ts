@@ -65,12 +65,12 @@ describe('documentation', () => {
   });
 
   test('every decision is in the list of decisions', () => {
-    const list = readFileSync(join(ROOT, 'docs/decisions/README.md'), 'utf8');
+    const list = readFileSync(join(ROOT, 'docs/internals/decisions/README.md'), 'utf8');
     const decisions = pages.filter(
-      (page) => page.startsWith('docs/decisions/') && !page.endsWith('/README.md'),
+      (page) => page.startsWith('docs/internals/decisions/') && !page.endsWith('/README.md'),
     );
-    expect(decisions.filter((page) => !list.includes(`(${page.slice('docs/decisions/'.length)})`))).toEqual(
-      [],
-    );
+    expect(
+      decisions.filter((page) => !list.includes(`(${page.slice('docs/internals/decisions/'.length)})`)),
+    ).toEqual([]);
   });
 });

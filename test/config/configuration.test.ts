@@ -475,7 +475,8 @@ describe('the documentation', () => {
 
   test('has a line for every key that this version has', () => {
     const page =
-      readFileSync('docs/configuration.md', 'utf8').split('\n## Keys\n')[1]?.split('\n## ')[0] ?? '';
+      readFileSync('docs/reference/configuration.md', 'utf8').split('\n## Keys\n')[1]?.split('\n## ')[0] ??
+      '';
     const schema = z.toJSONSchema(configurationSchema, { io: 'input', unrepresentable: 'any' });
     const known = keysOf(schema, '');
     expect(known.length).toBeGreaterThan(30);
@@ -492,7 +493,7 @@ describe('the documentation', () => {
   });
 
   test('shows a file that is valid', () => {
-    const page = readFileSync('docs/configuration.md', 'utf8');
+    const page = readFileSync('docs/reference/configuration.md', 'utf8');
     const example = /```yaml\n(.*?)```/s.exec(page)?.[1] ?? '';
     expect(parseConfiguration(example, 'docs').cluster.join).toHaveLength(3);
   });

@@ -80,7 +80,7 @@ describe('systemd', () => {
 
   test('lets a node renew a certificate in /etc/quoin', () => {
     expect(/^ReadWritePaths=(.*)$/m.exec(unit)?.[1]?.split(' ')).toContain('/etc/quoin');
-    expect(readFileSync(join(ROOT, 'docs/production.md'), 'utf8')).toContain(
+    expect(readFileSync(join(ROOT, 'docs/operate/production.md'), 'utf8')).toContain(
       'chown -R quoin:quoin /etc/quoin',
     );
   });

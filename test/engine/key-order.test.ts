@@ -232,7 +232,7 @@ test('the order of many keys in memory is built by several reads, while keys com
   expect(walkWhenKnown(engine)).toEqual([...names.slice(500), 'new'].sort());
 });
 
-test('a page of keys is stored as docs/formats/store.md says', () => {
+test('a page of keys is stored as docs/internals/formats/store.md says', () => {
   const names = ['', 'user:1', 'user:12', 'user:2'];
   const page = new KeyTreePage(1);
   for (const child of [2, 0, 3, 1]) page.add(Buffer.from(names[child]!), child);

@@ -1,6 +1,6 @@
 /**
  * An HTTP route is defined by one object. Its Fastify registration, its authorization check, the OpenAPI document and the table
- * in `docs/http.md` are all derived from it.
+ * in `docs/reference/http.md` are all derived from it.
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type { ConnectionSecurity } from '../../base/network/connection-security.js';

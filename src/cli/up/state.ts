@@ -66,7 +66,8 @@ export function findSupervisor(dir: string): UpProcess | undefined {
 export function checkSupervisor(dir: string): void {
   if (findSupervisor(dir) !== undefined) return;
   throw new QuoinError('NOT_FOUND', `no quoin up runs the cluster in ${shortPath(dir)}`, {
-    remedy: 'Start it with `quoin up`. docs/operating.md says what to do in a cluster on other machines.',
+    remedy:
+      'Start it with `quoin up`. docs/operate/operating.md says what to do in a cluster on other machines.',
   });
 }
 

@@ -195,7 +195,7 @@ export interface Bucket {
   /**
    * Returns a handle on the hash at a key. This and the following handles contact the cluster only when one of their methods is
    * called. The methods reject with NOT_SUPPORTED in eventual buckets, and with WRONG_TYPE if the key holds another type. See
-   * docs/collections.md.
+   * docs/develop/collections.md.
    */
   hash(key: Bytes): HashHandle;
   list(key: Bytes): ListHandle;
@@ -225,7 +225,7 @@ export interface Bucket {
   /**
    * Runs `work` while no other process holds the lock of this name, and resolves to its result. Callers get the lock in the order of arrival. When it is
    * lost, because this process was paused or the cluster could not be reached, `signal` is aborted before others can have it; `work` should stop
-   * then, and the call rejects with LOCK_LOST. See docs/locks.md.
+   * then, and the call rejects with LOCK_LOST. See docs/develop/locks.md.
    */
   lock<Result>(
     name: Bytes,

@@ -52,7 +52,7 @@ export abstract class ClientCall<Result> {
   abstract attempt(transports: Transports, attempt: Attempt): Promise<Result>;
 }
 
-/** A call to the HTTP API (`docs/http.md`). */
+/** A call to the HTTP API (`docs/reference/http.md`). */
 export abstract class HttpApiCall<Result> extends ClientCall<Result> {
   abstract request(): HttpRequest;
   /** Decodes the response, which is either a success or the 404 for a missing key. `url` is the node's address. */

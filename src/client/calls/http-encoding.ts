@@ -1,4 +1,4 @@
-/** Helpers that encode requests on keys and decode their responses, as specified in `docs/http.md`. */
+/** Helpers that encode requests on keys and decode their responses, as specified in `docs/reference/http.md`. */
 import { toExpiryDate } from '../../base/expiry-date.js';
 import type { HttpResponse } from '../transport/http-exchange.js';
 import { unexpectedResponse } from './call.js';

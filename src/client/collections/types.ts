@@ -1,5 +1,5 @@
 /**
- * The application's handles on the collections of a bucket (`docs/collections.md`). A handle only names a key and holds no state:
+ * The application's handles on the collections of a bucket (`docs/develop/collections.md`). A handle only names a key and holds no state:
  * a collection is created by its first element, and a missing key reads as an empty collection. Each method is one atomic
  * command, except for iterators, which read page by page.
  *

@@ -1,4 +1,4 @@
-/** Requests that join, renew or leave the wait queue of a lock (`docs/http.md`). */
+/** Requests that join, renew or leave the wait queue of a lock (`docs/reference/http.md`). */
 import { HttpApiCall, unexpectedResponse } from '../calls/call.js';
 import { formatQuery, percentEncode } from '../calls/http-encoding.js';
 import { parseJsonObject } from '../transport/http-errors.js';

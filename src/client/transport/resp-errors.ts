@@ -1,5 +1,5 @@
 /**
- * Error replies of the Redis protocol as errors with the codes of `docs/errors.md`. A node adds the code to each error reply of a
+ * Error replies of the Redis protocol as errors with the codes of `docs/reference/errors.md`. A node adds the code to each error reply of a
  * connection that has sent `CLIENT ERRORS CODES`. Older nodes do not know that command; for them the code is derived from the
  * reply's first word.
  */

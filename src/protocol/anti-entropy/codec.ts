@@ -1,4 +1,4 @@
-/** The binary encoding of anti-entropy messages, documented in `docs/formats/quorum.md`. Decoded batches are views of the input. */
+/** The binary encoding of anti-entropy messages, documented in `docs/internals/formats/quorum.md`. Decoded batches are views of the input. */
 import { type ByteReader, type ByteWriter, DecodeError } from '../../base/encoding/bytes.js';
 import {
   buffer,

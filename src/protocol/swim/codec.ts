@@ -1,5 +1,5 @@
 /**
- * Membership messages as bytes. `docs/formats/peer.md` has the frame around them; a message ends where its fields end.
+ * Membership messages as bytes. `docs/internals/formats/peer.md` has the frame around them; a message ends where its fields end.
  */
 import {
   always,

@@ -1,4 +1,4 @@
-/** A node's report of its time as bytes; layout in `docs/formats/peer.md`. */
+/** A node's report of its time as bytes; layout in `docs/internals/formats/peer.md`. */
 import { type Codec, checked, f64, flag, record, text } from '../../base/encoding/codec.js';
 import type { TimeReport } from './cluster-time.js';
 

@@ -1,5 +1,5 @@
 /**
- * The format of a backup: a magic string, followed by chunks, each with a type number and a checksum. `docs/formats/backup.md`
+ * The format of a backup: a magic string, followed by chunks, each with a type number and a checksum. `docs/internals/formats/backup.md`
  * describes the bytes.
  *
  * Invariant: every truncation, change, omission or reordering is detected, because each chunk has a checksum, and the last one

@@ -1,4 +1,4 @@
-/** The pub/sub messages between nodes. `docs/formats/peer.md` describes the enclosing frame. */
+/** The pub/sub messages between nodes. `docs/internals/formats/peer.md` describes the enclosing frame. */
 import {
   buffer,
   type Codec,

@@ -1,7 +1,7 @@
 /**
  * The latest changes of one bucket in one group, on disk, for watchers that were disconnected for a long time. It is a
  * write-ahead log of its own (`src/wal`) with one group. Each entry holds the changes of one or more versions, and its term is
- * the version that the history reaches with it. `docs/formats/history.md` describes the bytes.
+ * the version that the history reaches with it. `docs/internals/formats/history.md` describes the bytes.
  *
  * After a restart the group's log is applied again from the last checkpoint on. So each checkpoint writes a mark that identifies
  * the stored state. The history resumes after the mark of the state that the node has restored; without such a mark it starts

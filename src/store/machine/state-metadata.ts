@@ -1,6 +1,6 @@
 /**
  * Encodes the state of a group other than its records, for checkpoints and snapshots, and restores it from every format that Quoin
- * has written. `docs/formats/group.md` has the byte layout.
+ * has written. `docs/internals/formats/group.md` has the byte layout.
  */
 
 import { ByteReader, ByteWriter, DecodeError } from '../../base/encoding/bytes.js';

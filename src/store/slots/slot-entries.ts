@@ -1,5 +1,5 @@
 /**
- * The log entries that migrate slots between groups. `docs/formats/group.md` has the byte layout.
+ * The log entries that migrate slots between groups. `docs/internals/formats/group.md` has the byte layout.
  *
  *   entry  = mark u8 (2) | kind u8 | slots | rest
  *   slots  = count u32 | (slot u16 | movement varint)*

@@ -310,7 +310,7 @@ describe('clients that ask each master for its keys', () => {
     },
   );
 
-  it('need the option of docs/redis.md, beside plain clients of the same process that see the whole', async () => {
+  it('need the option of docs/reference/redis.md, beside plain clients of the same process that see the whole', async () => {
     const servers = await openCluster();
     const address = splitAddress(servers[0]!.address);
     const plain = [

@@ -92,7 +92,7 @@ slack:
   });
 
   test('is explained by an example that is valid', async () => {
-    const page = await readFile('docs/slack.md', 'utf8');
+    const page = await readFile('docs/operate/slack.md', 'utf8');
     const example = /```yaml\n( *slack:.*?)```/s.exec(page)?.[1] ?? '';
     expect(parseConfiguration(example, 'docs').slack?.permissions.length).toBeGreaterThan(1);
   });

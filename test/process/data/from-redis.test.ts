@@ -1,4 +1,4 @@
-/** The examples of `docs/from-redis.md` on a real cluster and a real Redis, and an import whose Quoin leader is killed. */
+/** The examples of `docs/start/from-redis.md` on a real cluster and a real Redis, and an import whose Quoin leader is killed. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -27,7 +27,7 @@ function runExamples(document: string): Promise<void> {
 }
 
 test('the examples of the page print what it says', async () => {
-  const page = readFileSync(join(ROOT, 'docs/from-redis.md'), 'utf8');
+  const page = readFileSync(join(ROOT, 'docs/start/from-redis.md'), 'utf8');
   expect(consoleExamples(page).length).toBeGreaterThan(10);
   await runExamples(page);
 });

@@ -1,4 +1,4 @@
-/** The programs of `docs/grpc.md` as they are, except for the ports: stock clients in two languages on a cluster of three nodes. */
+/** The programs of `docs/reference/grpc.md` as they are, except for the ports: stock clients in two languages on a cluster of three nodes. */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -32,7 +32,7 @@ afterAll(async () => {
 
 /** The program of the page in this language. */
 function documented(language: string): string {
-  const page = readFileSync(join(ROOT, 'docs/grpc.md'), 'utf8');
+  const page = readFileSync(join(ROOT, 'docs/reference/grpc.md'), 'utf8');
   const program = new RegExp(`^\`\`\`${language}\\n(.*?)^\`\`\``, 'ms').exec(page)?.[1] ?? '';
   return program.replaceAll(
     /127\.0\.0\.1:900([1-3])/g,

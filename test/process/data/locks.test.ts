@@ -156,7 +156,7 @@ test('a lock is kept while a node dies', async () => {
 });
 
 test('the programs of the documentation run as they stand', async () => {
-  const page = readFileSync(join(ROOT, 'docs/locks.md'), 'utf8');
+  const page = readFileSync(join(ROOT, 'docs/develop/locks.md'), 'utf8');
   const programs = [...page.matchAll(/^```ts\n(.*?)^```/gms)].map(([, code = '']) => code);
   expect(programs.length).toBeGreaterThan(0);
   const compilerOptions = { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 };

@@ -1,4 +1,4 @@
-/** Packages made for Redis, each in a bucket of its own of one cluster. `docs/redis-libraries.md` lists them. */
+/** Packages made for Redis, each in a bucket of its own of one cluster. `docs/start/redis-libraries.md` lists them. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -97,7 +97,7 @@ test(
 );
 
 test('the program of the page on queues runs, and prints what its comments say', async () => {
-  const page = readFileSync(join(ROOT, 'docs', 'queues.md'), 'utf8');
+  const page = readFileSync(join(ROOT, 'docs/develop/queues.md'), 'utf8');
   const code = [...page.matchAll(/^```ts\n(.*?)^```/gms)].map(([, part = '']) => part).join('');
   const printed = [...code.matchAll(/^console\.log\(.*; \/\/ (.*)$/gm)].map(([, line]) => line);
   // The packages are installed in a folder of their own, which does not have Quoin.

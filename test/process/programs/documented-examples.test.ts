@@ -27,11 +27,11 @@ const WITHOUT_EXAMPLE = [
 ];
 
 describe.each([
-  { page: 'docs/consistency.md' },
-  { page: 'docs/operating.md' },
+  { page: 'docs/develop/consistency.md' },
+  { page: 'docs/operate/operating.md' },
   // The other examples are for several machines.
   {
-    page: 'docs/shards.md',
+    page: 'docs/operate/shards.md',
     isInPart: true,
     nodes: 4,
     words: ['--preset', 'simple'],

@@ -56,7 +56,7 @@ describe('the documentation', () => {
   });
 
   test('shows programs in the guide that run as they stand and come to their end', async () => {
-    const codes = programsIn('docs/embedding.md', 'quoin');
+    const codes = programsIn('docs/develop/embedding.md', 'quoin');
     expect(codes.length).toBeGreaterThan(0);
     for (const [index, code] of codes.entries()) {
       const inDirectory = code.replaceAll(
@@ -69,7 +69,7 @@ describe('the documentation', () => {
   });
 
   test('shows programs with collections that print what their comments say', async () => {
-    const codes = programsIn('docs/collections.md', 'quoin');
+    const codes = programsIn('docs/develop/collections.md', 'quoin');
     expect(codes.length).toBeGreaterThan(0);
     for (const code of codes) {
       const printed = [...code.matchAll(/console\.log\(.*; \/\/ (.*\n)/g)].map(([, line]) => line).join('');
@@ -306,7 +306,7 @@ describe('a cluster in this process', () => {
 
   test('is reached by the client as the guide shows it', async () => {
     await cluster.bucket().set('greeting', 'hello');
-    const [code = '', ...others] = programsIn('docs/embedding.md', 'quoin/client');
+    const [code = '', ...others] = programsIn('docs/develop/embedding.md', 'quoin/client');
     expect(others).toEqual([]);
     const urls = https();
     const program = await run(

@@ -1,4 +1,4 @@
-/** The programs of `docs/testing.md`, and `quoin/testing` as test runners load it. Each program must end by itself. */
+/** The programs of `docs/develop/testing.md`, and `quoin/testing` as test runners load it. Each program must end by itself. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
@@ -6,7 +6,7 @@ import { cleanUp, end, newDirectory, ROOT, run, runNode } from '../../support/pr
 
 afterEach(cleanUp);
 
-const PAGE = readFileSync(join(ROOT, 'docs/testing.md'), 'utf8');
+const PAGE = readFileSync(join(ROOT, 'docs/develop/testing.md'), 'utf8');
 /** They use no types, so they run as JavaScript. */
 const PROGRAMS = [...PAGE.matchAll(/^```ts\n(.*?)^```/gms)].map(([, code], index) => ({
   code: code ?? '',

@@ -2,7 +2,7 @@
  * A real cluster is updated node by node, goes back, and is updated for good, while clients work.
  *
  * `fixtures/earlier-release.tar.br` is the package of the release before (`scripts/release-fixture.mjs`). Nodes n1 and n2 are servers, and n3 is
- * inside an application. As `docs/operating.md` says, only `/readyz` decides when the next node stops.
+ * inside an application. As `docs/operate/operating.md` says, only `/readyz` decides when the next node stops.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, statSync, symlinkSync } from 'node:fs';

@@ -1,5 +1,5 @@
 /**
- * Compares Mencius with Paxos and Raft, in messages and virtual time, and writes `docs/mencius.md` and its plots. The same seeds give the
+ * Compares Mencius with Paxos and Raft, in messages and virtual time, and writes `docs/internals/mencius.md` and its plots. The same seeds give the
  * same figures on every machine: `npm run docs:mencius`.
  */
 import { writeFileSync } from 'node:fs';
@@ -137,10 +137,10 @@ writeFileSync(
   }),
 );
 writeFileSync(
-  'docs/mencius.md',
+  'docs/internals/mencius.md',
   `# Mencius compared
 
-What [\`mencius\` replication](consistency.md#buckets-that-every-replica-writes) costs beside Raft and plain Paxos. The figures are message counts and virtual time of the
+What [\`mencius\` replication](../develop/consistency.md#buckets-that-every-replica-writes) costs beside Raft and plain Paxos. The figures are message counts and virtual time of the
 protocol cores, so every machine gets the same; \`npm run docs:mencius\` makes this page.
 
 ## Three sites far from each other
@@ -152,7 +152,7 @@ ${tableOf(
   wan.map(({ name, times }) => [name, ...[...times, meanOf(times)].map((ms) => `${ms.toFixed(0)} ms`)]),
 )}
 
-![Mean time of a write, by the site of its client](images/mencius-sites.svg)
+![Mean time of a write, by the site of its client](../images/mencius-sites.svg)
 
 With Raft a client far from the leader waits for the way there and back as well. With Mencius no site has the leader's advantage: a write waits until all members
 have said what becomes of their turns before it. Members that write themselves say so without being asked.
@@ -166,7 +166,7 @@ ${tableOf(
   COUNTS.map((count, at) => [count, ...messages.map(({ points }) => points[at]![1])]),
 )}
 
-![Messages until all members know the instances](images/mencius-messages.svg)
+![Messages until all members know the instances](../images/mencius-messages.svg)
 
 An owner needs no prepare phase. The turns of a member that is gone are decided by all of Paxos; buckets have that done for many turns at once, which this count does not use.
 

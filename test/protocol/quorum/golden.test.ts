@@ -1,5 +1,5 @@
 /**
- * Pins the bytes of eventual buckets (docs/formats/quorum.md): what this version writes is byte for byte the golden files, and
+ * Pins the bytes of eventual buckets (docs/internals/formats/quorum.md): what this version writes is byte for byte the golden files, and
  * they can be read. Each line of a file is one message or change: hex bytes, then a remark after '#'.
  */
 

@@ -1,5 +1,5 @@
 /**
- * Pins the bytes of eventual buckets that the replica writes (docs/formats/quorum.md): queries, news of retention, entries of the
+ * Pins the bytes of eventual buckets that the replica writes (docs/internals/formats/quorum.md): queries, news of retention, entries of the
  * journal. What this version writes is byte for byte the golden files, and they can be read. Each line of a file is one message
  * or entry: hex bytes, then a remark after '#'.
  */

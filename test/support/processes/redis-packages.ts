@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { PACKAGES_FOLDER } from '../../../bench/support/redis-packages.js';
 import { ROOT } from './applications.js';
 
-const PAGE = join(ROOT, 'docs', 'redis-libraries.md');
+const PAGE = join(ROOT, 'docs/start/redis-libraries.md');
 
 /** The versions that are installed. */
 export function installedVersions(): Readonly<Record<string, string>> {

@@ -1,5 +1,5 @@
 /**
- * A metric definition: its Prometheus description and the source of its values. `docs/metrics.md`, the alerts and the dashboard
+ * A metric definition: its Prometheus description and the source of its values. `docs/reference/metrics.md`, the alerts and the dashboard
  * are derived from the list of these.
  */
 import type { ConnectionSecurity } from '../../../base/network/connection-security.js';

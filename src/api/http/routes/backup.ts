@@ -1,4 +1,4 @@
-/** Streams a backup; `docs/formats/backup.md` describes its bytes. */
+/** Streams a backup; `docs/internals/formats/backup.md` describes its bytes. */
 import { Readable } from 'node:stream';
 import { EVERY_BUCKET } from '../../../access/rights.js';
 import { QuoinError } from '../../../base/errors.js';

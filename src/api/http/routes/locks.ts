@@ -1,4 +1,4 @@
-/** Routes for locks (`docs/locks.md`). A client holds an entry in a lock's queue, and renews it by repeating the request. */
+/** Routes for locks (`docs/develop/locks.md`). A client holds an entry in a lock's queue, and renews it by repeating the request. */
 import { QuoinError } from '../../../base/errors.js';
 import { MAX_LEASE_MS } from '../../../commands/internal/locks.js';
 import { parseDurationMs } from '../../../config/index.js';
