@@ -13,10 +13,6 @@ import { TIMEOUT_MS } from '../../support/processes/fleet.js';
  */
 const WITHOUT_EXAMPLE = [
   'Begin a cluster',
-  'Buckets with a primary',
-  'Reads from replicas',
-  'Buckets that every replica writes',
-  'When machines lose power',
   'When nodes come and go',
   'Two data nodes and a log replica',
   'A node starts',
@@ -27,7 +23,9 @@ const WITHOUT_EXAMPLE = [
 ];
 
 describe.each([
-  { page: 'docs/develop/consistency.md' },
+  { page: 'docs/develop/consistency.md', isInPart: true },
+  { page: 'docs/develop/eventual-buckets.md' },
+  { page: 'docs/develop/watches.md', isInPart: true },
   { page: 'docs/operate/operating.md' },
   // The other examples are for several machines.
   {

@@ -55,8 +55,9 @@ describe('the documentation', () => {
     ]);
   });
 
-  test('shows programs in the guide that run as they stand and come to their end', async () => {
-    const codes = programsIn('docs/develop/embedding.md', 'quoin');
+  const guides = ['embedding', 'buckets', 'watches', 'near-caches', 'messages'];
+  test.each(guides)('shows programs in %s.md that run as they stand and come to their end', async (name) => {
+    const codes = programsIn(`docs/develop/${name}.md`, 'quoin');
     expect(codes.length).toBeGreaterThan(0);
     for (const [index, code] of codes.entries()) {
       const inDirectory = code.replaceAll(
@@ -306,7 +307,7 @@ describe('a cluster in this process', () => {
 
   test('is reached by the client as the guide shows it', async () => {
     await cluster.bucket().set('greeting', 'hello');
-    const [code = '', ...others] = programsIn('docs/develop/embedding.md', 'quoin/client');
+    const [code = '', ...others] = programsIn('docs/develop/client.md', 'quoin/client');
     expect(others).toEqual([]);
     const urls = https();
     const program = await run(
