@@ -4,7 +4,6 @@
  * nodes and clients run on the machines of `--on`, or on this one.
  */
 import type { Part, Run } from '../compare/part.js';
-import type { Table } from '../compare/table.js';
 import {
   type MachineCluster,
   type MachinesLoad,
@@ -110,14 +109,6 @@ function measureOn(
   });
 }
 
-/** Builds the table of write rates by the number of groups, or by the sync setting of one group. */
-export function writesTable(points: readonly Point[]): Table {
-  const what = `Writes to buckets whose keys are spread over all groups, ${MANY_CLIENTS} clients that know the nodes`;
-  const caution =
-    'nodes on one machine share its processors, so there more groups cannot give more: compare the processor time of a write';
-  return linesTable(`${what} (${caution})`, points, ['rate', 'processor']);
-}
-
 export const groups: Part<Point[]> = {
   name: 'groups',
   measure: async (run) => {
@@ -134,9 +125,16 @@ export const groups: Part<Point[]> = {
       );
     return points;
   },
-  tables: (points) => [writesTable(points)],
+  tables: (points) => [
+    linesTable(`Writes by ${MANY_CLIENTS} clients, by the number of groups`, points, ['rate', 'processor']),
+  ],
   plots: (points) => ({
-    'bench-groups': linesPlot('Writes a second', 'groups of three members', points, 'rate'),
+    'bench-groups': linesPlot(
+      'Writes a second by the number of groups',
+      'groups of three members',
+      points,
+      'rate',
+    ),
   }),
 };
 
@@ -154,9 +152,11 @@ export const disk: Part<Point[]> = {
       );
     return points;
   },
-  tables: (points) => [writesTable(points)],
+  tables: (points) => [
+    linesTable(`Writes by ${MANY_CLIENTS} clients, by what is synced`, points, ['rate', 'processor']),
+  ],
   plots: (points) => ({
-    'bench-disk': linesPlot('Writes a second', 'what is synced to disk', points, 'rate'),
+    'bench-disk': linesPlot('Writes a second by what is synced', 'what is synced to disk', points, 'rate'),
   }),
 };
 
@@ -172,7 +172,7 @@ export const latency: Part<Point[]> = {
         ),
     ),
   tables: (points) => [
-    linesTable('By the number of clients: mean latency of a write to one group of three', points, [
+    linesTable('Mean latency of a write to one group of three, by the number of clients', points, [
       'latency',
     ]),
   ],
@@ -193,11 +193,7 @@ export const shards: Part<Point[]> = {
         ),
     ),
   tables: (points) => [
-    linesTable(
-      `By the number of clients: requests to a sharded store of ${SHARDS} nodes, any of which is asked for any key`,
-      points,
-      ['rate'],
-    ),
+    linesTable(`Requests to a store of ${SHARDS} shards, by the number of clients`, points, ['rate']),
   ],
   plots: (points) => ({
     'bench-shards': linesPlot('Requests a second of a store of four shards', 'clients', points, 'rate'),

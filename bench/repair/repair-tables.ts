@@ -75,24 +75,3 @@ export function slowReplicaTable(figures: readonly SlowReplicaFigures[]): Table[
     },
   ];
 }
-
-/**
- * Returns rows for the optimizations table: for each kind of repair alone, the load, the quantity, and its value without and with
- * that repair.
- */
-export function repairSummary(repair: readonly RepairFigures[]): readonly (readonly string[])[] {
-  const [without, ...others] = repair;
-  if (without === undefined) return [];
-  const load = 'a node returns that has missed a write of each key';
-  const staleness = ({ staleAfterThree }: RepairFigures): string => share(staleAfterThree);
-  const time = ({ convergedMs, limitMs }: RepairFigures): string =>
-    convergedMs === null ? `more than ${limitMs}` : String(Math.round(convergedMs));
-  return others.map((one) => {
-    // Read repair repairs what is read, so alone it never makes all keys equal.
-    const [quantity, show] =
-      one.convergedMs === null
-        ? (['stale after reads of 3 replicas', staleness] as const)
-        : (['ms until replicas are equal', time] as const);
-    return [one.mode, load, quantity, show(without), show(one), ''];
-  });
-}

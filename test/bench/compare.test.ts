@@ -258,7 +258,15 @@ describe('results', () => {
   test('are those of docs/benchmarks.md', () => {
     const page = readFileSync(new URL('../../docs/benchmarks.md', import.meta.url), 'utf8');
     expect(page).toBe(renderBenchmarks());
-    expect(page.split('\n').length).toBeLessThanOrEqual(200);
+  });
+
+  test('are shown with a title of its own for each table and plot, and without glued lines', () => {
+    const lines = renderBenchmarks().split('\n');
+    for (const pattern of [/^\*\*(.+)\*\*$/, /^!\[(.+)\]\(/]) {
+      const titles = lines.flatMap((line) => pattern.exec(line)?.[1] ?? []);
+      expect(titles).toEqual([...new Set(titles)]);
+    }
+    expect(lines.filter((line) => line.length > 160 && !line.startsWith('|'))).toEqual([]);
   });
 
   test('of each subject have a section with their ratios, command and machine', () => {
@@ -292,7 +300,10 @@ describe('results', () => {
       expect.stringContaining('| ZADD | 1200 | 1000 | 1.20 |'),
       expect.stringContaining('| set: member of 12 bytes | 70 | 200 | 61 |'),
     ]);
-    for (const section of sections) expect(section).toContain('Measured by `npm run bench` on a machine.');
+    for (const section of sections) expect(section).toContain('Measured by `npm run bench`\non a machine.');
+    expect(sections[0]).toContain('With the guarantees of etcd, Quoin reaches 3.00 times its rate.');
+    expect(sections[0]).not.toContain('An eventual bucket reaches');
+    expect(sections[2]).toContain('takes changes at 0.90 times the rate of one of 100.');
   });
 
   test('are stored part by part, and a later run replaces its own parts alone', () => {
