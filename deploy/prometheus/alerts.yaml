@@ -9,7 +9,7 @@ groups:
           severity: critical
         annotations:
           summary: Half of the nodes or more cannot be reached
-          runbook: docs/operate/production.md#quoinmostnodesdown
+          runbook: docs/operate/monitoring.md#quoinmostnodesdown
       - alert: QuoinRequestsFail
         expr: sum by (job) (rate(quoin_client_errors_total{cause="cluster"}[5m])) / sum by (job) (rate(quoin_client_request_duration_seconds_count[5m])) > 0.01
         for: 5m
@@ -17,7 +17,7 @@ groups:
           severity: critical
         annotations:
           summary: More than 1 % of the requests fail because of the cluster
-          runbook: docs/operate/production.md#quoinrequestsfail
+          runbook: docs/operate/monitoring.md#quoinrequestsfail
       - alert: QuoinDataLost
         expr: quoin_lost_records > 0
         for: 0m
@@ -25,7 +25,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.node }} has damaged records that no replica has any more"
-          runbook: docs/operate/production.md#quoindatalost
+          runbook: docs/operate/monitoring.md#quoindatalost
       - alert: QuoinDiskFull
         expr: quoin_disk_full == 1
         for: 1m
@@ -33,7 +33,7 @@ groups:
           severity: critical
         annotations:
           summary: "The disk of {{ $labels.node }} is full: it accepts only deletions"
-          runbook: docs/operate/production.md#quoindiskfull
+          runbook: docs/operate/monitoring.md#quoindiskfull
       - alert: QuoinNodeDown
         expr: up{job="quoin"} == 0
         for: 5m
@@ -41,7 +41,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} cannot be reached"
-          runbook: docs/operate/production.md#quoinnodedown
+          runbook: docs/operate/monitoring.md#quoinnodedown
       - alert: QuoinNodeNotReady
         expr: quoin_ready == 0
         for: 15m
@@ -49,7 +49,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.node }} runs and is not ready"
-          runbook: docs/operate/production.md#quoinnodenotready
+          runbook: docs/operate/monitoring.md#quoinnodenotready
       - alert: QuoinRequestsSlow
         expr: histogram_quantile(0.99, sum by (job, kind, le) (rate(quoin_client_request_duration_seconds_bucket[5m]))) > 0.5
         for: 10m
@@ -57,7 +57,7 @@ groups:
           severity: warning
         annotations:
           summary: One {{ $labels.kind }} of a hundred takes more than half a second
-          runbook: docs/operate/production.md#quoinrequestsslow
+          runbook: docs/operate/monitoring.md#quoinrequestsslow
       - alert: QuoinDiskFillsUp
         expr: quoin_disk_free_bytes < 2 * 1024^3 or predict_linear(quoin_disk_free_bytes[6h], 2 * 86400) < 0
         for: 30m
@@ -65,7 +65,7 @@ groups:
           severity: warning
         annotations:
           summary: The disk of {{ $labels.node }} is nearly full, or will be within two days
-          runbook: docs/operate/production.md#quoindiskfillsup
+          runbook: docs/operate/monitoring.md#quoindiskfillsup
       - alert: QuoinDiskSlow
         expr: rate(quoin_log_sync_seconds_total[5m]) / rate(quoin_log_syncs_total[5m]) > 0.1
         for: 10m
@@ -73,7 +73,7 @@ groups:
           severity: warning
         annotations:
           summary: The disk of {{ $labels.node }} takes more than 100 ms for each sync of the log
-          runbook: docs/operate/production.md#quoindiskslow
+          runbook: docs/operate/monitoring.md#quoindiskslow
       - alert: QuoinDiskDamagesData
         expr: increase(quoin_records_repaired_total[1d]) > 0 or increase(quoin_slots_repaired_total[1d]) > 0
         for: 0m
@@ -81,7 +81,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.node }} has repaired damaged data: its disk may be failing"
-          runbook: docs/operate/production.md#quoindiskdamagesdata
+          runbook: docs/operate/monitoring.md#quoindiskdamagesdata
       - alert: QuoinReplicasDiffer
         expr: quoin_undecided_slots > 0
         for: 30m
@@ -89,7 +89,7 @@ groups:
           severity: warning
         annotations:
           summary: Replicas differ without a majority, which {{ $labels.node }} cannot repair by itself
-          runbook: docs/operate/production.md#quoinreplicasdiffer
+          runbook: docs/operate/monitoring.md#quoinreplicasdiffer
       - alert: QuoinLogMirrorFailed
         expr: quoin_log_copies < max_over_time(quoin_log_copies[1d])
         for: 5m
@@ -97,7 +97,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.node }} writes its log to one directory only"
-          runbook: docs/operate/production.md#quoinlogmirrorfailed
+          runbook: docs/operate/monitoring.md#quoinlogmirrorfailed
       - alert: QuoinConnectionsRefused
         expr: increase(quoin_client_connections_refused_total[5m]) > 0
         for: 5m
@@ -105,7 +105,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.node }} refuses clients, which have too many connections ({{ $labels.server }})"
-          runbook: docs/operate/production.md#quoinconnectionsrefused
+          runbook: docs/operate/monitoring.md#quoinconnectionsrefused
       - alert: QuoinProcessorBusy
         expr: rate(process_cpu_seconds_total{job="quoin"}[10m]) > 0.9
         for: 30m
@@ -113,7 +113,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.node }} uses a whole processor core"
-          runbook: docs/operate/production.md#quoinprocessorbusy
+          runbook: docs/operate/monitoring.md#quoinprocessorbusy
       - alert: QuoinCertificateExpires
         expr: quoin_certificate_expiry_time_seconds - time() < 14 * 86400
         for: 1h
@@ -121,4 +121,4 @@ groups:
           severity: warning
         annotations:
           summary: The certificate of {{ $labels.node }} expires within two weeks
-          runbook: docs/operate/production.md#quoincertificateexpires
+          runbook: docs/operate/monitoring.md#quoincertificateexpires

@@ -25,7 +25,7 @@ function ruleOf({ name, severity, query, for: duration, summary }: Alert): objec
 }
 
 export function annotationsOf(name: string, summary: string): Readonly<Record<string, string>> {
-  return { summary, runbook: `docs/operate/production.md#${name.toLowerCase()}` };
+  return { summary, runbook: `docs/operate/monitoring.md#${name.toLowerCase()}` };
 }
 
 function alertRules(): string {
@@ -137,7 +137,7 @@ function metricsPage(): string {
   });
   return `# Metrics
 
-\`GET /metrics\` on the HTTP port of each node has them for Prometheus. All have the label \`node\`. [Production](../operate/production.md#watch-it) has the
+\`GET /metrics\` on the HTTP port of each node has them for Prometheus. All have the label \`node\`. [Monitoring](../operate/monitoring.md) has the
 alerts and the Grafana dashboard that are made from them.
 
 Beside these there are the metrics of every Node.js process: \`process_cpu_seconds_total\`, \`process_resident_memory_bytes\`, \`nodejs_eventloop_lag_seconds\` and others.

@@ -37,7 +37,7 @@ test.each(Object.entries(monitoringFiles()))('%s is what its generator writes', 
 
 describe('alerts', () => {
   test('have a section that says what to do', () => {
-    const page = readFileSync(join(ROOT, 'docs/operate/production.md'), 'utf8');
+    const page = readFileSync(join(ROOT, 'docs/operate/monitoring.md'), 'utf8');
     const sections = [...page.matchAll(/^### (Quoin\w+)$/gm)].map(([, name]) => name);
     expect(sections).toEqual(ALERTS.map(({ name }) => name));
   });
