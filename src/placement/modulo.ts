@@ -3,7 +3,7 @@
  * number from a slot and N, and from it the group (`computeShard`). When N doubles, each range is cut in two, and one half moves to a
  * fixed new group: exactly half of the slots move. Any other change moves about half of them too. All nodes have the same share.
  *
- * `slot % N` would do the same, but with neighbouring slots in different groups (docs/internals/decisions/modulo-by-ranges.md).
+ * `slot % N` would do the same, but with neighbouring slots in different groups (docs/internals/decisions/replication/modulo-by-ranges.md).
  */
 import { SLOT_COUNT } from '../base/slots.js';
 import { steadyMembers } from './members.js';

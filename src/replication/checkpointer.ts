@@ -1,7 +1,7 @@
 /**
  * Checkpoints. At intervals, and earlier when much data has accumulated, all applied changes are written back to the disk engines
  * in one synced transaction, together with the index that each group's state reflects. The log before that index is then dropped.
- * (docs/internals/decisions/write-back-every-minute.md explains the interval.)
+ * (docs/internals/decisions/storage/checkpoint-every-minute.md explains the interval.)
  *
  * A checkpoint that no operation waits for is spread over half the interval, so that it hardly slows down requests.
  *

@@ -1,6 +1,6 @@
 /**
  * Makes certificates (RFC 5280) for the authority of a cluster and for its nodes, with keys on the curve P-256. Why by hand:
- * docs/internals/decisions/certificates-by-hand.md.
+ * docs/internals/decisions/platform/certificates-by-hand.md.
  */
 import {
   createHash,

@@ -1,6 +1,6 @@
 /**
  * Combines all disk stores of a node, so that a checkpoint shows one instant of all of them (reasons:
- * docs/internals/decisions/redo-in-files.md).
+ * docs/internals/decisions/storage/redo-in-files.md).
  *
  * The home store has the notes (checkpoint metadata), the tables of the node itself, and the buckets that ask for it. The stores
  * of other engines are the side stores. A small checkpoint that concerns only the home store is one transaction there. Any other

@@ -1,6 +1,6 @@
 /**
  * Stores the tables of memory engines beside the home store, in append-only files (reasons:
- * docs/internals/decisions/memory-engines-in-sequential-files.md). All other tables go to the stores below.
+ * docs/internals/decisions/storage/memory-engines-in-sequential-files.md). All other tables go to the stores below.
  *
  * A checkpoint appends the changes, makes them durable, and then commits to the home store, where a note says which files are
  * valid and up to which length. So it commits atomically for all engines, and data that a crash has left after the committed

@@ -1,6 +1,6 @@
 /**
  * One gRPC stream alone on its HTTP/2 connection, straight on a socket: `Peer.Link` (`proto/quoin/v1/peer.proto`) between two
- * nodes. Why by hand: docs/internals/decisions/peer-streams.md.
+ * nodes. Why by hand: docs/internals/decisions/platform/peer-streams.md.
  *
  * Invariants:
  * - a frame leaves with one write, and a large one is not copied;

@@ -1,5 +1,5 @@
 /**
- * Blocking commands (docs/internals/decisions/waiting-outside-the-log.md). The client's node holds the command (`wait.ts`), and the leader
+ * Blocking commands (docs/internals/decisions/replication/waiting-outside-the-log.md). The client's node holds the command (`wait.ts`), and the leader
  * of its group holds the wait queue (`wait-queue-owner.ts`). This part plays both roles for one node, and carries their messages.
  */
 import { decode, encode } from '../../base/encoding/codec.js';

@@ -1,5 +1,5 @@
 /**
- * A large string that is stored in chunks (`docs/internals/decisions/strings-in-pieces.md`). Its metadata (`ChunksMetadata`) is under the
+ * A large string that is stored in chunks (`docs/internals/decisions/storage/strings-in-chunks.md`). Its metadata (`ChunksMetadata`) is under the
  * user's key, and each chunk is an element (`keyspace/element-keys.ts`) in section 1, named by its offset in the string (u32).
  *
  * Invariants:

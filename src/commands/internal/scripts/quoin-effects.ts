@@ -1,5 +1,5 @@
 /**
- * The commands by which the results of a trial enter the log (`docs/internals/decisions/scripts-run-once.md`).
+ * The commands by which the results of a trial enter the log (`docs/internals/decisions/replication/scripts-run-once.md`).
  *
  *   quoin.guard version
  *   quoin.effects routingKey [effects reply [script ...]]

@@ -1,6 +1,6 @@
 /**
  * The queue for a script, and all commands after it, that wait to enter the log. From level 2 on the leader runs each script
- * once, on the state as of the end of its log, and the entry carries the effects (`docs/internals/decisions/scripts-run-once.md`).
+ * once, on the state as of the end of its log, and the entry carries the effects (`docs/internals/decisions/replication/scripts-run-once.md`).
  *
  * Invariants:
  * - commands leave in the order in which they came. Outdated commands return to the front;
