@@ -15,11 +15,8 @@ const WITHOUT_EXAMPLE = [
   'Begin a cluster',
   'When nodes come and go',
   'Two data nodes and a log replica',
-  'A node starts',
-  'Update the nodes one by one',
   'Large values',
   'A disk is full',
-  'Damaged and differing data',
 ];
 
 describe.each([
