@@ -78,7 +78,7 @@ export interface RunOptions {
   /** Settings that are not drawn from the seed. */
   readonly focus?: Focus;
   /** Limit of virtual time for each expected event after faults have ended. */
-  readonly patienceMs?: number;
+  readonly timeoutMs?: number;
 }
 
 export interface RunResult {
@@ -154,12 +154,12 @@ class Run {
   readonly #timeoutMs: number;
   #convergedMs = 0;
   /** When two nodes that could reach no others may have agreed on a wrong clock because it was the later one. */
-  #adoptedLaterClockAtMs: number | undefined;
+  #acceptedLaterClockAtMs: number | undefined;
   #clientsBusy = 0;
 
   constructor(options: RunOptions) {
     this.#options = options;
-    this.#timeoutMs = options.patienceMs ?? TIMEOUT_MS;
+    this.#timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
     this.#random = new SeededRandom(`quoin/${options.nodes}/${options.seed}`);
     const drawn = drawSwarm(this.#random.fork('swarm'));
     const { focus = {} } = options;
@@ -281,7 +281,7 @@ class Run {
       // Cluster time leaps when two nodes settle on the later of their clocks, which shortens the TTLs of all earlier keys.
       isTimeKept: (key, sinceMs) =>
         this.#cluster.isTimeKept(key, sinceMs) &&
-        (this.#adoptedLaterClockAtMs ?? Number.NEGATIVE_INFINITY) < sinceMs,
+        (this.#acceptedLaterClockAtMs ?? Number.NEGATIVE_INFINITY) < sinceMs,
       toleranceMs: (lastingMs) => timeToleranceMs(swarm, lastingMs),
     };
   }
@@ -323,7 +323,7 @@ class Run {
 
   #checkVersion(version: number, w: number): void {
     // After a jump it is unknown which times a clock has shown.
-    if (this.#swarm.clockJumpEveryMs > 0 || this.#adoptedLaterClockAtMs !== undefined) return;
+    if (this.#swarm.clockJumpEveryMs > 0 || this.#acceptedLaterClockAtMs !== undefined) return;
     const { wrongClockMs, quorum } = this.#swarm;
     const toleranceMs = timeToleranceMs(this.#swarm, this.#scheduler.nowMs);
     const wallTimesMs = this.#cluster.wallTimesMs(wrongClockMs);
@@ -338,7 +338,7 @@ class Run {
       ),
       observeWrites(() => this.#cluster.submitting),
       observeTime(() => {
-        this.#adoptedLaterClockAtMs = this.#scheduler.nowMs;
+        this.#acceptedLaterClockAtMs = this.#scheduler.nowMs;
       }),
       observeMigrations(this.#checkers, (node) => this.#nemesis.primaryMigrates(node)),
       this.#memberChanges.observe(),

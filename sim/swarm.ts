@@ -595,7 +595,7 @@ function withLaterSync(swarm: Swarm): Swarm {
   if (swarm.sync === 'always') return { ...swarm, blackoutEveryMs: 0 };
   const kept = {
     ...swarm,
-    limits: { ...swarm.limits, powerLossPatienceMs: POWER_LOSS_TIMEOUT_MS },
+    limits: { ...swarm.limits, powerLossTimeoutMs: POWER_LOSS_TIMEOUT_MS },
     // A lost disk or a failed sync loses more than unsynced writes.
     disk: { ...swarm.disk, syncFailureRate: 0 },
     wipeWithinMs: 0,

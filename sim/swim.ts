@@ -31,7 +31,7 @@ export interface SwimSimulationOptions {
   readonly watchMs: number;
   readonly crashes: number;
   /** The longest wait until all nodes know of a crash. */
-  readonly crashPatienceMs: number;
+  readonly crashTimeoutMs: number;
   /** How often each node spreads a new load digest; 0: never. */
   readonly loadIntervalMs: number;
   readonly timing?: Partial<SwimTiming>;
@@ -122,7 +122,7 @@ class SwimSimulation {
   }
 
   run(): SwimReport {
-    const { nodes, warmUpMs, watchMs, crashes, crashPatienceMs: crashTimeoutMs } = this.#options;
+    const { nodes, warmUpMs, watchMs, crashes, crashTimeoutMs } = this.#options;
     this.#runFor(warmUpMs);
     this.#wrongDeaths.clear();
     this.#messages = 0;
@@ -297,7 +297,7 @@ function printTable(): void {
       // Gives at least ten node-hours.
       watchMs: Math.max(60_000, 36_000_000 / nodes),
       crashes: nodes >= 100 ? 10 : 3,
-      crashPatienceMs: 60_000,
+      crashTimeoutMs: 60_000,
       loadIntervalMs: 1000,
     });
     lines.push(

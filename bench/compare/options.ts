@@ -164,7 +164,7 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
     requests,
     leastSeconds: quick ? 0 : MIN_SECONDS,
     warmUpRequests: values['warm-up'] === '0' ? 0 : count('warm-up', requests),
-    clientTurnMs: quick ? 300 : 3000,
+    clientRoundMs: quick ? 300 : 3000,
     kills: quick ? 3 : 30,
     etcdKills: quick ? 1 : 10,
     repairKeys: quick ? 4000 : 20_000,

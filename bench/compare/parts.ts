@@ -95,19 +95,19 @@ export const PARTS = [
   part({
     name: 'client',
     packages: () => ['redis-server', 'redis-tools'],
-    measure: ({ options: { rounds, clientTurnMs: clientDurationMs }, say }) =>
+    measure: ({ options: { rounds, clientRoundMs: clientDurationMs }, say }) =>
       measureClientRates(rounds, clientDurationMs, say),
     tables: clientRatesTable,
   }),
   part({
     name: 'near',
-    measure: ({ options: { rounds, clientTurnMs: clientDurationMs }, say }) =>
+    measure: ({ options: { rounds, clientRoundMs: clientDurationMs }, say }) =>
       measureNearRates(rounds, clientDurationMs, say),
     tables: nearRatesTable,
   }),
   part({
     name: 'grpc',
-    measure: ({ options: { rounds, clientTurnMs: clientDurationMs }, say }) =>
+    measure: ({ options: { rounds, clientRoundMs: clientDurationMs }, say }) =>
       measureGrpcRates(rounds, clientDurationMs, say),
     tables: grpcRatesTable,
   }),

@@ -30,7 +30,7 @@ export interface CompareOptions {
   /** Directory for the results. Absent: they are only printed. */
   readonly results: string | undefined;
   /** Duration of each measurement of `client` and `grpc`. */
-  readonly clientTurnMs: number;
+  readonly clientRoundMs: number;
   readonly kills: number;
   readonly etcdKills: number;
   /** Number of keys of the measure `repair`, and how long it waits for equal replicas. */

@@ -23,7 +23,7 @@ import { AccessControl } from './auth/access-control.js';
 import { AuditLog } from './auth/audit.js';
 import { configuredUsers, ignoredUsers } from './auth/configured-users.js';
 import { LocalLogin } from './auth/local-login.js';
-import { ConnectionLimiter } from './connection-places.js';
+import { ConnectionLimiter } from './connection-limiter.js';
 import { listExposureWarnings } from './exposure.js';
 import { startHttpServer } from './http/index.js';
 import { SAME_ORIGIN_ONLY } from './http/origins.js';

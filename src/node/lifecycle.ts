@@ -19,7 +19,7 @@ import type { NodeId } from '../protocol/log-core.js';
 import type { LogProtocol } from '../replication/log/log-protocol.js';
 import { describeReadinessReasons, type ReadinessReason } from '../replication/readiness-reason.js';
 import { hasLeft, hasNode } from '../topology/managed/departure.js';
-import type { LifecycleControl } from './life-control.js';
+import type { LifecycleControl } from './lifecycle-control.js';
 import { NodeParts, type NodeResources } from './parts.js';
 import type { ClientTraffic } from './statistics/client-traffic.js';
 import { type Ticked, TickScheduler } from './tick-scheduler.js';

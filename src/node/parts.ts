@@ -59,7 +59,7 @@ import type { WriteAheadLog } from '../wal/types.js';
 import { hasHandedOverAll } from './cleaning.js';
 import { RollbackCheck } from './directory/rollback-check.js';
 import type { Starts } from './directory/starts.js';
-import type { LifecycleControl } from './life-control.js';
+import type { LifecycleControl } from './lifecycle-control.js';
 import { Links } from './links.js';
 import { PeerListener } from './peer-listener.js';
 import { PeerMessages } from './peer-messages.js';

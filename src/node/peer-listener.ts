@@ -26,7 +26,7 @@ import { secondProcess } from '../topology/managed/own-entry.js';
 import type { Topology } from '../topology/topology.js';
 import type { RollbackCheck } from './directory/rollback-check.js';
 import type { Starts } from './directory/starts.js';
-import type { LifecycleControl } from './life-control.js';
+import type { LifecycleControl } from './lifecycle-control.js';
 import type { Links } from './links.js';
 import type { PeerMessages } from './peer-messages.js';
 

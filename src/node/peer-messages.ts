@@ -6,7 +6,7 @@ import type { ClusterDiskSpace } from '../recovery/disk-space/cluster-disk-space
 import type { Driver } from '../replication/driver.js';
 import type { Leaders } from '../replication/log/leadership/leaders.js';
 import type { MessageReceiver } from '../replication/runtime.js';
-import type { LifecycleControl } from './life-control.js';
+import type { LifecycleControl } from './lifecycle-control.js';
 
 /** Messages that idle nodes exchange. */
 const IDLE_MESSAGE_KINDS: ReadonlySet<MessageKind> = new Set([

@@ -53,13 +53,23 @@ describe('documentation', () => {
     expect(linksOf(page).filter(isBroken)).toEqual([]);
   });
 
-  test('the way of a write names functions that are where it says', () => {
+  test.each(pages)('every path of the sources that %s names exists', (page) => {
+    const text = readFileSync(join(ROOT, page), 'utf8');
+    const paths = [...text.matchAll(/`((?:src|sim|test|scripts)\/[a-z\d/.-]+)`/g)].map(
+      ([, path = '']) => path,
+    );
+    expect(paths.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
+  });
+
+  test('the paths of requests name functions that are where they say', () => {
     const text = readFileSync(join(ROOT, 'docs/architecture.md'), 'utf8');
     const steps = [...text.matchAll(/^\| \d+ \| `(\w+)(?:\.(\w+))?` \| `([\w/.-]+)` \|/gm)];
-    expect(steps.length).toBeGreaterThan(5);
+    expect(steps.length).toBeGreaterThan(20);
     const missing = steps.filter(([, type = '', method = 'constructor', file = '']) => {
       const source = readFileSync(join(ROOT, 'src', file), 'utf8');
-      return !new RegExp(`class ${type}\\b`).test(source) || !source.includes(`\n  ${method}(`);
+      return (
+        !new RegExp(`class ${type}\\b`).test(source) || !new RegExp(`\n  (async )?${method}\\(`).test(source)
+      );
     });
     expect(missing.map(([step]) => step)).toEqual([]);
   });

@@ -36,7 +36,7 @@ it.each(LEVEL_MUTATIONS)(
     const { name, focus, firstSeed = 1 } = mutation;
     onTestFinished(mutation.apply());
     for (let seed = firstSeed; seed < firstSeed + 60; seed++) {
-      const options = { seed: String(seed), steps: 8000, nodes: 4, focus, patienceMs: DEADLINE_MS };
+      const options = { seed: String(seed), steps: 8000, nodes: 4, focus, timeoutMs: DEADLINE_MS };
       const { violation } = await runSimulation(options);
       if (FOUND[name]!.test(violation?.message ?? '')) return;
     }

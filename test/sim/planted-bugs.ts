@@ -38,7 +38,7 @@ export function describeCatching(mutations: readonly Mutation[]): void {
               steps: seed < firstSeed + SHORT_RUNS ? steps : Math.max(steps, LONG_STEPS),
               nodes: 5,
               focus,
-              patienceMs: DEADLINE_MS,
+              timeoutMs: DEADLINE_MS,
             });
             if (!result.ok) return;
           }

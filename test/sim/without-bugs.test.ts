@@ -18,7 +18,7 @@ describe('runs aimed at planted bugs', () => {
         steps: STEPS,
         nodes: 5,
         focus,
-        patienceMs: DEADLINE_MS,
+        timeoutMs: DEADLINE_MS,
       });
       expect(result.violation).toBeUndefined();
     },

@@ -231,7 +231,7 @@ export class AccessControl {
     // A client may open a hundred connections at once: its password is checked once.
     const inFlight = this.#checks.get(key);
     if (inFlight !== undefined) return inFlight;
-    const check = this.#check(account, { name, digest, key, place: toOrigin(from) }).finally(() =>
+    const check = this.#check(account, { name, digest, key, origin: toOrigin(from) }).finally(() =>
       this.#checks.delete(key),
     );
     this.#checks.set(key, check);
@@ -240,7 +240,7 @@ export class AccessControl {
 
   async #check(
     account: Account | undefined,
-    { name, digest, key, place: origin }: Readonly<Record<'name' | 'digest' | 'key' | 'place', string>>,
+    { name, digest, key, origin }: Readonly<Record<'name' | 'digest' | 'key' | 'origin', string>>,
   ): Promise<Account | undefined> {
     const waitMs = this.#throttle.waitMs(name, origin, performance.now());
     if (waitMs > 0) await delay(waitMs, undefined, { ref: false });

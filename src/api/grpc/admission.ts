@@ -12,7 +12,7 @@ import {
 import { QuoinError } from '../../base/errors.js';
 import { type Caller, checkRights } from '../auth/access-control.js';
 import { ANY_USER, ANYBODY, checkRequirement, EACH_OPERATION, isAudited } from '../auth/requirements.js';
-import type { ConnectionLimiter } from '../connection-places.js';
+import type { ConnectionLimiter } from '../connection-limiter.js';
 import { readErrorCode, toServiceError } from './errors.js';
 import type { GrpcServiceOptions } from './gateway.js';
 import type { GrpcMethod } from './method.js';

@@ -5,7 +5,7 @@ import type { ServerTraffic } from '../../node/statistics/client-traffic.js';
 import type { NodeServer } from '../../node/types.js';
 import { type AccessControl, type Caller, checkRights, type RequiredRight } from '../auth/access-control.js';
 import { RightsGuard } from '../auth/rights-guard.js';
-import type { ConnectionLimiter } from '../connection-places.js';
+import type { ConnectionLimiter } from '../connection-limiter.js';
 
 export interface GrpcServiceOptions {
   /** Undefined until the node has recovered. */

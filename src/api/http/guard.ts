@@ -7,7 +7,7 @@ import { ONE_KEY } from '../../commands/shapes.js';
 import { type Caller, checkRights, type RequiredRight } from '../auth/access-control.js';
 import { ANY_USER, ANYBODY, EACH_OPERATION, isAudited } from '../auth/requirements.js';
 import { RightsGuard } from '../auth/rights-guard.js';
-import type { ConnectionLimiter } from '../connection-places.js';
+import type { ConnectionLimiter } from '../connection-limiter.js';
 import type { Gateway } from '../operations/gateway.js';
 import { checkHostName, checkOrigin, corsHeaders, type OriginRules } from './origins.js';
 import { type HttpRoute, parseRouteQuery, type RouteContext } from './route.js';

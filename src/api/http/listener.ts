@@ -19,7 +19,7 @@ import type { Socket } from 'node:net';
 import { invariant } from '../../base/errors.js';
 import type { ConnectionSecurity } from '../../base/network/connection-security.js';
 import { isBeyond } from '../../base/network/descriptors.js';
-import type { ConnectionLimiter } from '../connection-places.js';
+import type { ConnectionLimiter } from '../connection-limiter.js';
 import { refuseConnection, refuseInsecure, refuseTunnel } from './raw-responses.js';
 
 /** Requests with `Expect: 100-continue` whose clients are still waiting to send the body. */

@@ -10,7 +10,7 @@ import type { ServerTraffic } from '../../node/statistics/client-traffic.js';
 import type { NodeCounters, NodeServer } from '../../node/types.js';
 import type { SyncMode } from '../../wal/types.js';
 import { type AccessControl, USERS_UNKNOWN } from '../auth/access-control.js';
-import type { ConnectionLimiter } from '../connection-places.js';
+import type { ConnectionLimiter } from '../connection-limiter.js';
 import type { CommandEntry } from './commands/command-entry.js';
 import type { CommandTable } from './commands/command-table.js';
 import { MissingCommands } from './commands/missing-commands.js';

@@ -10,7 +10,7 @@ import { closeAll, formatTakenHost, type Listening, listenOnHost } from '../../b
 import type { NodeServer } from '../../node/types.js';
 import type { SyncMode } from '../../wal/types.js';
 import { AccessControl } from '../auth/access-control.js';
-import type { ConnectionLimiter } from '../connection-places.js';
+import type { ConnectionLimiter } from '../connection-limiter.js';
 import { closeLingering } from '../lingering-close.js';
 import { createCommandTable } from './commands/index.js';
 import { renderInfo } from './commands/server/info.js';

@@ -84,7 +84,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
   #lastRead: LastRead | undefined;
   /** Caches the last lookup: a command looks a key up before writing it, and the write would otherwise read the disk again. */
   #lastLookup: Lookup | undefined;
-  // Digest and bytes of the existing record of the key being written, as `put` or `findPresent` found it.
+  // Digest and bytes of the existing record of the key being written, as `put` or `#findExisting` found it.
   #existingDigest = 0;
   #existingBytes = 0;
   #existingVersion = 0;

@@ -12,7 +12,7 @@
  * | message | leaves when this is durable |
  * |---|---|
  * | `accept`, `prepare`, `ask`, `chosen`, `decided`, `read`, `read-answer`, heartbeats | nothing |
- * | `skipped`, and `accept` in ballot 0 | that the member reserved these instances (`MenciusState.reserved`): after a restart it
+ * | `skipped`, and `accept` in ballot 0 | that the member reserved these instances (`DurableState.reserved`): after a restart it
  * uses none of them |
  * | `promise` | the promise |
  * | `accepted` | value and ballot that were accepted |

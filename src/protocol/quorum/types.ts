@@ -55,7 +55,7 @@ export interface VersionedRecords {
    * changes nothing.
    */
   prefetch(bucketId: number, keyHashes: Float64Array, from: number, to: number): void;
-  /** Returns the stored record, dead or alive. Here and below, `token` is the key's hash (`tokenOf`), if the caller knows it. */
+  /** Returns the stored record, dead or alive. Here and below, `keyHash` is the key's hash (`computeKeyHash`), if the caller knows it. */
   read(bucketId: number, key: Buffer, keyHash?: number): QuorumRecord | typeof UNREADABLE | undefined;
   /** The stored version of a key, 0 when there is none. */
   readVersion(bucketId: number, key: Buffer, keyHash?: number): number;

@@ -69,7 +69,7 @@ export function joinCommand(
     : undefined;
 }
 
-/** Runs the command once its chunks have been joined (`CommandRunner`). */
+/** Runs the command once its chunks have been joined (`GroupCommandRunner`). */
 interface JoinedCommandRunner {
   run(
     bucketId: number,

@@ -1,7 +1,7 @@
 /** Rights over gRPC. */
 import { type ClientDuplexStream, Metadata, status } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
-import { ConnectionLimiter } from '../../../src/api/connection-places.js';
+import { ConnectionLimiter } from '../../../src/api/connection-limiter.js';
 import { FakeNode } from '../../support/fakes/fake-node.js';
 import { ADMINISTRATOR, CLOSED_DEFAULT, userWith } from '../../support/users.js';
 import { call, clientOf, failureOf, type StockClient, startGrpcServer } from './grpc-fixture.js';

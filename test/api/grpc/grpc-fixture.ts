@@ -15,7 +15,7 @@ import {
 import { loadSync } from '@grpc/proto-loader';
 import { ROOT } from '../../../bench/support/checkout.js';
 import { AccessControl } from '../../../src/api/auth/access-control.js';
-import type { ConnectionLimiter } from '../../../src/api/connection-places.js';
+import type { ConnectionLimiter } from '../../../src/api/connection-limiter.js';
 import { addClientServices } from '../../../src/api/grpc/index.js';
 import type { Listener } from '../../../src/env/env.js';
 import { realEnv } from '../../../src/env/real/index.js';

@@ -4,7 +4,7 @@ import { Agent, request as httpRequest } from 'node:http';
 import { connect } from 'node:net';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { UserDescription } from '../../../src/access/user.js';
-import { ConnectionLimiter } from '../../../src/api/connection-places.js';
+import { ConnectionLimiter } from '../../../src/api/connection-limiter.js';
 import { startHttpServer } from '../../../src/api/http/index.js';
 import { ROUTES } from '../../../src/api/http/routes/index.js';
 import { FakeNode } from '../../support/fakes/fake-node.js';

@@ -1,7 +1,7 @@
 /** Logins and rights over the Redis protocol. */
 import { describe, expect, it } from 'vitest';
 import type { UserDescription } from '../../../src/access/user.js';
-import { ConnectionLimiter } from '../../../src/api/connection-places.js';
+import { ConnectionLimiter } from '../../../src/api/connection-limiter.js';
 import { FakeNode } from '../../support/fakes/fake-node.js';
 import { RespError, type RespSocket } from '../../support/resp-socket.js';
 import { ADMINISTRATOR, CLOSED_DEFAULT, userWith } from '../../support/users.js';

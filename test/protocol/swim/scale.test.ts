@@ -15,7 +15,7 @@ const run = (lossRate: number, watchMs: number, crashes: number, nodes = NODES):
     warmUpMs: 3000,
     watchMs,
     crashes,
-    crashPatienceMs: 30_000,
+    crashTimeoutMs: 30_000,
     loadIntervalMs: 0,
   });
 
@@ -65,7 +65,7 @@ describe('a thousand members', () => {
         warmUpMs: 1000,
         watchMs: 20_000,
         crashes: 2,
-        crashPatienceMs: 20_000,
+        crashTimeoutMs: 20_000,
         loadIntervalMs: 1000,
       });
     expect(report('1')).toEqual(report('1'));

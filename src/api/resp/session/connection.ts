@@ -31,7 +31,7 @@ import { getReplication } from '../../../keyspace/replication-kinds/index.js';
 import { ErrorReply, PushReply, QUEUED, type Reply, type SimpleString } from '../../../keyspace/reply.js';
 import type { BucketDescription } from '../../../keyspace/types.js';
 import type { Completion, ReadConsistency, Request } from '../../../replication/request.js';
-import type { ConnectionEnds } from '../../connection-places.js';
+import type { ConnectionEnds } from '../../connection-limiter.js';
 import { closeLingering } from '../../lingering-close.js';
 import type { CommandEntry } from '../commands/command-entry.js';
 import { PipelinedReply, runConnectionCommand, SUBMITTED } from '../commands/connection-command.js';

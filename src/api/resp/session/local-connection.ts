@@ -11,7 +11,7 @@ import { LIMITS } from '../../../base/limits.js';
 import type { Reply } from '../../../keyspace/reply.js';
 import type { BucketDescription } from '../../../keyspace/types.js';
 import type { Account } from '../../auth/access-control.js';
-import type { ConnectionEnds } from '../../connection-places.js';
+import type { ConnectionEnds } from '../../connection-limiter.js';
 import type { ServerState } from '../server-state.js';
 import { lower } from '../wire/args.js';
 import type { IoLoop } from '../wire/io-loop.js';

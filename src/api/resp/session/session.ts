@@ -7,7 +7,7 @@ import type { ErrorReply, PushReply, Reply, SimpleString } from '../../../keyspa
 import type { BucketDescription, RequestId } from '../../../keyspace/types.js';
 import type { QuorumChoice, ReadConsistency } from '../../../replication/request.js';
 import type { AccessControl, Account } from '../../auth/access-control.js';
-import type { ConnectionEnds } from '../../connection-places.js';
+import type { ConnectionEnds } from '../../connection-limiter.js';
 import type { CommandEntry } from '../commands/command-entry.js';
 import type { ClientTracking } from '../tracking/client-tracking.js';
 import type { ProtocolVersion } from '../wire/writer.js';

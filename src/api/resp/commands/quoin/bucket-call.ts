@@ -21,7 +21,7 @@ import { invalidArgument } from '../../wire/messages.js';
 import { SUBMITTED } from '../connection-command.js';
 
 /** The number of arguments in the `STAMP` option, including its name. */
-export const STAMP_OPTION_ARGS = 5;
+export const REQUEST_ID_ARGS = 5;
 const SESSION = /^(?!0{16})[0-9a-f]{16}$/;
 const BAD_REQUEST_ID = invalidArgument(
   'STAMP needs a session of 16 lower-case hex digits, a sequence from 1 on, the lowest one without a reply, and a version or 0',
@@ -73,7 +73,7 @@ export class BucketCallOptions {
         const requestId = parseRequestId(callArgs, at + 1);
         if (requestId instanceof ErrorReply) return requestId;
         this.session = requestId;
-        at += STAMP_OPTION_ARGS - 2;
+        at += REQUEST_ID_ARGS - 2;
       } else if (name === 'ttl') this.ttl = value;
       else if (name === 'if') this.condition = value;
       else if (name === 'token') {

@@ -6,14 +6,14 @@ import { authorizeCollectionCall } from '../../../operations/collection-call.js'
 import type { ServerState } from '../../server-state.js';
 import { lower } from '../../wire/args.js';
 import { type ConnectionCommand, KEYLESS } from '../connection-command.js';
-import { BucketCallOptions, findBucket, STAMP_OPTION_ARGS, submitBucketCall } from './bucket-call.js';
+import { BucketCallOptions, findBucket, REQUEST_ID_ARGS, submitBucketCall } from './bucket-call.js';
 import { WRITE_OPTIONS } from './quoin-on-key.js';
 
 /** Returns the index of the command name, which follows the options. */
 function findCommandStart(callArgs: readonly Buffer[]): number {
   let at = 1;
   for (let arg = lower(callArgs[at]); WRITE_OPTIONS.has(arg); arg = lower(callArgs[at]))
-    at += arg === 'stamp' ? STAMP_OPTION_ARGS : 2;
+    at += arg === 'stamp' ? REQUEST_ID_ARGS : 2;
   return at;
 }
 
