@@ -137,14 +137,16 @@ function metricsPage(): string {
   });
   return `# Metrics
 
-\`GET /metrics\` on the HTTP port of each node has them for Prometheus. All have the label \`node\`. [Monitoring](../operate/monitoring.md) has the
-alerts and the Grafana dashboard that are made from them.
+Each node serves these metrics for Prometheus at \`GET /metrics\` on its HTTP port.
+[Monitoring](../operate/monitoring.md) describes the alerts and the Grafana dashboard that use them.
+This page is generated from \`src/api/http/metrics\` by \`npm run docs:monitoring\`.
 
-Beside these there are the metrics of every Node.js process: \`process_cpu_seconds_total\`, \`process_resident_memory_bytes\`, \`nodejs_eventloop_lag_seconds\` and others.
-The resident memory includes pages of LMDB's files that were read or written lately. The kernel takes them back when memory is short, so a node may show more than it needs:
-\`RssAnon\` in \`/proc/PID/status\` is its own memory.
-
-\`server\` is \`resp\` (Redis clients), \`http\` or \`grpc\`. A \`log\` is named where it is not that of Raft.
+- Every metric has the label \`node\`.
+- The label \`server\` is \`resp\` (Redis clients), \`http\` or \`grpc\`. The label \`log\` names a replication other than \`raft\`.
+- A node also has the metrics of every Node.js process, such as \`process_cpu_seconds_total\`,
+  \`process_resident_memory_bytes\` and \`nodejs_eventloop_lag_seconds\`.
+- Resident memory includes recently used pages of LMDB's files, which the kernel reclaims when memory is short.
+  \`RssAnon\` in \`/proc/PID/status\` is the node's own memory.
 
 | metric | type | labels | meaning |
 |---|---|---|---|

@@ -93,7 +93,8 @@ Examples:
 
 Client commands speak to --url or QUOIN_URL (default redis://127.0.0.1:7001).`;
 
-async function createProgram(context: CliContext, argv: readonly string[]): Promise<Command> {
+/** Builds the program for a command line. Without arguments it has all commands. */
+export async function createProgram(context: CliContext, argv: readonly string[]): Promise<Command> {
   const { io } = context;
   const program = new Command('quoin')
     .description('A distributed key-value store; each bucket has its own guarantee.')

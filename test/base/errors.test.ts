@@ -1,6 +1,6 @@
 /** The registry of errors: complete, documented, and in step with its page. */
 import { describe, expect, test } from 'vitest';
-import { readErrorDocument, renderErrorDocument } from '../../scripts/error-docs.js';
+import { readErrorDocument, renderErrorDocument } from '../../scripts/docs/errors.js';
 import { ERRORS, type ErrorCode, InvariantViolation, invariant, QuoinError } from '../../src/base/errors.js';
 
 const CODES = Object.keys(ERRORS) as ErrorCode[];

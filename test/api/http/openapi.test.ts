@@ -1,7 +1,7 @@
 /** `GET /openapi.json` describes all routes and their answers. */
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { readRouteTable, renderRouteTable } from '../../../scripts/route-docs.js';
+import { readRouteTable, renderRouteTable } from '../../../scripts/docs/routes.js';
 import { ROUTES } from '../../../src/api/http/routes/index.js';
 import { call, KEY, openServerForEachTest } from './http-fixture.js';
 

@@ -4,10 +4,10 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { ANY_USER, ANYBODY, EACH_OPERATION } from '../src/api/auth/requirements.js';
-import { ROUTES } from '../src/api/http/routes/index.js';
+import { ANY_USER, ANYBODY, EACH_OPERATION } from '../../src/api/auth/requirements.js';
+import { ROUTES } from '../../src/api/http/routes/index.js';
 
-const DOCUMENT_PATH = fileURLToPath(new URL('../docs/reference/http.md', import.meta.url));
+const DOCUMENT_PATH = fileURLToPath(new URL('../../docs/reference/http.md', import.meta.url));
 const HEADER = '| request | does | right |\n|---|---|---|\n';
 
 const RIGHTS: Readonly<Record<string, string>> = {

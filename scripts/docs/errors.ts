@@ -4,37 +4,39 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { ERRORS } from '../src/base/errors.js';
+import { ERRORS } from '../../src/base/errors.js';
+import { formatMarkdownTable } from './markdown.js';
 
-const DOCUMENT_PATH = fileURLToPath(new URL('../docs/reference/errors.md', import.meta.url));
+const DOCUMENT_PATH = fileURLToPath(new URL('../../docs/reference/errors.md', import.meta.url));
 
 const yesNo = (value: boolean): string => (value ? 'yes' : 'no');
-const cell = (text: string): string => text.replaceAll('|', '\\|');
 
-/** The page as it must stand. */
+/** Returns the page that the registry describes. */
 export function renderErrorDocument(): string {
-  const rows = Object.entries(ERRORS).map(
-    ([code, error]) =>
-      `| \`${code}\` | \`${error.resp}\` | ${error.http} | ${yesNo(error.definite)} | ${yesNo(error.retriable)} | ${cell(error.remedy)} |`,
-  );
+  const rows = Object.entries(ERRORS).map(([code, error]) => [
+    `\`${code}\``,
+    `\`${error.resp}\``,
+    String(error.http),
+    yesNo(error.definite),
+    yesNo(error.retriable),
+    error.remedy,
+  ]);
   return `# Errors
 
-Every error has a stable code. It stands in \`code\` of an HTTP problem document, in \`error.code\` of the embedding API and at the head of
-what the command line prints on stderr; a Redis client sees the error word and the message, and after
-\`CLIENT ERRORS CODES\` the code behind them.
+Every error has a stable code. It is \`code\` in an HTTP problem document and \`error.code\` in TypeScript, and the command
+line prints it on stderr. A Redis client gets the error prefix and the message, followed by the code after
+[\`CLIENT ERRORS CODES\`](redis.md#error-codes).
 
 - **definite**: yes means that the request certainly had no effect; no means that it may have happened, or may yet happen.
 - **retriable**: yes means that the same request may succeed later.
 
 Codes are never renamed or reused. This page is generated from \`src/base/errors.ts\` by \`npm run docs:errors\`.
 
-| code | Redis error word | HTTP status | definite | retriable | what to do next |
-|---|---|---|---|---|---|
-${rows.join('\n')}
+${formatMarkdownTable(['code', 'Redis error prefix', 'HTTP status', 'definite', 'retriable', 'what to do next'], rows)}
 `;
 }
 
-/** The page as it stands. */
+/** Returns the page in the repository. */
 export function readErrorDocument(): string {
   return readFileSync(DOCUMENT_PATH, 'utf8');
 }
