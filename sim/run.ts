@@ -153,7 +153,7 @@ class Run {
   readonly #eventualKeys = new Map<string, EventualKeys>();
   readonly #timeoutMs: number;
   #convergedMs = 0;
-  /** When two nodes that could reach no others may have agreed on a wrong clock because it was the later one. */
+  /** The last time at which two isolated nodes agreed on the later of their clocks, which may be the wrong one. */
   #acceptedLaterClockAtMs: number | undefined;
   #clientsBusy = 0;
 

@@ -25,7 +25,7 @@ import { invariant } from '../../base/errors.js';
 import { SLOT_COUNT } from '../../base/slots.js';
 import { OWN_WORDS_AT, type RecordStore, wordIndex } from './record-store.js';
 
-/** Words that the order needs in each record. */
+/** The number of 32-bit words that the access order stores in each record. */
 export const ACCESS_WORDS = 4;
 
 const TO_HEAD = OWN_WORDS_AT;

@@ -128,7 +128,7 @@ export function withFormerState(state: DurableState, appliedIndex: number): Dura
   };
 }
 
-/** The forgotten promises of a member that cannot rely on its promises up to `through`. */
+/** Returns `forgotten`, extended to say that the member may have lost its promises for the instances up to `through`. */
 export function withForgotten(through: number, highestBallot: number, forgotten?: Forgotten): Forgotten {
   return {
     through: Math.max(through, forgotten?.through ?? 0),
