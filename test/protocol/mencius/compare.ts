@@ -140,12 +140,14 @@ writeFileSync(
   'docs/internals/mencius.md',
   `# Mencius compared
 
-What [\`mencius\` replication](../develop/primary-and-mencius.md#buckets-that-every-replica-writes) costs beside Raft and plain Paxos. The figures are message counts and virtual time of the
-protocol cores, so every machine gets the same; \`npm run docs:mencius\` makes this page.
+What [\`mencius\` replication](../develop/primary-and-mencius.md#buckets-that-every-replica-writes) costs beside Raft and plain Paxos.
+The figures are message counts and virtual time of the protocol cores, so every machine gets the same.
+\`npm run docs:mencius\` generates this page.
 
 ## Three sites far from each other
 
-Round trips take 50 ms between a and b, 80 ms between a and c, and 120 ms between b and c. At each site one client writes without pause. Mean time of a write:
+Round trips take 50 ms between a and b, 80 ms between a and c, and 120 ms between b and c.
+At each site one client writes without pause. Mean time of a write:
 
 ${tableOf(
   ['', ...SITES.map((site) => `client at ${site}`), 'all'],
@@ -154,12 +156,14 @@ ${tableOf(
 
 ![Mean time of a write, by the site of its client](../images/mencius-sites.svg)
 
-With Raft a client far from the leader waits for the way there and back as well. With Mencius no site has the leader's advantage: a write waits until all members
-have said what becomes of their turns before it. Members that write themselves say so without being asked.
+With Raft a client far from the leader also pays the round trip to the leader.
+With Mencius no site has the leader's advantage: a write waits until all members have used or skipped their earlier instances.
+Members with writes of their own announce that unprompted.
 
 ## Messages
 
-Until all of three members know the instances, decided one after the other; with one member gone, until the other two do:
+The messages until three members have learned the instances, which are decided one after the other.
+With one member gone, only the other two count:
 
 ${tableOf(
   ['instances', ...messages.map(({ name }) => name)],
@@ -168,7 +172,8 @@ ${tableOf(
 
 ![Messages until all members know the instances](../images/mencius-messages.svg)
 
-An owner needs no prepare phase. The turns of a member that is gone are decided by all of Paxos; buckets have that done for many turns at once, which this count does not use.
+The owner of an instance needs no prepare phase. The instances of a member that is gone need both phases of Paxos.
+Buckets revoke many such instances at once, which this count does not use.
 
 ## Time of some scenarios
 
