@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { type Command, Help } from 'commander';
 import type { CliContext } from '../../src/cli/io.js';
 import { createProgram } from '../../src/cli/run.js';
-import { escapeText, formatMarkdownTable, linkToHeading } from './markdown.js';
+import { escapeText, formatMarkdownTable, linkToHeading, wrapText } from './markdown.js';
 
 export const COMMAND_LINE_PAGE = fileURLToPath(
   new URL('../../docs/reference/command-line.md', import.meta.url),
@@ -80,13 +80,14 @@ function includesOption(rows: readonly OptionRow[], { term, meaning }: OptionRow
 /** Returns the paragraphs of a command, followed by those of its subcommands. Shared options are replaced by a link. */
 function renderCommand(command: Command, shared: readonly OptionRow[]): readonly string[] {
   const description = command.description();
+  const sentence = escapeText(description.charAt(0).toUpperCase() + description.slice(1));
   const all = listOptions(command);
   const hasShared = shared.every((row) => includesOption(all, row));
   const own = hasShared ? all.filter((row) => !includesOption(shared, row)) : all;
   const link = hasShared ? `\nIt takes the ${linkToHeading('connection options')}.` : '';
   return [
     `### ${formatFullName(command)}`,
-    `${escapeText(description.charAt(0).toUpperCase() + description.slice(1))}.${link}`,
+    `${wrapText(sentence)}.${link}`,
     `\`\`\`\n${help.commandUsage(command)}\n\`\`\``,
     ...(own.length === 0 ? [] : [formatOptions(own)]),
     ...listSubcommands(command).flatMap((subcommand) => renderCommand(subcommand, shared)),

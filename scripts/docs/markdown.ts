@@ -20,3 +20,8 @@ export function linkToHeading(heading: string, text = heading): string {
 export function escapeText(text: string): string {
   return text.replace(/`[^`]*`|[<*]/g, (match) => (match.length === 1 ? `\\${match}` : match));
 }
+
+/** Breaks a paragraph into lines of about 120 characters. */
+export function wrapText(text: string): string {
+  return text.replace(/(?=.{121})(.{1,120}) /g, '$1\n');
+}
