@@ -55,12 +55,10 @@ function formatFullName(command: Command): string {
 /** Returns the arguments and options of a command, each with the description that `--help` prints. */
 function listOptions(command: Command): readonly OptionRow[] {
   return [
-    ...help
-      .visibleArguments(command)
-      .map((argument) => ({
-        term: help.argumentTerm(argument),
-        meaning: help.argumentDescription(argument),
-      })),
+    ...help.visibleArguments(command).map((argument) => ({
+      term: help.argumentTerm(argument),
+      meaning: help.argumentDescription(argument),
+    })),
     ...help
       .visibleOptions(command)
       .filter(({ long }) => long !== '--help')
@@ -71,6 +69,21 @@ function listOptions(command: Command): readonly OptionRow[] {
 function formatOptions(rows: readonly OptionRow[]): string {
   const cells = rows.map(({ term, meaning }) => [`\`${term}\``, escapeText(meaning)]);
   return formatMarkdownTable(['argument or option', 'meaning'], cells);
+}
+
+/** Returns the usage line. A command that parses its own options, such as `sim`, describes them only in its help, which is returned whole. */
+function formatUsage(command: Command): string {
+  if (command.createHelp().visibleOptions(command).length > 0) return help.commandUsage(command);
+  let text = '';
+  command.configureOutput({
+    writeOut: (part) => {
+      text += part;
+    },
+    getOutHelpWidth: () => 120,
+    getOutHasColors: () => false,
+  });
+  command.outputHelp();
+  return text.trimEnd();
 }
 
 function includesOption(rows: readonly OptionRow[], { term, meaning }: OptionRow): boolean {
@@ -88,7 +101,7 @@ function renderCommand(command: Command, shared: readonly OptionRow[]): readonly
   return [
     `### ${formatFullName(command)}`,
     `${wrapText(sentence)}.${link}`,
-    `\`\`\`\n${help.commandUsage(command)}\n\`\`\``,
+    `\`\`\`\n${formatUsage(command)}\n\`\`\``,
     ...(own.length === 0 ? [] : [formatOptions(own)]),
     ...listSubcommands(command).flatMap((subcommand) => renderCommand(subcommand, shared)),
   ];

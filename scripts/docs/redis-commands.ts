@@ -46,11 +46,9 @@ function formatCommand(name: string, syntax: string, summary: string): readonly 
 }
 
 /** Returns the row of a command, followed by those of its subcommands. */
-function formatRows({ name, shape, data, subcommands }: CommandEntry): readonly (readonly string[])[] {
-  // A command of the store describes its subcommands by their names only.
-  const names = data?.subcommands?.join('|').toUpperCase();
+function formatRows({ name, shape, subcommands }: CommandEntry): readonly (readonly string[])[] {
   return [
-    formatCommand(name, shape.syntax ?? (names === undefined ? '' : `(${names}) ...`), shape.summary),
+    formatCommand(name, shape.syntax ?? '', shape.summary),
     ...subcommands
       .toSorted(compareNames)
       .map((one) => formatCommand(`${name} ${one.name}`, usageToSyntax(one.usage ?? ''), one.summary)),
