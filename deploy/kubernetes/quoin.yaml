@@ -7,6 +7,8 @@ data:
   quoin.yaml: |
     node: { dataDir: /var/lib/quoin/data }
     listen: { resp: 0.0.0.0:7001, http: 0.0.0.0:8001, grpc: 0.0.0.0:9001 }
+    # After an update the nodes can go back for a day (docs/operate/updates.md).
+    cluster: { raiseLevelAfter: 24h }
     log: { format: json }
 ---
 # The names of the pods. The nodes must find each other before they are ready.
@@ -76,14 +78,14 @@ spec:
           image: registry.example/quoin # made with deploy/docker/Dockerfile
           env:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
-            - { name: POD_UID, valueFrom: { fieldRef: { fieldPath: metadata.uid } } }
             - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+            # A pod that returns after scaling down finds the data of a removed node on its volume. It then joins as a new node.
+            # This is `--rejoin` as a variable, because Quoin 0.3 refuses the option and must start when you go back.
+            - { name: QUOIN_REJOIN, valueFrom: { fieldRef: { fieldPath: metadata.uid } } }
           args:
             - start
             - --restart
             - --config=/etc/quoin/quoin.yaml
-            # A pod that returns after scaling down finds the data of a removed node on its volume. It then joins as a new node.
-            - --rejoin=$(POD_UID)
             - --set
             - node.id=$(POD)
             - advertise=$(POD).quoin.$(NAMESPACE).svc

@@ -6,10 +6,13 @@ import { join } from 'node:path';
 import { StatefulSet } from 'kubernetes-models/apps/v1';
 import { PodDisruptionBudget } from 'kubernetes-models/policy/v1';
 import { ConfigMap, Service } from 'kubernetes-models/v1';
-import { describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { ROOT } from '../../bench/support/checkout.js';
+import { waitFor } from '../../bench/support/wait.js';
+import { HIGHEST_LEVEL } from '../../src/base/levels.js';
 import { parseConfiguration } from '../../src/config/index.js';
 import type { NodeConfiguration } from '../../src/config/types.js';
+import { type Release, unpackEarlierRelease } from '../support/earlier-release.js';
 import {
   composeCommands,
   deployed,
@@ -18,6 +21,10 @@ import {
   type NodeCommand,
   unitCommand,
 } from '../support/manifests.js';
+import { NodeWorld } from '../support/nodes/nodes.js';
+import { QuoinProcess, TIMEOUT_MS } from '../support/processes/fleet.js';
+
+const ONE_DAY_MS = 24 * 3_600_000;
 
 /** Returns the configuration that `quoin start` derives from a command line. */
 function configurationOf({ words, configuration = '' }: NodeCommand): NodeConfiguration {
@@ -56,7 +63,8 @@ describe('Kubernetes', () => {
   test('its pods are one cluster', () => expectCluster(kubernetesCommands()));
 
   test('a pod that returns after scaling down is told from a restarted one by its UID', () => {
-    for (const { id, words } of kubernetesCommands()) expect(words).toContain(`--rejoin=uid-of-${id}`);
+    for (const { id, environment } of kubernetesCommands())
+      expect(environment.QUOIN_REJOIN).toBe(`uid-of-${id}`);
   });
 });
 
@@ -88,6 +96,59 @@ describe('systemd', () => {
   test('runs each instance in a directory of its own', () => {
     const { node } = configurationOf(unitCommand('n7'));
     expect([node.id, node.dataDir]).toEqual(['n7', '/var/lib/quoin/n7/data']);
+  });
+});
+
+describe('the way back after an update', () => {
+  const commands = [
+    { name: 'Kubernetes', command: kubernetesCommands()[0]! },
+    { name: 'Docker', command: composeCommands()[0]! },
+    { name: 'systemd', command: unitCommand('n1') },
+  ];
+  let directory: string;
+  let earlier: Release;
+
+  beforeAll(() => {
+    directory = mkdtempSync(join(tmpdir(), 'quoin-way-back-'));
+    earlier = unpackEarlierRelease(join(directory, 'earlier'));
+  });
+  afterAll(() => rmSync(directory, { recursive: true, force: true }));
+
+  test.each(commands)('stays open for a day with $name', ({ command }) => {
+    expect(configurationOf(command).cluster.raiseLevelAfterMs).toBe(ONE_DAY_MS);
+  });
+
+  test.each(commands)(
+    'leads to a release that starts with the files for $name',
+    async ({ name, command }) => {
+      const path = join(directory, 'quoin.yaml');
+      writeFileSync(path, command.configuration ?? 'log: { format: json }');
+      const words = command.words.map((word) => word.replace(/\/etc\/quoin\/\w+\.yaml$/, path));
+      // These come last, and so replace the manifest's directory, ports and peers.
+      const local = [
+        `node.dataDir=${join(directory, name)}`,
+        ...['resp', 'http', 'grpc'].map((server) => `listen.${server}=127.0.0.1:0`),
+        ...['advertise=127.0.0.1', 'cluster.join=[]'],
+      ];
+      const variables = Object.entries(command.environment).map((variable) => variable.join('='));
+      const node = new QuoinProcess([...words, ...local], ['env', ...variables], earlier.program);
+      onTestFinished(async () => {
+        node.signal('SIGTERM');
+        await node.exited;
+      });
+      await waitFor('the node to start', TIMEOUT_MS, () => node.stdout !== '' || !node.alive || undefined);
+      expect(node.stdout, node.stderr).toContain(`quoin ${command.id} ready`);
+    },
+  );
+
+  test('does not keep a new cluster below the highest level', async () => {
+    const { raiseLevelAfterMs } = configurationOf(commands[0]!.command).cluster;
+    const world = new NodeWorld('deploy', 3);
+    const peers = world.machines.map(({ address }) => address);
+    for (const number of peers.keys()) await world.start(number, { join: peers, raiseLevelAfterMs });
+    const nodes = [...world.nodes.values()];
+    await world.until('all are ready', () => nodes.every(({ status }) => status.ready()));
+    expect(nodes.map(({ status }) => status.level.inUse)).toEqual(peers.map(() => HIGHEST_LEVEL));
   });
 });
 

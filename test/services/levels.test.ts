@@ -122,6 +122,16 @@ describe('a managed cluster', () => {
     await cluster.untilLevel(2);
   });
 
+  test('begins its wait again when a node restarts', async () => {
+    const cluster = await new Cluster({ raiseLevelAfterMs: 10_000 }).form(NEW, NEW, OLD);
+    await cluster.restart(2, NEW);
+    await cluster.world.pass(6000);
+    await cluster.restart(1, NEW);
+    await cluster.world.pass(6000);
+    expect(cluster.levels).toEqual([1]);
+    await cluster.untilLevel(2);
+  });
+
   test('keeps its level for as long as any one node wants, unless a person raises it', async () => {
     const cluster = await new Cluster().form(NEW, NEW, OLD);
     await cluster.restart(2, NEW, { raiseLevelAfterMs: Number.POSITIVE_INFINITY });

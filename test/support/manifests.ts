@@ -9,6 +9,8 @@ export interface NodeCommand {
   readonly id: string;
   /** The arguments after `quoin`. */
   readonly words: readonly string[];
+  /** The variables that the manifest sets. */
+  readonly environment: Readonly<Record<string, string | undefined>>;
   /** Content of the file that `--config` names; undefined: the operator writes it. */
   readonly configuration: string | undefined;
 }
@@ -73,7 +75,7 @@ export function kubernetesCommands(): readonly NodeCommand[] {
     const words = (container?.args ?? []).map((word) =>
       word.replace(/\$\((\w+)\)/g, (whole, name: string) => environment.get(name) ?? whole),
     );
-    return { id, words, configuration };
+    return { id, words, environment: Object.fromEntries(environment), configuration };
   });
 }
 
@@ -91,11 +93,20 @@ function composeServices(): readonly (readonly [name: string, service: ComposeSe
 /** The services of the compose file. */
 export function composeCommands(): readonly NodeCommand[] {
   const configuration = deployed('docker/quoin.yaml');
-  return composeServices().map(([id, { command }]) => ({ id, words: command, configuration }));
+  return composeServices().map(([id, { command }]) => ({
+    id,
+    words: command,
+    environment: {},
+    configuration,
+  }));
 }
 
 /** An instance of the systemd unit. */
 export function unitCommand(id: string): NodeCommand {
-  const [, command = ''] = /^ExecStart=\S+ (.*)$/m.exec(deployed('systemd/quoin@.service')) ?? [];
-  return { id, words: command.replaceAll('%i', id).split(' '), configuration: undefined };
+  const unit = deployed('systemd/quoin@.service').replaceAll('%i', id);
+  const variables = [...unit.matchAll(/^Environment=(\w+)=(\S+)$/gm)];
+  const environment = Object.fromEntries(variables.map(([, name = '', value]) => [name, value]));
+  const [, command = ''] = /^ExecStart=\S+ (.*)$/m.exec(unit) ?? [];
+  const words = command.replace(/\$\{(\w+)\}/g, (_, name: string) => environment[name] ?? '').split(' ');
+  return { id, words, environment, configuration: undefined };
 }

@@ -158,7 +158,7 @@ export function addStartCommand(program: Command, context: CliContext): void {
     )
     .option(
       '--rejoin <instance>',
-      'if the node was removed while it ran as another instance, such as a pod with another UID: move its data aside and join as a new node',
+      'if the node was removed while it ran as another instance, such as a pod with another UID: move its data aside and join as a new node (default: QUOIN_REJOIN)',
     )
     .option(
       '--spare',
@@ -250,9 +250,9 @@ export function addStartCommand(program: Command, context: CliContext): void {
         if (failure !== undefined) throw failure;
       };
       try {
-        const { rejoin: instance } = options;
+        const instance = options.rejoin ?? io.environment.QUOIN_REJOIN ?? '';
         const isReady = (): boolean => service?.node.status.ready() === true;
-        if (instance === undefined) await run(configuration);
+        if (instance === '') await run(configuration);
         else await runWithRejoin({ instance, configuration, logger, run, isReady });
       } catch (error) {
         // The node has left the cluster as intended, perhaps while it was stopped. The exit code is 0, so that service managers do not restart it.

@@ -3,12 +3,13 @@
  * find each other, pass the probes, and are replaced one after the other as in a rolling update.
  */
 import { execFile } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
+import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import { kubernetesCommands } from '../../support/manifests.js';
 import { QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { Hosts } from '../../support/processes/hosts.js';
@@ -28,9 +29,10 @@ function write(path: string, content: string): void {
 }
 
 function start(pod: number): void {
-  const { words } = COMMANDS[pod]!;
+  const { words, environment } = COMMANDS[pod]!;
+  const variables = Object.entries(environment).map((variable) => variable.join('='));
   const files = ['unshare', '--mount', 'sh', '-c', WITH_FILES, 'sh', join(directory, `${pod}`)];
-  pods[pod] = new QuoinProcess(words, [...hosts.on(pod), ...files]);
+  pods[pod] = new QuoinProcess(words, [...hosts.on(pod), ...files, 'env', ...variables]);
 }
 
 /** Sends a request to the pod's address, as a probe does. */
@@ -75,8 +77,11 @@ test('the pods of the manifest form a cluster, and are replaced one by one', asy
     start(pod);
     await untilReady(pod);
   }
-  const { nodes } = JSON.parse(await probe(0, '/v1/nodes')) as {
+  const { level, nodes } = JSON.parse(await probe(0, '/v1/nodes')) as {
+    readonly level: number;
     readonly nodes: readonly { readonly id: string }[];
   };
   expect(nodes.map(({ id }) => id)).toEqual(COMMANDS.map(({ id }) => id));
+  expect(level).toBe(HIGHEST_LEVEL);
+  expect(readFileSync(join(directory, '0/lib/quoin/data.instance'), 'utf8')).toBe('uid-of-quoin-0');
 });

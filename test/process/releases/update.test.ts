@@ -2,18 +2,18 @@
  * A real cluster is updated node by node, goes back, and is updated for good, while clients work.
  *
  * `fixtures/earlier-release.tar.br` is the package of the release before (`scripts/release-fixture.mjs`). Nodes n1 and n2 are servers, and n3 is
- * inside an application. As `docs/operate/operating.md` says, only `/readyz` decides when the next node stops.
+ * inside an application. As `docs/operate/updates.md` says, only `/readyz` decides when the next node stops.
  */
-import { execFileSync } from 'node:child_process';
-import { mkdirSync, readdirSync, readFileSync, statSync, symlinkSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { brotliDecompressSync, crc32 } from 'node:zlib';
+import { crc32 } from 'node:zlib';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
 import { waitFor } from '../../../bench/support/wait.js';
 import type * as Client from '../../../src/client/index.js';
 import { quoin } from '../../cli/memory-io.js';
+import { type Release, readRelease, unpackEarlierRelease } from '../../support/earlier-release.js';
 import { Fleet, type QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { buildProgram } from '../../support/processes/program.js';
 import { SteadyClients } from '../../support/processes/steady-clients.js';
@@ -25,11 +25,6 @@ const BUCKETS = [
   { name: 'quorum', replication: 'quorum' },
 ];
 const EMBEDDED = 'n3';
-
-interface Release {
-  readonly folder: string;
-  readonly version: string;
-}
 
 interface Status {
   readonly level: number;
@@ -43,23 +38,8 @@ let next: Release;
 let application: string;
 const applications: QuoinProcess[] = [];
 
-function releaseIn(folder: string): Release {
-  const { version } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Release;
-  return { folder, version };
-}
-
-function unpackEarlierRelease(folder: string): Release {
-  const input = brotliDecompressSync(
-    readFileSync(new URL('../fixtures/earlier-release.tar.br', import.meta.url)),
-  );
-  mkdirSync(folder);
-  execFileSync('tar', ['--extract', '--directory', folder], { input });
-  symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
-  return releaseIn(folder);
-}
-
-function start(id: string, { folder }: Release, ...words: readonly string[]): QuoinProcess {
-  if (id !== EMBEDDED) return fleet.startNode(id, { program: join(folder, 'dist/src/cli/main.js'), words });
+function start(id: string, { folder, program }: Release, ...words: readonly string[]): QuoinProcess {
+  if (id !== EMBEDDED) return fleet.startNode(id, { program, words });
   const started = fleet.startNode(id, { program: application, words: [folder] });
   applications.push(started);
   return started;
@@ -128,7 +108,7 @@ async function rejectionOf(refusing: QuoinProcess): Promise<string> {
 beforeAll(async () => {
   fleet = await Fleet.prepare({ cluster: { raiseLevelAfter: '0s' }, sections: { buckets: BUCKETS } });
   earlier = unpackEarlierRelease(join(fleet.directory, 'earlier'));
-  next = releaseIn(ROOT);
+  next = readRelease(ROOT);
   application = await buildProgram(new URL('../programs/embedding-application.ts', import.meta.url));
   for (const { id } of fleet.nodes) start(id, earlier);
   await fleet.untilReady();

@@ -1,0 +1,28 @@
+/** The package of the release before this one, which `scripts/release-fixture.mjs` keeps. */
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { brotliDecompressSync } from 'node:zlib';
+import { ROOT } from '../../bench/support/checkout.js';
+
+export interface Release {
+  readonly folder: string;
+  readonly version: string;
+  /** The script of the command `quoin`. */
+  readonly program: string;
+}
+
+export function readRelease(folder: string): Release {
+  const { version } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Release;
+  return { folder, version, program: join(folder, 'dist/src/cli/main.js') };
+}
+
+export function unpackEarlierRelease(folder: string): Release {
+  const input = brotliDecompressSync(
+    readFileSync(join(ROOT, 'test/process/fixtures/earlier-release.tar.br')),
+  );
+  mkdirSync(folder);
+  execFileSync('tar', ['--extract', '--directory', folder], { input });
+  symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
+  return readRelease(folder);
+}
