@@ -8,12 +8,16 @@ import { failover, limits, repair } from '../bench/compare/parts.js';
 import type { Rates } from '../bench/compare/rounds.js';
 import type { Table } from '../bench/compare/table.js';
 import { type Throughput, throughputTables } from '../bench/compare/throughput.js';
-import { disk, groups, latency, shards } from '../bench/evaluation/evaluation.js';
+import { disk, latency, shards } from '../bench/evaluation/evaluation.js';
 import { type Point, QUANTITIES, type Quantity } from '../bench/evaluation/lines.js';
 import { footprint } from '../bench/footprint/footprint.js';
 import { optimizations } from '../bench/optimizations/optimizations.js';
+import { describeWriteGrowth } from '../bench/scale-out/figures.js';
+import { IN_FLIGHT_PER_NODE } from '../bench/scale-out/pipelined-load.js';
+import { scaleOut } from '../bench/scale-out/scale-out.js';
 import { strings } from '../bench/strings/strings.js';
 import type { Plot } from '../bench/support/plot.js';
+import { SLOW_CORE_SHARE } from '../bench/support/slow-nodes.js';
 import { estimate, median, percentile } from '../bench/support/statistics.js';
 import { sizes } from '../bench/types/sizes.js';
 import { types } from '../bench/types/types.js';
@@ -192,11 +196,17 @@ export const SECTIONS: readonly Section[] = [
       'A leader that hangs or is cut off closes no connection, so [replacing it takes longer](operate/membership.md#a-leader-that-falls-silent).',
     ],
   }),
-  describePart(groups, {
-    heading: 'Several groups',
-    method: ['A group has three members, and three more nodes decide the cluster map.', INTERVALS],
-    conclude: () => [
-      'Nodes on one machine share its processors, so there more groups cannot give more: compare the processor time of a write.',
+  describePart(scaleOut, {
+    heading: 'More machines',
+    method: [
+      `Each node is a slow machine of its own: it sleeps whenever it has used more than ${SLOW_CORE_SHARE} of a core.`,
+      `Each has ${IN_FLIGHT_PER_NODE} requests in flight, to buckets that spread their keys and keep three copies.`,
+      'Clients ask a node that serves the key, as those of Redis Cluster do, except in the row "through any node".',
+      'The nodes still share one disk and the caches, and have no network between them: see [what this cannot show](../bench/README.md#slow-nodes).',
+    ],
+    conclude: (figures) => [
+      ...describeWriteGrowth(figures),
+      'A node that forwards requests sends to every leader, so in a larger cluster each of its frames carries fewer of them.',
     ],
   }),
   describePart(disk, {

@@ -39,7 +39,8 @@ docs/benchmarks.md is written: see bench/README.md.
   --rounds N          rounds (default 5)
   --requests N        requests of a run (default 200000; four times as many when pipelined); more where that took less than
                       ten seconds, unless --quick or without a warm-up
-  --warm-up N         requests of each kind before any are counted (default: as many as are counted; 0: none)
+  --warm-up N         requests of each kind before any are counted (default: as many as are counted; 0: none);
+                      in scale-out for each node (default 60000)
   --seconds N         duration of each load of strings, types, sizes and valkey (default 10)
   --checkpoint-interval N
                       seconds between Quoin's checkpoints in types and sizes (default: as long as a load)
@@ -48,6 +49,7 @@ docs/benchmarks.md is written: see bench/README.md.
                       scripts: ${MEASURE_SETS.scripts!.join(',')}
   --systems LIST      of: ${SYSTEM_NAMES.join(',')}
   --keys LIST         sizes that the measure growth fills nodes to (default 100000,1000000,10000000)
+  --nodes LIST        cluster sizes of the measure scale-out (default 3,6,9,12)
   --engines LIST      of: ${ENGINES.join(',')} (growth; default: all, and Redis beside them)
   --sync MODE         storage.sync of Quoin's nodes: ${SYNC_MODES.join(', ')} (default always), for
                       rates and failover
@@ -62,11 +64,11 @@ docs/benchmarks.md is written: see bench/README.md.
 Clients, value size and key space are fixed for each measure; most have 256 clients, 64 bytes and 100000 keys.`;
 
 /** Undefined: the option was not given. */
-function sizes(text: string | boolean | undefined): number[] | undefined {
+function parseSizes(option: string, text: string | boolean | undefined): number[] | undefined {
   if (typeof text !== 'string') return undefined;
   const numbers = text.split(',').map((each) => (/^[1-9]\d{0,8}$/.test(each) ? Number(each) : Number.NaN));
   if (numbers.some((each, index) => !(each > (numbers[index - 1] ?? 0))))
-    throw new UsageError(`--keys must be ascending whole numbers, as in 1000,20000, not '${text}'`);
+    throw new UsageError(`--${option} must be ascending whole numbers, as in 3,6,9, not '${text}'`);
   return numbers;
 }
 
@@ -94,6 +96,7 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
         only: { type: 'string' },
         systems: { type: 'string' },
         keys: { type: 'string' },
+        nodes: { type: 'string' },
         engines: { type: 'string' },
         sync: { type: 'string' },
         on: { type: 'string' },
@@ -148,6 +151,8 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
           basePort: count('base-port', 7001),
         };
   const requests = count('requests', quick ? 20_000 : 200_000);
+  const countWarmUp = (fallback: number): number =>
+    values['warm-up'] === '0' ? 0 : count('warm-up', fallback);
   const seconds = count('seconds', quick ? 1 : 10);
   return {
     only: measures(values.only),
@@ -163,7 +168,7 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
     rounds: count('rounds', quick ? 1 : 5),
     requests,
     leastSeconds: quick ? 0 : MIN_SECONDS,
-    warmUpRequests: values['warm-up'] === '0' ? 0 : count('warm-up', requests),
+    warmUpRequests: countWarmUp(requests),
     clientRoundMs: quick ? 300 : 3000,
     kills: quick ? 3 : 30,
     etcdKills: quick ? 1 : 10,
@@ -174,7 +179,7 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
     engineKeys: quick ? 5000 : 100_000,
     typeElements: quick ? 10_000 : 1_000_000,
     growth: {
-      sizes: sizes(values.keys) ?? (quick ? [1000, 20_000] : [100_000, 1_000_000, 10_000_000]),
+      sizes: parseSizes('keys', values.keys) ?? (quick ? [1000, 20_000] : [100_000, 1_000_000, 10_000_000]),
       fillLimitMs: 200_000,
       checkpointMs: quick ? 500 : 10_000,
       restMs: quick ? 400 : 6000,
@@ -189,6 +194,11 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
           simulatedSteps: 1000,
           idleMs: 20_000,
         },
+    scaleOut: {
+      nodeCounts: parseSizes('nodes', values.nodes) ?? (quick ? [3, 4] : [3, 6, 9, 12]),
+      keysPerNode: quick ? 1000 : 10_000,
+      warmUpRequests: countWarmUp(quick ? 2000 : 60_000),
+    },
     seeds: quick ? 2 : 20,
     seedSteps: quick ? 10_000 : 100_000,
     format: values.json === true ? 'json' : values.markdown === true ? 'markdown' : 'text',

@@ -17,6 +17,7 @@ import { measureRepair, REPAIR_MODES, type RepairFigures } from '../repair/repai
 import { repairTables, slowReplicaTable } from '../repair/repair-tables.js';
 import { measureSlowReplica } from '../repair/slow-replica.js';
 import { measureScale, type ScaleFigures, scaleTable } from '../scale/scale.js';
+import { scaleOut } from '../scale-out/scale-out.js';
 import { measureTlsRates, tlsRatesTable } from '../security/tls-rates.js';
 import { measureUserRates, userRatesTable } from '../security/user-rates.js';
 import { strings } from '../strings/strings.js';
@@ -83,6 +84,7 @@ export const PARTS = [
   sizes,
   valkey,
   footprint,
+  scaleOut,
   ...EVALUATION,
   optimizations,
   repair,

@@ -3,6 +3,7 @@ import type { SyncMode } from '../../src/wal/types.js';
 import type { GrowthOptions } from '../growth/growth.js';
 import type { Machines } from '../load/machine-cluster.js';
 import type { ScaleOptions } from '../scale/scale.js';
+import type { ScaleOutOptions } from '../scale-out/scale-out.js';
 import type { SystemName } from '../systems/system.js';
 
 export interface CompareOptions {
@@ -19,7 +20,7 @@ export interface CompareOptions {
   readonly warmUpRequests: number;
   /** Where the nodes and clients of the evaluation run. Absent: on this machine. */
   readonly machines?: Machines | undefined;
-  /** Duration of each load of the evaluation, the optimizations and the limits. */
+  /** Duration of each load of `scale-out`, the evaluation, the optimizations and the limits. */
   readonly loadMs: number;
   /** Duration of each load of `strings`, `types`, `sizes` and `valkey`. */
   readonly seconds: number;
@@ -46,6 +47,7 @@ export interface CompareOptions {
   readonly typeElements: number;
   readonly growth: GrowthOptions;
   readonly scale: ScaleOptions;
+  readonly scaleOut: ScaleOutOptions;
   readonly seeds: number;
   readonly seedSteps: number;
   readonly format: 'text' | 'json' | 'markdown';

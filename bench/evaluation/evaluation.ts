@@ -1,7 +1,7 @@
 /**
- * The figures of published evaluations of replicated key-value stores, for Quoin: throughput by the number of groups and by what is
- * written to disk, latency by the number of clients (as for stores on Mencius), and the rate of a sharded store by its concurrency. The
- * nodes and clients run on the machines of `--on`, or on this one.
+ * The figures of published evaluations of replicated key-value stores, for Quoin: throughput by what is written to disk, latency by
+ * the number of clients (as for stores on Mencius), and the rate of a sharded store by its concurrency. The nodes and clients run
+ * on the machines of `--on`, or on this one.
  */
 import type { Part, Run } from '../compare/part.js';
 import {
@@ -18,12 +18,10 @@ import { type LineLoads, linesPlot, linesTable, measureLines, type Point } from 
 const MEMBERS = 3;
 const MAP_NODES = 3;
 const SHARDS = 4;
-const GROUPS = [1, 2, 3, 4] as const;
 const MANY_CLIENTS = 256;
 const CLIENTS = [1, 4, 16, 64, 256] as const;
 const SHARD_ENGINES = ['lmdb', 'rocksdb'] as const;
 
-/** Both buckets spread their keys over all groups. */
 const BUCKETS: Settings[string] = [
   { name: 'raft', replication: 'raft', engine: 'lmdb' },
   { name: 'mencius', replication: 'mencius', engine: 'lmdb' },
@@ -36,15 +34,15 @@ const DISK_WRITES: Readonly<Record<string, Settings[string]>> = {
 };
 
 /**
- * Groups of three members, and three nodes that decide the cluster map. Where there are several machines, the members of a group are on
+ * One group of three members, and three nodes that decide the cluster map. Where there are several machines, the members are on
  * different ones, and the last machine is for the map alone.
  */
-function planGroups(machines: number, groups: number, storage: Settings[string]): readonly PlannedNode[] {
+function planGroup(machines: number, storage: Settings[string]): readonly PlannedNode[] {
   const forData = Math.max(1, machines - 1);
-  const members = Array.from({ length: groups * MEMBERS }, (_, index) => ({
+  const members = Array.from({ length: MEMBERS }, (_, index) => ({
     machine: index % forData,
     settings: () => ({
-      node: { weight: index % MEMBERS === 0 ? 1 : NO_SLOTS },
+      node: { weight: index === 0 ? 1 : NO_SLOTS },
       storage,
       buckets: BUCKETS,
     }),
@@ -109,35 +107,6 @@ function measureOn(
   });
 }
 
-export const groups: Part<Point[]> = {
-  name: 'groups',
-  measure: async (run) => {
-    const points: Point[] = [];
-    for (const count of GROUPS)
-      points.push(
-        ...(await measureOn(
-          run,
-          (machines) => planGroups(machines, count, {}),
-          (cluster) => ({
-            [count === 1 ? '1 group' : `${count} groups`]: createWriteLoads(cluster, MANY_CLIENTS),
-          }),
-        )),
-      );
-    return points;
-  },
-  tables: (points) => [
-    linesTable(`Writes by ${MANY_CLIENTS} clients, by the number of groups`, points, ['rate', 'processor']),
-  ],
-  plots: (points) => ({
-    'bench-groups': linesPlot(
-      'Writes a second by the number of groups',
-      'groups of three members',
-      points,
-      'rate',
-    ),
-  }),
-};
-
 export const disk: Part<Point[]> = {
   name: 'disk',
   measure: async (run) => {
@@ -146,7 +115,7 @@ export const disk: Part<Point[]> = {
       points.push(
         ...(await measureOn(
           run,
-          (machines) => planGroups(machines, 1, storage),
+          (machines) => planGroup(machines, storage),
           (cluster) => ({ [title]: createWriteLoads(cluster, MANY_CLIENTS) }),
         )),
       );
@@ -165,7 +134,7 @@ export const latency: Part<Point[]> = {
   measure: (run) =>
     measureOn(
       run,
-      (machines) => planGroups(machines, 1, {}),
+      (machines) => planGroup(machines, {}),
       (cluster) =>
         Object.fromEntries(
           CLIENTS.map((clients) => [formatClientCount(clients), createWriteLoads(cluster, clients)]),
@@ -200,4 +169,4 @@ export const shards: Part<Point[]> = {
   }),
 };
 
-export const EVALUATION = [groups, disk, latency, shards] as const;
+export const EVALUATION = [disk, latency, shards] as const;

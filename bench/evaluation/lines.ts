@@ -1,5 +1,5 @@
 /**
- * The common shape of the evaluation's figures: at each point (a number of groups, of clients, ...) several lines (a replication, a kind of
+ * The common shape of the evaluation's figures: at each point (a sync setting, a number of clients, ...) several lines (a replication, a kind of
  * request) are measured in turns, several times each.
  */
 import type { Table } from '../compare/table.js';

@@ -152,7 +152,6 @@ describe('options of the comparison', () => {
 
   test('a set stands for its measures', () => {
     expect([...(parseCompareOptions(['--only', 'evaluation'])?.only ?? [])]).toEqual([
-      'groups',
       'disk',
       'latency',
       'shards',
@@ -176,6 +175,7 @@ describe('options of the comparison', () => {
     [['--rounds', '0']],
     [['--keys', '1000,500']],
     [['--keys', '1000,many']],
+    [['--nodes', '9,3']],
     [['--engines', 'leveldb']],
     [['--requests', '0']],
     [['--warm-up', '-1']],
@@ -393,7 +393,7 @@ describe('Debian packages', () => {
   const ETCD = 'etcd-server golang-etcd-server-dev golang-go';
   const ALL = `${ETCD} nats-server ${REDIS}`;
   const MEASURES_BY_PACKAGES = {
-    '': 'limits groups disk latency shards optimizations repair slow-replica near grpc memory simulator ring-load scale',
+    '': 'limits scale-out disk latency shards optimizations repair slow-replica near grpc memory simulator ring-load scale',
     [TOOLS]: 'set-plain get-plain set-plain-pipelined engines users tls sizes valkey',
     [REDIS]: 'set-pipelined get-pipelined script-hot script-spread types footprint client moving',
     'redis-server': 'growth',

@@ -1,0 +1,111 @@
+/** The table and the plots of `scale-out`. Each figure is the median of the rounds, and each ratio compares with the smallest cluster. */
+import { type Table, thousands } from '../compare/table.js';
+import type { Line, Plot } from '../support/plot.js';
+import { SLOW_CORE_SHARE } from '../support/slow-nodes.js';
+import { median } from '../support/statistics.js';
+import type { Command } from './pipelined-load.js';
+
+export interface ScaleOutSample {
+  readonly ratePerSecond: number;
+  /** Processor time of all nodes for each request. */
+  readonly processorMicros: number;
+  /** How much of their share of a core the nodes have used, from 0 to 1. */
+  readonly nodeUtilization: number;
+  /** How busy all cores of the real machine were, from 0 to 1. */
+  readonly machineUtilization: number;
+}
+
+/** One load on one cluster. */
+export interface LoadFigures {
+  readonly name: string;
+  readonly command: Command;
+  readonly nodes: number;
+  readonly samples: readonly ScaleOutSample[];
+}
+
+/** The real machine was the limit when the nodes used less than this of their share while it was busier than that. */
+const SATURATED_NODES = 0.95;
+const SATURATED_MACHINE = 0.85;
+
+const findMedian = ({ samples }: LoadFigures, quantity: keyof ScaleOutSample): number =>
+  median(samples.map((sample) => sample[quantity]));
+
+const isLimitedByMachine = (load: LoadFigures): boolean =>
+  findMedian(load, 'nodeUtilization') < SATURATED_NODES &&
+  findMedian(load, 'machineUtilization') > SATURATED_MACHINE;
+
+const listSizes = (figures: readonly LoadFigures[]): number[] => [
+  ...new Set(figures.map(({ nodes }) => nodes)),
+];
+
+/** Returns the figures of each load, from the smallest cluster to the largest. */
+function groupByLoad(figures: readonly LoadFigures[]): LoadFigures[][] {
+  return figures
+    .filter(({ nodes }) => nodes === figures[0]!.nodes)
+    .map(({ name, command }) => figures.filter((each) => each.name === name && each.command === command));
+}
+
+const computeRatio = (load: LoadFigures, smallest: LoadFigures): number =>
+  findMedian(load, 'ratePerSecond') / findMedian(smallest, 'ratePerSecond');
+
+/** Returns one sentence for each load of writes, which compares the largest cluster that got its share with the smallest. */
+export function describeWriteGrowth(figures: readonly LoadFigures[]): string[] {
+  return groupByLoad(figures.filter(({ command }) => command === 'SET')).flatMap((row) => {
+    const [smallest, largest] = [row[0]!, row.findLast((load) => !isLimitedByMachine(load))];
+    if (largest === undefined || largest === smallest) return [];
+    const ratio = computeRatio(largest, smallest).toFixed(1);
+    return [
+      `With ${smallest.name}, ${largest.nodes} nodes make ${ratio} times the writes of ${smallest.nodes}.`,
+    ];
+  });
+}
+
+function formatCell(load: LoadFigures, smallest: LoadFigures): string {
+  const rate = thousands(findMedian(load, 'ratePerSecond'));
+  const cell = `${rate}, ${computeRatio(load, smallest).toFixed(2)} ×, ${findMedian(load, 'processorMicros').toFixed(0)} µs`;
+  return isLimitedByMachine(load) ? `${cell} †` : cell;
+}
+
+export function buildScaleOutTable(figures: readonly LoadFigures[]): Table {
+  const sizes = listSizes(figures);
+  const title = `Requests a second, ratio to ${sizes[0]} nodes, and processor time of a request`;
+  const note = figures.some(isLimitedByMachine)
+    ? ' (†: the machine was too busy to give the nodes their share)'
+    : '';
+  return {
+    title: title + note,
+    rows: [
+      ['', ...sizes.map((nodes) => `${nodes} nodes`)],
+      ...groupByLoad(figures).map((row) => [
+        `${row[0]!.command}, ${row[0]!.name}`,
+        ...row.map((load) => formatCell(load, row[0]!)),
+      ]),
+    ],
+  };
+}
+
+export function buildScaleOutPlots(figures: readonly LoadFigures[]): Record<string, Plot> {
+  const sizes = listSizes(figures);
+  const ideal: Line = {
+    name: 'ideal',
+    isDashed: true,
+    points: sizes.map((nodes) => [nodes, nodes / sizes[0]!]),
+  };
+  const buildPlot = (what: string, command: Command): Plot => ({
+    title: `${what} a second, as a multiple of the rate of ${sizes[0]} nodes`,
+    x: `nodes, each with ${SLOW_CORE_SHARE} of a core`,
+    lines: [
+      ideal,
+      ...groupByLoad(figures.filter((load) => load.command === command)).map(
+        (row): Line => ({
+          name: row[0]!.name,
+          points: row.map((load) => [load.nodes, computeRatio(load, row[0]!)]),
+        }),
+      ),
+    ],
+  });
+  return {
+    'bench-scale-out-writes': buildPlot('Writes', 'SET'),
+    'bench-scale-out-reads': buildPlot('Reads', 'GET'),
+  };
+}
