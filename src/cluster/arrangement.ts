@@ -109,7 +109,7 @@ export function arrangeGroups(map: ClusterMap, nodes: readonly NodeDescription[]
   const memberIds = new Map(nodes.map((node) => [node.id, toMemberId(node)]));
   const groups = future.map(({ id, members }): GroupDescription => {
     const group = known.get(id);
-    if (id === 0) return withMembers(group!, mapVoters(group!.members, nodes), []);
+    if (id === 0) return withMembers(group!, mapVoters(group!.members, nodes, getLevel(map), replicas), []);
     if (group !== undefined) return withMembers(group, members, loggers.get(id)!);
     const made = toGroupDescription(id, members, loggers.get(id)!);
     return { ...made, founders: getVoters(made).map((member) => memberIds.get(member)!) };
@@ -125,10 +125,11 @@ export function withUpdatedVoters(
   map: ClusterMap,
   nodes: readonly NodeDescription[],
 ): readonly GroupDescription[] {
-  const loggers = withLogReplicas(map.groups, nodes, getArrangement(map).replicas);
+  const { replicas } = getArrangement(map);
+  const loggers = withLogReplicas(map.groups, nodes, replicas);
   return map.groups.map((group) =>
     group.id === 0
-      ? withMembers(group, mapVoters(group.members, nodes), [])
+      ? withMembers(group, mapVoters(group.members, nodes, getLevel(map), replicas), [])
       : withMembers(group, group.members, loggers.get(group.id)!),
   );
 }
@@ -137,18 +138,43 @@ export function withUpdatedVoters(
  * Chooses the voters of group 0: nodes with the role `map` if there are enough. Otherwise it takes the current voters that
  * remain, then other storage nodes. If their number is even, it adds a node with only the role `log`, which has the map like
  * every other node.
+ *
+ * From level 2 on the voters are spread evenly over the zones. If there are zones enough for the replicas of a group, no two
+ * storage nodes of one zone vote.
  */
-export function mapVoters(current: readonly NodeId[], nodes: readonly NodeDescription[]): readonly NodeId[] {
-  const inOrder = (able: (node: NodeDescription) => boolean): NodeId[] => {
-    const ids = nodes.filter(able).map(({ id }) => id);
-    const staying = current.filter((member) => ids.includes(member));
-    return [...staying, ...ids.filter((id) => !staying.includes(id))];
+export function mapVoters(
+  current: readonly NodeId[],
+  nodes: readonly NodeDescription[],
+  level: number,
+  replicas: number,
+): readonly NodeId[] {
+  const choose = (candidates: readonly NodeDescription[], count: number): NodeId[] => {
+    const staying = current.flatMap((member) => candidates.find(({ id }) => id === member) ?? []);
+    const ordered = [...staying, ...candidates.filter((node) => !staying.includes(node))];
+    const chosen = (level < 2 ? ordered : interleaveZones(ordered)).slice(0, count);
+    return ordered.filter((node) => chosen.includes(node)).map(({ id }) => id);
   };
-  const chosen = inOrder(decidesMap);
-  if (chosen.length >= MIN_MAP_NODES)
-    return chosen.slice(0, chosen.length < MAX_MAP_VOTERS ? MIN_MAP_NODES : MAX_MAP_VOTERS);
-  const voters = inOrder(storesData).slice(0, MAX_MAP_VOTERS);
-  return voters.length % 2 === 1 ? voters : [...voters, ...inOrder(keepsLogs).slice(0, 1)];
+  const deciders = nodes.filter(decidesMap);
+  if (deciders.length >= MIN_MAP_NODES)
+    return choose(deciders, deciders.length < MAX_MAP_VOTERS ? MIN_MAP_NODES : MAX_MAP_VOTERS);
+  const storage = nodes.filter(storesData);
+  const zones = new Set(storage.map(({ zone }) => zone)).size;
+  const hasZonesEnough = level >= 2 && zones >= Math.max(MIN_MAP_NODES, replicas);
+  const voters = choose(storage, hasZonesEnough ? Math.min(zones, MAX_MAP_VOTERS) : MAX_MAP_VOTERS);
+  return voters.length % 2 === 1 ? voters : [...voters, ...choose(nodes.filter(keepsLogs), 1)];
+}
+
+/** Returns the first node of each zone, then the second of each, and so on. */
+function interleaveZones(nodes: readonly NodeDescription[]): NodeDescription[] {
+  const counts = new Map<string, number>();
+  return nodes
+    .map((node) => {
+      const rank = counts.get(node.zone) ?? 0;
+      counts.set(node.zone, rank + 1);
+      return { node, rank };
+    })
+    .sort((left, right) => left.rank - right.rank)
+    .map(({ node }) => node);
 }
 
 export function toGroupDescription(

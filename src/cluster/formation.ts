@@ -6,6 +6,7 @@
 import { createHash } from 'node:crypto';
 import type { UserDescription } from '../access/user.js';
 import { QuoinError } from '../base/errors.js';
+import { getLevel } from '../base/levels.js';
 import type { BucketDescription } from '../keyspace/types.js';
 import { PLACEMENTS, type PlacementName } from '../placement/index.js';
 import { mapVoters, storesData, toGroupDescription } from './arrangement.js';
@@ -44,13 +45,14 @@ export function firstMap(options: {
     const described = firstBucket(bucket.id ?? numbered.indexOf(bucket), bucket, groupSize);
     buckets.push(withAssignedSlot({ slotOwners, buckets }, described, bucket));
   }
+  const level = firstLevel(options.nodes);
   return {
     epoch: 1,
     clusterName: options.clusterName,
     clusterId: computeClusterId(nodes),
-    ...firstLevel(options.nodes),
+    ...level,
     nodes,
-    groups: [{ id: 0, members: mapVoters([], nodes) }, ...groups],
+    groups: [{ id: 0, members: mapVoters([], nodes, getLevel(level), options.replicas) }, ...groups],
     arrangement: { placement: options.placement, replicas: options.replicas, nextGroup },
     slotOwners,
     buckets,

@@ -289,3 +289,36 @@ test('whatever comes and goes, ordinals are unique, groups have members in the m
     { numRuns: 25, seed: 7 },
   );
 });
+
+describe('machines with many nodes', () => {
+  /** Lets the further nodes of each machine join, one machine after the other. */
+  function buildCluster(machines: number, level: number): Cluster {
+    const cluster = new Cluster(machines, (map) => ({
+      ...map,
+      level,
+      nodes: map.nodes.map((node) => ({ ...node, zone: node.id })),
+    }));
+    for (let machine = 1; machine <= machines; machine++)
+      for (const number of [2, 3, 4]) cluster.add(`n${machine}+${number}`, { zone: `n${machine}` });
+    return cluster;
+  }
+  const toMachines = (members: readonly string[]): string[] => members.map((id) => id.slice(0, 2)).sort();
+
+  test.each([3, 4, 6])('no group has two members on one of %i machines, also after a removal', (machines) => {
+    const cluster = buildCluster(machines, 2);
+    cluster.remove('n1');
+    expect(cluster.group(0).members).toHaveLength(Math.min(machines, 5));
+    for (const { members } of cluster.map.groups)
+      expect(new Set(toMachines(members)).size).toBe(members.length);
+  });
+
+  test('two machines share every group', () => {
+    const cluster = buildCluster(2, 2);
+    expect(toMachines(cluster.group(0).members)).toEqual(['n1', 'n1', 'n1', 'n2', 'n2']);
+    for (const { members } of cluster.map.groups) expect(new Set(toMachines(members)).size).toBe(2);
+  });
+
+  test('at level 1 group 0 ignores zones', () => {
+    expect(buildCluster(3, 1).group(0).members).toEqual(['n1', 'n2', 'n3', 'n1+2', 'n1+3']);
+  });
+});
