@@ -1,4 +1,5 @@
 /** Changes of the cluster map's buckets. */
+import { getLevel } from '../base/levels.js';
 import { LIMITS } from '../base/limits.js';
 import type { PolicyRejection } from '../keyspace/replication-kinds/kind.js';
 import { type BucketDescription, FIRST_BUILT_IN_ID, FIRST_RANDOM_ID } from '../keyspace/types.js';
@@ -8,7 +9,11 @@ import { withLogsFor } from './logs.js';
 import { type BucketChanges, type BucketSpecification, type ClusterMap, getGroupSize } from './map.js';
 import { type ChangeResult, refused, refusedBy } from './map-change.js';
 
-export function applyCreateBucket(map: ClusterMap, bucket: BucketSpecification): ChangeResult {
+export function applyCreateBucket(
+  map: ClusterMap,
+  bucket: BucketSpecification,
+  emptiestGroups?: readonly number[],
+): ChangeResult {
   const { buckets, groups, nextBucketId } = map;
   if (buckets.some(({ name }) => name === bucket.name))
     return refused('BUCKET_EXISTS', `bucket '${bucket.name}' exists`);
@@ -16,7 +21,8 @@ export function applyCreateBucket(map: ClusterMap, bucket: BucketSpecification):
     return refused('OVERLOADED', `there are ${LIMITS.maxBuckets} buckets already`);
   const described = buildBucket(nextBucketId, bucket, getGroupSize(groups));
   if (isRejection(described)) return refusedBy(described);
-  const created = withAssignedSlot(map, described, bucket);
+  // Nodes of level 1 ignore the groups, so all replicas must do so at that level.
+  const created = withAssignedSlot(map, described, bucket, getLevel(map) < 2 ? [] : emptiestGroups);
   return {
     answer: { ok: true, bucket: created },
     changed: { buckets: [...buckets, created], nextBucketId: nextBucketId + 1, ...withLogsFor(map, created) },

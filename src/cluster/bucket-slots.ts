@@ -3,8 +3,9 @@
  *
  * Invariants:
  * - no two such buckets share a slot;
- * - the choice follows from the map alone, so that all nodes make the same choice;
- * - the slot belongs to a group with the fewest such buckets, because each of them is as large as its slot.
+ * - the choice follows from the map and the change alone, so that all nodes make the same choice;
+ * - the slot belongs to one of the groups that the proposer found emptiest, and among them to one with the fewest such buckets,
+ *   because each of them is as large as its slot.
  */
 import { invariant } from '../base/errors.js';
 import { mix32 } from '../base/slots.js';
@@ -18,11 +19,12 @@ export function withAssignedSlot(
   map: Slots,
   bucket: BucketDescription,
   { keys }: Pick<BucketSpecification, 'keys'>,
+  emptiestGroups: readonly number[] = [],
 ): BucketDescription {
-  return keys === 'together' ? { ...bucket, slot: chooseSlot(map, bucket) } : bucket;
+  return keys === 'together' ? { ...bucket, slot: chooseSlot(map, bucket, new Set(emptiestGroups)) } : bucket;
 }
 
-function chooseSlot(map: Slots, { id }: BucketDescription): number {
+function chooseSlot(map: Slots, { id }: BucketDescription, emptiest: ReadonlySet<number>): number {
   const taken = new Set(map.buckets.flatMap(({ slot }) => slot ?? []));
   const groups = new Map<number, { readonly group: number; buckets: number; readonly free: number[] }>();
   for (const [slot, group] of plannedOwners(map).entries()) {
@@ -36,7 +38,12 @@ function chooseSlot(map: Slots, { id }: BucketDescription): number {
   }
   const [chosen] = [...groups.values()]
     .filter(({ free }) => free.length > 0)
-    .sort((left, right) => left.buckets - right.buckets || left.group - right.group);
+    .sort(
+      (left, right) =>
+        Number(emptiest.has(right.group)) - Number(emptiest.has(left.group)) ||
+        left.buckets - right.buckets ||
+        left.group - right.group,
+    );
   // Hashing spreads such buckets over the group's slots, so that a later split of the group also splits its buckets.
   const slot = chosen?.free[mix32(id) % chosen.free.length];
   invariant(slot !== undefined, 'there are more slots than buckets');

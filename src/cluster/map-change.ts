@@ -29,7 +29,12 @@ export interface FilledReport {
 }
 
 export type MapChange =
-  | { readonly change: 'create-bucket'; readonly bucket: BucketSpecification }
+  | {
+      readonly change: 'create-bucket';
+      readonly bucket: BucketSpecification;
+      /** The groups with the least data, as the proposer measured them, for a bucket whose keys live together. @level 2 */
+      readonly emptiestGroups?: readonly number[] | undefined;
+    }
   | { readonly change: 'update-bucket'; readonly name: string; readonly changes: BucketChanges }
   | { readonly change: 'drop-bucket'; readonly name: string }
   /** Removes everything of an eventual bucket up to this version; a lower version than before changes nothing. */

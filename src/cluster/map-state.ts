@@ -100,7 +100,7 @@ export function tryApplyChange(map: ClusterMap, change: MapChange): ChangeResult
 function applyChange(map: ClusterMap, change: MapChange): ChangeResult {
   switch (change.change) {
     case 'create-bucket':
-      return applyCreateBucket(map, change.bucket);
+      return applyCreateBucket(map, change.bucket, change.emptiestGroups);
     case 'update-bucket':
       return applyUpdateBucket(map, change.name, change.changes);
     case 'drop-bucket':

@@ -1,6 +1,7 @@
 /** Collects the parts of a node that change its cluster. */
 
 import { QuoinError } from '../base/errors.js';
+import type { TopologyName } from '../topology/names.js';
 import type { ShardAdministration } from '../topology/topology.js';
 import { waitUntilHandedOver } from './cleaning.js';
 import type { NodeDependencies } from './lifecycle.js';
@@ -20,7 +21,11 @@ const NO_SHARDS: ShardAdministration = {
     ),
 };
 
-export function createAdminApi(parts: NodeParts, { checkEngine }: NodeDependencies): AdminApi {
+export function createAdminApi(
+  parts: NodeParts,
+  { checkEngine }: NodeDependencies,
+  topology: TopologyName,
+): AdminApi {
   const { buckets, nodes, slots, users, shards = NO_SHARDS } = parts.topology;
   const { rebalancer, failovers, backups, clusterLevel } = parts;
   return {
@@ -28,7 +33,9 @@ export function createAdminApi(parts: NodeParts, { checkEngine }: NodeDependenci
       // The topology does not know which engines are installed.
       create: async (specification) => {
         checkEngine?.(specification.engine);
-        return await buckets.create(specification);
+        const isPlaced = topology === 'managed' && specification.keys === 'together';
+        const groups = isPlaced ? await rebalancer.measureEmptiestGroups() : undefined;
+        return await buckets.create(specification, groups);
       },
       update: buckets.update.bind(buckets),
       drop: buckets.drop.bind(buckets),

@@ -28,7 +28,7 @@ export class Node implements NodeServer {
     this.topology = configuration.cluster.topology;
     this.#lifecycle = new NodeLifecycle(configuration, dependencies, resources);
     this.data = new DataService(this.#lifecycle, resources.self, traffic);
-    this.admin = createAdminApi(this.#lifecycle.parts, dependencies);
+    this.admin = createAdminApi(this.#lifecycle.parts, dependencies, this.topology);
     this.status = new StatusService(this.#lifecycle, configuration, resources, traffic);
   }
 

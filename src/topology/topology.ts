@@ -72,7 +72,8 @@ export interface TopologyHost {
 
 /** Changes of the map's buckets. They resolve when the reachable peers know of them, and reject when no node can decide. */
 export interface BucketAdministration {
-  create(bucket: BucketSpecification): Promise<BucketDescription>;
+  /** A bucket whose keys live together goes to one of `emptiestGroups`, if they are given. */
+  create(bucket: BucketSpecification, emptiestGroups?: readonly number[]): Promise<BucketDescription>;
   update(name: string, changes: BucketChanges): Promise<BucketDescription>;
   drop(name: string): Promise<void>;
   /** Removes all records of an eventual bucket up to this version. */

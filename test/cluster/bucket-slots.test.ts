@@ -36,6 +36,21 @@ test('buckets whose keys live together get slots of their own, in all groups by 
   expect(decodeMap(encodeMap(map)).buckets).toEqual(map.buckets);
 });
 
+test('from level 2 on buckets go to the emptiest groups in rotation, and to any group if those are gone', () => {
+  const createAll = (level: number, emptiestGroups: readonly number[]): (number | undefined)[] => {
+    let map: ClusterMap = { ...mapWith([DEFAULT]), level };
+    for (const name of ['a', 'b', 'c', 'd'])
+      map = {
+        ...map,
+        ...applyCreateBucket(map, { ...DEFAULT, name, keys: 'together' }, emptiestGroups).changed,
+      };
+    return groupsOf(map).slice(1);
+  };
+  expect(createAll(2, [3, 2])).toEqual([2, 3, 2, 3]);
+  expect(createAll(2, [9])).toEqual([1, 2, 3, 1]);
+  expect(createAll(1, [3, 2])).toEqual([1, 2, 3, 1]);
+});
+
 test('the next bucket goes where one was dropped, and slots on their way count where they go', () => {
   const three = ['default', 'b', 'c'].map((name) => ({ ...DEFAULT, name, keys: 'together' as const }));
   const map = mapWith(three);

@@ -72,3 +72,23 @@ describe.each(LOGGED)('a %s bucket whose keys live together', (replication) => {
     expect([...world.failures]).toEqual([]);
   });
 });
+
+test('new buckets avoid a group with more data and spread over the others, also while a node is down', async () => {
+  const world = new NodeWorld('emptiest groups', 3);
+  const nodes = await world.startAll({});
+  const create = async (name: string): Promise<number> => {
+    const { slot } = await world.settled(
+      nodes[1]!.admin.buckets.create({ ...DEFAULT_BUCKET, name, keys: 'together' }),
+    );
+    return nodes[1]!.status.map()!.slotOwners[slot!]!;
+  };
+  expect([await create('large'), await create('a'), await create('b')]).toEqual([1, 2, 3]);
+  for (const key of KEYS.slice(0, 4))
+    await world.run(nodes[1]!, ['SET', key, 'x'.repeat(512 * 1024)], { bucket: 'large' });
+  const groups: number[] = [];
+  for (const name of ['c', 'd', 'e', 'f']) groups.push(await create(name));
+  expect(groups).toEqual([2, 3, 2, 3]);
+
+  world.crash(2);
+  expect(await create('g')).toBe(2);
+});

@@ -1,9 +1,10 @@
 /**
  * Balances the groups on request: all nodes report the size and load of their slots, this node makes a plan, and group 0 decides
- * it. Without a request no reports are made or sent.
+ * it. The same reports place a new bucket whose keys live together. Without a request no reports are made or sent.
  */
 import { decode, encode, varint } from '../../base/encoding/codec.js';
 import { QuoinError } from '../../base/errors.js';
+import { getLevel } from '../../base/levels.js';
 import { LIMITS } from '../../base/limits.js';
 import type { KnownMap } from '../../cluster/known-map.js';
 import type { ClusterMap, OwnedSlots } from '../../cluster/map.js';
@@ -21,6 +22,7 @@ import type { ReplicatedLogs } from '../../replication/log/replicated-logs.js';
 import type { MessageReceiver } from '../../replication/runtime.js';
 import type { SlotLoads } from '../../store/slots/slot-loads.js';
 import type { Topology } from '../../topology/topology.js';
+import { findEmptiestGroups } from './emptiest-groups.js';
 import { checkBalanceable, planRebalancing } from './plan.js';
 import { ProgressMeter } from './progress-meter.js';
 import { type SlotMeasurement, type SlotReport, slotReport } from './slot-report.js';
@@ -29,6 +31,8 @@ import type { Measure, MoveProgress, RebalancePlan } from './types.js';
 /** Nodes that have not responded are queried again after this time. If the leader of a group is missing, all nodes are asked. */
 const RETRY_MS = 300;
 const RESPONSE_TIMEOUT_MS = 5000;
+/** A new bucket is placed with the reports that have arrived within this time. */
+const PLACEMENT_TIMEOUT_MS = 1000;
 /** Reading or writing this number of bytes counts as one more request. */
 const BYTES_PER_REQUEST = 4096;
 /**
@@ -72,6 +76,10 @@ function findLeaderlessGroups({ groups, reports }: ReportCollection): number[] {
   return groups.filter((group) => !led.has(group));
 }
 
+function hasAllLeaders(collection: ReportCollection): boolean {
+  return findLeaderlessGroups(collection).length === 0;
+}
+
 export class Rebalancer implements MessageReceiver {
   readonly messageKinds: readonly MessageKind[] = [MESSAGE.slotReportRequest, MESSAGE.slotReport];
   readonly #host: RebalancerHost;
@@ -112,7 +120,35 @@ export class Rebalancer implements MessageReceiver {
     }
   }
 
+  /** Returns the groups with the least data, or undefined if the cluster has no choice or cannot use one. Never rejects. */
+  async measureEmptiestGroups(): Promise<readonly number[] | undefined> {
+    const map = this.#host.known.current;
+    // Group 0 holds no keys, and a single other group leaves nothing to compare.
+    if (map === undefined || getLevel(map) < 2 || map.groups.length <= 2) return undefined;
+    const { reports } = await this.#collect(map, hasAllLeaders, PLACEMENT_TIMEOUT_MS);
+    return findEmptiestGroups(map, [...reports.values()]);
+  }
+
   async #collectReports(map: ClusterMap): Promise<readonly SlotReport[]> {
+    const isComplete = (collection: ReportCollection): boolean =>
+      hasAllLeaders(collection) && this.#findSilentNodes(collection).length === 0;
+    const collection = await this.#collect(map, isComplete, RESPONSE_TIMEOUT_MS);
+    if (isComplete(collection)) return [...collection.reports.values()];
+    const leaderless = findLeaderlessGroups(collection);
+    throw new QuoinError(
+      'NO_LEADER',
+      leaderless.length > 0
+        ? `the leader of group ${leaderless.join(', ')} did not report the size of its slots in time; no slot has been moved`
+        : `${this.#findSilentNodes(collection).join(', ')} did not report the load of the slots in time; no slot has been moved`,
+    );
+  }
+
+  /** Collects reports until they are complete or the time is over. */
+  async #collect(
+    map: ClusterMap,
+    isComplete: (collection: ReportCollection) => boolean,
+    timeoutMs: number,
+  ): Promise<ReportCollection> {
     const collection: ReportCollection = {
       request: ++this.#requests,
       reports: new Map(),
@@ -123,17 +159,8 @@ export class Rebalancer implements MessageReceiver {
     this.#collections.set(collection.request, collection);
     try {
       this.#sendRequests(collection, this.#host.clock.monotonicMs());
-      const isComplete = (): boolean =>
-        findLeaderlessGroups(collection).length === 0 && this.#findSilentNodes(collection).length === 0;
-      if (await this.#host.conditions.until(isComplete, RESPONSE_TIMEOUT_MS))
-        return [...collection.reports.values()];
-      const leaderless = findLeaderlessGroups(collection);
-      throw new QuoinError(
-        'NO_LEADER',
-        leaderless.length > 0
-          ? `the leader of group ${leaderless.join(', ')} did not report the size of its slots in time; no slot has been moved`
-          : `${this.#findSilentNodes(collection).join(', ')} did not report the load of the slots in time; no slot has been moved`,
-      );
+      await this.#host.conditions.until(() => isComplete(collection), timeoutMs);
+      return collection;
     } finally {
       this.#collections.delete(collection.request);
     }

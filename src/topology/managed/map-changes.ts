@@ -35,10 +35,10 @@ export class MapChanges implements BucketAdministration {
     this.#administration = administration;
   }
 
-  async create(bucket: BucketSpecification): Promise<BucketDescription> {
+  async create(bucket: BucketSpecification, emptiestGroups?: readonly number[]): Promise<BucketDescription> {
     try {
       return await this.#change(
-        { change: 'create-bucket', bucket },
+        { change: 'create-bucket', bucket, emptiestGroups },
         ({ id }) => this.#known(id) !== undefined,
       );
     } catch (error) {
