@@ -23,12 +23,12 @@ function textLine(time: Date, level: LogLevel, fields: LogFields, message: strin
   return `${time.toISOString()} ${level.toUpperCase().padEnd(5)} ${visibleLine(message + shown.join(''))}\n`;
 }
 
-/** Writes lines of this level and above. */
-export function textLogger(lowest: LogLevel, output: Output): Logger {
+/** Writes lines of this level and above. `prefix` precedes each message. */
+export function textLogger(lowest: LogLevel, output: Output, prefix = ''): Logger {
   const writer = (level: LogLevel) => {
     if (LEVELS.indexOf(level) < LEVELS.indexOf(lowest)) return () => undefined;
     return (fields: LogFields, message: string): void => {
-      output.write(textLine(new Date(), level, fields, message));
+      output.write(textLine(new Date(), level, fields, prefix + message));
     };
   };
   return {
@@ -40,10 +40,10 @@ export function textLogger(lowest: LogLevel, output: Output): Logger {
   };
 }
 
-/** Creates the logger of a node that runs in this process. */
-export function createLogger(configuration: NodeConfiguration, output: Output): Logger {
+/** Creates the logger of a node that runs in this process. If other nodes share the output, text lines name the node too. */
+export function createLogger(configuration: NodeConfiguration, output: Output, isShared = false): Logger {
   const { level, format } = configuration.log;
-  if (format === 'text') return textLogger(level, output);
+  if (format === 'text') return textLogger(level, output, isShared ? `[${configuration.node.id}] ` : '');
   return pino(
     { level, base: { node: configuration.node.id }, timestamp: pino.stdTimeFunctions.isoTime },
     { write: (line: string) => output.write(`${visibleLine(line.trimEnd())}\n`) },

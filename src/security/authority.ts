@@ -42,7 +42,8 @@ const sha256Hex = (bytes: Uint8Array): string => createHash('sha256').update(byt
 
 /** Writes a file that only its owner can read. After a crash, also of the machine, the old file or the new one is there. */
 export function writeSecret(path: string, text: string): void {
-  const draft = `${path}.new`;
+  // The nodes of `quoin start --processes` share a certificate, and may renew it at the same time.
+  const draft = `${path}.${process.pid}.new`;
   writeFileSync(draft, text, { mode: 0o600, flush: true });
   renameSync(draft, path);
 }

@@ -2,7 +2,8 @@
  * TLS of a node: on its ports for clients, and between nodes, which recognize each other by their certificates.
  *
  * Invariants:
- * - a certificate identifies the nodes that it names (`node-names.ts`), the ephemeral nodes of these names, and no others;
+ * - a certificate identifies the nodes that it names (`node-names.ts`), the ephemeral nodes and further processes of these
+ *   names, and no others;
  * - only a connection with a certificate of the cluster's authority counts as a node's. Without `security.tls.ca` there are none;
  * - certificates are read again while the node runs. Unusable ones are reported, and the previous ones stay in use.
  */

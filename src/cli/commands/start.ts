@@ -1,4 +1,4 @@
-/** `quoin start`: runs one node in the foreground, from a configuration file. */
+/** `quoin start`: runs one node in the foreground, or one for each core, from a configuration file. */
 import { type Command, Option } from 'commander';
 import type { ServedNode } from '../../api/serve.js';
 import { QuoinError } from '../../base/errors.js';
@@ -12,8 +12,15 @@ import { formatFailure } from '../failure.js';
 import { type CliContext, printJson, printLine } from '../io.js';
 import { createLogger } from '../logger.js';
 import { loadConfiguration } from '../start/configuration.js';
+import {
+  checkNoProcessLeftOut,
+  checkProcessSettings,
+  deriveProcessConfiguration,
+  parseProcessCount,
+} from '../start/process-configuration.js';
 import { runWithRejoin } from '../start/rejoin.js';
 import { superviseNode } from '../start/supervise-node.js';
+import { superviseProcesses } from '../start/supervise-processes.js';
 import { withListeners } from '../up/listeners.js';
 
 interface StartOptions {
@@ -32,6 +39,9 @@ interface StartOptions {
   readonly spare?: boolean;
   readonly set?: readonly string[];
   readonly restart?: boolean;
+  readonly processes?: string;
+  /** Set by `--processes` for each of its child processes. */
+  readonly processNumber?: string;
   readonly json?: boolean;
 }
 
@@ -39,6 +49,7 @@ const EXAMPLES = `
 Examples:
   $ quoin start                                      a single node, its data in .quoin/n1
   $ quoin start --config /etc/quoin.yaml
+  $ quoin start --config /etc/quoin.yaml --processes 8    n1, n1+2, ... n1+8 on consecutive ports
   $ quoin start --config shards.yaml --shard shard0
   $ quoin start --config shards.yaml --shard shard0 --replica 127.0.0.22:8080
   $ quoin start --config n4.yaml --join 10.0.0.1:9001,10.0.0.2:9001
@@ -127,11 +138,16 @@ async function waitUntilServing(node: Pick<NodeServer, 'status'>, ending: Promis
     await Promise.race([ended, new Promise((resolve) => setTimeout(resolve, SERVING_POLL_MS))]);
 }
 
+/** Tells the parent of `--processes` that the start has succeeded. Sending fails only if the parent is gone, which stops the node. */
+function reportServing(): void {
+  process.send?.('serving', () => undefined);
+}
+
 export function addStartCommand(program: Command, context: CliContext): void {
   const { io } = context;
   program
     .command('start')
-    .description('run one node in the foreground')
+    .description('run one node in the foreground, or several with --processes')
     .option(
       '--config <file>',
       'configuration file (YAML), or the file of a sharded store; without one, the defaults',
@@ -174,18 +190,40 @@ export function addStartCommand(program: Command, context: CliContext): void {
     )
     .option('--set <key=value...>', 'change a key of the configuration')
     .option('--restart', 'run the node in a child process with server settings, and restart it after a crash')
+    .addOption(
+      new Option(
+        '--processes <count>',
+        'run this many nodes, on consecutive ports and with this machine as their zone, and restart those that die',
+      ).conflicts('acceptCopy'),
+    )
+    .addOption(new Option('--process-number <number>').hideHelp())
     .option('--json', 'print the ready line as JSON')
     .addHelpText('after', EXAMPLES)
     .action(async (options: StartOptions) => {
       const skippedCommands = parseSkippedCommands(options);
-      const { configuration, warnings } = loadConfiguration(
+      const count = parseProcessCount(options.processes ?? '1');
+      const { configuration: configured, warnings } = loadConfiguration(
         await resolveConfigFile(options),
         toConfigOverrides(options),
         toNodeChoice(options),
       );
+      const isChild = options.processNumber !== undefined;
+      const configuration = isChild
+        ? deriveProcessConfiguration(configured, Number(options.processNumber), count)
+        : configured;
       if (options.join !== undefined) checkJoin(configuration);
-      const logger = createLogger(configuration, io.stderr);
-      if (options.restart === true) {
+      const logger = createLogger(configuration, io.stderr, isChild);
+      if (!isChild) checkNoProcessLeftOut(configured, count);
+      if (!isChild && options.processes !== undefined) {
+        checkProcessSettings(configured, count);
+        const nodes = Array.from(
+          { length: count },
+          (_, index) => deriveProcessConfiguration(configured, index + 1, count).node,
+        );
+        context.exitCode = await superviseProcesses({ io, logger, nodes, args: process.argv.slice(2) });
+        return;
+      }
+      if (!isChild && options.restart === true) {
         const args = process.argv.slice(2).filter((arg) => arg !== '--restart');
         const { dataDir: dataDirectory } = configuration.node;
         const warn = (message: string): void => logger.warn({}, message);
@@ -201,7 +239,8 @@ export function addStartCommand(program: Command, context: CliContext): void {
         requestStop();
         // After the first signal the node finishes open requests. A second signal ends the process at once. `process.exit` would
         // wait for the thread that writes to LMDB, which may in turn wait for this one.
-        if (again) process.kill(process.pid, 'SIGKILL');
+        // A child of `--processes` leaves that to its parent, because a service manager may signal both of them.
+        if (again && !isChild) process.kill(process.pid, 'SIGKILL');
       });
       let service: ServedNode | undefined;
       // `service` changes when the node restarts for a repair, so the listener reads the variable each time. The listener is
@@ -223,11 +262,12 @@ export function addStartCommand(program: Command, context: CliContext): void {
         };
         service = await serve(options.acceptCopy === true);
         if (service === undefined) return;
-        if (options.join !== undefined)
-          await waitUntilServing(service.node, Promise.race([service.ended, stopRequested]));
+        const awaitsCluster = options.join !== undefined || isChild;
+        if (awaitsCluster) await waitUntilServing(service.node, Promise.race([service.ended, stopRequested]));
         const { id, dataDir } = configuration.node;
         const { resp, http, grpc } = service.addresses;
-        if (options.join === undefined || service.node.status.state().phase === 'serving') {
+        if (!awaitsCluster || service.node.status.state().phase === 'serving') {
+          if (isChild) reportServing();
           if (options.json === true)
             printJson(io, { ready: true, id, pid: process.pid, resp, http, grpc, dir: dataDir });
           else
@@ -243,6 +283,7 @@ export function addStartCommand(program: Command, context: CliContext): void {
           const startedAtMs = performance.now();
           service = await serve();
           if (service === undefined) return;
+          if (isChild) reportServing();
           failure = await Promise.race([service.ended, stopRequested]);
           await service.stop();
           if (performance.now() - startedAtMs > REPAIR_COUNT_RESET_MS) repairs = 0;

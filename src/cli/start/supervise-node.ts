@@ -1,32 +1,8 @@
-/**
- * Runs a node in a child process, and restarts it after a crash in native code. LMDB trusts the pages of its file, so a damaged
- * page may end the process instead of returning an error.
- *
- * At each start the node checks all pages and rebuilds a damaged store. If it soon crashes again, it is told to rebuild the store
- * in any case.
- */
+/** `quoin start --restart`: runs a node in a child process, and restarts it after a crash in native code. */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { DAMAGED_STORE_FILE } from '../../recovery/damaged-store.js';
 import type { CliIo } from '../io.js';
 import { buildNodeEnvironment, NODE_FLAGS } from '../up/node-process.js';
-
-/**
- * Signals of a process that aborted or accessed invalid memory. SIGKILL is not among them: it comes from users, or from Linux
- * when memory runs out.
- */
-const CRASH_SIGNALS: ReadonlySet<string | null> = new Set([
-  'SIGABRT',
-  'SIGBUS',
-  'SIGSEGV',
-  'SIGILL',
-  'SIGTRAP',
-]);
-/** A crash within this time after a start counts as a repetition of the previous one. */
-const CRASH_WINDOW_MS = 10 * 60_000;
-/** After this many repeated crashes the node is not started again. */
-const MAX_CRASHES = 5;
+import { CRASH_SIGNALS, CrashCounter, MAX_CRASHES } from './crash-counter.js';
 
 export interface SuperviseOptions {
   readonly io: Pick<CliIo, 'onStop' | 'onHangUp'>;
@@ -45,20 +21,18 @@ export async function superviseNode({ io, dataDirectory, args, warn }: Supervise
   });
   const forgetHangUps = io.onHangUp(() => child?.kill('SIGHUP'));
   try {
-    for (let crashes = 0; ; ) {
-      const startedAtMs = performance.now();
+    for (const crashes = new CrashCounter(dataDirectory); ; ) {
+      crashes.noteStart();
       child = spawnNode(args);
       const { code, signal } = await waitForExit(child);
       if (isStopped || !CRASH_SIGNALS.has(signal)) return code ?? 1;
-      crashes = performance.now() - startedAtMs < CRASH_WINDOW_MS ? crashes + 1 : 1;
-      if (crashes >= MAX_CRASHES) {
+      if (!crashes.noteExit(signal)) {
         warn(
-          `the node's process has ended with ${signal} ${crashes} times in a row, and is not started again`,
+          `the node's process has ended with ${signal} ${MAX_CRASHES} times in a row, and is not started again`,
         );
         return 1;
       }
       warn(`the node's process has ended with ${signal}, and is started again`);
-      if (crashes > 1) writeFileSync(join(dataDirectory, DAMAGED_STORE_FILE), `ended with ${signal}\n`);
     }
   } finally {
     forget();

@@ -9,7 +9,7 @@ import { parse, stringify } from 'yaml';
 import { asError, QuoinError } from '../../base/errors.js';
 import { checkConfiguration } from '../../config/index.js';
 import type { NodeLayout } from '../up/layout.js';
-import { describeDeath, type NodeProcess } from '../up/node-process.js';
+import { describeDeath, NodeProcess } from '../up/node-process.js';
 import { NodeProcessPool } from '../up/node-process-pool.js';
 import { LoadProcess, type LoadReport } from './load-process.js';
 import { ServedCommands } from './served-commands.js';
@@ -27,14 +27,17 @@ export class Supervisor {
   readonly #directory: string;
   readonly #print: (line: string) => void;
   readonly #nodes = new Map<string, SupervisedNode>();
-  readonly #processes: NodeProcessPool;
+  readonly #processes: NodeProcessPool<NodeLayout, NodeProcess>;
   readonly #loads = new Map<string, LoadProcess>();
 
   /** `directory` is for the nodes' data. `print` prints a line for users. */
   constructor(directory: string, print: (line: string) => void) {
     this.#directory = directory;
     this.#print = print;
-    this.#processes = new NodeProcessPool([], (child, backoffMs) => this.#onDeath(child, backoffMs));
+    this.#processes = new NodeProcessPool(
+      (node) => new NodeProcess(node),
+      (child, backoffMs) => this.#onDeath(child, backoffMs),
+    );
   }
 
   /** Starts a node with a new configuration, or a known node by its id. */

@@ -1,9 +1,8 @@
 /**
  * Runs nodes as child processes. A node that dies is started again after a pause, which grows with each further death. `quoin up`
- * uses this class for the nodes of a local cluster, and `quoin supervisor` for those of its machine.
+ * uses this class for the nodes of a local cluster, and `quoin supervisor` and `quoin start --processes` for those of a machine.
  */
-import type { NodeLayout } from './layout.js';
-import { NodeProcess } from './node-process.js';
+import type { SpawnedNode } from './node-process.js';
 
 /** How long a node may take to stop before it is killed. */
 const STOP_GRACE_MS = 10_000;
@@ -13,40 +12,39 @@ const LAST_BACKOFF_MS = 30_000;
 const STEADY_MS = 60_000;
 
 /** Called when a node has exited although this class did not stop it. Returns whether to restart it after `backoffMs`. */
-export type OnDeath = (child: NodeProcess, backoffMs: number) => boolean;
+type OnDeath<Spec, Child> = (child: Child, backoffMs: number, node: Spec) => boolean;
 
-export class NodeProcessPool {
-  readonly #overrides: readonly string[];
-  readonly #onDeath: OnDeath;
+export class NodeProcessPool<Spec extends { readonly id: string }, Child extends SpawnedNode> {
+  readonly #launch: (node: Spec) => Child;
+  readonly #onDeath: OnDeath<Spec, Child>;
   /** The current or last process of each node. */
-  readonly #processes = new Map<string, NodeProcess>();
+  readonly #processes = new Map<string, Child>();
   readonly #restarts = new Map<string, NodeJS.Timeout>();
   /** Processes that this class has asked to stop. */
-  readonly #stopped = new WeakSet<NodeProcess>();
+  readonly #stopped = new WeakSet<Child>();
 
-  /** `overrides` are `key=value` texts for the configuration of every node. */
-  constructor(overrides: readonly string[], onDeath: OnDeath) {
-    this.#overrides = overrides;
+  constructor(launch: (node: Spec) => Child, onDeath: OnDeath<Spec, Child>) {
+    this.#launch = launch;
     this.#onDeath = onDeath;
   }
 
-  start(node: NodeLayout): void {
+  start(node: Spec): void {
     clearTimeout(this.#restarts.get(node.id));
     this.#start(node, FIRST_BACKOFF_MS);
   }
 
-  #start(node: NodeLayout, backoffMs: number): void {
+  #start(node: Spec, backoffMs: number): void {
     const started = performance.now();
-    const child = new NodeProcess(node, this.#overrides);
+    const child = this.#launch(node);
     this.#processes.set(node.id, child);
     void child.exited.then(() => {
       if (this.#stopped.has(child)) return;
       const pauseMs = performance.now() - started >= STEADY_MS ? FIRST_BACKOFF_MS : backoffMs;
-      if (this.#onDeath(child, pauseMs)) this.#startLater(node, pauseMs);
+      if (this.#onDeath(child, pauseMs, node)) this.#startLater(node, pauseMs);
     });
   }
 
-  #startLater(node: NodeLayout, pauseMs: number): void {
+  #startLater(node: Spec, pauseMs: number): void {
     const timer = setTimeout(() => {
       this.#restarts.delete(node.id);
       this.#start(node, Math.min(pauseMs * 2, LAST_BACKOFF_MS));
@@ -54,11 +52,11 @@ export class NodeProcessPool {
     this.#restarts.set(node.id, timer);
   }
 
-  get(id: string): NodeProcess | undefined {
+  get(id: string): Child | undefined {
     return this.#processes.get(id);
   }
 
-  all(): readonly NodeProcess[] {
+  all(): readonly Child[] {
     return [...this.#processes.values()];
   }
 
@@ -80,15 +78,19 @@ export class NodeProcessPool {
     await this.#end(id, 'SIGKILL')?.exited;
   }
 
-  async stopAll(): Promise<void> {
-    await Promise.all([...this.#processes.keys()].map((id) => this.stop(id)));
+  /** With `waitsForever` no node is killed for being slow. */
+  async stopAll({ waitsForever = false } = {}): Promise<void> {
+    const ids = [...this.#processes.keys()];
+    await Promise.all(
+      ids.map(async (id) => await (waitsForever ? this.#end(id, 'SIGTERM')?.exited : this.stop(id))),
+    );
   }
 
   killAll(): void {
     for (const id of this.#processes.keys()) this.#end(id, 'SIGKILL');
   }
 
-  #end(id: string, signal: NodeJS.Signals): NodeProcess | undefined {
+  #end(id: string, signal: NodeJS.Signals): Child | undefined {
     clearTimeout(this.#restarts.get(id));
     this.#restarts.delete(id);
     const child = this.#processes.get(id);

@@ -1,5 +1,5 @@
 /**
- * One node of `quoin up` as a child process. It has its own process group, so that Ctrl-C reaches only the parent, which then
+ * A node that runs as a child process. It has its own process group, so that Ctrl-C reaches only the parent, which then
  * stops the nodes in order. A channel tells the node when the parent is gone, so that no node keeps running without it.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
@@ -60,27 +60,35 @@ export function buildNodeEnvironment(): NodeJS.ProcessEnv {
   };
 }
 
-export class NodeProcess {
-  readonly layout: NodeLayout;
+function openLogFile(path: string): number {
+  if (existsSync(path) && statSync(path).size > MAX_LOG_BYTES) renameSync(path, `${path}.1`);
+  return openSync(path, 'a');
+}
+
+export class SpawnedNode {
   readonly exited: Promise<NodeExit>;
   readonly #child: ChildProcess;
   #exit: NodeExit | undefined;
 
-  constructor(layout: NodeLayout, overrides: readonly string[]) {
-    this.layout = layout;
-    if (existsSync(layout.logPath) && statSync(layout.logPath).size > MAX_LOG_BYTES)
-      renameSync(layout.logPath, `${layout.logPath}.1`);
-    const log = openSync(layout.logPath, 'a');
-    const args = ['start', '--config', layout.configurationPath];
-    if (overrides.length > 0) args.push('--set', ...overrides);
+  /** `output` is a file that the node's output is appended to, or `inherit`. `flags` are further options for Node.js. */
+  constructor(
+    args: readonly string[],
+    output: { readonly path: string } | 'inherit',
+    flags: readonly string[] = [],
+  ) {
+    const log = output === 'inherit' ? output : openLogFile(output.path);
     try {
-      this.#child = spawn(process.execPath, [...process.execArgv, ...NODE_FLAGS, entryPath(), ...args], {
-        detached: true,
-        env: buildNodeEnvironment(),
-        stdio: ['ignore', log, log, 'ipc'],
-      });
+      this.#child = spawn(
+        process.execPath,
+        [...process.execArgv, ...NODE_FLAGS, ...flags, entryPath(), ...args],
+        {
+          detached: true,
+          env: buildNodeEnvironment(),
+          stdio: ['ignore', log, log, 'ipc'],
+        },
+      );
     } finally {
-      closeSync(log);
+      if (log !== 'inherit') closeSync(log);
     }
     this.exited = new Promise((resolve) => {
       const ended = (exit: NodeExit): void => {
@@ -107,10 +115,27 @@ export class NodeProcess {
     if (this.#exit === undefined) this.#child.kill(signal);
   }
 
+  /** Calls back for each message that the node sends with `process.send`. */
+  onMessage(callback: () => void): void {
+    this.#child.on('message', callback);
+  }
+}
+
+/** A node with a configuration file and a log file of its own. */
+export class NodeProcess extends SpawnedNode {
+  readonly layout: NodeLayout;
+
+  /** `overrides` are `key=value` texts for the node's configuration. */
+  constructor(layout: NodeLayout, overrides: readonly string[] = []) {
+    const settings = overrides.length > 0 ? ['--set', ...overrides] : [];
+    super(['start', '--config', layout.configurationPath, ...settings], { path: layout.logPath });
+    this.layout = layout;
+  }
+
   /** Returns why the node ended: the last error that it printed, or its last line, or the usual cause of a signal. */
   exitReason(): { readonly code: ErrorCode; readonly message: string } {
     const lines = readLogTail(this.layout.logPath);
-    const signal = this.#exit?.signal ?? undefined;
+    const signal = this.exit?.signal ?? undefined;
     if (signal !== undefined) return { code: 'INTERNAL', message: causeOfSignal(signal, lines) };
     return findLoggedError(lines) ?? { code: 'INTERNAL', message: lines.at(-1) ?? 'it left no log' };
   }

@@ -23,7 +23,7 @@ import {
   prepareCluster,
   readLocalLayout,
 } from './layout.js';
-import { describeDeath, describeExit, type NodeProcess } from './node-process.js';
+import { describeDeath, describeExit, NodeProcess } from './node-process.js';
 import { NodeProcessPool } from './node-process-pool.js';
 import { checkPorts } from './ports.js';
 import { isServing } from './probe.js';
@@ -63,7 +63,7 @@ class LocalCluster {
   #nodes: readonly NodeLayout[];
   readonly #options: UpOptions;
   readonly #io: CliIo;
-  readonly #processes: NodeProcessPool;
+  readonly #processes: NodeProcessPool<NodeLayout, NodeProcess>;
   #stopping = false;
   #formed = false;
   #rosterTimer: NodeJS.Timeout | undefined;
@@ -75,8 +75,9 @@ class LocalCluster {
     this.#nodes = layout.nodes;
     this.#options = options;
     this.#io = io;
-    this.#processes = new NodeProcessPool(options.set ?? [], (child, backoffMs) =>
-      this.#onDeath(child, backoffMs),
+    this.#processes = new NodeProcessPool(
+      (node) => new NodeProcess(node, options.set),
+      (child, backoffMs) => this.#onDeath(child, backoffMs),
     );
   }
 

@@ -1,0 +1,50 @@
+/**
+ * Counts a node's crashes in native code. LMDB trusts the pages of its file, so a damaged page may end the process instead of
+ * returning an error.
+ *
+ * At each start the node checks all pages and rebuilds a damaged store. If it soon crashes again, it is told to rebuild the store
+ * in any case.
+ */
+import { existsSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { DAMAGED_STORE_FILE } from '../../recovery/damaged-store.js';
+
+/**
+ * Signals of a process that aborted or accessed invalid memory. SIGKILL is not among them: it comes from users, or from Linux
+ * when memory runs out.
+ */
+export const CRASH_SIGNALS: ReadonlySet<string | null> = new Set([
+  'SIGABRT',
+  'SIGBUS',
+  'SIGSEGV',
+  'SIGILL',
+  'SIGTRAP',
+]);
+/** A crash within this time after a start counts as a repetition of the previous one. */
+const CRASH_WINDOW_MS = 10 * 60_000;
+/** After this many repeated crashes the node is not started again. */
+export const MAX_CRASHES = 5;
+
+export class CrashCounter {
+  readonly #dataDirectory: string;
+  #crashes = 0;
+  #startedAtMs = 0;
+
+  constructor(dataDirectory: string) {
+    this.#dataDirectory = dataDirectory;
+  }
+
+  noteStart(): void {
+    this.#startedAtMs = performance.now();
+  }
+
+  /** Returns whether the node may be started again. */
+  noteExit(signal: NodeJS.Signals | null): boolean {
+    if (!CRASH_SIGNALS.has(signal)) return true;
+    this.#crashes = performance.now() - this.#startedAtMs < CRASH_WINDOW_MS ? this.#crashes + 1 : 1;
+    if (this.#crashes >= MAX_CRASHES) return false;
+    if (this.#crashes > 1 && existsSync(this.#dataDirectory))
+      writeFileSync(join(this.#dataDirectory, DAMAGED_STORE_FILE), `ended with ${signal}\n`);
+    return true;
+  }
+}

@@ -1,0 +1,103 @@
+/**
+ * `quoin start --processes`: runs each node of a machine as a child process, which repeats the command with its own number.
+ *
+ * - A node that fails before it has ever served stops all nodes: its port is taken or its configuration is wrong, and another
+ *   attempt would not help.
+ * - Any other node that dies is started again, because stopping the rest would turn the loss of a node into that of a machine.
+ * - A node that ends with exit code 0 was removed or shut down, and stays stopped.
+ */
+import { availableParallelism, totalmem } from 'node:os';
+import { getHeapStatistics } from 'node:v8';
+import type { Logger } from '../../base/logger.js';
+import type { NodeConfiguration } from '../../config/index.js';
+import type { CliIo } from '../io.js';
+import { describeExit, SpawnedNode } from '../up/node-process.js';
+import { NodeProcessPool } from '../up/node-process-pool.js';
+import { CrashCounter } from './crash-counter.js';
+
+const MIB = 1024 * 1024;
+/** A busy node needs this much for requests in flight and scripts. The limit reserves no memory. */
+const MIN_HEAP_BYTES = 1024 * MIB;
+const HEAP_FLAG = /--max[-_]old[-_]space[-_]size/;
+
+export interface ProcessesOptions {
+  readonly io: Pick<CliIo, 'onStop' | 'onHangUp' | 'environment'>;
+  readonly logger: Logger;
+  /** The nodes, in the order of their process numbers. */
+  readonly nodes: readonly NodeConfiguration['node'][];
+  /** The arguments of this command. */
+  readonly args: readonly string[];
+}
+
+interface SupervisedNode {
+  readonly id: string;
+  readonly number: number;
+  readonly crashes: CrashCounter;
+  hasServed: boolean;
+}
+
+/** V8 sizes its heap as if it had the machine to itself. This divides half of the memory, unless the operator has set a size. */
+function computeHeapFlags(count: number, environment: CliIo['environment']): readonly string[] {
+  if ([...process.execArgv, environment.NODE_OPTIONS ?? ''].some((text) => HEAP_FLAG.test(text))) return [];
+  const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
+  const heapBytes = Math.max(MIN_HEAP_BYTES, memoryBytes / 2 / count);
+  if (heapBytes >= getHeapStatistics().heap_size_limit) return [];
+  return [`--max-old-space-size=${Math.floor(heapBytes / MIB)}`];
+}
+
+/** Resolves with the exit code when all nodes have ended: 1 if one has failed and was not started again, else 0. */
+export async function superviseProcesses({ io, logger, nodes, args }: ProcessesOptions): Promise<number> {
+  const cores = availableParallelism();
+  if (nodes.length > cores)
+    logger.warn({ processes: nodes.length, cores }, 'there are more processes than processor cores');
+  const flags = computeHeapFlags(nodes.length, io.environment);
+  let running = nodes.length;
+  let finish = (): void => undefined;
+  const finished = new Promise<void>((resolve) => {
+    finish = resolve;
+  });
+
+  const launch = (node: SupervisedNode): SpawnedNode => {
+    const child = new SpawnedNode([...args, `--process-number=${node.number}`], 'inherit', flags);
+    node.crashes.noteStart();
+    child.onMessage(() => {
+      node.hasServed = true;
+    });
+    return child;
+  };
+  const onDeath = ({ pid, exit }: SpawnedNode, backoffMs: number, node: SupervisedNode): boolean => {
+    const fields = { process: node.id, pid, exit: exit && describeExit(exit) };
+    const signal = exit?.signal ?? null;
+    if (exit?.code === 0) logger.info(fields, 'a node has stopped, and is not started again');
+    else if (signal === null && !node.hasServed) {
+      logger.error(fields, 'a node could not start, so all nodes stop');
+      finish();
+    } else if (node.crashes.noteExit(signal)) {
+      logger.warn({ ...fields, backoffMs }, 'a node has died, and is started again');
+      return true;
+    } else logger.error(fields, 'a node keeps crashing, and is not started again');
+    if (--running === 0) finish();
+    return false;
+  };
+  const pool = new NodeProcessPool(launch, onDeath);
+
+  const forgetSignals = io.onStop((again) => {
+    finish();
+    if (again) pool.killAll();
+  });
+  const forgetHangUps = io.onHangUp(() => {
+    for (const child of pool.all()) child.kill('SIGHUP');
+  });
+  try {
+    for (const [index, { id, dataDir }] of nodes.entries())
+      pool.start({ id, number: index + 1, crashes: new CrashCounter(dataDir), hasServed: false });
+    await finished;
+  } finally {
+    // As with a single node, the service manager or a second signal decides when a stop takes too long.
+    await pool.stopAll({ waitsForever: true });
+    forgetSignals();
+    forgetHangUps();
+  }
+  // SIGTERM ends a process that has not installed its handler yet, and so has not opened any file.
+  return pool.all().every(({ exit }) => exit?.code === 0 || exit?.signal === 'SIGTERM') ? 0 : 1;
+}
