@@ -11,7 +11,14 @@ import { type Throughput, throughputTables } from '../bench/compare/throughput.j
 import { disk, latency, shards } from '../bench/evaluation/evaluation.js';
 import { type Point, QUANTITIES, type Quantity } from '../bench/evaluation/lines.js';
 import { footprint } from '../bench/footprint/footprint.js';
-import { optimizations } from '../bench/optimizations/optimizations.js';
+import {
+  type ComparisonFigures,
+  DIFFERENCE_RULE,
+  describeVerdicts,
+  type Subject,
+  tabulateComparisons,
+} from '../bench/optimizations/figures.js';
+import { optimizations, ROUND_TRIP_MS } from '../bench/optimizations/optimizations.js';
 import { describeWriteGrowth } from '../bench/scale-out/figures.js';
 import { IN_FLIGHT_PER_NODE } from '../bench/scale-out/pipelined-load.js';
 import { scaleOut } from '../bench/scale-out/scale-out.js';
@@ -48,6 +55,24 @@ function describePart<Figures>(part: Part<Figures>, { conclude, ...text }: Secti
     present: (stored) => {
       const figures = stored[part.name] as Figures;
       return { tables: part.tables(figures), plots: part.plots?.(figures), conclusion: conclude(figures) };
+    },
+  };
+}
+
+/** Returns the section with the optimizations, or the one with the safeguards. One part measures both. */
+function describeComparisons(
+  subject: Subject,
+  { advice, ...text }: Pick<Section, 'heading' | 'method'> & { readonly advice: readonly string[] },
+): Section {
+  return {
+    ...text,
+    results: [optimizations.name],
+    present: (stored) => {
+      const figures = stored[optimizations.name] as ComparisonFigures[];
+      return {
+        tables: tabulateComparisons(figures, subject),
+        conclusion: [...describeVerdicts(figures, subject), ...advice],
+      };
     },
   };
 }
@@ -247,10 +272,28 @@ export const SECTIONS: readonly Section[] = [
           `${points.at(-1)?.x} get ${range} the rate of one, so an application should keep many requests in flight.`,
       ),
   }),
-  describePart(optimizations, {
-    heading: 'Optimizations and safeguards',
-    method: ['The same load runs without and with each of them.', INTERVALS],
-    conclude: () => ['Where the intervals overlap, this load shows no difference.'],
+  describeComparisons('optimization', {
+    heading: 'Optimizations',
+    method: [
+      'Each optimization is measured off and on, on three nodes, under a load that is limited by what it changes.',
+      `*Slow nodes* are held to ${SLOW_CORE_SHARE} of a core each, like machines of their own. *Distant nodes* have a round trip of ${ROUND_TRIP_MS} ms between them.`,
+      'The clusters of a row run side by side, and take turns in each round.',
+      DIFFERENCE_RULE,
+    ],
+    advice: [
+      'Each gain holds for a load with that limit. Where nodes share their cores and have no latency between them, it can vanish.',
+      'A log replica and lease reads must be chosen; clients choose reads from replicas with `READONLY`.',
+    ],
+  }),
+  describeComparisons('safeguard', {
+    heading: 'The cost of safeguards',
+    method: [
+      'Safeguards are measured like [optimizations](#optimizations), each under a load that shows its cost.',
+    ],
+    advice: [
+      'Syncing, checksums and repair are on by default, and a mirror is not.',
+      'By default a node scrubs its data once a day, so it pays for scrubbing only while that round lasts.',
+    ],
   }),
   describePart(repair, {
     heading: 'Repair',

@@ -102,6 +102,7 @@ export class MachineCluster {
       const configuration = {
         node: { id: node.id, ...own },
         listen,
+        advertise: node.resp.host,
         cluster: { name: this.#name, join, ...cluster },
         ...settings,
       };

@@ -1,204 +1,228 @@
 /**
- * Each optimization, and each safeguard, switched off and on: the same load, which is one that shows it, on a cluster without it and on one
- * with it. All nodes run on this machine.
+ * The part `optimizations`: each optimization and each safeguard, off and on, under a load that is limited by what it changes. Nodes
+ * that share the cores of one machine hide most effects, so those that spread work run on slow nodes, and those that save round trips
+ * run on links with latency.
  */
-import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
-import type { Part, Run } from '../compare/part.js';
-import type { Table } from '../compare/table.js';
-import {
-  formatEstimate,
-  type LineSample,
-  measureLines,
-  QUANTITIES,
-  type Quantity,
-  toSample,
-} from '../evaluation/lines.js';
-import { type MachineCluster, type MachinesLoad, NO_SLOTS, type Settings } from '../load/machine-cluster.js';
-import { formatUrls } from '../load/machines.js';
-import { ROOT } from '../support/checkout.js';
-import { withCluster } from '../support/local-machine.js';
-import { estimate } from '../support/statistics.js';
-import { temporaryDirectory } from '../support/temporary-directory.js';
+import type { Part } from '../compare/part.js';
+import { NO_SLOTS, type Settings } from '../load/machine-cluster.js';
+import { MIRROR_VARIABLE, type Setup } from './clusters.js';
+import { type Experiment, HANG_MS, type Load, measureExperiment } from './experiment.js';
+import { type ComparisonFigures, tabulateComparisons } from './figures.js';
 
-const PRELOADED = join(ROOT, 'dist', 'bench', 'without.js');
-/** The environment variable that passes the mirror directory to the nodes. */
-const MIRROR_VARIABLE = 'QUOIN_BENCH_MIRROR';
+export const ROUND_TRIP_MS = 100;
 
-interface Setup {
-  /** The settings of each node. Absent: three nodes with the defaults. */
-  readonly nodes?: readonly (() => Settings)[];
-  /** A switch of `bench/without.ts`. */
-  readonly without?: string;
-  /** Other options of `quoin bench`. */
-  readonly options?: MachinesLoad['options'];
-  /**
-   * Whether the last node hangs from the first second of each load. Clients use the other nodes, which reject requests that need
-   * it.
-   */
-  readonly hangs?: boolean;
+/** A checkpoint would fall into a few of the short loads only, or into those of another cluster. */
+const STORAGE = { checkpointInterval: '24h' };
+const LEADER: Settings = { buckets: [{ name: 'default', keys: 'spread' }], storage: STORAGE };
+const FOLLOWER: Settings = { ...LEADER, node: { weight: NO_SLOTS } };
+
+const ONE_GROUP: Setup = { nodes: [LEADER, FOLLOWER, FOLLOWER], leaders: 1 };
+const THREE_GROUPS: Setup = { nodes: [LEADER, LEADER, LEADER], leaders: 3 };
+const LOG_REPLICA: Setup = { nodes: [LEADER, FOLLOWER, { ...LEADER, node: { roles: ['log'] } }], leaders: 1 };
+const LEASES: Setup = {
+  ...ONE_GROUP,
+  nodes: ONE_GROUP.nodes.map((node) => ({ ...node, cluster: { leaseReads: true } })),
+};
+const NO_PIPELINING: Setup = { ...ONE_GROUP, without: 'pipelining' };
+
+function planEventual(options: Readonly<Record<string, boolean | number>>): Setup {
+  const bucket = { name: 'default', replication: 'quorum', engine: 'memory', ...options };
+  const node = { buckets: [bucket], storage: STORAGE };
+  return { nodes: [node, node, node] };
 }
 
-interface Optimization {
-  readonly name: string;
-  /** A description of the client load. */
-  readonly load: string;
-  readonly clients: number;
-  readonly options: MachinesLoad['options'];
-  readonly quantity: Quantity;
-  readonly off: Setup;
-  readonly on: Setup;
+const planSingleNode = (storage: Readonly<Record<string, string>>): Setup => ({
+  nodes: [{ storage: { ...STORAGE, ...storage } }],
+});
+
+const ALL_REPLICAS = planEventual({ w: 3 });
+const SINGLE_NODE = planSingleNode({});
+const NO_SYNC = planSingleNode({ sync: 'never' });
+const MIRROR = planSingleNode({ mirrorDir: `$${MIRROR_VARIABLE}` });
+
+/** A slow node sleeps for tens of milliseconds, so it takes many requests in flight to keep three of them busy. */
+const MANY_WRITES: Load = { clients: 192, pipeline: 4, route: 'leaders' };
+const MANY_READS: Load = { ...MANY_WRITES, readRatio: 1 };
+const MANY_IN_FLIGHT = `${MANY_WRITES.clients * MANY_WRITES.pipeline!} in flight`;
+const ONE_WRITER: Load = { clients: 1 };
+const MANY_WRITERS: Load = { clients: 64 };
+/** Few keys keep the data of the nodes small. */
+const LARGE_VALUES = { valueBytes: 64 * 1024, keys: 100 };
+
+function compareSetups(off: Setup, on: Setup, load: Load) {
+  return { off: { setup: off, load }, on: { setup: on, load } };
 }
 
-const WRITES = { 'read-ratio': 0, route: 'leaders' };
-const READS = { 'read-ratio': 1, route: 'leaders' };
-/** Writes go to all groups. */
-const BUCKETS = [{ name: 'default', keys: 'spread' }];
-const settings = (value: Settings) => (): Settings => ({ buckets: BUCKETS, ...value });
-const DATA = settings({});
-const FOLLOWER = settings({ node: { weight: NO_SLOTS } });
-const ONE_GROUP = [DATA, FOLLOWER, FOLLOWER];
-const eventual = (switches: Readonly<Record<string, boolean | number>> = {}) =>
-  settings({ buckets: [{ name: 'default', replication: 'quorum', engine: 'memory', ...switches }] });
-const EVENTUAL = [eventual(), eventual(), eventual()];
-const ALL_REPLICAS = [eventual({ w: 3 }), eventual({ w: 3 }), eventual({ w: 3 })];
-const WITHOUT_REPAIR = eventual({ readRepair: false, hintedHandoff: false, antiEntropy: false });
+const SLOW_NODES: Experiment = {
+  name: 'slow nodes',
+  isSlow: true,
+  comparisons: [
+    {
+      subject: 'optimization',
+      name: 'batching',
+      load: `slow nodes, writes, ${MANY_IN_FLIGHT}`,
+      quantity: 'rate',
+      ...compareSetups({ ...ONE_GROUP, without: 'batching' }, ONE_GROUP, MANY_WRITES),
+    },
+    {
+      subject: 'optimization',
+      name: 'three groups instead of one',
+      load: `slow nodes, writes, ${MANY_IN_FLIGHT}`,
+      quantity: 'rate',
+      ...compareSetups(ONE_GROUP, THREE_GROUPS, MANY_WRITES),
+    },
+    {
+      subject: 'optimization',
+      name: 'a log replica as the third node',
+      load: `slow nodes, writes, ${MANY_IN_FLIGHT}`,
+      quantity: 'rate',
+      ...compareSetups(ONE_GROUP, LOG_REPLICA, MANY_WRITES),
+    },
+    {
+      subject: 'optimization',
+      name: 'a log replica as the third node',
+      load: 'the same load, on the third node alone',
+      quantity: 'processor',
+      ...compareSetups(ONE_GROUP, LOG_REPLICA, MANY_WRITES),
+    },
+    {
+      subject: 'optimization',
+      name: 'reads from replicas',
+      load: `slow nodes, linearizable reads, ${MANY_IN_FLIGHT}`,
+      quantity: 'rate',
+      off: { setup: ONE_GROUP, load: MANY_READS },
+      on: { setup: ONE_GROUP, load: { ...MANY_READS, route: 'members' } },
+    },
+  ],
+};
 
-const manyWrites = { load: 'writes, 256 clients', clients: 256, options: WRITES, quantity: 'rate' } as const;
-const writesToOne = { ...manyWrites, load: 'writes to one node, 64 clients', clients: 64 } as const;
-const storage = (value: Settings[string]): Setup => ({ nodes: [settings({ storage: value })] });
+const DISTANT_NODES: Experiment = {
+  name: 'distant nodes',
+  roundTripMs: ROUND_TRIP_MS,
+  comparisons: [
+    {
+      subject: 'optimization',
+      name: 'lease reads',
+      load: 'distant nodes, reads, 1 client',
+      quantity: 'latency',
+      ...compareSetups(ONE_GROUP, LEASES, { clients: 1, readRatio: 1, keys: 100, route: 'leaders' }),
+    },
+    {
+      subject: 'optimization',
+      name: 'pipelined appends',
+      load: 'distant nodes, 500 writes a second',
+      quantity: 'latency',
+      ...compareSetups(NO_PIPELINING, ONE_GROUP, { clients: 128, ratePerSecond: 500, route: 'leaders' }),
+    },
+    {
+      subject: 'optimization',
+      name: 'pipelined appends',
+      load: 'distant nodes, writes of 64 KiB, 64 clients',
+      quantity: 'rate',
+      ...compareSetups(NO_PIPELINING, ONE_GROUP, { clients: 64, ...LARGE_VALUES, route: 'leaders' }),
+    },
+  ],
+};
 
-const OPTIMIZATIONS: readonly Optimization[] = [
-  { name: 'several groups', ...manyWrites, off: { nodes: ONE_GROUP }, on: {} },
-  { name: 'batching', ...manyWrites, off: { without: 'batching' }, on: {} },
-  { name: 'pipelined appends', ...manyWrites, off: { without: 'pipelining' }, on: {} },
+const HANGING_NODE: Experiment = {
+  name: 'a hanging node',
+  comparisons: [
+    {
+      subject: 'optimization',
+      name: 'failure detection by gossip',
+      load: `rejected writes with w = 3, while a replica has hung for ${HANG_MS / 1000} s`,
+      quantity: 'latency',
+      ...compareSetups({ ...ALL_REPLICAS, without: 'gossip' }, ALL_REPLICAS, { clients: 1, hangs: true }),
+    },
+  ],
+};
+
+const compareLogs = (name: string, off: Setup, on: Setup): Experiment['comparisons'] => [
   {
-    name: 'a log replica instead of a third data node',
-    ...manyWrites,
-    off: {},
-    on: { nodes: [DATA, DATA, settings({ node: { roles: ['log'] } })] },
+    subject: 'safeguard',
+    name,
+    load: 'one node, writes, 1 client',
+    quantity: 'latency',
+    ...compareSetups(off, on, ONE_WRITER),
   },
   {
-    name: 'lease reads',
-    ...{ load: 'reads, 1 client', clients: 1, options: READS, quantity: 'latency' },
-    off: {},
-    on: { nodes: Array.from({ length: 3 }, () => settings({ cluster: { leaseReads: true } })) },
-  },
-  {
-    name: 'reads from replicas',
-    ...{ load: 'reads of one group, 256 clients', clients: 256, options: READS, quantity: 'rate' },
-    off: { nodes: ONE_GROUP },
-    on: { nodes: ONE_GROUP, options: { route: 'members' } },
-  },
-  {
-    name: 'gossip',
-    load: 'writes to all replicas, one of which begins to hang, 16 clients',
-    ...{ clients: 16, options: { 'read-ratio': 0 }, quantity: 'rate' },
-    off: { nodes: ALL_REPLICAS, hangs: true, without: 'gossip' },
-    on: { nodes: ALL_REPLICAS, hangs: true },
-  },
-  {
-    name: 'all three repairs, while nothing is to repair',
-    ...{ load: 'eventual writes, 256 clients', clients: 256, options: { 'read-ratio': 0 }, quantity: 'rate' },
-    off: { nodes: [WITHOUT_REPAIR, WITHOUT_REPAIR, WITHOUT_REPAIR] },
-    on: { nodes: EVENTUAL },
-  },
-  { name: 'syncing the log', ...writesToOne, off: storage({ sync: 'never' }), on: storage({}) },
-  { name: 'checksums', ...writesToOne, off: { ...storage({}), without: 'checksums' }, on: storage({}) },
-  {
-    name: 'a mirror of the log',
-    ...writesToOne,
-    off: storage({}),
-    on: storage({ mirrorDir: `$${MIRROR_VARIABLE}` }),
-  },
-  {
-    name: 'scrubbing all the time',
-    ...writesToOne,
-    off: storage({ scrubInterval: 'never' }),
-    on: storage({ scrubInterval: '1m' }),
+    subject: 'safeguard',
+    name,
+    load: 'one node, writes, 64 clients',
+    quantity: 'rate',
+    ...compareSetups(off, on, MANY_WRITERS),
   },
 ];
 
-export interface OptimizationFigures {
-  readonly name: string;
-  readonly load: string;
-  readonly quantity: Quantity;
-  readonly off: readonly LineSample[];
-  readonly on: readonly LineSample[];
-}
-
-async function measureHanging(
-  cluster: MachineCluster,
-  load: MachinesLoad,
-  rounds: number,
-): Promise<readonly LineSample[]> {
-  const pid = (await cluster.fetchPid(cluster.nodes.at(-1)!))!;
-  const samples: LineSample[] = [];
-  for (let round = 0; round < rounds; round++)
-    try {
-      samples.push(toSample(await cluster.load({ ...load, onSecond: () => process.kill(pid, 'SIGSTOP') })));
-    } finally {
-      process.kill(pid, 'SIGCONT');
-    }
-  return samples;
-}
-
-async function measureSetup(
-  { options: { rounds, loadMs: durationMs }, say }: Run,
-  { clients, options }: Optimization,
-  { nodes = [DATA, DATA, DATA], without = '', options: more, hangs = false }: Setup,
-): Promise<readonly LineSample[]> {
-  const mirror = temporaryDirectory('quoin-bench-mirror-');
-  const environment = {
-    NODE_OPTIONS: `--import=${pathToFileURL(PRELOADED).href}`,
-    QUOIN_BENCH_WITHOUT: without,
-    [MIRROR_VARIABLE]: join(mirror.path, 'log'),
-  };
-  const plan = () => nodes.map((each) => ({ machine: 0, settings: each }));
-  try {
-    return await withCluster({ plan, environment, say }, async (cluster) => {
-      const targets = hangs ? cluster.nodes.slice(0, -1) : cluster.nodes;
-      const load = { url: formatUrls(targets), ...options, ...more };
-      // Writes the keys first, so that the reads find them.
-      if (options === READS)
-        await cluster.load({ clients, options: { ...load, 'read-ratio': 0 }, durationMs });
-      if (hangs)
-        return await measureHanging(cluster, { clients, options: load, durationMs: durationMs * 2 }, rounds);
-      return (await measureLines(cluster, { all: { clients, options: load } }, { rounds, durationMs })).all!;
-    });
-  } finally {
-    await mirror.remove();
-  }
-}
-
-export const optimizations: Part<OptimizationFigures[]> = {
-  name: 'optimizations',
-  measure: async (run) => {
-    const figures: OptimizationFigures[] = [];
-    for (const optimization of OPTIMIZATIONS) {
-      const { name, load, quantity, off, on } = optimization;
-      await run.attempt(name, async () => {
-        run.say(`${name}, off and on ...`);
-        const without = await measureSetup(run, optimization, off);
-        figures.push({ name, load, quantity, off: without, on: await measureSetup(run, optimization, on) });
-      });
-    }
-    return figures;
-  },
-  tables: (figures) => [optimizationsTable(figures)],
+const LOG: Experiment = {
+  name: 'the log',
+  comparisons: [
+    ...compareLogs('syncing the log', NO_SYNC, SINGLE_NODE),
+    ...compareLogs('a mirror of the log', SINGLE_NODE, MIRROR),
+  ],
 };
 
-function optimizationsTable(figures: readonly OptimizationFigures[]): Table {
-  return {
-    title: 'Optimizations and safeguards, off and on',
-    rows: [
-      ['', 'load', '', 'off', 'on', 'on to off'],
-      ...figures.map(({ name, load, quantity, off, on }) => {
-        const { unit, of } = QUANTITIES[quantity];
-        const [before, after] = [estimate(off.map(of)), estimate(on.map(of))];
-        const ratio = (after.mean / before.mean).toFixed(2);
-        return [name, load, unit, formatEstimate(before, quantity), formatEstimate(after, quantity), ratio];
+const DAMAGE_CHECKS: Experiment = {
+  name: 'checks for damage',
+  comparisons: [
+    {
+      subject: 'safeguard',
+      name: 'checksums',
+      load: 'one node, 200 writes of 64 KiB a second',
+      quantity: 'processor',
+      ...compareSetups({ ...SINGLE_NODE, without: 'checksums' }, SINGLE_NODE, {
+        clients: 16,
+        ratePerSecond: 200,
+        ...LARGE_VALUES,
       }),
-    ],
-  };
-}
+    },
+    {
+      subject: 'safeguard',
+      name: 'scrubbing without a pause',
+      load: 'one node, 100 reads a second',
+      quantity: 'utilization',
+      // The scrubber reads what checkpoints have stored.
+      ...compareSetups(
+        planSingleNode({ checkpointInterval: '1s', scrubInterval: 'never' }),
+        planSingleNode({ checkpointInterval: '1s', scrubInterval: '1s' }),
+        { clients: 1, readRatio: 1, ratePerSecond: 100 },
+      ),
+    },
+  ],
+};
+
+const IDLE_REPAIR: Experiment = {
+  name: 'repair with nothing to repair',
+  isSlow: true,
+  comparisons: [
+    {
+      subject: 'safeguard',
+      name: 'all three kinds of repair',
+      load: 'slow nodes, eventual reads and writes, nothing to repair',
+      quantity: 'rate',
+      ...compareSetups(
+        planEventual({ readRepair: false, hintedHandoff: false, antiEntropy: false }),
+        planEventual({}),
+        { ...MANY_WRITES, readRatio: 0.5 },
+      ),
+    },
+  ],
+};
+
+export const EXPERIMENTS = [SLOW_NODES, DISTANT_NODES, HANGING_NODE, LOG, DAMAGE_CHECKS, IDLE_REPAIR];
+
+export const optimizations: Part<ComparisonFigures[]> = {
+  name: 'optimizations',
+  measure: async (run) => {
+    const figures: ComparisonFigures[] = [];
+    for (const experiment of EXPERIMENTS)
+      await run.attempt(experiment.name, async () => {
+        figures.push(...(await measureExperiment(run, experiment)));
+      });
+    return figures;
+  },
+  tables: (figures) => [
+    ...tabulateComparisons(figures, 'optimization'),
+    ...tabulateComparisons(figures, 'safeguard'),
+  ],
+};

@@ -1,7 +1,12 @@
 /** Clusters of benchmarks: on machines with supervisors, or on this one, where a supervisor is started for them. */
 import { parseAddress } from '../../src/base/network/address.js';
 import { ANONYMOUS_LOGIN } from '../../src/client/transport/login.js';
-import { MachineCluster, type Machines, type PlannedNode } from '../load/machine-cluster.js';
+import {
+  type ClusterNode,
+  MachineCluster,
+  type Machines,
+  type PlannedNode,
+} from '../load/machine-cluster.js';
 import { QUOIN } from './checkout.js';
 import { freeBasePort, quoinPortOffsets } from './ports.js';
 import { startProcess } from './processes.js';
@@ -43,18 +48,21 @@ export interface ClusterOptions {
   readonly plan: (machines: number) => readonly PlannedNode[];
   /** For nodes on this machine. */
   readonly environment?: Readonly<Record<string, string>>;
+  /** Runs when the addresses of the nodes are known, before they start. */
+  readonly prepare?: (nodes: readonly ClusterNode[]) => Promise<void>;
   readonly say: (line: string) => void;
 }
 
 /** Starts a cluster for `work`, and removes it. */
 export async function withCluster<T>(
-  { machines: given, plan, environment = {}, say }: ClusterOptions,
+  { machines: given, plan, environment = {}, prepare, say }: ClusterOptions,
   work: (cluster: MachineCluster) => Promise<T>,
 ): Promise<T> {
   const local = given === undefined ? await startLocalMachine(plan(1).length, environment) : undefined;
   const machines = given ?? local!;
   const cluster = new MachineCluster(machines, plan(machines.supervisors.length), say);
   try {
+    await prepare?.(cluster.nodes);
     await cluster.start();
     return await work(cluster);
   } finally {
