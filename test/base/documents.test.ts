@@ -74,6 +74,12 @@ describe('documentation', () => {
     expect(missing.map(([step]) => step)).toEqual([]);
   });
 
+  test('every page of the manual is in its index', () => {
+    const linked = linksOf('docs/README.md').map(({ path }) => path);
+    const manual = pages.filter((page) => /^docs\/(?!README|internals\/\w+\/)/.test(page));
+    expect(manual.filter((page) => !linked.includes(page))).toEqual([]);
+  });
+
   test('every decision is in the list of decisions', () => {
     const list = readFileSync(join(ROOT, 'docs/internals/decisions/README.md'), 'utf8');
     const decisions = pages.filter(

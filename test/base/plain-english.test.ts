@@ -1,4 +1,5 @@
-/** Comments and messages in plain English: words that the sources avoid, and what to write instead. */
+/** Comments, messages and docs in plain English: words that they avoid, and what to write instead. `names.test.ts` checks identifiers. */
+import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import ts from 'typescript';
@@ -27,7 +28,12 @@ const AVOIDED: Readonly<Record<string, string>> = {
   'mend|mends|mended|mending': 'repair',
   shall: 'will, must; or the present tense',
   'doors?': 'server, port, API',
-  'guests?': 'part, turn participant',
+  'guests?': 'part, participant',
+  'givers?|donors?': 'source',
+  upkeep: 'maintenance',
+  pump: 'driver',
+  standstill: 'quorum loss',
+  patience: 'timeout',
   'strangers?': 'another client, a node that is not a member',
   '(for|in) want of': 'for lack of',
   'in vain': 'without effect, for nothing',
@@ -82,11 +88,16 @@ function proseOf(path: string, code: string): Prose[] {
   return prose;
 }
 
+/** Returns the text of a page without its code and the targets of its links. */
+function extractPageProse(page: string): Prose[] {
+  return [{ at: 0, text: page.replace(/^ *```[\s\S]*?^ *```|`[^`]*`|\]\([^)]*\)/gm, blank) }];
+}
+
 /** Where a file has words to avoid, each with what to write instead. */
 function avoidedIn(path: string, code: string): string[] {
   // Most files have none of the words at all, and parsing takes much longer than this search.
   if (!RULES.some(({ pattern }) => code.search(pattern) >= 0)) return [];
-  return proseOf(path, code).flatMap(({ at, text }) =>
+  return (path.endsWith('.md') ? extractPageProse(code) : proseOf(path, code)).flatMap(({ at, text }) =>
     RULES.flatMap(({ pattern, instead }) =>
       [...text.matchAll(pattern)].map((match) => {
         const line = code.slice(0, at + match.index).split('\n').length;
@@ -103,6 +114,20 @@ describe('plain English', () => {
     expect(paths).not.toEqual([]);
     const avoided = paths.flatMap((path) => avoidedIn(path, readFileSync(`${ROOT}${path}`, 'utf8')));
     expect(avoided.join('\n')).toBe('');
+  });
+
+  test('is what the docs are written in', () => {
+    const pages = execFileSync('git', ['ls-files', '*.md'], { cwd: ROOT, encoding: 'utf8' })
+      .trim()
+      .split('\n');
+    expect(pages).toContain('docs/glossary.md');
+    const avoided = pages.flatMap((path) => avoidedIn(path, readFileSync(`${ROOT}${path}`, 'utf8')));
+    expect(avoided.join('\n')).toBe('');
+  });
+
+  test('is missed by the prose of a page, but not by its code and links', () => {
+    const page = '```\nanew\n```\nThe `giver` [waits](under-way.md#door)\nin vain.\n';
+    expect(avoidedIn('a.md', page)).toEqual([expect.stringMatching(/^a\.md:5: "in vain"/)]);
   });
 
   test('is missed by a comment, also where its lines break, and by a message', () => {

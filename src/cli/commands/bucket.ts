@@ -127,7 +127,7 @@ function withMutableOptions(command: Command): Command {
       durationOption,
     )
     .option('--max-memory <size>', 'memory on each node; 0 for no limit (memory)', sizeOption)
-    .option('--eviction <policy>', 'eviction policy at that limit:noeviction, lru or lfu (memory)')
+    .option('--eviction <policy>', 'eviction policy at that limit: noeviction, lru or lfu (memory)')
     .option(
       '--history <size>',
       'change history kept on disk, so that watchers can resume after a long time; 0 for none',
