@@ -302,7 +302,7 @@ export const SECTIONS: readonly Section[] = [
       'This is measured without repair, with each kind of repair alone, and with all three.',
     ],
     conclude: () => [
-      'Read repair corrects only the keys that are read. Hinted handoff and anti-entropy also reach the keys that nobody reads.',
+      'Read repair corrects only the keys that are read. Hinted handoff and anti-entropy also reach the keys that are never read.',
     ],
   }),
   describePart(limits, {

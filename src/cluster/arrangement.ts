@@ -109,7 +109,7 @@ export function arrangeGroups(map: ClusterMap, nodes: readonly NodeDescription[]
   const memberIds = new Map(nodes.map((node) => [node.id, toMemberId(node)]));
   const groups = future.map(({ id, members }): GroupDescription => {
     const group = known.get(id);
-    if (id === 0) return withMembers(group!, mapVoters(group!.members, nodes, getLevel(map), replicas), []);
+    if (id === 0) return withMembers(group!, mapVoters(group!.members, nodes, getLevel(map)), []);
     if (group !== undefined) return withMembers(group, members, loggers.get(id)!);
     const made = toGroupDescription(id, members, loggers.get(id)!);
     return { ...made, founders: getVoters(made).map((member) => memberIds.get(member)!) };
@@ -125,11 +125,10 @@ export function withUpdatedVoters(
   map: ClusterMap,
   nodes: readonly NodeDescription[],
 ): readonly GroupDescription[] {
-  const { replicas } = getArrangement(map);
-  const loggers = withLogReplicas(map.groups, nodes, replicas);
+  const loggers = withLogReplicas(map.groups, nodes, getArrangement(map).replicas);
   return map.groups.map((group) =>
     group.id === 0
-      ? withMembers(group, mapVoters(group.members, nodes, getLevel(map), replicas), [])
+      ? withMembers(group, mapVoters(group.members, nodes, getLevel(map)), [])
       : withMembers(group, group.members, loggers.get(group.id)!),
   );
 }
@@ -139,14 +138,12 @@ export function withUpdatedVoters(
  * remain, then other storage nodes. If their number is even, it adds a node with only the role `log`, which has the map like
  * every other node.
  *
- * From level 2 on the voters are spread evenly over the zones. If there are zones enough for the replicas of a group, no two
- * storage nodes of one zone vote.
+ * From level 2 on the voters are spread evenly over the zones. With three zones or more, a majority survives the loss of any zone.
  */
 export function mapVoters(
   current: readonly NodeId[],
   nodes: readonly NodeDescription[],
   level: number,
-  replicas: number,
 ): readonly NodeId[] {
   const choose = (candidates: readonly NodeDescription[], count: number): NodeId[] => {
     const staying = current.flatMap((member) => candidates.find(({ id }) => id === member) ?? []);
@@ -158,10 +155,18 @@ export function mapVoters(
   if (deciders.length >= MIN_MAP_NODES)
     return choose(deciders, deciders.length < MAX_MAP_VOTERS ? MIN_MAP_NODES : MAX_MAP_VOTERS);
   const storage = nodes.filter(storesData);
-  const zones = new Set(storage.map(({ zone }) => zone)).size;
-  const hasZonesEnough = level >= 2 && zones >= Math.max(MIN_MAP_NODES, replicas);
-  const voters = choose(storage, hasZonesEnough ? Math.min(zones, MAX_MAP_VOTERS) : MAX_MAP_VOTERS);
+  const voters = choose(storage, level < 2 ? MAX_MAP_VOTERS : countSafeVoters(storage));
   return voters.length % 2 === 1 ? voters : [...voters, ...choose(nodes.filter(keepsLogs), 1)];
+}
+
+/** Returns the highest number of voters of which no zone would have half. With one or two zones, fewer voters would not help. */
+function countSafeVoters(nodes: readonly NodeDescription[]): number {
+  const zones = interleaveZones(nodes).map(({ zone }) => zone);
+  for (let count = Math.min(zones.length, MAX_MAP_VOTERS); count >= MIN_MAP_NODES; count--) {
+    const chosen = zones.slice(0, count);
+    if (chosen.every((zone) => 2 * chosen.filter((other) => other === zone).length < count)) return count;
+  }
+  return MAX_MAP_VOTERS;
 }
 
 /** Returns the first node of each zone, then the second of each, and so on. */

@@ -52,7 +52,7 @@ export function firstMap(options: {
     clusterId: computeClusterId(nodes),
     ...level,
     nodes,
-    groups: [{ id: 0, members: mapVoters([], nodes, getLevel(level), options.replicas) }, ...groups],
+    groups: [{ id: 0, members: mapVoters([], nodes, getLevel(level)) }, ...groups],
     arrangement: { placement: options.placement, replicas: options.replicas, nextGroup },
     slotOwners,
     buckets,

@@ -292,24 +292,31 @@ test('whatever comes and goes, ordinals are unique, groups have members in the m
 
 describe('machines with many nodes', () => {
   /** Lets the further nodes of each machine join, one machine after the other. */
-  function buildCluster(machines: number, level: number): Cluster {
+  function buildCluster(machines: number, level: number, largeMachines = machines): Cluster {
     const cluster = new Cluster(machines, (map) => ({
       ...map,
       level,
       nodes: map.nodes.map((node) => ({ ...node, zone: node.id })),
     }));
-    for (let machine = 1; machine <= machines; machine++)
+    for (let machine = 1; machine <= largeMachines; machine++)
       for (const number of [2, 3, 4]) cluster.add(`n${machine}+${number}`, { zone: `n${machine}` });
     return cluster;
   }
   const toMachines = (members: readonly string[]): string[] => members.map((id) => id.slice(0, 2)).sort();
 
-  test.each([3, 4, 6])('no group has two members on one of %i machines, also after a removal', (machines) => {
+  test.each([3, 4, 6])('no data group has two members on one of %i machines, also after a removal', (machines) => {
     const cluster = buildCluster(machines, 2);
     cluster.remove('n1');
-    expect(cluster.group(0).members).toHaveLength(Math.min(machines, 5));
-    for (const { members } of cluster.map.groups)
+    for (const { members } of cluster.map.groups.slice(1))
       expect(new Set(toMachines(members)).size).toBe(members.length);
+    const voters = toMachines(cluster.group(0).members);
+    expect([voters.length, new Set(voters).size]).toEqual([5, Math.min(machines, 5)]);
+    expect(voters.filter((machine, index) => machine === voters[index + 2])).toEqual([]);
+  });
+
+  test('a machine with more nodes than the others gets no majority of group 0', () => {
+    const cluster = buildCluster(3, 2, 1);
+    expect(toMachines(cluster.group(0).members)).toEqual(['n1', 'n2', 'n3']);
   });
 
   test('two machines share every group', () => {

@@ -93,8 +93,9 @@ test('three machines of two processes lose no acknowledged write when one machin
   const zones = new Map(nodes.map(({ id, zone }) => [id, zone]));
   expect([...zones.keys()].sort()).toEqual(['a', 'a+2', 'b', 'b+2', 'c', 'c+2']);
   expect(groups).toHaveLength(7);
-  for (const { members } of groups)
-    expect(members.map((id) => zones.get(id)).sort()).toEqual(['a', 'b', 'c']);
+  const [voters = [], ...replicas] = groups.map(({ members }) => members.map((id) => zones.get(id)).sort());
+  for (const machinesOfGroup of replicas) expect(machinesOfGroup).toEqual(['a', 'b', 'c']);
+  expect(voters.filter((zone, index) => zone === voters[index + 2])).toEqual([]);
 
   const client = connect({ nodes: [`redis://${address(2)}`, `redis://${address(5)}`] });
   try {
