@@ -304,15 +304,18 @@ describe('machines with many nodes', () => {
   }
   const toMachines = (members: readonly string[]): string[] => members.map((id) => id.slice(0, 2)).sort();
 
-  test.each([3, 4, 6])('no data group has two members on one of %i machines, also after a removal', (machines) => {
-    const cluster = buildCluster(machines, 2);
-    cluster.remove('n1');
-    for (const { members } of cluster.map.groups.slice(1))
-      expect(new Set(toMachines(members)).size).toBe(members.length);
-    const voters = toMachines(cluster.group(0).members);
-    expect([voters.length, new Set(voters).size]).toEqual([5, Math.min(machines, 5)]);
-    expect(voters.filter((machine, index) => machine === voters[index + 2])).toEqual([]);
-  });
+  test.each([3, 4, 6])(
+    'no data group has two members on one of %i machines, also after a removal',
+    (machines) => {
+      const cluster = buildCluster(machines, 2);
+      cluster.remove('n1');
+      for (const { members } of cluster.map.groups.slice(1))
+        expect(new Set(toMachines(members)).size).toBe(members.length);
+      const voters = toMachines(cluster.group(0).members);
+      expect([voters.length, new Set(voters).size]).toEqual([5, Math.min(machines, 5)]);
+      expect(voters.filter((machine, index) => machine === voters[index + 2])).toEqual([]);
+    },
+  );
 
   test('a machine with more nodes than the others gets no majority of group 0', () => {
     const cluster = buildCluster(3, 2, 1);

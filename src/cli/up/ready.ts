@@ -28,7 +28,7 @@ function dirOption(dir: string): string {
  * Returns how the user invokes the CLI. `npx quoin` is suggested only under npm, because outside a project that has Quoin it
  * would fetch whatever has that name in the public registry.
  */
-function describeProgram({ environment }: CliIo): string {
+export function describeProgram({ environment }: CliIo): string {
   return environment.npm_command === undefined ? 'quoin' : 'npx quoin';
 }
 
