@@ -73,6 +73,9 @@ function evictingBucket(start: NodeStart): BucketSpecification {
   };
 }
 
+/** A node that joins a large cluster is given only some of its addresses. */
+const MAX_CONTACTS = 12;
+
 const RAISE_LEVEL_AFTER_MS = 200;
 
 /** Applies to runs in which engines lose slots. */
@@ -90,7 +93,9 @@ function buildConfiguration(start: NodeStart): NodeConfiguration {
       id,
       dataDir: DATA_DIRECTORY,
       roles: start.index < addresses.length - swarm.logNodes ? defaults.node.roles : ['log', 'coordinator'],
-      ...(start.joins && swarm.topology === 'managed' ? { spare: true } : {}),
+      ...(start.joins && swarm.replaceNodesEveryMs > 0 && swarm.topology === 'managed'
+        ? { spare: true }
+        : {}),
     },
     listen: { resp: `${host}:7001`, http: `${host}:8001`, grpc: address },
     advertise: host,
@@ -98,7 +103,9 @@ function buildConfiguration(start: NodeStart): NodeConfiguration {
       ...defaults.cluster,
       topology: swarm.topology,
       ...(swarm.topology === 'static' ? { shards: listShards(addresses.length) } : {}),
-      join: start.joins ? addresses.filter((other) => other !== address) : start.firstAddresses,
+      join: start.joins
+        ? addresses.filter((other) => other !== address).slice(0, MAX_CONTACTS)
+        : start.firstAddresses,
       raiseLevelAfterMs: RAISE_LEVEL_AFTER_MS,
       leaseReads: swarm.leaseReads,
       electionTimeoutMs: swarm.electionTimeoutMs,

@@ -319,6 +319,8 @@ export const LIMITS = {
   maxReplicas: 16,
   /** Nodes that store data. Each has a group, and at this limit 16 slots if all weights are equal. */
   maxStorageNodes: 1024,
+  /** Nodes of a managed cluster in which all keep links to each other. In a larger one a node has about as many neighbours. */
+  maxFullMeshNodes: 12,
   /**
    * The highest group id. Ids are never reused. A slot's owner is stored in two bytes, and 65535 identifies the journal's log
    * (`replication/quorum/journal.ts`).

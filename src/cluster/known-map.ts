@@ -66,6 +66,7 @@ export class KnownMap {
   readonly #newestPath: string;
   #map: ClusterMap | undefined;
   #first: ClusterMap | undefined;
+  #incarnations: ReadonlyMap<NodeId, string> = new Map();
   readonly #earlier = new EarlierMaps();
   /** Buckets by id, including the ids of buckets that were merged into them. */
   bucketsById: ReadonlyMap<number, BucketDescription> = new Map();
@@ -151,6 +152,7 @@ export class KnownMap {
     for (const id of buckets.keys()) this.droppedBuckets.delete(id);
     if (this.#map !== undefined) this.#earlier.keep(this.#map);
     this.#map = map;
+    this.#incarnations = new Map(map.nodes.map(({ id, incarnation }) => [id, incarnation]));
     this.bucketsById = buckets;
     this.#noteDropped(before);
     this.bucketsByName = new Map(map.buckets.map((bucket) => [bucket.name, bucket]));
@@ -180,10 +182,10 @@ export class KnownMap {
   }
 
   knows(node: NodeId, incarnation: string): boolean {
-    return this.#map?.nodes.some((known) => known.id === node && known.incarnation === incarnation) ?? false;
+    return this.#incarnations.get(node) === incarnation;
   }
 
   getIncarnation(node: NodeId): string {
-    return this.#map?.nodes.find((known) => known.id === node)?.incarnation ?? '';
+    return this.#incarnations.get(node) ?? '';
   }
 }

@@ -59,6 +59,7 @@ import type { WriteAheadLog } from '../wal/types.js';
 import { hasHandedOverAll } from './cleaning.js';
 import { RollbackCheck } from './directory/rollback-check.js';
 import type { Starts } from './directory/starts.js';
+import { LeaderGossip } from './leader-gossip.js';
 import type { LifecycleControl } from './lifecycle-control.js';
 import { Links } from './links.js';
 import { PeerListener } from './peer-listener.js';
@@ -117,6 +118,7 @@ export class NodeParts {
   readonly membership: Membership;
   readonly checkpointer: Checkpointer;
   readonly leaders: Leaders;
+  readonly leaderGossip: LeaderGossip;
   readonly topology: Topology;
   readonly links: Links;
   readonly logs: ReplicatedLogs;
@@ -215,7 +217,7 @@ export class NodeParts {
       env,
       self: self.id,
       peers: this.peers,
-      isIdle: () => this.#heartbeats.isIdle,
+      isIdle: () => this.isIdle,
     });
     this.checkpointer = new Checkpointer({
       clock,
@@ -240,7 +242,7 @@ export class NodeParts {
       membership: this.membership,
       checkpointer: this.checkpointer,
     };
-    this.leaders = new Leaders({ ...shared, clock });
+    this.leaders = new Leaders({ ...shared, clock, isIdle: () => this.isIdle });
     this.topology = createTopology(cluster.topology, {
       ...shared,
       self,
@@ -313,6 +315,7 @@ export class NodeParts {
     this.channels = new Channels(this);
     this.reports = new Reports(this);
     this.clusterLevel = new ClusterLevel(this, lifecycle, cluster);
+    this.leaderGossip = new LeaderGossip(this, cluster.topology === 'managed');
     this.watches = new Watches(this);
     this.waits = new Waits(this);
     this.scrubber = new Scrubber({
@@ -359,10 +362,19 @@ export class NodeParts {
       this.rebalancer,
       new PeriodicBalance({ ...this, everyMs: cluster.rebalanceEveryMs }, this.rebalancer),
       this.leaders,
+      this.leaderGossip,
       this.conditions,
     ];
     this.#maintenance = new Set<TickedPart>([...replicating, ...storing]);
-    this.#following = [this.links, this.histories, ...this.runtimes, this.leaders, this.channels, this.waits];
+    this.#following = [
+      this.links,
+      this.histories,
+      ...this.runtimes,
+      this.leaderGossip,
+      this.leaders,
+      this.channels,
+      this.waits,
+    ];
     this.#requested = [
       this.waits,
       this.router,
@@ -373,6 +385,11 @@ export class NodeParts {
       this.conditions,
       this.topology,
     ];
+  }
+
+  /** Whether the node sends heartbeats and reports at the longer intervals of an idle one. */
+  get isIdle(): boolean {
+    return this.#heartbeats.isIdle;
   }
 
   /** Returns whether this node can reach all other nodes of the map. */

@@ -26,6 +26,7 @@ import { secondProcess } from '../topology/managed/own-entry.js';
 import type { Topology } from '../topology/topology.js';
 import type { RollbackCheck } from './directory/rollback-check.js';
 import type { Starts } from './directory/starts.js';
+import type { LeaderGossip } from './leader-gossip.js';
 import type { LifecycleControl } from './lifecycle-control.js';
 import type { Links } from './links.js';
 import type { PeerMessages } from './peer-messages.js';
@@ -40,6 +41,8 @@ interface PeerListenerParts extends LevelGateParts {
   readonly runtimes: readonly ReplicationRuntime[];
   readonly membership: Membership;
   readonly leaders: Leaders;
+  readonly leaderGossip: LeaderGossip;
+  readonly isIdle: boolean;
   readonly driver: Driver;
   readonly backups: Backups;
   readonly channels: Channels;
@@ -172,6 +175,7 @@ export class PeerListener implements PeerHandlers {
       }
       backups.peerReset(peer);
       leaders.announce([peer]);
+      this.#parts.leaderGossip.peerUp(peer);
       channels.peerUp(peer);
       driver.schedule();
     });
@@ -186,17 +190,21 @@ export class PeerListener implements PeerHandlers {
     });
   }
 
-  onPeerDead(peer: NodeId): void {
+  onPeerDead(peer: NodeId, isReplaced: boolean): void {
     this.#lifecycle.noteActivity();
     this.#guard(() => {
       this.#options.logger.warn({ peer }, 'peer is gone');
-      this.#parts.membership.peerDead(peer);
+      this.#parts.membership.peerDead(peer, isReplaced);
       for (const runtime of this.#parts.runtimes) runtime.peerDead(peer);
     });
   }
 
   missingMs(peer: NodeId): number {
     return this.#parts.membership.missingMs(peer);
+  }
+
+  isIdle(): boolean {
+    return this.#parts.isIdle;
   }
 
   onLinksChanged(): void {

@@ -12,6 +12,7 @@ import type { LifecycleControl } from './lifecycle-control.js';
 const IDLE_MESSAGE_KINDS: ReadonlySet<MessageKind> = new Set([
   MESSAGE.heartbeat,
   MESSAGE.leaders,
+  MESSAGE.leaderGossip,
   MESSAGE.swim,
   MESSAGE.antiEntropy,
   MESSAGE.mapRequest,
@@ -30,6 +31,7 @@ interface ReceivingParts {
   readonly reports: MessageReceiver;
   readonly waits: MessageReceiver;
   readonly busy: MessageReceiver;
+  readonly leaderGossip: MessageReceiver;
   readonly clusterLevel: { readonly releases: MessageReceiver };
   readonly leaders: Leaders;
   readonly diskSpace: ClusterDiskSpace;
@@ -47,12 +49,19 @@ export class PeerMessages {
     this.#lifecycle = lifecycle;
     const { logs, eventual, failovers, topology, backups, rebalancer, channels, watches, reports } = parts;
     const receivers = [logs, eventual, failovers, topology, backups, rebalancer, channels, watches, reports];
-    for (const receiver of [...receivers, parts.clusterLevel.releases, parts.waits, parts.busy])
+    for (const receiver of [
+      ...receivers,
+      parts.clusterLevel.releases,
+      parts.waits,
+      parts.busy,
+      parts.leaderGossip,
+    ])
       for (const kind of receiver.messageKinds) this.#receivers.set(kind, receiver);
   }
 
   dispatch(from: NodeId, kind: MessageKind, group: number, body: Buffer): void {
-    if (!IDLE_MESSAGE_KINDS.has(kind)) this.#lifecycle.noteActivity();
+    if (kind === MESSAGE.heartbeat) this.#parts.membership.noteHeartbeat(from);
+    else if (!IDLE_MESSAGE_KINDS.has(kind)) this.#lifecycle.noteActivity();
     const receiver = this.#receivers.get(kind);
     if (receiver !== undefined) receiver.receive(from, kind, group, body);
     else this.#receive(from, kind, body);
@@ -62,7 +71,11 @@ export class PeerMessages {
   #receive(from: NodeId, kind: MessageKind, body: Buffer): void {
     const { leaders, diskSpace, membership, driver } = this.#parts;
     if (kind === MESSAGE.leaders) leaders.receive(from, body);
-    else if (kind === MESSAGE.diskSpace) diskSpace.receive(from, body);
+    else if (kind === MESSAGE.epochRequest) {
+      // The header of any frame answers the request.
+      leaders.announce([from]);
+      driver.schedule();
+    } else if (kind === MESSAGE.diskSpace) diskSpace.receive(from, body);
     else if (kind === MESSAGE.swim) {
       membership.receive(from, body);
       driver.schedule();

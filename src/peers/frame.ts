@@ -123,12 +123,20 @@ export const MESSAGE = {
   waitNotice: 59,
   /** The sender is about to block its event loop, or has stopped blocking it. Also used for the acknowledgement. */
   busy: 60,
+  /** The leaders of all groups, spread from neighbour to neighbour in a large cluster. */
+  leaderGossip: 61,
+  /** Asks a node that is not a neighbour for a frame, whose header shows the epoch of its map. */
+  epochRequest: 62,
 } as const;
 
 export type MessageKind = (typeof MESSAGE)[keyof typeof MESSAGE];
 
 /** The message kinds added after the first level, each with its level. A kind is not sent before the cluster has reached that level. */
-export const MESSAGE_LEVELS: Readonly<Partial<Record<MessageKind, number>>> = { [MESSAGE.busy]: 2 };
+export const MESSAGE_LEVELS: Readonly<Partial<Record<MessageKind, number>>> = {
+  [MESSAGE.busy]: 2,
+  [MESSAGE.leaderGossip]: 2,
+  [MESSAGE.epochRequest]: 2,
+};
 
 const KNOWN_KINDS: ReadonlySet<number> = new Set(Object.values(MESSAGE));
 

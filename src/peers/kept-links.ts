@@ -19,6 +19,7 @@ const BROADCAST_KINDS: ReadonlySet<MessageKind> = new Set([
   MESSAGE.mapChanges,
   MESSAGE.diskSpace,
   MESSAGE.chord,
+  MESSAGE.busy,
 ]);
 
 export class KeptLinks {

@@ -42,6 +42,10 @@ export type MemberListener = (change: LivenessChange) => void;
 
 /** A member heard from within this time need not be pinged. Nodes that share groups exchange heartbeats more often than this. */
 const HEARD_MS = 250;
+/** The same time on an idle node, for a member that others monitor. Such a member only sends a report once a second. */
+const IDLE_HEARD_MS = 1500;
+/** A member whose latest heartbeat is older than this no longer shares a group with this node, or has long been found silent. */
+const HEARTBEAT_MEMORY_MS = 5000;
 /** How long a tick may be delayed while no response is expected, so that it coincides with an idle node's next heartbeat. */
 const GRACE_MS = 210;
 
@@ -51,7 +55,8 @@ export interface MembershipOptions {
   readonly peers: Pick<
     PeerHub,
     'beginMessage' | 'endMessage' | 'connected' | 'getBootId' | 'silentMs' | 'keepsLinkTo'
-  >;
+  > &
+    Partial<Pick<PeerHub, 'connectionChanges'>>;
   readonly timing?: Partial<SwimTiming>;
   /** Returns whether this node is idle. */
   readonly isIdle?: () => boolean;
@@ -68,6 +73,11 @@ export class Membership {
   readonly #reached = new Set<NodeId>();
   /** The boot id of the process from which each member's messages came. */
   #boots = new Map<NodeId, string>();
+  /** When each member last sent a heartbeat or a response to one. */
+  readonly #heartbeatsAtMs = new Map<NodeId, number>();
+  /** The members that an idle node monitors although they send it no heartbeats, or undefined for all. */
+  #monitored: readonly NodeId[] | undefined;
+  #seenConnectionChanges = -1;
 
   constructor({ env, self, peers, timing, isIdle }: MembershipOptions) {
     this.#env = env;
@@ -79,7 +89,8 @@ export class Membership {
       nowMs: env.clock.monotonicMs(),
       firstIncarnation: env.clock.wallMs(),
       timing: { ...SWIM_TIMING, ...timing },
-      isHeard: (member) => peers.silentMs(member) < HEARD_MS,
+      isHeard: (member) =>
+        peers.silentMs(member) < (isIdle?.() === true && !this.#monitors(member) ? IDLE_HEARD_MS : HEARD_MS),
       isNear: (member) => peers.keepsLinkTo(member),
       ...(isIdle === undefined ? {} : { isIdle }),
     });
@@ -100,7 +111,26 @@ export class Membership {
     }
     this.#reported = reported;
     this.#boots = boots;
+    for (const id of this.#heartbeatsAtMs.keys()) if (!reported.has(id)) this.#heartbeatsAtMs.delete(id);
     this.#notifyListeners();
+  }
+
+  /**
+   * Lets an idle node monitor only these members and those that send it heartbeats. It probes the others only when their reports
+   * stop. The caller ensures that every member is monitored by some node.
+   */
+  setMonitored(members: readonly NodeId[]): void {
+    this.#monitored = members;
+  }
+
+  noteHeartbeat(from: NodeId): void {
+    this.#heartbeatsAtMs.set(from, this.#env.clock.monotonicMs());
+  }
+
+  #monitors(member: NodeId): boolean {
+    if (this.#monitored?.includes(member) !== false) return true;
+    const heartbeatAtMs = this.#heartbeatsAtMs.get(member) ?? Number.NEGATIVE_INFINITY;
+    return this.#env.clock.monotonicMs() - heartbeatAtMs < HEARTBEAT_MEMORY_MS;
   }
 
   planTick(dueMs: number): void {
@@ -109,7 +139,10 @@ export class Membership {
 
   tick(nowMs: number): void {
     this.#core.tick(nowMs);
-    this.#send();
+    const hasNewStates = this.#send();
+    const { connectionChanges } = this.#peers;
+    if (!hasNewStates && connectionChanges === this.#seenConnectionChanges) return;
+    this.#seenConnectionChanges = connectionChanges ?? -1;
     this.#notifyListeners();
   }
 
@@ -136,11 +169,13 @@ export class Membership {
   }
 
   /** Handles proof that this peer's process is gone. If a new process has already replaced it, that one is pinged. */
-  peerDead(peer: NodeId): void {
+  peerDead(peer: NodeId, isReplaced = false): void {
     const nowMs = this.#env.clock.monotonicMs();
     const lastBoot = this.#boots.get(peer);
     const boot = this.#peers.getBootId(peer);
-    if (lastBoot !== undefined && boot !== lastBoot) {
+    // Without a kept link the restart may be long past, and this node may never have exchanged a probe with either process.
+    const isOldNews = isReplaced && !this.#peers.keepsLinkTo(peer);
+    if (isOldNews || (lastBoot !== undefined && boot !== lastBoot)) {
       this.#boots.set(peer, boot);
       this.#core.probe(peer, nowMs);
     } else this.#core.confirmDead(peer, nowMs);

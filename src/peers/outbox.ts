@@ -60,7 +60,8 @@ export class PeerOutbox {
   /** The last written header, and its bytes: it changes only with the map. */
   #writtenHeader: FrameHeader | undefined;
   #header: Buffer = NO_BYTES;
-  readonly #frame = new ByteWriter(4096);
+  /** The buffer grows with use, because most peers of a large cluster never get a message. */
+  readonly #frame = new ByteWriter(64);
   #headerBytes = 0;
   /** Queued large messages by lane. The next chunk comes from the first lane. */
   readonly #large = new Map<number, LargeMessage[]>();

@@ -73,8 +73,10 @@ export interface PeerHandlers {
   onPeerUp(node: NodeId): void;
   /** The link to this peer has ended: messages sent on it may be lost. */
   onPeerDown?(node: NodeId): void;
-  /** The process of this peer is certainly gone. */
-  onPeerDead(node: NodeId): void;
+  /** The process of this peer is certainly gone. `isReplaced` is true if another process of the peer has shown that. */
+  onPeerDead(node: NodeId, isReplaced: boolean): void;
+  /** Returns whether this node is idle. If absent, it never is. */
+  isIdle?(): boolean;
   /**
    * Returns how long other nodes have missed a peer to which no link is kept, or 0 if it is alive. If absent, all peers count as
    * alive.
@@ -132,10 +134,14 @@ interface Source {
 export class PeerHub {
   /** The newest epoch in the frames of any peer. It is set before the messages of a frame are handled. */
   newestEpoch = 0;
+  /** Counts the events that may change what `connected` returns. */
+  connectionChanges = 0;
   readonly #env: Env;
   readonly #handlers: PeerHandlers;
   readonly #self: NodeId;
   readonly #peers = new Map<NodeId, PeerEntry>();
+  /** The peers that are not asleep. Undefined after a change, until the list is needed again. */
+  #linked: readonly Peer[] | undefined;
   readonly #introductions: Introductions;
   readonly #relays: Relays;
   readonly #links = new KeptLinks();
@@ -171,9 +177,11 @@ export class PeerHub {
       self,
       monotonicMs: () => env.clock.monotonicMs(),
       header: () => this.#header,
+      isIdle: () => handlers.isIdle?.() === true,
       needs: (peer) => this.#links.needs(peer),
       receive: (frame, link, assembler) => this.#receive(frame, { link, assembler, isRelayed: true }),
       rerouted: (id, relay) => {
+        this.connectionChanges++;
         this.#handlers.onDetour?.(id, relay);
         if (this.#peers.get(id)?.peer.outbox.connected === true) this.#handlers.onPeerUp(id);
         else this.#handlers.onPeerDown?.(id);
@@ -236,6 +244,7 @@ export class PeerHub {
     for (const [id, { peer, arbiter }] of [...this.#peers]) {
       if (wanted.has(id)) continue;
       this.#peers.delete(id);
+      this.#linked = undefined;
       this.#relays.remove(id);
       arbiter.stop();
       peer.forget();
@@ -250,15 +259,23 @@ export class PeerHub {
   /** Finds relays for links that do not work, and closes idle links. Must be called regularly. */
   tick(nowMs: number): void {
     this.#relays.tick(nowMs);
-    const unused = this.#links.unused(
-      [...this.#peers.values()].map(({ peer }) => peer),
-      nowMs,
-    );
+    const unused = this.#links.unused(this.#linkedPeers, nowMs);
     for (const peer of unused) {
       if (this.#relays.endDetour(peer.id)) this.#handlers.onDetour?.(peer.id, undefined);
       peer.sleep();
     }
-    if (unused.length > 0) this.#handlers.onLinksChanged?.();
+    if (unused.length > 0) this.#noteLinksChanged();
+  }
+
+  get #linkedPeers(): readonly Peer[] {
+    this.#linked ??= [...this.#peers.values()].map(({ peer }) => peer).filter(({ isAsleep }) => !isAsleep);
+    return this.#linked;
+  }
+
+  #noteLinksChanged(): void {
+    this.#linked = undefined;
+    this.connectionChanges++;
+    this.#handlers.onLinksChanged?.();
   }
 
   /** Opens the link to a sleeping peer. `isAwaited` is true if a message is waiting for it. */
@@ -271,7 +288,7 @@ export class PeerHub {
       known.deliveredAtMs = known.arbiter.heardAtMs;
     }
     peer.wake(isAwaited && isThere);
-    this.#handlers.onLinksChanged?.();
+    this.#noteLinksChanged();
   }
 
   #missingMs(node: NodeId): number {
@@ -332,7 +349,7 @@ export class PeerHub {
 
   /** Returns the peers whose links are open or being opened. Routine broadcasts go to them. */
   linkedIds(): NodeId[] {
-    return this.peerIds().filter((id) => this.#peers.get(id)?.peer.isAsleep === false);
+    return this.#linkedPeers.map(({ id }) => id);
   }
 
   /** Returns whether messages can be sent to this peer. A link that was closed as idle is reopened on sending. */
@@ -410,13 +427,13 @@ export class PeerHub {
 
   /** Whether `flush` has anything to send. */
   get hasBufferedData(): boolean {
-    for (const { peer } of this.#peers.values()) if (peer.outbox.hasBufferedData) return true;
+    for (const { outbox } of this.#linkedPeers) if (outbox.hasBufferedData) return true;
     return false;
   }
 
   /** Sends everything accumulated in this loop iteration. */
   flush(): void {
-    for (const { peer } of this.#peers.values()) peer.outbox.flush();
+    for (const { outbox } of this.#linkedPeers) outbox.flush();
   }
 
   statistics(): { framesSent: number; bytesSent: number; messagesDropped: number } {
@@ -445,6 +462,7 @@ export class PeerHub {
     const { clock } = this.#env;
     const peer = new Peer(id, address, new PeerOutbox(() => this.#header), this.#env, {
       opened: ({ outbox }) => {
+        this.connectionChanges++;
         if (this.#relays.endDetour(id)) this.#handlers.onDetour?.(id, undefined);
         this.#sendHello(outbox, id, false);
         outbox.flush();
@@ -453,15 +471,18 @@ export class PeerHub {
         this.#dialFallbacks();
       },
       frame: (dialled, link, frame) => this.#receive(frame, { link, dialled }),
-      down: () => this.#handlers.onPeerDown?.(id),
+      down: () => {
+        this.connectionChanges++;
+        this.#handlers.onPeerDown?.(id);
+      },
       failed: () => this.#dialFallbacks(),
-      dead: () => this.#handlers.onPeerDead(id),
+      dead: () => this.#handlers.onPeerDead(id, false),
       unreached: () => this.#handlers.onPeerUnreached?.(id, this.getProblem(id) ?? ''),
     });
     const arbiter = new ProcessArbiter(clock, {
       probe: (done) => this.probe(peer.address, done),
       changed: (restarted, claimed) => {
-        if (restarted) this.#handlers.onPeerDead(id);
+        if (restarted) this.#handlers.onPeerDead(id, true);
         if (claimed !== undefined) this.#found(id, claimed);
         const early = this.#peers.get(id)?.earlyHello;
         if (early !== undefined && early.boot === arbiter.boot) this.#handlers.onHello(early.hello, true);
@@ -471,6 +492,7 @@ export class PeerHub {
     this.#peers.set(id, { peer, arbiter, epoch: 0, deliveredAtMs: arbiter.heardAtMs, earlyHello: undefined });
     this.#relays.add(peer);
     if (this.#links.has(id)) peer.wake();
+    this.#linked = undefined;
   }
 
   /**

@@ -2,8 +2,8 @@
  * Routes around broken links. When two nodes cannot reach each other, their frames go through a third one that reaches both. To
  * all layers above the link seems to work, so the group of such a node keeps all its members.
  *
- * Each node tells its peers twice a second which nodes it hears. A link is healthy when the other side reports that it hears this
- * node.
+ * Each node tells its peers which nodes it hears, twice a second, or once while it is idle. A link is healthy when the other side
+ * reports that it hears this node.
  *
  * Invariants:
  * - a frame takes one detour at most: a relay passes it only to its target, over a link of its own, or drops it;
@@ -13,6 +13,7 @@ import { ByteReader } from '../base/encoding/bytes.js';
 import { type Codec, decode, encode, flag, listOf, record, text } from '../base/encoding/codec.js';
 import { LIMITS } from '../base/limits.js';
 import type { Link } from '../env/env.js';
+import { findNextIdleReportMs } from '../protocol/heartbeat-schedule.js';
 import type { NodeId } from '../protocol/log-core.js';
 import { type FrameHeader, MESSAGE, tryDecodeHeader } from './frame.js';
 import { ChunkAssembler, PeerOutbox } from './outbox.js';
@@ -74,6 +75,8 @@ export interface RelaysHost {
   readonly self: NodeId;
   monotonicMs(): number;
   header(): FrameHeader;
+  /** Returns whether this node is idle. If absent, it never is. */
+  isIdle?(): boolean;
   /** Returns whether a link to this peer is needed. */
   needs(peer: LinkedPeer): boolean;
   /** A frame has arrived by a detour, over this link. */
@@ -122,6 +125,8 @@ export class Relays {
   readonly #host: RelaysHost;
   readonly #linkStates = new Map<NodeId, LinkState>();
   #nextReportMs = 0;
+  /** The links that had a detour after the latest check. */
+  #detoured: readonly LinkState[] = [];
 
   constructor(host: RelaysHost) {
     this.#host = host;
@@ -193,16 +198,18 @@ export class Relays {
   }
 
   tick(nowMs: number): void {
-    for (const { peer, detour } of this.#linkStates.values()) {
+    for (const { peer, detour } of this.#detoured) {
       if (detour?.isFull !== true || detour.relay.outbox.queuedBytes > LIMITS.peerHighWaterBytes / 2)
         continue;
       detour.isFull = false;
       peer.outbox.onDrain();
     }
     if (nowMs < this.#nextReportMs) return;
-    this.#nextReportMs = nowMs + REPORT_INTERVAL_MS;
+    this.#nextReportMs =
+      this.#host.isIdle?.() === true ? findNextIdleReportMs(nowMs) : nowMs + REPORT_INTERVAL_MS;
     this.#sendReports(nowMs);
     for (const state of this.#linkStates.values()) this.#choose(state, nowMs);
+    this.#detoured = [...this.#linkStates.values()].filter(({ detour }) => detour !== undefined);
   }
 
   #isHealthy({ peer, healthyAtMs }: LinkState, nowMs: number): boolean {

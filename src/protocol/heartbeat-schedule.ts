@@ -10,6 +10,13 @@
 /** Greatest heartbeat interval of an idle node, in multiples of the usual one. */
 export const IDLE_FACTOR = 2;
 
+const IDLE_REPORT_INTERVAL_MS = 1000;
+
+/** Returns when an idle node next sends its periodic reports. They are all due at the same moment, so that they share a frame. */
+export function findNextIdleReportMs(nowMs: number): number {
+  return (Math.floor(nowMs / IDLE_REPORT_INTERVAL_MS) + 1) * IDLE_REPORT_INTERVAL_MS;
+}
+
 export class HeartbeatSchedule {
   readonly #intervalMs: number;
   readonly #sharedTime: { readonly offsetMs: number };

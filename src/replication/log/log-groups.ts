@@ -288,7 +288,7 @@ export class LogGroups implements ReplicationRuntime {
     this.#nextReconcileMs = nowMs + RECONCILE_INTERVAL_MS;
     const { peers } = this.host;
     // With an older map this node would revert a change that a newer map has started.
-    if (peers.peerIds().some((peer) => peers.getEpoch(peer) > map.epoch)) return;
+    if (peers.linkedIds().some((peer) => peers.getEpoch(peer) > map.epoch)) return;
     for (const group of this.#listGroups(map)) {
       const replica = this.replicas.get(group.id);
       if (replica === undefined || !replica.leading || replica.failed || replica instanceof LogReplica)
@@ -339,18 +339,20 @@ export class LogGroups implements ReplicationRuntime {
     this.#map = map;
     this.replicaReads.follow(map.groups);
     this.host.memberIds.follow(map);
-    for (const group of this.#listGroups(map)) {
+    const groups = this.#listGroups(map);
+    for (const group of groups) {
       if (group.id !== 0 && !this.routes.has(group.id))
         this.routes.set(group.id, new LogRoute(this.getLogNumber(group.id), this));
       const replica = this.replicas.get(group.id);
       if (replica !== undefined) replica.members = group.members;
-      else if (this.#isWanted(map, group.id) && this.#hasJoined(map, group)) this.#openReplica(map, group.id);
+      else if (this.#isWanted(group) && this.#hasJoined(map, group)) this.#openReplica(map, group.id);
     }
     for (const replica of this.replicas.values())
-      if (!this.#isWanted(map, replica.group)) this.#retire(replica);
+      if (!this.#isWanted(groups.find(({ id }) => id === replica.group))) this.#retire(replica);
     if (hasMovedSlots) for (const route of this.routes.values()) route.followSlots();
+    const ids = new Set(map.groups.map(({ id }) => id));
     for (const [id, route] of this.routes) {
-      if (map.groups.some((group) => group.id === id)) continue;
+      if (ids.has(id)) continue;
       this.routes.delete(id);
       route.dissolve();
     }
@@ -376,9 +378,8 @@ export class LogGroups implements ReplicationRuntime {
   }
 
   /** Returns whether this node may belong to the group, according to the map. */
-  #isWanted(map: ClusterMap, group: number): boolean {
-    const known = this.#listGroups(map).find(({ id }) => id === group);
-    return known !== undefined && [...getVoters(known), ...(known.departing ?? [])].includes(this.host.self);
+  #isWanted(group: GroupDescription | undefined): boolean {
+    return group !== undefined && [...getVoters(group), ...(group.departing ?? [])].includes(this.host.self);
   }
 
   #retire(replica: DataReplica | Replica<never>): void {

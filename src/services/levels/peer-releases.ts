@@ -67,7 +67,7 @@ export class PeerReleases implements MessageReceiver {
     return node === this.#parts.self ? this.#own.report : this.#heard.get(node);
   }
 
-  note({ id, release }: NodeDescription): void {
+  note({ id, release }: Pick<NodeDescription, 'id' | 'release'>): void {
     if (release !== undefined) this.#heard.set(id, release);
   }
 

@@ -123,7 +123,7 @@ export class ChordTopology extends ManagedTopology {
     return this.#neighbours.neighbours;
   }
 
-  keepLinks(): void {
+  override keepLinks(): void {
     this.#neighbours.follow();
   }
 

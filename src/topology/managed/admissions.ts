@@ -61,6 +61,8 @@ export class Admissions {
 
   #handleDuplicateId(node: NodeDescription): void {
     const { id, incarnation } = node;
+    // Only a neighbour hears the known node. The newcomer asks all members, so it meets one.
+    if (!this.#host.peers.keepsLinkTo(id)) return;
     const nowMs = this.#host.env.clock.monotonicMs();
     const sinceMs = this.#duplicates.get(incarnation);
     if (sinceMs === undefined) {

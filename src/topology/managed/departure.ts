@@ -4,6 +4,7 @@
  * it. A node that was away meanwhile finds out in the same way.
  */
 import { QuoinError } from '../../base/errors.js';
+import { usesOverlay } from '../../cluster/cluster-size.js';
 import type { ClusterMap, NodeDescription } from '../../cluster/map.js';
 import { decodeMap } from '../../cluster/map-codec.js';
 import type { Hello } from '../../peers/hello.js';
@@ -26,7 +27,11 @@ export class Departure {
     if (nowMs < this.#nextCheckMs) return;
     this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
     const { self, known, peers } = this.#host;
-    const others = known.current?.nodes.filter(({ id }) => id !== self.id) ?? [];
+    const map = known.current;
+    // In an overlay only neighbours are heard regularly.
+    const isNeighbour = (id: string): boolean =>
+      map === undefined || !usesOverlay(map) || peers.keepsLinkTo(id);
+    const others = map?.nodes.filter(({ id }) => id !== self.id && isNeighbour(id)) ?? [];
     const isAlone = others.length > 0 && others.every(({ id }) => peers.silentMs(id) > SILENT_MS);
     if (isAlone) peers.introduce(others.map(({ grpc }) => grpc));
     else if (this.#isProbing) peers.introduce([]);

@@ -14,6 +14,7 @@
 import type { UserDescription } from '../../access/user.js';
 import { QuoinError } from '../../base/errors.js';
 import { parseAddress } from '../../base/network/address.js';
+import { usesOverlay } from '../../cluster/cluster-size.js';
 import { firstMap } from '../../cluster/formation.js';
 import type { BucketSpecification, ClusterMap, NodeDescription } from '../../cluster/map.js';
 import { decodeMap } from '../../cluster/map-codec.js';
@@ -30,6 +31,8 @@ import { FoundingVotes, type VoteFile } from './founding-votes.js';
 export const FOUNDING_TIMEOUT_MS = 5000;
 /** Interval between the ballots of different first nodes, so that they rarely disturb each other. */
 const BALLOT_MS = 3000;
+/** Members of a large cluster that a new node asks for admission, besides those in `cluster.join`. */
+const MAX_ASKED_MEMBERS = 5;
 
 /** What the formation needs of the node. */
 export interface FormationHost {
@@ -259,11 +262,15 @@ export class Formation {
   }
 
   /** Records the members' addresses from the newest map. The sender's own address overrides the map's. */
-  #noteMembers({ epoch, nodes }: ClusterMap, sender: NodeDescription): void {
+  #noteMembers(map: ClusterMap, sender: NodeDescription): void {
+    const { epoch, nodes } = map;
     if (epoch > this.#newestEpoch) {
       this.#newestEpoch = epoch;
       this.#members.clear();
-      for (const { id, grpc } of nodes) if (id !== this.#host.self.id) this.#members.set(id, grpc);
+      // Each member responds with the whole map. A node that the map already names needs its neighbours, so it asks all.
+      const asksAll = !usesOverlay(map) || nodes.some(({ id }) => id === this.#host.self.id);
+      for (const { id, grpc } of asksAll ? nodes : nodes.slice(0, MAX_ASKED_MEMBERS))
+        if (id !== this.#host.self.id) this.#members.set(id, grpc);
     }
     if (this.#members.has(sender.id) && parseAddress(sender.grpc) !== undefined)
       this.#members.set(sender.id, sender.grpc);

@@ -27,7 +27,9 @@ import { Departure } from './departure.js';
 import { EphemeralNodes } from './ephemeral-nodes.js';
 import { Formation } from './formation.js';
 import { MapChanges } from './map-changes.js';
+import { MapFetcher } from './map-fetcher.js';
 import { type MapDecider, type MapReplica, openMapReplica } from './map-replica.js';
+import { Overlay } from './overlay.js';
 import { OwnEntry } from './own-entry.js';
 import { Renewals } from './renewals.js';
 import { Replacement } from './replacement.js';
@@ -54,6 +56,8 @@ export class ManagedTopology implements Topology {
   readonly #ephemeralNodes: EphemeralNodes;
   readonly #ownEntry: OwnEntry;
   readonly #departure: Departure;
+  readonly #overlay: Overlay;
+  readonly #mapFetcher: MapFetcher;
   /** Groups whose completed change of members is being reported to the map. */
   readonly #settling = new Set<number>();
   /** The number of nodes needed to change the map, as text for messages. */
@@ -105,6 +109,8 @@ export class ManagedTopology implements Topology {
     this.#renewals = new Renewals(host, this.#administration, this.#callBacks);
     this.#admissions = new Admissions(host, this.#administration, this.#callBacks, this.contacts);
     this.#departure = new Departure(host);
+    this.#overlay = new Overlay(host);
+    this.#mapFetcher = new MapFetcher(host);
     this.#replacement = new Replacement(host, this.#administration);
     this.#ephemeralNodes = new EphemeralNodes(host, this.#administration);
     const configured = { replicas: cluster.replicas, placement: cluster.placement };
@@ -213,8 +219,11 @@ export class ManagedTopology implements Topology {
   }
 
   newerMapSeen(peer: NodeId): void {
-    this.#host.peers.sendMessage(peer, MESSAGE.mapRequest, 0, Buffer.alloc(0));
-    this.#host.driver.schedule();
+    this.#mapFetcher.request(peer);
+  }
+
+  keepLinks(): void {
+    this.#overlay.follow();
   }
 
   /** The map itself tells the peer that it is no longer a member. */
@@ -240,8 +249,10 @@ export class ManagedTopology implements Topology {
 
   receive(from: NodeId, kind: MessageKind, _group: number, body: Buffer): void {
     if (kind === MESSAGE.mapRequest) this.#sendMap(from);
-    else if (kind === MESSAGE.mapReply) this.#host.onMap(parseOrReject(() => decodeMap(body)));
-    else if (kind === MESSAGE.administration) parseOrReject(() => this.#administration.receive(from, body));
+    else if (kind === MESSAGE.mapReply) {
+      this.#host.onMap(parseOrReject(() => decodeMap(body)));
+      this.#mapFetcher.noteResponse();
+    } else if (kind === MESSAGE.administration) parseOrReject(() => this.#administration.receive(from, body));
     else parseOrReject(() => this.#administration.receiveReply(body));
   }
 
@@ -258,6 +269,7 @@ export class ManagedTopology implements Topology {
     this.#replacement.tick(nowMs);
     this.#ephemeralNodes.tick(nowMs);
     this.#departure.tick(nowMs);
+    this.#overlay.tick(nowMs);
   }
 
   stop(): void {

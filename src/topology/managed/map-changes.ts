@@ -4,13 +4,16 @@
  */
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { usesOverlay } from '../../cluster/cluster-size.js';
 import type { KnownMap } from '../../cluster/known-map.js';
 import type { BucketChanges, BucketSpecification } from '../../cluster/map.js';
 import type { MapChange } from '../../cluster/map-change.js';
 import type { BucketDescription } from '../../keyspace/types.js';
+import { MESSAGE } from '../../peers/frame.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { ConditionWaiter } from '../../replication/condition-waiter.js';
+import type { Driver } from '../../replication/driver.js';
 import type { BucketAdministration } from '../topology.js';
 import type { Administration } from './administration.js';
 
@@ -22,6 +25,7 @@ export interface MapChangesHost {
   readonly conditions: ConditionWaiter;
   readonly known: KnownMap;
   readonly peers: PeerHub;
+  readonly driver: Pick<Driver, 'schedule'>;
   /** Returns why the node does not serve, or undefined if it does. */
   notServing(): string | undefined;
 }
@@ -88,8 +92,19 @@ export class MapChanges implements BucketAdministration {
     const result = await submit();
     await conditions.until(() => visible(result), LIMITS.requestTimeoutMs);
     const { epoch } = known;
+    this.#requestEpochs();
     const reachable = (): NodeId[] => peers.linkedIds().filter((peer) => peers.connected(peer));
     await conditions.until(() => reachable().every((peer) => peers.getEpoch(peer) >= epoch), MAP_SPREAD_MS);
     return result;
+  }
+
+  /** Opens links to the reachable nodes that are not neighbours, because the caller's next request may go to any of them. */
+  #requestEpochs(): void {
+    const { known, peers, driver } = this.#host;
+    if (known.current === undefined || !usesOverlay(known.current)) return;
+    for (const peer of peers.peerIds())
+      if (!peers.keepsLinkTo(peer) && peers.connected(peer))
+        peers.sendMessage(peer, MESSAGE.epochRequest, 0, Buffer.alloc(0));
+    driver.schedule();
   }
 }

@@ -8,7 +8,7 @@ import type { NodeId } from '../../protocol/log-core.js';
 export interface MembersHost {
   readonly logger: Logger;
   readonly known: Pick<KnownMap, 'current'>;
-  readonly peers: Pick<PeerHub, 'silentMs' | 'probe' | 'introduce'>;
+  readonly peers: Pick<PeerHub, 'silentMs' | 'keepsLinkTo' | 'probe' | 'introduce'>;
 }
 
 /** The node's entry in the cluster map. */

@@ -9,6 +9,8 @@ import type { TopologyHost } from '../topology.js';
 import type { Administration } from './administration.js';
 
 const CHECK_INTERVAL_MS = 1000;
+/** An idle node that shares no group with this one is heard only once a second. */
+const MIN_SILENCE_MS = 2000;
 
 export class Replacement {
   readonly #host: TopologyHost;
@@ -28,7 +30,9 @@ export class Replacement {
     this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
     // The leader of group 0 decides.
     const nodes = this.#host.mapLeader() === self.id ? (known.current?.nodes ?? []) : [];
-    const silent = nodes.filter(({ id }) => !isEphemeralId(id) && peers.silentMs(id) >= replaceAfterMs);
+    const silent = nodes.filter(
+      ({ id }) => !isEphemeralId(id) && peers.silentMs(id) >= Math.max(replaceAfterMs, MIN_SILENCE_MS),
+    );
     const gone = silent.filter(({ leaving, spare }) => leaving !== true && spare !== true);
     const spare = nodes.find(
       (node) =>

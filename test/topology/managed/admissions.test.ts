@@ -16,7 +16,7 @@ test.each([
     count++;
     return Promise.reject(error);
   };
-  const peers = { silentMs: () => 0, probe: () => {}, introduce: () => {} };
+  const peers = { silentMs: () => 0, keepsLinkTo: () => true, probe: () => {}, introduce: () => {} };
   const host = { env: manualEnv(), known: { current: undefined }, peers, logger: SILENT_LOGGER };
   const admissions = new Admissions(
     host,

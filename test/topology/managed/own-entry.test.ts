@@ -38,7 +38,7 @@ function fixture(self: NodeDescription, answer?: Partial<FrameHeader>, rejection
         return map;
       },
     },
-    peers: { probe, silentMs: () => 0, introduce: () => {} },
+    peers: { probe, keepsLinkTo: () => true, silentMs: () => 0, introduce: () => {} },
   };
   const administration: Pick<Administration, 'moveNode' | 'configureNode'> = {
     moveNode: (node) => {

@@ -24,7 +24,12 @@ function fixture(options: { silentMs?: number; fails?: boolean } = {}) {
       settle = () => (options.fails ? reject(new Error('nobody decides')) : resolve(node));
     });
   };
-  const peers = { silentMs: () => options.silentMs ?? 2000, probe: () => {}, introduce: () => {} };
+  const peers = {
+    keepsLinkTo: () => true,
+    silentMs: () => options.silentMs ?? 2000,
+    probe: () => {},
+    introduce: () => {},
+  };
   const renewals = new Renewals(
     { known: { current: MAP }, peers, logger: SILENT_LOGGER },
     { renewNode },

@@ -2,7 +2,8 @@
  * The leaders of all logs of all groups, by the numbers of the logs (`toLogNumber`), as far as this node knows. Members of a
  * group learn them from the protocol itself. Other nodes learn them from the leaders, which announce themselves when they are
  * elected, when a link opens, and once a second. A leader that is gone is forgotten: by members when their protocol times out on
- * it, and by other nodes while it cannot be reached or when it no longer names the log.
+ * it, and by other nodes while it cannot be reached or when it no longer names the log. In a cluster without a full mesh the same
+ * claims arrive by gossip instead (`node/leader-gossip.ts`).
  *
  * The same announcements contain each node's report of its time (`protocol/time`). They are the first messages on a new link, so
  * a node that has just started knows the time of its peers before it can win an election.
@@ -20,15 +21,21 @@ import type { Clock } from '../../../env/env.js';
 import { MESSAGE } from '../../../peers/frame.js';
 import type { Membership } from '../../../peers/membership.js';
 import type { PeerHub } from '../../../peers/peer-hub.js';
+import { findNextIdleReportMs } from '../../../protocol/heartbeat-schedule.js';
 import type { NodeId } from '../../../protocol/log-core.js';
 import type { ClusterTime, TimeReport } from '../../../protocol/time/cluster-time.js';
 import { timeReport } from '../../../protocol/time/codec.js';
 import { toGroupId } from '../log-protocol.js';
 import type { Replica } from '../replica/replica.js';
 
+export interface LedLog {
+  readonly logNumber: number;
+  readonly term: number;
+}
+
 /** Announces the time of the sender, and all logs that it leads. */
 interface Announcement {
-  readonly led: readonly { readonly logNumber: number; readonly term: number }[];
+  readonly led: readonly LedLog[];
   readonly time: TimeReport;
 }
 
@@ -51,6 +58,8 @@ export interface LeadersOptions {
   readonly peers: PeerHub;
   readonly time: Pick<ClusterTime, 'isAgreed' | 'reportTo' | 'receive'>;
   readonly membership: Pick<Membership, 'reachable'>;
+  /** Returns whether this node is idle. If absent, it never is. */
+  readonly isIdle?: () => boolean;
 }
 
 /** The parts of this node's replicas that concern leadership. */
@@ -64,6 +73,8 @@ export class Leaders {
   readonly replicas = new Map<number, OwnReplica>();
   /** Number of elections that this node has won since its start. */
   elections = 0;
+  /** Whether claims arrive by gossip. Those in announcements are then ignored, because the two may overtake each other. */
+  isGossiped = false;
   readonly #known = new Map<number, { readonly leader: NodeId | undefined; readonly term: number }>();
   /** The same information indexed by leader, because every node announces the logs that it leads to every other node each second. */
   readonly #ledBy = new Map<NodeId, Set<number>>();
@@ -140,16 +151,26 @@ export class Leaders {
 
   tick(nowMs: number): void {
     if (nowMs < this.#nextAnnouncementMs) return;
-    const { time, peers } = this.#options;
-    this.#nextAnnouncementMs = nowMs + (time.isAgreed ? ANNOUNCE_INTERVAL_MS : UNSYNCED_INTERVAL_MS);
+    const { time, peers, isIdle } = this.#options;
+    if (!time.isAgreed) this.#nextAnnouncementMs = nowMs + UNSYNCED_INTERVAL_MS;
+    else
+      this.#nextAnnouncementMs =
+        isIdle?.() === true ? findNextIdleReportMs(nowMs) : nowMs + ANNOUNCE_INTERVAL_MS;
     this.announce(peers.linkedIds());
+  }
+
+  /** Returns the logs that this node leads, in ascending order. */
+  listLed(): LedLog[] {
+    const led: LedLog[] = [];
+    for (const { leading, logNumber, term } of this.replicas.values())
+      if (leading) led.push({ logNumber, term });
+    return led.sort((one, other) => one.logNumber - other.logNumber);
   }
 
   /** Announces to these peers which logs this node leads. */
   announce(to: readonly NodeId[]): void {
     const { clock, peers, time } = this.#options;
-    const led = [...this.replicas.values()].filter(({ leading }) => leading);
-    led.sort((one, other) => one.logNumber - other.logNumber);
+    const led = this.listLed();
     for (const peer of to) {
       const writer = peers.beginMessage(peer, MESSAGE.leaders, 0);
       if (writer === undefined) continue;
@@ -160,7 +181,15 @@ export class Leaders {
 
   /** Handles an announcement, in which a peer names all logs that it leads. */
   receive(from: NodeId, body: Buffer): void {
-    const { led: announced, time: report } = decode(announcement, body);
+    const { led, time: report } = decode(announcement, body);
+    if (!this.isGossiped) this.applyClaims(from, led);
+    const { clock, peers, time } = this.#options;
+    time.receive(from, peers.getBootId(from), report, clock.monotonicMs());
+    if (!report.isAgreed && time.isAgreed) this.announceSoon();
+  }
+
+  /** Records that a node claims to lead these logs, and no others. */
+  applyClaims(from: NodeId, announced: readonly LedLog[]): void {
     const led = new Set<number>();
     for (const { logNumber, term } of announced) {
       if (this.#isMember(logNumber)) continue;
@@ -170,8 +199,5 @@ export class Leaders {
     for (const logNumber of this.#ledBy.get(from) ?? [])
       if (!led.has(logNumber) && !this.#isMember(logNumber))
         this.#know(logNumber, undefined, this.#known.get(logNumber)!.term);
-    const { clock, peers, time } = this.#options;
-    time.receive(from, peers.getBootId(from), report, clock.monotonicMs());
-    if (!report.isAgreed && time.isAgreed) this.announceSoon();
   }
 }

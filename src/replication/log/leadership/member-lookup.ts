@@ -94,14 +94,14 @@ export class MemberLookup {
   }
 
   /**
-   * Asks all other nodes at intervals while this member has no state, unless `postpone` is called. It asks also when its log names the
+   * Asks all linked nodes at intervals while this member has no state, unless `postpone` is called. It asks also when its log names the
    * members, because the request tells the others that its state is missing (`quorumLoss`).
    */
   tick(nowMs: number): void {
     if (nowMs < this.#nextRequestMs) return;
     this.#nextRequestMs = nowMs + REQUEST_INTERVAL_MS;
     const request = encode(membersRequest, this.#logBase);
-    for (const node of this.#host.peers.peerIds()) this.#send(node, MESSAGE.membersRequest, request);
+    for (const node of this.#host.peers.linkedIds()) this.#send(node, MESSAGE.membersRequest, request);
   }
 
   /** Answers the request of another member, which has lost its state. */
