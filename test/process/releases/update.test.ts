@@ -1,5 +1,6 @@
 /**
- * A real cluster is updated node by node, goes back, and is updated for good, while clients work.
+ * A real cluster is updated node by node, goes back, and is updated for good, while clients work on strings and collections, run
+ * scripts, watch keys and process the jobs of BullMQ.
  *
  * `fixtures/earlier-release.tar.br` is the package of the release before (`scripts/release-fixture.mjs`). Nodes n1 and n2 are servers, and n3 is
  * inside an application. As `docs/operate/updates.md` says, only `/readyz` decides when the next node stops.
@@ -8,6 +9,7 @@ import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { crc32 } from 'node:zlib';
+import { Redis } from 'ioredis';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
 import { waitFor } from '../../../bench/support/wait.js';
@@ -17,14 +19,26 @@ import { type Release, readRelease, unpackEarlierRelease } from '../../support/e
 import { Fleet, type QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { buildProgram } from '../../support/processes/program.js';
 import { SteadyClients } from '../../support/processes/steady-clients.js';
+import { SteadyQueues } from '../../support/processes/steady-queues.js';
+import {
+  type FinalCheck,
+  useCollections,
+  useScript,
+  useWatch,
+} from '../../support/processes/steady-workloads.js';
 
 const BUCKETS = [
-  { name: 'default', replication: 'raft', keys: 'spread' },
+  // Scripts and queues use database 0, because a starting node of 0.3 can refuse `SELECT`, which ioredis ignores.
+  { name: 'default', replication: 'raft', keys: 'together', history: '16mb' },
   { name: 'mencius', replication: 'mencius' },
   { name: 'primary', replication: 'primary' },
   { name: 'quorum', replication: 'quorum' },
+  { name: 'spread', replication: 'raft', keys: 'spread' },
 ];
 const EMBEDDED = 'n3';
+/** The node of scripts and queues. It restarts but is never killed, because ioredis would then repeat commands that have run. */
+const REDIS_NODE = 'n2';
+const RECONNECT_MS = 60;
 
 interface Status {
   readonly level: number;
@@ -33,6 +47,11 @@ interface Status {
 
 let fleet: Fleet;
 let clients: SteadyClients;
+let queues: SteadyQueues;
+let redis: Redis;
+let checks: readonly FinalCheck[];
+/** Nodes of the earlier release can reset the watchers of a bucket without a history on disk when they restart. */
+let mayResetWatchers = true;
 let earlier: Release;
 let next: Release;
 let application: string;
@@ -50,8 +69,8 @@ async function stop(id: string): Promise<void> {
   expect(await fleet.process(id).end()).toEqual({ code: 0, signal: null });
 }
 
-async function bringBack(id: string, release: Release): Promise<void> {
-  start(id, release);
+async function bringBack(id: string, release: Release, ...words: readonly string[]): Promise<void> {
+  start(id, release, ...words);
   await fleet.untilReady();
 }
 
@@ -59,8 +78,8 @@ async function install(release: Release, ...ids: readonly string[]): Promise<voi
   for (const id of ids) {
     await stop(id);
     await bringBack(id, release);
+    await untilAllWork();
   }
-  await untilAllWork();
 }
 
 async function untilApplicationWorks(): Promise<void> {
@@ -71,7 +90,7 @@ async function untilApplicationWorks(): Promise<void> {
 }
 
 async function untilAllWork(): Promise<void> {
-  await Promise.all([clients.untilAllWork(), untilApplicationWorks()]);
+  await Promise.all([clients.untilAllWork(), queues.untilWorking(), untilApplicationWorks()]);
 }
 
 async function status(): Promise<{ readonly level: number; readonly versions: readonly string[] }> {
@@ -105,6 +124,21 @@ async function rejectionOf(refusing: QuoinProcess): Promise<string> {
   return line;
 }
 
+async function startWorkloads(): Promise<void> {
+  await clients.untilAllWork();
+  const watches = [
+    await useWatch(clients, clients.bucket('spread'), () => mayResetWatchers),
+    await useWatch(clients, clients.bucket('default'), () => false),
+  ];
+  const url = `redis://${fleet.node(REDIS_NODE).resp}/0`;
+  queues = await SteadyQueues.start(url);
+  redis = new Redis(url, { maxRetriesPerRequest: null, retryStrategy: () => RECONNECT_MS });
+  // A connection that breaks is not a failure. A call that fails rejects.
+  redis.on('error', () => undefined);
+  clients.count('default');
+  checks = [...watches, useCollections(clients, clients.bucket('spread')), useScript(clients, redis)];
+}
+
 beforeAll(async () => {
   fleet = await Fleet.prepare({ cluster: { raiseLevelAfter: '0s' }, sections: { buckets: BUCKETS } });
   earlier = unpackEarlierRelease(join(fleet.directory, 'earlier'));
@@ -117,7 +151,10 @@ beforeAll(async () => {
   const { connect } = (await import(client)) as typeof Client;
   const buckets = BUCKETS.map(({ name }) => name);
   clients = new SteadyClients({ nodes: fleet.nodes, buckets, connect, expectsKills: true });
-  clients.count('default');
+  await startWorkloads().catch((error: unknown) => {
+    process.stderr.write(`the nodes' output:\n${fleet.output()}\n`);
+    throw error;
+  });
   await untilAllWork();
 });
 
@@ -127,13 +164,21 @@ afterEach(({ task }) => {
 
 afterAll(async () => {
   clients?.close();
+  redis?.disconnect();
+  await queues?.stop();
   await fleet?.stop();
 });
 
-/** Nodes of two releases serve as one cluster, at the level of the earlier one. */
-async function updateTwoNodes(): Promise<void> {
+/** Nodes of two releases serve as one cluster. One node's setting keeps the level when all are updated. */
+async function updateOnTrial(): Promise<void> {
+  await queues.park('earlier');
   await install(next, 'n1', 'n3');
   expect(await status()).toEqual({ level: 1, versions: [next.version, earlier.version, next.version] });
+  await stop('n2');
+  await bringBack('n2', next, '--set', 'cluster.raiseLevelAfter=24h');
+  await queues.park('next');
+  await untilAllWork();
+  expect(await status()).toEqual({ level: 1, versions: fleet.nodes.map(() => next.version) });
 }
 
 /** The earlier release opens what the next one has written, also after a crash. */
@@ -141,16 +186,18 @@ async function killOneAndGoBack(): Promise<void> {
   await fleet.kill('n1');
   await untilApplicationWorks();
   await bringBack('n1', earlier);
-  await install(earlier, 'n3');
+  await install(earlier, 'n3', 'n2');
   expect(await status()).toEqual({ level: 1, versions: fleet.nodes.map(() => earlier.version) });
 }
 
-async function updateAllNodes(): Promise<void> {
+async function updateForGood(): Promise<void> {
   await install(next, 'n3', 'n2', 'n1');
   await expect
     .poll(status, { timeout: TIMEOUT_MS, interval: 200 })
     .toEqual({ level: 2, versions: fleet.nodes.map(() => next.version) });
   await untilAllWork();
+  mayResetWatchers = false;
+  await queues.park('raised');
 }
 
 /** The earlier release refuses the directory and the cluster, and changes neither. */
@@ -172,6 +219,7 @@ async function tryEarlierRelease(): Promise<void> {
     /^quoin: WRONG_VERSION: the cluster /,
   );
   expect(await map()).toEqual(before);
+  await bringBack('n2', next);
 }
 
 async function checkClients(): Promise<void> {
@@ -182,12 +230,24 @@ async function checkClients(): Promise<void> {
     clients.noteWrite(bucket, key);
   }
   await clients.check();
+  await queues.check();
+  for (const check of checks) await check();
+}
+
+/** Each replica has applied a different part of the logs with each release. */
+async function checkReplicas(): Promise<void> {
+  const countStates = async (): Promise<number> => {
+    const views = await Promise.all(fleet.nodes.map(({ id }) => fleet.groups(id)));
+    return new Set(views.map((groups) => groups.map(({ local }) => local?.digest).join())).size;
+  };
+  await expect.poll(countStates, { timeout: TIMEOUT_MS, interval: 200 }).toBe(1);
 }
 
 test('a cluster is updated, goes back, and is updated for good: no call fails, no answer is wrong, and no write is lost', async () => {
-  await updateTwoNodes();
+  await updateOnTrial();
   await killOneAndGoBack();
-  await updateAllNodes();
+  await updateForGood();
   await tryEarlierRelease();
   await checkClients();
+  await checkReplicas();
 });

@@ -16,7 +16,7 @@ import { Cluster, Redis } from 'ioredis';
 import { expect } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
 import { waitFor } from '../../../bench/support/wait.js';
-import type { connect as Connect } from '../../../src/client/index.js';
+import type { Bucket, connect as Connect } from '../../../src/client/index.js';
 import { portOf, TIMEOUT_MS } from './fleet.js';
 
 /** Leaves the processors to the nodes. */
@@ -81,12 +81,17 @@ export class SteadyClients {
     for (const bucket of options.buckets) this.#acknowledged.set(bucket, []);
     const clients = { ...this.#ioredis(), 'quoin/client': this.#quoin(), grpc: this.#grpc() };
     for (const [name, client] of Object.entries(clients))
-      this.#repeat(name, (round) => this.#writeAndRead(client, `${name}:${round}`, round));
+      this.repeat(name, (round) => this.#writeAndRead(client, `${name}:${round}`, round));
+  }
+
+  /** Returns a bucket of `quoin/client`. */
+  bucket(name: string): Bucket {
+    return this.#client.bucket(name);
   }
 
   /** Also counts in a linearizable bucket, where a write that happens twice shows. */
   count(bucket: string): void {
-    this.#repeat(COUNTER, async (round) => {
+    this.repeat(COUNTER, async (round) => {
       const count = await this.#client.bucket(bucket).increment(COUNTER);
       if (count !== round) throw new Error(`increment ${round} answered ${count}`);
     });
@@ -146,7 +151,8 @@ export class SteadyClients {
     if (found !== valueOfKey(key)) throw new Error(`${key} was read as ${found}`);
   }
 
-  #repeat(name: string, work: (round: number) => Promise<void>): void {
+  /** Adds a loop. A round that rejects counts as a failed call. */
+  repeat(name: string, work: (round: number) => Promise<void>): void {
     this.#rounds.set(name, 0);
     const loop = async (): Promise<void> => {
       for (let round = 1; !this.#isOver; round++) {
