@@ -28,7 +28,7 @@ import { NodeProcessPool } from './node-process-pool.js';
 import { checkPorts } from './ports.js';
 import { isServing } from './probe.js';
 import { startProgress } from './progress.js';
-import { printReady } from './ready.js';
+import { describeProgram, printReady } from './ready.js';
 import { RestartRequest } from './restart-request.js';
 import { markNodeRemoved, rosterPath } from './roster.js';
 import { localLogin, proxyCertificate } from './secured.js';
@@ -174,10 +174,10 @@ class LocalCluster {
 
   /** Returns the shell command that starts a node as it was. */
   #startCommand(layout: NodeLayout): string {
-    const args = ['npx', 'quoin', 'start', '--config', shortPath(layout.configurationPath)];
+    const args = ['start', '--config', shortPath(layout.configurationPath)];
     const { set = [] } = this.#options;
     if (set.length > 0) args.push('--set', ...set);
-    return args.map(quoteForShell).join(' ');
+    return `${describeProgram(this.#io)} ${args.map(quoteForShell).join(' ')}`;
   }
 
   /** Resolves to true when every node serves, and to false when the cluster is stopped first. Rejects when a node dies first. */

@@ -86,7 +86,9 @@ export class MemorySystem {
   /** Restarts a killed node with the command that `up` has printed; resolves when it serves. */
   async startAgain(id: string): Promise<void> {
     const { http } = this.node(id);
-    const told = new RegExp(`node ${id} .* Bring it back with: npx quoin (.+)`).exec(this.#up.stderr)?.[1];
+    const told = new RegExp(`node ${id} .* Bring it back with: (?:npx )?quoin (.+)`).exec(
+      this.#up.stderr,
+    )?.[1];
     if (told === undefined) throw new Error(`how to start ${id} was not told: ${this.#up.stderr}`);
     const again = new QuoinProcess(told.split(' '));
     this.#started.set(id, again);
