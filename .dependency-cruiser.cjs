@@ -48,9 +48,9 @@ module.exports = {
     {
       name: 'real-world-stays-at-the-edge',
       comment:
-        'The real Env implements contracts and is chosen by whoever starts a node: the embedding layer and the command line.',
+        'The real Env implements contracts and is chosen where a node is started: in api/serve.ts, the embedding layer and the command line.',
       severity: 'error',
-      from: { path: '^(src|sim)/', pathNot: '^src/(env/real|embed|cli|testing)/' },
+      from: { path: '^(src|sim)/', pathNot: '^src/(env/real|embed|cli|testing)/|^src/api/serve\\.ts$' },
       to: { path: '^src/env/real/' },
     },
     {

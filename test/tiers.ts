@@ -36,6 +36,7 @@ export const FULL_IN_PROCESS_FILES = [
   'test/sim/without-bugs.test.ts',
   'test/sim/side-by-side.test.ts',
   'test/sim/replacements.test.ts',
+  'test/sim/large-cluster.test.ts',
   'test/sim/seeds.test.ts',
   'test/sim/levels.test.ts',
   'test/sim/mutations/eventual.test.ts',

@@ -3,8 +3,15 @@ import type { SyncMode } from '../../src/wal/types.js';
 import type { GrowthOptions } from '../growth/growth.js';
 import type { Machines } from '../load/machine-cluster.js';
 import type { ScaleOptions } from '../scale/scale.js';
-import type { ScaleOutOptions } from '../scale-out/scale-out.js';
 import type { SystemName } from '../systems/system.js';
+
+interface ScaleOutOptions {
+  /** The cluster sizes, in ascending order. */
+  readonly nodeCounts: readonly number[];
+  readonly keysPerNode: number;
+  /** Uncounted requests of each load for each node, at full speed. */
+  readonly warmUpRequests: number;
+}
 
 export interface CompareOptions {
   readonly only: ReadonlySet<string>;

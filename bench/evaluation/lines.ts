@@ -1,6 +1,6 @@
 /**
- * The common shape of the evaluation's figures: at each point (a sync setting, a number of clients, ...) several lines (a replication, a kind of
- * request) are measured in turns, several times each.
+ * The common shape of the evaluation's figures: at each point (a sync setting, a number of clients, ...) several lines (a
+ * replication, a kind of request) are measured in turns, several times each.
  */
 import type { Table } from '../compare/table.js';
 import type { LoadResult } from '../load/generator.js';
@@ -28,7 +28,7 @@ export interface Repetition {
   readonly durationMs: number;
 }
 
-export function toSample({ ratePerSecond, latencyMs, processorMicros = Number.NaN }: LoadResult): LineSample {
+function toSample({ ratePerSecond, latencyMs, processorMicros = Number.NaN }: LoadResult): LineSample {
   return { ratePerSecond, meanMs: latencyMs.mean, processorMicros };
 }
 
@@ -83,7 +83,7 @@ export const QUANTITIES = {
 } as const;
 export type Quantity = keyof typeof QUANTITIES;
 
-export function formatEstimate({ mean, margin }: Estimate, quantity: Quantity): string {
+function formatEstimate({ mean, margin }: Estimate, quantity: Quantity): string {
   const { digits } = QUANTITIES[quantity];
   const show = (value: number): string =>
     value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits });

@@ -14,14 +14,6 @@ import { waitFor } from '../support/wait.js';
 import { buildScaleOutPlots, buildScaleOutTable, type LoadFigures, type ScaleOutSample } from './figures.js';
 import { type Command, encodePipelines, type NodeRequests, withPipelinedLoad } from './pipelined-load.js';
 
-export interface ScaleOutOptions {
-  /** The cluster sizes, in ascending order. */
-  readonly nodeCounts: readonly number[];
-  readonly keysPerNode: number;
-  /** Uncounted requests of each load for each node, at full speed. */
-  readonly warmUpRequests: number;
-}
-
 interface Load {
   readonly name: string;
   readonly bucket: string;

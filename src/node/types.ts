@@ -34,7 +34,7 @@ import type { RateHistory } from './statistics/rate-history.js';
 import type { Reports } from './statistics/reports.js';
 import type { LogPositions, WrittenKeys } from './written-keys.js';
 
-export type { BucketChanges, BucketSpecification } from '../cluster/map.js';
+export type { BucketSpecification } from '../cluster/map.js';
 
 export interface NodeCounters extends DamageCounters {
   readonly startedAtMs: number;

@@ -203,7 +203,7 @@ describe('--dir', () => {
     const basePort = await freeBasePort(quoinPortOffsets(4));
     const [first] = (await prepareCluster({ dir, preset: 'simple', basePort })).nodes;
     const local = new ShardedNode();
-    const { map } = local.status;
+    const map = local.status.map.bind(local.status);
     const self = { ...map()!.nodes[0]!, resp: first!.resp, http: first!.http };
     local.status.self = () => self;
     local.status.map = () => ({ ...map()!, nodes: map()!.nodes.with(0, self) });
