@@ -1,6 +1,7 @@
 /**
- * Takes the pictures of `docs/images` that show the dashboard: `npm run build && npx tsx scripts/dashboard-pictures.ts`. The page is the real one, in
- * a real browser; it shows an example cluster and needs no node. With `--review FOLDER` it takes more of them there, for a look at all states.
+ * Takes the pictures of `docs/images` that show the dashboard: `npm run build && npx tsx scripts/dashboard-pictures.ts`. The page
+ * is the real one, in a real browser; it shows an example cluster and needs no node. With `--review FOLDER` it takes more of them
+ * there, for a look at all states.
  */
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

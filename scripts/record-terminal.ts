@@ -1,7 +1,7 @@
 /**
- * Records the terminal session of `docs/operate/shards.md` as a picture, `docs/images/shards.svg`: `npm run build && npx tsx scripts/record-terminal.ts`.
- * The commands are those of the page, run on a store of its own, and the picture has what they print. It needs the ports 7001 to 7008, 8001 to 8008
- * and 9001 to 9008.
+ * Records the terminal session of `docs/operate/shards.md` as a picture, `docs/images/shards.svg`: `npm run build && npx tsx
+ * scripts/record-terminal.ts`. The commands are those of the page, run on a store of its own, and the picture has what they print.
+ * It needs the ports 7001 to 7008, 8001 to 8008 and 9001 to 9008.
  */
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,8 +1,7 @@
 /**
  * Quoin inside an application.
  *
- * ```ts
- * import { startCluster } from 'quoin';
+ * ```ts import { startCluster } from 'quoin';
  *
  * const cluster = await startCluster({ nodes: 3 });
  * const users = cluster.bucket('default');

@@ -1,5 +1,6 @@
 /**
- * The alerts: when somebody must look at a cluster. `docs/operate/monitoring.md` says for each what to do. Prometheus scrapes the nodes as the job `quoin`.
+ * The alerts: when somebody must look at a cluster. `docs/operate/monitoring.md` says for each what to do. Prometheus scrapes the
+ * nodes as the job `quoin`.
  *
  * `critical`: clients notice it, or data are lost. `warning`: it can wait until the morning.
  */

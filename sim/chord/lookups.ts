@@ -1,6 +1,7 @@
 /**
  * Chord at the size of a large cluster: members join until a ring has its full size, then keys are searched, members die and
- * others join. Run directly (`npx tsx sim/chord/lookups.ts`, which takes a minute or two), it prints the table of `docs/internals/simulation.md`.
+ * others join. Run directly (`npx tsx sim/chord/lookups.ts`, which takes a minute or two), it prints the table of
+ * `docs/internals/simulation.md`.
  */
 import { fileURLToPath } from 'node:url';
 import { ChordRing } from './ring.js';

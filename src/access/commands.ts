@@ -1,6 +1,7 @@
 /**
- * The rights that users can have: one for each of Redis's commands and subcommands, with Redis's categories, and rights named `quoin.…` for what only
- * HTTP and gRPC offer. The right to a command of the store follows from its definition; each HTTP route and gRPC method names the right that it needs.
+ * The rights that users can have: one for each of Redis's commands and subcommands, with Redis's categories, and rights named
+ * `quoin.…` for what only HTTP and gRPC offer. The right to a command of the store follows from its definition; each HTTP route
+ * and gRPC method names the right that it needs.
  *
  * Invariant: the index of a right is valid in this process only. Rules are stored by name.
  */
@@ -30,8 +31,8 @@ const ALWAYS_ALLOWED: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * What clients send before their first command on a key, to choose a bucket and to find the nodes. Users have these rights unless a rule removes them
- * (`-select`).
+ * What clients send before their first command on a key, to choose a bucket and to find the nodes. Users have these rights unless
+ * a rule removes them (`-select`).
  */
 const ALLOWED_BY_DEFAULT =
   /^(select|asking|readonly|readwrite|command(\|.*)?|client\|set(info|name)|cluster\|(info|keyslot|myid|nodes|shards|slots))$/;

@@ -1,6 +1,6 @@
 /**
- * Merges concurrent changes of one user, as they arise in the parts of a partitioned cluster. A property that only one part has changed keeps that
- * change. Where several have changed the same property, the change that removes rights wins.
+ * Merges concurrent changes of one user, as they arise in the parts of a partitioned cluster. A property that only one part has
+ * changed keeps that change. Where several have changed the same property, the change that removes rights wins.
  *
  * Invariants:
  * - whatever one part has removed is removed: a password, a command, a key pattern, the state `on`;

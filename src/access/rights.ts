@@ -1,6 +1,6 @@
 /**
- * The rights of a user, compiled when its rules change so that checks are fast: commands are a set of bits, and patterns are compiled. For a user with
- * all keys and buckets a check is one bit.
+ * The rights of a user, compiled when its rules change so that checks are fast: commands are a set of bits, and patterns are
+ * compiled. For a user with all keys and buckets a check is one bit.
  *
  * Invariant: a request is allowed when a single set of the user's permissions allows its command, its bucket and all its keys. Permissions of
  * several sets are not combined.

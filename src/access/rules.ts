@@ -1,5 +1,6 @@
 /**
- * Parses the rules of `ACL SETUSER`, except those about passwords, with Redis's meaning and error texts, and writes users as `ACL LIST` shows them.
+ * Parses the rules of `ACL SETUSER`, except those about passwords, with Redis's meaning and error texts, and writes users as `ACL
+ * LIST` shows them.
  *
  * Quoin adds the rules `bucket:PATTERN`, `allbuckets` and `resetbuckets`, which Redis does not have. A user may use all buckets until
  * the first `bucket:`, as a user of Redis may use all databases.

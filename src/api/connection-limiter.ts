@@ -1,8 +1,8 @@
 /**
  * Counts connections by address and by logged-in user, over all servers for clients of a node.
  *
- * The addresses of its two ends identify a connection, since not every protocol's library shows the socket. It belongs to the user who logged in
- * last.
+ * The addresses of its two ends identify a connection, since not every protocol's library shows the socket. It belongs to the user
+ * who logged in last.
  */
 import type { Socket } from 'node:net';
 import { QuoinError } from '../base/errors.js';

@@ -80,8 +80,8 @@ const CLUSTER_DISTANCE = 2 ** 28;
 
 /**
  * Returns the 32 bits that locate an element within its slot. In a clustered collection, keys that differ only in their last byte
- * get
- * adjacent key hashes, so neighbours in a list or a stream share a page on disk (docs/internals/decisions/storage/clustered-elements.md).
+ * get adjacent key hashes, so neighbours in a list or a stream share a page on disk
+ * (docs/internals/decisions/storage/clustered-elements.md).
  *
  * A cluster has at most 31 keys, because the index in memory probes past them one by one. Every byte of the key still affects the
  * result, so a key hash still reveals a damaged key.

@@ -290,8 +290,8 @@ export const LIMITS = {
   /** A group whose whole retained log is smaller than this is copied forward rather than pinning old segments. */
   logRelocationBytes: 1 * MIB,
   /**
-   * Size of a node's log up to which groups with log replicas keep entries for data nodes that are away. Its index costs some tens of megabytes of
-   * memory, and it is read at the next start.
+   * Size of a node's log up to which groups with log replicas keep entries for data nodes that are away. Its index costs some tens
+   * of megabytes of memory, and it is read at the next start.
    */
   keptLogBytes: 1024 * MIB,
   /**

@@ -1,6 +1,6 @@
 /**
- * Prints hashes, lists, sets, sorted sets and streams. Each page is printed as it arrives, so memory does not grow with the collection, and the
- * output of more than one page is not a snapshot.
+ * Prints hashes, lists, sets, sorted sets and streams. Each page is printed as it arrives, so memory does not grow with the
+ * collection, and the output of more than one page is not a snapshot.
  */
 import { isUtf8 } from 'node:buffer';
 import {
@@ -74,8 +74,8 @@ export async function openCollectionPages(store: KeyStore, key: Buffer): Promise
 }
 
 /**
- * Opens the collection for which a listing shows this value. Returns undefined for a string, which may look like a summary too, and when the user
- * may not read the elements.
+ * Opens the collection for which a listing shows this value. Returns undefined for a string, which may look like a summary too,
+ * and when the user may not read the elements.
  */
 export async function openListedCollection(
   store: KeyStore,

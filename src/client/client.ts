@@ -2,8 +2,7 @@
  * The TypeScript client: buckets of a running cluster, with fail-over between nodes and writes that happen once however often they are sent.
  * It is given addresses of nodes, and finds by itself what else they listen on: calls on keys are faster over the Redis ports.
  *
- * ```ts
- * import { connect } from 'quoin/client';
+ * ```ts import { connect } from 'quoin/client';
  *
  * const client = connect({ nodes: ['http://127.0.0.1:8001', 'http://127.0.0.1:8002', 'http://127.0.0.1:8003'] });
  * await client.bucket().set('greeting', 'hello');

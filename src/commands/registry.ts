@@ -1,5 +1,6 @@
 /**
- * All commands of the state machine, by name and by id. A new command is a file in `commands/` and a line in this list, or in that of its type.
+ * All commands of the state machine, by name and by id. A new command is a file in `commands/` and a line in this list, or in that
+ * of its type.
  *
  * Invariant: names and ids are unique; an id is part of logs and is never changed or reused (a golden test pins them).
  */

@@ -95,8 +95,9 @@ export class RemoteCollection {
   }
 
   /**
-   * Replaces a list's element, or removes it when `value` is undefined. An index names another element after each push or pop, so the write happens
-   * only if the element is still the one that the user has seen. `whole` is its value, where that has been fetched.
+   * Replaces a list's element, or removes it when `value` is undefined. An index names another element after each push or pop, so
+   * the write happens only if the element is still the one that the user has seen. `whole` is its value, where that has been
+   * fetched.
    */
   async changeListElement(
     seen: ElementJson,

@@ -1,6 +1,6 @@
 /**
- * Follows the keys with a prefix. It polls for the names of changed keys instead of opening a watch, because a watch sends every value, also one
- * of 100 MB, as fast as clients write them.
+ * Follows the keys with a prefix. It polls for the names of changed keys instead of opening a watch, because a watch sends every
+ * value, also one of 100 MB, as fast as clients write them.
  */
 import type { JsonBytes } from '../api/status/key-details.js';
 import type { BucketOverview } from '../api/status/overview.js';

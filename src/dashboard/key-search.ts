@@ -1,6 +1,6 @@
 /**
- * The keys with one prefix, as far as they have been listed. Each step reads a bounded number of keys. In an ordered bucket it jumps over large
- * folders, so all folders of a level appear however many keys they hold.
+ * The keys with one prefix, as far as they have been listed. Each step reads a bounded number of keys. In an ordered bucket it
+ * jumps over large folders, so all folders of a level appear however many keys they hold.
  */
 import { signal } from '@preact/signals';
 import type { JsonBytes } from '../api/status/key-details.js';

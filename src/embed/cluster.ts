@@ -56,8 +56,8 @@ export interface StartClusterOptions {
    */
   readonly preset?: 'redis';
   /**
-   * Buckets to create if they are missing, in addition to the built-in `default`, `raft` (both raft, lmdb) and `quorum` (quorum,
-   * lmdb). An entry with one of these names replaces the built-in one.
+   * Buckets to create if they are missing, in addition to the built-in ones such as `default`, `raft` and `quorum`. An entry
+   * with the name of a built-in bucket replaces it.
    */
   readonly buckets?: readonly BucketOptions[];
   /**

@@ -1,6 +1,6 @@
 /**
- * Tests that the simulator finds planted bugs. A campaign seeks all of them. `npm run test:full` seeks those that short runs find from the first seed on, and
- * one of each list at least.
+ * Tests that the simulator finds planted bugs. A campaign seeks all of them. `npm run test:full` seeks those that short runs find
+ * from the first seed on, and one of each list at least.
  */
 import { describe, expect, it } from 'vitest';
 import type { Mutation } from '../../sim/mutations/mutation.js';

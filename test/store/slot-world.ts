@@ -1,8 +1,9 @@
 /**
- * Groups whose replicas share the engines of four nodes, without a network: their logs are committed as soon as they are written, and each
- * replica applies them when the seed says so. Slots move between the groups, nodes crash and start from their last checkpoint, replicas
- * get states piece by piece, and what was proposed once is proposed again. With `losesSlots` replicas lose single slots too. Slots that are missing, and
- * slots of a new state, come from any other member. With `hasHashes` half of the counters are fields of hashes, and other hashes come and go.
+ * Groups whose replicas share the engines of four nodes, without a network: their logs are committed as soon as they are written,
+ * and each replica applies them when the seed says so. Slots move between the groups, nodes crash and start from their last
+ * checkpoint, replicas get states piece by piece, and what was proposed once is proposed again. With `losesSlots` replicas lose
+ * single slots too. Slots that are missing, and slots of a new state, come from any other member. With `hasHashes` half of the
+ * counters are fields of hashes, and other hashes come and go.
  */
 import { SeededRandom } from '../../sim/env/random.js';
 import { ByteReader } from '../../src/base/encoding/bytes.js';

@@ -2,9 +2,9 @@
  * Examples of a document, run as they stand: fenced blocks of the kind `console`, where a line after `$ ` is a command for a shell
  * and the lines below it are what it prints.
  *
- * All commands of a document run in one bash, so that functions and variables last. In what is printed, a line `...` stands for any
- * lines, and how long a command took, as redis-cli tells of slow ones, does not count. A command that ends with `# soon` is repeated until it prints what is expected, or time is up: such a command must be
- * one that may be repeated.
+ * All commands of a document run in one bash, so that functions and variables last. In what is printed, a line `...` stands for
+ * any lines, and how long a command took, as redis-cli tells of slow ones, does not count. A command that ends with `# soon` is
+ * repeated until it prints what is expected, or time is up: such a command must be one that may be repeated.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { setTimeout as delay } from 'node:timers/promises';

@@ -1,6 +1,6 @@
 /**
- * Writes a line for each administrative change or attempt: user, address, change and outcome. It goes to the node's log, or as JSON to a file of its
- * own. The file is opened for each line, so that it can be moved away at any time.
+ * Writes a line for each administrative change or attempt: user, address, change and outcome. It goes to the node's log, or as
+ * JSON to a file of its own. The file is opened for each line, so that it can be moved away at any time.
  */
 import { appendFileSync } from 'node:fs';
 import { asError, QuoinError } from '../../base/errors.js';

@@ -1,6 +1,6 @@
 /**
- * A login for people who may read a node's data directory: the node writes a password there that is valid on this machine while the node runs. With
- * it the users of a cluster can be repaired when none of them can log in (`quoin user add --data-dir`).
+ * A login for people who may read a node's data directory: the node writes a password there that is valid on this machine while
+ * the node runs. With it the users of a cluster can be repaired when none of them can log in (`quoin user add --data-dir`).
  *
  * Only its owner can read the file, and each start writes a new password. Copies of the directory contain it too, so it is refused from other
  * machines.

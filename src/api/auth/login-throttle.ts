@@ -1,8 +1,8 @@
 /**
  * Delays logins before their password is checked: longer with each failure from the same address, and for the same user from any address.
  *
- * An attacker cannot lock users out: no delay is longer than `MAX_DELAY_MS`, and at an address from which a user has logged in before, failures from
- * other addresses do not count.
+ * An attacker cannot lock users out: no delay is longer than `MAX_DELAY_MS`, and at an address from which a user has logged in
+ * before, failures from other addresses do not count.
  */
 
 import { LIMITS } from '../../base/limits.js';

@@ -3,8 +3,8 @@
  *
  *   scrypt$14$8$5$SALT$HASH      cost (a power of two), block size, parallelization; salt and hash in base64url
  *
- * The input of scrypt is the SHA-256 of the password in hexadecimal digits. So the length of a password makes no difference, and hashes from a Redis
- * server (`ACL LIST`) can be imported without knowing the passwords.
+ * The input of scrypt is the SHA-256 of the password in hexadecimal digits. So the length of a password makes no difference, and
+ * hashes from a Redis server (`ACL LIST`) can be imported without knowing the passwords.
  */
 import { createHash, randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
 import { PASSWORD_HASH } from '../../access/user.js';

@@ -1,6 +1,6 @@
 /**
- * Changes users by a list of rules, as `ACL SETUSER` and the configuration file have them: all rules apply or none. Passwords are hashed here, so
- * the cluster map never contains one.
+ * Changes users by a list of rules, as `ACL SETUSER` and the configuration file have them: all rules apply or none. Passwords are
+ * hashed here, so the cluster map never contains one.
  */
 import { applyRule, joinSelectors } from '../../access/rules.js';
 import { allUsers, isUserName, newUser, type UserDescription } from '../../access/user.js';

@@ -1,6 +1,6 @@
 /**
- * Checks the rights of gRPC callers, when the metadata of a call have arrived and before its first message is read. `authorization` in the metadata
- * has the same meaning as the HTTP header.
+ * Checks the rights of gRPC callers, when the metadata of a call have arrived and before its first message is read.
+ * `authorization` in the metadata has the same meaning as the HTTP header.
  */
 import {
   type Metadata,

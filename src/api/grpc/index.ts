@@ -1,6 +1,7 @@
 /**
- * The gRPC services for clients: `KV` and `Cluster` of `proto/quoin/v1`, health and server reflection. The server itself belongs to the network between
- * nodes (`src/env/real/grpc-clients.ts`), which listens at `listen.grpc` and loads this module when the first client connects.
+ * The gRPC services for clients: `KV` and `Cluster` of `proto/quoin/v1`, health and server reflection. The server itself belongs
+ * to the network between nodes (`src/env/real/grpc-clients.ts`), which listens at `listen.grpc` and loads this module when the
+ * first client connects.
  */
 import type { Metadata, Server, ServerInterceptor } from '@grpc/grpc-js';
 import { GrpcAdmission } from './admission.js';

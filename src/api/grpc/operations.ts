@@ -1,6 +1,6 @@
 /**
- * Translates an operation on one key from its message to the store's command and back. Single calls, batches and sessions share this, so an operation
- * has the same result in each.
+ * Translates an operation on one key from its message to the store's command and back. Single calls, batches and sessions share
+ * this, so an operation has the same result in each.
  */
 import { QuoinError } from '../../base/errors.js';
 import type { CommandDefinition } from '../../commands/definition.js';

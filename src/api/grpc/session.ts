@@ -1,12 +1,14 @@
 /**
- * `Session`: a pipeline of operations. Each request is carried out at once and gets one reply when all its operations have results; replies are sent in
- * the order of the requests.
+ * `Session`: a pipeline of operations. Each request is carried out at once and gets one reply when all its operations have
+ * results; replies are sent in the order of the requests.
  *
- * A write of a named session carries (session, sequence) to the state machine of its group, which carries each pair out once, whichever node or
- * stream it comes through. Without a name only the node's own retries are safe, and the client must not repeat writes.
+ * A write of a named session carries (session, sequence) to the state machine of its group, which carries each pair out once,
+ * whichever node or stream it comes through. Without a name only the node's own retries are safe, and the client must not repeat
+ * writes.
  *
  * Invariants:
- * - reading pauses while a client sends faster than it is answered or does not read its replies: waiting operations are bounded in number and bytes;
+ * - reading pauses while a client sends faster than it is answered or does not read its replies: waiting operations are bounded in
+ *   number and bytes;
  * - an invalid request has no effect and ends the stream, after the replies to earlier requests; an operation that fails has an error as its
  *   result.
  */

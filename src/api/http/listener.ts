@@ -37,8 +37,8 @@ export function sendContinue(request: IncomingMessage): void {
 }
 
 /**
- * Carries out pipelined requests of a connection in order (RFC 9112, 9.3.2). Node.js emits them at once, and a request without a body would overtake
- * one whose body is still being read.
+ * Carries out pipelined requests of a connection in order (RFC 9112, 9.3.2). Node.js emits them at once, and a request without a
+ * body would overtake one whose body is still being read.
  */
 function serializeRequests(handler: RequestListener): RequestListener {
   const lastResponses = new WeakMap<Socket, ServerResponse>();

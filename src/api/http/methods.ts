@@ -1,6 +1,6 @@
 /**
- * Answers 405 with an `Allow` header when a path lacks the method (RFC 9110, 15.5.6). The router only knows pairs of method and path, so each path gets
- * a route for every method that it lacks.
+ * Answers 405 with an `Allow` header when a path lacks the method (RFC 9110, 15.5.6). The router only knows pairs of method and
+ * path, so each path gets a route for every method that it lacks.
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { createProblem, sendProblem } from './problem.js';

@@ -1,6 +1,6 @@
 /**
- * One operation of a posted list (`routes/operations.ts`): the fields that it may have, the command of the store that it becomes, and its result.
- * Keys and values are text, or `{"base64": "..."}` for any bytes.
+ * One operation of a posted list (`routes/operations.ts`): the fields that it may have, the command of the store that it becomes,
+ * and its result. Keys and values are text, or `{"base64": "..."}` for any bytes.
  */
 
 import type { JsonObject } from '../../base/encoding/json-values.js';

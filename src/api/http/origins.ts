@@ -1,12 +1,13 @@
 /**
- * Protects against web pages of other origins. A browser sends requests for every page that it shows, also to addresses that only its user can reach
- * and with stored passwords, but it marks them.
+ * Protects against web pages of other origins. A browser sends requests for every page that it shows, also to addresses that only
+ * its user can reach and with stored passwords, but it marks them.
  *
- * - A request that changes something is refused when its page has another origin: `Sec-Fetch-Site` (Fetch Metadata) says so, or `Origin` or
- *   `Referer` names another host than the request does. Other programs do not send these headers, and browsers do not send them for typed addresses.
- * - A page can make its own name point to this machine (DNS rebinding), and then has the same origin. So browsers on this machine are refused when
- *   `Host` is an unknown name that can exist in public DNS. Addresses, `localhost` and service names without dots or with endings such as
- *   `.internal` cannot.
+ * - A request that changes something is refused when its page has another origin: `Sec-Fetch-Site` (Fetch Metadata) says so, or
+ *   `Origin` or `Referer` names another host than the request does. Other programs do not send these headers, and browsers do not
+ *   send them for typed addresses.
+ * - A page can make its own name point to this machine (DNS rebinding), and then has the same origin. So browsers on this machine
+ *   are refused when `Host` is an unknown name that can exist in public DNS. Addresses, `localhost` and service names without dots
+ *   or with endings such as `.internal` cannot.
  *
  * Only pages of the origins in `security.origins` can read answers (CORS).
  */

@@ -3,8 +3,8 @@
  *
  * Targets come in three forms (RFC 9112, 3.2): a path, a whole URL, and `*`. The host of a whole URL is ignored.
  *
- * Keys can be any bytes, but the router decodes its parameters as UTF-8. So the router sees a placeholder instead of the key, and handlers read the key
- * from the original target.
+ * Keys can be any bytes, but the router decodes its parameters as UTF-8. So the router sees a placeholder instead of the key, and
+ * handlers read the key from the original target.
  */
 import { QuoinError } from '../../base/errors.js';
 import type { Schema } from './schemas.js';

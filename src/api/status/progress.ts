@@ -27,8 +27,8 @@ function computeHoldings({ groups, nodes }: Pick<ClusterStatus, 'groups' | 'node
 }
 
 /**
- * Follows a leaving node over time. Its momentary holdings rise and fall: slots move into groups that it has not left yet, and the nodes that report
- * them have maps of different epochs. So this counts only the groups and slots that it has held in every report.
+ * Follows a leaving node over time. Its momentary holdings rise and fall: slots move into groups that it has not left yet, and the
+ * nodes that report them have maps of different epochs. So this counts only the groups and slots that it has held in every report.
  */
 export class Drain {
   readonly #node: string;

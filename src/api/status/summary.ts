@@ -1,6 +1,6 @@
 /**
- * Summarizes the cluster's status from what its nodes report: the map from one node, and from every node its own part. A node without a report counts
- * as down unless another one has a link to it.
+ * Summarizes the cluster's status from what its nodes report: the map from one node, and from every node its own part. A node
+ * without a report counts as down unless another one has a link to it.
  */
 
 import { asList, asObject, type JsonObject } from '../../base/encoding/json-values.js';

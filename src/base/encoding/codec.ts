@@ -5,12 +5,9 @@
  *   const span: Codec<TermSpan> = record({ first: varint, last: varint, term: varint });
  *
  * The bytes have the fields in the order of the table, with nothing between them. The compiler compares a table with the type of
- * its
- * message: a field that is missing, unknown or of another type is an error. A codec can also be written by hand, and used as a
- * field
- * of a table. Messages that every request needs (Raft, Mencius, quorums, forwarded requests, replies) are written by hand as a
- * whole,
- * because a table takes two to five times as long: about 100 ns more for a small message.
+ * its message: a field that is missing, unknown or of another type is an error. A codec can also be written by hand, and used as a
+ * field of a table. Messages that every request needs (Raft, Mencius, quorums, forwarded requests, replies) are written by hand as
+ * a whole, because a table takes two to five times as long: about 100 ns more for a small message.
  *
  * Invariants:
  * - malformed input throws `DecodeError` and nothing else;

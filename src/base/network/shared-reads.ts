@@ -2,10 +2,10 @@
  * Reads many connections, of clients and between nodes, through one buffer.
  *
  * Node.js allocates 64 KiB for each read of a socket and cuts off the unused rest: with many clients and small requests this is a
- * tenth of a request's cost (docs/internals/decisions/platform/shared-read-buffer.md). A socket can read into a given buffer (`onread`), but only
- * when it is created with one, and a server creates its sockets itself. So an accepted connection is moved to a new socket, with
- * the `handle` option that Node.js uses for accepted connections too. That option is not documented: where it does not work as
- * expected the connection stays in its own socket, and is merely slower.
+ * tenth of a request's cost (docs/internals/decisions/platform/shared-read-buffer.md). A socket can read into a given buffer
+ * (`onread`), but only when it is created with one, and a server creates its sockets itself. So an accepted connection is moved to
+ * a new socket, with the `handle` option that Node.js uses for accepted connections too. That option is not documented: where it
+ * does not work as expected the connection stays in its own socket, and is merely slower.
  *
  * An encrypted connection stays in its socket too: its data is decrypted into buffers that fit.
  *

@@ -2,8 +2,7 @@
  * Writes to a cluster, many commands at a time: while one batch is in flight the next one is buffered.
  *
  * The commands of one `write` share a pipeline. Different writes of a batch take effect in any order, and may be repeated, so a
- * write
- * that depends on another one must follow a call of `finish`.
+ * write that depends on another one must follow a call of `finish`.
  */
 
 import type { CommandArgv } from '../../client/transport/resp-transport.js';

@@ -1,6 +1,7 @@
 /**
  * Restores a backup. A file is read twice, so that nothing is written before the whole file has been verified and staged. Plain
- * strings and inline collections from a pipe are written while it is read. If it turns out to be damaged, the error says how many keys were written.
+ * strings and inline collections from a pipe are written while it is read. If it turns out to be damaged, the error says how many
+ * keys were written.
  */
 import { stat } from 'node:fs/promises';
 import { isNumberedDatabase } from '../../base/databases.js';

@@ -1,11 +1,10 @@
 /**
  * Finds the replicated commands that may access a key which Quoin has expired too early.
  *
- * A replica of Redis keeps an expired key until its master deletes it. Quoin expires keys by its clock, and a command arrives
- * some time
- * after the master ran it. An INCR or PERSIST from just before the expiry would then find no key. So a command on a key or field
- * that has
- * ever had a TTL is preceded by a probe of that TTL, and the key is copied again if it was missing or about to expire.
+ * A replica of Redis keeps an expired key until its master deletes it. Quoin expires keys by its clock, and a command arrives some
+ * time after the master ran it. An INCR or PERSIST from just before the expiry would then find no key. So a command on a key or
+ * field that has ever had a TTL is preceded by a probe of that TTL, and the key is copied again if it was missing or about to
+ * expire.
  */
 
 import type { RespValue } from '../../client/transport/resp-reader.js';

@@ -1,7 +1,7 @@
 /**
  * The buckets that `--follow` keeps equal to the source. They are emptied before each full copy, so a bucket is claimed only if
- * that
- * destroys nothing of the user's: it has no keys that the source lacks, `--replace` was given, or an earlier run has filled it.
+ * that destroys nothing of the user's: it has no keys that the source lacks, `--replace` was given, or an earlier run has filled
+ * it.
  *
  * A file in the user's state directory remembers the earlier run. Once that run was stopped cleanly, the application may have
  * begun to write to the bucket, so the file counts only while the bucket has as many keys as it had then.

@@ -1,6 +1,6 @@
 /**
- * Asks all nodes of a cluster for its status. An unreachable node does not make the command fail: it counts as down unless another node has a link
- * to it.
+ * Asks all nodes of a cluster for its status. An unreachable node does not make the command fail: it counts as down unless another
+ * node has a link to it.
  */
 import { buildClusterStatus, type ClusterStatus } from '../../api/status/summary.js';
 import { asList, asObject } from '../../base/encoding/json-values.js';

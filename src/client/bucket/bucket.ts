@@ -223,9 +223,9 @@ export interface Bucket {
    */
   watch(options?: WatchOptions): Changes;
   /**
-   * Runs `work` while no other process holds the lock of this name, and resolves to its result. Callers get the lock in the order of arrival. When it is
-   * lost, because this process was paused or the cluster could not be reached, `signal` is aborted before others can have it; `work` should stop
-   * then, and the call rejects with LOCK_LOST. See docs/develop/locks.md.
+   * Runs `work` while no other process holds the lock of this name, and resolves to its result. Callers get the lock in the order
+   * of arrival. When it is lost, because this process was paused or the cluster could not be reached, `signal` is aborted before
+   * others can have it; `work` should stop then, and the call rejects with LOCK_LOST. See docs/develop/locks.md.
    */
   lock<Result>(
     name: Bytes,

@@ -1,6 +1,7 @@
 /**
- * Addresses of nodes as people type them, the same for `connect` and for the command line (`--url`, `QUOIN_URL`): `redis://host:port`,
- * `http://host:port`, with TLS `rediss://` and `https://`, several separated by commas. An address without a scheme is one of the Redis protocol.
+ * Addresses of nodes as people type them, the same for `connect` and for the command line (`--url`, `QUOIN_URL`):
+ * `redis://host:port`, `http://host:port`, with TLS `rediss://` and `https://`, several separated by commas. An address without a
+ * scheme is one of the Redis protocol.
  */
 
 import { QuoinError } from '../../base/errors.js';

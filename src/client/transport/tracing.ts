@@ -2,10 +2,8 @@
  * Traces for applications that use OpenTelemetry: a span for each call, by its semantic conventions for database clients.
  *
  * An application that traces has registered a tracer provider with `@opentelemetry/api`, which keeps it under a global symbol for
- * all copies of itself.
- * The client looks there instead of importing the package. So nothing is loaded, bundlers have nothing to resolve, and without a
- * provider a call costs
- * one lookup of that symbol.
+ * all copies of itself. The client looks there instead of importing the package. So nothing is loaded, bundlers have nothing to
+ * resolve, and without a provider a call costs one lookup of that symbol.
  */
 import { QuoinError } from '../../base/errors.js';
 import type { ClientCall } from '../calls/call.js';

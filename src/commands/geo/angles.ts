@@ -1,7 +1,7 @@
 /**
- * Sine, cosine and arc sine from Taylor series. They use only operations that IEEE 754 defines exactly, so replicas on different machines get the same
- * results, which JavaScript does not promise for `Math.taylorSin`. The last digit may be wrong; `lua/legacy/exact-math.ts` has it right, and is too slow for a
- * search that measures thousands of distances.
+ * Sine, cosine and arc sine from Taylor series. They use only operations that IEEE 754 defines exactly, so replicas on different
+ * machines get the same results, which JavaScript does not promise for `Math.taylorSin`. The last digit may be wrong;
+ * `lua/legacy/exact-math.ts` has it right, and is too slow for a search that measures thousands of distances.
  */
 
 /** Enough for the precision of a double, in the ranges to which the arguments are reduced. */

@@ -1,6 +1,7 @@
 /**
- * The members of a sorted set within a circle or a box. The search reads the cell of the centre and those around it, on a grid whose cells are about as
- * large as the area. Grid and order are those of Redis, so that unsorted results and `COUNT ... ANY` are the same.
+ * The members of a sorted set within a circle or a box. The search reads the cell of the centre and those around it, on a grid
+ * whose cells are about as large as the area. Grid and order are those of Redis, so that unsorted results and `COUNT ... ANY` are
+ * the same.
  */
 
 import type { SortedSet, SortedSetMember, Span } from '../../types/sorted-set.js';

@@ -14,12 +14,10 @@
  * - a lease that has ended never begins again, and tokens join the queue only at its end, so the holder changes only when its
  *   lease has ended;
  * - at each point of the log `isHeldBy` is true for one token of a lock at most. A write is checked at its own point of the log,
- *   so no two holders can
- *   both write: once the next one holds the lock, every write of the former one is rejected.
+ *   so no two holders can both write: once the next one holds the lock, every write of the former one is rejected.
  *
  * Departure from etcd: the queue is a record of its own, so that locks also work where keys have no order. When it is lost
- * (deleted by hand, or evicted)
- * all its tokens are void.
+ * (deleted by hand, or evicted) all its tokens are void.
  */
 import { LIMITS } from '../../base/limits.js';
 import type { KeySpace } from '../../keyspace/key-space.js';

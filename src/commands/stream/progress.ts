@@ -1,6 +1,7 @@
 /**
- * How far a group has read in its stream: `entries-read` and `lag` of XINFO. Both follow from counters, as in Redis 8, and are unknown where
- * deleted entries may lie in between. Level 1 counts as Redis 7.0 does, where trimmed entries that a group has not read stay in its lag forever.
+ * How far a group has read in its stream: `entries-read` and `lag` of XINFO. Both follow from counters, as in Redis 8, and are
+ * unknown where deleted entries may lie in between. Level 1 counts as Redis 7.0 does, where trimmed entries that a group has not
+ * read stay in its lag forever.
  */
 import type { Stream } from '../../types/stream/stream.js';
 import { type StreamGroup, UNKNOWN } from '../../types/stream/stream-group.js';

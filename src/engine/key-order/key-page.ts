@@ -7,9 +7,8 @@
  * `shared`: number of bytes that the key has in common with the key before it, the greatest possible. `bytes` is the rest of the
  * key. `child`: number of the page with the keys from this one on; 0 in leaves.
  *
- * The search uses what sorted keys have in common: an entry that shares more with the key before it than the sought key does
- * comes before
- * the sought key too, and one that shares less comes after it. Only the others are compared.
+ * The search uses what sorted keys have in common: an entry that shares more with the key before it than the sought key does comes
+ * before the sought key too, and one that shares less comes after it. Only the others are compared.
  */
 import { varintBytes, writeVarint } from '../../base/encoding/bytes.js';
 import { copyBytes, countSharedBytes } from '../../base/encoding/short-bytes.js';

@@ -2,12 +2,11 @@
  * A B+ tree of keys in the order of their bytes. Its pages are records of an engine, so they are as durable as the engine's other
  * records, and change with its checkpoints. Between two checkpoints they are changed in a cache (`page-cache.ts`).
  *
- * An inner page has an entry for each of its children: the first key that may be there. The first entry has the empty key,
- * because its child
- * has all that comes before the second one. Pages that are not needed any more are removed, but the root stays where it is.
+ * An inner page has an entry for each of its children: the first key that may be there. The first entry has the empty key, because
+ * its child has all that comes before the second one. Pages that are not needed any more are removed, but the root stays where it
+ * is.
  *
- * After the first rank query, the number of keys below each page is kept in memory, so that the nth key is found as
- * fast as any
+ * After the first rank query, the number of keys below each page is kept in memory, so that the nth key is found as fast as any
  * other.
  */
 import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';

@@ -1,7 +1,6 @@
 /**
  * Interrupts synchronous work through the timeout of `node:vm`. Node.js starts a thread for each such call, so callers watch a
- * batch
- * of work rather than each item.
+ * batch of work rather than each item.
  */
 import { performance } from 'node:perf_hooks';
 import { createContext, Script } from 'node:vm';

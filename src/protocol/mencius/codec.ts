@@ -7,10 +7,8 @@
  *   heartbeat = term | leader | leads u8 (1) + lacksState (2) | highest | takenThrough | reach | highestBallot
  *
  * All values are at the end of the message, so that large ones are sent without a copy. The parts before them have the index of
- * each
- * value and its length plus one; 0 stands for a value that the receiver holds. Ballots are sent plus one, and `DECIDED` as 0.
- * Kinds are
- * append-only numbers. Decoded values are views of the input.
+ * each value and its length plus one; 0 stands for a value that the receiver holds. Ballots are sent plus one, and `DECIDED` as 0.
+ * Kinds are append-only numbers. Decoded values are views of the input.
  */
 import { type ByteReader, ByteWriter, DecodeError } from '../../base/encoding/bytes.js';
 import { LIMITS } from '../../base/limits.js';

@@ -5,7 +5,8 @@
  * 1. At first it takes part in nothing (`SILENT`), and learns decided values, until all others have reported the extent of their
  *    logs.
  * 2. Then it takes part again. Up to a bound, after everything that it can have forgotten, it accepts only in ballots above all
- *    earlier ones, and its reports of accepted values are *partial*: a member that revokes instances there needs a majority of other promises, or the promises of all members. Its own instances are not used but revoked.
+ *    earlier ones, and its reports of accepted values are *partial*: a member that revokes instances there needs a majority of
+ *    other promises, or the promises of all members. Its own instances are not used but revoked.
  * 3. When everything up to the bound is decided it is a normal member again.
  *
  * The bound: a member takes part only in instances at most `CHANGE_DISTANCE` after an instance up to which everything was

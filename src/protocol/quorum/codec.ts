@@ -13,10 +13,9 @@
  *   read      u8 3; id, count, for each query: u8 (0 nothing held, 1 version alone, 2 held), [version], bucketId, key
  *   records   u8 4; id, count, for each response: u8 kind | expiry << 4, then version, [expiry], [value] as the kind has them
  *
- * Numbers of kinds and purposes are append-only. A message ends with its last field; the caller checks that no bytes are left over.
- * Decoded keys, values and batches are views of the input. Decoding checks the whole batch, so that a later walk over it never
- * fails
- * in the middle.
+ * Numbers of kinds and purposes are append-only. A message ends with its last field; the caller checks that no bytes are left
+ * over. Decoded keys, values and batches are views of the input. Decoding checks the whole batch, so that a later walk over it
+ * never fails in the middle.
  */
 import { ByteReader, ByteWriter, DecodeError } from '../../base/encoding/bytes.js';
 import { buffer, type Codec, checked, record, varint } from '../../base/encoding/codec.js';

@@ -1,6 +1,7 @@
 /**
- * Blocking commands (docs/internals/decisions/replication/waiting-outside-the-log.md). The client's node holds the command (`wait.ts`), and the leader
- * of its group holds the wait queue (`wait-queue-owner.ts`). This part plays both roles for one node, and carries their messages.
+ * Blocking commands (docs/internals/decisions/replication/waiting-outside-the-log.md). The client's node holds the command
+ * (`wait.ts`), and the leader of its group holds the wait queue (`wait-queue-owner.ts`). This part plays both roles for one node,
+ * and carries their messages.
  */
 import { decode, encode } from '../../base/encoding/codec.js';
 import { getKeyMapping } from '../../base/key-mapping.js';

@@ -1,7 +1,6 @@
 /**
  * The elements of all collections of one bucket, in the slots of one group: records of a hidden bucket, which are replicated,
- * migrated, repaired
- * and copied as all records are. Its keys are in order (`engine/key-order/element-order.ts`).
+ * migrated, repaired and copied as all records are. Its keys are in order (`engine/key-order/element-order.ts`).
  *
  * Removing or replacing a collection deletes its metadata record. If it has few elements, they are deleted with it; otherwise
  * they stay under a removal marker, and the leader deletes them in batches, as if they had expired. The same happens

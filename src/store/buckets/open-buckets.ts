@@ -4,9 +4,8 @@
  * its own.
  *
  * Invariants:
- * - every described bucket is open, and every open one is described, except for those with the elements of collections. These
- *   open with
- *   their first record, on each replica by itself;
+ * - every described bucket is open, and every open one is described, except for those with the elements of collections. These open
+ *   with their first record, on each replica by itself;
  * - keys that a snapshot brings before the log has opened their bucket are kept separately, and commands cannot see them.
  */
 

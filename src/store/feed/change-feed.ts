@@ -9,9 +9,8 @@
  * When slots are imported from another group, their changes continue here (`SlotImportEntry`). A reader of both groups first reads the
  * other one up to the named version.
  *
- * A replica that has just got its state does not know yet which buckets are watched, so for a while it keeps the changes of all
- * of them
- * (`keepAll`). Members can therefore be restarted or replaced in quick succession.
+ * A replica that has just got its state does not know yet which buckets are watched, so for a while it keeps the changes of all of
+ * them (`keepAll`). Members can therefore be restarted or replaced in quick succession.
  *
  * Invariants:
  * - a history has all changes above its `since`. A replica that skips a command, because the slot is missing here or already

@@ -11,8 +11,7 @@
  * commands write other versions (`log-versions.ts`). Entries that begin with 2 migrate slots.
  *
  * A batch has the level of the node that proposes it. From level 2 on the marker of that level replaces the format. Its commands
- * run at
- * that level, and the first batch of a level raises the level of the log.
+ * run at that level, and the first batch of a level raises the level of the log.
  *
  * Invariants: the format is pinned by a golden test and numbers are append-only; malformed bytes give `DecodeError`,
  * which stops the replica, because skipping a command would let it diverge.

@@ -42,8 +42,7 @@ const DEFAULT_ACCESS_AT_LEVEL_1: ReadonlySet<string> = new Set([
 
 /**
  * Moves the writes that return data into a set of their own, without the write-only patterns. Replicas then deny them on
- * write-only keys at
- * level 1 too. `allCommands` lists what a set without a list of commands allows.
+ * write-only keys at level 1 too. `allCommands` lists what a set without a list of commands allows.
  */
 export function separateReadingWrites(set: RightsSet, allCommands: readonly string[]): RightsSet[] {
   const keys = set.keys.filter(({ uses }) => uses !== WRITES);

@@ -5,9 +5,9 @@
  *   slots  = count u32 | (slot u16 | movement varint)*
  *
  * A `compare` entry changes nothing. It marks the moment as of which replicas compare all their slots, or the keys of the listed
- * slots. A `cut` entry changes nothing either: members pause their replies for the number of milliseconds in its `rest`.
- * `freeze`, `forget`, `compare` and `drop` have no `rest`. `migration-applier.ts` and `../legacy/slot-arrivals.ts` describe the `rest` of the other
- * kinds. Batches of commands begin with another mark.
+ * slots. A `cut` entry changes nothing either: members pause their replies for the number of milliseconds in its `rest`. `freeze`,
+ * `forget`, `compare` and `drop` have no `rest`. `migration-applier.ts` and `../legacy/slot-arrivals.ts` describe the `rest` of
+ * the other kinds. Batches of commands begin with another mark.
  */
 import { ByteReader, ByteWriter, DecodeError } from '../../base/encoding/bytes.js';
 import { type Codec, record, varint } from '../../base/encoding/codec.js';

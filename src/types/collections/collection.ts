@@ -1,7 +1,6 @@
 /**
  * A hash, list, set, sorted set or stream as one command sees it. The commands of a type use it through a class that knows what
- * the records
- * of that type mean (`types/hash.ts`, `member-set.ts`):
+ * the records of that type mean (`types/hash.ts`, `member-set.ts`):
  *
  *   const set = openOrCreateCollection(keyspace, key, 'set')   the existing one, or a new one
  *   const members = set.section(1)                     its records of one kind, in order
@@ -9,12 +8,11 @@
  *   set.save()                                         last: writes the metadata, so that the key gets a new version
  *
  * A collection begins inline (`inline-records.ts`), and *spills* into one record per element when it outgrows that form or a field
- * gets an
- * expiry. As in Redis, it does not go back when it shrinks, so a size near the limit costs nothing. Streams are never inline.
+ * gets an expiry. As in Redis, it does not go back when it shrinks, so a size near the limit costs nothing. Streams are never
+ * inline.
  *
- * Invariant: a command that has changed records saves the collection, also when it is empty: then its key is removed, unless it
- * is a
- * stream. The consumer groups of a stream change without a write of its metadata (`stream-group.ts`).
+ * Invariant: a command that has changed records saves the collection, also when it is empty: then its key is removed, unless it is
+ * a stream. The consumer groups of a stream change without a write of its metadata (`stream-group.ts`).
  */
 
 import { concatBytes } from '../../base/encoding/short-bytes.js';

@@ -1,8 +1,7 @@
 /**
  * Redis's settings for its compact forms of collections (`hash-max-listpack-entries` and others). Quoin stores all sizes in the
- * same way, so they
- * decide only what clients can see of those forms: the reply to OBJECT ENCODING, and how much an approximate trim of a stream
- * removes.
+ * same way, so they decide only what clients can see of those forms: the reply to OBJECT ENCODING, and how much an approximate
+ * trim of a stream removes.
  *
  * They belong to the node that a client is connected to. So that all replicas behave the same, limits that differ from the
  * defaults are passed to a command as an argument (`CommandDefinition.withLimits`).

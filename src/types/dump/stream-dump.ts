@@ -8,7 +8,8 @@
  *   consumer = name | seen at | active at³ | count | id*
  *   idempotency = duration | capacity | count | (producer | count | (name | id)*)* | ids added | duplicates
  *
- * ² from edition 2 (Redis 7.0), which is written here; ³ from edition 3 (Redis 7.2); ⁴ from edition 4 (Redis 8.6); ⁵ from edition 5 (Redis 8.8).
+ * ² from edition 2 (Redis 7.0), which is written here; ³ from edition 3 (Redis 7.2); ⁴ from edition 4 (Redis 8.6); ⁵ from edition
+ * 5 (Redis 8.8).
  *
  * Quoin has neither XADD IDMP nor XNACK. So the idempotency records are skipped, and the pending entries that XNACK has released, which
  * edition 5 lists last, go to a consumer with an empty name. XPENDING of Redis shows the same name for them.

@@ -1,6 +1,7 @@
 /**
- * A large string that is stored in chunks (`docs/internals/decisions/storage/strings-in-chunks.md`). Its metadata (`ChunksMetadata`) is under the
- * user's key, and each chunk is an element (`keyspace/element-keys.ts`) in section 1, named by its offset in the string (u32).
+ * A large string that is stored in chunks (`docs/internals/decisions/storage/strings-in-chunks.md`). Its metadata
+ * (`ChunksMetadata`) is under the user's key, and each chunk is an element (`keyspace/element-keys.ts`) in section 1, named by its
+ * offset in the string (u32).
  *
  * Invariants:
  * - all chunks that a key's metadata refers to are present, and all but the last have `chunkBytes` bytes;

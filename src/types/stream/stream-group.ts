@@ -10,9 +10,8 @@
  *     4 | number of a consumer | id
  *
  * Numbers in names are u32, and are not used twice. Times are those of the log. As in Redis, reading, claiming and acknowledging
- * do not count as
- * changes of the key: they leave the metadata unchanged, so they neither abort a WATCH nor wake a reader, unless they create a
- * consumer.
+ * do not count as changes of the key: they leave the metadata unchanged, so they neither abort a WATCH nor wake a reader, unless
+ * they create a consumer.
  *
  * Invariant: kinds 3 and 4 have the same ids.
  */

@@ -1,6 +1,6 @@
 /**
- * A new cluster at the addresses of an earlier one: clients still hold the earlier one's versions, as ETags and for compare-and-set. None of them may
- * stand for other content.
+ * A new cluster at the addresses of an earlier one: clients still hold the earlier one's versions, as ETags and for
+ * compare-and-set. None of them may stand for other content.
  */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';

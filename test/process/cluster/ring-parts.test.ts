@@ -1,10 +1,11 @@
 /**
- * Two parts of a ring that run one after the other, so that neither hears of the other, and then together: of this version, and as version 0.2.0
- * has left them.
+ * Two parts of a ring that run one after the other, so that neither hears of the other, and then together: of this version, and as
+ * version 0.2.0 has left them.
  *
- * `fixtures/ring-0.2.tar.gz` has the data directories of three nodes. Together they had the buckets `default` and `ledger` with the keys
- * `early:1` to `early:40`. Then n1 alone made `orders` and `both` with keys `left:*`, the other two `carts` and `both` with `right:*`, and each part
- * was killed. The new buckets have the numbers 5 and 6 in both parts, and `both` has another engine in each.
+ * `fixtures/ring-0.2.tar.gz` has the data directories of three nodes. Together they had the buckets `default` and `ledger` with
+ * the keys `early:1` to `early:40`. Then n1 alone made `orders` and `both` with keys `left:*`, the other two `carts` and `both`
+ * with `right:*`, and each part was killed. The new buckets have the numbers 5 and 6 in both parts, and `both` has another engine
+ * in each.
  */
 import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';

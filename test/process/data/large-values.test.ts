@@ -189,8 +189,9 @@ interface SmallUse {
 }
 
 /**
- * Writes and reads small values beside the large ones, in the group of a node that stays. Small requests are never refused for the sake of large
- * ones. In the campaign two nodes may be busy for longer than a request may take, while the third is away: then it is tried again.
+ * Writes and reads small values beside the large ones, in the group of a node that stays. Small requests are never refused for the
+ * sake of large ones. In the campaign two nodes may be busy for longer than a request may take, while the third is away: then it
+ * is tried again.
  */
 async function useSmallKeys(fleet: Fleet, isOver: () => boolean): Promise<SmallUse> {
   const client = await connectRealClient('ioredis', portOf(fleet.node('n1').resp));

@@ -1,5 +1,6 @@
 /**
- * A leader that is paused breaks no connection: the others must notice its silence, long before the election time-out, which is far too long here to explain how soon writes continue.
+ * A leader that is paused breaks no connection: the others must notice its silence, long before the election time-out, which is
+ * far too long here to explain how soon writes continue.
  */
 import { expect, test } from 'vitest';
 import { computeSlot } from '../../../src/base/slots.js';

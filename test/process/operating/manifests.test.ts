@@ -1,6 +1,6 @@
 /**
- * The pods of `deploy/kubernetes` as three real nodes: each with its command line, files, names and network, as Kubernetes would start them. They
- * find each other, pass the probes, and are replaced one after the other as in a rolling update.
+ * The pods of `deploy/kubernetes` as three real nodes: each with its command line, files, names and network, as Kubernetes would
+ * start them. They find each other, pass the probes, and are replaced one after the other as in a rolling update.
  */
 import { execFile } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,6 +1,7 @@
 /**
- * An application with a node inside, for `update.test.ts`: `start --config FILE PACKAGE`, where PACKAGE is the folder of the release that it has
- * installed. It writes and reads until SIGTERM, and prints a line for each write that was acknowledged (`wrote BUCKET KEY`) and for each failure.
+ * An application with a node inside, for `update.test.ts`: `start --config FILE PACKAGE`, where PACKAGE is the folder of the
+ * release that it has installed. It writes and reads until SIGTERM, and prints a line for each write that was acknowledged (`wrote
+ * BUCKET KEY`) and for each failure.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -2,17 +2,14 @@
  * Data written by released versions opens without loss: data directories of nodes that were killed, a backup, an archive.
  *
  * `fixtures/version-0.1.tar.gz` has the directories of a cluster of three nodes with the buckets `default`, `raft`, `quorum`,
- * `ledger` (raft, memory),
- * `sessions` (quorum, memory) and `cache` (the same with eviction). `fixtures/version-0.2.tar.gz` has those of a managed cluster
- * with each
- * replication on each engine, of a ring and of a sharded store; `content.json` names their buckets, and how many keys `writing:*`
- * of each were
- * acknowledged before the nodes were killed. Their `reserve-small` is left out: random bytes, which nodes write again.
- * `fixtures/moving-0.2.tar.gz` has two nodes that were killed while a large slot moved, of which some parts had come.
+ * `ledger` (raft, memory), `sessions` (quorum, memory) and `cache` (the same with eviction). `fixtures/version-0.2.tar.gz` has
+ * those of a managed cluster with each replication on each engine, of a ring and of a sharded store; `content.json` names their
+ * buckets, and how many keys `writing:*` of each were acknowledged before the nodes were killed. Their `reserve-small` is left
+ * out: random bytes, which nodes write again. `fixtures/moving-0.2.tar.gz` has two nodes that were killed while a large slot
+ * moved, of which some parts had come.
  *
  * Keys `early:*` were written before the last checkpoint and `late:*` after it. Each bucket has some that are numbered, one that
- * was replaced,
- * one that was deleted, one with a time to live, and from 0.2 on a large one.
+ * was replaced, one that was deleted, one with a time to live, and from 0.2 on a large one.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

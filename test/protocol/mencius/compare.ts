@@ -1,6 +1,6 @@
 /**
- * Compares Mencius with Paxos and Raft, in messages and virtual time, and writes `docs/internals/mencius.md` and its plots. The same seeds give the
- * same figures on every machine: `npm run docs:mencius`.
+ * Compares Mencius with Paxos and Raft, in messages and virtual time, and writes `docs/internals/mencius.md` and its plots. The
+ * same seeds give the same figures on every machine: `npm run docs:mencius`.
  */
 import { writeFileSync } from 'node:fs';
 import { type Line, plot } from '../../../bench/support/plot.js';

@@ -1,6 +1,6 @@
 /**
- * Watches on the buckets of fake nodes: all of `src/services/watch`, over a history that the fake store keeps. Tests can hold up the answers about
- * changes, and lose the history.
+ * Watches on the buckets of fake nodes: all of `src/services/watch`, over a history that the fake store keeps. Tests can hold up
+ * the answers about changes, and lose the history.
  */
 import { KEY_HASH_END } from '../../../src/base/slots.js';
 import { RealClock } from '../../../src/env/real/clock.js';

@@ -1,6 +1,6 @@
 /**
- * Metrics for Prometheus. What the node counts is read only at a scrape, so metrics cost the hot path nothing. Each server has its own registry, since
- * one process may run several nodes.
+ * Metrics for Prometheus. What the node counts is read only at a scrape, so metrics cost the hot path nothing. Each server has its
+ * own registry, since one process may run several nodes.
  */
 import { collectDefaultMetrics, Gauge, Histogram, Registry } from 'prom-client';
 import { EVENTUAL_METRICS } from './eventual.js';

@@ -1,6 +1,6 @@
 /**
- * The lag of the event loop, under the usual metric names of Node.js servers. It is measured by the node's own ticks, since the usual monitor wakes the
- * process a hundred times a second.
+ * The lag of the event loop, under the usual metric names of Node.js servers. It is measured by the node's own ticks, since the
+ * usual monitor wakes the process a hundred times a second.
  */
 import { createHistogram } from 'node:perf_hooks';
 import { Gauge, type Registry } from 'prom-client';

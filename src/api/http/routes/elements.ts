@@ -1,6 +1,6 @@
 /**
- * The elements of a collection for the dashboard. Unlike the reply of `POST /v1/commands/{bucket}`, a page has a bounded size, because long values
- * are truncated. Its version lets a client change a list by index without hitting another element.
+ * The elements of a collection for the dashboard. Unlike the reply of `POST /v1/commands/{bucket}`, a page has a bounded size,
+ * because long values are truncated. Its version lets a client change a list by index without hitting another element.
  */
 import { QuoinError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';

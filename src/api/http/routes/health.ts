@@ -1,7 +1,8 @@
 /**
- * `/healthz` fails after a disk failure, when only a restart helps. `/readyz` succeeds when clients may be sent here and the next node may be stopped:
- * every group has a leader, and this node has all its data. Eventual buckets need no leader and are served earlier, as soon as enough replicas can be
- * reached.
+ * `/healthz` fails after a disk failure, when only a restart helps. `/readyz` succeeds when clients may be sent here and the next
+ * node may be stopped:
+ * every group has a leader, and this node has all its data. Eventual buckets need no leader and are served earlier, as soon as
+ * enough replicas can be reached.
  */
 import type { ErrorCode } from '../../../base/errors.js';
 import { describeReadinessReasons } from '../../../replication/readiness-reason.js';

@@ -1,6 +1,6 @@
 /**
- * Several operations in one request: `POST /v1/kv/{bucket}` with a JSON list. In a linearizable bucket all keys must be in one slot. The list is one
- * command of the log: all operations are carried out, or none if a condition does not hold.
+ * Several operations in one request: `POST /v1/kv/{bucket}` with a JSON list. In a linearizable bucket all keys must be in one
+ * slot. The list is one command of the log: all operations are carried out, or none if a condition does not hold.
  *
  *   [{"op": "get", "key": "{a}1"},
  *    {"op": "put", "key": "{a}2", "value": "text", "ttl": "30s", "ifAbsent": true},

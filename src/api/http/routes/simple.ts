@@ -1,6 +1,6 @@
 /**
- * Endpoints that can be used from a browser's address bar: `/put?key=some-key&value=some-value` and `/get?key=some-key`, on the default bucket. For an
- * absent key the answer is an empty 200.
+ * Endpoints that can be used from a browser's address bar: `/put?key=some-key&value=some-value` and `/get?key=some-key`, on the
+ * default bucket. For an absent key the answer is an empty 200.
  *
  * `/clean` answers when the node holds no more keys that moved to other shards. Nodes remove these by themselves.
  *

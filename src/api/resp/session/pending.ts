@@ -3,8 +3,7 @@
  * store it is also the `Request` and its `Completion`.
  *
  * The objects are not pooled: a router may still refer to a completed request (to recognize a late reply), and reuse could send
- * one client's reply to
- * another.
+ * one client's reply to another.
  *
  * Invariant: `complete` is called exactly once. A second call is a bug in the node and stops it.
  */

@@ -2,12 +2,10 @@
  * The pending requests of a connection, in order. Decides whether another request may be read.
  *
  * Three things are bounded: the number of unanswered requests, the bytes of their arguments, and the bytes of unsent replies. The
- * size of a
- * reply is unknown before it arrives, so the size of recent large replies is assumed for requests in flight; otherwise a client
- * could ask
- * for a large value thousands of times. A new connection starts with few requests in flight, as TCP starts with few segments. If
- * a client
- * changes from small values to large ones with many requests in flight, reads whose replies exceed the limit get OVERLOADED.
+ * size of a reply is unknown before it arrives, so the size of recent large replies is assumed for requests in flight; otherwise a
+ * client could ask for a large value thousands of times. A new connection starts with few requests in flight, as TCP starts with
+ * few segments. If a client changes from small values to large ones with many requests in flight, reads whose replies exceed the
+ * limit get OVERLOADED.
  */
 import { LIMITS } from '../../../base/limits.js';
 import type { CommandDefinition } from '../../../commands/definition.js';

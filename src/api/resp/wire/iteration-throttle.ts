@@ -7,8 +7,7 @@
  * runs: 8 % more GET from a linearizable bucket, 12 % more GET and 6 % more SET with r = w = 1.
  *
  * Waiting costs latency, and gains nothing when a processor is idle: a fixed delay made 8 % fewer SET to a linearizable bucket,
- * where
- * processors are idle while disks write. So the delay follows the recent load of the processors, and a node waits only
+ * where processors are idle while disks write. So the delay follows the recent load of the processors, and a node waits only
  * - when its last iteration served few of the active clients: otherwise they are waiting for the node;
  * - for the rest of the delay: a long iteration, or one that synced the log, has already let other processes work.
  *

@@ -333,8 +333,7 @@ export class RequestParser {
   }
 
   /**
-   * Reads `<type byte><decimal>\r
-   * ` and advances past it.
+   * Reads `<type byte><decimal>\r ` and advances past it.
    */
   #readNumber(): number {
     const chunk = this.#chunk;

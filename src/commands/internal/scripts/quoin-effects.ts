@@ -5,10 +5,9 @@
  *   quoin.effects routingKey [effects reply [script ...]]
  *
  * `quoin.guard` opens an entry that was built from a trial, and names the version that the log had reached then. `quoin.effects`
- * takes the
- * place of a command with scripts. An empty `reply` means that the reply was too large to be worth logging. Each script is a
- * SHA-1, followed by the source unless the group knows it. With only the routing key, the command is a *placeholder* for one that
- * its session has already applied.
+ * takes the place of a command with scripts. An empty `reply` means that the reply was too large to be worth logging. Each script
+ * is a SHA-1, followed by the source unless the group knows it. With only the routing key, the command is a *placeholder* for one
+ * that its session has already applied.
  */
 import { DecodeError } from '../../../base/encoding/bytes.js';
 import { ErrorReply, OK, type Reply } from '../../../keyspace/reply.js';

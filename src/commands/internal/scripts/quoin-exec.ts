@@ -2,9 +2,8 @@
  * quoin.exec routingKey transaction -> the commands' replies, a null array when a watched key has changed, or LOCK_LOST
  *
  * The whole transaction is one command of the log, so no other command runs in between. If one command fails, its reply is the
- * error, and
- * the others still run, as in Redis. Only a script that is ended by its limits undoes the whole transaction, which Redis would
- * have executed. Watched keys are compared by version. A key that was absent must have stayed absent throughout.
+ * error, and the others still run, as in Redis. Only a script that is ended by its limits undoes the whole transaction, which
+ * Redis would have executed. Watched keys are compared by version. A key that was absent must have stayed absent throughout.
  */
 
 import { ErrorReply, NULL_ARRAY, type Reply } from '../../../keyspace/reply.js';

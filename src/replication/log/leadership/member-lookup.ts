@@ -1,8 +1,8 @@
 /**
- * Asks other members who belongs to a group. This information is in the group's log and state, so a member that has lost its
- * state may not have it (`replication/log/replica/recovery.ts`). Usually the leader's snapshot brings it back. But if most members have lost their
- * states, the group can neither elect a leader nor commit the entry that a snapshot needs. So a member that gets no snapshot asks
- * the others, and a member that has its state, or has already received a response, replies.
+ * Asks other members who belongs to a group. This information is in the group's log and state, so a member that has lost its state
+ * may not have it (`replication/log/replica/recovery.ts`). Usually the leader's snapshot brings it back. But if most members have
+ * lost their states, the group can neither elect a leader nor commit the entry that a snapshot needs. So a member that gets no
+ * snapshot asks the others, and a member that has its state, or has already received a response, replies.
  *
  * Invariant: a response reflects the entry at which the requester's log begins, or a later one. All changes since then are
  * in the remaining log.

@@ -8,9 +8,8 @@
  *   effect  = flags u8 | key bytes | [value bytes | expiresAtMs varint] | [commandId varint]
  *
  * Bit 0 of the flags says that a value follows; without it the record is removed. The other bits are 0, or one more than the type
- * of
- * the event that watchers get. Written records get the version of the command. Elements come before the keys that own them, so a
- * large string is complete when its watchers are notified.
+ * of the event that watchers get. Written records get the version of the command. Elements come before the keys that own them, so
+ * a large string is complete when its watchers are notified.
  */
 import { ByteReader, ByteWriter, DecodeError } from '../../../base/encoding/bytes.js';
 import type { EngineRecord } from '../../../engine/record.js';

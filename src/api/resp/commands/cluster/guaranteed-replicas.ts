@@ -1,9 +1,9 @@
 /**
- * The number of replicas that have all acknowledged writes of a connection in an eventual bucket, for WAIT. Each write has reached at least w replicas.
- * CLIENT QUORUM may change w between writes, and a later choice does not apply to earlier writes.
+ * The number of replicas that have all acknowledged writes of a connection in an eventual bucket, for WAIT. Each write has reached
+ * at least w replicas. CLIENT QUORUM may change w between writes, and a later choice does not apply to earlier writes.
  *
- * Invariant: the result is never above the w of any acknowledged write of the connection. Every choice that was in force after the first write counts,
- * whether or not a write was made with it.
+ * Invariant: the result is never above the w of any acknowledged write of the connection. Every choice that was in force after the
+ * first write counts, whether or not a write was made with it.
  */
 import type { Copies } from '../../../../keyspace/replication-kinds/kind.js';
 import type { ClientSession, PastWriteQuorums } from '../../session/session.js';
