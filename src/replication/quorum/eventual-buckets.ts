@@ -531,7 +531,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
   isIdle(): boolean {
     const opened = this.#opened;
     if (opened === undefined || this.#postponed.length > 0 || !opened.store.hasJoined) return false;
-    return opened.antiEntropy.isIdle && opened.replica.isIdle && this.#map?.replicas === undefined;
+    return opened.antiEntropy.isIdle && opened.replica.isIdle && opened.transition.isIdle;
   }
 
   /** Fails all requests in flight. */

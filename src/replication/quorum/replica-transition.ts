@@ -85,6 +85,8 @@ export class ReplicaTransition {
   #isReporting = false;
   /** Where the search for records to drop continues. */
   #position = 0;
+  /** The number of slots that were scanned since the map changed, or since one had records to drop. */
+  #cleanSlots = 0;
 
   constructor(options: ReplicaTransitionOptions) {
     this.#options = options;
@@ -108,6 +110,7 @@ export class ReplicaTransition {
 
   /** Handles a newer map, which `sets` already knows. `formerRole` returns the node's roles in the previous map. */
   follow(map: ClusterMap, formerRole: RoleTest): void {
+    this.#cleanSlots = 0;
     const { store, journal } = this.#options;
     const isFirst = this.#map === undefined;
     this.#map = map;
@@ -158,6 +161,12 @@ export class ReplicaTransition {
     this.#clear(slots);
   }
 
+  /** Whether no change of replicas is in progress, and the records of other nodes' slots have been dropped. */
+  get isIdle(): boolean {
+    const changes = this.#map?.replicas;
+    return changes === undefined || (changes.begun === 0 && this.#cleanSlots >= SLOT_COUNT);
+  }
+
   tick(nowMs: number): void {
     this.#reportFilled(nowMs);
     this.#dropOthers();
@@ -190,10 +199,12 @@ export class ReplicaTransition {
     for (let scanned = 0; scanned < SLOTS_PER_TICK; scanned++) {
       const slot = this.#position;
       this.#position = (slot + 1) % SLOT_COUNT;
+      this.#cleanSlots++;
       for (const id of store.buckets.keys()) {
         if (store.keyCountInSlot(id, slot) === 0) continue;
         const { members, includesSelf } = sets.at(slot, id);
         if (members.length === 0 || includesSelf) continue;
+        this.#cleanSlots = 0;
         if (handOver(id, slot, members)) store.clearSlot(id, slot);
       }
     }
