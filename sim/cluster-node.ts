@@ -29,6 +29,8 @@ export interface ClusterNode {
   retired: boolean;
   /** The node joins an existing cluster. */
   joins: boolean;
+  /** `node.weight`, unless it is the default. */
+  weight?: number;
   /** The node was told to leave. */
   isLeaving: boolean;
   /** The node is not restarted before this time. */

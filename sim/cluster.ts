@@ -216,6 +216,7 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
         addresses: listAddresses(this.nodes),
         firstAddresses: listAddresses(this.#firstNodes),
         joins: node.joins,
+        weight: node.weight,
         release: node.release,
         swarm: this.#swarm,
         storage: node.storage,

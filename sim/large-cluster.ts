@@ -31,6 +31,12 @@ import type { Workload } from './workloads/workload.js';
 import { WriteOnceWorkload } from './workloads/write-once.js';
 
 const JOINING_NODES = 2;
+/**
+ * Every node applies every step of a slot migration, so simulating one costs the square of the cluster's size. Above this size, the
+ * nodes that join and the one that leaves have a small weight, and so few slots.
+ */
+const MAX_NODES_OF_EQUAL_WEIGHT = 32;
+const SMALL_WEIGHT = 0.1;
 const CLIENTS_PER_WORKLOAD = 3;
 const THINK_MEAN_MS = 100;
 const CHECK_INTERVAL_MS = 100;
@@ -143,6 +149,8 @@ class LargeClusterRun {
   async #form(): Promise<void> {
     const { nodes } = this.#cluster;
     for (const node of nodes.slice(-JOINING_NODES)) node.joins = true;
+    if (nodes.length > MAX_NODES_OF_EQUAL_WEIGHT)
+      for (const node of nodes.slice(-JOINING_NODES)) node.weight = SMALL_WEIGHT;
     const founders = nodes.filter(({ joins }) => !joins);
     for (const node of founders) this.#cluster.startLater(node, this.#random.float() * 200);
     await this.#step('the cluster forms', () => founders.every(({ server }) => server?.status.ready()));
@@ -202,7 +210,9 @@ class LargeClusterRun {
 
   async #remove(): Promise<void> {
     const cluster = this.#cluster;
-    const [node, operator] = this.#random.shuffle([...cluster.nodes]) as [ClusterNode, ClusterNode];
+    const shuffled = this.#random.shuffle([...cluster.nodes]);
+    const node = shuffled.find(({ weight }) => weight !== undefined) ?? shuffled[0]!;
+    const operator = shuffled.find((other) => other !== node)!;
     node.isLeaving = true;
     cluster.within(operator.id, () => {
       operator.server?.admin.nodes.remove(node.id).catch((error: unknown) => cluster.report(error));

@@ -24,6 +24,7 @@ export interface NodeStart {
   readonly firstAddresses: readonly string[];
   /** Whether the node joins later instead of forming the cluster. */
   readonly joins: boolean;
+  readonly weight?: number | undefined;
   readonly release: Release;
   readonly swarm: Swarm;
   readonly storage: NodeStorage;
@@ -92,6 +93,7 @@ function buildConfiguration(start: NodeStart): NodeConfiguration {
       ...defaults.node,
       id,
       dataDir: DATA_DIRECTORY,
+      weight: start.weight ?? defaults.node.weight,
       roles: start.index < addresses.length - swarm.logNodes ? defaults.node.roles : ['log', 'coordinator'],
       ...(start.joins && swarm.replaceNodesEveryMs > 0 && swarm.topology === 'managed'
         ? { spare: true }

@@ -319,6 +319,11 @@ export const LIMITS = {
   maxReplicas: 16,
   /** Nodes that store data. Each has a group, and at this limit 16 slots if all weights are equal. */
   maxStorageNodes: 1024,
+  /**
+   * Nodes of a managed cluster from level 2 on: the largest size that `sim/large-cluster.ts` has shown to work. Group 0 rejects
+   * further nodes, so another value needs a new level. Versions have capacity for 512.
+   */
+  maxNodes: 256,
   /** Nodes of a managed cluster in which all keep links to each other. In a larger one a node has about as many neighbours. */
   maxFullMeshNodes: 12,
   /**

@@ -12,6 +12,7 @@ import { PLACEMENTS, type PlacementName } from '../placement/index.js';
 import { mapVoters, storesData, toGroupDescription } from './arrangement.js';
 import { buildBucket, isRejection } from './bucket-policy.js';
 import { withAssignedSlot } from './bucket-slots.js';
+import { getMaxNodes } from './cluster-size.js';
 import { firstLevel, withoutRelease } from './level-changes.js';
 import { keepsLogs, withLogReplicas } from './log-replicas.js';
 import { firstLogs, firstMapReplication } from './logs.js';
@@ -33,6 +34,9 @@ export function firstMap(options: {
     .sort((left, right) => (left.id < right.id ? -1 : left.id > right.id ? 1 : 0));
   const storage = nodes.filter(storesData);
   checkRoles(nodes);
+  const level = firstLevel(options.nodes);
+  if (nodes.length > getMaxNodes(level))
+    throw new QuoinError('CONFIG_INVALID', `a cluster has at most ${getMaxNodes(level)} nodes`);
   const { groups: placed, slotOwners, nextGroup } = PLACEMENTS[options.placement](storage, options.replicas);
   const loggers = withLogReplicas(placed, nodes, options.replicas);
   const groups = placed.map(({ id, members }) => toGroupDescription(id, members, loggers.get(id)!));
@@ -45,7 +49,6 @@ export function firstMap(options: {
     const described = firstBucket(bucket.id ?? numbered.indexOf(bucket), bucket, groupSize);
     buckets.push(withAssignedSlot({ slotOwners, buckets }, described, bucket));
   }
-  const level = firstLevel(options.nodes);
   return {
     epoch: 1,
     clusterName: options.clusterName,

@@ -12,6 +12,7 @@ import {
   withSubstitute,
   withUpdatedVoters,
 } from './arrangement.js';
+import { getMaxNodes } from './cluster-size.js';
 import { isLogNode, keepsLogs } from './log-replicas.js';
 import { type ClusterMap, getOrdinals, type NodeDescription } from './map.js';
 import { type ChangeResult, refused } from './map-change.js';
@@ -75,11 +76,11 @@ function withNode(map: ClusterMap, before: NodeDescription, after: NodeDescripti
 
 /**
  * Returns the first unused ordinal at or after `from`, wrapping around, or -1. Versions in eventual buckets can encode only
- * `MAX_ORDINALS` ordinals.
+ * `count` ordinals.
  */
-function freeOrdinal(taken: ReadonlySet<number>, from: number): number {
-  for (let step = 0; step < MAX_ORDINALS; step++) {
-    const ordinal = (from + step) % MAX_ORDINALS;
+function freeOrdinal(taken: ReadonlySet<number>, from: number, count: number): number {
+  for (let step = 0; step < count; step++) {
+    const ordinal = (from + step) % count;
     if (!taken.has(ordinal)) return ordinal;
   }
   return -1;
@@ -96,13 +97,16 @@ export function applyAddNode(map: ClusterMap, node: NodeDescription): ChangeResu
     return refused('NODE_EXISTS', `${node.grpc} is the address of node '${neighbour.id}'`);
   const ordinals = getOrdinals(map);
   const wanted = node.ordinal ?? map.nextOrdinal ?? map.nodes.length;
-  const ordinal = freeOrdinal(new Set(ordinals.values()), wanted);
-  if (ordinal < 0) return refused('OVERLOADED', `a cluster has at most ${MAX_ORDINALS} nodes`);
+  // Wide ordinals are used only when the others may run out, and never on a ring, whose nodes bring their own.
+  const count =
+    map.nodes.length < MAX_ORDINALS || node.ordinal !== undefined ? MAX_ORDINALS : getMaxNodes(map);
+  const ordinal = freeOrdinal(new Set(ordinals.values()), wanted, count);
+  if (ordinal < 0) return refused('OVERLOADED', `a cluster has at most ${count} nodes`);
   const added = { ...node, ordinal };
   const nodes = [...map.nodes.map((other) => ({ ...other, ordinal: ordinals.get(other.id)! })), added];
   return {
     answer: { ok: true, node: added },
-    changed: { ...rearrangeGroups(map, nodes), nextOrdinal: (ordinal + 1) % MAX_ORDINALS },
+    changed: { ...rearrangeGroups(map, nodes), nextOrdinal: (ordinal + 1) % count },
   };
 }
 

@@ -2,6 +2,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { simulateLargeCluster } from '../../sim/large-cluster.js';
 import { patchMethod } from '../../sim/patch.js';
+import { LIMITS } from '../../src/base/limits.js';
 import { LeaderGossip } from '../../src/node/leader-gossip.js';
 import { variants } from '../support/effort.js';
 
@@ -9,7 +10,7 @@ const SMALL_NODES = 16;
 const TIMEOUT_MS = 3_600_000;
 
 describe('a cluster without a full mesh', () => {
-  it.each(variants([SMALL_NODES, 64, 128]))(
+  it.each(variants([SMALL_NODES, 64, LIMITS.maxNodes]))(
     'of %i nodes survives joins and failures, and keeps few links without requests',
     async (nodes) => {
       const report = await simulateLargeCluster({ seed: '1', nodes });

@@ -22,11 +22,8 @@ const MAX_PORT = 65_535;
 
 export function parseProcessCount(text: string): number {
   const count = /^\d+$/.test(text) ? Number(text) : 0;
-  if (count >= 1 && count <= LIMITS.maxStorageNodes) return count;
-  throw new QuoinError(
-    'USAGE',
-    `--processes ${text}: must be a whole number from 1 to ${LIMITS.maxStorageNodes}`,
-  );
+  if (count >= 1 && count <= LIMITS.maxNodes) return count;
+  throw new QuoinError('USAGE', `--processes ${text}: must be a whole number from 1 to ${LIMITS.maxNodes}`);
 }
 
 function toProcessDirectory(directory: string, number: number): string {

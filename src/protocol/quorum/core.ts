@@ -146,9 +146,9 @@ export class QuorumCore implements QuorumCoreContract {
     return this.#context.clock.observe(version, timeMs);
   }
 
-  /** The cluster map has given this node another ordinal. */
-  setOrdinal(ordinal: number): void {
-    this.#context.clock.setOrdinal(ordinal);
+  /** The cluster map names this node's ordinal, and says whether ordinals are wide. */
+  setOrdinal(ordinal: number, isWide: boolean): void {
+    this.#context.clock.setOrdinal(ordinal, isWide);
   }
 
   /** This node's time was ahead of the cluster's, and has been set back to `timeMs`. */

@@ -290,7 +290,7 @@ export interface QuorumTiming {
 
 export interface QuorumCoreOptions {
   readonly self: NodeId;
-  /** This node's number in the cluster map, below 128: the tie-break of versions. */
+  /** This node's number in the cluster map, below 512: the tie-break of versions. */
   readonly ordinal: number;
   readonly store: VersionedRecords;
   readonly random: () => number;

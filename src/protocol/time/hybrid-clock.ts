@@ -4,6 +4,9 @@
  *
  *   version = milliseconds since 2024-01-01T00:00Z (40 bits), counter (6 bits), ordinal of the node (7 bits)
  *
+ * A large cluster uses wide ordinals: their two high bits take the two low bits of the counter, so a node assigns only every fourth
+ * counter value. The order of versions and their format stay the same.
+ *
  * Invariants:
  * - a clock never assigns a version twice, nor one below any that it has assigned or observed; except for `nextOrLatest`, whose
  *   callers make sure that no key gets one twice. After a crash, and after its time was set back, it may assign earlier versions
@@ -18,8 +21,10 @@
 import { invariant } from '../../base/errors.js';
 import { VERSION_EPOCH_MS, VERSIONS_PER_MS } from '../../base/eventual-version.js';
 
-/** Node ordinals are below this. */
+/** Node ordinals are below this, unless they are wide. */
 export const MAX_ORDINALS = 128;
+/** Wide ordinals are below this. They exist from level 2 on. */
+export const MAX_WIDE_ORDINALS = 512;
 
 export const COUNTERS_PER_MS = 64;
 invariant(COUNTERS_PER_MS * MAX_ORDINALS === VERSIONS_PER_MS, 'counter and ordinal do not fill the low bits');
@@ -58,14 +63,15 @@ export function highestVersionAt(timeMs: number, maxDriftMs: number): number {
 
 function checkedOrdinal(ordinal: number): number {
   invariant(
-    Number.isInteger(ordinal) && ordinal >= 0 && ordinal < MAX_ORDINALS,
-    'a node ordinal exceeds seven bits',
+    Number.isInteger(ordinal) && ordinal >= 0 && ordinal < MAX_WIDE_ORDINALS,
+    'a node ordinal exceeds nine bits',
   );
   return ordinal;
 }
 
 export class HybridClock {
   #ordinal: number;
+  #isWide: boolean;
   readonly #maxDriftMs: number;
   /** The highest assigned or observed version without ordinal: milliseconds and counter. */
   #latest: number;
@@ -75,14 +81,23 @@ export class HybridClock {
   /** `lastVersion` is the highest version known from before, or 0 if there is none. */
   constructor(ordinal: number, maxDriftMs: number, lastVersion = 0) {
     this.#ordinal = checkedOrdinal(ordinal);
+    this.#isWide = ordinal >= MAX_ORDINALS;
     this.#maxDriftMs = maxDriftMs;
     this.#latest = Math.floor(lastVersion / MAX_ORDINALS);
     this.#observed = this.#latest;
   }
 
-  /** Sets the ordinal for later versions, after another node turned out to have the same one. */
-  setOrdinal(ordinal: number): void {
+  /** Sets the ordinal for later versions, and whether the cluster uses wide ordinals. */
+  setOrdinal(ordinal: number, isWide = false): void {
     this.#ordinal = checkedOrdinal(ordinal);
+    this.#isWide = isWide || ordinal >= MAX_ORDINALS;
+  }
+
+  /** Returns the first logical time from `logical` on that this node may assign. */
+  #roundUp(logical: number): number {
+    if (!this.#isWide) return logical;
+    const stride = MAX_WIDE_ORDINALS / MAX_ORDINALS;
+    return logical + ((Math.floor(this.#ordinal / MAX_ORDINALS) - (logical % stride) + stride) % stride);
   }
 
   /**
@@ -92,7 +107,8 @@ export class HybridClock {
   next(timeMs: number, atLeastAbove = 0): number {
     let logical = Math.max(sinceEpochMs(timeMs) * COUNTERS_PER_MS, this.#latest + 1);
     if (atLeastAbove > 0) logical = Math.max(logical, Math.floor(atLeastAbove / MAX_ORDINALS) + 1);
-    const version = logical * MAX_ORDINALS + this.#ordinal;
+    logical = this.#roundUp(logical);
+    const version = logical * MAX_ORDINALS + (this.#ordinal % MAX_ORDINALS);
     if (version > highestVersionAt(timeMs, this.#maxDriftMs)) return 0;
     invariant(logical < END_MS * COUNTERS_PER_MS, 'the current time does not fit into a version');
     this.#latest = logical;
@@ -109,7 +125,9 @@ export class HybridClock {
     // The clock is ahead because of its own versions: observed ones are lower, and so below the repeated one.
     const startedAt = Math.max(timeLogical, this.#observed);
     if (this.#latest <= startedAt + SHARING_AHEAD_MS * COUNTERS_PER_MS) return this.next(timeMs);
-    const version = this.#latest * MAX_ORDINALS + this.#ordinal;
+    // The latest version may be from before the switch to wide ordinals.
+    if (this.#roundUp(this.#latest) !== this.#latest) return this.next(timeMs);
+    const version = this.#latest * MAX_ORDINALS + (this.#ordinal % MAX_ORDINALS);
     return version > highestVersionAt(timeMs, this.#maxDriftMs) ? 0 : version;
   }
 

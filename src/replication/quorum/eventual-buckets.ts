@@ -13,6 +13,7 @@ import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { NodeLevel } from '../../base/node-level.js';
 import { computeSlot, keyHashToSlot, slotToFirstKeyHash } from '../../base/slots.js';
+import { hasWideOrdinals } from '../../cluster/cluster-size.js';
 import { type ClusterMap, getOrdinals } from '../../cluster/map.js';
 import type { FilledReport } from '../../cluster/map-change.js';
 import { awaitedNodes } from '../../cluster/replica-changes.js';
@@ -404,8 +405,6 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     for (const [id, ordinal] of this.#ordinals)
       if (ordinals.get(id) !== ordinal) opened.handoff.dropTarget(id);
     this.#noteOrdinals(map);
-    const own = ordinals.get(this.#options.self);
-    if (own !== undefined) opened.core.setOrdinal(own);
     this.#take(map);
     this.#early.arrived(map.epoch);
     const postponed = this.#postponed;
@@ -440,6 +439,8 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     const opened = this.#opened;
     if (opened === undefined) return;
     const { antiEntropy, transition, replica } = opened;
+    const own = this.#ordinals.get(this.#options.self);
+    if (own !== undefined) opened.core.setOrdinal(own, hasWideOrdinals(map));
     const formerRole = this.#sets.roleTest();
     this.#sets.take(map);
     transition.follow(map, formerRole);

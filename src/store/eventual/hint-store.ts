@@ -18,7 +18,7 @@ import type { Engine } from '../../engine/types.js';
 import type { HintName, HintPage, HintStore } from '../../protocol/hints/types.js';
 import { forEachMutation, MutationEncoder } from '../../protocol/quorum/codec.js';
 import type { MutationBatch, NodeId } from '../../protocol/quorum/types.js';
-import { MAX_ORDINALS } from '../../protocol/time/hybrid-clock.js';
+import { MAX_WIDE_ORDINALS } from '../../protocol/time/hybrid-clock.js';
 
 export interface EngineHintStoreOptions {
   readonly engine: Engine;
@@ -35,7 +35,7 @@ export class EngineHintStore implements HintStore {
   readonly #getNode: (ordinal: number) => NodeId | undefined;
   readonly #knowsBucket: (bucketId: number) => boolean;
   /** Bytes of keys and values, by ordinal. */
-  readonly #bytes = new Float64Array(MAX_ORDINALS);
+  readonly #bytes = new Float64Array(MAX_WIDE_ORDINALS);
   readonly #keyWriter = new ByteWriter();
   readonly #encoder = new MutationEncoder();
 
@@ -44,7 +44,7 @@ export class EngineHintStore implements HintStore {
     this.#getOrdinal = options.getOrdinal;
     this.#getNode = options.getNode;
     this.#knowsBucket = options.knowsBucket;
-    for (let ordinal = 0; ordinal < MAX_ORDINALS; ordinal++) {
+    for (let ordinal = 0; ordinal < MAX_WIDE_ORDINALS; ordinal++) {
       if (this.#engine.keyCountInSlot(ordinal) === 0) continue;
       this.#engine.scan(
         slotToFirstKeyHash(ordinal),
@@ -59,7 +59,7 @@ export class EngineHintStore implements HintStore {
 
   #getSlot(target: NodeId): number {
     const ordinal = this.#getOrdinal(target);
-    invariant(ordinal < MAX_ORDINALS, 'a node ordinal exceeds seven bits');
+    invariant(ordinal < MAX_WIDE_ORDINALS, 'a node ordinal exceeds nine bits');
     return ordinal;
   }
 
@@ -141,7 +141,7 @@ export class EngineHintStore implements HintStore {
 
   targets(): readonly NodeId[] {
     const targets: NodeId[] = [];
-    for (let ordinal = 0; ordinal < MAX_ORDINALS; ordinal++) {
+    for (let ordinal = 0; ordinal < MAX_WIDE_ORDINALS; ordinal++) {
       if (this.#engine.keyCountInSlot(ordinal) === 0) continue;
       const node = this.#getNode(ordinal);
       if (node !== undefined) targets.push(node);

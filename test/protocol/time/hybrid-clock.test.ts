@@ -132,3 +132,25 @@ describe('the hybrid clock', () => {
     expect(new Set([1, 2, 3].map(() => clock.nextOrLatest(wallMs + 100))).size).toBe(3);
   });
 });
+
+describe('wide ordinals', () => {
+  it('keep the versions of nodes apart whose low seven bits are equal', () => {
+    const assigned = [5, 133, 261, 389].map((ordinal) => {
+      const clock = new HybridClock(ordinal, DRIFT_MS);
+      clock.setOrdinal(ordinal, true);
+      return Array.from({ length: 2000 }, () => clock.nextOrLatest(NOW));
+    });
+    for (const versions of assigned)
+      expect(versions).toEqual(versions.toSorted((left, right) => left - right));
+    expect(new Set(assigned.flat()).size).toBe(assigned.reduce((sum, some) => sum + new Set(some).size, 0));
+  });
+
+  it('do not repeat a version from before the switch that is now another node’s', () => {
+    const clock = new HybridClock(5, DRIFT_MS);
+    let before = 0;
+    for (let count = 0; count < 2000; count++) before = clock.nextOrLatest(NOW);
+    clock.setOrdinal(5, true);
+    expect(versionCounter(before) % 4).not.toBe(0);
+    expect(versionCounter(clock.nextOrLatest(NOW)) % 4).toBe(0);
+  });
+});
