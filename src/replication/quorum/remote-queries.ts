@@ -132,7 +132,7 @@ export class RemoteQueries {
   ): Reply {
     // A node of a newer version may know more commands. Writes are never sent as queries.
     if (definition === undefined || definition.isWrite)
-      return ErrorReply.of('NOT_SUPPORTED', 'the queried node does not know the command');
+      return ErrorReply.of('NOT_SUPPORTED', 'the node asked does not know the command');
     if (this.#host.peers.queuedBytes(from) > LIMITS.maxPeerResponseBytes)
       return ErrorReply.of('OVERLOADED', 'too many answers wait for this node');
     return this.#host.serve(group, bucketId, definition, args, from);

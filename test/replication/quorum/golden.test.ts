@@ -44,7 +44,7 @@ describe('the golden file of queries', () => {
   const REPLIES: readonly Reply[] = [
     300,
     [KEY, Buffer.from([0xff])],
-    ErrorReply.of('NOT_SUPPORTED', 'the queried node does not know the command'),
+    ErrorReply.of('NOT_SUPPORTED', 'the node asked does not know the command'),
   ];
   const FIRST_ID = 300;
 
