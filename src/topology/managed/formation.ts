@@ -32,7 +32,7 @@ export const FOUNDING_TIMEOUT_MS = 5000;
 /** Interval between the ballots of different first nodes, so that they rarely disturb each other. */
 const BALLOT_MS = 3000;
 /** Members of a large cluster that a new node asks for admission, besides those in `cluster.join`. */
-const MAX_ASKED_MEMBERS = 5;
+const MAX_CONTACTED_MEMBERS = 5;
 
 /** What the formation needs of the node. */
 export interface FormationHost {
@@ -269,7 +269,7 @@ export class Formation {
       this.#members.clear();
       // Each member responds with the whole map. A node that the map already names needs its neighbours, so it asks all.
       const asksAll = !usesOverlay(map) || nodes.some(({ id }) => id === this.#host.self.id);
-      for (const { id, grpc } of asksAll ? nodes : nodes.slice(0, MAX_ASKED_MEMBERS))
+      for (const { id, grpc } of asksAll ? nodes : nodes.slice(0, MAX_CONTACTED_MEMBERS))
         if (id !== this.#host.self.id) this.#members.set(id, grpc);
     }
     if (this.#members.has(sender.id) && parseAddress(sender.grpc) !== undefined)

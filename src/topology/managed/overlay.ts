@@ -20,10 +20,10 @@ import type { TopologyHost } from '../topology.js';
 const RINGS = 3;
 const CHECK_INTERVAL_MS = 1000;
 
-export type OverlayHost = Pick<TopologyHost, 'self' | 'known' | 'peers' | 'membership'>;
+export type LinkOverlayHost = Pick<TopologyHost, 'self' | 'known' | 'peers' | 'membership'>;
 
 export class Overlay {
-  readonly #host: OverlayHost;
+  readonly #host: LinkOverlayHost;
   #nodes: readonly NodeId[] = [];
   /** The other nodes of each ring, starting with the one after this node. */
   #rings: readonly (readonly NodeId[])[] = [];
@@ -32,7 +32,7 @@ export class Overlay {
   #neighbours: ReadonlySet<NodeId> | undefined;
   #nextCheckMs = 0;
 
-  constructor(host: OverlayHost) {
+  constructor(host: LinkOverlayHost) {
     this.#host = host;
   }
 
