@@ -200,26 +200,29 @@ async function updateForGood(): Promise<void> {
   await queues.park('raised');
 }
 
-/** The earlier release refuses the directory and the cluster, and changes neither. */
+/**
+ * The earlier release refuses the directory and the cluster, and changes neither. This is not tried on `REDIS_NODE`, because a node
+ * with an empty directory replies LOADING until it is rejected, and ioredis has no other node to try.
+ */
 async function tryEarlierRelease(): Promise<void> {
-  await stop('n2');
-  const { dataDirectory } = fleet.node('n2');
+  await stop('n1');
+  const { dataDirectory } = fleet.node('n1');
   const files = filesIn(dataDirectory);
-  expect(await rejectionOf(start('n2', earlier))).toMatch(/^quoin: LOG_TOO_NEW: the data directory /);
+  expect(await rejectionOf(start('n1', earlier))).toMatch(/^quoin: LOG_TOO_NEW: the data directory /);
   expect(filesIn(dataDirectory)).toEqual(files);
 
   const map = async (): Promise<unknown> => {
-    const answer = await fetch(`http://${fleet.node('n1').http}/v1/cluster`);
+    const answer = await fetch(`http://${fleet.node('n2').http}/v1/cluster`);
     const { epoch, nodes } = (await answer.json()) as { epoch: number; nodes: { incarnation: string }[] };
     return [epoch, nodes.map(({ incarnation }) => incarnation)];
   };
   const before = await map();
   const empty = `node.dataDir=${join(fleet.directory, 'empty')}`;
-  expect(await rejectionOf(start('n2', earlier, '--set', empty))).toMatch(
+  expect(await rejectionOf(start('n1', earlier, '--set', empty))).toMatch(
     /^quoin: WRONG_VERSION: the cluster /,
   );
   expect(await map()).toEqual(before);
-  await bringBack('n2', next);
+  await bringBack('n1', next);
 }
 
 async function checkClients(): Promise<void> {
