@@ -227,6 +227,7 @@ export const SECTIONS: readonly Section[] = [
       `Each node is a slow machine of its own: it sleeps whenever it has used more than ${SLOW_CORE_SHARE} of a core.`,
       `Each has ${IN_FLIGHT_PER_NODE} requests in flight, to buckets that spread their keys and keep three copies.`,
       'Clients ask a node that serves the key, as those of Redis Cluster do, except in the row "through any node".',
+      'A ratio above the ideal is noise: rounds of the same load often differ by a quarter.',
       'The nodes still share one disk and the caches, and have no network between them: see [what this cannot show](../bench/README.md#slow-nodes).',
     ],
     conclude: (figures) => [
