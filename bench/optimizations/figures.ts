@@ -28,7 +28,7 @@ const MIN_ROUNDS = 3;
 /** Three rounds of equal sides are separated by chance once in ten runs, so a small difference does not count. */
 const MIN_DIFFERENCE_PERCENT = 5;
 
-export const DIFFERENCE_RULE = `Off and on differ if every round of one beats every round of the other, and their medians are at least ${MIN_DIFFERENCE_PERCENT} % apart.`;
+export const DIFFERENCE_RULE = `Off and on differ if every round of one beats every round of the other, and their medians are at least ${MIN_DIFFERENCE_PERCENT} % apart. Wide ranges can hide a difference.`;
 
 type Verdict = 'better' | 'worse' | 'no difference' | 'too few rounds';
 
