@@ -33,7 +33,7 @@ import { WriteOnceWorkload } from './workloads/write-once.js';
 const JOINING_NODES = 2;
 /**
  * Every node applies every step of a slot migration, so simulating one costs the square of the cluster's size. Above this size, the
- * nodes that join and the one that leaves have a small weight, and so few slots.
+ * nodes that join and the one that leaves have a small weight, which gives them few slots.
  */
 const MAX_NODES_OF_EQUAL_WEIGHT = 32;
 const SMALL_WEIGHT = 0.1;
