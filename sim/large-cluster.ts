@@ -1,7 +1,7 @@
 /**
  * A managed cluster of whole nodes that is too large for a full mesh. It forms, and while clients work it admits nodes, loses
  * some (killed, cut off, without their disk) and removes one. It must end healthy, and is then measured without requests.
- * Run directly (`npx tsx sim/large-cluster.ts 128`), it prints its figures for that number of nodes.
+ * Run directly (`npx tsx sim/large-cluster.ts 64`), it prints its figures for that number of nodes.
  */
 import { fileURLToPath } from 'node:url';
 import { SLOT_COUNT } from '../src/base/slots.js';

@@ -138,7 +138,8 @@ export function withUpdatedVoters(
  * remain, then other storage nodes. If their number is even, it adds a node with only the role `log`, which has the map like
  * every other node.
  *
- * From level 2 on the voters are spread evenly over the zones. With three zones or more, a majority survives the loss of any zone.
+ * From level 2 on the voters are spread evenly over the zones. Where storage nodes vote and there are three zones or more, a
+ * majority survives the loss of any zone.
  */
 export function mapVoters(
   current: readonly NodeId[],
