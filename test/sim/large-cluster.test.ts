@@ -16,7 +16,7 @@ describe('a cluster without a full mesh', () => {
       const report = await simulateLargeCluster({ seed: '1', nodes });
       expect(report.operations).toBeGreaterThan(100);
       expect(report.meanLinks).toBeLessThan(12);
-      expect(report.framesPerSecond).toBeLessThan(100);
+      expect(report.framesPerSecond).toBeLessThan(45);
       expect(report.timeSpreadMs).toBeLessThan(250);
     },
     TIMEOUT_MS,
