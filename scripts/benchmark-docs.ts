@@ -20,17 +20,20 @@ const INTRODUCTION = [
   'For figures to plan with, [measure where you mean to run Quoin](../bench/README.md).',
 ];
 
+/** Returns a sentence for each command and machine that the stored results come from. */
+function listSources(results: readonly string[], directory: string): string[] {
+  const stored = results.flatMap((name) => storedResult(name, directory) ?? []);
+  return [...new Set(stored.map(({ command, machine }) => `Measured by \`${command}\`\non ${machine}.`))];
+}
+
 /** Returns the paragraphs of a section, or none if nothing of it was measured. */
 function renderSection({ heading, method, results, present }: Section, directory: string): string[] {
   const figures: Record<string, unknown> = {};
-  const sources = new Set<string>();
   for (const name of results) {
     const stored = storedResult(name, directory);
-    if (stored === undefined) continue;
-    figures[name] = stored.figures;
-    sources.add(`Measured by \`${stored.command}\`\non ${stored.machine}.`);
+    if (stored !== undefined) figures[name] = stored.figures;
   }
-  if (sources.size === 0) return [];
+  if (Object.keys(figures).length === 0) return [];
   const { tables, plots = {}, conclusion } = present(figures);
   if (tables.length === 0) return [];
   return [
@@ -39,14 +42,23 @@ function renderSection({ heading, method, results, present }: Section, directory
     ...tables.map(renderMarkdownTable),
     ...Object.entries(plots).map(([name, { title }]) => `![${title}](images/${name}.svg)`),
     conclusion.join('\n'),
-    [...sources].join('\n'),
   ].filter((paragraph) => paragraph !== '');
 }
 
-/** Returns the page; `directory` has the results. */
+/** Returns the page; `directory` has the results. Their source stands once at the top if it is one run, and otherwise in each section. */
 export function renderBenchmarks(directory = RESULTS_DIRECTORY): string {
-  const sections = SECTIONS.flatMap((section) => renderSection(section, directory));
-  return `${['# Benchmarks', INTRODUCTION.join('\n'), ...sections].join('\n\n')}\n`;
+  const sources = listSources(
+    SECTIONS.flatMap(({ results }) => results),
+    directory,
+  );
+  const isOneRun = sources.length === 1;
+  const sections = SECTIONS.flatMap((section) => {
+    const paragraphs = renderSection(section, directory);
+    return isOneRun || paragraphs.length === 0
+      ? paragraphs
+      : [...paragraphs, ...listSources(section.results, directory)];
+  });
+  return `${['# Benchmarks', INTRODUCTION.join('\n'), ...(isOneRun ? sources : []), ...sections].join('\n\n')}\n`;
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {

@@ -4,13 +4,14 @@
  */
 import { THROUGHPUT_MEASURES } from '../bench/compare/measures.js';
 import type { Part } from '../bench/compare/part.js';
-import { failover, limits, repair } from '../bench/compare/parts.js';
+import { failover, limits, near, repair, tls } from '../bench/compare/parts.js';
 import type { Rates } from '../bench/compare/rounds.js';
 import type { Table } from '../bench/compare/table.js';
 import { type Throughput, throughputTables } from '../bench/compare/throughput.js';
 import { disk, latency, shards } from '../bench/evaluation/evaluation.js';
 import { type Point, QUANTITIES, type Quantity } from '../bench/evaluation/lines.js';
 import { footprint } from '../bench/footprint/footprint.js';
+import { IN_FLIGHT_PER_NODE } from '../bench/load/pipelined-load.js';
 import {
   type ComparisonFigures,
   DIFFERENCE_RULE,
@@ -20,8 +21,8 @@ import {
 } from '../bench/optimizations/figures.js';
 import { optimizations, ROUND_TRIP_MS } from '../bench/optimizations/optimizations.js';
 import { describeWriteGrowth } from '../bench/scale-out/figures.js';
-import { IN_FLIGHT_PER_NODE } from '../bench/scale-out/pipelined-load.js';
 import { scaleOut } from '../bench/scale-out/scale-out.js';
+import type { TlsRates } from '../bench/security/tls-rates.js';
 import { strings } from '../bench/strings/strings.js';
 import type { Plot } from '../bench/support/plot.js';
 import { SLOW_CORE_SHARE } from '../bench/support/slow-nodes.js';
@@ -206,6 +207,28 @@ export const SECTIONS: readonly Section[] = [
       ],
     }),
   },
+  describePart(near, {
+    heading: 'Near caches',
+    method: [
+      'One caller reads 10,000 keys from a [near cache](develop/near-caches.md), while another client changes 100 of them a second.',
+    ],
+    conclude: () => ['A cached read does not leave the process, so it costs the cluster nothing.'],
+  }),
+  describePart(tls, {
+    heading: 'The cost of TLS',
+    method: [
+      '64 clients of redis-benchmark send values of 64 bytes to one node, over connections that stay open.',
+    ],
+    conclude: (rates) => {
+      const listRates = (wanted: TlsRates['way']): number[] =>
+        rates.filter(({ way }) => way === wanted).map(({ ratesPerSecond }) => median(ratesPerSecond));
+      const plain = listRates('without TLS');
+      return describeRatios(
+        listRates('with TLS').map((rate, index) => rate / plain[index]!),
+        (range) => `With TLS a node and its clients reach ${range} the rate without it.`,
+      );
+    },
+  }),
   describePart(failover, {
     heading: 'Failover',
     method: [
@@ -278,8 +301,8 @@ export const SECTIONS: readonly Section[] = [
     method: [
       'Each optimization is measured off and on, on three nodes, under a load that is limited by what it changes.',
       `*Slow nodes* are held to ${SLOW_CORE_SHARE} of a core each, like machines of their own. *Distant nodes* have a round trip of ${ROUND_TRIP_MS} ms between them.`,
-      'The clusters of a row run side by side, and take turns in each round.',
-      DIFFERENCE_RULE,
+      'The clusters of a row run side by side. Slow nodes are loaded at the same time, and the others alternately.',
+      ...DIFFERENCE_RULE,
     ],
     advice: [
       'Each gain holds for a load with that limit. Where nodes share their cores and have no latency between them, it can vanish.',

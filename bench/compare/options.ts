@@ -20,6 +20,11 @@ const MEASURE_SETS: Readonly<Record<string, readonly string[]>> = {
   evaluation: EVALUATION.map(({ name }) => name),
   scripts: SCRIPT_MEASURES.map(({ name }) => name),
   security: ['users', 'tls'],
+  // The manual shows these in `docs/benchmarks.md`.
+  manual: [
+    ...['set', 'get', 'limits', 'strings', 'types', 'sizes', 'valkey', 'footprint', 'scale-out'],
+    ...['disk', 'latency', 'shards', 'optimizations', 'repair', 'failover', 'near', 'tls'],
+  ],
 };
 
 /**
@@ -47,6 +52,7 @@ docs/benchmarks.md is written: see bench/README.md.
   --only LIST         of: ${MEASURE_NAMES.join(',')};
                       evaluation: ${MEASURE_SETS.evaluation!.join(',')}
                       scripts: ${MEASURE_SETS.scripts!.join(',')}
+                      manual: all that docs/benchmarks.md shows
   --systems LIST      of: ${SYSTEM_NAMES.join(',')}
   --keys LIST         sizes that the measure growth fills nodes to (default 100000,1000000,10000000)
   --nodes LIST        cluster sizes of the measure scale-out (default 3,6,9,12)

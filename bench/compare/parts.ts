@@ -77,6 +77,20 @@ export const failover = part({
   tables: failoverTable,
 });
 
+export const near = part({
+  name: 'near',
+  measure: ({ options: { rounds, clientRoundMs: clientDurationMs }, say }) =>
+    measureNearRates(rounds, clientDurationMs, say),
+  tables: nearRatesTable,
+});
+
+export const tls = part({
+  name: 'tls',
+  packages: () => ['redis-tools'],
+  measure: ({ options: { rounds, requests }, say }) => measureTlsRates(rounds, requests, say),
+  tables: tlsRatesTable,
+});
+
 export const PARTS = [
   limits,
   strings,
@@ -101,12 +115,7 @@ export const PARTS = [
       measureClientRates(rounds, clientDurationMs, say),
     tables: clientRatesTable,
   }),
-  part({
-    name: 'near',
-    measure: ({ options: { rounds, clientRoundMs: clientDurationMs }, say }) =>
-      measureNearRates(rounds, clientDurationMs, say),
-    tables: nearRatesTable,
-  }),
+  near,
   part({
     name: 'grpc',
     measure: ({ options: { rounds, clientRoundMs: clientDurationMs }, say }) =>
@@ -158,10 +167,5 @@ export const PARTS = [
     measure: ({ options: { rounds, requests }, say }) => measureUserRates(rounds, requests, say),
     tables: userRatesTable,
   }),
-  part({
-    name: 'tls',
-    packages: () => ['redis-tools'],
-    measure: ({ options: { rounds, requests }, say }) => measureTlsRates(rounds, requests, say),
-    tables: tlsRatesTable,
-  }),
+  tls,
 ] as const satisfies readonly Part[];

@@ -27,17 +27,23 @@ export interface ComparisonFigures {
 const MIN_ROUNDS = 3;
 /** Three rounds of equal sides are separated by chance once in ten runs, so a small difference does not count. */
 const MIN_DIFFERENCE_PERCENT = 5;
+/** Medians that are this far apart are not called equal, even if their ranges overlap. */
+const MIN_UNCLEAR_PERCENT = 15;
 
-export const DIFFERENCE_RULE = `Off and on differ if every round of one beats every round of the other, and their medians are at least ${MIN_DIFFERENCE_PERCENT} % apart. Wide ranges can hide a difference.`;
+export const DIFFERENCE_RULE = [
+  `Off and on differ if every round of one beats every round of the other, and their medians are at least ${MIN_DIFFERENCE_PERCENT} % apart.`,
+  `A row is *unclear* if its ranges overlap although its medians are ${MIN_UNCLEAR_PERCENT} % apart.`,
+];
 
-type Verdict = 'better' | 'worse' | 'no difference' | 'too few rounds';
+type Verdict = 'better' | 'worse' | 'no difference' | 'unclear' | 'too few rounds';
 
 function judge({ quantity, off, on }: ComparisonFigures): Verdict {
   if (Math.min(off.length, on.length) < MIN_ROUNDS) return 'too few rounds';
   const [lower, higher] = median(on) > median(off) ? [off, on] : [on, off];
-  const isSeparated = Math.max(...lower) < Math.min(...higher);
-  if (!isSeparated || median(higher) < median(lower) * (1 + MIN_DIFFERENCE_PERCENT / 100))
-    return 'no difference';
+  const percentApart = (median(higher) / median(lower) - 1) * 100;
+  if (percentApart < MIN_DIFFERENCE_PERCENT) return 'no difference';
+  if (Math.max(...lower) >= Math.min(...higher))
+    return percentApart < MIN_UNCLEAR_PERCENT ? 'no difference' : 'unclear';
   return (higher === on) === QUANTITIES[quantity].isMoreBetter ? 'better' : 'worse';
 }
 

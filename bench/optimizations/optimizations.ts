@@ -5,9 +5,11 @@
  */
 import type { Part } from '../compare/part.js';
 import { NO_SLOTS, type Settings } from '../load/machine-cluster.js';
+import { type AlternatingLoad, HANG_MS, sampleAlternately } from './alternating-loads.js';
 import { MIRROR_VARIABLE, type Setup } from './clusters.js';
-import { type Experiment, HANG_MS, type Load, measureExperiment } from './experiment.js';
+import { type Comparison, type Experiment, measureExperiment } from './experiment.js';
 import { type ComparisonFigures, tabulateComparisons } from './figures.js';
+import { SLOW_IN_FLIGHT, type SlowLoad, sampleSlowNodes } from './slow-loads.js';
 
 export const ROUND_TRIP_MS = 100;
 
@@ -40,64 +42,70 @@ const SINGLE_NODE = planSingleNode({});
 const NO_SYNC = planSingleNode({ sync: 'never' });
 const MIRROR = planSingleNode({ mirrorDir: `$${MIRROR_VARIABLE}` });
 
-/** A slow node sleeps for tens of milliseconds, so it takes many requests in flight to keep three of them busy. */
-const MANY_WRITES: Load = { clients: 192, pipeline: 4, route: 'leaders' };
-const MANY_READS: Load = { ...MANY_WRITES, readRatio: 1 };
-const MANY_IN_FLIGHT = `${MANY_WRITES.clients * MANY_WRITES.pipeline!} in flight`;
-const ONE_WRITER: Load = { clients: 1 };
-const MANY_WRITERS: Load = { clients: 64 };
+const WRITES: SlowLoad = { commands: ['SET'], route: 'leaders' };
+const MANY_IN_FLIGHT = `${SLOW_IN_FLIGHT} in flight`;
+const ONE_WRITER: AlternatingLoad = { clients: 1 };
+const MANY_WRITERS: AlternatingLoad = { clients: 64 };
 /** Few keys keep the data of the nodes small. */
 const LARGE_VALUES = { valueBytes: 64 * 1024, keys: 100 };
 
-function compareSetups(off: Setup, on: Setup, load: Load) {
+function compareSetups<const Load>(off: Setup, on: Setup, load: Load) {
   return { off: { setup: off, load }, on: { setup: on, load } };
 }
 
-const SLOW_NODES: Experiment = {
-  name: 'slow nodes',
-  isSlow: true,
+const SLOW_WRITES: Experiment<SlowLoad> = {
+  name: 'writes to slow nodes',
+  takeSamples: sampleSlowNodes,
   comparisons: [
     {
       subject: 'optimization',
       name: 'batching',
       load: `slow nodes, writes, ${MANY_IN_FLIGHT}`,
       quantity: 'rate',
-      ...compareSetups({ ...ONE_GROUP, without: 'batching' }, ONE_GROUP, MANY_WRITES),
+      ...compareSetups({ ...ONE_GROUP, without: 'batching' }, ONE_GROUP, WRITES),
     },
     {
       subject: 'optimization',
       name: 'three groups instead of one',
       load: `slow nodes, writes, ${MANY_IN_FLIGHT}`,
       quantity: 'rate',
-      ...compareSetups(ONE_GROUP, THREE_GROUPS, MANY_WRITES),
+      ...compareSetups(ONE_GROUP, THREE_GROUPS, WRITES),
     },
     {
       subject: 'optimization',
       name: 'a log replica as the third node',
       load: `slow nodes, writes, ${MANY_IN_FLIGHT}`,
       quantity: 'rate',
-      ...compareSetups(ONE_GROUP, LOG_REPLICA, MANY_WRITES),
+      ...compareSetups(ONE_GROUP, LOG_REPLICA, WRITES),
     },
     {
       subject: 'optimization',
       name: 'a log replica as the third node',
       load: 'the same load, on the third node alone',
       quantity: 'processor',
-      ...compareSetups(ONE_GROUP, LOG_REPLICA, MANY_WRITES),
+      ...compareSetups(ONE_GROUP, LOG_REPLICA, WRITES),
     },
+  ],
+};
+
+const SLOW_READS: Experiment<SlowLoad> = {
+  name: 'reads from slow nodes',
+  takeSamples: sampleSlowNodes,
+  comparisons: [
     {
       subject: 'optimization',
       name: 'reads from replicas',
       load: `slow nodes, linearizable reads, ${MANY_IN_FLIGHT}`,
       quantity: 'rate',
-      off: { setup: ONE_GROUP, load: MANY_READS },
-      on: { setup: ONE_GROUP, load: { ...MANY_READS, route: 'members' } },
+      off: { setup: ONE_GROUP, load: { commands: ['GET'], route: 'leaders' } },
+      on: { setup: { ...ONE_GROUP }, load: { commands: ['GET'], route: 'members' } },
     },
   ],
 };
 
-const DISTANT_NODES: Experiment = {
+const DISTANT_NODES: Experiment<AlternatingLoad> = {
   name: 'distant nodes',
+  takeSamples: sampleAlternately,
   roundTripMs: ROUND_TRIP_MS,
   comparisons: [
     {
@@ -124,8 +132,9 @@ const DISTANT_NODES: Experiment = {
   ],
 };
 
-const HANGING_NODE: Experiment = {
+const HANGING_NODE: Experiment<AlternatingLoad> = {
   name: 'a hanging node',
+  takeSamples: sampleAlternately,
   comparisons: [
     {
       subject: 'optimization',
@@ -137,7 +146,7 @@ const HANGING_NODE: Experiment = {
   ],
 };
 
-const compareLogs = (name: string, off: Setup, on: Setup): Experiment['comparisons'] => [
+const compareLogs = (name: string, off: Setup, on: Setup): Comparison<AlternatingLoad>[] => [
   {
     subject: 'safeguard',
     name,
@@ -154,16 +163,18 @@ const compareLogs = (name: string, off: Setup, on: Setup): Experiment['compariso
   },
 ];
 
-const LOG: Experiment = {
+const LOG: Experiment<AlternatingLoad> = {
   name: 'the log',
+  takeSamples: sampleAlternately,
   comparisons: [
     ...compareLogs('syncing the log', NO_SYNC, SINGLE_NODE),
     ...compareLogs('a mirror of the log', SINGLE_NODE, MIRROR),
   ],
 };
 
-const DAMAGE_CHECKS: Experiment = {
+const DAMAGE_CHECKS: Experiment<AlternatingLoad> = {
   name: 'checks for damage',
+  takeSamples: sampleAlternately,
   comparisons: [
     {
       subject: 'safeguard',
@@ -191,9 +202,9 @@ const DAMAGE_CHECKS: Experiment = {
   ],
 };
 
-const IDLE_REPAIR: Experiment = {
+const IDLE_REPAIR: Experiment<SlowLoad> = {
   name: 'repair with nothing to repair',
-  isSlow: true,
+  takeSamples: sampleSlowNodes,
   comparisons: [
     {
       subject: 'safeguard',
@@ -203,13 +214,21 @@ const IDLE_REPAIR: Experiment = {
       ...compareSetups(
         planEventual({ readRepair: false, hintedHandoff: false, antiEntropy: false }),
         planEventual({}),
-        { ...MANY_WRITES, readRatio: 0.5 },
+        { commands: ['SET', 'GET'], route: 'leaders' },
       ),
     },
   ],
 };
 
-export const EXPERIMENTS = [SLOW_NODES, DISTANT_NODES, HANGING_NODE, LOG, DAMAGE_CHECKS, IDLE_REPAIR];
+export const EXPERIMENTS: readonly Experiment<unknown>[] = [
+  SLOW_WRITES,
+  SLOW_READS,
+  DISTANT_NODES,
+  HANGING_NODE,
+  LOG,
+  DAMAGE_CHECKS,
+  IDLE_REPAIR,
+];
 
 export const optimizations: Part<ComparisonFigures[]> = {
   name: 'optimizations',

@@ -1,9 +1,9 @@
 /** The table and the plots of `scale-out`. Each figure is the median of the rounds, and each ratio compares with the smallest cluster. */
 import { type Table, thousands } from '../compare/table.js';
+import type { Command } from '../load/pipelined-load.js';
 import type { Line, Plot } from '../support/plot.js';
 import { SLOW_CORE_SHARE } from '../support/slow-nodes.js';
 import { median } from '../support/statistics.js';
-import type { Command } from './pipelined-load.js';
 
 export interface ScaleOutSample {
   readonly ratePerSecond: number;

@@ -6,13 +6,18 @@ import { cpus } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Part, Run } from '../compare/part.js';
 import type { MachineCluster } from '../load/machine-cluster.js';
+import {
+  type Command,
+  encodePipelines,
+  type NodeRequests,
+  withPipelinedLoad,
+} from '../load/pipelined-load.js';
 import { fetchRoutedTargets, type Route, type RoutedTarget } from '../load/routes.js';
 import { withCluster } from '../support/local-machine.js';
 import { processorSeconds } from '../support/single-node.js';
 import { SLOW_CORE_SHARE, SLOW_NODE_ENVIRONMENT, slowDownNodes } from '../support/slow-nodes.js';
 import { waitFor } from '../support/wait.js';
 import { buildScaleOutPlots, buildScaleOutTable, type LoadFigures, type ScaleOutSample } from './figures.js';
-import { type Command, encodePipelines, type NodeRequests, withPipelinedLoad } from './pipelined-load.js';
 
 interface Load {
   readonly name: string;
@@ -95,11 +100,11 @@ async function measureCluster(cluster: MachineCluster, { options, say }: Run): P
   for (const load of LOADS)
     requests.set(
       load,
-      encodePipelines(await findTargets(cluster, load.route), load.command, keysPerNode * nodes),
+      encodePipelines(await findTargets(cluster, load.route), [load.command], keysPerNode * nodes),
     );
   const runLoad = async <T>(load: Load, observe: (countReplies: () => number) => Promise<T>): Promise<T> => {
     await findTargets(cluster);
-    return await withPipelinedLoad(requests.get(load)!, load.bucket, observe);
+    return await withPipelinedLoad(requests.get(load)!, load, observe);
   };
 
   say(`  warming up ${nodes} nodes`);

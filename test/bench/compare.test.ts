@@ -17,6 +17,7 @@ import { parseRedisBenchmark, redisBenchmarkArgs } from '../../bench/support/red
 import { estimate, median, percentile } from '../../bench/support/statistics.js';
 import { checkWaitAofReply } from '../../bench/valkey/durable-writes.js';
 import { renderBenchmarks } from '../../scripts/benchmark-docs.js';
+import { SECTIONS } from '../../scripts/benchmark-sections.js';
 
 describe('statistics', () => {
   test('the median of an even number of samples lies between the two in the middle', () => {
@@ -260,6 +261,13 @@ describe('results', () => {
     expect(page).toBe(renderBenchmarks());
   });
 
+  test('on that page are those that `--only manual` measures', () => {
+    const shown = SECTIONS.flatMap(({ results }) => results).filter(
+      (name) => storedResult(name) !== undefined,
+    );
+    expect(parseCompareOptions(['--only', 'manual'])?.only).toEqual(new Set(shown));
+  });
+
   test('are shown with a title of its own for each table and plot, and without glued lines', () => {
     const lines = renderBenchmarks().split('\n');
     for (const pattern of [/^\*\*(.+)\*\*$/, /^!\[(.+)\]\(/]) {
@@ -269,7 +277,7 @@ describe('results', () => {
     expect(lines.filter((line) => line.length > 160 && !line.startsWith('|'))).toEqual([]);
   });
 
-  test('of each subject have a section with their ratios, command and machine', () => {
+  test('of each subject have a section with their ratios, and name their command and machine', () => {
     const timing = { seconds: 5, checkpointSeconds: 5 };
     const figures = {
       strings: { 'quoin-default': { SET: [30_000] }, etcd: { SET: [10_000] } },
@@ -292,7 +300,7 @@ describe('results', () => {
     const directory = mkdtempSync(join(tmpdir(), 'quoin-results-'));
     onTestFinished(() => rmSync(directory, { recursive: true }));
     storeResults({ ...results, figures }, directory);
-    const sections = renderBenchmarks(directory).split('\n## ').slice(1);
+    const [introduction, ...sections] = renderBenchmarks(directory).split('\n## ');
     expect(sections).toEqual([
       expect.stringContaining('| SET | 30.0 k | 10.0 k | 3.00 |'),
       expect.stringContaining('| XADD | 600 | 800 | 0.75 |'),
@@ -300,10 +308,15 @@ describe('results', () => {
       expect.stringContaining('| ZADD | 1200 | 1000 | 1.20 |'),
       expect.stringContaining('| set: member of 12 bytes | 70 | 200 | 61 |'),
     ]);
-    for (const section of sections) expect(section).toContain('Measured by `npm run bench`\non a machine.');
+    expect(introduction).toContain('Measured by `npm run bench`\non a machine.');
+    expect(sections.join()).not.toContain('Measured by');
     expect(sections[0]).toContain('With the guarantees of etcd, Quoin reaches 3.00 times its rate.');
     expect(sections[0]).not.toContain('An eventual bucket reaches');
     expect(sections[2]).toContain('takes changes at 0.90 times the rate of one of 100.');
+
+    storeResults({ ...results, machine: 'another', figures: { types: figures.types } }, directory);
+    const machines = renderBenchmarks(directory).match(/(?<=`\non ).*/g);
+    expect(machines).toEqual(['a machine.', 'another.', 'a machine.', 'a machine.', 'a machine.']);
   });
 
   test('are stored part by part, and a later run replaces its own parts alone', () => {

@@ -24,7 +24,8 @@ test.each([
   ['rate', [100, 110, 90], [70, 80, 75], 'worse: 25 % less'],
   ['latency', [100, 110, 90], [1, 2, 3], 'better: 1/50 as much'],
   ['processor', [100, 110, 90], [130, 150, 140], 'worse: 40 % more'],
-  ['rate', [100, 135, 90], [130, 150, 140], 'no difference'],
+  ['rate', [100, 135, 90], [130, 150, 140], 'unclear'],
+  ['rate', [100, 115, 90], [110, 105, 120], 'no difference'],
   ['rate', [100, 101, 99], [103, 104, 102], 'no difference'],
   ['rate', [100, 110], [300, 310], 'too few rounds'],
 ] as const)('a %s of %j without and %j with an optimization is "%s"', (quantity, off, on, verdict) => {

@@ -1,7 +1,7 @@
 /** The benchmark `scale-out`: its table, its plots and its requests. */
 import { describe, expect, test } from 'vitest';
+import { encodePipelines } from '../../bench/load/pipelined-load.js';
 import { describeWriteGrowth, type LoadFigures } from '../../bench/scale-out/figures.js';
-import { encodePipelines } from '../../bench/scale-out/pipelined-load.js';
 import { scaleOut } from '../../bench/scale-out/scale-out.js';
 import { computeSlot, SLOT_COUNT } from '../../src/base/slots.js';
 
@@ -55,7 +55,7 @@ describe('figures', () => {
 test('a node is asked only for the keys of its slots', () => {
   const half = SLOT_COUNT / 2;
   const target = { host: '127.0.0.1', port: 1, slots: new Uint8Array(SLOT_COUNT).fill(1, half) };
-  const [requests] = encodePipelines([target], 'GET', 1000);
+  const [requests] = encodePipelines([target], ['GET'], 1000);
   const keys = Buffer.concat(requests!.pipelines)
     .toString()
     .match(/key:\d+/g)!;

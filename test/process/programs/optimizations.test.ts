@@ -4,13 +4,18 @@ import { parseCompareOptions } from '../../../bench/compare/options.js';
 import { measureExperiment } from '../../../bench/optimizations/experiment.js';
 import { EXPERIMENTS } from '../../../bench/optimizations/optimizations.js';
 
-test('a short run measures lease reads off and on, with proxies between the nodes', async () => {
-  const experiment = EXPERIMENTS.find(({ roundTripMs }) => roundTripMs !== undefined)!;
-  const comparisons = experiment.comparisons.filter(({ name }) => name === 'lease reads');
+test.each([
+  ['lease reads', 'with proxies between the nodes'],
+  ['reads from replicas', 'on slow nodes'],
+])('a short run measures %s off and on, %s', async (wanted) => {
+  const isWanted = ({ name }: { readonly name: string }): boolean => name === wanted;
+  const experiment = EXPERIMENTS.find(({ comparisons }) => comparisons.some(isWanted))!;
+  const comparisons = experiment.comparisons.filter(isWanted);
   const figures = await measureExperiment(
     { options: parseCompareOptions(['--quick'])!, say: () => {}, attempt: (_what, work) => work() },
     { ...experiment, comparisons },
   );
   expect(figures).toHaveLength(1);
-  expect(figures.flatMap(({ off, on }) => [...off, ...on]).map(Number.isFinite)).toEqual([true, true]);
+  const values = figures.flatMap(({ off, on }) => [...off, ...on]);
+  expect(values.map((value) => Number.isFinite(value) && value > 0)).toEqual([true, true]);
 });

@@ -3,9 +3,9 @@
  * whenever its previous slice has been answered. It counts replies and measures no latencies.
  */
 import { computeSlot } from '../../src/base/slots.js';
-import { encodeRequest, LoadConnection } from '../load/connection.js';
-import type { RoutedTarget } from '../load/routes.js';
 import { waitFor } from '../support/wait.js';
+import { encodeRequest, LoadConnection } from './connection.js';
+import type { RoutedTarget } from './routes.js';
 
 const CONNECTIONS_PER_NODE = 16;
 const PIPELINE = 16;
@@ -23,22 +23,25 @@ export interface NodeRequests {
   readonly pipelines: readonly Buffer[];
 }
 
-/** Encodes a request for each key, and gives each node those for its slots, or all of them if it has no `slots`. */
+/** Encodes each command for each key, and gives each node those for its slots, or all of them if it has no `slots`. */
 export function encodePipelines(
   targets: readonly RoutedTarget[],
-  command: Command,
+  commands: readonly Command[],
   keyCount: number,
 ): NodeRequests[] {
-  const value = command === 'SET' ? [Buffer.alloc(VALUE_BYTES, 'x')] : [];
+  const argumentsAfterKey = { SET: [Buffer.alloc(VALUE_BYTES, 'x')], GET: [] };
   const requests = Array.from({ length: keyCount }, (_, index) => {
     const key = Buffer.from(`key:${String(index).padStart(12, '0')}`);
-    return { slot: computeSlot(key), bytes: encodeRequest([command, key, ...value]) };
+    const encoded = commands.map((command) => encodeRequest([command, key, ...argumentsAfterKey[command]]));
+    return { slot: computeSlot(key), encoded };
   });
   return targets.map((target, position) => {
-    const own = requests.filter(({ slot }) => target.slots?.[slot] !== 0).map(({ bytes }) => bytes);
-    const pipelines = Array.from({ length: Math.floor(own.length / PIPELINE) }, (_, index) =>
-      Buffer.concat(own.slice(index * PIPELINE, (index + 1) * PIPELINE)),
-    );
+    const own = requests.filter(({ slot }) => target.slots?.[slot] !== 0);
+    // A pipeline has one kind of command, because a read waits for the writes before it on its connection.
+    const pipelines = Array.from({ length: Math.floor(own.length / PIPELINE) }, (_, index) => {
+      const keys = own.slice(index * PIPELINE, (index + 1) * PIPELINE);
+      return commands.map((_command, kind) => Buffer.concat(keys.map(({ encoded }) => encoded[kind]!)));
+    }).flat();
     // Nodes that share keys start at different ones.
     const first = Math.floor((pipelines.length * position) / targets.length);
     return { target, pipelines: [...pipelines.slice(first), ...pipelines.slice(0, first)] };
@@ -51,7 +54,7 @@ export function encodePipelines(
  */
 export async function withPipelinedLoad<T>(
   nodes: readonly NodeRequests[],
-  bucket: string,
+  { bucket, readsFromReplicas = false }: { readonly bucket: string; readonly readsFromReplicas?: boolean },
   observe: (countReplies: () => number) => Promise<T>,
 ): Promise<T> {
   const connections: LoadConnection[] = [];
@@ -77,6 +80,7 @@ export async function withPipelinedLoad<T>(
         });
         connections.push(connection);
         connection.send(encodeRequest(['SELECT', bucket]), [0]);
+        if (readsFromReplicas) connection.send(encodeRequest(['READONLY']), [0]);
       }
     }
     const result = await observe(() => {
