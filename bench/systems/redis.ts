@@ -137,5 +137,5 @@ export const redisReplicated: System = {
   name: 'redis-replicated',
   description: '1 master and 2 replicas, appendfsync always; the answer does not wait for the replicas',
   packages: ['redis-server', 'redis-tools'],
-  start: startReplicated,
+  start: () => startReplicated(),
 };
