@@ -201,6 +201,17 @@ describe('where all clients must log in', () => {
     expectFailure(await call('backup', '-'), 1, 'NOT_PERMITTED');
   });
 
+  test.each([
+    ['a wrong password', 'redis://app:wrong@', 1, 'NOT_AUTHENTICATED'],
+    ['a missing right', 'redis://app:secret@', 1, 'NOT_PERMITTED'],
+    ['a wrong URL', 'ftp://', 2, 'USAGE'],
+  ] as const)('quoin archive ends at %s', async (_, start, exitCode, code) => {
+    const folder = mkdtempSync(join(tmpdir(), 'quoin-archive-'));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    expectFailure(await quoin(['archive', folder, '--url', `${start}${resp.address}`]), exitCode, code);
+    expect(readdirSync(folder)).toEqual([]);
+  });
+
   test('a node that does not know its users yet calls no password wrong', async () => {
     node.phase = { phase: 'starting', reason: 'waiting for the other nodes' };
     node.firstUsers = 'unknown';

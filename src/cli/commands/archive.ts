@@ -1,7 +1,7 @@
 /** `quoin archive FOLDER`: follows a cluster, so that it can be restored to any moment. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Command } from 'commander';
-import { asError } from '../../base/errors.js';
+import { asError, type ErrorCode, QuoinError } from '../../base/errors.js';
 import { DEFAULT_EVERY_MS, removeExpiredFiles, writeArchiveFile } from '../backup/archive.js';
 import { formatUtcTime } from '../backup/progress.js';
 import { durationWithDefault, type NodeOptions, withCluster, withHttp } from '../connection.js';
@@ -17,6 +17,11 @@ interface ArchiveOptions extends NodeOptions {
 }
 
 const PAUSE_MS = 1000;
+/**
+ * These errors end the command before its first moment, because its arguments are wrong then. Later it retries after every error,
+ * so that a change of the users that is taken back does not end the archive.
+ */
+const START_ERRORS: ReadonlySet<ErrorCode> = new Set(['USAGE', 'NOT_AUTHENTICATED', 'NOT_PERMITTED']);
 
 /**
  * An archive file that has its first moment and is still being written. `ended` resolves when the file is stopped, or with the
@@ -64,6 +69,7 @@ async function archive(
     stopped.addEventListener('abort', () => resolve('stopped'));
   });
   let current: ActiveFile | undefined;
+  let hasStarted = false;
   while (!stopped.aborted) {
     const starting = startFile(folder, options, io);
     const next = await Promise.race([starting, whenStopped]).catch(asError);
@@ -72,6 +78,7 @@ async function archive(
       break;
     }
     if (next instanceof Error) {
+      if (!hasStarted && next instanceof QuoinError && START_ERRORS.has(next.code)) throw next;
       printLine(io.stderr, `cannot follow the cluster: ${next.message}; trying again`);
       await Promise.race([delay(PAUSE_MS), whenStopped]);
       continue;
@@ -79,6 +86,7 @@ async function archive(
     // The previous file was continued until this one was complete.
     current?.stop.abort();
     current = next;
+    hasStarted = true;
     await removeExpiredFiles(folder, options.keep);
     const renewal = new AbortController();
     const due = delay(Math.min(options.renew, 2 ** 31 - 1), undefined, { signal: renewal.signal }).catch(
