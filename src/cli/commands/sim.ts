@@ -8,7 +8,8 @@ Options:
   --seed <seed>       seed of the run, or of the first of several (default 1)
   --steps <count>     events in each run (default 100000)
   --nodes <count>     nodes in the cluster (default 5)
-  --topology <name>   managed (default), or chord: a ring without a master, with eventual buckets alone
+  --topology <name>   managed (default); static: shards with primaries; chord: a ring with eventual buckets alone
+  --updates           update nodes to a newer release, and roll them back
   --seeds <count>     number of runs, counting up from --seed
   --mutation <name>   plant a bug that the simulator must catch; 'list' names them
   --json              print one line of JSON for each run
