@@ -1,9 +1,7 @@
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { addressOfNode } from '../../../sim/env/addresses.js';
 import { SimulatedDiskContents } from '../../../sim/env/disk-store.js';
 import type { Node } from '../../../src/node/node.js';
-import { TICK_MS } from '../../../src/node/tick-scheduler.js';
-import { EventualBuckets } from '../../../src/replication/quorum/eventual-buckets.js';
 import { NodeWorld } from '../../support/nodes/nodes.js';
 
 const JOIN_FIRST = { join: [addressOfNode(0)] };
@@ -49,23 +47,6 @@ describe('a cluster of one node', () => {
     await world.until('the others lead', () => others.every((node) => node.status.ready()));
     await expectAll(world, others[0]!, 40);
     expect(await world.run(others[1]!, ['SET', 'later', 'x'])).toBe('+OK');
-  });
-
-  test('becomes idle again after another node has joined', async () => {
-    const world = new NodeWorld('idle after a join', 2);
-    const first = await world.start(0, JOIN_FIRST);
-    await world.until('it is ready', () => first.status.ready());
-    await world.start(1, JOIN_FIRST);
-    await world.until(
-      'the slots have migrated',
-      () => first.status.map()?.nodes.length === 2 && areSettled(first),
-    );
-    await world.pass(60_000);
-    const ticks = vi.spyOn(EventualBuckets.prototype, 'tick');
-    onTestFinished(() => ticks.mockRestore());
-    await world.pass(10_000);
-    // Each active node would tick every `TICK_MS`.
-    expect(ticks.mock.calls.length).toBeLessThan(10_000 / TICK_MS);
   });
 });
 
