@@ -6,10 +6,14 @@ import { isAbandoned, ROOT } from './ensure.mjs';
 const FORWARDED_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'];
 const PARENT_POLL_MS = 200;
 
-/** Resolves to the child's exit code; 128 + the signal's number when a signal ended it. */
-export function runChild(command, args) {
+/** Resolves to the child's exit code; 128 + the signal's number when a signal ended it. `environment` adds variables. */
+export function runChild(command, args, environment = {}) {
   return new Promise((resolve, reject) => {
-    const child = spawn(command, args, { cwd: ROOT, stdio: 'inherit' });
+    const child = spawn(command, args, {
+      cwd: ROOT,
+      stdio: 'inherit',
+      env: { ...process.env, ...environment },
+    });
     // A terminal sends Ctrl-C to the whole process group, so the child has had it already; a second copy would mean
     // 'at once' to programs that stop gently on the first.
     const forward = (signal) => {
