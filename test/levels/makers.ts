@@ -1,4 +1,4 @@
-/** Makes random arguments for all commands. Those that Redis 7.0 has too get theirs from `test/commands/differential`. */
+/** Makes random arguments for all commands except those that only a trial produces. Those that Redis 7.0 has too get theirs from `test/commands/differential`. */
 import { createHash } from 'node:crypto';
 import { slotPrefix } from '../../src/base/key-mapping.js';
 import { encodeCall } from '../../src/commands/internal/scripts/script-call.js';
@@ -175,6 +175,9 @@ export function createMakers(test: TestMachine, listNames: () => readonly string
     'quoin.drop-bucket': otherBucket,
     'quoin.slot-count': () => [TOGETHER_SLOT],
     'quoin.slot-keys': (pick) => [TOGETHER_SLOT, pick(20)],
+    'quoin.count-keys': () => [],
+    'quoin.remove-all': oneKey,
+    'quoin.recount': oneKey,
     'quoin.deny': oneKey,
     'quoin.watch': oneKey,
     'quoin.size': oneKey,

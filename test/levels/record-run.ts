@@ -10,24 +10,21 @@ import { PLACES } from '../commands/differential/geo.js';
 import { SORTED_DATA } from '../commands/differential/sort.js';
 import { DUMPS } from '../commands/differential/strings.js';
 import { WAITING_MAKERS } from '../commands/differential/waiting.js';
-import { generator, one } from '../commands/differential/words.js';
+import { generator, one, several } from '../commands/differential/words.js';
 import { bucketOf, bytes, command, type Word } from '../support/nodes/test-machine.js';
+import { TrialMachine } from '../support/nodes/trial-machine.js';
 import { createMakers, FAMILIES } from './makers.js';
-import {
-  applyStep,
-  createMachine,
-  HASH_TAG,
-  type RecordedStep,
-  TOGETHER_SLOT,
-  writeRun,
-} from './recorded-run.js';
+import { applyStep, HASH_TAG, type RecordedStep, TOGETHER_SLOT, writeRun } from './recorded-run.js';
 
 const ENTRIES_PER_PHASE = 120;
 const SESSION = '0123456789abcdef';
 const GENERIC = ['del', 'rename', 'copy', 'expire', 'dump', 'restore', 'quoin.eval', 'quoin.exec'];
+const TRIED = ['quoin.eval', 'quoin.eval', 'quoin.exec', 'set'];
+/** These commands enter the log only through a trial. */
+const TRIAL_RESULTS = ['quoin.guard', 'quoin.effects'];
 
 const pick = generator(1);
-const test = createMachine();
+const test = new TrialMachine({ buckets: [] });
 const steps: RecordedStep[] = [];
 /** The commands from which the current phase picks. */
 let names: readonly string[] = [];
@@ -45,15 +42,35 @@ function applyEntry(): void {
   steps.push(applyStep(test, test.builder.take(test.nowMs, HIGHEST_LEVEL)));
 }
 
-/** Adds a command unless a node would reject it before the log. Where keys are spread they get one hash tag. */
-function addClientCommand(bucketId: number, name: string, words: readonly Word[]): void {
+/** Returns undefined if a node would reject the command before the log. Where keys are spread they get one hash tag. */
+function toArguments(bucketId: number, name: string, words: readonly Word[]): Buffer[] | undefined {
   const definition = command(name);
   const args = words.map(bytes);
-  if ((checkArity(definition, args.length) ?? definition.validate?.(args)) !== undefined) return;
+  if ((checkArity(definition, args.length) ?? definition.validate?.(args)) !== undefined) return undefined;
   const shape = resolveKeyShape(definition, args);
   for (let n = 0; bucketId !== 0 && n < keyCount(shape, args.length); n++)
     args[keyIndex(shape, n)] = Buffer.concat([bytes(HASH_TAG), args[keyIndex(shape, n)]!]);
-  add(bucketId, definition, args);
+  return args;
+}
+
+function addClientCommand(bucketId: number, name: string, words: readonly Word[]): void {
+  const args = toArguments(bucketId, name, words);
+  if (args !== undefined) add(bucketId, command(name), args);
+}
+
+/** Applies the effects of scripts and transactions, which run in a trial as they do on a leader. */
+function applyTrial(bucketId: number): void {
+  const queued = ['quoin.eval', ...several(pick, () => one(pick, TRIED))].flatMap((name) => {
+    const args = toArguments(bucketId, name, makers[name]!(pick));
+    return args === undefined ? [] : [test.queue([name, ...args], bucketId)];
+  });
+  const payload = test.encode(test.try(queued).logged, HIGHEST_LEVEL);
+  // An entry that comes between the trial and its effects makes them outdated.
+  if (pick(8) === 0) {
+    addClientCommand(bucketId, 'incr', ['counter']);
+    applyEntry();
+  }
+  steps.push(applyStep(test, payload));
 }
 
 /** Removes what has expired and what removed collections have left, as a leader does. */
@@ -73,9 +90,11 @@ function runPhase(bucketId: number, commands: readonly string[]): void {
     if (pick(10) === 0) removeExpired();
     for (let left = pick(16); left > 0; left--) {
       const name = one(pick, names);
-      if (!name.startsWith('flush') || pick(6) === 0) addClientCommand(bucketId, name, makers[name]!(pick));
+      if (!/^flush|remove-all$/.test(name) || pick(6) === 0)
+        addClientCommand(bucketId, name, makers[name]!(pick));
     }
     applyEntry();
+    if (pick(2) === 0) applyTrial(bucketId);
     const dump = test.machine.read(command('dump'), 0, makers.dump!(pick).map(bytes), 0);
     if (Buffer.isBuffer(dump)) DUMPS.push(dump);
   }
@@ -84,13 +103,14 @@ function runPhase(bucketId: number, commands: readonly string[]): void {
 for (const bucket of [{ ...bucketOf(0), slot: TOGETHER_SLOT }, bucketOf(1, 20_000)])
   test.builder.addControl(bucket.id, command('quoin.open-bucket'), [encodeBucket(bucket)]);
 applyEntry();
-const ALL_NAMES = ALL_COMMANDS.map(({ name }) => name);
+const ALL_NAMES = ALL_COMMANDS.map(({ name }) => name).filter((name) => !TRIAL_RESULTS.includes(name));
 const findNames = (pattern: RegExp): string[] => ALL_NAMES.filter((name) => pattern.test(name));
 const PHASES = [
   ...FAMILIES.map((family) => [...Object.keys(family), ...GENERIC]),
   [...findNames(/^h/), 'hset', 'hset', 'hset', ...GENERIC],
   [...findNames(/^x|^quoin\.(stream|woken)/), 'xadd', 'xadd', 'xadd', 'xreadgroup', 'xgroup'],
   [...Object.keys(WAITING_MAKERS), 'rpush', 'rpush', 'zadd', 'zadd'],
+  [...findNames(/^pf/), 'pfadd', 'pfadd', 'get', ...GENERIC],
   [...findNames(/piece/), 'quoin.piece', 'quoin.piece', 'get', 'append', 'setrange', 'getrange', 'del'],
   [...findNames(/^quoin\./), 'set', 'hset', 'get'],
   ALL_NAMES,

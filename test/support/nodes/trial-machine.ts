@@ -86,13 +86,13 @@ export class TrialMachine extends TestMachine {
   }
 
   /** Returns an entry whose guard names the current state. */
-  encode(commands: readonly TrialCommand[]): Buffer {
+  encode(commands: readonly TrialCommand[], level = EFFECTS_LEVEL): Buffer {
     const builder = new BatchBuilder();
     builder.addControl(0, quoinGuard, [encodeInteger(this.machine.lastChange.version)]);
     for (const { queued, definition, args } of commands) {
       if (queued.request === undefined) builder.addControl(queued.bucketId, definition, args);
       else builder.add(queued.request.requestId, queued.bucketId, definition, args);
     }
-    return builder.take(this.nowMs, EFFECTS_LEVEL);
+    return builder.take(this.nowMs, level);
   }
 }
