@@ -1,10 +1,10 @@
 /**
- * Keeps the checkout as the release from which `test/process/releases/update.test.ts` updates a cluster:
+ * Keeps the checkout as the package of its version, from which the tests in `test/process/releases` update real clusters:
  *
  *   node scripts/release-fixture.mjs
  *
  * The file has what a node, an embedding application and a client load: no source maps, declarations, docs, simulator or benchmarks, and the
- * code is minified. Run it for a release, and not in between: the test is there to meet code that no longer changes.
+ * code is minified. Run it for a release, and not in between: the tests are there to meet code that no longer changes.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -12,9 +12,12 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { brotliCompressSync, constants } from 'node:zlib';
 import { transformSync } from 'esbuild';
-import { ensureBuilt, ROOT, runScript } from './ensure.mjs';
+import { ensureBuilt, ROOT, runScript, SetupError } from './ensure.mjs';
 
-const FIXTURE = 'test/process/fixtures/earlier-release.tar.br';
+const { name, version, type, license, dependencies } = JSON.parse(
+  readFileSync(join(ROOT, 'package.json'), 'utf8'),
+);
+const FIXTURE = `test/process/fixtures/release-${version}.tar.br`;
 const ENTRIES = ['index.js', 'client/index.js', 'cli/main.js', 'embed/worker.js'].map((path) =>
   join('dist/src', path),
 );
@@ -26,10 +29,7 @@ const IMPORT = /(?:from|import)\s*\(?"(\.{1,2}\/[^"]+\.js)"/g;
 const TAR = ['--create', '--sort=name', '--mtime=@0', '--owner=0', '--group=0', '--numeric-owner'];
 
 /** Returns the contents of the files, by path. */
-function packageFiles() {
-  const { name, version, type, license, dependencies } = JSON.parse(
-    readFileSync(join(ROOT, 'package.json'), 'utf8'),
-  );
+function listPackageFiles() {
   const files = new Map([['package.json', JSON.stringify({ name, version, type, license, dependencies })]]);
   for (const path of AS_THEY_ARE) files.set(path, readFileSync(join(ROOT, path)));
   const modules = new Set(ENTRIES);
@@ -50,7 +50,7 @@ function packageFiles() {
   return files;
 }
 
-function archiveOf(files) {
+function createArchive(files) {
   const directory = mkdtempSync(join(tmpdir(), 'quoin-release-'));
   try {
     for (const [path, content] of files) {
@@ -64,9 +64,10 @@ function archiveOf(files) {
 }
 
 await runScript(async () => {
+  if (!/^\d+\.\d+\.\d+$/.test(version)) throw new SetupError(`${version} is not the version of a release`);
   await ensureBuilt();
   const params = { [constants.BROTLI_PARAM_LGWIN]: constants.BROTLI_MAX_WINDOW_BITS };
-  const fixture = brotliCompressSync(archiveOf(packageFiles()), { params });
+  const fixture = brotliCompressSync(createArchive(listPackageFiles()), { params });
   writeFileSync(join(ROOT, FIXTURE), fixture);
   process.stdout.write(`${FIXTURE}: ${Math.round(fixture.length / 1000)} kB\n`);
   return 0;

@@ -12,7 +12,6 @@ import { waitFor } from '../../bench/support/wait.js';
 import { HIGHEST_LEVEL } from '../../src/base/levels.js';
 import { parseConfiguration } from '../../src/config/index.js';
 import type { NodeConfiguration } from '../../src/config/types.js';
-import { type Release, unpackEarlierRelease } from '../support/earlier-release.js';
 import {
   composeCommands,
   deployed,
@@ -23,6 +22,7 @@ import {
 } from '../support/manifests.js';
 import { NodeWorld } from '../support/nodes/nodes.js';
 import { QuoinProcess, TIMEOUT_MS } from '../support/processes/fleet.js';
+import { type Release, unpackRelease } from '../support/releases.js';
 
 const ONE_DAY_MS = 24 * 3_600_000;
 
@@ -110,7 +110,7 @@ describe('the way back after an update', () => {
 
   beforeAll(() => {
     directory = mkdtempSync(join(tmpdir(), 'quoin-way-back-'));
-    earlier = unpackEarlierRelease(join(directory, 'earlier'));
+    earlier = unpackRelease('0.3.0', join(directory, 'earlier'));
   });
   afterAll(() => rmSync(directory, { recursive: true, force: true }));
 

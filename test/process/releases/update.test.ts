@@ -2,7 +2,7 @@
  * A real cluster is updated node by node, goes back, and is updated for good, while clients work on strings and collections, run
  * scripts, watch keys and process the jobs of BullMQ.
  *
- * `fixtures/earlier-release.tar.br` is the package of the release before (`scripts/release-fixture.mjs`). Nodes n1 and n2 are
+ * `fixtures/release-0.3.0.tar.br` is the package of the earlier release (`scripts/release-fixture.mjs`). Nodes n1 and n2 are
  * servers, and n3 is inside an application. As `docs/operate/updates.md` says, only `/readyz` decides when the next node stops.
  */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
@@ -15,8 +15,7 @@ import { ROOT } from '../../../bench/support/checkout.js';
 import { waitFor } from '../../../bench/support/wait.js';
 import type * as Client from '../../../src/client/index.js';
 import { quoin } from '../../cli/memory-io.js';
-import { type Release, readRelease, unpackEarlierRelease } from '../../support/earlier-release.js';
-import { Fleet, type QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { Fleet, portOf, type QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { buildProgram } from '../../support/processes/program.js';
 import { SteadyClients } from '../../support/processes/steady-clients.js';
 import { SteadyQueues } from '../../support/processes/steady-queues.js';
@@ -26,6 +25,7 @@ import {
   useScript,
   useWatch,
 } from '../../support/processes/steady-workloads.js';
+import { type Release, readRelease, unpackRelease } from '../../support/releases.js';
 
 const BUCKETS = [
   // Scripts and queues use database 0, because a starting node of 0.3 can refuse `SELECT`, which ioredis ignores.
@@ -141,7 +141,7 @@ async function startWorkloads(): Promise<void> {
 
 beforeAll(async () => {
   fleet = await Fleet.prepare({ cluster: { raiseLevelAfter: '0s' }, sections: { buckets: BUCKETS } });
-  earlier = unpackEarlierRelease(join(fleet.directory, 'earlier'));
+  earlier = unpackRelease('0.3.0', join(fleet.directory, 'earlier'));
   next = readRelease(ROOT);
   application = await buildProgram(new URL('../programs/embedding-application.ts', import.meta.url));
   for (const { id } of fleet.nodes) start(id, earlier);
@@ -200,10 +200,7 @@ async function updateForGood(): Promise<void> {
   await queues.park('raised');
 }
 
-/**
- * The earlier release refuses the directory and the cluster, and changes neither. This is not tried on `REDIS_NODE`, because a node
- * with an empty directory replies LOADING until it is rejected, and ioredis has no other node to try.
- */
+/** The earlier release refuses the directory and the cluster, and changes neither. */
 async function tryEarlierRelease(): Promise<void> {
   await stop('n1');
   const { dataDirectory } = fleet.node('n1');
@@ -218,7 +215,9 @@ async function tryEarlierRelease(): Promise<void> {
   };
   const before = await map();
   const empty = `node.dataDir=${join(fleet.directory, 'empty')}`;
-  expect(await rejectionOf(start('n1', earlier, '--set', empty))).toMatch(
+  // A node with an empty directory replies LOADING until it is rejected, so it listens where no Redis client of this test finds it.
+  const elsewhere = `listen.resp=127.0.0.2:${portOf(fleet.node('n1').resp)}`;
+  expect(await rejectionOf(start('n1', earlier, '--set', empty, '--set', elsewhere))).toMatch(
     /^quoin: WRONG_VERSION: the cluster /,
   );
   expect(await map()).toEqual(before);

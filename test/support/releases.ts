@@ -1,4 +1,4 @@
-/** The package of the release before this one, which `scripts/release-fixture.mjs` keeps. */
+/** The packages of released versions, which `scripts/release-fixture.mjs` keeps. */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,9 +17,9 @@ export function readRelease(folder: string): Release {
   return { folder, version, program: join(folder, 'dist/src/cli/main.js') };
 }
 
-export function unpackEarlierRelease(folder: string): Release {
+export function unpackRelease(version: '0.3.0' | '0.4.0', folder: string): Release {
   const input = brotliDecompressSync(
-    readFileSync(join(ROOT, 'test/process/fixtures/earlier-release.tar.br')),
+    readFileSync(join(ROOT, `test/process/fixtures/release-${version}.tar.br`)),
   );
   mkdirSync(folder);
   execFileSync('tar', ['--extract', '--directory', folder], { input });
