@@ -148,7 +148,8 @@ export class Watch implements FeedReader {
       this.#sync = { follower, number: follower.requestSync() };
       follower.proceed();
     }
-    if (this.isSynced || follower.completedSync < this.#sync.number) return;
+    // `proceed` may have made this watcher go live, which starts its sync again with the shared follower and a number of that one.
+    if (this.isSynced || this.#sync.follower.completedSync < this.#sync.number) return;
     this.#bucket.syncing.delete(this);
     this.#onEvents();
   }
