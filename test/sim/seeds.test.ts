@@ -192,7 +192,7 @@ const KEPT: readonly (readonly [what: string, seed: string, focus: Focus, size: 
     { topology: 'static' },
     { nodes: 3, steps: 30_000 },
   ],
-  ['a watcher that goes live while it starts a sync', '80', {}, { nodes: 5, steps: 19_000 }],
+  ['a watcher that goes live while it starts a sync', '80', {}, { nodes: 5, steps: 25_000 }],
   ['a crash of all nodes soon after the cluster has formed', '80288', {}, { nodes: 3, steps: 3000 }],
   [
     'a wrong clock that two nodes go by while the third is away',
