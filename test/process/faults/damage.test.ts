@@ -148,7 +148,15 @@ test(
       const damage = (node: number): void => {
         changed += damageFiles(fleet.nodes[node]!.dataDirectory, node, random, BYTES_EACH);
       };
+      /** Nodes that the test stops. They stay down even if they crash while they stop. */
+      const stopped = new Set<string>();
+      const stop = async (id: string, signal: NodeJS.Signals): Promise<void> => {
+        stopped.add(id);
+        fleet.process(id).signal(signal);
+        await fleet.process(id).end();
+      };
       const start = (id: string): void => {
+        stopped.delete(id);
         started++;
         const process = fleet.startNode(id);
         restartAfterCrash(id, process);
@@ -158,7 +166,7 @@ test(
         void process.exited.then(({ code, signal }) => {
           if (code === 0 || signal === 'SIGKILL') return;
           crashes++;
-          start(id);
+          if (!stopped.has(id)) start(id);
         });
       };
       for (const id of ids) restartAfterCrash(id, fleet.process(id));
@@ -171,15 +179,14 @@ test(
         }
         await Promise.all([clients.write(3), clients.read()]);
         await untilReady(fleet);
-        for (const id of ids) fleet.process(id).signal('SIGTERM');
-        for (const id of ids) await fleet.process(id).end();
+        await Promise.all(ids.map((id) => stop(id, 'SIGTERM')));
         for (const node of ids.keys()) damage(node);
         damageSmallFile(fleet, smallFiles++ % 3, random);
         for (const id of ids) start(id);
         await untilReady(fleet);
         await clients.read();
       }
-      await fleet.kill('n2');
+      await stop('n2', 'SIGKILL');
       const { dataDirectory } = fleet.node('n2');
       for (const name of readdirSync(dataDirectory)) rmSync(join(dataDirectory, name), { recursive: true });
       start('n2');

@@ -60,7 +60,8 @@ export class QuoinProcess {
   }
 
   signal(signal: NodeJS.Signals): void {
-    if (this.alive) process.kill(this.pid, signal);
+    // The process may have ended while its output is still arriving, and `process.kill` would throw then.
+    this.#child.kill(signal);
   }
 
   /** Resolves with the exit status; rejects if the process does not exit in time. */
