@@ -383,6 +383,8 @@ export class LogGroups implements ReplicationRuntime {
   }
 
   #retire(replica: DataReplica | Replica<never>): void {
+    if (replica instanceof DataReplica)
+      for (const { machine } of this.allData()) replica.machine.incomingSlots.returnTo(machine.slotTable);
     replica.retire(() => {
       this.host.log.removeGroup(replica.logNumber);
       this.replicas.delete(replica.group);

@@ -98,7 +98,7 @@ export function restoreStateMetadata(
   if (format >= TIMED_METADATA_FORMAT) parts.versions.read(reader);
   else parts.versions.restoreCounted(format <= UNMOVED_METADATA_FORMAT ? 0 : reader.varint());
   if (format <= UNMOVED_METADATA_FORMAT) parts.slotTable.restart();
-  else parts.slotTable.read(reader);
+  else parts.slotTable.read(reader, options.isOwn);
   if (format !== FIRST_METADATA_FORMAT) parts.removed.read(reader);
   parts.runner.logTimeMs = reader.varint();
   parts.buckets.forgetAll();

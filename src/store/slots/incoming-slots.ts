@@ -5,12 +5,13 @@
  *
  * Invariants:
  * - a slot is *whole* only if its content is what the source group froze for exactly this migration;
+ * - an import never starts on a slot that this node holds through a later migration (`isSuperseded`);
  * - until the slot is whole, any group that owns it takes it over on this node. It is then no longer incoming;
  * - a whole slot stays whole across a restart: this table is part of each checkpoint. It is never part of another replica's state.
  */
 import type { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
 import type { SlotHolder, SlotHolders } from './slot-holders.js';
-import type { MigratingSlot } from './slot-table.js';
+import type { MigratingSlot, SlotTable } from './slot-table.js';
 
 interface IncomingSlot {
   readonly move: number;
@@ -46,6 +47,15 @@ export class IncomingSlots implements SlotHolder {
     return incoming?.isWhole === true && incoming.move === move;
   }
 
+  getArrival(slot: number): number {
+    return this.#slots.get(slot)?.move ?? 0;
+  }
+
+  /** Returns whether a later migration has brought the slot to this node. A replica that is behind its group may still want it. */
+  isSuperseded({ slot, move }: MigratingSlot): boolean {
+    return this.#holders.isHeldAfter(slot, move);
+  }
+
   /** Returns whether the slot reflects a freeze of another term, after which the source may have served it again. */
   isOutdated(slot: number, freezeTerm: number): boolean {
     const ownTerm = this.#slots.get(slot)?.freezeTerm ?? 0;
@@ -70,6 +80,19 @@ export class IncomingSlots implements SlotHolder {
   #set({ slot, move }: MigratingSlot, isWhole: boolean, freezeTerm = 0): void {
     this.#holders.keep(slot, move, this, isWhole);
     this.#slots.set(slot, { move, isWhole, freezeTerm });
+  }
+
+  /**
+   * Gives the whole slots that `source` has frozen back to it, because this replica leaves the node and will not import
+   * them. The target group may have no other copy yet.
+   */
+  returnTo(source: SlotTable): void {
+    for (const [slot, { move, isWhole }] of this.#slots) {
+      if (!isWhole || !source.isLeaving({ slot, move })) continue;
+      this.#slots.delete(slot);
+      this.#holders.release(slot, this);
+      source.takeBack(slot);
+    }
   }
 
   onTakenOver(slot: number): void {

@@ -16,6 +16,8 @@ export interface SlotHolder {
   onTakenOver(slot: number): void;
   /** Returns whether the holder has the whole slot, as the source group froze it for this migration. */
   hasFrozen(slot: number, move: number): boolean;
+  /** Returns the number of the migration that has brought the slot to the holder, or is bringing it. */
+  getArrival(slot: number): number;
 }
 
 /** Replaces the migration number while a slot is still being fetched for a group that does not own it yet (`incoming-slots.ts`). */
@@ -50,6 +52,11 @@ export class SlotHolders {
     if (current !== holder) current?.onTakenOver(slot);
     this.#holders[slot] = holder;
     this.#moves[slot] = isWhole ? move - 0.5 : FETCHED;
+  }
+
+  /** Returns whether this node holds the slot through a later migration, which proves that this one has ended. */
+  isHeldAfter(slot: number, move: number): boolean {
+    return (this.#holders[slot]?.getArrival(slot) ?? 0) > move;
   }
 
   /** Returns whether this node has the whole slot, as the source group froze it for this migration. */

@@ -45,6 +45,11 @@ const LATE: ReadonlyMap<SlotState, SlotState> = new Map([
   [SLOT_STATE.arriving, SLOT_STATE.arrivingLate],
 ]);
 
+/** The state that a slot had before a later owner took it over. */
+const BEFORE_TAKEOVER: ReadonlyMap<number, SlotState> = new Map(
+  [...LATE].map(([held, late]) => [late, held]),
+);
+
 const LAST_SLOT_STATE = SLOT_STATE.arrivingLate;
 
 export class SlotTable implements SlotHolder {
@@ -135,6 +140,12 @@ export class SlotTable implements SlotHolder {
   leave(slot: number): void {
     this.onTakenOver(slot);
     this.#holders.release(slot, this);
+  }
+
+  /** Holds a frozen slot again, which the target group's replica on this node has given up unchanged. */
+  takeBack(slot: number): void {
+    this.#set(slot, SLOT_STATE.frozen);
+    this.#written = undefined;
   }
 
   /** `slot` may also be `NO_SLOT`, which is always owned. */
@@ -274,9 +285,14 @@ export class SlotTable implements SlotHolder {
 
   // Checkpoints and snapshots
 
-  /** Returns whether this node still holds the slot as it arrived in migration `arrival`. */
+  /**
+   * Returns whether this node still has the slot that arrived in migration `arrival`. A frozen slot counts until the target group
+   * imports it, also when that group's replica has taken it over.
+   */
   isHeldSince(slot: number, arrival: number): boolean {
-    return this.isHeld(slot) && this.#arrivals[slot] === arrival;
+    if (this.#arrivals[slot] !== arrival) return false;
+    const isGone = this.#states[slot] === SLOT_STATE.gone;
+    return isGone ? this.isFrozenOnNode(slot, this.#moves[slot]!) : this.isHeld(slot);
   }
 
   write(writer: ByteWriter): void {
@@ -313,8 +329,11 @@ export class SlotTable implements SlotHolder {
     );
   }
 
-  /** Replaces the table by an encoded one. */
-  read(reader: ByteReader): void {
+  /**
+   * Replaces the table by an encoded one. Takeovers count only if this replica wrote it (`isOwn`). Those on another node say
+   * nothing about this one, whose copy of a frozen slot may be needed.
+   */
+  read(reader: ByteReader, isOwn: boolean): void {
     this.release();
     this.#states.fill(SLOT_STATE.absent);
     this.#states[NO_SLOT] = SLOT_STATE.owned;
@@ -328,10 +347,11 @@ export class SlotTable implements SlotHolder {
       const move = reader.varint();
       if (first > last || last >= SLOT_COUNT || state > LAST_SLOT_STATE)
         throw new DecodeError('the slots of a group cannot be read');
+      const stateHere = (isOwn ? undefined : BEFORE_TAKEOVER.get(state)) ?? (state as SlotState);
       for (let slot = first; slot <= last; slot++) {
         this.#arrivals[slot] = arrival;
         this.#moves[slot] = move;
-        this.#set(slot, state as SlotState);
+        this.#set(slot, stateHere);
       }
     }
     this.#changed();

@@ -15,6 +15,7 @@ import type { BucketDescription, MovedRecord } from '../../../src/keyspace/types
 import { BatchBuilder } from '../../../src/store/machine/batch.js';
 import { CLOCK_BEHIND, type GroupStateMachine } from '../../../src/store/machine/group-state-machine.js';
 import { createStateMachine } from '../../../src/store/machine/state-machine.js';
+import { SlotHolders } from '../../../src/store/slots/slot-holders.js';
 import type { SlotRange } from '../../../src/store/slots/slot-ranges.js';
 import { readSlotPart } from '../../../src/store/slots/slot-stream.js';
 import { TestEngines } from '../fakes/reference-engine.js';
@@ -42,6 +43,7 @@ export function command(name: string): CommandDefinition {
 export class TestMachine {
   readonly engines: TestEngines;
   readonly machine: GroupStateMachine;
+  readonly #holders: SlotHolders;
   readonly builder = new BatchBuilder();
   /** The entries that were applied. */
   readonly log: Buffer[] = [];
@@ -58,11 +60,15 @@ export class TestMachine {
       engine?: () => Engine;
       buckets?: readonly BucketDescription[];
       nodeLevel?: NodeLevel;
+      /** A replica of another group on the same node, whose engines this one shares. */
+      beside?: TestMachine;
     } = {},
   ) {
-    this.engines = new TestEngines(options.engine);
+    this.engines = options.beside?.engines ?? new TestEngines(options.engine);
+    this.#holders = options.beside === undefined ? new SlotHolders() : options.beside.#holders;
     this.machine = createStateMachine({
-      group: 1,
+      group: (options.beside?.machine.group ?? 0) + 1,
+      holders: this.#holders,
       slots: options.slots ?? ALL_SLOTS,
       engines: this.engines,
       nodeLevel: options.nodeLevel ?? new NodeLevel(),

@@ -213,9 +213,11 @@ export class SlotImporter implements SlotTarget {
 
   #advance(incoming: IncomingSlot, nowMs: number): void {
     const source = this.#findLocalSource(incoming);
+    const { slotTable, incomingSlots } = this.#replica.machine;
     // Once a slot is imported, whatever this replica still lacks of it comes from its own group.
-    const isImported = this.#replica.machine.slotTable.getLatestMigration(incoming.slot) >= incoming.move;
-    const isOver = isImported || this.#getProgress(incoming) === PROGRESS.all;
+    const isImported = slotTable.getLatestMigration(incoming.slot) >= incoming.move;
+    const isOver =
+      isImported || incomingSlots.isSuperseded(incoming) || this.#getProgress(incoming) === PROGRESS.all;
     if (isOver || source !== undefined) this.#endTransfer(incoming);
     if (isOver) return;
     if (source !== undefined) {
