@@ -14,7 +14,9 @@ import { DataReplica } from '../src/replication/log/replica/data-replica.js';
 import { Replica } from '../src/replication/log/replica/replica.js';
 import { QuorumReplica } from '../src/replication/quorum/quorum-replica.js';
 import { isSlotEntry, readSlotEntry, SLOT_ENTRY } from '../src/store/slots/slot-entries.js';
+import { SlotHolders } from '../src/store/slots/slot-holders.js';
 import type { Checkers } from './checkers/checkers.js';
+import { SimulationViolation } from './checkers/violation.js';
 import { patchHidden, patchMethod, undoAll } from './patch.js';
 
 /** A replica of any kind. */
@@ -126,6 +128,26 @@ export function observeMigrations(checkers: Checkers, onPrimaryStep: (node: stri
       onPrimaryStep(getReplicaNode(replica));
     return undefined;
   });
+}
+
+/**
+ * Checks that no replica starts to fetch a slot that its node holds through a later migration. The later owner would lack the slot
+ * on that node from then on, which clients notice only when that replica leads.
+ */
+export function observeFetches(): () => void {
+  return patchMethod(
+    SlotHolders.prototype,
+    'keep',
+    (original) =>
+      function (this: SlotHolders, slot, move, holder, isWhole) {
+        if (this.isHeldAfter(slot, move))
+          throw new SimulationViolation(
+            'slot ownership',
+            `slot ${slot} is fetched for the ended migration ${move}`,
+          );
+        original.call(this, slot, move, holder, isWhole);
+      },
+  );
 }
 
 /** A write that reports its version to an observer, even when the client gets a different result. */

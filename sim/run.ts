@@ -41,7 +41,7 @@ import { Updates } from './faults/updates.js';
 import { changeLimits } from './limits.js';
 import { CALM_NETWORK } from './network-faults.js';
 import { EVENTUAL_BUCKET, EVICTING_BUCKET, eventualReplicas, LOOSE_BUCKET, SECOND_BUCKET } from './node.js';
-import { observeMigrations, observeReplicas, observeTime, observeWrites } from './observe.js';
+import { observeFetches, observeMigrations, observeReplicas, observeTime, observeWrites } from './observe.js';
 import { undoAll } from './patch.js';
 import { Probes, probeKeys } from './probes.js';
 import {
@@ -341,6 +341,7 @@ class Run {
         this.#acceptedLaterClockAtMs = this.#scheduler.nowMs;
       }),
       observeMigrations(this.#checkers, (node) => this.#nemesis.primaryMigrates(node)),
+      observeFetches(),
       this.#memberChanges.observe(),
       this.#lostSlots.observe(),
       this.#replicaChanges.observe(),
