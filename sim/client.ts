@@ -60,6 +60,8 @@ export class SimulatedClient {
   readonly home: number | undefined;
   /** The bucket for operations that name none. */
   bucket = 'default';
+  /** Describes the last read without an answer, for the message of a failed run. */
+  lastFailedRead = '';
   readonly #gateway: ClusterGateway;
   readonly #session: string;
   #sequence = 0;
@@ -177,7 +179,11 @@ export class SimulatedClient {
         session: undefined,
         home: this.home,
       },
-      done,
+      (result) => {
+        if (result.kind !== 'reply')
+          this.lastFailedRead = `${command} ${args.join(' ')} in ${bucket} (${result.reply?.text ?? 'no reply'})`;
+        done(result);
+      },
     );
   }
 

@@ -615,7 +615,10 @@ class Run {
     read(client, (succeeded) => {
       if (succeeded) return done();
       if (tries === 0)
-        throw new SimulationViolation('liveness', `a final read gets no answer: ${this.#describeNodes()}`);
+        throw new SimulationViolation(
+          'liveness',
+          `a final read gets no answer: ${client.lastFailedRead}: ${this.#describeNodes()}`,
+        );
       client.later(100, () => this.#readWithRetries(client, read, tries - 1, done));
     });
   }

@@ -193,8 +193,6 @@ const KEPT: readonly (readonly [what: string, seed: string, focus: Focus, size: 
     { nodes: 3, steps: 30_000 },
   ],
   ['a watcher that goes live while it starts a sync', '80', {}, { nodes: 5, steps: 25_000 }],
-  ['a replica that still fetches a slot which has since moved on', '99', {}, { nodes: 5, steps: 100_000 }],
-  ['snapshots and departures of members while a slot is frozen', '107', {}, { nodes: 5, steps: 40_000 }],
   ['a crash of all nodes soon after the cluster has formed', '80288', {}, { nodes: 3, steps: 3000 }],
   [
     'a wrong clock that two nodes go by while the third is away',

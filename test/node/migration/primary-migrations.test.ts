@@ -9,7 +9,12 @@ import type { LogEntry } from '../../../src/protocol/log-core.js';
 import { SlotImporter } from '../../../src/replication/log/migration/slot-importer.js';
 import { SlotWitnesses } from '../../../src/replication/log/migration/slot-witnesses.js';
 import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
-import { isSlotEntry, readSlotEntry, SLOT_ENTRY } from '../../../src/store/slots/slot-entries.js';
+import {
+  isSlotEntry,
+  readSlotEntry,
+  readSlotImport,
+  SLOT_ENTRY,
+} from '../../../src/store/slots/slot-entries.js';
 import { DEFAULT_BUCKET, NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
 import { BUCKETS, shardsOn } from '../../support/nodes/shards.js';
 import { bytes } from '../../support/nodes/test-machine.js';
@@ -51,6 +56,21 @@ function onStep(
   );
 }
 
+/** Calls `act` once, before a primary proposes an import. */
+function onImportProposed(act: (replica: DataReplica) => void): void {
+  let isDone = false;
+  undos.push(
+    patchHidden(DataReplica.prototype, 'proposeSlots', (receiver, [payload], next) => {
+      const replica = receiver as DataReplica;
+      if (!isDone && replica.mayDiverge && readSlotImport(payload as Buffer) !== undefined) {
+        isDone = true;
+        act(replica);
+      }
+      return next([payload]);
+    }),
+  );
+}
+
 /** Blocks a replica's log messages from its group, while all other logs of its node continue. Returns a function that undoes this. */
 function isolate(victim: DataReplica): () => void {
   let isIsolated = true;
@@ -65,6 +85,20 @@ function isolate(victim: DataReplica): () => void {
   return () => {
     isIsolated = false;
   };
+}
+
+/** Lets primaries apply imports that their group can still lose, as Quoin 0.3 does. A checkpoint of that version may reflect one. */
+function applyImportsAtOnce(): void {
+  undos.push(
+    patchHidden(DataReplica.prototype, 'mayApply', (_replica, args, next) => {
+      const undo = patchMethod(SlotWitnesses.prototype, 'survivesElections', () => () => true);
+      try {
+        return next(args);
+      } finally {
+        undo();
+      }
+    }),
+  );
 }
 
 async function expectOnAll(world: NodeWorld, nodes: readonly Node[], value: string): Promise<void> {
@@ -135,6 +169,7 @@ describe('an elected primary', () => {
     const nodes = await world.startAll({ buckets: [DEFAULT_BUCKET, SAFE, last] });
     expect(await world.run(nodes[2]!, ['SET', KEY, 'kept'], { bucket })).toBe('+OK');
     await world.settled(nodes[0]!.admin.failovers.order(2, 'n2'));
+    applyImportsAtOnce();
     let heal = (): void => {};
     onStep(
       SLOT_ENTRY.importFetched,
@@ -150,6 +185,53 @@ describe('an elected primary', () => {
       nodes.every((node) => node.status.map()!.moves === undefined),
     );
     await expectOnAll(world, nodes, 'kept');
+  });
+
+  test('that alone has the import of a slot leaves the copy that it shares with the source', async () => {
+    const world = new NodeWorld('lost import', 3);
+    const nodes = await world.startAll(OPTIONS);
+    expect(await world.run(nodes[2]!, ['SET', KEY, 'kept'], { bucket })).toBe('+OK');
+    let deposed: DataReplica | undefined;
+    let heal = (): void => {};
+    onImportProposed((replica) => {
+      deposed = replica;
+      heal = isolate(replica);
+    });
+    await world.settled(nodes[2]!.admin.slots.plan([{ first: SLOT, last: SLOT, group: 2 }]));
+    await world.until('the import is proposed', () => deposed !== undefined);
+    await world.pass(100);
+    expect(
+      deposed!.machine.slotTable.isFrozenOnNode(SLOT, deposed!.machine.incomingSlots.getArrival(SLOT)),
+    ).toBe(true);
+    await world.until('the slot has arrived', () => nodes[2]!.status.map()!.moves === undefined);
+    heal();
+    await expectOnAll(world, nodes, 'kept');
+  });
+
+  test('that inherits an import gives its state to the member that it needs for a majority', async () => {
+    undos.push(changeLimits({ retainedLogEntries: 0 }));
+    const world = new NodeWorld('inherited import', 3);
+    const options = { ...OPTIONS, checkpointIntervalMs: 50 };
+    const nodes = await world.startAll(options);
+    await world.settled(nodes[0]!.admin.failovers.order(2, 'n2'));
+    world.crash(2);
+    expect(await world.run(nodes[0]!, ['SET', KEY, 'kept'], { bucket })).toBe('+OK');
+    for (let count = 0; count < 20; count++)
+      await world.run(nodes[0]!, ['SET', `k${count}`, 'v'], { bucket });
+    await world.pass(1000);
+    let heal: (() => void) | undefined;
+    onImportProposed((replica) => {
+      heal = isolate(replica);
+    });
+    await world.settled(nodes[0]!.admin.slots.plan([{ first: SLOT, last: SLOT, group: 2 }]));
+    await world.until('the import is proposed', () => heal !== undefined);
+    await world.pass(50);
+    world.crash(0);
+    world.crash(1);
+    heal?.();
+    const left = [await world.start(1, options), await world.start(2, options)];
+    await world.until('the slot has arrived', () => left[0]!.status.map()?.slotOwners[SLOT] === 2);
+    await expectOnAll(world, left, 'kept');
   });
 
   test('waits for the first entry of its own term before it announces an inherited freeze', () => {

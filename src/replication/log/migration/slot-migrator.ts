@@ -15,8 +15,8 @@
  * any time. So a new leader can continue, and steps can be repeated without harm.
  *
  * Invariants:
- * - a group imports a slot only when its leader and most members with data have all of it on disk. A member that lacks it then
- *   fetches it from its own group;
+ * - a group imports a slot only when its leader and most members with data have all of it on disk, and keep up with the
+ *   log. A member that lacks it then fetches it from its own group;
  * - a leader sends and reports only what the next leader is certain to know (`isSettled`);
  * - while migrations are paused, no group requests slots, and no slot is frozen. Slots that are already frozen still arrive,
  *   because requests wait for them.
@@ -106,6 +106,8 @@ export class SlotMigrator {
   /** The slots that members are fetching now. */
   #order: SlotFetchOrder | undefined;
   #offer: Offer | undefined;
+  /** The applied index when enough members first had all of the offered slots. */
+  #heldAtIndex: number | undefined;
   /** When the source is asked to confirm the freeze of the offer. */
   #nextConfirmMs = 0;
   /** The slots of the last import that this leader has proposed. */
@@ -173,6 +175,7 @@ export class SlotMigrator {
   reset(): void {
     this.#order = undefined;
     this.#offer = undefined;
+    this.#heldAtIndex = undefined;
     this.#proposed = [];
     this.#unconfirmed = [];
     this.#reports.clear();
@@ -247,7 +250,10 @@ export class SlotMigrator {
       if (order.isLast(map) && this.#witnesses.isSettled) this.#reportArrived(map, arrived);
       return;
     }
-    if (this.#offer?.slots.some((slot) => !slotTable.mayImport(slot)) === true) this.#offer = undefined;
+    if (this.#offer?.slots.some((slot) => !slotTable.mayImport(slot)) === true) {
+      this.#offer = undefined;
+      this.#heldAtIndex = undefined;
+    }
     // Slots that the previous log has imported go first, because requests are waiting for them. Members can fetch the others
     // meanwhile.
     const eligible = order.selectEligible(map, this.#group, this.#incoming);
@@ -320,9 +326,11 @@ export class SlotMigrator {
   #proposeImport(map: ClusterMap, { entry, slots, freeze }: Offer, nowMs: number): void {
     const isReady = (moved: MigratingSlot): boolean =>
       this.#isHeld(moved, PROGRESS.all) && !this.#machine.incomingSlots.isOutdated(moved.slot, freeze.term);
-    if (slots.every(isReady)) {
-      if (!this.#propose(entry)) return;
+    this.#heldAtIndex = slots.every(isReady) ? (this.#heldAtIndex ?? this.#replica.appliedIndex) : undefined;
+    if (this.#heldAtIndex !== undefined) {
+      if (!this.#doHoldersKeepUp(slots, this.#heldAtIndex) || !this.#propose(entry)) return;
       this.#offer = undefined;
+      this.#heldAtIndex = undefined;
       this.#proposed = mayLoseFreeze(map, freeze.from) ? slots : [];
       this.#busyUntilMs = nowMs + REPEAT_MS;
       this.#nextStepMs = this.#busyUntilMs;
@@ -333,9 +341,19 @@ export class SlotMigrator {
     }
   }
 
-  #isHeld(moved: MigratingSlot, least: number): boolean {
-    const nodes = [...this.#reports.keys()].filter((node) => this.#hasReported(node, moved, least));
-    return this.#replica.keepsSafe(new Set(nodes));
+  /**
+   * Returns whether enough of the members with these slots have the log up to this index. One that is far behind would need a
+   * snapshot, and lose its copy if the next leader lacked the slots. Where operators appoint the leader, the source keeps its copy
+   * instead.
+   */
+  #doHoldersKeepUp(slots: readonly MigratingSlot[], index: number): boolean {
+    if (this.#witnesses.hasManualFailover) return true;
+    const current = [...this.#reports.keys()].filter((node) => this.#replica.hasLogUpTo(node, index));
+    return slots.every((moved) => this.#isHeld(moved, PROGRESS.all, current));
+  }
+
+  #isHeld(moved: MigratingSlot, least: number, among = [...this.#reports.keys()]): boolean {
+    return this.#replica.keepsSafe(new Set(among.filter((node) => this.#hasReported(node, moved, least))));
   }
 
   #hasReported(node: NodeId, { slot, move }: MigratingSlot, least: number): boolean {

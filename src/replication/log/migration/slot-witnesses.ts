@@ -58,10 +58,14 @@ export class SlotWitnesses {
 
   /** Returns whether no election can undo what the state as of `appliedIndex` says about slots. Followers can tell too. */
   isCommitted(appliedIndex: number): boolean {
-    const { primary } = this.#core;
-    if (primary === undefined || this.hasManualFailover) return true;
     this.#appliedIndex ??= appliedIndex;
-    return primary.settledIndex >= this.#appliedIndex;
+    return this.survivesElections(this.#appliedIndex);
+  }
+
+  /** Returns whether every elected leader will have the entry at this index, which this member is about to apply or has applied. */
+  survivesElections(index: number): boolean {
+    const { primary } = this.#core;
+    return primary === undefined || this.hasManualFailover || primary.settledIndex >= index;
   }
 
   /** Returns whether the entry at `#index` has been applied here. */

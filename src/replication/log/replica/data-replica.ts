@@ -202,6 +202,11 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     return holders.has(self) && held >= needed;
   }
 
+  hasLogUpTo(node: NodeId, index: number): boolean {
+    const { self, memberIds } = this.host;
+    return node === self || (this.status().matchIndexes.get(memberIds.getMemberId(node)) ?? 0) >= index;
+  }
+
   /** Handles a slot migration message from another group's leader or from a member of this group. */
   receiveSlots(from: NodeId, kind: MessageKind, body: Buffer): void {
     if (kind === MESSAGE.incomingSlots) {
@@ -311,7 +316,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     this.#haveSlotsChanged = false;
     this.guard(() => this.slotMigrator.applied(this.leading));
     // Members learn with the next entry that this one is committed, and requests are waiting for them.
-    if (this.leading && this.machine.slotTable.hasLeaving) this.moveOn();
+    if (this.leading && (this.machine.slotTable.hasLeaving || this.mayDiverge)) this.moveOn();
     this.host.slots.slotsChanged();
   }
 
@@ -551,6 +556,9 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     if (!isSlotEntry(payload)) return this.#longWork.mayApply(payload, this.#batches.of(entry) !== undefined);
     const slotImport = readSlotImport(payload);
     if (slotImport === undefined) return true;
+    // If the group lost an applied import, this node would drop its copy of the slots, which the source group shares. But a
+    // member that waits for the state may be needed for the majority, and then the import cannot wait for that majority.
+    if (!this.#slotWitnesses.survivesElections(entry.index) && !this.isStateAwaited) return false;
     this.#slotImporter.prepareSlotImport(slotImport);
     return !this.hasManualFailover || !this.#slotImporter.mustWaitFor(slotImport);
   }

@@ -102,6 +102,8 @@ export abstract class Replica<Read>
   #leading = false;
   /** The last index of the log when this node started to lead. */
   #inheritedIndex = 0;
+  /** The applied index at which the state was last too old to be sent to a member. */
+  #tooOldIndex = -1;
   #term = 0;
   #leader: NodeId | undefined;
   #failed = false;
@@ -481,7 +483,11 @@ export abstract class Replica<Read>
    */
   #mayGetState(member: MemberId): boolean {
     const { matchIndexes, configuration, configurationIndex } = this.core.status();
-    if (!matchIndexes.has(member) || this.#lacksInherited) return false;
+    if (!matchIndexes.has(member)) return false;
+    if (this.#lacksInherited) {
+      this.#tooOldIndex = this.appliedIndex;
+      return false;
+    }
     const node = this.host.memberIds.getNodeId(member);
     if (node !== undefined && !this.host.memberIds.isLogMember(member) && !this.hasAllDataFor(node))
       return false;
@@ -503,14 +509,20 @@ export abstract class Replica<Read>
     return this.core.primary !== undefined && !this.#hasAppliedInherited;
   }
 
+  /** Whether a member waits for the state, and gets it only when this leader has applied more entries. */
+  protected get isStateAwaited(): boolean {
+    return this.#leading && this.#tooOldIndex === this.appliedIndex;
+  }
+
   /** Handles a member's request for the complete state. */
   snapshotRequested(from: NodeId, body: Buffer): void {
     const member = this.host.memberIds.getMemberId(from);
     if (this.#failed || !this.#leading || !this.#mayGetState(member)) return;
     this.guard(() => {
-      const isNewer = this.#snapshots.requested(from, body, this.#term);
+      if (this.#snapshots.requested(from, body, this.#term)) return;
       // A member does not accept a state as of an entry that it has already applied.
-      if (!isNewer && !this.applyBacklog) this.moveOn();
+      if (this.applyBacklog) this.#tooOldIndex = this.appliedIndex;
+      else this.moveOn();
     });
     this.host.driver.markDirty(this);
   }

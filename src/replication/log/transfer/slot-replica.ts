@@ -34,6 +34,8 @@ export interface SlotReplica {
   otherMembers(configuration?: Configuration): readonly NodeId[];
   /** Returns whether these members are enough to keep a slot safe, given that its records are not in the log. */
   keepsSafe(holders: ReadonlySet<NodeId>): boolean;
+  /** Returns whether this leader knows that a member, which may be itself, has the log up to this index. */
+  hasLogUpTo(node: NodeId, index: number): boolean;
   /** Proposes an entry about slots. Returns false if that is not possible now. */
   proposeSlots(payload: Buffer): boolean;
 }
