@@ -221,6 +221,11 @@ export interface PrimaryLog {
   storedIndex(replicas: number): number;
   /** The greatest index that this member knows to be committed as in Raft, so that every elected primary has its entry. */
   readonly settledIndex: number;
+  /**
+   * Tells the core that parts of the state reflect entries up to this index, which came with a snapshot. This member does not
+   * campaign while its log is shorter, because as the primary it would give these indexes to other entries.
+   */
+  setReflectedIndex(index: number): void;
 }
 
 /** One group's log on one node. No call waits; the caller supplies the time. */

@@ -58,6 +58,10 @@ export class PrimaryCore extends RaftCore implements PrimaryLog {
     return this.state.settledIndex;
   }
 
+  setReflectedIndex(index: number): void {
+    this.state.reflectedIndex = index;
+  }
+
   override get isLogVoid(): boolean {
     return this.state.isLogVoid;
   }

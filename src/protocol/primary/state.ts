@@ -17,6 +17,8 @@ export class PrimaryState extends RaftState {
   #settledIndex = 0;
   /** Whether the conflict with the primary reaches back to the beginning of the log, so that none of the log can be used. */
   isLogVoid = false;
+  /** The last entry that any part of the state reflects (`PrimaryLog.setReflectedIndex`). */
+  reflectedIndex = 0;
 
   /** The highest index known to be on a majority. It trails the commit index, since an entry is committed once the primary has it. */
   override get settledIndex(): number {
@@ -64,6 +66,10 @@ export class PrimaryState extends RaftState {
   override contradicts(lastIndex: number, lastTerm: number): boolean {
     const term = this.log.term(lastIndex);
     return lastIndex > this.log.lastIndex || (term >= 0 && term !== lastTerm);
+  }
+
+  override get isFitToLead(): boolean {
+    return super.isFitToLead && this.log.lastIndex >= this.reflectedIndex;
   }
 
   override get mayCampaign(): boolean {

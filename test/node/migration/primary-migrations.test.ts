@@ -235,7 +235,7 @@ describe('an elected primary', () => {
   });
 
   test('waits for the first entry of its own term before it announces an inherited freeze', () => {
-    const primary = { appoint: () => false, storedIndex: () => 7, settledIndex: 0 };
+    const primary = { appoint: () => false, storedIndex: () => 7, settledIndex: 0, setReflectedIndex() {} };
     const witnesses = new SlotWitnesses({ primary }, false, { monotonicMs: () => 0 });
     witnesses.beginLeading(9);
     witnesses.note(7);

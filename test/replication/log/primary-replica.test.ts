@@ -1,6 +1,7 @@
 import { afterAll, expect, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import type { PrimaryPolicy } from '../../../src/keyspace/types.js';
+import { MESSAGE } from '../../../src/peers/frame.js';
 import { PRIMARY } from '../../../src/replication/log/primary-protocol.js';
 import { RAFT } from '../../../src/replication/log/raft-protocol.js';
 import {
@@ -125,6 +126,50 @@ test('a replica that is far behind gets a snapshot', () => {
   world.agree();
   world.until('its log goes on from there', () => away.replica.groupLog.firstIndex() > 50);
   expect(world.failures).toEqual([]);
+});
+
+/**
+ * Gives a member a snapshot whose slots reflect a write that no other log has, and then stops the primary. With `isThirdBehind`
+ * the log of the third member ends before the base of the snapshot.
+ */
+function loseReflectedWrite(isThirdBehind: boolean) {
+  const world = worldOf('reflected', { checkpointIntervalMs: 100 });
+  const primary = world.leader();
+  const [receiver, third] = othersThan(world, primary) as [Member, Member];
+  receiver.crash();
+  for (let n = 0; n < 100; n++) world.run('SET', 'k', n);
+  world.until('the log is cut', () => primary.replica.groupLog.firstIndex() > 50);
+  world.agree();
+  let isFetching = false;
+  world.filter = ({ from, to, kind }) => {
+    if (kind === MESSAGE.slotRequest) return isFetching;
+    const isProbe = to === receiver.id && !isFetching;
+    return from !== primary.id || kind !== MESSAGE.raft || isProbe;
+  };
+  if (isThirdBehind) world.run('SET', 'other', 'v');
+  receiver.start();
+  world.until('the snapshot begins', () => receiver.replica.stateMissing);
+  expect(world.run('SET', 'k', 'late')).toBe('+OK');
+  isFetching = true;
+  world.until('the snapshot is installed', () => receiver.replica.groupLog.firstIndex() > 50);
+  primary.crash();
+  world.filter = () => true;
+  return { world, primary };
+}
+
+test('a replica drops a snapshot that reflects an entry which the next primary lacks', () => {
+  const { world } = loseReflectedWrite(false);
+  expect(world.run('GET', 'k')).toBe('99');
+  world.agree();
+});
+
+test('a replica does not lead while its log lacks an entry that its snapshot reflects', () => {
+  const { world, primary } = loseReflectedWrite(true);
+  world.pass(5000);
+  expect(world.running.some(({ replica }) => replica.leading)).toBe(false);
+  primary.start();
+  expect(world.run('GET', 'k')).toBe('late');
+  world.agree();
 });
 
 test.each([PRIMARY, RAFT])(

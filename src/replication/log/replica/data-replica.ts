@@ -550,6 +550,10 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     );
   }
 
+  protected override get reflectedIndex(): number {
+    return this.machine.reflectedThrough(0);
+  }
+
   protected override mayApply(entry: LogEntry): boolean {
     const { payload } = entry;
     if (this.#longWork.hasReads) return false;

@@ -139,6 +139,14 @@ export class ReplicaState {
     });
   }
 
+  /** Marks the state as missing, because it reflects entries that the group has lost. The log stays as it is. */
+  discard(): void {
+    this.#replica.onStateDiscarded();
+    this.#isMissing = true;
+    this.#old = undefined;
+    this.hasFormerRecords = false;
+  }
+
   /**
    * Drops the state, because the leader lacks entries that it reflects: most members have lost them in a power failure. The
    * leader's state must replace it.
@@ -146,11 +154,8 @@ export class ReplicaState {
   drop(): void {
     const replica = this.#replica;
     const { host, core, groupLog } = replica;
-    replica.onStateDiscarded();
+    this.discard();
     this.#isDropping = true;
-    this.#isMissing = true;
-    this.#old = undefined;
-    this.hasFormerRecords = false;
     host.checkpointer.request(() => {
       if (replica.failed) return;
       replica.guard(() => {

@@ -239,6 +239,7 @@ export abstract class Replica<Read>
     this.guard(() => {
       this.core.setDiskHangs(this.host.disk.hangs);
       this.core.setStateMissing(this.#state.isPaused);
+      this.#reportReflected();
       this.core.tick(nowMs);
       this.#snapshots.tick(nowMs);
       if (this.#leader !== undefined && !(this.#leading && this.stateMissing))
@@ -456,6 +457,11 @@ export abstract class Replica<Read>
 
   installSnapshot(snapshot: SnapshotMetadata, done: (ok: boolean) => void): void {
     this.#state.install(snapshot, done);
+    this.#reportReflected();
+  }
+
+  #reportReflected(): void {
+    this.core.primary?.setReflectedIndex(this.stateMissing ? 0 : this.reflectedIndex);
   }
 
   snapshotFinished(peer: NodeId, index: number | undefined): void {
@@ -633,7 +639,8 @@ export abstract class Replica<Read>
     this.guard(() => {
       while (isInTime && this.#serveReads() && !state.isPaused && this.host.checkpointer.mayApplyNext()) {
         const entry = state.committed.next;
-        if (entry === undefined || !this.mayApply(entry)) break;
+        if (entry !== undefined && this.#replacesReflected(entry)) state.discard();
+        if (entry === undefined || state.isPaused || !this.mayApply(entry)) break;
         state.committed.take();
         if (entry.index <= state.appliedIndex) continue;
         invariant(
@@ -649,6 +656,21 @@ export abstract class Replica<Read>
       if (state.committed.refill(state.appliedIndex) || !isInTime) this.host.driver.markDirty(this);
       if (state.appliedIndex > appliedBefore) this.core.applied(state.appliedIndex);
     });
+  }
+
+  /**
+   * Returns whether the state reflects another entry at this index. The slots of a snapshot may be ahead of its base, with entries
+   * of the sender's term that a later primary lacks. A member that had to lead without them has no better state to turn to.
+   */
+  #replacesReflected({ index, term }: LogEntry): boolean {
+    const { appliedIndex } = this;
+    if (this.core.primary === undefined || index <= appliedIndex || index > this.reflectedIndex) return false;
+    return term !== this.getTerm(appliedIndex) && !(this.#leading && term === this.#term);
+  }
+
+  /** The last entry that a part of the state reflects although it has not been applied, or a lower index. */
+  protected get reflectedIndex(): number {
+    return 0;
   }
 
   #serveReads(): boolean {
