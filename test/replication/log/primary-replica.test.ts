@@ -135,7 +135,7 @@ test('a replica that is far behind gets a snapshot', () => {
 function loseReflectedWrite(isThirdBehind: boolean) {
   const world = worldOf('reflected', { checkpointIntervalMs: 100 });
   const primary = world.leader();
-  const [receiver, third] = othersThan(world, primary) as [Member, Member];
+  const receiver = othersThan(world, primary)[0]!;
   receiver.crash();
   for (let n = 0; n < 100; n++) world.run('SET', 'k', n);
   world.until('the log is cut', () => primary.replica.groupLog.firstIndex() > 50);
