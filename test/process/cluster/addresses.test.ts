@@ -69,10 +69,7 @@ test('copies of all nodes, started beside them, end with the reason and disturb 
           return [epoch, (counters as { elections: number }).elections];
         }),
       );
-    // A group's first member takes over soon after the start; that is no disturbance.
-    await waitFor('each group to be led by its first member', TIMEOUT_MS, async () =>
-      (await fleet.groups('n1')).every(({ leader, members }) => leader === members[0]) ? true : undefined,
-    );
+    await fleet.untilPreferredLeaders();
     const before = await state();
     let isOver = false;
     let writes = 0;

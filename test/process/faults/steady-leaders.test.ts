@@ -25,6 +25,7 @@ async function runLongScripts({ nodes }: Fleet): Promise<void> {
 
 test('neither endless scripts nor the death of a follower move the leadership of a group', async () => {
   await withFleet({ sections: { limits: { scriptTimeout: '1s' } } }, async (fleet) => {
+    await fleet.untilPreferredLeaders();
     const load = await RecordedLoad.start(fleet, 'death of a follower');
     await load.untilWritesFlow();
     const [group = 1] = load.dataGroups();
@@ -67,39 +68,42 @@ describe('an application that blocks its own loop', () => {
     readonly groups: readonly {
       readonly id: number;
       readonly leader: string | null;
+      readonly members: readonly string[];
       readonly local: { readonly term: number; readonly role: string } | null;
     }[];
   }
 
+  interface Leadership extends Status {
+    readonly http: string;
+    readonly elections: number;
+  }
+
   /** Leader and term of every group as every node sees them, and how many elections each has won. */
-  async function leadership(nodes: readonly string[]): Promise<unknown> {
+  async function leadership(nodes: readonly string[]): Promise<Leadership[]> {
     return Promise.all(
       nodes.map(async (http) => {
         const cluster = (await (await fetch(`http://${http}/v1/cluster`)).json()) as Status;
         const { counters } = (await (await fetch(`http://${http}/v1/nodes`)).json()) as {
           readonly counters: { readonly elections: number };
         };
-        const groups = cluster.groups.map(({ id, leader, local }) => [id, leader, local?.term, local?.role]);
+        const groups = cluster.groups.map(({ id, leader, members, local }) => ({
+          id,
+          leader,
+          members,
+          local: local && { term: local.term, role: local.role },
+        }));
         return { http, groups, elections: counters.elections };
       }),
     );
   }
 
-  /** Leadership that has settled: the same twice in a row, with a leader for every group. */
-  async function settled(nodes: readonly string[]): Promise<unknown> {
-    let last = '';
-    return waitFor(
-      'leadership to settle',
-      TIMEOUT_MS,
-      async () => {
-        const now = await leadership(nodes);
-        const text = JSON.stringify(now);
-        const same = text === last && !text.includes('null');
-        last = text;
-        return same ? now : undefined;
-      },
-      1000,
-    );
+  /** Any member can win the first election. It hands over to the group's first member within seconds, and only then do terms rest. */
+  async function settled(nodes: readonly string[]): Promise<Leadership[]> {
+    return waitFor('the preferred leaders', TIMEOUT_MS, async () => {
+      const views = await leadership(nodes);
+      const groups = views.flatMap((view) => view.groups);
+      return groups.every(({ leader, members }) => leader === members[0]) ? leadership(nodes) : undefined;
+    });
   }
 
   test('moves no leadership, and the nodes answer others meanwhile', async () => {
