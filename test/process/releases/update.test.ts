@@ -150,7 +150,7 @@ beforeAll(async () => {
   const client = pathToFileURL(join(earlier.folder, 'dist/src/client/index.js')).href;
   const { connect } = (await import(client)) as typeof Client;
   const buckets = BUCKETS.map(({ name }) => name);
-  clients = new SteadyClients({ nodes: fleet.nodes, buckets, connect, expectsKills: true });
+  clients = new SteadyClients({ nodes: fleet.nodes, buckets, connect });
   await startWorkloads().catch((error: unknown) => {
     process.stderr.write(`the nodes' output:\n${fleet.output()}\n`);
     throw error;
@@ -183,7 +183,7 @@ async function updateOnTrial(): Promise<void> {
 
 /** The earlier release opens what the next one has written, also after a crash. */
 async function killOneAndGoBack(): Promise<void> {
-  await fleet.kill('n1');
+  await clients.duringKill(() => fleet.kill('n1'));
   await untilApplicationWorks();
   await bringBack('n1', earlier);
   await install(earlier, 'n3', 'n2');

@@ -1,15 +1,16 @@
 /**
  * Clients that write and read all the time while nodes come and go: ioredis, `quoin/client` and gRPC, each set up as the manual says. The test
- * repeats no call. Every write has a key of its own, so each acknowledged one can be looked for at the end.
+ * repeats no call, except in `duringKill`. Every write has a key of its own, so each acknowledged one can be looked for at the end.
  */
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import {
-  type ChannelOptions,
   credentials,
   makeClientConstructor,
   type ServiceDefinition,
+  type ServiceError,
+  status,
 } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
 import { Cluster, Redis } from 'ioredis';
@@ -22,6 +23,7 @@ import { portOf, TIMEOUT_MS } from './fleet.js';
 /** Leaves the processors to the nodes. */
 const PAUSE_MS = 60;
 const COUNTER = 'counter';
+const GRPC = 'grpc';
 
 export interface Addresses {
   readonly resp: string;
@@ -35,8 +37,6 @@ export interface SteadyOptions {
   readonly buckets: readonly string[];
   /** `connect` of the package that the application has. */
   readonly connect: typeof Connect;
-  /** The gRPC library repeats calls whose connection breaks, which only a killed node makes necessary. */
-  readonly expectsKills?: boolean;
 }
 
 type Unary = (request: object, done: (error: unknown, reply: { readonly value: Buffer }) => void) => void;
@@ -48,19 +48,9 @@ interface Client {
   read(bucket: string, key: string): Promise<string | null | undefined>;
 }
 
-const GRPC_RETRIES: ChannelOptions = {
-  'grpc.service_config': JSON.stringify({
-    methodConfig: [
-      {
-        name: [{ service: 'quoin.v1.KV' }],
-        retryPolicy: {
-          ...{ maxAttempts: 5, initialBackoff: '0.1s', maxBackoff: '1s', backoffMultiplier: 2 },
-          retryableStatusCodes: ['UNAVAILABLE'],
-        },
-      },
-    ],
-  }),
-};
+/** The library, not a node, has ended the call, because its connection broke. */
+const isConnectionLost = ({ code, metadata }: ServiceError): boolean =>
+  code === status.UNAVAILABLE && metadata.get('quoin-code').length === 0;
 
 const valueOfKey = (key: string): string => `value of ${key}`;
 
@@ -74,12 +64,13 @@ export class SteadyClients {
   readonly #acknowledged = new Map<string, string[]>();
   readonly #failures: string[] = [];
   #isOver = false;
+  #isKilling = false;
 
   constructor(options: SteadyOptions) {
     this.#options = options;
     this.#client = options.connect({ nodes: options.nodes.map(({ http }) => `http://${http}`) });
     for (const bucket of options.buckets) this.#acknowledged.set(bucket, []);
-    const clients = { ...this.#ioredis(), 'quoin/client': this.#quoin(), grpc: this.#grpc() };
+    const clients = { ...this.#ioredis(), 'quoin/client': this.#quoin(), [GRPC]: this.#grpc() };
     for (const [name, client] of Object.entries(clients))
       this.repeat(name, (round) => this.#writeAndRead(client, `${name}:${round}`, round));
   }
@@ -127,14 +118,19 @@ export class SteadyClients {
   }
 
   #grpc(): Client {
-    const { nodes, buckets, expectsKills = false } = this.#options;
+    const { nodes, buckets } = this.#options;
     const definition = loadSync('quoin/v1/kv.proto', { includeDirs: [join(ROOT, 'proto')] });
     const Kv = makeClientConstructor(definition['quoin.v1.KV'] as ServiceDefinition, 'KV');
     const target = `ipv4:${nodes.map(({ grpc }) => grpc).join(',')}`;
-    const kv = new Kv(target, credentials.createInsecure(), expectsKills ? GRPC_RETRIES : {});
+    const kv = new Kv(target, credentials.createInsecure());
     this.#closers.push(() => kv.close());
-    const call = (method: string, request: object): Promise<{ readonly value: Buffer }> =>
-      promisify(kv[method]!.bind(kv) as Unary)(request);
+    const call = (method: string, request: object): Promise<{ readonly value: Buffer }> => {
+      const send = promisify(kv[method]!.bind(kv) as Unary);
+      return send(request).catch((error: ServiceError) => {
+        if (this.#isKilling && isConnectionLost(error)) return send(request);
+        throw error;
+      });
+    };
     return {
       buckets,
       write: (bucket, key, value) =>
@@ -169,13 +165,27 @@ export class SteadyClients {
     this.#acknowledged.get(bucket)!.push(key);
   }
 
+  /**
+   * Runs `kill`, and meanwhile repeats a gRPC call that loses its connection, as an application must. A retry policy is not enough:
+   * the library does not repeat a call once it has the headers of the response, and a node can die before it sends the trailers.
+   */
+  async duringKill(kill: () => Promise<void>): Promise<void> {
+    this.#isKilling = true;
+    await kill();
+    await this.#untilWorking([GRPC]);
+    this.#isKilling = false;
+  }
+
   /** Resolves when every client has used each bucket from now on. Rejects if a call has failed. */
   async untilAllWork(): Promise<void> {
+    await this.#untilWorking([...this.#rounds.keys()]);
+  }
+
+  async #untilWorking(names: readonly string[]): Promise<void> {
     const before = new Map(this.#rounds);
-    const haveWorked = (): true | undefined =>
-      [...this.#rounds].every(([name, round]) => round > before.get(name)! + this.#options.buckets.length) ||
-      undefined;
-    await waitFor('all clients to be answered', TIMEOUT_MS, haveWorked);
+    const hasWorked = (name: string): boolean =>
+      this.#rounds.get(name)! > before.get(name)! + this.#options.buckets.length;
+    await waitFor('the clients to be answered', TIMEOUT_MS, () => names.every(hasWorked) || undefined);
     expect(this.#failures).toEqual([]);
   }
 
