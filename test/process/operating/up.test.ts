@@ -40,12 +40,10 @@ class Running {
 
   /** The one line that `up --json` prints. */
   async ready(): Promise<readonly ReadyNode[]> {
-    await Promise.race([
-      waitFor('a ready line', TIMEOUT_MS, () => (this.out.includes('\n') ? true : undefined)),
-      this.ended.then(() => {
-        throw new Error(`ended before it was ready: ${this.err}`);
-      }),
-    ]);
+    const hasLine = (): true | undefined => this.out.includes('\n') || undefined;
+    // With `--detach` the command ends right after the line, which can be before the next poll.
+    await Promise.race([waitFor('a ready line', TIMEOUT_MS, hasLine), this.ended]);
+    if (!hasLine()) throw new Error(`ended before it was ready: ${this.err}`);
     const line = JSON.parse(this.out) as { readonly ready: boolean; readonly nodes: readonly ReadyNode[] };
     expect(line.ready).toBe(true);
     return line.nodes;
