@@ -27,6 +27,9 @@ const MISSED_WRITES = effort(700);
 const ALL = ['n1', 'n2', 'n3'];
 const OTHERS = ['n1', 'n2'];
 const TIMEOUT_MS = 600_000 + 4 * AWAY_MS;
+/** How often all nodes die at once. */
+const DEATHS = effort(1);
+const RESTART_TIMEOUT_MS = 120_000;
 
 /** Checks that all nodes' local copies are equal and reflect the acknowledged writes. */
 async function expectEqualValues(load: EventualLoad): Promise<void> {
@@ -123,9 +126,11 @@ describe('nodes that die, with w = 2 and all means of repair', { timeout: TIMEOU
     expect(await metricSum(fleet, 'quoin_repair_keys_total')).toBeGreaterThan(0);
   });
 
-  test('lose no acknowledged write when all of them die at once', async () => {
+  const timeout = TIMEOUT_MS + DEATHS * RESTART_TIMEOUT_MS;
+
+  test('lose no acknowledged write when all of them die at once', { timeout }, async () => {
     const load = EventualLoad.start(fleet, { bucket: 'killed', nodes: ALL });
-    for (let death = 0; death < effort(1); death++) {
+    for (let death = 0; death < DEATHS; death++) {
       await load.untilAcknowledged(3000);
       await fleet.kill(...ALL);
       for (const id of ALL) fleet.startNode(id);
