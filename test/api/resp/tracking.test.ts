@@ -131,12 +131,26 @@ describe('a client that keeps keys', () => {
     const server = await openServer();
     const [client, writer] = await openPair(server);
     await writer.command('SET', 'b', '1');
+    const [listener] = await openPair(server, 'BCAST', 'PREFIX', 'user:');
     await client.command('GET', 'a');
     await writer.command('FLUSHDB');
-    expect(await client.next()).toEqual(FORGET_ALL);
+    expect([await client.next(), await listener.next()]).toEqual([forget('a'), FORGET_ALL]);
     await client.command('GET', 'a');
     server.node.store.changes.lose();
-    expect(await client.next()).toEqual(FORGET_ALL);
+    expect(await client.next()).toEqual(forget('a'));
+  });
+
+  it('gets the names of many keys in portions, and is still told of later changes', async () => {
+    const server = await openServer();
+    const [client, writer] = await openPair(server);
+    const keys = Array.from({ length: 2500 }, (_, n) => `{t}${n}`);
+    await client.command('MGET', ...keys);
+    server.node.store.changes.lose();
+    const portions = [0, 1000, 2000].map((first) => forget(...keys.slice(first, first + 1000)));
+    expect(await client.replies(3)).toEqual(portions);
+    await client.command('GET', 'a');
+    await writer.command('SET', 'a', '1');
+    expect(await client.next()).toEqual(forget('a'));
   });
 
   it('forgets everything while its node hears nothing from the others', async () => {
@@ -144,7 +158,7 @@ describe('a client that keeps keys', () => {
     const [client] = await openPair(server);
     await client.command('GET', 'a');
     server.node.store.changes.isCut = true;
-    expect(await client.next()).toEqual(FORGET_ALL);
+    expect(await client.next()).toEqual(forget('a'));
   });
 
   it('chooses what it keeps', async () => {
@@ -174,6 +188,23 @@ describe('a client that keeps keys', () => {
     await client.command('SET', 'a', '1');
     await client.command('SET', 'a', '2');
     await writer.command('SET', 'a', '1');
+    expect(await client.next()).toEqual(forget('a'));
+  });
+
+  it("with NOLOOP does not take another client's write for an earlier one of its own", async () => {
+    const [client, writer] = await openPair(await openServer(), 'NOLOOP');
+    const expectNoOtherNews = async (): Promise<void> => {
+      await client.command('GET', 'marker');
+      await writer.command('SET', 'marker', 'x');
+      expect(await client.next()).toEqual(forget('marker'));
+    };
+    await client.command('SET', 'a', 'own');
+    await writer.command('SET', 'a', 'other');
+    await expectNoOtherNews();
+    expect(await client.command('GET', 'a')).toBe('other');
+    await client.command('SET', 'a', 'unheard');
+    await expectNoOtherNews();
+    await writer.command('SET', 'a', 'own');
     expect(await client.next()).toEqual(forget('a'));
   });
 
@@ -248,6 +279,27 @@ it("node-redis's client-side cache answers from memory, and learns of changes", 
   await untilKept();
   await client.set('colour', 'red');
   expect(await client.get('colour')).toBe('red');
+});
+
+it('node-redis drops a reply that arrives together with the news that changes were missed', async () => {
+  const { address, node, connect } = await openServer();
+  const client = createClient({ url: `redis://${address}`, RESP: 3, clientSideCache: { ttl: 0 } });
+  onTestFinished(() => client.destroy());
+  await client.connect();
+  const other = await connect();
+  node.holding = true;
+  const reading = client.get('colour');
+  await until(() => node.held.length === 1, 'the read');
+  node.holding = false;
+  node.store.changes.lose();
+  await waitFor('the invalidation', TIMEOUT_MS, async () => {
+    const info = textOf(await other.command('INFO', 'stats'));
+    return info.includes('tracking_total_keys:0') || undefined;
+  });
+  node.release();
+  expect(await reading).toBeNull();
+  await other.command('SET', 'colour', 'green');
+  await waitFor('the new value', TIMEOUT_MS, async () => (await client.get('colour')) ?? undefined);
 });
 
 it('keys are found where the arguments say that they are', () => {

@@ -155,6 +155,8 @@ export class ClientTracking implements CachingClient {
     const bucket = this.#tracking.bucketById(id);
     if (bucket === undefined) return false;
     const { isBroadcast, knowsOwnWrites } = this.mode;
+    // A write to another key is never matched with its change. If it were remembered, it could hide another client's later write.
+    if (!(isBroadcast ? id === this.bucket.id && this.listensTo(key) : bucket.has(key, this))) return false;
     if (knowsOwnWrites && value !== undefined && value.length <= MAX_OWN_VALUE_BYTES) {
       this.#ownWrites.push({ bucketId: id, key, value: Buffer.from(value) });
       if (this.#ownWrites.length > MAX_OWN_WRITES) this.#ownWrites.shift();
@@ -162,7 +164,7 @@ export class ClientTracking implements CachingClient {
     }
     // On another connection the message could arrive before the write has happened, so it is left to the watch.
     if (this.mode.redirect !== undefined) return false;
-    return isBroadcast ? id === this.bucket.id && this.listensTo(key) : bucket.remove(key, this);
+    return isBroadcast || bucket.remove(key, this);
   }
 
   /** Tracks a read by the client. Returns whether the key must be invalidated immediately, because its changes cannot be tracked. */
@@ -204,7 +206,7 @@ export class ClientTracking implements CachingClient {
     // A change of the user may end this tracking.
     this.#tracking.access.follow();
     const client = this.#client;
-    if (keys === undefined) this.#ownWrites = [];
+    this.#dropOwnWrites(keys);
     if (client === undefined) return;
     const { redirect } = this.mode;
     const target = redirect === undefined ? client : redirect.find();
@@ -217,6 +219,16 @@ export class ClientTracking implements CachingClient {
     if (target.protocol === 3) push(target, [INVALIDATE, names]);
     else if (redirect !== undefined && target.isSubscriber)
       push(target, [MESSAGE, INVALIDATION_CHANNEL, names]);
+  }
+
+  /** Drops the writes to keys that are no longer tracked, because their changes will not be matched. */
+  #dropOwnWrites(keys: readonly string[] | undefined): void {
+    if (this.#ownWrites.length === 0) return;
+    if (keys === undefined) this.#ownWrites = [];
+    else if (!this.mode.isBroadcast) {
+      const untracked = new Set(keys);
+      this.#ownWrites = this.#ownWrites.filter(({ key }) => !untracked.has(key));
+    }
   }
 
   /** Returns whether the user could still turn this tracking on. */

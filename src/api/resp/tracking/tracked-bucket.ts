@@ -3,8 +3,7 @@
  * reports which have changed.
  *
  * Invariant: a key that a client has read since its last invalidation has not changed, as far as the watch knows. When that
- * cannot be guaranteed, because the watch must restart or this node is cut off from the others, the clients' whole caches are
- * invalidated.
+ * cannot be guaranteed, because the watch must restart or this node is cut off from the others, all keys are invalidated.
  */
 import { LIMITS } from '../../../base/limits.js';
 import type { KeyChangeRecord } from '../../../keyspace/change.js';
@@ -15,6 +14,8 @@ import { TrackedKeys } from './tracked-keys.js';
 
 /** All caches are invalidated when the other nodes have not confirmed for this long that the watch is up to date. */
 const PARTITION_TIMEOUT_MS = 2000;
+/** A bucket can have a million tracked keys, and other requests must not wait until all of them are invalidated. */
+const KEYS_PER_ITERATION = 1000;
 
 /** A client that caches keys. Keys are latin-1 strings here. */
 export interface CachingClient {
@@ -26,6 +27,21 @@ export interface CachingClient {
   recognizes(bucketId: number, key: string, change: KeyChangeRecord): boolean;
 }
 
+/** Collects keys, so that each client gets one message. */
+class Invalidations {
+  readonly #keysByClient = new Map<CachingClient, string[]>();
+
+  add(client: CachingClient, key: string): void {
+    const keys = this.#keysByClient.get(client);
+    if (keys === undefined) this.#keysByClient.set(client, [key]);
+    else keys.push(key);
+  }
+
+  send(): void {
+    for (const [client, keys] of this.#keysByClient) client.invalidate(keys);
+  }
+}
+
 export class TrackedBucket {
   /** Resolves when the watch has begun, or has ended. */
   readonly started: Promise<void>;
@@ -34,8 +50,9 @@ export class TrackedBucket {
   /** The BCAST clients, which get invalidations for all keys with their prefixes. */
   readonly listeners = new Set<CachingClient>();
   readonly #keys = new TrackedKeys<CachingClient>();
-  /** Clients that have read a key since the last full invalidation. */
-  readonly #readers = new Set<CachingClient>();
+  /** How many of the oldest keys may have changed unnoticed, and are yet to be invalidated. */
+  #suspectKeys = 0;
+  #nextPortion: NodeJS.Immediate | undefined;
   readonly #node: NodeServer;
   readonly #bucket: BucketDescription;
   #watch: Watch;
@@ -70,13 +87,16 @@ export class TrackedBucket {
   /** Tracks a key that the client is about to read. Above the memory limit, the oldest keys are invalidated. */
   add(key: string, client: CachingClient): void {
     this.#keys.add(key, client);
-    this.#readers.add(client);
     for (let oldest = this.#surplus; oldest !== undefined; oldest = this.#surplus)
       for (const reader of this.#keys.take(oldest)) reader.invalidate([oldest]);
   }
 
   get #surplus(): string | undefined {
     return this.#keys.surplus(LIMITS.maxTrackedKeyBytes);
+  }
+
+  has(key: string, client: CachingClient): boolean {
+    return this.#keys.has(key, client);
   }
 
   /** Returns whether the client had the key. */
@@ -86,7 +106,6 @@ export class TrackedBucket {
 
   /** Removes a client that has disconnected. It stays listed under its keys until they change. */
   leave(client: CachingClient): void {
-    this.#readers.delete(client);
     this.listeners.delete(client);
   }
 
@@ -123,21 +142,17 @@ export class TrackedBucket {
   }
 
   #changed({ changes }: WatchEvent): void {
-    const keysByClient = new Map<CachingClient, string[]>();
-    const notify = (client: CachingClient, key: string): void => {
-      const keys = keysByClient.get(client);
-      if (keys === undefined) keysByClient.set(client, [key]);
-      else keys.push(key);
-    };
+    const invalidations = new Invalidations();
     for (const change of changes) {
       const key = change.key.toString('latin1');
       for (const client of this.#keys.take(key))
         if (client.recognizes(this.#bucket.id, key, change)) this.#keys.add(key, client);
-        else notify(client, key);
+        else invalidations.add(client, key);
       for (const client of this.listeners)
-        if (client.listensTo(key) && !client.recognizes(this.#bucket.id, key, change)) notify(client, key);
+        if (client.listensTo(key) && !client.recognizes(this.#bucket.id, key, change))
+          invalidations.add(client, key);
     }
-    for (const [client, keys] of keysByClient) client.invalidate(keys);
+    invalidations.send();
   }
 
   /** Called every second, with the time of `performance.now`. */
@@ -148,14 +163,32 @@ export class TrackedBucket {
     this.#watch.startSync();
   }
 
+  /**
+   * Names each key to the clients that have read it. A null message would be shorter, but node-redis does not apply it to replies
+   * that it is still processing, and would keep their values for ever.
+   */
   #invalidateAll(): void {
-    const clients = new Set([...this.#readers, ...this.listeners]);
-    this.#keys.clear();
-    this.#readers.clear();
-    for (const client of clients) client.invalidate(undefined);
+    for (const client of this.listeners) client.invalidate(undefined);
+    this.#suspectKeys = this.#keys.size;
+    this.#invalidatePortion();
+  }
+
+  #invalidatePortion(): void {
+    const invalidations = new Invalidations();
+    const count = Math.min(this.#suspectKeys, KEYS_PER_ITERATION);
+    for (let taken = 0; taken < count; taken++) {
+      const oldest = this.#keys.surplus(0);
+      if (oldest === undefined) break;
+      for (const client of this.#keys.take(oldest)) invalidations.add(client, oldest);
+    }
+    this.#suspectKeys -= count;
+    clearImmediate(this.#nextPortion);
+    if (this.#suspectKeys > 0) this.#nextPortion = setImmediate(() => this.#invalidatePortion());
+    invalidations.send();
   }
 
   close(): void {
+    clearImmediate(this.#nextPortion);
     this.#watch.close();
     this.#markStarted();
   }

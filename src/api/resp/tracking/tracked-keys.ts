@@ -29,6 +29,10 @@ export class TrackedKeys<Client> {
     this.#sizeBytes += OVERHEAD_BYTES;
   }
 
+  has(key: string, client: Client): boolean {
+    return this.#clients.get(key)?.has(client) === true;
+  }
+
   /** Returns whether the client had the key. */
   remove(key: string, client: Client): boolean {
     const clients = this.#clients.get(key);
@@ -47,7 +51,7 @@ export class TrackedKeys<Client> {
     return clients;
   }
 
-  /** Returns the oldest key while the total size exceeds `maxBytes`, otherwise undefined. */
+  /** Returns the oldest key while the total size exceeds `maxBytes`, otherwise undefined. The caller must `take` it. */
   surplus(maxBytes: number): string | undefined {
     while (this.#sizeBytes > maxBytes) {
       const { value } = this.#oldest.next();
@@ -55,10 +59,5 @@ export class TrackedKeys<Client> {
       this.#oldest = this.#clients.entries();
     }
     return undefined;
-  }
-
-  clear(): void {
-    this.#clients.clear();
-    this.#sizeBytes = 0;
   }
 }
