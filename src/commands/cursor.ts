@@ -6,11 +6,12 @@
  * written meanwhile, and no node keeps state for cursors. Keys with the same key hash are never separated. A walk ends at the
  * latest at the end of this group's run of slots; the next group continues from there.
  */
+import { forLongText } from '../base/encoding/long-text-pattern.js';
 import { KEY_HASH_END } from '../base/slots.js';
 import { clampToSafe, parseInteger } from '../keyspace/arguments.js';
 import type { KeySpace } from '../keyspace/key-space.js';
 
-const CURSOR = /^[+-]?\d+$/;
+const CURSOR = forLongText(/^[+-]?\d+$/);
 
 /** Returns the key hash of a cursor, or undefined when it is not a number. A value above the last key hash means the end. */
 export function parseCursor(text: Buffer): number | undefined {

@@ -2,6 +2,7 @@
  * Numbers as text and back, as C's `printf` and `strtod` do it: numbers are printed with `%.14g`, and results are exact decimals of the
  * binary number, halves rounded to the even digit.
  */
+import { forLongText } from '../base/encoding/long-text-pattern.js';
 
 /** Returns the first `count` digits, rounded, of a finite positive number, and the exponent of the first digit. */
 function computeDigits(value: number, count: number): { readonly digits: string; readonly exponent: number } {
@@ -97,8 +98,10 @@ export function formatNumber(value: number, precision: number): string {
   return value < 0 ? `-${formatGeneral(-value, precision)}` : formatGeneral(value, precision);
 }
 
-const DECIMAL = /^[ \t-\r]*([+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?)[ \t-\r]*$/;
-const HEXADECIMAL = /^[ \t-\r]*([+-]?)0[xX]([0-9a-fA-F]*)(?:\.([0-9a-fA-F]*))?(?:[pP]([+-]?\d+))?[ \t-\r]*$/;
+const DECIMAL = forLongText(/^[ \t-\r]*([+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?)[ \t-\r]*$/);
+const HEXADECIMAL = forLongText(
+  /^[ \t-\r]*([+-]?)0[xX]([0-9a-fA-F]*)(?:\.([0-9a-fA-F]*))?(?:[pP]([+-]?\d+))?[ \t-\r]*$/,
+);
 const WORD = /^[ \t-\r]*([+-]?)(inf|infinity|nan)[ \t-\r]*$/i;
 
 /** Parses a number. Returns undefined if the text is not one. */

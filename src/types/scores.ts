@@ -1,9 +1,10 @@
 /** Scores of sorted sets: parses them as Redis does, and encodes them as bytes that sort in numeric order. */
+import { forLongText } from '../base/encoding/long-text-pattern.js';
 import { ErrorReply } from '../keyspace/reply.js';
 
-const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
+const DECIMAL = forLongText(/^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i);
 const INFINITE = /^([+-]?)inf(?:inity)?$/i;
-const HEXADECIMAL = /^([+-]?)0x(?=\.?[\da-f])([\da-f]*)(?:\.([\da-f]*))?(?:p([+-]?\d+))?$/i;
+const HEXADECIMAL = forLongText(/^([+-]?)0x(?=\.?[\da-f])([\da-f]*)(?:\.([\da-f]*))?(?:p([+-]?\d+))?$/i);
 const SOME_DIGIT = /^[^e]*[1-9]/i;
 
 export const SCORE_BYTES = 8;
@@ -64,7 +65,7 @@ function parseBound(bytes: Buffer): ScoreBound | undefined {
   const text = bytes.toString('latin1');
   const isExclusive = text.startsWith('(');
   // As in Redis, leading whitespace is ignored, and an empty string is 0.
-  const number = text.slice(isExclusive ? 1 : 0).replace(/^[ \t\n\v\f\r]+/, '');
+  const number = text.slice(isExclusive ? 1 : 0).replace(/^[ \t\n\v\f\r]*/, '');
   const score = number === '' ? 0 : parseDouble(number);
   return score === undefined ? undefined : { score, isExclusive };
 }

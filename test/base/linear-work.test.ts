@@ -1,7 +1,10 @@
 /** Long texts from clients. Each input is large enough that quadratic work would take many minutes, so no test needs a clock. */
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { Query } from '../../src/api/http/url.js';
 import { findText } from '../../src/base/encoding/find-text.js';
+import { forLongText } from '../../src/base/encoding/long-text-pattern.js';
 import { parseCursor } from '../../src/commands/cursor.js';
 import { parseDurationMs } from '../../src/config/units.js';
 import { GlobPattern } from '../../src/keyspace/glob.js';
@@ -36,6 +39,20 @@ test('a long cursor is compared with the limit of 64 bits', () => {
   expect(parseCursor(bytes(`${zeros}18446744073709551616`))).toBeUndefined();
   expect(parseCursor(bytes(`${zeros}3`))).toBe(12);
   expect(parseCursor(bytes(DIGITS.repeat(10)))).toBeUndefined();
+});
+
+test('an expression for long texts repeats with a star, and keeps the signs in its classes', () => {
+  expect(forLongText(/^[+\]]?\d+\+[\d+]+$/i)).toEqual(/^[+\]]?\d\d*\+[\d+][\d+]*$/i);
+});
+
+test('very long numbers get the same replies when V8 does not optimize regular expressions', async () => {
+  const play = async (...flags: string[]): Promise<string[]> => {
+    const args = [...flags, '--import', 'tsx', 'test/support/long-numbers.ts'];
+    return (await promisify(execFile)(process.execPath, args)).stdout.trim().split('\n');
+  };
+  const replies = await play();
+  expect(replies).toHaveLength(31);
+  expect(await play('--no-regexp-optimization')).toEqual(replies);
 });
 
 test('a duration with many spaces is parsed or rejected', () => {

@@ -152,7 +152,7 @@ function parseWeight(weight: Buffer | null): number {
   if (typeof integer === 'number') return integer;
   const zero = weight.indexOf(0);
   const text = weight.toString('latin1', 0, zero < 0 ? undefined : zero);
-  const score = text === '' ? 0 : parseScore(Buffer.from(text.replace(/^[\t-\r ]+/, ''), 'latin1'));
+  const score = text === '' ? 0 : parseScore(Buffer.from(text.replace(/^[\t-\r ]*/, ''), 'latin1'));
   if (score === undefined) throw NO_SCORE;
   return score;
 }

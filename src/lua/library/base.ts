@@ -1,5 +1,6 @@
 /** The global functions of Lua 5.1 that Redis has. `load` and `loadstring` compile with the same compiler. */
 
+import { forLongText } from '../../base/encoding/long-text-pattern.js';
 import { LIMITS } from '../../base/limits.js';
 import { compile } from '../compile.js';
 import type { Machine } from '../machine.js';
@@ -177,10 +178,12 @@ function chunkName(machine: Machine, given: string): string {
   return isWhole ? `[string "${line}"]` : `[string "${line.slice(0, 42)}..."]`;
 }
 
+const WHOLE = forLongText(/^[ \t-\r]*([+-]?)(?:0[xX](?=[0-9a-fA-F]))?([0-9a-zA-Z]+)[ \t-\r]*$/);
+const DIGITS_WITH_PREFIX = forLongText(/^[ \t-\r]*[+-]?([0-9a-zA-Z]+)/);
+
 function parseWhole(text: string, base: number): number | undefined {
-  const [, sign, digits = ''] =
-    /^[ \t-\r]*([+-]?)(?:0[xX](?=[0-9a-fA-F]))?([0-9a-zA-Z]+)[ \t-\r]*$/.exec(text) ?? [];
-  const given = base === 16 ? digits : (/^[ \t-\r]*[+-]?([0-9a-zA-Z]+)/.exec(text)?.[1] ?? '');
+  const [, sign, digits = ''] = WHOLE.exec(text) ?? [];
+  const given = base === 16 ? digits : (DIGITS_WITH_PREFIX.exec(text)?.[1] ?? '');
   if (sign === undefined || given === '') return undefined;
   let value = 0;
   for (let i = 0; i < given.length; i++) {

@@ -1,4 +1,5 @@
 /** `cjson.decode`, with the errors of lua-cjson. `null` becomes `cjson.null`, which is not nil. */
+import { forLongText } from '../../base/encoding/long-text-pattern.js';
 import type { Machine } from '../machine.js';
 import { parseNumber } from '../number-text.js';
 import { NULL_POINTER } from '../pointer.js';
@@ -7,7 +8,7 @@ import type { LuaValue } from '../values.js';
 import { STEPS_OF_VALUE } from './json-encode.js';
 import { StringBuilder } from './string-builder.js';
 
-const NUMBER = /[+-]?(?:0[xX][0-9a-fA-F]+|\d+\.?\d*(?:[eE][+-]?\d+)?|inf(?:inity)?|nan)/iy;
+const NUMBER = forLongText(/[+-]?(?:0[xX][0-9a-fA-F]+|\d+\.?\d*(?:[eE][+-]?\d+)?|inf(?:inity)?|nan)/iy);
 const SPACE = /[ \t\n\r]*/y;
 const PLAIN = /[^"\\\0]*/y;
 const QUOTE = 0x22;

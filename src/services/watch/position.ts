@@ -3,8 +3,10 @@
  * text form is opaque and URL-safe. It names the cluster and the bucket, so that a position from another cluster or bucket is
  * recognized.
  */
+
 import { ByteReader, DecodeError } from '../../base/encoding/bytes.js';
 import { type Codec, encode, listOf, record, u8, u32, varint } from '../../base/encoding/codec.js';
+import { forLongText } from '../../base/encoding/long-text-pattern.js';
 import { QuoinError } from '../../base/errors.js';
 import { hash32, KEY_HASH_END } from '../../base/slots.js';
 import type { FeedPosition } from '../../store/feed/change-feed.js';
@@ -12,7 +14,7 @@ import type { FeedPosition } from '../../store/feed/change-feed.js';
 const FORMAT = 1;
 /** A watcher that starts at this position gets a snapshot first. */
 const BEGINNING = '0';
-const BASE64URL = /^[\w-]+$/;
+const BASE64URL = forLongText(/^[\w-]+$/);
 
 export interface GroupPosition extends FeedPosition {
   readonly group: number;

@@ -1,4 +1,5 @@
 /** The first line of a script in Redis 7, such as `#!lua flags=no-writes,allow-stale`, with Redis's errors. */
+import { forLongText } from '../../base/encoding/long-text-pattern.js';
 import { ErrorReply } from '../../keyspace/reply.js';
 
 const FLAGS = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys'] as const;
@@ -17,7 +18,7 @@ function invalid(message: string, quoted = ''): ErrorReply {
 
 /** Splits a line at its spaces; a word may end with a part in quotes. Returns undefined if the quotes are unbalanced. */
 function splitWords(line: string): string[] | undefined {
-  const pattern = /([^\s"']*)(?:"([^"]*)"|'([^']*)')?(?:\s+|$)/y;
+  const pattern = forLongText(/([^\s"']*)(?:"([^"]*)"|'([^']*)')?(?:\s+|$)/y);
   const words: string[] = [];
   while (pattern.lastIndex < line.length) {
     const match = pattern.exec(line);
