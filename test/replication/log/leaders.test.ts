@@ -32,7 +32,14 @@ class Fixture {
 
   /** This node belongs to the group of this log, or leads it. */
   join(logNumber: number, term = 0, leading = false): void {
-    this.leaders.replicas.set(logNumber, { logNumber, isMember: true, leading, term });
+    this.leaders.replicas.set(logNumber, {
+      logNumber,
+      isMember: true,
+      members: ['self'],
+      leader: undefined,
+      leading,
+      term,
+    });
   }
 
   /** Returns the bodies of the announcements sent since the last call. */
@@ -162,6 +169,17 @@ describe('who leads', () => {
     expect(receiver.told).toEqual(['300 n2 400']);
     for (let length = 0; length < body.length; length++)
       expect(() => receiver.leaders.receive('n2', body.subarray(0, length))).toThrow(DecodeError);
+  });
+
+  test('is taken from an announcement by a departing member that has no leader', () => {
+    const { leaders } = new Fixture();
+    const departing = { isMember: true, members: ['n2', 'n3'], leading: false, term: 8 };
+    leaders.replicas.set(2, { ...departing, logNumber: 2, leader: undefined });
+    leaders.replicas.set(300, { ...departing, logNumber: 300, leader: 'n3' });
+    leaders.note(2, undefined, 8);
+    leaders.note(300, 'n3', 8);
+    leaders.receive('n2', announcementOf(LED));
+    expect([leaders.of(2), leaders.of(300)]).toEqual(['n2', 'n3']);
   });
 
   test('stops at the end of an announcement that promises more than it has', () => {

@@ -63,7 +63,7 @@ export interface LeadersOptions {
 }
 
 /** The parts of this node's replicas that concern leadership. */
-type OwnReplica = Pick<Replica<never>, 'logNumber' | 'isMember' | 'leading' | 'term'>;
+type OwnReplica = Pick<Replica<never>, 'logNumber' | 'isMember' | 'members' | 'leader' | 'leading' | 'term'>;
 
 /** Called when a log has a leader, or has none in a later term. */
 type LeaderListener = (logNumber: number, leader: NodeId | undefined, term: number) => void;
@@ -97,8 +97,14 @@ export class Leaders {
     return leader !== self && membership.reachable(leader) ? leader : undefined;
   }
 
+  /**
+   * A replica that the map does not name may have been removed while it was cut off, and would never hear from a leader again.
+   * So it counts as a member only while it has a leader.
+   */
   #isMember(logNumber: number): boolean {
-    return this.replicas.get(logNumber)?.isMember === true;
+    const replica = this.replicas.get(logNumber);
+    if (replica?.isMember !== true) return false;
+    return replica.leader !== undefined || replica.members.includes(this.#options.self);
   }
 
   /** Records a change of the leader or the term that this node's replica has seen. */
