@@ -16,6 +16,7 @@ const IDLE_MESSAGE_KINDS: ReadonlySet<MessageKind> = new Set([
   MESSAGE.swim,
   MESSAGE.antiEntropy,
   MESSAGE.mapRequest,
+  MESSAGE.stateDurable,
 ]);
 
 /** The parts of a node that receive messages. */

@@ -226,6 +226,8 @@ export interface PrimaryLog {
    * campaign while its log is shorter, because as the primary it would give these indexes to other entries.
    */
   setReflectedIndex(index: number): void;
+  /** While this is set, the primary commits only settled entries. Its state then stays valid when it is deposed. */
+  waitsForMajority: boolean;
 }
 
 /** One group's log on one node. No call waits; the caller supplies the time. */

@@ -58,6 +58,14 @@ export class PrimaryCore extends RaftCore implements PrimaryLog {
     return this.state.settledIndex;
   }
 
+  get waitsForMajority(): boolean {
+    return this.state.waitsForMajority;
+  }
+
+  set waitsForMajority(waits: boolean) {
+    this.state.waitsForMajority = waits;
+  }
+
   setReflectedIndex(index: number): void {
     this.state.reflectedIndex = index;
   }

@@ -3,8 +3,8 @@
  *
  * Invariants:
  * - only entries that are durable here are sent: a follower's log is never ahead of its primary's disk;
- * - entries that are durable here are committed. The code that answers clients checks how many replicas have them too
- *   (`PrimaryCore.storedIndex`);
+ * - entries that are durable here are committed, unless the primary waits for a majority. The code that answers clients checks
+ *   how many replicas have them too (`PrimaryCore.storedIndex`);
  * - members change as in Raft: a configuration is settled when a majority holds it.
  */
 import type { NodeId } from '../log-core.js';
@@ -19,6 +19,8 @@ export class FetchServer extends Replication {
 
   override tick(mayStepDown: boolean): void {
     if (this.state.diskHangs && this.#tryStepDown()) return;
+    // The primary may have stopped waiting for a majority.
+    this.#commit();
     super.tick(mayStepDown);
   }
 
@@ -92,14 +94,19 @@ export class FetchServer extends Replication {
   override persisted(): void {
     const { state } = this;
     if (state.role !== 'leader') return;
-    const before = state.commitIndex;
-    if (state.persistedIndex > before) {
-      state.commitTo(state.persistedIndex);
-      state.uncommitted.committed(state.persistedIndex - Math.max(before, state.termStartIndex));
-      this.reads.release();
-    }
+    this.#commit();
     state.sendPending = true;
     this.advanceCommit();
+  }
+
+  #commit(): void {
+    const { state } = this;
+    const { commitIndex: before, persistedIndex, settledIndex } = state;
+    const index = state.waitsForMajority ? Math.min(persistedIndex, settledIndex) : persistedIndex;
+    if (index <= before) return;
+    state.commitTo(index);
+    state.uncommitted.committed(index - Math.max(before, state.termStartIndex));
+    this.reads.release();
   }
 
   /** Advances the settled index after a member or this node's disk has stored more of the log. */
@@ -109,6 +116,7 @@ export class FetchServer extends Replication {
     const index = state.voters.committedIndex(this.getMatchIndex);
     if (index <= state.settledIndex || !this.mayCommit(index)) return;
     state.settle(index);
+    this.#commit();
     this.reads.release();
     this.members.proceed();
   }

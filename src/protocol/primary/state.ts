@@ -19,10 +19,17 @@ export class PrimaryState extends RaftState {
   isLogVoid = false;
   /** The last entry that any part of the state reflects (`PrimaryLog.setReflectedIndex`). */
   reflectedIndex = 0;
+  /** Whether the primary commits only settled entries (`PrimaryLog.waitsForMajority`). */
+  waitsForMajority = false;
 
   /** The highest index known to be on a majority. It trails the commit index, since an entry is committed once the primary has it. */
   override get settledIndex(): number {
     return this.#settledIndex;
+  }
+
+  /** Followers apply all that the primary has on disk, even while it waits for a majority. A read must not see less. */
+  override get readIndex(): number {
+    return Math.max(super.readIndex, this.persistedIndex);
   }
 
   settle(index: number): void {

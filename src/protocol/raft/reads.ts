@@ -74,7 +74,7 @@ export class LeaderReads {
   /** Registers a read of this node (`from` undefined) or of another member. */
   register(id: number, from: NodeId | undefined): void {
     const state = this.#state;
-    const index = Math.max(state.commitIndex, state.termStartIndex);
+    const index = state.readIndex;
     this.#lastReadMs = state.nowMs;
     if (this.#knowsCommitted() && (state.selfIsQuorum || this.leaseHolds())) {
       this.#respond(id, from, index);

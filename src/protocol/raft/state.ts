@@ -164,6 +164,11 @@ export class RaftState {
       : this.#commitIndex;
   }
 
+  /** A linearizable read that the leader receives now must see the entries up to here. */
+  get readIndex(): number {
+    return Math.max(this.#commitIndex, this.termStartIndex);
+  }
+
   /** Entries up to here may be handed out to be applied. */
   get applicableIndex(): number {
     return Math.min(this.#commitIndex, this.persistedIndex);

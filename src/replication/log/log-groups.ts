@@ -4,6 +4,7 @@
  */
 
 import { ByteReader } from '../../base/encoding/bytes.js';
+import { decode } from '../../base/encoding/codec.js';
 import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
@@ -36,11 +37,11 @@ import { MigrationOrder } from './migration/migration-order.js';
 import { SLOT_MIGRATION_KINDS } from './migration/slot-migrator.js';
 import type { SlotMigratorHost } from './migration/types.js';
 import { DataReplica } from './replica/data-replica.js';
-import { StateReports } from './replica/kept-log.js';
 import { LogReplica } from './replica/log-replica.js';
 import { recoverGroup } from './replica/recovery.js';
 import type { Replica } from './replica/replica.js';
 import type { ReplicaHost, ReplicaStart } from './replica/replica-host.js';
+import { STATE_REPORT, StateReports } from './replica/state-reports.js';
 import { ForwardGate } from './routing/forward-gate.js';
 import { decodeForwardedReply, RemoteRequest, type RemoteRequestHost } from './routing/forwarding.js';
 import { LogRoute } from './routing/log-route.js';
@@ -414,7 +415,7 @@ export class LogGroups implements ReplicationRuntime {
     else if (SLOT_MIGRATION_KINDS.includes(kind)) this.data(group)?.receiveSlots(from, kind, body);
     else if (SLOT_TRANSFER_KINDS.includes(kind)) this.data(group)?.receiveSlotTransfer(from, kind, body);
     else if (kind === MESSAGE.slotDigests) this.data(group)?.receiveSlotDigests(from, body);
-    else if (kind === MESSAGE.stateDurable) replica?.keptLog.reported(from, body);
+    else if (kind === MESSAGE.stateDurable) this.#receiveStateReport(from, group, body);
     else if (kind === MESSAGE.logRequest)
       this.#send(from, group, MESSAGE.logReply, respondToLogRequest(this.#source, group, body));
     else if (kind === MESSAGE.recordsRequest || kind === MESSAGE.recordsReply)
@@ -424,6 +425,12 @@ export class LogGroups implements ReplicationRuntime {
     else if (kind === MESSAGE.snapshot) replica?.receiveSnapshot(from, body);
     else if (kind === MESSAGE.snapshotAcknowledgement) replica?.receiveSnapshotAcknowledgement(from, body);
     else replica?.snapshotRequested(from, body);
+  }
+
+  #receiveStateReport(from: NodeId, group: number, body: Buffer): void {
+    const { durableIndex, completeIndex = 0 } = decode(STATE_REPORT, body);
+    this.replicas.get(group)?.keptLog.reported(from, durableIndex);
+    this.data(group)?.slotCopies.reported(from, completeIndex);
   }
 
   /** Handles a request that a peer forwards. */

@@ -68,6 +68,7 @@ export class SlotTable implements SlotHolder {
   #written: Buffer | undefined;
   /** Number of slots that are frozen or gone. */
   #leavingCount = 0;
+  #hasImported = false;
   readonly #takeoverListener: (slot: number) => void;
   readonly #isWhole: (slot: number) => boolean;
   #isStarting = true;
@@ -124,6 +125,7 @@ export class SlotTable implements SlotHolder {
       if (state === SLOT_STATE.owned || state === SLOT_STATE.takenOver) owned[slot] = 1;
       else if (state === SLOT_STATE.frozen || state === SLOT_STATE.gone) this.#leavingCount++;
     }
+    this.#hasImported = this.#arrivals.some((arrival) => arrival > 0);
     this.slots.replace(owned);
     this.#tag = undefined;
     this.#written = undefined;
@@ -200,6 +202,11 @@ export class SlotTable implements SlotHolder {
   /** Returns the number of the slot's latest migration in the log, or 0 if it has never migrated. */
   getLatestMigration(slot: number): number {
     return this.#moves[slot]!;
+  }
+
+  /** Whether a migration has ever brought a slot to the group. */
+  get hasImported(): boolean {
+    return this.#hasImported;
   }
 
   get hasLeaving(): boolean {

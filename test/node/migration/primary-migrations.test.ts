@@ -5,6 +5,7 @@ import { patchHidden, patchMethod } from '../../../sim/patch.js';
 import { computeSlot } from '../../../src/base/slots.js';
 import type { BucketSpecification } from '../../../src/cluster/map.js';
 import type { Node } from '../../../src/node/node.js';
+import { MESSAGE } from '../../../src/peers/frame.js';
 import type { LogEntry } from '../../../src/protocol/log-core.js';
 import { SlotImporter } from '../../../src/replication/log/migration/slot-importer.js';
 import { SlotWitnesses } from '../../../src/replication/log/migration/slot-witnesses.js';
@@ -234,8 +235,58 @@ describe('an elected primary', () => {
     await expectOnAll(world, left, 'kept');
   });
 
+  test('keeps its copy of an imported slot when it is deposed and the next primary lacks the slot', async () => {
+    const replicas = new Map<string, DataReplica>();
+    let isLacking = true;
+    undos.push(
+      patchHidden(DataReplica.prototype, 'tick', (receiver, args, next) => {
+        const replica = receiver as DataReplica;
+        if (replica.mayDiverge && replica.group === 2) replicas.set(replica.host.self, replica);
+        return next(args);
+      }),
+      patchHidden(DataReplica.prototype, 'receiveSlotTransfer', (receiver, args, next) =>
+        isLacking && receiver === replicas.get('n4') && args[1] === MESSAGE.slotChunk
+          ? undefined
+          : next(args),
+      ),
+    );
+    const world = new NodeWorld('deposed holders', 5);
+    const nodes = await world.startAll(OPTIONS);
+    // Of five nodes, n1, n2 and n3 have this key's group, and n2, n3 and n4 have the target.
+    const key = 'f';
+    const slot = computeSlot(bytes(key));
+    expect(await world.run(nodes[0]!, ['SET', key, 'kept'], { bucket })).toBe('+OK');
+    await world.settled(nodes[0]!.admin.failovers.order(2, 'n2'));
+    await world.settled(nodes[0]!.admin.slots.plan([{ first: slot, last: slot, group: 2 }]));
+    await world.until('the slot has arrived', () => nodes[0]!.status.map()!.slotOwners[slot] === 2);
+    await world.pass(3000);
+
+    const depose = async (node: Node): Promise<() => void> => {
+      await world.until(`${node.id} leads`, () => replicas.get(node.id)!.leadsSlots);
+      expect(await world.run(node, ['GET', key], { bucket })).toBe('kept');
+      const heal = isolate(replicas.get(node.id)!);
+      expect(await world.run(node, ['INCR', `{${key}}count`], { bucket })).toBeDefined();
+      return heal;
+    };
+    const healFirst = await depose(nodes[1]!);
+    const healSecond = await depose(nodes[2]!);
+    healFirst();
+    await world.until('the member without the slot leads', () => replicas.get('n4')!.leading);
+    await world.pass(1000);
+    healSecond();
+    await world.pass(3000);
+    isLacking = false;
+    expect(await world.run(nodes[0]!, ['GET', key], { bucket })).toBe('kept');
+  });
+
   test('waits for the first entry of its own term before it announces an inherited freeze', () => {
-    const primary = { appoint: () => false, storedIndex: () => 7, settledIndex: 0, setReflectedIndex() {} };
+    const primary = {
+      appoint: () => false,
+      storedIndex: () => 7,
+      settledIndex: 0,
+      setReflectedIndex() {},
+      waitsForMajority: false,
+    };
     const witnesses = new SlotWitnesses({ primary }, false, { monotonicMs: () => 0 });
     witnesses.beginLeading(9);
     witnesses.note(7);

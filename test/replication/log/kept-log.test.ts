@@ -1,6 +1,5 @@
 /** Which entries a group with log replicas keeps, and where the log of a new log replica begins. */
 import { beforeEach, describe, expect, test } from 'vitest';
-import { ByteWriter } from '../../../src/base/encoding/bytes.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import type { NodeDescription } from '../../../src/cluster/map.js';
 import type { LogStatus } from '../../../src/protocol/log-core.js';
@@ -35,12 +34,7 @@ describe('the log is kept', () => {
       env: { clock: { monotonicMs: () => nowMs } },
       log: { statistics: () => ({ sizeBytes: logBytes }) },
     });
-    const report = (node: string, index: number): void => {
-      const writer = new ByteWriter(8);
-      writer.varint(index);
-      kept.reported(node, writer.take());
-    };
-    return { kept, report };
+    return { kept, report: (node, index) => kept.reported(node, index) };
   }
 
   test('until the state of every data node reflects it durably', () => {

@@ -43,6 +43,7 @@ import {
 } from '../../../store/slots/slot-entries.js';
 import type { GroupNote } from '../../group-note.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
+import { SlotCopies } from '../migration/slot-copies.js';
 import { SLOT_FETCH_ORDER } from '../migration/slot-import-codec.js';
 import { SlotImporter } from '../migration/slot-importer.js';
 import { SlotMigrator } from '../migration/slot-migrator.js';
@@ -102,6 +103,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   readonly recordRepair: RecordRepair;
   entriesApplied = 0;
   readonly #slotWitnesses: SlotWitnesses;
+  readonly slotCopies: SlotCopies;
   #haveSlotsChanged = false;
   #nextRaiseMs = 0;
   #lastScriptMs = Number.NEGATIVE_INFINITY;
@@ -140,6 +142,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     this.#openCuts = new OpenCuts(host.env.clock);
     this.#diskSpace = new GroupDiskSpace(host, this);
     this.#slotWitnesses = new SlotWitnesses(core, this.hasManualFailover, clock);
+    this.slotCopies = new SlotCopies(this, this.hasManualFailover ? undefined : core.primary);
     this.slotMigrator = new SlotMigrator(this, this.#slotWitnesses);
     this.#slotImporter = new SlotImporter(this);
     this.#slotServer = new SlotServer(this);
@@ -253,6 +256,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
   override onStateDiscarded(): void {
     this.#slotServer.endAll();
     this.#slotWitnesses.onStateDiscarded();
+    this.slotCopies.onStateDiscarded();
     this.#longWork.rejectReads();
   }
 
@@ -569,6 +573,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
 
   protected override applyEntry(entry: LogEntry): void {
     this.machine.feed.noteTerm(entry.term);
+    this.slotCopies.note(entry.index, readSlotImport(entry.payload) !== undefined);
     if (isSlotEntry(entry.payload)) {
       this.machine.apply(entry.index, entry.payload, false);
       this.#time.follow(this.machine.logTimeMs, this.host.env.clock.monotonicMs());
@@ -699,8 +704,21 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     return hasMaintenance ? Math.min(super.nextDueMs, this.#expiry.nextDueMs) : super.nextDueMs;
   }
 
+  override synced(): void {
+    this.#protectSlots();
+    super.synced();
+  }
+
+  /** A member that waits for the state may be needed for the majority, so the primary does not wait for that majority then. */
+  #protectSlots(): void {
+    const { primary } = this.core;
+    if (primary !== undefined)
+      primary.waitsForMajority = this.leading && !this.isStateAwaited && this.slotCopies.areIncomplete;
+  }
+
   override tick(nowMs: number): void {
     this.#time.follow(this.machine.logTimeMs, nowMs);
+    this.#protectSlots();
     super.tick(nowMs);
     if (this.#maintenance.isNeeded && !this.failed && !this.stateMissing)
       this.guard(() => this.#maintenance.compact());

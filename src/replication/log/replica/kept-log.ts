@@ -3,7 +3,7 @@
  *
  * A log replica may be the only member with an entry that a data node lacks or needs again: an acknowledgement proves only that
  * the entry was in the node's log, and a log can be damaged or lose unsynced entries. So a log replica keeps an entry until the
- * state of *every* data node reflects it durably, which these nodes report (`StateReports`). Data nodes keep the same entries,
+ * state of *every* data node reflects it durably, which these nodes report (`state-reports.ts`). Data nodes keep the same entries,
  * because a node that receives a snapshot gives up its previous state, and if the sender were lost in the meantime no node would
  * have one.
  *
@@ -12,16 +12,12 @@
  * a snapshot from them when it returns. Until it has that, the loss of the last of them loses data, as in a group of the same
  * number of data nodes without log replicas.
  */
-import { ByteReader } from '../../../base/encoding/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { Clock } from '../../../env/env.js';
-import { MESSAGE } from '../../../peers/frame.js';
-import type { Configuration, LogStatus, NodeId } from '../../../protocol/log-core.js';
+import type { Configuration, NodeId } from '../../../protocol/log-core.js';
 import type { LogStatistics } from '../../../wal/types.js';
 import type { MemberId, MemberIds } from '../leadership/member-ids.js';
-import type { ReplicaHost } from './replica-host.js';
 
-const REPORT_MS = 1000;
 /** A node without a report for this long counts as away. */
 const AWAY_MS = 30_000;
 
@@ -39,7 +35,7 @@ export interface KeptLogHost {
 }
 
 /** Returns whether one of the voters only keeps the log. */
-function hasLogReplica({ voters }: Configuration, memberIds: MemberIds): boolean {
+export function hasLogReplica({ voters }: Configuration, memberIds: MemberIds): boolean {
   return voters.some((member) => memberIds.isLogMember(member));
 }
 
@@ -53,8 +49,7 @@ export class KeptLog {
   }
 
   /** Records a data node's report of the index up to which its state is durable. 0 means that it has no state. */
-  reported(node: NodeId, body: Buffer): void {
-    const durableIndex = new ByteReader(body).varint();
+  reported(node: NodeId, durableIndex: number): void {
     const { env, memberIds } = this.#host;
     this.#reports.set(memberIds.getMemberId(node), { durableIndex, atMs: env.clock.monotonicMs() });
   }
@@ -75,46 +70,5 @@ export class KeptLog {
     // If none of the data nodes is present, a log replica has the only remaining copies of the latest writes.
     if (live.length === 0 && memberIds.isLogNode(self)) return 0;
     return Math.min(Number.MAX_SAFE_INTEGER, ...live.map((report) => report!.durableIndex));
-  }
-}
-
-/** A replica with data. */
-interface StateHolder {
-  readonly logNumber: number;
-  readonly member: MemberId;
-  readonly isMember: boolean;
-  readonly failed: boolean;
-  readonly stateMissing: boolean;
-  readonly durableIndex: number;
-  status(): LogStatus;
-}
-
-/** Reports to the other members of groups with log replicas up to which index this data node's states are durable. */
-export class StateReports {
-  readonly #host: ReplicaHost;
-  #nextMs = 0;
-
-  constructor(host: ReplicaHost) {
-    this.#host = host;
-  }
-
-  tick(replicas: Iterable<StateHolder>, nowMs: number): void {
-    if (nowMs < this.#nextMs) return;
-    this.#nextMs = nowMs + REPORT_MS;
-    for (const replica of replicas) {
-      const { configuration } = replica.status();
-      if (!replica.isMember || replica.failed || !hasLogReplica(configuration, this.#host.memberIds))
-        continue;
-      for (const member of configuration.voters) if (member !== replica.member) this.#report(replica, member);
-    }
-  }
-
-  #report({ logNumber, stateMissing, durableIndex }: StateHolder, member: MemberId): void {
-    const { peers, memberIds } = this.#host;
-    const node = memberIds.getNodeId(member);
-    const writer = node === undefined ? undefined : peers.beginMessage(node, MESSAGE.stateDurable, logNumber);
-    if (node === undefined || writer === undefined) return;
-    writer.varint(stateMissing ? 0 : durableIndex);
-    peers.endMessage(node);
   }
 }

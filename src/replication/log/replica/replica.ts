@@ -527,8 +527,9 @@ export abstract class Replica<Read>
     this.guard(() => {
       if (this.#snapshots.requested(from, body, this.#term)) return;
       // A member does not accept a state as of an entry that it has already applied.
-      if (this.applyBacklog) this.#tooOldIndex = this.appliedIndex;
-      else this.moveOn();
+      if (this.applyBacklog || this.core.primary?.waitsForMajority === true)
+        this.#tooOldIndex = this.appliedIndex;
+      if (!this.applyBacklog) this.moveOn();
     });
     this.host.driver.markDirty(this);
   }

@@ -1,0 +1,68 @@
+/**
+ * Tells the other members of a group how far this node's state is. Two kinds of groups need that: those with log replicas
+ * (`kept-log.ts`), and those whose elected primary has imported slots (`../migration/slot-copies.ts`).
+ */
+import { type Codec, encode, fromLevel, record, varint } from '../../../base/encoding/codec.js';
+import { MESSAGE } from '../../../peers/frame.js';
+import type { LogStatus } from '../../../protocol/log-core.js';
+import type { DataReplicaHost } from '../data-replica-host.js';
+import type { MemberId } from '../leadership/member-ids.js';
+import type { SlotCopies } from '../migration/slot-copies.js';
+import { hasLogReplica } from './kept-log.js';
+
+const REPORT_MS = 1000;
+
+interface StateReport {
+  /** The state reflects the log durably up to this index. 0 means that the node has no state. */
+  readonly durableIndex: number;
+  /** The state has every slot that the group has imported up to this index. */
+  readonly completeIndex: number | undefined;
+}
+
+export const STATE_REPORT: Codec<StateReport> = record({
+  durableIndex: varint,
+  completeIndex: fromLevel(2, varint),
+});
+
+/** A replica with data. */
+interface StateHolder {
+  readonly logNumber: number;
+  readonly member: MemberId;
+  readonly isMember: boolean;
+  readonly failed: boolean;
+  readonly stateMissing: boolean;
+  readonly durableIndex: number;
+  readonly slotCopies: Pick<SlotCopies, 'needsReports' | 'completeIndex'>;
+  status(): LogStatus;
+}
+
+export class StateReports {
+  readonly #host: DataReplicaHost;
+  #nextMs = 0;
+
+  constructor(host: DataReplicaHost) {
+    this.#host = host;
+  }
+
+  tick(replicas: Iterable<StateHolder>, nowMs: number): void {
+    if (nowMs < this.#nextMs) return;
+    this.#nextMs = nowMs + REPORT_MS;
+    for (const replica of replicas) if (replica.isMember && !replica.failed) this.#report(replica);
+  }
+
+  #report(replica: StateHolder): void {
+    const { peers, memberIds, level } = this.#host;
+    const { logNumber, stateMissing, slotCopies } = replica;
+    const { configuration } = replica.status();
+    if (!hasLogReplica(configuration, memberIds) && !slotCopies.needsReports) return;
+    const report = {
+      durableIndex: stateMissing ? 0 : replica.durableIndex,
+      completeIndex: slotCopies.completeIndex,
+    };
+    const body = encode(STATE_REPORT, report, level.inUse);
+    for (const member of configuration.voters) {
+      const node = member === replica.member ? undefined : memberIds.getNodeId(member);
+      if (node !== undefined) peers.sendMessage(node, MESSAGE.stateDurable, logNumber, body);
+    }
+  }
+}
