@@ -159,7 +159,7 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
     const found = eventual.readinessReasons();
     if (logs.runtimes.length > 0) return [...logs.readinessReasons(map), ...found];
     // This topology elects no leader, but the other nodes have to be found.
-    return membership.hasTriedAll
+    return membership.hasTriedAll && eventual.firstContact.isOver
       ? found
       : [...found, { text: 'waits for the first contact with all other nodes' }];
   }

@@ -196,6 +196,11 @@ export class Membership {
     return sinceMs === undefined ? 0 : Math.max(1, this.#env.clock.monotonicMs() - sinceMs);
   }
 
+  /** Returns whether a message of this member has arrived, which shows that its link to this node is open. */
+  hasHeardFrom(node: NodeId): boolean {
+    return this.#boots.has(node);
+  }
+
   /** Whether every other member has either been reached since this node started or turned out to be unreachable. */
   get hasTriedAll(): boolean {
     for (const { node, state } of this.#reported.values())

@@ -47,6 +47,7 @@ import type { MessageReceiver, ReplicationRuntime } from '../runtime.js';
 import { DamageRepair } from './damage-repair.js';
 import { EarlyMessages } from './early-messages.js';
 import { EventualRetention } from './eventual-retention.js';
+import { FirstContact } from './first-contact.js';
 import { HintedHandoff } from './hinted-handoff.js';
 import { Journal } from './journal.js';
 import { QuorumReplica } from './quorum-replica.js';
@@ -93,7 +94,7 @@ export interface EventualBucketsOptions {
   readonly level: NodeLevel;
   readonly clientClock: ClientClock;
   readonly settings: QuorumConfiguration;
-  readonly membership: Pick<Membership, 'reachable' | 'getLoad'>;
+  readonly membership: Pick<Membership, 'reachable' | 'hasHeardFrom' | 'getLoad'>;
   readonly checkpointer: Checkpointer;
   /** The part of the topology (`src/topology/topology.ts`) that decides the cluster map. */
   readonly topology: {
@@ -150,6 +151,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
   readonly #options: EventualBucketsOptions;
   readonly #queries: RemoteQueries;
   readonly #early = new EarlyMessages();
+  readonly firstContact: FirstContact;
   #opened: Opened | undefined;
   #map: ClusterMap | undefined;
   readonly #sets: ReplicaSets;
@@ -163,6 +165,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     const { env, peers, driver } = options;
     options.checkpointer.include(this);
     this.#sets = new ReplicaSets(options.self);
+    this.firstContact = new FirstContact(options);
     this.#queries = new RemoteQueries({
       env,
       peers,
@@ -388,6 +391,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
   follow(map: ClusterMap): void {
     const opened = this.#opened;
     if (opened === undefined) return;
+    this.firstContact.begin(this.#options.env.clock.monotonicMs());
     const { store } = opened;
     this.#renumber(map, opened);
     store.followJoined(map.joined ?? []);
@@ -519,6 +523,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     this.#noteRates(nowMs);
     this.#queries.tick(nowMs);
     this.#early.tick(nowMs);
+    this.firstContact.tick(nowMs);
     this.#opened?.replica.tick(nowMs);
     this.#opened?.transition.tick(nowMs);
     this.#opened?.store.moveJoinedRecords(this.timeMs);
@@ -537,6 +542,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
 
   /** Fails all requests in flight. */
   stop(): void {
+    this.firstContact.end();
     const postponed = this.#postponed;
     this.#postponed = [];
     for (const { giveUp } of postponed) giveUp();
@@ -648,6 +654,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
 
   #route(group: number, replica: QuorumReplica): QuorumRoute {
     return new QuorumRoute(group, {
+      firstContact: this.firstContact,
       ...this.#options,
       replica,
       queries: this.#queries,

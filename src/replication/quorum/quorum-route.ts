@@ -45,6 +45,7 @@ import type { ClientClock } from '../client-clock.js';
 import { type DiskSpaceStatus, needsDiskSpace } from '../disk-space-status.js';
 import { combineReplies, ReplyCollector } from '../reply-collector.js';
 import type { Completion, QuorumChoice, Request, Route } from '../request.js';
+import type { FirstContact } from './first-contact.js';
 import type { QuorumReplica } from './quorum-replica.js';
 import type { RemoteQueries, RemoteQuery } from './remote-queries.js';
 import type { ReplicaSets, ServingReplicas } from './replica-sets.js';
@@ -76,6 +77,7 @@ export interface QuorumRouteParts {
   readonly diskSpace: DiskSpaceStatus;
   readonly sets: Pick<ReplicaSets, 'of' | 'listServingReplicas'>;
   readonly buckets: RoutedBuckets;
+  readonly firstContact: Pick<FirstContact, 'isOver' | 'hold'>;
 }
 
 class RoutedRead implements QuorumRead {
@@ -247,6 +249,8 @@ export class QuorumRoute implements Route {
   }
 
   submit(request: Request): void {
+    const { firstContact } = this.#parts;
+    if (!firstContact.isOver && firstContact.hold(() => this.submit(request))) return;
     const { definition, args } = request;
     const behindMs = this.#parts.clientClock.behindClusterMs(definition, args);
     this.submitTranslated(behindMs === 0 ? request : onClusterTime(request, behindMs));

@@ -47,6 +47,7 @@ class Fixture {
 
   constructor() {
     this.route = new QuorumRoute(1, {
+      firstContact: { isOver: true, hold: () => false },
       level: { inUse: 1 },
       replica: this.replica,
       loads: new SlotLoads(0),
