@@ -79,7 +79,7 @@ const PROJECTS = [
 ];
 
 const LONG =
-  /\/test\/(sim|process\/\w+\/(churn|damage|documented-examples|growing|log-nodes|large-slot|released-data|stop))/;
+  /\/test\/(sim|process\/\w+\/(churn|damage|documented-examples|growing|log-nodes|released-data|stop))/;
 const LISTED = [...QUICK_FILES, ...FULL_IN_PROCESS_FILES];
 
 function rank({ moduleId }: TestSpecification): number {

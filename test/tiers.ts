@@ -69,6 +69,7 @@ export const FULL_IN_PROCESS_FILES = [
 export const SERIAL_PROCESS_FILES = [
   'test/process/data/bullmq-large.test.ts',
   'test/process/cluster/hosts.test.ts',
+  'test/process/cluster/large-slot.test.ts',
   'test/process/data/large-values.test.ts',
   'test/process/operating/restart-command.test.ts',
   'test/process/data/scripts.test.ts',
