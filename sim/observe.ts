@@ -12,6 +12,7 @@ import { ClusterTime } from '../src/protocol/time/cluster-time.js';
 import { LostEntries } from '../src/recovery/log-repair/lost-entries.js';
 import { DataReplica } from '../src/replication/log/replica/data-replica.js';
 import { Replica } from '../src/replication/log/replica/replica.js';
+import { FirstContact } from '../src/replication/quorum/first-contact.js';
 import { QuorumReplica } from '../src/replication/quorum/quorum-replica.js';
 import { isSlotEntry, readSlotEntry, SLOT_ENTRY } from '../src/store/slots/slot-entries.js';
 import { SlotHolders } from '../src/store/slots/slot-holders.js';
@@ -152,7 +153,7 @@ export function observeFetches(): () => void {
 
 /** A write that reports its version to an observer, even when the client gets a different result. */
 class ObservedWrite implements QuorumWrite {
-  /** The observer for a write that is resubmitted from the completion callback of its first attempt. */
+  /** The observer for a write that was held, or is resubmitted from the completion callback of its first attempt. */
   static restarting: { version: number | undefined } | undefined;
   readonly kind = 'write';
   readonly bucketId: number;
@@ -192,7 +193,7 @@ class ObservedWrite implements QuorumWrite {
 
 /** Reports the version of a write to an eventual bucket to the attempt that is being submitted. */
 export function observeWrites(submitting: () => { version: number | undefined } | undefined): () => void {
-  return patchMethod(
+  const undoSubmit = patchMethod(
     QuorumReplica.prototype,
     'submit',
     (original) =>
@@ -202,6 +203,20 @@ export function observeWrites(submitting: () => { version: number | undefined } 
         original.call(this, isObserved ? new ObservedWrite(request, observer) : request);
       },
   );
+  const undoHold = patchMethod(
+    FirstContact.prototype,
+    'hold',
+    (original) =>
+      function (this: FirstContact, submit) {
+        const observer = submitting();
+        return original.call(this, () => {
+          ObservedWrite.restarting = observer;
+          submit();
+          ObservedWrite.restarting = undefined;
+        });
+      },
+  );
+  return undoAll([undoSubmit, undoHold]);
 }
 
 /** Reports when two newly started nodes that cannot reach the others adopt the later of two clocks that are far apart. */

@@ -35,7 +35,7 @@ export class FirstContact {
 
   /** Returns false if the request need not wait. Otherwise `submit` is called later. */
   hold(submit: () => void): boolean {
-    if (this.#held !== undefined && this.#isMade) this.end();
+    if (this.#held?.length === 0 && this.#isMade) this.end();
     this.#held?.push(submit);
     return this.#held !== undefined;
   }
