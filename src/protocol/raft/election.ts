@@ -155,7 +155,9 @@ export class Election {
     if (!granted) {
       const isBehind = !state.isUpToDate(message.lastIndex, message.lastTerm);
       if (isBehind && !this.isSticky(message.force)) {
-        const canCatchUp = !state.contradicts(message.lastIndex, message.lastTerm);
+        // A member without a state has no snapshot to send, so the candidate must be able to continue from this log.
+        const isInLog = message.lastIndex >= state.log.firstIndex() - 1;
+        const canCatchUp = isInLog && !state.contradicts(message.lastIndex, message.lastTerm);
         if (canCatchUp && !state.isReserve(from)) this.#neededAtMs = state.nowMs;
         state.campaignSoonIfReserve();
       }

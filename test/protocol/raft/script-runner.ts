@@ -19,6 +19,7 @@
  *   forget NODE INDEX       NODE, which is down, has lost its entries from INDEX on, and restarts in doubt
  *   tell NODE OTHER         OTHER says to NODE where its log ends
  *   drop-state NODE         NODE has dropped the state that its leader contradicts
+ *   lack-state NODE         NODE keeps its log, but has no state
  *   snapshot FROM TO, snapshot-failed FROM TO    the snapshot that was wanted arrives, or fails
  *   status [NODE...], log NODE
  *
@@ -256,6 +257,9 @@ class ScriptedGroup {
         node.core.heardOfLog(other.id, log, this.#nowMs);
         break;
       }
+      case 'lack-state':
+        node.core.setStateMissing(true);
+        return;
       case 'drop-state':
         if (node.core.isLogVoid) node.log.resetTo(0, 0);
         node.core.forgetState();
