@@ -16,7 +16,7 @@ export interface FirstContactOptions {
 
 export class FirstContact {
   readonly #options: FirstContactOptions;
-  /** Undefined once the wait is over. */
+  /** This is undefined once the wait has ended. */
   #held: (() => void)[] | undefined = [];
   #deadlineMs: number | undefined;
 
