@@ -81,6 +81,24 @@ const AMBIENT_CRYPTO = {
   message: AMBIENT_ADVICE,
 };
 
+const RESTRICTED_SYNTAX = [
+  {
+    selector: 'TSAsExpression > TSAsExpression.expression > TSUnknownKeyword.typeAnnotation',
+    message: 'A cast through unknown switches the types off; narrow the value instead.',
+  },
+  {
+    selector:
+      "PropertyDefinition[accessibility='private'], MethodDefinition[accessibility='private'][kind!='constructor']",
+    message: 'Private state is #private.',
+  },
+  {
+    selector:
+      'CallExpression[callee.property.name=/^(trace|debug|info|warn|error)$/][arguments.length=2] > ObjectExpression > Property[key.name=/^(level|time|node|msg)$/]',
+    message:
+      'Every JSON log line has this key already, and parsers keep only its last value; name the field otherwise.',
+  },
+];
+
 export default tseslint.config(
   { ignores: ['dist/**', 'coverage/**', 'node_modules/**'] },
   {
@@ -104,18 +122,7 @@ export default tseslint.config(
       '@typescript-eslint/require-await': 'off',
       // Biome reports unused names, and knows the underscore.
       '@typescript-eslint/no-unused-vars': 'off',
-      'no-restricted-syntax': [
-        'error',
-        {
-          selector: 'TSAsExpression > TSAsExpression.expression > TSUnknownKeyword.typeAnnotation',
-          message: 'A cast through unknown switches the types off; narrow the value instead.',
-        },
-        {
-          selector:
-            "PropertyDefinition[accessibility='private'], MethodDefinition[accessibility='private'][kind!='constructor']",
-          message: 'Private state is #private.',
-        },
-      ],
+      'no-restricted-syntax': ['error', ...RESTRICTED_SYNTAX],
     },
   },
   {
@@ -125,19 +132,7 @@ export default tseslint.config(
       'no-restricted-globals': ['error', ...AMBIENT_GLOBALS],
       'no-restricted-properties': ['error', ...AMBIENT_PROPERTIES],
       'no-restricted-imports': ['error', { patterns: [...AMBIENT_MODULES, AMBIENT_CRYPTO] }],
-      'no-restricted-syntax': [
-        'error',
-        ...AMBIENT_SYNTAX,
-        {
-          selector: 'TSAsExpression > TSAsExpression.expression > TSUnknownKeyword.typeAnnotation',
-          message: 'A cast through unknown switches the types off; narrow the value instead.',
-        },
-        {
-          selector:
-            "PropertyDefinition[accessibility='private'], MethodDefinition[accessibility='private'][kind!='constructor']",
-          message: 'Private state is #private.',
-        },
-      ],
+      'no-restricted-syntax': ['error', ...AMBIENT_SYNTAX, ...RESTRICTED_SYNTAX],
     },
   },
   {

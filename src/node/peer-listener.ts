@@ -242,7 +242,7 @@ export class PeerListener implements PeerHandlers {
     if (this.#impostors.has(impostor) || this.#impostors.size >= MAX_LOGGED_IMPOSTORS) return;
     this.#impostors.add(impostor);
     this.#options.logger.error(
-      { node, host },
+      { peer: node, host },
       'a process that claims to be this node was refused: its certificate does not name it',
     );
   }

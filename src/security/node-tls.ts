@@ -176,7 +176,7 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
       this.#authority?.issue(own, listCertifiedHosts(certificate), publicKey) ??
       (await renewCertificate(this.#contacts(node), this.#context(), publicKeyPem(publicKey))).certificate;
     writeSecret(configuration.cert, keyPem(key) + renewed);
-    logger.info({ node: own }, 'the certificate has been renewed');
+    logger.info({ name: own }, 'the certificate has been renewed');
     this.reload();
   }
 

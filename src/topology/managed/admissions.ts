@@ -79,7 +79,7 @@ export class Admissions {
       .then(() => this.#admit(node))
       .then(() => {
         this.#rejections.delete(node.id);
-        this.#host.logger.info({ node: node.id, address: node.grpc }, 'a node has joined the cluster');
+        this.#host.logger.info({ peer: node.id, address: node.grpc }, 'a node has joined the cluster');
       })
       .catch((error: unknown) => {
         // If no decision was possible, or its outcome is unknown, the node retries.
@@ -107,6 +107,6 @@ export class Admissions {
   #refuse({ id, incarnation, grpc: address }: NodeDescription, reason: string): void {
     if (this.#rejections.size >= MAX_REJECTIONS) this.#rejections.clear();
     this.#rejections.set(id, { incarnation, address, reason });
-    this.#host.logger.warn({ node: id, reason }, 'a node was not let into the cluster');
+    this.#host.logger.warn({ peer: id, reason }, 'a node was not let into the cluster');
   }
 }

@@ -37,9 +37,9 @@ export class EphemeralNodes {
     this.#removing.add(id);
     this.#administration
       .removeNode(id)
-      .then(() => logger.info({ node: id }, 'an ephemeral node is gone and has been removed'))
+      .then(() => logger.info({ peer: id }, 'an ephemeral node is gone and has been removed'))
       // The next check tries again.
-      .catch((error: unknown) => logger.debug({ node: id, error: String(error) }, 'not removed'))
+      .catch((error: unknown) => logger.debug({ peer: id, error: String(error) }, 'not removed'))
       .finally(() => this.#removing.delete(id));
   }
 }

@@ -46,9 +46,9 @@ export class Replacement {
     this.#isReplacing = true;
     this.#administration
       .replaceNode(id, spare.id)
-      .then(() => logger.warn({ node: id, by: spare.id }, 'a spare replaces a node that is gone'))
+      .then(() => logger.warn({ peer: id, by: spare.id }, 'a spare replaces a node that is gone'))
       // The next leader of group 0 checks again.
-      .catch((error: unknown) => logger.debug({ node: id, error: String(error) }, 'not replaced'))
+      .catch((error: unknown) => logger.debug({ peer: id, error: String(error) }, 'not replaced'))
       .finally(() => {
         this.#isReplacing = false;
       });
