@@ -1,6 +1,7 @@
 /** A group whose log is kept by Mencius, as replicas: each member takes requests, and the rest is as with any log. */
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
+import { MESSAGE } from '../../../src/peers/frame.js';
 import { MENCIUS } from '../../../src/replication/log/mencius-protocol.js';
 import {
   type Member,
@@ -34,6 +35,21 @@ function repeatAt(
     if (typeof outcome !== 'object' || outcome === null || !('refused' in outcome)) return outcome;
     world.pass(10);
   }
+}
+
+/** The third member is down, and the logs of the others begin after its last entry. */
+function createWorldWithLaggard() {
+  onTestFinished(changeLimits({ retainedLogEntries: 0 }));
+  const world = worldOf({ checkpointIntervalMs: 200 });
+  const [first, second, third] = world.members as [Member, Member, Member];
+  runAt(world, first, 'SET', 'a', '1');
+  third.crash();
+  // The latest instances are kept for members that start again.
+  for (let i = 0; i < 600; i++) runAt(world, i % 2 === 0 ? first : second, 'SET', `key-${i}`, 'x');
+  world.until('the logs are cut', () =>
+    [first, second].every(({ life, replica }) => life.log.group(replica.logNumber).firstIndex() > 20),
+  );
+  return { world, first, second, third };
 }
 
 describe('a group that Mencius replicates', () => {
@@ -91,19 +107,25 @@ describe('a group that Mencius replicates', () => {
   });
 
   test('sends a snapshot to a member that is behind the logs of the others', () => {
-    onTestFinished(changeLimits({ retainedLogEntries: 0 }));
-    const world = worldOf({ checkpointIntervalMs: 200 });
-    const [first, second, third] = world.members as [Member, Member, Member];
-    runAt(world, first, 'SET', 'a', '1');
-    third.crash();
-    // The latest instances are kept for members that start again.
-    for (let i = 0; i < 600; i++) runAt(world, i % 2 === 0 ? first : second, 'SET', `key-${i}`, 'x');
-    world.until('the logs are cut', () =>
-      [first, second].every(({ life, replica }) => life.log.group(replica.logNumber).firstIndex() > 20),
-    );
+    const { world, third } = createWorldWithLaggard();
     third.start();
     expect(runAt(world, third, 'GET', 'key-39')).toBe('x');
     world.agree();
+  });
+
+  test("sends another snapshot when the term changes during a follower's snapshot", () => {
+    const { world, first, second, third } = createWorldWithLaggard();
+    expect(world.leader()).toBe(first);
+    world.filter = ({ kind, from }) =>
+      kind !== MESSAGE.slotChunk && (kind !== MESSAGE.snapshot || from === second.id);
+    third.start();
+    world.until("the follower's snapshot has begun", () => third.replica.stateMissing);
+    const { term } = first.replica;
+    first.crash();
+    world.until('the term has changed', () => third.replica.term > term);
+    world.filter = () => true;
+    world.until('the snapshot has ended', () => !third.replica.stateMissing);
+    expect(runAt(world, third, 'GET', 'key-39')).toBe('x');
   });
 
   test('takes in a node that has nothing, and lets another one go', () => {

@@ -792,11 +792,11 @@ export abstract class Replica<Read>
   #noteLeadership(): void {
     const { role, term, leader } = this.core.status();
     const leading = role === 'leader';
-    if (this.#leading && (!leading || term !== this.#term)) {
-      this.#snapshots.abandon();
-      // In protocols where all members propose, others may lead without affecting this member's proposals.
-      if (this.core.shared === undefined) this.refusePending();
-    }
+    const hasLeadershipEnded = this.#leading && (!leading || term !== this.#term);
+    // In Mencius followers send snapshots too, and a member ignores those of an earlier term.
+    if (hasLeadershipEnded || term !== this.#term) this.#snapshots.abandon();
+    // In protocols where all members propose, others may lead without affecting this member's proposals.
+    if (hasLeadershipEnded && this.core.shared === undefined) this.refusePending();
     if (leading && (!this.#leading || term !== this.#term)) {
       this.#inheritedIndex = this.groupLog.lastIndex();
       this.beginLeading(this.#inheritedIndex);

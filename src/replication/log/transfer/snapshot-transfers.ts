@@ -128,7 +128,7 @@ export class SnapshotTransfers {
     return true;
   }
 
-  /** Called when this node does not lead any more. */
+  /** Called when the term has changed, or this node does not lead any more. */
   abandon(): void {
     this.#senders.clear();
   }
