@@ -25,6 +25,8 @@ export interface ClusterNode {
   undoFlip: (() => void) | undefined;
   /** Number of failed syncs when the process started. Further ones excuse a failure of the node. */
   excusedFailures: number;
+  /** Whether pages of its store have been damaged since the process started. That may have undone a rebuild, and excuses a failed start. */
+  hasNewDamage: boolean;
   /** The operator does not restart this node. */
   retired: boolean;
   /** The node joins an existing cluster. */

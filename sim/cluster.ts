@@ -14,6 +14,7 @@ import { computeSlot } from '../src/base/slots.js';
 import type { ClusterMap } from '../src/cluster/map.js';
 import { commandByName } from '../src/commands/registry.js';
 import type { NodeServer } from '../src/node/types.js';
+import { isStoreDamage } from '../src/recovery/damaged-store.js';
 import type { Checkers } from './checkers/checkers.js';
 import { SimulationViolation } from './checkers/violation.js';
 import type { Attempt, AttemptResult, ClusterGateway, SimulatedClient } from './client.js';
@@ -152,6 +153,7 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
         startedAtMs: 0,
         undoFlip: undefined,
         excusedFailures: 0,
+        hasNewDamage: false,
         retired: false,
         joins: swarm.replaceNodesEveryMs > 0 && index === options.nodes - 1,
         isLeaving: false,
@@ -204,6 +206,7 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
     node.lives++;
     node.startedAtMs = this.nowMs;
     node.excusedFailures = node.machine.disk.counters.syncFailures;
+    node.hasNewDamage = false;
     this.counters.starts++;
     this.#scheduler.schedule(CLIENT_LATENCY_MS, process, () => {
       const listAddresses = (nodes: readonly ClusterNode[]): string[] =>
@@ -259,7 +262,8 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
     const isAlone = this.nodes.length === 1 || node.wiped;
     const damaged =
       isAlone && error instanceof QuoinError && DAMAGE.has(error.code) && node.undoFlip !== undefined;
-    const diskFailed = this.#diskFailedSinceStart(node) || isDiskFull(error);
+    const diskFailed =
+      this.#diskFailedSinceStart(node) || isDiskFull(error) || (node.hasNewDamage && isStoreDamage(error));
     if (!damaged && this.#refusedMisplaced(node, error)) return;
     if (!damaged && !diskFailed) {
       this.report(new SimulationViolation('start', `${node.id} does not start: ${describeError(error)}`));

@@ -125,6 +125,7 @@ export class DamagedStores {
     }
     if (!random.chance(0.15)) return;
     this.ranges++;
+    node.hasNewDamage = true;
     const first = keyHashToSlot(random.pick(found).token);
     const end = Math.min((Math.floor(first / BLOCK_SLOTS) + 1) * BLOCK_SLOTS, SLOT_COUNT);
     const toSlot = first + 1 + random.integer(end - first);
