@@ -15,6 +15,7 @@
 
 import { SLOT_COUNT } from '../src/base/slots.js';
 import { hasManualFailover } from '../src/cluster/map.js';
+import { describeReadinessReasons } from '../src/replication/readiness-reason.js';
 import { canSpareNode } from './absence.js';
 import { Checkers } from './checkers/checkers.js';
 import { EventualKeys } from './checkers/eventual-keys.js';
@@ -669,7 +670,9 @@ class Run {
           )
           .join('; ');
         const phase = server?.status.state();
-        return `${id} ${retired ? 'retired' : state} ${phase?.phase ?? ''} ${phase?.reason ?? ''} {${groups}}`;
+        const reasons = describeReadinessReasons(server?.status.lifecycle.readinessReasons() ?? []);
+        const reason = reasons.length > 0 ? `(${reasons.join('; ')})` : (phase?.reason ?? '');
+        return `${id} ${retired ? 'retired' : state} ${phase?.phase ?? ''} ${reason} {${groups}}`;
       })
       .join(' | ');
   }
