@@ -13,13 +13,9 @@ describe('runs aimed at planted bugs', () => {
   it.each([...focuses.values()].map(({ name, focus }) => [name, focus] as const))(
     'hold when there is no bug, with the faults of %s',
     async (_name, focus) => {
-      const result = await runSimulation({
-        seed: '1',
-        steps: STEPS,
-        nodes: 5,
-        focus,
-        timeoutMs: DEADLINE_MS,
-      });
+      // A longer run writes more data, which a node that is refilled at a limited rate needs more time to get.
+      const timeoutMs = focus.quorum?.repairBytesPerSecond === undefined ? DEADLINE_MS : effort(DEADLINE_MS);
+      const result = await runSimulation({ seed: '1', steps: STEPS, nodes: 5, focus, timeoutMs });
       expect(result.violation).toBeUndefined();
     },
     TIMEOUT_MS,
