@@ -1,7 +1,9 @@
 /** Clusters of two releases: when their level rises, and what an older node does afterwards. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { patchMethod } from '../../sim/patch.js';
 import type { Release } from '../../src/base/levels.js';
 import type { Node } from '../../src/node/node.js';
+import { PeerReleases } from '../../src/services/levels/peer-releases.js';
 import { EVENTUAL_BUCKET, NodeWorld, type StartOptions } from '../support/nodes/nodes.js';
 import { BUCKETS, shardsOn } from '../support/nodes/shards.js';
 
@@ -120,6 +122,15 @@ describe('a managed cluster', () => {
     expect(cluster.levels).toEqual([1]);
     await cluster.world.settled(cluster.node(0).admin.nodes.remove('n4', true));
     await cluster.untilLevel(2);
+  });
+
+  test("raises its level although the others have missed an updated node's hello", async () => {
+    const cluster = await new Cluster().form(NEW, NEW, OLD);
+    await cluster.world.pass(3000);
+    onTestFinished(patchMethod(PeerReleases.prototype, 'note', () => () => {}));
+    await cluster.restart(2, NEW);
+    await cluster.untilLevel(2);
+    expect(cluster.node(0).status.map()?.level).toBe(2);
   });
 
   test('begins its wait again when a node restarts', async () => {

@@ -22,7 +22,7 @@ import type { Topology } from '../../topology/topology.js';
 import { EarlierReleases } from './earlier-releases.js';
 import { PeerReleases, type PeerReleasesParts, type ReleaseReport } from './peer-releases.js';
 
-/** How often the leader of group 0 polls while a node is down or not ready. */
+/** How often the leader of group 0 polls while a node is older, down or not ready. */
 const POLL_INTERVAL_MS = 1000;
 /** How often it polls while nodes want to keep the level for longer: they may have been restarted with another setting since. */
 const MAX_PAUSE_MS = 5000;
@@ -117,8 +117,7 @@ export class ClusterLevel implements LevelStatus {
     if (current >= level.release.highestLevel || nowMs < Math.max(this.#nextPollMs, this.#keepsUntilMs))
       return;
     if (this.#lifecycle.notServing !== undefined || logs.getLeader(0) !== self) return;
-    // No need to poll while a node is known to run an older release: it sends a hello when it restarts with another one.
-    if (this.#nodes.some((id) => (this.releases.of(id)?.highestLevel ?? current + 1) <= current)) return;
+    // Nodes that are known to run an older release are polled too, because the hello of an updated node may not arrive here.
     this.#nextPollMs = Number.POSITIVE_INFINITY;
     void this.#raiseUnlessKept()
       .catch((error: unknown) => {
