@@ -39,7 +39,7 @@ export interface TopologyHost {
   /** Whether the data directory has never been used before. */
   readonly isFirstStart: boolean;
   readonly peers: PeerHub;
-  readonly membership: Pick<Membership, 'missingMs' | 'setMonitored'>;
+  readonly membership: Pick<Membership, 'missingMs' | 'reachable' | 'setMonitored'>;
   readonly known: KnownMap;
   readonly conditions: ConditionWaiter;
   readonly cluster: {

@@ -68,7 +68,7 @@ export class ChordTopology extends ManagedTopology {
   #pollAllAtMs = 0;
 
   constructor(host: TopologyHost) {
-    const { env, self, known, peers, cluster } = host;
+    const { env, self, known, membership, cluster } = host;
     const digests = new Map<NodeId, number>();
     const follow = (current: ClusterMap, map: ClusterMap): void => {
       // A node that has just started has accepted no writes, so it need not object to its removal.
@@ -101,10 +101,10 @@ export class ChordTopology extends ManagedTopology {
       host.onMap(changed.map);
       pending.respond(changed.response);
     };
+    // An open link is not enough: a node that hangs, or has lost its disk and its map, accepts links and decides nothing.
     const findDecider = (): NodeId =>
-      known.current?.nodes.find(
-        ({ id, leaving }) => leaving !== true && (id === self.id || peers.connected(id)),
-      )?.id ?? self.id;
+      known.current?.nodes.find(({ id, leaving }) => leaving !== true && membership.reachable(id))?.id ??
+      self.id;
     const ringHost: TopologyHost = {
       ...host,
       cluster: { ...cluster, placement: 'ring' },

@@ -95,6 +95,27 @@ describe('a ring without a master', () => {
     );
   });
 
+  test.each([0, 1])('lets node %i in again when it returns at once with an empty disk', async (lost) => {
+    const world = new NodeWorld('empty disk', 3);
+    const nodes = await world.startAll(RING);
+    await write(world, nodes[2]!, 0, 20);
+    await world.pass(1000);
+    world.crash(lost);
+    world.machines[lost]!.disk.wipe();
+    const returned = await world.start(lost, RING);
+    await world.until('it is ready', () => returned.status.ready());
+    await expectAll(world, returned, 20);
+  });
+
+  test('changes its map while the first node accepts links and does not respond', async () => {
+    const world = new NodeWorld('hanging', 3);
+    const nodes = await world.startAll(RING);
+    world.machines[0]!.process!.busyUntilMs = world.scheduler.nowMs + 600_000;
+    await world.until('it is missed', () => missed(nodes[1]!) === 1 && missed(nodes[2]!) === 1);
+    const created = await world.settled(nodes[2]!.admin.buckets.create({ ...BUCKET, name: 'more' }));
+    expect(created.name).toBe('more');
+  });
+
   test('begun by one node goes on with two of three dead once others have joined', async () => {
     const world = new NodeWorld('begun by one', 3);
     const join = [world.machines[0]!.address];
