@@ -101,6 +101,8 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
   readonly #checkers: Checkers;
   readonly power: Power;
   closing = false;
+  /** An endless script blocks its leader for seconds, so it is a fault, and ends with the others. */
+  hasEndlessScripts = true;
   /** Number of processes that have been killed. */
   kills = 0;
   readonly lostDisks: LostDisk[] = [];
@@ -600,7 +602,11 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
     const { scriptRate, topology } = this.#swarm;
     const isScript =
       scriptRate > 0 && topology !== 'chord' && attempt.bucket === 'default' && random.chance(scriptRate);
-    this.attemptAt(home ?? random.pick(candidates), isScript ? toScript(attempt, random) : attempt, done);
+    this.attemptAt(
+      home ?? random.pick(candidates),
+      isScript ? toScript(attempt, random, this.hasEndlessScripts) : attempt,
+      done,
+    );
   }
 
   clusterTimeMs(random: SeededRandom): number | undefined {

@@ -424,6 +424,7 @@ class Run {
     this.#fabric.faults = CALM_NETWORK;
     this.#fabric.healAll();
     this.#cluster.endDiskFaults();
+    this.#cluster.hasEndlessScripts = false;
     this.#cluster.healClocks();
     this.#cluster.endMisplacements();
     const { rottenLogs, misplacedDisks } = this.#nemesis.counters;

@@ -66,9 +66,9 @@ function scriptTransaction(attempt: Attempt, source: Buffer): Attempt {
 }
 
 /** Converts an attempt on a linearizable bucket into a script. Returns it unchanged if there is no equivalent script. */
-export function toScript(attempt: Attempt, random: SeededRandom): Attempt {
+export function toScript(attempt: Attempt, random: SeededRandom, mayBeEndless: boolean): Attempt {
   const draw = random.float();
-  const source = draw < ENDLESS_SHARE ? ENDLESS : draw < SLOW_SHARE ? SLOW : QUICK;
+  const source = mayBeEndless && draw < ENDLESS_SHARE ? ENDLESS : draw < SLOW_SHARE ? SLOW : QUICK;
   if (attempt.command === 'quoin.exec') return scriptTransaction(attempt, source);
   if (!SCRIPTED.has(attempt.command)) return attempt;
   return {
