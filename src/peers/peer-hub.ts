@@ -45,6 +45,8 @@ import { Relays } from './relays.js';
 const UNREACHABLE: ReadonlySet<LinkCloseReason> = new Set(['refused', 'unreachable', 'unresolved']);
 
 const BOOT = /^[0-9a-f]{16}$/;
+/** A peer may restart several times before this node notices that its first process has ended. */
+const MAX_EARLY_HELLOS = 4;
 
 export interface PeerHandlers {
   /** The hello to send when a link to `peer` opens (undefined: a node not known yet). */
@@ -107,8 +109,8 @@ interface PeerEntry {
   epoch: number;
   /** When a frame last came on a link that the peer opened, or through a relay. */
   deliveredAtMs: number;
-  /** The latest hello of a process that did not represent the peer at that time; it may do so later, without another hello. */
-  earlyHello: { readonly boot: string; readonly hello: Hello } | undefined;
+  /** The latest hellos of processes that did not represent the peer then, by boot id. One may do so later, without another hello. */
+  readonly earlyHellos: Map<string, Hello>;
 }
 
 interface HelloDetails extends Pick<Hello, 'refusal' | 'wantsMap'> {
@@ -484,12 +486,20 @@ export class PeerHub {
       changed: (restarted, claimed) => {
         if (restarted) this.#handlers.onPeerDead(id, true);
         if (claimed !== undefined) this.#found(id, claimed);
-        const early = this.#peers.get(id)?.earlyHello;
-        if (early !== undefined && early.boot === arbiter.boot) this.#handlers.onHello(early.hello, true);
+        const early = this.#peers.get(id)?.earlyHellos.get(arbiter.boot);
+        if (early === undefined) return;
+        this.#handlers.onIntroduced?.(early.node, true);
+        if (this.#handlers.onHello(early, true)) this.#found(id, early.node.grpc);
       },
       refused: (rival, isNew) => this.#refuse(id, rival, isNew),
     });
-    this.#peers.set(id, { peer, arbiter, epoch: 0, deliveredAtMs: arbiter.heardAtMs, earlyHello: undefined });
+    this.#peers.set(id, {
+      peer,
+      arbiter,
+      epoch: 0,
+      deliveredAtMs: arbiter.heardAtMs,
+      earlyHellos: new Map(),
+    });
     this.#relays.add(peer);
     if (this.#links.has(id)) peer.wake();
     this.#linked = undefined;
@@ -697,7 +707,10 @@ export class PeerHub {
     if (known === undefined) return;
     known.arbiter.noteRivalAddress(boot, hello.node.grpc);
     // A sender that is only probing does not take part yet, and sends no cluster tag.
-    if (clusterTag === this.#header.clusterTag) known.earlyHello = { boot, hello };
+    if (clusterTag !== this.#header.clusterTag) return;
+    const { earlyHellos } = known;
+    earlyHellos.set(boot, hello);
+    if (earlyHellos.size > MAX_EARLY_HELLOS) earlyHellos.delete(earlyHellos.keys().next().value!);
   }
 
   #replyWithHello(link: Link, to: NodeId, about: HelloDetails = {}): void {

@@ -617,6 +617,29 @@ describe('a peer that has moved', () => {
     expect([fixture.env.network.dials.length, fixture.hub.connected('n2')]).toEqual([dials, true]);
   });
 
+  test.each([
+    ['in order', [0, 1]],
+    ['out of order', [1, 0]],
+  ])(
+    'twice before its first link ends is dialled at its last address, with hellos %s',
+    async (_how, order) => {
+      const { env, hub } = await Fixture.serving();
+      const first = env.network.connect();
+      first.deliver(frame({}, [RAFT]));
+      const second = { boot: SECOND_BOOT, address: 'second:9001', link: env.network.connect() };
+      const third = { boot: 'cccccccccccccccc', address: 'third:9001', link: env.network.connect() };
+      second.link.deliver(frame({ boot: second.boot }, [RAFT]));
+      for (const index of order) {
+        const { boot, address, link } = [second, third][index]!;
+        link.deliver(frame({ boot }, [movedTo(address)]));
+      }
+      first.end('reset');
+      second.link.end('reset');
+      third.link.deliver(frame({ boot: third.boot }, [RAFT]));
+      expect([hub.getBootId('n2'), env.network.dialsTo('third:9001')]).toEqual([third.boot, 1]);
+    },
+  );
+
   test('is not dialled at an address that is none', async () => {
     const fixture = await Fixture.serving();
     fixture.link('n2').end('refused');
