@@ -96,13 +96,15 @@ class CrashRun {
 
   #commit(): void {
     const ownBatch = this.#written.length;
+    // A commit promises nothing about later changes, even if they are written before it is acknowledged.
+    const demanding = [...this.#demanding];
     this.#harness.log.commit((error) => {
       // A crash during a write fails the log, which must not report that write as durable.
       if (error === undefined) {
         // Its own batch, or the one before when there was nothing new to write.
         const answered = Math.min(ownBatch, this.#written.length - 1);
         const durable = this.#syncsLater
-          ? Math.max(0, ...this.#demanding.filter((batch) => batch <= answered))
+          ? Math.max(0, ...demanding.filter((batch) => batch <= answered))
           : answered;
         this.#acknowledged = Math.max(this.#acknowledged, durable);
       } else expect(error.message).toContain('the power has failed');
