@@ -87,6 +87,9 @@ async function compareEvents(calls: readonly Call[]): Promise<void> {
     const [ours, ofScript, theirs] = [takeDirect(), takeScripted(), [...new Set(expected[step])]];
     // Redis 7.0 stores a key whose expiry has passed and removes it later, whereas Quoin deletes it at once.
     if (theirs.some((event) => event.startsWith('expired '))) continue;
+    // When every write of BITFIELD overflows, the string still grows. Redis has no event for that change, whereas Quoin has one.
+    const mayOverflow = call[0] === 'bitfield' && call.some((word) => /^fail$/i.test(bytes(word).toString()));
+    if (mayOverflow && theirs.length === 0) continue;
     if (ours.join() !== theirs.join() || ofScript.join() !== theirs.join())
       differences.push(
         JSON.stringify({
