@@ -29,6 +29,8 @@ const NEVER = Number.POSITIVE_INFINITY;
 interface PendingRead {
   /** The lowest version that may be cached. It is raised when the key changes during the read. */
   minVersion: number;
+  /** Whether another read has found the key absent meanwhile, so that a value from this one may be older. */
+  wasSeenAbsent: boolean;
 }
 
 export class NearCache {
@@ -67,18 +69,31 @@ export class NearCache {
 
   /** Reads from the cluster, and caches the result if that is safe. */
   async read(name: string, fetchEntry: () => Promise<Entry | undefined>): Promise<Entry | undefined> {
-    if (!this.#isFollowing || this.#writing.has(name) || this.#doubtful.has(name)) return await fetchEntry();
-    const reading: PendingRead = { minVersion: 0 };
+    const mayCache = this.#isFollowing && !this.#writing.has(name) && !this.#doubtful.has(name);
+    const reading: PendingRead = { minVersion: mayCache ? 0 : NEVER, wasSeenAbsent: false };
     const all = this.#reading.get(name) ?? new Set();
     this.#reading.set(name, all.add(reading));
     try {
       const entry = await fetchEntry();
-      if ((entry?.version ?? 0) >= reading.minVersion) this.#keep(name, entry);
+      const mayBeOutdated =
+        (entry?.version ?? 0) < reading.minVersion || (entry !== undefined && reading.wasSeenAbsent);
+      if (mayBeOutdated) this.#dropOlderThan(name, entry);
+      else this.#keep(name, entry);
       return entry;
     } finally {
       all.delete(reading);
       if (all.size === 0) this.#reading.delete(name);
     }
+  }
+
+  /** A result that is not cached may still be newer than one that is, because a later read can overtake a slow one. */
+  #dropOlderThan(name: string, entry: Entry | undefined): void {
+    if (entry !== undefined) {
+      this.#drop(name, entry.version);
+      return;
+    }
+    if (this.#entries.get(name)?.value !== undefined) this.#entries.delete(name);
+    for (const reading of this.#reading.get(name) ?? []) reading.wasSeenAbsent = true;
   }
 
   #keep(name: string, entry: Entry | undefined): void {

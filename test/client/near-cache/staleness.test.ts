@@ -11,6 +11,8 @@ import { SlowCluster, sleep } from './slow-cluster.js';
 const MAX_STALENESS_MS = 300;
 const KEYS = ['a', 'b', 'c'];
 const RUN_MS = 10_000;
+/** With this seed, a slow read that is not cached returns a newer version than a later read that is. */
+const OVERTAKEN_READ_SEED = 17;
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'Date', 'performance'] });
@@ -95,7 +97,8 @@ async function run(seed: number): Promise<{ reader: Reader; cluster: SlowCluster
 describe('a reader with a near cache', () => {
   test('sees nothing older than the bound, and never goes back behind its own writes or what it has seen', async () => {
     let [reads, asked] = [0, 0];
-    for (let seed = 1; seed <= effort(10); seed++) {
+    const seeds = Array.from({ length: effort(10) }, (_, index) => index + 1);
+    for (const seed of new Set([...seeds, OVERTAKEN_READ_SEED])) {
       const { reader, cluster } = await run(seed);
       if (reader.failures.length > 0) expect.fail(`seed ${seed}: ${reader.failures.slice(0, 3).join('; ')}`);
       reads += reader.reads;
