@@ -117,6 +117,14 @@ async function lostOfBoth(): Promise<number> {
   const ring = new SplitRing('lost');
   await ring.start();
   await ring.split();
+  // A link that survives the partition delivers the writes afterwards, so that no record would have to be moved.
+  await ring.world.until('the links have closed', () =>
+    ring.nodes.every(
+      ({ status }) =>
+        ring.nodes.filter((other) => status.peers.getProblem(other.status.self().id) !== undefined).length ===
+        2,
+    ),
+  );
   let written = 0;
   for (const [node, part] of [
     [ring.left, 'left'],
