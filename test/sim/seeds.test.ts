@@ -119,15 +119,10 @@ const AIMED: readonly (readonly [name: string, focus: Focus])[] = [
   [
     'when replicas of a primary bucket fall behind and leave their groups while slots move',
     {
+      ...WITHOUT_EVENTUAL,
       topology: 'managed',
       replication: 'primary',
       secondReplication: '',
-      eventualClients: 0,
-      looseClients: 0,
-      evictingClients: 0,
-      checkpointIntervalMs: 500,
-      electionTimeoutMs: 300,
-      heartbeatIntervalMs: 60,
       thinkMeanMs: 20,
       moveSlotsEveryMs: 50,
       exchangeEveryMs: 200,
