@@ -10,7 +10,7 @@ import { VERSION } from './version.js';
 export const FIRST_LEVEL = 1;
 
 export const LOWEST_LEVEL = 1;
-export const HIGHEST_LEVEL = 2;
+export const HIGHEST_LEVEL = 3;
 
 /** A version of Quoin, and the levels that it speaks. */
 export interface Release {

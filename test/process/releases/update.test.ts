@@ -13,6 +13,7 @@ import { Redis } from 'ioredis';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
 import { waitFor } from '../../../bench/support/wait.js';
+import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import type * as Client from '../../../src/client/index.js';
 import { quoin } from '../../cli/memory-io.js';
 import { Fleet, portOf, type QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
@@ -194,7 +195,7 @@ async function updateForGood(): Promise<void> {
   await install(next, 'n3', 'n2', 'n1');
   await expect
     .poll(status, { timeout: TIMEOUT_MS, interval: 200 })
-    .toEqual({ level: 2, versions: fleet.nodes.map(() => next.version) });
+    .toEqual({ level: HIGHEST_LEVEL, versions: fleet.nodes.map(() => next.version) });
   await untilAllWork();
   mayResetWatchers = false;
   await queues.park('raised');
