@@ -107,9 +107,20 @@ module.exports = {
     {
       name: 'simulator-skips-the-servers',
       severity: 'error',
-      comment: 'The simulator runs whole nodes, without their servers for clients and the command line.',
-      from: { path: '^sim/' },
+      comment:
+        'The simulator runs whole nodes, without listeners and the command line. Only sim/resp drives Redis connections and restores.',
+      from: { path: '^sim/', pathNot: '^sim/resp/' },
       to: { path: '^src/(api|embed|cli|testing)/|^(bench|test)/' },
+    },
+    {
+      name: 'simulated-connections-stay-narrow',
+      severity: 'error',
+      comment: 'Of the servers and the command line, sim/resp needs only Redis connections and the restore.',
+      from: { path: '^sim/resp/' },
+      to: {
+        path: '^src/(api|embed|cli|testing)/|^(bench|test)/',
+        pathNot: '^src/(api/(resp|auth)|cli/backup)/',
+      },
     },
     {
       name: 'no-cycles',

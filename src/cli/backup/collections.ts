@@ -25,8 +25,7 @@ import {
 import { getChunkOffset } from '../../types/large-strings/chunked-string.js';
 import { decodeMember } from '../../types/members.js';
 import { ORDER, toOrderName } from '../../types/sorted-set.js';
-import type { Commands } from '../clients/resp-commands.js';
-import type { RecordWriter } from './record-writer.js';
+import type { RecordWriter, RestoreCommands } from './record-writer.js';
 import { SortedSpool, type SpooledRecord } from './sorted-spool.js';
 import type { RecordGroup } from './staging.js';
 import { checkHoldsCollections, type Target, writeRestoreMarker } from './targets.js';
@@ -62,14 +61,21 @@ export interface WrittenCollection {
 }
 
 export class CollectionWriter {
-  readonly #commands: Commands;
+  readonly #commands: RestoreCommands;
   readonly #writer: RecordWriter;
   readonly #onProgress: () => void;
+  readonly #drawBytes: (sizeBytes: number) => Buffer;
   /** The TTLs of hash fields, which `finish` sets. The value of each record is the field name. */
   readonly #fieldTtls = new SortedSpool();
   #fieldTtlCount = 0;
 
-  constructor(commands: Commands, writer: RecordWriter, onProgress: () => void) {
+  constructor(
+    commands: RestoreCommands,
+    writer: RecordWriter,
+    onProgress: () => void,
+    drawBytes: (sizeBytes: number) => Buffer = randomBytes,
+  ) {
+    this.#drawBytes = drawBytes;
     this.#commands = commands;
     this.#writer = writer;
     this.#onProgress = onProgress;
@@ -82,7 +88,7 @@ export class CollectionWriter {
   ): Promise<WrittenCollection> {
     checkHoldsCollections(target.from, target);
     const { key, expiresAtMs } = group.metadata;
-    const id = toRestoredId(randomBytes(ID_BYTES));
+    const id = toRestoredId(this.#drawBytes(ID_BYTES));
     const counts = { found: 0, live: 0 };
     const commands: CommandArgv[] = [];
     let sizeBytes = 0;

@@ -14,8 +14,13 @@ const BATCH_BYTES = 8 * 1024 * 1024;
 /** A pipeline takes no further write once it has this many commands. */
 const PIPELINE_COMMANDS = 256;
 
+/** The part of `Commands` with which a restore writes. */
+export interface RestoreCommands {
+  in(bucket: string): Pick<Commands, 'write' | 'writeIdempotent'>;
+}
+
 export class RecordWriter {
-  readonly #commands: Commands;
+  readonly #commands: RestoreCommands;
   /** The pipelines of the next batch, by the name of their bucket. */
   #batch = new Map<string, CommandArgv[][]>();
   #batchCommands = 0;
@@ -24,7 +29,7 @@ export class RecordWriter {
   /** Size of all commands so far. */
   sizeBytes = 0;
 
-  constructor(commands: Commands) {
+  constructor(commands: RestoreCommands) {
     this.#commands = commands;
   }
 

@@ -5,10 +5,9 @@ import type { CommandArgv } from '../../client/transport/resp-transport.js';
 import { formatKey } from '../../engine/repair/damage.js';
 import { getReplication } from '../../keyspace/replication-kinds/index.js';
 import { decodeChunksMetadata, decodeMetadata, decodeString } from '../../types/collections/stored-value.js';
-import type { Commands } from '../clients/resp-commands.js';
 import { CollectionWriter, hasExpired, joinChunks } from './collections.js';
 import { toRestoreCommand } from './inline-collections.js';
-import { RecordWriter } from './record-writer.js';
+import { RecordWriter, type RestoreCommands } from './record-writer.js';
 import type { SpooledRecord } from './sorted-spool.js';
 import type { RecordGroup, Staging } from './staging.js';
 import { checkHoldsCollections, type Target } from './targets.js';
@@ -26,12 +25,14 @@ export interface RestoredKeys {
 }
 
 export interface RestoreRunOptions {
-  readonly commands: Commands;
+  readonly commands: RestoreCommands;
   /** The target buckets, by bucket id in the backup. */
   readonly targets: ReadonlyMap<number, Target>;
   readonly warn: (text: string) => void;
   /** Called often while staged records are written. */
   readonly onProgress: () => void;
+  /** Returns random bytes for the ids of collections. The simulator passes a seeded source. */
+  readonly drawBytes?: (sizeBytes: number) => Buffer;
 }
 
 function toSetCommands({ ttlMs, isLinearizable }: Target, record: SpooledRecord): CommandArgv[] {
@@ -58,7 +59,12 @@ export class RestoreRun {
   constructor(options: RestoreRunOptions) {
     this.#options = options;
     this.#writer = new RecordWriter(options.commands);
-    this.#collections = new CollectionWriter(options.commands, this.#writer, options.onProgress);
+    this.#collections = new CollectionWriter(
+      options.commands,
+      this.#writer,
+      options.onProgress,
+      options.drawBytes,
+    );
   }
 
   get writtenBytes(): number {

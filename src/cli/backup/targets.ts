@@ -15,6 +15,7 @@ import type { ClusterClient } from '../clients/cluster-client.js';
 import type { Commands } from '../clients/resp-commands.js';
 import { describeChangedNumber, type NamedBucket, planDatabases } from './databases.js';
 import { findPolicyDifferences, toNewBucket } from './policies.js';
+import type { RestoreCommands } from './record-writer.js';
 
 export interface Target {
   /** The source bucket, as described in the backup. */
@@ -62,7 +63,7 @@ export function checkHoldsCollections(
  * can remove its elements.
  */
 export async function writeRestoreMarker(
-  commands: Commands,
+  commands: RestoreCommands,
   { name, mark }: Target,
   unfinished?: { readonly key: Buffer; readonly id: CollectionId },
 ): Promise<void> {

@@ -23,7 +23,8 @@ export class IoLoop {
   readonly reads = new SharedReads();
   readonly #node: NodeServer;
   readonly #writer = new ReplyWriter();
-  readonly #spacing = new IterationThrottle();
+  readonly #spacing: IterationThrottle;
+  readonly #defer: (callback: () => void) => void;
   /** The chunks read in this loop iteration, and their connections. */
   #arrivedChunks: Buffer[] = [];
   #arrivedAt: LoopClient[] = [];
@@ -43,7 +44,14 @@ export class IoLoop {
     this.#spacing.endIteration();
   };
 
-  constructor(node: NodeServer) {
+  /** The simulator passes its own `defer` and `spacing`, which use virtual time. */
+  constructor(
+    node: NodeServer,
+    defer = (callback: () => void): void => void setImmediate(callback),
+    spacing = new IterationThrottle(),
+  ) {
+    this.#defer = defer;
+    this.#spacing = spacing;
     this.#node = node;
     node.data.loop.addParticipant({
       beginIteration: () => this.readArrived(),
@@ -61,7 +69,7 @@ export class IoLoop {
   #scheduleIteration(): void {
     if (this.#iterationScheduled) return;
     this.#iterationScheduled = true;
-    setImmediate(this.#runIteration);
+    this.#defer(this.#runIteration);
   }
 
   /** Queues a chunk, to be processed together with the other chunks of this loop iteration. */
