@@ -1,8 +1,12 @@
 /** The groups of a node share its engines, so one copy of a migrating slot may serve the source and the target. */
+
 import { describe, expect, test } from 'vitest';
+import { ByteReader } from '../../src/base/encoding/bytes.js';
+import { PartsWriter } from '../../src/base/encoding/parts-writer.js';
+import { toElementsBucketId } from '../../src/base/key-mapping.js';
 import { computeSlot } from '../../src/base/slots.js';
 import { encodeFreeze } from '../../src/store/slots/slot-entries.js';
-import { bytes, recordsOf, TestMachine } from '../support/nodes/test-machine.js';
+import { bucketOf, bytes, recordsOf, TestMachine } from '../support/nodes/test-machine.js';
 
 const SLOT = computeSlot(bytes('k'));
 const MOVE = { slot: SLOT, move: 300 };
@@ -84,5 +88,44 @@ describe('a migration that a replica has not seen the end of', () => {
     const target = new TestMachine({ slots: [] });
     target.machine.incomingSlots.begin(MOVE);
     expect([MOVE.move - 1, MOVE.move].map((move) => isSuperseded(target, move))).toEqual([true, false]);
+  });
+});
+
+describe('elements that another group of the node has written first', () => {
+  const members = Array.from({ length: 200 }, (_, member) => member);
+
+  /** The node's replica of the first owner has missed that half of the set was removed. */
+  function createLaggingNode(buckets = [bucketOf(0)]) {
+    const [lagging, owner] = [new TestMachine(), new TestMachine()];
+    const target = new TestMachine({ slots: [], beside: lagging, buckets });
+    target.machine.installBucket(bucketOf(0));
+    for (const replica of [lagging, owner]) replica.run('SADD', 'k', ...members);
+    owner.run('SREM', 'k', ...members.slice(100));
+    owner.apply(encodeFreeze([MOVE]));
+    target.machine.incomingSlots.begin(MOVE);
+    return { owner, target };
+  }
+
+  test.each([
+    ['as a whole', [bucketOf(0)], []],
+    ['by sections', [bucketOf(0)], [0, 0]],
+    ['before the log has opened the bucket', [], []],
+  ])('are replaced when their slot is imported %s', (_how, buckets, sections) => {
+    const { owner, target } = createLaggingNode(buckets);
+    for (const stream = owner.machine.streamSlot(SLOT, sections); !stream.isDone; ) {
+      const writer = new PartsWriter();
+      stream.write(writer, Number.POSITIVE_INFINITY);
+      target.machine.installSlotPart(SLOT, new ByteReader(Buffer.concat(writer.takeParts())));
+    }
+    target.machine.incomingSlots.complete(MOVE);
+    importSlot(owner, target);
+    expect(recordsOf(target.machine, SLOT).length).toBe(101);
+    expect(target.run('SISMEMBER', 'k', 150)).toBe(0);
+  });
+
+  test('are removed with the state of the group that has taken their slot over', () => {
+    const { target } = createLaggingNode();
+    target.machine.reset();
+    expect(target.engines.open(bucketOf(toElementsBucketId(0))).keyCount()).toBe(0);
   });
 });

@@ -69,6 +69,8 @@ export interface KeySpaceParts {
   readonly buckets: {
     /** Opens the key space with the elements of this one's collections. */
     openElementSpace(owner: BucketKeySpace): ElementKeySpace;
+    /** Opens them in the other groups of the node too. */
+    shareElements(bucketId: number): void;
   };
 }
 
@@ -170,6 +172,7 @@ export class BucketKeySpace implements KeySpace {
       this.#elements = this.#parts.buckets.openElementSpace(this);
       this.#elements.prepare(this.version, this.nowMs, this.#logTimeMs, this.#reading);
       this.#elements.keepUndo(this.undo);
+      this.#parts.buckets.shareElements(this.bucket.id);
     }
     return this.#elements;
   }

@@ -5,7 +5,9 @@
  *
  * Invariants:
  * - every described bucket is open, and every open one is described, except for those with the elements of collections. These open
- *   with their first record, on each replica by itself;
+ *   with their first record on the node;
+ * - all groups of a node that have a bucket have its elements open, or none has. A slot that migrates between them brings along
+ *   the records that the other group wrote, and these must be cleared, counted and copied with the slot;
  * - keys that a snapshot brings before the log has opened their bucket are kept separately, and commands cannot see them.
  */
 
@@ -59,6 +61,9 @@ export interface OpenBucketsHost {
   heldSlots(): readonly number[];
 }
 
+/** The groups of each node, by the engines that they share. */
+const GROUPS_BY_ENGINES = new WeakMap<OpenBucketsHost['engines'], Set<OpenBuckets>>();
+
 export class OpenBuckets {
   readonly #host: OpenBucketsHost;
   readonly #open = new Map<number, OpenBucket>();
@@ -71,6 +76,14 @@ export class OpenBuckets {
 
   constructor(host: OpenBucketsHost) {
     this.#host = host;
+    const { engines, isTrial } = host;
+    if (isTrial !== true)
+      GROUPS_BY_ENGINES.set(engines, (GROUPS_BY_ENGINES.get(engines) ?? new Set()).add(this));
+  }
+
+  /** Called when the group has left this node. */
+  release(): void {
+    GROUPS_BY_ENGINES.get(this.#host.engines)?.delete(this);
   }
 
   get descriptions(): ReadonlyMap<number, BucketDescription> {
@@ -220,6 +233,12 @@ export class OpenBuckets {
     return elements;
   }
 
+  /** Opens a bucket's elements in all groups of the node that have the bucket. */
+  shareElements(bucketId: number): void {
+    for (const group of GROUPS_BY_ENGINES.get(this.#host.engines) ?? [])
+      group.target(bucketId)?.openElements();
+  }
+
   clearKeys(): void {
     for (const { keyspace } of this.#open.values()) keyspace.clear();
   }
@@ -271,8 +290,6 @@ export class OpenBuckets {
 
   /** Makes these slots, whose records were imported from another group, part of this group. */
   join(slots: readonly number[]): void {
-    // Another group on this node may have created the bucket's first collection, so open any stored elements.
-    for (const { keyspace } of [...this.#open.values()]) this.#openStoredElements(keyspace);
     for (const { keyspace } of this.#open.values()) {
       keyspace.noteExpiry();
       keyspace.enforcer?.access.join(this.#host.group, slots);

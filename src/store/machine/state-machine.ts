@@ -895,6 +895,7 @@ class StateMachine implements GroupStateMachine {
 
   release(): void {
     this.feed.release();
+    this.#buckets.release();
     this.slotTable.release();
     this.incomingSlots.release();
   }

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { computeKeyHash, computeSlot } from '../../../../src/base/slots.js';
 import { SlotMajorityChecker } from '../../../../src/replication/log/transfer/slot-majority-checker.js';
 import { type Member, ReplicaWorld } from '../../../support/nodes/replica-world.js';
-import { bucketOf, bytes } from '../../../support/nodes/test-machine.js';
+import { bucketOf, bytes, recordsOf } from '../../../support/nodes/test-machine.js';
 
 const KEYS = Array.from({ length: 10 }, (_, i) => `key-${i}`);
 const WRONG = 'key-3';
@@ -33,6 +33,32 @@ describe('members that compare their slots', () => {
       for (const key of KEYS) expect(world.run('GET', key)).toBe(`value of ${key}`);
     }
   });
+
+  test.each(['leader', 'follower'])(
+    'remove elements that have come back on a %s, also after a recount',
+    (role) => {
+      const world = filled(`elements on a ${role}`, 3);
+      const members = Array.from({ length: 200 }, (_, member) => member);
+      world.run('SADD', 'set', ...members);
+      world.agree();
+      const { replica } = world.members.find(
+        (member) => (member === world.leader()) === (role === 'leader'),
+      )!;
+      const readRecords = () => recordsOf(replica.machine, computeSlot(bytes('set')));
+      const elements = readRecords().filter(({ bucketId }) => bucketId !== 0);
+      world.run('SREM', 'set', ...members.slice(100));
+      world.agree();
+      const sound = readRecords();
+      for (const { bucketId, key, value, version } of elements)
+        replica.machine.installRecord(bucketId, key, value, version, 0);
+      expect(readRecords()).toHaveLength(201);
+      world.run('QUOIN.RECOUNT', 'set');
+      world.until('it is whole again', () => replica.slotFetcher.repairedSlots === 1);
+      world.agree();
+      expect(readRecords()).toEqual(sound);
+      expect([world.run('SCARD', 'set'), world.run('SISMEMBER', 'set', 150)]).toEqual([100, 0]);
+    },
+  );
 
   test('fetch from no member that is wrong too', () => {
     const world = filled('two wrong', 5);
