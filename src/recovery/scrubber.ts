@@ -147,7 +147,7 @@ export class Scrubber {
           return false;
         }
         lastKeyHash = keyHash;
-        if (bucketId !== undefined && isTruncatedKey(keyHash, key)) this.#hasTruncatedKey = true;
+        if (bucketId !== undefined && isTruncatedKey(bucketId, keyHash, key)) this.#hasTruncatedKey = true;
         if (bucketId !== undefined && !isElementsBucket(bucketId) && isMarked(value))
           this.#unchecked.push({ bucketId, key: Buffer.from(key) });
         left -= key.length + value.length;

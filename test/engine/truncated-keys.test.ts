@@ -1,16 +1,20 @@
 /** Records whose keys an earlier version truncated are readable, and real damage is still found. */
+
 import { expect, test } from 'vitest';
 import { ByteReader } from '../../src/base/encoding/bytes.js';
+import { CLUSTERED_ID, getKeyMapping, toElementsBucketId } from '../../src/base/key-mapping.js';
 import { computeKeyHash, computeSlot } from '../../src/base/slots.js';
 import { recordChecksum } from '../../src/engine/checksum.js';
 import {
   decodeKeyAndSummary,
+  decodeKeyHash,
   decodeRecord,
   diskKey,
   encodeRecord,
   getMaxLeadingBytes,
 } from '../../src/engine/disk/record-codec.js';
-import { KEY_LENGTH_END } from '../../src/engine/legacy/truncated-keys.js';
+import { formatTableName } from '../../src/engine/disk/table-names.js';
+import { isTruncatedKey, KEY_LENGTH_END } from '../../src/engine/legacy/truncated-keys.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import { RecordDamaged } from '../../src/engine/repair/damage.js';
 import { GroupCopy } from '../../src/store/machine/record-copies.js';
@@ -68,4 +72,38 @@ test('a backup has a truncated key at a length over the limit, and other keys as
     return key.length;
   };
   expect(new Set([readKeyLength(), readKeyLength()])).toEqual(new Set([140_000, 9000]));
+});
+
+const ELEMENTS = toElementsBucketId(0);
+
+test.each([
+  ['a spread key', { id: 0 }, 0],
+  ['a key that lives together', { id: 0, slot: 7 }, 0],
+  ['an element', { id: ELEMENTS }, 0],
+  ['a clustered element', { id: ELEMENTS }, CLUSTERED_ID],
+])('%s is not taken for truncated, whether it is sound or damaged', (_kind, bucket, fill) => {
+  for (const keyBytes of [1900, 1901, 65_536]) {
+    const key = Buffer.alloc(keyBytes, fill);
+    const keyHash = getKeyMapping(bucket).computeKeyHash(key);
+    const bytes = encodeRecord({ keyHash, key, value: VALUE, version: 1, expiresAtMs: 0 }, VALUE);
+    bytes[bytes.length - 1]! ^= 1;
+    expect(() => decodeRecord(formatTableName(bucket), diskKey(keyHash, key), bytes)).toThrow(RecordDamaged);
+    expect(isTruncatedKey(bucket.id, keyHash, key)).toBe(false);
+    for (let at = 0; at < 6; at++) {
+      const damaged = diskKey(keyHash, key);
+      damaged[at]! ^= 0x55;
+      expect(isTruncatedKey(bucket.id, decodeKeyHash(damaged), key)).toBe(false);
+    }
+  }
+});
+
+test('an element that Quoin 0.4 has restored with padding is no damage, unless the disk has changed it', () => {
+  const key = Buffer.alloc(2500, 1);
+  const padded = Buffer.concat([key], key.length + KEY_LENGTH_END);
+  const keyHash = getKeyMapping({ id: ELEMENTS }).computeKeyHash(padded);
+  const checksum = recordChecksum(padded, VALUE);
+  const bytes = encodeRecord({ keyHash, key, value: VALUE, version: 1, expiresAtMs: 0, checksum }, VALUE);
+  expect(decodeRecord(String(ELEMENTS), diskKey(keyHash, key), bytes).isTruncated).toBe(true);
+  bytes[bytes.length - 1]! ^= 1;
+  expect(() => decodeRecord(String(ELEMENTS), diskKey(keyHash, key), bytes)).toThrow(RecordDamaged);
 });

@@ -8,8 +8,10 @@
  * Restores of earlier versions send the records of a collection in any order, so metadata and elements are not checked against
  * each other here. Chunked strings are restored by SET and inline collections by RESTORE, so their records are rejected.
  */
+
 import { DecodeError } from '../../base/encoding/bytes.js';
 import { SPREAD, slotPrefix } from '../../base/key-mapping.js';
+import { KEY_LENGTH_END } from '../../engine/legacy/truncated-keys.js';
 import { NOT_AN_INTEGER, parseCount, SYNTAX_ERROR } from '../../keyspace/arguments.js';
 import { isChunkKey, NAME_AT } from '../../keyspace/element-keys.js';
 import type { KeySpace } from '../../keyspace/key-space.js';
@@ -27,6 +29,10 @@ import { ONE_KEY } from '../shapes.js';
 
 const NOTHING = Buffer.alloc(0);
 const MALFORMED = ErrorReply.of('WRONG_ARGUMENTS', 'malformed record');
+const PADDED_KEY = ErrorReply.of(
+  'KEY_TOO_LARGE',
+  'the name of an element is too long; restore with a current version of quoin',
+);
 
 function check([, element, value, expiry]: readonly Buffer[]): ErrorReply | undefined {
   if ((value === undefined) !== (expiry === undefined)) return SYNTAX_ERROR;
@@ -69,7 +75,9 @@ export const quoinPlace: CommandDefinition = defineCommand({
   syntax: 'key element [value unix-time-milliseconds]',
   complexity: 'O(1)',
   inEventualBuckets: 'collection',
-  validate: check,
+  // Logs of Quoin 0.4 may contain padded keys, so they are rejected only before they enter a log.
+  validate: (args, scriptLevel) =>
+    scriptLevel === undefined && args[1]!.length >= KEY_LENGTH_END ? PADDED_KEY : check(args),
   onOtherClock(args, aheadMs) {
     const at = args[3] === undefined ? undefined : expiryOnOtherClock(args[3], PXAT, aheadMs);
     return at && { definition: quoinPlace, args: [...args.slice(0, 3), at] };

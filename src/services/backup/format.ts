@@ -11,6 +11,7 @@ import { ByteReader, ByteWriter, DecodeError } from '../../base/encoding/bytes.j
 import { QuoinError } from '../../base/errors.js';
 import { describeRelease, FIRST_LEVEL, getLevel, type Release, THIS_RELEASE } from '../../base/levels.js';
 import { NodeLevel } from '../../base/node-level.js';
+import { unpadElementKey } from '../../engine/legacy/truncated-keys.js';
 import type { BucketDescription } from '../../keyspace/types.js';
 import { FOLLOWED } from '../../store/machine/record-copies.js';
 
@@ -316,9 +317,10 @@ function readRecords(content: Buffer, isFollowed: boolean): BackupChunk {
   const records: BackupRecord[] = [];
   while (reader.remainingBytes > 0) {
     const tag = isFollowed ? reader.u8() : FOLLOWED.base;
+    const bucketId = reader.varint();
     records.push({
-      bucketId: reader.varint(),
-      key: reader.bytes(),
+      bucketId,
+      key: unpadElementKey(bucketId, reader.bytes()),
       value: reader.bytes(),
       version: reader.varint(),
       expiresAtMs: reader.varint(),

@@ -21,7 +21,7 @@ import { asError } from '../../base/errors.js';
 import { isElementsBucket, toElementsBucketId } from '../../base/key-mapping.js';
 import { LIMITS } from '../../base/limits.js';
 import { keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../../base/slots.js';
-import { isTruncatedKey, KEY_LENGTH_END } from '../../engine/legacy/truncated-keys.js';
+import { isTruncatedKey, padKey } from '../../engine/legacy/truncated-keys.js';
 import type { EngineRecord } from '../../engine/record.js';
 import type { Engine } from '../../engine/types.js';
 import { getStoredType } from '../../types/collections/stored-value.js';
@@ -195,9 +195,9 @@ export class GroupCopy implements RecordWatcher {
       (expiresAtMs !== 0 && expiresAtMs <= logTimeMs && canBeLeftOut(bucketId, record))
     )
       return;
-    // A truncated key is padded to the minimum length that it originally had, so that a restore does not mistake it for a valid
-    // key.
-    const copiedKey = isTruncatedKey(keyHash, key) ? Buffer.concat([key], key.length + KEY_LENGTH_END) : key;
+    // The padding keeps a restore from mistaking a truncated key for a valid one. An element has lost nothing but padding.
+    const copiedKey =
+      !isElementsBucket(bucketId) && isTruncatedKey(bucketId, keyHash, key) ? padKey(key) : key;
     this.#write(FOLLOWED.base, bucketId, copiedKey, record, aheadMs);
   }
 

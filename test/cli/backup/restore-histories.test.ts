@@ -1,12 +1,16 @@
 /** Random histories are backed up or archived, and restored at random moments into empty and used buckets. */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import { brotliDecompressSync } from 'node:zlib';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { SeededRandom } from '../../../sim/env/random.js';
 import { changeLimits } from '../../../sim/limits.js';
 import { bucketJson } from '../../../src/api/http/routes/buckets.js';
 import type { JsonObject } from '../../../src/base/encoding/json-values.js';
+import { LIMITS } from '../../../src/base/limits.js';
 import { findPolicyDifferences, toNewBucket } from '../../../src/cli/backup/policies.js';
 import { TransferProgress } from '../../../src/cli/backup/progress.js';
 import { type Restored, type RestoreOptions, restoreFile } from '../../../src/cli/backup/restoring.js';
@@ -251,6 +255,46 @@ function backUp(fill: (run: Run, store: TestMachine) => void): { cluster: Restor
   fill(bindBucket(cluster, 'source'), cluster.store);
   return { cluster, path: new BackupWriter(cluster.store, source, false).save(folder) };
 }
+
+/** The sizes lie on both sides of the one from which disk engines hash a key, and at the limit. */
+function fillLongNames(run: Run, store: TestMachine): void {
+  store.level = 2;
+  for (const length of [1879, 1880, 1887, 1888, 2500, LIMITS.maxKeyBytes])
+    for (const name of [Buffer.alloc(length, 'm'), Buffer.alloc(length)]) {
+      run('zadd', 'zset', length, name);
+      run('sadd', 'set', name);
+      run('hset', 'hash', name, length);
+      run('set', name, length);
+    }
+}
+
+test('long keys, members and fields are restored as they were', async () => {
+  const { cluster, path } = backUp(fillLongNames);
+  await restore(cluster, path, {});
+  const [source, target] = ['source', 'target'].map((name) => readEverything(bindBucket(cluster, name)));
+  expect(isDeepStrictEqual(target, source)).toBe(true);
+});
+
+// Quoin 0.4.0 has written these files after `fillLongNames`. The archive continues with the removal of one member.
+test.each(['backup', 'archive'])(
+  'the long names that Quoin 0.4 has padded in its %s are restored whole',
+  async (kind) => {
+    const { cluster } = backUp(fillLongNames);
+    const isArchive = kind === 'archive';
+    const golden = new URL(`golden/long-names-0.4.0-${kind}.br`, import.meta.url);
+    const file = join(folder, `20231114T221320000Z${isArchive ? '.follow' : ''}.quoin`);
+    writeFileSync(file, brotliDecompressSync(readFileSync(golden)));
+    if (isArchive) cluster.run('source', 'srem', 'set', Buffer.alloc(2500, 'm'));
+    await restore(cluster, isArchive ? folder : file, {});
+    const [source, target] = ['source', 'target'].map((name) => readEverything(bindBucket(cluster, name)));
+    expect(isDeepStrictEqual(target, source)).toBe(true);
+  },
+);
+
+test('a padded name is rejected when the command line of Quoin 0.4 restores it', () => {
+  const reply = new TestMachine().run('quoin.place', 'set', Buffer.alloc(2500 + 2 ** 17, 1), '', 0);
+  expect(reply).toMatchObject({ code: 'KEY_TOO_LARGE' });
+});
 
 function fillInline(run: Run, store: TestMachine): void {
   store.level = 2;
