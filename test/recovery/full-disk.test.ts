@@ -1,8 +1,11 @@
 /** Nodes with full disks reject only requests that need space, and only when too few other nodes have any. */
+
 import { describe, expect, test } from 'vitest';
 import type { SimulatedDisk } from '../../sim/env/disk.js';
+import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import type { Node } from '../../src/node/node.js';
 import { EVENTUAL_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { bytes, command } from '../support/nodes/test-machine.js';
 
 const LITTLE_BYTES = 2 ** 29;
 
@@ -51,6 +54,12 @@ describe('a cluster of three', () => {
       expect(await world.run(node, ['SET', 'a', 'y'])).toMatch(/^-MISCONF .*full/);
       expect(await world.run(node, ['GET', 'a'])).toBe('x');
     }
+    const runInTransaction = (name: string, ...words: string[]): Promise<unknown> => {
+      const commands = [{ bucketId: 0, definition: command(name), args: words.map(bytes) }];
+      return world.run(first!, ['quoin.exec', ...encodeTransaction(bytes('a'), [], commands)]);
+    };
+    expect(await runInTransaction('SET', 'a', 'y')).toMatch(/^-MISCONF .*full/);
+    expect(await runInTransaction('GET', 'a')).toEqual(['x']);
     expect(await world.run(first!, ['DEL', 'b'])).toBe(1);
     expect(await world.run(third!, ['DEL', 'c'])).toBe(1);
     world.crash(0);

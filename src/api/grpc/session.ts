@@ -7,11 +7,13 @@
  * writes.
  *
  * Invariants:
+ * - no read sees a later write of its stream (`api/operations/pipeline.ts`);
  * - reading pauses while a client sends faster than it is answered or does not read its replies: waiting operations are bounded in
  *   number and bytes;
  * - an invalid request has no effect and ends the stream, after the replies to earlier requests; an operation that fails has an error as its
  *   result.
  */
+
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
@@ -20,6 +22,7 @@ import type { Reply } from '../../keyspace/reply.js';
 import type { BucketDescription, RequestId } from '../../keyspace/types.js';
 import type { Completion, QuorumChoice, ReadConsistency, Request } from '../../replication/request.js';
 import { submitFenced } from '../operations/fencing.js';
+import { Pipeline } from '../operations/pipeline.js';
 import { toErrorMessage, toServiceError } from './errors.js';
 import type { GrpcGateway } from './gateway.js';
 import type { OperationMessage, Result, SessionReply, SessionRequest } from './messages.js';
@@ -63,13 +66,14 @@ class SessionOperation implements Request, Completion {
   readonly ordered: boolean;
   readonly client: object;
   readonly session: RequestId | undefined;
+  readonly fencingToken: number | undefined;
   readonly completion = this;
   readonly #stream: SessionStream;
   readonly #pending: PendingReply;
   readonly #index: number;
 
   constructor(
-    { definition, bucket, args, consistency, quorum }: GrpcStoreCall,
+    { definition, bucket, args, consistency, quorum, fencingToken }: GrpcStoreCall,
     { ordered, session }: Pick<Request, 'ordered' | 'session'>,
     stream: SessionStream,
     pending: PendingReply,
@@ -83,6 +87,7 @@ class SessionOperation implements Request, Completion {
     this.ordered = ordered;
     this.client = stream;
     this.session = session;
+    this.fencingToken = fencingToken;
     this.#stream = stream;
     this.#pending = pending;
     this.#index = index;
@@ -90,6 +95,7 @@ class SessionOperation implements Request, Completion {
 
   complete(reply: Reply): void {
     if (this.definition.isWrite) this.#stream.pendingWrites--;
+    else this.#stream.readCompleted(this, reply);
     this.#stream.count(this.definition, this.#pending);
     this.#stream.finished(this.#pending, this.#index, toGrpcResult(this.definition, reply));
   }
@@ -98,6 +104,7 @@ class SessionOperation implements Request, Completion {
 export class SessionStream {
   readonly #gateway: GrpcGateway;
   readonly #call: Call;
+  readonly #pipeline: Pipeline;
   /** Requests without a reply, oldest first. */
   #pending: PendingReply[] = [];
   /** The number of operations in the pending requests. */
@@ -119,6 +126,12 @@ export class SessionStream {
   constructor(gateway: GrpcGateway, call: Call) {
     this.#gateway = gateway;
     this.#call = call;
+    const { node } = gateway;
+    this.#pipeline = new Pipeline({
+      level: node.status.level,
+      submit: (request) =>
+        submitFenced(node, request instanceof SessionOperation ? request.fencingToken : undefined, request),
+    });
     call.on('data', (request: SessionRequest) => this.#receive(request));
     call.on('drain', () => {
       this.#isWritable = true;
@@ -166,6 +179,7 @@ export class SessionStream {
     this.#operations += operations.length;
     for (let index = 0; index < operations.length; index++) this.#submit(pending, index, operations[index]!);
     this.#requestBytes += pending.requestBytes;
+    this.#pipeline.flush();
     this.#send();
   }
 
@@ -190,8 +204,7 @@ export class SessionStream {
         : undefined;
       if (definition.isWrite) this.pendingWrites++;
       for (const { length } of args) pending.requestBytes += length;
-      const operationInFlight = new SessionOperation(call, { ordered, session }, this, pending, index);
-      submitFenced(this.#gateway.node, call.fencingToken, operationInFlight);
+      this.#pipeline.add(new SessionOperation(call, { ordered, session }, this, pending, index));
     } catch (error) {
       this.finished(pending, index, { error: toErrorMessage(error) });
     }
@@ -206,6 +219,11 @@ export class SessionStream {
     const acknowledgedBelow = Math.min(this.#answeredBelow, sequence);
     const version = newVersion === 0 ? undefined : newVersion;
     return { session, sequence, acknowledgedBelow, version };
+  }
+
+  readCompleted(read: Request, reply: Reply): void {
+    this.#pipeline.readCompleted(read, reply);
+    if (this.#pipeline.hasQueued) queueMicrotask(() => this.#pipeline.flush());
   }
 
   /** Records the latency of an operation that the store has completed. */

@@ -17,16 +17,9 @@
 import { type ByteReader, type ByteWriter, DecodeError } from '../../base/encoding/bytes.js';
 import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import {
-  ErrorReply,
-  isArrayReply,
-  MapReply,
-  PairsReply,
-  type Reply,
-  SetReply,
-  SimpleString,
-} from '../../keyspace/reply.js';
+import type { Reply } from '../../keyspace/reply.js';
 import { readReply, writeReply } from '../../keyspace/reply-codec.js';
+import { estimateReplyBytes } from '../../keyspace/reply-size.js';
 import { RecentReplies } from './recent-replies.js';
 
 /** Stands for a reply that is not kept: the command was executed. */
@@ -46,21 +39,6 @@ const GRANTED_WINDOW = LIMITS.maxSessionWindow;
 const SWEEPS_PER_IDLE_TIME = 8;
 /** When there are too many sessions this share of them is removed at once, so that eviction runs rarely. */
 const EVICTED_PART = 1 / 8;
-
-/** Approximate size of a reply; equal on every replica. */
-function replyBytes(reply: Reply): number {
-  if (Buffer.isBuffer(reply)) return reply.length;
-  if (isArrayReply(reply)) {
-    let sum = 0;
-    for (const member of reply) sum += ENTRY_BYTES + replyBytes(member);
-    return sum;
-  }
-  if (reply instanceof SetReply) return replyBytes(reply.members);
-  if (reply instanceof MapReply) return replyBytes(reply.entries);
-  if (reply instanceof PairsReply) return replyBytes(reply.pairs);
-  if (reply instanceof ErrorReply || reply instanceof SimpleString) return reply.text.length;
-  return 0;
-}
 
 /** Memory that all sessions of a group share. */
 interface Account {
@@ -128,7 +106,7 @@ export class Session {
     invariant(this.#replies[at] === undefined, 'a sequence is remembered twice');
     let kept = outcome;
     if (kept !== APPLIED) {
-      const size = replyBytes(kept);
+      const size = estimateReplyBytes(kept);
       const tooLarge =
         size > LIMITS.maxRememberedReplyBytes ||
         (size > 0 && this.#account.rememberedBytes + size > LIMITS.maxRememberedBytesPerGroup);
@@ -182,7 +160,7 @@ export class Session {
     const at = sequence & (this.#replies.length - 1);
     const outcome = this.#replies[at];
     if (outcome === undefined) return;
-    this.#account.rememberedBytes -= ENTRY_BYTES + (outcome === APPLIED ? 0 : replyBytes(outcome));
+    this.#account.rememberedBytes -= ENTRY_BYTES + (outcome === APPLIED ? 0 : estimateReplyBytes(outcome));
     this.#replies[at] = undefined;
   }
 

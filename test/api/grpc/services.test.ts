@@ -347,13 +347,16 @@ describe('a session', () => {
     expect(node.store.version).toBe(0);
   });
 
-  test('a read behind an unanswered write of the same session takes effect after it', async () => {
+  test('a write waits for the read before it, and the read behind it takes effect after it', async () => {
     node.recording = true;
     node.holding = true;
     stream.write({
       operations: [{ get: { key: bytes('a') } }, { insert: insert('a', '1') }, { get: { key: bytes('a') } }],
     });
-    await until(() => node.held.length === 3);
+    await until(() => node.held.length > 0);
+    expect(node.held).toHaveLength(1);
+    node.release();
+    await until(() => node.held.length === 2);
     expect(node.requests.map(({ ordered }) => ordered)).toEqual([false, false, true]);
     node.release();
   });

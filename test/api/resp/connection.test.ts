@@ -16,9 +16,9 @@ describe('pipelined requests', () => {
         encodeCommand('SET', 'a', '1'),
         encodeCommand('PING'),
         encodeCommand('GET', 'a'),
-        encodeCommand('INCR', 'a'),
+        encodeCommand('INCRBY', 'b', '2'),
         encodeCommand('NOSUCH'),
-        encodeCommand('GET', 'a'),
+        encodeCommand('GET', 'b'),
       ]),
     );
     await until(() => node.held.length === 4, 'the requests');
@@ -47,9 +47,9 @@ describe('pipelined requests', () => {
     node.recording = true;
     client.write(
       Buffer.concat([
-        encodeCommand('GET', 'a'),
+        encodeCommand('GET', 'c'),
         encodeCommand('SET', 'a', '1'),
-        encodeCommand('GET', 'b'),
+        encodeCommand('GET', 'd'),
         encodeCommand('SET', 'b', '1'),
       ]),
     );

@@ -1,4 +1,4 @@
-/** Pipelines that read and write the same keys of an eventual bucket. */
+/** Pipelines that read and write the same keys. */
 import { describe, expect, it } from 'vitest';
 import { FakeNode } from '../../support/fakes/fake-node.js';
 import { encodeCommand, type RespSocket, textOf } from '../../support/resp-socket.js';
@@ -100,15 +100,6 @@ describe('a write of a key in an eventual bucket', () => {
     expect((await client.replies(1001)).at(-1)).toBe('1');
   });
 
-  it('waits for nothing in a linearizable bucket', async () => {
-    const { client, node } = await openEventual();
-    await client.command('SELECT', 'default');
-    pipeline(client, 'GET col', 'SET col two', 'GET col');
-    await until(() => node.held.length === 3, 'all at once');
-    node.release();
-    expect(await client.replies(3)).toEqual([null, 'OK', 'two']);
-  });
-
   it('is answered also when the client has closed its side', async () => {
     const { client, ...server } = await openEventual();
     const { node } = server;
@@ -134,5 +125,92 @@ describe('a write of a key in an eventual bucket', () => {
     node.release();
     while (!textOf(await other.command('INFO', 'clients')).includes('connected_clients:1\r'));
     expect(node.held).toEqual([]);
+  });
+});
+
+/** Opens a client in a bucket whose keys live together. It has had one small reply before a write. */
+async function openDefault(level: number): Promise<TestServer & { client: RespSocket }> {
+  const node = new FakeNode();
+  Object.assign(node.status.level, { inUse: level });
+  node.store.add({ id: 9, name: 'main', replication: 'raft', engine: 'memory', ttlMs: 0, slot: 1 });
+  const server = await openServer({}, node);
+  const client = await server.connect();
+  await client.command('SELECT', 'main');
+  for (let i = 0; i < 6; i++) {
+    pipeline(client, 'GET col', 'SET col one');
+    await client.replies(2);
+  }
+  node.holding = true;
+  return { ...server, client };
+}
+
+function listHeld(node: FakeNode): string[] {
+  return node.held.map(({ request }) => request.definition.name);
+}
+
+describe('a write of a key in a linearizable bucket', () => {
+  it.each([
+    ['GET col', 'SET col two'],
+    ['GET col', 'MULTI,SET other 1,DEL col,EXEC'],
+    ['GET col', "EVAL redis.call('del','col') 0"],
+    ['GET col', 'QUOIN.WRITE main col two'],
+    ['GET col', 'FLUSHDB'],
+    ['GET col', 'RENAME other col'],
+    ['LLEN list', 'BLPOP list 1'],
+    ['LLEN list', 'SORT other STORE list'],
+    ['SORT_RO list BY weight*', 'SET weight1 1'],
+    ["EVAL_RO return(redis.call('get','col')) 0", 'DEL col'],
+    ['SCAN 0', 'DEL col'],
+  ])('waits for the pending %s: %s', async (read, write) => {
+    const { client, ...server } = await openDefault(3);
+    const { node } = server;
+    pipeline(client, read);
+    await until(() => node.held.length > 0, 'the read');
+    pipeline(client, ...write.split(/,(?=[A-Z])/));
+    await settle(server);
+    expect(node.held.map(({ request }) => request.definition.isWrite)).toEqual([false]);
+    node.release();
+    await until(() => node.held[0]?.request.definition.isWrite === true, 'the write');
+    node.release();
+  });
+
+  it('goes out with the reads that arrive with it, which run once like writes', async () => {
+    const { client, node } = await openDefault(3);
+    const jobs = ['a', 'b', 'c'];
+    pipeline(client, ...jobs.flatMap((job) => [`RPUSH l ${job}`, 'LRANGE l 0 -1', 'LTRIM l 1 -1']), 'LLEN l');
+    await until(() => node.held.length === 10, 'all at once');
+    expect(listHeld(node)).toEqual([...jobs.flatMap(() => ['rpush', 'quoin.exec', 'ltrim']), 'llen']);
+    node.release();
+    expect(await client.replies(10)).toEqual([...jobs.flatMap((job) => [1, [job], 'OK']), 0]);
+  });
+
+  it('does not let a read overtake a logged one', async () => {
+    const { client, node } = await openDefault(3);
+    pipeline(client, 'GET col', 'GET other', 'DEL col');
+    await until(() => node.held.length === 3, 'all at once');
+    expect(node.held[1]?.request).toMatchObject({ definition: { name: 'get' }, ordered: true });
+    node.release();
+    expect(await client.replies(3)).toEqual(['one', null, 1]);
+  });
+
+  it.each([
+    ['while nodes of level 2 may lead', 2, 'small', 'get col'],
+    ['after a reply that sessions would not remember', 3, 'x'.repeat(70_000), 'get col'],
+    ['when a single read may be long', 3, 'small', 'hgetall col'],
+  ])('waits for a read that arrives with it %s', async (_when, level, value, read) => {
+    const { client, ...server } = await openDefault(level);
+    const { node } = server;
+    node.holding = false;
+    await client.command('SET', 'col', value);
+    pipeline(client, 'GET col', 'DEL col');
+    await client.replies(2);
+    node.holding = true;
+    pipeline(client, read, 'DEL col');
+    await until(() => node.held.length > 0, 'the read');
+    await settle(server);
+    expect(underWay(node)).toEqual([read]);
+    node.holding = false;
+    node.release();
+    expect((await client.replies(2))[1]).toBe(0);
   });
 });

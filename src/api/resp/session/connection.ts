@@ -7,7 +7,7 @@
  *   #readRequests    the parser finds the next request in it
  *   #execute        the command table finds `SET`; arity, login and rights are checked
  *   #toStore         syntax and keys are checked
- *   submit           the request is appended to the unanswered ones and goes to `DataApi.submit`
+ *   submit           the request is appended to the unanswered ones and goes through the pipeline to `DataApi.submit`
  *   completed        the node has replied
  *   flush            at the end of the loop iteration, all replies that are ready are written at once
  *
@@ -15,8 +15,8 @@
  * - replies are sent in the order of their requests, each in the protocol version that was in use when its request was read;
  * - reading stops while the unanswered requests, their bytes or the unsent replies are at their limit;
  * - after a command that replies by a Promise nothing is read until the Promise has settled;
- * - a command that can wait begins after the earlier writes, and later commands begin after it (`client-wait.ts`);
- * - in an eventual bucket a write waits for earlier reads of its keys, and so does every command after it (`pending-read-keys.ts`);
+ * - a command that can wait begins after the earlier commands of the store, and later commands begin after it (`client-wait.ts`);
+ * - no read sees a later write (`api/operations/pipeline.ts`);
  * - a message is published after the earlier writes, which its receivers may want to read.
  */
 
@@ -27,12 +27,12 @@ import { findFirstKey } from '../../../commands/command-keys.js';
 import { levelTooLow } from '../../../commands/command-levels.js';
 import type { CommandDefinition } from '../../../commands/definition.js';
 import { DEFAULT_ENGINE } from '../../../engine/engines.js';
-import { getReplication } from '../../../keyspace/replication-kinds/index.js';
 import { ErrorReply, PushReply, QUEUED, type Reply, type SimpleString } from '../../../keyspace/reply.js';
 import type { BucketDescription } from '../../../keyspace/types.js';
 import type { Completion, ReadConsistency, Request } from '../../../replication/request.js';
 import type { ConnectionEnds } from '../../connection-limiter.js';
 import { closeLingering } from '../../lingering-close.js';
+import { Pipeline } from '../../operations/pipeline.js';
 import type { CommandEntry } from '../commands/command-entry.js';
 import { PipelinedReply, runConnectionCommand, SUBMITTED } from '../commands/connection-command.js';
 import { addDatabaseHint } from '../database-hints.js';
@@ -71,6 +71,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
   readonly #loop: IoLoop;
   readonly #socket: Socket;
   readonly #parser: RequestParser;
+  readonly #pipeline: Pipeline;
 
   pendingWrites = 0;
   dirty = false;
@@ -81,7 +82,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
   #awaitsReply = false;
   /** The parser holds a command that waits for the end of CLIENT PAUSE. */
   #isPostponed = false;
-  /** The parser holds a write that waits for earlier reads of its keys, or a command that waits for earlier writes. */
+  /** The parser holds a command that waits for earlier ones. */
   #deferredEntry: CommandEntry | undefined;
   #isReading = false;
   /** Whether input has arrived that cannot be processed yet. The socket is then paused, unless a blocked command buffers the input. */
@@ -100,6 +101,11 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
     this.remoteAddress = socketAddress(accepted.remoteAddress, accepted.remotePort);
     this.localAddress = socketAddress(accepted.localAddress, accepted.localPort);
     this.#parser = new RequestParser(server.limits, server.inputBudget);
+    const { node } = server;
+    this.#pipeline = new Pipeline({
+      level: node.status.level,
+      submit: (request) => node.data.submit(request),
+    });
     const account = server.access.defaultAccount;
     this.session = new ClientSession(id, this, server.defaultBucket() ?? NO_BUCKET, account);
     const socket = loop.reads.attach(accepted, (chunk) => loop.arrived(this, chunk));
@@ -155,6 +161,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
         this.#isWaiting = !this.#executePostponed();
       else if (!this.#readNext()) break;
     }
+    this.#pipeline.flush();
     this.#isReading = false;
     const mustPause = this.#isWaiting && this.session.wait?.hasCapacity !== true;
     if (mustPause !== this.#isPaused) {
@@ -243,16 +250,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
       this.#reject(entry, args, rejection);
       return;
     }
-    if (definition.isWrite) {
-      if (
-        !getReplication(session.bucket).linearizable &&
-        this.#replies.isReadBefore(definition, args, this.pendingWrites)
-      ) {
-        this.#deferredEntry = entry;
-        return;
-      }
-      session.lastWrittenKey = findFirstKey(definition, args) ?? session.lastWrittenKey;
-    }
+    if (definition.isWrite) session.lastWrittenKey = findFirstKey(definition, args) ?? session.lastWrittenKey;
     if (definition.scope === 'all-groups') {
       // Run these one at a time: a flush of eventual buckets takes a different path than later commands, and several concurrent
       // KEYS would delay all clients.
@@ -263,7 +261,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
     }
     if (definition.getBlockingRequest?.(args) === undefined)
       this.submit(entry, definition, this.#server.settings.argumentsFor(definition, args), undefined);
-    else if (this.pendingWrites > 0) this.#deferredEntry = entry;
+    else if (!this.#replies.idle) this.#deferredEntry = entry;
     else this.#wait(entry, definition, args);
   }
 
@@ -310,7 +308,18 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
     this.#replies.append(request);
     if (request.isWrite) this.pendingWrites++;
     this.session.tracking?.submitted(request.bucket, definition, args);
-    this.#server.node.data.submit(request);
+    this.#enqueue(request);
+  }
+
+  #enqueue(request: Request): void {
+    this.#pipeline.add(request);
+    if (!this.#isReading) this.#pipeline.flush();
+  }
+
+  /** A write that waits for the read is carried out even if the client has disconnected, as any other that has been read. */
+  #readCompleted(read: Request, reply: Reply): void {
+    this.#pipeline.readCompleted(read, reply);
+    if (this.#pipeline.hasQueued && !this.dirty) this.#loop.willFlush(this);
   }
 
   completed(pending: PendingReply): void {
@@ -319,7 +328,8 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
       if (pending.reply instanceof ErrorReply) this.session.tracking?.writeFailed();
     }
     if (pending instanceof StoreRequest) {
-      this.#replies.storeReplied(pending);
+      this.#replies.storeReplied();
+      if (!pending.isWrite) this.#readCompleted(pending, pending.reply);
       if (this.#idleWaiters.length > 0 && this.#replies.idle) {
         for (const resolve of this.#idleWaiters.splice(0)) resolve();
       }
@@ -339,6 +349,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
   /** Writes the replies that are ready, in order. Called once per loop iteration, with the writer that all connections share. */
   flush(writer: ReplyWriter, nowMs: number): void {
     this.dirty = false;
+    this.#pipeline.flush();
     if (this.#closed) return;
     const socket = this.#socket;
     const server = this.#server;
@@ -552,9 +563,12 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
     consistency: ReadConsistency = 'linearizable',
   ): Promise<Reply> {
     return new Promise((resolve) => {
-      this.#server.node.data.submit(
-        this.#createRequest(definition, args, consistency, { complete: resolve }),
-      );
+      const complete = (reply: Reply): void => {
+        if (!definition.isWrite) this.#readCompleted(request, reply);
+        resolve(reply);
+      };
+      const request = this.#createRequest(definition, args, consistency, { complete });
+      this.#enqueue(request);
     });
   }
 

@@ -88,8 +88,6 @@ export class StoreRequest extends PendingReply implements Request {
   readonly session: RequestId | undefined;
   readonly quorum: QuorumChoice | undefined;
   readonly groups: ReadonlySet<number> | undefined;
-  /** Whether its keys are in the connection's list of pending reads (`pending-read-keys.ts`). */
-  isListed = false;
   readonly #transform: ReplyTransform | undefined;
 
   constructor(

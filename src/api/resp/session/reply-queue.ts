@@ -8,14 +8,11 @@
  * limit get OVERLOADED.
  */
 import { LIMITS } from '../../../base/limits.js';
-import type { CommandDefinition } from '../../../commands/definition.js';
-import { getReplication } from '../../../keyspace/replication-kinds/index.js';
 import { ErrorReply, isArrayReply, PushReply, type Reply } from '../../../keyspace/reply.js';
 import { MonitorLine } from '../info/monitors.js';
 import type { ServerState } from '../server-state.js';
 import type { ReplyWriter } from '../wire/writer.js';
 import { type PendingReply, StoreRequest } from './pending.js';
-import { PendingReadKeys } from './pending-read-keys.js';
 
 /** Approximate overhead of an item in a reply. */
 const ITEM_BYTES = 16;
@@ -60,10 +57,6 @@ export class ReplyQueue {
   #bufferedBytes = 0;
   #expectedReplyBytes = 0;
   #window = FIRST_WINDOW;
-  /** Pending reads of eventual buckets among the requests before `#unlisted`. Absent until a write follows a read. */
-  #reads: PendingReadKeys | undefined;
-  /** The first request that is not yet considered in `#reads`. */
-  #unlisted: PendingReply | undefined;
 
   /** Number of requests whose reply has not been written. */
   get length(): number {
@@ -100,34 +93,14 @@ export class ReplyQueue {
     if (this.#tail === undefined) this.#head = pending;
     else this.#tail.next = pending;
     this.#tail = pending;
-    this.#unlisted ??= pending;
     this.#length++;
     this.#requestBytes += pending.sizeBytes;
     if (pending instanceof StoreRequest) this.#waiting++;
   }
 
   /** Called when the store has replied. */
-  storeReplied(request: StoreRequest): void {
+  storeReplied(): void {
     this.#waiting--;
-    if (request.isListed) this.#reads?.remove(request);
-  }
-
-  /**
-   * Returns whether an earlier pending read of an eventual bucket could observe this write. `writes` is the number of writes
-   * that are waiting for the store.
-   */
-  isReadBefore(definition: CommandDefinition, args: readonly Buffer[], writes: number): boolean {
-    if (this.#waiting === writes) return false;
-    // Considers each request once, whatever the number of writes.
-    for (let pending = this.#unlisted; pending !== undefined; pending = pending.next) {
-      if (!(pending instanceof StoreRequest) || pending.isWrite || pending.done) continue;
-      if (getReplication(pending.bucket).linearizable) continue;
-      pending.isListed = true;
-      this.#reads ??= new PendingReadKeys();
-      this.#reads.add(pending);
-    }
-    this.#unlisted = undefined;
-    return this.#reads?.wouldSee(definition, args) === true;
   }
 
   /** Accounts for a completed reply. Returns whether it is first in the queue, and so can be written. */
@@ -159,7 +132,6 @@ export class ReplyQueue {
       this.#requestBytes -= pending.sizeBytes;
       server.account(pending, nowMs);
       last = pending;
-      if (pending === this.#unlisted) this.#unlisted = pending.next;
       pending = pending.next;
       if (last.closes || writer.pendingBytes > LIMITS.maxConnectionOutputBytes) break;
     }
@@ -172,8 +144,6 @@ export class ReplyQueue {
   clear(): void {
     this.#head = undefined;
     this.#tail = undefined;
-    this.#unlisted = undefined;
-    this.#reads = undefined;
     this.#length = 0;
   }
 }

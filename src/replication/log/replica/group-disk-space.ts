@@ -2,10 +2,23 @@
  * Decides whether a group's leader accepts writes that make stored data grow. A majority of its members must have disk space for
  * them.
  */
+import type { CommandDefinition } from '../../../commands/definition.js';
+import { quoinExec } from '../../../commands/internal/scripts/quoin-exec.js';
+import { parseTransaction } from '../../../commands/internal/transaction.js';
+import { commandById } from '../../../commands/registry.js';
+import { ErrorReply } from '../../../keyspace/reply.js';
 import { LARGE_WRITE_BYTES, needsDiskSpace } from '../../disk-space-status.js';
 import type { PendingRequest } from './pending.js';
 import type { Replica } from './replica.js';
 import type { ReplicaHost } from './replica-host.js';
+
+/** A transaction needs space only if one of its commands does, so reads and deletions go on when disks are full. */
+function mayGrow(definition: CommandDefinition, args: readonly Buffer[]): boolean {
+  if (definition !== quoinExec) return needsDiskSpace(definition);
+  const transaction = parseTransaction(args[1]!);
+  if (transaction instanceof ErrorReply) return false;
+  return transaction.commands.some(({ commandId }) => needsDiskSpace(commandById(commandId) ?? definition));
+}
 
 export class GroupDiskSpace {
   readonly #host: Pick<ReplicaHost, 'diskSpace' | 'memberIds' | 'self'>;
@@ -23,7 +36,7 @@ export class GroupDiskSpace {
     const { diskSpace } = this.#host;
     const announcedBytes = definition.announcedBytes?.(args) ?? 0;
     const isLarge = announcedBytes > 0 || args.some(({ length }) => length >= LARGE_WRITE_BYTES);
-    if ((!diskSpace.isLowAnywhere && !isLarge) || !needsDiskSpace(definition)) return true;
+    if ((!diskSpace.isLowAnywhere && !isLarge) || !mayGrow(definition, args)) return true;
     if (isLarge && !diskSpace.hasSpaceFor(args.reduce((sum, { length }) => sum + length, announcedBytes)))
       return false;
     return !diskSpace.isLowAnywhere || this.#hasMajority();

@@ -1,0 +1,155 @@
+/**
+ * Submits the pipelined requests of one connection so that no read sees a later write of that connection.
+ *
+ * Until a read has its reply it can run again: after an election, a broken link or a slot migration, when it meets an expired key,
+ * or at another replica of an eventual bucket. So a write waits for the pending reads of its keys.
+ *
+ * That costs a round trip for each pair of a read and a write. A read whose write has already arrived is therefore *logged*: it
+ * is sent as a transaction of one command. Like any write it then runs once, in order, and a retry gets the remembered reply.
+ *
+ * Invariants:
+ * - requests are submitted in the order in which they were added;
+ * - no write is submitted while a read of one of its keys is pending, unless that read is logged.
+ *
+ * The connection bounds the number and the size of its requests, and with them the queue.
+ */
+import { getKeyMapping } from '../../base/key-mapping.js';
+import { LIMITS } from '../../base/limits.js';
+import { computeCommandSlot, findFirstKey } from '../../commands/command-keys.js';
+import { quoinEvalRo } from '../../commands/internal/scripts/quoin-eval-ro.js';
+import { quoinExec } from '../../commands/internal/scripts/quoin-exec.js';
+import { encodeTransaction } from '../../commands/internal/transaction.js';
+import { getReplication } from '../../keyspace/replication-kinds/index.js';
+import { ErrorReply, isArrayReply, type Reply } from '../../keyspace/reply.js';
+import { estimateReplyBytes } from '../../keyspace/reply-size.js';
+import { type Request, sizeOfArguments } from '../../replication/request.js';
+import { RequestKeys } from './request-keys.js';
+
+/** Below this level a leader with a full disk would reject a logged read, and accept the deletion that follows it. */
+const LOGGED_READS_LEVEL = 3;
+/** Every replica runs a logged read. One that may be long is worth that only in a run of this many requests. */
+const MIN_RUN_LENGTH = 6;
+
+const REPLY_LOST = ErrorReply.of('TIMEOUT', 'no answer in time');
+
+export interface PipelineHost {
+  readonly level: { readonly inUse: number };
+  submit(request: Request): void;
+}
+
+export class Pipeline {
+  readonly #host: PipelineHost;
+  readonly #queue: Request[] = [];
+  readonly #queuedWrites = new RequestKeys();
+  /** The reads that are submitted and not logged. */
+  readonly #pendingReads = new RequestKeys();
+  #loggedReadCount = 0;
+  /** Whether the last read before a write had a reply that sessions remember. A larger one may not survive its leader. */
+  #areRepliesSmall = false;
+  #isFlushing = false;
+
+  constructor(host: PipelineHost) {
+    this.#host = host;
+  }
+
+  /** Whether requests wait for `flush`. */
+  get hasQueued(): boolean {
+    return this.#queue.length > 0;
+  }
+
+  /** Adds a request. The caller calls `flush` once it has added all that have arrived. */
+  add(request: Request): void {
+    const { isWrite, scope } = request.definition;
+    if (isWrite && !this.hasQueued && !this.#mustWait(request)) {
+      this.#host.submit(request);
+      return;
+    }
+    this.#queue.push(request);
+    // A write to all groups takes another route than a logged read, and could overtake it.
+    if (isWrite && scope === 'keys') this.#queuedWrites.add(request);
+  }
+
+  /** Returns whether a pending read could see this write. */
+  #mustWait(write: Request): boolean {
+    return (
+      this.#pendingReads.overlaps(write) || (this.#loggedReadCount > 0 && write.definition.scope !== 'keys')
+    );
+  }
+
+  /** Called with the reply to each read. If requests are queued, the caller calls `flush` once the store's call has returned. */
+  readCompleted(read: Request, reply: Reply): void {
+    this.#pendingReads.delete(read);
+    if (!this.#queuedWrites.isEmpty) this.#noteReply(reply);
+  }
+
+  /** Submits the queued requests, up to the first write that must wait. */
+  flush(): void {
+    if (this.#isFlushing || !this.hasQueued) return;
+    this.#isFlushing = true;
+    let submitted = 0;
+    for (const request of this.#queue) {
+      if (!request.definition.isWrite) this.#submitRead(request);
+      else if (this.#mustWait(request)) break;
+      else {
+        this.#queuedWrites.delete(request);
+        this.#host.submit(request);
+      }
+      submitted++;
+    }
+    this.#queue.splice(0, submitted);
+    this.#isFlushing = false;
+  }
+
+  #submitRead(read: Request): void {
+    if (this.#queuedWrites.overlaps(read) && this.#mayLog(read)) {
+      this.#submitLogged(read);
+      return;
+    }
+    this.#pendingReads.add(read);
+    // Reads keep their order among themselves, so this one follows a logged one through the log.
+    this.#host.submit(this.#loggedReadCount > 0 && !read.ordered ? { ...read, ordered: true } : read);
+  }
+
+  #mayLog({ definition, bucket, args, consistency, ordered }: Request): boolean {
+    if (!this.#areRepliesSmall || this.#host.level.inUse < LOGGED_READS_LEVEL) return false;
+    if (!getReplication(bucket).linearizable || (consistency !== 'linearizable' && !ordered)) return false;
+    if (definition.scope !== 'keys' || definition === quoinEvalRo) return false;
+    if (definition.estimateElements !== undefined && this.#queue.length < MIN_RUN_LENGTH) return false;
+    return (
+      sizeOfArguments(args) <= LIMITS.maxKeyBytes &&
+      computeCommandSlot(getKeyMapping(bucket), definition, args) >= 0
+    );
+  }
+
+  #submitLogged(read: Request): void {
+    const { definition, bucket, args, client } = read;
+    const complete = (outcome: Reply): void => {
+      const reply = isArrayReply(outcome) ? (outcome[0] ?? null) : outcome;
+      this.#loggedReadCount--;
+      this.#noteReply(reply);
+      // The client has sent no write, so nothing may have happened.
+      read.completion.complete(
+        reply instanceof ErrorReply && reply.code === 'OUTCOME_UNKNOWN' ? REPLY_LOST : reply,
+      );
+    };
+    this.#loggedReadCount++;
+    this.#host.submit({
+      definition: quoinExec,
+      bucket,
+      args: encodeTransaction(
+        findFirstKey(definition, args)!,
+        [],
+        [{ bucketId: bucket.id, definition, args }],
+      ),
+      completion: { complete },
+      consistency: 'linearizable',
+      ordered: true,
+      client,
+      session: undefined,
+    });
+  }
+
+  #noteReply(reply: Reply): void {
+    this.#areRepliesSmall = estimateReplyBytes(reply) <= LIMITS.maxRememberedReplyBytes;
+  }
+}
