@@ -149,6 +149,7 @@ const SAME_RIGHT: Readonly<Record<string, string>> = {
   'quoin.has': 'exists',
   'quoin.hold': 'set',
   'quoin.increment': 'incrby',
+  'quoin.keyversion': 'exists',
   'quoin.read': 'get',
   'quoin.remove': 'del',
   'quoin.take': 'getdel',

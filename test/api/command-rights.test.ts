@@ -41,6 +41,7 @@ const EQUIVALENTS: readonly (readonly [ours: string, theirs: string])[] = [
   [`quoin.has default ${KEY}`, `exists ${KEY}`],
   [`quoin.hold default ${KEY} 1 off`, `set ${KEY} v`],
   [`quoin.increment default ${KEY} 1`, `incrby ${KEY} 1`],
+  [`quoin.keyversion default ${KEY}`, `exists ${KEY}`],
   [`quoin.place ${KEY} element`, `restore ${KEY} 0 v`],
   [`quoin.read default ${KEY}`, `get ${KEY}`],
   [`quoin.recount ${KEY}`, `restore ${KEY} 0 v`],

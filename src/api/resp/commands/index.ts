@@ -27,7 +27,7 @@ import { punsubscribe, sunsubscribe, unsubscribe } from './pubsub/unsubscribe.js
 import { quoinCall } from './quoin/quoin-call.js';
 import { quoinEntry } from './quoin/quoin-entry.js';
 import { quoinHold } from './quoin/quoin-hold.js';
-import { quoinHas, quoinIncrement, quoinTake, quoinTouch } from './quoin/quoin-on-key.js';
+import { quoinHas, quoinIncrement, quoinKeyVersion, quoinTake, quoinTouch } from './quoin/quoin-on-key.js';
 import { quoinRead } from './quoin/quoin-read.js';
 import { quoinRemove } from './quoin/quoin-remove.js';
 import { quoinWrite } from './quoin/quoin-write.js';
@@ -90,6 +90,7 @@ export const CONNECTION_COMMANDS: readonly ConnectionCommand[] = [
   quoinHas,
   quoinHold,
   quoinIncrement,
+  quoinKeyVersion,
   quoinRead,
   quoinRemove,
   quoinTake,

@@ -262,8 +262,16 @@ function keyspace(server: ServerState, rights: Rights | undefined): InfoSection 
     if (keys > 0 && rights !== undefined && rights.denial(request) === undefined)
       rows.push([`db${id}`, `keys=${keys},expires=${expires},avg_ttl=${averageTtlMs}`]);
   }
-  for (const { id, name, replication, engine, ttlMs } of buckets)
-    rows.push([`quoin_bucket${id}`, `name=${name},replication=${replication},engine=${engine},ttl=${ttlMs}`]);
+  for (const { id, name, replication, engine, ttlMs, retention } of buckets) {
+    const bounds =
+      retention === undefined
+        ? ''
+        : `,max_idle=${retention.maxIdleMs},max_memory=${retention.maxMemoryBytes},eviction=${retention.eviction}`;
+    rows.push([
+      `quoin_bucket${id}`,
+      `name=${name},replication=${replication},engine=${engine},ttl=${ttlMs}${bounds}`,
+    ]);
+  }
   return { title: 'Keyspace', rows };
 }
 

@@ -2,11 +2,14 @@
  * Some of Redis's commands on one key, extended with a bucket name and, for writes, an idempotency key (`WRITE_OPTIONS_SYNTAX`):
  *
  *   QUOIN.HAS bucket key [R replicas]                -> 1, or 0 when there is no such key (EXISTS)
+ *   QUOIN.KEYVERSION bucket key [R replicas]         -> the version of a key of any type, or 0 when there is no such key
  *   QUOIN.INCREMENT bucket key increment [TTL ms] [TOKEN token] [STAMP ...] -> the sum (INCRBY); TTL is for a new key
  *   QUOIN.TAKE bucket key [TOKEN token] [STAMP ...]                -> the value that is removed, or nil (GETDEL)
  *   QUOIN.TOUCH bucket key milliseconds [TOKEN token] [STAMP ...]  -> 1 when the expiry was set, else 0 (PEXPIRE; 0 ms: PERSIST)
  */
+
 import type { CommandDefinition } from '../../../../commands/definition.js';
+import { quoinVersion } from '../../../../commands/internal/quoin-version.js';
 import { quoinExec } from '../../../../commands/internal/scripts/quoin-exec.js';
 import { exists } from '../../../../commands/keys/exists.js';
 import { pexpire } from '../../../../commands/keys/expire.js';
@@ -71,6 +74,19 @@ export const quoinHas = onKey(
   exists,
   0,
 );
+
+export const quoinKeyVersion: ConnectionCommand = {
+  ...onKey(
+    {
+      name: 'quoin.keyversion',
+      summary: 'Returns the version of a key of any type and bucket, or 0 if the key does not exist.',
+      syntax: 'bucket key [R replicas]',
+    },
+    quoinVersion,
+    0,
+  ),
+  since: '0.5.0',
+};
 
 export const quoinIncrement = onKey(
   {
