@@ -9,6 +9,7 @@ import { COMPILED } from './test/support/compiled-sources.js';
 import { SlowestFiles } from './test/support/slowest-files.js';
 import {
   FULL_IN_PROCESS_FILES,
+  findFilesWithTools,
   QUICK_PROCESS_FILES,
   QUICK_SERIAL_FILES,
   SERIAL_PROCESS_FILES,
@@ -49,12 +50,27 @@ const ONE_AT_A_TIME = { ...PROCESS, maxWorkers: 1 };
 
 const QUICK_FILES = [...QUICK_PROCESS_FILES, ...QUICK_SERIAL_FILES, ...SHARED_CLUSTER_FILES];
 
+const IN_PROCESS_WITH_TOOLS = findFilesWithTools().filter((path) => !path.startsWith('test/process/'));
+
 const PROJECTS = [
+  {
+    ...SHARED,
+    name: 'conventions',
+    include: ['test/checks/*.test.ts'],
+    maxWorkers: 1,
+    sequence: { groupOrder: 4 },
+  },
   {
     ...IN_PROCESS,
     name: 'quick:in-process',
     include: ['test/**/*.test.ts'],
-    exclude: ['test/process/**', '**/node_modules/**', ...FULL_IN_PROCESS_FILES],
+    exclude: [
+      'test/process/**',
+      'test/checks/**',
+      '**/node_modules/**',
+      ...FULL_IN_PROCESS_FILES,
+      ...IN_PROCESS_WITH_TOOLS,
+    ],
   },
   { ...PROCESS, name: 'quick:process', include: QUICK_PROCESS_FILES },
   {
@@ -63,7 +79,7 @@ const PROJECTS = [
     include: [...QUICK_SERIAL_FILES, ...SHARED_CLUSTER_FILES],
     sequence: { groupOrder: 2 },
   },
-  { ...IN_PROCESS, name: 'full:in-process', include: FULL_IN_PROCESS_FILES },
+  { ...IN_PROCESS, name: 'full:in-process', include: [...FULL_IN_PROCESS_FILES, ...IN_PROCESS_WITH_TOOLS] },
   {
     ...PROCESS,
     name: 'full:process',

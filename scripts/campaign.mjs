@@ -6,7 +6,7 @@
  */
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { ensureBuilt, ensureInstalled, ensureTestPackages, ROOT, runScript, SetupError } from './ensure.mjs';
+import { ensureBuilt, ensureInstalled, ROOT, runScript, SetupError } from './ensure.mjs';
 import { nodeOfVersion, TESTED_VERSIONS } from './node-versions.mjs';
 import { runChild } from './run-child.mjs';
 
@@ -98,7 +98,6 @@ await runScript(async () => {
   }
   await ensureInstalled();
   await ensureBuilt();
-  ensureTestPackages();
   const outcomes = [];
   for (const name of steps) {
     process.stderr.write(`Campaign: ${name}\n`);

@@ -232,30 +232,12 @@ function commandExists(command) {
     .some((folder) => folder !== '' && existsSync(join(folder, command)));
 }
 
-/** Debian packages and the file or command by which one sees that they are there. */
-const DEBIAN_PACKAGES = {
-  chromium: () => commandExists('chromium'),
-  'redis-tools': () => commandExists('redis-cli') && commandExists('redis-benchmark'),
-  'redis-server': () => commandExists('redis-server'),
-  wamerican: () => existsSync('/usr/share/dict/words'),
-  curl: () => commandExists('curl'),
-  openssl: () => commandExists('openssl'),
-  'python3-grpcio': () => existsSync('/usr/lib/python3/dist-packages/grpc'),
-  'protobuf-compiler-grpc': () => commandExists('protoc') && commandExists('grpc_python_plugin'),
-  'etcd-server': () => commandExists('etcd'),
-  'golang-go': () => commandExists('go'),
-  'golang-etcd-server-dev': () => existsSync('/usr/share/gocode/src/go.etcd.io/etcd/clientv3'),
-  'nats-server': () => commandExists('nats-server'),
-  prometheus: () => commandExists('promtool'),
-  debootstrap: () => commandExists('debootstrap'),
-  iproute2: () => commandExists('ip'),
-  systemd: () => commandExists('systemd-analyze'),
-  git: () => commandExists('git'),
-};
-
-/** The packages among `names` that are not there. */
-export function missingPackages(names) {
-  return names.filter((name) => !DEBIAN_PACKAGES[name]());
+/** Returns the Debian packages among `names` that are not installed. */
+function missingPackages(names) {
+  const query = ['--show', `--showformat=\${db:Status-Status}`];
+  return names.filter(
+    (name) => spawnSync('dpkg-query', [...query, name], { encoding: 'utf8' }).stdout !== 'installed',
+  );
 }
 
 /**
@@ -288,25 +270,4 @@ export function ensurePackages(names, options) {
   throw new SetupError(
     `missing Debian packages: ${missing.join(' ')}; install them with: sudo apt-get install ${missing.join(' ')}`,
   );
-}
-
-/** Real clients, a browser among them, a Redis to compare replies with, a word list, and the tools that tests run. */
-const TEST_PACKAGES = [
-  'redis-tools',
-  'redis-server',
-  'wamerican',
-  'curl',
-  'openssl',
-  'python3-grpcio',
-  'protobuf-compiler-grpc',
-  'prometheus',
-  'systemd',
-  'chromium',
-  'iproute2',
-  'git',
-];
-
-/** Installs the Debian packages that the tests of both tiers and the campaign need. */
-export function ensureTestPackages() {
-  ensurePackages(TEST_PACKAGES);
 }

@@ -3,7 +3,7 @@
  * (`test/tiers.ts`). Further arguments go to the test runner. Paths select files of both tiers: `npm test -- test/base`.
  */
 import { join } from 'node:path';
-import { ensureBuilt, ensureInstalled, ensureTestPackages, ROOT, runScript, SetupError } from './ensure.mjs';
+import { ensureBuilt, ensureInstalled, ROOT, runScript, SetupError } from './ensure.mjs';
 import { readProcessorSeconds } from './processor-time.mjs';
 import { runChild } from './run-child.mjs';
 
@@ -30,7 +30,6 @@ await runScript(async () => {
   if (!TIERS.includes(tier)) throw new SetupError(`the first argument must be ${TIERS.join(' or ')}`);
   await ensureInstalled();
   await ensureBuilt();
-  ensureTestPackages();
   const projects = (await selectsFiles(args)) ? [] : [`--project=${tier}:*`];
   const runner = join(ROOT, 'node_modules', 'vitest', 'vitest.mjs');
   const code = await runChild(process.execPath, [runner, 'run', ...projects, ...args]);

@@ -2,6 +2,21 @@
  * Assigns test files to the two tiers: `npm test` runs the quick tier, `npm run test:full` the full tier.
  * A file in `test/process` belongs to the full tier and any other file to the quick tier, unless a list here names it.
  */
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+
+const ROOT = fileURLToPath(new URL('..', import.meta.url));
+
+export function findFilesWithTools(folder = 'test'): string[] {
+  return readdirSync(join(ROOT, folder), { withFileTypes: true }).flatMap((entry) => {
+    const path = `${folder}/${entry.name}`;
+    if (entry.isDirectory()) return entry.name === 'node_modules' ? [] : findFilesWithTools(path);
+    return path.endsWith('.test.ts') && /^requireTools\(/m.test(readFileSync(join(ROOT, path), 'utf8'))
+      ? [path]
+      : [];
+  });
+}
 
 /** Files with real nodes in the quick tier, in the order in which they start. */
 export const QUICK_PROCESS_FILES = [

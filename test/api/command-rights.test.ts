@@ -14,8 +14,11 @@ import { FakeNode } from '../support/fakes/fake-node.js';
 import { MachineStore } from '../support/nodes/machine-store.js';
 import { type RedisServer, startRedisServer } from '../support/processes/redis-server.js';
 import { type Decoded, RespError, RespSocket } from '../support/resp-socket.js';
+import { requireTools } from '../support/tools.js';
 import { userWith } from '../support/users.js';
 import { openServer } from './resp/test-server.js';
+
+requireTools('redis-server');
 
 /** The user may read and write `rw`, read `r`, write `w`, and do nothing with `no`. */
 const RULES = '+@all +flushdb +flushall ~rw %R~r %W~w';

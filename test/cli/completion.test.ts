@@ -1,6 +1,9 @@
 import { execFileSync } from 'node:child_process';
 import { expect, test } from 'vitest';
+import { requireTools } from '../support/tools.js';
 import { quoin } from './memory-io.js';
+
+requireTools('bash');
 
 async function scriptFor(shell: string): Promise<string> {
   const { code, out } = await quoin(['completion', shell]);

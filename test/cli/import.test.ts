@@ -13,8 +13,11 @@ import { TestAuthority } from '../support/certificates.js';
 import { freePort, type RedisServer, startRedisServer } from '../support/processes/redis-server.js';
 import { startSingleNode } from '../support/processes/single-node.js';
 import { RespClient } from '../support/resp-client.js';
+import { requireTools } from '../support/tools.js';
 import { expectFailure, MemoryIo, type Outcome, quoin } from './memory-io.js';
 import { call, callAll, fillRedis, readContents, YEAR_2100_MS } from './redis-contents.js';
+
+requireTools('redis-server');
 
 const DEADLINE_MS = 240_000;
 const FILES = 'test/cli/rdb-files';

@@ -7,6 +7,9 @@ import { afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest
 import { onStop } from '../../src/cli/start/stopping.js';
 import { until } from '../env/until.js';
 import { buildProgram } from '../support/processes/program.js';
+import { requireTools } from '../support/tools.js';
+
+requireTools('bash', 'linux', 'util-linux');
 
 let directory: string;
 let started: ChildProcess[];

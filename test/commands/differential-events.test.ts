@@ -8,11 +8,14 @@ import { bytes, command, type Word } from '../support/nodes/test-machine.js';
 import { evalWords, TrialMachine } from '../support/nodes/trial-machine.js';
 import { type RedisServer, startRedisServer } from '../support/processes/redis-server.js';
 import { RespSocket } from '../support/resp-socket.js';
+import { requireTools } from '../support/tools.js';
 import { PLACES } from './differential/geo.js';
 import { HYPERLOGLOG_MAKERS } from './differential/hyperloglog.js';
 import { SORTED_DATA } from './differential/sort.js';
 import { DUMPS } from './differential/strings.js';
 import { generator, KEYS, type Makers, one } from './differential/words.js';
+
+requireTools('redis-server');
 
 type Call = readonly [string, ...Word[]];
 

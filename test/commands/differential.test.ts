@@ -24,15 +24,17 @@ import { effort } from '../support/effort.js';
 import { bucketOf, bytes, command, TestMachine, type Word } from '../support/nodes/test-machine.js';
 import { type RedisServer, startRedisServer } from '../support/processes/redis-server.js';
 import { RespError, RespSimple, type RespValue } from '../support/resp-client.js';
+import { requireTools } from '../support/tools.js';
 import { HASH_MAKERS, LIST_MAKERS, SET_MAKERS, SORTED_SET_MAKERS } from './differential/collections.js';
 import { GEO_MAKERS, PLACES } from './differential/geo.js';
 import { HYPERLOGLOG_MAKERS } from './differential/hyperloglog.js';
 import { SORT_MAKERS, SORTED_DATA } from './differential/sort.js';
 import { comparableInfo, STREAM_MAKERS } from './differential/streams.js';
 import { DUMPS, STRING_MAKERS } from './differential/strings.js';
-
 import { WAITING_MAKERS } from './differential/waiting.js';
 import { generator, KEYS, type Makers, one } from './differential/words.js';
+
+requireTools('redis-server');
 
 let redis: RedisServer;
 

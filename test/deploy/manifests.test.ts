@@ -23,6 +23,9 @@ import {
 import { NodeWorld } from '../support/nodes/nodes.js';
 import { QuoinProcess, TIMEOUT_MS } from '../support/processes/fleet.js';
 import { type Release, unpackRelease } from '../support/releases.js';
+import { requireTools } from '../support/tools.js';
+
+requireTools('systemd-analyze', 'tar');
 
 const ONE_DAY_MS = 24 * 3_600_000;
 

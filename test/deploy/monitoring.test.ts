@@ -10,6 +10,9 @@ import { ALERTS } from '../../scripts/monitoring/alerts.js';
 import { annotationsOf, monitoringFiles } from '../../scripts/monitoring/files.js';
 import { ROWS } from '../../scripts/monitoring/panels.js';
 import { metricsOf } from '../../scripts/monitoring/queries.js';
+import { requireTools } from '../support/tools.js';
+
+requireTools('promtool');
 
 const RULES = join(ROOT, 'deploy/prometheus/alerts.yaml');
 

@@ -15,7 +15,10 @@ import { Worker } from 'node:worker_threads';
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { freeLockOfDeadThread, lockDirectory } from '../../src/env/real/directory-lock.js';
 import { buildProgram } from '../support/processes/program.js';
+import { requireTools } from '../support/tools.js';
 import { until } from './until.js';
+
+requireTools('linux', 'namespaces', 'util-linux');
 
 let directory: string;
 let children: ChildProcess[];

@@ -8,7 +8,10 @@ import { decodeReply, encodeReply } from '../../src/keyspace/reply-codec.js';
 import { encodeRights } from '../../src/store/scripts/script-rights.js';
 import { bucketOf, bytes } from '../support/nodes/test-machine.js';
 import { type RedisServer, startRedisServer } from '../support/processes/redis-server.js';
+import { requireTools } from '../support/tools.js';
 import { ScriptWorld, shown, shownByRedis } from './script-world.js';
+
+requireTools('redis-server');
 
 function timedWorld(): ScriptWorld {
   const world = new ScriptWorld(bucketOf(0), 2, { isExpired: () => false });

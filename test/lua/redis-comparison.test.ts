@@ -5,10 +5,13 @@ import { effort } from '../support/effort.js';
 import { bucketOf } from '../support/nodes/test-machine.js';
 import { type RedisServer, startRedisServer } from '../support/processes/redis-server.js';
 import { seededRandom } from '../support/seeded-random.js';
+import { requireTools } from '../support/tools.js';
 import { randomCall } from './random-calls.js';
 import { randomProgram } from './random-programs.js';
 import { randomStatements } from './random-statements.js';
 import { ScriptWorld, shownByRedis } from './script-world.js';
+
+requireTools('redis-server');
 
 let redis: RedisServer;
 

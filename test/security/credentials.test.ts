@@ -9,6 +9,9 @@ import { readCredentials, type TlsFiles } from '../../src/security/credentials.j
 import { issueCertificate, keyPem, newKey } from '../../src/security/issue.js';
 import { NodeTls } from '../../src/security/node-tls.js';
 import { type IssuedFiles, TestAuthority, tlsConfiguration } from '../support/certificates.js';
+import { requireTools } from '../support/tools.js';
+
+requireTools('openssl');
 
 const DAY_MS = 24 * 3_600_000;
 

@@ -10,6 +10,9 @@ import type {
 import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
 import { type RedisServer, startRedisServer } from '../support/processes/redis-server.js';
 import { RespSocket } from '../support/resp-socket.js';
+import { requireTools } from '../support/tools.js';
+
+requireTools('redis-server');
 
 let redis: RedisServer;
 

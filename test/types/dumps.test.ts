@@ -14,6 +14,9 @@ import { readDumpedValue } from '../../src/types/dump/value-codec.js';
 import { bytes, command, plain, START_MS, TestMachine, type Word } from '../support/nodes/test-machine.js';
 import { type RedisServer, startRedisServer } from '../support/processes/redis-server.js';
 import { DUMPS_FOLDER, type RecordedDump, summarizeReply } from '../support/recorded-dumps.js';
+import { requireTools } from '../support/tools.js';
+
+requireTools('redis-server');
 
 const BAD_FORMAT = '-ERR Bad data format';
 const WRONG_FOOTER = '-ERR DUMP payload version or checksum are wrong';

@@ -4,6 +4,9 @@ import { plain, type Word } from '../support/nodes/test-machine.js';
 import { TrialMachine } from '../support/nodes/trial-machine.js';
 import { type RedisServer, startRedisServer } from '../support/processes/redis-server.js';
 import { RespError } from '../support/resp-client.js';
+import { requireTools } from '../support/tools.js';
+
+requireTools('redis-server');
 
 let redis: RedisServer;
 

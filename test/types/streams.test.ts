@@ -20,6 +20,9 @@ import {
   type Word,
 } from '../support/nodes/test-machine.js';
 import { type RedisServer, startRedisServer } from '../support/processes/redis-server.js';
+import { requireTools } from '../support/tools.js';
+
+requireTools('redis-server');
 
 const HOUR_MS = 3_600_000;
 let redis: RedisServer;

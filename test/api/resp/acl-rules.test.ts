@@ -2,7 +2,10 @@
 import { expect, test } from 'vitest';
 import { startRedisServer } from '../../support/processes/redis-server.js';
 import { RespError, RespSocket } from '../../support/resp-socket.js';
+import { requireTools } from '../../support/tools.js';
 import { openServer } from './test-server.js';
+
+requireTools('redis-server');
 
 const RULES = [
   ['on', 'nopass', '~app:*', '%R~ro:*', '%W~wo:*', '+@read', '+set', '-get'],

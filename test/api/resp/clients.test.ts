@@ -8,7 +8,10 @@ import { createCommandTable } from '../../../src/api/resp/commands/index.js';
 import { splitAddress } from '../../../src/base/network/address.js';
 import { startRedisServer } from '../../support/processes/redis-server.js';
 import { textOf } from '../../support/resp-socket.js';
+import { requireTools } from '../../support/tools.js';
 import { openCluster, openServer, type TestServer } from './test-server.js';
+
+requireTools('redis-benchmark', 'redis-cli', 'redis-server');
 
 function run(program: string, args: readonly string[], input = ''): Promise<string> {
   return new Promise((resolve, reject) => {

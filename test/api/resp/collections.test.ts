@@ -20,7 +20,10 @@ import { MachineStore } from '../../support/nodes/machine-store.js';
 import { bytes, type Word } from '../../support/nodes/test-machine.js';
 import { type RedisServer, startRedisServer } from '../../support/processes/redis-server.js';
 import { type Decoded, RespError, RespSocket } from '../../support/resp-socket.js';
+import { requireTools } from '../../support/tools.js';
 import { openServer } from './test-server.js';
+
+requireTools('redis-server');
 
 let redis: RedisServer;
 

@@ -6,7 +6,10 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { createServer } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { RespSocket } from '../../support/resp-socket.js';
+import { requireTools } from '../../support/tools.js';
 import { openServer, until } from './test-server.js';
+
+requireTools('redis-server');
 
 let redis: ChildProcess;
 let redisAddress = '';

@@ -4,7 +4,10 @@ import { changeLimits } from '../../../sim/limits.js';
 import { computeScriptHash } from '../../../src/commands/internal/scripts/sources.js';
 import { startRedisServer } from '../../support/processes/redis-server.js';
 import { type Decoded, encodeCommand, RespError, RespSocket, textOf } from '../../support/resp-socket.js';
+import { requireTools } from '../../support/tools.js';
 import { openServer } from './test-server.js';
+
+requireTools('redis-server');
 
 type Connect = () => Promise<RespSocket>;
 

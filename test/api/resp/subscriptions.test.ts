@@ -3,7 +3,10 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
 import { type RedisServer, startRedisServer } from '../../support/processes/redis-server.js';
 import { RespError, RespSocket, textOf } from '../../support/resp-socket.js';
+import { requireTools } from '../../support/tools.js';
 import { openServer, until } from './test-server.js';
+
+requireTools('redis-server');
 
 let redis: RedisServer;
 

@@ -7,7 +7,10 @@ import { TrackedKeys } from '../../../src/api/resp/tracking/tracked-keys.js';
 import { commandByName } from '../../../src/commands/registry.js';
 import { type RedisServer, startRedisServer } from '../../support/processes/redis-server.js';
 import { type Decoded, RespSocket, textOf } from '../../support/resp-socket.js';
+import { requireTools } from '../../support/tools.js';
 import { openServer, type TestServer, until } from './test-server.js';
+
+requireTools('redis-server');
 
 const TIMEOUT_MS = 20_000;
 

@@ -5,6 +5,9 @@ import { expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
 import { splitAddress } from '../../../src/base/network/address.js';
 import { type Fleet, TIMEOUT_MS, withFleet } from '../../support/processes/fleet.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('ipv6');
 
 async function json(fleet: Fleet, id: string, path: string): Promise<Record<string, unknown>> {
   const answer = await fetch(`http://${fleet.node(id).http}${path}`, { signal: AbortSignal.timeout(5000) });

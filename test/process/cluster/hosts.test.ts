@@ -16,6 +16,9 @@ import { waitFor } from '../../../bench/support/wait.js';
 import { QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import type { LoadNews } from '../../support/processes/host-load.js';
 import { Hosts } from '../../support/processes/hosts.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('iproute2', 'namespaces');
 
 const NODES = [0, 1, 2, 3, 4];
 /** Where the application runs. */

@@ -6,6 +6,9 @@ import { expect, test } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
 import { QuoinCluster } from '../../../bench/support/quoin-cluster.js';
 import { INSTALL_TIMEOUT_MS } from '../../support/processes/installation.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('npm-registry');
 
 test(
   'a cluster on the newest Node.js serves, also after it has lost a node',

@@ -12,6 +12,9 @@ import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
 import { Fleet, type FleetNode, TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('tar');
 
 const FIXTURE = fileURLToPath(new URL('../fixtures/ring-0.2.tar.gz', import.meta.url));
 const KEYS = 40;

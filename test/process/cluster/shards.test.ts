@@ -7,6 +7,9 @@ import { stringify } from 'yaml';
 import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
 import { waitFor } from '../../../bench/support/wait.js';
 import { QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('linux');
 
 const directory = mkdtempSync(join(tmpdir(), 'quoin-shards-'));
 const file = join(directory, 'shards.yaml');

@@ -6,6 +6,9 @@ import { installPackages, PACKAGES_FOLDER } from '../../../bench/support/redis-p
 import { TestAuthority } from '../../support/certificates.js';
 import { IS_CAMPAIGN, variants } from '../../support/effort.js';
 import { Fleet } from '../../support/processes/fleet.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('npm-registry');
 
 const TIMEOUT_MS = 1_800_000;
 

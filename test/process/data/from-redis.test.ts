@@ -7,6 +7,9 @@ import { consoleExamples } from '../../support/console-examples.js';
 import { DocumentedCluster } from '../../support/processes/documented-cluster.js';
 import { TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { type RedisServer, startRedisServer } from '../../support/processes/redis-server.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('bash', 'curl', 'redis-cli', 'redis-server');
 
 let cluster: DocumentedCluster;
 let redis: RedisServer;

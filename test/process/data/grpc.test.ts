@@ -8,6 +8,9 @@ import { ROOT } from '../../../bench/support/checkout.js';
 import { startProcess } from '../../../bench/support/processes.js';
 import { QuoinCluster, waitFor } from '../../support/processes/local-cluster.js';
 import { RespSocket } from '../../support/resp-socket.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('protoc', 'python3-grpcio');
 
 const TIMEOUT_MS = 240_000;
 /** Debian's Python, which has the packages; another one may come first in the path. */

@@ -6,6 +6,9 @@ import { waitFor } from '../../../bench/support/wait.js';
 import { computeSlot } from '../../../src/base/slots.js';
 import { type Fleet, portOf, TIMEOUT_MS, withFleet } from '../../support/processes/fleet.js';
 import { connectRealClient } from '../../support/processes/real-clients.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('linux');
 
 const VALUE_BYTES = 1_000_000;
 const TIMES = 1000;

@@ -8,6 +8,9 @@ import { redisCli } from '../../../bench/support/redis-cli.js';
 import type { Bucket, Client } from '../../../src/client/index.js';
 import { cleanUp, connect, end, ROOT, run, TIMEOUT_MS } from '../../support/processes/applications.js';
 import { QuoinCluster, waitFor } from '../../support/processes/local-cluster.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('redis-cli');
 
 /** Far longer than a test waits: a lock that passes on earlier did not wait for the end of a lease. */
 const ENDLESS_MS = 3_600_000;

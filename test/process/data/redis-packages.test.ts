@@ -10,6 +10,9 @@ import { cleanUp, end, ROOT, runNode } from '../../support/processes/application
 import { INSTALL_TIMEOUT_MS } from '../../support/processes/installation.js';
 import { type ClusterNode, QuoinCluster } from '../../support/processes/local-cluster.js';
 import { installedVersions, listedPackages } from '../../support/processes/redis-packages.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('npm-registry');
 
 /** Longer than the deadline in `run.mjs`, which names the program that hangs. */
 const ROUND_TIMEOUT_MS = 330_000;

@@ -1,6 +1,9 @@
 /** The command line where the nodes' Redis ports can be reached and their HTTP ports cannot. */
 import { expect, test } from 'vitest';
 import { type Fleet, QuoinProcess, withFleet } from '../../support/processes/fleet.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('linux');
 
 async function quoin(urls: readonly string[], ...words: readonly string[]): Promise<string> {
   const command = new QuoinProcess([...words, '--url', urls.join(',')]);

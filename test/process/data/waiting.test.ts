@@ -4,6 +4,9 @@ import { type QuoinCluster, waitFor } from '../../support/processes/local-cluste
 import { type RedisServer, startRedisServer } from '../../support/processes/redis-server.js';
 import { beforeAllWithCluster, createBucket } from '../../support/processes/shared-cluster.js';
 import { type Decoded, encodeCommand, RespError, RespSocket, textOf } from '../../support/resp-socket.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('redis-server');
 
 const TIMEOUT_MS = 240_000;
 

@@ -8,6 +8,9 @@ import { SeededRandom } from '../../../sim/env/random.js';
 import { Fleet, portOf } from '../../support/processes/fleet.js';
 import { connectRealClient, type RealClient, within } from '../../support/processes/real-clients.js';
 import { RespError, RespSocket } from '../../support/resp-socket.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('linux');
 
 const MEGABYTE = 1024 * 1024;
 const MAX_KEY_BYTES = 1024;

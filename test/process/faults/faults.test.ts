@@ -8,6 +8,9 @@ import { FaultProxy } from '../../../src/cli/faults/fault-proxy.js';
 import type { Faults } from '../../../src/cli/faults/faults.js';
 import { Fleet } from '../../support/processes/fleet.js';
 import { RecordedLoad } from '../../support/recorded-load.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('linux');
 
 const HOST_OF_NODES = '127.0.0.2';
 

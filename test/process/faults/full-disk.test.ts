@@ -7,6 +7,9 @@ import { type Fleet, portOf, TIMEOUT_MS, withFleet } from '../../support/process
 import { connectRealClient } from '../../support/processes/real-clients.js';
 import { letFilesGrow, makeSmallDisk } from '../../support/processes/small-disk.js';
 import { RecordedLoad } from '../../support/recorded-load.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('util-linux');
 
 const VICTIM = 'n2';
 const DISK_MEGABYTES = 24;

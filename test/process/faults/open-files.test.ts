@@ -5,6 +5,9 @@ import { expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
 import { Fleet, portOf, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { connectRealClient } from '../../support/processes/real-clients.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('util-linux');
 
 const OPEN_FILES = 256;
 const CLIENTS = 300;

@@ -18,6 +18,9 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { stringify } from 'yaml';
 import { Fleet, portOf, QuoinProcess } from '../../support/processes/fleet.js';
 import { connectRealClient } from '../../support/processes/real-clients.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('linux');
 
 const HEADER_BYTES = 40;
 const VERSION_AT = 8;

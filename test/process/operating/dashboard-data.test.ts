@@ -8,6 +8,9 @@ import { splitAddress } from '../../../src/base/network/address.js';
 import { RespClient } from '../../../src/client/transport/resp-client.js';
 import { launchBrowser } from '../../support/processes/browser.js';
 import { Fleet, TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('chromium', 'npm-registry');
 
 const HTML = '<img src=x onerror=alert(1)>';
 

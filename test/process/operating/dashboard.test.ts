@@ -4,6 +4,9 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { quoin } from '../../cli/memory-io.js';
 import { launchBrowser } from '../../support/processes/browser.js';
 import { Fleet, TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('chromium');
 
 const PASSWORD = 'pass wörd: 1';
 

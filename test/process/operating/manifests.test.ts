@@ -13,6 +13,9 @@ import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import { kubernetesCommands } from '../../support/manifests.js';
 import { QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { Hosts } from '../../support/processes/hosts.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('curl', 'iproute2', 'namespaces');
 
 const COMMANDS = kubernetesCommands();
 const PODS = COMMANDS.map((_, pod) => pod);

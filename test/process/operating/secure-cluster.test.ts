@@ -16,6 +16,9 @@ import { issueCertificate, keyPem, newKey } from '../../../src/security/issue.js
 import { quoin } from '../../cli/memory-io.js';
 import { type IssuedFiles, TestAuthority } from '../../support/certificates.js';
 import { QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('curl', 'python3-grpcio', 'redis-cli');
 
 /** Debian's Python, which has the package; another one may come first in the path. */
 const PYTHON = '/usr/bin/python3';

@@ -14,6 +14,9 @@ import { ANONYMOUS_LOGIN } from '../../../src/client/transport/login.js';
 import { TestAuthority } from '../../support/certificates.js';
 import { QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { Hosts } from '../../support/processes/hosts.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('iproute2', 'namespaces');
 
 let directory: string;
 

@@ -9,6 +9,9 @@ import { waitFor } from '../../../bench/support/wait.js';
 import { connect } from '../../../src/client/index.js';
 import { quoin } from '../../cli/memory-io.js';
 import { Fleet, portOf, QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('curl', 'redis-cli');
 
 const SECRET = 'secret';
 const USERS = {

@@ -2,6 +2,9 @@
 import { expect, test } from 'vitest';
 import { parseCompareOptions } from '../../../bench/compare/options.js';
 import { measureThroughput } from '../../../bench/compare/throughput.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('redis-benchmark', 'redis-cli', 'redis-server');
 
 test.each(['redis-cluster', 'redis-replicated'] as const)('a short run measures %s', async (system) => {
   const options = parseCompareOptions(['--quick', '--only', 'set', '--systems', system])!;

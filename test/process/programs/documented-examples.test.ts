@@ -6,6 +6,9 @@ import { ROOT } from '../../../bench/support/checkout.js';
 import { consoleExamples } from '../../support/console-examples.js';
 import { DocumentedCluster } from '../../support/processes/documented-cluster.js';
 import { TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('bash', 'curl', 'redis-cli');
 
 /**
  * Sections without examples. The test cluster has no log nodes and never loses power, disk space or files; the page on operating

@@ -19,6 +19,9 @@ import {
   runNode,
   TIMEOUT_MS,
 } from '../../support/processes/applications.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('linux');
 
 const DOORS_ANYWHERE = { resp: '127.0.0.1:0', http: '127.0.0.1:0', grpc: '127.0.0.1:0' };
 

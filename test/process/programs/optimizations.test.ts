@@ -3,6 +3,9 @@ import { expect, test } from 'vitest';
 import { parseCompareOptions } from '../../../bench/compare/options.js';
 import { measureExperiment } from '../../../bench/optimizations/experiment.js';
 import { EXPERIMENTS } from '../../../bench/optimizations/optimizations.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('linux', 'redis-benchmark', 'redis-cli');
 
 test.each([
   ['lease reads', 'with proxies between the nodes'],

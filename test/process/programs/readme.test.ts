@@ -9,6 +9,9 @@ import { ROOT } from '../../../bench/support/checkout.js';
 import { waitFor } from '../../../bench/support/wait.js';
 import { DocumentedCluster } from '../../support/processes/documented-cluster.js';
 import { TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('bash', 'curl', 'redis-cli');
 
 const README = readFileSync(join(ROOT, 'README.md'), 'utf8');
 /** `"hello"`, `(integer) 1`, `{"visits":3}`, `412`. */

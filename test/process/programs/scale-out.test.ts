@@ -2,6 +2,9 @@
 import { expect, test } from 'vitest';
 import { parseCompareOptions } from '../../../bench/compare/options.js';
 import { scaleOut } from '../../../bench/scale-out/scale-out.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('redis-benchmark', 'redis-cli');
 
 test('a short run measures every load on three slow nodes', async () => {
   const options = parseCompareOptions(['--quick', '--nodes', '3'])!;

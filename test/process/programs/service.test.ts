@@ -15,6 +15,9 @@ import {
   runNode,
   TIMEOUT_MS,
 } from '../../support/processes/applications.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('npm-registry');
 
 const PACKAGES = ['@fastify', 'bullmq', 'fastify', 'ioredis'];
 const ORDER_EVERY_MS = 500;

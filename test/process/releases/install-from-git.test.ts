@@ -12,6 +12,9 @@ import {
   newProject,
   runIn,
 } from '../../support/processes/installation.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('git', 'npm-registry');
 
 /** Development tools that the build does without; a clone with fewer packages is installed sooner. */
 const NOT_FOR_THE_BUILD =

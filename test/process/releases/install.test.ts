@@ -12,6 +12,9 @@ import {
   newProject,
   runIn,
 } from '../../support/processes/installation.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('npm-registry');
 
 afterAll(cleanUp);
 

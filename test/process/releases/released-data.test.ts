@@ -22,6 +22,9 @@ import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js'
 import { waitFor } from '../../../bench/support/wait.js';
 import { computeSlot } from '../../../src/base/slots.js';
 import { Fleet, type FleetOptions, QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('linux', 'tar');
 
 interface Content {
   readonly buckets: readonly string[];

@@ -5,6 +5,9 @@ import { expect, onTestFinished, test } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
 import { Fleet, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { type Release, readRelease, unpackRelease } from '../../support/releases.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('tar');
 
 /** A script's effects, an inline hash and HyperLogLog all need level 2. */
 const WRITE = `

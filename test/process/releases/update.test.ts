@@ -27,6 +27,9 @@ import {
   useWatch,
 } from '../../support/processes/steady-workloads.js';
 import { type Release, readRelease, unpackRelease } from '../../support/releases.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('linux', 'npm-registry', 'tar');
 
 const BUCKETS = [
   // Scripts and queues use database 0, because a starting node of 0.3 can refuse `SELECT`, which ioredis ignores.

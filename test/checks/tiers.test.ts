@@ -22,7 +22,15 @@ function findTestFiles(folder = ''): string[] {
 /** Asks the test runner itself which files the two tiers have. A file in two projects is listed twice. */
 async function listTierFiles(): Promise<string[]> {
   const runner = join(ROOT, 'node_modules', 'vitest', 'vitest.mjs');
-  const args = [runner, 'list', '--filesOnly', '--project=quick:*', '--project=full:*', '--json'];
+  const args = [
+    runner,
+    'list',
+    '--filesOnly',
+    '--project=quick:*',
+    '--project=full:*',
+    '--project=conventions',
+    '--json',
+  ];
   const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: ROOT });
   return (JSON.parse(stdout) as { file: string }[]).map(({ file }) => relative(ROOT, file));
 }
@@ -33,7 +41,9 @@ test('every test file is in exactly one tier', async () => {
 
 test('the lists of the tiers name only files that exist', () => {
   const files = findTestFiles();
-  const listed = Object.values(lists).flat();
+  const listed = Object.values(lists)
+    .filter((list) => Array.isArray(list))
+    .flat();
   expect(listed.filter((path) => !files.includes(path))).toEqual([]);
 });
 

@@ -1,0 +1,91 @@
+/**
+ * What tests may need besides Node.js. A file declares its tools with `requireTools`, which also puts it into the full tier
+ * (`test/tiers.ts`). `npm run test:tools` installs the Debian packages of all tools.
+ */
+import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { networkInterfaces } from 'node:os';
+import { delimiter, join } from 'node:path';
+
+interface Tool {
+  readonly isAvailable: () => boolean;
+  readonly debianPackage?: string;
+}
+
+const PROBE_TIMEOUT_MS = 120_000;
+
+const isOnPath = (name: string): boolean =>
+  (process.env.PATH ?? '').split(delimiter).some((folder) => existsSync(join(folder, name)));
+
+const succeeds = (command: string, ...args: readonly string[]): boolean =>
+  spawnSync(command, args, { stdio: 'ignore', timeout: PROBE_TIMEOUT_MS }).status === 0;
+
+const hasAddress = (wanted: string): boolean =>
+  Object.values(networkInterfaces()).some((list) => list?.some(({ address }) => address === wanted));
+
+/** Describes a Debian package by what it provides: programs on the `PATH`, or absolute paths. */
+function debian(debianPackage: string, ...files: readonly string[]): Tool {
+  const exists = (file: string): boolean => (file.startsWith('/') ? existsSync(file) : isOnPath(file));
+  return { debianPackage, isAvailable: () => files.every(exists) };
+}
+
+const TOOLS = {
+  bash: debian('bash', 'bash'),
+  chromium: debian('chromium', '/usr/bin/chromium'),
+  curl: debian('curl', 'curl'),
+  git: debian('git', 'git'),
+  haproxy: debian('haproxy', 'haproxy'),
+  iproute2: debian('iproute2', 'ip'),
+  nftables: debian('nftables', 'nft'),
+  openssl: debian('openssl', 'openssl'),
+  promtool: debian('prometheus', 'promtool'),
+  protoc: debian('protobuf-compiler-grpc', 'protoc', 'grpc_python_plugin'),
+  'python3-grpcio': debian('python3-grpcio', '/usr/lib/python3/dist-packages/grpc'),
+  'python3-redis': debian('python3-redis', '/usr/lib/python3/dist-packages/redis'),
+  'redis-benchmark': debian('redis-tools', 'redis-benchmark'),
+  'redis-cli': debian('redis-tools', 'redis-cli'),
+  'redis-server': debian('redis-server', 'redis-server', 'redis-check-rdb'),
+  'systemd-analyze': debian('systemd', 'systemd-analyze'),
+  tar: debian('tar', 'tar'),
+  'util-linux': debian('util-linux', 'flock', 'nsenter', 'prlimit', 'script', 'unshare'),
+  'word-list': debian('wamerican', '/usr/share/dict/words'),
+  ipv6: { isAvailable: () => hasAddress('::1') },
+  /** Linux has `/proc`, and loopback addresses other than 127.0.0.1. */
+  linux: { isAvailable: () => existsSync('/proc/self/stat') },
+  namespaces: { isAvailable: () => succeeds('unshare', '--user', '--map-root-user', '--net', 'true') },
+  // Mirrors need not implement `npm ping`.
+  'npm-registry': { isAvailable: () => succeeds('npm', 'view', '--fetch-retries=0', 'lmdb', 'name') },
+} satisfies Readonly<Record<string, Tool>>;
+
+export type ToolName = keyof typeof TOOLS;
+
+const availability = new Map<ToolName, boolean>();
+
+function isAvailable(name: ToolName): boolean {
+  if (!availability.has(name)) availability.set(name, TOOLS[name].isAvailable());
+  return availability.get(name) === true;
+}
+
+/** Returns the Debian packages that provide these tools. */
+export function listDebianPackages(names = Object.keys(TOOLS) as readonly ToolName[]): string[] {
+  const tools = names.map((name): Tool => TOOLS[name]);
+  return [...new Set(tools.flatMap(({ debianPackage }) => debianPackage ?? []))];
+}
+
+export class MissingToolsError extends Error {
+  override readonly name = 'MissingToolsError';
+  readonly tools: readonly ToolName[];
+
+  constructor(tools: readonly ToolName[]) {
+    const packages = listDebianPackages(tools).join(' ');
+    const advice = packages === '' ? '' : ` (on Debian: sudo apt-get install ${packages})`;
+    super(`missing ${tools.join(', ')}${advice}`);
+    this.tools = tools;
+  }
+}
+
+/** Fails the calling test file, and no other, unless all these tools are available. The call belongs at the file's top level. */
+export function requireTools(...names: readonly ToolName[]): void {
+  const missing = names.filter((name) => !isAvailable(name));
+  if (missing.length > 0) throw new MissingToolsError(missing);
+}
