@@ -9,7 +9,7 @@
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { dirname, join, relative } from 'node:path';
+import { delimiter, dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 /** The checkout. */
@@ -55,8 +55,9 @@ function checkNodeVersion() {
   );
 }
 
-function run(command, args, { quiet = false, environment = {} } = {}) {
+function run(command, args, { quiet = false, environment = {}, shell = false } = {}) {
   const result = spawnSync(command, args, {
+    shell,
     cwd: ROOT,
     // What is said while preparing belongs on stderr: stdout is for the command that was asked for.
     stdio: ['ignore', quiet ? 'pipe' : 2, quiet ? 'pipe' : 2],
@@ -98,7 +99,8 @@ export async function ensureInstalled({ quiet = false } = {}) {
     say(quiet, 'Installing dependencies (npm ci) ...');
     // The caller builds next and reports it; npm hides the output of `prepare`.
     const environment = { QUOIN_PREPARE: 'off' };
-    if (!run('npm', ['ci', '--no-audit', '--no-fund'], { quiet, environment }))
+    // On Windows npm is the batch file `npm.cmd`, which only a shell can find and run.
+    if (!run('npm ci --no-audit --no-fund', [], { quiet, environment, shell: true }))
       throw new SetupError('npm ci failed; see above, and check that the package registry can be reached');
   });
 }
@@ -148,7 +150,7 @@ function removeOrphans() {
   }
 }
 
-/** Checks `src`, `sim` and `bench` and bundles them to `dist` when a source has changed since the last time. */
+/** Bundles `src`, `sim` and `bench` to `dist`, with their declarations, when a source has changed since the last time. */
 export async function ensureBuilt({ quiet = false } = {}) {
   // An installed package carries what was built and no sources.
   if (!existsSync(join(ROOT, 'tsconfig.build.json'))) return;
@@ -164,10 +166,9 @@ export async function ensureBuilt({ quiet = false } = {}) {
     const compiler = join(ROOT, 'node_modules', 'typescript-native', 'bin', 'tsc');
     // Without its outputs the compiler's memory of what it has written is wrong.
     if (!existsSync(join(ROOT, 'dist', 'src'))) rmSync(join(ROOT, 'dist', '.tsbuildinfo'), { force: true });
-    // The dashboard's page has a project of its own, since it runs in browsers.
-    for (const project of ['tsconfig.build.json', 'src/dashboard'])
-      if (!run(process.execPath, [compiler, '-p', project], { quiet }))
-        throw new SetupError('the sources do not compile; the compiler says why above');
+    // Checking the types would take two thirds of the build, and `npm run check` does it.
+    if (!run(process.execPath, [compiler, '-p', 'tsconfig.build.json', '--noCheck'], { quiet }))
+      throw new SetupError('the sources do not compile; the compiler says why above');
     removeOrphans();
     if (!run(process.execPath, [join(ROOT, 'scripts', 'bundle.mjs')], { quiet }))
       throw new SetupError('the sources could not be bundled; see above');
@@ -228,7 +229,7 @@ async function withLock(kind, work) {
 
 function commandExists(command) {
   return (process.env.PATH ?? '')
-    .split(':')
+    .split(delimiter)
     .some((folder) => folder !== '' && existsSync(join(folder, command)));
 }
 

@@ -9,6 +9,9 @@ import { createSessionApp, type SessionApp } from '../../../examples/sessions/ap
 import { computeSlot } from '../../../src/base/slots.js';
 import { effort } from '../../support/effort.js';
 import { type ClusterNode, parsePort, QuoinCluster, waitFor } from '../../support/processes/local-cluster.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('redis-cli', 'word-list');
 
 let cluster: QuoinCluster;
 /** The node that an earlier test has killed. */
