@@ -6,7 +6,7 @@ import { availableParallelism } from 'node:os';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { COMPILED } from './test/support/compiled-sources.js';
-import { SlowestFiles } from './test/support/slowest-files.js';
+import { RunSummary } from './test/support/run-summary.js';
 import {
   FULL_IN_PROCESS_FILES,
   findFilesWithTools,
@@ -118,7 +118,7 @@ export default defineConfig({
   test: {
     sequence: { sequencer: LongFilesFirst },
     globalSetup: ['test/support/compiled-sources.ts'],
-    reporters: ['default', new SlowestFiles()],
+    reporters: ['default', new RunSummary()],
     // A hung test must end the run with its name, not the run's own time limit without one.
     teardownTimeout: 10_000,
     projects: PROJECTS.map((test) => ({ resolve, test })),

@@ -1,4 +1,4 @@
-/** Runs before each test file, and records the processor time of the file and its child processes for `slowest-files.ts`. */
+/** Runs before each test file, and records the processor time of the file and its child processes for `run-summary.ts`. */
 import { afterAll, TestRunner } from 'vitest';
 import { readProcessorSeconds } from '../../scripts/processor-time.mjs';
 

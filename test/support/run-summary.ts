@@ -1,0 +1,38 @@
+/** Ends a test run with the times of its files, so that a test that becomes slow is noticed, and with the tools that were missing. */
+import type { Reporter, TestModule } from 'vitest/node';
+import { MissingToolsError, type ToolName } from './tools.js';
+
+const FILES_SHOWN = process.env.CI === undefined ? 10 : Number.POSITIVE_INFINITY;
+
+const formatSeconds = (seconds: number | undefined): string =>
+  (seconds === undefined ? '-' : `${seconds.toFixed(1)} s`).padStart(10);
+
+function formatTimes(modules: readonly TestModule[]): string {
+  const lines = modules
+    .map((module) => {
+      const { collectDuration, duration } = module.diagnostic();
+      return { module, seconds: (collectDuration + duration) / 1000 };
+    })
+    .sort((one, other) => other.seconds - one.seconds)
+    .slice(0, FILES_SHOWN)
+    .map(
+      ({ module, seconds }) =>
+        `${formatSeconds(seconds)} ${formatSeconds(module.meta().processorSeconds)}  ${module.relativeModuleId}`,
+    );
+  return lines.length === 0 ? '' : `Slowest files:\n   elapsed  processor\n${lines.join('\n')}\n\n`;
+}
+
+function formatMissingTools(modules: readonly TestModule[]): string {
+  // An error loses its class on the way from the worker, but keeps its fields.
+  const errors = modules.flatMap((module) => module.errors()).filter(({ name }) => name === MissingToolsError.name);
+  if (errors.length === 0) return '';
+  const tools = new Set(errors.flatMap((error) => error.tools as readonly ToolName[]));
+  const { message } = new MissingToolsError([...tools].sort());
+  return `${errors.length} of ${modules.length} files did not run: ${message}\n\n`;
+}
+
+export class RunSummary implements Reporter {
+  onTestRunEnd(modules: readonly TestModule[]): void {
+    process.stdout.write(formatTimes(modules) + formatMissingTools(modules));
+  }
+}
