@@ -7,7 +7,7 @@
  * - a request in flight at a node that is killed ends as 'maybe' (writes may have happened).
  */
 
-import { asError, InvariantViolation, QuoinError } from '../src/base/errors.js';
+import { asError, QuoinError } from '../src/base/errors.js';
 import { getKeyMapping } from '../src/base/key-mapping.js';
 import { getLevel } from '../src/base/levels.js';
 import { computeSlot } from '../src/base/slots.js';
@@ -16,6 +16,14 @@ import { commandByName } from '../src/commands/registry.js';
 import type { NodeServer } from '../src/node/types.js';
 import { isStoreDamage } from '../src/recovery/damaged-store.js';
 import type { Checkers } from './checkers/checkers.js';
+import { FaultLog } from './checkers/fault-log.js';
+import {
+  isDueToDamagedLog,
+  isDueToFailedSync,
+  isDueToFullDisk,
+  mayStopWith,
+} from './checkers/node-failures.js';
+import { Placements } from './checkers/placements.js';
 import { SimulationViolation } from './checkers/violation.js';
 import type { Attempt, AttemptResult, ClusterGateway, SimulatedClient } from './client.js';
 import type { ClusterNode } from './cluster-node.js';
@@ -49,11 +57,6 @@ const MISPLACING_MS = 5_000;
 /** Returns whether the node ended because it has left the cluster. */
 export function hasLeft({ failure }: Pick<ClusterNode, 'failure'>): boolean {
   return failure instanceof QuoinError && failure.code === 'NODE_REMOVED';
-}
-
-/** A full disk is not an error of the node, because the operator eventually frees space. */
-function isDiskFull(error: unknown): boolean {
-  return error instanceof QuoinError && error.code === 'DISK_FULL';
 }
 
 /** A disk that was replaced by an empty one, or lost together with its machine. */
@@ -100,6 +103,8 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
   readonly #swarm: Swarm;
   readonly #checkers: Checkers;
   readonly power: Power;
+  readonly faults = new FaultLog(this);
+  readonly placements = new Placements();
   closing = false;
   /** An endless script blocks its leader for seconds, so it is a fault, and ends with the others. */
   hasEndlessScripts = true;
@@ -262,10 +267,11 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
     if (this.#refusedOlderRelease(node, error)) return;
     // When there are other nodes, the node gets the missing data from them.
     const isAlone = this.nodes.length === 1 || node.wiped;
-    const damaged =
-      isAlone && error instanceof QuoinError && DAMAGE.has(error.code) && node.undoFlip !== undefined;
+    const damaged = isAlone && isDueToDamagedLog(node, error);
     const diskFailed =
-      this.#diskFailedSinceStart(node) || isDiskFull(error) || (node.hasNewDamage && isStoreDamage(error));
+      isDueToFailedSync(node, error) ||
+      isDueToFullDisk(node, error) ||
+      (node.hasNewDamage && isStoreDamage(error));
     if (!damaged && this.#refusedMisplaced(node, error)) return;
     if (!damaged && !diskFailed) {
       this.report(new SimulationViolation('start', `${node.id} does not start: ${describeError(error)}`));
@@ -284,6 +290,7 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
     this.kill(node, 'keep');
     node.undoFlip?.();
     node.undoFlip = undefined;
+    this.faults.record('damage', node.id);
     if (cuts) node.misplaced.cutLog();
     else node.misplaced.copyOrPutBack();
     node.awayUntilMs = this.nowMs + MISPLACING_MS;
@@ -355,6 +362,7 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
   }
 
   #empty(node: ClusterNode): void {
+    this.faults.record('damage', node.id);
     node.machine.disk.wipe();
     node.storage.wipe();
     node.misplaced.forget();
@@ -371,7 +379,7 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
       restart(node);
     }
     this.power.blackout(this.nowMs);
-    this.#checkers.logs.forget();
+    this.#checkers.logs.forget((committedMs) => this.mayHaveLost(committedMs));
   }
 
   get lostPower(): Power['losses'] {
@@ -383,6 +391,7 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
   }
 
   #end(node: ClusterNode, mode: CrashMode): void {
+    this.faults.record('crash', node.id);
     node.machine.kill(mode);
     node.storage.crash(mode);
     node.state = 'down';
@@ -401,6 +410,7 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
 
   flipBit(node: ClusterNode): void {
     if (node.undoFlip !== undefined) return;
+    this.faults.record('damage', node.id);
     node.undoFlip = node.machine.disk.flipBit((path) => path.includes('/log'))?.undo;
   }
 
@@ -413,6 +423,7 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
       random === undefined
         ? withRottenEntries(image, node.index, this.nodes.length)
         : withLostSegments(image, this.#earlier.get(node) ?? image, random);
+    this.faults.record('damage', node.id);
     this.#earlier.set(node, image);
     disk.putBack(rotten, { copied: false });
     node.undoFlip = () => disk.putBack(image, { copied: false });
@@ -435,7 +446,7 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
     const node = this.nodes.find((candidate) => candidate.id === nodeId);
     const process = node?.machine.process;
     if (node === undefined || process === undefined || !process.alive) return;
-    if (!(error instanceof InvariantViolation) && this.#excused(node, error)) return;
+    if (mayStopWith(node, error) || isTooOld(node, error)) return;
     if (error instanceof SimulationViolation) this.report(error);
     this.report(
       new SimulationViolation(
@@ -443,22 +454,6 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
         `${nodeId} stopped its replica of log ${logNumber}: ${describeError(error)}`,
       ),
     );
-  }
-
-  #excused(node: ClusterNode, error: unknown): boolean {
-    if (!(error instanceof QuoinError)) return false;
-    if (this.#hasLostPages(node, error) || isTooOld(node, error)) return true;
-    return (DAMAGE.has(error.code) && node.undoFlip !== undefined) || this.#diskFailedSinceStart(node);
-  }
-
-  /** Returns whether the node ended because of damaged pages. It makes a new store from the readable data when it starts again. */
-  #hasLostPages({ storage }: ClusterNode, error: unknown): boolean {
-    const hasDamage = storage.stores.some(({ lostRanges, lacksNotes }) => lostRanges.size > 0 || lacksNotes);
-    return hasDamage && error instanceof QuoinError && error.code === 'CHECKPOINT_DAMAGED';
-  }
-
-  #diskFailedSinceStart(node: ClusterNode): boolean {
-    return node.machine.disk.counters.syncFailures > node.excusedFailures;
   }
 
   /** Checks the maps of all nodes regularly, and whether nodes failed without an excuse. */
@@ -489,8 +484,7 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
       if (phase !== 'failed') continue;
       if (this.#refusedOlderRelease(node, node.failure) || this.#refusedMisplaced(node, node.failure))
         continue;
-      const isExcused = this.#diskFailedSinceStart(node) || this.#hasLostPages(node, node.failure);
-      if (!isExcused && node.undoFlip === undefined) {
+      if (!mayStopWith(node, node.failure)) {
         this.report(new SimulationViolation('node', `${node.id} has failed: ${reason}`));
         return;
       }
@@ -689,16 +683,6 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
 
 /** Codes with which a node may refuse a disk that is not the newest. */
 const MISPLACED: ReadonlySet<string> = new Set(['LOST_DISK', 'LOG_DAMAGED', 'CHECKPOINT_DAMAGED']);
-
-/** Codes with which a node may refuse a damaged disk. */
-const DAMAGE: ReadonlySet<string> = new Set([
-  'DIRECTORY_DAMAGED',
-  'LOG_DAMAGED',
-  'CHECKPOINT_DAMAGED',
-  'VALUE_DAMAGED',
-  'LOG_TOO_NEW',
-  'FOREIGN_DIRECTORY',
-]);
 
 function describeError(error: unknown): string {
   if (error instanceof QuoinError) return `${error.code}: ${error.message}`;

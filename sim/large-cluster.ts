@@ -96,7 +96,7 @@ class LargeClusterRun {
   readonly #options: LargeClusterOptions;
   readonly #random: SeededRandom;
   readonly #scheduler = new Scheduler(new Trace());
-  readonly #checkers = new Checkers();
+  readonly #checkers = new Checkers(this.#scheduler);
   readonly #cluster: SimulatedCluster;
   readonly #workloads: readonly Workload[];
   #busyClients = 0;

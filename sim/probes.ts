@@ -4,6 +4,7 @@
  * are covered.
  */
 import { computeSlot, SLOT_COUNT } from '../src/base/slots.js';
+import type { AttemptResult } from './client.js';
 import type { SimulatedCluster } from './cluster.js';
 import type { ClusterNode } from './cluster-node.js';
 import { EVENTUAL_BUCKET } from './node.js';
@@ -25,9 +26,23 @@ export function probeKeys(cluster: SimulatedCluster): readonly string[] {
 }
 
 /** Returns all keys, or in a large cluster those of some groups, starting with the node's own. */
-function selectKeys({ index }: ClusterNode, keys: readonly string[]): readonly string[] {
+export function selectKeys({ index }: ClusterNode, keys: readonly string[]): readonly string[] {
   if (keys.length <= MAX_KEYS_OF_NODE) return keys;
   return Array.from({ length: MAX_KEYS_OF_NODE }, (_, next) => keys[(index + next) % keys.length]!);
+}
+
+export function sendProbe(
+  cluster: SimulatedCluster,
+  { node, bucket, key }: { readonly node: ClusterNode; readonly bucket: string; readonly key: string },
+  command: 'set' | 'get',
+  done: (result: AttemptResult) => void,
+): void {
+  const args = (command === 'set' ? [key, node.id] : [key]).map((text) => Buffer.from(text));
+  cluster.attemptAt(
+    node,
+    { command, bucket, args, consistency: 'linearizable', session: undefined, home: undefined },
+    done,
+  );
 }
 
 export class Probes {
@@ -64,21 +79,10 @@ export class Probes {
     const name = `${bucket}/${key} at ${node.id}`;
     this.waiting.add(name);
     const attempt = (): void =>
-      this.#cluster.attemptAt(
-        node,
-        {
-          command: 'set',
-          bucket,
-          args: [Buffer.from(key), Buffer.from(node.id)],
-          consistency: 'linearizable',
-          session: undefined,
-          home: undefined,
-        },
-        (result) => {
-          if (result.kind === 'reply') this.waiting.delete(name);
-          else this.#cluster.later(RETRY_MS, attempt);
-        },
-      );
+      sendProbe(this.#cluster, { node, bucket, key }, 'set', (result) => {
+        if (result.kind === 'reply') this.waiting.delete(name);
+        else this.#cluster.later(RETRY_MS, attempt);
+      });
     attempt();
   }
 }

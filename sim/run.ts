@@ -2,7 +2,7 @@
  * One run of the simulator with one seed, in phases:
  *
  * 1. form: the nodes find each other and serve, without faults;
- * 2. safety: clients work while the nemesis causes faults;
+ * 2. safety: clients work while the nemesis causes faults. The last of these stay until every connected majority has served;
  * 3. liveness: faults end, all nodes or all except one come back, and every group must soon accept a write at every node;
  * 4. lasting fault: one fault remains but leaves a majority healthy, and every group must continue to accept writes;
  * 5. calm: clients continue until the steps are used up;
@@ -17,10 +17,12 @@ import { SLOT_COUNT } from '../src/base/slots.js';
 import { hasManualFailover } from '../src/cluster/map.js';
 import { describeReadinessReasons } from '../src/replication/readiness-reason.js';
 import { canSpareNode } from './absence.js';
+import { Availability } from './checkers/availability.js';
 import { Checkers } from './checkers/checkers.js';
 import { EventualKeys } from './checkers/eventual-keys.js';
+import { FaultMonitor } from './checkers/fault-monitor.js';
 import { requireEqualDigests } from './checkers/replica-digests.js';
-import { requireWithinDrift } from './checkers/version-clocks.js';
+import { TimeRules } from './checkers/time-rules.js';
 import { SimulationViolation } from './checkers/violation.js';
 import { RingMembers } from './chord/members.js';
 import { SimulatedClient } from './client.js';
@@ -42,25 +44,17 @@ import { Updates } from './faults/updates.js';
 import { changeLimits } from './limits.js';
 import { CALM_NETWORK } from './network-faults.js';
 import { EVENTUAL_BUCKET, EVICTING_BUCKET, eventualReplicas, LOOSE_BUCKET, SECOND_BUCKET } from './node.js';
-import { observeFetches, observeMigrations, observeReplicas, observeTime, observeWrites } from './observe.js';
+import { observeFetches, observeMigrations, observeReplicas, observeWrites } from './observe.js';
 import { undoAll } from './patch.js';
 import { Probes, probeKeys } from './probes.js';
-import {
-  clockDifferenceMs,
-  describeSwarm,
-  drawFocus,
-  drawSwarm,
-  type Focus,
-  focusSwarm,
-  type Swarm,
-  timeToleranceMs,
-} from './swarm.js';
+import type { Scenario } from './scenario.js';
+import { describeSwarm, drawFocus, drawSwarm, type Focus, focusSwarm, type Swarm } from './swarm.js';
 import { Trace } from './trace.js';
 import { registerTwin } from './twin.js';
 import { BucketWorkload } from './workloads/buckets.js';
 import { ALL_INCREMENTS, COUNTER_KEYS, CounterWorkload, SCRIPTED_INCREMENT } from './workloads/counters.js';
 import { EventualWorkload } from './workloads/eventual.js';
-import { type ExpiryRules, ExpiryWorkload, STARTED_FOR_MS } from './workloads/expiry.js';
+import { ExpiryWorkload } from './workloads/expiry.js';
 import { LARGE_KEYS, LargeStringWorkload } from './workloads/large-strings.js';
 import { LockWorkload } from './workloads/locks.js';
 import { QUEUE_KEYS, QueueWorkload } from './workloads/queues.js';
@@ -78,6 +72,7 @@ export interface RunOptions {
   readonly nodes: number;
   /** Settings that are not drawn from the seed. */
   readonly focus?: Focus;
+  readonly scenario?: Scenario | undefined;
   /** Limit of virtual time for each expected event after faults have ended. */
   readonly timeoutMs?: number;
 }
@@ -134,8 +129,11 @@ class Run {
   readonly #trace = new Trace();
   readonly #scheduler = new Scheduler(this.#trace);
   readonly #fabric: SimulatedFabric;
-  readonly #checkers = new Checkers();
+  readonly #checkers = new Checkers(this.#scheduler);
   readonly #cluster: SimulatedCluster;
+  readonly #faultMonitor: FaultMonitor;
+  readonly #availability: Availability;
+  readonly #timeRules: TimeRules;
   readonly #nemesis: Nemesis;
   readonly #memberChanges: MemberChanges;
   readonly #slotMoves: SlotMigrationOperator;
@@ -154,8 +152,6 @@ class Run {
   readonly #eventualKeys = new Map<string, EventualKeys>();
   readonly #timeoutMs: number;
   #convergedMs = 0;
-  /** The last time at which two isolated nodes agreed on the later of their clocks, which may be the wrong one. */
-  #acceptedLaterClockAtMs: number | undefined;
   #clientsBusy = 0;
 
   constructor(options: RunOptions) {
@@ -176,6 +172,9 @@ class Run {
       swarm,
       checkers: this.#checkers,
     });
+    this.#faultMonitor = new FaultMonitor(this.#cluster);
+    this.#availability = new Availability(this.#cluster, swarm);
+    this.#timeRules = new TimeRules(this.#cluster, swarm);
     this.#nemesis = new Nemesis(this.#cluster, swarm, this.#random.fork('nemesis'));
     this.#replicaChanges = new ReplicaChangesOperator(
       this.#cluster,
@@ -236,7 +235,7 @@ class Run {
         workload: new TransferWorkload(listAccounts(swarm), swarm.blackoutEveryMs === 0),
         clients: swarm.transferClients,
       },
-      { workload: new ExpiryWorkload(this.#expiryRules()), clients: swarm.expiryClients },
+      { workload: new ExpiryWorkload(this.#timeRules), clients: swarm.expiryClients },
       { workload: new BucketWorkload(this.#cluster), clients: swarm.bucketClients },
       { workload: new RecentReadsWorkload(), clients: swarm.recentReadClients },
       { workload: new WatchWorkload(this.#cluster, counters, swarm), clients: swarm.watchClients },
@@ -276,17 +275,6 @@ class Run {
     return new Probes(this.#cluster, this.#hasSecondBucket ? ['default', SECOND_BUCKET] : ['default']);
   }
 
-  #expiryRules(): ExpiryRules {
-    const swarm = this.#swarm;
-    return {
-      // Cluster time leaps when two nodes settle on the later of their clocks, which shortens the TTLs of all earlier keys.
-      isTimeKept: (key, sinceMs) =>
-        this.#cluster.isTimeKept(key, sinceMs) &&
-        (this.#acceptedLaterClockAtMs ?? Number.NEGATIVE_INFINITY) < sinceMs,
-      toleranceMs: (lastingMs) => timeToleranceMs(swarm, lastingMs),
-    };
-  }
-
   #eventualWorkload(bucket: string, quorum: number): Workload {
     const n = eventualReplicas(this.#options.nodes, this.#swarm);
     const count = Math.min(quorum, n);
@@ -298,7 +286,7 @@ class Run {
       isDurable: this.#isRing && quorum === 1 && this.#swarm.bitFlipRate === 0,
       history: this.#cluster,
       getMembers: (key) => this.#cluster.getReplicas(key, n),
-      ttlToleranceMs: (writtenMs) => this.#eventualTtlToleranceMs(writtenMs),
+      ttlToleranceMs: (writtenMs) => this.#timeRules.eventualTtlToleranceMs(writtenMs),
     });
     this.#eventualKeys.set(bucket, keys);
     return new EventualWorkload({
@@ -310,25 +298,8 @@ class Run {
       firstFound: this.#isRing && quorum === 1,
       pastReadRate: this.#swarm.pastReadRate,
       repeatsWrites: this.#swarm.repeatsEventualWrites,
-      checkVersion: (version, w) => this.#checkVersion(version, w),
+      checkVersion: (version, w) => this.#timeRules.checkVersion(version, w),
     });
-  }
-
-  /** A node that has started and reaches no other node, or only ones that have just started, uses its wall clock. */
-  #eventualTtlToleranceMs(writtenMs: number): number {
-    const { nowMs } = this.#scheduler;
-    const toleranceMs = timeToleranceMs(this.#swarm, nowMs - writtenMs);
-    const areAllUp = this.#cluster.areAllUpSince(writtenMs - STARTED_FOR_MS);
-    return areAllUp ? toleranceMs : toleranceMs + clockDifferenceMs(this.#swarm, nowMs);
-  }
-
-  #checkVersion(version: number, w: number): void {
-    // After a jump it is unknown which times a clock has shown.
-    if (this.#swarm.clockJumpEveryMs > 0 || this.#acceptedLaterClockAtMs !== undefined) return;
-    const { wrongClockMs, quorum } = this.#swarm;
-    const toleranceMs = timeToleranceMs(this.#swarm, this.#scheduler.nowMs);
-    const wallTimesMs = this.#cluster.wallTimesMs(wrongClockMs);
-    requireWithinDrift(version, w, wallTimesMs, quorum.maxClockDriftMs, toleranceMs);
   }
 
   async run(): Promise<RunResult> {
@@ -338,9 +309,7 @@ class Run {
         this.#cluster.replicaFailed(node, group, error),
       ),
       observeWrites(() => this.#cluster.submitting),
-      observeTime(() => {
-        this.#acceptedLaterClockAtMs = this.#scheduler.nowMs;
-      }),
+      this.#timeRules.observe(),
       observeMigrations(this.#checkers, (node) => this.#nemesis.primaryMigrates(node)),
       observeFetches(),
       this.#memberChanges.observe(),
@@ -379,6 +348,8 @@ class Run {
       if (!this.#scheduler.step()) throw new SimulationViolation('simulator', 'nothing is left to happen');
       // Promises that the event resolved continue before the next event, as between two iterations of a real event loop.
       await Promise.resolve();
+      this.#faultMonitor.tick();
+      this.#availability.tick();
       if (this.#cluster.violation !== undefined) throw this.#cluster.violation;
     }
     return true;
@@ -398,6 +369,7 @@ class Run {
     this.#startClients();
     this.#fabric.faults = this.#swarm.network;
     this.#cluster.beginDiskFaults();
+    this.#availability.start();
     this.#nemesis.start();
     this.#memberChanges.start();
     this.#slotMoves.start();
@@ -408,14 +380,17 @@ class Run {
     this.#replacements.start();
     this.#updates.start();
     const share = Math.floor(this.#options.steps * SAFETY_SHARE);
-    await this.#until(() => this.#scheduler.steps >= share);
+    const { scenario } = this.#options;
+    if (scenario === undefined) await this.#until(() => this.#scheduler.steps >= share);
+    else await scenario(this.#cluster, (condition, withinMs) => this.#until(condition, withinMs));
     this.#nemesis.stop();
     this.#lostSlots.stop();
     this.#damagedStores.stop();
     this.#memberChanges.restoreOriginalMembers();
     this.#replicaChanges.restoreOriginalOwners();
-    this.#ringMembers.beginHealing();
     this.#replacements.stop();
+    await this.#availability.holdFaults((condition, withinMs) => this.#until(condition, withinMs));
+    this.#ringMembers.beginHealing();
     this.#updates.complete();
   }
 
@@ -577,7 +552,7 @@ class Run {
       n: eventualReplicas(this.#options.nodes, this.#swarm),
     });
     const settledAtMs = this.#scheduler.nowMs + convergence.settledWithinMs;
-    await this.#until(() => this.#scheduler.nowMs >= settledAtMs);
+    await this.#until(() => this.#scheduler.nowMs >= settledAtMs || convergence.isSettled());
     const fromMs = this.#scheduler.nowMs;
     if (!(await this.#until(() => convergence.isReached(), convergence.withinMs))) convergence.fail();
     this.#convergedMs = this.#scheduler.nowMs - fromMs;

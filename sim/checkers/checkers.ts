@@ -6,8 +6,12 @@ import { OneLeaderPerTerm } from './one-leader.js';
 import { SlotOwnership } from './slot-ownership.js';
 
 export class Checkers {
-  readonly logs = new LogAgreement((payload) => crc32(payload));
+  readonly logs: LogAgreement;
   readonly leaders = new OneLeaderPerTerm();
   readonly ownership = new SlotOwnership();
   readonly slotImports = new ImportedSlots();
+
+  constructor(clock: { readonly nowMs: number }) {
+    this.logs = new LogAgreement((payload) => crc32(payload), clock);
+  }
 }

@@ -14,6 +14,7 @@ interface Committed {
   readonly fingerprint: number;
   readonly index: number;
   readonly by: string;
+  readonly atMs: number;
   /** Whether a second node has committed the entry. */
   isReplicated: boolean;
 }
@@ -21,9 +22,11 @@ interface Committed {
 export class LogAgreement {
   readonly #fingerprint: (payload: Uint8Array) => number;
   readonly #groups = new Map<number, Map<number | string, Committed>>();
+  readonly #clock: { readonly nowMs: number };
   #entries = 0;
 
-  constructor(fingerprint: (payload: Uint8Array) => number) {
+  constructor(fingerprint: (payload: Uint8Array) => number, clock: { readonly nowMs: number }) {
+    this.#clock = clock;
     this.#fingerprint = fingerprint;
   }
 
@@ -32,9 +35,13 @@ export class LogAgreement {
     return this.#entries;
   }
 
-  /** Most members have lost entries in a power failure, so other entries may take the same indexes. */
-  forget(): void {
-    this.#groups.clear();
+  /** Forgets the entries that a power failure of all members may have lost, because others may take their indexes. */
+  forget(mayHaveLost: (committedMs: number) => boolean): void {
+    for (const [group, entries] of this.#groups) {
+      // The log of the cluster map is always synced.
+      if (group === 0) continue;
+      for (const [position, { atMs }] of entries) if (mayHaveLost(atMs)) entries.delete(position);
+    }
   }
 
   /** A node has replaced a damaged entry. That is correct only if no second node has committed it. */
@@ -60,6 +67,7 @@ export class LogAgreement {
         term: entry.term,
         fingerprint,
         by: node,
+        atMs: this.#clock.nowMs,
         isReplicated: false,
       });
       this.#entries++;

@@ -16,6 +16,9 @@ const DIAL_TIMEOUT_MS = 2_000;
 const KEEPALIVE_MS = 5_000;
 /** Number of queued bytes on one link above which `send` returns false. */
 const HIGH_WATER_BYTES = 1024 * 1024;
+/** A frame that takes longer than this counts as a fault of its link. */
+const LATE_FRAME_MS = 100;
+
 /** What a connection needs of the network that carries it (`SimulatedFabric`). */
 interface ConnectionFabric {
   readonly scheduler: Scheduler;
@@ -26,6 +29,7 @@ interface ConnectionFabric {
   readonly connections: Set<Connection>;
   latencyMs(): number;
   isBlocked(from: number, to: number): boolean;
+  noteDisturbance(from: number, to: number, delayMs: number): void;
 }
 
 export interface Binding {
@@ -85,17 +89,21 @@ class Endpoint implements Link {
     counters.frames++;
     if (random.chance(faults.resetRate)) {
       counters.resets++;
+      this.#noteDisturbance(0);
       this.connection.resetLater();
       return true;
     }
     if (random.chance(faults.dropRate)) {
       counters.drops++;
+      this.#noteDisturbance(0);
       return true;
     }
     const copies = random.chance(faults.duplicateRate) ? 2 : 1;
     if (copies === 2) counters.duplicates++;
     for (let copy = 0; copy < copies; copy++) {
-      const dueMs = fabric.scheduler.nowMs + fabric.latencyMs();
+      const latencyMs = fabric.latencyMs();
+      if (latencyMs > LATE_FRAME_MS) this.#noteDisturbance(latencyMs);
+      const dueMs = fabric.scheduler.nowMs + latencyMs;
       if (copy === 1 || random.chance(faults.reorderRate)) {
         counters.reorders++;
         this.#deliverAside(frame, dueMs + random.float() * 20);
@@ -110,6 +118,10 @@ class Endpoint implements Link {
     if (this.#queuedBytes <= HIGH_WATER_BYTES) return true;
     this.#senderWaits = true;
     return false;
+  }
+
+  #noteDisturbance(delayMs: number): void {
+    this.connection.fabric.noteDisturbance(this.peer.process.node, this.process.node, delayMs);
   }
 
   /** Schedules the next delivery, unless one is already scheduled or the path is blocked. */

@@ -75,6 +75,8 @@ export class SimulatedDisk {
   /** Number of bytes until the disk is full. */
   freeBytes = SIZE_BYTES;
   #stalledUntilMs = 0;
+  #slowSyncUntilMs = 0;
+  #freedAtMs = Number.NEGATIVE_INFINITY;
   /** Operations that have ended since the disk began to hang; undefined: it does not hang. */
   #held: (() => void)[] | undefined;
   readonly #locks = new Map<string, SimulatedProcess>();
@@ -197,6 +199,7 @@ export class SimulatedDisk {
 
   /** Resets the free space to that of a new disk. */
   empty(): void {
+    this.#freedAtMs = Math.min(this.lowOnSpaceUntilMs, this.scheduler.nowMs);
     this.freeBytes = SIZE_BYTES;
   }
 
@@ -208,6 +211,18 @@ export class SimulatedDisk {
     return takenBytes;
   }
 
+  /** The end of the latest stall or slow sync. Infinity while the disk hangs. */
+  get slowUntilMs(): number {
+    return this.#held === undefined
+      ? Math.max(this.#stalledUntilMs, this.#slowSyncUntilMs)
+      : Number.POSITIVE_INFINITY;
+  }
+
+  /** When space was last freed on a disk that had been filled. Infinity while it is filled. */
+  get lowOnSpaceUntilMs(): number {
+    return this.freeBytes < SIZE_BYTES / 2 ? Number.POSITIVE_INFINITY : this.#freedAtMs;
+  }
+
   get space(): DiskSpace {
     return { freeBytes: this.freeBytes, totalBytes: SIZE_BYTES };
   }
@@ -216,6 +231,8 @@ export class SimulatedDisk {
     const meanMs = this.faults.syncMeanMs;
     const delayMs = meanMs * 0.3 + this.random.exponential(meanMs * 0.7);
     const slowMs = this.random.chance(this.faults.slowSyncRate) ? delayMs * SLOW_SYNC_FACTOR : delayMs;
+    if (slowMs > delayMs)
+      this.#slowSyncUntilMs = Math.max(this.#slowSyncUntilMs, this.scheduler.nowMs + slowMs);
     return slowMs + Math.max(0, this.#stalledUntilMs - this.scheduler.nowMs);
   }
 

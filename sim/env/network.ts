@@ -25,6 +25,8 @@ export class SimulatedFabric {
   readonly #nodes: number;
   /** `from * nodes + to`: 1 when the path is blocked. */
   readonly #blocked: Uint8Array;
+  /** `from * nodes + to`: until when frames on the path were lost or late. */
+  readonly #disturbedUntilMs: Float64Array;
   readonly connections = new Set<Connection>();
 
   constructor(scheduler: Scheduler, random: SeededRandom, nodes: number) {
@@ -32,6 +34,7 @@ export class SimulatedFabric {
     this.random = random;
     this.#nodes = nodes;
     this.#blocked = new Uint8Array(nodes * nodes);
+    this.#disturbedUntilMs = new Float64Array(nodes * nodes);
   }
 
   view(process: SimulatedProcess): Network {
@@ -40,6 +43,17 @@ export class SimulatedFabric {
 
   isBlocked(from: number, to: number): boolean {
     return this.#blocked[from * this.#nodes + to] === 1;
+  }
+
+  /** Records that a frame on this path is lost now, or late by `delayMs`. */
+  noteDisturbance(from: number, to: number, delayMs: number): void {
+    const path = from * this.#nodes + to;
+    this.#disturbedUntilMs[path] = Math.max(this.#disturbedUntilMs[path]!, this.scheduler.nowMs + delayMs);
+  }
+
+  /** Returns whether the path is blocked, or has lost or delayed a frame since then. */
+  isDisturbed(from: number, to: number, sinceMs: number): boolean {
+    return this.isBlocked(from, to) || this.#disturbedUntilMs[from * this.#nodes + to]! > sinceMs;
   }
 
   /** Stops all frames from one node to another. Frames in flight arrive only when the path is free again. */

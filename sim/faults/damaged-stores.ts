@@ -86,6 +86,7 @@ export class DamagedStores {
   #whileDown(node: ClusterNode, isStopped: boolean, work: () => void): void {
     const wasRunning = node.state !== 'down';
     if (isStopped && wasRunning) this.#cluster.kill(node, 'keep');
+    this.#cluster.faults.record('damage', node.id);
     work();
     if (isStopped && wasRunning) this.#cluster.startLater(node, this.#random.exponential(this.#downMeanMs));
   }

@@ -7,14 +7,11 @@
  * - A broken link: two nodes, one of which leads a group, cannot reach each other in one or both directions. All other nodes
  *   reach both.
  */
+import { computeRecoveryMs } from '../checkers/availability.js';
 import type { SimulatedCluster } from '../cluster.js';
 import type { ClusterNode } from '../cluster-node.js';
 import type { SeededRandom } from '../env/random.js';
 import type { LastingFault, Swarm } from '../swarm.js';
-
-/** A hanging disk is noticed after four election time-outs, and a broken link after some seconds. Then other nodes take over. */
-const WITHIN_ELECTION_TIMEOUTS = 12;
-const WITHIN_EXTRA_MS = 8_000;
 
 /** Returns the lasting fault of this run, if its nodes can have it. */
 export function selectLastingFault({ lastingFault, syncStrategy }: Swarm): LastingFault {
@@ -35,7 +32,7 @@ export class LastingFaultTest {
     const { nodes } = cluster;
     this.#cluster = cluster;
     this.#hangs = swarm.lastingFault === 'hanging disk';
-    this.withinMs = WITHIN_ELECTION_TIMEOUTS * swarm.electionTimeoutMs + WITHIN_EXTRA_MS;
+    this.withinMs = computeRecoveryMs(swarm);
     const leader = random.pick(random.pick(nodes).server?.status.groupStatus() ?? []).leader;
     this.#victim = nodes.find(({ id }) => id === leader) ?? random.pick(nodes);
     this.#other = random.pick(nodes.filter((node) => node !== this.#victim));

@@ -86,6 +86,7 @@ export class LostSlots {
     this.#cluster.within(victim.id, () => {
       if (!replica.repairSlots([slot])) return;
       replica.machine.clearSlot(slot);
+      this.#cluster.faults.record('damage', victim.id);
       this.lost++;
     });
   }
@@ -101,6 +102,7 @@ export class LostSlots {
       // With fewer than three replicas there is no majority that agrees.
       if (holders.length < 3 || follower === undefined || this.#changed.has(slot)) continue;
       this.#changed.add(slot);
+      this.#cluster.faults.record('damage', getReplicaNode(follower));
       follower.machine.installRecord(0, Buffer.from(key), Buffer.from('-1'), 1, 0);
     }
   }

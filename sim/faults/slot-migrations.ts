@@ -21,8 +21,9 @@ export class SlotMigrationOperator {
   readonly #pauses: SeededRandom;
   readonly #everyMs: number;
   readonly #keys: () => readonly string[];
-  /** The latest time at which the last move may have been requested. */
-  #stoppedAtMs: number | undefined;
+  /** When the requests for migrations were sent that have not been confirmed. */
+  readonly #unconfirmedMs = new Set<number>();
+  #isStopped = false;
 
   /** `keys` returns the keys that clients currently use. */
   constructor(
@@ -41,14 +42,14 @@ export class SlotMigrationOperator {
   start(): void {
     if (this.#everyMs === 0) return;
     this.#cluster.later(this.#random.exponential(this.#everyMs), () => {
-      if (this.#stoppedAtMs !== undefined) return;
+      if (this.#isStopped) return;
       this.#move();
       this.start();
     });
   }
 
   stop(): void {
-    this.#stoppedAtMs = this.#cluster.nowMs;
+    this.#isStopped = true;
     this.#resume();
   }
 
@@ -83,7 +84,11 @@ export class SlotMigrationOperator {
     });
     if (isProbed) return;
     // If the request fails or gets no response, another one follows.
-    this.#cluster.within(id, () => void server?.admin.slots.plan([{ first, last, group }]).catch(() => {}));
+    this.#cluster.within(id, () => {
+      const { nowMs } = this.#cluster;
+      this.#unconfirmedMs.add(nowMs);
+      server?.admin.slots.plan([{ first, last, group }]).then(() => this.#unconfirmedMs.delete(nowMs), () => {});
+    });
   }
 
   /** The newest map of a running node. */
@@ -94,7 +99,7 @@ export class SlotMigrationOperator {
 
   /** Whether all planned slots have arrived and every node knows it. A request for a move may be repeated until its time-out. */
   get areAllMigrated(): boolean {
-    if (this.#everyMs > 0 && this.#cluster.nowMs < (this.#stoppedAtMs ?? 0) + LIMITS.requestTimeoutMs)
+    if (this.#cluster.nowMs < Math.max(...this.#unconfirmedMs) + LIMITS.requestTimeoutMs)
       return false;
     const { epoch, moves } = this.map;
     return (

@@ -7,7 +7,7 @@ const WRITE = { index: 7, term: 2, payload: Buffer.from('write') };
 const REPLACEMENT = { ...WRITE, payload: Buffer.alloc(0) };
 
 function createChecker(...holders: readonly string[]): LogAgreement {
-  const checker = new LogAgreement((payload) => payload.length);
+  const checker = new LogAgreement((payload) => payload.length, { nowMs: 0 });
   for (const node of holders) checker.committed(node, GROUP, WRITE, true);
   return checker;
 }

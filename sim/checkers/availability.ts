@@ -1,0 +1,225 @@
+/**
+ * Checks that a connected majority serves while faults last: a healthy node that reaches a healthy majority of a key's group must
+ * write and read that key within the recovery time of `docs/operate/membership.md`.
+ *
+ * The time counts from when a fault last began or ended on that node or on a member of that group. Faults elsewhere excuse nothing.
+ */
+import { describeReadinessReasons } from '../../src/replication/readiness-reason.js';
+import type { SimulatedCluster } from '../cluster.js';
+import type { ClusterNode } from '../cluster-node.js';
+import { CALM_NETWORK } from '../network-faults.js';
+import { EVENTUAL_BUCKET, SECOND_BUCKET } from '../node.js';
+import { patchMethod } from '../patch.js';
+import { probeKeys, selectKeys, sendProbe } from '../probes.js';
+import type { RunUntil } from '../scenario.js';
+import type { Swarm } from '../swarm.js';
+import type { Fault, FaultKind } from './fault-log.js';
+import { findGroupQuorum, findQuorums, type GroupViews, type Quorum } from './quorums.js';
+import { SimulationViolation } from './violation.js';
+
+const CHECK_EVERY_MS = 100;
+const PROBE_EVERY_MS = 300;
+/** Up to four to notice a silent leader or a hanging disk, and the rest for elections. */
+const RECOVERY_ELECTION_TIMEOUTS = 8;
+/** For links to be dialled again, or to take a detour. */
+const RECOVERY_LINKS_MS = 5000;
+/** Frames and syncs in sequence that an election, a catch-up and a probe take. This matters only where they are slow. */
+const RECOVERY_STEPS = 50;
+/** These rejections come from a quorum that works, and other checkers judge them. */
+const SERVED_CODES: readonly unknown[] = ['CLOCK_DRIFT', 'OUT_OF_MEMORY'];
+const DISRUPTIONS: readonly FaultKind[] = ['crash', 'pause', 'disk', 'link', 'damage'];
+
+export function computeRecoveryMs({ electionTimeoutMs, network, disk }: Swarm): number {
+  const stepMs = network.minimumLatencyMs + network.meanExtraLatencyMs + disk.syncMeanMs;
+  return Math.ceil(
+    RECOVERY_ELECTION_TIMEOUTS * electionTimeoutMs + RECOVERY_LINKS_MS + RECOVERY_STEPS * stepMs,
+  );
+}
+
+/** One key at one node. */
+interface Target {
+  readonly node: ClusterNode;
+  readonly bucket: string;
+  readonly key: string;
+  /** The last time at which the node need not have served the key. */
+  excusedAtMs: number;
+  /** When the latest successful probe was sent. */
+  servedAtMs: number;
+  probedAtMs: number;
+  lastError: string;
+}
+
+export class Availability {
+  readonly #cluster: SimulatedCluster;
+  readonly #recoveryMs: number;
+  readonly #loggedBuckets: readonly string[];
+  /** When each node was last ready, and so had repaired all earlier damage. */
+  readonly #readyAtMs = new Map<string, number>();
+  #targets: Target[] = [];
+  #checkedAtMs = 0;
+  #isHolding = false;
+
+  constructor(cluster: SimulatedCluster, swarm: Swarm) {
+    this.#cluster = cluster;
+    this.#recoveryMs = computeRecoveryMs(swarm);
+    // That fault gives slots other owners without telling their logs.
+    this.#loggedBuckets = swarm.replicaChangesEveryMs > 0 ? [] : ['default', SECOND_BUCKET];
+  }
+
+  start(): void {
+    const { nodes, layout, nowMs } = this.#cluster;
+    const keys = probeKeys(this.#cluster);
+    const times = { excusedAtMs: nowMs, servedAtMs: 0, probedAtMs: 0 };
+    for (const { name: bucket, quorum } of layout.buckets) {
+      if (!(quorum === undefined ? this.#loggedBuckets : [EVENTUAL_BUCKET]).includes(bucket)) continue;
+      for (const node of nodes)
+        for (const key of selectKeys(node, keys))
+          this.#targets.push({ node, bucket, key, ...times, lastError: 'no reply' });
+    }
+  }
+
+  /**
+   * Keeps the current partitions and dead nodes until every connected majority has served, and ends the check. Most faults would
+   * otherwise be over sooner than the recovery time.
+   */
+  async holdFaults(until: RunUntil): Promise<void> {
+    const { fabric, nodes, nowMs } = this.#cluster;
+    const dead = nodes.filter(({ state }) => state === 'down');
+    for (const node of dead) node.awayUntilMs = Number.POSITIVE_INFINITY;
+    fabric.faults = CALM_NETWORK;
+    const release = patchMethod(fabric, 'healAll', () => () => {});
+    this.#isHolding = true;
+    for (const target of this.#targets) target.servedAtMs = 0;
+    for (const target of this.#targets) target.excusedAtMs = nowMs;
+    // A fault that ends meanwhile starts the time again.
+    await until(() => this.#targets.length === 0, 3 * this.#recoveryMs);
+    this.#targets = [];
+    release();
+    for (const node of dead) node.awayUntilMs = 0;
+  }
+
+  /** Called after each event. */
+  tick(): void {
+    const { nodes, nowMs } = this.#cluster;
+    if (this.#targets.length === 0 || nowMs < this.#checkedAtMs + CHECK_EVERY_MS) return;
+    const views: GroupViews = {
+      maps: nodes.flatMap(({ server }) => server?.status.map() ?? []),
+      statuses: nodes.flatMap(({ server }) => server?.status.groupStatus() ?? []),
+    };
+    for (const { id, server } of nodes) if (server?.status.ready() === true) this.#readyAtMs.set(id, nowMs);
+    const healthy = new Set(nodes.filter((node) => this.#isHealthy(node)).map(({ id }) => id));
+    this.#targets = this.#targets.filter((target) => {
+      const quorums = this.#findQuorums(views, target);
+      const isDue = quorums?.every((quorum) => this.#reaches(target.node.id, quorum, healthy)) === true;
+      if (this.#isHolding && (!isDue || target.servedAtMs > 0)) return false;
+      if (!isDue || this.#haveFaultsChanged(target.node, quorums)) target.excusedAtMs = nowMs;
+      if (isDue) this.#check(target, quorums, healthy);
+      return true;
+    });
+    this.#checkedAtMs = nowMs;
+  }
+
+  /** A node that has started at another address also needs a change of the map. */
+  #findQuorums(views: GroupViews, { node, bucket, key }: Target): Quorum[] | undefined {
+    const quorums = findQuorums(views, bucket, key);
+    const hasMoved = ({ id, machine }: ClusterNode): boolean =>
+      (id === node.id || quorums?.some(({ nodes }) => nodes.includes(id)) === true) &&
+      views.maps.some((map) => map.nodes.find((known) => known.id === id)?.grpc !== machine.address);
+    return quorums !== undefined && this.#cluster.nodes.some(hasMoved)
+      ? [...quorums, findGroupQuorum(views, 0)]
+      : quorums;
+  }
+
+  #isHealthy({ id, state, server, failure, isLeaving }: ClusterNode): boolean {
+    const { faults, nowMs } = this.#cluster;
+    if (state === 'down' || failure !== undefined || isLeaving || faults.has(id, ['pause', 'disk'], nowMs))
+      return false;
+    // A node that has lost data, or has never had any, may need more than a majority to get it.
+    const readyAtMs = this.#readyAtMs.get(id);
+    if (readyAtMs === undefined || faults.has(id, ['damage'], readyAtMs)) return false;
+    const logs = (server?.status.groupStatus() ?? []).flatMap((status) => [
+      status,
+      ...(status.furtherLogs ?? []),
+    ]);
+    return logs.every(({ local }) => local?.isInDoubt !== true);
+  }
+
+  #areConnected(one: string, other: string): boolean {
+    const { nodes, fabric } = this.#cluster;
+    const [from, to] = [one, other].map((wanted) => nodes.findIndex(({ id }) => id === wanted));
+    return !fabric.isBlocked(from!, to!) && !fabric.isBlocked(to!, from!);
+  }
+
+  /** Returns whether the node and enough healthy members all reach each other. */
+  #reaches(node: string, { nodes, tolerated }: Quorum, healthy: ReadonlySet<string>): boolean {
+    const hasClique = (candidates: readonly string[], size: number): boolean =>
+      size <= 0 ||
+      candidates.some((one, position) =>
+        hasClique(
+          candidates.slice(position + 1).filter((other) => this.#areConnected(one, other)),
+          size - 1,
+        ),
+      );
+    const reached = nodes.filter((member) => healthy.has(member) && this.#areConnected(node, member));
+    return healthy.has(node) && hasClique(reached, nodes.length - tolerated);
+  }
+
+  /** Returns whether a fault of the node or of the members has begun or ended since the last check. */
+  #haveFaultsChanged(node: ClusterNode, quorums: readonly Quorum[]): boolean {
+    const { faults, nodes, nowMs } = this.#cluster;
+    const sinceMs = this.#checkedAtMs;
+    const involved = nodes.filter(
+      ({ id }) => id === node.id || quorums.some(({ nodes }) => nodes.includes(id)),
+    );
+    const isChange = (fault: Fault): boolean => {
+      const { peer, fromMs, untilMs } = fault;
+      if (peer !== undefined && !involved.some(({ id }) => id === peer)) return false;
+      // On a link that is not blocked, each late or lost frame is a new fault.
+      return (
+        fromMs >= sinceMs || untilMs <= nowMs || (peer !== undefined && this.#areConnected(fault.node, peer))
+      );
+    };
+    return involved.some(
+      ({ id, startedAtMs }) => startedAtMs >= sinceMs || faults.list(id, DISRUPTIONS, sinceMs).some(isChange),
+    );
+  }
+
+  #check(target: Target, quorums: readonly Quorum[], healthy: ReadonlySet<string>): void {
+    const { nowMs } = this.#cluster;
+    const { node, bucket, key, lastError } = target;
+    const waitedMs = nowMs - Math.max(target.excusedAtMs, target.servedAtMs);
+    if (waitedMs > this.#recoveryMs)
+      throw new SimulationViolation(
+        'availability',
+        `${node.id} reaches a quorum of ${quorums.map(({ nodes }) => nodes.join(' ')).join(' and of ')}, and has not served ${bucket}/${key} for ${this.#recoveryMs} ms (${lastError}): ${this.#describeFaults(healthy)}`,
+      );
+    // Probes use up steps, so they are sent only when half of the time has passed.
+    const isWanted = this.#isHolding || waitedMs > this.#recoveryMs / 2;
+    if (isWanted && nowMs >= target.probedAtMs + PROBE_EVERY_MS) this.#probe(target, 'set', nowMs);
+  }
+
+  #probe(target: Target, command: 'set' | 'get', sentAtMs: number): void {
+    target.probedAtMs = Math.max(target.probedAtMs, sentAtMs);
+    sendProbe(this.#cluster, target, command, (result) => {
+      if (result.kind !== 'reply' && !SERVED_CODES.includes(result.reply?.code))
+        target.lastError = `${command}: ${result.reply?.text ?? 'no reply'}`;
+      else if (command === 'set') this.#probe(target, 'get', sentAtMs);
+      else target.servedAtMs = Math.max(target.servedAtMs, sentAtMs);
+    });
+  }
+
+  #describeFaults(healthy: ReadonlySet<string>): string {
+    const { nodes, fabric } = this.#cluster;
+    return nodes
+      .map(({ id, index, state, server }) => {
+        const blocked = nodes
+          .filter((peer) => fabric.isBlocked(index, peer.index))
+          .map((peer) => `blocked to ${peer.id}`);
+        const reasons = describeReadinessReasons(server?.status.lifecycle.readinessReasons() ?? []);
+        return [`${id} ${state}`, ...(healthy.has(id) ? [] : ['unhealthy']), ...blocked, ...reasons].join(
+          ', ',
+        );
+      })
+      .join(' | ');
+  }
+}
