@@ -101,15 +101,13 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
   readonly #random: SeededRandom;
   readonly #moves: SeededRandom;
   readonly #swarm: Swarm;
-  readonly #checkers: Checkers;
+  readonly checkers: Checkers;
   readonly power: Power;
   readonly faults = new FaultLog(this);
   readonly placements = new Placements();
   closing = false;
   /** An endless script blocks its leader for seconds, so it is a fault, and ends with the others. */
   hasEndlessScripts = true;
-  /** Number of processes that have been killed. */
-  kills = 0;
   readonly lostDisks: LostDisk[] = [];
   /** The content of disks when they were last damaged. */
   readonly #earlier = new Map<ClusterNode, DiskImage>();
@@ -126,7 +124,7 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
     this.#random = random.fork('cluster');
     this.#moves = random.fork('moves');
     this.#swarm = swarm;
-    this.#checkers = options.checkers;
+    this.checkers = options.checkers;
     this.nodes = Array.from({ length: options.nodes }, (_, index): ClusterNode => {
       const machine = new SimulatedMachine({
         node: index,
@@ -333,7 +331,6 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
   }
 
   kill(node: ClusterNode, mode: CrashMode): void {
-    this.kills++;
     this.#end(node, this.power.chooseCrashMode(node, mode, this.nowMs));
   }
 
@@ -346,6 +343,7 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
   /** Ends a member of a ring for good, together with its machine. */
   lose(node: ClusterNode): void {
     this.kill(node, 'lose');
+    this.faults.record('damage', node.id);
     node.retired = true;
     node.isLeaving = true;
     // Only the latest lost disk counts, because `sim/chord/members.ts` waits until others hold the data of the one before.
@@ -374,12 +372,11 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
     this.rememberLayout();
     for (const node of this.nodes) {
       if (node.state === 'down') continue;
-      this.kills++;
       this.#end(node, mode);
       restart(node);
     }
     this.power.blackout(this.nowMs);
-    this.#checkers.logs.forget((committedMs) => this.mayHaveLost(committedMs));
+    this.checkers.logs.forget((committedMs) => this.mayHaveLost(committedMs));
   }
 
   get lostPower(): Power['losses'] {
@@ -464,7 +461,7 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
       const map = server.status.map();
       // Separated parts of a ring have different maps.
       if (map !== undefined && this.#swarm.topology !== 'chord')
-        this.#checkers.ownership.holds(`${node.id}, life ${node.lives}`, map);
+        this.checkers.ownership.holds(`${node.id}, life ${node.lives}`, map);
       const { phase, reason } = server.status.state();
       if (node.wiped && server.status.groupStatus().some(({ local }) => local?.member === node.id)) {
         this.report(
@@ -564,16 +561,6 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
 
   areAllUpSince(sinceMs: number): boolean {
     return this.nodes.every(({ state, startedAtMs }) => state === 'running' && startedAtMs <= sinceMs);
-  }
-
-  /** Wall times of all machines, the latest first. A machine whose clock was wrong counts as if it still were. */
-  wallTimesMs(wrongClockMs: number): readonly number[] {
-    return this.nodes
-      .map(({ machine: { clock } }) => {
-        const extraMs = clock.wasWrong ? wrongClockMs - clock.aheadMs : 0;
-        return clock.wallMs(this.nowMs) + extraMs;
-      })
-      .sort((a, b) => b - a);
   }
 
   /** Corrects the wrong clocks. */

@@ -109,6 +109,15 @@ export class Convergence {
     return this.#findDifference() === undefined;
   }
 
+  /** Returns whether the replicas are equal and no hint can change them, so that the clocks need not be waited for. */
+  isSettled(): boolean {
+    const { nodes } = this.#options.cluster;
+    return (
+      this.isReached() &&
+      nodes.every(({ server }) => (server?.status.eventual.statistics()?.hintBytes ?? 0) === 0)
+    );
+  }
+
   fail(): never {
     throw new SimulationViolation('convergence', `replicas do not become equal: ${this.#findDifference()}`);
   }

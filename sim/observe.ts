@@ -44,9 +44,12 @@ export function observeReplicas(
   let node = '';
   const replicas: AnyReplica = Replica.prototype;
   return undoAll([
+    checkers.histories.observe(),
     patchHidden(replicas, 'collect', (receiver, args, next) => {
       collecting = receiver instanceof Replica ? receiver : undefined;
       node = getReplicaNode(receiver);
+      if (receiver instanceof DataReplica)
+        checkers.histories.register(receiver.machine.feed, node, receiver.group);
       try {
         return next(args);
       } finally {

@@ -330,16 +330,14 @@ const MEASURED_FOR_MS = 10_000;
 const KIB = 1024;
 const MIB = 1024 * KIB;
 
-/** Returns the largest difference between wall clocks at this time of a run. */
-export function clockDifferenceMs(swarm: Swarm, nowMs: number): number {
-  return clockAheadMs(swarm, nowMs) + (swarm.clockJumpEveryMs > 0 ? swarm.clockStepBackMs : 0);
-}
-
 /**
  * Returns by how much a key's TTL may deviate, and by how much nodes may disagree on the time, regardless of wall clocks:
  * monotonic clocks drift, and reports between nodes arrive late.
  */
-export function timeToleranceMs(swarm: Swarm, lastingMs: number): number {
+export function timeToleranceMs(
+  swarm: Pick<Swarm, 'network' | 'clockDriftMax' | 'pauseEveryMs' | 'pauseMeanMs'>,
+  lastingMs: number,
+): number {
   const { network, clockDriftMax, pauseEveryMs, pauseMeanMs } = swarm;
   const lateMs =
     20 * network.meanExtraLatencyMs +

@@ -5,8 +5,8 @@
  * - a read finds a value that was written to the key, with the version that its write got;
  * - with r + w > n no read misses a write acknowledged before the read began, as long as fewer than w of the key's replicas have
  *   lost their disks since: it finds that version or a newer one;
- * - with read repair and 2r > n no read returns an older version than an earlier one, as long as no node crashes: repairs are
- *   acknowledged from memory;
+ * - with read repair and 2r > n no read returns an older version than an earlier one, unless a replica crashes soon after it:
+ *   repairs are acknowledged from memory;
  * - a version is assigned once, except for consecutive deletions;
  * - with w + w' > n a write that begins after another one was acknowledged gets the greater version, and so wins over it;
  * - a write that its client repeats has one version from when an attempt may have succeeded: no repeat replaces a newer record;
@@ -14,7 +14,7 @@
  *
  * A replica that has lost its disk, or the latest writes in a power failure, has forgotten which versions it accepted before: for
  * the order of writes each such loss counts as one replica less among the w of earlier writes. A write with w = 1 is kept in
- * memory by a single replica, so a crash excuses its loss; unless the bucket is durable.
+ * memory by a single replica, so a crash of a replica soon after it excuses its loss, unless the bucket is durable.
  *
  * A bucket that evicts may have lost any key, so there only found records are checked.
  *
@@ -22,6 +22,7 @@
  * one that the read must find: a deletion, or a value that may have expired, with such a version, or with an unknown one because
  * its outcome is unknown.
  */
+import { type CrashHistory, mayAssignAgain, mayHaveForgotten } from './replica-crashes.js';
 import { SimulationViolation } from './violation.js';
 
 interface LostReplica {
@@ -32,16 +33,10 @@ interface LostReplica {
 }
 
 /** Events that affected the replicas. */
-export interface ReplicaHistory {
+export interface ReplicaHistory extends CrashHistory {
   /** Virtual time. */
   readonly nowMs: number;
-  /** Number of processes that have been killed. */
-  readonly kills: number;
   readonly lostDisks: readonly LostReplica[];
-  /** Machines that have lost power in runs that acknowledge writes before they are synced. */
-  readonly lostPower: readonly LostReplica[];
-  /** Returns whether a power failure of all replicas may have lost a write that was acknowledged at this time. */
-  readonly mayHaveLost: (acknowledgedMs: number) => boolean;
 }
 
 /** A write with everything that its client knows about it. */
@@ -54,7 +49,6 @@ export interface EventualWrite {
   readonly w: number;
   readonly calledAt: number;
   readonly calledMs: number;
-  readonly killsBefore: number;
   /** Infinity while the write is in flight, or if its return is unknown. */
   returnedAt: number;
   returnedMs: number;
@@ -69,13 +63,13 @@ export interface EventualRead {
   readonly r: number;
   readonly calledAt: number;
   readonly calledMs: number;
-  readonly killsBefore: number;
 }
 
 interface PastRead {
   readonly r: number;
   readonly returnedAt: number;
-  readonly killsBefore: number;
+  readonly calledMs: number;
+  readonly returnedMs: number;
   readonly version: number;
 }
 
@@ -152,7 +146,6 @@ export class EventualKeys {
       w,
       calledAt: this.#counter++,
       calledMs: history.nowMs,
-      killsBefore: history.kills,
       returnedAt: Number.POSITIVE_INFINITY,
       returnedMs: Number.POSITIVE_INFINITY,
       version: undefined,
@@ -203,12 +196,12 @@ export class EventualKeys {
       );
     const { byVersion } = this.#key(write.key);
     const other = byVersion.get(version);
-    // After a crash, a clock that ran ahead of its wall clock may assign versions again that were lost with the process.
     const excused =
-      other !== undefined &&
-      (this.#options.history.kills > Math.min(other.killsBefore, write.killsBefore) ||
-        areOneRecord(other, write));
-    if (other !== undefined && other !== write && !excused)
+      other === undefined ||
+      other === write ||
+      areOneRecord(other, write) ||
+      mayAssignAgain(this.#options.history, version, Math.min(other.calledMs, write.calledMs));
+    if (!excused)
       this.#fail(
         write.key,
         `version ${version} is of ${describeWrite(other)} and of ${describeWrite(write)}`,
@@ -220,12 +213,12 @@ export class EventualKeys {
    * Returns the number of replicas that must still have an acknowledged write. `alsoLost` has losses that do not count for reads,
    * because reads wait until the data is back.
    */
-  #copies(key: EventualKey, write: EventualWrite, alsoLost: ReplicaHistory['lostPower'] = []): number {
+  #copies(key: EventualKey, write: EventualWrite, alsoLost: readonly LostReplica[] = []): number {
     const { history, evictsWithW = 0 } = this.#options;
     if (write.w < evictsWithW) return 0;
     if (history.mayHaveLost(write.returnedMs)) return 0;
     const isInMemory = write.w === 1 && key.members.length > 1 && this.#options.isDurable !== true;
-    if (isInMemory && history.kills > write.killsBefore) return 0;
+    if (isInMemory && mayHaveForgotten(history, write.key, write)) return 0;
     // A node that loses its disk again had no other copy to lose.
     const lost = new Set<string>();
     for (const { node, atMs, heldAny = key.members.includes(node) } of [...history.lostDisks, ...alsoLost])
@@ -239,7 +232,7 @@ export class EventualKeys {
    * acknowledged writes back.
    */
   #mustBeVisible(key: EventualKey, write: EventualWrite, r: number): boolean {
-    return this.#copies(key, write) > 0 && write.w + r > key.members.length;
+    return write.w + r > key.members.length && this.#copies(key, write) > 0;
   }
 
   // Reads
@@ -251,7 +244,6 @@ export class EventualKeys {
       r,
       calledAt: this.#counter++,
       calledMs: history.nowMs,
-      killsBefore: history.kills,
     };
   }
 
@@ -282,7 +274,12 @@ export class EventualKeys {
       );
     this.#checkOrder(key, read, version);
     if (found === undefined) return;
-    key.reads.push({ r: read.r, returnedAt: this.#counter++, killsBefore: read.killsBefore, version });
+    key.reads.push({
+      ...read,
+      returnedAt: this.#counter++,
+      returnedMs: this.#options.history.nowMs,
+      version,
+    });
     if (key.reads.length > REMEMBERED_READS) key.reads = key.reads.slice(1);
   }
 
@@ -341,10 +338,9 @@ export class EventualKeys {
   /** With read repair, a read leaves its result on r replicas. */
   #checkOrder(key: EventualKey, read: EventualRead, version: number): void {
     if (!this.#options.readRepair) return;
-    const { kills } = this.#options.history;
     for (const earlier of key.reads) {
       if (earlier.returnedAt > read.calledAt || earlier.r + read.r <= key.members.length) continue;
-      if (kills > earlier.killsBefore || version >= earlier.version) continue;
+      if (version >= earlier.version || mayHaveForgotten(this.#options.history, read.key, earlier)) continue;
       if (version === 0 && this.#options.evictsWithW !== undefined) continue;
       if (version === 0 && this.#mayBeAbsent(key, earlier.version)) continue;
       this.#fail(

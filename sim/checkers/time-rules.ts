@@ -1,9 +1,15 @@
 /** How exact times to live and versions must be, given the faults that have occurred (`docs/develop/clocks.md`). */
 import type { SimulatedCluster } from '../cluster.js';
 import { observeTime } from '../observe.js';
-import { clockDifferenceMs, type Swarm, timeToleranceMs } from '../swarm.js';
-import { type ExpiryRules, STARTED_FOR_MS } from '../workloads/expiry.js';
+import { type Swarm, timeToleranceMs } from '../swarm.js';
+import type { ExpiryRules } from '../workloads/expiry.js';
+import type { FaultKind } from './fault-log.js';
 import { requireWithinDrift } from './version-clocks.js';
+
+/** A node that started more recently may not know the time of the others yet. */
+const STARTED_FOR_MS = 2000;
+/** How long a late report can affect a node's time. */
+const REPORTS_COUNT_MS = 10_000;
 
 export class TimeRules implements ExpiryRules {
   readonly #cluster: SimulatedCluster;
@@ -22,32 +28,59 @@ export class TimeRules implements ExpiryRules {
     });
   }
 
-  isTimeKept(key: string, sinceMs: number): boolean {
-    return this.#cluster.isTimeKept(key, sinceMs) && this.#acceptedLaterClockAtMs < sinceMs;
+  /** Wall clocks matter only if most members of the key's group have started, or cluster time has leapt, while the key lived. */
+  ttlToleranceMs(key: string, writtenMs: number): number {
+    const sinceMs = writtenMs - STARTED_FOR_MS;
+    const isTimeKept = this.#cluster.isTimeKept(key, sinceMs) && this.#acceptedLaterClockAtMs < sinceMs;
+    return this.#computeToleranceMs(writtenMs) + (isTimeKept ? 0 : this.#clockDifferenceMs);
   }
 
-  toleranceMs(lastingMs: number): number {
-    return timeToleranceMs(this.#swarm, lastingMs);
-  }
-
-  /** A node that has started and reaches no other node, or only ones that have just started, uses its wall clock. */
+  /** Any node may coordinate a request, and one that has started uses its wall clock until it reaches another that has not. */
   eventualTtlToleranceMs(writtenMs: number): number {
-    const { nowMs } = this.#cluster;
-    const toleranceMs = this.toleranceMs(nowMs - writtenMs);
     const areAllUp = this.#cluster.areAllUpSince(writtenMs - STARTED_FOR_MS);
-    return areAllUp ? toleranceMs : toleranceMs + clockDifferenceMs(this.#swarm, nowMs);
+    return this.#computeToleranceMs(writtenMs) + (areAllUp ? 0 : this.#clockDifferenceMs);
   }
 
   checkVersion(version: number, w: number): void {
-    if (this.#swarm.clockJumpEveryMs > 0 || this.#acceptedLaterClockAtMs >= 0) return;
-    const { wrongClockMs, quorum } = this.#swarm;
-    const wallTimesMs = this.#cluster.wallTimesMs(wrongClockMs);
+    const wallTimesMs = this.#wallRanges.map(({ latestMs }) => latestMs).sort((a, b) => b - a);
+    // Once two nodes have taken the later of their clocks, that clock counts twice.
+    if (this.#acceptedLaterClockAtMs >= 0) wallTimesMs.unshift(wallTimesMs[0]!);
     requireWithinDrift(
       version,
       w,
       wallTimesMs,
-      quorum.maxClockDriftMs,
-      this.toleranceMs(this.#cluster.nowMs),
+      this.#swarm.quorum.maxClockDriftMs,
+      this.#computeToleranceMs(0),
+    );
+  }
+
+  get #wallRanges() {
+    const { nodes, nowMs } = this.#cluster;
+    return nodes.map(({ machine }) => machine.clock.getWallRange(nowMs));
+  }
+
+  get #clockDifferenceMs(): number {
+    const ranges = this.#wallRanges;
+    return (
+      Math.max(...ranges.map(({ latestMs }) => latestMs)) -
+      Math.min(...ranges.map(({ earliestMs }) => earliestMs))
+    );
+  }
+
+  /** Pauses and slow frames delay the reports by which all nodes agree on the time, but only those count that did occur. */
+  #computeToleranceMs(sinceMs: number): number {
+    const { nodes, faults, nowMs } = this.#cluster;
+    const { network, pauseEveryMs } = this.#swarm;
+    const hasOccurred = (kind: FaultKind): boolean =>
+      nodes.some(({ id }) => faults.has(id, [kind], sinceMs - REPORTS_COUNT_MS));
+    return timeToleranceMs(
+      {
+        clockDriftMax: this.#swarm.clockDriftMax,
+        pauseMeanMs: this.#swarm.pauseMeanMs,
+        pauseEveryMs: hasOccurred('pause') ? pauseEveryMs : 0,
+        network: hasOccurred('link') ? network : { ...network, slowFrameRate: 0 },
+      },
+      nowMs - sinceMs,
     );
   }
 }

@@ -33,7 +33,7 @@ export class WatchedKeys {
     }
     for (const { type, key: bytes, value: content, version } of changes) {
       const key = bytes.toString();
-      const value = type === 'put' ? content.toString() : undefined;
+      const value = type === 'put' ? content.toString('latin1') : undefined;
       const known = this.#keys.get(key);
       this.changes++;
       if (known !== undefined && version <= known.version)

@@ -17,7 +17,9 @@ export class MachineClock {
   skewMs: number;
   /** Additional lead while the clock is wrong. */
   aheadMs = 0;
-  wasWrong = false;
+  /** The range of skew and lead that the wall clock has shown so far. */
+  #minOffsetMs: number;
+  #maxOffsetMs: number;
   /** Ratio of this machine's monotonic time to virtual time. */
   readonly rate: number;
   /** Monotonic time at the start of virtual time. */
@@ -25,6 +27,8 @@ export class MachineClock {
 
   constructor(skewMs: number, rate: number, originMs: number) {
     this.skewMs = skewMs;
+    this.#minOffsetMs = skewMs;
+    this.#maxOffsetMs = skewMs;
     this.rate = rate;
     this.originMs = originMs;
   }
@@ -36,7 +40,16 @@ export class MachineClock {
 
   /** Returns the wall time at a virtual time. */
   wallMs(virtualMs: number): number {
+    const offsetMs = this.skewMs + this.aheadMs;
+    this.#minOffsetMs = Math.min(this.#minOffsetMs, offsetMs);
+    this.#maxOffsetMs = Math.max(this.#maxOffsetMs, offsetMs);
     return Math.floor(EPOCH_WALL_MS + virtualMs * this.rate + this.skewMs + this.aheadMs);
+  }
+
+  /** Returns the wall times that the clock would show if its greatest errors so far had lasted. */
+  getWallRange(virtualMs: number): { readonly earliestMs: number; readonly latestMs: number } {
+    const wallMs = EPOCH_WALL_MS + virtualMs * this.rate;
+    return { earliestMs: wallMs + this.#minOffsetMs, latestMs: wallMs + this.#maxOffsetMs };
   }
 }
 

@@ -190,7 +190,6 @@ export class Nemesis {
     this.counters.wrongClocks++;
     const { clock } = this.#random.fork('wrong clock').pick(this.#cluster.nodes).machine;
     clock.aheadMs = wrongClockMs;
-    clock.wasWrong = true;
   }
 
   /** Stops a node for a longer time, one node at a time. */

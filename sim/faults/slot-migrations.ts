@@ -87,7 +87,10 @@ export class SlotMigrationOperator {
     this.#cluster.within(id, () => {
       const { nowMs } = this.#cluster;
       this.#unconfirmedMs.add(nowMs);
-      server?.admin.slots.plan([{ first, last, group }]).then(() => this.#unconfirmedMs.delete(nowMs), () => {});
+      server?.admin.slots.plan([{ first, last, group }]).then(
+        () => this.#unconfirmedMs.delete(nowMs),
+        () => {},
+      );
     });
   }
 
@@ -99,8 +102,7 @@ export class SlotMigrationOperator {
 
   /** Whether all planned slots have arrived and every node knows it. A request for a move may be repeated until its time-out. */
   get areAllMigrated(): boolean {
-    if (this.#cluster.nowMs < Math.max(...this.#unconfirmedMs) + LIMITS.requestTimeoutMs)
-      return false;
+    if (this.#cluster.nowMs < Math.max(...this.#unconfirmedMs) + LIMITS.requestTimeoutMs) return false;
     const { epoch, moves } = this.map;
     return (
       moves === undefined &&

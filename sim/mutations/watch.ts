@@ -5,7 +5,6 @@ import { ChangeHistory } from '../../src/store/feed/change-history.js';
 import { StoredHistory } from '../../src/store/feed/stored-history.js';
 import { patchMethod } from '../patch.js';
 import type { Focus } from '../swarm.js';
-import { HISTORY_LOSING_FAULTS } from '../workloads/watches.js';
 import type { Mutation } from './mutation.js';
 
 export const WATCHED: Focus = {
@@ -29,7 +28,11 @@ export const WATCHED: Focus = {
 /** Slots move and the histories are tiny, but no member loses changes. So every reset is a violation. */
 const NEVER_RESET: Focus = {
   ...WATCHED,
-  ...Object.fromEntries(HISTORY_LOSING_FAULTS.map((name) => [name, 0])),
+  partitionEveryMs: 0,
+  brokenLinkEveryMs: 0,
+  pauseEveryMs: 0,
+  diskStallEveryMs: 0,
+  exchangeEveryMs: 0,
   replication: 'raft',
   crashEveryMs: 0,
   awayEveryMs: 0,

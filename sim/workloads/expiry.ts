@@ -17,14 +17,10 @@ interface Expiring {
 }
 
 const REMEMBERED = 12;
-/** A node that started more recently may not know the time of the others yet. */
-export const STARTED_FOR_MS = 2000;
 
 export interface ExpiryRules {
-  /** Returns whether the time of the key's group has continued since then. Otherwise it is unknown how long the group was down. */
-  readonly isTimeKept: (key: string, sinceMs: number) => boolean;
-  /** Returns the tolerance for a time to live of this length. */
-  readonly toleranceMs: (lastingMs: number) => number;
+  /** Returns by how much the time to live of a key may deviate that was written at this time. */
+  ttlToleranceMs(key: string, writtenMs: number): number;
 }
 
 export class ExpiryWorkload implements Workload {
@@ -81,10 +77,7 @@ export class ExpiryWorkload implements Workload {
     value: string | null,
   ): void {
     const { key, ttlMs, writtenFromMs, writtenByMs, goneByMs } = expiring;
-    const isTimeKept = this.#rules.isTimeKept(key, writtenFromMs - STARTED_FOR_MS);
-    const toleranceMs = isTimeKept
-      ? this.#rules.toleranceMs(returnedMs - writtenFromMs)
-      : Number.POSITIVE_INFINITY;
+    const toleranceMs = this.#rules.ttlToleranceMs(key, writtenFromMs);
     const fail = (what: string): never => {
       throw new SimulationViolation('expiry', `${key} with ${ttlMs} ms to live ${what}`);
     };

@@ -2,14 +2,18 @@
  * Clients that watch all keys of the default bucket: at one node for a while, then at another one from their last position. Some
  * consume their events slowly. `WatchedKeys` checks the events, and at the end each watcher's view must match the bucket. Like a
  * cache, each watcher repeatedly asks to catch up with all writes acknowledged so far, and must have them when the node confirms
- * it. No watcher may be reset, unless the faults of the run can cost every member its history.
+ * it. Each reset needs a reason (`checkReset`).
  */
+
+import { QuoinError } from '../../src/base/errors.js';
+import type { NodeServer } from '../../src/node/types.js';
 import { PositionCodec, type WatchPosition } from '../../src/services/watch/position.js';
 import type { Watch, WatchEvent } from '../../src/services/watch/watch.js';
 import { SimulationViolation } from '../checkers/violation.js';
+import { checkReset } from '../checkers/watch-resets.js';
 import { WatchedKeys } from '../checkers/watched-keys.js';
 import { expectText, type SimulatedClient } from '../client.js';
-import type { ClusterNode } from '../cluster-node.js';
+import type { SimulatedCluster } from '../cluster.js';
 import type { Swarm } from '../swarm.js';
 import { COUNTER_KEYS, type CounterWorkload } from './counters.js';
 import type { FinalRead, Workload } from './workload.js';
@@ -23,34 +27,25 @@ const SEEK_EVERY_MS = 50;
 const FINAL_SESSION_MS = 2000;
 const FINAL_TRIES = 20;
 
-/** Faults by which a member loses changes, or is out of reach for longer than a watcher waits for it. */
-export const HISTORY_LOSING_FAULTS = [
-  'partitionEveryMs',
-  'brokenLinkEveryMs',
-  'pauseEveryMs',
-  'diskStallEveryMs',
-  'fullDiskEveryMs',
-  'loseSlotsEveryMs',
-  'damageStoresEveryMs',
-  'exchangeEveryMs',
-] as const satisfies readonly (keyof Swarm)[];
-
-export interface WatchedCluster {
-  /** Number of processes that have been killed. */
-  readonly kills: number;
-  running(): readonly ClusterNode[];
-  /** Runs `work` in the process of this node, if it lives. */
-  within(id: string, work: () => void): void;
+/** Runs a call that a node may reject only while it does not serve. */
+function callWhileServing(server: NodeServer, call: () => void): void {
+  try {
+    call();
+  } catch (error) {
+    if (!(error instanceof QuoinError) || server.status.state().phase === 'serving') throw error;
+  }
 }
 
 class Watcher {
-  readonly #cluster: WatchedCluster;
+  readonly #cluster: SimulatedCluster;
   readonly #counters: CounterWorkload;
   readonly #swarm: Swarm;
   readonly keys = new WatchedKeys((key) => COUNTER_KEYS.includes(key));
-  #after: string | undefined;
+  #position: WatchPosition | undefined;
+  /** The position is behind no write that was acknowledged by this time. */
+  #syncedAtMs = 0;
 
-  constructor(cluster: WatchedCluster, counters: CounterWorkload, swarm: Swarm) {
+  constructor(cluster: SimulatedCluster, counters: CounterWorkload, swarm: Swarm) {
     this.#swarm = swarm;
     this.#cluster = cluster;
     this.#counters = counters;
@@ -76,41 +71,42 @@ class Watcher {
     if (server === undefined || bucket === undefined) return;
     const texts = new PositionCodec(server.status.map()!.clusterId, bucket.id);
     /** The acknowledged counter values when the watcher asked to catch up. */
-    let sought: ReturnType<CounterWorkload['latest']> | undefined;
+    let sought: { readonly latest: ReturnType<CounterWorkload['latest']>; readonly atMs: number } | undefined;
+    /** The time of the last confirmed sync. Only the events after it have a position that includes it. */
+    let confirmedAtMs = 0;
     const seek = (): void => {
       if (isOver) return;
-      const latest = this.#counters.latest();
+      const request = { latest: this.#counters.latest(), atMs: client.nowMs };
       atNode(() => {
-        sought = latest;
+        sought = request;
         watch?.startSync();
       });
     };
     const take = (): void => {
-      try {
+      callWhileServing(server, () => {
         const isFound = watch?.isSynced === true;
         const events = watch?.take() ?? [];
         const due = isFound ? sought : undefined;
         if (isFound) sought = undefined;
         client.later(LATENCY_MS, () => {
           if (isOver) return;
-          for (const event of events) this.#take(event, (position) => texts.write(position));
+          for (const event of events) this.#take(event, server.id);
+          if (events.length > 0) this.#syncedAtMs = Math.max(this.#syncedAtMs, confirmedAtMs);
           if (due !== undefined) {
-            this.#compare(due);
+            this.#compare(due.latest);
+            confirmedAtMs = due.atMs;
             client.later(SEEK_EVERY_MS, seek);
           }
         });
-      } catch {
-        // The node is stopping.
-      }
+      });
     };
     const takeSoon = (): void =>
       client.later(isSlow ? client.random.exponential(SLOW_MEAN_MS) : LATENCY_MS, () => atNode(take));
     atNode(() => {
-      try {
-        watch = server.data.watch(bucket, Buffer.alloc(0), this.#after, takeSoon);
-      } catch {
-        // The node does not serve.
-      }
+      const after = this.#position && texts.write(this.#position);
+      callWhileServing(server, () => {
+        watch = server.data.watch(bucket, Buffer.alloc(0), after, takeSoon);
+      });
     });
     seek();
   }
@@ -128,35 +124,28 @@ class Watcher {
     }
   }
 
-  get #mayBeReset(): boolean {
-    const { kills } = this.#cluster;
-    const swarm = this.#swarm;
-    // A new primary may lack changes that the watcher has seen.
-    return (
-      kills > 0 || swarm.replication === 'primary' || HISTORY_LOSING_FAULTS.some((name) => swarm[name] > 0)
-    );
-  }
-
-  #take(event: WatchEvent, textOfPosition: (position: WatchPosition) => string): void {
-    if (event.kind === 'reset' && !this.#mayBeReset)
-      throw new SimulationViolation(
-        'watches',
-        'a watcher was reset although no member can have lost its changes',
-      );
+  #take(event: WatchEvent, node: string): void {
+    if (event.kind === 'reset')
+      checkReset(this.#cluster, this.#swarm, {
+        node,
+        syncedAtMs: this.#syncedAtMs,
+        from: this.#position,
+        to: event.position,
+      });
     this.keys.apply(event);
-    this.#after = textOfPosition(event.position);
+    this.#position = event.position;
   }
 }
 
 export class WatchWorkload implements Workload {
   readonly name = 'watches';
   operations = 0;
-  readonly #cluster: WatchedCluster;
+  readonly #cluster: SimulatedCluster;
   readonly #counters: CounterWorkload;
   readonly #swarm: Swarm;
   readonly #watchers = new Map<string, Watcher>();
 
-  constructor(cluster: WatchedCluster, counters: CounterWorkload, swarm: Swarm) {
+  constructor(cluster: SimulatedCluster, counters: CounterWorkload, swarm: Swarm) {
     this.#swarm = swarm;
     this.#cluster = cluster;
     this.#counters = counters;
@@ -199,7 +188,9 @@ export class WatchWorkload implements Workload {
       client.read('get', [key], (result) => {
         const value = result.kind === 'reply' ? (expectText(result.reply) ?? undefined) : undefined;
         const known = watcher.keys.getValue(key);
-        if (result.kind === 'reply' && value === known) next();
+        // A watcher learns that a collection or a lock exists, but not its contents.
+        const isOtherType = result.kind === 'failed' && result.reply?.code === 'WRONG_TYPE';
+        if (isOtherType ? known !== undefined : result.kind === 'reply' && value === known) next();
         else done(`a watcher has ${key}=${known ?? 'absent'}, and the bucket ${value ?? 'absent'}`);
       });
     };

@@ -1,6 +1,8 @@
 /** The checker of eventual buckets: the histories that it must reject, and those that it must accept. */
 import { beforeEach, describe, expect, it } from 'vitest';
 import { EventualKeys, type EventualWrite } from '../../sim/checkers/eventual-keys.js';
+import { FaultLog } from '../../sim/checkers/fault-log.js';
+import type { CrashHistory } from '../../sim/checkers/replica-crashes.js';
 
 const MEMBERS = ['n1', 'n2', 'n3'];
 
@@ -8,7 +10,8 @@ type Losses = { node: string; atMs: number }[];
 
 let history: {
   nowMs: number;
-  kills: number;
+  faults: FaultLog;
+  placements: CrashHistory['placements'];
   lostDisks: Losses;
   lostPower: Losses;
   mayHaveLost: (acknowledgedMs: number) => boolean;
@@ -16,7 +19,18 @@ let history: {
 let keys: EventualKeys;
 
 beforeEach(() => {
-  history = { nowMs: 100, kills: 0, lostDisks: [], lostPower: [], mayHaveLost: () => false };
+  history = {
+    nowMs: 100,
+    faults: new FaultLog({
+      get nowMs() {
+        return history.nowMs;
+      },
+    }),
+    placements: { listHolders: () => MEMBERS, listNodesWithOrdinal: () => ['n1'] },
+    lostDisks: [],
+    lostPower: [],
+    mayHaveLost: () => false,
+  };
   keys = create(true, 0);
 });
 
@@ -105,12 +119,28 @@ describe('a read whose quorum overlaps that of an acknowledged write', () => {
     expect(read(2, 'b', 20)).toThrow(/missed 'c'/);
   });
 
-  it('is counted without writes in the memory of one replica once a process has died', () => {
+  it('is counted without writes in the memory of one replica once a replica has died', () => {
     written('a', 10, 1);
+    history.faults.record('crash', 'n4');
     expect(read(3, null, 0)).toThrow(/found nothing/);
-    history.kills++;
+    history.faults.record('crash', 'n1');
     expect(read(3, null, 0)).not.toThrow();
   });
+
+  it.each([
+    ['n1', false],
+    ['n2', true],
+  ])(
+    'after a late crash of n1, while the disk of %s stalls, must have a write with w = 1: %s',
+    (stalled, isKept) => {
+      written('a', 10, 1);
+      history.faults.begin('disk', stalled);
+      history.nowMs += 2000;
+      history.faults.record('crash', 'n1');
+      if (isKept) expect(read(3, null, 0)).toThrow(/found nothing/);
+      else expect(read(3, null, 0)).not.toThrow();
+    },
+  );
 });
 
 describe('a read of few replicas', () => {
@@ -133,9 +163,10 @@ describe('a read of few replicas', () => {
 describe('versions', () => {
   it('are given once, but for what a crash made a clock forget', () => {
     written('a', 10, 1);
+    history.faults.record('crash', 'n2');
     const twice = keys.callWrite('k', 'b', 0, 1);
     expect(() => keys.acknowledged(twice, 10)).toThrow(/version 10 is of/);
-    history.kills++;
+    history.faults.record('crash', 'n1');
     const again = keys.callWrite('k', 'c', 0, 1);
     expect(() => keys.acknowledged(again, 10)).not.toThrow();
   });
@@ -158,13 +189,14 @@ describe('versions', () => {
 });
 
 describe('with read repair', () => {
-  it('no quorum read goes back behind another, while no node crashes', () => {
+  it('no quorum read goes back behind another, while no replica crashes', () => {
     keys.callWrite('k', 'a', 0, 2);
     keys.callWrite('k', 'b', 0, 2);
     expect(read(2, 'b', 20)).not.toThrow();
+    history.faults.record('crash', 'n4');
     expect(read(2, 'a', 10)).toThrow(/after one of 2 had found 20/);
     expect(read(2, null, 0)).toThrow(/after one of 2 had found 20/);
-    history.kills++;
+    history.faults.record('crash', 'n1');
     expect(read(2, 'a', 10)).not.toThrow();
   });
 
@@ -189,7 +221,7 @@ describe('what all nodes answer in the end', () => {
     keys.callWrite('k', 'a', 0, 2);
     keys.callWrite('k', 'b', 0, 2);
     keys.converged('k', 'b', 20, 'n1');
-    history.kills++;
+    history.faults.record('crash', 'n1');
     expect(() => keys.converged('k', 'a', 10, 'n2')).toThrow(/n1 has version 20 .* n2 has 10/);
   });
 
