@@ -1,6 +1,6 @@
 /**
  * Levels let nodes of two releases form one cluster. A level is a set of commands, messages, fields and formats. A release speaks
- * a range of levels, and a cluster uses one level, which rises when all its nodes speak a higher one. `CONTRIBUTING.md` says how
+ * a range of levels, and a cluster uses one level, which rises when all its nodes speak a higher one. `docs/internals/recipes.md` says how
  * to put something new behind a level.
  */
 import { QuoinError } from './errors.js';

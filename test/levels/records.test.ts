@@ -16,7 +16,7 @@ test.each(RELEASED)('level %i has what it had when it was released', (level) => 
     .trimEnd()
     .split('\n');
   const advice =
-    'put what is new behind the next level: see "Something new between nodes" in CONTRIBUTING.md';
+    'put what is new behind the next level: see "Something new between nodes" in docs/internals/recipes.md';
   expect(differencesFrom(recorded, contentsOf(level, SOURCES)), advice).toEqual([]);
 });
 

@@ -49,7 +49,7 @@ describe.each(findLevels(/^level-(\d+)\.txt$/))('the recorded run of level %i', 
 
   test('has the same replies, records and metadata after each entry', () => {
     const advice =
-      'change behaviour only from the next level on: see "Something new between nodes" in CONTRIBUTING.md';
+      'change behaviour only from the next level on: see "Something new between nodes" in docs/internals/recipes.md';
     expect(replay(steps), advice).toBeUndefined();
   });
 
