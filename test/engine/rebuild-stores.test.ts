@@ -1,8 +1,12 @@
 /** Damaged LMDB files are rebuilt from their readable records. Unreadable records are reported, never treated as absent. */
+
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { open } from 'lmdb';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/env/random.js';
+import { getKeyMapping, toElementsBucketId } from '../../src/base/key-mapping.js';
+import { LIMITS } from '../../src/base/limits.js';
 import { computeKeyHash, KEY_HASH_END } from '../../src/base/slots.js';
 import { openStores } from '../../src/engine/disk/open-stores.js';
 import { diskKey } from '../../src/engine/disk/record-codec.js';
@@ -57,7 +61,7 @@ test('whatever is damaged, each key has its value or is known to be damaged', as
   for (let round = 0; round < 12; round++) {
     const bytes = Buffer.from(whole);
     // A few bytes anywhere, or a page of zeros.
-    if (round % 4 === 0) bytes.fill(0, 4096 * random.integer(whole.length / 4096), 4096);
+    if (round % 4 === 0) bytes.subarray(4096 * random.integer(whole.length / 4096)).fill(0, 0, 4096);
     else for (let i = 0; i < 8; i++) bytes[random.integer(bytes.length)]! ^= 1 + random.integer(255);
     writeFileSync(file, bytes);
     await rebuildStores({ directory, clock, disk });
@@ -262,4 +266,47 @@ test('a whole RocksDB store is counted anew when the store beside it has lost no
   await home.close();
   expect(await rebuildStores({ directory, clock, disk })).toMatchObject({ damagedParts: 0 });
   expect(await countReadable(writes)).toBe(writes.length);
+});
+
+test.each([
+  [4096, 0x20],
+  [16_384, 0x41],
+  [16_384, 0x10],
+])(
+  'a store with pages of %i bytes is rebuilt whole when a byte of its page size is %i',
+  async (pageSize, byte) => {
+    await open({ path: directory, noSubdir: false, pageSize }).close();
+    const before = host();
+    for (let i = 0; i < 500; i++) {
+      const { keyHash, key, value } = writeOf(`key ${i}`, 'value');
+      before.open(BUCKET).put(keyHash, key, value!, 1, 0);
+    }
+    await checkpoint(before);
+    await before.close();
+    const file = join(directory, 'data.mdb');
+    const bytes = readFileSync(file);
+    expect(bytes.readUInt32LE(48)).toBe(pageSize);
+    bytes[49] = byte;
+    writeFileSync(file, bytes);
+    await rebuildStores({ directory, clock, disk });
+    const after = host();
+    expect(after.open(BUCKET).keyCount()).toBe(500);
+    await after.close();
+  },
+);
+
+test('the greatest number of buckets, each with keys and elements, survives a checkpoint and a restart', async () => {
+  const buckets = Array.from({ length: LIMITS.maxBuckets }, (_, id) => [
+    { ...BUCKET, id, slot: 0 },
+    { ...BUCKET, id: toElementsBucketId(id) },
+  ]).flat();
+  const key = Buffer.alloc(16);
+  const keyHash = getKeyMapping({ slot: 0 }).computeKeyHash(key);
+  const before = host();
+  for (const bucket of buckets) before.open(bucket).put(keyHash, key, key, 1, 0);
+  await checkpoint(before);
+  await before.close();
+  const after = host();
+  expect(buckets.filter((bucket) => after.open(bucket).getVersion(keyHash, key) !== 1)).toEqual([]);
+  await after.close();
 });

@@ -66,13 +66,27 @@ export function readMetaPage(file: DiskFile): MetaPage | undefined {
   return { file, pageBytes, pages, transaction, trees: newest.subarray(PAGE_SIZE_AT, LAST_PAGE_AT) };
 }
 
+/**
+ * Returns the page size of a damaged file. The position of the second meta page proves it, while damage can turn the size in the first
+ * one into another valid size.
+ */
+function findPageSize(file: DiskFile): number | undefined {
+  const readField = (at: number): number => {
+    const bytes = file.readAt(at, 4);
+    return bytes.length < 4 ? 0 : bytes.readUInt32LE(0);
+  };
+  const sizes: number[] = [];
+  for (let size = MIN_PAGE_BYTES; size <= MAX_PAGE_BYTES; size *= 2) sizes.push(size);
+  return (
+    sizes.find((size) => readField(size + MAGIC_AT) === MAGIC && readField(size + PAGE_SIZE_AT) === size) ??
+    sizes.find((size) => size === readField(PAGE_SIZE_AT))
+  );
+}
+
 /** Returns the valid meta pages of a damaged file, newest first. */
 export function listMetaPages(file: DiskFile): MetaPage[] {
   const sizeBytes = file.sizeBytes();
-  const sizes = [file.readAt(PAGE_SIZE_AT, 4), file.readAt(4096 + PAGE_SIZE_AT, 4)];
-  const pageBytes = sizes
-    .map((bytes) => (bytes.length < 4 ? 0 : bytes.readUInt32LE(0)))
-    .find((size) => size >= MIN_PAGE_BYTES && size <= MAX_PAGE_BYTES && (size & (size - 1)) === 0);
+  const pageBytes = findPageSize(file);
   if (pageBytes === undefined) return [];
   const metaPages = [0, pageBytes].flatMap((at) => {
     const bytes = file.readAt(at, META_BYTES);

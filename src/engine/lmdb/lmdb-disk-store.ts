@@ -38,6 +38,11 @@ import { LmdbTable, parseDatabaseName, toDatabaseName } from './lmdb-table.js';
 import { checkDataFile, type PageGuard } from './page-guard.js';
 import { PageSearch } from './page-search.js';
 
+/**
+ * A bucket has up to four tables: its keys, its elements, and the order of each. The rest is for the built-in buckets and the node's
+ * own tables. LMDB does not store this number, so it can be raised.
+ */
+const MAX_DATABASES = 4 * LIMITS.maxBuckets + 1024;
 /** Raw bytes as keys and values. */
 const BINARY = { encoding: 'binary', keyEncoding: 'binary' } as const;
 export const NOTES = 'notes';
@@ -96,7 +101,7 @@ export class LmdbDiskStore implements DiskStore {
         path: directory,
         noSubdir: false,
         overlappingSync: false,
-        maxDbs: LIMITS.maxBuckets + 8,
+        maxDbs: MAX_DATABASES,
       });
     } catch (error) {
       this.#guard?.close();
