@@ -97,7 +97,7 @@ export interface DiskSpace {
 export interface Disk {
   /** Creates the directory and its parents when they are missing. */
   makeDirectory(path: string): void;
-  /** Names (not paths) in a directory, sorted; empty when the directory does not exist. */
+  /** Names (not paths) in a directory, sorted, without files that systems leave there; empty when the directory does not exist. */
   list(path: string): string[];
   exists(path: string): boolean;
   open(path: string, options: { create: boolean }): DiskFile;

@@ -18,6 +18,12 @@ afterEach(() => {
 });
 
 describe('The real disk', () => {
+  it('lists no files that systems leave in directories', () => {
+    for (const name of ['.DS_Store', '._1.log', 'lost+found', 'Thumbs.db', '.nfs00a1', '1.log', '.git'])
+      writeFileSync(`${directory}/${name}`, '');
+    expect(disk.list(directory)).toEqual(['.git', '1.log']);
+  });
+
   it('reads back what was written, shorter at the end of the file', () => {
     const file = disk.open(`${directory}/file`, { create: true });
     file.writeAt(3, Buffer.from('hello'));

@@ -182,6 +182,10 @@ function isDirectory(path: string): boolean {
   }
 }
 
+/** File managers, file systems and network shares leave these names in any directory. */
+const SYSTEM_FILE =
+  /^(\.DS_Store|\._.*|\.Spotlight-V100|\.fseventsd|\.Trash(es|-\d+)?|\.directory|\.nfs[\da-f]+|\.fuse_hidden[\da-f]+|\.snapshots?|\.zfs|\.(git)?keep|lost\+found|@eaDir|Thumbs\.db|desktop\.ini|\$RECYCLE\.BIN|System Volume Information)$/i;
+
 export class RealDisk implements Disk {
   readonly #space = new DiskSpaceMeter();
   #replacements = 0;
@@ -210,7 +214,9 @@ export class RealDisk implements Disk {
 
   list(path: string): string[] {
     try {
-      return readdirSync(path).sort();
+      return readdirSync(path)
+        .filter((name) => !SYSTEM_FILE.test(name))
+        .sort();
     } catch (error) {
       if (systemCode(error) === 'ENOENT') return [];
       throw diskError(error, 'list', path);

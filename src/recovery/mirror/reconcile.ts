@@ -50,9 +50,7 @@ export function reconcile({ disk, logger, directories }: ReconcileOptions): numb
     SMALL_FILES.some((name) => disk.exists(`${directory}/${name}`));
   const [hasPrimary, hasMirror] = [isThere(primary), isThere(mirror)];
   if (!hasMirror) {
-    const foreignFiles = disk
-      .list(mirror)
-      .filter((name) => !name.startsWith('LOCK') && name !== 'lost+found');
+    const foreignFiles = disk.list(mirror).filter((name) => !name.startsWith('LOCK'));
     if (foreignFiles.length > 0)
       throw new QuoinError(
         'FOREIGN_DIRECTORY',
