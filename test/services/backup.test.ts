@@ -1,4 +1,4 @@
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { SeededRandom } from '../../sim/env/random.js';
 import { patchMethod, undoAll } from '../../sim/patch.js';
 import { asError } from '../../src/base/errors.js';
@@ -273,4 +273,21 @@ describe('a backup', () => {
     expect(values.get('key:8')).toBe('newer');
     expect(values.get('key:29')).toBe('29');
   });
+});
+
+test('a quiet node runs its event loop between the blocks of a backup', async () => {
+  const world = new NodeWorld('quiet', 1);
+  const [node] = (await world.startAll({ buckets: [{ ...DEFAULT_BUCKET, keys: 'together' }] })) as [Node];
+  for (let key = 0; key < 8; key++) await world.run(node, ['SET', key, Buffer.alloc(300_000)]);
+  const take = vi.spyOn(GroupCopy.prototype, 'take');
+  onTestFinished(() => take.mockRestore());
+  const backup = (async () => {
+    for await (const chunk of node.admin.backups.make({})) expect(chunk).toBeInstanceOf(Buffer);
+  })();
+  await world.until('the first block is read', () => take.mock.calls.length > 0);
+  // All promises settle here, while the simulated event loop stands still.
+  await new Promise((resolve) => setImmediate(resolve));
+  expect(take).toHaveBeenCalledTimes(1);
+  await world.settled(backup);
+  expect(take.mock.calls.length).toBeGreaterThanOrEqual(8);
 });

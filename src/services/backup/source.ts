@@ -172,13 +172,14 @@ export class BackupSource {
   async #throttled(read: () => Buffer): Promise<Buffer> {
     const { clock } = this.#parts.env;
     const startMs = clock.monotonicMs();
-    const handle = read();
+    const response = read();
     const tookMs = clock.monotonicMs() - startMs;
-    if (tookMs > 0 && this.#isBusy(startMs))
-      await new Promise<void>((resolve) => {
-        clock.setTimer(tookMs * PAUSE_FACTOR, resolve);
-      });
-    return handle;
+    await new Promise<void>((resolve) => {
+      if (tookMs > 0 && this.#isBusy(startMs)) clock.setTimer(tookMs * PAUSE_FACTOR, resolve);
+      // Without this, a backup of local groups is one chain of promises, during which no heartbeat is sent and no client is read.
+      else clock.defer(resolve);
+    });
+    return response;
   }
 
   #isBusy(nowMs: number): boolean {
