@@ -21,6 +21,8 @@ import type { MessageReceiver } from './runtime.js';
 const ACKNOWLEDGEMENT_MS = 50;
 /** After its work a node writes the result and collects its garbage. It counts as busy for as long again as it has worked, and at least this long. */
 const MIN_RECOVERY_MS = 1000;
+/** A late acknowledgement may still be unread when the next notice is sent, so one that is missing proves nothing. */
+const MAX_UNANSWERED = 3;
 
 type Notice =
   | { readonly kind: 'busy'; readonly id: number; readonly durationMs: number }
@@ -49,6 +51,12 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
   #id = 0;
   #announcedMs = 0;
   readonly #awaitedPeers = new Set<NodeId>();
+  /** The notices that each peer has not responded to: their number, and when the first was sent. */
+  readonly #unanswered = new Map<NodeId, { readonly count: number; readonly sinceMs: number }>();
+  /** Until when this node's own work explains the silence of each peer. */
+  readonly #excusedUntilMs = new Map<NodeId, number>();
+  /** The peers that the current notice is likely to reach. */
+  #notifiedPeers: NodeId[] = [];
   #timer: Timer | undefined;
   readonly #waiting = new Set<Driven>();
 
@@ -77,6 +85,13 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
     this.#noteBusy(self, durationMs);
     const notice = { kind: 'busy', id: ++this.#id, durationMs } as const;
     for (const peer of peers.linkedIds()) if (this.#send(peer, notice)) this.#awaitedPeers.add(peer);
+    const nowMs = clock.monotonicMs();
+    this.#notifiedPeers = [...this.#awaitedPeers].filter((peer) => {
+      const { count = 0, sinceMs = nowMs } = this.#unanswered.get(peer) ?? {};
+      this.#unanswered.set(peer, { count: count + 1, sinceMs });
+      return count < MAX_UNANSWERED || nowMs - sinceMs < MIN_RECOVERY_MS || this.isBusy(peer, nowMs);
+    });
+    this.#excuseNotifiedPeers();
     this.#state = this.#awaitedPeers.size === 0 ? 'ready' : 'sent';
     if (this.#state === 'sent') this.#timer = clock.setTimer(ACKNOWLEDGEMENT_MS, () => this.#acknowledged());
   }
@@ -112,12 +127,15 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
     const { self, peers } = this.#host;
     this.#state = 'idle';
     this.#noteDone(self);
+    this.#excuseNotifiedPeers();
     for (const peer of peers.linkedIds()) this.#send(peer, { kind: 'done' });
     this.#wake();
   }
 
   receive(from: NodeId, _kind: MessageKind, _group: number, body: Buffer): void {
     const notice = decode(NOTICE, body);
+    this.#unanswered.delete(from);
+    if (!this.#notifiedPeers.includes(from)) this.#notifiedPeers.push(from);
     if (notice.kind === 'done') this.#noteDone(from);
     else if (notice.kind === 'busy') {
       this.#noteBusy(from, notice.durationMs);
@@ -144,7 +162,22 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
     return (this.#busy.get(node)?.untilMs ?? 0) > nowMs;
   }
 
+  #excuseNotifiedPeers(): void {
+    const { untilMs } = this.#busy.get(this.#host.self)!;
+    for (const peer of this.#notifiedPeers) this.#excusedUntilMs.set(peer, untilMs);
+  }
+
+  /**
+   * Returns whether work explains a peer's silence. Followers answer heartbeats, so they are silent while their leader is busy. A
+   * peer that acknowledges no notices is not excused, or a leader that is cut off would lead for as long as it stays busy.
+   */
+  isSilenceExcused(peer: NodeId, nowMs: number): boolean {
+    return this.isBusy(peer, nowMs) || (this.#excusedUntilMs.get(peer) ?? 0) > nowMs;
+  }
+
   peerDead(node: NodeId): void {
+    this.#unanswered.delete(node);
+    this.#excusedUntilMs.delete(node);
     this.#busy.delete(node);
   }
 }

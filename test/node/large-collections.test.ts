@@ -1,8 +1,10 @@
 /** Commands over large collections on whole nodes: long ones are announced, and oversized ones never reach the log. */
+
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { SimulatedProcess } from '../../sim/env/scheduler.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import { encodeTransaction } from '../../src/commands/internal/transaction.js';
+import type { Reply } from '../../src/keyspace/reply.js';
 import { BusyNotices } from '../../src/replication/busy-notices.js';
 import { CommandBatches } from '../../src/replication/log/replica/command-batches.js';
 import { DEFAULT_BUCKET, ELECTION_TIMEOUT_MS, NodeWorld } from '../support/nodes/nodes.js';
@@ -111,4 +113,24 @@ test('an oversized request is rejected, and never reaches the log', async () => 
   ])
     expect(await world.run(nodes[1]!, words)).toMatch(/about 5050000 elements, and the limit is 5000000/);
   expect(logged).not.toHaveBeenCalled();
+});
+
+test('a primary that is cut off stops acknowledging writes, although it stays busy', async () => {
+  const world = new NodeWorld('cut off while busy', 3);
+  const nodes = await world.startAll({
+    buckets: [{ ...DEFAULT_BUCKET, keys: 'together', replication: 'primary', primary: { acks: 0 } }],
+  });
+  await world.run(nodes[0]!, ['SADD', 's', ...MEMBERS]);
+  await world.pass(2000);
+  world.separate([0, 1], [2]);
+  world.separate([0], [1]);
+  const rounds: (readonly Reply[])[][] = [];
+  for (let round = 0; round < 12; round++) {
+    for (const node of nodes) world.submit(node, ['SINTERCARD', 1, 's'], { consistency: 'stale' });
+    rounds.push(nodes.map((node) => world.submit(node, ['SET', 'k', round])));
+    await world.pass(500);
+  }
+  const isAcknowledged = rounds.map((replies) => replies.flat().map(plain).includes('+OK'));
+  expect(isAcknowledged[0]).toBe(true);
+  expect(isAcknowledged.slice(6)).not.toContain(true);
 });

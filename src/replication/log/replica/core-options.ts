@@ -42,10 +42,9 @@ export function buildCoreOptions(host: ReplicaHost, start: ReplicaStart, groupLo
     isReserve,
     isBusy,
     silentMs: (candidate) => {
-      // Followers answer heartbeats, so they are silent while their leader is busy.
-      if (isBusy(candidate) || isBusy(member)) return 0;
       const node = memberIds.getNodeId(candidate);
-      return node === undefined ? Number.POSITIVE_INFINITY : host.peers.undeliveredMs(node);
+      if (node === undefined) return Number.POSITIVE_INFINITY;
+      return host.busy.isSilenceExcused(node, env.clock.monotonicMs()) ? 0 : host.peers.undeliveredMs(node);
     },
     leaderSilenceMs: timing.leaderSilenceMs,
     heartbeatIntervalMs: timing.heartbeatIntervalMs,

@@ -120,6 +120,10 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
         // An operator who appoints a primary accepts that it lacks entries that only the previous one had.
         replicasToRead: this.hasManualFailover ? 0 : 1,
         log: core.primary,
+        isSilenceExcused: (member, nowMs) => {
+          const node = host.memberIds.getNodeId(member);
+          return node !== undefined && host.busy.isSilenceExcused(node, nowMs);
+        },
         replicasAwaited: (bucketId) =>
           replicasAwaited(
             host.known.bucketsByReplication(host.protocol.replication).get(bucketId) ??

@@ -10,7 +10,7 @@
  */
 
 import type { Reply } from '../../../keyspace/reply.js';
-import type { LogStatus, PrimaryLog } from '../../../protocol/log-core.js';
+import type { LogStatus, NodeId, PrimaryLog } from '../../../protocol/log-core.js';
 import { countWitnesses } from '../../../protocol/primary/state.js';
 import type { PendingRequest } from './pending.js';
 
@@ -20,6 +20,8 @@ export interface ReplyGateOptions {
   readonly replicasAwaited: (bucketId: number) => number;
   /** Number of replicas that must have the data that a read returns. */
   readonly replicasToRead: 0 | 1;
+  /** Returns whether announced work explains a member's silence, so that it still counts as reachable. */
+  readonly isSilenceExcused: (member: NodeId, nowMs: number) => boolean;
 }
 
 /** Once the required replicas have been unreachable for this long, new writes are rejected instead of waiting for them. */
@@ -58,7 +60,9 @@ export class ReplyGate {
   updateReachability({ configuration, activePeers, leader }: LogStatus, nowMs: number): void {
     this.#nowMs = nowMs;
     const others = configuration.voters.filter((voter) => voter !== leader);
-    const active = others.filter((voter) => activePeers.has(voter)).length;
+    const active = others.filter(
+      (voter) => activePeers.has(voter) || this.#options.isSilenceExcused(voter, nowMs),
+    ).length;
     const before = this.#fewerSinceMs;
     this.#fewerSinceMs = others.map((_, fewer) => (active > fewer ? undefined : (before[fewer] ?? nowMs)));
   }
