@@ -502,7 +502,7 @@ class SlotWorld {
     const { machine } = this.#leader(group);
     const builder = new BatchBuilder();
     let found = 0;
-    machine.findExpired(0, 100_000, this.#timeMs, (bucketId, key, version) => {
+    machine.findExpired(100_000, this.#timeMs, (bucketId, key, version) => {
       found++;
       builder.addControl(bucketId, command('quoin.expire'), [key, bytes(version)]);
     });

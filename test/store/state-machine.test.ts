@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { ByteReader, DecodeError } from '../../src/base/encoding/bytes.js';
 import { InvariantViolation } from '../../src/base/errors.js';
 import { SPREAD } from '../../src/base/key-mapping.js';
-import { computeSlot, KEY_HASH_END, SLOT_COUNT } from '../../src/base/slots.js';
+import { computeSlot, SLOT_COUNT } from '../../src/base/slots.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import { encodeBucket } from '../../src/keyspace/bucket-codec.js';
 import { ErrorReply, OK } from '../../src/keyspace/reply.js';
@@ -328,7 +328,7 @@ describe('expiry', () => {
     expect(machine.run('DBSIZE')).toBe(0);
   });
 
-  test('is found bit by bit and carried out through the log at the version that was found', () => {
+  test('is found, and carried out through the log at the version that was found', () => {
     const machine = new TestMachine({ buckets: [bucketOf(0), bucketOf(2)] });
     for (let i = 0; i < 40; i++) machine.run('SET', `k${i}`, 'v', ...(i % 2 === 0 ? ['PX', 10] : []));
     machine.bucketId = 2;
@@ -336,17 +336,9 @@ describe('expiry', () => {
     machine.bucketId = 0;
     machine.nowMs += 10;
     const found = new Map<string, { bucketId: number; key: Buffer; version: number }>();
-    let token = 0;
-    let rounds = 0;
-    do {
-      const next = machine.machine.findExpired(token, 7, machine.nowMs, (bucketId, key, version) =>
-        found.set(`${bucketId}/${key.toString()}`, { bucketId, key, version }),
-      );
-      expect(next === 0 || next > token).toBe(true);
-      token = next;
-      rounds++;
-    } while (token !== 0);
-    expect(rounds).toBeGreaterThan(5);
+    machine.machine.findExpired(1000, machine.nowMs, (bucketId, key, version) =>
+      found.set(`${bucketId}/${key.toString()}`, { bucketId, key, version }),
+    );
     expect(found.size).toBe(30);
     // One of them is written again meanwhile.
     machine.run('SET', 'k0', 'again');
@@ -560,7 +552,5 @@ describe('the slots of a group', () => {
     ]);
     const machine = new TestMachine({ slots: ranges });
     expect(machine.machine.slots.size).toBe(12);
-    // The search for expired keys goes on from run to run, and starts over at the end.
-    expect(machine.machine.findExpired(KEY_HASH_END - 1, 10, START_MS, () => undefined)).toBe(0);
   });
 });

@@ -14,6 +14,7 @@
  * A collection is stored as a metadata record, and its elements are in a key space of their own
  * (`element-space.ts`). The same holds for a large string and its chunks (`types/large-strings/chunked-string.ts`).
  */
+
 import { getKeyMapping, type KeyMapping } from '../../base/key-mapping.js';
 import type { KeyRange } from '../../base/key-range.js';
 import { FIRST_LEVEL } from '../../base/levels.js';
@@ -30,6 +31,7 @@ import type { UndoList } from '../../keyspace/undo-list.js';
 import { decodeMetadata, encodeString, isMarked } from '../../types/collections/stored-value.js';
 import type { ChunkingOptions } from '../../types/large-strings/chunked-call.js';
 import { ChunkedString, readDisplayValue, readString } from '../../types/large-strings/chunked-string.js';
+import { ExpirySearch } from '../expiry/expiry-search.js';
 import type { ElementMemory, RetentionEnforcer } from '../expiry/retention.js';
 import type { ChangeFeed } from '../feed/change-feed.js';
 import type { RecordCopies } from '../machine/record-copies.js';
@@ -93,6 +95,7 @@ export class BucketKeySpace implements KeySpace {
   bucket: BucketDescription;
   readonly engine: Engine;
   readonly keyMapping: KeyMapping;
+  readonly expiry: ExpirySearch;
   readonly #parts: KeySpaceParts;
   readonly #slots: SlotSet;
   readonly #isReflected: (slot: number) => boolean;
@@ -120,14 +123,6 @@ export class BucketKeySpace implements KeySpace {
   #use = NO_USE;
   #reading = false;
   #logTimeMs = 0;
-  /** False once a complete walk has found no record that expires, and none was written since: then no search is needed. */
-  #mayExpire = true;
-  /**
-   * The state of the `findExpired` scan: the key hash that it has reached without a gap, and whether it has seen a record with an
-   * expiry.
-   */
-  #walkedTo = -1;
-  #walkFoundExpiry = false;
   /** Caches the hash of the last key, because a command accesses the same key several times. */
   #lastKey: Buffer = NO_BYTES;
   #lastKeyHash: number;
@@ -144,6 +139,7 @@ export class BucketKeySpace implements KeySpace {
     this.#emptyKeyHash = this.keyMapping.computeKeyHash(NO_BYTES);
     this.#lastKeyHash = this.#emptyKeyHash;
     this.#slots = parts.slots;
+    this.expiry = new ExpirySearch(this, parts.slots);
     this.#isReflected = parts.isReflected;
   }
 
@@ -328,8 +324,8 @@ export class BucketKeySpace implements KeySpace {
       this.engine.damage.addDescribed(this.getKeyHash(key), key, value);
       return;
     }
-    if (expiresAtMs !== 0) this.noteExpiry();
     const keyHash = this.getKeyHash(key);
+    if (expiresAtMs !== 0) this.expiry.add(keyHash, expiresAtMs);
     this.changedAt = this.version;
     this.#feed.listener?.keyChanged(keyHash);
     this.#noteReplaced(keyHash, key, value.length);
@@ -585,7 +581,7 @@ export class BucketKeySpace implements KeySpace {
         wanted.value.equals(current.value)
       ) {
         missing.delete(name);
-        if (wanted.expiresAtMs !== 0) this.noteExpiry();
+        if (wanted.expiresAtMs !== 0) this.expiry.add(keyHash, wanted.expiresAtMs);
       }
       return true;
     });
@@ -594,56 +590,9 @@ export class BucketKeySpace implements KeySpace {
       this.install(key, value, version, expiresAtMs);
   }
 
-  get mayExpire(): boolean {
-    return this.#mayExpire;
-  }
-
-  /** Notes that there may be a record that expires. */
-  noteExpiry(): void {
-    this.#mayExpire = true;
-    this.#walkFoundExpiry = true;
-  }
-
-  /**
-   * Visits up to `maxKeys` records in a range of key hashes, whatever their expiry, and reports those that have expired
-   * at `nowMs`. Returns the hash to continue with. Keys with the same hash are never separated.
-   */
-  findExpired(
-    fromKeyHash: number,
-    toKeyHash: number,
-    maxKeys: number,
-    nowMs: number,
-    found: (bucketId: number, key: Buffer, version: number) => void,
-  ): number {
-    if (!this.#mayExpire) return toKeyHash;
-    if (fromKeyHash === 0) {
-      this.#walkedTo = 0;
-      this.#walkFoundExpiry = false;
-    }
-    const withoutGap = this.#walkedTo >= 0 && fromKeyHash <= this.#slots.nextKeyHash(this.#walkedTo);
-    let next = toKeyHash;
-    let left = maxKeys;
-    let lastKeyHash = -1;
-    this.#slots.forEachPart(fromKeyHash, toKeyHash, (start, end) => {
-      let shouldContinue = true;
-      this.engine.scanVersions(start, end, (keyHash, key, version, expiresAtMs) => {
-        if (left <= 0 && keyHash !== lastKeyHash) {
-          next = keyHash;
-          shouldContinue = false;
-          return false;
-        }
-        lastKeyHash = keyHash;
-        left--;
-        if (expiresAtMs === 0) return true;
-        this.#walkFoundExpiry = true;
-        if (expiresAtMs <= nowMs) found(this.bucket.id, key, version);
-        return true;
-      });
-      return shouldContinue;
-    });
-    this.#walkedTo = withoutGap ? Math.max(this.#walkedTo, next) : -1;
-    if (this.#walkedTo >= KEY_HASH_END && !this.#walkFoundExpiry) this.#mayExpire = false;
-    return next;
+  /** Returns the number of records that `removeExpired` deletes for this key. */
+  countRemovedWith(_key: Buffer): number {
+    return 1;
   }
 }
 

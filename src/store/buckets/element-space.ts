@@ -12,11 +12,11 @@
  */
 
 import { invariant } from '../../base/errors.js';
-import { slotPrefix } from '../../base/key-mapping.js';
 import { type KeyRange, toKeyRange } from '../../base/key-range.js';
 import { keyHashToSlot, slotToFirstKeyHash } from '../../base/slots.js';
 import { quoinExpire } from '../../commands/internal/buckets/quoin-expire.js';
 import type { EngineRecord } from '../../engine/record.js';
+import { getIntactRecord } from '../../engine/repair/damage.js';
 import type { KeyRanks, OrderVisitor } from '../../engine/types.js';
 import {
   type CollectionId,
@@ -39,7 +39,6 @@ import {
   encodeMetadata,
 } from '../../types/collections/stored-value.js';
 import { ChunkedString } from '../../types/large-strings/chunked-string.js';
-import type { Effect } from '../scripts/trial/effects.js';
 import { BucketKeySpace, type ElementKeySpace, type KeySpaceParts } from './bucket-key-space.js';
 import { Garbage, SLICE } from './garbage.js';
 
@@ -49,15 +48,9 @@ const CLUSTERED_LEVEL = 2;
 const FEW = 16;
 /** A discarded range of up to this many elements is deleted immediately. */
 const FEW_OF_RANGE = 256;
-/** The number of remembered removal markers that one `findExpired` call reports, besides the expired keys that it finds. */
-const MARKERS_PER_CALL = 8;
-/** The maximum number of removal markers that a replica remembers. Others are found like expired keys. */
-const MAX_REMEMBERED_MARKERS = 10_000;
 
 export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
   readonly #owner: BucketKeySpace;
-  /** The keys and versions of the removal markers that this replica has seen. */
-  readonly #removalMarkers = new Map<string, { readonly key: Buffer; readonly version: number }>();
   readonly garbage: Garbage;
   /** The number of collections that the current command has created. */
   #created = { version: 0, count: 0 };
@@ -114,13 +107,6 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
   override uninstall(key: Buffer): boolean {
     if (isRemovalMarkerKey(key)) this.garbage.invalidateMarker(key);
     return super.uninstall(key);
-  }
-
-  override applyEffect(effect: Effect): void {
-    const { key, record } = effect;
-    super.applyEffect(effect);
-    if (record !== undefined && isRemovalMarkerKey(key) && this.isExpired(record))
-      this.#rememberRemovalMarker(Buffer.from(key), this.version);
   }
 
   isExpiredAt(expiresAtMs: number): boolean {
@@ -206,21 +192,13 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
 
   /** Writes a removal marker. An empty `end` covers all keys that begin with `from`. */
   #writeRemovalMarker(from: Buffer, end: Buffer): void {
-    const key = removalMarkerKey(from);
-    this.write(key, end, Math.max(1, this.nowMs));
-    this.#rememberRemovalMarker(key, this.version);
-  }
-
-  #rememberRemovalMarker(key: Buffer, version: number): void {
-    if (this.#removalMarkers.size < MAX_REMEMBERED_MARKERS)
-      this.#removalMarkers.set(key.toString('latin1'), { key, version });
+    this.write(removalMarkerKey(from), end, Math.max(1, this.nowMs));
   }
 
   /** Deletes the next batch of elements under a removal marker, or an element that has expired. */
   override removeExpired(key: Buffer, version: number): boolean {
     const keyHash = this.keyMapping.computeKeyHash(key);
     const slot = keyHashToSlot(keyHash);
-    this.#removalMarkers.delete(key.toString('latin1'));
     if (!this.mayWrite(slot)) return false;
     const record = this.engine.get(keyHash, key);
     if (record === undefined || record.version !== version || !this.isExpired(record)) return false;
@@ -229,9 +207,7 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
     const keys = this.#listKeys(slot, range, SLICE);
     for (const each of keys) this.erase(each);
     this.garbage.invalidateMarker(key);
-    if (keys.length < SLICE) return this.erase(key);
-    this.#rememberRemovalMarker(Buffer.from(key), version);
-    return false;
+    return keys.length < SLICE && this.erase(key);
   }
 
   /** Removes an expired element, and the collection too if that was its last element. */
@@ -270,19 +246,14 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
     );
   }
 
-  override findExpired(
-    fromKeyHash: number,
-    toKeyHash: number,
-    maxKeys: number,
-    nowMs: number,
-    found: (bucketId: number, key: Buffer, version: number) => void,
-  ): number {
-    let left = MARKERS_PER_CALL;
-    for (const { key, version } of this.#removalMarkers.values()) {
-      if (left-- === 0) break;
-      found(this.bucket.id, key, version);
-    }
-    return super.findExpired(fromKeyHash, toKeyHash, maxKeys, nowMs, found);
+  override countRemovedWith(key: Buffer): number {
+    if (!isRemovalMarkerKey(key)) return 1;
+    const { engine } = this;
+    const marker = getIntactRecord(engine, this.keyMapping.computeKeyHash(key), key);
+    const range = marker && decodeRemovalMarker(key, marker.value);
+    const ranks = engine.keyOrder?.ranks;
+    if (range?.to === undefined || ranks === undefined || engine.damage.size > 0) return SLICE;
+    return 1 + Math.min(SLICE, ranks.findRank(range.to) - ranks.findRank(range.from));
   }
 
   override clearRange(fromKeyHash: number, toKeyHash: number): void {
@@ -303,9 +274,5 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
   override clearSlot(slot: number): void {
     super.clearSlot(slot);
     this.garbage.invalidateSlot(slot);
-    if (this.#removalMarkers.size === 0) return;
-    const prefix = slotPrefix(slot).toString('latin1');
-    for (const name of this.#removalMarkers.keys())
-      if (name.startsWith(prefix)) this.#removalMarkers.delete(name);
   }
 }

@@ -290,10 +290,13 @@ export class OpenBuckets {
 
   /** Makes these slots, whose records were imported from another group, part of this group. */
   join(slots: readonly number[]): void {
-    for (const { keyspace } of this.#open.values()) {
-      keyspace.noteExpiry();
-      keyspace.enforcer?.access.join(this.#host.group, slots);
-    }
+    for (const { keyspace } of this.#open.values()) keyspace.enforcer?.access.join(this.#host.group, slots);
+  }
+
+  /** Makes the search for expired records cover a slot of which another group may have written records. */
+  searchExpired(slot: number): void {
+    for (const { keyspace } of this.#open.values())
+      if (keyspace.engine.keyCountInSlot(slot) > 0) keyspace.expiry.addSlot(slot);
   }
 
   /** Replaces all records with key hashes in [fromKeyHash, toKeyHash) with `records`. */

@@ -78,8 +78,11 @@ export class GroupCommandRunner {
       dropBucket: (bucketId) => this.#buckets.drop(bucketId),
       isBucketOpen: (bucketId) => this.#buckets.has(bucketId),
       clearAllBuckets: () => this.#buckets.clearKeys(),
-      removeExpired: (bucketId, key, version) =>
-        this.#prepared(bucketId)?.keyspace.removeExpired(key, version) ?? false,
+      removeExpired: (bucketId, key, version) => {
+        const keyspace = this.#prepared(bucketId)?.keyspace;
+        keyspace?.expiry.noteRemovalApplied();
+        return keyspace?.removeExpired(key, version) ?? false;
+      },
       evict: (bucketId, key, version) => this.#prepared(bucketId)?.keyspace.evict(key, version) ?? false,
       getVersion: (bucketId, key) => {
         const open = this.#prepared(bucketId);

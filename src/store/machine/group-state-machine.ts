@@ -127,15 +127,14 @@ export interface GroupStateMachine {
   /** False if no record has an expiry time. */
   readonly mayExpire: boolean;
   /**
-   * Searches for expired keys in the live state and examines at most `maxKeys`; returns the cursor to continue with. The leader
+   * Searches for expired keys, at about the cost of scanning `work` records, and returns whether more may be left. The leader
    * removes the found keys through the log (`quoin.expire`, with `expiryArguments` of the batch codec).
    */
   findExpired(
-    fromKeyHash: number,
-    maxKeys: number,
+    work: number,
     nowMs: number,
     found: (bucketId: number, key: Buffer, version: number) => void,
-  ): number;
+  ): boolean;
 
   /** Encodes the group-level state (log time, buckets, sessions) for a checkpoint or as snapshot metadata. */
   encodeMetadata(): Buffer;

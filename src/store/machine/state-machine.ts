@@ -22,7 +22,7 @@ import { toOwnerBucketId } from '../../base/key-mapping.js';
 import { FIRST_LEVEL } from '../../base/levels.js';
 import { LIMITS } from '../../base/limits.js';
 import { NodeLevel } from '../../base/node-level.js';
-import { KEY_HASH_END, keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../../base/slots.js';
+import { keyHashToSlot, SLOT_COUNT } from '../../base/slots.js';
 import { checkArity } from '../../commands/arity.js';
 import { findFirstKey } from '../../commands/command-keys.js';
 import type { BucketCommand, CommandDefinition } from '../../commands/definition.js';
@@ -44,6 +44,7 @@ import { ErrorReply, type Reply } from '../../keyspace/reply.js';
 import type { BucketDescription, LogEngineProvider, RequestId } from '../../keyspace/types.js';
 import type { BucketKeySpace, UseOptions } from '../buckets/bucket-key-space.js';
 import { OpenBuckets } from '../buckets/open-buckets.js';
+import { NEVER } from '../expiry/expiry-tree.js';
 import type { RetentionEnforcer } from '../expiry/retention.js';
 import { ChangeFeed } from '../feed/change-feed.js';
 import { readSnapshotRecords, type SnapshotRecords } from '../feed/snapshot-records.js';
@@ -679,27 +680,22 @@ class StateMachine implements GroupStateMachine {
   }
 
   get mayExpire(): boolean {
-    for (const { keyspace } of this.#buckets.values()) if (keyspace.mayExpire) return true;
+    for (const { keyspace } of this.#buckets.values()) if (keyspace.expiry.dueMs < NEVER) return true;
     return false;
   }
 
   findExpired(
-    fromKeyHash: number,
-    maxKeys: number,
+    work: number,
     nowMs: number,
     found: (bucketId: number, key: Buffer, version: number) => void,
-  ): number {
-    // All buckets scan the same range of key hashes. Each may shorten it for the following ones, and the cursor is where the
-    // shortest scan ended. Keys found beyond that are found again, which is harmless.
-    const buckets = Math.max(1, this.#buckets.count);
-    const budget = Math.max(1, Math.floor(maxKeys / buckets));
-    // A missing slot may be unreadable, so the scan stops before it and resumes after it.
-    const missing = this.#missing.nextFrom(keyHashToSlot(fromKeyHash));
-    if (missing === keyHashToSlot(fromKeyHash)) return slotToFirstKeyHash(missing + 1) % KEY_HASH_END;
-    let next = missing === undefined ? KEY_HASH_END : slotToFirstKeyHash(missing);
-    for (const { keyspace } of this.#buckets.values())
-      next = keyspace.findExpired(fromKeyHash, next, budget, nowMs, found);
-    return next >= KEY_HASH_END ? 0 : this.slotTable.slots.nextKeyHash(next) % KEY_HASH_END;
+  ): boolean {
+    const due = [...this.#buckets.values()]
+      .map(({ keyspace }) => keyspace)
+      .filter(({ expiry }) => expiry.dueMs <= nowMs);
+    for (const { bucket, expiry } of due)
+      for (const { key, version } of expiry.find(work / due.length, nowMs, this.#missing))
+        found(bucket.id, key, version);
+    return due.some(({ expiry }) => expiry.hasBacklog);
   }
 
   // Snapshots

@@ -108,6 +108,7 @@ export class MigrationApplier {
     reader.end();
     for (const { slot } of here) missing.delete(slot);
     buckets.join([...here].map(({ slot }) => slot).filter((slot) => table.isHeld(slot)));
+    for (const { slot } of imported) buckets.searchExpired(slot);
     const absent = imported.filter((moved) => !here.has(moved)).map(({ slot }) => slot);
     this.#host.declareMissing(absent);
     missing.markUndamaged(absent);

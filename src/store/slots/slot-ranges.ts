@@ -1,5 +1,5 @@
 /** The slots of one replica group as sorted, disjoint runs, with the queries that the state machine needs. */
-import { KEY_HASH_END, keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../../base/slots.js';
+import { keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../../base/slots.js';
 
 /** Adjacent slots, both ends included. */
 export interface SlotRange {
@@ -64,16 +64,6 @@ export class SlotSet {
     for (const range of this.ranges)
       if (slot >= range.first && slot <= range.last) return slotToFirstKeyHash(range.last + 1);
     return keyHash;
-  }
-
-  /** Returns the first owned key hash at or after `keyHash`, or `KEY_HASH_END`. */
-  nextKeyHash(keyHash: number): number {
-    const slot = keyHashToSlot(keyHash);
-    for (const range of this.ranges) {
-      if (slot < range.first) return slotToFirstKeyHash(range.first);
-      if (slot <= range.last) return keyHash;
-    }
-    return KEY_HASH_END;
   }
 
   /** Visits the parts of [fromKeyHash, toKeyHash) that are owned, in order, until the visitor returns false. */

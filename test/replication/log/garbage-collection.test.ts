@@ -15,7 +15,7 @@ test.each(['noeviction', 'lru'] as const)(
     const { machine } = world.leader().replica;
     world.until('the bound is known', () => machine.retention.has(0));
     // The background search would hide whether the writes do it.
-    machine.findExpired = () => 0;
+    machine.findExpired = () => false;
     const keeper = machine.retention.get(0)!;
     let mostBytes = 0;
     for (let round = 0; round < 20; round++) {

@@ -135,7 +135,7 @@ export class DataReplica extends Replica<PendingRequest> implements SlotReplica 
     this.#time.follow(machine.logTimeMs, host.env.clock.monotonicMs());
     this.#buckets = new LogBuckets(this);
     this.#maintenance = new RetentionMaintenance(this);
-    this.#expiry = new ExpiryMaintenance(this);
+    this.#expiry = new ExpiryMaintenance(this, clock);
     this.#batches = new CommandBatches(this, {
       time: this.#time,
       level: host.level,

@@ -1,41 +1,50 @@
-/** The leader's search for keys that have expired. Their removal goes through the log. */
-import { KEY_HASH_END } from '../../../base/slots.js';
+/**
+ * The leader's search for keys that have expired. Their removal goes through the log.
+ *
+ * While there is a backlog, each tick has a round. A busy node ticks late and then does more in each round, so that removals keep
+ * up with its writers.
+ */
 import { registeredCommand } from '../../../commands/registry.js';
-import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import type { Clock } from '../../../env/env.js';
 import type { KeyAtVersion, RemovingReplica } from './retention-maintenance.js';
 
+/** Without a backlog, the keys that expire within this time share an entry. */
 const INTERVAL_MS = 100;
-const KEYS_PER_ROUND = 512;
+/** The work of a round, in scanned records (`store/expiry/expiry-search.ts`). It takes a few milliseconds. */
+const MIN_WORK = 4096;
+const MAX_WORK = 8 * MIN_WORK;
+/** The additional work for each millisecond that a round of a backlog is late. */
+const WORK_PER_LATE_MS = 256;
+/** The search takes at most this share of the event loop's time. */
+const SHARE = 0.25;
 
 const EXPIRE = registeredCommand('quoin.expire');
 
 export class ExpiryMaintenance {
   readonly #replica: RemovingReplica;
-  readonly #machine: Pick<GroupStateMachine, 'findExpired'>;
-  #nextKeyHash = 0;
+  readonly #clock: Pick<Clock, 'monotonicMs'>;
+  #hasBacklog = false;
   nextDueMs = 0;
 
-  constructor(replica: RemovingReplica) {
+  constructor(replica: RemovingReplica, clock: Pick<Clock, 'monotonicMs'>) {
     this.#replica = replica;
-    this.#machine = replica.machine;
+    this.#clock = clock;
   }
 
   /** Continues the search when it is due. */
   tick(nowMs: number, logTimeMs: number): void {
     if (nowMs < this.nextDueMs) return;
-    this.nextDueMs = nowMs + INTERVAL_MS;
+    const lateMs = this.#hasBacklog ? nowMs - this.nextDueMs : 0;
+    const work = Math.min(MIN_WORK + lateMs * WORK_PER_LATE_MS, MAX_WORK);
     const found = new Map<number, KeyAtVersion[]>();
-    this.#nextKeyHash = this.#machine.findExpired(
-      this.#nextKeyHash,
-      KEYS_PER_ROUND,
-      logTimeMs,
-      (bucketId, key, version) => {
-        const keys = found.get(bucketId);
-        if (keys === undefined) found.set(bucketId, [{ key, version }]);
-        else keys.push({ key, version });
-      },
-    );
-    if (this.#nextKeyHash >= KEY_HASH_END) this.#nextKeyHash = 0;
+    const beganMs = this.#clock.monotonicMs();
+    this.#hasBacklog = this.#replica.machine.findExpired(work, logTimeMs, (bucketId, key, version) => {
+      const keys = found.get(bucketId);
+      if (keys === undefined) found.set(bucketId, [{ key, version }]);
+      else keys.push({ key, version });
+    });
+    const tookMs = this.#clock.monotonicMs() - beganMs;
+    this.nextDueMs = nowMs + Math.max(tookMs / SHARE, this.#hasBacklog ? 0 : INTERVAL_MS);
     for (const [bucketId, keys] of found) this.#replica.addRemovals(bucketId, EXPIRE, keys);
   }
 }
