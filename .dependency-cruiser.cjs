@@ -109,17 +109,18 @@ module.exports = {
       severity: 'error',
       comment:
         'The simulator runs whole nodes, without listeners and the command line. Only sim/resp drives Redis connections and restores.',
-      from: { path: '^sim/', pathNot: '^sim/resp/' },
+      from: { path: '^sim/', pathNot: '^sim/(resp|mutations)/' },
       to: { path: '^src/(api|embed|cli|testing)/|^(bench|test)/' },
     },
     {
       name: 'simulated-connections-stay-narrow',
       severity: 'error',
-      comment: 'Of the servers and the command line, sim/resp needs only Redis connections and the restore.',
-      from: { path: '^sim/resp/' },
+      comment:
+        'Of the servers and the command line, sim/resp and the planted bugs need only Redis connections and the restore.',
+      from: { path: '^sim/(resp|mutations)/' },
       to: {
         path: '^src/(api|embed|cli|testing)/|^(bench|test)/',
-        pathNot: '^src/(api/(resp|auth)|cli/backup)/',
+        pathNot: '^src/(api/(resp|auth|operations)|cli/backup)/',
       },
     },
     {

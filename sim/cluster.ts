@@ -1,63 +1,35 @@
 /**
- * A cluster of real nodes on simulated machines: starts and kills them, carries clients' requests to them, and reports everything
- * that a node must not do (an exception, a broken invariant, a failure without a cause).
- *
- * Invariants:
- * - a client's answer reaches it in an event of the simulator, so that no client code runs inside a node;
- * - a request in flight at a node that is killed ends as 'maybe' (writes may have happened).
+ * A cluster of real nodes on simulated machines, which faults kill and damage. `gateway.ts` carries requests to the nodes, and
+ * `supervisor.ts` judges their failures.
  */
 
-import { asError, QuoinError } from '../src/base/errors.js';
 import { getKeyMapping } from '../src/base/key-mapping.js';
-import { getLevel } from '../src/base/levels.js';
 import { computeSlot } from '../src/base/slots.js';
 import type { ClusterMap } from '../src/cluster/map.js';
-import { commandByName } from '../src/commands/registry.js';
-import type { NodeServer } from '../src/node/types.js';
-import { isStoreDamage } from '../src/recovery/damaged-store.js';
 import type { Checkers } from './checkers/checkers.js';
 import { FaultLog } from './checkers/fault-log.js';
-import {
-  isDueToDamagedLog,
-  isDueToFailedSync,
-  isDueToFullDisk,
-  mayStopWith,
-} from './checkers/node-failures.js';
 import { Placements } from './checkers/placements.js';
-import { SimulationViolation } from './checkers/violation.js';
-import type { Attempt, AttemptResult, ClusterGateway, SimulatedClient } from './client.js';
+import type { Attempt, AttemptResult, ClusterGateway } from './client.js';
 import type { ClusterNode } from './cluster-node.js';
 import { type DiskImage, SimulatedDisk } from './env/disk.js';
 import { SimulatedMachine } from './env/env.js';
 import type { CrashMode } from './env/inode.js';
 import type { SimulatedFabric } from './env/network.js';
 import type { SeededRandom } from './env/random.js';
-import type { ScheduledEvent, Scheduler, SimulatedProcess } from './env/scheduler.js';
+import type { ScheduledEvent, Scheduler } from './env/scheduler.js';
 import { NodeStorage } from './env/storage.js';
 import { MisplacedDisk } from './faults/misplaced-disk.js';
 import { Power } from './faults/power.js';
 import { withLostSegments, withRottenEntries } from './faults/rotten-log.js';
-import { isTooOld, NEWER_RELEASE, OLDER_RELEASE } from './faults/updates.js';
-import { InFlightAttempt } from './in-flight-attempt.js';
+import { NEWER_RELEASE, OLDER_RELEASE } from './faults/updates.js';
+import { CLIENT_LATENCY_MS, Gateway } from './gateway.js';
 import { eventualReplicas, startNode } from './node.js';
-import { toScript } from './scripts.js';
 import { findShardNodeId } from './shards.js';
+import { type ClusterCounters, RESTART_MS, Supervisor } from './supervisor.js';
 import type { Swarm } from './swarm.js';
-import type { BucketAdministration } from './workloads/buckets.js';
 
-/** How long a client waits for a change of the cluster map. */
-const ADMINISTRATION_TIMEOUT_MS = 3_000;
-const WATCH_INTERVAL_MS = 250;
-const CLIENT_LATENCY_MS = 0.2;
-/** Delay before a node that did not start is started again. */
-const RESTART_MS = 500;
 /** Time after which the last messages of a node have arrived. Its disk is not exchanged before. */
 const MISPLACING_MS = 5_000;
-
-/** Returns whether the node ended because it has left the cluster. */
-export function hasLeft({ failure }: Pick<ClusterNode, 'failure'>): boolean {
-  return failure instanceof QuoinError && failure.code === 'NODE_REMOVED';
-}
 
 /** A disk that was replaced by an empty one, or lost together with its machine. */
 export interface LostDisk {
@@ -65,16 +37,6 @@ export interface LostDisk {
   readonly atMs: number;
   /** The replicas of keys change, so the disk may have held any key. */
   readonly heldAny?: boolean;
-}
-
-export interface ClusterCounters {
-  starts: number;
-  refusedStarts: number;
-  /** Number of starts at another address than before. */
-  moves: number;
-  refusedMisplacements: number;
-  refusedOlderReleases: number;
-  excusedFailures: number;
 }
 
 export interface ClusterOptions {
@@ -86,7 +48,7 @@ export interface ClusterOptions {
   readonly checkers: Checkers;
 }
 
-export class SimulatedCluster implements ClusterGateway, BucketAdministration {
+export class SimulatedCluster implements ClusterGateway {
   readonly nodes: readonly ClusterNode[];
   readonly fabric: SimulatedFabric;
   readonly counters: ClusterCounters = {
@@ -102,18 +64,16 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
   readonly #moves: SeededRandom;
   readonly #swarm: Swarm;
   readonly checkers: Checkers;
+  readonly gateway: Gateway;
+  readonly supervisor: Supervisor;
   readonly power: Power;
   readonly faults = new FaultLog(this);
   readonly placements = new Placements();
   closing = false;
-  /** An endless script blocks its leader for seconds, so it is a fault, and ends with the others. */
-  hasEndlessScripts = true;
   readonly lostDisks: LostDisk[] = [];
   /** The content of disks when they were last damaged. */
   readonly #earlier = new Map<ClusterNode, DiskImage>();
   clocksHealedAtMs = 0;
-  /** The attempt that is being submitted to a node at this moment. */
-  submitting: { version: number | undefined } | undefined;
   #violation: Error | undefined;
   #layout: ClusterMap | undefined;
 
@@ -169,7 +129,8 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
       };
     });
     this.power = new Power(swarm, this.nodes);
-    this.#watch();
+    this.gateway = new Gateway(this, scheduler, swarm);
+    this.supervisor = new Supervisor(this, swarm, this.checkers, this.#random);
   }
 
   get nowMs(): number {
@@ -240,7 +201,7 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
           node.undoFlip = undefined;
         },
         (error: unknown) => {
-          if (process.alive) this.#startFailed(node, error);
+          if (process.alive) this.supervisor.startFailed(node, error);
         },
       );
     });
@@ -253,34 +214,6 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
 
   startLater(node: ClusterNode, delayMs: number): void {
     this.later(delayMs, () => this.start(node));
-  }
-
-  /** A node may refuse to start only because of damage that the simulator has caused. */
-  #startFailed(node: ClusterNode, error: unknown): void {
-    node.failure = asError(error);
-    if (node.isLeaving && hasLeft(node)) {
-      this.kill(node, 'keep');
-      return;
-    }
-    if (this.#refusedOlderRelease(node, error)) return;
-    // When there are other nodes, the node gets the missing data from them.
-    const isAlone = this.nodes.length === 1 || node.wiped;
-    const damaged = isAlone && isDueToDamagedLog(node, error);
-    const diskFailed =
-      isDueToFailedSync(node, error) ||
-      isDueToFullDisk(node, error) ||
-      (node.hasNewDamage && isStoreDamage(error));
-    if (!damaged && this.#refusedMisplaced(node, error)) return;
-    if (!damaged && !diskFailed) {
-      this.report(new SimulationViolation('start', `${node.id} does not start: ${describeError(error)}`));
-      return;
-    }
-    this.counters.refusedStarts++;
-    this.kill(node, 'lose');
-    // The operator restores the damaged file from a backup.
-    node.undoFlip?.();
-    node.undoFlip = undefined;
-    this.startLater(node, RESTART_MS);
   }
 
   /** Replaces a disk by an older copy, or truncates its log. */
@@ -307,27 +240,6 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
       this.kill(node, 'keep');
       node.misplaced.restoreNewest();
     }
-  }
-
-  /** The node refuses the exchanged disk, so the operator restores the right one. */
-  #refusedMisplaced(node: ClusterNode, error: unknown): boolean {
-    if (!node.misplaced.isPending || !(error instanceof QuoinError) || !MISPLACED.has(error.code))
-      return false;
-    this.counters.refusedMisplacements++;
-    this.kill(node, 'keep');
-    node.misplaced.restoreNewest();
-    this.startLater(node, RESTART_MS);
-    return true;
-  }
-
-  /** The node has stopped because the level has risen, so the operator gives it the newer release. */
-  #refusedOlderRelease(node: ClusterNode, error: unknown): boolean {
-    if (!isTooOld(node, error)) return false;
-    this.counters.refusedOlderReleases++;
-    this.kill(node, 'keep');
-    node.release = NEWER_RELEASE;
-    this.startLater(node, RESTART_MS);
-    return true;
   }
 
   kill(node: ClusterNode, mode: CrashMode): void {
@@ -438,74 +350,9 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
     }
   }
 
-  /** Handles a replica that gave up, which only damage to its disk excuses. */
-  replicaFailed(nodeId: string, logNumber: number, error: unknown): void {
-    const node = this.nodes.find((candidate) => candidate.id === nodeId);
-    const process = node?.machine.process;
-    if (node === undefined || process === undefined || !process.alive) return;
-    if (mayStopWith(node, error) || isTooOld(node, error)) return;
-    if (error instanceof SimulationViolation) this.report(error);
-    this.report(
-      new SimulationViolation(
-        'replica',
-        `${nodeId} stopped its replica of log ${logNumber}: ${describeError(error)}`,
-      ),
-    );
-  }
-
-  /** Checks the maps of all nodes regularly, and whether nodes failed without an excuse. */
-  #watch(): void {
-    for (const node of this.nodes) {
-      const { server } = node;
-      if (server === undefined) continue;
-      const map = server.status.map();
-      // Separated parts of a ring have different maps.
-      if (map !== undefined && this.#swarm.topology !== 'chord')
-        this.checkers.ownership.holds(`${node.id}, life ${node.lives}`, map);
-      const { phase, reason } = server.status.state();
-      if (node.wiped && server.status.groupStatus().some(({ local }) => local?.member === node.id)) {
-        this.report(
-          new SimulationViolation(
-            'lost disk',
-            `${node.id} is in a Raft group as who it was before it lost its disk`,
-          ),
-        );
-        return;
-      }
-      if (hasLeft(node)) {
-        if (node.isLeaving) continue;
-        this.report(new SimulationViolation('members', `${node.id} was removed without a request`));
-        return;
-      }
-      if (phase === 'serving') node.misplaced.accepted();
-      if (phase !== 'failed') continue;
-      if (this.#refusedOlderRelease(node, node.failure) || this.#refusedMisplaced(node, node.failure))
-        continue;
-      if (!mayStopWith(node, node.failure)) {
-        this.report(new SimulationViolation('node', `${node.id} has failed: ${reason}`));
-        return;
-      }
-      // The operator replaces the broken part and restarts the machine, whose unsynced writes are lost.
-      this.counters.excusedFailures++;
-      this.kill(node, this.#random.chance(0.5) ? 'lose' : 'tear');
-      node.undoFlip?.();
-      node.undoFlip = undefined;
-      this.startLater(node, RESTART_MS);
-    }
-    this.later(WATCH_INTERVAL_MS, () => this.#guarded(() => this.#watch()));
-  }
-
-  #guarded(work: () => void): void {
-    try {
-      work();
-    } catch (error) {
-      this.report(error);
-    }
-  }
-
   /** Remembers the layout while all nodes run, because later there may be no node that knows it. */
-  rememberLayout(): void {
-    this.#layout = this.layout;
+  rememberLayout(layout = this.layout): void {
+    this.#layout = layout;
   }
 
   get hasFormed(): boolean {
@@ -573,105 +420,16 @@ export class SimulatedCluster implements ClusterGateway, BucketAdministration {
     return this.nodes.filter((node) => node.state === 'running');
   }
 
-  attempt(random: SeededRandom, attempt: Attempt, done: (result: AttemptResult) => void): void {
-    const candidates = this.running();
-    if (candidates.length === 0) {
-      this.later(CLIENT_LATENCY_MS, () => done({ kind: 'failed', reply: undefined }));
-      return;
-    }
-    const home = candidates.find(({ index }) => index === attempt.home);
-    const { scriptRate, topology } = this.#swarm;
-    const isScript =
-      scriptRate > 0 && topology !== 'chord' && attempt.bucket === 'default' && random.chance(scriptRate);
-    this.attemptAt(
-      home ?? random.pick(candidates),
-      isScript ? toScript(attempt, random, this.hasEndlessScripts) : attempt,
-      done,
-    );
-  }
-
   clusterTimeMs(random: SeededRandom): number | undefined {
     const running = this.running();
     return running.length === 0 ? undefined : random.pick(running).server?.status.clusterTimeMs();
   }
 
-  /** Sends an attempt to one node. */
+  attempt(random: SeededRandom, attempt: Attempt, done: (result: AttemptResult) => void): void {
+    this.gateway.attempt(random, attempt, done);
+  }
+
   attemptAt(node: ClusterNode, attempt: Attempt, done: (result: AttemptResult) => void): void {
-    const { server } = node;
-    const process: SimulatedProcess | undefined = node.machine.process;
-    const inFlight = new InFlightAttempt(this, node, done);
-    if (server === undefined || process === undefined) {
-      inFlight.end({ kind: 'failed', reply: undefined });
-      return;
-    }
-    const definition = commandByName(attempt.command);
-    if (definition === undefined) throw new Error(`command ${attempt.command} is not registered`);
-    this.#scheduler.schedule(CLIENT_LATENCY_MS, process, () => {
-      const bucket = server.data.bucketByName(attempt.bucket);
-      // An older node does not know a command of a later level.
-      if (bucket === undefined || getLevel(definition) > node.release.highestLevel) {
-        inFlight.end({ kind: 'failed', reply: undefined });
-        return;
-      }
-      this.submitting = inFlight;
-      server.data.submit({
-        definition,
-        bucket,
-        args: attempt.args,
-        completion: inFlight,
-        consistency: attempt.consistency,
-        ordered: false,
-        session: attempt.session,
-        quorum: attempt.quorum,
-      });
-      this.submitting = undefined;
-    });
+    this.gateway.attemptAt(node, attempt, done);
   }
-
-  create(client: SimulatedClient, name: string, done: (created: boolean) => void): void {
-    const { engine, replication } = this.#swarm;
-    this.#administer(
-      client,
-      (server) => server.admin.buckets.create({ name, replication, engine, ttlMs: 0 }),
-      done,
-    );
-  }
-
-  drop(client: SimulatedClient, name: string, done: (dropped: boolean) => void): void {
-    this.#administer(client, (server) => server.admin.buckets.drop(name), done);
-  }
-
-  #administer(
-    client: SimulatedClient,
-    act: (server: NodeServer) => Promise<unknown>,
-    done: (confirmed: boolean) => void,
-  ): void {
-    const candidates = this.running();
-    const node = candidates.length === 0 ? undefined : client.random.pick(candidates);
-    const server = node?.server;
-    const process = node?.machine.process;
-    let over = false;
-    const end = (confirmed: boolean): void => {
-      if (over) return;
-      over = true;
-      timeout.cancel();
-      this.later(0, () => done(confirmed));
-    };
-    const timeout = this.later(ADMINISTRATION_TIMEOUT_MS, () => end(false));
-    if (server === undefined || process === undefined) return;
-    this.#scheduler.schedule(CLIENT_LATENCY_MS, process, () => {
-      act(server).then(
-        () => end(true),
-        () => end(false),
-      );
-    });
-  }
-}
-
-/** Codes with which a node may refuse a disk that is not the newest. */
-const MISPLACED: ReadonlySet<string> = new Set(['LOST_DISK', 'LOG_DAMAGED', 'CHECKPOINT_DAMAGED']);
-
-function describeError(error: unknown): string {
-  if (error instanceof QuoinError) return `${error.code}: ${error.message}`;
-  return error instanceof Error ? (error.stack ?? error.message) : String(error);
 }

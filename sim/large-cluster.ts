@@ -16,6 +16,8 @@ import { SimulationViolation } from './checkers/violation.js';
 import { SimulatedClient } from './client.js';
 import { SimulatedCluster } from './cluster.js';
 import type { ClusterNode } from './cluster-node.js';
+import { drawSwarm } from './draws/base.js';
+import { focusSwarm } from './draws/focus.js';
 import { SimulatedFabric } from './env/network.js';
 import { SeededRandom } from './env/random.js';
 import { Scheduler } from './env/scheduler.js';
@@ -23,7 +25,7 @@ import { changeLimits } from './limits.js';
 import { observeReplicas } from './observe.js';
 import { patchMethod, undoAll } from './patch.js';
 import { Probes } from './probes.js';
-import { drawSwarm, focusSwarm, type Swarm } from './swarm.js';
+import type { Swarm } from './swarm.js';
 import { Trace } from './trace.js';
 import { registerTwin } from './twin.js';
 import { RegisterWorkload } from './workloads/registers.js';
@@ -129,7 +131,9 @@ class LargeClusterRun {
         logRelocationBytes: 32 * 1024,
         diskReserveBytes: 64 * 1024,
       }),
-      observeReplicas(this.#checkers, (node, log, error) => this.#cluster.replicaFailed(node, log, error)),
+      observeReplicas(this.#checkers, (node, log, error) =>
+        this.#cluster.supervisor.replicaFailed(node, log, error),
+      ),
       registerTwin(),
     ]);
     try {

@@ -3,8 +3,10 @@
  * violation (with the command that replays it), and 2 on wrong usage.
  */
 
+import { setImmediate } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { isTopology } from '../src/topology/names.js';
+import { PairTable } from './draws/table.js';
 import { MUTATIONS, mutationByName } from './mutations/index.js';
 import { UPDATED } from './mutations/levels.js';
 import { type RunResult, runSimulation } from './run.js';
@@ -13,9 +15,11 @@ import type { Focus, Swarm } from './swarm.js';
 const USAGE = `Usage: quoin sim [options]
 
 Runs a cluster of real nodes under virtual time, injects faults, and checks every guarantee.
+Several seeds end with a table of how often each feature met each fault.
 
   --seed S          seed of the run, or of the first run of a campaign (default 1)
   --seeds COUNT     number of seeds to run, counting up from --seed
+  --minutes N       count up from --seed, and start no run after this time; 0.5 is 30 seconds
   --steps N         events per run (default 100000)
   --nodes N         nodes of the cluster (default 5)
   --topology NAME   managed (default); static: shards with primaries; chord: a ring with eventual buckets alone
@@ -26,16 +30,18 @@ Runs a cluster of real nodes under virtual time, injects faults, and checks ever
 
 const DEFAULT_STEPS = 100_000;
 const DEFAULT_NODES = 5;
+const MAX_SEEDS = 1_000_000;
 const MAX_NODES = 100;
 
 interface Settings {
   readonly seed: string;
   readonly seeds: number;
+  readonly minutes: number;
   readonly steps: number;
   readonly nodes: number;
   readonly topology: Swarm['topology'];
   readonly mutation: string | undefined;
-  readonly updates?: boolean;
+  readonly updates: boolean;
   readonly json: boolean;
 }
 
@@ -57,6 +63,7 @@ function readSettings(args: string[]): Settings | 'help' {
       options: {
         seed: { type: 'string' },
         seeds: { type: 'string' },
+        minutes: { type: 'string' },
         steps: { type: 'string' },
         nodes: { type: 'string' },
         topology: { type: 'string' },
@@ -74,10 +81,14 @@ function readSettings(args: string[]): Settings | 'help' {
     const value = values[name];
     return typeof value === 'string' ? value : undefined;
   };
-  const seeds = count('seeds', text('seeds'), 1, 1, 1_000_000);
+  const hasBudget = text('minutes') !== undefined;
+  const minutes = hasBudget ? Number(text('minutes')) : Number.POSITIVE_INFINITY;
+  if (hasBudget && !(Number.isFinite(minutes) && minutes > 0))
+    throw new UsageError('--minutes must be a number above 0, such as 10 or 0.5');
+  const seeds = count('seeds', text('seeds'), hasBudget ? MAX_SEEDS : 1, 1, MAX_SEEDS);
   const seed = text('seed') ?? '1';
   if (seeds > 1 && !/^\d+$/.test(seed))
-    throw new UsageError('--seeds counts up from a --seed that is a number');
+    throw new UsageError(`--${hasBudget ? 'minutes' : 'seeds'} counts up from a --seed that is a number`);
   const topology = text('topology') ?? 'managed';
   if (!isTopology(topology)) throw new UsageError('--topology must be managed, static or chord');
   const mutation = text('mutation');
@@ -86,6 +97,7 @@ function readSettings(args: string[]): Settings | 'help' {
   return {
     seed,
     seeds,
+    minutes,
     steps: count('steps', text('steps'), DEFAULT_STEPS, 1_000, 1_000_000_000),
     nodes: count('nodes', text('nodes'), DEFAULT_NODES, 1, MAX_NODES),
     topology,
@@ -98,15 +110,14 @@ function readSettings(args: string[]): Settings | 'help' {
 /** Returns the command that repeats a run exactly. */
 export function replayCommand(
   seed: string,
-  { steps, nodes, topology, mutation, updates }: Omit<Settings, 'seed' | 'seeds' | 'json'>,
+  { steps, nodes, topology, mutation, updates }: Omit<Settings, 'seed' | 'seeds' | 'minutes' | 'json'>,
 ): string {
   const chosen = topology === 'managed' ? '' : ` --topology ${topology}`;
   const planted = mutation === undefined ? '' : ` --mutation ${mutation}`;
-  return `quoin sim --seed ${seed} --steps ${steps} --nodes ${nodes}${chosen}${updates === true ? ' --updates' : ''}${planted}`;
+  return `quoin sim --seed ${seed} --steps ${steps} --nodes ${nodes}${chosen}${updates ? ' --updates' : ''}${planted}`;
 }
 
 export async function runSimCommand(args: string[]): Promise<number> {
-  const print = (line: string): void => void process.stdout.write(`${line}\n`);
   let settings: Settings | 'help';
   try {
     settings = readSettings(args);
@@ -123,28 +134,47 @@ export async function runSimCommand(args: string[]): Promise<number> {
     for (const { name, sentence } of MUTATIONS) print(`${name.padEnd(34)} ${sentence}`);
     return 0;
   }
-  const { steps, nodes, topology, mutation, json } = settings;
-  const planted = mutation === undefined ? undefined : mutationByName(mutation);
+  const planted = settings.mutation === undefined ? undefined : mutationByName(settings.mutation);
   const restore = planted?.apply() ?? (() => {});
-  const focus: Focus = {
-    ...(settings.updates === true ? UPDATED : {}),
-    ...planted?.focus,
-    ...(topology === 'managed' ? {} : { topology }),
-  };
-  let failures = 0;
   try {
-    for (let i = 0; i < settings.seeds; i++) {
-      const seed = settings.seeds === 1 ? settings.seed : String(BigInt(settings.seed) + BigInt(i));
-      const result = await runSimulation({ seed, steps, nodes, focus });
-      const replay = replayCommand(seed, settings);
-      print(json ? jsonLine(result, replay) : textLines(result, replay));
-      if (!result.ok) failures++;
-    }
+    return await runSeeds(settings, aimFocus(settings, planted?.focus ?? {}));
   } finally {
     restore();
   }
-  if (settings.seeds > 1 && !json) print(`${settings.seeds - failures} of ${settings.seeds} seeds held`);
-  return failures === 0 ? 0 : 1;
+}
+
+/** Adds the options to the focus of a planted bug. Without a focus the runs stay plain. */
+function aimFocus({ topology, updates }: Settings, focus: Focus): Focus {
+  if (Object.keys(focus).length === 0) return focus;
+  return { ...(updates ? UPDATED : {}), ...focus, ...(topology === 'managed' ? {} : { topology }) };
+}
+
+async function runSeeds(settings: Settings, focus: Focus): Promise<number> {
+  const { steps, nodes, topology, updates, json } = settings;
+  const deadlineMs = performance.now() + settings.minutes * 60_000;
+  const table = new PairTable(settings);
+  const replays: string[] = [];
+  let runs = 0;
+  do {
+    const seed = settings.seeds === 1 ? settings.seed : String(BigInt(settings.seed) + BigInt(runs));
+    const result = await runSimulation({ seed, steps, nodes, topology, updates, focus });
+    const replay = replayCommand(seed, settings);
+    print(json ? jsonLine(result, replay) : textLines(result, replay));
+    table.add(result.switches, result.faults);
+    if (!result.ok) replays.push(replay);
+    // A run never leaves the microtask queue, so output and signals are handled here.
+    await setImmediate();
+  } while (++runs < settings.seeds && performance.now() < deadlineMs);
+  if (settings.seeds > 1 && !json) {
+    if (Object.keys(focus).length === 0) print(`\n${table.format()}`);
+    print(`${runs - replays.length} of ${runs} seeds held`);
+    for (const replay of replays) print(`  replay: ${replay}`);
+  }
+  return replays.length === 0 ? 0 : 1;
+}
+
+function print(line: string): void {
+  process.stdout.write(`${line}\n`);
 }
 
 function jsonLine(result: RunResult, replay: string): string {
@@ -153,7 +183,7 @@ function jsonLine(result: RunResult, replay: string): string {
 }
 
 function textLines(result: RunResult, replay: string): string {
-  const { ok, seed, steps, operations, simulatedMs, trace, swarm, faults, violation } = result;
+  const { ok, seed, steps, operations, simulatedMs, trace, switches, swarm, faults, violation } = result;
   const pairs = (values: object): string =>
     Object.entries(values)
       .filter(([, value]) => value !== 0)
@@ -161,6 +191,7 @@ function textLines(result: RunResult, replay: string): string {
       .join(' ');
   const lines = [
     `seed ${seed}: ${ok ? 'ok' : 'VIOLATION'}, ${steps} steps, ${operations} operations, ${(simulatedMs / 1000).toFixed(1)} s simulated, trace ${trace}`,
+    ...(switches.length > 0 ? [`  drawn: ${switches.join(', ')}`] : []),
     `  swarm: ${pairs(swarm)}`,
     `  seen: ${pairs(faults)}`,
   ];

@@ -12,6 +12,7 @@ import type { NodeStorage } from './env/storage.js';
 import { listShards } from './shards.js';
 import type { Swarm } from './swarm.js';
 import { WITH_TWIN } from './twin.js';
+import { CACHE_MAX_MEMORY_BYTES } from './workloads/cache.js';
 
 export interface NodeStart {
   readonly id: string;
@@ -40,6 +41,10 @@ export const LOOSE_BUCKET = 'loose';
 export const EVICTING_BUCKET = 'evicting';
 /** A second linearizable bucket, which exists in some runs. */
 export const SECOND_BUCKET = 'second';
+/** A linearizable bucket with `maxMemory`, which exists in some runs. */
+export const CACHE_BUCKET = 'cache';
+/** The buckets that backups are restored into. */
+export const RESTORED_BUCKETS = ['restored-1', 'restored-2', 'restored-3'];
 const EVICTING_MAX_IDLE_MS = 400;
 const EVENTUAL_REPLICAS = 3;
 
@@ -72,6 +77,29 @@ function evictingBucket(start: NodeStart): BucketSpecification {
     engine: 'memory',
     retention: { maxIdleMs: EVICTING_MAX_IDLE_MS, maxMemoryBytes: 0, eviction: 'noeviction' },
   };
+}
+
+/** Returns a bucket like `default`. */
+function linearizableBucket({ swarm }: NodeStart, name: string): BucketSpecification {
+  return {
+    name,
+    replication: swarm.replication,
+    engine: swarm.engine,
+    ttlMs: 0,
+    keys: swarm.keysTogether ? 'together' : 'spread',
+  };
+}
+
+function cacheBucket(start: NodeStart): BucketSpecification {
+  return {
+    ...linearizableBucket(start, CACHE_BUCKET),
+    engine: 'memory',
+    retention: { maxIdleMs: 0, maxMemoryBytes: CACHE_MAX_MEMORY_BYTES, eviction: start.swarm.eviction },
+  };
+}
+
+function restoredBucket(start: NodeStart, name: string): BucketSpecification {
+  return start.swarm.topology === 'chord' ? eventualBucket(start, name, 2) : linearizableBucket(start, name);
 }
 
 /** A node that joins a large cluster is given only some of its addresses. */
@@ -126,15 +154,13 @@ function buildConfiguration(start: NodeStart): NodeConfiguration {
     buckets: [
       swarm.topology === 'chord'
         ? eventualBucket(start, 'default', 1)
-        : {
-            ...{ name: 'default', replication: swarm.replication, engine: swarm.engine, ttlMs: 0 },
-            keys: swarm.keysTogether ? 'together' : 'spread',
-            historyBytes: swarm.historyBytes,
-          },
+        : { ...linearizableBucket(start, 'default'), historyBytes: swarm.historyBytes },
       ...(swarm.topology === 'static'
         ? []
         : [eventualBucket(start, EVENTUAL_BUCKET, 2), eventualBucket(start, LOOSE_BUCKET, 1)]),
       ...(swarm.evictingClients > 0 ? [evictingBucket(start)] : []),
+      ...(swarm.cacheClients > 0 ? [cacheBucket(start)] : []),
+      ...(swarm.backupClients > 0 ? RESTORED_BUCKETS.map((name) => restoredBucket(start, name)) : []),
       ...(swarm.secondReplication === ''
         ? []
         : [{ name: SECOND_BUCKET, replication: swarm.secondReplication, engine: swarm.engine, ttlMs: 0 }]),

@@ -9,9 +9,10 @@
  */
 import type { ClusterMap } from '../../src/cluster/map.js';
 import { computeRingPosition } from '../../src/placement/ring.js';
-import { hasLeft, type SimulatedCluster } from '../cluster.js';
+import type { SimulatedCluster } from '../cluster.js';
 import type { ClusterNode } from '../cluster-node.js';
 import type { SeededRandom } from '../env/random.js';
+import { hasLeft } from '../supervisor.js';
 
 /** The ring keeps at least this number of members, the number of a key's replicas. */
 const MIN_MEMBERS = 3;

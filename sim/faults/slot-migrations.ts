@@ -20,23 +20,27 @@ export class SlotMigrationOperator {
   readonly #random: SeededRandom;
   readonly #pauses: SeededRandom;
   readonly #everyMs: number;
-  readonly #keys: () => readonly string[];
+  readonly #slots: () => readonly number[];
+  /** The owners of slots when they were last picked. */
+  readonly #owners = new Map<number, number | undefined>();
+  /** Number of times that a slot had another owner when it was picked again. */
+  #arrivals = 0;
   /** When the requests for migrations were sent that have not been confirmed. */
   readonly #unconfirmedMs = new Set<number>();
   #isStopped = false;
 
-  /** `keys` returns the keys that clients currently use. */
+  /** `slots` returns the slots that clients currently use. */
   constructor(
     cluster: SimulatedCluster,
     random: SeededRandom,
     everyMs: number,
-    keys: () => readonly string[],
+    slots: () => readonly number[],
   ) {
     this.#cluster = cluster;
     this.#random = random;
     this.#pauses = random.fork('pauses');
     this.#everyMs = everyMs;
-    this.#keys = keys;
+    this.#slots = slots;
   }
 
   start(): void {
@@ -49,6 +53,7 @@ export class SlotMigrationOperator {
   }
 
   stop(): void {
+    if (this.#isStopped) return;
     this.#isStopped = true;
     this.#resume();
   }
@@ -72,12 +77,15 @@ export class SlotMigrationOperator {
     const running = this.#cluster.running();
     if (running.length === 0) return;
     const { id, server } = this.#random.pick(running);
-    const slot = this.#cluster.slotOfKey(this.#random.pick(this.#keys()));
+    const slot = this.#random.pick(this.#slots());
+    const owner = this.map.slotOwners[slot];
+    if ((this.#owners.get(slot) ?? owner) !== owner) this.#arrivals++;
+    this.#owners.set(slot, owner);
     const { groups } = this.#cluster.layout;
     const group = this.#random.pick(groups.filter((candidate) => candidate.id !== 0)).id;
     const first = Math.max(0, slot - this.#random.integer(3));
     const last = Math.min(SLOT_COUNT - 1, slot + this.#random.integer(3));
-    // These keys are also written in eventual buckets, whose replicas do not move.
+    // Each group keeps the slot of its probe, so that the probes still reach all groups.
     const isProbed = probeKeys(this.#cluster).some((key) => {
       const probed = computeSlot(Buffer.from(key));
       return probed >= first && probed <= last;
@@ -113,6 +121,13 @@ export class SlotMigrationOperator {
   /** Describes slots that have not arrived, for the message of a failed run. */
   describe(): string {
     return JSON.stringify(this.map.moves ?? []);
+  }
+
+  /** A lower bound of the completed migrations of slots in use. */
+  get migrations(): number {
+    return (
+      this.#arrivals + [...this.#owners].filter(([slot, owner]) => this.map.slotOwners[slot] !== owner).length
+    );
   }
 
   /** Number of slots whose owner is not the first one. */

@@ -8,6 +8,8 @@ export interface Workload {
   readonly name: string;
   /** Operations begun so far. */
   readonly operations: number;
+  /** Counts what was checked, for the result of the run. */
+  readonly counters?: Readonly<Record<string, number>>;
   /** Runs one operation of one client. `done` is called once. */
   operate(client: SimulatedClient, done: () => void): void;
   /** Returns the reads for the healed and quiet cluster. Each one ends with `done(true)` when it is answered. */
@@ -17,3 +19,10 @@ export interface Workload {
 }
 
 export type FinalRead = (client: SimulatedClient, done: (succeeded: boolean) => void) => void;
+
+/** A workload with the number of its clients, and their bucket unless it is `default`. */
+export interface WorkloadClients {
+  readonly workload: Workload;
+  readonly clients: number;
+  readonly bucket?: string;
+}

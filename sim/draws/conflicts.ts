@@ -1,0 +1,260 @@
+/** What cannot be in one run, and why. Nothing else restricts what a seed draws. */
+import type { TopologyName } from '../../src/topology/names.js';
+import type { FaultName } from './faults.js';
+import type { FeatureName } from './features.js';
+
+export type SwitchName = FeatureName | FaultName;
+
+/** What the command line fixes for all seeds. */
+export interface Setup {
+  readonly topology: TopologyName;
+  readonly nodes: number;
+  readonly updates: boolean;
+}
+
+/** Switches that have no effect without another one, and turn it on. */
+const NEEDS: Partial<Record<SwitchName, SwitchName>> = {
+  blackouts: 'deferred sync',
+  'mass crashes': 'crashes',
+  'flipped bits': 'crashes',
+  'suspended machines': 'pauses',
+  'most stores lost': 'damaged stores',
+  'hints alone': 'quorums of two',
+  'replica changes': 'quorums of two',
+};
+
+export function withNeeded(name: SwitchName): SwitchName[] {
+  const needed = NEEDS[name];
+  return needed === undefined ? [name] : [name, needed];
+}
+
+const EVENTUAL_CLIENTS = ['quorums of two', 'quorums of one', 'maxIdle'] as const;
+/** The checkers of these clients cannot allow for a lost write. */
+const EXACT_CLIENTS = [
+  'registers',
+  'counters',
+  'expiry',
+  'new buckets',
+  'stale reads',
+  'locks',
+  'sets',
+  'queues',
+  'chunked strings',
+  'maxMemory',
+] as const;
+const LOG_CLIENTS = [
+  ...EXACT_CLIENTS,
+  'write-once keys',
+  'transfers',
+  'watches',
+  'writes as scripts',
+  'MULTI',
+  'multi-write scripts',
+] as const;
+const DISK_LOSSES = ['wiped disk', 'flipped bits', 'outdated disks', 'damaged logs'] as const;
+const MAP_CHANGES = ['slot migrations', 'member changes', 'replica changes', 'replaced nodes'] as const;
+
+type Conflict = readonly [some: readonly SwitchName[], others: readonly SwitchName[], reason: string];
+
+const CONFLICTS: readonly Conflict[] = [
+  [
+    ['default as shipped'],
+    ['spread keys', 'primary', 'mencius', 'memory engine', 'side engine', 'stored history'],
+    'these change the bucket `default`',
+  ],
+  [['primary'], ['mencius'], 'a bucket has one replication'],
+  [['memory engine'], ['side engine'], 'a bucket has one engine'],
+  [['spread keys'], ['locks'], 'a fenced write needs its key in the slot of its lock'],
+  [
+    ['deferred sync'],
+    [...DISK_LOSSES, 'failed syncs', 'damaged stores', 'node stays dead'],
+    'an unsynced write survives a power loss only if all other copies do',
+  ],
+  [
+    ['blackouts'],
+    [...EXACT_CLIENTS, 'maxIdle'],
+    'a blackout may lose acknowledged writes, which this checker cannot tell from a defect',
+  ],
+  [
+    ['blackouts'],
+    ['slow syncs', 'disk stalls', 'lost slots'],
+    'the loss in a blackout is bounded only on sound disks',
+  ],
+  [
+    ['wrong clock'],
+    ['blackouts', 'damaged stores'],
+    'nodes that all start at once may agree on the wrong time',
+  ],
+  [
+    ['suspended machines'],
+    ['expiry', 'lease reads', 'stale reads', ...EVENTUAL_CLIENTS],
+    'TTLs, leases and bounds of staleness rely on a monotonic clock that keeps running',
+  ],
+  [
+    ['damaged stores'],
+    [
+      ...DISK_LOSSES,
+      ...MAP_CHANGES,
+      'failed syncs',
+      'lost slots',
+      'full disks',
+      'node stays dead',
+      'lasting fault',
+    ],
+    'the repair needs the remaining copies',
+  ],
+  [
+    ['quorums of one'],
+    ['damaged stores', 'damaged logs'],
+    'an acknowledged write may be on the damaged disk alone',
+  ],
+  [
+    ['maxIdle'],
+    ['damaged stores'],
+    'replicas evict by themselves, so a record may be on the damaged disk alone',
+  ],
+  [
+    ['most stores lost'],
+    ['quorums of two', 'log replicas'],
+    'the lost stores may hold all copies of a record',
+  ],
+  [
+    ['hints alone'],
+    [
+      ...DISK_LOSSES,
+      'crashes',
+      'absences',
+      'power losses',
+      'blackouts',
+      'full disks',
+      'failed syncs',
+      'damaged stores',
+      'wrong clock',
+      'clock drift',
+      'node stays dead',
+      'updates',
+      'ring changes',
+      ...MAP_CHANGES,
+    ],
+    'this fault loses or invalidates hints, which only anti-entropy makes up for',
+  ],
+  [
+    ['replica changes'],
+    [
+      ...LOG_CLIENTS,
+      'pipelines',
+      'threshold sizes',
+      'backup and restore',
+      'slot migrations',
+      'member changes',
+      'lost slots',
+      'wiped disk',
+    ],
+    'this fault reassigns slots without their logs; slot migrations move both',
+  ],
+  [
+    ['replaced nodes'],
+    [
+      ...DISK_LOSSES,
+      'slot migrations',
+      'member changes',
+      'replica changes',
+      'lost slots',
+      'lasting fault',
+      'node stays dead',
+    ],
+    'the simulated operator waits for groups that have all their members',
+  ],
+  [
+    ['log replicas'],
+    ['member changes', 'replaced nodes'],
+    'a cluster with log replicas has two data nodes here, and no third to take over',
+  ],
+  [['ring changes'], ['wiped disk', 'node stays dead'], 'a ring survives the loss of one disk at a time'],
+];
+
+/** Returns why two switches are never on together, or undefined if they can be. */
+export function findConflict(first: SwitchName, second: SwitchName): string | undefined {
+  const has = (names: readonly SwitchName[], name: SwitchName): boolean =>
+    withNeeded(name).some((one) => names.includes(one));
+  return CONFLICTS.find(
+    ([some, others]) =>
+      (has(some, first) && has(others, second)) || (has(some, second) && has(others, first)),
+  )?.[2];
+}
+
+type Exclusion = readonly [applies: (setup: Setup) => boolean, names: readonly SwitchName[], reason: string];
+
+const EXCLUSIONS: readonly Exclusion[] = [
+  [({ topology }) => topology !== 'chord', ['ring changes'], 'only --topology chord has a ring'],
+  [
+    ({ topology }) => topology === 'chord',
+    [
+      ...LOG_CLIENTS,
+      ...MAP_CHANGES,
+      'primary',
+      'mencius',
+      'stored history',
+      'second log protocol',
+      'log replicas',
+      'lease reads',
+      'small inline limit',
+      'outdated disks',
+      'damaged logs',
+      'most stores lost',
+      'lost slots',
+      'ordered failovers',
+      'lasting fault',
+    ],
+    'a ring has only eventual buckets, and no groups with logs or leaders',
+  ],
+  [
+    ({ topology }) => topology !== 'managed',
+    ['spread keys', 'primary', 'locks'],
+    'this topology fixes the replication, and spreads all keys',
+  ],
+  [
+    ({ topology }) => topology === 'static',
+    [
+      ...EVENTUAL_CLIENTS,
+      ...MAP_CHANGES,
+      'mencius',
+      'second log protocol',
+      'log replicas',
+      'new buckets',
+      'new addresses',
+    ],
+    'a file fixes the nodes and buckets of a static store, and all buckets have primaries',
+  ],
+  [
+    ({ nodes }) => nodes < 3,
+    [
+      'log replicas',
+      'broken links',
+      'wiped disk',
+      'damaged stores',
+      'lost slots',
+      'node stays dead',
+      'lasting fault',
+    ],
+    'this needs three nodes',
+  ],
+  [
+    ({ nodes }) => nodes < 2,
+    ['slot migrations', 'replica changes', 'outdated disks', 'damaged logs', 'ordered failovers'],
+    'this needs two nodes',
+  ],
+  [
+    ({ nodes }) => nodes < 4,
+    ['member changes', 'replaced nodes'],
+    'this needs a node outside of a group of three',
+  ],
+];
+
+/** Returns why no seed of this setup has the switch, or undefined if one can. */
+export function findExclusion(name: SwitchName, setup: Setup): string | undefined {
+  const exclusion = EXCLUSIONS.find(
+    ([applies, names]) => applies(setup) && withNeeded(name).some((one) => names.includes(one)),
+  );
+  return exclusion?.[2] ?? (setup.updates ? findConflict(name, 'updates') : undefined);
+}

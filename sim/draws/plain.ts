@@ -1,0 +1,76 @@
+/**
+ * Draws the swarm of a plain run, which is one without a focus.
+ *
+ * Invariants:
+ * - each switch is drawn from its own generator, so a new switch does not change what a seed draws for the others;
+ * - a drawn switch is dropped only for a reason in `conflicts.ts`. Of two that conflict the rarer one stays, so that every other
+ *   pair meets, but `default as shipped` always stays.
+ */
+import { DEFAULT_ENGINE } from '../../src/engine/engines.js';
+import type { SeededRandom } from '../env/random.js';
+import type { Focus, Swarm } from '../swarm.js';
+import { drawSwarm, withClockDriftAllowance } from './base.js';
+import { findConflict, findExclusion, type Setup, type SwitchName, withNeeded } from './conflicts.js';
+import { FAULTS } from './faults.js';
+import { FEATURES } from './features.js';
+import type { Switch } from './switch.js';
+
+export const SWITCHES: Readonly<Record<SwitchName, Switch>> = { ...FEATURES, ...FAULTS };
+const NAMES = Object.keys(SWITCHES) as SwitchName[];
+
+function getRank(name: SwitchName): number {
+  return name === 'default as shipped' ? 0 : SWITCHES[name].chance;
+}
+
+function drawSwitches(random: SeededRandom, setup: Setup): SwitchName[] {
+  const drawn = NAMES.filter((name) => random.fork(name).chance(SWITCHES[name].chance));
+  const kept: SwitchName[] = setup.updates ? ['updates'] : [];
+  // A ring has few workloads, and would often be idle.
+  if (setup.topology === 'chord') drawn.push('quorums of two');
+  for (const name of drawn.sort((a, b) => getRank(a) - getRank(b)))
+    if (
+      findExclusion(name, setup) === undefined &&
+      kept.every((other) => findConflict(name, other) === undefined)
+    )
+      kept.push(...withNeeded(name));
+  return NAMES.filter((name) => kept.includes(name));
+}
+
+function applySettings(swarm: Swarm, settings: Focus): Swarm {
+  return {
+    ...swarm,
+    ...settings,
+    limits: { ...swarm.limits, ...settings.limits },
+    network: { ...swarm.network, ...settings.network },
+    disk: { ...swarm.disk, ...settings.disk },
+    quorum: { ...swarm.quorum, ...settings.quorum },
+  };
+}
+
+/** Returns the settings that follow from the topology and the switches. */
+function deriveSettings({ topology }: Setup, switches: readonly SwitchName[]): Focus {
+  if (topology === 'static') return { topology, replication: 'primary', keysTogether: false };
+  if (topology === 'chord')
+    return {
+      topology,
+      keysTogether: false,
+      quorum: switches.includes('default as shipped') ? { engine: DEFAULT_ENGINE } : {},
+    };
+  // An operator can order a failover only where a bucket has primaries.
+  return switches.includes('ordered failovers') && !switches.includes('primary')
+    ? { secondReplication: 'primary' }
+    : {};
+}
+
+export function drawPlainSwarm(
+  random: SeededRandom,
+  setup: Setup,
+): { readonly swarm: Swarm; readonly switches: readonly SwitchName[] } {
+  const switches = drawSwitches(random.fork('switches'), setup);
+  const settings = [
+    ...NAMES.map((name) => SWITCHES[name].off ?? {}),
+    ...switches.map((name) => SWITCHES[name].on(random.fork(`settings/${name}`), setup.nodes)),
+    deriveSettings(setup, switches),
+  ];
+  return { swarm: withClockDriftAllowance(settings.reduce(applySettings, drawSwarm(random))), switches };
+}

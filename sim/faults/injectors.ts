@@ -1,0 +1,109 @@
+/** The nemesis and the operators of a run. */
+
+import { RingMembers } from '../chord/members.js';
+import type { SimulatedCluster } from '../cluster.js';
+import type { SeededRandom } from '../env/random.js';
+import { undoAll } from '../patch.js';
+import type { Swarm } from '../swarm.js';
+import type { Workloads } from '../workloads/workloads.js';
+import { DamagedStores } from './damaged-stores.js';
+import { FailoverOperator } from './failovers.js';
+import { LostSlots } from './lost-slots.js';
+import { MemberChanges } from './member-changes.js';
+import { Nemesis } from './nemesis.js';
+import { Replacements } from './replacements.js';
+import { ReplicaChangesOperator } from './replica-changes.js';
+import { SlotMigrationOperator } from './slot-migrations.js';
+import { Updates } from './updates.js';
+
+export class FaultInjectors {
+  readonly nemesis: Nemesis;
+  readonly memberChanges: MemberChanges;
+  readonly slotMoves: SlotMigrationOperator;
+  readonly lostSlots: LostSlots;
+  readonly damagedStores: DamagedStores;
+  readonly replicaChanges: ReplicaChangesOperator;
+  readonly ringMembers: RingMembers;
+  readonly replacements: Replacements;
+  readonly updates: Updates;
+  readonly failovers: FailoverOperator;
+
+  constructor(cluster: SimulatedCluster, swarm: Swarm, random: SeededRandom, workloads: Workloads) {
+    this.nemesis = new Nemesis(cluster, swarm, random.fork('nemesis'));
+    this.replicaChanges = new ReplicaChangesOperator(
+      cluster,
+      random.fork('replica changes'),
+      swarm.replicaChangesEveryMs,
+    );
+    this.ringMembers = new RingMembers(cluster, random.fork('ring members'), swarm.ringChangesEveryMs);
+    this.replacements = new Replacements(cluster, random.fork('replacements'), swarm.replaceNodesEveryMs);
+    this.updates = new Updates(cluster, random.fork('updates'), swarm.updateEveryMs);
+    this.memberChanges = new MemberChanges(cluster, random.fork('member changes'), swarm.exchangeEveryMs);
+    this.failovers = new FailoverOperator(cluster, random.fork('failovers'), swarm.failoverEveryMs);
+    this.slotMoves = new SlotMigrationOperator(
+      cluster,
+      random.fork('slot moves'),
+      swarm.moveSlotsEveryMs,
+      () => workloads.listUsedSlots(),
+    );
+    this.lostSlots = new LostSlots(
+      cluster,
+      random.fork('lost slots'),
+      swarm.loseSlotsEveryMs,
+      workloads.listUsedKeys,
+    );
+    this.damagedStores = new DamagedStores(cluster, random.fork('damaged stores'), swarm);
+  }
+
+  /** Installs the patches that some faults need. Returns a function that removes them. */
+  observe(): () => void {
+    return undoAll([
+      this.memberChanges.observe(),
+      this.lostSlots.observe(),
+      this.replicaChanges.observe(),
+      this.updates.observe(),
+    ]);
+  }
+
+  start(): void {
+    this.nemesis.start();
+    this.memberChanges.start();
+    this.slotMoves.start();
+    this.lostSlots.start();
+    this.damagedStores.start();
+    this.replicaChanges.start();
+    this.ringMembers.start();
+    this.replacements.start();
+    this.updates.start();
+    this.failovers.start();
+  }
+
+  /** Starts no further faults. Migrations, updates and changes of a ring are ended separately, later. */
+  stop(): void {
+    this.nemesis.stop();
+    this.lostSlots.stop();
+    this.damagedStores.stop();
+    this.memberChanges.restoreOriginalMembers();
+    this.replicaChanges.restoreOriginalOwners();
+    this.replacements.stop();
+    this.failovers.stop();
+  }
+
+  get counters(): Record<string, number> {
+    return {
+      ...this.nemesis.counters,
+      exchangedMembers: this.memberChanges.exchanged,
+      movedSlots: this.slotMoves.movedSlots,
+      migrations: this.slotMoves.migrations,
+      failovers: this.failovers.failovers,
+      lostSlots: this.lostSlots.lost,
+      damagedRecords: this.damagedStores.records,
+      damagedRanges: this.damagedStores.ranges,
+      lostStores: this.damagedStores.stores,
+      replicaChanges: this.replicaChanges.moves,
+      ...this.ringMembers.counters,
+      returnedNodes: this.replacements.returned,
+      ...this.updates.counters,
+    };
+  }
+}
