@@ -78,6 +78,12 @@ export const CLUSTERED_ID = 0x20;
 const ID_KIND_MASK = 0xe0;
 const CLUSTER_DISTANCE = 2 ** 28;
 
+/** Returns whether the key of an element belongs to a clustered collection. */
+export function isClusteredKey(bytes: Uint8Array, start = 0, end = bytes.length): boolean {
+  const idAt = start + SLOT_BYTES;
+  return idAt < end && (bytes[idAt]! & ID_KIND_MASK) === CLUSTERED_ID;
+}
+
 /**
  * Returns the 32 bits that locate an element within its slot. In a clustered collection, keys that differ only in their last byte
  * get adjacent key hashes, so neighbours in a list or a stream share a page on disk
@@ -87,8 +93,7 @@ const CLUSTER_DISTANCE = 2 ** 28;
  * result, so a key hash still reveals a damaged key.
  */
 export function hashElementKey(bytes: Uint8Array, start = 0, end = bytes.length): number {
-  const idAt = start + SLOT_BYTES;
-  if (idAt >= end || (bytes[idAt]! & ID_KIND_MASK) !== CLUSTERED_ID) return hash32(bytes, start, end);
+  if (!isClusteredKey(bytes, start, end)) return hash32(bytes, start, end);
   const last = bytes[end - 1]!;
   // Stream ids count in steps of 1 and list positions in steps of 16, so the multiples of 16 all join the first cluster.
   const cluster = last % 16 === 0 ? 0 : last >>> 4;

@@ -97,13 +97,17 @@ test.each([
   }
 });
 
-test('an element that Quoin 0.4 has restored with padding is no damage, unless the disk has changed it', () => {
+test('an element that Quoin 0.4 has restored with padding is no damage, unless the disk has changed its key', () => {
   const key = Buffer.alloc(2500, 1);
   const padded = Buffer.concat([key], key.length + KEY_LENGTH_END);
   const keyHash = getKeyMapping({ id: ELEMENTS }).computeKeyHash(padded);
   const checksum = recordChecksum(padded, VALUE);
-  const bytes = encodeRecord({ keyHash, key, value: VALUE, version: 1, expiresAtMs: 0, checksum }, VALUE);
+  // The engine has taken the beginning of the padding for the value.
+  const bytes = encodeRecord(
+    { keyHash, key, value: VALUE, version: 1, expiresAtMs: 0, checksum },
+    Buffer.alloc(VALUE.length),
+  );
   expect(decodeRecord(String(ELEMENTS), diskKey(keyHash, key), bytes).isTruncated).toBe(true);
-  bytes[bytes.length - 1]! ^= 1;
+  bytes[2000]! ^= 1;
   expect(() => decodeRecord(String(ELEMENTS), diskKey(keyHash, key), bytes)).toThrow(RecordDamaged);
 });

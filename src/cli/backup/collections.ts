@@ -6,9 +6,11 @@
  * - its metadata follows its elements and has their actual count, so clients see all of it or nothing;
  * - a field gets its TTL when the metadata exists, because the cluster lowers the count when the field expires.
  */
+
 import { randomBytes } from 'node:crypto';
 import { QuoinError } from '../../base/errors.js';
 import type { CommandArgv } from '../../client/transport/resp-transport.js';
+import { KEY_LENGTH_END } from '../../engine/legacy/truncated-keys.js';
 import {
   type CollectionId,
   ID_BYTES,
@@ -126,6 +128,8 @@ export class CollectionWriter {
     const counted = findCountedRange(collection);
     for (const element of elements) {
       const { key, value } = element;
+      // An earlier restore has destroyed this element. The caller warns that it is missing.
+      if (key.length >= KEY_LENGTH_END) continue;
       const sectionAndName = key.subarray(SECTION_AT);
       if (!isCounted(counted, key)) {
         // The groups of a stream are copied. The order of a sorted set and the owner of a hash are derived from the elements.

@@ -23,9 +23,9 @@
 import { createHash } from 'node:crypto';
 import { copyBytes } from '../../base/encoding/short-bytes.js';
 import { QuoinError } from '../../base/errors.js';
-import { isElementsBucket, type KeyMapping, SPREAD } from '../../base/key-mapping.js';
+import { type KeyMapping, SPREAD } from '../../base/key-mapping.js';
 import { computeCrc32, recordChecksum, recordDigest } from '../checksum.js';
-import { isTruncatedKey, KEY_LENGTH_END, padKey } from '../legacy/truncated-keys.js';
+import { isTruncatedKey, KEY_LENGTH_END } from '../legacy/truncated-keys.js';
 import type { EngineRecord } from '../record.js';
 import { formatKey, RecordDamaged } from '../repair/damage.js';
 import type { DiskWrite, RecordSummary } from '../types.js';
@@ -147,24 +147,16 @@ export function decodeRecord(table: string, storedKey: Buffer, bytes: Buffer): D
   const key = extractKey(storedKey, bytes, headerBytes, longKeyBytes);
   const value = bytes.subarray(headerBytes + longKeyBytes);
   const record = { value, version, expiresAtMs };
-  const checksum = bytes.readUInt32LE(1);
-  if (recordChecksum(key, value) === checksum) return { key, record };
-  if (isTruncatedRecord(table, storedKey, { key, record }, checksum))
-    return { key, record, isTruncated: true };
+  if (recordChecksum(key, value) === bytes.readUInt32LE(1)) return { key, record };
+  if (isTruncatedRecord(table, storedKey, key)) return { key, record, isTruncated: true };
   throw damaged(table, storedKey, 'fails its checksum', version);
 }
 
 /** Returns whether a record fails its checksum only because an earlier version has truncated its key. */
-function isTruncatedRecord(
-  table: string,
-  storedKey: Buffer,
-  { key, record }: DecodedRecord,
-  checksum: number,
-): boolean {
+function isTruncatedRecord(table: string, storedKey: Buffer, key: Buffer): boolean {
   const bucketId = parseBucketId(table);
   const keyHash = decodeKeyHash(storedKey);
   if (bucketId === undefined || !isTruncatedKey(bucketId, keyHash, key)) return false;
-  if (isElementsBucket(bucketId)) return recordChecksum(padKey(key), record.value) === checksum;
   // The hash in the database key proves that the disk has not changed the key.
   return diskKey(keyHash, key).equals(storedKey);
 }

@@ -1,13 +1,14 @@
 /**
  * Engines kept only the first `length % KEY_LENGTH_END` bytes of a key that was too long, with the key hash and the checksum of
- * the whole one. Such a record is not damage of the disk, so it must not stop a node or a backup. It has two origins:
+ * the whole one. No client can read such a record, but it is not damage of the disk, so it must not stop a node or a backup.
+ * It has two origins:
  *
  * - scripts of Quoin 0.3 could write keys of any length, though no such elements;
- * - backups of Quoin 0.4 padded long keys of sound elements, and its restores wrote them with the padding.
+ * - backups of Quoin 0.4 padded long keys of clustered elements, and its restores wrote them with the padding.
  *
  * Legacy: this file can go when no data directory or backup that Quoin 0.3 or 0.4 has written is read any more.
  */
-import { getKeyMapping, isElementsBucket, SPREAD } from '../../base/key-mapping.js';
+import { getKeyMapping, isClusteredKey, isElementsBucket, SPREAD } from '../../base/key-mapping.js';
 import { keyHashToSlot } from '../../base/slots.js';
 
 /** The length of a key in memory has 17 bits. */
@@ -39,8 +40,11 @@ export function padKey(key: Buffer): Buffer {
   return Buffer.concat([key], key.length + KEY_LENGTH_END);
 }
 
-/** Removes the padding from an element's key in a backup. No version has accepted a name as long as the padding. */
+/**
+ * Removes the padding from the key of a sound element in a backup. No version has accepted a name as long as the padding. Restored
+ * collections are never clustered, and their padded elements have lost their values.
+ */
 export function unpadElementKey(bucketId: number, key: Buffer): Buffer {
-  if (key.length < KEY_LENGTH_END || !isElementsBucket(bucketId)) return key;
+  if (key.length < KEY_LENGTH_END || !isElementsBucket(bucketId) || !isClusteredKey(key)) return key;
   return key.subarray(0, key.length % KEY_LENGTH_END);
 }

@@ -195,9 +195,8 @@ export class GroupCopy implements RecordWatcher {
       (expiresAtMs !== 0 && expiresAtMs <= logTimeMs && canBeLeftOut(bucketId, record))
     )
       return;
-    // The padding keeps a restore from mistaking a truncated key for a valid one. An element has lost nothing but padding.
-    const copiedKey =
-      !isElementsBucket(bucketId) && isTruncatedKey(bucketId, keyHash, key) ? padKey(key) : key;
+    // The padding keeps a restore from mistaking a truncated key for a valid one.
+    const copiedKey = isTruncatedKey(bucketId, keyHash, key) ? padKey(key) : key;
     this.#write(FOLLOWED.base, bucketId, copiedKey, record, aheadMs);
   }
 

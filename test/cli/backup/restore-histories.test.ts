@@ -17,7 +17,7 @@ import { type Restored, type RestoreOptions, restoreFile } from '../../../src/cl
 import type { BucketDescription } from '../../../src/keyspace/types.js';
 import { effort } from '../../support/effort.js';
 import { elementCount, loseElements, removeLeftOvers } from '../../support/elements.js';
-import { plain, TestMachine } from '../../support/nodes/test-machine.js';
+import { plain, recordsOf, TestMachine } from '../../support/nodes/test-machine.js';
 import { evalWords, TrialMachine } from '../../support/nodes/trial-machine.js';
 import { type Run, readEverything, writeRandomly } from '../../support/random-history.js';
 import { MemoryIo } from '../memory-io.js';
@@ -294,6 +294,22 @@ test.each(['backup', 'archive'])(
 test('a padded name is rejected when the command line of Quoin 0.4 restores it', () => {
   const reply = new TestMachine().run('quoin.place', 'set', Buffer.alloc(2500 + 2 ** 17, 1), '', 0);
   expect(reply).toMatchObject({ code: 'KEY_TOO_LARGE' });
+});
+
+test('an element that an earlier restore has destroyed is left out with a warning', async () => {
+  const { cluster, path } = backUp((run, store) => {
+    run('hset', 'hash', 'kept', 1, 'lost', 2);
+    const { bucketId, key, value, version } = recordsOf(
+      store.machine,
+      store.machine.buckets.get(store.bucketId)!.slot!,
+    ).find((record) => record.key.includes('lost'))!;
+    loseElements(store, (name) => name.equals(key));
+    store.machine.installRecord(bucketId, Buffer.concat([key], 2500 + 2 ** 17), value, version, 0);
+  });
+  expect((await restore(cluster, path, {})).warnings).toEqual([
+    expect.stringContaining('counts 2 elements, and the backup has 1'),
+  ]);
+  expect(plain(cluster.run('target', 'hkeys', 'hash'))).toEqual(['kept']);
 });
 
 function fillInline(run: Run, store: TestMachine): void {
