@@ -112,3 +112,8 @@ export function scanMembers(section: Section, { from, count, pattern }: MemberSc
   );
   return { next, members };
 }
+
+/** Completes a scan in one step, in the order of the given members. */
+export function scanWhole(members: readonly Buffer[], { pattern }: MemberScan): ScannedMembers {
+  return { next: 0, members: members.filter((member) => pattern?.matches(member) ?? true) };
+}

@@ -297,6 +297,26 @@ describe('a real redis-server and the state machine', () => {
     for (const key of ['from Quoin', 'from Redis', 'copied', 'renamed']) await compare('hgetall', key);
   });
 
+  test.each([5, 120])(
+    'order %i integers of a set, and scan as many members of a sorted set, alike',
+    async (count) => {
+      const pick = generator(6);
+      const machine = new TestMachine({ buckets: [LIKE_ONE_REDIS] });
+      machine.level = 3;
+      const compare = async (name: string, ...words: Word[]): Promise<void> =>
+        expect(fromOurs(machine.run(name, ...words)), name).toEqual(fromRedis(await callRedis(name, words)));
+      await redis.client.call('FLUSHALL');
+      const integers = Array.from({ length: count }, () => pick(2000) - 1000);
+      await compare('sadd', 's', '9223372036854775807', '9223372036854775806', ...integers);
+      await compare('zadd', 'z', 'inf', 'b', 'inf', 'a', ...integers.flatMap((member) => [pick(9), member]));
+      for (const name of ['smembers', 'sunion', 'sinter', 'sdiff']) await compare(name, 's');
+      for (const pattern of ['*', '*1*']) {
+        await compare('sscan', 's', 0, 'MATCH', pattern);
+        await compare('zscan', 'z', 0, 'MATCH', pattern);
+      }
+    },
+  );
+
   test('answer alike when most of a collection is removed', async () => {
     const machine = new TestMachine({ buckets: [LIKE_ONE_REDIS] });
     machine.level = 2;

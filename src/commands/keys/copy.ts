@@ -43,6 +43,14 @@ function parse(args: readonly Buffer[]): CopyOptions | ErrorReply {
   return options;
 }
 
+/** Returns the index after DB, or undefined if there is none or the arguments are invalid. */
+export function parseCopyTarget(args: readonly Buffer[]): number | undefined {
+  const options = parse(args);
+  return options instanceof ErrorReply || options.bucketId === undefined
+    ? undefined
+    : Number(options.bucketId);
+}
+
 export const copy = defineCommand({
   ...TWO_KEYS,
   name: 'copy',

@@ -105,7 +105,7 @@ function storeStream(stream: Stream, dumped: DumpedStream): void {
     group.lastId = lastId;
     group.entriesRead = entriesRead;
     for (const consumer of consumers) {
-      const owner = group.touchConsumer(consumer.name, consumer.seenAtMs).number;
+      const owner = group.touchConsumer(consumer.name, consumer.seenAtMs, consumer.seenAtMs).number;
       for (const delivery of consumer.pending) group.putPending({ ...delivery, owner });
     }
     group.save();

@@ -2,6 +2,7 @@
 
 import { SetReply } from '../../keyspace/reply.js';
 import { subtractSets } from '../../types/set-algebra.js';
+import { orderSetMembers } from '../compact-order.js';
 import { defineCommand } from '../definition.js';
 import { ALL_KEYS } from '../shapes.js';
 
@@ -17,5 +18,6 @@ export const sdiff = defineCommand({
   syntax: 'key...',
   complexity: 'O(N) for N members in all sets',
   estimateElements: (sizes, args) => sizes.countCombined('difference', args),
-  execute: ({ keyspace }, args) => new SetReply([...subtractSets(keyspace, args)]),
+  execute: (context, args) =>
+    new SetReply(orderSetMembers(context, [...subtractSets(context.keyspace, args)])),
 });

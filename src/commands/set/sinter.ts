@@ -2,6 +2,7 @@
 
 import { SetReply } from '../../keyspace/reply.js';
 import { intersectSets } from '../../types/set-algebra.js';
+import { orderSetMembers } from '../compact-order.js';
 import { defineCommand } from '../definition.js';
 import { ALL_KEYS } from '../shapes.js';
 
@@ -17,5 +18,6 @@ export const sinter = defineCommand({
   syntax: 'key...',
   complexity: 'O(N*M) for N members of the smallest of M sets',
   estimateElements: (sizes, args) => sizes.countCombined('intersection', args),
-  execute: ({ keyspace }, args) => new SetReply([...intersectSets(keyspace, args)]),
+  execute: (context, args) =>
+    new SetReply(orderSetMembers(context, [...intersectSets(context.keyspace, args)])),
 });

@@ -2,6 +2,7 @@
 
 import { SetReply } from '../../keyspace/reply.js';
 import { MemberSet } from '../../types/member-set.js';
+import { orderSetMembers } from '../compact-order.js';
 import { defineCommand } from '../definition.js';
 import { ONE_KEY } from '../shapes.js';
 
@@ -17,5 +18,6 @@ export const smembers = defineCommand({
   syntax: 'key',
   complexity: 'O(N) for N members',
   estimateElements: (sizes, args) => sizes.count(args[0]!),
-  execute: ({ keyspace }, args) => new SetReply(MemberSet.find(keyspace, args[0]!)?.all() ?? []),
+  execute: (context, args) =>
+    new SetReply(orderSetMembers(context, MemberSet.find(context.keyspace, args[0]!)?.all() ?? [])),
 });

@@ -2,7 +2,14 @@
 
 import { ErrorReply } from '../../keyspace/reply.js';
 import { MemberSet } from '../../types/member-set.js';
-import { checkCursor, EMPTY_SCAN_REPLY, parseMemberScan, scanMembers } from '../../types/members.js';
+import {
+  checkCursor,
+  EMPTY_SCAN_REPLY,
+  parseMemberScan,
+  scanMembers,
+  scanWhole,
+} from '../../types/members.js';
+import { listCompactSet } from '../compact-order.js';
 import { defineCommand } from '../definition.js';
 import { ONE_KEY } from '../shapes.js';
 
@@ -18,12 +25,14 @@ export const sscan = defineCommand({
   syntax: 'key cursor [MATCH pattern] [COUNT count]',
   complexity: 'O(COUNT) for each call, O(N) for a whole iteration over N members',
   validate: (args) => checkCursor(args[1]!),
-  execute({ keyspace }, args) {
-    const set = MemberSet.find(keyspace, args[0]!);
+  execute(context, args) {
+    const set = MemberSet.find(context.keyspace, args[0]!);
     if (set === undefined) return EMPTY_SCAN_REPLY;
     const options = parseMemberScan(args.slice(1));
     if (options instanceof ErrorReply) return options;
-    const { next, members } = scanMembers(set.members, options);
+    const whole = options.from === 0 ? listCompactSet(context, set) : undefined;
+    const { next, members } =
+      whole !== undefined ? scanWhole(whole, options) : scanMembers(set.members, options);
     return [Buffer.from(String(next)), members];
   },
 });

@@ -2,6 +2,7 @@
 
 import { SetReply } from '../../keyspace/reply.js';
 import { uniteSets } from '../../types/set-algebra.js';
+import { orderSetMembers } from '../compact-order.js';
 import { defineCommand } from '../definition.js';
 import { ALL_KEYS } from '../shapes.js';
 
@@ -17,5 +18,5 @@ export const sunion = defineCommand({
   syntax: 'key...',
   complexity: 'O(N) for N members in all sets',
   estimateElements: (sizes, args) => sizes.countCombined('union', args),
-  execute: ({ keyspace }, args) => new SetReply([...uniteSets(keyspace, args)]),
+  execute: (context, args) => new SetReply(orderSetMembers(context, [...uniteSets(context.keyspace, args)])),
 });

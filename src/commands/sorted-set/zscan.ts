@@ -1,10 +1,18 @@
 /** ZSCAN key cursor [MATCH pattern] [COUNT count], and ZRANDMEMBER key [count [WITHSCORES]] */
+
 import { isKeyword, SYNTAX_ERROR } from '../../keyspace/arguments.js';
 import { ErrorReply } from '../../keyspace/reply.js';
-import { checkCursor, EMPTY_SCAN_REPLY, parseMemberScan, scanMembers } from '../../types/members.js';
+import {
+  checkCursor,
+  EMPTY_SCAN_REPLY,
+  parseMemberScan,
+  scanMembers,
+  scanWhole,
+} from '../../types/members.js';
 import { parsePickCount, pickMembers, SeededRandom } from '../../types/picks.js';
 import { formatScore } from '../../types/scores.js';
 import { SortedSet } from '../../types/sorted-set.js';
+import { listCompactSortedSet } from '../compact-order.js';
 import { defineCommand } from '../definition.js';
 import { ONE_KEY } from '../shapes.js';
 import { membersReply } from './zrange.js';
@@ -21,12 +29,14 @@ export const zscan = defineCommand({
   syntax: 'key cursor [MATCH pattern] [COUNT count]',
   complexity: 'O(COUNT) for each call, O(N) for a whole iteration over N members',
   validate: (args) => checkCursor(args[1]!),
-  execute({ keyspace }, args) {
-    const set = SortedSet.find(keyspace, args[0]!);
+  execute(context, args) {
+    const set = SortedSet.find(context.keyspace, args[0]!);
     if (set === undefined) return EMPTY_SCAN_REPLY;
     const options = parseMemberScan(args.slice(1));
     if (options instanceof ErrorReply) return options;
-    const { next, members } = scanMembers(set.scores, options);
+    const whole = options.from === 0 ? listCompactSortedSet(context, set) : undefined;
+    const { next, members } =
+      whole !== undefined ? scanWhole(whole, options) : scanMembers(set.scores, options);
     const found = members.flatMap((member) => [member, Buffer.from(formatScore(set.getScore(member)!))]);
     return [Buffer.from(String(next)), found];
   },

@@ -1,7 +1,12 @@
 /** Consumers that XREADGROUP, XCLAIM and XAUTOCLAIM create implicitly. */
 import { getLevel } from '../../base/levels.js';
 import type { Stream } from '../../types/stream/stream.js';
-import type { Consumer, StreamGroup } from '../../types/stream/stream-group.js';
+import {
+  ACTIVE_TIME_LEVEL,
+  type Consumer,
+  NEVER_ACTIVE,
+  type StreamGroup,
+} from '../../types/stream/stream-group.js';
 import type { ExecutionContext } from '../definition.js';
 import { STREAM_CHANGE } from './events.js';
 
@@ -14,10 +19,13 @@ export function touchConsumer(
   stream: Stream,
   group: StreamGroup,
   name: Buffer,
+  { isActive = true } = {},
 ): Consumer {
   if (getLevel(context) >= 2 && group.consumer(name) === undefined) {
     context.keyspace.commandId = STREAM_CHANGE.createconsumer;
     stream.save();
   }
-  return group.touchConsumer(name, context.nowMs);
+  const { nowMs } = context;
+  if (isActive || getLevel(context) < ACTIVE_TIME_LEVEL) return group.touchConsumer(name, nowMs, nowMs);
+  return group.touchConsumer(name, nowMs, group.consumer(name)?.activeAtMs ?? NEVER_ACTIVE);
 }

@@ -1,11 +1,17 @@
 /** XGROUP CREATE | SETID | DESTROY | CREATECONSUMER | DELCONSUMER key group ... */
 
+import { getLevel } from '../../base/levels.js';
 import { isKeyword, NOT_AN_INTEGER, parseInteger } from '../../keyspace/arguments.js';
 import type { KeySpace } from '../../keyspace/key-space.js';
 import { ErrorReply, OK, type Reply } from '../../keyspace/reply.js';
 import { checkNameLengths } from '../../types/collections/collection.js';
 import { Stream } from '../../types/stream/stream.js';
-import { type StreamGroup, UNKNOWN } from '../../types/stream/stream-group.js';
+import {
+  ACTIVE_TIME_LEVEL,
+  NEVER_ACTIVE,
+  type StreamGroup,
+  UNKNOWN,
+} from '../../types/stream/stream-group.js';
 import { INVALID_ID, isSign, parseId, parseIdOrSign } from '../../types/stream/stream-id.js';
 import { defineCommand, type ExecutionContext } from '../definition.js';
 import { estimatePending } from './estimates.js';
@@ -96,12 +102,13 @@ function destroy({ keyspace }: ExecutionContext, args: readonly Buffer[]): Reply
   return 1;
 }
 
-function createConsumer({ keyspace, nowMs }: ExecutionContext, args: readonly Buffer[]): Reply {
+function createConsumer(context: ExecutionContext, args: readonly Buffer[]): Reply {
+  const { keyspace, nowMs } = context;
   const found = findGroup(keyspace, args);
   if (found instanceof ErrorReply) return found;
   const [stream, group] = found;
   if (group.consumer(args[3]!) !== undefined) return 0;
-  group.touchConsumer(args[3]!, nowMs);
+  group.touchConsumer(args[3]!, nowMs, getLevel(context) < ACTIVE_TIME_LEVEL ? nowMs : NEVER_ACTIVE);
   saveAs('createconsumer', keyspace, stream);
   return 1;
 }

@@ -4,6 +4,7 @@
  * Unlike in Redis, there is no radix tree. `radix-tree-keys` is the number of blocks (`types/stream/stream.ts`), and
  * `radix-tree-nodes` one more.
  */
+
 import { FIRST_LEVEL } from '../../base/levels.js';
 import {
   clampToSafe,
@@ -15,7 +16,12 @@ import {
 } from '../../keyspace/arguments.js';
 import { isArrayReply, MapReply, type Reply } from '../../keyspace/reply.js';
 import { Stream } from '../../types/stream/stream.js';
-import { type StreamGroup, UNKNOWN } from '../../types/stream/stream-group.js';
+import {
+  ACTIVE_TIME_LEVEL,
+  NEVER_ACTIVE,
+  type StreamGroup,
+  UNKNOWN,
+} from '../../types/stream/stream-group.js';
 import { formatStreamId, MAX_ID } from '../../types/stream/stream-id.js';
 import { type CommandDefinition, defineCommand, type ExecutionContext } from '../definition.js';
 import { GroupProgress } from './progress.js';
@@ -53,7 +59,7 @@ function describeCounters(stream: Stream): Fields {
   };
 }
 
-function fullGroup(group: StreamGroup, progress: GroupProgress, count: number): Reply {
+function fullGroup(group: StreamGroup, progress: GroupProgress, count: number, level: number): Reply {
   return toMapReply({
     name: group.name,
     ...describePosition(group, progress),
@@ -70,6 +76,7 @@ function fullGroup(group: StreamGroup, progress: GroupProgress, count: number): 
       toMapReply({
         name: consumer.name,
         'seen-time': consumer.seenAtMs,
+        ...(level >= ACTIVE_TIME_LEVEL && { 'active-time': consumer.activeAtMs }),
         'pel-count': group.pendingCount(consumer),
         pending: group
           .pendingRange(0n, MAX_ID, count, { consumer })
@@ -100,7 +107,7 @@ function describeStream({ keyspace, level = FIRST_LEVEL }: ExecutionContext, arg
   return toMapReply({
     ...describeCounters(stream),
     entries: stream.range(0n, MAX_ID, count).map(entryReply),
-    groups: stream.groups().map((group) => fullGroup(group, progress, count)),
+    groups: stream.groups().map((group) => fullGroup(group, progress, count, level)),
   });
 }
 
@@ -118,7 +125,10 @@ function describeGroups({ keyspace, level = FIRST_LEVEL }: ExecutionContext, arg
   );
 }
 
-function describeConsumers({ keyspace, nowMs }: ExecutionContext, args: readonly Buffer[]): Reply {
+function describeConsumers(
+  { keyspace, nowMs, level = FIRST_LEVEL }: ExecutionContext,
+  args: readonly Buffer[],
+): Reply {
   const stream = Stream.find(keyspace, args[1]!);
   if (stream === undefined) return NO_SUCH_KEY;
   const group = stream.group(args[2]!);
@@ -128,6 +138,10 @@ function describeConsumers({ keyspace, nowMs }: ExecutionContext, args: readonly
       name: consumer.name,
       pending: group.pendingCount(consumer),
       idle: Math.max(0, nowMs - consumer.seenAtMs),
+      ...(level >= ACTIVE_TIME_LEVEL && {
+        inactive:
+          consumer.activeAtMs === NEVER_ACTIVE ? NEVER_ACTIVE : Math.max(0, nowMs - consumer.activeAtMs),
+      }),
     }),
   );
 }
@@ -142,7 +156,7 @@ function withTimesBehind(reply: Reply, aheadMs: number, name = ''): Reply {
         withTimesBehind(value, aheadMs, Buffer.isBuffer(key) ? key.toString('latin1') : ''),
       ]),
     );
-  if (name === 'seen-time') return shifted(reply);
+  if (name === 'seen-time' || (name === 'active-time' && reply !== NEVER_ACTIVE)) return shifted(reply);
   if (!isArrayReply(reply) || name === 'entries') return reply;
   return reply.map((item) =>
     name === 'pending' && isArrayReply(item)

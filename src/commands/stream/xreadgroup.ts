@@ -49,7 +49,7 @@ function deliverAgain(
   after: StreamId,
 ): Reply[] {
   const { nowMs } = context;
-  const consumer = touchConsumer(context, stream, group, request.group!.consumer);
+  const consumer = touchConsumer(context, stream, group, request.group!.consumer, { isActive: false });
   return group.pendingRange(after + 1n, MAX_ID, request.count, { consumer }).map((pending) => {
     const fields = stream.readFields(pending.id);
     if (fields !== undefined)

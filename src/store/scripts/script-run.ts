@@ -15,7 +15,7 @@ import type { DecodedCall } from '../../commands/internal/scripts/script-call.js
 import { WALKS } from '../../commands/internal/transaction.js';
 import { checkUsageOptions, toUsage } from '../../commands/keys/memory-usage.js';
 import { commandByName } from '../../commands/registry.js';
-import { ErrorReply, type Reply, SimpleString } from '../../keyspace/reply.js';
+import { ErrorReply, OK, type Reply, SimpleString } from '../../keyspace/reply.js';
 import type { Spend } from '../../keyspace/undo-list.js';
 import type { HostCommand, ScriptHost } from '../../lua/library/redis.js';
 import type { LuaValue } from '../../lua/values.js';
@@ -31,6 +31,7 @@ const UNKNOWN = 'ERR Unknown Redis command called from script';
 const NOT_ALLOWED = 'ERR This Redis command is not allowed from script';
 const WRONG_ARITY = 'ERR Wrong number of args calling Redis command from script';
 const READ_ONLY = 'ERR Write commands are not allowed from read-only scripts.';
+const OTHER_DATABASE = 'ERR A script can select only its own database';
 const ELSEWHERE =
   'CROSSSLOT Keys of a script must be in one slot: give them the same {hash tag}, or use a bucket whose keys live together';
 const PART_OF_KEYS =
@@ -120,12 +121,19 @@ export class ScriptRun implements ScriptHost {
     const tooLarge = this.#limits && checkArgumentSizes(args, this.#limits);
     if (tooLarge !== undefined) return tooLarge;
     if (this.#level >= 2 && INSPECTING_COMMANDS.has(name)) return this.#inspect(name, args);
+    if (this.#level >= 3 && name === 'select') return this.#select(args);
     const isOwn = OWN_COMMANDS.has(name);
     if (!isOwn && (definition === undefined || definition.internal))
       return failure(CONNECTION_COMMANDS.test(name) ? NOT_ALLOWED : UNKNOWN);
     const denial = this.#rights.denial(name, definition, args);
     if (denial !== undefined) return failure(DENIALS[denial]);
     return definition === undefined ? this.#ownReply(name, args) : this.#run(definition, args);
+  }
+
+  /** Selecting the current bucket changes nothing, and so needs no right. */
+  #select(args: readonly Buffer[]): Reply {
+    if (args.length !== 1) return failure(WRONG_ARITY);
+    return args[0]!.toString('latin1') === String(this.#context.bucketId ?? 0) ? OK : failure(OTHER_DATABASE);
   }
 
   #inspect(name: string, args: readonly Buffer[]): Reply {

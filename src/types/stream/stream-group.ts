@@ -4,7 +4,7 @@
  *
  *   state                         number varint | last delivered id | entries read i64 (-1: unknown) | consumers created varint
  *   after the group's number:
- *     1 | name of a consumer      its number varint | last seen, ms varint
+ *     1 | name of a consumer      its number varint | last seen, ms varint | last active, ms + 1 varint, if that differs
  *     2 | number of a consumer    its name
  *     3 | id                      number of the consumer varint | delivered, ms varint | deliveries i64
  *     4 | number of a consumer | id
@@ -28,10 +28,16 @@ const OWNED = Buffer.from([4]);
 /** The value of `entriesRead` when that number is not known. */
 export const UNKNOWN = -1n;
 
+export const NEVER_ACTIVE = -1;
+/** Below this level a consumer counts as active whenever it is seen, so that its record has only one time. */
+export const ACTIVE_TIME_LEVEL = 3;
+
 export interface Consumer {
   readonly name: Buffer;
   readonly number: number;
   readonly seenAtMs: number;
+  /** When the consumer last got a new entry or claimed one, or `NEVER_ACTIVE`. */
+  readonly activeAtMs: number;
 }
 
 export interface PendingEntry {
@@ -119,7 +125,9 @@ export class StreamGroup {
     const record = this.#consumers.get(name);
     if (record === undefined) return undefined;
     const reader = new ByteReader(record.value);
-    return { name, number: reader.varint(), seenAtMs: reader.varint() };
+    const number = reader.varint();
+    const seenAtMs = reader.varint();
+    return { name, number, seenAtMs, activeAtMs: reader.remainingBytes > 0 ? reader.varint() - 1 : seenAtMs };
   }
 
   /** Returns all consumers, sorted by name. */
@@ -128,16 +136,16 @@ export class StreamGroup {
   }
 
   /** Notes that a consumer was seen, and creates it if it is new. */
-  touchConsumer(name: Buffer, nowMs: number): Consumer {
+  touchConsumer(name: Buffer, nowMs: number, activeAtMs: number): Consumer {
     const current = this.consumer(name);
-    if (current?.seenAtMs === nowMs) return current;
+    if (current?.seenAtMs === nowMs && current.activeAtMs === activeAtMs) return current;
     const number = current?.number ?? this.#consumersCreated++;
-    this.#consumers.put(name, encodeConsumer(number, nowMs));
+    this.#consumers.put(name, encodeConsumer(number, nowMs, activeAtMs));
     if (current === undefined) {
       this.#records.part(NAMES).put(numberBytes(number), name);
       this.save();
     }
-    return { name, number, seenAtMs: nowMs };
+    return { name, number, seenAtMs: nowMs, activeAtMs };
   }
 
   nameOfOwner({ owner }: PendingEntry): Buffer {
@@ -254,7 +262,7 @@ export class StreamGroup {
     for (const numberName of names.names()) {
       const number = numberName.readUInt32BE();
       const name = names.get(numberName)!.value;
-      add(this.#consumers, name, encodeConsumer(number, 0));
+      add(this.#consumers, name, encodeConsumer(number, 0, 0));
       if (this.consumer(name)?.number !== number) drop(names, numberName);
       const owned = this.#ownedBy(number);
       for (const id of owned.names()) if (this.pending(decodeStreamId(id))?.owner !== number) drop(owned, id);
@@ -268,10 +276,11 @@ export class StreamGroup {
   }
 }
 
-function encodeConsumer(number: number, seenAtMs: number): Buffer {
+function encodeConsumer(number: number, seenAtMs: number, activeAtMs: number): Buffer {
   const writer = new ByteWriter(16);
   writer.varint(number);
   writer.varint(seenAtMs);
+  if (activeAtMs !== seenAtMs) writer.varint(activeAtMs + 1);
   return writer.take();
 }
 
