@@ -95,10 +95,21 @@ spec:
             - { name: resp, containerPort: 7001 }
             - { name: http, containerPort: 8001 }
             - { name: grpc, containerPort: 9001 }
-          # A node with many keys in memory reads them before it opens its ports.
-          startupProbe: { httpGet: { path: /healthz, port: http }, periodSeconds: 2, failureThreshold: 900 }
-          livenessProbe: { httpGet: { path: /healthz, port: http }, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6 }
-          readinessProbe: { httpGet: { path: /readyz, port: http }, periodSeconds: 2, timeoutSeconds: 2 }
+          # With the header Quoin-Probe, the probes need neither TLS nor a client certificate.
+          startupProbe:
+            httpGet: { path: /healthz, port: http, httpHeaders: [{ name: Quoin-Probe, value: '1' }] }
+            periodSeconds: 2
+            # A node with many keys in memory reads them before it opens its ports.
+            failureThreshold: 900
+          livenessProbe:
+            httpGet: { path: /healthz, port: http, httpHeaders: [{ name: Quoin-Probe, value: '1' }] }
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /readyz, port: http, httpHeaders: [{ name: Quoin-Probe, value: '1' }] }
+            periodSeconds: 1
+            timeoutSeconds: 2
           # The services stop sending new connections to a pod a moment after it was told to end.
           lifecycle: { preStop: { exec: { command: [sleep, '5'] } } }
           # One core for each node; docs/operate/production.md has the memory for a number of keys.

@@ -147,7 +147,27 @@ export class TlsPort {
 
   #refuse(socket: Socket, reason: string): void {
     socket.on('error', () => undefined);
-    this.#options.refused(socket, reason);
-    this.#options.refuse(socket, reason);
+    const { refuse, refused, respondToProbe } = this.#options;
+    const reject = (): void => {
+      refused(socket, reason);
+      refuse(socket, reason);
+    };
+    if (respondToProbe === undefined) {
+      reject();
+      return;
+    }
+    const name = toConnectionKey(socket);
+    const timer = setTimeout(() => socket.destroy(), TIMEOUT_MS).unref();
+    this.#arriving.set(name, socket);
+    socket.once('close', () => {
+      clearTimeout(timer);
+      if (this.#arriving.get(name) === socket) this.#arriving.delete(name);
+    });
+    socket.once('data', (first: Buffer) => {
+      const response = respondToProbe(first);
+      if (response === undefined) reject();
+      else socket.end(response);
+    });
+    socket.resume();
   }
 }

@@ -30,6 +30,7 @@ beforeAll(() => {
 afterAll(() => authority.remove());
 
 interface Ports {
+  readonly node: FakeNode;
   readonly tls: NodeTls;
   readonly resp: number;
   readonly http: number;
@@ -49,7 +50,7 @@ async function openPorts(changes: Partial<TlsConfiguration> = {}, pollMs = 1_000
     await Promise.all(doors.map((door) => door.close()));
   });
   const [resp, http] = doors.map(({ address }) => splitAddress(address).port);
-  return { tls, resp: resp!, http: http! };
+  return { node, tls, resp: resp!, http: http! };
 }
 
 async function dial(port: number, options: ConnectionOptions = {}): Promise<TLSSocket> {
@@ -229,4 +230,22 @@ test('clients that hang up at any moment leave no connection behind', async () =
     (await dial(port)).end().resume();
   }
   await until(() => open() <= before);
+});
+
+test('a health check gets its status without TLS or a certificate, and nothing else', async () => {
+  const { http, node } = await openPorts({ requireClientCertificate: true });
+  const format = (path: string, header = 'Quoin-Probe: 1'): string =>
+    `GET ${path} HTTP/1.1\r\nHost: x\r\n${header}\r\n\r\n`;
+  const probe = (bytes: string): Promise<string> => talk(connectPlain(http, '127.0.0.1'), bytes);
+  expect(await probe(format('/readyz') + format('/v1/cluster'))).toMatch(
+    /^HTTP\/1.1 200 OK(\r\n.+)+\r\n\r\n$/,
+  );
+  expect(await talk(await dial(http), format('/readyz', 'User-Agent: kube-probe/1.31'))).toMatch(
+    /^HTTP\/1.1 200/,
+  );
+  for (const path of ['/v1/cluster', '/readyz?verbose'])
+    expect(await probe(format(path))).toMatch(/^HTTP\/1.1 400/);
+  node.leaders.clear();
+  expect(await probe(format('/readyz'))).toMatch(/^HTTP\/1.1 503/);
+  expect(await probe(format('/healthz'))).toMatch(/^HTTP\/1.1 200/);
 });

@@ -17,7 +17,7 @@ import {
 } from 'node:http';
 import type { Socket } from 'node:net';
 import { invariant } from '../../base/errors.js';
-import type { ConnectionSecurity } from '../../base/network/connection-security.js';
+import type { ConnectionSecurity, PortOptions } from '../../base/network/connection-security.js';
 import { isBeyond } from '../../base/network/descriptors.js';
 import type { ConnectionLimiter } from '../connection-limiter.js';
 import { refuseConnection, refuseInsecure, refuseTunnel } from './raw-responses.js';
@@ -55,7 +55,7 @@ export interface ConnectionCounter {
   refuse(): void;
 }
 
-export interface ListenerOptions {
+export interface ListenerOptions extends Pick<PortOptions, 'respondToProbe'> {
   /** Connections that get this file descriptor or a higher one are refused. Default: none. */
   readonly descriptorBound?: number | undefined;
   /** Counts connections by their addresses and users. Default: they are not counted. */
@@ -71,7 +71,14 @@ export interface ListenerOptions {
 export function createHttpListener(
   options: ServerOptions,
   handler: RequestListener,
-  { descriptorBound, connectionLimiter, traffic, security, getMaxHeaderBytes }: ListenerOptions = {},
+  {
+    descriptorBound,
+    connectionLimiter,
+    traffic,
+    security,
+    getMaxHeaderBytes,
+    respondToProbe,
+  }: ListenerOptions = {},
 ): Server {
   const inOrder = serializeRequests(handler);
   const begin: RequestListener = (request, response) => {
@@ -97,7 +104,8 @@ export function createHttpListener(
     socket.resume();
   };
   const accept =
-    security?.protect({ serve, refuse: refuseInsecure, protocols: ['http/1.1'] }) ?? startParsing;
+    security?.protect({ serve, refuse: refuseInsecure, respondToProbe, protocols: ['http/1.1'] }) ??
+    startParsing;
   server.on('connection', (accepted: Socket) => {
     if (isBeyond(accepted, descriptorBound) || connectionLimiter?.admit(accepted) === false) {
       traffic?.refuse();

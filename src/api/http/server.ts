@@ -4,6 +4,7 @@
  * Invariants: every failure is answered as a problem (`problem.ts`), also invalid HTTP; requests, bodies and connections are bounded;
  * no input can end the process.
  */
+
 import { setMaxListeners } from 'node:events';
 import type { IncomingMessage, Server } from 'node:http';
 import { createServer, type Server as NetServer, type Socket } from 'node:net';
@@ -29,6 +30,7 @@ import { trackAllowedMethods } from './methods.js';
 import { createMetrics } from './metrics/index.js';
 import { type OriginRules, SAME_ORIGIN_ONLY } from './origins.js';
 import { getOverview } from './overview.js';
+import { formatProbeResponse } from './probes.js';
 import { createProblem, errorToProblem, sendProblem } from './problem.js';
 import { refuseMalformed } from './raw-responses.js';
 import { addRoute, BINARY_CONTENT, type HttpGateway, type HttpRoute } from './route.js';
@@ -120,7 +122,12 @@ function build(gateway: HttpGateway, options: HttpServerOptions): FastifyInstanc
           keepAliveTimeout: Math.min(IDLE_TIMEOUT_MS, options.limits?.idleTimeoutMs ?? IDLE_TIMEOUT_MS),
         },
         handler,
-        { ...options, getMaxHeaderBytes, traffic: gateway.node.status.traffic.http },
+        {
+          ...options,
+          getMaxHeaderBytes,
+          traffic: gateway.node.status.traffic.http,
+          respondToProbe: (first) => formatProbeResponse(gateway.node.status, first),
+        },
       ),
   });
   server.removeAllContentTypeParsers();

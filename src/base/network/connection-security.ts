@@ -13,6 +13,8 @@ export interface PortOptions {
   readonly serve: (socket: Socket) => void;
   /** Sends the client the reason for its rejection in the port's protocol, and closes the connection. */
   readonly refuse: (socket: Socket, reason: string) => void;
+  /** Gets the first bytes of a client that is about to be rejected. Returns a response if they are a health check. */
+  readonly respondToProbe?: ((first: Buffer) => string | undefined) | undefined;
   /** Protocols offered in the handshake (ALPN). Absent: none. */
   readonly protocols?: readonly string[];
 }
