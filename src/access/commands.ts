@@ -35,7 +35,7 @@ const ALWAYS_ALLOWED: ReadonlySet<string> = new Set([
  * a rule removes them (`-select`).
  */
 const ALLOWED_BY_DEFAULT =
-  /^(select|asking|readonly|readwrite|command(\|.*)?|client\|set(info|name)|cluster\|(info|keyslot|myid|nodes|shards|slots))$/;
+  /^(select|asking|readonly|readwrite|(command|sentinel)(\|.*)?|client\|set(info|name)|cluster\|(info|keyslot|myid|nodes|shards|slots))$/;
 
 /** These reveal the values of all keys. */
 const READS_ALL_KEYS: ReadonlySet<string> = new Set(['monitor', 'quoin.backup']);
@@ -130,6 +130,8 @@ const TABLE: readonly (readonly [categories: string, commands: string])[] = [
     'slow',
     'quoin.call acl(cat genpass help whoami) memory(doctor help malloc-stats purge stats) ' +
       'cluster(countkeysinslot getkeysinslot help info keyslot links myid nodes shards slots) ' +
+      'sentinel(ckquorum get-master-addr-by-name get-primary-addr-by-name help master masters myid primaries primary ' +
+      'replicas sentinels slaves) ' +
       'config(help) latency(help) module(help) pubsub(help) slowlog(help)',
   ],
   [

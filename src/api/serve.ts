@@ -229,6 +229,7 @@ export async function serveNode(
       limits,
       access,
       sync: configuration.storage.sync,
+      sentinel: configuration.sentinel,
       descriptorBound,
       connectionLimiter: connectionLimits,
       security,

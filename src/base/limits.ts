@@ -192,6 +192,8 @@ export const LIMITS = {
   maxChannelRequests: 65_536,
   /** Concurrent requests of one node for the reports of other nodes; past it OVERLOADED. Each completes within seconds. */
   maxReportRequests: 64,
+  /** The lines that one node adds to the CLIENT LIST of another, enough for 10,000 connections; further ones are left out. */
+  maxClientReportBytes: 4 * 1024 * 1024,
   /** Bytes queued to one peer; past it pub/sub messages for its subscribers are dropped, which leaves capacity for log replication. */
   maxPeerChannelBytes: 128 * MIB,
   /** Pending requests of one connection before the node stops reading from it. */

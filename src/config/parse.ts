@@ -144,6 +144,7 @@ function fromDocument(
     buckets: initialBuckets(document.buckets, parseEngine(engine), topology, cluster.databases),
     limits: limitsFrom(limits),
     log: document.log,
+    sentinel: document.sentinel,
     ...(document.slack === undefined ? {} : { slack: slackFrom(document.slack) }),
     ...securityFrom(document.security),
   };

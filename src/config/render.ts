@@ -109,6 +109,7 @@ export function toConfigurationDocument(configuration: NodeConfiguration): Secti
       scriptTimeout: formatDuration(limits.scriptTimeoutMs),
     },
     log,
+    sentinel: configuration.sentinel,
     ...(security === undefined ? {} : { security: securitySection(security) }),
     ...(slack === undefined
       ? {}

@@ -20,6 +20,7 @@ import {
   DEFAULT_MOVE_BYTES_PER_SECOND,
   DEFAULT_QUORUM,
   DEFAULT_RAISE_LEVEL_AFTER_MS,
+  DEFAULT_SENTINEL,
   FIRST_BUCKETS,
 } from './types.js';
 import { formatDuration, formatSize, parseDurationMs, parseSizeBytes } from './units.js';
@@ -431,6 +432,14 @@ export const configurationSchema = z.strictObject({
     .strictObject({
       level: enumSetting(['trace', 'debug', 'info', 'warn', 'error', 'silent']).default('info'),
       format: enumSetting(['json', 'text']).default('text'),
+    })
+    .prefault({}),
+  sentinel: z
+    .strictObject({
+      masterName: text('a name')
+        .regex(/^[!-~]{1,128}$/, { error: 'must have 1 to 128 ASCII characters, and no spaces' })
+        .default(DEFAULT_SENTINEL.masterName),
+      allowAnonymous: onOrOff.default(DEFAULT_SENTINEL.allowAnonymous),
     })
     .prefault({}),
   slack: slackSchema.optional(),

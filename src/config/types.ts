@@ -67,6 +67,15 @@ export interface SecurityConfiguration {
   readonly hosts?: readonly string[];
 }
 
+export interface SentinelConfiguration {
+  /** The name by which Sentinel clients request the master. */
+  readonly masterName: string;
+  /** Whether clients may use the Sentinel commands and events without a login. */
+  readonly allowAnonymous: boolean;
+}
+
+export const DEFAULT_SENTINEL: SentinelConfiguration = { masterName: 'mymaster', allowAnonymous: false };
+
 export interface NodeConfiguration {
   readonly node: {
     readonly id: string;
@@ -149,6 +158,7 @@ export interface NodeConfiguration {
     readonly scriptTimeoutMs: number;
   };
   readonly log: { readonly level: LogLevel; readonly format: 'json' | 'text' };
+  readonly sentinel: SentinelConfiguration;
   /** Undefined: the node has no server for Slack. */
   readonly slack?: SlackConfiguration | undefined;
   readonly security?: SecurityConfiguration;
@@ -268,6 +278,7 @@ export function defaultConfiguration(changes: Partial<NodeConfiguration> = {}): 
       maxConnections: LIMITS.maxConnections,
     },
     log: { level: 'info', format: 'text' },
+    sentinel: DEFAULT_SENTINEL,
     ...changes,
   };
 }

@@ -92,6 +92,10 @@ export interface NodeSettings {
     readonly level?: 'trace' | 'debug' | 'info' | 'warn' | 'error' | 'silent' | undefined;
     readonly format?: 'json' | 'text' | undefined;
   };
+  readonly sentinel?: {
+    readonly masterName?: string | undefined;
+    readonly allowAnonymous?: boolean | undefined;
+  };
   readonly slack?: {
     readonly listen?: string | undefined;
     readonly signingSecret?: string | undefined;

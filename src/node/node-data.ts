@@ -95,6 +95,11 @@ export class DataService implements DataApi {
     return this.#parts.known.bucketsById.get(id);
   }
 
+  expireRequests(isChosen: (request: Request) => boolean): void {
+    for (const { routes } of this.#parts.logs.runtimes)
+      for (const route of routes.values()) route.expire(isChosen);
+  }
+
   locate(slot: number, bucket?: BucketDescription): ReturnType<DataApi['locate']> {
     const group = this.#parts.known.current?.slotOwners[slot] ?? 0;
     return { group, leader: this.#parts.logs.getLeader(group, bucket) };

@@ -6,6 +6,7 @@ import type { NodeConfiguration } from '../config/types.js';
 import type { NodeId } from '../protocol/log-core.js';
 import type { GroupStatus } from '../replication/log/group-status.js';
 import type { RingPosition } from '../topology/topology.js';
+import { IsolationMonitor } from './isolation.js';
 import type { NodeLifecycle } from './lifecycle.js';
 import type { NodeParts, NodeResources } from './parts.js';
 import type { ClientTraffic } from './statistics/client-traffic.js';
@@ -23,6 +24,7 @@ export class StatusService implements StatusApi {
   readonly reports: StatusApi['reports'];
   readonly traffic: ClientTraffic;
   readonly rates: RateHistory;
+  readonly isolation: IsolationMonitor;
   readonly #lifecycle: NodeLifecycle;
   readonly #parts: NodeParts;
   readonly #configuration: NodeConfiguration;
@@ -50,6 +52,8 @@ export class StatusService implements StatusApi {
     this.traffic = traffic;
     this.rates = new RateHistory(this);
     lifecycle.watchTicks(() => this.rates.tick());
+    this.isolation = new IsolationMonitor(parts, configuration.cluster.electionTimeoutMs);
+    lifecycle.watchTicks((lateMs) => this.isolation.tick(lateMs, lifecycle.phase === 'serving'));
   }
 
   state(): NodeState {

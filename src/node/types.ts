@@ -134,6 +134,8 @@ export interface DataApi {
    * undefined to start now. `onEvents` is called when there are events to take. Throws `QuoinError`.
    */
   watch(bucket: BucketDescription, prefix: Buffer, after: string | undefined, onEvents: () => void): Watch;
+  /** Fails the chosen requests that wait for a log as if their deadlines had passed, so that they are not sent again. */
+  expireRequests(isChosen: (request: Request) => boolean): void;
   bucketByName(name: string): BucketDescription | undefined;
   bucketById(id: number): BucketDescription | undefined;
   /**
@@ -202,6 +204,15 @@ export interface StatusApi {
     readinessReasons(): readonly ReadinessReason[];
     /** Calls back with each regular wake-up of the node. `lateMs` is its delay, because the event loop was busy. */
     watchTicks(watcher: (lateMs: number) => void): void;
+  };
+  /** Whether this node is cut off from the majority of groups (`isolation.ts`). */
+  readonly isolation: {
+    /** The time since the node was last cut off from a group. */
+    readonly elapsedMs: number;
+    /** Returns whether this node is cut off from the logs that order the writes of a bucket. */
+    isCutOff(bucket: BucketDescription): boolean;
+    /** Calls the listener several times a second for as long as the node is cut off from any group. */
+    whileCutOff(listener: () => void): void;
   };
   /** The level that the cluster uses, and the releases of its nodes. */
   readonly level: Omit<LevelStatus, 'raise'>;

@@ -54,6 +54,7 @@ log:     { level: info, format: json }
 describe('a configuration', () => {
   test('holds every key of the documented file', () => {
     expect(parseConfiguration(FULL, 'quoin.yaml')).toEqual({
+      sentinel: { masterName: 'mymaster', allowAnonymous: false },
       node: {
         id: 'n1',
         dataDir: '/var/lib/quoin',

@@ -2,10 +2,13 @@
  * The cluster-wide view for the dashboard and `quoin top`. They query one node, which queries all others
  * (`src/node/statistics/reports.ts`) and aggregates their reports. Concurrent requests share one round of queries.
  */
+
 import { asList, asObject, type JsonObject } from '../../base/encoding/json-values.js';
 import { KEPT_STEPS, STEP_MS } from '../../node/statistics/rate-history.js';
 import type { NodeId } from '../../protocol/log-core.js';
+import type { Account } from '../auth/access-control.js';
 import { quoteBytes } from '../quoted-bytes.js';
+import { maySeeArguments, REDACTED_ARGUMENT, type SlowRequestScope } from '../resp/info/slowlog.js';
 import type { SlowCommand, SlowCommands } from '../status/key-details.js';
 import { buildClusterStatus } from '../status/summary.js';
 import { computeVerdict } from '../status/verdict.js';
@@ -85,10 +88,13 @@ function formatArgument(arg: Buffer): string {
   return /^"[^\s\\']+"$/.test(quoted) ? quoted.slice(1, -1) : quoted;
 }
 
-function listSlowCommands({ node, resp }: HttpGateway): SlowCommand[] {
+type ReportedSlowCommand = SlowCommand & { readonly scope?: SlowRequestScope };
+
+function listSlowCommands({ node, resp }: HttpGateway): ReportedSlowCommand[] {
   return (resp?.slowLog.latest(MAX_SLOW_COMMANDS) ?? []).map((entry) => ({
     node: node.id,
     id: entry.id,
+    scope: entry.scope,
     atMs: entry.wallMs,
     durationMs: entry.durationMicros / 1000,
     command: entry.argv.map(formatArgument).join(' '),
@@ -140,8 +146,18 @@ export class ClusterOverview {
     });
   }
 
-  /** Merges the slow logs of all nodes. */
-  slowLog(): Promise<JsonObject> {
+  /** Returns the slow logs of all nodes, without the arguments that the user may not see. */
+  async slowLog(account: Account): Promise<JsonObject> {
+    const merged = await this.#mergeSlowLogs();
+    const commands = (asList(merged.commands) as ReportedSlowCommand[]).map(({ scope, ...entry }) =>
+      maySeeArguments(account, scope)
+        ? entry
+        : { ...entry, command: `${entry.command.split(' ')[0]} ${REDACTED_ARGUMENT}` },
+    );
+    return { ...merged, commands };
+  }
+
+  #mergeSlowLogs(): Promise<JsonObject> {
     return this.#share('slowLog', async () => {
       const { node, resp } = this.#gateway;
       const reports = await this.#fetchReports({ about: 'slowLog' });

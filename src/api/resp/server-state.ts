@@ -2,6 +2,7 @@
  * The state that all clients of one Redis-protocol server share and that commands use: the node, the command table, settings, the
  * slow log and statistics. Sockets and the I/O loop are in `server.ts` and `io-loop.ts`.
  */
+
 import { LIMITS } from '../../base/limits.js';
 import { type Logger, SILENT_LOGGER } from '../../base/logger.js';
 import { ErrorReply } from '../../keyspace/reply.js';
@@ -19,8 +20,10 @@ import { KeyCounter } from './info/key-counter.js';
 import { LatencyMonitor } from './info/latency.js';
 import { Monitors } from './info/monitors.js';
 import { Rate } from './info/rate.js';
+import { RemoteClients } from './info/remote-clients.js';
 import { ReplyStatistics } from './info/reply-statistics.js';
 import { SlowLog } from './info/slowlog.js';
+import { Sentinel } from './sentinel/sentinel.js';
 import { CommandPause } from './session/pause.js';
 import type { PendingReply } from './session/pending.js';
 import { auditCommand } from './session/rights.js';
@@ -58,6 +61,8 @@ export class ServerState {
   readonly missingCommands: MissingCommands;
   readonly failedSelects: FailedSelectLog;
   readonly monitors = new Monitors(this);
+  readonly sentinel = new Sentinel(this);
+  readonly remoteClients: RemoteClients;
   readonly keyCounter: KeyCounter;
   readonly traffic: ServerTraffic;
   readonly tracking: Tracking;
@@ -101,6 +106,7 @@ export class ServerState {
     this.missingCommands = new MissingCommands(logger);
     this.failedSelects = new FailedSelectLog(logger);
     this.keyCounter = new KeyCounter(node);
+    this.remoteClients = new RemoteClients(node, this.sessions);
     this.node = node;
     this.traffic = node.status.traffic.resp;
     this.tracking = new Tracking(node, access);
@@ -162,8 +168,7 @@ export class ServerState {
     const slow = thresholdMicros >= 0 && durationMs * 1000 >= thresholdMicros;
     if (slow && this.#slowNoted < MAX_SLOW_PER_ITERATION) {
       this.#slowNoted++;
-      const { name, link } = pending.owner.session;
-      this.slowLog.add(durationMs, entry.name, pending.sentArgs, link.remoteAddress, name);
+      this.slowLog.add(durationMs, entry, pending);
     }
     const { thresholdMs } = this.latency;
     if (thresholdMs > 0 && durationMs >= thresholdMs) this.latency.add('command', durationMs);

@@ -1,4 +1,5 @@
 /** The Redis-protocol server of a node: listens, and accepts connections up to its limits. */
+
 import { createServer, type Server, type Socket } from 'node:net';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
@@ -7,6 +8,7 @@ import { parseAddress } from '../../base/network/address.js';
 import type { AcceptConnection, ConnectionSecurity } from '../../base/network/connection-security.js';
 import { isBeyond } from '../../base/network/descriptors.js';
 import { closeAll, formatTakenHost, type Listening, listenOnHost } from '../../base/network/listening.js';
+import { DEFAULT_SENTINEL, type SentinelConfiguration } from '../../config/types.js';
 import type { NodeServer } from '../../node/types.js';
 import type { SyncMode } from '../../wal/types.js';
 import { AccessControl } from '../auth/access-control.js';
@@ -17,6 +19,7 @@ import { renderInfo } from './commands/server/info.js';
 import type { SlowLog } from './info/slowlog.js';
 import { type RespLimits, ServerState } from './server-state.js';
 import { ClientConnection } from './session/connection.js';
+import { isBucketUnavailable, isStranded } from './session/cut-off.js';
 import { type LocalRequest, runLocally } from './session/local-connection.js';
 import { applyChangedRights } from './session/revocation.js';
 import { IoLoop } from './wire/io-loop.js';
@@ -49,6 +52,7 @@ export interface RespServerOptions {
   readonly security?: ConnectionSecurity | undefined;
   /** When the node syncs its log, for CONFIG GET. Default: always. */
   readonly sync?: SyncMode;
+  readonly sentinel?: SentinelConfiguration;
   /** Counts connections by their addresses and users. Default: they are not counted. */
   readonly connectionLimiter?: ConnectionLimiter | undefined;
   /** Connections that get this file descriptor or a higher one are refused. Default: none. */
@@ -99,9 +103,25 @@ export class RespServer {
     });
     // Requests that wait fail as soon as a new map arrives, even if no client sends anything.
     node.data.loop.addParticipant({ beginIteration: () => {}, endIteration: () => state.access.follow() });
+    state.sentinel.configuration = options.sentinel ?? DEFAULT_SENTINEL;
+    node.status.lifecycle.watchTicks(() => state.sentinel.tick(performance.now()));
+    node.status.isolation.whileCutOff(() => this.#closeStranded());
     this.#loop = new IoLoop(node);
     this.#descriptorBound = descriptorBound;
     this.#sweeping = setInterval(() => this.#sweep(), SWEEP_MS).unref();
+  }
+
+  #closeStranded(): void {
+    const { state } = this;
+    for (const client of state.sessions.values()) if (isStranded(client, state)) client.link.destroy();
+    // The clients repeat their requests elsewhere. Sent after the partition, these would overwrite later writes or pop an element
+    // for nobody.
+    state.node.data.expireRequests(
+      ({ client, bucket }) =>
+        client instanceof ClientConnection &&
+        !state.sessions.has(client.session.id) &&
+        isBucketUnavailable(state, bucket),
+    );
   }
 
   #sweep(): void {

@@ -41,6 +41,8 @@ export class Reports implements MessageReceiver {
   readonly messageKinds: readonly MessageKind[] = [MESSAGE.reportRequest, MESSAGE.reportReply];
   /** Writes this node's report. While it is undefined, the node does not respond to report requests. */
   write: ((about: string) => string) | undefined;
+  /** Writers for requests with exactly this text. They take precedence over `write`. */
+  readonly writers = new Map<string, () => string>();
   readonly #host: ReportsHost;
   /** The responses to each pending request, by node. */
   readonly #open = new Map<number, Map<NodeId, string>>();
@@ -81,9 +83,11 @@ export class Reports implements MessageReceiver {
   receive(from: NodeId, kind: MessageKind, _group: number, body: Buffer): void {
     const { id, json } = decode(message, body);
     if (kind === MESSAGE.reportReply) this.#open.get(id)?.set(from, json.toString());
-    else if (this.write !== undefined) {
-      const report = Buffer.from(this.write(json.toString()));
-      this.#send(from, MESSAGE.reportReply, encode(message, { id, json: report }));
+    else {
+      const about = json.toString();
+      const report = this.writers.get(about)?.() ?? this.write?.(about);
+      if (report !== undefined)
+        this.#send(from, MESSAGE.reportReply, encode(message, { id, json: Buffer.from(report) }));
     }
   }
 

@@ -318,3 +318,26 @@ describe('connections', () => {
     while (!isClosed) expect(await busy.command('PING')).toBe('PONG');
   });
 });
+
+describe('the slow log', () => {
+  it('shows no password, and values only to users who may read their whole bucket', async () => {
+    const { node, connect } = await openProtected(
+      userWith('tenant', 'secret', '~* bucket:default +@read +slowlog'),
+      userWith('narrow', 'secret', '~app:* +@read +slowlog'),
+    );
+    await node.admin.buckets.create({ name: 'raft', replication: 'raft', engine: 'memory', ttlMs: 0 });
+    const admin = await loggedIn(connect, 'admin', 'root of all');
+    await admin.command('CONFIG', 'SET', 'slowlog-log-slower-than', '0');
+    await admin.command('CONFIG', 'SET', 'timeout', '0', 'RequirePass', 'value-password');
+    await admin.command('SET', 'k', 'value-default');
+    await admin.command('QUOIN.WRITE', 'raft', 'k', 'value-named');
+    await admin.command('PUBLISH', 'news', 'value-message');
+    admin.write('SELECT raft\r\nSET k value-selected\r\nSELECT 0\r\n');
+    await admin.replies(3);
+    const listValues = async (client: RespSocket) =>
+      JSON.stringify(await client.command('SLOWLOG', 'GET', '-1')).match(/(?<=value-)\w+/g) ?? [];
+    expect(await listValues(admin)).toEqual(['selected', 'message', 'named', 'default']);
+    expect(await listValues(await loggedIn(connect, 'tenant', 'secret'))).toEqual(['default']);
+    expect(await listValues(await loggedIn(connect, 'narrow', 'secret'))).toEqual([]);
+  });
+});

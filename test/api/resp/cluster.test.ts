@@ -104,6 +104,10 @@ describe('the cluster as clients see it', () => {
     const shards = await client.command('CLUSTER', 'SHARDS');
     expect(shards).toHaveLength(3);
     const third3 = await servers[2]!.connect();
+    // It takes writes until it redirects them.
+    expect(await third3.command('ROLE')).toEqual(['master', 0, []]);
+    expect(textOf(await third3.command('INFO', 'replication'))).toContain('role:master');
+    await third3.command('CONFIG', 'SET', 'cluster-redirects', 'yes');
     expect(await third3.command('ROLE')).toEqual(['slave', '127.0.0.1', expect.any(Number), 'connected', 0]);
     expect(textOf(await third3.command('INFO', 'replication'))).toContain('role:slave');
   });

@@ -185,7 +185,7 @@ describe('SELECT', () => {
       expect(await client.command('CLIENT', 'INFO')).toContain(` db=${index} `);
       expect(await client.command('COPY', 'whose', `copy`, 'DB', index)).toBe(1);
       expect(await client.command('COPY', 'whose', `copy`, 'DB', '0')).toEqual(
-        error('ERR DB index is out of range'),
+        error(expect.stringContaining('COPY to another database is not supported')),
       );
     }
     for (const index of ['1', '4'])

@@ -62,3 +62,40 @@ it('explains why MOVE and SWAPDB are refused', async () => {
   expect(errorText(await client.command('move', 'a', '1'))).toMatch(/^ERR MOVE is not supported: .*DUMP/);
   expect(errorText(await client.command('SWAPDB', '0', '1'))).toMatch(/^ERR SWAPDB is not supported: /);
 });
+
+it('says that COPY stays within a database, and that `quoin backup` replaces SAVE', async () => {
+  const { node, connect } = await openServer();
+  await node.admin.buckets.create({ ...BUCKET, name: 'db1' });
+  const client = await connect();
+  expect(errorText(await client.command('COPY', 'a', 'a', 'DB', '1'))).toMatch(/^ERR COPY to another .*DUMP/);
+  expect(errorText(await client.command('COPY', 'a', 'a', 'DB', '2'))).toBe('ERR DB index is out of range');
+  for (const name of ['SAVE', 'BGSAVE'])
+    expect(errorText(await client.command(name))).toContain('quoin backup');
+});
+
+it('lets transactions and scripts select the current database, and no other', async () => {
+  const { node, connect } = await openServer();
+  await node.admin.buckets.create({ ...BUCKET, name: 'db1' });
+  const client = await connect();
+  client.write('MULTI\r\nSELECT 0\r\nSET a 1\r\nEXEC\r\nSELECT 1\r\n');
+  expect(await client.replies(5)).toEqual(['OK', 'QUEUED', 'QUEUED', ['OK', 'OK'], 'OK']);
+  const select = (index: string) =>
+    client.command('EVAL', "return redis.call('SELECT', ARGV[1])", '1', 'a', index);
+  expect(errorText(await select('1'))).toContain('not allowed');
+  node.store.level = 3;
+  expect(await select('1')).toBe('OK');
+  expect(errorText(await select('0'))).toContain('only its own database');
+  await client.command('MULTI');
+  expect(errorText(await client.command('SELECT', '0'))).toContain('not allowed');
+});
+
+it('hides the cluster from tools that would leave their database for it', async () => {
+  const { node, connect } = await openServer();
+  const client = await connect();
+  expect(await client.command('INFO', 'cluster')).toContain('cluster_enabled:1');
+  await node.admin.buckets.create({ ...BUCKET, name: 'db1' });
+  expect(await client.command('INFO', 'cluster')).toContain('cluster_enabled:0');
+  expect(await client.command('INFO')).toContain('cluster_enabled:1');
+  await client.command('SELECT', '1');
+  expect(await client.command('INFO')).toMatch(/redis_mode:standalone.*cluster_enabled:0/s);
+});

@@ -232,3 +232,20 @@ describe('a user', () => {
     expect(await client.command('PING')).toEqual(['pong', '']);
   });
 });
+
+it('a starting node takes a subscription, or closes the connection while it does not know its users', async () => {
+  const { node, connect } = await openServer();
+  node.phase = { phase: 'starting', reason: 'recovering' };
+  node.firstUsers = 'unknown';
+  const early = await connect();
+  early.send('SUBSCRIBE', 'news');
+  await early.untilClosed();
+  expect(early.received).toHaveLength(0);
+
+  node.firstUsers = undefined;
+  const subscriber = await connect();
+  expect(await subscriber.command('SUBSCRIBE', 'news')).toEqual(['subscribe', 'news', 1]);
+  node.phase = { phase: 'serving', reason: 'serving' };
+  await (await connect()).command('PUBLISH', 'news', 'hello');
+  expect(await subscriber.next()).toEqual(['message', 'news', 'hello']);
+});

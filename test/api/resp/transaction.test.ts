@@ -66,7 +66,7 @@ describe('MULTI and EXEC', () => {
     [['CONFIG', 'FOO'], /unknown subcommand 'FOO'/],
     [['CONFIG'], /wrong number of arguments/],
     [['COMMAND', 'COUNT', 'x'], /wrong number of arguments for 'command\|count'/],
-    [['SELECT', '0'], /not allowed inside a transaction/],
+    [['SELECT', '1'], /not allowed inside a transaction/],
     [['MGET', 'a', 'b'], /CROSSSLOT/],
     [['SET', 'k'.repeat(70_000), 'x'], /over the limit/],
   ])('abort after %j', async (words, message) => {

@@ -135,6 +135,7 @@ function createData(node: FakeNode): DataApi {
       const group = node.slotOwners[slot] ?? 0;
       return { group, leader: node.leaders.get(group) };
     },
+    expireRequests: () => {},
     keysWritten: () => undefined,
     leadsKey: () => true,
     waitForReplicas: async () => 0,
@@ -246,6 +247,7 @@ function createStatus(node: FakeNode): StatusApi {
   let known: ClusterMap | undefined;
   return {
     lifecycle: { isLeaving: false, readinessReasons, watchTicks: () => {} },
+    isolation: { elapsedMs: 0, isCutOff: () => false, whileCutOff: () => {} },
     level: { inUse: 1, earlierReleases: { warnings: [] }, report: RELEASE, getRelease: () => RELEASE },
     membership: {
       states: () =>

@@ -43,6 +43,7 @@ export interface StartOptions {
   readonly checkEngine?: NodeDependencies['checkEngine'];
   readonly release?: NodeDependencies['release'];
   readonly raiseLevelAfterMs?: number;
+  readonly electionTimeoutMs?: number;
   readonly spare?: boolean;
   readonly replaceAfterMs?: number;
   readonly rebalanceEveryMs?: number;
@@ -162,7 +163,7 @@ export class NodeWorld {
           raiseLevelAfterMs: options.raiseLevelAfterMs ?? defaults.cluster.raiseLevelAfterMs,
           rebalanceEveryMs: options.rebalanceEveryMs ?? 0,
           moveBytesPerSecond: options.moveBytesPerSecond ?? defaults.cluster.moveBytesPerSecond,
-          electionTimeoutMs: ELECTION_TIMEOUT_MS,
+          electionTimeoutMs: options.electionTimeoutMs ?? ELECTION_TIMEOUT_MS,
           heartbeatIntervalMs: 30,
           topology: options.topology ?? 'managed',
           ...(options.shards === undefined

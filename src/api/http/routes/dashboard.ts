@@ -1,4 +1,5 @@
 /** The dashboard: a page that needs nothing but this node, and the figures that it shows. `quoin top` shows the same ones. */
+
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -9,7 +10,7 @@ import { getReplication } from '../../../keyspace/replication-kinds/index.js';
 import { ANY_USER, ANYBODY, EACH_OPERATION } from '../../auth/requirements.js';
 import { submit } from '../../operations/gateway.js';
 import type { BucketUsage } from '../../status/key-details.js';
-import { isAllowed } from '../guard.js';
+import { getCaller, isAllowed } from '../guard.js';
 import { getOverview } from '../overview.js';
 import { type HttpRoute, jsonResponse } from '../route.js';
 import {
@@ -235,5 +236,5 @@ export const getSlowLog: HttpRoute = {
       }),
     ),
   },
-  handle: ({ gateway }) => getOverview(gateway).slowLog(),
+  handle: ({ gateway, request }) => getOverview(gateway).slowLog(getCaller(request).account),
 };

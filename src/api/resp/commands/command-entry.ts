@@ -81,6 +81,10 @@ export class CommandEntry {
   /** Whether the key positions depend on the arguments (`movablekeys` in Redis). */
   readonly movesKeys: boolean;
   readonly #getKeyShape: ((args: readonly Buffer[]) => KeyShape) | undefined;
+  /** Whether the command sends a request to the selected bucket. */
+  readonly usesBucket: boolean;
+  readonly subscribes: boolean;
+  readonly publishes: boolean;
   readonly allowedWhileStarting: boolean;
   readonly allowedUnauthenticated: boolean;
   calls = 0;
@@ -118,6 +122,9 @@ export class CommandEntry {
     this.subcommands = subcommands;
     this.checkSubcommand = checkSubcommand;
     this.followsWrites = followsWrites === true;
+    this.usesBucket = data !== undefined || /^(eval.*|exec|script|watch)$/.test(shape.name);
+    this.subscribes = /^[ps]?subscribe$/.test(shape.name);
+    this.publishes = /^s?publish$/.test(shape.name);
     this.allowedWhileStarting = shape.flags.includes('loading');
     this.allowedUnauthenticated = shape.flags.includes('no_auth');
   }

@@ -2,11 +2,13 @@
  * All commands that the server runs itself. A new command needs a file in this folder, a line in this list, and a right in the
  * table of `src/access/commands.ts`.
  */
+
 import { ALL_COMMANDS } from '../../../commands/registry.js';
 import { asking } from './cluster/asking.js';
 import { cluster } from './cluster/cluster.js';
 import { readonly } from './cluster/readonly.js';
 import { readwrite } from './cluster/readwrite.js';
+import { sentinel } from './cluster/sentinel.js';
 import { wait } from './cluster/wait.js';
 import { waitaof } from './cluster/waitaof.js';
 import { CommandEntry } from './command-entry.js';
@@ -102,6 +104,7 @@ export const CONNECTION_COMMANDS: readonly ConnectionCommand[] = [
   role,
   script,
   selectCommand,
+  sentinel,
   shutdown,
   slowlog,
   spublish,

@@ -3,7 +3,7 @@
  * nothing.
  */
 import type { Logger } from '../../../base/logger.js';
-import type { ErrorReply } from '../../../keyspace/reply.js';
+import { ErrorReply } from '../../../keyspace/reply.js';
 import { notSupported, unknownCommand } from '../wire/messages.js';
 
 /** The maximum number of names that are remembered. Any further ones are probably not commands at all. */
@@ -27,6 +27,9 @@ const EXPLANATIONS: ReadonlyMap<string, ErrorReply> = new Map([
   ],
 ]);
 
+const SAVING = /^(save|bgsave|bgrewriteaof)$/;
+const BACKUP_HINT = '(Quoin logs writes as they happen; `quoin backup FILE` makes a copy)';
+
 export class MissingCommands {
   readonly #logger: Logger;
   readonly #names = new Set<string>();
@@ -45,6 +48,7 @@ export class MissingCommands {
         'a client has sent a command that Quoin does not have, and got an error',
       );
     }
-    return EXPLANATIONS.get(name) ?? unknownCommand(nameBytes, args);
+    const error = EXPLANATIONS.get(name) ?? unknownCommand(nameBytes, args);
+    return SAVING.test(name) ? new ErrorReply(error.code, `${error.text.trimEnd()} ${BACKUP_HINT}`) : error;
   }
 }

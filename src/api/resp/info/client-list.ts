@@ -15,14 +15,18 @@ export function isValidName(name: string): boolean {
 /** The types of connections in Redis. Quoin's clients are `normal` or `pubsub`. */
 const TYPES = ['normal', 'master', 'replica', 'slave', 'pubsub'] as const;
 
+export function getClientType(client: ClientSession): string {
+  return client.isSubscriber ? 'pubsub' : 'normal';
+}
+
 /** Returns a filter for clients of this type, or undefined if the type is unknown. */
 export function createTypeFilter(type: string): ((client: ClientSession) => boolean) | undefined {
   if (!(TYPES as readonly string[]).includes(type)) return undefined;
-  return (client) => type === (client.isSubscriber ? 'pubsub' : 'normal');
+  return (client) => type === getClientType(client);
 }
 
 /** Formats a client as one line of CLIENT LIST, without the newline. */
-export function describeClient(client: ClientSession): string {
+export function describeClient(client: ClientSession, id = client.id): string {
   const now = performance.now();
   const { bucket, transaction, link, tracking } = client;
   let flags = client.isMonitor ? 'O' : '';
@@ -35,7 +39,7 @@ export function describeClient(client: ClientSession): string {
   if (client.noEvict) flags += 'e';
   if (client.noTouch) flags += 'T';
   const fields = [
-    `id=${client.id}`,
+    `id=${id}`,
     `addr=${link.remoteAddress}`,
     `laddr=${link.localAddress}`,
     'fd=-1',

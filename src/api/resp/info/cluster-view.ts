@@ -173,3 +173,8 @@ export function clusterInfo(node: NodeServer, bucket: BucketDescription): string
   ];
   return `${lines.join('\r\n')}\r\n`;
 }
+
+/** Returns whether the node takes writes for keys that it does not lead. ROLE and INFO then call it a master. */
+export function forwardsWrites(node: NodeServer, settings: { readonly clusterRedirects: boolean }): boolean {
+  return isCoordinator(node.status.self()) && !settings.clusterRedirects;
+}

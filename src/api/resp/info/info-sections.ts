@@ -10,11 +10,19 @@ import { ONE_KEY } from '../../../commands/shapes.js';
 import { preparedScripts } from '../../../store/scripts/scripts.js';
 import { COMPATIBLE_VERSION } from '../compatibility.js';
 import type { ServerState } from '../server-state.js';
-import { clusterNodeId } from './cluster-view.js';
+import { clusterNodeId, forwardsWrites } from './cluster-view.js';
 
 const INFO_RIGHT = findRight('info')!;
 
 type Row = readonly [string, string | number];
+
+/** The parts of INFO that depend on its caller. */
+interface InfoView {
+  /** Undefined for a script. */
+  readonly rights: Rights | undefined;
+  /** Whether the node presents itself as part of a Redis Cluster. */
+  readonly isCluster: boolean;
+}
 
 export interface InfoSection {
   readonly title: string;
@@ -33,7 +41,7 @@ function formatBytes(bytes: number): string {
   return `${value.toFixed(2)}${units[unit]}`;
 }
 
-function aboutServer(server: ServerState): InfoSection {
+function aboutServer(server: ServerState, { isCluster }: InfoView): InfoSection {
   const { node } = server;
   const uptimeSeconds = Math.floor((performance.now() - server.startedAtMs) / 1000);
   const self = node.status.self();
@@ -41,7 +49,7 @@ function aboutServer(server: ServerState): InfoSection {
     title: 'Server',
     rows: [
       ['redis_version', COMPATIBLE_VERSION],
-      ['redis_mode', 'cluster'],
+      ['redis_mode', isCluster ? 'cluster' : 'standalone'],
       ['quoin_version', node.version],
       ['quoin_node_id', node.id],
       ['quoin_http_address', self.http],
@@ -168,7 +176,7 @@ function replication(server: ServerState): InfoSection {
   const followed = groups.find((group) => group.leader !== undefined && group.leader !== node.id);
   const leader = followed?.leader === undefined ? undefined : nodes.get(followed.leader);
   const rows: Row[] = [];
-  if (led.length === 0 && leader !== undefined) {
+  if (led.length === 0 && leader !== undefined && !forwardsWrites(node, server.settings)) {
     const { host, port } = splitAddress(leader.resp);
     rows.push(
       ['role', 'slave'],
@@ -239,12 +247,12 @@ function errorstats({ replies }: ServerState): InfoSection {
   };
 }
 
-function cluster(server: ServerState): InfoSection {
+function cluster(server: ServerState, { isCluster }: InfoView): InfoSection {
   const map = server.node.status.map();
   return {
     title: 'Cluster',
     rows: [
-      ['cluster_enabled', 1],
+      ['cluster_enabled', isCluster ? 1 : 0],
       ['quoin_cluster_name', map?.clusterName ?? ''],
       ['quoin_cluster_id', map?.clusterId ?? ''],
       ['quoin_epoch', map?.epoch ?? 0],
@@ -253,7 +261,7 @@ function cluster(server: ServerState): InfoSection {
 }
 
 /** Lists buckets by the id that SELECT accepts. Keys are counted for the buckets that the user may use, and not for scripts. */
-function keyspace(server: ServerState, rights: Rights | undefined): InfoSection {
+function keyspace(server: ServerState, { rights }: InfoView): InfoSection {
   const buckets = server.node.status.map()?.buckets ?? [];
   const rows: Row[] = [];
   for (const { id, name } of buckets) {
@@ -275,7 +283,7 @@ function keyspace(server: ServerState, rights: Rights | undefined): InfoSection 
   return { title: 'Keyspace', rows };
 }
 
-type SectionWriter = (server: ServerState, rights: Rights | undefined) => InfoSection;
+type SectionWriter = (server: ServerState, view: InfoView) => InfoSection;
 
 /** In the order in which INFO prints them. */
 export const INFO_SECTIONS: ReadonlyMap<string, SectionWriter> = new Map<string, SectionWriter>([

@@ -1,4 +1,5 @@
 /** The checks that run before a command's keys are checked, and the queuing of commands in a transaction. */
+
 import { getKeyMapping } from '../../../base/key-mapping.js';
 import { getLevel } from '../../../base/levels.js';
 import { levelTooLow } from '../../../commands/command-levels.js';
@@ -8,9 +9,11 @@ import { flushdb } from '../../../commands/keys/flushdb.js';
 import type { ErrorReply } from '../../../keyspace/reply.js';
 import type { CommandEntry } from '../commands/command-entry.js';
 import { isForbiddenForMonitors } from '../info/monitors.js';
+import { isSentinelCall } from '../sentinel/access.js';
 import type { ServerState } from '../server-state.js';
 import { lower } from '../wire/args.js';
 import { invalidArgument, NOT_IN_TRANSACTION, notWhileSubscribed, wrongArity } from '../wire/messages.js';
+import { checkMajority } from './cut-off.js';
 import { checkCommandAccess } from './rights.js';
 import { checkKeys } from './routing.js';
 import type { ClientSession } from './session.js';
@@ -31,9 +34,15 @@ export function checkCall(
   if (client.isMonitor && isForbiddenForMonitors(entry)) return NOT_FOR_MONITORS;
   if (client.authenticated)
     return (
-      checkCommandAccess(client, entry, args, server.access) ?? checkSubscriberCommand(client, entry, args)
+      checkCommandAccess(client, entry, args, server.access) ??
+      checkSubscriberCommand(client, entry, args) ??
+      checkMajority(client, entry, server)
     );
+  if (server.sentinel.configuration.allowAnonymous && isSentinelCall(entry, args))
+    return checkSubscriberCommand(client, entry, args) ?? checkMajority(client, entry, server);
   if (!server.access.isWaiting) return server.noAuthentication;
+  // ioredis forgets a subscription that gets an error.
+  if (entry.subscribes) client.closeWithoutReply();
   // PING stays allowed, so that probes can check that the node is alive.
   return entry.name === 'ping' ? undefined : server.usersUnknown;
 }
@@ -63,6 +72,8 @@ export function queueCommand(
   if (unknown !== undefined) return unknown;
   // Checking a password takes time on another thread, and EXEC must answer at once.
   if (entry.name === 'auth' && server.access.hasUsers) return NOT_IN_TRANSACTION;
+  // A transaction is one command of one bucket's log.
+  if (entry.name === 'select' && !client.hasSelected(args[0])) return NOT_IN_TRANSACTION;
   const { data } = entry;
   if (data === flushdb && getKeyMapping(client.bucket).areTogether) {
     const level = server.node.status.level.inUse;

@@ -95,6 +95,7 @@ export async function runLocally(
   session.logIn(account);
   session.bucket = bucket;
   session.name = 'console';
+  session.isConsole = true;
   server.sessions.set(id, session);
 
   let missing = commands.length;

@@ -40,6 +40,8 @@ export class PendingReply implements Completion {
   readonly isWrite: boolean;
   /** The connection's bucket when the request was read, if it was selected by its number. */
   readonly numberedBucket: BucketDescription | undefined;
+  /** The connection's bucket when the request was read. */
+  readonly selectedBucket: BucketDescription;
   next: PendingReply | undefined = undefined;
   done = false;
   reply: Reply = null;
@@ -65,6 +67,7 @@ export class PendingReply implements Completion {
     this.sizeBytes = sizeBytes;
     this.isWrite = isWrite;
     this.numberedBucket = owner.session.isSelectedByNumber ? owner.session.bucket : undefined;
+    this.selectedBucket = owner.session.bucket;
     this.protocol = owner.session.protocol;
     this.silent = owner.session.silent;
   }

@@ -1,10 +1,13 @@
 /** Checks whether the user of a connection may run a command. */
+
 import { type CommandRight, findRight } from '../../../access/commands.js';
 import { type Denial, EVERY_BUCKET } from '../../../access/rights.js';
+import type { KeyShape } from '../../../commands/command-keys.js';
 import { ONE_KEY } from '../../../commands/shapes.js';
 import { ErrorReply, type Reply } from '../../../keyspace/reply.js';
 import { type AccessControl, formatDenial, formatDenialWithRemedy } from '../../auth/access-control.js';
 import type { CommandEntry } from '../commands/command-entry.js';
+import { isSentinelSubscription, mayReceiveSentinelEvents } from '../sentinel/access.js';
 import { lower } from '../wire/args.js';
 import type { ClientSession } from './session.js';
 import type { QueuedCall } from './transaction.js';
@@ -24,8 +27,13 @@ export function getRequiredRight(entry: CommandEntry, args: readonly Buffer[]): 
   return findRight(`${entry.name}|${lower(args[0])}`) ?? entry.right;
 }
 
+/** Returns the key positions of a call, also where only its subcommand has a key. */
+export function getCallKeyShape(entry: CommandEntry, right: CommandRight, args: readonly Buffer[]): KeyShape {
+  return right.name === 'memory|usage' ? KEY_OF_SUBCOMMAND : entry.getKeyShape(args);
+}
+
 /** `QUOIN.READ` and the like have their bucket before the arguments of the command whose right they need. */
-function namesBucket(entry: CommandEntry): boolean {
+export function namesBucket(entry: CommandEntry): boolean {
   return entry.data === undefined && entry.name.startsWith('quoin.');
 }
 
@@ -53,7 +61,7 @@ export function findDenial(
   return rights.denial({
     right,
     bucket: getCheckedBucket(entry, right, client),
-    shape: right.name === 'memory|usage' ? KEY_OF_SUBCOMMAND : entry.getKeyShape(args),
+    shape: getCallKeyShape(entry, right, args),
     args,
   });
 }
@@ -68,6 +76,8 @@ export function checkCommandAccess(
   const { account } = client;
   const denial = findDenial(account.rights, client, entry, args);
   if (denial === undefined) return undefined;
+  if (args.length > 0 && isSentinelSubscription(entry, args) && mayReceiveSentinelEvents(account.rights))
+    return undefined;
   access.denials.add({
     ...denial,
     user: account.name,
@@ -113,7 +123,7 @@ export function checkQueuedAccess(
 /** Matches arguments of `ACL SETUSER` that are passwords or their hashes. */
 const SECRET = /^[><#!]/;
 /** Redis's settings that are passwords. Quoin lacks them, but clients may still send a password. */
-const SECRET_SETTING = /^(requirepass|masterauth)$/i;
+export const SECRET_SETTING = /^(requirepass|(master|primary)auth|tls-(client-)?key-file-pass)$/i;
 
 /** Records an answered command in the audit log if it is an administrative change. */
 export function auditCommand(

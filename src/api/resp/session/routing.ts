@@ -10,23 +10,34 @@ import { getKeyMapping } from '../../../base/key-mapping.js';
 import { formatRedisAddress } from '../../../base/network/address.js';
 import { computeSlot } from '../../../base/slots.js';
 import { computeCommandSlot, keyCount, keyIndex, SEVERAL_SLOTS } from '../../../commands/command-keys.js';
+import { copy, parseCopyTarget } from '../../../commands/keys/copy.js';
 import { getReplication } from '../../../keyspace/replication-kinds/index.js';
 import { ErrorReply } from '../../../keyspace/reply.js';
 import type { NodeServer } from '../../../node/types.js';
 import type { CommandEntry } from '../commands/command-entry.js';
 import { isCoordinator } from '../info/cluster-view.js';
 import type { ServerState } from '../server-state.js';
-import { CROSS_SLOT } from '../wire/messages.js';
+import { CROSS_SLOT, notSupported } from '../wire/messages.js';
 import type { ClientSession } from './session.js';
 import { isClusterClient } from './visible-groups.js';
 
 const SLOT_NOT_SERVED = new ErrorReply('NO_LEADER', 'CLUSTERDOWN Hash slot not served');
 
+const COPY_BETWEEN_BUCKETS = notSupported(
+  'COPY to another database is not supported: databases are buckets that may be on different nodes; use DUMP, and RESTORE in the other database',
+);
+
+/** The store sees only one bucket, so it would call every other index out of range. */
+function copiesToOtherBucket(client: ClientSession, args: readonly Buffer[], node: NodeServer): boolean {
+  const target = parseCopyTarget(args) ?? client.bucket.id;
+  return target !== client.bucket.id && node.data.bucketById(target) !== undefined;
+}
+
 export function keyTooLarge(size: number, limit: number): ErrorReply {
   return ErrorReply.of('KEY_TOO_LARGE', `key of ${size} bytes is over the limit of ${limit}`);
 }
 
-/** Returns an error if a key is too large or the client must be redirected, otherwise undefined. */
+/** Returns an error if a key is too large or in another bucket, or the client must be redirected, otherwise undefined. */
 export function checkKeys(
   client: ClientSession,
   entry: CommandEntry,
@@ -39,6 +50,7 @@ export function checkKeys(
     const { length } = args[keyIndex(shape, n)]!;
     if (length > limits.maxKeyBytes) return keyTooLarge(length, limits.maxKeyBytes);
   }
+  if (entry.data === copy && copiesToOtherBucket(client, args, server.node)) return COPY_BETWEEN_BUCKETS;
   return settings.clusterRedirects || server.node.status.lifecycle.isLeaving
     ? redirectFor(client, entry, args, server)
     : undefined;

@@ -32,6 +32,7 @@ export interface ClientLink {
   readonly unsentBytes: number;
   /** Requests whose reply has not been written. */
   readonly inflight: number;
+  readonly pendingWrites: number;
   /** Submits a command to the node. Its reply is the next one that the client gets. */
   submit(
     entry: CommandEntry | undefined,
@@ -111,6 +112,8 @@ export class ClientSession {
   showsErrorCodes = false;
   /** Set by `Monitors`. */
   isMonitor = false;
+  /** Whether the connection belongs to the dashboard's console (`local-connection.ts`). */
+  isConsole = false;
   noEvict = false;
   noTouch = false;
   /** The user. Before a login it is the default user, which may need a login itself. */
@@ -136,6 +139,10 @@ export class ClientSession {
   clusterToolCommands = 0;
   /** Whether the client behaves like a cluster tool: it listed the nodes first, and now inspects each of them (`visible-groups.ts`). */
   inspectsEachNode = false;
+  /** Whether the client has queried this node as a Sentinel. */
+  isSentinelClient = false;
+  /** The bucket of the last command on keys (`cut-off.ts`). */
+  lastUsedBucket: BucketDescription | undefined = undefined;
   /** The last written key, for WAIT. */
   lastWrittenKey: Buffer | undefined = undefined;
   /** The write quorums that the client used earlier in eventual buckets, for WAIT. */
@@ -180,6 +187,12 @@ export class ClientSession {
     else if (this.replyMode === 'skipping') this.replyMode = 'on';
   }
 
+  /** Returns whether an argument of SELECT names the current bucket. */
+  hasSelected(argument: Buffer | undefined): boolean {
+    const requested = argument?.toString('utf8', 0, LIMITS.maxBucketNameBytes + 1);
+    return requested === String(this.bucket.id) || requested === this.bucket.name;
+  }
+
   /** Called for CLUSTER NODES. */
   noteNodesListed(): void {
     if (this.clusterToolCommands === this.commandsProcessed) this.inspectsEachNode = true;
@@ -190,10 +203,15 @@ export class ClientSession {
    * they connect and select again.
    */
   noteFailedSelect(argument: Buffer | undefined, error: ErrorReply): void {
-    const requested = argument?.toString('utf8', 0, LIMITS.maxBucketNameBytes);
-    if (requested === String(this.bucket.id) || requested === this.bucket.name) return;
-    this.failedSelect = requested;
+    if (this.hasSelected(argument)) return;
+    this.failedSelect = argument?.toString('utf8', 0, LIMITS.maxBucketNameBytes);
     if (error.code === 'STARTING') this.link.closeAfterReply();
+  }
+
+  /** Closes the connection after the earlier replies, so that the client sends the current command again when it has reconnected. */
+  closeWithoutReply(): void {
+    this.replyMode = 'off';
+    this.link.closeAfterReply();
   }
 
   endTracking(): void {

@@ -3,6 +3,7 @@
  *
  * Invariant: a client that reads too slowly is disconnected, as in Redis, before its messages fill the memory.
  */
+
 import { findRight } from '../../../access/commands.js';
 import type { Rights } from '../../../access/rights.js';
 import { LIMITS } from '../../../base/limits.js';
@@ -17,11 +18,14 @@ import {
   type SubscriptionKind,
 } from '../../../services/pubsub/subscriptions.js';
 import type { AccessControl } from '../../auth/access-control.js';
+import { mayReceiveSentinelEvents } from '../sentinel/access.js';
+import { isSentinelTopic, SentinelEvent } from '../sentinel/events.js';
 import { bulk } from '../wire/args.js';
 
 /** The session and the connection of a client, as far as messages need them. */
 interface SubscribedClient {
   readonly account: { readonly rights: Rights };
+  readonly isSentinelClient: boolean;
   readonly link: {
     readonly unsentBytes: number;
     push(message: PushReply): void;
@@ -64,6 +68,8 @@ export class ClientSubscriptions implements Subscriber {
   };
   /** When the backlog rose above the soft limit, or undefined while it is below. */
   #behindSinceMs: number | undefined;
+  /** Spares other subscribers the check of each message. */
+  #hasSentinelTopics = false;
 
   constructor(client: SubscribedClient, server: SubscriptionServer) {
     this.#client = client;
@@ -89,6 +95,7 @@ export class ClientSubscriptions implements Subscriber {
   subscribe(kind: SubscriptionKind, names: readonly Buffer[]): Reply {
     const { subscriptions } = this.#channels;
     if (!subscriptions.hasCapacityFor(names)) return TOO_MANY_SUBSCRIPTIONS;
+    this.#hasSentinelTopics ||= names.some(isSentinelTopic);
     const messages = names.map((name) => {
       subscriptions.add(kind, name, this);
       // A copy, since the name may be part of a large chunk of the socket.
@@ -121,11 +128,12 @@ export class ClientSubscriptions implements Subscriber {
       for (const name of [...this.#names[kind].values()]) this.#remove(kind, name);
   }
 
-  receive(
-    { channel, payload, isSharded }: ChannelMessage,
-    pattern: Buffer | undefined,
-    changed?: KeyspaceEventKey,
-  ): void {
+  receive(message: ChannelMessage, pattern: Buffer | undefined, changed?: KeyspaceEventKey): void {
+    const { channel, payload, isSharded } = message;
+    const isForSentinel = this.#hasSentinelTopics && !isSharded && isSentinelTopic(pattern ?? channel);
+    // An application that subscribes to `*` does not expect the events of a Sentinel.
+    const wantsEvents = isForSentinel || this.#client.isSentinelClient;
+    if (message instanceof SentinelEvent ? !wantsEvents : isForSentinel) return;
     // A change of the user may end the subscriptions.
     this.#server.access.follow();
     const { link, account } = this.#client;
@@ -160,7 +168,9 @@ export class ClientSubscriptions implements Subscriber {
     const { rights } = this.#client.account;
     return SUBSCRIPTION_KINDS.every((kind) =>
       [...this.#names[kind].values()].every(
-        (name) => rights.denial({ right: RIGHTS[kind], shape: ONE_KEY, args: [name] }) === undefined,
+        (name) =>
+          (kind !== 'shard' && isSentinelTopic(name) && mayReceiveSentinelEvents(rights)) ||
+          rights.denial({ right: RIGHTS[kind], shape: ONE_KEY, args: [name] }) === undefined,
       ),
     );
   }

@@ -30,15 +30,19 @@ export function isClusterClient({ name }: ClientSession): boolean {
   return CLUSTER_NAME.test(name);
 }
 
+/** Returns whether the client is known to query each node and to combine the replies. */
+export function queriesEachNode(client: ClientSession, { settings }: ServerState): boolean {
+  return settings.clusterRedirects || client.inspectsEachNode || isClusterClient(client);
+}
+
 /** Returns the groups whose keys a keyspace-wide command sees, or undefined for all groups. */
 export function getVisibleGroups(
   client: ClientSession,
   definition: CommandDefinition,
-  { node, settings }: ServerState,
+  server: ServerState,
 ): ReadonlySet<number> | undefined {
   if (definition.isWrite) return undefined;
-  const seesShare = settings.clusterRedirects || client.inspectsEachNode || isClusterClient(client);
-  return seesShare ? listMasterGroups(node, client.bucket) : undefined;
+  return queriesEachNode(client, server) ? listMasterGroups(server.node, client.bucket) : undefined;
 }
 
 /** The groups of which this node is shown as master. For a replica they are the groups of its master, as in Redis. */

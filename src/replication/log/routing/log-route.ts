@@ -426,6 +426,12 @@ export class LogRoute {
         routed.respond(routed.slotsTag === undefined ? this.#expired(routed) : SLOT_MOVED);
   }
 
+  /** Fails the chosen requests as if their deadlines had passed. */
+  expire(isChosen: (request: Request) => boolean): void {
+    for (const routed of this.#window.slice(this.#head))
+      if (!routed.isHandedOver && isChosen(routed.request)) routed.respond(this.#expired(routed));
+  }
+
   /** Fails all requests in flight. No new ones may follow. */
   stop(): void {
     for (let i = this.#head; i < this.#window.length; i++) {

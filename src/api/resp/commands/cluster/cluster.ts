@@ -1,4 +1,5 @@
 /** CLUSTER: shows the cluster map as Redis Cluster's clients expect it. Subcommands that would change it are refused. */
+
 import { splitAddress } from '../../../../base/network/address.js';
 import { computeSlot, SLOT_COUNT } from '../../../../base/slots.js';
 import type { NodeDescription } from '../../../../cluster/map.js';
@@ -7,12 +8,13 @@ import { MapReply, type Reply } from '../../../../keyspace/reply.js';
 import { clusterInfo, clusterNodeId, listClusterShards, nodeLines } from '../../info/cluster-view.js';
 import { listKeysInSlot } from '../../info/slot-keys.js';
 import type { ServerState } from '../../server-state.js';
+import { checkSlotView } from '../../session/cut-off.js';
 import type { ClientSession } from '../../session/session.js';
 import { bulk, parseIntegerArg } from '../../wire/args.js';
 import { invalidArgument, notSupported } from '../../wire/messages.js';
 import { container, type RunnableSubcommand } from '../container.js';
 
-function slots(client: ClientSession, _args: readonly Buffer[], server: ServerState): Reply {
+function slots(client: ClientSession, server: ServerState): Reply {
   const describe = (node: NodeDescription): Reply => {
     const { host, port } = splitAddress(node.resp);
     return [bulk(host), port, bulk(clusterNodeId(node.id)), []];
@@ -24,7 +26,7 @@ function slots(client: ClientSession, _args: readonly Buffer[], server: ServerSt
   return ranges.map(({ range, nodes }) => [range.first, range.last, ...nodes.map(describe)]);
 }
 
-function shards(client: ClientSession, _args: readonly Buffer[], server: ServerState): Reply {
+function shards(client: ClientSession, server: ServerState): Reply {
   const { node } = server;
   const status = new Map(node.status.groupStatus().map((one) => [one.group, one]));
   return listClusterShards(node, client.bucket).map((shard) => {
@@ -109,14 +111,14 @@ export const cluster = container({
       arity: 2,
       since: '3.0.0',
       summary: 'Return runs of slots with their nodes, the leader first.',
-      run: slots,
+      run: (client, _args, server) => checkSlotView(client, server) ?? slots(client, server),
     },
     {
       name: 'shards',
       arity: 2,
       since: '7.0.0',
       summary: 'Return groups with their slots and nodes.',
-      run: shards,
+      run: (client, _args, server) => checkSlotView(client, server) ?? shards(client, server),
     },
     {
       name: 'nodes',

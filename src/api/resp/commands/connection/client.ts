@@ -1,10 +1,12 @@
 /** CLIENT and its subcommands: the names of connections, lists of them, and their options. */
+
 import { LIMITS } from '../../../../base/limits.js';
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../../../../keyspace/arguments.js';
 import { OK, type Reply, VerbatimReply } from '../../../../keyspace/reply.js';
 import { createTypeFilter, describeClient, isValidName, NAME_REFUSED } from '../../info/client-list.js';
 import type { ServerState } from '../../server-state.js';
 import type { ClientSession } from '../../session/session.js';
+import { queriesEachNode } from '../../session/visible-groups.js';
 import { bulk, lower, parseIntegerArg } from '../../wire/args.js';
 import { invalidArgument } from '../../wire/messages.js';
 import { recordWriteQuorum } from '../cluster/guaranteed-replicas.js';
@@ -32,7 +34,11 @@ function onOff(
   };
 }
 
-function listClients(_client: ClientSession, args: readonly Buffer[], server: ServerState): Reply {
+function listClients(
+  client: ClientSession,
+  args: readonly Buffer[],
+  server: ServerState,
+): Reply | Promise<Reply> {
   let clients = [...server.sessions.values()];
   if (args.length > 0) {
     const option = lower(args[0]);
@@ -53,7 +59,11 @@ function listClients(_client: ClientSession, args: readonly Buffer[], server: Se
       return SYNTAX_ERROR;
     }
   }
-  return new VerbatimReply(clients.map((one) => `${describeClient(one)}\n`).join(''));
+  const local = clients.map((one) => describeClient(one));
+  const render = (remote: readonly string[]): Reply =>
+    new VerbatimReply([...local, ...remote].map((line) => `${line}\n`).join(''));
+  if (lower(args[0]) === 'id' || queriesEachNode(client, server)) return render([]);
+  return server.remoteClients.list(args[1] && lower(args[1])).then(render);
 }
 
 function setInfo(client: ClientSession, args: readonly Buffer[]): Reply {

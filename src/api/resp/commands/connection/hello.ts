@@ -50,7 +50,8 @@ export const hello: ConnectionCommand = {
       }
     }
     const greet = (): Reply => {
-      if (!client.authenticated) return server.access.isWaiting ? server.usersUnknown : NOT_AUTHENTICATED;
+      if (!client.authenticated && !server.sentinel.configuration.allowAnonymous)
+        return server.access.isWaiting ? server.usersUnknown : NOT_AUTHENTICATED;
       if (name !== undefined) client.name = name;
       client.protocol = version === 3 ? 3 : 2;
       return greeting(client);

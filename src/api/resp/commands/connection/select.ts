@@ -28,7 +28,9 @@ export const selectCommand: ConnectionCommand = {
   summary: 'Chooses the bucket that later commands use, by its id or its name.',
   syntax: 'index',
   complexity: 'O(1)',
-  inTransaction: 'refused',
+  inTransaction: 'queued',
+  // After the store's part it would undo a SELECT that is pipelined behind EXEC.
+  precedesTransaction: () => true,
   run(client, args, server) {
     const id = parseIntegerArg(args[0]);
     const found = findBucket(id ?? args[0]!.toString('utf8'), server);

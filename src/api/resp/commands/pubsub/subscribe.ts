@@ -14,8 +14,7 @@ function subscribing({ kind, position = KEYLESS, ...details }: Details): Connect
     ...position,
     ...details,
     arity: -2,
-    // Unlike in Redis, a starting node rejects this command, because it would miss messages from the other nodes.
-    flags: ['pubsub', 'noscript', 'stale'],
+    flags: ['pubsub', 'noscript', 'loading', 'stale'],
     category: 'pubsub',
     complexity: 'O(N) where N is the number of channels or patterns',
     inTransaction: 'queued',

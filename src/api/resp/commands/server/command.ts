@@ -1,4 +1,5 @@
 /** COMMAND: describes all commands. Clients learn arities and key positions from it. */
+
 import { type CommandRight, findRight } from '../../../../access/commands.js';
 import { keyCount, keyIndex } from '../../../../commands/command-keys.js';
 import { SYNTAX_ERROR } from '../../../../keyspace/arguments.js';
@@ -12,6 +13,7 @@ import {
   SimpleString,
 } from '../../../../keyspace/reply.js';
 import type { ServerState } from '../../server-state.js';
+import { getCallKeyShape, getRequiredRight } from '../../session/rights.js';
 import type { ClientSession } from '../../session/session.js';
 import { bulk, lower } from '../../wire/args.js';
 import { invalidArgument } from '../../wire/messages.js';
@@ -153,13 +155,15 @@ function getKeys(_client: ClientSession, args: readonly Buffer[], server: Server
   const entry = server.table.byName(args[0]!);
   if (entry === undefined) return invalidArgument('Invalid command specified');
   const count = args.length - 1;
-  if ((entry.shape.firstKey === 0 && !entry.movesKeys) || entry.right.channels !== undefined)
+  const commandArgs = args.slice(1);
+  const right = getRequiredRight(entry, commandArgs);
+  const hasKeys = entry.movesKeys || getCallKeyShape(entry, right, commandArgs).firstKey > 0;
+  if (!hasKeys || entry.right.channels !== undefined)
     return invalidArgument('The command has no key arguments');
   if (count < entry.minArgs || count > entry.maxArgs) {
     return invalidArgument('Invalid number of arguments specified for command');
   }
-  const commandArgs = args.slice(1);
-  const shape = entry.getKeyShape(commandArgs);
+  const shape = getCallKeyShape(entry, right, commandArgs);
   return Array.from({ length: keyCount(shape, count) }, (_, n) => commandArgs[keyIndex(shape, n)]!);
 }
 

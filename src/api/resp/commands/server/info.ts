@@ -1,8 +1,10 @@
 /** INFO [section ...] */
-import type { Rights } from '../../../../access/rights.js';
+import { isNumberedDatabase } from '../../../../base/databases.js';
 import { VerbatimReply } from '../../../../keyspace/reply.js';
 import { DEFAULT_SECTIONS, INFO_SECTIONS } from '../../info/info-sections.js';
 import type { ServerState } from '../../server-state.js';
+import type { ClientSession } from '../../session/session.js';
+import { queriesEachNode } from '../../session/visible-groups.js';
 import { lower } from '../../wire/args.js';
 import { type ConnectionCommand, KEYLESS } from '../connection-command.js';
 
@@ -19,13 +21,28 @@ function parseSections(args: readonly Buffer[]): ReadonlySet<string> {
   return wanted;
 }
 
-/** `rights` are those of the client, and undefined for a script. */
-export function renderInfo(server: ServerState, args: readonly Buffer[], rights?: Rights): VerbatimReply {
+/**
+ * Tools that detect a Redis Cluster switch to database 0, so a node hides it wherever other databases are in use. But redis-py 4 and
+ * `redis-cli --cluster` insist on a cluster, in a plain INFO in database 0.
+ */
+function presentsCluster(server: ServerState, args: readonly Buffer[], client: ClientSession): boolean {
+  if (queriesEachNode(client, server)) return true;
+  if (client.isSelectedByNumber && client.bucket.id !== 0) return false;
+  return args.length === 0 || server.node.status.map()?.buckets.some(isNumberedDatabase) !== true;
+}
+
+/** `client` is undefined for a script. */
+export function renderInfo(
+  server: ServerState,
+  args: readonly Buffer[],
+  client?: ClientSession,
+): VerbatimReply {
   const wanted = parseSections(args);
+  const isCluster = client === undefined || presentsCluster(server, args, client);
   const parts: string[] = [];
   for (const [name, section] of INFO_SECTIONS) {
     if (!wanted.has(name)) continue;
-    const { title, rows } = section(server, rights);
+    const { title, rows } = section(server, { rights: client?.account.rights, isCluster });
     parts.push(`# ${title}\r\n${rows.map(([key, value]) => `${key}:${value}\r\n`).join('')}`);
   }
   return new VerbatimReply(parts.join('\r\n'));
@@ -45,7 +62,7 @@ export const info: ConnectionCommand = {
   followsWrites: true,
   run(client, args, server) {
     const { keyCounter, node } = server;
-    const render = (): VerbatimReply => renderInfo(server, args, client.account.rights);
+    const render = (): VerbatimReply => renderInfo(server, args, client);
     const mustCount =
       parseSections(args).has('keyspace') &&
       node.status.state().phase === 'serving' &&

@@ -1,12 +1,14 @@
 /** ROLE */
+
 import { splitAddress } from '../../../../base/network/address.js';
 import type { Reply } from '../../../../keyspace/reply.js';
+import { forwardsWrites } from '../../info/cluster-view.js';
 import type { ServerState } from '../../server-state.js';
 import type { ClientSession } from '../../session/session.js';
 import { bulk } from '../../wire/args.js';
 import { type ConnectionCommand, KEYLESS } from '../connection-command.js';
 
-/** A node that leads any group is a master, with the other members as replicas. Otherwise it is a replica. */
+/** A node that takes writes is a master, with the followers in its groups as replicas. Otherwise it is a replica. */
 function describeRole(_client: ClientSession, _args: readonly Buffer[], server: ServerState): Reply {
   const { node } = server;
   const nodes = new Map((node.status.map()?.nodes ?? []).map((one) => [one.id, one]));
@@ -14,7 +16,7 @@ function describeRole(_client: ClientSession, _args: readonly Buffer[], server: 
   const led = groups.filter((group) => group.leader === node.id);
   const followed = groups.find((group) => group.leader !== undefined && group.leader !== node.id);
   const leader = followed?.leader === undefined ? undefined : nodes.get(followed.leader);
-  if (led.length === 0 && leader !== undefined) {
+  if (led.length === 0 && leader !== undefined && !forwardsWrites(node, server.settings)) {
     const offset = followed?.local?.appliedIndex ?? 0;
     const { host, port } = splitAddress(leader.resp);
     return [bulk('slave'), bulk(host), port, bulk('connected'), offset];

@@ -1,5 +1,7 @@
 /** SLOWLOG GET | LEN | RESET */
+
 import { OK } from '../../../../keyspace/reply.js';
+import { maySeeArguments, REDACTED_ARGUMENT } from '../../info/slowlog.js';
 import { bulk, parseIntegerArg } from '../../wire/args.js';
 import { invalidArgument } from '../../wire/messages.js';
 import { container } from '../container.js';
@@ -20,7 +22,7 @@ export const slowlog = container({
       since: '2.2.12',
       usage: '[<count>]',
       summary: `Return the newest <count> entries (default ${DEFAULT_COUNT}, -1 for all).`,
-      run(_client, args, server) {
+      run(client, args, server) {
         const count = args.length === 0 ? DEFAULT_COUNT : parseIntegerArg(args[0]);
         if (count === undefined || count < -1 || args.length > 1) {
           return invalidArgument('count should be greater than or equal to -1');
@@ -32,7 +34,9 @@ export const slowlog = container({
             entry.id,
             Math.floor(entry.wallMs / 1000),
             entry.durationMicros,
-            entry.argv,
+            maySeeArguments(client.account, entry.scope)
+              ? entry.argv
+              : [entry.argv[0]!, bulk(REDACTED_ARGUMENT)],
             bulk(entry.address),
             bulk(entry.clientName),
           ]);

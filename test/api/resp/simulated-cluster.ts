@@ -1,0 +1,51 @@
+/** Real nodes under virtual time, each with a real Redis-protocol server. Time passes only while a test lets it. */
+import { setImmediate as nextIteration } from 'node:timers/promises';
+import { onTestFinished } from 'vitest';
+import { startRespServer } from '../../../src/api/resp/server.js';
+import type { Node } from '../../../src/node/node.js';
+import { NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
+import { type Decoded, RespSocket } from '../../support/resp-socket.js';
+
+const STEP_MS = 5;
+
+export async function openSimulatedCluster(options: StartOptions, count = 3) {
+  const world = new NodeWorld('redis clients', count);
+  const nodes = await world.startAll(options);
+  const servers = await Promise.all(nodes.map((node) => startRespServer({ node, address: '127.0.0.1:0' })));
+  const sockets: RespSocket[] = [];
+  onTestFinished(async () => {
+    for (const socket of sockets) socket.close();
+    await Promise.all(servers.map((server) => server.close()));
+  });
+
+  const step = async (): Promise<void> => {
+    await nextIteration();
+    await world.pass(STEP_MS);
+  };
+  /** Lets virtual time pass until something has happened on a socket. */
+  const settle = async <T>(promise: Promise<T>): Promise<T> => {
+    let isSettled = false;
+    void Promise.allSettled([promise]).then(() => {
+      isSettled = true;
+    });
+    while (!isSettled) await step();
+    return promise;
+  };
+  const run = (socket: RespSocket, command: string): Promise<Decoded> =>
+    settle(socket.command(...command.split(' ')));
+  const connect = async (node: Node, ...commands: readonly string[]): Promise<RespSocket> => {
+    const socket = await RespSocket.connect(servers[nodes.indexOf(node)]!.address);
+    sockets.push(socket);
+    for (const command of commands) await run(socket, command);
+    return socket;
+  };
+  const cutOff = (...some: readonly Node[]): void => {
+    const toNumber = (node: Node): number => nodes.indexOf(node);
+    world.separate(some.map(toNumber), nodes.filter((node) => !some.includes(node)).map(toNumber));
+  };
+  const findLeader = ({ data }: Node = nodes[0]!): Node => {
+    const bucket = data.bucketByName('default')!;
+    return nodes.find(({ id }) => id === data.locate(bucket.slot ?? 0, bucket).leader)!;
+  };
+  return { world, nodes, settle, run, connect, cutOff, findLeader };
+}
