@@ -526,10 +526,23 @@ export class QuoinError extends Error {
   readonly code: ErrorCode;
   /** What to do next: the code's remedy, unless this case has one of its own. */
   readonly remedy: string;
-  constructor(code: ErrorCode, message: string, options?: { cause?: unknown; remedy?: string | undefined }) {
+  /** The key of the failed call as text, if the call had a single key. */
+  declare readonly key?: string;
+  constructor(
+    code: ErrorCode,
+    message: string,
+    options?: { cause?: unknown; remedy?: string | undefined; key?: string },
+  ) {
     super(message, options);
     this.code = code;
     this.remedy = options?.remedy ?? ERRORS[code].remedy;
+    if (options?.key !== undefined) this.key = options.key;
+  }
+  /** An application can have several copies of this class, from bundles or a hot reload. `instanceof` accepts them all. */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    // biome-ignore lint/complexity/noThisInStatic: `this` is the subclass that is tested for.
+    if (this !== QuoinError) return Function.prototype[Symbol.hasInstance].call(this, value);
+    return typeof value === 'object' && value !== null && ERROR_BRAND in value;
   }
   /** True when the request certainly had no effect. */
   get definite(): boolean {
@@ -539,6 +552,9 @@ export class QuoinError extends Error {
     return ERRORS[this.code].retriable;
   }
 }
+
+const ERROR_BRAND = Symbol.for('quoin.error');
+Object.defineProperty(QuoinError.prototype, ERROR_BRAND, { value: true });
 
 /** Converts a thrown value to an `Error`. */
 export function asError(thrown: unknown): Error {

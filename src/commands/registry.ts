@@ -26,6 +26,7 @@ import { quoinRecount } from './internal/buckets/quoin-recount.js';
 import { quoinRemoveAll } from './internal/buckets/quoin-remove-all.js';
 import { quoinUpdateBucket } from './internal/buckets/quoin-update-bucket.js';
 import { CHUNK_COMMANDS } from './internal/chunks.js';
+import { quoinAtomic } from './internal/quoin-atomic.js';
 import { quoinCountKeys } from './internal/quoin-count-keys.js';
 import { quoinDelete } from './internal/quoin-delete.js';
 import { quoinGet } from './internal/quoin-get.js';
@@ -182,6 +183,7 @@ export const ALL_COMMANDS: readonly CommandDefinition[] = [
   quoinLock,
   quoinUnlock,
   quoinPlace,
+  quoinAtomic,
   quoinRecount,
   ...CHUNK_COMMANDS,
   quoinGuard,

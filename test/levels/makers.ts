@@ -191,6 +191,7 @@ export function createMakers(test: TestMachine, listNames: () => readonly string
     ],
     'quoin.lock': () => ['lock', 0, 3000],
     'quoin.unlock': (pick) => ['lock', pick(2) * findVersion('lock')],
+    'quoin.atomic': (pick) => [key(pick)],
     'quoin.place': (pick) => {
       const element = Buffer.concat([newCollectionId(2, 0, 0), slotPrefix(256 + pick(3))]);
       return [key(pick), one(pick, ['', element]), ...one(pick, [[], ['placed', 0]])];

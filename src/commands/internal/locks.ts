@@ -51,6 +51,12 @@ export class Locks {
     this.#nowMs = nowMs;
   }
 
+  /** Returns whether the key of a lock holds an application's value. A queue always has tokens and an expiry. */
+  hasForeignValue(lock: Buffer): boolean {
+    const record = this.#keyspace.get(lock);
+    return record !== undefined && (record.expiresAtMs === 0 || this.#readQueue(lock).length === 0);
+  }
+
   /** Joins the lock's queue. Returns undefined if the queue is full. */
   join(lock: Buffer, leaseMs: number): LockQueuePosition | undefined {
     const queue = this.#readQueue(lock);

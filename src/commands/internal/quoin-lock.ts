@@ -4,7 +4,8 @@
  *
  * Joins the queue of a lock (token 0), or renews the lease of a token. See `locks.ts`.
  */
-import { parseCount } from '../../keyspace/arguments.js';
+import { getLevel } from '../../base/levels.js';
+import { parseCount, quoteArg } from '../../keyspace/arguments.js';
 import { ErrorReply } from '../../keyspace/reply.js';
 import { defineCommand } from '../definition.js';
 import { ONE_KEY } from '../shapes.js';
@@ -32,6 +33,11 @@ export const quoinLock = defineCommand({
     const fencingToken = parseCount(args[1]) ?? 0;
     const leaseMs = parseCount(args[2]) ?? 0;
     const locks = new Locks(context);
+    if (fencingToken === 0 && getLevel(context) >= 3 && locks.hasForeignValue(lock))
+      return ErrorReply.of(
+        'WRONG_TYPE',
+        `the lock needs the key '${quoteArg(lock)}', which holds another value`,
+      );
     const queueEntry =
       fencingToken === 0 ? locks.join(lock, leaseMs) : locks.renew(lock, fencingToken, leaseMs);
     if (queueEntry === undefined) return fencingToken === 0 ? FULL : LOCK_LOST;

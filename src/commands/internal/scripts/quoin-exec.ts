@@ -4,14 +4,19 @@
  * The whole transaction is one command of the log, so no other command runs in between. If one command fails, its reply is the
  * error, and the others still run, as in Redis. Only a script that is ended by its limits undoes the whole transaction, which
  * Redis would have executed. Watched keys are compared by version. A key that was absent must have stayed absent throughout.
+ *
+ * A transaction that begins with `quoin.atomic` is undone by any error, which then is its reply.
  */
 
+import { getLevel } from '../../../base/levels.js';
+import { quoteArg } from '../../../keyspace/arguments.js';
 import { ErrorReply, NULL_ARRAY, type Reply } from '../../../keyspace/reply.js';
 import { allOrNothing, FREE } from '../../../keyspace/undo-list.js';
 import { CommandRejection } from '../../../types/collections/command-rejection.js';
 import { defineCommand, type GroupControl } from '../../definition.js';
 import { ONE_KEY } from '../../shapes.js';
 import { LOCK_LOST, Locks } from '../locks.js';
+import { quoinAtomic } from '../quoin-atomic.js';
 import { type DecodedTransaction, parseTransaction } from '../transaction.js';
 import { quoinEval } from './quoin-eval.js';
 import { quoinEvalRo } from './quoin-eval-ro.js';
@@ -22,6 +27,16 @@ function runAll(control: GroupControl, commands: DecodedTransaction['commands'])
     const reply = control.execute(bucketId, commandId, args, position);
     if (reply instanceof ErrorReply && reply.code === 'SCRIPT_LIMIT') throw new CommandRejection(reply);
     return reply;
+  });
+}
+
+/** Throws `CommandRejection` at the first error. A conditional write that is skipped does not count as one. */
+function runUntilError(control: GroupControl, commands: DecodedTransaction['commands']): Reply[] {
+  return commands.map(({ bucketId, commandId, args }, position) => {
+    const reply = control.execute(bucketId, commandId, args, position);
+    if (!(reply instanceof ErrorReply) || reply.code === 'CONDITION_FAILED') return reply;
+    const subject = args[0] === undefined ? '' : ` (key '${quoteArg(args[0])}')`;
+    throw new CommandRejection(new ErrorReply(reply.code, `${reply.text}${subject}`));
   });
 }
 
@@ -54,6 +69,8 @@ export const quoinExec = defineCommand({
       if (!isUnchanged) return NULL_ARRAY;
     }
     const { commands } = transaction;
+    if (commands[0]?.commandId === quoinAtomic.id && getLevel(context) >= getLevel(quoinAtomic))
+      return allOrNothing(context.keyspace, FREE, () => runUntilError(control, commands));
     if (!commands.some(({ commandId }) => commandId === quoinEval.id || commandId === quoinEvalRo.id))
       return runAll(control, commands);
     const run = (): Reply[] => allOrNothing(context.keyspace, FREE, () => runAll(control, commands));
