@@ -32,16 +32,17 @@ export type {
   KeyedEntry,
   ReadOptions,
   ScanOptions,
-  Transaction,
   WriteOptions,
 } from './client/bucket/bucket.js';
 export type { Change, Changes, WatchOptions } from './client/bucket/changes.js';
 export type { BucketOptions } from './client/bucket/create-bucket.js';
-export type { StandardSchema } from './client/bucket/standard-schema.js';
 export type { ChannelEvent, SubscribeOptions, Subscription } from './client/channels/subscription.js';
 export type * from './client/collections/stream-types.js';
 export type * from './client/collections/types.js';
+export type * from './client/json/options.js';
+export type { StandardSchema } from './client/json/standard-schema.js';
 export type {
+  AcquiredLock,
   ElectionOptions,
   HeldLock,
   JobOptions,
@@ -50,6 +51,7 @@ export type {
   ScheduledJob,
 } from './client/locks/options.js';
 export type { HandleOptions, NearCacheOptions } from './client/near-cache/options.js';
+export type * from './client/transactions/types.js';
 export { EmbeddedCluster, type StartClusterOptions, startCluster } from './embed/cluster.js';
 export { EmbeddedNode } from './embed/embedded-node.js';
 export { type StartNodeOptions, startNode } from './embed/start.js';

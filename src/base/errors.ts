@@ -526,8 +526,8 @@ export class QuoinError extends Error {
   readonly code: ErrorCode;
   /** What to do next: the code's remedy, unless this case has one of its own. */
   readonly remedy: string;
-  /** The key of the failed call as text, if the call had a single key. */
-  declare readonly key?: string;
+  /** The key that the error concerns, if it is a single one. Bucket handles give it as text. */
+  declare readonly key?: string | Uint8Array;
   constructor(
     code: ErrorCode,
     message: string,

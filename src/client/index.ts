@@ -18,17 +18,18 @@ export type {
   KeyedEntry,
   ReadOptions,
   ScanOptions,
-  Transaction,
   WriteOptions,
 } from './bucket/bucket.js';
 export type { Change, Changes, WatchOptions } from './bucket/changes.js';
 export type { BucketOptions } from './bucket/create-bucket.js';
-export type { StandardSchema } from './bucket/standard-schema.js';
 export type { ChannelEvent, SubscribeOptions, Subscription } from './channels/subscription.js';
 export { type Client, type ConnectOptions, connect } from './client.js';
 export type * from './collections/stream-types.js';
 export type * from './collections/types.js';
+export type * from './json/options.js';
+export type { StandardSchema } from './json/standard-schema.js';
 export type {
+  AcquiredLock,
   ElectionOptions,
   HeldLock,
   JobOptions,
@@ -37,4 +38,5 @@ export type {
   ScheduledJob,
 } from './locks/options.js';
 export type { HandleOptions, NearCacheOptions } from './near-cache/options.js';
+export type * from './transactions/types.js';
 export type { TlsOptions } from './transport/tls.js';

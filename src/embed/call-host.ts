@@ -99,8 +99,10 @@ function decodeCommand(
         encodeExpiringIncrement(bucket, [checkKeySize(limits, key), by], ttlMs, fencingToken),
       );
     }
-    case 'quoin.exec':
-      return prepareCommand('quoin.exec', encodeCommit(bucket, decodeSteps(args, limits), { fencingToken }));
+    case 'quoin.exec': {
+      const { steps, writesCollection: rollsBack } = decodeSteps(args, bucket, limits);
+      return prepareCommand('quoin.exec', encodeCommit(bucket, steps, { fencingToken, rollsBack }));
+    }
     default:
       if (command !== 'quoin.list' && command !== 'quoin.range') checkKeySize(limits, args[0]!);
       if (command === 'quoin.put') checkValueSize(limits, args[1]!);

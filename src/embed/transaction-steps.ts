@@ -1,32 +1,44 @@
 /**
- * Decodes the steps of a transaction on the node's thread. `WorkerTransport` sends four arguments for each:
+ * Decodes the steps of a transaction on the node's thread. `WorkerTransport` sends these arguments for each:
  *
- *   key | expected version, `absent` or nothing | `put TTL`, `put`, `delete` or nothing | value
+ *   key | expected version, `absent` or nothing | `put TTL`, `put keep`, `put`, `delete` or nothing | value
+ *   | number of commands on a collection | (name | number of arguments after the key | argument*)*
  */
+import { parseCollectionWrite } from '../api/operations/collection-call.js';
 import type { CommitStep } from '../api/operations/commit.js';
 import { checkKeySize, type EntryLimits, type PreparedCommand } from '../api/operations/gateway.js';
-import { buildDelete, buildPut } from '../api/operations/keys.js';
-
-const PARTS = 4;
+import { buildDelete, buildPut, buildPutKeepingTtl } from '../api/operations/keys.js';
+import type { BucketDescription } from '../keyspace/types.js';
 
 function decodeWrite(write: string, key: Buffer, value: Buffer, limits: EntryLimits): PreparedCommand[] {
   if (write === '') return [];
   if (write === 'delete') return [buildDelete(limits, { key })];
   const [, ttl] = write.split(' ');
+  if (ttl === 'keep') return buildPutKeepingTtl(limits, key, value);
   return [buildPut(limits, { key, value, ttlMs: ttl === undefined ? undefined : Number(ttl) })];
 }
 
-/** Throws `QuoinError` if a key or value is too large. */
-export function decodeSteps(args: readonly Buffer[], limits: EntryLimits): CommitStep[] {
+/** Throws `QuoinError` if a key or value is too large, or a command is invalid. */
+export function decodeSteps(
+  args: readonly Buffer[],
+  bucket: BucketDescription,
+  limits: EntryLimits,
+): { readonly steps: CommitStep[]; readonly writesCollection: boolean } {
   const steps: CommitStep[] = [];
-  for (let at = 0; at < args.length; at += PARTS) {
-    const [key, condition, write, value] = args.slice(at, at + PARTS) as [Buffer, Buffer, Buffer, Buffer];
-    const expected = condition.toString('latin1');
-    steps.push({
-      key: checkKeySize(limits, key),
-      version: expected === '' ? undefined : expected === 'absent' ? 0 : Number(expected),
-      commands: decodeWrite(write.toString('latin1'), key, value, limits),
-    });
+  let writesCollection = false;
+  let at = 0;
+  const next = (): Buffer => args[at++]!;
+  while (at < args.length) {
+    const key = checkKeySize(limits, next());
+    const expected = next().toString('latin1');
+    const commands = decodeWrite(next().toString('latin1'), key, next(), limits);
+    for (let left = Number(next()); left > 0; left--) {
+      const argv = [next(), key, ...Array.from({ length: Number(next()) }, next)];
+      commands.push(parseCollectionWrite(argv, bucket, limits));
+      writesCollection = true;
+    }
+    const version = expected === '' ? undefined : expected === 'absent' ? 0 : Number(expected);
+    steps.push({ key, version, commands });
   }
-  return steps;
+  return { steps, writesCollection };
 }

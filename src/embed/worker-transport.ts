@@ -13,12 +13,12 @@ import type {
   Page,
 } from '../client/bucket/bucket-transport.js';
 import { type Change, type ChangesPage, createChange } from '../client/bucket/changes.js';
-import type { TransactionStep } from '../client/bucket/transaction.js';
 import type { CollectionCommand, EncodedCommand } from '../client/collections/command.js';
 import type { LockQueueRequest, LockTicket } from '../client/locks/lock-queue.js';
 import type { InvalidationBatch } from '../client/near-cache/changed-keys.js';
 import { unlessAborted } from '../client/signals.js';
 import { type ApplicationClock, SYSTEM_CLOCK } from '../client/timers.js';
+import type { TransactionStep } from '../client/transactions/step.js';
 import { encodeCondition } from '../commands/internal/condition.js';
 import { encodeDeleteArguments } from '../commands/internal/quoin-delete.js';
 import { encodePutArguments } from '../commands/internal/quoin-put.js';
@@ -84,13 +84,21 @@ function encodeText(value: string | number): Buffer {
   return Buffer.from(String(value));
 }
 
+function encodeWrite(write: TransactionStep['write']): Buffer[] {
+  if (write === undefined) return [NOTHING, NOTHING];
+  if (write === 'delete') return [encodeText(write), NOTHING];
+  return [encodeText(write.ttlMs === undefined ? 'put' : `put ${write.ttlMs}`), write.value];
+}
+
 /** `transaction-steps.ts` describes the format. */
-function encodeStep({ key, expected, write }: TransactionStep): Buffer[] {
-  const condition = Buffer.from(String(expected ?? ''));
-  if (write === undefined) return [key, condition, NOTHING, NOTHING];
-  if (write === 'delete') return [key, condition, Buffer.from(write), NOTHING];
-  const { ttlMs, value } = write;
-  return [key, condition, Buffer.from(ttlMs === undefined ? 'put' : `put ${ttlMs}`), value];
+function encodeStep({ key, expected, write, commands }: TransactionStep): Buffer[] {
+  return [
+    key,
+    encodeText(expected ?? ''),
+    ...encodeWrite(write),
+    encodeText(commands.length),
+    ...commands.flatMap(({ name, args }) => [encodeText(name), encodeText(args.length), ...args]),
+  ];
 }
 
 function decodeEntry(reply: CallResult): Entry | undefined {
@@ -124,7 +132,13 @@ const KEY_COMMANDS: { readonly [Name in KeyCallName]: KeyCommand<Name> } = {
       ),
     ],
   },
-  delete: { encode: (key) => ['quoin.delete', encodeDeleteArguments(key)], decode: (reply) => reply === 1 },
+  delete: {
+    encode: (key, { expected }) => [
+      'quoin.delete',
+      encodeDeleteArguments(key, encodeCondition(expected ?? 'any')),
+    ],
+    decode: (reply) => reply === 1,
+  },
   increment: {
     encode: (key, { by, ttlMs }) =>
       ttlMs === undefined

@@ -127,6 +127,8 @@ export class Generation {
       await Promise.allSettled(this.#busy);
       // A round trip lets the application react to the answers, even when all timers were fake before this module loaded.
       await this.#thread.send({ kind: 'ping' });
+      // A transaction waits for one loop iteration before it commits.
+      await new Promise<void>(defer);
       if (this.#busyCalls === callsBefore) return;
     }
   }

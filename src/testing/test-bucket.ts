@@ -1,12 +1,13 @@
 /** A bucket handle that stays valid through resets. Work that takes several calls ends with the generation in which it began. */
-import type { Bytes, ChangeOptions, Transaction, WriteOptions } from '../client/bucket/bucket.js';
+import type { Bytes, ChangeOptions, WriteOptions } from '../client/bucket/bucket.js';
 import { BucketHandle } from '../client/bucket/bucket-handle.js';
 import type { Changes, WatchOptions } from '../client/bucket/changes.js';
-import type { Work } from '../client/locks/lock.js';
-import type { ElectionOptions, JobOptions, LockOptions, ScheduledJob } from '../client/locks/options.js';
+import type { LockQueues } from '../client/locks/lock-queue.js';
+import type { JobOptions, ScheduledJob } from '../client/locks/options.js';
 import type { Job } from '../client/locks/schedule.js';
 import { onAbort } from '../client/signals.js';
 import type { ApplicationClock } from '../client/timers.js';
+import type { TransactionWork } from '../client/transactions/run.js';
 import { WorkerTransport } from '../embed/worker-transport.js';
 import type { Generation } from './generation.js';
 
@@ -37,19 +38,12 @@ export class TestBucket extends BucketHandle {
     return this.#bound.getOrSet(key, compute, options);
   }
 
-  override transaction<Result>(
-    work: (tx: Transaction) => Promise<Result>,
-    options?: ChangeOptions,
-  ): Promise<Result> {
+  override transaction<Result>(work: TransactionWork<Result>, options?: ChangeOptions): Promise<Result> {
     return this.#bound.transaction(work, options);
   }
 
-  override lock<Result>(name: Bytes, work: Work<Result>, options?: LockOptions): Promise<Result> {
-    return this.#bound.lock(name, work, options);
-  }
-
-  override elect<Result>(name: Bytes, work: Work<Result>, options?: ElectionOptions): Promise<Result> {
-    return this.#bound.elect(name, work, options);
+  override get lockQueues(): LockQueues {
+    return this.#bound.lockQueues;
   }
 
   /** A reset ends the loop without an error, since an error would fail whichever test runs next. */

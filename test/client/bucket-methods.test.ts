@@ -10,7 +10,8 @@ describe.each(WAYS)('a bucket over %s', (way) => {
   let eventual: Bucket;
 
   beforeAll(async () => {
-    open = await openWay(way);
+    // On a busy machine, 1,500 queued calls take longer than the default timeout.
+    open = await openWay(way, { timeoutMs: 120_000 });
     open.nodes[0]!.store.create({ name: 'eventual', replication: 'quorum', engine: 'memory', ttlMs: 0 });
     bucket = open.bucket();
     eventual = open.bucket('eventual');

@@ -139,7 +139,11 @@ describe('a client', () => {
         problem(response, 400, code);
       });
       const error = await rejection(client([refusing]).bucket().set('key', 'value'));
-      expect(error).toMatchObject({ code, message: `because of ${code}` });
+      expect(error).toMatchObject({
+        code,
+        key: 'key',
+        message: expect.stringContaining(`because of ${code}`),
+      });
       expect(asked).toBe(1);
     },
   );

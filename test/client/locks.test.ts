@@ -48,6 +48,21 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('a bu
     expect(isFree()).toBe(true);
   });
 
+  test('holds a lock and a watch until they are disposed', async () => {
+    const changes = bucket.json().watch();
+    {
+      await using _changes = changes;
+      await using held = await bucket.lock('door');
+      await expect(bucket.lock('door', { waitMs: 0 })).rejects.toMatchObject({
+        code: 'TIMEOUT',
+        key: 'door',
+      });
+      expect(Object.keys(held)).toEqual(['signal', 'token']);
+      await changes.begun;
+    }
+    expect([await bucket.lock('door', () => 1), (await changes.next()).done]).toEqual([1, true]);
+  });
+
   test('waits for a lock only for the given time, or until its signal ends that', async () => {
     await bucket.lock('door', async () => {
       await expect(bucket.lock('door', () => 1, { waitMs: 0 })).rejects.toMatchObject({ code: 'TIMEOUT' });

@@ -27,12 +27,12 @@ type Arguments<Handle> = Record<Exclude<keyof Handle, NoCall | Handles>, readonl
 const ON_VALUES = {
   ...{ get: ['k'], getEntry: ['k'], getMany: [['k']], set: ['k', '1'], setMany: [[['k', '1']]] },
   ...{ compareAndSet: ['k', 'absent', '1'], getOrSet: ['new', () => '1'], entries: [], watch: [] },
+  ...{ has: ['k'], delete: ['k'], transaction: [() => new Promise(() => {})] },
 } satisfies Arguments<JsonBucket<string>>;
 const BUCKET = {
   ...ON_VALUES,
-  ...{ getText: ['k'], has: ['k'], delete: ['k'], increment: ['k', 1], touch: ['k', 0], getAndDelete: ['k'] },
+  ...{ getText: ['k'], increment: ['k', 1], touch: ['k', 0], getAndDelete: ['k'] },
   ...{ scan: [], scanBytes: [], lock: ['l', () => 1], elect: ['e', () => 1] },
-  transaction: [() => new Promise(() => {})],
 } satisfies Arguments<Bucket>;
 const HASH = {
   ...{

@@ -4,13 +4,17 @@
  */
 
 import type { JsonObject } from '../../base/encoding/json-values.js';
+import { replyToJson } from '../../base/encoding/plain-reply.js';
 import { QuoinError } from '../../base/errors.js';
 import { findNearestWord } from '../../base/suggestion.js';
 import { quoinVersion } from '../../commands/internal/quoin-version.js';
 import { exists } from '../../commands/keys/exists.js';
 import { getdel } from '../../commands/string/getdel.js';
 import { incrby } from '../../commands/string/incrby.js';
+import { getReplication } from '../../keyspace/replication-kinds/index.js';
 import { ErrorReply, type Reply } from '../../keyspace/reply.js';
+import type { BucketDescription } from '../../keyspace/types.js';
+import { checkArgCount, parseCollectionWrite, toPlainReply } from '../operations/collection-call.js';
 import type { CommitStep } from '../operations/commit.js';
 import { buildCounterCreation } from '../operations/counters.js';
 import {
@@ -24,6 +28,7 @@ import {
   buildDelete,
   buildGet,
   buildPut,
+  buildPutKeepingTtl,
   buildTouch,
   decodeStoredValue,
   isVersion,
@@ -36,15 +41,18 @@ interface Item {
   readonly location: string;
   readonly fields: JsonObject;
   readonly gateway: Gateway;
+  readonly bucket: BucketDescription;
   readonly key: Buffer;
 }
 
 interface OperationKind {
   /** The fields allowed in addition to `op` and `key`. */
   readonly fields: readonly string[];
-  /** The right that it needs. */
-  readonly right: string;
-  toCommand(item: Item): PreparedCommand;
+  /** The right that it needs, or undefined if that follows from its command. */
+  readonly right: string | undefined;
+  /** Whether it can fail because of the value that its key holds. */
+  readonly mayFail?: true;
+  toCommands(item: Item): PreparedCommand[];
   toResult(reply: Reply | undefined): JsonObject;
 }
 
@@ -71,11 +79,23 @@ function parseTtl({ fields: { ttl }, location }: Item): number | undefined {
   return parseTtlMs(ttl);
 }
 
+function parseKeepTtl({ fields: { keepTtl = false, ttl }, location, bucket }: Item): boolean {
+  if (typeof keepTtl !== 'boolean') throw invalidField(`${location}.keepTtl`, 'must be true or false');
+  if (keepTtl && ttl !== undefined) throw invalidField(location, 'give ttl or keepTtl, not both');
+  if (keepTtl && !getReplication(bucket).linearizable)
+    throw new QuoinError(
+      'READ_MODIFY_WRITE',
+      `keepTtl needs a linearizable bucket; '${bucket.name}' is eventually consistent`,
+    );
+  return keepTtl;
+}
+
 const KINDS: Readonly<Record<string, OperationKind>> = {
   get: {
     fields: [],
     right: 'get',
-    toCommand: ({ gateway, key }) => buildGet(gateway, key),
+    mayFail: true,
+    toCommands: ({ gateway, key }) => [buildGet(gateway, key)],
     toResult(reply) {
       const stored = decodeStoredValue(reply);
       return stored === undefined
@@ -86,21 +106,22 @@ const KINDS: Readonly<Record<string, OperationKind>> = {
   has: {
     fields: [],
     right: 'exists',
-    toCommand: ({ key }) => ({ definition: exists, args: [key] }),
+    toCommands: ({ key }) => [{ definition: exists, args: [key] }],
     toResult: (reply) => ({ found: reply === 1 }),
   },
   check: {
     fields: ['ifAbsent', 'ifVersion'],
     right: 'exists',
-    toCommand: ({ key }) => ({ definition: quoinVersion, args: [key] }),
+    toCommands: ({ key }) => [{ definition: quoinVersion, args: [key] }],
     toResult: (reply) => ({ found: reply !== 0 }),
   },
   put: {
-    fields: ['value', 'ttl', 'ifAbsent', 'ifVersion'],
+    fields: ['value', 'ttl', 'keepTtl', 'ifAbsent', 'ifVersion'],
     right: 'set',
-    toCommand(item) {
+    toCommands(item) {
       const value = parseJsonBytes(item.fields.value, `${item.location}.value`);
-      return buildPut(item.gateway, { key: item.key, value, ttlMs: parseTtl(item) });
+      if (parseKeepTtl(item)) return buildPutKeepingTtl(item.gateway, item.key, value);
+      return [buildPut(item.gateway, { key: item.key, value, ttlMs: parseTtl(item) })];
     },
     toResult(reply) {
       if (!isVersion(reply)) throw unexpectedReply('quoin.put');
@@ -110,22 +131,30 @@ const KINDS: Readonly<Record<string, OperationKind>> = {
   delete: {
     fields: ['ifVersion'],
     right: 'del',
-    toCommand: ({ gateway, key }) => buildDelete(gateway, { key }),
+    toCommands: ({ gateway, key }) => [buildDelete(gateway, { key })],
     toResult: (reply) => ({ deleted: reply === 1 }),
   },
   take: {
     fields: ['ifVersion'],
     right: 'getdel',
-    toCommand: ({ key }) => ({ definition: getdel, args: [key] }),
+    mayFail: true,
+    toCommands: ({ key }) => [{ definition: getdel, args: [key] }],
     toResult: (reply) =>
       Buffer.isBuffer(reply) ? { found: true, value: bytesToJson(reply) } : { found: false },
   },
   increment: {
     fields: ['by', 'ttl', 'ifAbsent', 'ifVersion'],
     right: 'incrby',
-    toCommand({ fields: { by = 1 }, location, key }) {
+    mayFail: true,
+    toCommands(item) {
+      const { fields, location, key } = item;
+      const { by = 1 } = fields;
       if (!Number.isSafeInteger(by)) throw invalidField(`${location}.by`, 'must be a whole number');
-      return { definition: incrby, args: [key, Buffer.from(String(by))] };
+      const command = { definition: incrby, args: [key, Buffer.from(String(by))] };
+      const ttlMs = parseTtl(item);
+      return ttlMs === undefined
+        ? [command]
+        : [buildCounterCreation(key, Buffer.from(String(ttlMs))), command];
     },
     toResult(reply) {
       if (!isVersion(reply)) throw unexpectedReply('incrby');
@@ -135,11 +164,27 @@ const KINDS: Readonly<Record<string, OperationKind>> = {
   touch: {
     fields: ['ttl', 'ifVersion'],
     right: 'pexpire',
-    toCommand(item) {
+    toCommands(item) {
       if (item.fields.ttl === undefined) throw invalidField(`${item.location}.ttl`, 'is missing');
-      return buildTouch(item.key, Buffer.from(String(parseTtl(item))));
+      return [buildTouch(item.key, Buffer.from(String(parseTtl(item))))];
     },
     toResult: (reply) => ({ changed: reply === 1 }),
+  },
+  command: {
+    fields: ['name', 'args'],
+    right: undefined,
+    mayFail: true,
+    toCommands({ fields: { name, args = [] }, location, key, bucket, gateway }) {
+      if (!Array.isArray(args)) throw invalidField(`${location}.args`, 'must be a list');
+      checkArgCount(args.length);
+      const rest = args.map((arg) =>
+        parseJsonBytes(typeof arg === 'number' ? String(arg) : arg, `${location}.args`),
+      );
+      return [
+        parseCollectionWrite([parseJsonBytes(name, `${location}.name`), key, ...rest], bucket, gateway),
+      ];
+    },
+    toResult: (reply = null) => ({ reply: replyToJson(toPlainReply(reply)) }),
   },
 };
 
@@ -158,7 +203,12 @@ function parseCondition({ ifAbsent, ifVersion }: JsonObject, location: string): 
 }
 
 /** Throws WRONG_ARGUMENTS, KEY_TOO_LARGE or VALUE_TOO_LARGE. */
-export function parseOperation(gateway: Gateway, fields: unknown, index: number): PostedOperation {
+export function parseOperation(
+  gateway: Gateway,
+  bucket: BucketDescription,
+  fields: unknown,
+  index: number,
+): PostedOperation {
   const location = `[${index}]`;
   if (!isObject(fields)) throw invalidField(location, 'must be a JSON object');
   const { op } = fields;
@@ -175,11 +225,7 @@ export function parseOperation(gateway: Gateway, fields: unknown, index: number)
     );
   }
   const key = checkKeySize(gateway, parseJsonBytes(fields.key, `${location}.key`));
-  const item = { location, fields, gateway, key };
-  const command = kind.toCommand(item);
-  const ttlMs = command.definition === incrby ? parseTtl(item) : undefined;
-  const commands =
-    ttlMs === undefined ? [command] : [buildCounterCreation(key, Buffer.from(String(ttlMs))), command];
+  const commands = kind.toCommands({ location, fields, gateway, bucket, key });
   for (const { definition, args } of commands) {
     const error = definition.validate?.(args);
     if (error !== undefined) throw invalidField(location, toQuoinError(error).message);

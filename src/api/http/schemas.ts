@@ -135,6 +135,7 @@ export const SCHEMAS: Readonly<Record<string, Schema>> = {
         key: schemaRef('Bytes'),
         value: schemaRef('Bytes'),
         'ttl?': DURATION,
+        'keepTtl?': BOOLEAN_SCHEMA,
         'ifAbsent?': BOOLEAN_SCHEMA,
         'ifVersion?': VERSION,
       }),
@@ -154,6 +155,12 @@ export const SCHEMAS: Readonly<Record<string, Schema>> = {
         'ifAbsent?': BOOLEAN_SCHEMA,
         'ifVersion?': VERSION,
       }),
+      objectSchema({
+        op: { const: 'command' },
+        key: schemaRef('Bytes'),
+        name: STRING_SCHEMA,
+        'args?': arraySchema({ oneOf: [schemaRef('Bytes'), { type: 'number' }] }),
+      }),
       objectSchema({ op: { const: 'touch' }, key: schemaRef('Bytes'), ttl: DURATION, 'ifVersion?': VERSION }),
     ],
   },
@@ -163,6 +170,7 @@ export const SCHEMAS: Readonly<Record<string, Schema>> = {
     'version?': VERSION,
     'deleted?': BOOLEAN_SCHEMA,
     'changed?': BOOLEAN_SCHEMA,
+    'reply?': { description: 'The reply of a command, in the shapes of RESP2.' },
   }),
   Bucket: objectSchema({
     id: COUNT_SCHEMA,

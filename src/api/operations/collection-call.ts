@@ -90,6 +90,18 @@ export function parseCollectionCall(
   return { definition, args, key: args[keyIndex(shape, 0)]! };
 }
 
+/** Like `parseCollectionCall`, for a step of a transaction: the command must write the one key that follows its name. */
+export function parseCollectionWrite(
+  argv: readonly Buffer[],
+  bucket: BucketDescription,
+  limits: EntryLimits,
+): CollectionCall {
+  const call = parseCollectionCall(argv, { bucket, fencingToken: undefined, limits });
+  const { name, isWrite, lastKey, getKeyShape } = call.definition;
+  if (isWrite && lastKey === 1 && getKeyShape === undefined) return call;
+  throw new QuoinError('WRONG_ARGUMENTS', `'${name}' is not a write to a single collection`);
+}
+
 /** Like `parseCollectionCall`, and also checks the caller's rights. */
 export function authorizeCollectionCall(
   access: AccessControl,

@@ -2,7 +2,9 @@
  * Commits conditions and commands on keys of one slot as one entry of the log. No command runs if a condition fails or the fencing
  * token has lost its lock.
  */
+
 import { getKeyMapping } from '../../base/key-mapping.js';
+import { quoinAtomic } from '../../commands/internal/quoin-atomic.js';
 import { encodeTransaction } from '../../commands/internal/transaction.js';
 import { EMPTY } from '../../keyspace/arguments.js';
 import { ErrorReply, isArrayReply, NullArray, type Reply } from '../../keyspace/reply.js';
@@ -26,6 +28,8 @@ export interface CommitStep {
 }
 
 interface CommitOptions extends Pick<SubmitOptions, 'session' | 'fencingToken'> {
+  /** Whether a command that fails undoes the others. This needs level 3. */
+  readonly rollsBack?: boolean;
   /** Returns the protocol's own message for a step whose key is in another slot than the first. */
   readonly describeCrossSlot?: (index: number) => string;
 }
@@ -34,14 +38,14 @@ interface CommitOptions extends Pick<SubmitOptions, 'session' | 'fencingToken'> 
 export function encodeCommit(
   bucket: BucketDescription,
   steps: readonly CommitStep[],
-  { fencingToken, describeCrossSlot }: CommitOptions,
+  { fencingToken, describeCrossSlot, rollsBack }: CommitOptions,
 ): Buffer[] | ErrorReply {
   const error = fencingToken === undefined ? undefined : checkFencingSupport(bucket);
   if (error !== undefined) return error;
-  const connectionLimiter = getKeyMapping(bucket);
+  const keyMapping = getKeyMapping(bucket);
   const routingKey = steps[0]?.key ?? EMPTY;
-  const slot = connectionLimiter.computeSlot(routingKey);
-  const stray = steps.findIndex(({ key }) => connectionLimiter.computeSlot(key) !== slot);
+  const slot = keyMapping.computeSlot(routingKey);
+  const stray = steps.findIndex(({ key }) => keyMapping.computeSlot(key) !== slot);
   if (stray > 0)
     return ErrorReply.of(
       'CROSS_SLOT',
@@ -54,6 +58,7 @@ export function encodeCommit(
   const commands = steps.flatMap((step) =>
     step.commands.map(({ definition, args }) => ({ bucketId, definition, args })),
   );
+  if (rollsBack === true) commands.unshift({ bucketId, definition: quoinAtomic, args: [routingKey] });
   return encodeTransaction(routingKey, watched, commands, fencingToken);
 }
 
@@ -68,8 +73,8 @@ export async function commitSteps(
   if (args instanceof ErrorReply) throw toQuoinError(args);
   const replies = await submit(gateway, 'quoin.exec', bucket, args, { session: options.session });
   if (replies instanceof NullArray) return undefined;
-  const count = steps.reduce((sum, { commands }) => sum + commands.length, 0);
+  let next = options.rollsBack === true ? 1 : 0;
+  const count = steps.reduce((sum, { commands }) => sum + commands.length, next);
   if (!isArrayReply(replies) || replies.length !== count) throw unexpectedReply('quoin.exec');
-  let next = 0;
   return steps.map(({ commands }) => commands.map(() => replies[next++]!));
 }

@@ -7,7 +7,9 @@ import { type Condition, encodeCondition } from '../../commands/internal/conditi
 import { encodeDeleteArguments, quoinDelete } from '../../commands/internal/quoin-delete.js';
 import { quoinGet } from '../../commands/internal/quoin-get.js';
 import { encodePutArguments, quoinPut } from '../../commands/internal/quoin-put.js';
+import { quoinVersion } from '../../commands/internal/quoin-version.js';
 import { persist, pexpire } from '../../commands/keys/expire.js';
+import { registeredCommand } from '../../commands/registry.js';
 import type { BucketDescription } from '../../keyspace/types.js';
 import {
   checkKeySize,
@@ -19,6 +21,8 @@ import {
   type SubmitOptions,
   unexpectedReply,
 } from './gateway.js';
+
+const KEEPTTL = Buffer.from('KEEPTTL');
 
 type KeyGateway = Omit<Gateway, 'access'>;
 
@@ -71,6 +75,15 @@ export function buildPut(
     encodeCondition(condition),
   );
   return { definition: quoinPut, args };
+}
+
+/** Returns the commands of a transaction that replace a value and keep its expiry. The last one replies with the new version. */
+export function buildPutKeepingTtl(limits: EntryLimits, key: Buffer, value: Buffer): PreparedCommand[] {
+  const args = [checkKeySize(limits, key), checkValueSize(limits, value), KEEPTTL];
+  return [
+    { definition: registeredCommand('set'), args },
+    { definition: quoinVersion, args: [key] },
+  ];
 }
 
 export function buildDelete(limits: EntryLimits, { key, condition = 'any' }: KeyDeletion): PreparedCommand {

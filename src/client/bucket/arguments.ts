@@ -2,9 +2,11 @@
  * Validates the arguments of bucket methods before anything is sent, identically for an embedded node and over the network. Each
  * check throws WRONG_ARGUMENTS.
  */
+
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { KnownOptions } from '../known-options.js';
+import type { TransactionSetOptions } from '../transactions/types.js';
 import {
   type Bytes,
   type ChangeOptions,
@@ -18,25 +20,25 @@ import {
 import type { WatchOptions } from './changes.js';
 
 /** The options of all methods together. */
-const BUCKET_OPTIONS = new KnownOptions<ReadOptions & WriteOptions & EntriesOptions & WatchOptions>(
-  'a bucket',
-  {
-    r: true,
-    w: true,
-    ttlMs: true,
-    maxStalenessMs: true,
-    prefix: true,
-    pageSize: true,
-    signal: true,
-    from: true,
-    to: true,
-    reverse: true,
-    limit: true,
-    keysOnly: true,
-    after: true,
-    token: true,
-  },
-);
+const BUCKET_OPTIONS = new KnownOptions<
+  ReadOptions & WriteOptions & EntriesOptions & WatchOptions & TransactionSetOptions
+>('a bucket', {
+  r: true,
+  w: true,
+  ttlMs: true,
+  keepTtl: true,
+  maxStalenessMs: true,
+  prefix: true,
+  pageSize: true,
+  signal: true,
+  from: true,
+  to: true,
+  reverse: true,
+  limit: true,
+  keysOnly: true,
+  after: true,
+  token: true,
+});
 
 /** An application may pass a held lock, `{ signal, token }`, to every call, and one `{ r, w }` to every call on a key. */
 const CALL_OPTIONS = ['signal', 'token'];
@@ -52,7 +54,8 @@ const METHOD_OPTIONS = {
   getAndDelete: KEY_OPTIONS,
   getOrSet: [...KEY_OPTIONS, 'ttlMs'],
   transaction: KEY_OPTIONS,
-  'tx.set': ['ttlMs'],
+  'tx.set': ['ttlMs', 'keepTtl'],
+  'tx.increment': ['ttlMs'],
   scan: [...CALL_OPTIONS, 'prefix', 'pageSize'],
   entries: [...RANGE_OPTIONS, 'keysOnly'],
   'json().entries': RANGE_OPTIONS,

@@ -15,11 +15,23 @@ import { BucketSortedSet } from '../collections/sorted-set.js';
 import { BucketStream } from '../collections/stream.js';
 import type { StreamHandle } from '../collections/stream-types.js';
 import type { HashHandle, ListHandle, SetHandle, SortedSetHandle } from '../collections/types.js';
-import { elect, type Work, withLock } from '../locks/lock.js';
-import type { ElectionOptions, JobOptions, LockOptions, ScheduledJob } from '../locks/options.js';
-import { type Job, Schedule } from '../locks/schedule.js';
+import { CheckedBucket } from '../json/json-bucket.js';
+import type { JsonOptions } from '../json/options.js';
+import type { StandardSchema } from '../json/standard-schema.js';
+import { acquireLock, elect, type Work, withLock } from '../locks/lock.js';
+import type { LockQueues } from '../locks/lock-queue.js';
+import type {
+  AcquiredLock,
+  ElectionOptions,
+  JobOptions,
+  LockOptions,
+  ScheduledJob,
+} from '../locks/options.js';
+import { type Job, Schedule, warnOfJobLock } from '../locks/schedule.js';
 import { untilAborted } from '../signals.js';
 import type { ApplicationClock } from '../timers.js';
+import { runTransaction, type TransactionalBucket, type TransactionWork } from '../transactions/run.js';
+import type { TransactionStep } from '../transactions/step.js';
 import {
   checkBucketOptions,
   checkExpectedVersion,
@@ -33,6 +45,7 @@ import {
   toEntriesRequest,
 } from './arguments.js';
 import {
+  type Bucket,
   type Bytes,
   type ChangeOptions,
   copyToBuffer,
@@ -45,7 +58,6 @@ import {
   type KeyedEntry,
   type ReadOptions,
   type ScanOptions,
-  type Transaction,
   type WriteOptions,
 } from './bucket.js';
 import type {
@@ -57,9 +69,7 @@ import type {
 } from './bucket-transport.js';
 import { ChangeIterator, type Changes, type WatchOptions } from './changes.js';
 import { Computations } from './computations.js';
-import { CheckedBucket } from './json-bucket.js';
-import type { StandardSchema } from './standard-schema.js';
-import { runTransaction, type TransactionalBucket, type TransactionStep } from './transaction.js';
+import { addKeyToError } from './key-errors.js';
 
 /** Calls that one `getMany` or `setMany` has in flight: enough to keep a connection busy. */
 const MAX_CONCURRENT_CALLS = 1000;
@@ -102,7 +112,7 @@ async function unlessConditionFails<Result>(write: Promise<Result>): Promise<Res
   }
 }
 
-export class BucketHandle implements TransactionalBucket, CollectionCommandRunner {
+export class BucketHandle implements Bucket, TransactionalBucket, CollectionCommandRunner {
   readonly name: string;
   readonly transport: BucketTransport;
   /** The `getOrSet` computations running in this process, shared by all handles of one client. */
@@ -119,16 +129,16 @@ export class BucketHandle implements TransactionalBucket, CollectionCommandRunne
   }
 
   async get(key: Bytes, options?: ReadOptions): Promise<Buffer | undefined> {
-    return await this.transport.call('get', key, parseReadOptions(options), options?.signal);
+    return await this.#call('get', key, parseReadOptions(options), options?.signal);
   }
 
   async getEntry(key: Bytes, options?: ReadOptions): Promise<Entry | undefined> {
-    return await this.transport.call('getEntry', key, parseReadOptions(options), options?.signal);
+    return await this.#call('getEntry', key, parseReadOptions(options), options?.signal);
   }
 
   async has(key: Bytes, options?: HasOptions): Promise<boolean> {
     checkBucketOptions('has', options);
-    return await this.transport.call('has', key, { r: parseQuorumSize('r', options) }, options?.signal);
+    return await this.#call('has', key, { r: parseQuorumSize('r', options) }, options?.signal);
   }
 
   async set(key: Bytes, value: Bytes, options?: WriteOptions): Promise<number> {
@@ -182,6 +192,11 @@ export class BucketHandle implements TransactionalBucket, CollectionCommandRunne
     return await this.#setIf('present', key, value, options);
   }
 
+  /** Deletes the key if it still has this version. Otherwise rejects with CONDITION_FAILED. */
+  async deleteVersion(key: Buffer, version: number): Promise<void> {
+    await this.write('delete', key, { expected: version }, undefined);
+  }
+
   #setIf(
     expected: number | 'absent' | 'present',
     key: Bytes,
@@ -206,7 +221,20 @@ export class BucketHandle implements TransactionalBucket, CollectionCommandRunne
     args: KeyCallArguments<Name>,
     signal: AbortSignal | undefined,
   ): Promise<KeyCallResult<Name>> {
-    return this.transport.call(name, key, args, signal);
+    return this.#call(name, key, args, signal);
+  }
+
+  async #call<Name extends KeyCallName>(
+    name: Name,
+    key: Bytes,
+    args: KeyCallArguments<Name>,
+    signal: AbortSignal | undefined,
+  ): Promise<KeyCallResult<Name>> {
+    try {
+      return await this.transport.call(name, key, args, signal);
+    } catch (error) {
+      throw addKeyToError(error, key, signal);
+    }
   }
 
   async commit(steps: readonly TransactionStep[], options: ChangeOptions): Promise<boolean> {
@@ -219,7 +247,11 @@ export class BucketHandle implements TransactionalBucket, CollectionCommandRunne
 
   async runCommand(command: CollectionCommand, options: ChangeOptions | undefined): Promise<PlainReply> {
     const fencingToken = command.isWrite ? parseFencingToken(options) : undefined;
-    return await this.transport.runCommand(command, fencingToken, options?.signal);
+    try {
+      return await this.transport.runCommand(command, fencingToken, options?.signal);
+    } catch (error) {
+      throw addKeyToError(error, command.key, options?.signal);
+    }
   }
 
   waitUntilReady(command: EncodedCommand, waitMs: number, signal: AbortSignal): Promise<boolean> {
@@ -281,15 +313,15 @@ export class BucketHandle implements TransactionalBucket, CollectionCommandRunne
     return await this.#computations.getOrSet(this, key, compute, options);
   }
 
-  async transaction<Result>(
-    work: (tx: Transaction) => Promise<Result>,
-    options: ChangeOptions = {},
-  ): Promise<Result> {
+  async transaction<Result>(work: TransactionWork<Result>, options: ChangeOptions = {}): Promise<Result> {
     return await runTransaction(this, work, options);
   }
 
-  json<Input, Output = Input>(schema?: StandardSchema<Input, Output>): JsonBucket<Input, Output> {
-    return new CheckedBucket(this, schema);
+  json<Input, Output = Input>(
+    schema?: StandardSchema<Input, Output>,
+    options?: JsonOptions,
+  ): JsonBucket<Input, Output> {
+    return new CheckedBucket(this, this.transport, schema, options);
   }
 
   hash(key: Bytes): HashHandle {
@@ -312,12 +344,29 @@ export class BucketHandle implements TransactionalBucket, CollectionCommandRunne
     return new BucketStream(new CollectionKey(this, key), TEXT_CODEC);
   }
 
-  async lock<Result>(name: Bytes, work: Work<Result>, options?: LockOptions): Promise<Result> {
-    return await withLock(this.transport, name, work, options);
+  /** A test store overrides this, so that a lock ends with a reset. */
+  get lockQueues(): LockQueues {
+    return this.transport;
+  }
+
+  lock(name: Bytes, options?: LockOptions): Promise<AcquiredLock>;
+  lock<Result>(name: Bytes, work: Work<Result>, options?: LockOptions): Promise<Result>;
+  async lock<Result>(
+    name: Bytes,
+    workOrOptions?: Work<Result> | LockOptions,
+    options?: LockOptions,
+  ): Promise<Result | AcquiredLock> {
+    warnOfJobLock(name);
+    if (typeof workOrOptions === 'function')
+      return await withLock(this.lockQueues, name, workOrOptions, options);
+    if (options !== undefined)
+      throw new QuoinError('WRONG_ARGUMENTS', 'lock takes its callback before its options');
+    return await acquireLock(this.lockQueues, name, workOrOptions);
   }
 
   async elect<Result>(name: Bytes, work: Work<Result>, options?: ElectionOptions): Promise<Result> {
-    return await elect(this.transport, name, work, options);
+    warnOfJobLock(name);
+    return await elect(this.lockQueues, name, work, options);
   }
 
   once(name: string, times: string, job: Job, options?: JobOptions): ScheduledJob {

@@ -9,10 +9,10 @@ import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import type { CollectionCommand, CollectionCommandRunner } from '../collections/command.js';
 import type { LockQueues } from '../locks/lock-queue.js';
 import type { InvalidationBatch } from '../near-cache/changed-keys.js';
+import type { TransactionStep } from '../transactions/step.js';
 import type { EntriesRequest } from './arguments.js';
 import type { Bytes, Entry, KeyedEntry } from './bucket.js';
 import type { ChangesPage } from './changes.js';
-import type { TransactionStep } from './transaction.js';
 
 /** The validated options of a call on one key. Undefined fields use the bucket's defaults. */
 export interface KeyCallOptions {

@@ -8,10 +8,14 @@
  * another client has written the key since. Bytes are copied when a method is called, so the caller may modify its buffers
  * afterwards.
  */
+
 import { QuoinError } from '../../base/errors.js';
 import type { StreamHandle } from '../collections/stream-types.js';
 import type { HashHandle, ListHandle, SetHandle, SortedSetHandle } from '../collections/types.js';
+import type { JsonOptions } from '../json/options.js';
+import type { StandardSchema } from '../json/standard-schema.js';
 import type {
+  AcquiredLock,
   ElectionOptions,
   HeldLock,
   JobOptions,
@@ -19,9 +23,9 @@ import type {
   LockOptions,
   ScheduledJob,
 } from '../locks/options.js';
+import type { JsonTransaction, Transaction } from '../transactions/types.js';
 import type { Change, Changes, WatchOptions } from './changes.js';
 import type { Bytes, CallOptions, ChangeOptions } from './inputs.js';
-import type { StandardSchema } from './standard-schema.js';
 
 export type { Bytes, CallOptions, ChangeOptions };
 
@@ -91,14 +95,6 @@ export interface KeyedEntry {
   readonly version: number;
 }
 
-/** The handle that `Bucket.transaction` passes to its callback. Writes are buffered and applied at commit. */
-export interface Transaction {
-  get(key: Bytes): Promise<Buffer | undefined>;
-  getText(key: Bytes): Promise<string | undefined>;
-  set(key: Bytes, value: Bytes, options?: Pick<ExpiryOptions, 'ttlMs'>): void;
-  delete(key: Bytes): void;
-}
-
 export interface JsonEntry<Value> extends Omit<Entry, 'value'> {
   readonly value: Value;
 }
@@ -115,7 +111,8 @@ export type JsonChange<Value> = Omit<Change, 'type' | 'value'> &
 
 /**
  * A bucket whose values are JSON. Reads reject with WRONG_TYPE if a value is not JSON or does not match the schema. Writes of
- * such a value reject with WRONG_ARGUMENTS and write nothing.
+ * such a value, or of one that could not be read back, reject with
+ * WRONG_ARGUMENTS and write nothing.
  */
 export interface JsonBucket<Input, Output = Input> {
   /** The underlying bucket, for operations that do not involve values. */
@@ -132,7 +129,14 @@ export interface JsonBucket<Input, Output = Input> {
     options?: ExpiryOptions,
   ): Promise<number | undefined>;
   getOrSet(key: Bytes, compute: () => Input | Promise<Input>, options?: WriteOptions): Promise<Output>;
-  /** `entries` and `watch` skip the records that `lock`, `once` and `getOrSet` keep in the bucket. */
+  has(key: Bytes, options?: HasOptions): Promise<boolean>;
+  delete(key: Bytes, options?: DeleteOptions): Promise<boolean>;
+  /** Like `Bucket.transaction`, with the values of this handle. */
+  transaction<Result>(
+    work: (tx: JsonTransaction<Input, Output>) => Result | Promise<Result>,
+    options?: ChangeOptions,
+  ): Promise<Result>;
+  /** `entries` and `watch` skip collections, and the records that `lock`, `once` and `getOrSet` keep in the bucket. */
   entries(options?: Omit<EntriesOptions, 'keysOnly'>): AsyncIterable<JsonKeyedEntry<Output>>;
   watch(options?: WatchOptions): Changes<JsonChange<Output>>;
 }
@@ -186,12 +190,18 @@ export interface Bucket {
   /**
    * Runs `work`, then commits all its writes atomically if nothing that it read has changed. Otherwise `work` runs again, so it
    * should have no effects other than through `tx`. After many conflicts the call rejects with CONDITION_FAILED. All keys must be
-   * in one slot.
+   * in one slot. See docs/develop/transactions.md.
    */
-  transaction<Result>(work: (tx: Transaction) => Promise<Result>, options?: ChangeOptions): Promise<Result>;
+  transaction<Result>(
+    work: (tx: Transaction) => Result | Promise<Result>,
+    options?: ChangeOptions,
+  ): Promise<Result>;
   /** The same bucket with JSON values. A schema checks each value that is written or read. */
-  json<Value>(): JsonBucket<Value>;
-  json<Input, Output>(schema: StandardSchema<Input, Output>): JsonBucket<Input, Output>;
+  json<Value>(schema?: undefined, options?: JsonOptions): JsonBucket<Value>;
+  json<Input, Output>(
+    schema: StandardSchema<Input, Output>,
+    options?: JsonOptions,
+  ): JsonBucket<Input, Output>;
   /**
    * Returns a handle on the hash at a key. This and the following handles contact the cluster only when one of their methods is
    * called. The methods reject with NOT_SUPPORTED in eventual buckets, and with WRONG_TYPE if the key holds another type. See
@@ -222,6 +232,8 @@ export interface Bucket {
    * reject this with NOT_SUPPORTED.
    */
   watch(options?: WatchOptions): Changes;
+  /** Waits for the lock, and holds it until it is released: `await using held = await bucket.lock('stock')`. */
+  lock(name: Bytes, options?: LockOptions): Promise<AcquiredLock>;
   /**
    * Runs `work` while no other process holds the lock of this name, and resolves to its result. Callers get the lock in the order
    * of arrival. When it is lost, because this process was paused or the cluster could not be reached, `signal` is aborted before

@@ -32,7 +32,7 @@ export interface Change {
 }
 
 /** An iteration that continues until the consumer ends the loop. If its signal is aborted, it rejects with the signal's reason. */
-export interface Changes<Item = Change> extends AsyncIterableIterator<Item> {
+export interface Changes<Item = Change> extends AsyncIterableIterator<Item>, Disposable, AsyncDisposable {
   /**
    * Resolves when the watch is established, so that every later change will be delivered. Rejects with the same errors as the
    * iteration.
@@ -85,6 +85,14 @@ export class ChangeIterator implements Changes {
     this.#lastNext = this.begun;
     // Avoid an unhandled rejection. The iteration, if there is one, reports the error.
     this.begun.catch(() => {});
+  }
+
+  [Symbol.dispose](): void {
+    void this.return();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.return();
   }
 
   [Symbol.asyncIterator](): this {

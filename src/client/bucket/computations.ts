@@ -7,15 +7,13 @@
  *
  * Eventual buckets have no compare-and-set, so there each process computes the value independently.
  */
+
 import { QuoinError } from '../../base/errors.js';
 import { abortableDelay, unlessAborted } from '../signals.js';
 import { checkBucketOptions } from './arguments.js';
-import { type Bucket, type Bytes, copyToBuffer, type WriteOptions } from './bucket.js';
+import { type Bytes, copyToBuffer, type WriteOptions } from './bucket.js';
+import { ComputationMarker, type MarkerBucket } from './computation-marker.js';
 
-/** The suffix that turns a value's key into its marker's key. A suffix keeps the marker accessible to the same users. */
-const MARKER = Buffer.from(':computing');
-const MARKER_TTL_MS = 5000;
-const RENEWAL_MS = 1000;
 const INITIAL_BACKOFF_MS = 10;
 const MAX_BACKOFF_MS = 200;
 const NEVER = new AbortController().signal;
@@ -26,7 +24,12 @@ export class Computations {
   /** The running computations, keyed by bucket and key. */
   readonly #running = new Map<string, Promise<Buffer>>();
 
-  async getOrSet(bucket: Bucket, key: Bytes, compute: Compute, options: WriteOptions = {}): Promise<Buffer> {
+  async getOrSet(
+    bucket: MarkerBucket,
+    key: Bytes,
+    compute: Compute,
+    options: WriteOptions = {},
+  ): Promise<Buffer> {
     checkBucketOptions('getOrSet', options);
     const own = copyToBuffer(key);
     const { signal = NEVER, ...others } = options;
@@ -46,16 +49,16 @@ export class Computations {
 }
 
 class Computation {
-  readonly #bucket: Bucket;
+  readonly #bucket: MarkerBucket;
   readonly #key: Buffer;
-  readonly #marker: Buffer;
+  readonly #marker: ComputationMarker;
   readonly #compute: Compute;
   readonly #options: WriteOptions;
 
-  constructor(bucket: Bucket, key: Buffer, compute: Compute, options: WriteOptions) {
+  constructor(bucket: MarkerBucket, key: Buffer, compute: Compute, options: WriteOptions) {
     this.#bucket = bucket;
     this.#key = key;
-    this.#marker = Buffer.concat([key, MARKER]);
+    this.#marker = new ComputationMarker(bucket, key);
     this.#compute = compute;
     this.#options = options;
   }
@@ -74,8 +77,7 @@ class Computation {
   /** Tries to acquire the marker. Returns false if another process holds it, and undefined if the bucket has no compare-and-set. */
   async #mark(): Promise<boolean | undefined> {
     try {
-      const options = { ttlMs: MARKER_TTL_MS };
-      return (await this.#bucket.compareAndSet(this.#marker, 'absent', '', options)) !== undefined;
+      return await this.#marker.acquire();
     } catch (error) {
       if (error instanceof QuoinError && error.code === 'READ_MODIFY_WRITE') return undefined;
       throw error;
@@ -89,11 +91,6 @@ class Computation {
   }
 
   async #computeForAll(): Promise<Buffer> {
-    const ignore = (): undefined => undefined;
-    const renewal = setInterval(
-      () => void this.#bucket.touch(this.#marker, MARKER_TTL_MS).catch(ignore),
-      RENEWAL_MS,
-    );
     try {
       // The marker's previous owner may have written the value just before releasing it.
       let value = await this.#bucket.get(this.#key);
@@ -105,9 +102,7 @@ class Computation {
       }
       return value;
     } finally {
-      clearInterval(renewal);
-      // If the deletion fails, the marker soon expires.
-      await this.#bucket.delete(this.#marker).catch(ignore);
+      await this.#marker.release();
     }
   }
 }

@@ -214,37 +214,13 @@ export class WriteCall extends KeyCall<number> {
   }
 
   write(writer: RequestWriter, requestId: WriteRequestId | undefined): void {
-    const { ttlMs, w, expected, token: fencingToken } = this.#choice;
-    const options = [ttlMs, w, expected, fencingToken].reduce<number>(
-      (count, option) => (option === undefined ? count : count + 2),
-      0,
-    );
+    const options = countWriteOptionArgs(this.#choice);
     writer.begin(4 + options + (requestId === undefined ? 0 : REQUEST_ID_ARG_COUNT));
     writer.encoded(this.bucketArgs.write);
     writer.bytes(this.key);
     writer.bytes(this.#value);
-    if (options > 0) this.#writeOptions(writer);
+    if (options > 0) encodeWriteOptions(writer, this.#choice);
     requestId?.write(writer);
-  }
-
-  #writeOptions(writer: RequestWriter): void {
-    const { ttlMs, w, expected, token: fencingToken } = this.#choice;
-    if (ttlMs !== undefined) {
-      writer.encoded(TTL_OPTION);
-      writer.number(ttlMs);
-    }
-    if (w !== undefined) {
-      writer.encoded(W_OPTION);
-      writer.number(w);
-    }
-    if (fencingToken !== undefined) {
-      writer.encoded(TOKEN_OPTION);
-      writer.number(fencingToken);
-    }
-    if (expected === undefined) return;
-    writer.encoded(IF_OPTION);
-    if (typeof expected === 'number') writer.number(expected);
-    else writer.encoded(ABSENT);
   }
 
   decodeReply(value: RespValue): number {
@@ -270,13 +246,11 @@ export class WriteCall extends KeyCall<number> {
 
 /** Resolves to whether there was something to remove. */
 export class RemoveCall extends KeyCall<boolean> {
-  readonly #w: number | undefined;
-  readonly #fencingToken: number | undefined;
+  readonly #choice: KeyCallOptions;
 
-  constructor(bucketArgs: EncodedBucketArgs, key: Bytes, { w, token: fencingToken }: KeyCallOptions) {
+  constructor(bucketArgs: EncodedBucketArgs, key: Bytes, choice: KeyCallOptions) {
     super(bucketArgs, key);
-    this.#w = w;
-    this.#fencingToken = fencingToken;
+    this.#choice = choice;
   }
 
   override get operation(): string {
@@ -288,18 +262,11 @@ export class RemoveCall extends KeyCall<boolean> {
   }
 
   write(writer: RequestWriter, requestId: WriteRequestId | undefined): void {
-    const optionArgCount = (this.#w === undefined ? 0 : 2) + (this.#fencingToken === undefined ? 0 : 2);
+    const optionArgCount = countWriteOptionArgs(this.#choice);
     writer.begin(3 + optionArgCount + (requestId === undefined ? 0 : REQUEST_ID_ARG_COUNT));
     writer.encoded(this.bucketArgs.remove);
     writer.bytes(this.key);
-    if (this.#w !== undefined) {
-      writer.encoded(W_OPTION);
-      writer.number(this.#w);
-    }
-    if (this.#fencingToken !== undefined) {
-      writer.encoded(TOKEN_OPTION);
-      writer.number(this.#fencingToken);
-    }
+    encodeWriteOptions(writer, this.#choice);
     requestId?.write(writer);
   }
 
@@ -309,10 +276,40 @@ export class RemoveCall extends KeyCall<boolean> {
   }
 
   request(): HttpRequest {
-    return this.httpRequest('DELETE', { w: this.#w, token: this.#fencingToken });
+    const { w, token: fencingToken } = this.#choice;
+    return this.httpRequest('DELETE', { w, token: fencingToken }, toConditionHeaders(this.#choice));
   }
 
   decodeResponse({ status }: HttpResponse): boolean {
     return status !== 404;
   }
+}
+
+function countWriteOptionArgs({ ttlMs, w, expected, token: fencingToken }: KeyCallOptions): number {
+  return [ttlMs, w, expected, fencingToken].reduce<number>(
+    (count, option) => (option === undefined ? count : count + 2),
+    0,
+  );
+}
+
+function encodeWriteOptions(
+  writer: RequestWriter,
+  { ttlMs, w, expected, token: fencingToken }: KeyCallOptions,
+): void {
+  if (ttlMs !== undefined) {
+    writer.encoded(TTL_OPTION);
+    writer.number(ttlMs);
+  }
+  if (w !== undefined) {
+    writer.encoded(W_OPTION);
+    writer.number(w);
+  }
+  if (fencingToken !== undefined) {
+    writer.encoded(TOKEN_OPTION);
+    writer.number(fencingToken);
+  }
+  if (expected === undefined) return;
+  writer.encoded(IF_OPTION);
+  if (typeof expected === 'number') writer.number(expected);
+  else writer.encoded(ABSENT);
 }

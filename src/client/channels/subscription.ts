@@ -20,7 +20,10 @@ export interface SubscribeOptions {
  * The messages of a channel from now on. A loop over them ends with `break`, with the `signal` or when the client is closed. It throws
  * `QuoinError` when the channel cannot be subscribed to.
  */
-export interface Subscription extends AsyncIterableIterator<ChannelEvent, undefined> {
+export interface Subscription
+  extends AsyncIterableIterator<ChannelEvent, undefined>,
+    Disposable,
+    AsyncDisposable {
   readonly channel: string;
   /** Resolves once the cluster knows of the subscription: no message that is published later is missed. */
   ready(): Promise<void>;
@@ -132,6 +135,14 @@ export class ChannelSubscription implements Subscription {
     this.#first = undefined;
     this.end();
     return Promise.resolve(OVER);
+  }
+
+  [Symbol.dispose](): void {
+    void this.return();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.return();
   }
 
   [Symbol.asyncIterator](): this {

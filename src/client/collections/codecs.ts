@@ -1,8 +1,9 @@
 /** How the values of a typed handle become bytes, and back. */
 import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { type Bytes, copyToBuffer } from '../bucket/bucket.js';
-import { decodeCheckedJson, encodeCheckedJson } from '../bucket/json-text.js';
-import type { StandardSchema } from '../bucket/standard-schema.js';
+import { JsonFormat } from '../json/json-format.js';
+import type { JsonOptions } from '../json/options.js';
+import type { StandardSchema } from '../json/standard-schema.js';
 import { decodeBytesReply, decodeTextReply } from './command.js';
 
 /** `encode` captures the value before it returns, so the caller may modify it afterwards. */
@@ -20,20 +21,24 @@ export const TEXT_CODEC: PlainCodec<string> = { encode: copyToBuffer, decode: de
 export const BYTES_CODEC: PlainCodec<Buffer> = { encode: copyToBuffer, decode: decodeBytesReply };
 
 export class JsonCodec<Value, Input> implements ValueCodec<Value, Input> {
-  readonly #schema: StandardSchema<Input, Value> | undefined;
-  readonly #subject: string;
+  readonly #key: Buffer;
+  readonly #format: JsonFormat<Input, Value>;
 
-  constructor(key: Buffer, schema: StandardSchema<Input, Value> | undefined) {
-    this.#schema = schema;
-    this.#subject = `a value of key '${key.toString('utf8')}'`;
+  constructor(
+    key: Buffer,
+    schema: StandardSchema<Input, Value> | undefined,
+    options: JsonOptions | undefined,
+  ) {
+    this.#key = key;
+    this.#format = new JsonFormat(schema, options);
   }
 
   async encode(value: Input): Promise<Buffer> {
-    return Buffer.from(await encodeCheckedJson(value, this.#schema, this.#subject));
+    return Buffer.from(await this.#format.encode(this.#key, value));
   }
 
   decode(reply: PlainReply | undefined): Promise<Value> {
-    return decodeCheckedJson(decodeBytesReply(reply), this.#schema, this.#subject);
+    return this.#format.decode(this.#key, decodeBytesReply(reply));
   }
 }
 

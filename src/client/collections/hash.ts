@@ -1,7 +1,9 @@
 /** A hash of a bucket. Its methods are described in `types.ts`. */
+
 import { checkIncrement, parseTtl } from '../bucket/arguments.js';
 import { type Bytes, type CallOptions, type ChangeOptions, copyToBuffer } from '../bucket/bucket.js';
-import type { StandardSchema } from '../bucket/standard-schema.js';
+import type { JsonOptions } from '../json/options.js';
+import type { StandardSchema } from '../json/standard-schema.js';
 import { untilAborted } from '../signals.js';
 import { BYTES_CODEC, JsonCodec, type ValueCodec } from './codecs.js';
 import type { CollectionKey } from './collection-key.js';
@@ -109,7 +111,10 @@ export class BucketHash<Value, Input> implements HashHandle<Value, Input> {
     return new BucketHash(this.#key, BYTES_CODEC);
   }
 
-  json<Written, Read = Written>(schema?: StandardSchema<Written, Read>): HashHandle<Read, Written> {
-    return new BucketHash(this.#key, new JsonCodec(this.#key.bytes, schema));
+  json<Written, Read = Written>(
+    schema?: StandardSchema<Written, Read>,
+    options?: JsonOptions,
+  ): HashHandle<Read, Written> {
+    return new BucketHash(this.#key, new JsonCodec(this.#key.bytes, schema, options));
   }
 }

@@ -1,7 +1,9 @@
 /** A list of a bucket. Its methods are described in `types.ts`. */
+
 import { checkPageSize } from '../bucket/arguments.js';
 import type { Bytes, CallOptions, ChangeOptions } from '../bucket/bucket.js';
-import type { StandardSchema } from '../bucket/standard-schema.js';
+import type { JsonOptions } from '../json/options.js';
+import type { StandardSchema } from '../json/standard-schema.js';
 import { untilAborted } from '../signals.js';
 import { BYTES_CODEC, decodeAll, JsonCodec, type ValueCodec } from './codecs.js';
 import type { CollectionKey } from './collection-key.js';
@@ -111,7 +113,10 @@ export class BucketList<Value, Input> implements ListHandle<Value, Input> {
     return new BucketList(this.#key, BYTES_CODEC);
   }
 
-  json<Written, Read = Written>(schema?: StandardSchema<Written, Read>): ListHandle<Read, Written> {
-    return new BucketList(this.#key, new JsonCodec(this.#key.bytes, schema));
+  json<Written, Read = Written>(
+    schema?: StandardSchema<Written, Read>,
+    options?: JsonOptions,
+  ): ListHandle<Read, Written> {
+    return new BucketList(this.#key, new JsonCodec(this.#key.bytes, schema, options));
   }
 }

@@ -15,6 +15,16 @@ import type {
   TakeOptions,
 } from './types.js';
 
+/** Returns the arguments of ZADD after the key. */
+export function toMemberArgs(
+  members: Iterable<readonly [member: Bytes, score: number]>,
+): (string | Buffer)[] {
+  return toCheckedPairs(members).flatMap(([member, score]) => [
+    toFloatArg('a score', score),
+    copyToBuffer(member),
+  ]);
+}
+
 export class BucketSortedSet<Value> implements SortedSetHandle<Value, Bytes> {
   readonly #key: CollectionKey;
   readonly #codec: PlainCodec<Value>;
@@ -51,11 +61,7 @@ export class BucketSortedSet<Value> implements SortedSetHandle<Value, Bytes> {
     members: Iterable<readonly [member: Bytes, score: number]>,
     options?: ChangeOptions,
   ): Promise<number> {
-    const args = toCheckedPairs(members).flatMap(([member, score]) => [
-      toFloatArg('a score', score),
-      copyToBuffer(member),
-    ]);
-    return await this.#key.writeMany('ZADD', args, options);
+    return await this.#key.writeMany('ZADD', toMemberArgs(members), options);
   }
 
   async increment(member: Bytes, by = 1, options?: ChangeOptions): Promise<number> {

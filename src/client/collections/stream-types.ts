@@ -1,6 +1,8 @@
 /** The application's types for streams. `types.ts` describes what all collection handles share. */
+
 import type { Bytes, CallOptions, ChangeOptions } from '../bucket/inputs.js';
-import type { StandardSchema } from '../bucket/standard-schema.js';
+import type { JsonOptions } from '../json/options.js';
+import type { StandardSchema } from '../json/standard-schema.js';
 import type { CollectionHandle, PageOptions, RangeOptions, TakeOptions } from './types.js';
 
 export interface StreamEntry<Value = string> {
@@ -66,8 +68,11 @@ export interface StreamHandle<Value = string, Input = Value>
   /** The same stream with bytes as the values of fields. */
   bytes(): StreamHandle<Buffer, Bytes>;
   /** The same stream with JSON as the values of fields. A schema checks each value that is written or read. */
-  json<Json>(): StreamHandle<Json>;
-  json<Written, Read>(schema: StandardSchema<Written, Read>): StreamHandle<Read, Written>;
+  json<Json>(schema?: undefined, options?: JsonOptions): StreamHandle<Json>;
+  json<Written, Read>(
+    schema: StandardSchema<Written, Read>,
+    options?: JsonOptions,
+  ): StreamHandle<Read, Written>;
 }
 
 export interface CreateGroupOptions extends ChangeOptions {

@@ -4,10 +4,11 @@ import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { QuoinError } from '../../base/errors.js';
 import { checkLimit, checkPageSize } from '../bucket/arguments.js';
 import { type Bytes, type CallOptions, type ChangeOptions, copyToBuffer } from '../bucket/bucket.js';
-import type { StandardSchema } from '../bucket/standard-schema.js';
+import type { JsonOptions } from '../json/options.js';
+import type { StandardSchema } from '../json/standard-schema.js';
 import { untilAborted } from '../signals.js';
 import { BYTES_CODEC, JsonCodec, type ValueCodec } from './codecs.js';
-import type { CollectionKey } from './collection-key.js';
+import type { CollectionKey, CommandArg } from './collection-key.js';
 import { decodeIntegerReply, decodeListReply, decodeTextReply } from './command.js';
 import {
   checkCollectionOptions,
@@ -30,6 +31,28 @@ import type {
 import type { RangeOptions } from './types.js';
 import { pauseAfter } from './waiting.js';
 
+/** Returns the arguments of XADD after the key. */
+export function toAddArgs<Input>(
+  fields: FieldsInput<Input>,
+  { id, maxLength }: AddOptions,
+  codec: ValueCodec<unknown, Input>,
+): CommandArg[] {
+  const leadingArgs = [
+    ...(maxLength === undefined ? [] : ['MAXLEN', toIntegerArg('maxLength', maxLength)]),
+    id === undefined ? '*' : toStreamIdArg('id', id),
+  ];
+  const args = toFieldArgs(fields, codec);
+  if (args.length === 0) throw new QuoinError('WRONG_ARGUMENTS', 'an entry needs at least one field');
+  return [...leadingArgs, ...args];
+}
+
+/** Returns the arguments of XTRIM after the key. */
+export function toTrimArgs({ maxLength, minId }: TrimOptions): string[] {
+  if (maxLength !== undefined && minId === undefined) return ['MAXLEN', toIntegerArg('maxLength', maxLength)];
+  if (minId !== undefined && maxLength === undefined) return ['MINID', toStreamIdArg('minId', minId)];
+  throw new QuoinError('WRONG_ARGUMENTS', 'trim needs either maxLength or minId');
+}
+
 export class BucketStream<Value, Input> implements StreamHandle<Value, Input> {
   readonly #key: CollectionKey;
   readonly #codec: ValueCodec<Value, Input>;
@@ -44,14 +67,7 @@ export class BucketStream<Value, Input> implements StreamHandle<Value, Input> {
   }
 
   async add(fields: FieldsInput<Input>, options: AddOptions = {}): Promise<string> {
-    const { id, maxLength } = options;
-    const leadingArgs = [
-      ...(maxLength === undefined ? [] : ['MAXLEN', toIntegerArg('maxLength', maxLength)]),
-      id === undefined ? '*' : toStreamIdArg('id', id),
-    ];
-    const args = toFieldArgs(fields, this.#codec);
-    if (args.length === 0) throw new QuoinError('WRONG_ARGUMENTS', 'an entry needs at least one field');
-    return decodeTextReply(await this.#key.write('XADD', [...leadingArgs, ...args], options));
+    return decodeTextReply(await this.#key.write('XADD', toAddArgs(fields, options, this.#codec), options));
   }
 
   async get(id: string, options?: CallOptions): Promise<Record<string, Value> | undefined> {
@@ -75,12 +91,7 @@ export class BucketStream<Value, Input> implements StreamHandle<Value, Input> {
   }
 
   async trim(options: TrimOptions = {}): Promise<number> {
-    const { maxLength, minId } = options;
-    if (maxLength !== undefined && minId === undefined)
-      return await this.#key.writeMany('XTRIM', ['MAXLEN', toIntegerArg('maxLength', maxLength)], options);
-    if (minId !== undefined && maxLength === undefined)
-      return await this.#key.writeMany('XTRIM', ['MINID', toStreamIdArg('minId', minId)], options);
-    throw new QuoinError('WRONG_ARGUMENTS', 'trim needs either maxLength or minId');
+    return await this.#key.writeMany('XTRIM', toTrimArgs(options), options);
   }
 
   clear(options?: ChangeOptions): Promise<void> {
@@ -147,7 +158,10 @@ export class BucketStream<Value, Input> implements StreamHandle<Value, Input> {
     return new BucketStream(this.#key, BYTES_CODEC);
   }
 
-  json<Written, Read = Written>(schema?: StandardSchema<Written, Read>): StreamHandle<Read, Written> {
-    return new BucketStream(this.#key, new JsonCodec(this.#key.bytes, schema));
+  json<Written, Read = Written>(
+    schema?: StandardSchema<Written, Read>,
+    options?: JsonOptions,
+  ): StreamHandle<Read, Written> {
+    return new BucketStream(this.#key, new JsonCodec(this.#key.bytes, schema, options));
   }
 }

@@ -6,8 +6,10 @@
  * `Value` is the type that is read, `Input` the type that is written. Both are text, unless the handle comes from `bytes()` or
  * `json()`.
  */
+
 import type { Bytes, CallOptions, ChangeOptions } from '../bucket/inputs.js';
-import type { StandardSchema } from '../bucket/standard-schema.js';
+import type { JsonOptions } from '../json/options.js';
+import type { StandardSchema } from '../json/standard-schema.js';
 
 export interface PageOptions extends CallOptions {
   /** Elements fetched at a time, from 1 to 10000. Default: 1000. */
@@ -64,8 +66,11 @@ export interface HashHandle<Value = string, Input = Value>
   /** The same hash with bytes as values. */
   bytes(): HashHandle<Buffer, Bytes>;
   /** The same hash with JSON values. A schema checks each value that is written or read. */
-  json<Json>(): HashHandle<Json>;
-  json<Written, Read>(schema: StandardSchema<Written, Read>): HashHandle<Read, Written>;
+  json<Json>(schema?: undefined, options?: JsonOptions): HashHandle<Json>;
+  json<Written, Read>(
+    schema: StandardSchema<Written, Read>,
+    options?: JsonOptions,
+  ): HashHandle<Read, Written>;
 }
 
 /**
@@ -101,8 +106,11 @@ export interface ListHandle<Value = string, Input = Value> extends CollectionHan
   /** The same list with bytes as values. */
   bytes(): ListHandle<Buffer, Bytes>;
   /** The same list with JSON values, which are equal when their texts are. A schema checks each value that is written or read. */
-  json<Json>(): ListHandle<Json>;
-  json<Written, Read>(schema: StandardSchema<Written, Read>): ListHandle<Read, Written>;
+  json<Json>(schema?: undefined, options?: JsonOptions): ListHandle<Json>;
+  json<Written, Read>(
+    schema: StandardSchema<Written, Read>,
+    options?: JsonOptions,
+  ): ListHandle<Read, Written>;
 }
 
 /**

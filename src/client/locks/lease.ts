@@ -7,7 +7,9 @@
  *   paused process notices the expiry too late; its later writes are rejected because of their fencing token;
  * - a lost lock is never held again under the same token.
  */
+
 import { asError, QuoinError } from '../../base/errors.js';
+import { quoteKeyText, toKeyText } from '../bucket/key-errors.js';
 import { abortableDelay, onAbort } from '../signals.js';
 import type { LockQueues } from './lock-queue.js';
 
@@ -72,7 +74,10 @@ export class Lease {
 
   #lose(why: string, cause?: unknown): void {
     this.#stop();
-    this.loss ??= new QuoinError('LOCK_LOST', `the lock is lost: ${why}`, { cause });
+    this.loss ??= new QuoinError('LOCK_LOST', `the lock ${quoteKeyText(this.#name)} is lost: ${why}`, {
+      cause,
+      key: toKeyText(this.#name),
+    });
     this.#interruption.abort(this.loss);
   }
 

@@ -1,10 +1,13 @@
 /** Implements `Bucket.lock` and `Bucket.elect`: waits for a lock, and runs work while holding it. */
+
 import { QuoinError } from '../../base/errors.js';
 import { type Bytes, copyToBuffer } from '../bucket/bucket.js';
+import { quoteKeyText, toKeyText } from '../bucket/key-errors.js';
 import { abortableDelay, onAbort, unlessAborted } from '../signals.js';
 import { isTransientError, Lease, USABLE_LEASE_FRACTION } from './lease.js';
 import type { LockQueues, LockTicket } from './lock-queue.js';
 import {
+  type AcquiredLock,
   type ElectionOptions,
   type HeldLock,
   type LockOptions,
@@ -57,7 +60,11 @@ class LockWaiter {
           if (!isLate || wasLate) return new Lease(this.#queues, this.#name, entry.token, ttlMs, sentAtMs);
           wasLate = true;
         } else if (clock.monotonicMs() >= this.#untilMs)
-          throw new QuoinError('TIMEOUT', `others have held the lock for ${waitMs} ms`);
+          throw new QuoinError(
+            'TIMEOUT',
+            `others have held the lock ${quoteKeyText(this.#name)} for ${waitMs} ms`,
+            { key: toKeyText(this.#name) },
+          );
       }
     } catch (error) {
       if (this.#fencingToken !== 0)
@@ -128,6 +135,43 @@ export async function withLock<Result>(
     work,
     choice.signal,
   );
+}
+
+class LockHandle implements AcquiredLock {
+  readonly signal: AbortSignal;
+  readonly token: number;
+  readonly #lease: Lease;
+  readonly #forgetSignal: () => void;
+  #isReleased = false;
+
+  constructor(lease: Lease, signal: AbortSignal) {
+    this.signal = lease.signal;
+    this.token = lease.token;
+    this.#lease = lease;
+    this.#forgetSignal = onAbort(signal, () => lease.interrupt(signal.reason));
+    if (signal.aborted) lease.interrupt(signal.reason);
+  }
+
+  async release(): Promise<void> {
+    if (this.#isReleased) return;
+    this.#isReleased = true;
+    this.#forgetSignal();
+    await this.#lease.end();
+    if (this.#lease.loss !== undefined) throw this.#lease.loss;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.release();
+  }
+}
+
+export async function acquireLock(
+  queues: LockQueues,
+  name: Bytes,
+  options: LockOptions | undefined,
+): Promise<AcquiredLock> {
+  const choice = parseLockOptions('lock', options);
+  return new LockHandle(await new LockWaiter(queues, copyToBuffer(name), choice).acquire(), choice.signal);
 }
 
 export async function elect<Result>(

@@ -18,6 +18,12 @@ export interface HeldLock {
   readonly token: number;
 }
 
+/** A lock that is held until it is released or disposed. */
+export interface AcquiredLock extends HeldLock, AsyncDisposable {
+  /** Releases the lock. Rejects with LOCK_LOST if it was lost before. Further calls do nothing. */
+  release(): Promise<void>;
+}
+
 export interface ElectionOptions {
   /** Aborts the call: it stops waiting, and the `signal` passed to the work is aborted. */
   readonly signal?: AbortSignal | undefined;
@@ -53,7 +59,7 @@ export interface JobOptions extends ElectionOptions {
   readonly onError?: (error: unknown) => void;
 }
 
-export interface ScheduledJob {
+export interface ScheduledJob extends AsyncDisposable {
   /** When the job runs next, or undefined if it never runs again. */
   readonly next: Date | undefined;
   /** Stops scheduling the job in this process. Aborts the signal of a run in progress, and resolves when that run has ended. */

@@ -2,15 +2,19 @@
  * Implements `Bucket.once`: a scheduled job that runs in only one of the processes that schedule it.
  *
  * When a run is due, all processes wait for the lock `NAME:last`. The first one runs the job; the others find the run's time in
- * the key of that name, or take over if the first one has died. The key holds the latest settled time: that of a run that has
+ * its record (`last-run.ts`), or take over if the first one has died. That holds the latest settled time: that of a run that has
  * finished (at least once), or that is about to start (at most once). Runs that were missed while no process was running are made
  * up for by a single run.
  */
+
 import { asError, QuoinError } from '../../base/errors.js';
-import type { Bucket } from '../bucket/bucket.js';
-import { KnownOptions } from '../known-options.js';
+import type { Bucket, Bytes } from '../bucket/bucket.js';
+import { LAST_RUN_SUFFIX } from '../bucket/derived-keys.js';
+import { quoteKeyText } from '../bucket/key-errors.js';
+import { KnownOptions, warn } from '../known-options.js';
 import { abortableDelay, linkSignals } from '../signals.js';
 import { CronTimes } from './cron-times.js';
+import { LastRun } from './last-run.js';
 import { isTransientError } from './lease.js';
 import { withLock } from './lock.js';
 import type { LockQueues } from './lock-queue.js';
@@ -20,6 +24,8 @@ import type { HeldLock, JobOptions, JobRun, ScheduledJob } from './options.js';
 const MAX_BACKOFF_MS = 30_000;
 /** The delay between retries while the cluster does not respond. */
 const RETRY_MS = 1000;
+/** A recorded time that is further ahead than this is not explained by the clocks of the processes. */
+const MAX_CLOCK_SKEW_MS = 60_000;
 
 export type Job = (run: JobRun) => unknown;
 
@@ -32,16 +38,23 @@ const OPTIONS = new KnownOptions<JobOptions>('a job', {
   onError: true,
 });
 
-function warn(error: unknown): void {
+function emitAsWarning(error: unknown): void {
   const runtime: { readonly process?: Partial<NodeJS.Process> } = globalThis;
   if (runtime.process?.emitWarning === undefined) console.warn(error);
   else runtime.process.emitWarning(asError(error));
 }
 
+/** Warns of a lock that a job could share: inside that job, waiting for it would never end. */
+export function warnOfJobLock(name: Bytes): void {
+  if (typeof name === 'string' && name.endsWith(LAST_RUN_SUFFIX))
+    warn(
+      `the lock ${quoteKeyText(name)} is also held by any job named ${quoteKeyText(name.slice(0, -LAST_RUN_SUFFIX.length))}`,
+    );
+}
+
 export class Schedule implements ScheduledJob {
-  readonly #bucket: Bucket;
   readonly #locks: LockQueues;
-  readonly #key: string;
+  readonly #lastRun: LastRun;
   readonly #times: CronTimes;
   readonly #job: Job;
   readonly #options: JobOptions;
@@ -63,15 +76,14 @@ export class Schedule implements ScheduledJob {
     const { runs = 'at-least-once', timeZone = 'UTC', signal } = options;
     if (runs !== 'at-least-once' && runs !== 'at-most-once')
       throw new QuoinError('WRONG_ARGUMENTS', 'runs must be at-least-once or at-most-once');
-    this.#bucket = bucket;
     this.#locks = locks;
     this.#settledMs = this.#nowMs;
-    this.#key = `${name}:last`;
+    this.#lastRun = new LastRun(bucket, name, (error) => this.#report(error));
     this.#times = new CronTimes(times, timeZone);
     this.#job = job;
     this.#options = options;
     this.#signal = this.#stopping.signal;
-    const unlink = linkSignals(this.#stopping, [signal]);
+    const unlink = linkSignals(this.#stopping, [signal, locks.closing]);
     this.#ended = this.#run().finally(unlink);
   }
 
@@ -83,6 +95,10 @@ export class Schedule implements ScheduledJob {
   async stop(): Promise<void> {
     this.#stopping.abort(new QuoinError('CLOSED', 'the job was stopped'));
     await this.#ended;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
   }
 
   /** Never rejects. */
@@ -118,30 +134,55 @@ export class Schedule implements ScheduledJob {
   /** Runs the job if its time has come and no other process has done so. Returns the latest time that is settled. */
   async #settle(): Promise<number> {
     const signal = this.#signal;
-    const entry = await this.#bucket.getEntry(this.#key, { signal });
-    if (entry === undefined) {
+    const lastRun = this.#lastRun;
+    const record = await lastRun.read(this.#nowMs, signal);
+    const { timeMs } = record;
+    if (timeMs === undefined && record.key === lastRun.key) {
       // This is the first process ever to schedule the job, so earlier times do not count.
       const nowMs = this.#nowMs;
-      await this.#recordTime('absent', nowMs);
+      await lastRun.write(record, nowMs);
       return nowMs;
     }
-    if (this.#dueSince(entry.value) === undefined) return parseSettledTime(entry.value, this.#nowMs);
+    if (timeMs !== undefined && timeMs > this.#nowMs + MAX_CLOCK_SKEW_MS)
+      warn(
+        `a job does not run before ${new Date(timeMs).toISOString()}, the time in the key ${quoteKeyText(record.key)}`,
+      );
+    if (timeMs !== undefined && this.#times.latestBetween(timeMs, this.#nowMs) === undefined) return timeMs;
     const { ttlMs } = this.#options;
-    return await withLock(this.#locks, this.#key, (held) => this.#settleUnderLock(held), { signal, ttlMs });
+    return await withLock(this.#locks, lastRun.key, (held) => this.#settleUnderLock(held), { signal, ttlMs });
   }
 
   async #settleUnderLock(held: HeldLock): Promise<number> {
-    const entry = await this.#bucket.getEntry(this.#key, { signal: this.#signal });
-    if (entry === undefined) return this.#nowMs;
-    const dueMs = this.#dueSince(entry.value);
-    if (dueMs === undefined) return parseSettledTime(entry.value, this.#nowMs);
+    const lastRun = this.#lastRun;
+    const record = await lastRun.read(this.#nowMs, this.#signal);
     const { runs, maxDelayMs = Number.POSITIVE_INFINITY } = this.#options;
-    const isTooLate = this.#nowMs - dueMs > maxDelayMs;
-    if (isTooLate || runs === 'at-most-once') {
-      const isNoted = await this.#recordTime(entry.version, dueMs);
-      if (isNoted && !isTooLate) await this.#work(held, dueMs);
-    } else if (await this.#work(held, dueMs)) await this.#recordTime(entry.version, dueMs);
+    const isAtMostOnce = runs === 'at-most-once';
+    // If the application has overwritten the time, a run that is due may have happened or not.
+    const settledMs =
+      record.timeMs ?? (isAtMostOnce || record.key === lastRun.key ? this.#nowMs : this.#settledMs);
+    const dueMs = this.#times.latestBetween(settledMs, this.#nowMs);
+    if (dueMs === undefined) {
+      if (record.timeMs === undefined) await lastRun.write(record, settledMs);
+      return settledMs;
+    }
+    if (this.#nowMs - dueMs > maxDelayMs) {
+      await lastRun.write(record, dueMs);
+      return dueMs;
+    }
+    if (isAtMostOnce && !(await lastRun.write(record, dueMs))) return dueMs;
+    if (!(await this.#work(held, dueMs))) return dueMs;
+    if (!isAtMostOnce && (await lastRun.write(record, dueMs))) return dueMs;
+    if (!held.signal.aborted) await this.#moveIfOverwritten(dueMs);
     return dueMs;
+  }
+
+  /** Moves the record if the run has written its key. A process that took the job over would have written a scheduled time. */
+  async #moveIfOverwritten(dueMs: number): Promise<void> {
+    const { key, timeMs } = await this.#lastRun.read(this.#nowMs);
+    const isDeleted = timeMs === undefined && key === this.#lastRun.key;
+    const isScheduled =
+      timeMs !== undefined && timeMs >= dueMs && this.#times.nextAfter(timeMs - 1) === timeMs;
+    if (!isDeleted && !isScheduled) await this.#lastRun.move(dueMs);
   }
 
   /** Runs the job. Returns false if it was interrupted. */
@@ -157,23 +198,7 @@ export class Schedule implements ScheduledJob {
     }
   }
 
-  #dueSince(value: Buffer): number | undefined {
-    return this.#times.latestBetween(parseSettledTime(value, this.#nowMs), this.#nowMs);
-  }
-
-  /** Records a settled time. Returns false if another process has recorded one in the meantime. */
-  async #recordTime(expected: number | 'absent', timeMs: number): Promise<boolean> {
-    const value = new Date(timeMs).toISOString();
-    return (await this.#bucket.compareAndSet(this.#key, expected, value, { ttlMs: 0 })) !== undefined;
-  }
-
   #report(error: unknown): void {
-    (this.#options.onError ?? warn)(error);
+    (this.#options.onError ?? emitAsWarning)(error);
   }
-}
-
-/** Parses a settled time. A value that is not a time, such as one written by hand, counts as now. */
-function parseSettledTime(value: Buffer, nowMs: number): number {
-  const timeMs = Date.parse(value.toString('utf8'));
-  return Number.isNaN(timeMs) ? nowMs : timeMs;
 }

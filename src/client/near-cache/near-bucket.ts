@@ -8,19 +8,19 @@ import {
   type Entry,
   type HasOptions,
   type ReadOptions,
-  type Transaction,
   toBuffer,
   type WriteOptions,
 } from '../bucket/bucket.js';
 import { BucketHandle } from '../bucket/bucket-handle.js';
 import type { KeyCallArguments, KeyCallName, KeyCallResult } from '../bucket/bucket-transport.js';
 import type { Changes, WatchOptions } from '../bucket/changes.js';
-import { runTransaction, type TransactionStep } from '../bucket/transaction.js';
 import type { CollectionCommand } from '../collections/command.js';
-import type { Work } from '../locks/lock.js';
-import type { ElectionOptions, JobOptions, LockOptions, ScheduledJob } from '../locks/options.js';
+import type { LockQueues } from '../locks/lock-queue.js';
+import type { JobOptions, ScheduledJob } from '../locks/options.js';
 import type { Job } from '../locks/schedule.js';
 import { unlessAborted } from '../signals.js';
+import { runTransaction, type TransactionWork } from '../transactions/run.js';
+import { isWritingStep, type TransactionStep } from '../transactions/step.js';
 import type { NearEntry } from './entries.js';
 import type { NearCacheFollower } from './follower.js';
 import type { NearCache } from './near-cache.js';
@@ -124,10 +124,12 @@ export class NearBucket extends BucketHandle {
 
   /** Transactions read from the cluster, because stale cached values would only make them fail. */
   override async transaction<Result>(
-    work: (tx: Transaction) => Promise<Result>,
+    work: TransactionWork<Result>,
     options: ChangeOptions = {},
   ): Promise<Result> {
     const bucket = {
+      name: this.name,
+      clock: this.clock,
       getEntry: (key: Bytes, reading?: ReadOptions) => this.#source.getEntry(key, reading),
       commit: (steps: readonly TransactionStep[], choice: ChangeOptions) => this.commit(steps, choice),
     };
@@ -135,7 +137,7 @@ export class NearBucket extends BucketHandle {
   }
 
   override async commit(steps: readonly TransactionStep[], options: ChangeOptions): Promise<boolean> {
-    const written = steps.filter(({ write }) => write !== undefined).map(({ key }) => toCacheKey(key));
+    const written = steps.filter(isWritingStep).map(({ key }) => toCacheKey(key));
     return await this.#cache.write(written, () => this.#source.commit(steps, options));
   }
 
@@ -149,12 +151,8 @@ export class NearBucket extends BucketHandle {
     return this.#source.watch(options);
   }
 
-  override lock<Result>(name: Bytes, work: Work<Result>, options?: LockOptions): Promise<Result> {
-    return this.#source.lock(name, work, options);
-  }
-
-  override elect<Result>(name: Bytes, work: Work<Result>, options?: ElectionOptions): Promise<Result> {
-    return this.#source.elect(name, work, options);
+  override get lockQueues(): LockQueues {
+    return this.#source.lockQueues;
   }
 
   /** A job reads its last time from the cluster, because a cached time would let it run twice. */

@@ -12,7 +12,6 @@ import type {
   Page,
 } from '../bucket/bucket-transport.js';
 import type { ChangesPage } from '../bucket/changes.js';
-import type { TransactionStep } from '../bucket/transaction.js';
 import type { ClientCall } from '../calls/call.js';
 import { ChangesCall } from '../calls/changes-call.js';
 import { CommitCall } from '../calls/commit-call.js';
@@ -27,6 +26,7 @@ import { JoinLockQueueCall, LeaveLockQueueCall } from '../locks/lock-call.js';
 import type { LockQueueRequest, LockTicket } from '../locks/lock-queue.js';
 import { ChangedKeysCall, type InvalidationBatch } from '../near-cache/changed-keys.js';
 import { SYSTEM_CLOCK } from '../timers.js';
+import type { TransactionStep } from '../transactions/step.js';
 import type { CallDispatcher } from './call-dispatcher.js';
 
 const KEY_CALLS: {

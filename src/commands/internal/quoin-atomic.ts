@@ -17,7 +17,7 @@ export const quoinAtomic = defineCommand({
   flags: ['readonly', 'fast'],
   category: 'transactions',
   summary: 'Makes its transaction roll back when a command fails.',
-  inEventualBuckets: 'control',
+  inEventualBuckets: 'read',
   execute() {
     return OK;
   },

@@ -51,7 +51,7 @@ export function startOfLostRange({
 /** Thrown for a record that fails its checksum, or may be among unreadable ones. */
 export class RecordDamaged extends QuoinError {
   readonly keyHash: number;
-  readonly key: Buffer;
+  override readonly key: Buffer;
   readonly version: number;
   /** No replica has the record. */
   readonly isLost: boolean;

@@ -29,6 +29,6 @@ export class MachineStore extends FakeStore {
     if (!definition.isWrite) return machine.read(definition, args);
     if (session === undefined) return machine.write(definition, args);
     machine.builder.add(session, bucket.id, definition, args);
-    return machine.apply(machine.builder.take(machine.nowMs))[0]!;
+    return machine.apply(machine.builder.take(machine.nowMs, machine.level))[0]!;
   }
 }

@@ -11,11 +11,13 @@
 
 import type { JsonObject } from '../../../base/encoding/json-values.js';
 import { ERRORS, QuoinError } from '../../../base/errors.js';
+import { getLevel } from '../../../base/levels.js';
 import { LIMITS } from '../../../base/limits.js';
+import { quoinAtomic } from '../../../commands/internal/quoin-atomic.js';
 import { getReplication } from '../../../keyspace/replication-kinds/index.js';
 import type { BucketDescription } from '../../../keyspace/types.js';
 import type { QuorumChoice } from '../../../replication/request.js';
-import { checkRights } from '../../auth/access-control.js';
+import { checkCommandRights, checkRights } from '../../auth/access-control.js';
 import { EACH_OPERATION } from '../../auth/requirements.js';
 import { commitSteps } from '../../operations/commit.js';
 import { checkFencingSupport } from '../../operations/fencing.js';
@@ -78,6 +80,13 @@ function getErrorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
+/** Below level 3 a list with a command on a collection is rejected, and other lists run without a rollback. */
+function needsRollback({ node }: Gateway, operations: readonly PostedOperation[]): boolean {
+  if (operations.some(({ kind }) => kind.right === undefined)) return true;
+  const isAvailable = node.status.level.inUse >= getLevel(quoinAtomic);
+  return isAvailable && operations.length > 1 && operations.some(({ kind }) => kind.mayFail);
+}
+
 function parseOptions({ gateway, path, query, request }: RouteContext) {
   const bucket = requireBucket(gateway, path.bucket);
   const fencingToken = parseFencingTokenQuery(query);
@@ -119,15 +128,19 @@ export const runOperations: HttpRoute = {
         'REQUEST_TOO_LARGE',
         `at most ${LIMITS.maxPostedOperations} operations in one list`,
       );
-    const operations = items.map((item, index) => parseOperation(gateway, item, index));
-    for (const { kind, key } of operations)
-      checkRights(gateway.access, getCaller(call.request), { right: kind.right, bucket: bucket.name, key });
+    const operations = items.map((item, index) => parseOperation(gateway, bucket, item, index));
+    const caller = getCaller(call.request);
+    for (const { kind, key, commands } of operations) {
+      if (kind.right === undefined) checkCommandRights(gateway.access, caller, bucket.name, commands[0]!);
+      else checkRights(gateway.access, caller, { right: kind.right, bucket: bucket.name, key });
+    }
     if (operations.length === 0) return { results: [] };
     if (!getReplication(bucket).linearizable)
       return { results: await runSeparately(gateway, bucket, operations, quorum) };
     const replies = await commitSteps(gateway, bucket, operations, {
       fencingToken,
       session,
+      rollsBack: needsRollback(gateway, operations),
       describeCrossSlot: (index) => `the keys of [0] and [${index}] lie in different slots`,
     });
     if (replies === undefined) {

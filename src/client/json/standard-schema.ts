@@ -4,13 +4,13 @@ export interface StandardSchema<Input = unknown, Output = Input> {
   readonly '~standard': {
     readonly version: 1;
     readonly vendor: string;
-    validate(value: unknown): Outcome<Output> | Promise<Outcome<Output>>;
+    validate(value: unknown): SchemaOutcome<Output> | Promise<SchemaOutcome<Output>>;
     /** Exists for the compiler alone. */
     readonly types?: { readonly input: Input; readonly output: Output } | undefined;
   };
 }
 
-type Outcome<Output> =
+export type SchemaOutcome<Output> =
   | { readonly value: Output; readonly issues?: undefined }
   | { readonly issues: readonly Issue[] };
 
@@ -24,13 +24,6 @@ function formatIssue({ message, path = [] }: Issue): string {
   return keys.length === 0 ? message : `${keys.join('.')}: ${message}`;
 }
 
-/** Returns the schema's output for a value. If validation fails, throws the error that `createError` builds from the issues. */
-export async function validated<Output>(
-  schema: StandardSchema<unknown, Output>,
-  value: unknown,
-  createError: (issues: string) => Error,
-): Promise<Output> {
-  const outcome = await schema['~standard'].validate(value);
-  if (outcome.issues === undefined) return outcome.value;
-  throw createError(outcome.issues.map(formatIssue).join('; '));
+export function formatSchemaIssues(issues: readonly Issue[]): string {
+  return issues.map(formatIssue).join('; ');
 }

@@ -1,41 +1,70 @@
 /** A bucket whose values are JSON. */
 
-import { checkBucketOptions, checkLimit, DEFAULT_PAGE_SIZE } from './arguments.js';
+import { checkBucketOptions, checkLimit, DEFAULT_PAGE_SIZE } from '../bucket/arguments.js';
 import {
   type Bucket,
   type Bytes,
+  type ChangeOptions,
   copyToBuffer,
+  type DeleteOptions,
   type EntriesOptions,
+  type Entry,
   type ExpiryOptions,
+  type HasOptions,
   type JsonBucket,
   type JsonChange,
   type JsonEntry,
   type JsonKeyedEntry,
   type ReadOptions,
   type WriteOptions,
-} from './bucket.js';
-import type { Changes, WatchOptions } from './changes.js';
-import { decodeCheckedJson, encodeCheckedJson } from './json-text.js';
+} from '../bucket/bucket.js';
+import type { BucketTransport } from '../bucket/bucket-transport.js';
+import type { Change, Changes, WatchOptions } from '../bucket/changes.js';
+import { isDerivedRecord, isLockKey } from '../bucket/derived-keys.js';
+import { hasErrorCode } from '../bucket/key-errors.js';
+import { pauseAfter } from '../collections/waiting.js';
+import type { JsonTransaction } from '../transactions/types.js';
+import { JsonFormat } from './json-format.js';
+import type { JsonOptions } from './options.js';
 import type { StandardSchema } from './standard-schema.js';
+import { distinguishFromSummary, looksLikeSummary } from './summaries.js';
 
-function formatKey(key: Bytes): string {
-  return typeof key === 'string' ? key : Buffer.from(key).toString('utf8');
-}
-
-/** Recognizes a lock's queue and leases, the marker of a computation, and the last time of a job. None of them is JSON that an application wrote. */
-function isInternal(key: string, value: Buffer | undefined): boolean {
-  if (key.startsWith('{lock:') || key.startsWith('{lock}')) return true;
-  if (key.endsWith(':computing')) return value === undefined || value.length === 0;
-  return key.endsWith(':last') && /^\d{4}-\d\d-\d\dT/.test(value?.toString('latin1', 0, 11) ?? '');
-}
+/** Bounds the memory of a watch. Forgetting a skipped key costs one more read, or shows its deletion. */
+const MAX_SKIPPED_KEYS = 10_000;
 
 export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, Output> {
   readonly bucket: Bucket;
+  readonly #transport: BucketTransport;
   readonly #schema: StandardSchema<Input, Output> | undefined;
+  readonly #options: JsonOptions | undefined;
+  readonly #format: JsonFormat<Input, Output>;
 
-  constructor(bucket: Bucket, schema: StandardSchema<Input, Output> | undefined) {
+  constructor(
+    bucket: Bucket,
+    transport: BucketTransport,
+    schema: StandardSchema<Input, Output> | undefined,
+    options: JsonOptions | undefined,
+  ) {
     this.bucket = bucket;
+    this.#transport = transport;
     this.#schema = schema;
+    this.#options = options;
+    this.#format = new JsonFormat(schema, options);
+  }
+
+  has(key: Bytes, options?: HasOptions): Promise<boolean> {
+    return this.bucket.has(key, options);
+  }
+
+  delete(key: Bytes, options?: DeleteOptions): Promise<boolean> {
+    return this.bucket.delete(key, options);
+  }
+
+  transaction<Result>(
+    work: (tx: JsonTransaction<Input, Output>) => Result | Promise<Result>,
+    options?: ChangeOptions,
+  ): Promise<Result> {
+    return this.bucket.transaction((tx) => work(tx.json(this.#schema, this.#options)), options);
   }
 
   async get(key: Bytes, options?: ReadOptions): Promise<Output | undefined> {
@@ -94,20 +123,25 @@ export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, O
     // The limit is applied here, because skipped internal entries must not count.
     const pageSize = range.pageSize ?? Math.min(left, DEFAULT_PAGE_SIZE);
     for await (const entry of this.bucket.entries({ ...range, pageSize, keysOnly: false })) {
-      if (isInternal(entry.key, entry.value)) continue;
-      yield { ...entry, value: await this.#decode(entry.key, entry.value) };
+      if (isDerivedRecord(entry.key, entry.value)) continue;
+      const stored = looksLikeSummary(entry.value)
+        ? await this.#readString(entry.keyBytes, range.signal)
+        : entry;
+      if (stored === undefined) continue;
+      yield { ...entry, version: stored.version, value: await this.#decode(entry.key, stored.value) };
       if (--left === 0) return;
     }
   }
 
   watch(options?: WatchOptions): Changes<JsonChange<Output>> {
     const changes = this.bucket.watch(options);
+    const skipped = new Set<string>();
     const take = async (): Promise<IteratorResult<JsonChange<Output>, undefined>> => {
       for (;;) {
         const next = await changes.next();
         if (next.done === true) return { done: true, value: undefined };
         const { type, value, ...change } = next.value;
-        if (isInternal(change.key, value)) continue;
+        if (await this.#skips(next.value, skipped, options?.signal)) continue;
         if (type !== 'put') return { value: { ...change, type, value: undefined }, done: false };
         return { value: { ...change, type, value: await this.#decode(change.key, value!) }, done: false };
       }
@@ -125,16 +159,52 @@ export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, O
         await changes.return?.();
         return { done: true, value: undefined };
       },
+      [Symbol.dispose]: () => changes[Symbol.dispose](),
+      [Symbol.asyncDispose]: () => changes[Symbol.asyncDispose](),
       [Symbol.asyncIterator]: () => decoded,
     };
     return decoded;
   }
 
-  #encode(key: Bytes, value: Input): Promise<string> {
-    return encodeCheckedJson(value, this.#schema, `the value for key '${formatKey(key)}'`);
+  /** Returns whether a change concerns something other than a value. `skipped` has the keys whose latest `put` did. */
+  async #skips(change: Change, skipped: Set<string>, signal: AbortSignal | undefined): Promise<boolean> {
+    const { type, key, value } = change;
+    if (type === 'reset' || skipped.size > MAX_SKIPPED_KEYS) skipped.clear();
+    const wasSkipped = skipped.delete(key);
+    if (value === undefined) return wasSkipped || isLockKey(key);
+    const skips = looksLikeSummary(value)
+      ? wasSkipped || !(await this.#isString(change, signal))
+      : isDerivedRecord(key, value);
+    if (skips) skipped.add(key);
+    return skips;
+  }
+
+  /** Retries, because a watch outlives the failure of nodes. */
+  async #isString({ keyBytes, version }: Change, signal: AbortSignal | undefined): Promise<boolean> {
+    for (;;) {
+      try {
+        return (await this.#readString(keyBytes, signal))?.version === version;
+      } catch (error) {
+        await pauseAfter(error, signal);
+      }
+    }
+  }
+
+  /** Reads past any near cache. Returns undefined for a collection. */
+  async #readString(key: Buffer, signal: AbortSignal | undefined): Promise<Entry | undefined> {
+    try {
+      return await this.#transport.call('getEntry', key, {}, signal);
+    } catch (error) {
+      if (hasErrorCode(error, 'WRONG_TYPE')) return undefined;
+      throw error;
+    }
+  }
+
+  async #encode(key: Bytes, value: Input): Promise<string> {
+    return distinguishFromSummary(await this.#format.encode(key, value));
   }
 
   #decode(key: Bytes, bytes: Buffer): Promise<Output> {
-    return decodeCheckedJson(bytes, this.#schema, `the value of key '${formatKey(key)}'`);
+    return this.#format.decode(key, bytes);
   }
 }

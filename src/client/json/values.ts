@@ -1,0 +1,66 @@
+/** Compares and merges the values that schemas take and return. It uses type tags, because a value may come from another realm. */
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** Returns `Object`, `Array`, `Date`, `Set` and so on. */
+export function getTypeTag(value: unknown): string {
+  return Object.prototype.toString.call(value).slice('[object '.length, -1);
+}
+
+function hasFields(value: unknown): value is Fields {
+  return getTypeTag(value) === 'Object' && typeof (value as Fields).toJSON !== 'function';
+}
+
+function getOwnField(fields: object, name: string): unknown {
+  return Object.hasOwn(fields, name) ? (fields as Fields)[name] : undefined;
+}
+
+/** Returns an object whose own fields have the content of `value`. */
+function toContent(value: object, tag: string): object {
+  if (tag === 'Set' || tag === 'Map') return [...(value as Iterable<unknown>)];
+  if (tag === 'ArrayBuffer') return new Uint8Array(value as ArrayBuffer);
+  if (tag === 'RegExp' || tag === 'Error') return [(value as RegExp | Error).toString()];
+  const { toJSON } = value as Fields;
+  return typeof toJSON === 'function' && !ArrayBuffer.isView(value) ? [toJSON.call(value)] : value;
+}
+
+/** Returns the path of the first difference, or undefined if there is none. An undefined field equals a missing one. */
+export function findDifferingPath(
+  left: unknown,
+  right: unknown,
+  compared = new Map<object, unknown>(),
+): string[] | undefined {
+  if (left === right || Object.is(left, right)) return undefined;
+  // A schema's transform creates its functions again for each value.
+  if (typeof left === 'function' && typeof right === 'function') return undefined;
+  const tag = getTypeTag(left);
+  if (typeof left !== 'object' || left === null || typeof right !== 'object' || tag !== getTypeTag(right))
+    return [];
+  // A codec may support cycles.
+  if (compared.get(left) === right) return undefined;
+  compared.set(left, right);
+  const [one, other] = [toContent(left, tag), toContent(right as object, tag)];
+  for (const name of new Set([...Object.keys(one), ...Object.keys(other)])) {
+    const path = findDifferingPath(getOwnField(one, name), getOwnField(other, name), compared);
+    if (path !== undefined) return one === left ? [name, ...path] : [];
+  }
+  return undefined;
+}
+
+/**
+ * Returns a schema's input with the fields of its output: without the stripped ones, and with the defaults. The other values stay
+ * those of the input, because a read transforms them again.
+ */
+export function alignWithOutput(input: unknown, output: unknown): unknown {
+  if (input === undefined || input === output) return output;
+  if (Array.isArray(input) && Array.isArray(output) && input.length === output.length)
+    return input.map((item, index) => alignWithOutput(item, output[index]));
+  if (!hasFields(input) || !hasFields(output)) return input;
+  // The input's order is kept, because a list compares its values as text.
+  const names = [...new Set([...Object.keys(input), ...Object.keys(output)])].filter((name) =>
+    Object.hasOwn(output, name),
+  );
+  return Object.fromEntries(
+    names.map((name) => [name, alignWithOutput(getOwnField(input, name), output[name])]),
+  );
+}

@@ -1,0 +1,170 @@
+/**
+ * Runs an optimistic transaction. Reads are recorded with their versions and writes are buffered. The commit applies all writes
+ * if every key that was read still has its version.
+ *
+ * Invariant: a result or an error of the callback reaches the caller only if its reads were all current at one moment.
+ */
+import { QuoinError } from '../../base/errors.js';
+import { computeSlot } from '../../base/slots.js';
+import { checkBucketOptions } from '../bucket/arguments.js';
+import type { Bucket, ChangeOptions } from '../bucket/bucket.js';
+import { hasErrorCode, quoteKeyText } from '../bucket/key-errors.js';
+import { isTransientError } from '../locks/lease.js';
+import { abortableDelay, unlessAborted } from '../signals.js';
+import type { ApplicationClock } from '../timers.js';
+import { TransactionBuffer } from './buffer.js';
+import { ConflictQueue, type KeyReservation } from './conflict-queue.js';
+import { createTransactionHandle } from './handle.js';
+import { isWritingStep, type TransactionStep } from './step.js';
+import type { Transaction } from './types.js';
+
+const MAX_RUNS = 100;
+const MAX_BACKOFF_MS = 100;
+const MAX_NAMED_KEYS = 3;
+const CONFLICT = Symbol('conflict');
+/** All clients and nodes of a process share the queue, since they usually reach the same cluster. */
+const QUEUE = new ConflictQueue();
+
+export type TransactionWork<Result> = (tx: Transaction) => Result | Promise<Result>;
+
+export interface TransactionalBucket extends Pick<Bucket, 'name' | 'getEntry'> {
+  readonly clock: ApplicationClock;
+  /** Applies all steps atomically. Resolves to false if a key does not have the expected version. */
+  commit(steps: readonly TransactionStep[], options: ChangeOptions): Promise<boolean>;
+}
+
+function explainCrossSlot(steps: readonly TransactionStep[]): QuoinError {
+  const first = steps[0]!.key;
+  const stray = steps.find(({ key }) => computeSlot(key) !== computeSlot(first))?.key ?? first;
+  return new QuoinError(
+    'CROSS_SLOT',
+    `the keys ${quoteKeyText(first)} and ${quoteKeyText(stray)} of a transaction are in different slots`,
+    {
+      remedy: "Use a bucket with keys: 'together', or give the keys the same {tag}.",
+    },
+  );
+}
+
+class TransactionRunner<Result> {
+  readonly #bucket: TransactionalBucket;
+  readonly #work: TransactionWork<Result>;
+  readonly #options: ChangeOptions;
+  readonly #signal: AbortSignal;
+  /** The keys that the latest run has read. */
+  #reads: readonly TransactionStep[] = [];
+  #reservation: KeyReservation | undefined;
+
+  constructor(bucket: TransactionalBucket, work: TransactionWork<Result>, options: ChangeOptions) {
+    this.#bucket = bucket;
+    this.#work = work;
+    this.#options = options;
+    this.#signal = options.signal ?? new AbortController().signal;
+  }
+
+  async run(): Promise<Result> {
+    for (let run = 0; run < MAX_RUNS; run++) {
+      let isOutage = false;
+      try {
+        if (run > 0) await this.#waitForKeys(run);
+        const result = await this.#runOnce();
+        if (result !== CONFLICT) return result;
+      } catch (error) {
+        isOutage = isTransientError(error);
+        throw error;
+      } finally {
+        this.#reservation?.release(isOutage);
+      }
+    }
+    const keys = this.#reads.slice(0, MAX_NAMED_KEYS).map(({ key }) => quoteKeyText(key));
+    if (this.#reads.length > keys.length) keys.push('…');
+    throw new QuoinError(
+      'CONDITION_FAILED',
+      `others have changed what the transaction reads (${keys.join(', ')}), in each of ${MAX_RUNS} attempts`,
+      {
+        remedy: 'Write these keys less often at the same time, or fewer of them in one transaction.',
+      },
+    );
+  }
+
+  async #waitForKeys(conflicts: number): Promise<void> {
+    // A conflict despite a reservation comes from another process. A random pause keeps the two from colliding again.
+    if (conflicts > 1)
+      await abortableDelay(Math.min(MAX_BACKOFF_MS, 2 ** conflicts) * Math.random(), this.#signal);
+    this.#reservation = QUEUE.reserve(this.#toQueueKeys(this.#reads));
+    await unlessAborted(this.#reservation.granted, this.#signal);
+  }
+
+  async #runOnce(): Promise<Result | typeof CONFLICT> {
+    this.#signal.throwIfAborted();
+    const { signal } = this.#options;
+    const buffer = new TransactionBuffer((key) => this.#bucket.getEntry(key, { signal }), this.#bucket.clock);
+    let result: Result;
+    try {
+      result = await this.#callWork(buffer);
+    } catch (error) {
+      if (this.#signal.aborted || isTransientError(error) || !(await this.#haveReadsChanged())) throw error;
+      return CONFLICT;
+    }
+    return (await this.#commit(buffer.steps)) ? result : CONFLICT;
+  }
+
+  async #callWork(buffer: TransactionBuffer): Promise<Result> {
+    try {
+      const result = await unlessAborted(
+        Promise.resolve(this.#work(createTransactionHandle(buffer))),
+        this.#signal,
+      );
+      await unlessAborted(buffer.finish(), this.#signal);
+      return result;
+    } finally {
+      buffer.close();
+      this.#reads = buffer.steps.filter(({ expected }) => expected !== undefined);
+    }
+  }
+
+  async #haveReadsChanged(): Promise<boolean> {
+    const checks = this.#reads.map(({ key, expected }) => ({
+      key,
+      expected,
+      write: undefined,
+      commands: [],
+    }));
+    try {
+      return checks.length > 0 && !(await this.#bucket.commit(checks, { signal: this.#options.signal }));
+    } catch (error) {
+      // Such reads can never be checked, and the callback's own error says more.
+      if (hasErrorCode(error, 'CROSS_SLOT', 'READ_MODIFY_WRITE', 'NOT_PERMITTED')) return false;
+      throw error;
+    }
+  }
+
+  async #commit(steps: readonly TransactionStep[]): Promise<boolean> {
+    // A single read is atomic by itself and needs no commit.
+    if (steps.length < 2 && !steps.some(isWritingStep)) return true;
+    if (this.#reservation === undefined) {
+      // A first run must not invalidate the reads of transactions that are already queued.
+      const modified = this.#toQueueKeys(this.#reads.filter(isWritingStep));
+      if (QUEUE.isReserved(modified)) return false;
+      this.#reservation = QUEUE.reserve(modified);
+    }
+    try {
+      return await this.#bucket.commit(steps, this.#options);
+    } catch (error) {
+      throw hasErrorCode(error, 'CROSS_SLOT') ? explainCrossSlot(steps) : error;
+    }
+  }
+
+  #toQueueKeys(steps: readonly TransactionStep[]): string[] {
+    return steps.map(({ key }) => `${this.#bucket.name} ${key.toString('latin1')}`);
+  }
+}
+
+/** Runs `work` until nothing that it has read was changed by others meanwhile. */
+export function runTransaction<Result>(
+  bucket: TransactionalBucket,
+  work: TransactionWork<Result>,
+  options: ChangeOptions,
+): Promise<Result> {
+  checkBucketOptions('transaction', options);
+  return new TransactionRunner(bucket, work, options).run();
+}

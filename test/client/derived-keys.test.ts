@@ -1,0 +1,78 @@
+/** Applications that use a key which `once`, `getOrSet` or `lock` derives. */
+import { beforeEach, describe, expect, test, vi } from 'vitest';
+import { HIGHEST_LEVEL } from '../../src/base/levels.js';
+import type { Bucket } from '../../src/client/index.js';
+import { openWay, type Way } from '../support/bucket-ways.js';
+
+const POLL = { timeout: 120_000 };
+let bucket: Bucket;
+let warnings: unknown[];
+
+function useBucket(way: Way): void {
+  beforeEach(async () => {
+    const open = await openWay(way);
+    open.nodes[0]!.store.level = HIGHEST_LEVEL;
+    bucket = open.bucket();
+    warnings = [];
+    const spy = vi.spyOn(process, 'emitWarning').mockImplementation((warning) => void warnings.push(warning));
+    return () => {
+      spy.mockRestore();
+      return open.close();
+    };
+  });
+}
+
+describe('a job', () => {
+  useBucket('an embedded node');
+
+  test.each([
+    ['at-least-once', '{"rows":5}'],
+    ['at-least-once', '2001-01-01T00:00:00.000Z'],
+    ['at-most-once', '42'],
+  ] as const)('that runs %s and writes %s to NAME:last says so, and goes on', async (runs, value) => {
+    const times: number[] = [];
+    const jobs = [1, 2].map(() =>
+      bucket.once(
+        'report',
+        '* * * * * *',
+        async ({ time }) => {
+          await bucket.set('report:last', value);
+          times.push(time.getTime());
+        },
+        { runs },
+      ),
+    );
+    await expect.poll(() => times.length, POLL).toBeGreaterThan(2);
+    await Promise.all(jobs.map((job) => job.stop()));
+    expect(times).toEqual([...new Set(times)]);
+    expect([await bucket.getText('report:last'), warnings]).toMatchObject([value, [{ key: 'report:last' }]]);
+  });
+
+  test('runs although a collection has its key', async () => {
+    await bucket.list('report:last').push('a');
+    const run = vi.fn();
+    await using _job = bucket.once('report', '* * * * * *', run);
+    await expect.poll(() => run, POLL).toHaveBeenCalled();
+  });
+});
+
+describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('over %s', (way) => {
+  useBucket(way);
+
+  test('getOrSet neither waits for a value at KEY:computing nor removes it', async () => {
+    await bucket.getOrSet(way, async () => String(await bucket.set(`${way}:computing`, 'mine')));
+    await bucket.delete(way);
+    expect(String(await bucket.getOrSet(way, () => 'computed'))).toBe('computed');
+    expect(await bucket.getEntry(`${way}:computing`)).toMatchObject({
+      value: Buffer.from('mine'),
+      expiresAt: undefined,
+    });
+    expect(warnings).toEqual([expect.stringContaining(`'${way}:computing'`)]);
+  });
+
+  test('a lock does not overwrite a value at its key', async () => {
+    await bucket.set('{lock:stock}', '1');
+    await expect(bucket.lock('stock', () => 1)).rejects.toThrow("'{lock:stock}'");
+    expect(await bucket.getText('{lock:stock}')).toBe('1');
+  });
+});
