@@ -3,12 +3,14 @@
  * start` and the embedding API's worker thread.
  */
 
-import { asError } from '../base/errors.js';
+import type { Socket } from 'node:net';
+import { asError, QuoinError } from '../base/errors.js';
 import { type Logger, SILENT_LOGGER } from '../base/logger.js';
 import type { ClusterMap } from '../cluster/map.js';
 import type { NodeConfiguration } from '../config/types.js';
 import { checkEngine, openStores } from '../engine/disk/open-stores.js';
 import { rebuildStores } from '../engine/repair/rebuild-stores.js';
+import type { Network } from '../env/env.js';
 import type { ClientServices } from '../env/real/grpc-network.js';
 import { realEnv } from '../env/real/index.js';
 import { countFreeClientDescriptors, descriptorBounds } from '../env/real/open-files.js';
@@ -28,7 +30,7 @@ import { listExposureWarnings } from './exposure.js';
 import { startHttpServer } from './http/index.js';
 import { SAME_ORIGIN_ONLY } from './http/origins.js';
 import { checkListenAddresses } from './listen-addresses.js';
-import { startRespServer } from './resp/server.js';
+import { RespServer, startRespServer } from './resp/server.js';
 import { WaitingClients } from './resp/waiting-clients.js';
 import { checkSlackServer, startSlackServer } from './slack/index.js';
 
@@ -45,6 +47,18 @@ const MAX_WAIT_MS = 8000;
 const USERS_IGNORED =
   'security.users is ignored: it is for new clusters, and the users of this one differ; quoin user add NAME --admin --data-dir DIR makes an administrator';
 
+/** The network of a node without ports. It refuses to dial, because a member of a cluster must be reachable. */
+function createClosedNetwork(onDial: (error: Error) => void): Network {
+  return {
+    listen: async (address) => ({ address, close: async () => {} }),
+    dial: (remoteAddress) => {
+      const message = `the node has other members in its cluster, such as ${remoteAddress}, so it needs listen`;
+      onDial(new QuoinError('CONFIG_INVALID', message));
+      return { remoteAddress, send: () => false, close: () => {} };
+    },
+  };
+}
+
 export interface ServedNode {
   readonly node: Node;
   /** The addresses in use (a configured port 0 is replaced by the actual one). */
@@ -53,6 +67,10 @@ export interface ServedNode {
   readonly ended: Promise<Error | undefined>;
   /** Reloads the certificate files. Undefined if the node does not use TLS. */
   readonly reloadCertificates: (() => void) | undefined;
+  /** Serves a Redis-protocol connection from this process. Only a node without ports has it. */
+  readonly acceptResp?: (socket: Socket) => void;
+  /** Returns a warning if other machines can reach the node without a password. */
+  readonly findPasswordWarning?: () => string | undefined;
   stop(): Promise<void>;
 }
 
@@ -118,12 +136,20 @@ export interface ServeOptions
   extends Pick<NodeDependencies, 'acceptsCopy' | 'skippedCommands' | 'createdBuckets'> {
   /** Whether to wait on a full disk instead of rejecting with DISK_FULL. Meant for programs that only run the node. */
   readonly waitsForFreeSpace?: boolean;
+  /** If false, the node listens nowhere, and serves only its own process. Default: true. */
+  readonly opensPorts?: boolean;
 }
 
 export async function serveNode(
   configuration: NodeConfiguration,
   logger: Logger = SILENT_LOGGER,
-  { acceptsCopy = false, waitsForFreeSpace = false, skippedCommands, createdBuckets }: ServeOptions = {},
+  {
+    acceptsCopy = false,
+    waitsForFreeSpace = false,
+    opensPorts = true,
+    skippedCommands,
+    createdBuckets,
+  }: ServeOptions = {},
 ): Promise<ServedNode> {
   let end: (error: Error | undefined) => void = () => {};
   const ended = new Promise<Error | undefined>((resolve) => {
@@ -170,7 +196,7 @@ export async function serveNode(
   const users = await configuredUsers(configuration);
   const create = waitsForFreeSpace ? createNodeWhenSpaceIsFree : createNode;
   const node = await create(configuration, {
-    env,
+    env: opensPorts ? env : { ...env, network: createClosedNetwork(end) },
     logger,
     traffic,
     openDiskStore: (directory) => openStores({ directory, clock: env.clock, disk: env.disk }),
@@ -182,11 +208,12 @@ export async function serveNode(
     skippedCommands,
     createdBuckets,
     beforeWriting: async () => {
-      await checkListenAddresses(configuration);
+      if (opensPorts) await checkListenAddresses(configuration);
       if (configuration.slack !== undefined) await checkSlackServer(configuration.slack);
     },
     beforeLoading: async (isAlone) => {
-      if (isAlone) waiting ??= await WaitingClients.at(configuration.listen.resp, limits.maxConnections);
+      if (isAlone && opensPorts)
+        waiting ??= await WaitingClients.at(configuration.listen.resp, limits.maxConnections);
     },
   }).catch((error: unknown) => {
     waiting?.refuse();
@@ -222,6 +249,13 @@ export async function serveNode(
   };
   try {
     const { listen } = configuration;
+    if (!opensPorts) {
+      const local = new RespServer({ node, limits, access, logger });
+      servers.push({ close: () => local.closeConnections() });
+      localLogin.open(listen.resp, false, logger);
+      const acceptResp = (socket: Socket): void => local.accept(socket);
+      return { node, addresses: listen, ended, reloadCertificates: undefined, acceptResp, stop: close };
+    }
     const descriptorBound = descriptorBounds().clients;
     const resp = await startRespServer({
       node,
@@ -270,6 +304,8 @@ export async function serveNode(
       addresses: { resp: resp.address, http: http.address, grpc: listen.grpc },
       ended,
       reloadCertificates: security === undefined ? undefined : () => void security.reload(),
+      findPasswordWarning: () =>
+        listExposureWarnings({ listen, hasTls: true, hasUsersInFile: node.topology === 'static', access })[0],
       stop: close,
     };
   } catch (error) {
