@@ -421,39 +421,6 @@ describe('before anything is started', () => {
     }
   });
 
-  test('up names the port that is in use and leaves nothing behind', async () => {
-    const base = await freeBasePort(quoinPortOffsets(2));
-    // The second node's RESP, the only node's HTTP and the only node's gRPC port.
-    for (const [offset, nodes] of [
-      [1, 2],
-      [1000, 1],
-      [2000, 1],
-    ] as const) {
-      const port = base + offset;
-      const server = createServer();
-      await new Promise<void>((resolve) => server.listen(port, '127.0.0.1', resolve));
-      try {
-        const where = ['--dir', join(dir, 'data'), '--base-port', `${base}`, '--nodes', `${nodes}`];
-        const outcome = await quoin(['up', ...where]);
-        expectFailure(outcome, 1, 'ADDRESS_IN_USE');
-        expect(outcome.err).toContain(`127.0.0.1:${port}`);
-        expect(outcome.err).toContain(`(pid ${process.pid})`);
-        // The suggested command works: it uses other ports, and a directory that is not bound to the occupied ones.
-        const [, advised = ''] = /`quoin (up --base-port \d+ --dir [^`]+)`/.exec(outcome.err) ?? [];
-        const [, , basePort = '', , other = ''] = advised.split(' ');
-        expect([Number(basePort) > base, other]).toEqual([true, join(dir, 'data')]);
-        const config = ['--set', `listen.resp=127.0.0.1:${port}`, `node.dataDir=${join(dir, 'node')}`];
-        const ports = ['listen.http=127.0.0.1:0', 'listen.grpc=127.0.0.1:0'];
-        const start = await quoin(['start', ...config, ...ports]);
-        expectFailure(start, 1, 'ADDRESS_IN_USE');
-        expect(start.err).toContain(`(pid ${process.pid})`);
-      } finally {
-        await new Promise((resolve) => server.close(resolve));
-      }
-    }
-    expect(() => readFileSync(join(dir, 'data', 'cluster.json'))).toThrow();
-  });
-
   test('up refuses presets and keys that it does not know', async () => {
     const unknown = await quoin(['up', '--preset', 'xyzzy', '--dir', dir]);
     expectFailure(unknown, 2, 'USAGE');

@@ -60,6 +60,15 @@ function readCommandLine(pid: number): string[] {
   }
 }
 
+/** Returns what a descriptor refers to, or an empty string if the process has closed it since it was listed. */
+function readDescriptor(pid: string, descriptor: string): string {
+  try {
+    return readlinkSync(`/proc/${pid}/fd/${descriptor}`);
+  } catch {
+    return '';
+  }
+}
+
 function listenersInProc(ports: ReadonlySet<number>): Map<number, PortOwner> {
   const sockets = findListeningSockets(ports);
   const found = new Map<number, PortOwner>();
@@ -67,7 +76,7 @@ function listenersInProc(ports: ReadonlySet<number>): Map<number, PortOwner> {
   for (const name of readdirSync('/proc').filter((entry) => /^\d+$/.test(entry)))
     try {
       for (const descriptor of readdirSync(`/proc/${name}/fd`)) {
-        const port = sockets.get(readlinkSync(`/proc/${name}/fd/${descriptor}`));
+        const port = sockets.get(readDescriptor(name, descriptor));
         if (port !== undefined)
           found.set(port, { pid: Number(name), command: readCommandLine(Number(name)) });
       }
