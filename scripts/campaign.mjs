@@ -1,111 +1,227 @@
 /**
- * `npm run campaign`: the long search for failures. It runs the same code as the two tiers of tests, at greater sizes. Its steps are
- * independent, so `--only` can spread them over several machines or days.
+ * `npm run campaign`: searches for failures until its budget is spent. It runs the simulator on fresh seeds, and test files at greater
+ * sizes in an order that the seed decides, so that repeated campaigns cover different ground.
  *
- * The exit code is 1 when a step has found something. The step's output says what to run again.
+ * It ends with what it covered, and with the command that repeats each failure. The exit code is 1 when something failed.
  */
+import { createHash, randomInt } from 'node:crypto';
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { ensureBuilt, ensureInstalled, ROOT, runScript, SetupError } from './ensure.mjs';
+import { ensureBuilt, ensureInstalled, isAbandoned, ROOT, runScript, SetupError } from './ensure.mjs';
 import { nodeOfVersion, TESTED_VERSIONS } from './node-versions.mjs';
-import { runChild } from './run-child.mjs';
+import { runChildUntil } from './run-child.mjs';
 
-/** The numeric options, with their defaults and the environment variables through which tests read them. */
+const MINUTE_MS = 60_000;
+const DEFAULT_MINUTES = 30;
+const MAX_MINUTES = 7 * 24 * 60;
+/** With this budget the default sizes reach their maximum. */
+const FULL_SIZE_MINUTES = 600;
+/** The simulator finishes the seed that it has begun, so its own budget is only this part of its time. */
+const SIMULATOR_SHARE = 0.8;
+
+/** The sizes of tests, with the range of their defaults and the environment variables through which tests read them. */
 const SIZES = {
-  seeds: { fallback: '200', meaning: 'runs of the simulator' },
-  steps: { fallback: '100000', meaning: 'steps of each of these runs' },
-  seed: { fallback: '1', variable: 'QUOIN_SEED', meaning: 'the first seed' },
-  effort: { fallback: '30', variable: 'QUOIN_EFFORT', meaning: 'factor for the searches within tests' },
-  kills: { fallback: '100', variable: 'QUOIN_KILLS', meaning: 'kills of real nodes' },
-  away: { fallback: '60', variable: 'QUOIN_AWAY_SECONDS', meaning: 'seconds for which a node is away' },
-  damages: { fallback: '3000', variable: 'QUOIN_DAMAGES', meaning: 'bytes that are changed in files' },
-  large: { fallback: '4000', variable: 'QUOIN_LARGE_MB', meaning: 'megabytes in values of 100 MB' },
-  slot: { fallback: '5000', variable: 'QUOIN_SLOT_MB', meaning: 'megabytes in the slot that migrates' },
+  effort: { min: 1, max: 30, variable: 'QUOIN_EFFORT', meaning: 'factor for the searches within tests' },
+  kills: { min: 10, max: 100, variable: 'QUOIN_KILLS', meaning: 'kills of real nodes' },
+  away: { min: 5, max: 60, variable: 'QUOIN_AWAY_SECONDS', meaning: 'seconds for which a node is away' },
+  damages: { min: 300, max: 3000, variable: 'QUOIN_DAMAGES', meaning: 'bytes that are changed in files' },
+  large: { min: 300, max: 4000, variable: 'QUOIN_LARGE_MB', meaning: 'megabytes in values of 100 MB' },
+  slot: { min: 100, max: 5000, variable: 'QUOIN_SLOT_MB', meaning: 'megabytes in the slot that migrates' },
 };
 
-const VITEST = [join(ROOT, 'node_modules', 'vitest', 'vitest.mjs'), 'run'];
-const PROCESS_TESTS = [...VITEST, '--project=*:process*'];
-const toScriptPath = (name) => join(ROOT, 'scripts', name);
+/** Matches the source of a test file that does more, or something else, in a campaign. */
+const SEARCH = /\/effort\.js|\/planted-bugs\.js|process\.env\.QUOIN_|'fast-check'/;
+/** Matches the source of a test file that would leave a mount or a detached process behind if it were cut short. */
+const NEEDS_CLEANUP = /\/small-disk\.js|\/documented-cluster\.js|--detach/;
+const readSource = (path) => readFileSync(join(ROOT, path), 'utf8');
+const isSearch = (path) => SEARCH.test(readSource(path));
+const isProcessTest = (path) => path.startsWith('test/process/');
 
-function runAtSize(args, sizes) {
-  const variables = Object.entries(SIZES).flatMap(([name, { variable }]) =>
-    variable === undefined ? [] : [[variable, sizes[name]]],
-  );
-  return runChild(process.execPath, args, Object.fromEntries(variables));
+function listTestFiles(seed) {
+  const rank = (path) => createHash('sha256').update(`${seed} ${path}`).digest().readUInt32BE();
+  return readdirSync(join(ROOT, 'test'), { recursive: true })
+    .filter((name) => name.endsWith('.test.ts') && !name.includes('node_modules'))
+    .map((name) => `test/${name}`)
+    .sort((one, other) => rank(one) - rank(other));
 }
 
-/** Each step resolves with its exit code. The other versions of Node.js run the process tests at their usual size. */
-const STEPS = {
-  simulator: ({ seeds, steps, seed }) =>
-    runChild(process.execPath, [
-      toScriptPath('run.mjs'),
-      'sim',
-      '--seeds',
-      seeds,
-      '--steps',
-      steps,
-      '--seed',
+function toTestRun(path) {
+  // Without `--bail`, a file that is cut short would hide the failure of an earlier test.
+  return {
+    name: path,
+    endsByItself: NEEDS_CLEANUP.test(readSource(path)),
+    args: ['node_modules/vitest/vitest.mjs', 'run', '--bail=1', '--testTimeout=3600000', path],
+  };
+}
+
+function listSearches({ seed, environment }, isChosen) {
+  return listTestFiles(seed)
+    .filter(isChosen)
+    .filter(isSearch)
+    .map((path) => ({ ...toTestRun(path), environment }));
+}
+
+function simulatorStep(weight, ...flags) {
+  const listRuns = ({ seed, seeds, steps }, minutes) => {
+    const options = Object.entries({
       seed,
-    ]),
-  'in-process': (sizes) => runAtSize([...VITEST, '--testTimeout=3600000', '--project=*:in-process'], sizes),
-  processes: (sizes) => runAtSize(PROCESS_TESTS, sizes),
-  ...Object.fromEntries(
-    TESTED_VERSIONS.map((version) => [
-      `node-${version}`,
-      () => runChild(nodeOfVersion(version), PROCESS_TESTS),
-    ]),
-  ),
-  image: () => runChild(process.execPath, [toScriptPath('try-image.mjs')]),
+      seeds,
+      steps,
+      minutes: (minutes * SIMULATOR_SHARE).toPrecision(2),
+    });
+    const words = [
+      'sim',
+      ...flags,
+      ...options.flatMap(([name, value]) => (value === undefined ? [] : [`--${name}`, `${Number(value)}`])),
+    ];
+    return [{ name: `quoin ${words.join(' ')}`, args: ['bin/quoin', ...words], endsByItself: true }];
+  };
+  return { weight, listRuns };
+}
+
+/** Other versions of Node.js run the process tests at their usual size. */
+function nodeVersionStep(version) {
+  const listRuns = ({ seed }) => {
+    const program = nodeOfVersion(version);
+    return listTestFiles(`${seed} ${version}`)
+      .filter(isProcessTest)
+      .map((path) => ({ ...toTestRun(path), program }));
+  };
+  return { weight: 1, listRuns };
+}
+
+/** The steps divide the remaining time by their weights. */
+const STEPS = {
+  simulator: simulatorStep(8),
+  updates: simulatorStep(2, '--updates'),
+  static: simulatorStep(1, '--topology', 'static'),
+  chord: simulatorStep(1, '--topology', 'chord'),
+  processes: { weight: 6, listRuns: (options) => listSearches(options, isProcessTest) },
+  ...Object.fromEntries(TESTED_VERSIONS.map((version) => [`node-${version}`, nodeVersionStep(version)])),
+  'in-process': { weight: 4, listRuns: (options) => listSearches(options, (path) => !isProcessTest(path)) },
+  image: {
+    weight: 4,
+    listRuns: () => [{ name: 'the container image', args: ['scripts/try-image.mjs'], endsByItself: true }],
+  },
 };
+const DEFAULT_STEPS = Object.keys(STEPS).filter((name) => name !== 'image');
 
 const USAGE = [
   'Usage: npm run campaign -- [options]',
   '',
-  `  --only LIST   of: ${Object.keys(STEPS).join(',')} (default: all; image needs root)`,
+  `  --minutes N   the budget (default ${DEFAULT_MINUTES})`,
+  `  --only LIST   of: ${Object.keys(STEPS).join(',')} (default: all but image, which needs root)`,
+  '  --seed N      the first seed (default: a random one)',
+  '  --seeds N     the most runs of the simulator in each of its steps',
+  '  --steps N     steps of each of these runs',
   ...Object.entries(SIZES).map(
-    ([name, { meaning, fallback }]) => `  ${`--${name} N`.padEnd(12)}  ${meaning} (default ${fallback})`,
+    ([name, { meaning, min, max }]) =>
+      `  ${`--${name} N`.padEnd(12)}  ${meaning} (default: ${min} to ${max}, by the budget)`,
   ),
 ].join('\n');
 
-function readOptions() {
-  const options = {
-    help: { type: 'boolean' },
-    only: { type: 'string', default: Object.keys(STEPS).join(',') },
-  };
-  for (const [name, { fallback }] of Object.entries(SIZES))
-    options[name] = { type: 'string', default: fallback };
-  let values;
+function parseOptions() {
+  const names = ['minutes', 'only', 'seed', 'seeds', 'steps', ...Object.keys(SIZES)];
+  const options = Object.fromEntries(names.map((name) => [name, { type: 'string' }]));
   try {
-    ({ values } = parseArgs({ options }));
+    return parseArgs({ options: { ...options, help: { type: 'boolean', short: 'h' } } }).values;
   } catch (error) {
     throw new SetupError(error.message);
   }
-  const { help, only, ...sizes } = values;
-  for (const [name, text] of Object.entries(sizes))
+}
+
+function readOptions() {
+  const { help, only, minutes: budget = DEFAULT_MINUTES, ...numbers } = parseOptions();
+  const minutes = Number(budget);
+  if (!(minutes > 0 && minutes <= MAX_MINUTES))
+    throw new SetupError(`--minutes must be a number above 0, at most ${MAX_MINUTES}`);
+  for (const [name, text] of Object.entries(numbers))
     if (!/^[1-9]\d{0,8}$/.test(text)) throw new SetupError(`--${name} must be a whole number from 1 on`);
-  const steps = only.split(',').map((name) => name.trim());
-  const unknown = steps.find((name) => !Object.hasOwn(STEPS, name));
+  const stepNames = only?.split(',').map((name) => name.trim()) ?? DEFAULT_STEPS;
+  const unknown = stepNames.find((name) => !Object.hasOwn(STEPS, name));
   if (unknown !== undefined)
     throw new SetupError(`--only knows ${Object.keys(STEPS).join(', ')}, not '${unknown}'`);
-  return { help, steps, sizes };
+  const { seed = randomInt(1, 1e9), seeds, steps } = numbers;
+  const environment = { QUOIN_SEED: seed };
+  for (const [name, { min, max, variable }] of Object.entries(SIZES))
+    environment[variable] =
+      numbers[name] ?? Math.max(min, Math.round(max * Math.min(1, minutes / FULL_SIZE_MINUTES)));
+  return { help, minutes, stepNames, seed, seeds, steps, environment };
+}
+
+/** Returns a signal that fires when the user stops the campaign. */
+function watchInterruption() {
+  const controller = new AbortController();
+  for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(name, () => controller.abort());
+  setInterval(() => isAbandoned() && controller.abort(), 200).unref();
+  return controller.signal;
+}
+
+/** Resolves to the run's exit code, or to undefined if it was cut short. */
+async function execute({ program = process.execPath, args, environment }, signal) {
+  // A test that is cut short does not remove its files.
+  const directory = mkdtempSync(join(tmpdir(), 'quoin-'));
+  try {
+    return await runChildUntil(signal, program, args, { ...environment, TMPDIR: directory });
+  } finally {
+    rmSync(directory, { recursive: true, force: true, maxRetries: 20 });
+  }
+}
+
+/** Returns the runs of the step that began, each with its exit code, and the number of all its runs. */
+async function runStep(step, options, minutes, interruption) {
+  const timeout = new AbortController();
+  const timer = setTimeout(() => timeout.abort(), minutes * MINUTE_MS).unref();
+  const signal = AbortSignal.any([interruption, timeout.signal]);
+  const runs = step.listRuns(options, minutes);
+  const begun = [];
+  for (const run of runs)
+    if (!signal.aborted)
+      begun.push({ ...run, code: await execute(run, run.endsByItself ? interruption : signal) });
+  clearTimeout(timer);
+  return { begun, total: runs.length };
+}
+
+function formatRun({ name, code, program = 'node', args, environment = {} }) {
+  if (code === undefined) return `  cut short  ${name}`;
+  if (code === 0) return `  passed     ${name}`;
+  const variables = Object.entries(environment).map((entry) => entry.join('='));
+  return `  FAILED     ${[...variables, program, ...args].join(' ')}`;
 }
 
 await runScript(async () => {
-  const { help, steps, sizes } = readOptions();
+  const options = readOptions();
+  const { help, minutes, stepNames, seed } = options;
   if (help) {
     process.stdout.write(`${USAGE}\n`);
     return 0;
   }
   await ensureInstalled();
   await ensureBuilt();
-  const outcomes = [];
-  for (const name of steps) {
-    process.stderr.write(`Campaign: ${name}\n`);
-    const startedAtMs = performance.now();
-    const hasPassed = (await STEPS[name](sizes)) === 0;
-    outcomes.push({ name, hasPassed, minutes: Math.round((performance.now() - startedAtMs) / 60_000) });
+  const interruption = watchInterruption();
+  const endMs = performance.now() + minutes * MINUTE_MS;
+  const summary = [`\nThe campaign with --seed ${seed} --minutes ${minutes} covered:`];
+  const codes = [];
+  try {
+    for (const [position, name] of stepNames.entries()) {
+      const weights = stepNames.slice(position).reduce((sum, later) => sum + STEPS[later].weight, 0);
+      const stepMinutes = ((endMs - performance.now()) / MINUTE_MS) * (STEPS[name].weight / weights);
+      if (stepMinutes <= 0 || interruption.aborted) {
+        summary.push(`${name}: not begun`);
+        continue;
+      }
+      process.stdout.write(`Campaign with seed ${seed}: ${name}, for ${stepMinutes.toFixed(1)} min\n`);
+      const { begun, total } = await runStep(STEPS[name], options, stepMinutes, interruption);
+      const finished = begun.flatMap(({ code }) => code ?? []);
+      codes.push(...finished);
+      summary.push(`${name}: ${finished.length} of ${total}`, ...begun.map(formatRun));
+    }
+  } finally {
+    process.stdout.write(`${summary.join('\n')}\n`);
   }
-  for (const { name, hasPassed, minutes } of outcomes)
-    process.stderr.write(`${name}: ${hasPassed ? 'passed' : 'FAILED'} in ${minutes} min\n`);
-  return outcomes.every(({ hasPassed }) => hasPassed) ? 0 : 1;
+  if (interruption.aborted) throw new SetupError('the campaign was interrupted');
+  if (codes.length === 0) throw new SetupError('nothing finished within the budget; raise --minutes');
+  return codes.every((code) => code === 0) ? 0 : 1;
 });

@@ -1,19 +1,44 @@
 /** Runs a program in the foreground: same terminal, signals handed on, its exit code returned. */
 import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { constants } from 'node:os';
 import { isAbandoned, ROOT } from './ensure.mjs';
 
 const FORWARDED_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'];
 const PARENT_POLL_MS = 200;
 
-/** Resolves to the child's exit code; 128 + the signal's number when a signal ended it. `environment` adds variables. */
-export function runChild(command, args, environment = {}) {
+/** Kills the child and its descendants. */
+function killGroup({ pid }) {
+  try {
+    process.kill(-pid, 'SIGKILL');
+  } catch (error) {
+    if (error.code !== 'ESRCH') throw error;
+  }
+}
+
+/**
+ * Runs a program without input until it ends or `abortSignal` fires, which kills its whole process group. Resolves to its
+ * exit code, or to undefined if it was aborted.
+ */
+export async function runChildUntil(abortSignal, command, args, environment = {}) {
+  if (abortSignal.aborted) return undefined;
+  const env = { ...process.env, ...environment };
+  const child = spawn(command, args, {
+    cwd: ROOT,
+    stdio: ['ignore', 'inherit', 'inherit'],
+    env,
+    detached: true,
+  });
+  const kill = () => killGroup(child);
+  abortSignal.addEventListener('abort', kill);
+  const [code] = await once(child, 'exit').finally(() => abortSignal.removeEventListener('abort', kill));
+  return code ?? (abortSignal.aborted ? undefined : 1);
+}
+
+/** Resolves to the child's exit code; 128 + the signal's number when a signal ended it. */
+export function runChild(command, args) {
   return new Promise((resolve, reject) => {
-    const child = spawn(command, args, {
-      cwd: ROOT,
-      stdio: 'inherit',
-      env: { ...process.env, ...environment },
-    });
+    const child = spawn(command, args, { cwd: ROOT, stdio: 'inherit' });
     // A terminal sends Ctrl-C to the whole process group, so the child has had it already; a second copy would mean
     // 'at once' to programs that stop gently on the first.
     const forward = (signal) => {
