@@ -1,23 +1,19 @@
-/**
- * One project for each tier (`test/tiers.ts`) and kind of test. In-process files run first, one for each processor. Files with real
- * nodes follow, three at a time, because they mostly wait. The files that share a cluster or need the machine alone run last.
- */
+/** One project for each tier (`test/tiers.ts`) and kind of test. The kinds run one after the other, with workers by the processors. */
 import { availableParallelism } from 'node:os';
-import { defineConfig } from 'vitest/config';
+import { relative } from 'node:path';
+import { defineConfig, type TestUserConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { COMPILED } from './test/support/compiled-sources.js';
 import { RunSummary } from './test/support/run-summary.js';
-import {
-  FULL_IN_PROCESS_FILES,
-  findFilesWithTools,
-  QUICK_PROCESS_FILES,
-  QUICK_SERIAL_FILES,
-  SERIAL_PROCESS_FILES,
-  SHARED_CLUSTER_FILES,
-} from './test/tiers.js';
+import { type ProjectName, TEST_FILES } from './test/tiers.js';
 
-/** Tests use the sources as `compiled-sources.ts` has compiled them. */
-const resolve = { alias: [{ find: /^(\.\.\/)+(?=(src|sim)\/)/, replacement: `${COMPILED}/` }] };
+const PROCESSORS = availableParallelism();
+/** Each worker with real nodes takes one of the twelve blocks of ports in `bench/support/ports.ts`, and so do some of its children. */
+const MAX_PROCESS_WORKERS = 8;
+
+/** Coverage counts only the modules that the runner has loaded from the sources. */
+const MEASURES_COVERAGE = process.argv.some((argument) => argument.startsWith('--coverage'));
+const COMPILED_SOURCES = { find: /^(\.\.\/)+(?=(src|sim)\/)/, replacement: `${COMPILED}/` };
 
 /** Deadlines detect hangs, so they leave room for a machine that is many times slower than usual. */
 const HANG_TIMEOUT_MS = 600_000;
@@ -25,7 +21,8 @@ const HANG_TIMEOUT_MS = 600_000;
 const SHARED = {
   // Files share processes: loading the same modules for each again would take minutes.
   isolate: false,
-  execArgv: ['--enable-source-maps'],
+  // Simulated clusters make much short-lived garbage, so workers get the young generation that real nodes have.
+  execArgv: ['--enable-source-maps', '--max-semi-space-size=64'],
   testTimeout: HANG_TIMEOUT_MS,
   hookTimeout: HANG_TIMEOUT_MS,
   expect: { poll: { timeout: 60_000 } },
@@ -34,7 +31,7 @@ const SHARED = {
 const IN_PROCESS = {
   ...SHARED,
   setupFiles: ['test/support/processor-time.ts', 'test/support/quick-equality.ts'],
-  maxWorkers: availableParallelism(),
+  maxWorkers: PROCESSORS,
   sequence: { groupOrder: 0 },
 };
 
@@ -42,69 +39,34 @@ const PROCESS = {
   ...SHARED,
   globalSetup: ['scripts/prepare-tests.mjs'],
   setupFiles: ['test/support/processor-time.ts'],
-  maxWorkers: 3,
+  // Real nodes spend much of their time waiting.
+  maxWorkers: Math.min(Math.ceil(1.5 * PROCESSORS), MAX_PROCESS_WORKERS),
   sequence: { groupOrder: 1 },
 };
 
-const ONE_AT_A_TIME = { ...PROCESS, maxWorkers: 1 };
-
-const QUICK_FILES = [...QUICK_PROCESS_FILES, ...QUICK_SERIAL_FILES, ...SHARED_CLUSTER_FILES];
-
-const IN_PROCESS_WITH_TOOLS = findFilesWithTools().filter((path) => !path.startsWith('test/process/'));
-
-const PROJECTS = [
-  {
-    ...SHARED,
-    name: 'conventions',
-    include: ['test/checks/*.test.ts'],
-    maxWorkers: 1,
-    sequence: { groupOrder: 4 },
-  },
-  {
-    ...IN_PROCESS,
-    name: 'quick:in-process',
-    include: ['test/**/*.test.ts'],
-    exclude: [
-      'test/process/**',
-      'test/checks/**',
-      '**/node_modules/**',
-      ...FULL_IN_PROCESS_FILES,
-      ...IN_PROCESS_WITH_TOOLS,
-    ],
-  },
-  { ...PROCESS, name: 'quick:process', include: QUICK_PROCESS_FILES },
-  {
-    ...ONE_AT_A_TIME,
-    name: 'quick:process-serial',
-    include: [...QUICK_SERIAL_FILES, ...SHARED_CLUSTER_FILES],
+const PROJECTS: Readonly<Record<ProjectName, TestUserConfig>> = {
+  conventions: IN_PROCESS,
+  'quick:in-process': IN_PROCESS,
+  // The quick tier also runs on machines that are busy with other work.
+  'quick:process': {
+    ...PROCESS,
+    maxWorkers: Math.min(PROCESSORS, MAX_PROCESS_WORKERS),
     sequence: { groupOrder: 2 },
   },
-  { ...IN_PROCESS, name: 'full:in-process', include: [...FULL_IN_PROCESS_FILES, ...IN_PROCESS_WITH_TOOLS] },
-  {
+  'full:in-process': IN_PROCESS,
+  'full:process': PROCESS,
+  'full:process-heavy': {
     ...PROCESS,
-    name: 'full:process',
-    include: ['test/process/**/*.test.ts'],
-    exclude: [...QUICK_FILES, ...SERIAL_PROCESS_FILES],
-  },
-  {
-    ...ONE_AT_A_TIME,
-    name: 'full:process-serial',
-    include: SERIAL_PROCESS_FILES,
+    maxWorkers: Math.ceil(PROCESS.maxWorkers / 3),
     sequence: { groupOrder: 3 },
   },
-];
+};
 
-const LONG =
-  /\/test\/(sim|process\/\w+\/(churn|damage|documented-examples|growing|log-nodes|released-data|stop))/;
-const LISTED = [...QUICK_FILES, ...FULL_IN_PROCESS_FILES];
+const RANKS = new Map(TEST_FILES.map(({ path, rank }) => [path, rank]));
+const rank = ({ moduleId, project }: TestSpecification): number =>
+  RANKS.get(relative(project.config.root, moduleId)) ?? 0;
 
-function rank({ moduleId }: TestSpecification): number {
-  const position = LISTED.findIndex((path) => moduleId.endsWith(`/${path}`));
-  if (position >= 0) return position;
-  return LISTED.length + (LONG.test(moduleId) ? 0 : 1);
-}
-
-/** Starts long files first, so that no processor idles at the end. The default order, by file size, predicts durations badly. */
+/** The default order, by file size, predicts durations badly. */
 class LongFilesFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     // A worker is reused only for files of one project, so projects must not interleave.
@@ -121,6 +83,14 @@ export default defineConfig({
     reporters: ['default', new RunSummary()],
     // A hung test must end the run with its name, not the run's own time limit without one.
     teardownTimeout: 10_000,
-    projects: PROJECTS.map((test) => ({ resolve, test })),
+    coverage: { include: ['src/**/*.ts'], reporter: ['text', 'html', 'json'], reportOnFailure: true },
+    projects: Object.entries(PROJECTS).map(([name, options]) => ({
+      resolve: { alias: MEASURES_COVERAGE ? [] : [COMPILED_SOURCES] },
+      test: {
+        ...options,
+        name,
+        include: TEST_FILES.filter(({ project }) => project === name).map(({ path }) => path),
+      },
+    })),
   },
 });

@@ -1,5 +1,5 @@
 /**
- * `npm test` (`quick`) and `npm run test:full` (`full`): installs and builds what is missing, then runs one tier of the tests
+ * `npm test`, `npm run test:full` and `npm run test:coverage`: installs and builds what is missing, then runs one tier of the tests
  * (`test/tiers.ts`). Further arguments go to the test runner. Paths select files of both tiers: `npm test -- test/base`.
  */
 import { join } from 'node:path';
@@ -7,7 +7,8 @@ import { ensureBuilt, ensureInstalled, ROOT, runScript, SetupError } from './ens
 import { readProcessorSeconds } from './processor-time.mjs';
 import { runChild } from './run-child.mjs';
 
-const TIERS = ['quick', 'full'];
+/** Coverage is measured in the test's own process, so it leaves out the files with real nodes. */
+const PROJECTS = { quick: 'quick:*', full: 'full:*', coverage: '*:in-process' };
 
 /** Returns whether the arguments select files themselves, by path or by project. */
 async function selectsFiles(args) {
@@ -27,10 +28,12 @@ function printTimes() {
 
 await runScript(async () => {
   const [tier, ...args] = process.argv.slice(2);
-  if (!TIERS.includes(tier)) throw new SetupError(`the first argument must be ${TIERS.join(' or ')}`);
+  if (!Object.hasOwn(PROJECTS, tier))
+    throw new SetupError(`the first argument must be ${Object.keys(PROJECTS).join(' or ')}`);
   await ensureInstalled();
   await ensureBuilt();
-  const projects = (await selectsFiles(args)) ? [] : [`--project=${tier}:*`];
+  const projects = (await selectsFiles(args)) ? [] : [`--project=${PROJECTS[tier]}`];
+  if (tier === 'coverage') args.push('--coverage');
   const runner = join(ROOT, 'node_modules', 'vitest', 'vitest.mjs');
   const code = await runChild(process.execPath, [runner, 'run', ...projects, ...args]);
   printTimes();

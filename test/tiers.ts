@@ -1,6 +1,6 @@
 /**
- * Assigns test files to the two tiers: `npm test` runs the quick tier, `npm run test:full` the full tier.
- * A file in `test/process` belongs to the full tier and any other file to the quick tier, unless a list here names it.
+ * Assigns each test file to one project of the test runner. `npm test` runs the projects of the quick tier, `npm run test:full` those
+ * of the full tier, and `npm run check` the conventions.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,71 +8,25 @@ import { fileURLToPath } from 'node:url';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 
-export function findFilesWithTools(folder = 'test'): string[] {
-  return readdirSync(join(ROOT, folder), { withFileTypes: true }).flatMap((entry) => {
-    const path = `${folder}/${entry.name}`;
-    if (entry.isDirectory()) return entry.name === 'node_modules' ? [] : findFilesWithTools(path);
-    return path.endsWith('.test.ts') && /^requireTools\(/m.test(readFileSync(join(ROOT, path), 'utf8'))
-      ? [path]
-      : [];
-  });
-}
+/** These folders belong to the full tier, except for `QUICK_FILES`. */
+const FULL_FOLDERS = ['test/process/', 'test/sim/'];
 
-/** Files with real nodes in the quick tier, in the order in which they start. */
-export const QUICK_PROCESS_FILES = [
+const QUICK_FILES = [
   'test/process/faults/crash.test.ts',
-  'test/process/releases/install.test.ts',
-  'test/process/programs/readme.test.ts',
-  'test/process/operating/dashboard.test.ts',
   'test/process/operating/restart.test.ts',
-  'test/process/faults/client-failover.test.ts',
-];
-
-/**
- * Files of the quick tier that let no call fail while a node is down. They run alone, because load can make gossip suspect a second
- * node, and can delay a call past the timeouts of the packages made for Redis.
- */
-export const QUICK_SERIAL_FILES = [
-  'test/process/data/redis-packages.test.ts',
-  'test/process/releases/update.test.ts',
-];
-
-/** Feature tests of the quick tier that share one cluster (`test/support/processes/shared-cluster.ts`). They run one at a time. */
-export const SHARED_CLUSTER_FILES = [
   'test/process/data/keys-together.test.ts',
-  'test/process/data/channels.test.ts',
-  'test/process/data/waiting.test.ts',
+  'test/process/data/watch.test.ts',
 ];
 
-/** In-process files that are too long for the quick tier, in the order in which they start. */
-export const FULL_IN_PROCESS_FILES = [
-  'test/sim/mutations/raft.test.ts',
-  'test/sim/mutations/wal.test.ts',
-  'test/sim/without-bugs.test.ts',
-  'test/sim/side-by-side.test.ts',
-  'test/sim/replacements.test.ts',
-  'test/sim/large-cluster.test.ts',
-  'test/sim/seeds.test.ts',
-  'test/sim/levels.test.ts',
-  'test/sim/mutations/eventual.test.ts',
+/** In-process files that take too much processor time for the quick tier. */
+const LONG_FILES = [
   'test/node/migration/slot-migration.test.ts',
   'test/node/membership/reconfiguration.test.ts',
   'test/protocol/swim/scale.test.ts',
   'test/node/side-by-side.test.ts',
-  'test/sim/log-replicas.test.ts',
-  'test/sim/large-strings.test.ts',
-  'test/sim/queues.test.ts',
-  'test/sim/scripts.test.ts',
   'test/node/scripts.test.ts',
   'test/node/large-collections.test.ts',
   'test/services/watch-continuity.test.ts',
-  'test/sim/collections.test.ts',
-  'test/sim/locks.test.ts',
-  'test/sim/mutations/watch.test.ts',
-  'test/sim/mutations/primary.test.ts',
-  'test/sim/mutations/store.test.ts',
-  'test/sim/mutations/full-disk.test.ts',
-  'test/sim/keys-together.test.ts',
   'test/services/rebalancing.test.ts',
   'test/node/topologies/ring-splits.test.ts',
   'test/node/membership/reused-ids.test.ts',
@@ -80,13 +34,52 @@ export const FULL_IN_PROCESS_FILES = [
   'test/protocol/anti-entropy/anti-entropy.test.ts',
 ];
 
-/** Files of the full tier that bound the number or the length of elections. They run one at a time, because load alone can start one. So do files that keep all processors busy. */
-export const SERIAL_PROCESS_FILES = [
-  'test/process/data/bullmq-large.test.ts',
+/** Files that keep two processors busy and let no call fail or wait long while a node is down. Each gets the processors of three files. */
+const HEAVY_FILES = [
   'test/process/cluster/hosts.test.ts',
-  'test/process/cluster/large-slot.test.ts',
   'test/process/data/large-values.test.ts',
+  'test/process/data/redis-packages.test.ts',
   'test/process/operating/restart-command.test.ts',
-  'test/process/data/scripts.test.ts',
-  'test/process/faults/steady-leaders.test.ts',
+  'test/process/releases/update.test.ts',
 ];
+
+export const LISTED_FILES = [...QUICK_FILES, ...LONG_FILES, ...HEAVY_FILES];
+
+/** Matches further files that start early because they take long. */
+const STARTS_EARLY =
+  /^test\/sim|\/(bullmq-large|churn|damage|documented-examples|growing|large-slot|log-nodes|released-data|stop)\./;
+
+export type ProjectName =
+  | 'conventions'
+  | `${'quick' | 'full'}:${'in-process' | 'process'}`
+  | 'full:process-heavy';
+
+function listFiles(folder: string): string[] {
+  return readdirSync(join(ROOT, folder), { withFileTypes: true }).flatMap((entry) => {
+    const path = `${folder}/${entry.name}`;
+    if (entry.isDirectory()) return entry.name === 'node_modules' ? [] : listFiles(path);
+    return path.endsWith('.test.ts') ? [path] : [];
+  });
+}
+
+export function chooseProject(path: string, source: string): ProjectName {
+  if (path.startsWith('test/checks/')) return 'conventions';
+  if (HEAVY_FILES.includes(path)) return 'full:process-heavy';
+  const isLong = FULL_FOLDERS.some((folder) => path.startsWith(folder))
+    ? !QUICK_FILES.includes(path)
+    : LONG_FILES.includes(path);
+  const tier = isLong || source.includes('requireTools(') ? 'full' : 'quick';
+  return `${tier}:${path.startsWith('test/process/') ? 'process' : 'in-process'}`;
+}
+
+/** Long files start first, so that no processor idles at the end. The shared cluster starts last, so that it never runs unused. */
+function rankStart(path: string, source: string): number {
+  if (source.includes('/shared-cluster.js')) return 3;
+  if (STARTS_EARLY.test(path)) return 0;
+  return LISTED_FILES.includes(path) ? 1 : 2;
+}
+
+export const TEST_FILES = listFiles('test').map((path) => {
+  const source = readFileSync(join(ROOT, path), 'utf8');
+  return { path, project: chooseProject(path, source), rank: rankStart(path, source) };
+});

@@ -5,7 +5,7 @@ import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import * as lists from '../tiers.js';
+import { chooseProject, LISTED_FILES } from '../tiers.js';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const TEST_FILE = /\.(test|spec)\.[cm]?[jt]sx?$/;
@@ -41,15 +41,19 @@ test('every test file is in exactly one tier', async () => {
 
 test('the lists of the tiers name only files that exist', () => {
   const files = findTestFiles();
-  const listed = Object.values(lists)
-    .filter((list) => Array.isArray(list))
-    .flat();
-  expect(listed.filter((path) => !files.includes(path))).toEqual([]);
+  expect(LISTED_FILES.filter((path) => !files.includes(path))).toEqual([]);
+});
+
+test('a file that declares a tool is in the full tier', () => {
+  expect(chooseProject('test/base/new.test.ts', '')).toBe('quick:in-process');
+  expect(chooseProject('test/base/new.test.ts', "requireTools('curl');")).toBe('full:in-process');
 });
 
 test('CI runs both tiers whole', () => {
   const lines = readFileSync(join(ROOT, '.ci', 'run'), 'utf8').split('\n');
-  expect(lines).toEqual(expect.arrayContaining(['set -euo pipefail', 'npm test', 'npm run test:full']));
+  expect(lines).toEqual(
+    expect.arrayContaining(['set -euo pipefail', 'npm run check', 'npm test', 'npm run test:full']),
+  );
   expect(JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))).toMatchObject({
     scripts: { test: 'node scripts/test.mjs quick', 'test:full': 'node scripts/test.mjs full' },
   });
