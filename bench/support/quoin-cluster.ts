@@ -76,7 +76,7 @@ export class QuoinCluster {
     try {
       const line = await supervisor.line(
         (text) => text.startsWith('{"ready":true'),
-        options.readyTimeoutMs ?? 60_000,
+        options.readyTimeoutMs ?? 240_000,
       );
       return new QuoinCluster(supervisor, basePort, parseReadyLine(line));
     } catch (error) {

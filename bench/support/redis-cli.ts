@@ -1,5 +1,10 @@
-/** Asks a server about itself through redis-cli, in the same way for Redis and Quoin. */
+/** Asks a server about itself, in the same way for Redis and Quoin. Only `redisCli` needs the program redis-cli. */
+
+import { RespClient } from '../../src/client/transport/resp-client.js';
+import type { RespValue } from '../../src/client/transport/resp-reader.js';
 import { runProcess } from './processes.js';
+
+const TIMEOUT_MS = 10_000;
 
 /** A range of slots with the nodes that serve it. */
 export interface SlotRange {
@@ -11,14 +16,20 @@ export interface SlotRange {
 }
 
 export async function redisCli(port: number, ...args: string[]): Promise<string> {
-  const response = await runProcess('redis-cli', ['-p', String(port), ...args], { timeoutMs: 10_000 });
+  const response = await runProcess('redis-cli', ['-p', String(port), ...args], { timeoutMs: TIMEOUT_MS });
   return response.trimEnd();
+}
+
+/** Sends one command on a connection of its own. */
+export async function callOnce(port: number, ...args: string[]): Promise<RespValue> {
+  const client = await RespClient.connect({ host: '127.0.0.1', port, timeoutMs: TIMEOUT_MS });
+  return await client.command(...args).finally(() => client.close());
 }
 
 /** Returns whether the server answers PING. */
 export async function respondsToPing(port: number): Promise<boolean> {
   try {
-    return (await redisCli(port, 'PING')) === 'PONG';
+    return (await callOnce(port, 'PING')) === 'PONG';
   } catch {
     return false;
   }
@@ -31,11 +42,10 @@ const address = (node: unknown): string => {
 
 /** Returns `CLUSTER SLOTS` as one server reports it. */
 export async function clusterSlots(port: number): Promise<SlotRange[]> {
-  const response = await redisCli(port, '--json', 'CLUSTER', 'SLOTS');
-  const parsed: unknown = JSON.parse(response);
-  if (!Array.isArray(parsed)) throw new Error(`CLUSTER SLOTS answered ${response}`);
-  return parsed.map((range: unknown) => {
-    if (!Array.isArray(range)) throw new Error(`CLUSTER SLOTS answered ${response}`);
+  const reply = await callOnce(port, 'CLUSTER', 'SLOTS');
+  if (!Array.isArray(reply)) throw new Error(`CLUSTER SLOTS answered ${String(reply)}`);
+  return reply.map((range: unknown) => {
+    if (!Array.isArray(range)) throw new Error(`CLUSTER SLOTS answered ${String(reply)}`);
     const [first, last, leader, ...replicas] = range as unknown[];
     return {
       first: Number(first),
@@ -48,7 +58,7 @@ export async function clusterSlots(port: number): Promise<SlotRange[]> {
 
 /** Returns one field of `INFO`. */
 export async function infoField(port: number, section: string, field: string): Promise<string | undefined> {
-  const response = await redisCli(port, 'INFO', section);
+  const response = String(await callOnce(port, 'INFO', section));
   for (const line of response.split(/\r?\n/))
     if (line.startsWith(`${field}:`)) return line.slice(field.length + 1);
   return undefined;

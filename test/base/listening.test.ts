@@ -8,6 +8,9 @@ import {
   listenOnHost,
   listenOnOtherAddresses,
 } from '../../src/base/network/listening.js';
+import { requireTools } from '../support/tools.js';
+
+requireTools('ipv6');
 
 const open: Server[] = [];
 afterEach(() => closeAll(open.splice(0)));

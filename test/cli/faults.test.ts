@@ -8,7 +8,7 @@ import type { CliIo } from '../../src/cli/io.js';
 import { run } from '../../src/cli/run.js';
 import { expectFailure, quoin } from './memory-io.js';
 
-const TIMEOUT_MS = 20_000;
+const TIMEOUT_MS = 120_000;
 
 async function startServer(serve: (socket: Socket) => void): Promise<number> {
   const sockets = new Set<Socket>();

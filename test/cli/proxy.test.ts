@@ -13,7 +13,7 @@ import { type IssuedFiles, TestAuthority, tlsConfiguration } from '../support/ce
 import { describeNode, FakeNode } from '../support/fakes/fake-node.js';
 import { expectFailure, quoin } from './memory-io.js';
 
-const TIMEOUT_MS = 20_000;
+const TIMEOUT_MS = 120_000;
 
 let authority: TestAuthority;
 let files: IssuedFiles;

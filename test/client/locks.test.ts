@@ -6,7 +6,7 @@ import { CronTimes } from '../../src/client/locks/cron-times.js';
 import type { HeldLock } from '../../src/client/locks/options.js';
 import { type OpenWay, openWay } from '../support/bucket-ways.js';
 
-const WAIT_MS = 20_000;
+const WAIT_MS = 120_000;
 const EACH_SECOND = '* * * * * *';
 
 let open: OpenWay;

@@ -330,13 +330,13 @@ describe('the LMDB store', () => {
   });
 
   test('when the disk is full the commit fails with that reason, nothing of it remains, and a smaller one succeeds', () => {
-    // The shell limits the file size, so writes fail as on a full disk.
+    // The shell limits the file size, in blocks of 512 bytes, so writes fail as on a full disk.
     const script = fileURLToPath(new URL('./support/lmdb-full-disk.ts', import.meta.url));
     const run = spawnSync(
-      'bash',
+      '/bin/sh',
       [
         '-c',
-        'trap "" XFSZ; ulimit -f 2000; exec "$0" --import tsx "$1" "$2"',
+        'trap "" XFSZ; ulimit -f 4000; exec "$0" --import tsx "$1" "$2"',
         process.execPath,
         script,
         directory,

@@ -71,6 +71,24 @@ describe('a cluster', () => {
     for (let i = 0; i < 30; i++) expect(await world.run(nodes[i % 3]!, ['GET', `k${i}`])).toBe(String(i));
   });
 
+  test('keeps the leader and the term of each group in which only a follower dies and returns', async () => {
+    const world = new NodeWorld('death of a follower', 3);
+    const [first] = await world.startAll();
+    await world.pass(2000);
+    const listLeaders = () =>
+      first!.status
+        .groupStatus()
+        .map(({ leader, local }, position) => ({ position, leader, term: local?.term }));
+    const unaffected = listLeaders().filter(({ leader }) => leader === 'n1' || leader === 'n2');
+    expect(unaffected.length).toBeGreaterThan(1);
+    world.crash(2);
+    await world.pass(10 * ELECTION_TIMEOUT_MS);
+    const returned = await world.start(2);
+    await world.until('the follower serves again', () => returned.status.ready());
+    await world.pass(10 * ELECTION_TIMEOUT_MS);
+    expect(listLeaders()).toEqual(expect.arrayContaining(unaffected));
+  });
+
   test('waits out no election time-out when all start at once, for the first time or after a crash', async () => {
     const world = new NodeWorld('quick start', 3);
     const startMs = async (): Promise<number> => {

@@ -105,6 +105,8 @@ export class RecordedLoad {
   /** Begins with workers on every node. */
   static async start(fleet: Fleet, seed: string): Promise<RecordedLoad> {
     const load = new RecordedLoad(fleet, await fleet.groups(fleet.nodes[0]?.id ?? ''), seed);
+    const slot = await fleet.fetchDefaultSlot();
+    if (slot !== undefined) load.#groupOfSlot.fill(load.#groupOfSlot[slot]!);
     for (const [index] of fleet.nodes.entries())
       for (let connection = 0; connection < CONNECTIONS_PER_NODE; connection++)
         load.#workers.push(load.#work(index, connection));

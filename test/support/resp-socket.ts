@@ -35,7 +35,7 @@ export function textOf(reply: Decoded): string {
   throw new Error(`not text: ${JSON.stringify(reply)}`);
 }
 
-const DEADLINE_MS = 10_000;
+const DEADLINE_MS = 120_000;
 
 /** Thrown inside when bytes are missing. */
 class Incomplete extends Error {

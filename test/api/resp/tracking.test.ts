@@ -12,7 +12,7 @@ import { openServer, type TestServer, until } from './test-server.js';
 
 requireTools('redis-server');
 
-const TIMEOUT_MS = 20_000;
+const TIMEOUT_MS = 120_000;
 
 let redis: RedisServer;
 

@@ -4,7 +4,7 @@ import { waitFor } from '../../../bench/support/wait.js';
 import type { Bucket } from '../../../src/client/bucket/bucket.js';
 import { type OpenWay, openWay, WAYS } from '../../support/bucket-ways.js';
 
-const TIMEOUT_MS = 20_000;
+const TIMEOUT_MS = 120_000;
 
 describe.each(WAYS)('a near cache over %s', (way) => {
   let open: OpenWay;

@@ -25,7 +25,7 @@ async function serves(fleet: Fleet, id: string, key: string): Promise<void> {
 }
 
 test('a node that returns at other ports is found by the others and by clients, on IPv6 too', async () => {
-  await withFleet({ host: '::1' }, async (fleet) => {
+  await withFleet({ hasElections: true, keys: 'spread', host: '::1' }, async (fleet) => {
     const client = new Cluster([splitAddress(fleet.node('n3').resp)]);
     client.on('error', () => {});
     try {

@@ -13,7 +13,7 @@ import { createClient, createCluster } from 'redis';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { QUOIN } from '../../../bench/support/checkout.js';
 import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
-import { QuoinCluster } from '../../support/processes/local-cluster.js';
+import { QuoinCluster, STEADY_LEADERS } from '../../support/processes/local-cluster.js';
 
 /** What an application does with a cluster client. */
 interface Store {
@@ -33,7 +33,12 @@ const closers: (() => unknown)[] = [];
 beforeEach(async () => {
   directory = mkdtempSync(join(tmpdir(), 'quoin-growing-'));
   basePort = await freeBasePort(quoinPortOffsets(6));
-  cluster = await QuoinCluster.start({ nodes: 1, directory: join(directory, 'data'), basePort });
+  cluster = await QuoinCluster.start({
+    nodes: 1,
+    directory: join(directory, 'data'),
+    basePort,
+    args: STEADY_LEADERS,
+  });
 });
 
 afterEach(async () => {

@@ -21,7 +21,13 @@ import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js'
 import { SeededRandom } from '../../../sim/env/random.js';
 import { formatTableName } from '../../../src/engine/disk/table-names.js';
 import { scribble } from '../../engine/support/lmdb.js';
-import { QuoinCluster, waitFor } from '../../support/processes/local-cluster.js';
+import { metricOf } from '../../support/nodes/eventual-fleet.js';
+import {
+  type ClusterNode,
+  QuoinCluster,
+  STEADY_LEADERS,
+  waitFor,
+} from '../../support/processes/local-cluster.js';
 
 const SLOT_MB = Number(process.env.QUOIN_SLOT_MB ?? 50);
 const VALUE_BYTES = 4000;
@@ -30,6 +36,8 @@ const TIMEOUT_MS = 600_000 + 1000 * SLOT_MB;
 const FILLED_AT_ONCE = 256;
 const CLIENTS = 4;
 const PAUSE_MS = 5;
+const BASELINE_REQUESTS = 500;
+const DAMAGE_EVERY_MS = 100 * SLOT_MB;
 const LOOK_MS = 500;
 const LAG = /^nodejs_eventloop_lag_max_seconds\S* ([\d.e+-]+)$/m;
 
@@ -47,7 +55,10 @@ function contentOf(number: number, version: number): Buffer {
 }
 
 async function connect(resp: string) {
-  const client = createClient({ url: `redis://${resp}` }).withTypeMapping({
+  const client = createClient({
+    url: `redis://${resp}`,
+    socket: { connectTimeout: TIMEOUT_MS },
+  }).withTypeMapping({
     [RESP_TYPES.BLOB_STRING]: Buffer,
   });
   await client.connect();
@@ -115,7 +126,7 @@ beforeAll(async () => {
   directory = mkdtempSync(join(tmpdir(), 'quoin-large-slot-'));
   const basePort = await freeBasePort(quoinPortOffsets(4));
   // Scrubbing finds the damage. A node whose whole store is affected exits and is restarted.
-  const args = ['--restart', '--set', 'storage.scrubInterval=60s'];
+  const args = ['--restart', '--set', 'storage.scrubInterval=5s', ...STEADY_LEADERS];
   cluster = await QuoinCluster.start({ directory: join(directory, 'data'), basePort, args });
 });
 
@@ -161,6 +172,41 @@ async function groupOf(slot: number): Promise<{ readonly id: number; readonly le
   return groups.find(({ slots }) => slots.some(({ from, to }) => from <= slot && slot <= to))!;
 }
 
+/** Damages a replica, and resolves once its node has repaired records and then scrubbed the whole slot with none left damaged. */
+async function damageUntilRepaired({ dir, http }: ClusterNode, bucket: Bucket): Promise<void> {
+  const random = new SeededRandom('damage');
+  const countRepairs = async (): Promise<number> =>
+    (await metricOf(http, 'quoin_records_repaired_total')) +
+    (await metricOf(http, 'quoin_slots_repaired_total'));
+  const damage = (): number =>
+    scribble(join(dir, 'store'), `table/${formatTableName(bucket)}`, () => true, random, 20);
+  expect(await countRepairs()).toBe(0);
+  // A checkpoint in progress may replace the damaged pages, so the damage repeats until the node has met some.
+  await waitFor(
+    'a repair',
+    TIMEOUT_MS,
+    async () => {
+      if ((await countRepairs()) > 0) return true;
+      damage();
+      return undefined;
+    },
+    DAMAGE_EVERY_MS,
+  );
+  let cleanFromBytes = Number.POSITIVE_INFINITY;
+  await waitFor(
+    'scrubbing to find the slot intact',
+    TIMEOUT_MS,
+    async () => {
+      const bytes = await metricOf(http, 'quoin_scrubbed_bytes_total');
+      // The counter begins at zero when the node restarts.
+      if (bytes < cleanFromBytes || (await metricOf(http, 'quoin_damaged_records')) > 0)
+        cleanFromBytes = bytes;
+      return bytes - cleanFromBytes >= KEYS * VALUE_BYTES || undefined;
+    },
+    LOOK_MS,
+  );
+}
+
 test(
   'a slot as large as a bucket is backed up, moved, copied and repaired while clients use it',
   async () => {
@@ -194,15 +240,15 @@ test(
     };
     await measure('fill', () => clients.fill());
     const running = clients.run();
-    await measure('nothing', () => delay(10_000));
+    await measure('nothing', () =>
+      waitFor('the first requests', TIMEOUT_MS, () => clients.requests >= BASELINE_REQUESTS || undefined),
+    );
     await measure('backup', () =>
       quoin('backup', join(directory, 'backup.quoin'), '--bucket', 'large', ...url),
     );
     await measure('damage', async () => {
-      const table = `table/${formatTableName(bucket)}`;
-      expect(scribble(join(victim.dir, 'store'), table, () => true, new SeededRandom('damage'), 20)).toBe(20);
-      await delay(90_000);
-      await waitFor('the damage to be repaired', TIMEOUT_MS, () => isHealthy(3));
+      await damageUntilRepaired(victim, bucket);
+      await waitFor('all nodes to serve', TIMEOUT_MS, () => isHealthy(3));
     });
     await measure('move', async () => {
       const { id } = await groupOf(bucket.slot);

@@ -8,7 +8,7 @@ import { RecordedLoad } from '../../support/recorded-load.js';
 const ROLES = { n3: ['log', 'coordinator'] };
 
 test('two data nodes and a log replica survive the death of any one, and the loss of a disk', async () => {
-  await withFleet({ roles: ROLES }, async (fleet) => {
+  await withFleet({ hasElections: true, keys: 'spread', roles: ROLES }, async (fleet) => {
     const load = await RecordedLoad.start(fleet, '1');
     try {
       for (const id of ['n3', 'n1', 'n2']) {

@@ -9,7 +9,7 @@ const MORE = { words: ['--set', 'cluster.replicas=3'] };
 test('gets the replicas that all its nodes are configured with, and loses nothing', {
   timeout: 3 * TIMEOUT_MS,
 }, async () => {
-  await withFleet({ cluster: { replicas: 1 } }, async (fleet) => {
+  await withFleet({ keys: 'spread', hasElections: true, cluster: { replicas: 1 } }, async (fleet) => {
     const load = await RecordedLoad.start(fleet, 'more replicas');
     const restart = async (id: string): Promise<void> => {
       await load.untilWritesFlow();

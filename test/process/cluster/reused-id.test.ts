@@ -18,7 +18,7 @@ async function write(fleet: Fleet, id: string, value: string): Promise<void> {
 }
 
 test('a machine that was removed joins again under its id, and survives a kill', () =>
-  withFleet({}, async (fleet) => {
+  withFleet({ hasElections: true }, async (fleet) => {
     await write(fleet, 'n2', 'before');
     await ask(fleet, 'n1', '/v1/nodes/n2', { method: 'DELETE' });
     const { code } = await fleet.process('n2').end();

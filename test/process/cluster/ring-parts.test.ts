@@ -69,7 +69,7 @@ async function expectWhole(fleet: Fleet): Promise<void> {
 }
 
 async function withRing(work: (fleet: Fleet) => Promise<void>): Promise<void> {
-  const fleet = await Fleet.prepare(RING);
+  const fleet = await Fleet.prepare({ ...RING, hasElections: true });
   try {
     await work(fleet);
   } catch (error) {

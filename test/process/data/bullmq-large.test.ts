@@ -15,8 +15,7 @@ const TIMEOUT_MS = 1_800_000;
 async function startFleet(): Promise<Fleet> {
   const authority = new TestAuthority();
   onTestFinished(() => authority.remove());
-  const buckets = [{ name: 'default', replication: 'raft', keys: 'together' }];
-  const fleet = await Fleet.prepare({ sections: { buckets } });
+  const fleet = await Fleet.prepare({ hasElections: IS_CAMPAIGN });
   onTestFinished(() => fleet.stop());
   for (const { id } of fleet.nodes) {
     const tls = JSON.stringify({ ...authority.node(id), optional: true });

@@ -66,7 +66,11 @@ test('subscribers of every kind get the messages of all nodes, and again after o
   const sent = Array.from({ length: 100 }, (_, n) => String(n));
   for (const message of sent) expect(await publisher.publish('news', message)).toBe(4);
   for (const message of sent) expect(await nodeRedis.sPublish(ORDERS, message)).toBe(2);
-  await waitFor('all messages', 60_000, () => inboxes.every(({ length }) => length === sent.length));
+  await waitFor(
+    'all messages',
+    60_000,
+    () => inboxes.every(({ length }) => length === sent.length) || undefined,
+  );
   for (const inbox of inboxes) expect(inbox).toEqual(sent);
 
   await cluster.kill(killed);
@@ -74,6 +78,6 @@ test('subscribers of every kind get the messages of all nodes, and again after o
   await waitFor('later messages', 60_000, async () => {
     await publisher.publish('news', 'late').catch(() => {});
     await publisher.spublish(ORDERS, 'late').catch(() => {});
-    return inboxes.every((inbox) => inbox.some(isLate));
+    return inboxes.every((inbox) => inbox.some(isLate)) || undefined;
   });
 });

@@ -110,12 +110,9 @@ test('values of the greatest size unseat no leader, and small requests are answe
       leaderships(fleet),
     );
     const value = Buffer.alloc(LIMITS.maxValueBytes, 'v');
-    const slot = computeSlot(Buffer.from('large'));
-    const owner = (await groupsOf(fleet, 'n1')).find(({ slots }) =>
-      slots.some(({ from, to }) => slot >= from && slot <= to),
-    );
+    const leader = await fleet.leaderOf(await fleet.findGroup('large'), 'n1');
     // The value has to be forwarded.
-    const other = fleet.nodes.findIndex(({ id }) => id !== owner?.leader);
+    const other = fleet.nodes.findIndex(({ id }) => id !== leader);
     await besideSmallRequests('128 MiB were written', askers, async () => {
       expect(await set(writers[other]!, value)).toMatch(/^(OK|UNKNOWN )/);
       await waitFor('the value to be there', TIMEOUT_MS, async () =>
@@ -251,7 +248,7 @@ async function termOfFirst(fleet: Fleet): Promise<number | undefined> {
 test(
   'large values arrive while one node crashes and another one loses its disk',
   async () => {
-    await withFleet({ cluster: { electionTimeout: ELECTION_TIMEOUT } }, async (fleet) => {
+    await withFleet({ keys: 'spread', cluster: { electionTimeout: ELECTION_TIMEOUT } }, async (fleet) => {
       const term = await waitFor('n1 to lead its group', TIMEOUT_MS, () => termOfFirst(fleet));
       // Every second one is in the same slot: that one holds more than any message.
       const keys = Array.from(

@@ -2,15 +2,13 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import ts from 'typescript';
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { RunningProcess } from '../../../bench/support/processes.js';
-import { redisCli } from '../../../bench/support/redis-cli.js';
+import { callOnce } from '../../../bench/support/redis-cli.js';
 import type { Bucket, Client } from '../../../src/client/index.js';
 import { cleanUp, connect, end, ROOT, run, TIMEOUT_MS } from '../../support/processes/applications.js';
-import { QuoinCluster, waitFor } from '../../support/processes/local-cluster.js';
-import { requireTools } from '../../support/tools.js';
-
-requireTools('redis-cli');
+import { type QuoinCluster, waitFor } from '../../support/processes/local-cluster.js';
+import { beforeAllWithCluster } from '../../support/processes/shared-cluster.js';
 
 /** Far longer than a test waits: a lock that passes on earlier did not wait for the end of a lease. */
 const ENDLESS_MS = 3_600_000;
@@ -19,8 +17,8 @@ let cluster: QuoinCluster;
 let client: Client;
 let bucket: Bucket;
 
-beforeAll(async () => {
-  cluster = await QuoinCluster.start({ args: ['--set', 'buckets[0].keys=together'] });
+beforeAllWithCluster((shared) => {
+  cluster = shared;
 });
 beforeEach(() => {
   client = connect({ nodes: cluster.nodes.map(({ http }) => `http://${http}`) });
@@ -30,7 +28,6 @@ afterEach(async () => {
   client.close();
   await cleanUp();
 });
-afterAll(() => cluster?.stop());
 
 /** Runs a program with a `bucket`; resolves when it has printed a line. */
 async function program(code: string, line: string): Promise<RunningProcess> {
@@ -49,7 +46,7 @@ async function program(code: string, line: string): Promise<RunningProcess> {
 /** Holders register with a node in the background. Resolves when this many have registered. */
 async function untilShown(holders: number): Promise<void> {
   await waitFor('nodes to know of the holders', TIMEOUT_MS, async () => {
-    const lists = await Promise.all(cluster.respPorts().map((port) => redisCli(port, 'CLIENT', 'LIST')));
+    const lists = await Promise.all(cluster.respPorts().map((port) => callOnce(port, 'CLIENT', 'LIST')));
     return lists.join('\n').split('cmd=quoin.hold').length > holders ? true : undefined;
   });
 }

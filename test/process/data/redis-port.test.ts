@@ -21,7 +21,7 @@ async function rejection(url: string, ...words: readonly string[]): Promise<stri
 const urlsOf = (fleet: Fleet): string[] => fleet.nodes.map(({ resp }) => `redis://${resp}`);
 
 test('get, put, del and scan need the Redis port alone, and survive a dead node', async () => {
-  await withFleet({ httpHost: '127.0.0.2' }, async (fleet) => {
+  await withFleet({ hasElections: true, keys: 'spread', httpHost: '127.0.0.2' }, async (fleet) => {
     const urls = urlsOf(fleet);
     // One key from each node's slots.
     const keys = ['a', 'b', 'c'];

@@ -15,7 +15,7 @@ const SECTIONS = {
 const EVERYBODY = ['n1', 'n2', 'n3'];
 
 test('under load, and beside buckets of other engines, with everybody killed at once', async () => {
-  await withFleet({ sections: SECTIONS }, async (fleet) => {
+  await withFleet({ hasElections: true, sections: SECTIONS }, async (fleet) => {
     const url = `redis://${fleet.node('n1').resp}`;
     for (const replication of ['raft', 'quorum']) {
       const words = ['bucket', 'create', `lsm-${replication}`, '--replication', replication];

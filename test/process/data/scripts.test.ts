@@ -27,8 +27,11 @@ async function connectToFollower(): Promise<{ client: RespClient; leader: string
 }
 
 beforeAll(async () => {
-  const buckets = [{ name: 'default', replication: 'raft', keys: 'together' }];
-  fleet = await Fleet.prepare({ sections: { buckets, limits: { scriptTimeout: '10s' } } });
+  // The election timeout outlasts the delays of a busy machine, but not an endless script.
+  fleet = await Fleet.prepare({
+    cluster: { electionTimeout: '3s' },
+    sections: { limits: { scriptTimeout: '10s' } },
+  });
   await startNodes(fleet.nodes.map(({ id }) => id));
   await fleet.untilPreferredLeaders();
 });

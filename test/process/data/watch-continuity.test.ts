@@ -16,7 +16,7 @@ let fleet: Fleet;
 let client: Client;
 
 beforeAll(async () => {
-  fleet = await Fleet.prepare({ nodes: 4 });
+  fleet = await Fleet.prepare({ keys: 'spread', nodes: 4 });
   const join = FOUNDERS.map((id) => fleet.node(id).grpc);
   for (const { id, configuration, configurationPath } of fleet.nodes) {
     // The fourth node gets few slots, because each move takes time.

@@ -41,7 +41,7 @@ let client: Client;
 const ended: (() => void)[] = [];
 
 beforeAll(async () => {
-  fleet = await Fleet.start();
+  fleet = await Fleet.start({ keys: 'spread', hasElections: true });
   client = connect({ nodes: fleet.nodes.map(({ http }) => `http://${http}`) });
 });
 

@@ -50,6 +50,8 @@ async function serveWitness(): Promise<number> {
 
 beforeAll(async () => {
   fleet = await Fleet.start({
+    // Each node then leads some keys and forwards others.
+    keys: 'spread',
     sections: { limits: { maxKeyBytes: MAX_KEY_BYTES, maxValueBytes: MAX_VALUE_BYTES } },
   });
 });

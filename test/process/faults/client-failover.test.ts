@@ -1,10 +1,18 @@
 /** `quoin/client` on real nodes, one of which is killed while many calls are in flight. */
 import { expect, test } from 'vitest';
-import { QuoinCluster } from '../../../bench/support/quoin-cluster.js';
+import type { QuoinCluster } from '../../../bench/support/quoin-cluster.js';
 import { type Bucket, connect } from '../../../src/client/index.js';
+import { leaderOfKey } from '../../support/processes/local-cluster.js';
+import { beforeAllWithCluster } from '../../support/processes/shared-cluster.js';
 
 const WRITERS = 20;
 const STEPS = 50;
+
+let cluster: QuoinCluster;
+
+beforeAllWithCluster((shared) => {
+  cluster = shared;
+});
 
 /** Counts on a key of its own: no other client writes it, so no comparison may fail. */
 async function count(bucket: Bucket, key: string, onStep: () => void): Promise<void> {
@@ -25,12 +33,12 @@ async function replace(bucket: Bucket, key: string): Promise<void> {
 }
 
 test('no call fails and no write happens twice when a node is killed', async () => {
-  const cluster = await QuoinCluster.start();
   const client = connect({ nodes: [`http://${cluster.nodes[0]!.http}`] });
+  const leader = await leaderOfKey(cluster, 'count:0');
   let steps = 0;
   let killed: Promise<void> | undefined;
   const killOnce = (): void => {
-    if (++steps > (WRITERS * STEPS) / 4) killed ??= cluster.kill(cluster.nodes[1]!);
+    if (++steps > (WRITERS * STEPS) / 4) killed ??= cluster.kill(leader);
   };
   try {
     await Promise.all(
@@ -43,6 +51,5 @@ test('no call fails and no write happens twice when a node is killed', async () 
     await killed;
   } finally {
     client.close();
-    await cluster.stop();
   }
 });

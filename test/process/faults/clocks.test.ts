@@ -70,7 +70,7 @@ async function expectKeysToLive(client: RespClient, name: string): Promise<void>
 }
 
 test('keys expire in time and writes go on when all clocks are set back, also after a restart', async () => {
-  const fleet = await Fleet.prepare({ sections: { buckets: BUCKETS } });
+  const fleet = await Fleet.prepare({ hasElections: true, sections: { buckets: BUCKETS } });
   try {
     const clocks = new ClockFleet(fleet);
     for (const { id } of fleet.nodes) clocks.start(id);

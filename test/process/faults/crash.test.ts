@@ -53,7 +53,7 @@ const DEATHS: readonly Death[] = [
 
 /** Starts a fleet under load. Both stop with the test, and print their output if it fails. */
 async function startLoaded(options: FleetOptions): Promise<{ fleet: Fleet; load: RecordedLoad }> {
-  const fleet = await Fleet.start(options);
+  const fleet = await Fleet.start({ ...options, hasElections: true });
   onTestFinished(() => fleet.stop());
   const load = await RecordedLoad.start(fleet, SEED);
   onTestFinished(async ({ task }) => {
@@ -72,10 +72,10 @@ async function expectNothingLost({ fleet, load }: Pick<Scene, 'fleet' | 'load'>)
   await load.check();
 }
 
-test(
-  'deaths of leaders, followers, majorities and everybody in turn lose nothing',
-  async () => {
-    const { fleet, load } = await startLoaded({});
+test.each(['together', 'spread'] as const)(
+  'deaths of leaders, followers, majorities and everybody in turn lose nothing, with keys %s',
+  async (keys) => {
+    const { fleet, load } = await startLoaded({ keys });
     const random = new SeededRandom(`${SEED}/turns`);
     for (let kills = 0; kills < KILLS; kills++) {
       const group = random.pick(load.dataGroups());

@@ -137,7 +137,7 @@ test(
   'changed bytes in the files of all nodes, and an empty directory, cost no answer and no write',
   async () => {
     const sections = { storage: { checkpointInterval: '200ms' }, buckets: BUCKETS };
-    await withFleet({ sections }, async (fleet) => {
+    await withFleet({ hasElections: true, sections }, async (fleet) => {
       const random = new SeededRandom(process.env.QUOIN_SEED ?? 'damage');
       const clients = new Clients(fleet);
       const ids = fleet.nodes.map(({ id }) => id);

@@ -31,7 +31,7 @@ const PHASES: readonly Phase[] = [
 ];
 
 test('a network that is late, slow, cut into pieces, reset or silent loses nothing', async () => {
-  const fleet = await Fleet.prepare({ hostBehindProxies: HOST_OF_NODES });
+  const fleet = await Fleet.prepare({ keys: 'spread', hasElections: true, hostBehindProxies: HOST_OF_NODES });
   onTestFinished(() => fleet.stop());
   const proxies = new Map<string, readonly FaultProxy[]>();
   for (const { id, resp, grpc } of fleet.nodes) {

@@ -45,39 +45,42 @@ async function fillUp(fleet: Fleet): Promise<void> {
 test('a node whose disk is full leaves writes to the others, and catches up by itself when there is room', async () => {
   const disk = await makeSmallDisk(DISK_MEGABYTES);
   try {
-    await withFleet({ dataDirectories: { [VICTIM]: join(disk.directory, 'data') } }, async (fleet) => {
-      if (disk.wrapper.length > 0) {
-        fleet.process(VICTIM).signal('SIGTERM');
-        await fleet.process(VICTIM).end();
-        fleet.startNode(VICTIM, { wrapper: disk.wrapper });
-        await fleet.untilReady();
-      }
-      const load = await RecordedLoad.start(fleet, 'full disk');
-      await load.untilWritesFlow();
-      await fillUp(fleet);
-      await waitFor('the others to lead', TIMEOUT_MS, async () =>
-        (await fleet.groups('n1')).every(({ leader }) => leader !== null && leader !== VICTIM)
-          ? true
-          : undefined,
-      );
-      await load.untilWritesFlow();
-      load.nextRound();
-      const client = await connectRealClient('ioredis', portOf(fleet.node(VICTIM).resp));
-      expect(await client.call('SET', 'small', '1')).toBe('OK');
-      expect(await client.call('GET', 'small')).toBe('1');
-      client.close();
+    await withFleet(
+      { hasElections: true, keys: 'spread', dataDirectories: { [VICTIM]: join(disk.directory, 'data') } },
+      async (fleet) => {
+        if (disk.wrapper.length > 0) {
+          fleet.process(VICTIM).signal('SIGTERM');
+          await fleet.process(VICTIM).end();
+          fleet.startNode(VICTIM, { wrapper: disk.wrapper });
+          await fleet.untilReady();
+        }
+        const load = await RecordedLoad.start(fleet, 'full disk');
+        await load.untilWritesFlow();
+        await fillUp(fleet);
+        await waitFor('the others to lead', TIMEOUT_MS, async () =>
+          (await fleet.groups('n1')).every(({ leader }) => leader !== null && leader !== VICTIM)
+            ? true
+            : undefined,
+        );
+        await load.untilWritesFlow();
+        load.nextRound();
+        const client = await connectRealClient('ioredis', portOf(fleet.node(VICTIM).resp));
+        expect(await client.call('SET', 'small', '1')).toBe('OK');
+        expect(await client.call('GET', 'small')).toBe('1');
+        client.close();
 
-      await disk.grow(fleet.process(VICTIM).pid);
-      await waitFor('room on the disk', TIMEOUT_MS, async () =>
-        (await diskState(fleet)) === 'full' ? undefined : true,
-      );
-      await waitFor('the node to lead again', TIMEOUT_MS, async () =>
-        (await fleet.groups('n1')).some(({ leader }) => leader === VICTIM) ? true : undefined,
-      );
-      await load.untilWritesFlow();
-      await load.stop();
-      await load.check();
-    });
+        await disk.grow(fleet.process(VICTIM).pid);
+        await waitFor('room on the disk', TIMEOUT_MS, async () =>
+          (await diskState(fleet)) === 'full' ? undefined : true,
+        );
+        await waitFor('the node to lead again', TIMEOUT_MS, async () =>
+          (await fleet.groups('n1')).some(({ leader }) => leader === VICTIM) ? true : undefined,
+        );
+        await load.untilWritesFlow();
+        await load.stop();
+        await load.check();
+      },
+    );
   } finally {
     await disk.remove();
   }

@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
-import { computeSlot } from '../../../src/base/slots.js';
 import { Fleet, portOf, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { connectRealClient, type RealClient } from '../../support/processes/real-clients.js';
 
@@ -21,7 +20,7 @@ async function startFleet(): Promise<Fleet> {
     sections: {
       storage: { syncStrategy: 'background' },
       buckets: [
-        { name: 'default', replication: 'raft', engine: 'lmdb', keys: 'spread' },
+        { name: 'default', replication: 'raft', engine: 'lmdb', keys: 'together' },
         { name: 'eventual', replication: 'quorum', engine: 'memory', n: 3, r: 2, w: 2 },
       ],
     },
@@ -49,10 +48,7 @@ test('while the disk of a leader hangs, every node takes reads and writes of its
   const fleet = await startFleet();
   try {
     await fleet.untilReady();
-    const slot = computeSlot(Buffer.from(KEY));
-    const group = (await fleet.groups('n1')).find(({ slots }) =>
-      slots.some(({ from, to }) => from <= slot && slot <= to),
-    )!.id;
+    const group = await fleet.findGroup(KEY);
     const hung = await fleet.leaderOf(group, 'n1');
     const clients = await Promise.all(
       fleet.nodes.map(({ resp }) => connectRealClient('ioredis', portOf(resp))),

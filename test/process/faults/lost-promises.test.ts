@@ -11,7 +11,7 @@ import { Fleet, TIMEOUT_MS } from '../../support/processes/fleet.js';
 let fleet: Fleet;
 
 beforeAll(async () => {
-  fleet = await Fleet.start();
+  fleet = await Fleet.start({ hasElections: true });
 });
 
 afterAll(async () => {

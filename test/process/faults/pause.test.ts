@@ -77,7 +77,7 @@ describe.each([
   { reads: 'under a lease', leaseReads: true },
 ])('reads $reads', ({ leaseReads }) => {
   test('are never stale after their leader was paused for longer than an election', async () => {
-    await withFleet({ cluster: { leaseReads } }, async (fleet) => {
+    await withFleet({ hasElections: true, cluster: { leaseReads } }, async (fleet) => {
       const load = await RecordedLoad.start(fleet, `pause, leases ${leaseReads}`);
       await load.untilWritesFlow();
       for (const [round, group] of load.dataGroups().slice(0, effort(1)).entries()) {

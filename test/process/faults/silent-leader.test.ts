@@ -3,7 +3,6 @@
  * far too long here to explain how soon writes continue.
  */
 import { expect, test } from 'vitest';
-import { computeSlot } from '../../../src/base/slots.js';
 import { type Fleet, portOf, withFleet } from '../../support/processes/fleet.js';
 import { connectRealClient } from '../../support/processes/real-clients.js';
 
@@ -13,11 +12,7 @@ const KEYS = ['a', 'b', 'c'];
 
 /** Pauses the node that leads a key's group; returns how long a write to the key takes then. */
 async function waitForPausedLeader(fleet: Fleet, key: string): Promise<number> {
-  const slot = computeSlot(Buffer.from(key));
-  const owner = (await fleet.groups('n1')).find(({ slots }) =>
-    slots.some(({ from, to }) => from <= slot && slot <= to),
-  );
-  const leader = await fleet.leaderOf(owner?.id ?? 0, 'n1');
+  const leader = await fleet.leaderOf(await fleet.findGroup(key), 'n1');
   const witness = fleet.nodes.find(({ id }) => id !== leader)!;
   const client = await connectRealClient('node-redis', portOf(witness.resp));
   expect(await client.call('SET', key, 'before')).toBe('OK');

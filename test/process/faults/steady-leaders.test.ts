@@ -1,14 +1,19 @@
 /**
  * Events that must not change leadership: the death of a follower, endless scripts, and an application that blocks its event loop
- * beside embedded nodes. Load alone can unseat a leader, so this file has the machine to itself.
+ * beside embedded nodes. The election timeout outlasts the delays of a busy machine, and each disturbance outlasts the timeout.
+ * `test/node/scripts.test.ts` and `node.test.ts` prove the first two with short timers, in virtual time.
  */
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
 import { parseAddress } from '../../../src/base/network/address.js';
 import { cleanUp, connect, end, run, TIMEOUT_MS } from '../../support/processes/applications.js';
-import { type Fleet, withFleet } from '../../support/processes/fleet.js';
+import { Fleet, withFleet } from '../../support/processes/fleet.js';
 import { RecordedLoad } from '../../support/recorded-load.js';
 import { RespClient } from '../../support/resp-client.js';
+
+const CLUSTER = { electionTimeout: '3s' };
+/** Followers whose heartbeats were late wait for up to two election timeouts. */
+const DISTURBANCE_MS = 7000;
 
 afterEach(cleanUp);
 
@@ -24,43 +29,46 @@ async function runLongScripts({ nodes }: Fleet): Promise<void> {
 }
 
 test('neither endless scripts nor the death of a follower move the leadership of a group', async () => {
-  await withFleet({ sections: { limits: { scriptTimeout: '1s' } } }, async (fleet) => {
-    await fleet.untilPreferredLeaders();
-    const load = await RecordedLoad.start(fleet, 'death of a follower');
-    await load.untilWritesFlow();
-    const [group = 1] = load.dataGroups();
-    const leader = await fleet.leaderOf(group, 'n1');
-    const termOf = async (): Promise<number | undefined> =>
-      (await fleet.groups(leader)).find(({ id }) => id === group)?.local?.term;
-    const term = await termOf();
-    await runLongScripts(fleet);
-    expect(await termOf()).toBe(term);
-    const follower = fleet.nodes.find(({ id }) => id !== leader)!.id;
-    await fleet.kill(follower);
-    await load.untilWritesFlow();
-    fleet.startNode(follower);
-    await fleet.untilReady();
-    expect(await fleet.leaderOf(group, leader)).toBe(leader);
-    expect(await termOf()).toBe(term);
-    await load.untilWritesFlow();
-    await load.stop();
-    await load.check();
-  });
+  await withFleet(
+    { cluster: CLUSTER, sections: { limits: { scriptTimeout: `${DISTURBANCE_MS}ms` } } },
+    async (fleet) => {
+      await fleet.untilPreferredLeaders();
+      const load = await RecordedLoad.start(fleet, 'death of a follower');
+      await load.untilWritesFlow();
+      const [group = 1] = load.dataGroups();
+      const leader = await fleet.leaderOf(group, 'n1');
+      const termOf = async (): Promise<number | undefined> =>
+        (await fleet.groups(leader)).find(({ id }) => id === group)?.local?.term;
+      const term = await termOf();
+      await runLongScripts(fleet);
+      expect(await termOf()).toBe(term);
+      const follower = fleet.nodes.find(({ id }) => id !== leader)!.id;
+      await fleet.kill(follower);
+      await load.untilWritesFlow();
+      fleet.startNode(follower);
+      await fleet.untilReady();
+      expect(await fleet.leaderOf(group, leader)).toBe(leader);
+      expect(await termOf()).toBe(term);
+      await load.untilWritesFlow();
+      await load.stop();
+      await load.check();
+    },
+  );
 });
 
 describe('an application that blocks its own loop', () => {
-  /** Starts a cluster, then blocks its loop for three seconds whenever it is told to, and says when. */
-  const APPLICATION = `
-    import { startCluster } from 'quoin';
-    const cluster = await startCluster();
-    console.log(JSON.stringify({ http: cluster.nodes.map((node) => node.addresses.http) }));
+  /** Starts a cluster, then blocks its loop whenever it is told to, and says when. */
+  const writeApplication = (options: readonly object[]): string => `
+    import { startNode } from 'quoin';
+    const nodes = await Promise.all(${JSON.stringify(options)}.map((one) => startNode(one)));
+    console.log(JSON.stringify({ http: nodes.map((node) => node.addresses.http) }));
     process.stdin.on('data', async (word) => {
-      if (String(word).trim() !== 'block') return cluster.stop().then(() => process.stdin.destroy());
-      const until = Date.now() + 3000;
+      if (String(word).trim() !== 'block') return Promise.all(nodes.map((node) => node.stop())).then(() => process.stdin.destroy());
+      const until = Date.now() + ${DISTURBANCE_MS};
       process.stdout.write('blocked\\n');
       let turns = 0;
       while (Date.now() < until) turns++;
-      await cluster.bucket().set('after', String(turns));
+      await nodes[0].bucket().set('after', String(turns));
       process.stdout.write('unblocked\\n');
     });`;
 
@@ -107,7 +115,14 @@ describe('an application that blocks its own loop', () => {
   }
 
   test('moves no leadership, and the nodes answer others meanwhile', async () => {
-    const application = await run(APPLICATION);
+    const fleet = await Fleet.prepare({ cluster: CLUSTER });
+    onTestFinished(() => fleet.stop());
+    const options = fleet.nodes.map(({ configuration: { node, listen, cluster } }) => ({
+      node,
+      listen,
+      cluster,
+    }));
+    const application = await run(writeApplication(options));
     const line = await application.line((text) => text.startsWith('{'), TIMEOUT_MS);
     const { http } = JSON.parse(line) as { readonly http: readonly string[] };
     const before = await settled(http);

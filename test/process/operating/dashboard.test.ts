@@ -30,7 +30,7 @@ async function command(words: readonly string[], input?: string): Promise<string
 }
 
 beforeAll(async () => {
-  [fleet, browser] = await Promise.all([Fleet.start(), launchBrowser()]);
+  [fleet, browser] = await Promise.all([Fleet.start({ hasElections: true }), launchBrowser()]);
   page = await browser.newPage();
   page.setDefaultTimeout(TIMEOUT_MS);
   page.on('pageerror', (error) => issues.push(error.message));

@@ -7,7 +7,7 @@ import { TestAuthority } from '../../support/certificates.js';
 import { TIMEOUT_MS, withFleet } from '../../support/processes/fleet.js';
 
 test('a running cluster moves to TLS one node after the other, and its clients notice nothing', async () => {
-  await withFleet({}, async (fleet) => {
+  await withFleet({ hasElections: true }, async (fleet) => {
     const authority = new TestAuthority();
     const restart = async (id: string, isOptional: boolean): Promise<void> => {
       const { cert, key, ca } = authority.node(id);

@@ -7,7 +7,7 @@ const WRITERS = 3;
 
 test('the next node can be killed once the one before is ready again: no write fails, in buckets of each replication', async () => {
   const buckets = BUCKETS.map((replication) => ({ name: replication, replication }));
-  await withFleet({ sections: { buckets } }, async (fleet) => {
+  await withFleet({ hasElections: true, sections: { buckets } }, async (fleet) => {
     let isOver = false;
     let [turn, written] = [0, 0];
     /** Requests that each node has not answered. */

@@ -20,7 +20,7 @@ async function connect(fleet: Fleet, id: string, bucket = 'default'): Promise<Re
 
 describe('SHUTDOWN', () => {
   test('ends a node cleanly, loses nothing that was acknowledged, and stops nobody else', async () => {
-    await withFleet({ sections: { buckets: BUCKETS } }, async (fleet) => {
+    await withFleet({ hasElections: true, sections: { buckets: BUCKETS } }, async (fleet) => {
       const leader = await fleet.leaderOf(1, 'n1');
       const [linearizable, eventual] = [
         await connect(fleet, leader),
@@ -66,7 +66,7 @@ describe('SHUTDOWN', () => {
 
   test('ends its connection with the process: the directory can be removed, and the node started again', async () => {
     const bucket = { name: 'large', replication: 'raft', engine: 'rocksdb' };
-    await withFleet({ sections: { buckets: [...BUCKETS, bucket] } }, async (fleet) => {
+    await withFleet({ hasElections: true, sections: { buckets: [...BUCKETS, bucket] } }, async (fleet) => {
       const client = await connect(fleet, 'n1', bucket.name);
       await Promise.all(Array.from({ length: WRITES }, (_, i) => client.call('SET', `k${i}`, `v${i}`)));
       const { dataDirectory } = fleet.node('n1');

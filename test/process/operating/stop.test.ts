@@ -33,7 +33,7 @@ describe('a start that is interrupted', () => {
   );
 
   test('while it waits for other nodes, ends cleanly', async () => {
-    const fleet = await Fleet.prepare();
+    const fleet = await Fleet.prepare({ hasElections: true });
     try {
       const alone = fleet.startNode('n1');
       await waitFor('the node to wait', TIMEOUT_MS, async () => {
@@ -51,7 +51,7 @@ describe('a start that is interrupted', () => {
 });
 
 test('SIGTERM to one node after the other, then to all at once, ends each cleanly and loses nothing', async () => {
-  await withFleet({}, async (fleet) => {
+  await withFleet({ hasElections: true }, async (fleet) => {
     const load = await RecordedLoad.start(fleet, 'restarts');
     const restart = async (ids: readonly string[]): Promise<void> => {
       await load.untilWritesFlow();

@@ -15,7 +15,12 @@ const TOO_LOW = `command 'quoin.next' needs level ${NEXT_LEVEL}, and the cluster
 
 test('a command of the next release is refused until the level has risen; then the older one refuses the directory', async () => {
   const nextQuoin = join(await buildNextRelease(), 'bin', 'quoin');
-  const fleet = await Fleet.prepare({ nodes: 2, cluster: { raiseLevelAfter: 'never' } });
+  const fleet = await Fleet.prepare({
+    hasElections: true,
+    keys: 'spread',
+    nodes: 2,
+    cluster: { raiseLevelAfter: 'never' },
+  });
   onTestFinished(() => fleet.stop());
   let nextOutput = '';
   const startNext = (id: string): ReturnType<typeof spawn> => {

@@ -104,7 +104,7 @@ async function openTwice(
   fill: (directory: string) => void,
   read: (reader: Reader, fleet: Fleet) => Promise<void>,
 ): Promise<void> {
-  const fleet = await Fleet.prepare(options);
+  const fleet = await Fleet.prepare({ hasElections: true, ...options });
   try {
     fill(fleet.directory);
     for (const start of ['first', 'second']) {

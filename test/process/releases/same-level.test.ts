@@ -17,6 +17,7 @@ const WRITE = `
 
 test('a cluster of 0.4.0 is updated node by node and goes back, after a crash of each node', async () => {
   const fleet = await Fleet.prepare({
+    hasElections: true,
     cluster: { raiseLevelAfter: 'never' },
     sections: { buckets: [{ name: 'default', keys: 'together' }] },
   });

@@ -144,7 +144,11 @@ async function startWorkloads(): Promise<void> {
 }
 
 beforeAll(async () => {
-  fleet = await Fleet.prepare({ cluster: { raiseLevelAfter: '0s' }, sections: { buckets: BUCKETS } });
+  fleet = await Fleet.prepare({
+    hasElections: true,
+    cluster: { raiseLevelAfter: '0s' },
+    sections: { buckets: BUCKETS },
+  });
   earlier = unpackRelease('0.3.0', join(fleet.directory, 'earlier'));
   next = readRelease(ROOT);
   application = await buildProgram(new URL('../programs/embedding-application.ts', import.meta.url));

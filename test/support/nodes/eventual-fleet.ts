@@ -22,6 +22,7 @@ export interface EventualFleetOptions {
 export function eventualFleet({ names = [EVENTUAL], bucket, quorum }: EventualFleetOptions): FleetOptions {
   const eventual = { replication: 'quorum', engine: 'memory', n: 3, r: 2, w: 2, ...bucket };
   return {
+    hasElections: true,
     sections: {
       buckets: [
         { name: 'default', replication: 'raft', engine: 'memory' },

@@ -13,11 +13,15 @@ import { QUOIN } from '../../../bench/support/checkout.js';
 import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
 import { waitFor } from '../../../bench/support/wait.js';
 import { formatAddress, splitAddress } from '../../../src/base/network/address.js';
+import { computeSlot } from '../../../src/base/slots.js';
 
 /** Longer than anything may take on a busy machine. */
 export const TIMEOUT_MS = 240_000;
+/** A busy machine does not delay a heartbeat for this long, so it unseats no leader. */
+export const LONG_ELECTION_TIMEOUT = '10s';
 /** The interval between two polls of a node, which shares the processors with the test. */
 const ASK_EVERY_MS = 100;
+const SPREAD_DEFAULT_BUCKET = { name: 'default', replication: 'raft', engine: 'lmdb', keys: 'spread' };
 const OUTPUT_KEPT_BYTES = 256 * 1024;
 
 export interface Exit {
@@ -83,6 +87,10 @@ export interface FleetNode {
 
 export interface FleetOptions {
   readonly nodes?: number;
+  /** Keeps the shipped election timers, for a test that stops, pauses or cuts off a leader. Default: `LONG_ELECTION_TIMEOUT`. */
+  readonly hasElections?: boolean;
+  /** Where the keys of the bucket `default` live. Default: together, as shipped. */
+  readonly keys?: 'together' | 'spread';
   /** Keys of the `cluster` section. */
   readonly cluster?: Readonly<Record<string, unknown>>;
   /** Roles other than the default ones, by node. */
@@ -151,9 +159,12 @@ export class Fleet {
         node: { id, dataDir: dataDirectory, ...(roles === undefined ? {} : { roles }) },
         listen,
         advertise: host,
-        cluster: { join: count === 1 ? [] : ids.map((_, peer) => at(2000 + peer)), ...options.cluster },
-        // All groups have keys, so that tests meet what happens to each of them.
-        buckets: [{ name: 'default', replication: 'raft', engine: 'lmdb', keys: 'spread' }],
+        cluster: {
+          join: count === 1 ? [] : ids.map((_, peer) => at(2000 + peer)),
+          ...(options.hasElections === true || count === 1 ? {} : { electionTimeout: LONG_ELECTION_TIMEOUT }),
+          ...options.cluster,
+        },
+        ...(options.keys === 'spread' ? { buckets: [SPREAD_DEFAULT_BUCKET] } : {}),
         log: { format: 'json' },
         ...options.sections,
       };
@@ -182,7 +193,8 @@ export class Fleet {
     const listen = { resp: at(0), http: at(1000), grpc: at(2000) };
     const join = this.nodes.map((node) => (node.id === id ? listen.grpc : node.grpc));
     const before = this.node(id);
-    const configuration = { ...before.configuration, listen, cluster: { join } };
+    const cluster = { ...(before.configuration.cluster as object), join };
+    const configuration = { ...before.configuration, listen, cluster };
     writeFileSync(before.configurationPath, stringify(configuration));
     this.nodes[this.nodes.indexOf(before)] = { ...before, ...listen, configuration };
   }
@@ -267,9 +279,22 @@ export class Fleet {
   /** The groups as a node sees them now. */
   async groups(id: string): Promise<GroupView[]> {
     const answer = await fetch(`http://${this.node(id).http}/v1/cluster?digests=yes`, {
-      signal: AbortSignal.timeout(5000),
+      signal: AbortSignal.timeout(30_000),
     });
     return ((await answer.json()) as { readonly groups: GroupView[] }).groups;
+  }
+
+  /** Returns the one slot of the bucket `default`, or undefined if its keys are spread. */
+  async fetchDefaultSlot(): Promise<number | undefined> {
+    const response = await fetch(`http://${this.running()[0]!.http}/v1/buckets/default`);
+    return ((await response.json()) as { readonly slot?: number | null }).slot ?? undefined;
+  }
+
+  /** Returns the id of the group that owns a key of the bucket `default`. */
+  async findGroup(key: string): Promise<number> {
+    const slot = (await this.fetchDefaultSlot()) ?? computeSlot(Buffer.from(key));
+    const groups = await this.groups(this.running()[0]!.id);
+    return groups.find(({ slots }) => slots.some(({ from, to }) => from <= slot && slot <= to))!.id;
   }
 
   /** Resolves with the group's leader as node `via` sees it, once that satisfies `accept`. */

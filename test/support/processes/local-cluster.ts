@@ -6,6 +6,10 @@
 import { type ClusterNode, parsePort, QuoinCluster } from '../../../bench/support/quoin-cluster.js';
 import { waitFor } from '../../../bench/support/wait.js';
 import { computeSlot } from '../../../src/base/slots.js';
+import { LONG_ELECTION_TIMEOUT } from './fleet.js';
+
+/** Options of `quoin up` for a test in which no leader fails. */
+export const STEADY_LEADERS = ['--set', `cluster.electionTimeout=${LONG_ELECTION_TIMEOUT}`];
 
 export { type ClusterNode, parsePort, QuoinCluster, waitFor };
 

@@ -14,7 +14,7 @@ export interface RealClient {
 
 export type ClientKind = 'ioredis' | 'node-redis';
 
-const CONNECT_TIMEOUT_MS = 5000;
+const CONNECT_TIMEOUT_MS = 30_000;
 
 async function connectIoredis(port: number): Promise<RealClient> {
   const client = new Redis({

@@ -1,7 +1,7 @@
 /**
- * One cluster of three real nodes for the files of `SHARED_CLUSTER_FILES` (`test/tiers.ts`), which run one after the other in one worker.
- * Each file keeps its keys in buckets that no other file uses, and restores the settings that it changes. It may kill nodes with
- * `cluster.kill`: they are restarted before the next file.
+ * One cluster of three real nodes with the shipped defaults, for all files that one worker runs. Each file uses keys or buckets that
+ * no other file uses, and restores the settings that it changes. It may kill nodes with `cluster.kill`: they are restarted before
+ * the next file.
  */
 import { expect, test } from 'vitest';
 import { respondsToPing } from '../../../bench/support/redis-cli.js';
