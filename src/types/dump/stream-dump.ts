@@ -67,10 +67,10 @@ function writeBlock(writer: ByteWriter, entries: readonly StoredStreamEntry[]): 
   ]);
 }
 
-function writeGroup(writer: ByteWriter, group: DumpedGroup): void {
+function writeGroup(writer: ByteWriter, group: DumpedGroup, hasCounters: boolean): void {
   writeStrings(writer, [group.name]);
   writeId(writer, group.lastId);
-  writeLong(writer, group.entriesRead);
+  if (hasCounters) writeLong(writer, group.entriesRead);
   writeLength(writer, group.pending.length);
   for (const { id, deliveredAtMs, deliveries } of group.pending) {
     writer.raw(encodeStreamId(id));
@@ -92,10 +92,14 @@ export function writeStream(writer: ByteWriter, stream: DumpedStream): void {
   for (let at = 0; at < entries.length; at += BLOCK_ENTRIES)
     writeBlock(writer, entries.slice(at, at + BLOCK_ENTRIES));
   writeLength(writer, entries.length);
-  for (const id of [stream.lastId, stream.firstId, stream.maxDeletedId]) writeId(writer, id);
-  writeLong(writer, stream.entriesAdded);
+  writeId(writer, stream.lastId);
+  const hasCounters = stream.lacksCounters !== true;
+  if (hasCounters) {
+    for (const id of [stream.firstId, stream.maxDeletedId]) writeId(writer, id);
+    writeLong(writer, stream.entriesAdded);
+  }
   writeLength(writer, stream.groups.length);
-  for (const group of stream.groups) writeGroup(writer, group);
+  for (const group of stream.groups) writeGroup(writer, group, hasCounters);
 }
 
 type Delivery = Omit<PendingEntry, 'owner'>;
@@ -122,6 +126,8 @@ export interface DumpedStream {
   readonly maxDeletedId: StreamId;
   readonly entriesAdded: bigint;
   readonly groups: readonly DumpedGroup[];
+  /** The stream is read from, or written in, edition 1, which lacks the greatest deleted id and the counts of added and read entries. */
+  readonly lacksCounters?: true;
 }
 
 function check(condition: boolean, what: string): asserts condition {
@@ -276,5 +282,6 @@ export function readStream(reader: DumpReader, edition: number): DumpedStream {
   const entriesAdded = edition >= 2 ? reader.long() : BigInt(entries.length);
   const groups = readNamed(reader, (name) => readGroup(reader, name, edition));
   if (edition >= 4) skipIdempotencyRecords(reader);
-  return { entries, firstId: entries[0]?.id ?? 0n, lastId, maxDeletedId, entriesAdded, groups };
+  const stream = { entries, firstId: entries[0]?.id ?? 0n, lastId, maxDeletedId, entriesAdded, groups };
+  return edition >= 2 ? stream : { ...stream, lacksCounters: true };
 }

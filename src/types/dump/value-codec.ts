@@ -252,7 +252,10 @@ function checkElements(value: DumpedValue): void {
 
 /** Returns the byte that precedes the value as `writeValue` writes it, and the lowest RDB version that a dump of it needs. */
 export function chooseEncoding(value: DumpedValue): { readonly rdbType: number; readonly version: number } {
-  if (value.type === 'stream') return { rdbType: RDB_TYPE.stream2, version: 10 };
+  if (value.type === 'stream')
+    return value.stream.lacksCounters
+      ? { rdbType: RDB_TYPE.stream1, version: 9 }
+      : { rdbType: RDB_TYPE.stream2, version: 10 };
   if (value.type === 'hash' && value.fields.some(({ expiresAtMs }) => expiresAtMs !== 0))
     return { rdbType: RDB_TYPE.expiringHash, version: 12 };
   return { rdbType: RDB_TYPE[value.type], version: WRITTEN_VERSION };
