@@ -7,6 +7,7 @@
  * `quoin get` tries the Redis protocol first. The HTTP client is loaded only when a command needs it, because loading it takes
  * longer than the request.
  */
+
 import { readFileSync } from 'node:fs';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { asList, asObject } from '../base/encoding/json-values.js';
@@ -19,6 +20,7 @@ import {
   type SeedResponse,
   type TypedSeed,
 } from '../client/discovery/seeds.js';
+import { builtinModule } from '../client/platform.js';
 import type { TlsOptions } from '../client/transport/tls.js';
 import { formatDuration, parseDurationMs } from '../config/units.js';
 import type { ClusterClient } from './clients/cluster-client.js';
@@ -121,7 +123,7 @@ export function readTlsFiles(
   const { key = environment.QUOIN_KEY ?? cert } = options;
   const paths = Object.entries({ ca, cert, key }).filter(([, path]) => path !== undefined && path !== '');
   if (paths.length === 0) return undefined;
-  return Object.fromEntries(
+  const files: TlsOptions = Object.fromEntries(
     paths.map(([name, path = '']) => {
       try {
         return [name, readFileSync(path)];
@@ -134,6 +136,26 @@ export function readTlsFiles(
       }
     }),
   );
+  checkClientCertificate(files, optionPrefix);
+  return files;
+}
+
+function checkClientCertificate({ cert, key }: TlsOptions, prefix: string): void {
+  if (cert === undefined || key === undefined) return;
+  if (!key.includes('PRIVATE KEY-----'))
+    throw new QuoinError(
+      'USAGE',
+      `${prefix}cert needs its private key: name a PEM file that has it with ${prefix}key`,
+    );
+  try {
+    builtinModule('node:tls')?.createSecureContext({ cert, key });
+  } catch (cause) {
+    throw new QuoinError(
+      'USAGE',
+      `${prefix}cert and ${prefix}key must be a certificate and its unencrypted key, in PEM format: ${asError(cause).message}`,
+      { cause },
+    );
+  }
 }
 
 function parseNodeUrlsOption(text: string, isSecure: boolean): readonly TypedNode[] {

@@ -7,6 +7,8 @@ import type { CliIo } from './io.js';
 import { onHangUp, onStop } from './start/stopping.js';
 
 const LINGER_MS = 1000;
+/** These commands only print, so they have nothing left to do once their reader is gone. */
+const PRINTING_COMMANDS: ReadonlySet<string | undefined> = new Set(['get', 'scan', 'logs', 'top']);
 /** Read before the other modules are loaded, because the parent may end in the meantime. */
 const parentId = process.ppid;
 /** Number of running commands that end only when they are asked to. */
@@ -21,8 +23,11 @@ const [{ QuoinError }, { formatFailure }, { run }] = await Promise.all([
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   // A node continues to serve when its output can no longer be written, because the reader is gone or the disk is full.
   if (servers > 0) return;
-  // `quoin scan | head` closes the pipe early, which is not a failure.
-  if (error.code === 'EPIPE') process.exit(0);
+  if (error.code === 'EPIPE') {
+    // `quoin scan | head` closes the pipe early, which is not a failure. Other commands finish, so that their exit code is true.
+    if (PRINTING_COMMANDS.has(process.argv[2])) process.exit(0);
+    return;
+  }
   process.stderr.write(
     `${formatFailure(new QuoinError('DISK_FAILED', `cannot write the output: ${error.message}`))}\n`,
   );

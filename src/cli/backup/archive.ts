@@ -5,14 +5,16 @@
  *
  * Invariant: a file is removed only when a later one has all moments that are to be kept.
  */
+
 import { mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { QuoinError } from '../../base/errors.js';
 import { syncDirectory } from '../../env/real/sync-directory.js';
 import { type BackupMoment, readBackup } from '../../services/backup/format.js';
 import type { CliIo } from '../io.js';
+import { OWNER_ONLY_MODE, toFileError } from './output-file.js';
 import { readFileBytes } from './reading.js';
-import { type BackupQuery, requestBackup, toFileError } from './writing.js';
+import { type BackupQuery, requestBackup } from './writing.js';
 
 const SUFFIX = '.follow.quoin';
 /** Time between two moments, unless `quoin archive --every` sets another. */
@@ -158,7 +160,7 @@ export async function writeArchiveFile({
   await mkdir(folder, { recursive: true });
   const file = toArchivePath(folder, Date.now());
   const partial = `${file}.part`;
-  const handle = await open(partial, 'wx').catch((error: unknown) => {
+  const handle = await open(partial, 'wx', OWNER_ONLY_MODE).catch((error: unknown) => {
     throw toFileError(file, error);
   });
   let isWhole = false;

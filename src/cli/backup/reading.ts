@@ -1,4 +1,5 @@
 /** Reads a backup from a file or from standard input, and summarizes its content. */
+
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { asError, QuoinError } from '../../base/errors.js';
@@ -8,7 +9,9 @@ import { getReplication } from '../../keyspace/replication-kinds/index.js';
 import { type BackupChunk, type BackupMetadata, readBackup } from '../../services/backup/format.js';
 import { isInline } from '../../types/collections/stored-value.js';
 import type { CliIo } from '../io.js';
+import { explainPackedFile } from './packed-files.js';
 
+const BACKUP_SIGNATURE = 'QUOIN ';
 const READ_BYTES = 1024 * 1024;
 
 /** `-` is standard input. */
@@ -85,12 +88,25 @@ export interface BackupPart {
   readonly moment?: number;
 }
 
+/** Like `readFileBytes`, but rejects a compressed file or an archive. */
+async function* readBackupBytes(file: string, io: CliIo): AsyncGenerator<Buffer, void, undefined> {
+  let isFirst = true;
+  for await (const bytes of readFileBytes(file, io)) {
+    if (isFirst && bytes.toString('latin1', 0, BACKUP_SIGNATURE.length) !== BACKUP_SIGNATURE) {
+      const packed = explainPackedFile(file === '-' ? 'the input' : file, bytes, 'quoin restore -');
+      if (packed !== undefined) throw packed;
+    }
+    isFirst = false;
+    yield bytes;
+  }
+}
+
 /** Yields the parts of the backup to restore, omitting anything newer than `moment`. */
 export async function* readBackupChunks(
   { file, moment }: BackupPart,
   io: CliIo,
 ): AsyncGenerator<BackupChunk, void, undefined> {
-  for await (const chunk of readBackup(readFileBytes(file, io))) {
+  for await (const chunk of readBackup(readBackupBytes(file, io))) {
     if (moment === undefined || chunk.kind === 'head') yield chunk;
     else if (chunk.kind === 'records')
       yield { ...chunk, records: chunk.records.filter((record) => record.moment <= moment) };

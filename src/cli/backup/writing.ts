@@ -1,21 +1,15 @@
-/**
- * Writes a backup from a node to a file or to standard output.
- *
- * Invariant: the file gets its name only when it is complete and durable. Until then it is called `FILE.part`.
- */
+/** Requests a backup from a node, and verifies it while it is written. */
+
 import { once } from 'node:events';
-import { type FileHandle, open, rename, rm } from 'node:fs/promises';
 import { get, type IncomingMessage } from 'node:http';
 import { get as getSecure } from 'node:https';
-import { dirname } from 'node:path';
 import { asError, QuoinError } from '../../base/errors.js';
 import { parseProblemResponse } from '../../client/transport/http-errors.js';
 import { type Login, loginHeaders } from '../../client/transport/login.js';
 import { httpScheme } from '../../client/transport/tls.js';
-import { syncDirectory } from '../../env/real/sync-directory.js';
-import { findSystemError } from '../../env/system-errors.js';
 import { readBackup } from '../../services/backup/format.js';
-import type { CliIo, Output } from '../io.js';
+import type { CliIo } from '../io.js';
+import type { OutputSink } from './output-file.js';
 import { TransferProgress } from './progress.js';
 import { BackupCounter, type BackupSummary } from './reading.js';
 
@@ -66,25 +60,22 @@ export async function* requestBackup({
   }
 }
 
-type Write = (bytes: Buffer) => Promise<void>;
-
-async function copyTo(
-  write: Write,
-  source: AsyncIterable<Buffer>,
+export async function writeBackup(
+  query: BackupQuery,
+  sink: OutputSink,
   io: CliIo,
   isQuiet: boolean,
 ): Promise<BackupSummary> {
   const progress = new TransferProgress(io, isQuiet, 'backing up');
   async function* written(): AsyncGenerator<Buffer, void, undefined> {
-    for await (const bytes of source) {
-      await write(bytes);
+    for await (const bytes of requestBackup(query)) {
+      await sink.write(bytes);
       progress.sizeBytes += bytes.length;
       yield bytes;
     }
   }
   const counter = new BackupCounter();
   try {
-    // The backup is verified while it is written.
     for await (const chunk of readBackup(written())) {
       counter.add(chunk);
       progress.keys = counter.totalKeys;
@@ -94,56 +85,4 @@ async function copyTo(
     progress.end();
   }
   return counter.summary();
-}
-
-/** Waits while the reader of the output is slow. */
-function writeTo(output: Output): Write {
-  return async (bytes) => {
-    if (output.write(bytes) === false && 'once' in output)
-      await once(output as NodeJS.WritableStream, 'drain');
-  };
-}
-
-export function toFileError(file: string, error: unknown): QuoinError {
-  if (error instanceof QuoinError) return error;
-  const code = findSystemError(error)?.code ?? 'DISK_FAILED';
-  const remedy = 'Choose a file in a directory that exists, is writable and has free space.';
-  return new QuoinError(code, `${file}: ${asError(error).message}`, { cause: error, remedy });
-}
-
-export interface BackupJob extends BackupQuery {
-  /** `-` is standard output. */
-  readonly file: string;
-  readonly isQuiet: boolean;
-}
-
-export async function writeBackup({ file, isQuiet, ...query }: BackupJob, io: CliIo): Promise<BackupSummary> {
-  const source = requestBackup(query);
-  if (file === '-') return await copyTo(writeTo(io.stdout), source, io, isQuiet);
-  const partial = `${file}.part`;
-  let handle: FileHandle | undefined;
-  const stopRequested = new AbortController();
-  const forgetSignals = io.onStop(() => stopRequested.abort());
-  try {
-    handle = await open(partial, 'w');
-    const opened = handle;
-    const write: Write = async (bytes) => {
-      if (stopRequested.signal.aborted)
-        throw new QuoinError('BACKUP_FAILED', 'the backup was stopped; there is no file');
-      await opened.appendFile(bytes);
-    };
-    const summary = await copyTo(write, source, io, isQuiet);
-    await handle.sync();
-    await handle.close();
-    handle = undefined;
-    await rename(partial, file);
-    await syncDirectory(dirname(file));
-    return summary;
-  } catch (error) {
-    await handle?.close();
-    await rm(partial, { force: true });
-    throw toFileError(file, error);
-  } finally {
-    forgetSignals();
-  }
 }

@@ -1,6 +1,8 @@
 /** `quoin backup FILE`: makes a backup of a running cluster, or summarizes an existing one. */
+
 import type { Command } from 'commander';
 import { QuoinError } from '../../base/errors.js';
+import { OutputFile } from '../backup/output-file.js';
 import { formatByteCount, formatKeyCount, formatUtcTime } from '../backup/progress.js';
 import { type BackupSummary, checkBackup } from '../backup/reading.js';
 import { writeBackup } from '../backup/writing.js';
@@ -46,16 +48,19 @@ function formatSummaryTable({ metadata, keys }: BackupSummary): string {
   return formatTable(['bucket', 'replication', 'keys'], rows);
 }
 
-async function runBackup(file: string, options: BackupOptions, io: CliIo): Promise<BackupSummary> {
+async function runBackup(file: OutputFile, options: BackupOptions, io: CliIo): Promise<BackupSummary> {
   const { bucket: buckets = [], json: isQuiet = false } = options;
+  const stopped = new QuoinError('BACKUP_FAILED', 'the backup was stopped; there is no file');
   for (let attempt = 1; ; attempt++)
     try {
-      return await withCluster(options, io, ({ address, login }) =>
-        writeBackup({ address, login, buckets, file, isQuiet }, io),
+      return await file.create(stopped, (sink) =>
+        withCluster(options, io, ({ address, login }) =>
+          writeBackup({ address, login, buckets }, sink, io, isQuiet),
+        ),
       );
     } catch (error) {
-      const canRetry = error instanceof QuoinError && error.retriable && file !== '-';
-      if (!canRetry || attempt === MAX_ATTEMPTS || error.message.includes('was stopped')) throw error;
+      const canRetry = error instanceof QuoinError && error.retriable && file.kind === 'file';
+      if (!canRetry || attempt === MAX_ATTEMPTS || error === stopped) throw error;
       if (!isQuiet) printLine(io.stderr, `${error.message}; beginning again`);
     }
 }
@@ -72,9 +77,9 @@ export function addBackupCommand(program: Command, { io }: CliContext): void {
       '\nLinearizable buckets are copied as of one moment, eventual ones with every write that was acknowledged before the start.\nClients can keep reading and writing during the backup.\n\nExamples:\n  $ quoin backup monday.quoin\n  $ quoin backup - --bucket default | ssh archive "cat > monday.quoin"\n  $ quoin backup --check monday.quoin',
     )
     .action(async (file: string, options: BackupOptions) => {
-      const summary =
-        options.check === true ? await checkBackup({ file }, io) : await runBackup(file, options, io);
-      const output = file === '-' && options.check !== true ? io.stderr : io.stdout;
+      const target = options.check === true ? undefined : new OutputFile(file, io);
+      const summary = await (target ? runBackup(target, options, io) : checkBackup({ file }, io));
+      const output = target?.summaryOutput ?? io.stdout;
       if (options.json === true) {
         printLine(output, JSON.stringify(toSummaryJson(file, summary)));
         return;

@@ -1,20 +1,31 @@
 /** `quoin export TARGET`: copies the keys of a running cluster to an RDB file, or to Redis or Valkey. */
+
 import type { Command } from 'commander';
 import { QuoinError } from '../../base/errors.js';
 import { withoutLogin } from '../../client/discovery/url-credentials.js';
+import { OutputFile } from '../backup/output-file.js';
 import { formatKeyCount } from '../backup/progress.js';
 import { type NodeOptions, withConnection } from '../connection.js';
-import { chooseBuckets, exportToFile, exportToServer } from '../export/export.js';
-import { type CliContext, printJson, printLine } from '../io.js';
+import { chooseBuckets, type ExportedBucket, type ExportJob, exportToFile } from '../export/export.js';
+import { exportToServer } from '../export/to-server.js';
+import { type CliContext, type CliIo, printJson, printLine } from '../io.js';
 import { withConnections } from '../redis/connection.js';
 import { createWarner } from '../redis/report.js';
-import { findQuoin, parseRedisUrl, type RedisOptions, RedisServer, withRedis } from '../redis/servers.js';
+import {
+  findQuoin,
+  parseRedisUrl,
+  type RedisOptions,
+  RedisServer,
+  type RedisUrl,
+  withRedis,
+} from '../redis/servers.js';
 import { collect } from './backup.js';
 
 interface ExportOptions extends NodeOptions, RedisOptions {
   readonly bucket?: readonly string[];
   readonly replace?: boolean;
   readonly fieldTtls: boolean;
+  readonly streamCounters: boolean;
   readonly json?: boolean;
 }
 
@@ -27,10 +38,78 @@ Examples:
   $ quoin export redis://other-host:6379 --replace
   $ quoin export sessions.rdb --bucket sessions=0`;
 
+function withJob<Result>(
+  options: ExportOptions,
+  io: CliIo,
+  use: (job: ExportJob) => Promise<Result>,
+): Promise<Result> {
+  return withConnections(options.timeout, async (connections) =>
+    use({
+      io,
+      quoin: await findQuoin(options, io, connections),
+      connections,
+      isQuiet: options.json === true,
+      keepsFieldTtls: options.fieldTtls,
+      keepsStreamCounters: options.streamCounters,
+      warn: createWarner(io),
+    }),
+  );
+}
+
+function printExport(
+  io: CliIo,
+  target: string,
+  chosen: readonly ExportedBucket[],
+  { json }: ExportOptions,
+): void {
+  const buckets = chosen
+    .filter(({ isImplied }) => !isImplied)
+    .map(({ name, database, keys }) => ({ name, database, keys }));
+  const keys = buckets.reduce((sum, bucket) => sum + bucket.keys, 0);
+  const names = buckets.length === 0 ? '' : ` of ${buckets.map(({ name }) => name).join(', ')}`;
+  if (json === true) printJson(io, { target, keys, buckets });
+  else printLine(io.stdout, `exported ${formatKeyCount(keys)}${names} to ${target}`);
+}
+
+function runServerExport(url: RedisUrl, options: ExportOptions, io: CliIo): Promise<void> {
+  return withJob(options, io, async (job) => {
+    const server = await RedisServer.find(url.seed, job.quoin, job.connections);
+    const buckets = await chooseBuckets(job, options.bucket ?? [], url.database);
+    await exportToServer(job, buckets, server, options.replace === true);
+    printExport(io, server.address, buckets, options);
+  });
+}
+
+async function runFileExport(path: string, options: ExportOptions, io: CliIo): Promise<void> {
+  // Rejects an address without a scheme, which would otherwise be taken for a file name.
+  if (/:\d+(\/\d*)?$/.test(path))
+    throw new QuoinError(
+      'USAGE',
+      `'${withoutLogin(path)}' is neither the name of a file nor a URL that begins with redis://`,
+    );
+  const file = new OutputFile(path, io);
+  if (file.kind === 'stdout' && io.interactive)
+    throw new QuoinError('USAGE', 'an RDB file is binary: redirect the output, or name a file');
+  const stopped = new QuoinError('CLOSED', 'the export was stopped; there is no file', {
+    remedy: 'Run it again.',
+  });
+  const buckets = await file.create(stopped, (sink) =>
+    withJob(options, io, async (job) => {
+      const chosen = await chooseBuckets(job, options.bucket ?? [], undefined);
+      await exportToFile(job, chosen, sink);
+      return chosen;
+    }),
+  );
+  printExport({ ...io, stdout: file.summaryOutput }, path, buckets, options);
+}
+
 export function addExportCommand(program: Command, { io }: CliContext): void {
   withRedis(withConnection(program.command('export')))
     .description('copy the keys of a running cluster to an RDB file, or to Redis or Valkey')
-    .argument('<target>', 'an RDB file, or a server as redis://[user:password@]host:port or rediss://')
+    .argument(
+      '<target>',
+      'an RDB file, - for standard output, or a server as redis://[user:password@]host:port or rediss://',
+    )
     .option(
       '--bucket <name>',
       'only this bucket, or NAME=DATABASE to choose its database; can be given several times',
@@ -38,36 +117,14 @@ export function addExportCommand(program: Command, { io }: CliContext): void {
     )
     .option('--replace', 'flush the target databases first')
     .option('--no-field-ttls', 'drop the TTLs of hash fields, which Redis has only from 7.4 on')
+    .option(
+      '--no-stream-counters',
+      "write a file's streams for Redis 5.0 to 6.2, without the counters that give a group's lag",
+    )
     .option('--json', 'print a JSON object')
     .addHelpText('after', HELP)
     .action(async (text: string, options: ExportOptions) => {
       const url = parseRedisUrl(text, options, io);
-      // Rejects an address without a scheme, which would otherwise be taken for a file name.
-      if (url === undefined && (text === '-' || /:\d+(\/\d*)?$/.test(text)))
-        throw new QuoinError(
-          'USAGE',
-          `'${withoutLogin(text)}' is neither the name of a file nor a URL that begins with redis://`,
-        );
-      const isQuiet = options.json === true;
-      const { target, buckets } = await withConnections(options.timeout, async (connections) => {
-        const quoin = await findQuoin(options, io, connections);
-        const job = {
-          io,
-          quoin,
-          connections,
-          isQuiet,
-          keepsFieldTtls: options.fieldTtls,
-          warn: createWarner(io),
-        };
-        const server = url && (await RedisServer.find(url.seed, quoin, connections));
-        const chosen = await chooseBuckets(job, options.bucket ?? [], url?.database);
-        if (server === undefined) await exportToFile(job, chosen, text);
-        else await exportToServer(job, chosen, server, options.replace === true);
-        return { target: server?.address ?? text, buckets: chosen };
-      });
-      const keys = buckets.reduce((sum, bucket) => sum + bucket.keys, 0);
-      const names = buckets.length === 0 ? '' : ` of ${buckets.map(({ name }) => name).join(', ')}`;
-      if (isQuiet) printJson(io, { target, keys, buckets });
-      else printLine(io.stdout, `exported ${formatKeyCount(keys)}${names} to ${target}`);
+      await (url === undefined ? runFileExport(text, options, io) : runServerExport(url, options, io));
     });
 }

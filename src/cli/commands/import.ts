@@ -48,6 +48,7 @@ const HELP = `
 Each database goes into the bucket with the same number; a URL that ends in /3 selects one database.
 The password of Redis is in its URL or in QUOIN_REDIS_PASSWORD. One node of a Redis Cluster is enough.
 Keys of the same name are replaced. When an import was interrupted, run it again.
+Without --replace, a repeated import and --follow stop instead of undoing the writes of another client.
 
 Examples:
   $ quoin import dump.rdb
@@ -76,21 +77,30 @@ async function printCopy(job: ImportJob, result: CopyResult): Promise<void> {
 /** Returns whether both sides are equal. */
 function printCheck(
   { io, isQuiet }: ImportJob,
-  { keyCount, differing, differingCount }: CheckResult,
+  { keyCount, differing, differingCount, busyCount }: CheckResult,
 ): boolean {
   const shown = differing.slice(0, SHOWN_DIFFERENCES);
   const isEqual = differingCount === 0;
   if (isQuiet) {
-    const examples = shown.map((one) => ({ ...one, key: one.key.toString() }));
-    printJson(io, { equal: isEqual, keys: keyCount, differences: differingCount, examples });
+    const examples = shown.map(({ database, key, difference }) => ({
+      database,
+      key: key.toString(),
+      difference,
+    }));
+    printJson(io, { equal: isEqual, keys: keyCount, differences: differingCount, busy: busyCount, examples });
     return isEqual;
   }
   for (const { database, key, difference } of shown)
     printLine(io.stdout, `database ${database}: ${quoteKey(key)} ${DIFFERENCES[difference]}`);
+  const busy =
+    busyCount === 0
+      ? ''
+      : `; ${formatKeyCount(busyCount)} kept changing on both sides and could not be compared`;
+  const agreement = busyCount === 0 ? 'both sides are equal' : 'no differences';
   const verdict = isEqual
-    ? 'both sides are equal'
+    ? agreement
     : `${formatKeyCount(differingCount)} ${differingCount === 1 ? 'differs' : 'differ'}`;
-  printLine(io.stdout, `compared ${formatKeyCount(keyCount)}: ${verdict}`);
+  printLine(io.stdout, `compared ${formatKeyCount(keyCount)}: ${verdict}${busy}`);
   return isEqual;
 }
 
@@ -138,9 +148,9 @@ async function runImport(
 ): Promise<boolean> {
   const { check: checks = false, follow: follows = false } = options;
   if (typeof source === 'string')
-    return await withSnapshotFile(source, job.io, async (snapshot) => {
+    return await withSnapshotFile(source, job.io, async (snapshot, sourceId) => {
       if (checks) return printCheck(job, await checkFile(job, snapshot));
-      await printCopy(job, await importFile(job, snapshot));
+      await printCopy(job, await importFile(job, snapshot, sourceId));
       return true;
     });
   const findServer = (): Promise<RedisServer> => RedisServer.find(source.seed, job.quoin, job.connections);
@@ -184,6 +194,7 @@ export function addImportCommand(program: Command, context: CliContext): void {
           destinations: new Destinations(quoin, options.bucket ?? [], url?.database),
           isQuiet: options.json === true,
           replaces: options.replace === true,
+          follows: options.follow === true,
           scans: options.scan === true,
           skipsUnsupported: options.skipUnsupported === true,
           warn: createWarner(io),

@@ -1,20 +1,23 @@
-/** Copies buckets to an RDB file or to a running Redis, with SCAN and DUMP. Each key is copied as it is when it is read. */
-import { REDIS_DATABASES } from '../../base/databases.js';
+/** Reads buckets with SCAN and DUMP, and exports them to an RDB file. Each key is copied as it is when it is read. */
+
+import { formatDatabaseName, REDIS_DATABASES } from '../../base/databases.js';
 import { QuoinError } from '../../base/errors.js';
-import { RespError } from '../../client/transport/resp-reader.js';
 import { encodeDump } from '../../types/dump/dump.js';
 import { RDB_TYPE } from '../../types/dump/value-codec.js';
-import { formatKeyCount, TransferProgress } from '../backup/progress.js';
+import type { OutputSink } from '../backup/output-file.js';
+import { TransferProgress } from '../backup/progress.js';
 import type { CliIo } from '../io.js';
 import { RdbFileWriter } from '../rdb/file-writer.js';
+import { RandomAccessFile } from '../rdb/random-access-file.js';
 import { listChunks, readDumpValue } from '../rdb/values.js';
-import type { Connection, Connections } from '../redis/connection.js';
-import { KeyReader, quoteKey } from '../redis/key-reader.js';
-import { KeyWriter } from '../redis/key-writer.js';
-import type { QuoinCluster, RedisServer } from '../redis/servers.js';
+import type { Connections } from '../redis/connection.js';
+import { KeyReader } from '../redis/key-reader.js';
+import type { QuoinCluster } from '../redis/servers.js';
 
+const FIRST_VERSION_WITH_STREAM_COUNTERS = 10;
 const FIRST_VERSION_WITH_FIELD_TTLS = 12;
-const BUCKET_REMEDY = 'Choose the buckets and their databases with --bucket NAME=DATABASE.';
+const COPY_BYTES = 1024 * 1024;
+export const BUCKET_REMEDY = 'Choose the buckets and their databases with --bucket NAME=DATABASE.';
 
 export interface ExportJob {
   readonly io: CliIo;
@@ -22,12 +25,15 @@ export interface ExportJob {
   readonly connections: Connections;
   readonly isQuiet: boolean;
   readonly keepsFieldTtls: boolean;
+  readonly keepsStreamCounters: boolean;
   readonly warn: (text: string) => void;
 }
 
 export interface ExportedBucket {
   readonly name: string;
   readonly database: number;
+  /** The bucket is empty and was not named. It is listed so that `--replace` empties its database. */
+  readonly isImplied: boolean;
   /** The number of keys: the result of DBSIZE before the export, and the number of copied keys afterwards. */
   keys: number;
 }
@@ -45,15 +51,19 @@ export async function chooseBuckets(
       remedy: BUCKET_REMEDY,
     });
   const buckets: ExportedBucket[] = [];
-  for (const choice of given.length === 0 ? quoin.buckets.values() : given) {
+  const implied: ExportedBucket[] = [];
+  for (const choice of given.length === 0 ? [...quoin.buckets.values()].map(({ name }) => name) : given) {
     const [, nameOrNumber, number] = /^([^=]+)(?:=(\d{1,9}))?$/.exec(choice) ?? [];
     if (nameOrNumber === undefined)
       throw new QuoinError('USAGE', `--bucket ${choice}: write NAME, or NAME=DATABASE such as sessions=3`);
-    const name = quoin.buckets.get(Number(nameOrNumber)) ?? nameOrNumber;
+    const name = quoin.buckets.get(Number(nameOrNumber))?.name ?? nameOrNumber;
     const keys = Number(await connection.call(name, 'DBSIZE'));
-    if (keys === 0 && given.length === 0) continue;
-    const [id = Number.POSITIVE_INFINITY] = [...quoin.buckets].find(([, known]) => known === name) ?? [];
+    const [id = Number.POSITIVE_INFINITY] = [...quoin.buckets].find(([, known]) => known.name === name) ?? [];
     const database = number === undefined ? (only ?? id) : Number(number);
+    if (keys === 0 && given.length === 0) {
+      if (name === formatDatabaseName(id)) implied.push({ name, database, keys, isImplied: true });
+      continue;
+    }
     if (number === undefined && only === undefined && id >= REDIS_DATABASES)
       throw new QuoinError(
         'USAGE',
@@ -67,8 +77,10 @@ export async function chooseBuckets(
         `the buckets ${other.name} and ${name} would both go into database ${database}`,
         { remedy: BUCKET_REMEDY },
       );
-    buckets.push({ name, database, keys });
+    buckets.push({ name, database, keys, isImplied: false });
   }
+  for (const bucket of implied)
+    if (!buckets.some(({ database }) => database === bucket.database)) buckets.push(bucket);
   return buckets;
 }
 
@@ -80,19 +92,38 @@ function withoutFieldTtls(dump: Buffer): Buffer {
   return encodeDump({ type: 'hash', fields: fields.map((field) => ({ ...field, expiresAtMs: 0 })) });
 }
 
-type Copy = (database: number, key: Buffer, dump: Buffer, expiresAtMs: number) => Promise<void> | void;
+function withoutStreamCounters(dump: Buffer): Buffer {
+  if (dump[0] !== RDB_TYPE.stream2) return dump;
+  const chunks = [...listChunks(readDumpValue(dump))].flatMap((chunk) =>
+    chunk.type === 'stream' ? [chunk.stream] : [],
+  );
+  const entries = chunks.flatMap((chunk) => chunk.entries);
+  return encodeDump({ type: 'stream', stream: { ...chunks[0]!, entries, lacksCounters: true } });
+}
 
-async function copyBuckets(job: ExportJob, buckets: readonly ExportedBucket[], copy: Copy): Promise<void> {
+function convertDump({ keepsFieldTtls, keepsStreamCounters }: ExportJob, dump: Buffer): Buffer {
+  const converted = keepsFieldTtls ? dump : withoutFieldTtls(dump);
+  return keepsStreamCounters ? converted : withoutStreamCounters(converted);
+}
+
+type Copy = (database: number, key: Buffer, dump: Buffer, expiresAtMs: number) => void;
+
+export async function copyBuckets(
+  job: ExportJob,
+  buckets: readonly ExportedBucket[],
+  verb: string,
+  copy: Copy,
+): Promise<void> {
   const reader = new KeyReader(job.connections.open(job.quoin));
   const expectedKeys = buckets.reduce((sum, { keys }) => sum + keys, 0);
-  const amounts = new TransferProgress(job.io, job.isQuiet, 'exporting');
+  const amounts = new TransferProgress(job.io, job.isQuiet, verb);
   try {
-    for (const bucket of buckets) {
+    for (const bucket of buckets.filter(({ isImplied }) => !isImplied)) {
       bucket.keys = 0;
       for await (const keys of reader.scan(bucket.name))
         for await (const { key, dump, expiresAtMs } of reader.read(bucket.name, keys)) {
           if (dump === undefined) continue;
-          await copy(bucket.database, key, job.keepsFieldTtls ? dump : withoutFieldTtls(dump), expiresAtMs);
+          copy(bucket.database, key, convertDump(job, dump), expiresAtMs);
           bucket.keys++;
           amounts.keys++;
           amounts.sizeBytes += dump.length;
@@ -107,87 +138,30 @@ async function copyBuckets(job: ExportJob, buckets: readonly ExportedBucket[], c
 export async function exportToFile(
   job: ExportJob,
   buckets: readonly ExportedBucket[],
-  path: string,
+  sink: OutputSink,
 ): Promise<void> {
-  const file = new RdbFileWriter(path);
-  const stop = new AbortController();
-  const forgetSignals = job.io.onStop(() =>
-    stop.abort(
-      new QuoinError('CLOSED', 'the export was stopped; there is no file', { remedy: 'Run it again.' }),
-    ),
-  );
+  const { partialPath, signal } = sink;
+  // The header depends on all keys, so the output for a pipe is assembled in a temporary file.
+  const output =
+    partialPath === undefined ? RandomAccessFile.createTemporary() : new RandomAccessFile(partialPath, 'r+');
+  const file = new RdbFileWriter(output);
   try {
-    await copyBuckets(job, buckets, (database, key, dump, expiresAtMs) => {
-      stop.signal.throwIfAborted();
+    await copyBuckets(job, buckets, 'exporting', (database, key, dump, expiresAtMs) => {
+      signal?.throwIfAborted();
       file.add(database, key, dump, expiresAtMs);
     });
     await file.finish();
+    if (partialPath === undefined)
+      for (let at = 0; at < output.sizeBytes; at += COPY_BYTES) await sink.write(output.read(at, COPY_BYTES));
   } finally {
-    forgetSignals();
-    file.close();
+    output.close();
   }
   if (file.version >= FIRST_VERSION_WITH_FIELD_TTLS)
     job.warn(
       'fields of hashes have TTLs, so the file needs Redis 7.4 or later; for Valkey or an older Redis export to the server, or add --no-field-ttls',
     );
-}
-
-/** Makes sure that all databases exist before any of them is changed. */
-async function prepareDatabases(
-  job: ExportJob,
-  masters: readonly Connection[],
-  buckets: readonly ExportedBucket[],
-  replaces: boolean,
-): Promise<void> {
-  for (const { name, database } of buckets) {
-    let keys = 0;
-    for (const master of masters)
-      keys += Number(
-        await master.call(String(database), 'DBSIZE').catch((error: unknown) => {
-          if (!(error instanceof QuoinError) || !/DB index|SELECT is not allowed/.test(error.message))
-            throw error;
-          throw new QuoinError(
-            'NOT_SUPPORTED',
-            `${master.address} has no database ${database} for the bucket ${name}`,
-            { remedy: BUCKET_REMEDY },
-          );
-        }),
-      );
-    if (keys > 0 && !replaces)
-      job.warn(
-        `database ${database} already has ${formatKeyCount(keys)}; keys that Quoin lacks stay, unless you add --replace`,
-      );
-  }
-  if (replaces)
-    for (const { database } of buckets)
-      for (const master of masters) await master.call(String(database), 'FLUSHDB');
-}
-
-export async function exportToServer(
-  job: ExportJob,
-  buckets: readonly ExportedBucket[],
-  server: RedisServer,
-  replaces: boolean,
-): Promise<void> {
-  const masters = server.connect(job.connections);
-  await prepareDatabases(job, masters, buckets, replaces);
-  const [probe] = await masters[0]!.retry('0', [['HPTTL', 'key', 'FIELDS', '1', 'field']]);
-  const hasFieldTtls = !(probe instanceof RespError && probe.message.startsWith('ERR unknown command'));
-  const writers = masters.map((master) => new KeyWriter(master));
-  await copyBuckets(job, buckets, (database, key, dump, expiresAtMs) => {
-    if (!hasFieldTtls && dump[0] === RDB_TYPE.expiringHash)
-      throw new QuoinError(
-        'NOT_SUPPORTED',
-        `fields of ${quoteKey(key)} have TTLs, which ${server.address} does not support; the export is incomplete`,
-        {
-          remedy: 'Export to Redis 7.4 or Valkey 9, or drop these TTLs with --no-field-ttls.',
-        },
-      );
-    return writers[server.findMaster(key)]!.write(String(database), {
-      key,
-      expiresAtMs,
-      value: readDumpValue(dump),
-    });
-  });
-  for (const writer of writers) await writer.flush();
+  else if (file.version >= FIRST_VERSION_WITH_STREAM_COUNTERS)
+    job.warn(
+      'the file has streams, so it needs Redis 7.0 or Valkey; for an older Redis add --no-stream-counters',
+    );
 }

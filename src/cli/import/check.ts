@@ -1,27 +1,32 @@
 /** `quoin import --check`: compares the source with Quoin, and writes nothing. */
+
 import { setTimeout as delay } from 'node:timers/promises';
+import { hasExpired } from '../backup/collections.js';
 import { TransferProgress } from '../backup/progress.js';
 import { KeyReader } from '../redis/key-reader.js';
 import type { RedisServer } from '../redis/servers.js';
 import { compareKeys, type DifferingKey, LiveComparison } from './comparison.js';
-import type { Destination } from './destinations.js';
-import { type Fingerprint, takeFingerprint } from './fingerprint.js';
+import { type Destination, ignoreMissingBucket } from './destinations.js';
+import { type Fingerprint, findDifference, takeFingerprint } from './fingerprint.js';
 import type { ImportJob } from './job.js';
 import { KeyFilter } from './key-filter.js';
 import { type Snapshot, SnapshotCopy, visitKeys } from './snapshot-copy.js';
+import { SourceHistory } from './source-history.js';
 
 /** Further differences are only counted. */
 const MAX_KEPT_DIFFERENCES = 10_000;
 /** Pauses before differing keys are compared again, because a write in flight to Quoin makes a key differ briefly. */
 const RECHECK_PAUSES_MS = [100, 300, 1000];
+/** Further pauses for keys that keep changing on one side, because an import that follows by SCAN copies them only now and then. */
+const LONG_PAUSES_MS = [2000, 4000];
 const PAGE_KEYS = 1000;
-/** At this size, the Bloom filter of a file's keys misses fewer than one extra key in a million. */
-const FILTER_BYTES_PER_KEY = 8;
 
 export class CheckResult {
   /** The number of the source's keys. */
   keyCount = 0;
-  differing: DifferingKey[] = [];
+  /** The number of keys that kept changing on both sides, and so could not be compared. */
+  busyCount = 0;
+  readonly differing: DifferingKey[] = [];
   #droppedCount = 0;
 
   get differingCount(): number {
@@ -44,9 +49,9 @@ async function addExtraKeys(
 ): Promise<void> {
   const quoin = new KeyReader(job.connections.open(job.quoin));
   for (const database of databases) {
-    const destination = await job.destinations.find(database, quoin.connection);
-    if (destination === undefined) continue;
-    for await (const keys of quoin.scan(destination.bucket))
+    const name = job.destinations.findName(database);
+    if (!(await quoin.countPermittedKeys(name).catch(ignoreMissingBucket))) continue;
+    for await (const keys of quoin.scan(name))
       result.add(
         keys
           .filter((key) => !isInSource(key, database))
@@ -55,29 +60,85 @@ async function addExtraKeys(
   }
 }
 
+interface Suspect extends DifferingKey {
+  /** Whether the source's value has changed during the last pause. */
+  readonly isSourceChanging?: boolean;
+  readonly hasCopyChanged?: boolean;
+}
+
+/** Returns the keys that still differ after a pause. */
+async function compareAgain(
+  comparison: LiveComparison,
+  database: number,
+  suspects: readonly Suspect[],
+  pauseMs: number,
+): Promise<Suspect[]> {
+  if (suspects.length === 0) return [];
+  await delay(pauseMs);
+  const earlier = new Map(suspects.map((suspect) => [suspect.key, suspect]));
+  return (await comparison.compare(database, [...earlier.keys()])).map((now) => {
+    const { original, copy, hasCopyChanged } = earlier.get(now.key)!;
+    // The first pass finds extra keys without reading them.
+    const isUnread = original === undefined && copy === undefined;
+    return {
+      ...now,
+      isSourceChanging: hasChanged(original, now.original),
+      hasCopyChanged: hasCopyChanged === true || (!isUnread && hasChanged(copy, now.copy)),
+    };
+  });
+}
+
+/** Expiry is not a change, because it happens without a writer. */
+function hasChanged(before: Fingerprint | undefined, after: Fingerprint | undefined): boolean {
+  if (before !== undefined && after === undefined) return !hasExpired(before);
+  return findDifference(before, after) !== undefined;
+}
+
+/** Sorts keys that have differed once into equal, busy and differing ones. */
+async function settle(
+  comparison: LiveComparison,
+  database: number,
+  keys: readonly DifferingKey[],
+  result: CheckResult,
+): Promise<void> {
+  let suspects: readonly Suspect[] = keys;
+  // With this many differences, pauses would only delay the verdict.
+  if (result.differingCount < MAX_KEPT_DIFFERENCES)
+    for (const pauseMs of RECHECK_PAUSES_MS)
+      suspects = await compareAgain(comparison, database, suspects, pauseMs);
+  for (const pauseMs of [...LONG_PAUSES_MS, undefined]) {
+    const undecided: Suspect[] = [];
+    for (const suspect of suspects) {
+      const { isSourceChanging = false, hasCopyChanged = false } = suspect;
+      if (isSourceChanging && hasCopyChanged) result.busyCount++;
+      else if ((isSourceChanging || hasCopyChanged) && pauseMs !== undefined) undecided.push(suspect);
+      else result.add([suspect]);
+    }
+    suspects = await compareAgain(comparison, database, undecided, pauseMs ?? 0);
+  }
+}
+
 export async function checkServer(job: ImportJob, source: RedisServer): Promise<CheckResult> {
   const result = new CheckResult();
+  const history = await SourceHistory.read(job, source);
   const comparison = new LiveComparison(job, source);
   const databases = await comparison.listDatabases();
   const amounts = new TransferProgress(job.io, job.isQuiet, 'comparing');
   try {
-    for (const database of databases)
+    for (const database of databases) {
+      const suspects: DifferingKey[] = [];
       for await (const differing of comparison.compareDatabase(database)) {
-        result.add(differing);
+        if (suspects.push(...differing) >= MAX_KEPT_DIFFERENCES)
+          await settle(comparison, database, suspects.splice(0), result);
         amounts.keys = result.keyCount = comparison.keyCount;
         amounts.show(undefined);
       }
+      await settle(comparison, database, suspects, result);
+    }
   } finally {
     amounts.end();
   }
-  for (const pauseMs of RECHECK_PAUSES_MS) {
-    const suspects = result.differing.splice(0);
-    if (suspects.length > 0) await delay(pauseMs);
-    for (const database of databases) {
-      const keys = suspects.filter((suspect) => suspect.database === database).map(({ key }) => key);
-      result.add(await comparison.compare(database, keys));
-    }
-  }
+  await history.confirm();
   // The source is not asked about databases in which it has no keys, because it may reject their numbers.
   const unused = job.destinations.listDefaults().filter((database) => !databases.has(database));
   await addExtraKeys(job, result, unused, () => false);
@@ -96,7 +157,7 @@ export async function checkFile(job: ImportJob, snapshot: Snapshot): Promise<Che
   const result = new CheckResult();
   const quoin = new KeyReader(job.connections.open(job.quoin));
   const { keyCount, databases } = await SnapshotCopy.inspect(job, [snapshot]);
-  const inFile = new KeyFilter(FILTER_BYTES_PER_KEY * (keyCount + PAGE_KEYS));
+  const inFile = KeyFilter.forKeys(keyCount);
   let page: Page | undefined;
   const comparePage = async (): Promise<void> => {
     if (page !== undefined) result.add(await compareKeys(quoin, page.destination, page));
@@ -115,7 +176,7 @@ export async function checkFile(job: ImportJob, snapshot: Snapshot): Promise<Che
     page.fingerprints.push(fingerprint);
   });
   await comparePage();
-  const compared = new Set([...databases, ...job.destinations.listDefaults()]);
+  const compared = new Set([...databases.keys(), ...job.destinations.listDefaults()]);
   await addExtraKeys(job, result, compared, (key, database) => inFile.has(key, database));
   return result;
 }

@@ -12,6 +12,9 @@ export interface DifferingKey {
   readonly database: number;
   readonly key: Buffer;
   readonly difference: Difference;
+  /** What the source and Quoin had, where the key was read. */
+  readonly original?: Fingerprint | undefined;
+  readonly copy?: Fingerprint | undefined;
 }
 
 /** One database on all masters. */
@@ -22,12 +25,12 @@ interface SourceDatabase {
 }
 
 /** Yields, page by page, the keys of a bucket that the source lacks. */
-export async function* findExtraKeys(
+async function* findExtraKeys(
   quoin: KeyReader,
-  { bucket }: Destination,
+  { name }: Destination,
   { source, masters, database }: SourceDatabase,
 ): AsyncGenerator<Buffer[], void, undefined> {
-  for await (const page of quoin.scan(bucket))
+  for await (const page of quoin.scan(name))
     for (const [index, master] of masters.entries()) {
       const keys = page.filter((key) => source.findMaster(key) === index);
       const counts = await master.callEach(String(database), 'EXISTS', keys);
@@ -64,13 +67,16 @@ export async function compareKeys(
 ): Promise<DifferingKey[]> {
   const readable = keys.map((key) => (key.length > LIMITS.maxKeyBytes ? EMPTY : key));
   const copies =
-    destination === undefined ? [] : await takeFingerprints(quoin, destination.bucket, readable, nowMs);
+    destination === undefined ? [] : await takeFingerprints(quoin, destination.name, readable, nowMs);
   return keys.flatMap((key, at) => {
     const expected = fingerprints[at];
-    const difference = findDifference(expected, readable[at] === key ? copies[at] : undefined);
+    const copy = readable[at] === key ? copies[at] : undefined;
+    const difference = findDifference(expected, copy);
     const hasJustExpired =
       difference === 'missing' && expected?.expiresAtMs !== 0 && (expected?.expiresAtMs ?? 0) <= Date.now();
-    return difference === undefined || hasJustExpired ? [] : [{ database, key, difference }];
+    return difference === undefined || hasJustExpired
+      ? []
+      : [{ database, key, difference, original: expected, copy }];
   });
 }
 

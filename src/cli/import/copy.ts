@@ -1,37 +1,58 @@
 /** An import that copies the source once. It replaces keys of the same name, and removes others only with `--replace`. */
-import { existsSync, statSync } from 'node:fs';
+
+import { createHash } from 'node:crypto';
+import { existsSync, readdirSync, statSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { QuoinError } from '../../base/errors.js';
+import type { Seed } from '../../client/discovery/seeds.js';
 import { withoutLogin } from '../../client/discovery/url-credentials.js';
-import { formatByteCount, formatKeyCount } from '../backup/progress.js';
+import { formatByteCount } from '../backup/progress.js';
 import { readFileBytes } from '../backup/reading.js';
 import type { CliIo } from '../io.js';
+import { explainAppendOnlyFile } from '../rdb/file-reader.js';
 import { RandomAccessFile } from '../rdb/random-access-file.js';
-import { isTransient } from '../redis/connection.js';
+import { findInfoField, isTransient } from '../redis/connection.js';
 import { FullSyncNeeded, ReplicationLink, ReplicationRefused } from '../redis/replication-link.js';
 import type { RedisServer } from '../redis/servers.js';
 import { LOGGED_EVERY_MS, startProgress } from '../up/progress.js';
-import type { CopyResult, ImportJob, PreparedCopy } from './job.js';
+import type { CopyResult, ImportJob } from './job.js';
 import { prepareScanCopy } from './scan-copy.js';
 import { type Snapshot, SnapshotCopy } from './snapshot-copy.js';
+import { SourceHistory } from './source-history.js';
+import { ImportTargets } from './targets.js';
 
 const PROGRESS_EVERY_MS = 200;
 
-/** Opens a file, or copies standard input or a pipe to a temporary one, because it is read twice. */
+/** Opens a file, or copies standard input or a pipe to a temporary one, because it is read twice. `sourceId` identifies a file by its path, and a pipe by its content. */
 export async function withSnapshotFile<Result>(
   path: string,
   io: CliIo,
-  use: (snapshot: Snapshot) => Promise<Result>,
+  use: (snapshot: Snapshot, sourceId: string) => Promise<Result>,
 ): Promise<Result> {
   // A path that does not exist may be an address without its scheme, so any password in it is hidden.
   if (path !== '-' && !existsSync(path))
     throw new QuoinError('NOT_FOUND', `there is no file ${withoutLogin(path)}`, {
       remedy: 'Name an RDB file, or a server as redis://host:port.',
     });
+  if (
+    path !== '-' &&
+    statSync(path).isDirectory() &&
+    readdirSync(path).some((name) => name.endsWith('.manifest'))
+  )
+    throw explainAppendOnlyFile(path, 'the directory of an append-only file (AOF)');
   const isRegular = path !== '-' && statSync(path).isFile();
   const input = isRegular ? new RandomAccessFile(path, 'r') : RandomAccessFile.createTemporary();
   try {
-    if (!isRegular) for await (const bytes of readFileBytes(path, io)) input.write(bytes);
-    return await use({ name: path === '-' ? 'the input' : path, input });
+    const hash = createHash('sha256');
+    if (!isRegular)
+      for await (const bytes of readFileBytes(path, io)) {
+        input.write(bytes);
+        hash.update(bytes);
+      }
+    return await use(
+      { name: path === '-' ? 'the input' : path, input },
+      isRegular ? resolve(path) : hash.digest('hex'),
+    );
   } finally {
     input.close();
   }
@@ -68,32 +89,45 @@ async function receiveSnapshot(
   }
 }
 
+/** Returns whether the master's last attempt to write a snapshot has failed, for example on a full disk. */
+async function hasFailedToSave({ connections }: ImportJob, master: Seed): Promise<boolean> {
+  const connection = connections.open({ seeds: [master], isQuoin: false });
+  const [info] = await connection.send('0', [['INFO', 'persistence']]).catch(() => []);
+  connection.close();
+  return findInfoField(info, 'rdb_last_bgsave_status') === 'err';
+}
+
 /**
  * Receives a snapshot from one master after the other, and calls `use` with the links, or with undefined if the keys have to be copied
  * by SCAN. `received` is called for each link as soon as it has its snapshot.
  */
 export async function withLinks<Result>(
   job: ImportJob,
-  source: RedisServer,
+  history: SourceHistory,
   received: (link: ReplicationLink) => void,
   use: (links: readonly ReplicationLink[] | undefined) => Promise<Result>,
 ): Promise<Result> {
   const links: ReplicationLink[] = [];
-  let reason = 'as --scan says';
+  const { masters, isQuoin } = history.server;
+  let reason = isQuoin ? 'because the source is a Quoin cluster' : 'as --scan says';
   try {
-    for (const master of job.scans ? [] : source.masters) {
+    for (const master of job.scans || isQuoin ? [] : masters) {
       const link = new ReplicationLink(master);
       links.push(link);
       try {
         await receiveSnapshot(job, link);
       } catch (error) {
-        if (!(error instanceof ReplicationRefused)) throw error;
-        reason = `because ${link.address} refuses PSYNC (${error.message})`;
+        if (error instanceof ReplicationRefused)
+          reason = `because ${link.address} refuses PSYNC (${error.message})`;
+        else if (isTransient(error) && (await hasFailedToSave(job, master)))
+          reason = `because ${link.address} cannot save a snapshot`;
+        else throw error;
         for (const opened of links.splice(0)) opened.close();
         break;
       }
       received(link);
     }
+    for (const [index, link] of links.entries()) await history.setSnapshot(index, link);
     if (links.length === 0)
       job.warn(
         `copying by SCAN and DUMP, ${reason}. This is not a snapshot: what is written, renamed or deleted meanwhile may be missed, so stop the writers first`,
@@ -115,22 +149,9 @@ export async function inspectSnapshots(
   return (await SnapshotCopy.inspect(job, snapshots)).checkSupport();
 }
 
-async function write(job: ImportJob, copy: PreparedCopy): Promise<CopyResult> {
-  const connection = job.connections.open(job.quoin);
-  for (const database of copy.databases) {
-    const { bucket, name } = (await job.destinations.find(database, connection))!;
-    const count = Number(await connection.call(bucket, 'DBSIZE'));
-    if (job.replaces) await connection.call(bucket, 'FLUSHDB');
-    else if (count > 0)
-      job.warn(
-        `the bucket ${name} already has ${formatKeyCount(count)}; keys that the source lacks stay, unless you add --replace`,
-      );
-  }
-  return await copy.write();
-}
-
-export async function importFile(job: ImportJob, snapshot: Snapshot): Promise<CopyResult> {
-  return await write(job, (await SnapshotCopy.inspect(job, [snapshot])).checkSupport());
+export async function importFile(job: ImportJob, snapshot: Snapshot, sourceId: string): Promise<CopyResult> {
+  const copy = (await SnapshotCopy.inspect(job, [snapshot])).checkSupport();
+  return await ImportTargets.use(job, sourceId, (targets) => targets.writeCopy(job, copy));
 }
 
 /** Throws if the masters of a cluster do not have the slots that they had at the start, so keys may have moved between two snapshots. */
@@ -141,16 +162,17 @@ export async function checkSlots(job: ImportJob, source: RedisServer): Promise<v
   if (!source.hasLayout(slots)) throw new FullSyncNeeded('slots of the source have moved to other masters');
 }
 
-export function importServer(job: ImportJob, source: RedisServer): Promise<CopyResult> {
-  return withLinks(
+export async function importServer(job: ImportJob, source: RedisServer): Promise<CopyResult> {
+  const history = await SourceHistory.read(job, source);
+  return await withLinks(
     job,
-    source,
+    history,
     (link) => link.disconnect(),
     async (links) => {
       if (links !== undefined) await checkSlots(job, source);
-      const result = await write(
-        job,
-        await (links ? inspectSnapshots(job, links) : prepareScanCopy(job, source)),
+      const copy = await (links ? inspectSnapshots(job, links) : prepareScanCopy(job, source));
+      const result = await ImportTargets.use(job, source.address, (targets) =>
+        targets.writeCopy(job, copy, history),
       );
       if (links === undefined) await checkSlots(job, source);
       return result;

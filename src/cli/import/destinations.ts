@@ -1,25 +1,27 @@
 /** Decides which bucket receives each database of the source, and which keys that bucket cannot hold. */
-import { isNumberedDatabase } from '../../base/databases.js';
+import { formatDatabaseName, isNumberedDatabase } from '../../base/databases.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { RespError } from '../../client/transport/resp-reader.js';
 import { listNames } from '../../types/dump/value-codec.js';
 import { listChunks, type RdbKey } from '../rdb/values.js';
 import type { Connection } from '../redis/connection.js';
-import type { QuoinCluster } from '../redis/servers.js';
+import type { ListedBucket, QuoinCluster } from '../redis/servers.js';
 
 export interface Destination {
-  /** The argument of SELECT. */
-  readonly bucket: string;
   readonly name: string;
   /** Whether a transaction may span arbitrary keys of the bucket. */
   readonly hasTransactions: boolean;
   /** False for eventual buckets, which hold only strings. */
   readonly hasCollections: boolean;
+  /** False for nodes of Quoin 0.4 and earlier, which do not report the versions of all keys. */
+  readonly hasVersions: boolean;
+  /** Undefined if the user may not run INFO. */
+  readonly settings: ListedBucket | undefined;
 }
 
-/** Tests whether a bucket supports cross-slot transactions (the two keys are in different slots) and collections. */
-const PROBE = [['MULTI'], ['EXISTS', 'a'], ['EXISTS', 'b'], ['EXEC'], ['LLEN', 'a']];
+/** Tests whether a bucket supports cross-slot transactions (the two keys are in different slots), collections and versions. */
+const PROBE = [['MULTI'], ['EXISTS', 'a'], ['EXISTS', 'b'], ['EXEC'], ['LLEN', 'a'], ['QUOIN.KEYVERSION']];
 
 export class Destinations {
   /** The one database to import, or undefined for all. */
@@ -58,17 +60,28 @@ export class Destinations {
     if (this.#renamed.size > 0) return [...this.#renamed.keys()];
     return [
       0,
-      ...[...this.#quoin.buckets].filter(([id, name]) => isNumberedDatabase({ id, name })).map(([id]) => id),
+      ...[...this.#quoin.buckets]
+        .filter(([id, { name }]) => isNumberedDatabase({ id, name }))
+        .map(([id]) => id),
     ];
+  }
+
+  /** Returns the name of a database's bucket. If there is none, SELECT rejects the result. */
+  findName(database: number): string {
+    const bucket = this.#renamed.get(database) ?? String(database);
+    if (!/^\d+$/.test(bucket)) return bucket;
+    const { buckets } = this.#quoin;
+    return buckets.size === 0
+      ? formatDatabaseName(Number(bucket))
+      : (buckets.get(Number(bucket))?.name ?? bucket);
   }
 
   /** Returns undefined if there is no bucket for the database. By default it is the one that SELECT gives for the same number. */
   async find(database: number, connection: Connection): Promise<Destination | undefined> {
     if (this.#found.has(database)) return this.#found.get(database);
-    const bucket = this.#renamed.get(database) ?? String(database);
-    const destination = await this.#probe(bucket, connection);
+    const destination = await this.#probe(database, connection);
     if (destination === undefined && this.#renamed.has(database))
-      throw new QuoinError('UNKNOWN_BUCKET', `there is no bucket '${bucket}'`);
+      throw new QuoinError('UNKNOWN_BUCKET', `there is no bucket '${this.#renamed.get(database)}'`);
     const [other] =
       [...this.#found].find(
         ([key, found]) => key !== database && found && found.name === destination?.name,
@@ -85,22 +98,41 @@ export class Destinations {
     return destination;
   }
 
-  async #probe(bucket: string, connection: Connection): Promise<Destination | undefined> {
+  async #probe(database: number, connection: Connection): Promise<Destination | undefined> {
+    const name = this.findName(database);
     try {
-      const [, , , transaction, length] = await connection.retry(bucket, PROBE);
+      const [, , , transaction, length, version] = await connection.retry(name, PROBE);
+      // Unlike the probe, DBSIZE needs no right to particular keys.
+      await connection.call(name, 'DBSIZE');
       return {
-        bucket,
-        name: this.#quoin.buckets.get(Number(bucket)) ?? bucket,
+        name,
+        settings: [...this.#quoin.buckets.values()].find((listed) => listed.name === name),
+        hasVersions: !(
+          version instanceof RespError && connection.toError(version).code === 'UNKNOWN_COMMAND'
+        ),
         hasTransactions: Array.isArray(transaction),
         hasCollections: !(length instanceof RespError && connection.toError(length).code === 'NOT_SUPPORTED'),
       };
     } catch (error) {
-      if (!(error instanceof QuoinError)) throw error;
-      if (error.code === 'UNKNOWN_BUCKET' || error.message.includes('DB index is out of range'))
-        return undefined;
-      throw error;
+      if (!(error instanceof QuoinError) || error.code !== 'NOT_PERMITTED') return ignoreMissingBucket(error);
+      throw new QuoinError(
+        error.code,
+        `database ${database} goes into the bucket ${name}: ${error.message}`,
+        {
+          remedy: `Give the user the right, or name another bucket with --bucket ${database}=NAME.`,
+        },
+      );
     }
   }
+}
+
+export function ignoreMissingBucket(error: unknown): undefined {
+  if (
+    error instanceof QuoinError &&
+    (error.code === 'UNKNOWN_BUCKET' || error.message.includes('DB index is out of range'))
+  )
+    return undefined;
+  throw error;
 }
 
 export function describeMissingBucket(database: number): string {

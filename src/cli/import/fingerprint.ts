@@ -17,18 +17,15 @@ export interface Fingerprint {
   readonly expiresAtMs: number;
   /** The mean expiry of the fields that have one, or 0. */
   readonly fieldExpiryMs: number;
+  /** The counters of a stream, which Redis has from 7.0 on. */
+  readonly counters: string | undefined;
 }
 
 type Element = readonly (Buffer | string | number | bigint)[];
 
 /** Delivery times, delivery counts and `entries-read` are left out, because Redis does not replicate all of their changes. */
-function* listStreamMetadata({
-  lastId,
-  maxDeletedId,
-  entriesAdded,
-  groups,
-}: DumpedStream): Generator<Element> {
-  yield ['ids', lastId, maxDeletedId, entriesAdded];
+function* listStreamMetadata({ lastId, groups }: DumpedStream): Generator<Element> {
+  yield ['ids', lastId];
   for (const group of groups) {
     yield ['group', group.name, group.lastId];
     for (const { name, pending } of group.consumers)
@@ -62,10 +59,13 @@ export function takeFingerprint(key: RdbKey | undefined, nowMs: number): Fingerp
   let type: string = key.value.type;
   let digest = 0n;
   let count = 0;
+  let counters: string | undefined;
   let expiringFields = 0;
   let fieldExpiryMs = 0;
   for (const chunk of listChunks(key.value)) {
     type = chunk.type;
+    if (chunk.type === 'stream' && chunk.stream.lacksCounters !== true)
+      counters = `${chunk.stream.maxDeletedId} ${chunk.stream.entriesAdded}`;
     for (const { expiresAtMs } of chunk.type === 'hash' ? chunk.fields : [])
       if (expiresAtMs > nowMs) fieldExpiryMs += (expiresAtMs - fieldExpiryMs) / ++expiringFields;
     for (const element of listElements(chunk, count, nowMs)) {
@@ -79,7 +79,7 @@ export function takeFingerprint(key: RdbKey | undefined, nowMs: number): Fingerp
   }
   return type === 'hash' && count === 0
     ? undefined
-    : { type, digest, expiresAtMs: Math.min(key.expiresAtMs, MAX_EXPIRY_MS), fieldExpiryMs };
+    : { type, digest, counters, expiresAtMs: Math.min(key.expiresAtMs, MAX_EXPIRY_MS), fieldExpiryMs };
 }
 
 export function findDifference(
@@ -89,7 +89,7 @@ export function findDifference(
   if (source === undefined) return copy && 'extra';
   if (copy === undefined) return 'missing';
   if (source.type !== copy.type) return 'type';
-  if (source.digest !== copy.digest) return 'value';
+  if (source.digest !== copy.digest || (source.counters ?? copy.counters) !== copy.counters) return 'value';
   const distanceMs = Math.max(
     Math.abs(source.expiresAtMs - copy.expiresAtMs),
     Math.abs(source.fieldExpiryMs - copy.fieldExpiryMs),

@@ -1,27 +1,35 @@
 /**
  * `quoin import --follow`: copies the source, and keeps the buckets equal to it until the process is asked to stop.
  *
- * The work is done in rounds. Each begins with a full copy of all masters into emptied buckets, and lasts until one of them needs a new one.
+ * The work is done in rounds. Each begins with a full copy of all masters, and lasts until one of them needs a new one.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { QuoinError } from '../../base/errors.js';
+import { formatAddress } from '../../base/network/address.js';
 import type { Seed } from '../../client/discovery/seeds.js';
 import { RespError } from '../../client/transport/resp-reader.js';
 import { EMPTY } from '../../keyspace/arguments.js';
-import { Connections, isTransient } from '../redis/connection.js';
+import {
+  type Connection,
+  Connections,
+  findInfoField,
+  ignoreTransient,
+  isTransient,
+} from '../redis/connection.js';
 import { parsePosition } from '../redis/key-reader.js';
-import { KeyWriter } from '../redis/key-writer.js';
+import type { KeyWriter } from '../redis/key-writer.js';
 import { FullSyncNeeded, type ReplicationLink } from '../redis/replication-link.js';
 import { UnsupportedKeys } from '../redis/report.js';
 import { RedisServer } from '../redis/servers.js';
 import { LiveComparison } from './comparison.js';
 import { checkSlots, inspectSnapshots, withLinks } from './copy.js';
-import { type Destination, describeMissingBucket } from './destinations.js';
+import { describeMissingBucket } from './destinations.js';
 import { ExpiringKeys } from './expiring-keys.js';
 import { StreamFollower } from './follower.js';
 import type { CopyResult, ImportJob } from './job.js';
-import { MirroredBuckets } from './mirror.js';
 import { admitKey, prepareScanCopy } from './scan-copy.js';
+import { SourceHistory } from './source-history.js';
+import { ImportTargets } from './targets.js';
 
 const STATUS_EVERY_MS = 1000;
 const ROUND_PAUSE_MS = 1000;
@@ -54,19 +62,19 @@ class FollowSession {
   /** The first stop request aborts `#stop`, which lets the import catch up. The second aborts `#abort`, which ends it at once. */
   readonly #stop = new AbortController();
   readonly #abort = new AbortController();
-  readonly #claimed = new Map<number, Destination>();
-  /** The replication ids of the last complete copy. Undefined before the first one. */
-  #history: readonly string[] | undefined;
+  readonly #targets: ImportTargets;
+  #hasCopied = false;
   #masters: readonly Seed[] = [];
 
-  constructor(job: ImportJob, listener: FollowListener) {
+  constructor(job: ImportJob, targets: ImportTargets, listener: FollowListener) {
+    this.#targets = targets;
     this.#job = job;
     this.#listener = listener;
   }
 
   stop(again: boolean): void {
     this.#stop.abort();
-    if (again || this.#history === undefined)
+    if (again || !this.#hasCopied)
       this.#abort.abort(
         new QuoinError('CLOSED', 'the import was stopped before Quoin had all keys', {
           remedy: 'Run it again.',
@@ -80,7 +88,7 @@ class FollowSession {
         await this.#runRound(seed);
         return;
       } catch (error) {
-        const isOutage = isTransient(error) && this.#history !== undefined && !this.#stop.signal.aborted;
+        const isOutage = isTransient(error) && this.#hasCopied && !this.#stop.signal.aborted;
         if (!(error instanceof FullSyncNeeded) && !isOutage) throw error;
         this.#listener.restarted(error.message);
         await pause(ROUND_PAUSE_MS, this.#abort.signal);
@@ -99,18 +107,19 @@ class FollowSession {
     try {
       const source = await RedisServer.find(seed, job.quoin, connections, this.#masters);
       this.#masters = source.isCluster ? source.masters : [];
-      const mirror = new MirroredBuckets(job, source, this.#claimed);
+      const history = await SourceHistory.read(job, source);
       await withLinks(
         job,
-        source,
+        history,
         (link) => link.startStream(),
         (links) =>
-          links === undefined
-            ? this.#poll(job, source, mirror)
-            : this.#replicate(job, source, mirror, links, round),
+          links === undefined ? this.#poll(job, history) : this.#replicate(job, history, links, round),
       );
       await checkSlots(job, source);
-      await mirror.finish();
+      await this.#targets.checkUnchanged(
+        this.#targets.claimed.values(),
+        'it has all writes of the source, but is not equal to it',
+      );
     } finally {
       connections.close();
     }
@@ -118,29 +127,25 @@ class FollowSession {
 
   async #replicate(
     job: ImportJob,
-    source: RedisServer,
-    mirror: MirroredBuckets,
+    history: SourceHistory,
     links: readonly ReplicationLink[],
     round: AbortController,
   ): Promise<void> {
     const copy = await inspectSnapshots(job, links);
-    const history = links.map(({ replicationId }) => replicationId);
-    const previous = this.#history;
-    const isNewHistory =
-      previous === undefined ? !job.replaces : !history.some((id) => previous.includes(id));
+    const source = history.server;
     await checkReadRights(job, source);
-    await mirror.reset(copy.databases, copy.keyCount === 0 && isNewHistory);
     const expiring = new ExpiringKeys();
-    const result = await copy.write(expiring);
+    const result = await this.#targets.writeCopy(job, copy, history, expiring);
     for (const { snapshot } of links) snapshot.clear();
-    this.#history = history;
+    this.#hasCopied = true;
     await this.#listener.copied(result);
 
     const followers = source.connect(job.connections).map((connection, index) => {
       const [link, streamDatabase] = [links[index]!, copy.streamDatabases[index]!];
       return new StreamFollower({
         job,
-        mirror,
+        targets: this.#targets,
+        position: history.positions[index]!,
         expiring,
         link,
         source: connection,
@@ -151,7 +156,7 @@ class FollowSession {
     const fail = (error: unknown): void => round.abort(error);
     const ended = new AbortController();
     const monitor = this.#monitor(job, source, followers, ended.signal).catch(fail);
-    // All followers must have ended before the next round empties the buckets.
+    // All followers must have ended before the next round writes its copy.
     await Promise.all(followers.map((follower) => follower.run(this.#stop.signal).catch(fail)));
     ended.abort();
     await monitor;
@@ -166,7 +171,7 @@ class FollowSession {
     ended: AbortSignal,
   ): Promise<void> {
     const masters = source.connect(job.connections);
-    const request = [['INFO', 'replication'], ...(source.isCluster ? [['CLUSTER', 'SLOTS']] : [])];
+    const request = [['INFO'], ...(source.isCluster ? [['CLUSTER', 'SLOTS']] : [])];
     ended.addEventListener('abort', () => {
       for (const master of masters) master.close();
     });
@@ -178,8 +183,14 @@ class FollowSession {
         if (Array.isArray(slots) && !source.hasLayout(slots))
           throw new FullSyncNeeded('slots of the source have moved to other masters');
         if (link.outage !== undefined) job.warn(`reconnecting to ${link.outage}`);
+        link.setMasterStopping(findInfoField(info, 'shutdown_in_milliseconds') !== undefined);
+        await abortStuckFailover(job, masters[index]!, String(info));
+        const isCutOff = findInfoField(info, 'master_link_status') === 'down';
+        if (isCutOff) job.warn(`${link.address} is a replica whose link to its master is down`);
         lagBytes +=
-          link.outage === undefined ? Math.max(0, parsePosition(info).offset - appliedOffset) : Number.NaN;
+          link.outage === undefined && !isCutOff
+            ? Math.max(0, parsePosition(info).offset - appliedOffset)
+            : Number.NaN;
       }
       const commands = followers.reduce((sum, { commandCount }) => sum + commandCount, 0);
       if (!ended.aborted)
@@ -189,23 +200,42 @@ class FollowSession {
   }
 
   /** Without replication, compares all keys again and again. The last pass begins after the request to stop. */
-  async #poll(job: ImportJob, source: RedisServer, mirror: MirroredBuckets): Promise<void> {
-    const copy = await prepareScanCopy(job, source);
-    await mirror.reset(copy.databases);
-    const result = await copy.write();
-    this.#history = [];
+  async #poll(job: ImportJob, history: SourceHistory): Promise<void> {
+    const [source, targets] = [history.server, this.#targets];
+    const result = await targets.writeCopy(job, await prepareScanCopy(job, source), history);
+    this.#hasCopied = true;
     await this.#listener.copied(result);
     const comparison = new LiveComparison(job, source);
-    const writer = new KeyWriter(job.connections.open(job.quoin));
+    const writer = targets.createWriter(job.connections.open(job.quoin));
     for (let passMs = 0, isLast = false; !isLast; ) {
       await pause(Math.max(PASS_PAUSE_MS, passMs), this.#stop.signal);
       isLast = this.#stop.signal.aborted;
       const startMs = performance.now();
-      const changedKeys = await copyDifferences(job, source, { mirror, comparison, writer });
+      await history.confirm();
+      const changedKeys = await copyDifferences(job, source, { targets, comparison, writer });
+      await history.confirm();
       passMs = Math.round(performance.now() - startMs);
       this.#listener.status({ changedKeys, passMs });
     }
   }
+}
+
+/**
+ * Redis rejects FAILOVER when it has no replicas. With only imports connected it accepts the command, and pauses all writes while it
+ * waits for a replica to promote. Imports are the replicas without a port.
+ */
+async function abortStuckFailover(job: ImportJob, master: Connection, info: string): Promise<void> {
+  if (
+    findInfoField(info, 'master_failover_state') !== 'waiting-for-sync' ||
+    /^slave\d+:.*\bport=[1-9]/m.test(info)
+  )
+    return;
+  const [reply] = (await master.send('0', [['FAILOVER', 'ABORT']]).catch(ignoreTransient)) ?? [];
+  const outcome =
+    reply === undefined || reply instanceof RespError
+      ? 'its writes are paused until you run FAILOVER ABORT'
+      : 'the import has aborted it';
+  job.warn(`${master.address} has no replica for its FAILOVER, so ${outcome}`);
 }
 
 /**
@@ -232,7 +262,7 @@ async function checkReadRights(job: ImportJob, source: RedisServer): Promise<voi
 }
 
 interface Pass {
-  readonly mirror: MirroredBuckets;
+  readonly targets: ImportTargets;
   readonly comparison: LiveComparison;
   readonly writer: KeyWriter;
 }
@@ -241,12 +271,12 @@ interface Pass {
 async function copyDifferences(
   job: ImportJob,
   source: RedisServer,
-  { mirror, comparison, writer }: Pass,
+  { targets, comparison, writer }: Pass,
 ): Promise<number> {
   const unsupported = new UnsupportedKeys();
   let changedKeys = 0;
-  for (const database of new Set([...(await comparison.listDatabases()), ...mirror.claimed.keys()])) {
-    const destination = await mirror.claim(database);
+  for (const database of new Set([...(await comparison.listDatabases()), ...targets.claimed.keys()])) {
+    const destination = (await targets.claim(database))?.destination;
     for await (const differing of comparison.compareDatabase(database)) {
       if (destination === undefined) {
         for (const { key } of differing) unsupported.add(describeMissingBucket(database), key);
@@ -256,8 +286,8 @@ async function copyDifferences(
         const keys = differing.map(({ key }) => key).filter((key) => source.findMaster(key) === index);
         for await (const dumped of master.read(String(database), keys)) {
           const key = admitKey(dumped, destination, unsupported);
-          if (key !== undefined) await writer.write(destination.bucket, key);
-          else if (dumped.dump === undefined) await writer.remove(destination.bucket, dumped.key);
+          if (key !== undefined) await writer.write(destination.name, key);
+          else if (dumped.dump === undefined) await writer.remove(destination.name, dumped.key);
           else continue;
           changedKeys++;
         }
@@ -271,7 +301,9 @@ async function copyDifferences(
 
 /** Resolves when the process was asked to stop and Quoin has all that the source had then. */
 export async function followSource(job: ImportJob, seed: Seed, listener: FollowListener): Promise<void> {
-  const session = new FollowSession(job, listener);
-  const forgetSignals = job.io.onStop((again) => session.stop(again));
-  await session.run(seed).finally(forgetSignals);
+  await ImportTargets.use(job, formatAddress(seed.host, seed.port), (targets) => {
+    const session = new FollowSession(job, targets, listener);
+    const forgetSignals = job.io.onStop((again) => session.stop(again));
+    return session.run(seed).finally(forgetSignals);
+  });
 }

@@ -3,22 +3,27 @@
  *
  * Invariant: the acknowledged offset covers only writes that Quoin has, so WAIT on the source waits for Quoin.
  */
+
 import { QuoinError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import type { RespValue } from '../../client/transport/resp-reader.js';
 import type { CommandArgv } from '../../client/transport/resp-transport.js';
 import { isKeyword } from '../../keyspace/arguments.js';
-import { asArray, type Connection, isTransient } from '../redis/connection.js';
+import { ANY_DATABASE, asArray, type Connection, ignoreTransient } from '../redis/connection.js';
 import { KeyReader, parsePosition, type ReplicationPosition } from '../redis/key-reader.js';
-import { KeyWriter } from '../redis/key-writer.js';
 import { FullSyncNeeded, type ReplicationLink } from '../redis/replication-link.js';
 import { UnsupportedKeys } from '../redis/report.js';
-import { type Destination, describeMissingBucket } from './destinations.js';
+import { describeMissingBucket } from './destinations.js';
 import type { ExpiringKeys } from './expiring-keys.js';
+import { GroupCounters } from './group-counters.js';
 import type { ImportJob } from './job.js';
-import type { MirroredBuckets } from './mirror.js';
 import { RepairList } from './repair-list.js';
 import { listReplicatedKeys, ReplayBatch } from './replay.js';
 import { type ReplicatedCommand, ReplicationStream } from './replication-stream.js';
 import { admitKey } from './scan-copy.js';
+import { checkMasterLink, type MasterPosition } from './source-history.js';
+import type { TargetBucket } from './target-bucket.js';
+import type { ImportTargets } from './targets.js';
 
 const BATCH_COMMANDS = 1000;
 /** How often an idle follower checks whether it has to stop. */
@@ -27,7 +32,9 @@ const NO_LONGER_FOLLOWED = 'the source is no longer followed';
 
 export interface StreamFollowerOptions {
   readonly job: ImportJob;
-  readonly mirror: MirroredBuckets;
+  readonly targets: ImportTargets;
+  /** The follower advances it before each write. */
+  readonly position: MasterPosition;
   readonly expiring: ExpiringKeys;
   readonly link: ReplicationLink;
   /** An ordinary connection to the same master. */
@@ -46,6 +53,7 @@ export class StreamFollower {
   readonly #source: KeyReader;
   readonly #quoin: Connection;
   readonly #repairs = new RepairList();
+  readonly #groupCounters = new GroupCounters();
   /** Each database has its own batch and connection, so a stream that alternates between databases still gives long pipelines. */
   readonly #batches = new Map<number, ReplayBatch>();
   readonly #connections = new Map<number, Connection>();
@@ -64,15 +72,20 @@ export class StreamFollower {
 
   /** Resolves once Quoin has all writes that the master had made when `stop` was aborted. */
   async run(stop: AbortSignal): Promise<void> {
-    let finalOffset: number | undefined;
+    let final: { readonly offset: number; readonly info: RespValue } | undefined;
     let hasRequestedPosition = false;
     for (;;) {
       const isIdle = !(await this.#step());
       if (stop.aborted && (!hasRequestedPosition || isIdle)) {
         hasRequestedPosition = true;
-        const position = await this.#requestPosition();
-        if (position !== undefined && this.#isOfStream(position)) finalOffset ??= position.offset;
-        if (position === undefined && isIdle && !this.link.hasBytes)
+        const [info = null] =
+          (await this.#source.connection.send('0', [['INFO', 'replication']]).catch(ignoreTransient)) ?? [];
+        const position = parsePosition(info);
+        const isKnown = !Number.isNaN(position.offset);
+        if (isKnown && this.#isOfStream(position)) final ??= { offset: position.offset, info };
+        // A replica without its master does not let the link resume.
+        if (isIdle && this.link.outage !== undefined) checkMasterLink(this.link.address, info);
+        if (!isKnown && isIdle && !this.link.hasBytes)
           throw new QuoinError(
             'UNREACHABLE',
             `Quoin has all writes that arrived, but ${this.link.address} cannot confirm that these are all`,
@@ -82,7 +95,11 @@ export class StreamFollower {
             },
           );
       }
-      if (finalOffset !== undefined && this.appliedOffset >= finalOffset) return;
+      if (final !== undefined && this.appliedOffset >= final.offset) {
+        await this.#groupCounters.copy(this.#source.connection, this.#quoin);
+        checkMasterLink(this.link.address, final.info);
+        return;
+      }
       if (isIdle) await this.link.waitForBytes(IDLE_MS);
     }
   }
@@ -94,20 +111,18 @@ export class StreamFollower {
     for (const command of this.#stream.push(bytes)) await this.#apply(command);
     await this.#sendBatches();
     await this.#repair();
+    if (!this.link.hasBytes && this.link.outage === undefined)
+      await this.#groupCounters.copy(this.#source.connection, this.#quoin).catch(ignoreTransient);
     this.#repairs.advance(this.#stream.offset);
     if (!this.#repairs.hasStaleKeys) this.appliedOffset = this.#stream.offset;
     this.link.acknowledge(this.appliedOffset);
     return bytes.length > 0;
   }
 
-  async #requestPosition(): Promise<ReplicationPosition | undefined> {
-    try {
-      const position = parsePosition((await this.#source.connection.send('0', [['INFO', 'replication']]))[0]);
-      return Number.isNaN(position.offset) ? undefined : position;
-    } catch (error) {
-      if (!isTransient(error)) throw error;
-      return undefined;
-    }
+  #advancePosition(offset: number): void {
+    const { position } = this.#options;
+    position.replicationId = this.link.replicationId;
+    position.offset = Math.max(position.offset ?? 0, offset);
   }
 
   /**
@@ -122,6 +137,7 @@ export class StreamFollower {
     const { database, name, argv } = command;
     const { job, isCluster } = this.#options;
     this.commandCount++;
+    this.#advancePosition(command.offset);
     if (name === 'swapdb') throw new FullSyncNeeded('the source has swapped two databases');
     if (name === 'restore-asking') throw new FullSyncNeeded('the source is migrating slots');
     if (name === 'flushall' || name === 'flushdb') {
@@ -144,14 +160,11 @@ export class StreamFollower {
   async #replay(command: ReplicatedCommand, keys: readonly Buffer[]): Promise<void> {
     const { database, continues } = command;
     if ((this.#batches.get(database)?.length ?? 0) >= BATCH_COMMANDS && !continues) await this.#sendBatches();
-    if (!this.#batches.has(database)) {
-      const destination = await this.#claim(database, keys);
-      if (destination === undefined) return;
-      this.#batches.set(
-        database,
-        new ReplayBatch(database, destination, this.#repairs, this.#options.expiring),
-      );
-    }
+    const bucket = this.#options.targets.claimed.get(database) ?? (await this.#claim(database, keys));
+    if (bucket === undefined) return;
+    if (!this.#batches.has(database))
+      this.#batches.set(database, new ReplayBatch(bucket, this.#repairs, this.#options.expiring));
+    this.#groupCounters.observe(bucket, command, keys);
     this.#batches.get(database)?.add(command, keys);
   }
 
@@ -170,17 +183,14 @@ export class StreamFollower {
     await Promise.all(sent);
     const forwarded = this.#forwarded.splice(0);
     // As in Redis, a message is delivered at most once.
-    if (forwarded.length > 0)
-      await this.#quoin.send('0', forwarded).catch((error: unknown) => {
-        if (!isTransient(error)) throw error;
-      });
+    if (forwarded.length > 0) await this.#quoin.send(ANY_DATABASE, forwarded).catch(ignoreTransient);
   }
 
   /** Returns undefined if the database is left out. */
-  async #claim(database: number, keys: readonly Buffer[]): Promise<Destination | undefined> {
-    const { job, mirror } = this.#options;
-    const destination = await mirror.claim(database);
-    if (destination !== undefined) return destination;
+  async #claim(database: number, keys: readonly Buffer[]): Promise<TargetBucket | undefined> {
+    const { job, targets } = this.#options;
+    const bucket = await targets.claim(database);
+    if (bucket !== undefined) return bucket;
     if (job.skipsUnsupported) job.warn(`leaving out the keys ${describeMissingBucket(database)}`);
     else {
       const unsupported = new UnsupportedKeys();
@@ -218,30 +228,37 @@ export class StreamFollower {
   /** Flushes one database, or all. Buckets that the import has not written to are left alone. */
   async #flush(only: number | undefined): Promise<void> {
     await this.#sendBatches();
-    for (const [database, { bucket }] of this.#options.mirror.claimed)
-      if (only === undefined || database === only) {
-        await this.#quoin.call(bucket, 'FLUSHDB');
-        this.#repairs.markFlushed(database);
-      }
+    const { targets } = this.#options;
+    const buckets = [...targets.claimed.values()].filter(
+      ({ database }) => only === undefined || database === only,
+    );
+    // A key with an unknown outcome cannot be told from a foreign one until it has been written again.
+    await this.#repair();
+    await targets.checkUnchanged(buckets, 'the flush of the source is not followed');
+    for (const bucket of buckets) {
+      await bucket.removeKeys(this.#quoin, 'all');
+      this.#repairs.markFlushed(bucket.database);
+    }
   }
 
   async #repair(): Promise<void> {
     if (!this.#repairs.hasStaleKeys) return;
-    const { job, mirror, expiring, isCluster } = this.#options;
-    const writer = new KeyWriter(this.#quoin);
+    const { job, targets, expiring, isCluster } = this.#options;
+    const writer = targets.createWriter(this.#quoin);
     const unsupported = new UnsupportedKeys();
     for (const [database, stale] of this.#repairs.listStale()) {
-      const destination = mirror.claimed.get(database)!;
+      const { destination } = targets.claimed.get(database)!;
       for await (const { keys, position } of this.#source.readAtPosition(
         String(database),
         stale,
         isCluster,
       )) {
         if (!this.#isOfStream(position)) break;
+        this.#advancePosition(position.offset);
         for (const dumped of keys) {
           const key = admitKey(dumped, destination, unsupported);
-          if (key === undefined) await writer.remove(destination.bucket, dumped.key);
-          else await writer.write(destination.bucket, expiring.observe(key));
+          if (key !== undefined) await writer.write(destination.name, expiring.observe(key));
+          else if (dumped.key.length <= LIMITS.maxKeyBytes) await writer.remove(destination.name, dumped.key);
           this.#repairs.markCopied(database, dumped.key, position.offset);
         }
       }

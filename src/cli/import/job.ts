@@ -1,9 +1,13 @@
 /** The state and options that all steps of an import share. */
+
 import type { CliIo } from '../io.js';
 import type { Connections } from '../redis/connection.js';
+import type { KeyWriter } from '../redis/key-writer.js';
 import type { SkipPolicy } from '../redis/report.js';
 import type { QuoinCluster } from '../redis/servers.js';
+import type { KeySummary } from '../redis/target-checks.js';
 import type { Destinations } from './destinations.js';
+import type { ExpiringKeys } from './expiring-keys.js';
 
 export interface ImportJob extends SkipPolicy {
   readonly io: CliIo;
@@ -14,6 +18,8 @@ export interface ImportJob extends SkipPolicy {
   readonly isQuiet: boolean;
   /** Whether the buckets are emptied first. */
   readonly replaces: boolean;
+  /** Whether the buckets are kept equal to the source. */
+  readonly follows: boolean;
   /** Whether to copy by SCAN and DUMP without trying PSYNC. */
   readonly scans: boolean;
 }
@@ -37,6 +43,10 @@ export class CopyResult {
 /** A source that has been inspected, so that keys that cannot be imported are known before anything is written. */
 export interface PreparedCopy {
   /** The databases that have keys to import. */
-  readonly databases: ReadonlySet<number>;
-  write(): Promise<CopyResult>;
+  readonly databases: ReadonlyMap<number, KeySummary>;
+  /** False if the keys are read from the running source while they are written. */
+  readonly isSnapshot: boolean;
+  /** Reads the names of a database's keys again, page by page. */
+  listKeys(database: number): AsyncIterable<readonly Buffer[]>;
+  write(writer: KeyWriter, expiring?: ExpiringKeys): Promise<CopyResult>;
 }

@@ -2,6 +2,9 @@ import { mix32 } from '../../base/slots.js';
 
 const PROBES = 6;
 const MAX_WORDS = 2 ** 27;
+/** At this size, the filter has fewer than one false positive in a million. */
+const BYTES_PER_KEY = 8;
+const MIN_KEYS = 1000;
 
 /** A Bloom filter of names. `has` is true for every name that was added, and by chance for a few others. */
 export class KeyFilter {
@@ -10,6 +13,10 @@ export class KeyFilter {
   /** The operating system allocates the memory lazily, page by page. */
   constructor(sizeBytes: number) {
     this.#words = new Uint32Array(Math.min(Math.ceil(sizeBytes / 4), MAX_WORDS));
+  }
+
+  static forKeys(count: number): KeyFilter {
+    return new KeyFilter(BYTES_PER_KEY * (count + MIN_KEYS));
   }
 
   add(name: Buffer, namespace = 0): void {

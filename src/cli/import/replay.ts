@@ -11,10 +11,10 @@ import { keyCount, keyIndex, resolveKeyShape } from '../../commands/command-keys
 import { commandByName } from '../../commands/registry.js';
 import { isKeyword } from '../../keyspace/arguments.js';
 import { asArray, type Connection, isTransient } from '../redis/connection.js';
-import type { Destination } from './destinations.js';
 import { type ExpiringKeys, mayHaveExpired } from './expiring-keys.js';
 import type { RepairList } from './repair-list.js';
 import type { ReplicatedCommand } from './replication-stream.js';
+import type { BatchWrite, TargetBucket } from './target-bucket.js';
 
 /** The keys of these commands are always copied: the result depends on other keys, on the server's encodings, or on its dump format. */
 const COPIED = /^(restore|sort|georadius(bymember)?|geosearchstore|pf(add|merge|count))$/;
@@ -39,23 +39,22 @@ function withoutTrimLimit({ name, argv }: ReplicatedCommand): readonly Buffer[] 
   return isTrim && limit !== undefined && isKeyword(limit, 'LIMIT') ? argv.toSpliced(at + 2, 2) : argv;
 }
 
-interface SentCommand {
-  readonly keys: readonly Buffer[];
+interface SentCommand extends BatchWrite {
   readonly probes: number;
 }
 
 /** One pipeline. Where the bucket allows it, it is one transaction, so readers never see a part of a source's transaction. */
 export class ReplayBatch {
   readonly #database: number;
-  readonly #destination: Destination;
+  readonly #bucket: TargetBucket;
   readonly #repairs: RepairList;
   readonly #expiring: ExpiringKeys;
   readonly #pipeline: CommandArgv[] = [];
   readonly #sent: SentCommand[] = [];
 
-  constructor(database: number, destination: Destination, repairs: RepairList, expiring: ExpiringKeys) {
-    this.#database = database;
-    this.#destination = destination;
+  constructor(bucket: TargetBucket, repairs: RepairList, expiring: ExpiringKeys) {
+    this.#database = bucket.database;
+    this.#bucket = bucket;
     this.#repairs = repairs;
     this.#expiring = expiring;
   }
@@ -67,18 +66,25 @@ export class ReplayBatch {
   add(command: ReplicatedCommand, keys: readonly Buffer[]): void {
     const database = this.#database;
     const repairs = this.#repairs;
+    // Quoin rejects even a read of such a key. Copying it reports it as unsupported.
+    const isTooLong = keys.some(({ length }) => length > LIMITS.maxKeyBytes);
     const ahead = keys.filter((key) => repairs.isAhead(database, key, command.offset)).length;
     if (ahead > 0 && ahead === keys.length) return;
     // All keys of the command are copied together. Otherwise two keys that commands keep using together could be copied
     // alternately forever.
-    if (ahead > 0 || COPIED.test(command.name) || keys.some((key) => repairs.isStale(database, key))) {
+    if (
+      ahead > 0 ||
+      isTooLong ||
+      COPIED.test(command.name) ||
+      keys.some((key) => repairs.isStale(database, key))
+    ) {
       repairs.markStale(database, keys);
       return;
     }
     const probes = this.#expiring.prepare(command, keys);
     for (const probe of probes) this.#pipeline.push(probe);
     this.#pipeline.push(withoutTrimLimit(command));
-    this.#sent.push({ keys, probes: probes.length });
+    this.#sent.push({ argv: command.argv, keys, probes: probes.length });
   }
 
   async send(connection: Connection): Promise<void> {
@@ -102,9 +108,10 @@ export class ReplayBatch {
 
   /** Returns a reply for each command of the pipeline, or none. */
   async #exchange(connection: Connection): Promise<readonly RespValue[]> {
-    const { bucket, hasTransactions } = this.#destination;
-    if (!hasTransactions || this.length > LIMITS.maxTransactionCommands)
-      return await connection.send(bucket, this.#pipeline);
-    return asArray((await connection.send(bucket, [['MULTI'], ...this.#pipeline, ['EXEC']])).at(-1));
+    const send = (commands: readonly CommandArgv[]): Promise<RespValue[]> =>
+      this.#bucket.write(connection, 'send', commands, this.#sent);
+    if (!this.#bucket.destination.hasTransactions || this.length > LIMITS.maxTransactionCommands)
+      return await send(this.#pipeline);
+    return asArray((await send([['MULTI'], ...this.#pipeline, ['EXEC']])).at(-1));
   }
 }

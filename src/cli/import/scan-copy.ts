@@ -2,13 +2,15 @@
  * Imports with SCAN and DUMP, from a server that does not allow replication. Each key is copied in the state that it has when it
  * is read.
  */
+
 import { TransferProgress } from '../backup/progress.js';
 import type { RdbKey } from '../rdb/values.js';
-import { asArray } from '../redis/connection.js';
+import { ANY_DATABASE, asArray } from '../redis/connection.js';
 import { type DumpedKey, decodeKey, KeyReader } from '../redis/key-reader.js';
-import { KeyWriter } from '../redis/key-writer.js';
+import type { KeyWriter } from '../redis/key-writer.js';
 import { UnsupportedKeys } from '../redis/report.js';
 import type { RedisServer } from '../redis/servers.js';
+import { KeySummary } from '../redis/target-checks.js';
 import { checkImportableKey, checkKeyType, type Destination, describeMissingBucket } from './destinations.js';
 import { CopyResult, type ImportJob, type PreparedCopy } from './job.js';
 
@@ -44,7 +46,7 @@ export async function listSourceDatabases(
 }
 
 async function warnOfFunctions(job: ImportJob, { connection }: KeyReader): Promise<void> {
-  const [libraries] = await connection.retry('0', [['FUNCTION', 'LIST']]);
+  const [libraries] = await connection.retry(ANY_DATABASE, [['FUNCTION', 'LIST']]);
   for (const library of asArray(libraries))
     job.warn(
       `leaving out the function library ${String(asArray(library)[1])}: Quoin has no functions or modules`,
@@ -57,22 +59,23 @@ export async function prepareScanCopy(job: ImportJob, source: RedisServer): Prom
   const quoin = job.connections.open(job.quoin);
   const unsupported = new UnsupportedKeys();
   const parts: ScanPart[] = [];
+  const databases = new Map<number, KeySummary>();
   const amounts = new TransferProgress(job.io, job.isQuiet, 'reading');
   try {
     for (const reader of readers) {
       await warnOfFunctions(job, reader);
       for (const database of await listSourceDatabases(job, reader)) {
         const destination = await job.destinations.find(database, quoin);
-        if (destination !== undefined) parts.push({ reader, database, destination });
+        const part = destination && { reader, database, destination };
+        const summary = databases.get(database) ?? new KeySummary();
+        if (part !== undefined) {
+          parts.push(part);
+          databases.set(database, summary);
+        }
         for await (const keys of reader.scan(String(database))) {
-          const types = (await reader.callEach(String(database), 'TYPE', keys)).map(String);
-          for (const [index, key] of keys.entries()) {
-            const reason =
-              destination === undefined
-                ? describeMissingBucket(database)
-                : checkType(key, types[index]!, destination);
-            if (reason !== undefined) unsupported.add(reason, key);
-          }
+          if (part === undefined)
+            for (const key of keys) unsupported.add(describeMissingBucket(database), key);
+          else await inspectKeys(part, keys, summary, unsupported);
           amounts.keys += keys.length;
           amounts.show(undefined);
         }
@@ -83,13 +86,43 @@ export async function prepareScanCopy(job: ImportJob, source: RedisServer): Prom
   }
   unsupported.enforce(job, 'nothing was written');
   return {
-    databases: new Set(parts.map(({ database }) => database)),
-    write: async () => {
-      const result = await copyParts(job, parts, amounts.keys);
+    databases,
+    isSnapshot: false,
+    async *listKeys(database) {
+      for (const part of parts) if (part.database === database) yield* part.reader.scan(String(database));
+    },
+    write: async (writer) => {
+      const result = await copyParts(job, writer, parts, amounts.keys);
       result.skipped = Math.max(result.skipped, unsupported.count);
       return result;
     },
   };
+}
+
+async function inspectKeys(
+  { reader, database, destination }: ScanPart,
+  keys: readonly Buffer[],
+  summary: KeySummary,
+  unsupported: UnsupportedKeys,
+): Promise<void> {
+  const types = (await reader.callEach(String(database), 'TYPE', keys)).map(String);
+  // TTLs and sizes are read only for a bucket whose settings make them matter.
+  const { ttlMs = 0, maxMemoryBytes = 0 } = destination.settings ?? {};
+  const ttls = ttlMs > 0 ? await reader.callEach(String(database), 'PTTL', keys) : [];
+  const sizes =
+    maxMemoryBytes > 0
+      ? await reader.connection.retry(
+          String(database),
+          keys.map((key) => ['STRLEN', key]),
+        )
+      : [];
+  for (const [index, key] of keys.entries()) {
+    const type = types[index]!;
+    const reason = checkType(key, type, destination);
+    if (reason !== undefined) unsupported.add(reason, key);
+    else if (type !== 'none')
+      summary.add(key, Number(sizes[index]) || 0, type === 'string', ttls[index] === -1);
+  }
 }
 
 function checkType(key: Buffer, type: string, destination: Destination): string | undefined {
@@ -106,11 +139,11 @@ interface ScanPart {
 
 async function copyParts(
   job: ImportJob,
+  writer: KeyWriter,
   parts: readonly ScanPart[],
   expectedKeys: number,
 ): Promise<CopyResult> {
   const result = new CopyResult();
-  const writer = new KeyWriter(job.connections.open(job.quoin));
   const unsupported = new UnsupportedKeys();
   const amounts = new TransferProgress(job.io, job.isQuiet, 'importing');
   try {
@@ -119,7 +152,7 @@ async function copyParts(
         for await (const dumped of reader.read(String(database), keys)) {
           const key = admitKey(dumped, destination, unsupported);
           if (key === undefined) continue;
-          await writer.write(destination.bucket, key);
+          await writer.write(destination.name, key);
           result.count(database);
           amounts.keys++;
           amounts.sizeBytes += dumped.dump?.length ?? 0;

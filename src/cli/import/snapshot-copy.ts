@@ -6,8 +6,9 @@ import { TransferProgress } from '../backup/progress.js';
 import type { RdbInput } from '../rdb/cursor.js';
 import { RdbFileReader } from '../rdb/file-reader.js';
 import type { RdbKey } from '../rdb/values.js';
-import { KeyWriter } from '../redis/key-writer.js';
+import type { KeyWriter } from '../redis/key-writer.js';
 import { UnsupportedKeys } from '../redis/report.js';
+import { KeySummary } from '../redis/target-checks.js';
 import { checkImportableKey, type Destination, describeMissingBucket } from './destinations.js';
 import type { ExpiringKeys } from './expiring-keys.js';
 import { CopyResult, type ImportJob, type PreparedCopy } from './job.js';
@@ -65,7 +66,8 @@ export async function visitKeys(
 
 /** The result of the first pass. */
 export class SnapshotCopy implements PreparedCopy {
-  readonly databases = new Set<number>();
+  readonly databases = new Map<number, KeySummary>();
+  readonly isSnapshot = true;
   /** The number of keys that the snapshots have in the selected databases. */
   keyCount = 0;
   /** For each snapshot, the database that is selected at the start of the replication stream that follows it. */
@@ -107,24 +109,37 @@ export class SnapshotCopy implements PreparedCopy {
     this.keyCount++;
     const reason =
       destination === undefined ? describeMissingBucket(database) : checkImportableKey(key, destination);
-    if (reason === undefined) this.databases.add(database);
-    else if (!hasExpired(key)) {
+    if (reason === undefined) {
+      const { value, expiresAtMs } = key;
+      const summary = this.databases.get(database) ?? new KeySummary();
+      this.databases.set(database, summary);
+      const isString = value.type === 'string';
+      summary.add(
+        key.key,
+        isString && !hasExpired(key) ? value.value.length : 0,
+        isString,
+        expiresAtMs === 0,
+      );
+    } else if (!hasExpired(key)) {
       this.#unsupported.add(reason, key.key);
       if (key.value.type === 'chunked') this.#rejected.add(`${database}:${key.key.toString('latin1')}`);
     }
   }
 
-  async write(expiring?: ExpiringKeys): Promise<CopyResult> {
+  async *listKeys(database: number): AsyncGenerator<Buffer[], void, undefined> {
+    for (const { input, name } of this.#snapshots) yield* new RdbFileReader(input, name).listNames(database);
+  }
+
+  async write(writer: KeyWriter, expiring?: ExpiringKeys): Promise<CopyResult> {
     const job = this.#job;
     const result = new CopyResult();
-    const writer = new KeyWriter(job.connections.open(job.quoin));
     const write: Visit = (found, database, destination) => {
       const key = expiring?.observe(found) ?? found;
       if (hasExpired(key)) result.expired++;
       else if (destination === undefined || this.#isRejected(key, database, destination)) result.skipped++;
       else {
         result.count(database);
-        return writer.write(destination.bucket, key);
+        return writer.write(destination.name, key);
       }
       return undefined;
     };

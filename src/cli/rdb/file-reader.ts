@@ -3,11 +3,13 @@
  *
  *   file = "REDIS" and 4 digits, or "VALKEY" and 3 | (opcode and its data, or type | key | value)* | 0xff | CRC-64 (from version 5 on)
  */
+
 import { setImmediate as nextTick } from 'node:timers/promises';
 import { DecodeError } from '../../base/encoding/bytes.js';
 import { QuoinError } from '../../base/errors.js';
 import { crc64 } from '../../types/dump/crc64.js';
 import { isKnownVersion, VALKEY_VERSION } from '../../types/dump/value-codec.js';
+import { explainPackedFile, SIGNATURE_BYTES } from '../backup/packed-files.js';
 import { RdbCursor, type RdbInput, UnexpectedEnd } from './cursor.js';
 import {
   KEY_METADATA,
@@ -40,6 +42,18 @@ const CHECKSUM_STEP_BYTES = 1024 * 1024;
 /** `redis-cli --rdb -` leaves the mark that ends a diskless transfer in its output. */
 const TRANSFER_MARK = /^[0-9a-f]{40}$/;
 const DAMAGE_REMEDY = 'Copy the file again from where it came, or make a new one with redis-cli --rdb FILE.';
+/** An append-only file begins with a command or a timestamp, unless it has a snapshot as its preamble. */
+const AOF_START = /^(\*\d+\r\n|#TS:\d)/;
+const AOF_MANIFEST = /^file .+ seq \d+ type [bhi]\b/m;
+const PAGE_KEYS = 1000;
+
+/** `kind` completes "the file is …". */
+export function explainAppendOnlyFile(name: string, kind: string): QuoinError {
+  return new QuoinError('NOT_SUPPORTED', `${name} is ${kind}`, {
+    remedy:
+      'Start redis-server with --appendonly yes on a copy of all its files, and import from that server.',
+  });
+}
 
 /** One pass over a file. */
 export class RdbFileReader {
@@ -53,6 +67,7 @@ export class RdbFileReader {
   readonly #input: RdbInput;
   readonly #cursor: RdbCursor;
   readonly #version: number;
+  #isAofBase = false;
 
   constructor(input: RdbInput, name: string) {
     this.#name = name;
@@ -70,14 +85,22 @@ export class RdbFileReader {
     const [, digits, valkeyDigits] = /^(?:REDIS(\d{4})|VALKEY(\d{3}))$/.exec(header) ?? [];
     if (digits === undefined && valkeyDigits === undefined) {
       if (header === '') throw this.#damaged('is empty');
-      if (header.startsWith('\x1f\x8b'))
-        throw this.#damaged('is compressed with gzip', 'Unpack it, or pipe it: zcat FILE | quoin import -');
       if (header.startsWith('QUOIN '))
         throw this.#damaged('is a backup of Quoin, not an RDB file', 'Read it with quoin restore.');
+      const start = this.#cursor.peek(SIGNATURE_BYTES);
+      const packed = explainPackedFile(this.#name, start, 'quoin import -');
+      if (packed !== undefined) throw packed;
+      this.#rejectAppendOnly(start.toString('latin1'));
       throw this.#damaged('is not an RDB file');
     }
     this.#cursor.position = HEADER_BYTES;
     return Number(digits ?? valkeyDigits);
+  }
+
+  #rejectAppendOnly(text: string): void {
+    if (AOF_START.test(text)) throw explainAppendOnlyFile(this.#name, 'an append-only file (AOF)');
+    if (AOF_MANIFEST.test(text))
+      throw explainAppendOnlyFile(this.#name, 'the manifest of an append-only file (AOF)');
   }
 
   #damaged(problem: string, remedy = DAMAGE_REMEDY): QuoinError {
@@ -120,6 +143,23 @@ export class RdbFileReader {
     }
   }
 
+  /** Yields the names of one database's keys, page by page, instead of `keys`. */
+  async *listNames(
+    database: number,
+    includes: (key: Buffer) => boolean = () => true,
+  ): AsyncGenerator<Buffer[], void, undefined> {
+    const page: Buffer[] = [];
+    let count = 0;
+    for (const { key } of this.keys()) {
+      // The key is copied, because a view would keep a large part of the file in memory.
+      if (this.database === database && includes(key)) page.push(Buffer.from(key));
+      if (++count % PAGE_KEYS !== 0) continue;
+      yield page.splice(0);
+      await nextTick();
+    }
+    yield page;
+  }
+
   /** Returns false if the byte is the type of a value. */
   #readOpcode(opcode: number): boolean {
     const cursor = this.#cursor;
@@ -139,6 +179,7 @@ export class RdbFileReader {
         return true;
       case OPCODE.auxiliary: {
         const [name, value] = [cursor.string().toString(), cursor.string()];
+        if (name === 'aof-base') this.#isAofBase = value.toString() === '1';
         if (name === 'repl-stream-db') this.streamDatabase = Math.max(0, Number(value.toString()) || 0);
         return true;
       }
@@ -174,8 +215,12 @@ export class RdbFileReader {
     if (stored?.some((byte) => byte !== 0) && !stored.equals(await computeChecksum(this.#input, end)))
       throw this.#damaged('is damaged: its checksum is wrong');
     const rest = cursor.peek(64).toString('latin1');
-    if (rest.startsWith('*'))
-      throw this.#damaged('is an append-only file', 'Load it into Redis, and import from that server.');
+    this.#rejectAppendOnly(rest);
+    if (this.#isAofBase)
+      throw explainAppendOnlyFile(
+        this.#name,
+        'only the base of an append-only file (AOF), and lacks the writes since its last rewrite',
+      );
     if (rest !== '' && !TRANSFER_MARK.test(rest))
       throw this.#damaged(`has more data after its end, from byte ${cursor.position} on`);
   }

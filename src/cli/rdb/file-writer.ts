@@ -1,12 +1,8 @@
-/** Writes an RDB file from dumps. The file gets its name only when it is complete. */
-import { renameSync, rmSync } from 'node:fs';
-import { dirname } from 'node:path';
+/** Writes an RDB file from dumps. */
 import { ByteWriter } from '../../base/encoding/bytes.js';
-import { syncDirectory } from '../../env/real/sync-directory.js';
 import { writeInt64, writeLength, writeStrings } from '../../types/dump/dump-writer.js';
-import { toFileError } from '../backup/writing.js';
 import { computeChecksum, OPCODE } from './file-reader.js';
-import { RandomAccessFile } from './random-access-file.js';
+import type { RandomAccessFile } from './random-access-file.js';
 import { DUMP_FOOTER_BYTES, readDumpVersion } from './values.js';
 
 /** The RDB version of Redis 5.0 to 6.2. */
@@ -16,16 +12,12 @@ const BUFFER_BYTES = 1024 * 1024;
 export class RdbFileWriter {
   /** The lowest version that has the encodings of all keys, so that as many servers as possible can load the file. */
   version = LOWEST_VERSION;
-  readonly #path: string;
-  readonly #partialPath: string;
   readonly #file: RandomAccessFile;
   #buffer = new ByteWriter(BUFFER_BYTES);
   #database: number | undefined;
 
-  constructor(path: string) {
-    this.#path = path;
-    this.#partialPath = `${path}.part`;
-    this.#file = new RandomAccessFile(this.#partialPath, 'w+');
+  constructor(file: RandomAccessFile) {
+    this.#file = file;
     this.#buffer.raw(this.#header);
   }
 
@@ -60,18 +52,5 @@ export class RdbFileWriter {
     file.write(this.#buffer.view());
     file.write(this.#header, 0);
     file.write(await computeChecksum(file, file.sizeBytes));
-    file.sync();
-    try {
-      renameSync(this.#partialPath, this.#path);
-      await syncDirectory(dirname(this.#path));
-    } catch (error) {
-      throw toFileError(this.#path, error);
-    }
-  }
-
-  /** Removes the file unless it was finished. */
-  close(): void {
-    this.#file.close();
-    rmSync(this.#partialPath, { force: true });
   }
 }

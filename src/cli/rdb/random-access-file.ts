@@ -1,15 +1,6 @@
 /** A file that is read at any position and written at its end: an RDB file, or a temporary copy of a snapshot or replication stream. */
 import { randomUUID } from 'node:crypto';
-import {
-  closeSync,
-  fstatSync,
-  fsyncSync,
-  ftruncateSync,
-  openSync,
-  readSync,
-  unlinkSync,
-  writeSync,
-} from 'node:fs';
+import { closeSync, fstatSync, ftruncateSync, openSync, readSync, unlinkSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { asError, QuoinError } from '../../base/errors.js';
@@ -25,7 +16,7 @@ export class RandomAccessFile implements RdbInput {
   readonly #descriptor: number;
 
   /** A new file is readable by its owner alone. */
-  constructor(path: string, flags: 'r' | 'w+' | 'wx+', remedy = REMEDY) {
+  constructor(path: string, flags: 'r' | 'r+' | 'wx+', remedy = REMEDY) {
     this.#path = path;
     this.#remedy = remedy;
     this.#descriptor = this.#attempt(() => openSync(path, flags, 0o600));
@@ -75,10 +66,6 @@ export class RandomAccessFile implements RdbInput {
   clear(): void {
     this.#attempt(() => ftruncateSync(this.#descriptor));
     this.sizeBytes = 0;
-  }
-
-  sync(): void {
-    this.#attempt(() => fsyncSync(this.#descriptor));
   }
 
   close(): void {

@@ -25,6 +25,9 @@ export interface ServerAddresses {
   readonly isQuoin: boolean;
 }
 
+/** Stands for the database in commands that concern none. The user may lack the right to select database 0. */
+export const ANY_DATABASE = '';
+
 const RETRY_PAUSE_MS = 250;
 /** A request is retried for this multiple of the timeout, which comes to a minute by default. */
 const RETRIED_TIMEOUTS = 4;
@@ -38,6 +41,11 @@ const REDIS_REMEDIES = {
 /** Returns whether the same request may succeed later. */
 export function isTransient(error: unknown): error is QuoinError {
   return error instanceof QuoinError && (error.retriable || error.code === 'OUTCOME_UNKNOWN');
+}
+
+export function ignoreTransient(error: unknown): undefined {
+  if (!isTransient(error)) throw error;
+  return undefined;
 }
 
 /** Converts an error reply of Redis or Valkey. */
@@ -81,6 +89,8 @@ function pipeline(client: RespClient, commands: readonly CommandArgv[]): Promise
 }
 
 export class Connection {
+  /** The number of times that the connection has been established. */
+  connectCount = 0;
   readonly #server: ServerAddresses;
   readonly #policy: RetryPolicy;
   #failures = 0;
@@ -110,7 +120,7 @@ export class Connection {
     this.#policy.signal.throwIfAborted();
     try {
       const client = this.#client?.usable === true ? this.#client : await this.#connect();
-      if (database !== this.#database) {
+      if (database !== ANY_DATABASE && database !== this.#database) {
         // The reply is awaited, because after a rejected SELECT the commands would run in another database.
         const [reply] = await pipeline(client, [['SELECT', database]]);
         if (reply instanceof RespError) throw this.toError(reply);
@@ -165,7 +175,9 @@ export class Connection {
     const seed = this.#seed;
     const client = await RespClient.connect({ ...seed, timeoutMs: this.#policy.timeoutMs });
     this.#client = client;
-    this.#database = '0';
+    this.connectCount++;
+    // Quoin selects the bucket of a user who has only one, so the selected database is not known.
+    this.#database = this.#server.isQuoin ? ANY_DATABASE : '0';
     const auth = authCommand(seed);
     const [reply] = await pipeline(client, auth === undefined ? [] : [auth]);
     if (reply instanceof RespError) {

@@ -1,12 +1,15 @@
 /** Reads the keys of a running Redis or Quoin with SCAN and DUMP. */
+
 import { DecodeError } from '../../base/encoding/bytes.js';
 import { QuoinError } from '../../base/errors.js';
 import { computeSlot } from '../../base/slots.js';
 import { RespError, type RespValue } from '../../client/transport/resp-reader.js';
 import type { CommandArgv } from '../../client/transport/resp-transport.js';
+import { FIRST_BUILT_IN_ID } from '../../keyspace/types.js';
 import { type RdbKey, readDumpValue } from '../rdb/values.js';
-import { asArray, type Connection, findInfoField } from './connection.js';
+import { ANY_DATABASE, asArray, type Connection, findInfoField } from './connection.js';
 import { FullSyncNeeded } from './replication-link.js';
+import { parseBuckets } from './servers.js';
 
 const SCAN_COUNT = '1000';
 const MAX_BATCH_KEYS = 256;
@@ -26,6 +29,11 @@ export interface ReplicationPosition {
   /** Redis has replication ids from 4.0 on. */
   readonly id: string | undefined;
   readonly offset: number;
+}
+
+interface PositionedKeys {
+  readonly keys: DumpedKey[];
+  readonly position: ReplicationPosition;
 }
 
 export function parsePosition(info: RespValue | undefined): ReplicationPosition {
@@ -65,8 +73,27 @@ export class KeyReader {
 
   /** Returns the numbers of the databases that hold keys. */
   async listDatabases(): Promise<number[]> {
-    const info = await this.connection.call('0', 'INFO', 'keyspace');
-    return [...String(info).matchAll(/^db(\d+):/gm)].map(([, number]) => Number(number));
+    const info = String(await this.connection.call(ANY_DATABASE, 'INFO', 'keyspace'));
+    const databases = [...info.matchAll(/^db(\d+):/gm)].map(([, number]) => Number(number));
+    // INFO of Quoin leaves out a bucket that it could not count in time.
+    for (const id of parseBuckets(info).keys())
+      if (
+        id < FIRST_BUILT_IN_ID &&
+        !databases.includes(id) &&
+        (await this.countPermittedKeys(String(id))) > 0
+      )
+        databases.push(id);
+    return databases;
+  }
+
+  /** Returns the number of keys in a database, or 0 if the user has no right to it. */
+  async countPermittedKeys(database: string): Promise<number> {
+    try {
+      return Number(await this.connection.call(database, 'DBSIZE'));
+    } catch (error) {
+      if (error instanceof QuoinError && error.code === 'NOT_PERMITTED') return 0;
+      throw error;
+    }
   }
 
   /** Yields every key that exists throughout the scan. Redis may list a key twice; Quoin does not. */
@@ -101,13 +128,13 @@ export class KeyReader {
 
   /**
    * Reads keys in transactions, and yields them with the position of the replication stream that their values reflect.
-   * In a Redis Cluster a transaction has the keys of one slot.
+   * In a Redis Cluster a transaction has the keys of one slot. Keys whose position could not be determined are left out.
    */
   async *readAtPosition(
     database: string,
     keys: readonly Buffer[],
     isCluster: boolean,
-  ): AsyncGenerator<{ readonly keys: DumpedKey[]; readonly position: ReplicationPosition }, void, undefined> {
+  ): AsyncGenerator<PositionedKeys, void, undefined> {
     const findSlot = (key: Buffer): number => (isCluster ? computeSlot(key) : 0);
     const sorted = keys.toSorted((left, right) => findSlot(left) - findSlot(right));
     for (let at = 0; at < sorted.length; ) {
@@ -122,6 +149,10 @@ export class KeyReader {
           'EXEC',
         ]);
       const replies = await this.connection.retry(database, commands);
+      if (replies.some((reply) => reply instanceof RespError && /^(OOM|MISCONF) /.test(reply.message))) {
+        yield* this.#readWithoutTransaction(database, [...groups.values()].flat());
+        continue;
+      }
       this.#resizeBatch(replies.flat());
       for (const group of groups.values()) {
         const own = replies.splice(0, 2 * group.length + 3).map((reply) => this.#check(reply, group[0]!));
@@ -129,6 +160,29 @@ export class KeyReader {
         yield { keys: this.#parseReads(group, results), position: parsePosition(info) };
       }
     }
+  }
+
+  /**
+   * A server at its `maxmemory` rejects transactions. The keys reflect a position too if it is the same before and after reading
+   * them, which is likely for a short pipeline.
+   */
+  async *#readWithoutTransaction(
+    database: string,
+    keys: readonly Buffer[],
+  ): AsyncGenerator<PositionedKeys, void, undefined> {
+    const info = ['INFO', 'replication'];
+    const replies = await this.connection.retry(database, [
+      info,
+      ...(await this.#buildReads(database, keys)),
+      info,
+    ]);
+    const position = parsePosition(this.#check(replies[0], keys[0]!));
+    if (position.offset !== parsePosition(replies.at(-1)).offset) {
+      this.#batchKeys = Math.ceil(this.#batchKeys / 2);
+      return;
+    }
+    this.#resizeBatch(replies);
+    yield { keys: this.#parseReads(keys, replies.slice(1)), position };
   }
 
   async #buildReads(database: string, keys: readonly Buffer[]): Promise<CommandArgv[]> {

@@ -38,13 +38,18 @@ function fitsOneRestore(value: DumpedValue): boolean {
   return (value.type === 'list' ? value.elements : listNames(value)).length <= COMMAND_ELEMENTS;
 }
 
+type WriterConnection = Pick<Connection, 'retry' | 'toError'>;
+
 export class KeyWriter {
-  readonly #connection: Connection;
+  readonly #connection: WriterConnection;
+  readonly #restoresStrings: boolean;
   #database = '0';
   #commands: CommandArgv[] = [];
   #sizeBytes = 0;
 
-  constructor(connection: Connection) {
+  /** `restoresStrings` is for servers whose SET may lack PXAT. */
+  constructor(connection: WriterConnection, { restoresStrings = false } = {}) {
+    this.#restoresStrings = restoresStrings;
     this.#connection = connection;
   }
 
@@ -52,7 +57,7 @@ export class KeyWriter {
   async write(database: string, { key, value, expiresAtMs }: RdbKey): Promise<void> {
     if (database !== this.#database) await this.#select(database);
     const expiry = String(Math.min(expiresAtMs, MAX_EXPIRY_MS));
-    if (value.type === 'string')
+    if (value.type === 'string' && (expiresAtMs === 0 || !this.#restoresStrings))
       this.#add(expiresAtMs === 0 ? ['SET', key, value.value] : ['SET', key, value.value, 'PXAT', expiry]);
     else if (value.type !== 'chunked' && value.type !== 'unsupported' && fitsOneRestore(value))
       this.#add(['RESTORE', key, expiry, encodeDump(value), 'REPLACE', 'ABSTTL']);
@@ -124,15 +129,8 @@ export class KeyWriter {
     }
     if (metadata === undefined) return;
     const { lastId, entriesAdded, maxDeletedId } = metadata;
-    this.#add([
-      'XSETID',
-      key,
-      formatStreamId(lastId),
-      'ENTRIESADDED',
-      String(entriesAdded),
-      'MAXDELETEDID',
-      formatStreamId(maxDeletedId),
-    ]);
+    const counters = ['ENTRIESADDED', String(entriesAdded), 'MAXDELETEDID', formatStreamId(maxDeletedId)];
+    this.#add(['XSETID', key, formatStreamId(lastId), ...(metadata.lacksCounters ? [] : counters)]);
   }
 
   #addMembers(key: Buffer, chunk: DumpedValue): void {

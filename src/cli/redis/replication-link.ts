@@ -117,6 +117,7 @@ export class ReplicationLink {
   #acknowledgedOffset = 0;
   #socket: MasterSocket | undefined;
   #isStreaming = false;
+  #isMasterStopping = false;
   #isClosed = false;
   #failure: Error | undefined;
   #ackTimer: NodeJS.Timeout | undefined;
@@ -204,8 +205,21 @@ export class ReplicationLink {
     this.#backlog.close();
   }
 
+  /** A master that shuts down pauses its clients until all replicas have acknowledged its exact offset. */
+  setMasterStopping(isStopping: boolean): void {
+    this.#isMasterStopping = isStopping;
+    if (isStopping) this.#sendAck();
+  }
+
+  /**
+   * FAILOVER promotes the first replica whose offset equals the master's, so the link reports one byte less, and never 0.
+   * WAIT still counts the link, because it appends a request for acknowledgements to the stream.
+   */
   #sendAck(): void {
-    if (this.#isStreaming) this.#socket?.send(['REPLCONF', 'ACK', String(this.#acknowledgedOffset)]);
+    const offset = this.#isMasterStopping
+      ? this.#acknowledgedOffset
+      : Math.max(1, this.#acknowledgedOffset - 1);
+    if (this.#isStreaming) this.#socket?.send(['REPLCONF', 'ACK', String(offset)]);
   }
 
   /** Throws if the link is closed: bytes can still arrive then, when the file descriptors may already belong to other files. */
@@ -272,7 +286,7 @@ export class ReplicationLink {
           this.#wake?.();
         }
       } catch (error) {
-        this.#isStreaming = false;
+        this.#isStreaming = this.#isMasterStopping = false;
         this.#socket?.close();
         if (error instanceof ReplicationRefused)
           throw new FullSyncNeeded(`${this.address} no longer accepts the link`);

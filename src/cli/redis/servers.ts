@@ -1,4 +1,5 @@
 /** Finds the servers on both sides of an import or export: the masters of Redis, and the nodes and buckets of Quoin. */
+import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import type { Command } from 'commander';
 import { QuoinError } from '../../base/errors.js';
 import { formatAddress } from '../../base/network/address.js';
@@ -7,9 +8,11 @@ import type { Seed } from '../../client/discovery/seeds.js';
 import { ENCODED_LOGIN, isLoginCut, withoutLogin } from '../../client/discovery/url-credentials.js';
 import { parseUrlLogin } from '../../client/transport/login.js';
 import { RespError, type RespValue } from '../../client/transport/resp-reader.js';
+import { serverName } from '../../client/transport/tls.js';
 import { findSeeds, type NodeOptions, readTlsFiles } from '../connection.js';
 import type { CliIo } from '../io.js';
 import {
+  ANY_DATABASE,
   asArray,
   type Connection,
   type Connections,
@@ -80,6 +83,27 @@ export function parseRedisUrl(text: string, options: RedisOptions, io: CliIo): R
   };
 }
 
+/**
+ * Returns the address of a node in the reply to CLUSTER SLOTS. Clusters report IP addresses, and their certificates often have only
+ * names. So a certificate for the name that the user typed is accepted too, and one for the hostname that the node announces.
+ */
+function toNodeSeed(node: RespValue | undefined, seed: Seed): Seed {
+  const [address, port, , metadata] = asArray(node);
+  // A node that does not know its own address reports none.
+  const host = Buffer.isBuffer(address) && !['', '?'].includes(String(address)) ? String(address) : seed.host;
+  const fields = asArray(metadata).map(String);
+  const hostname = fields.find((_, at) => at % 2 === 1 && fields[at - 1] === 'hostname') || seed.host;
+  const tls = seed.tls && {
+    ...seed.tls,
+    ...serverName(hostname),
+    checkServerIdentity: (_: string, certificate: PeerCertificate) =>
+      checkServerIdentity(host, certificate) &&
+      checkServerIdentity(hostname, certificate) &&
+      checkServerIdentity(seed.host, certificate),
+  };
+  return { ...seed, host, port: Number(port), tls };
+}
+
 /** Reads the reply to CLUSTER SLOTS, in the order of the slots. */
 function listRanges(
   slots: RespValue | undefined,
@@ -87,10 +111,7 @@ function listRanges(
 ): { master: Seed; first: number; last: number }[] {
   const ranges = asArray(slots).map((range) => {
     const [first, last, node] = asArray(range);
-    const [host, port] = asArray(node);
-    // A node that does not know its own address reports none.
-    const known = Buffer.isBuffer(host) && !['', '?'].includes(String(host)) ? String(host) : seed.host;
-    return { master: { ...seed, host: known, port: Number(port) }, first: Number(first), last: Number(last) };
+    return { master: toNodeSeed(node, seed), first: Number(first), last: Number(last) };
   });
   return ranges.sort((left, right) => left.first - right.first);
 }
@@ -99,12 +120,15 @@ function listRanges(
 export class RedisServer {
   readonly masters: readonly Seed[];
   readonly isCluster: boolean;
+  /** Whether it is another Quoin cluster. */
+  readonly isQuoin: boolean;
   /** The index of the master of each slot. */
   readonly #owners = new Uint16Array(SLOT_COUNT);
   readonly #seed: Seed;
   readonly #layout: string;
 
-  private constructor(seed: Seed, slots: RespValue | undefined) {
+  private constructor(seed: Seed, slots: RespValue | undefined, isQuoin: boolean) {
+    this.isQuoin = isQuoin;
     const ranges = listRanges(slots, seed);
     const masters: Seed[] = [];
     for (const { master, first, last } of ranges) {
@@ -132,11 +156,12 @@ export class RedisServer {
   ): Promise<RedisServer> {
     const connection = connections.open({ seeds: [seed, ...others], isQuoin: false });
     const request = (): Promise<RespValue[]> =>
-      connection.send('0', [['PING'], ['INFO'], ['CLUSTER', 'SLOTS']]);
+      connection.send('0', [['PING'], ['INFO'], ['CLUSTER', 'SLOTS'], ['QUOIN.HAS']]);
     let attempt = request();
     for (const _ of others) attempt = attempt.catch(request);
-    const [pong, info, slots] = await attempt.finally(() => connection.close());
-    if (pong instanceof RespError && !pong.message.startsWith('NOPERM')) throw connection.toError(pong);
+    const [pong, info, slots, probe] = await attempt.finally(() => connection.close());
+    // A server that cannot save rejects PING, but still serves reads.
+    if (pong instanceof RespError && !/^(NOPERM|MISCONF) /.test(pong.message)) throw connection.toError(pong);
     const clusterId = findInfoField(info, 'quoin_cluster_id');
     const isSame = quoin.seeds.some(({ host, port }) => host === seed.host && port === seed.port);
     if (isSame || (clusterId !== undefined && clusterId === quoin.clusterId))
@@ -147,10 +172,22 @@ export class RedisServer {
     const mode = findInfoField(info, '(?:redis|server)_mode');
     if (mode === 'sentinel')
       throw new QuoinError('USAGE', `${connection.address} is a Sentinel: name the master that it reports`);
-    // Every node of another Quoin cluster answers for all keys.
-    if (clusterId !== undefined) return new RedisServer(seed, undefined);
+    // Every node of another Quoin cluster answers for all keys. Its own command gives it away where INFO is denied.
+    if (
+      clusterId !== undefined ||
+      (probe instanceof RespError && /wrong number of arguments/.test(probe.message))
+    )
+      return new RedisServer(seed, undefined, true);
     if (mode === 'cluster' && slots instanceof RespError) throw connection.toError(slots);
-    return new RedisServer(seed, slots);
+    if (mode === 'cluster' && asArray(slots).length === 0)
+      throw new QuoinError(
+        'NOT_SUPPORTED',
+        `${connection.address} knows no slots, as if it had lost its cluster configuration`,
+        {
+          remedy: 'Repair the cluster, or name another of its nodes.',
+        },
+      );
+    return new RedisServer(seed, slots, false);
   }
 
   get address(): string {
@@ -159,12 +196,24 @@ export class RedisServer {
 
   /** Opens a connection to each master, in the order of `masters`. */
   connect(connections: Connections): Connection[] {
-    return this.masters.map((seed) => connections.open({ seeds: [seed], isQuoin: false }));
+    return this.masters.map((seed) => connections.open({ seeds: [seed], isQuoin: this.isQuoin }));
   }
 
   /** Returns the index of the master that has a key. */
   findMaster(key: Buffer): number {
     return this.isCluster ? this.#owners[computeSlot(key)]! : 0;
+  }
+
+  /** Returns the slots of a master as ranges. A single server has all slots. */
+  listSlots(master: number): [first: number, last: number][] {
+    const ranges: [number, number][] = [];
+    for (const [slot, owner] of this.#owners.entries()) {
+      if (owner !== master) continue;
+      const previous = ranges.at(-1);
+      if (previous?.[1] === slot - 1) previous[1] = slot;
+      else ranges.push([slot, slot]);
+    }
+    return ranges;
   }
 
   /** Compares a reply to CLUSTER SLOTS with the slots that the masters had when they were found. */
@@ -173,10 +222,36 @@ export class RedisServer {
   }
 }
 
+/** A bucket as INFO describes it. A limit of 0 is none. */
+export interface ListedBucket {
+  readonly name: string;
+  readonly ttlMs: number;
+  readonly maxIdleMs: number;
+  readonly maxMemoryBytes: number;
+  readonly evicts: boolean;
+}
+
+/** Returns the buckets in a reply to INFO, by the number that SELECT takes. */
+export function parseBuckets(info: string): Map<number, ListedBucket> {
+  const buckets = new Map<number, ListedBucket>();
+  for (const [, id, line = ''] of info.matchAll(/^quoin_bucket(\d+):(.*)/gm)) {
+    const fields = new Map([...line.matchAll(/(\w+)=([^,]*)/g)].map(([, name, value]) => [name, value]));
+    const maxMemoryBytes = Number(fields.get('max_memory') ?? 0);
+    buckets.set(Number(id), {
+      name: fields.get('name') ?? '',
+      ttlMs: Number(fields.get('ttl') ?? 0),
+      maxIdleMs: Number(fields.get('max_idle') ?? 0),
+      maxMemoryBytes,
+      evicts: maxMemoryBytes > 0 && fields.get('eviction') !== 'noeviction',
+    });
+  }
+  return buckets;
+}
+
 export interface QuoinCluster extends ServerAddresses {
   readonly clusterId: string | undefined;
-  /** The names of the buckets by the number that SELECT takes. Empty if the user may not run INFO. */
-  readonly buckets: ReadonlyMap<number, string>;
+  /** The buckets by the number that SELECT takes. Empty if the user may not run INFO. */
+  readonly buckets: ReadonlyMap<number, ListedBucket>;
   /** The bucket that the path of `--url` names. */
   readonly typedBucket: string | undefined;
 }
@@ -188,16 +263,15 @@ export async function findQuoin(
 ): Promise<QuoinCluster> {
   const { seeds, clusterId, bucket: typedBucket } = await findSeeds(options, io);
   const connection = connections.open({ seeds, isQuoin: true });
-  const [info, nodes] = await connection.retry('0', [
+  const [info, nodes] = await connection.retry(ANY_DATABASE, [
     ['INFO', 'keyspace'],
     ['CLUSTER', 'SLOTS'],
   ]);
   connection.close();
   const others = asArray(nodes)
     .flatMap((range) => asArray(range).slice(2))
-    .map((node) => ({ ...seeds[0], host: String(asArray(node)[0]), port: Number(asArray(node)[1]) }));
+    .map((node) => toNodeSeed(node, seeds[0]));
   const byAddress = new Map([...seeds, ...others].map((seed) => [formatAddress(seed.host, seed.port), seed]));
-  const listed = [...String(info).matchAll(/^quoin_bucket(\d+):name=([^,]+)/gm)];
-  const buckets = new Map(listed.map(([, id, name = '']) => [Number(id), name]));
+  const buckets = parseBuckets(String(info));
   return { seeds: [...byAddress.values()], isQuoin: true, clusterId, buckets, typedBucket };
 }

@@ -35,6 +35,24 @@ test('the examples of the page print what it says', async () => {
   await runExamples(page);
 });
 
+test('exit codes stay true in a pipeline, and no summary ends up in the data', async () => {
+  // The subshell writes until the pipe is closed, so each command starts with its reader gone.
+  await runExamples(`
+\`\`\`console
+$ unread() { { (while echo; do :; done); "$@"; } 2> /dev/null | true; echo "\${PIPESTATUS[0]}"; }
+$ redis-cli -p 7001 SET extra 1
+OK
+$ unread quoin import dump.rdb --check
+1
+$ unread quoin backup -
+1
+$ unread quoin scan
+0
+$ quoin export /dev/stdout 2> /dev/null | quoin import - --check 2> /dev/null
+compared 3 keys: both sides are equal
+\`\`\``);
+});
+
 test('an import that follows counts each increment once when the leader that it writes to is killed', async () => {
   await runExamples(`
 \`\`\`console

@@ -25,7 +25,7 @@ const START_DEADLINE_MS = 20_000;
 
 /** `options` are further arguments, such as `--requirepass secret`. */
 export async function startRedisServer(...options: string[]): Promise<RedisServer> {
-  const port = await freePort();
+  const port = options.includes('--port') ? Number(options[options.indexOf('--port') + 1]) : await freePort();
   const child = spawn(
     'redis-server',
     [
