@@ -21,8 +21,8 @@ const HANG_TIMEOUT_MS = 600_000;
 const SHARED = {
   // Files share processes: loading the same modules for each again would take minutes.
   isolate: false,
-  // Simulated clusters make much short-lived garbage, so workers get the young generation that real nodes have.
-  execArgv: ['--enable-source-maps', '--max-semi-space-size=64'],
+  // The workers keep all processors busy, so parallel garbage collection only adds work. The young generation is that of real nodes.
+  execArgv: ['--enable-source-maps', '--max-semi-space-size=64', '--single-threaded-gc'],
   testTimeout: HANG_TIMEOUT_MS,
   hookTimeout: HANG_TIMEOUT_MS,
   expect: { poll: { timeout: 60_000 } },

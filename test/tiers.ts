@@ -11,7 +11,11 @@ const ROOT = fileURLToPath(new URL('..', import.meta.url));
 /** These folders belong to the full tier, except for `QUICK_FILES`. */
 const FULL_FOLDERS = ['test/process/', 'test/sim/'];
 
+/** So do files that simulate whole nodes, or search for failures. */
+const FULL_IMPORTS = /\/support\/(nodes\/nodes|effort)\.js/;
+
 const QUICK_FILES = [
+  'test/node/node.test.ts',
   'test/process/faults/crash.test.ts',
   'test/process/operating/restart.test.ts',
   'test/process/data/keys-together.test.ts',
@@ -20,6 +24,17 @@ const QUICK_FILES = [
 
 /** In-process files that take too much processor time for the quick tier. */
 const LONG_FILES = [
+  'test/replication/log/retention.test.ts',
+  'test/replication/log/transfer/snapshot.test.ts',
+  'test/api/resp/connection.test.ts',
+  'test/api/revoked-rights.test.ts',
+  'test/replication/quorum/eventual-retention.test.ts',
+  'test/engine/lmdb.test.ts',
+  'test/api/eventual-servers.test.ts',
+  'test/engine/engine-host.test.ts',
+  'test/engine/sequential-store.test.ts',
+  'test/bench/compare.test.ts',
+  'test/api/resp/access.test.ts',
   'test/node/migration/slot-migration.test.ts',
   'test/node/membership/reconfiguration.test.ts',
   'test/protocol/swim/scale.test.ts',
@@ -65,10 +80,11 @@ function listFiles(folder: string): string[] {
 export function chooseProject(path: string, source: string): ProjectName {
   if (path.startsWith('test/checks/')) return 'conventions';
   if (HEAVY_FILES.includes(path)) return 'full:process-heavy';
-  const isLong = FULL_FOLDERS.some((folder) => path.startsWith(folder))
-    ? !QUICK_FILES.includes(path)
-    : LONG_FILES.includes(path);
-  const tier = isLong || source.includes('requireTools(') ? 'full' : 'quick';
+  const isLong =
+    FULL_FOLDERS.some((folder) => path.startsWith(folder)) ||
+    FULL_IMPORTS.test(source) ||
+    LONG_FILES.includes(path);
+  const tier = (isLong && !QUICK_FILES.includes(path)) || source.includes('requireTools(') ? 'full' : 'quick';
   return `${tier}:${path.startsWith('test/process/') ? 'process' : 'in-process'}`;
 }
 
