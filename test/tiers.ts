@@ -16,7 +16,7 @@ const FULL_IMPORTS = /\/support\/(nodes\/nodes|effort)\.js/;
 
 const QUICK_FILES = [
   'test/node/node.test.ts',
-  'test/process/faults/crash.test.ts',
+  'test/process/faults/client-failover.test.ts',
   'test/process/operating/restart.test.ts',
   'test/process/data/keys-together.test.ts',
   'test/process/data/watch.test.ts',
@@ -62,7 +62,7 @@ export const LISTED_FILES = [...QUICK_FILES, ...LONG_FILES, ...HEAVY_FILES];
 
 /** Matches further files that start early because they take long. */
 const STARTS_EARLY =
-  /^test\/sim|\/(bullmq-large|churn|damage|documented-examples|growing|large-slot|log-nodes|released-data|stop)\./;
+  /^test\/sim|\/(bullmq-large|churn|crash|damage|documented-examples|growing|large-slot|log-nodes|released-data|stop)\./;
 
 export type ProjectName =
   | 'conventions'

@@ -21,8 +21,8 @@ afterEach(cleanUp);
 async function runLongScripts({ nodes }: Fleet): Promise<void> {
   const address = parseAddress(nodes[0]!.resp);
   const client = await RespClient.open(address!.port, address!.host);
-  for (let n = 0; n < 3; n++) {
-    const reply = await client.call('EVAL', 'local t={} while true do t[#t+1]={#t} end', 1, `script-${n}`);
+  for (const source of ['local t={} while true do t[#t+1]={#t} end', 'while true do end']) {
+    const reply = await client.call('EVAL', source, 1, 'script');
     expect(reply).toMatchObject({ text: expect.stringContaining('it has changed nothing') as string });
   }
   client.close();
