@@ -6,11 +6,11 @@
  * - a record that expires is covered by a bound of the tree, or is among the reported ones;
  * - no record is reported while the removal of earlier ones is in flight, unless that takes longer than `RETRY_MS`.
  */
-import { KEY_HASHES_PER_SLOT, keyHashToSlot, slotToFirstKeyHash } from '../../base/slots.js';
+import { KEY_HASHES_PER_SLOT, keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../../base/slots.js';
 import type { Engine } from '../../engine/types.js';
 import type { MissingSlots } from '../slots/missing-slots.js';
 import type { SlotSet } from '../slots/slot-ranges.js';
-import { ExpiryTree, NEVER } from './expiry-tree.js';
+import { ExpiryTree, NO_EXPIRY_MS } from './expiry-tree.js';
 
 /** A range with more records is split. */
 const RANGE_RECORDS = 128;
@@ -77,7 +77,7 @@ export class ExpirySearch {
   find(work: number, nowMs: number, missing: Pick<MissingSlots, 'nextFrom'>): readonly ExpiredRecord[] {
     if (nowMs < this.#awaitsRemovalUntilMs) return [];
     const hasMissingSlot = (fromKeyHash: number, toKeyHash: number): boolean =>
-      (missing.nextFrom(keyHashToSlot(fromKeyHash)) ?? NEVER) <= keyHashToSlot(toKeyHash - 1);
+      (missing.nextFrom(keyHashToSlot(fromKeyHash)) ?? SLOT_COUNT) <= keyHashToSlot(toKeyHash - 1);
     // A removal marker stays until its last elements are gone, and any removal can be lost with its leader.
     for (const { keyHash, key, version } of this.#reported)
       if (hasMissingSlot(keyHash, keyHash + 1) || this.#records.engine.getVersion(keyHash, key) === version)
@@ -101,7 +101,7 @@ export class ExpirySearch {
   #scan(fromKeyHash: number, toKeyHash: number, nowMs: number): number | undefined {
     const maxCount = toKeyHash - fromKeyHash > 1 ? RANGE_RECORDS : Number.POSITIVE_INFINITY;
     const expired: ExpiredRecord[] = [];
-    let boundMs = NEVER;
+    let boundMs = NO_EXPIRY_MS;
     let count = 0;
     this.#slots.forEachPart(fromKeyHash, toKeyHash, (from, to) => {
       this.#records.engine.scanVersions(from, to, (keyHash, key, version, expiresAtMs) => {

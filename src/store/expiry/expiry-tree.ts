@@ -9,7 +9,7 @@
 import { invariant } from '../../base/errors.js';
 import { KEY_HASH_END } from '../../base/slots.js';
 
-export const NEVER = Number.POSITIVE_INFINITY;
+export const NO_EXPIRY_MS = Number.POSITIVE_INFINITY;
 /** `KEY_HASH_END` is a power of this number, so all widths are integers. */
 const FANOUT = 16;
 
@@ -65,8 +65,11 @@ function scanEarliest(node: TreeNode, width: number, from: number, scan: RangeSc
   const at = children.findIndex((child) => getBound(child) === node.boundMs);
   invariant(at >= 0, 'the bound of a branch is that of one of its children');
   children[at] = scanEarliest(children[at]!, width / FANOUT, from + (at * width) / FANOUT, scan);
-  node.boundMs = children.reduce<number>((boundMs, child) => Math.min(boundMs, getBound(child)), NEVER);
-  return node.boundMs === NEVER ? NEVER : node;
+  node.boundMs = children.reduce<number>(
+    (boundMs, child) => Math.min(boundMs, getBound(child)),
+    NO_EXPIRY_MS,
+  );
+  return node.boundMs === NO_EXPIRY_MS ? NO_EXPIRY_MS : node;
 }
 
 export class ExpiryTree {

@@ -44,7 +44,7 @@ import { ErrorReply, type Reply } from '../../keyspace/reply.js';
 import type { BucketDescription, LogEngineProvider, RequestId } from '../../keyspace/types.js';
 import type { BucketKeySpace, UseOptions } from '../buckets/bucket-key-space.js';
 import { OpenBuckets } from '../buckets/open-buckets.js';
-import { NEVER } from '../expiry/expiry-tree.js';
+import { NO_EXPIRY_MS } from '../expiry/expiry-tree.js';
 import type { RetentionEnforcer } from '../expiry/retention.js';
 import { ChangeFeed } from '../feed/change-feed.js';
 import { readSnapshotRecords, type SnapshotRecords } from '../feed/snapshot-records.js';
@@ -680,7 +680,7 @@ class StateMachine implements GroupStateMachine {
   }
 
   get mayExpire(): boolean {
-    for (const { keyspace } of this.#buckets.values()) if (keyspace.expiry.dueMs < NEVER) return true;
+    for (const { keyspace } of this.#buckets.values()) if (keyspace.expiry.dueMs < NO_EXPIRY_MS) return true;
     return false;
   }
 
