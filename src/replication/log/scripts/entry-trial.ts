@@ -6,9 +6,11 @@
  * - every write before a script was either tried, or replaced by a placeholder that changes nothing;
  * - only the trial runs under the watchdog. An interruption leaves the lists of this class in a consistent state.
  */
+
 import { LIMITS } from '../../../base/limits.js';
 import { findFirstKey } from '../../../commands/command-keys.js';
 import type { BucketCommand } from '../../../commands/definition.js';
+import { quoinWithChunks } from '../../../commands/internal/chunks.js';
 import { quoinEffects } from '../../../commands/internal/scripts/quoin-effects.js';
 import { ErrorReply } from '../../../keyspace/reply.js';
 import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
@@ -125,13 +127,15 @@ export class EntryTrial {
       queued.tier = hasTooManyRecords ? 'large' : 'slow';
       return false;
     }
-    // The chunks of a large transaction are in the log already, and its effects would repeat them.
-    if (
-      evaluation.isComplete &&
-      this.#trial.lastScript === undefined &&
-      evaluation.args[1]!.length > LIMITS.maxEntryBytes
-    )
-      return this.#log(asLogged(queued));
+    if (evaluation.isComplete && this.#trial.lastScript === undefined) {
+      // A large transaction that fails as a whole may have rolled back, and its effects would still have the writes.
+      if (queued.definition === quoinWithChunks && evaluation.reply instanceof ErrorReply) {
+        this.#log(asLogged(queued));
+        return false;
+      }
+      // The chunks of a large transaction are in the log already, and its effects would repeat them.
+      if (evaluation.args[1]!.length > LIMITS.maxEntryBytes) return this.#log(asLogged(queued));
+    }
     return this.#logEffects(queued, evaluation) && evaluation.isComplete;
   }
 

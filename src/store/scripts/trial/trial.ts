@@ -7,12 +7,14 @@
  * - applying the effects of a command leaves the state that running it would have left;
  * - after a command that did not complete the trial is over, because the overlays may hold a part of its writes.
  */
+
 import { asError } from '../../../base/errors.js';
 import { isElementsBucket, toOwnerBucketId } from '../../../base/key-mapping.js';
 import { LIMITS } from '../../../base/limits.js';
 import { findFirstKey } from '../../../commands/command-keys.js';
 import type { BucketCommand } from '../../../commands/definition.js';
 import { encodeUsedScript } from '../../../commands/internal/scripts/quoin-effects.js';
+import { quoinExec } from '../../../commands/internal/scripts/quoin-exec.js';
 import type { ScriptSources } from '../../../commands/internal/scripts/sources.js';
 import { RecordDamaged } from '../../../engine/repair/damage.js';
 import { ErrorReply, type Reply } from '../../../keyspace/reply.js';
@@ -152,8 +154,9 @@ export class Trial implements OverlayHost {
   runPlain(command: BucketCommand, position: number): boolean {
     if (!isTriable(command)) return false;
     try {
-      this.#run(command, position);
-      return true;
+      const reply = this.#run(command, position);
+      // A transaction that fails as a whole may have rolled back, which an overlay cannot do.
+      return command.definition !== quoinExec || !(reply instanceof ErrorReply);
     } catch {
       // The command runs again when its entry is applied, and hits the same error there.
       return false;

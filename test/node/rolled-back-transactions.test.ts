@@ -1,0 +1,31 @@
+/** A trial has no undo, so the writes of a transaction that rolls back must not reach the log through one. */
+import { expect, onTestFinished, test } from 'vitest';
+import { changeLimits } from '../../sim/limits.js';
+import { encodeTransaction } from '../../src/commands/internal/transaction.js';
+import type { Node } from '../../src/node/node.js';
+import { DEFAULT_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { bytes, command, plain } from '../support/nodes/test-machine.js';
+import { evalWords } from '../support/nodes/trial-machine.js';
+
+test.each([
+  ['between scripts', 1],
+  ['that enters the log in chunks', 5000],
+])('a transaction %s leaves nothing behind when it rolls back', async (_kind, noteBytes) => {
+  onTestFinished(changeLimits({ maxWholeValueBytes: 1024, valueChunkBytes: 1024 }));
+  const world = new NodeWorld('rolled back', 1);
+  const [node] = (await world.startAll({ buckets: [{ ...DEFAULT_BUCKET, keys: 'together' }] })) as [Node];
+  await world.run(node, ['SET', 'balance', 0]);
+  const commands = [
+    ['quoin.atomic', 'balance'],
+    ['SET', 'balance', '100'],
+    ['RPUSH', 'balance', 'x'.repeat(noteBytes)],
+  ].map(([name, ...words]) => ({ bucketId: 0, definition: command(name!), args: words.map(bytes) }));
+  const increment = evalWords("return redis.call('INCR', KEYS[1])", 'balance');
+  const client = {};
+  world.submit(node, increment, { client });
+  const replies = world.submit(node, ['quoin.exec', ...encodeTransaction(bytes('balance'), [], commands)], {
+    client,
+  });
+  expect(await world.run(node, increment, { client })).toBe(2);
+  expect(plain(replies[0]!)).toMatch(/^-WRONGTYPE/);
+});
