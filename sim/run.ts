@@ -75,6 +75,9 @@ export interface RunResult {
 const SMALL_CLUSTER_NODES = 12;
 /** The fraction of the steps that the safety phase may use. */
 const SAFETY_SHARE = 0.75;
+/** The fraction that the first migrations may use, and the mean pause of a client meanwhile. */
+const HEAD_START_SHARE = 0.4;
+const HEAD_START_THINK_MS = 40;
 const FORM_WITHIN_MS = 60_000;
 /** After healing, every group must accept a write at every node within this number of election time-outs plus this additional time. */
 const LIVENESS_ELECTION_TIMEOUTS = 20;
@@ -238,6 +241,7 @@ class Run {
 
   async #safety(): Promise<void> {
     this.#workloads.startClients();
+    if (this.#swarm.missedMigrationRate > 0) await this.#missFirstMigrations();
     this.#fabric.faults = this.#swarm.network;
     this.#cluster.beginDiskFaults();
     this.#availability.start();
@@ -251,6 +255,20 @@ class Run {
     await this.#availability.holdFaults((condition, withinMs) => this.#until(condition, withinMs));
     this.#injectors.ringMembers.beginHealing();
     this.#injectors.updates.complete();
+  }
+
+  /**
+   * The first migrations of a slot differ from later ones, because the targets have never held its records. They get a head start on
+   * the other faults, under which they would seldom both complete.
+   */
+  async #missFirstMigrations(): Promise<void> {
+    let isOver = false;
+    this.#workloads.slowDown(HEAD_START_THINK_MS);
+    this.#injectors.slotMoves.missMigrations(() => {
+      isOver = true;
+    });
+    await this.#until(() => isOver || this.#scheduler.steps >= this.#options.steps * HEAD_START_SHARE);
+    this.#workloads.slowDown(0);
   }
 
   async #liveness(): Promise<void> {

@@ -99,6 +99,8 @@ export interface Swarm {
   readonly lockClients: number;
   /** Clients that put members into sets and take them out. */
   readonly ticketClients: number;
+  /** With longer members, these sets sooner exceed the inline size. */
+  readonly minTicketBytes: number;
   /** The share of writes to the bucket `default` that are sent as scripts. */
   readonly scriptRate: number;
   /** Clients that put elements into queues, and wait for them. */
@@ -152,6 +154,8 @@ export interface Swarm {
   readonly moveSlotsEveryMs: number;
   /** Probability that a primary is isolated at the moment at which it freezes or imports slots. */
   readonly migrationIsolationRate: number;
+  /** Probability that a slot leaves a node and returns to it while one of its replicas is cut off. */
+  readonly missedMigrationRate: number;
   /** Engines lose slots of Raft groups. */
   readonly loseSlotsEveryMs: number;
   /** Disk stores are damaged. */

@@ -15,6 +15,7 @@ export interface Setup {
 /** Switches that have no effect without another one, and turn it on. */
 const NEEDS: Partial<Record<SwitchName, SwitchName>> = {
   blackouts: 'deferred sync',
+  'missed migrations': 'slot migrations',
   'mass crashes': 'crashes',
   'flipped bits': 'crashes',
   'suspended machines': 'pauses',
@@ -167,7 +168,7 @@ const CONFLICTS: readonly Conflict[] = [
   ],
   [
     ['log replicas'],
-    ['member changes', 'replaced nodes'],
+    ['member changes', 'replaced nodes', 'missed migrations'],
     'a cluster with log replicas has two data nodes here, and no third to take over',
   ],
   [['ring changes'], ['wiped disk', 'node stays dead'], 'a ring survives the loss of one disk at a time'],
@@ -249,6 +250,7 @@ const EXCLUSIONS: readonly Exclusion[] = [
     ['member changes', 'replaced nodes'],
     'this needs a node outside of a group of three',
   ],
+  [({ nodes }) => nodes < 5, ['missed migrations'], 'this needs two groups that share only one node'],
 ];
 
 /** Returns why no seed of this setup has the switch, or undefined if one can. */

@@ -25,7 +25,7 @@ function syncs(chance: number, setting: 'slowSyncRate' | 'syncFailureRate', rang
 }
 
 export const FAULTS = {
-  'slow frames': frames('slowFrameRate', [0.0005, 0.02]),
+  'slow frames': frames('slowFrameRate', [0.0001, 0.005]),
   'dropped frames': { ...frames('dropRate', [0.0005, 0.03]), counters: ['drops'] },
   'repeated frames': { ...frames('duplicateRate', [0.0005, 0.03]), counters: ['duplicates'] },
   'reordered frames': { ...frames('reorderRate', [0.0005, 0.05]), counters: ['reorders'] },
@@ -61,7 +61,7 @@ export const FAULTS = {
   },
   'lost slots': fault(0.2, 'loseSlotsEveryMs', [100, 2000], 'lostSlots'),
   'slot migrations': {
-    chance: 0.5,
+    chance: 0.3,
     on: (random) => ({
       moveSlotsEveryMs: drawLogarithmic(random, 100, 1500),
       migrationIsolationRate: random.pick([0, 0.3, 0.7]),
@@ -69,6 +69,7 @@ export const FAULTS = {
     off: { moveSlotsEveryMs: 0 },
     counters: ['migrations'],
   },
+  'missed migrations': fault(0.4, 'missedMigrationRate', [0.02, 0.2], 'missedMigrations'),
   'member changes': fault(0.18, 'exchangeEveryMs', [200, 2000], 'exchangedMembers'),
   'replica changes': fault(0.03, 'replicaChangesEveryMs', [300, 2000], 'replicaChanges'),
   'replaced nodes': fault(0.07, 'replaceNodesEveryMs', [100, 2000], 'returnedNodes'),

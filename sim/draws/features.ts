@@ -62,7 +62,10 @@ export const FEATURES = {
   'stale reads': clients(0.2, 'recentReadClients', [1, 3]),
   watches: clients(0.25, 'watchClients', [1, 3]),
   locks: clients(0.3, 'lockClients', [2, 4]),
-  sets: clients(0.55, 'ticketClients', [1, 4]),
+  sets: {
+    chance: 0.65,
+    on: (random) => ({ ticketClients: 2 + random.integer(3), minTicketBytes: random.pick([0, 30, 30, 100]) }),
+  },
   queues: clients(0.4, 'queueClients', [2, 4]),
   'small inline limit': {
     chance: 0.4,

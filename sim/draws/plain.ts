@@ -6,6 +6,7 @@
  * - a drawn switch is dropped only for a reason in `conflicts.ts`. Of two that conflict the rarer one stays, so that every other
  *   pair meets, but `default as shipped` always stays.
  */
+import { LIMITS } from '../../src/base/limits.js';
 import { DEFAULT_ENGINE } from '../../src/engine/engines.js';
 import type { SeededRandom } from '../env/random.js';
 import type { Focus, Swarm } from '../swarm.js';
@@ -36,15 +37,16 @@ function drawSwitches(random: SeededRandom, setup: Setup): SwitchName[] {
   return NAMES.filter((name) => kept.includes(name));
 }
 
-function applySettings(swarm: Swarm, settings: Focus): Swarm {
-  return {
-    ...swarm,
-    ...settings,
-    limits: { ...swarm.limits, ...settings.limits },
-    network: { ...swarm.network, ...settings.network },
-    disk: { ...swarm.disk, ...settings.disk },
-    quorum: { ...swarm.quorum, ...settings.quorum },
-  };
+/** Changes the swarm in place. Later settings override earlier ones. */
+function applySettings(swarm: Swarm, settings: readonly Focus[]): Swarm {
+  for (const { limits, network, disk, quorum, ...rest } of settings) {
+    Object.assign(swarm, rest);
+    Object.assign(swarm.limits, limits);
+    Object.assign(swarm.network, network);
+    Object.assign(swarm.disk, disk);
+    Object.assign(swarm.quorum, quorum);
+  }
+  return swarm;
 }
 
 /** Returns the settings that follow from the topology and the switches. */
@@ -54,6 +56,8 @@ function deriveSettings({ topology }: Setup, switches: readonly SwitchName[]): F
     return {
       topology,
       keysTogether: false,
+      // A member may die for good, so nodes that have lost power wait for it only as long as in production.
+      limits: switches.includes('ring changes') ? { powerLossTimeoutMs: LIMITS.powerLossTimeoutMs } : {},
       quorum: switches.includes('default as shipped') ? { engine: DEFAULT_ENGINE } : {},
     };
   // An operator can order a failover only where a bucket has primaries.
@@ -72,5 +76,5 @@ export function drawPlainSwarm(
     ...switches.map((name) => SWITCHES[name].on(random.fork(`settings/${name}`), setup.nodes)),
     deriveSettings(setup, switches),
   ];
-  return { swarm: withClockDriftAllowance(settings.reduce(applySettings, drawSwarm(random))), switches };
+  return { swarm: withClockDriftAllowance(applySettings(drawSwarm(random), settings)), switches };
 }

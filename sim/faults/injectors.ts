@@ -40,11 +40,8 @@ export class FaultInjectors {
     this.updates = new Updates(cluster, random.fork('updates'), swarm.updateEveryMs);
     this.memberChanges = new MemberChanges(cluster, random.fork('member changes'), swarm.exchangeEveryMs);
     this.failovers = new FailoverOperator(cluster, random.fork('failovers'), swarm.failoverEveryMs);
-    this.slotMoves = new SlotMigrationOperator(
-      cluster,
-      random.fork('slot moves'),
-      swarm.moveSlotsEveryMs,
-      () => workloads.listUsedSlots(),
+    this.slotMoves = new SlotMigrationOperator(cluster, random.fork('slot moves'), swarm, () =>
+      workloads.listUsedSlots(),
     );
     this.lostSlots = new LostSlots(
       cluster,
@@ -81,6 +78,7 @@ export class FaultInjectors {
   /** Starts no further faults. Migrations, updates and changes of a ring are ended separately, later. */
   stop(): void {
     this.nemesis.stop();
+    this.slotMoves.missed.stop();
     this.lostSlots.stop();
     this.damagedStores.stop();
     this.memberChanges.restoreOriginalMembers();
@@ -95,6 +93,7 @@ export class FaultInjectors {
       exchangedMembers: this.memberChanges.exchanged,
       movedSlots: this.slotMoves.movedSlots,
       migrations: this.slotMoves.migrations,
+      missedMigrations: this.slotMoves.missed.returns,
       failovers: this.failovers.failovers,
       lostSlots: this.lostSlots.lost,
       damagedRecords: this.damagedStores.records,

@@ -9,6 +9,8 @@ import type { ClusterMap } from '../../src/cluster/map.js';
 import type { SimulatedCluster } from '../cluster.js';
 import type { SeededRandom } from '../env/random.js';
 import { probeKeys } from '../probes.js';
+import type { Swarm } from '../swarm.js';
+import { MissedMigrations } from './missed-migrations.js';
 
 const PAUSE_RATE = 0.05;
 const RESUME_RATE = 0.5;
@@ -16,6 +18,8 @@ const RESUME_RATE = 0.5;
 const RESUME_EVERY_MS = 500;
 
 export class SlotMigrationOperator {
+  readonly missed: MissedMigrations;
+  readonly #missedRate: number;
   readonly #cluster: SimulatedCluster;
   readonly #random: SeededRandom;
   readonly #pauses: SeededRandom;
@@ -33,22 +37,35 @@ export class SlotMigrationOperator {
   constructor(
     cluster: SimulatedCluster,
     random: SeededRandom,
-    everyMs: number,
+    { moveSlotsEveryMs, missedMigrationRate }: Swarm,
     slots: () => readonly number[],
   ) {
     this.#cluster = cluster;
     this.#random = random;
     this.#pauses = random.fork('pauses');
-    this.#everyMs = everyMs;
+    this.#everyMs = moveSlotsEveryMs;
+    this.#missedRate = missedMigrationRate;
+    this.missed = new MissedMigrations(cluster, this, random.fork('missed'));
     this.#slots = slots;
   }
 
+  /** Lets a node miss two migrations of a slot in use. */
+  missMigrations(done: () => void): void {
+    const slot = this.#random.pick(this.#slots());
+    if (this.#isProbed(slot, slot)) done();
+    else this.missed.strike(slot, done);
+  }
+
   start(): void {
-    if (this.#everyMs === 0) return;
+    if (this.#everyMs > 0) this.#moveLater();
+  }
+
+  #moveLater(): void {
     this.#cluster.later(this.#random.exponential(this.#everyMs), () => {
       if (this.#isStopped) return;
+      if (this.#random.chance(this.#missedRate)) return this.missMigrations(() => this.#moveLater());
       this.#move();
-      this.start();
+      this.#moveLater();
     });
   }
 
@@ -76,7 +93,7 @@ export class SlotMigrationOperator {
     if (this.#pauses.chance(isPaused ? RESUME_RATE : PAUSE_RATE)) this.#pause(!isPaused);
     const running = this.#cluster.running();
     if (running.length === 0) return;
-    const { id, server } = this.#random.pick(running);
+    const { id } = this.#random.pick(running);
     const slot = this.#random.pick(this.#slots());
     const owner = this.map.slotOwners[slot];
     if ((this.#owners.get(slot) ?? owner) !== owner) this.#arrivals++;
@@ -85,13 +102,20 @@ export class SlotMigrationOperator {
     const group = this.#random.pick(groups.filter((candidate) => candidate.id !== 0)).id;
     const first = Math.max(0, slot - this.#random.integer(3));
     const last = Math.min(SLOT_COUNT - 1, slot + this.#random.integer(3));
-    // Each group keeps the slot of its probe, so that the probes still reach all groups.
-    const isProbed = probeKeys(this.#cluster).some((key) => {
+    if (!this.#isProbed(first, last)) this.plan(id, first, last, group);
+  }
+
+  /** Each group keeps the slot of its probe, so that the probes still reach all groups. */
+  #isProbed(first: number, last: number): boolean {
+    return probeKeys(this.#cluster).some((key) => {
       const probed = computeSlot(Buffer.from(key));
       return probed >= first && probed <= last;
     });
-    if (isProbed) return;
-    // If the request fails or gets no response, another one follows.
+  }
+
+  /** Requests a migration at a node. If the request fails or gets no response, another one follows. */
+  plan(id: string, first: number, last: number, group: number): void {
+    const server = this.#cluster.nodes.find((node) => node.id === id)?.server;
     this.#cluster.within(id, () => {
       const { nowMs } = this.#cluster;
       this.#unconfirmedMs.add(nowMs);
@@ -126,7 +150,9 @@ export class SlotMigrationOperator {
   /** A lower bound of the completed migrations of slots in use. */
   get migrations(): number {
     return (
-      this.#arrivals + [...this.#owners].filter(([slot, owner]) => this.map.slotOwners[slot] !== owner).length
+      this.#arrivals +
+      this.missed.returns +
+      [...this.#owners].filter(([slot, owner]) => this.map.slotOwners[slot] !== owner).length
     );
   }
 

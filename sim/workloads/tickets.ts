@@ -37,6 +37,12 @@ export class TicketWorkload implements Workload {
     unknownTakings: 0,
   }));
 
+  readonly #minTicketBytes: number;
+
+  constructor(minTicketBytes: number) {
+    this.#minTicketBytes = minTicketBytes;
+  }
+
   operate(client: SimulatedClient, done: () => void): void {
     this.operations++;
     const box = client.random.pick(this.#boxes);
@@ -46,7 +52,9 @@ export class TicketWorkload implements Workload {
 
   #put(client: SimulatedClient, { key, inside, doubtful }: Box, done: () => void): void {
     const count = client.random.pick([1, TICKETS_TOGETHER]);
-    const tickets = Array.from({ length: count }, (_, number) => `${this.operations}/${number}`);
+    const tickets = Array.from({ length: count }, (_, number) =>
+      `${this.operations}/${number}`.padEnd(this.#minTicketBytes, '.'),
+    );
     for (const ticket of tickets) doubtful.add(ticket);
     client.write('sadd', [key, ...tickets], (result: AttemptResult) => {
       if (result.kind === 'maybe') return done();

@@ -84,7 +84,7 @@ export class Workloads {
       { workload: new RecentReadsWorkload(), clients: swarm.recentReadClients },
       { workload: new WatchWorkload(this.#cluster, counters, swarm), clients: swarm.watchClients },
       { workload: new LockWorkload(), clients: swarm.lockClients },
-      { workload: new TicketWorkload(), clients: swarm.ticketClients },
+      { workload: new TicketWorkload(swarm.minTicketBytes), clients: swarm.ticketClients },
       { workload: new QueueWorkload(this.#cluster), clients: swarm.queueClients },
       { workload: new LargeStringWorkload(), clients: swarm.largeStringClients },
       {
@@ -130,8 +130,9 @@ export class Workloads {
     ];
   }
 
+  /** Makes clients pause at least this long on average. 0 restores the drawn rate. */
   slowDown(thinkMeanMs: number): void {
-    this.#thinkMeanMs = Math.max(this.#thinkMeanMs, thinkMeanMs);
+    this.#thinkMeanMs = Math.max(this.#swarm.thinkMeanMs, thinkMeanMs);
   }
 
   startClients(): void {

@@ -48,6 +48,14 @@ describe('quoin sim', () => {
     expect(out).toContain('seed 40: ok');
     expect(out).toContain('seed 41: ok');
     expect(out).toContain('2 of 2 seeds held');
+    expect(out).toMatch(/^default as shipped +\d/m);
+  });
+
+  it('starts no seed when its minutes are over, and ends with the table', async () => {
+    expect(
+      await runSimCommand(['--seed', '40', '--minutes', '0.00001', '--steps', '1000', '--nodes', '1']),
+    ).toBe(0);
+    expect(out).toMatch(/possible pairs met\n1 of 1 seeds held\n$/);
   });
 
   it.each(['chord', 'static'])('runs the topology %s', async (topology) => {
@@ -58,6 +66,8 @@ describe('quoin sim', () => {
   it.each([
     [['--topology', 'star'], '--topology must be managed, static or chord'],
     [['--steps', 'many'], '--steps must be an integer'],
+    [['--minutes', '10m'], '--minutes must be a number above 0'],
+    [['--minutes', '0'], '--minutes must be a number above 0'],
     [['--nodes', '0'], '--nodes must be an integer'],
     [['--mutation', 'none-such'], 'no mutation none-such'],
     [['--seed', 'x', '--seeds', '2'], '--seeds counts up'],

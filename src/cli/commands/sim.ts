@@ -11,10 +11,12 @@ Options:
   --topology <name>   managed (default); static: shards with primaries; chord: a ring with eventual buckets alone
   --updates           update nodes to a newer release, and roll them back
   --seeds <count>     number of runs, counting up from --seed
+  --minutes <number>  count up from --seed, and start no run after this time; 0.5 is 30 seconds
   --mutation <name>   plant a bug that the simulator must catch; 'list' names them
   --json              print one line of JSON for each run
   -h, --help          display help for command
 
+Several runs end with a table of how often each feature met each fault.
 Exit code 1 on a violation, with the command that replays it.
 
 Examples:
