@@ -163,7 +163,7 @@ export class Updates {
     this.#cluster.later(this.#random.exponential(RAISE_EVERY_MS), () => {
       const { id, server } = this.#random.pick(this.#cluster.nodes);
       // Once faults have ended, a managed cluster must raise its level by itself.
-      if (!this.#isStopped || server?.topology === 'chord')
+      if (!this.#isStopped || server?.topology !== 'managed')
         this.#cluster.within(id, () => void server?.admin.level.raise().catch(() => {}));
       if (!this.isOver) this.#raiseLater();
     });

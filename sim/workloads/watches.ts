@@ -25,6 +25,7 @@ const SLOW_MEAN_MS = 200;
 const SEEK_EVERY_MS = 50;
 /** A follower learns of another leader, or of the last changes, within this time. */
 const FINAL_SESSION_MS = 2000;
+const FINAL_READERS = 32;
 const FINAL_TRIES = 20;
 
 /** Runs a call that a node may reject only while it does not serve. */
@@ -176,13 +177,15 @@ export class WatchWorkload implements Workload {
     });
   }
 
-  /** Reads all keys, one after the other. `done` gets the first difference. */
+  /** Reads all keys. `done` gets the first difference. */
   #compare(watcher: Watcher, client: SimulatedClient, done: (difference: string | undefined) => void): void {
     const keys = watcher.keys.names(COUNTER_KEYS);
+    let readers = FINAL_READERS;
+    let difference: string | undefined;
     const next = (): void => {
       const key = keys.pop();
-      if (key === undefined) {
-        done(undefined);
+      if (key === undefined || difference !== undefined) {
+        if (--readers === 0) done(difference);
         return;
       }
       client.read('get', [key], (result) => {
@@ -190,11 +193,13 @@ export class WatchWorkload implements Workload {
         const known = watcher.keys.getValue(key);
         // A watcher learns that a collection or a lock exists, but not its contents.
         const isOtherType = result.kind === 'failed' && result.reply?.code === 'WRONG_TYPE';
-        if (isOtherType ? known !== undefined : result.kind === 'reply' && value === known) next();
-        else done(`a watcher has ${key}=${known ?? 'absent'}, and the bucket ${value ?? 'absent'}`);
+        const isEqual = isOtherType ? known !== undefined : result.kind === 'reply' && value === known;
+        if (!isEqual)
+          difference ??= `a watcher has ${key}=${known ?? 'absent'}, and the bucket ${value ?? 'absent'}`;
+        next();
       });
     };
-    next();
+    for (let reader = 0; reader < FINAL_READERS; reader++) next();
   }
 
   check(): void {
