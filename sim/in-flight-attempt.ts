@@ -2,6 +2,7 @@
 
 import type { Reply } from '../src/keyspace/reply.js';
 import type { Completion } from '../src/replication/request.js';
+import { SimulationViolation } from './checkers/violation.js';
 import { type AttemptResult, toAttemptResult } from './client.js';
 import type { ScheduledEvent } from './env/scheduler.js';
 
@@ -43,6 +44,11 @@ export class InFlightAttempt implements Completion {
     this.#timeout?.cancel();
     this.#timeout = undefined;
     this.#node.underWay.delete(this);
-    this.#timers.later(0, () => this.#done(result));
+    this.#timers.later(0, () => {
+      // No fault excuses this error, which would otherwise pass for an unknown outcome.
+      if (result.kind !== 'reply' && result.reply?.code === 'INTERNAL')
+        throw new SimulationViolation('replies', result.reply.text);
+      this.#done(result);
+    });
   }
 }

@@ -10,6 +10,7 @@ import { PairTable } from './draws/table.js';
 import { MUTATIONS, mutationByName } from './mutations/index.js';
 import { UPDATED } from './mutations/levels.js';
 import { type RunResult, runSimulation } from './run.js';
+import type { Scenario } from './scenario.js';
 import type { Focus, Swarm } from './swarm.js';
 
 const USAGE = `Usage: quoin sim [options]
@@ -99,7 +100,13 @@ function readSettings(args: string[]): Settings | 'help' {
     seeds,
     minutes,
     steps: count('steps', text('steps'), DEFAULT_STEPS, 1_000, 1_000_000_000),
-    nodes: count('nodes', text('nodes'), DEFAULT_NODES, 1, MAX_NODES),
+    nodes: count(
+      'nodes',
+      text('nodes'),
+      mutationByName(mutation ?? '')?.nodes ?? DEFAULT_NODES,
+      1,
+      MAX_NODES,
+    ),
     topology,
     mutation,
     updates: values.updates === true,
@@ -137,7 +144,7 @@ export async function runSimCommand(args: string[]): Promise<number> {
   const planted = settings.mutation === undefined ? undefined : mutationByName(settings.mutation);
   const restore = planted?.apply() ?? (() => {});
   try {
-    return await runSeeds(settings, aimFocus(settings, planted?.focus ?? {}));
+    return await runSeeds(settings, aimFocus(settings, planted?.focus ?? {}), planted?.scenario);
   } finally {
     restore();
   }
@@ -149,7 +156,7 @@ function aimFocus({ topology, updates }: Settings, focus: Focus): Focus {
   return { ...(updates ? UPDATED : {}), ...focus, ...(topology === 'managed' ? {} : { topology }) };
 }
 
-async function runSeeds(settings: Settings, focus: Focus): Promise<number> {
+async function runSeeds(settings: Settings, focus: Focus, scenario: Scenario | undefined): Promise<number> {
   const { steps, nodes, topology, updates, json } = settings;
   const deadlineMs = performance.now() + settings.minutes * 60_000;
   const table = new PairTable(settings);
@@ -157,7 +164,7 @@ async function runSeeds(settings: Settings, focus: Focus): Promise<number> {
   let runs = 0;
   do {
     const seed = settings.seeds === 1 ? settings.seed : String(BigInt(settings.seed) + BigInt(runs));
-    const result = await runSimulation({ seed, steps, nodes, topology, updates, focus });
+    const result = await runSimulation({ seed, steps, nodes, topology, updates, focus, scenario });
     const replay = replayCommand(seed, settings);
     print(json ? jsonLine(result, replay) : textLines(result, replay));
     table.add(result.switches, result.faults);

@@ -6,6 +6,7 @@
 import { asError, QuoinError } from '../src/base/errors.js';
 import { isStoreDamage } from '../src/recovery/damaged-store.js';
 import type { Checkers } from './checkers/checkers.js';
+import type { FaultLog } from './checkers/fault-log.js';
 import {
   isDueToDamagedLog,
   isDueToFailedSync,
@@ -48,6 +49,7 @@ export interface ClusterCounters {
 
 /** What the supervisor needs of a `SimulatedCluster`. */
 interface SupervisedCluster {
+  readonly faults: FaultLog;
   readonly nodes: readonly ClusterNode[];
   readonly counters: ClusterCounters;
   kill(node: ClusterNode, mode: CrashMode): void;
@@ -146,7 +148,8 @@ export class Supervisor {
       if (map !== undefined && this.#swarm.topology !== 'chord')
         this.#checkers.ownership.holds(`${node.id}, life ${node.lives}`, map);
       const { phase, reason } = server.status.state();
-      if (node.wiped && server.status.groupStatus().some(({ local }) => local?.member === node.id)) {
+      const isNewMember = node.wiped || (node.joins && this.#cluster.faults.has(node.id, ['damage'], 0));
+      if (isNewMember && server.status.groupStatus().some(({ local }) => local?.member === node.id)) {
         this.#cluster.report(
           new SimulationViolation(
             'lost disk',

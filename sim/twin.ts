@@ -5,16 +5,12 @@
 
 import { REPLICATIONS, type ReplicationName } from '../src/keyspace/replication-kinds/index.js';
 import { raft } from '../src/keyspace/replication-kinds/raft.js';
-import { type LogProtocol, toGroupId } from '../src/replication/log/log-protocol.js';
+import type { LogProtocol } from '../src/replication/log/log-protocol.js';
 import { LOG_PROTOCOLS } from '../src/replication/log/protocols.js';
 import { RAFT } from '../src/replication/log/raft-protocol.js';
-import { ReplicatedLogs } from '../src/replication/log/replicated-logs.js';
-import type { Mutation } from './mutations/mutation.js';
-import { patchMethod } from './patch.js';
-import type { Focus } from './swarm.js';
 
 /** The product does not know this name. */
-const TWIN_REPLICATION = 'twin' as ReplicationName;
+export const TWIN_REPLICATION = 'twin' as ReplicationName;
 
 const TWIN: LogProtocol = { ...RAFT, replication: TWIN_REPLICATION, number: 900 };
 
@@ -36,38 +32,3 @@ export function registerTwin(): () => void {
     kinds.splice(kinds.indexOf(kind), 1);
   };
 }
-
-/** Every linearizable bucket is used, slots and members change, and nodes crash. */
-export const SIDE_BY_SIDE: Focus = {
-  secondReplication: TWIN_REPLICATION,
-  registerClients: 4,
-  counterClients: 3,
-  transferClients: 0,
-  expiryClients: 0,
-  bucketClients: 0,
-  eventualClients: 0,
-  looseClients: 0,
-  evictingClients: 0,
-  moveSlotsEveryMs: 100,
-  exchangeEveryMs: 400,
-  crashEveryMs: 1000,
-  thinkMeanMs: 10,
-};
-
-export const MIXED_UP_LOGS: Mutation = {
-  name: 'message-reaches-other-protocol',
-  sentence: "Now and then a message about a group's log reaches the log that another protocol keeps for it.",
-  focus: SIDE_BY_SIDE,
-  apply() {
-    let messages = 0;
-    return patchMethod(
-      ReplicatedLogs.prototype,
-      'receive',
-      (original) =>
-        function (this: ReplicatedLogs, from, kind, logNumber, body) {
-          const isMisled = ++messages % 50 === 0 && toGroupId(logNumber) > 0;
-          original.call(this, from, kind, isMisled ? toGroupId(logNumber) : logNumber, body);
-        },
-    );
-  },
-};

@@ -25,6 +25,8 @@ const RECOVERY_ELECTION_TIMEOUTS = 8;
 const RECOVERY_LINKS_MS = 5000;
 /** Frames and syncs in sequence that an election, a catch-up and a probe take. This matters only where they are slow. */
 const RECOVERY_STEPS = 50;
+/** How long two nodes wait for the clock of a third (`docs/develop/clocks.md`). */
+const THIRD_CLOCK_MS = 10_000;
 /** These rejections come from a quorum that works, and other checkers judge them. */
 const SERVED_CODES: readonly unknown[] = ['CLOCK_DRIFT', 'OUT_OF_MEMORY'];
 const DISRUPTIONS: readonly FaultKind[] = ['crash', 'pause', 'disk', 'link', 'damage'];
@@ -52,6 +54,7 @@ interface Target {
 export class Availability {
   readonly #cluster: SimulatedCluster;
   readonly #recoveryMs: number;
+  readonly #maxClockDriftMs: number;
   readonly #loggedBuckets: readonly string[];
   /** When each node was last ready, and so had repaired all earlier damage. */
   readonly #readyAtMs = new Map<string, number>();
@@ -61,6 +64,7 @@ export class Availability {
 
   constructor(cluster: SimulatedCluster, swarm: Swarm) {
     this.#cluster = cluster;
+    this.#maxClockDriftMs = swarm.quorum.maxClockDriftMs;
     this.#recoveryMs = computeRecoveryMs(swarm);
     // That fault gives slots other owners without telling their logs.
     this.#loggedBuckets = swarm.replicaChangesEveryMs > 0 ? [] : ['default', SECOND_BUCKET];
@@ -112,7 +116,7 @@ export class Availability {
       const quorums = this.#findQuorums(views, target);
       const isDue = quorums?.every((quorum) => this.#reaches(target.node.id, quorum, healthy)) === true;
       if (this.#isHolding && (!isDue || target.servedAtMs > 0)) return false;
-      if (!isDue || this.#haveFaultsChanged(target.node, quorums)) target.excusedAtMs = nowMs;
+      if (!isDue || this.#isExcused(target, quorums)) target.excusedAtMs = nowMs;
       if (isDue) this.#check(target, quorums, healthy);
       return true;
     });
@@ -164,13 +168,26 @@ export class Availability {
     return healthy.has(node) && hasClique(reached, nodes.length - tolerated);
   }
 
-  /** Returns whether a fault of the node or of the members has begun or ended since the last check. */
-  #haveFaultsChanged(node: ClusterNode, quorums: readonly Quorum[]): boolean {
-    const { faults, nodes, nowMs } = this.#cluster;
-    const sinceMs = this.#checkedAtMs;
-    const involved = nodes.filter(
+  #isExcused({ node, bucket }: Target, quorums: readonly Quorum[]): boolean {
+    const involved = this.#cluster.nodes.filter(
       ({ id }) => id === node.id || quorums.some(({ nodes }) => nodes.includes(id)),
     );
+    return (
+      this.#haveFaultsChanged(involved) || (bucket === EVENTUAL_BUCKET && this.#areChoosingClock(involved))
+    );
+  }
+
+  /** Nodes that have started with very different clocks reject each other's versions until they have chosen one. */
+  #areChoosingClock(involved: readonly ClusterNode[]): boolean {
+    if (involved.every(({ startedAtMs }) => this.#cluster.nowMs - startedAtMs > THIRD_CLOCK_MS)) return false;
+    const timesMs = involved.flatMap(({ server }) => server?.status.clusterTimeMs() ?? []);
+    return Math.max(...timesMs) - Math.min(...timesMs) > this.#maxClockDriftMs;
+  }
+
+  /** Returns whether a fault of these nodes has begun or ended since the last check. */
+  #haveFaultsChanged(involved: readonly ClusterNode[]): boolean {
+    const { faults, nowMs } = this.#cluster;
+    const sinceMs = this.#checkedAtMs;
     const isChange = (fault: Fault): boolean => {
       const { peer, fromMs, untilMs } = fault;
       if (peer !== undefined && !involved.some(({ id }) => id === peer)) return false;

@@ -44,6 +44,7 @@ export const MEMBER_MUTATIONS: readonly Mutation[] = [
   {
     name: 'leaves-with-its-keys',
     sentence: 'A node that leaves a ring does not hand its keys over.',
+    checker: 'eventual',
     focus: CHANGING_RING,
     steps: 15_000,
     firstSeed: 3,
@@ -60,6 +61,7 @@ export const MEMBER_MUTATIONS: readonly Mutation[] = [
   {
     name: 'joins-without-keys',
     sentence: 'A node that joins a ring answers for its keys before it has them.',
+    checker: 'eventual',
     focus: CHANGING_RING,
     steps: 15_000,
     firstSeed: 2,
@@ -68,6 +70,7 @@ export const MEMBER_MUTATIONS: readonly Mutation[] = [
   {
     name: 'keeps-dead-successors',
     sentence: 'A ring member keeps a dead node as its successor.',
+    checker: 'ring',
     focus: CHANGING_RING,
     steps: 15_000,
     apply: () => patchMethod(MemberNeighbours.prototype, 'dropFirst', () => () => {}),

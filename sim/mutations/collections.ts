@@ -2,7 +2,9 @@
 import { SeededRandom } from '../../src/types/picks.js';
 import { patchMethod } from '../patch.js';
 import type { Focus } from '../swarm.js';
+import { IDLE } from './focus.js';
 import type { Mutation } from './mutation.js';
+import { runFor } from './scenarios.js';
 
 /** Set members are added and removed while slots migrate, nodes lose slots, and nodes crash. */
 export const COLLECTIONS: Focus = {
@@ -27,7 +29,10 @@ export const COLLECTION_MUTATIONS: readonly Mutation[] = [
   {
     name: 'replicas-choose-members-by-themselves',
     sentence: 'Each replica chooses at random what SPOP removes.',
-    focus: COLLECTIONS,
+    checker: 'replica digests',
+    focus: { ...IDLE, ticketClients: 4 },
+    nodes: 3,
+    scenario: runFor(500),
     apply() {
       let draws = 0;
       return patchMethod(SeededRandom.prototype, 'below', () => (bound) => draws++ % bound);

@@ -21,7 +21,9 @@ import { RemovalBounds } from '../../src/store/eventual/removal-bounds.js';
 import { StoredBucket } from '../../src/store/eventual/stored-bucket.js';
 import { patchMethod, undoAll } from '../patch.js';
 import type { Focus } from '../swarm.js';
+import { IDLE, withoutSlowFaults } from './focus.js';
 import type { Mutation } from './mutation.js';
+import { isolateEach } from './scenarios.js';
 
 /** Clients use only eventual buckets, and clocks agree. */
 const EVENTUAL: Focus = {
@@ -260,6 +262,7 @@ export const EVENTUAL_MUTATIONS: readonly Mutation[] = [
   {
     name: 'wiped-replica-answers',
     sentence: 'A replica that has lost its disk answers reads at once.',
+    checker: 'eventual',
     focus: WIPED_AGAIN,
     steps: 30_000,
     firstSeed: 8,
@@ -268,6 +271,7 @@ export const EVENTUAL_MUTATIONS: readonly Mutation[] = [
   {
     name: 'filled-is-noted-too-soon',
     sentence: 'A checkpoint says that a replica without its disk is filled before it is.',
+    checker: 'eventual',
     focus: WIPED_AND_KILLED,
     firstSeed: 51,
     steps: 30_000,
@@ -288,7 +292,8 @@ export const EVENTUAL_MUTATIONS: readonly Mutation[] = [
   {
     name: 'repair-ignores-tombstones',
     sentence: 'Anti-entropy does not take deleted keys from other replicas.',
-    focus: LONG_ABSENCES,
+    checker: 'convergence',
+    focus: withoutSlowFaults(LONG_ABSENCES),
     apply: () =>
       patchMethod(
         StoredBucket.prototype,
@@ -303,6 +308,7 @@ export const EVENTUAL_MUTATIONS: readonly Mutation[] = [
   {
     name: 'purge-without-agreement',
     sentence: 'Tombstones are purged although a replica does not hold them.',
+    checker: 'eventual',
     focus: LONG_ABSENCES,
     firstSeed: 100,
     steps: 60_000,
@@ -322,6 +328,7 @@ export const EVENTUAL_MUTATIONS: readonly Mutation[] = [
   {
     name: 'evictions-leave-no-bound',
     sentence: 'No replica remembers up to which version records were evicted.',
+    checker: 'eventual',
     focus: LONG_ABSENCES_OF_EVICTED,
     firstSeed: 15,
     apply: () =>
@@ -334,6 +341,7 @@ export const EVENTUAL_MUTATIONS: readonly Mutation[] = [
   {
     name: 'hints-overwrite',
     sentence: 'A hint replaces what its target holds, newer or not.',
+    checker: 'eventual',
     focus: CUT_OFF,
     firstSeed: 4,
     apply: () => overwriteBy('hint'),
@@ -341,6 +349,7 @@ export const EVENTUAL_MUTATIONS: readonly Mutation[] = [
   {
     name: 'drift-is-not-refused',
     sentence: 'A replica takes versions from any future, and sets its clock by them.',
+    checker: 'clocks',
     focus: {
       ...EVENTUAL,
       wrongClockMs: 10_000,
@@ -372,6 +381,7 @@ export const EVENTUAL_MUTATIONS: readonly Mutation[] = [
   {
     name: 'replicas-acknowledge-unsynced',
     sentence: 'A replica acknowledges a write before its journal has it.',
+    checker: 'eventual',
     focus: UNSYNCED,
     firstSeed: 2,
     apply: () =>
@@ -389,6 +399,7 @@ export const EVENTUAL_MUTATIONS: readonly Mutation[] = [
   {
     name: 'coordinator-counts-itself-unsynced',
     sentence: 'A coordinator counts its own copy of a write before its journal has it.',
+    checker: 'eventual',
     focus: UNSYNCED_AND_LOST,
     firstSeed: 51,
     steps: 30_000,
@@ -407,7 +418,8 @@ export const EVENTUAL_MUTATIONS: readonly Mutation[] = [
   {
     name: 'reads-ask-one-replica',
     sentence: 'A read answers before r replicas have.',
-    focus: CUT_OFF,
+    checker: 'eventual',
+    focus: withoutSlowFaults(CUT_OFF),
     apply: () =>
       patchMethod(
         QuorumReads.prototype,
@@ -421,7 +433,10 @@ export const EVENTUAL_MUTATIONS: readonly Mutation[] = [
   {
     name: 'repeats-are-new-writes',
     sentence: 'A write that comes again gets another version, and replaces what was written since.',
-    focus: { ...EVENTUAL, repeatsEventualWrites: true },
+    checker: 'eventual',
+    focus: { ...IDLE, eventualClients: 8, repeatsEventualWrites: true, clientTimeoutMs: 100 },
+    nodes: 3,
+    scenario: isolateEach(300),
     apply: () =>
       patchMethod(
         QuorumWrites.prototype,
@@ -440,6 +455,7 @@ export const EVENTUAL_MUTATIONS: readonly Mutation[] = [
   {
     name: 'restamp-is-skipped',
     sentence: 'A write that met a newer version is acknowledged all the same.',
+    checker: 'eventual',
     focus: SKEWED,
     firstSeed: 3,
     apply: () =>
@@ -460,6 +476,7 @@ export const EVENTUAL_MUTATIONS: readonly Mutation[] = [
   {
     name: 'read-repair-with-the-older',
     sentence: 'Read repair replaces what a replica holds by an older record than the newest one.',
+    checker: 'eventual',
     focus: { ...LOSSES, quorum: { ...LOSSES.quorum, readRepairChance: 1 } },
     firstSeed: 2,
     steps: 30_000,

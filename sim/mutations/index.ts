@@ -1,6 +1,6 @@
 /**
  * Planted bugs: they prove that the checkers can detect failures. Each mutation changes real code from outside while a run
- * lasts, and the simulator must find it within a bounded number of seeds (`test/sim/mutations/mutations.test.ts`).
+ * lasts, and the simulator must find it within a bounded number of seeds (`test/sim/planted-bugs.ts`).
  *
  * Bugs that need a rare chain of events (a vote given twice across a restart, figure 8 of the Raft paper) are left to the tests
  * of the Raft core, which play the chain. Bugs of the eventual buckets are in `eventual.ts`.
@@ -41,7 +41,10 @@ import type { Focus } from '../swarm.js';
 import { MEMBER_MUTATIONS } from './chord-members.js';
 import { COLLECTION_MUTATIONS } from './collections.js';
 import { EVENTUAL_MUTATIONS } from './eventual.js';
+import { EXCUSE_MUTATIONS } from './excuses.js';
+import { IDLE, withoutSlowFaults } from './focus.js';
 import { FULL_DISK_MUTATIONS } from './full-disk.js';
+import { migratePastLaggingReplica } from './lagging-import.js';
 import { CHUNK_MUTATIONS } from './large-strings.js';
 import { LEVEL_MUTATIONS } from './levels.js';
 import { LOCK_MUTATIONS } from './locks.js';
@@ -52,7 +55,9 @@ import { PRIMARY_MUTATIONS } from './primary.js';
 import { QUEUE_MUTATIONS } from './queues.js';
 import { REPLACEMENT_MUTATIONS } from './replacements.js';
 import { REPLICA_MUTATIONS } from './replicas.js';
+import { campaignBehind, isolateEach, restartAll, restartEach, runFor } from './scenarios.js';
 import { SCRIPT_MUTATIONS } from './scripts.js';
+import { MIXED_UP_LOGS } from './side-by-side.js';
 import { STORE_MUTATIONS } from './store.js';
 import { LOG_MUTATIONS } from './wal.js';
 import { WATCH_MUTATIONS } from './watch.js';
@@ -69,15 +74,6 @@ const BUSY_GROUPS: Focus = {
 };
 
 const POWER_LOSSES: Focus = { crashEveryMs: 600, massCrashRate: 0.3, powerLossRate: 1, downMeanMs: 50 };
-
-const SIDE_STORES: Focus = {
-  ...POWER_LOSSES,
-  ...BUSY_GROUPS,
-  engine: 'rocksdb',
-  crashEveryMs: 300,
-  checkpointIntervalMs: 500,
-  thinkMeanMs: 5,
-};
 
 const STALLED_DISKS: Focus = {
   ...POWER_LOSSES,
@@ -174,25 +170,6 @@ const EXCHANGES: Focus = {
   thinkMeanMs: 20,
 };
 
-/** All nodes are up when the lasting fault begins. */
-const ALL_HEALED: Focus = {
-  registerClients: 1,
-  counterClients: 0,
-  transferClients: 0,
-  expiryClients: 0,
-  bucketClients: 0,
-  eventualClients: 0,
-  looseClients: 0,
-  thinkMeanMs: 50,
-  crashEveryMs: 0,
-  awayEveryMs: 0,
-  wipeWithinMs: 0,
-  healOnlyMajority: false,
-  electionTimeoutMs: 300,
-  heartbeatIntervalMs: 60,
-  misplaceEveryMs: 0,
-};
-
 const MISPLACED_DISKS: Focus = {
   ...BUSY_GROUPS,
   misplaceEveryMs: 1000,
@@ -222,6 +199,22 @@ const STEPPING_CLOCKS: Focus = {
   expiryClients: 6,
   thinkMeanMs: 10,
 };
+
+/** Clients stay with their nodes, and so meet leaders that are cut off. */
+const PINNED_CLIENTS: Focus = {
+  ...IDLE,
+  registerClients: 8,
+  counterClients: 4,
+  homeRate: 1,
+  clientTimeoutMs: 100,
+  electionTimeoutMs: 150,
+  heartbeatIntervalMs: 50,
+};
+
+const WRITERS: Focus = { ...IDLE, writeOnceClients: 4, thinkMeanMs: 20, checkpointIntervalMs: 200 };
+
+/** A node that was down needs a snapshot. */
+const SHORT_LOGS: Focus = { ...WRITERS, limits: { retainedLogEntries: 0, maxFrameBytes: 16 * 1024 } };
 
 const EMPTY = Buffer.alloc(0);
 
@@ -277,12 +270,16 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'sync-does-nothing',
     sentence: 'The disk reports a sync as complete without writing anything.',
-    focus: POWER_LOSSES,
+    checker: 'log agreement',
+    focus: WRITERS,
+    nodes: 3,
+    scenario: restartAll('lose', 500),
     apply: () => patchMethod(Inode.prototype, 'finishSync', () => () => {}),
   },
   {
     name: 'promises-before-sync',
     sentence: 'Votes and acknowledgements are sent before what they promise is durable.',
+    checker: 'node',
     focus: STALLED_DISKS,
     firstSeed: 2,
     apply: () =>
@@ -301,6 +298,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
     name: 'votes-in-doubt',
     sentence:
       'A node that has lost acknowledged entries with its power votes at once, as if it had lost nothing.',
+    checker: 'log agreement',
     focus: UNSYNCED,
     firstSeed: 28,
     apply: () => patchMethod(Doubt.prototype, 'isOver', () => () => true),
@@ -308,6 +306,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'leader-counts-itself-unsynced',
     sentence: 'The leader counts its own copy of an entry before its disk has it.',
+    checker: 'log agreement',
     focus: STALLED_DISKS,
     firstSeed: 14,
     steps: 30_000,
@@ -326,7 +325,10 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'minority-is-enough',
     sentence: 'One member less than a majority elects, confirms reads and keeps a leader in office.',
-    focus: {},
+    checker: 'one leader per term',
+    focus: PINNED_CLIENTS,
+    nodes: 3,
+    scenario: isolateEach(600),
     apply: () =>
       patchMethod(
         VoterSet.prototype,
@@ -340,7 +342,10 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'commit-without-majority',
     sentence: 'An entry counts as committed when one member has it.',
-    focus: { sync: 'always' },
+    checker: 'log agreement',
+    focus: PINNED_CLIENTS,
+    nodes: 3,
+    scenario: isolateEach(600),
     apply: () =>
       patchMethod(
         VoterSet.prototype,
@@ -354,6 +359,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'members-without-joint-phase',
     sentence: 'Members change at once, without a phase in which the old ones count too.',
+    checker: 'log agreement',
     focus: EXCHANGES,
     firstSeed: 28,
     steps: 30_000,
@@ -362,7 +368,10 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'same-member-without-its-disk',
     sentence: 'A node that has lost its disk rejoins its groups under its old member id.',
-    focus: { ...EXCHANGES, wipeWithinMs: 1500, wipeAgainMeanMs: 3000 },
+    checker: 'lost disk',
+    focus: { ...IDLE, wipeWithinMs: 100 },
+    nodes: 3,
+    scenario: runFor(200),
     apply: () =>
       undoAll([
         patchMethod(MemberIds.prototype, 'getMemberId', () => (node) => node),
@@ -372,6 +381,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'reads-without-barrier',
     sentence: 'A leader answers reads without asking whether it still leads.',
+    checker: 'linearizability',
     focus: STALE_LEADERS,
     firstSeed: 9,
     steps: 30_000,
@@ -380,6 +390,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'votes-for-anyone',
     sentence: 'A vote is given although another candidate has it already.',
+    checker: 'one leader per term',
     focus: RESTARTS,
     firstSeed: 11,
     steps: 30_000,
@@ -406,13 +417,19 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'votes-for-short-logs',
     sentence: 'A vote is given to a candidate whose log is behind.',
-    focus: STALE_LEADERS,
+    checker: 'replica',
+    nodes: 3,
+    focus: WRITERS,
+    scenario: campaignBehind(800),
     apply: () => patchMethod(RaftState.prototype, 'isUpToDate', () => () => true),
   },
   {
     name: 'sessions-forgotten',
     sentence: 'A repeated command is not recognized and happens again.',
-    focus: RESTARTS,
+    checker: 'exactly once',
+    focus: { ...IDLE, counterClients: 8, network: { ...IDLE.network, duplicateRate: 0.2 } },
+    nodes: 3,
+    scenario: restartEach(100, 200),
     apply: () =>
       patchMethod(
         SessionTable.prototype,
@@ -424,7 +441,10 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'time-of-the-own-clock',
     sentence: 'A replica applies entries by its own clock instead of the time that stands in the log.',
-    focus: {},
+    checker: 'replica digests',
+    focus: { ...IDLE, expiryClients: 4, clockSkewMaxMs: 2000 },
+    nodes: 3,
+    scenario: runFor(500),
     apply: () =>
       patchHidden(DataReplica.prototype, 'applyEntry', (receiver, [entry], next) =>
         next([withLocalTimestamp(receiver, entry)]),
@@ -433,6 +453,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'entries-stamped-by-wall-clocks',
     sentence: 'Log time is the wall clock of the leader, and stands still when that is set back.',
+    checker: 'expiry',
     focus: STEPPING_CLOCKS,
     steps: 30_000,
     apply: useWallClockTimestamps,
@@ -440,6 +461,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'time-is-not-exchanged',
     sentence: 'Each node goes by its own wall clock from its start on, and does not listen to the others.',
+    checker: 'eventual',
     firstSeed: 4,
     focus: { ...STEPPING_CLOCKS, clockSkewMaxMs: 2000, quorum: { maxClockDriftMs: 100 } },
     apply: () => patchMethod(ClusterTime.prototype, 'receive', () => () => {}),
@@ -447,6 +469,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'follower-skips-entries',
     sentence: 'A follower leaves out one entry in thirty.',
+    checker: 'replica digests',
     focus: {},
     firstSeed: 3,
     apply: () =>
@@ -460,7 +483,10 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'snapshot-misses-slots',
     sentence: 'A snapshot leaves out the keys of one slot in eight.',
-    focus: SNAPSHOTS,
+    checker: 'acknowledged writes',
+    focus: SHORT_LOGS,
+    nodes: 3,
+    scenario: restartEach(600, 300),
     apply: () =>
       patchMethod(
         stateMachinePrototype(),
@@ -482,20 +508,23 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'snapshot-slots-applied-twice',
     sentence: 'Entries that a snapshot of a slot already reflects are applied to it once more.',
-    focus: SNAPSHOTS,
+    checker: 'replica digests',
+    focus: withoutSlowFaults(SNAPSHOTS),
     apply: () => patchMethod(stateMachinePrototype(), 'setSlotReflects', () => () => {}),
   },
   {
     name: 'moved-slots-written-by-both',
     sentence:
       'A replica that is behind goes on writing slots which another group of its node has got meanwhile.',
-    focus: MOVING_SLOTS,
+    checker: 'exactly once',
+    focus: withoutSlowFaults({ ...MOVING_SLOTS, crashEveryMs: 0, partitionEveryMs: 0 }),
     apply: () => patchMethod(SlotTable.prototype, 'onTakenOver', () => () => {}),
   },
   {
     name: 'moved-slots-lack-changes',
     sentence: 'A group imports slots when its members have begun to fetch them.',
-    focus: MOVING_SLOTS,
+    checker: 'adopted slots',
+    focus: withoutSlowFaults({ ...MOVING_SLOTS, crashEveryMs: 0, partitionEveryMs: 0 }),
     apply: () =>
       patchMethod(
         IncomingSlots.prototype,
@@ -510,6 +539,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
     name: 'fetched-slots-forgotten',
     sentence:
       'A node that starts again does not know which slots it had for groups that did not own them yet.',
+    checker: 'liveness',
     focus: { ...MOVING_SLOTS, crashEveryMs: 200, massCrashRate: 0.7, downMeanMs: 50 },
     steps: 30_000,
     apply: () => patchMethod(IncomingSlots.prototype, 'write', () => (writer) => writer.varint(0)),
@@ -518,15 +548,15 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
     name: 'fetches-for-ended-migration',
     sentence:
       'A replica that is behind keeps fetching a slot that a later migration has brought to its node.',
-    // Aimed runs seldom reach this state, so the seed that first found it draws the faults.
-    focus: {},
-    firstSeed: 99,
-    steps: 100_000,
+    checker: 'slot ownership',
+    focus: IDLE,
+    scenario: migratePastLaggingReplica,
     apply: () => patchMethod(IncomingSlots.prototype, 'isSuperseded', () => () => false),
   },
   {
     name: 'compacts-beyond-checkpoint',
     sentence: 'The log is dropped as far as it was applied, not only as far as a checkpoint is durable.',
+    checker: 'start',
     focus: SNAPSHOTS,
     firstSeed: 9,
     steps: 30_000,
@@ -544,13 +574,19 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
     name: 'redo-forgotten',
     sentence:
       'After a crash a store beside the home store does not get what it misses of the last checkpoint.',
-    focus: SIDE_STORES,
+    checker: 'node',
+    focus: { ...WRITERS, engine: 'rocksdb' },
+    nodes: 3,
+    scenario: restartAll('lose', 1000),
     apply: () => patchMethod(DiskStores.prototype, 'recover', () => async () => {}),
   },
   {
     name: 'memory-files-miss-records',
     sentence: 'A checkpoint leaves one record in four out of the files of memory engines.',
-    focus: { ...SIDE_STORES, engine: 'memory' },
+    checker: 'acknowledged writes',
+    focus: { ...WRITERS, engine: 'memory' },
+    nodes: 3,
+    scenario: restartAll('lose', 1000),
     apply: () =>
       patchMethod(
         PartWriter.prototype,
@@ -564,7 +600,10 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'follower-reads-without-barrier',
     sentence: 'A follower answers reads from its own state without asking the leader how far it must be.',
-    focus: STALE_LEADERS,
+    checker: 'linearizability',
+    focus: PINNED_CLIENTS,
+    nodes: 3,
+    scenario: isolateEach(600),
     apply: () =>
       patchHidden(Replica.prototype, 'registerReads', (receiver, args, next) => {
         const [reads] = args;
@@ -579,6 +618,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
     name: 'trusts-its-directory',
     sentence:
       'A node assumes that its data directory is current, ignoring the recorded end of its log and the other nodes.',
+    checker: 'log agreement',
     focus: MISPLACED_DISKS,
     firstSeed: 10,
     steps: 30_000,
@@ -600,6 +640,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'leader-never-beats',
     sentence: 'A leader sends no heartbeats and never resends lost messages.',
+    checker: 'liveness',
     focus: {},
     firstSeed: 18,
     apply: () => patchMethod(Replication.prototype, 'tick', () => () => {}),
@@ -607,13 +648,17 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'leader-stays-with-hanging-disk',
     sentence: 'A leader whose disk hangs goes on leading.',
-    focus: { ...ALL_HEALED, syncStrategy: 'background', lastingFault: 'hanging disk' },
+    checker: 'liveness',
+    focus: { ...IDLE, syncStrategy: 'background', lastingFault: 'hanging disk' },
+    scenario: runFor(200),
     apply: () => patchMethod(StallWatch.prototype, 'tick', () => () => {}),
   },
   {
     name: 'broken-link-has-no-detour',
     sentence: 'Two nodes that do not reach each other find no way through a third one.',
-    focus: { ...ALL_HEALED, lastingFault: 'broken link' },
+    checker: 'liveness',
+    focus: { ...IDLE, lastingFault: 'broken link' },
+    scenario: runFor(200),
     apply: () => patchMethod(Relays.prototype, 'tick', () => () => {}),
   },
 ];
@@ -631,12 +676,14 @@ export const MUTATIONS: readonly Mutation[] = [
   ...PRIMARY_MUTATIONS,
   ...REPLACEMENT_MUTATIONS,
   ...WATCH_MUTATIONS,
+  ...EXCUSE_MUTATIONS,
   ...LOCK_MUTATIONS,
   ...LEVEL_MUTATIONS,
   ...COLLECTION_MUTATIONS,
   ...QUEUE_MUTATIONS,
   ...SCRIPT_MUTATIONS,
   ...CHUNK_MUTATIONS,
+  MIXED_UP_LOGS,
 ];
 
 export function mutationByName(name: string): Mutation | undefined {

@@ -3,7 +3,9 @@ import { ChunkedWrite } from '../../src/node/routing/chunked-write.js';
 import { ChunkedString } from '../../src/types/large-strings/chunked-string.js';
 import { patchMethod } from '../patch.js';
 import type { Focus } from '../swarm.js';
+import { IDLE, withoutSlowFaults } from './focus.js';
 import type { Mutation } from './mutation.js';
+import { runFor } from './scenarios.js';
 
 /**
  * Even short strings and transactions are split into chunks, while slots migrate, nodes lose slots, and nodes crash. The chunks
@@ -36,7 +38,15 @@ export const CHUNK_MUTATIONS: readonly Mutation[] = [
   {
     name: 'head-without-all-pieces',
     sentence: 'The metadata of a string is accepted although some of its chunks have expired.',
-    focus: CHUNKS,
+    checker: 'large strings',
+    nodes: 3,
+    focus: {
+      ...IDLE,
+      largeStringClients: 8,
+      limits: { ...CHUNKS.limits },
+      network: { ...IDLE.network, slowFrameRate: 0.03, slowFrameMs: 300 },
+    },
+    scenario: runFor(3000),
     apply() {
       return patchMethod(ChunkedString.prototype, 'isReceived', () => () => true);
     },
@@ -44,7 +54,8 @@ export const CHUNK_MUTATIONS: readonly Mutation[] = [
   {
     name: 'pieces-of-a-key-expire',
     sentence: 'Chunks still count as an unfinished write after a key refers to them.',
-    focus: CHUNKS,
+    checker: 'large strings',
+    focus: withoutSlowFaults(CHUNKS),
     apply() {
       return patchMethod(ChunkedString.prototype, 'keep', () => () => {});
     },
@@ -52,6 +63,7 @@ export const CHUNK_MUTATIONS: readonly Mutation[] = [
   {
     name: 'large-write-without-session',
     sentence: 'The command that names the chunks lacks the session of its client.',
+    checker: 'large strings',
     focus: CHUNKS,
     steps: 30_000,
     apply() {

@@ -5,6 +5,7 @@ import { PeerReleases } from '../../src/services/levels/peer-releases.js';
 import { NEWER_RELEASE } from '../faults/updates.js';
 import { patchGetter, patchMethod, undoAll } from '../patch.js';
 import type { Focus } from '../swarm.js';
+import { withoutSlowFaults } from './focus.js';
 import type { Mutation } from './mutation.js';
 
 /** Runs in which nodes are upgraded and rolled back. */
@@ -35,13 +36,17 @@ export const LEVEL_MUTATIONS: readonly Mutation[] = [
   {
     name: 'level-entry-too-early',
     sentence: 'A node proposes a command of its release before the cluster has reached its level.',
-    focus: UPDATED_CALMLY,
+    checker: 'levels',
+    focus: withoutSlowFaults(UPDATED_CALMLY),
+    nodes: 4,
     apply: () => patchGetter(NodeLevel.prototype, 'isBelowRelease', () => false),
   },
   {
     name: 'level-snapshot-for-older-node',
     sentence: 'An older node notices a higher level only in entries, and so reads a snapshot of that level.',
-    focus: UPDATED_CALMLY,
+    checker: 'levels',
+    focus: withoutSlowFaults(UPDATED_CALMLY),
+    nodes: 4,
     apply: () =>
       undoAll([
         patchMethod(
@@ -66,8 +71,10 @@ export const LEVEL_MUTATIONS: readonly Mutation[] = [
   {
     name: 'level-ignores-silent-nodes',
     sentence: 'The level rises although a node that does not answer still has the older release.',
+    checker: 'levels',
     focus: { ...UPDATED_CALMLY, awayEveryMs: 100, awayMeanMs: 15_000, thinkMeanMs: 500 },
     firstSeed: 2,
+    nodes: 4,
     apply: () =>
       patchMethod(
         PeerReleases.prototype,

@@ -2,6 +2,7 @@
 import { Locks } from '../../src/commands/internal/locks.js';
 import { patchMethod } from '../patch.js';
 import type { Focus } from '../swarm.js';
+import { withoutSlowFaults } from './focus.js';
 import type { Mutation } from './mutation.js';
 
 export const LOCKED: Focus = {
@@ -27,7 +28,8 @@ export const LOCK_MUTATIONS: readonly Mutation[] = [
   {
     name: 'lock-ignores-tokens',
     sentence: 'A write under the token of a former holder is carried out.',
-    focus: LOCKED,
+    checker: 'locks',
+    focus: withoutSlowFaults(LOCKED),
     apply: () => patchMethod(Locks.prototype, 'isHeldBy', () => () => true),
   },
 ];

@@ -3,11 +3,13 @@ import { KeptLog } from '../../src/replication/log/replica/kept-log.js';
 import { LogReplica } from '../../src/replication/log/replica/log-replica.js';
 import { patchHidden, patchMethod } from '../patch.js';
 import type { Focus } from '../swarm.js';
+import { IDLE } from './focus.js';
 import type { Mutation } from './mutation.js';
+import { returnBehind } from './scenarios.js';
 
-/** All nodes except two only keep logs. Of these two, one is down or cut off at times, and one loses its disk. */
+/** One of three nodes only keeps logs. Of the other two, one is down or cut off at times, and one loses its disk. */
 export const LOG_REPLICAS: Focus = {
-  logNodes: 3,
+  logNodes: 1,
   registerClients: 6,
   counterClients: 4,
   transferClients: 0,
@@ -28,17 +30,31 @@ export const LOG_REPLICAS: Focus = {
   limits: { retainedLogEntries: 0 },
 };
 
+const SHORT_LOGS: Focus = {
+  ...IDLE,
+  logNodes: 1,
+  writeOnceClients: 4,
+  checkpointIntervalMs: 200,
+  limits: { retainedLogEntries: 0 },
+};
+
 export const LOG_REPLICA_MUTATIONS: readonly Mutation[] = [
   {
     name: 'log-replica-drops-needed-entries',
     sentence: 'A log replica drops entries that are committed, whether or not all data nodes have them.',
-    focus: LOG_REPLICAS,
+    checker: 'availability',
+    nodes: 3,
+    focus: SHORT_LOGS,
+    scenario: returnBehind(1500),
     apply: () => patchMethod(KeptLog.prototype, 'compactableIndex', () => () => Number.MAX_SAFE_INTEGER),
   },
   {
     name: 'log-replica-stays-leader',
     sentence: 'A log replica that had to lead does not hand over to a data node that has caught up.',
-    focus: LOG_REPLICAS,
+    checker: 'availability',
+    nodes: 3,
+    focus: SHORT_LOGS,
+    scenario: returnBehind(1500),
     apply: () => patchHidden(LogReplica.prototype, 'lead', () => undefined),
   },
 ];

@@ -8,7 +8,9 @@ import { NO_OP, Proposer } from '../../src/protocol/mencius/proposer.js';
 import type { MenciusEffects } from '../../src/protocol/mencius/types.js';
 import { patchMethod } from '../patch.js';
 import type { Focus } from '../swarm.js';
+import { IDLE, withoutSlowFaults } from './focus.js';
 import type { Mutation } from './mutation.js';
+import { isolateEach } from './scenarios.js';
 
 const MENCIUS: Focus = {
   replication: 'mencius',
@@ -59,14 +61,18 @@ export const MENCIUS_MUTATIONS: readonly Mutation[] = [
   {
     name: 'one-vote-decides',
     sentence: 'An instance is decided when one member has accepted it.',
-    focus: RESTLESS,
+    checker: 'log agreement',
+    focus: { ...IDLE, replication: 'mencius', writeOnceClients: 6 },
+    nodes: 3,
+    scenario: isolateEach(600),
     apply: () => patchMethod(MemberOrder.prototype, 'isMajority', () => (votes) => votes > 0),
   },
   {
     name: 'revokes-whatever-was-accepted',
     sentence:
       'A member that revokes instances proposes no-ops, although others have reported accepted values.',
-    focus: RESTLESS,
+    checker: 'log agreement',
+    focus: withoutSlowFaults(RESTLESS),
     apply: () =>
       patchMethod(
         Proposer.prototype,
@@ -80,13 +86,15 @@ export const MENCIUS_MUTATIONS: readonly Mutation[] = [
   {
     name: 'promises-bind-nobody',
     sentence: 'An acceptor accepts in ballots that are lower than it has promised.',
-    focus: RESTLESS,
+    checker: 'log agreement',
+    focus: withoutSlowFaults(RESTLESS),
     apply: () => patchMethod(Promises.prototype, 'highestPromised', () => () => -1),
   },
   {
     name: 'reads-do-not-wait',
     sentence: 'A read is answered from what is applied, whatever others have said to be written.',
-    focus: MENCIUS,
+    checker: 'linearizability',
+    focus: withoutSlowFaults(MENCIUS),
     apply: () =>
       changeEffects((effects) => ({
         ...effects,
@@ -96,13 +104,15 @@ export const MENCIUS_MUTATIONS: readonly Mutation[] = [
   {
     name: 'displaced-writes-are-not-told',
     sentence: 'Clients are not informed that a write was replaced by a no-op.',
-    focus: RESTLESS,
+    checker: 'liveness',
+    focus: withoutSlowFaults(RESTLESS),
     apply: () => changeEffects((effects) => ({ ...effects, proposalsLost: false })),
   },
   {
     name: 'dropped-entries-count-as-no-ops',
     sentence: 'Asked for instances that are not in its log any more, a member says that they hold nothing.',
-    focus: SNAPSHOTS,
+    checker: 'log agreement',
+    focus: withoutSlowFaults(SNAPSHOTS),
     apply: () =>
       patchMethod(
         Instances.prototype,
@@ -117,7 +127,8 @@ export const MENCIUS_MUTATIONS: readonly Mutation[] = [
   {
     name: 'turns-are-used-twice',
     sentence: 'A member proposes in an instance that it has already used.',
-    focus: MENCIUS,
+    checker: 'log agreement',
+    focus: withoutSlowFaults(MENCIUS),
     apply: () =>
       patchMethod(
         OwnInstances.prototype,
@@ -131,7 +142,14 @@ export const MENCIUS_MUTATIONS: readonly Mutation[] = [
   {
     name: 'damaged-logs-vote',
     sentence: 'A member whose log was damaged goes on as if it had never promised what it has forgotten.',
-    focus: { ...MENCIUS, rotEveryMs: 300, crashEveryMs: 500, downMeanMs: 200, sync: 'always' },
+    checker: 'log agreement',
+    focus: withoutSlowFaults({
+      ...MENCIUS,
+      rotEveryMs: 300,
+      crashEveryMs: 500,
+      downMeanMs: 200,
+      sync: 'always',
+    }),
     apply: () =>
       patchMethod(
         Promises.prototype,
@@ -145,7 +163,8 @@ export const MENCIUS_MUTATIONS: readonly Mutation[] = [
   {
     name: 'accepted-counts-as-decided',
     sentence: 'Asked how an instance has ended, a member tells what it has accepted.',
-    focus: RESTLESS,
+    checker: 'log agreement',
+    focus: withoutSlowFaults(RESTLESS),
     apply: () =>
       patchMethod(
         Instances.prototype,

@@ -7,7 +7,9 @@ import { ReplyGate } from '../../src/replication/log/replica/reply-gate.js';
 import { readSlotImport } from '../../src/store/slots/slot-entries.js';
 import { patchHidden, patchMethod } from '../patch.js';
 import type { Focus } from '../swarm.js';
+import { IDLE } from './focus.js';
 import type { Mutation } from './mutation.js';
+import { campaignBehind } from './scenarios.js';
 
 /** Primaries are isolated and crash while clients wait for only one replica. */
 const PRIMARIES: Focus = {
@@ -52,6 +54,7 @@ export const PRIMARY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'primary-answers-alone',
     sentence: 'A write is acknowledged before any replica has it.',
+    checker: 'exactly once',
     focus: PRIMARIES,
     firstSeed: 2,
     apply: () =>
@@ -67,6 +70,7 @@ export const PRIMARY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'primary-acknowledges-when-replaced',
     sentence: 'A primary that is replaced acknowledges what still waited for replicas.',
+    checker: 'exactly once',
     focus: PRIMARIES,
     steps: 30_000,
     apply: () =>
@@ -85,12 +89,16 @@ export const PRIMARY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'primary-elected-by-anyone',
     sentence: 'The first response elects a primary, whatever it says.',
-    focus: PRIMARIES,
+    checker: 'acknowledged writes',
+    nodes: 3,
+    focus: { ...IDLE, replication: 'primary', writeOnceClients: 4 },
+    scenario: campaignBehind(800),
     apply: () => patchMethod(PrimaryState.prototype, 'isElectedBy', () => () => true),
   },
   {
     name: 'primary-answers-one-entry-early',
     sentence: 'A write is acknowledged when replicas have the entry before it.',
+    checker: 'exactly once',
     focus: PRIMARIES,
     firstSeed: 18,
     steps: 30_000,
@@ -107,6 +115,7 @@ export const PRIMARY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'primary-takes-all-for-stored',
     sentence: 'A primary assumes that its replicas have stored all of its entries.',
+    checker: 'exactly once',
     focus: PRIMARIES,
     steps: 30_000,
     apply: () =>
@@ -123,6 +132,7 @@ export const PRIMARY_MUTATIONS: readonly Mutation[] = [
     name: 'adoption-trusts-lost-freeze',
     sentence:
       'A group imports the records that a deposed primary on the same node has frozen in its own log only.',
+    checker: 'adopted slots',
     focus: MIGRATING_PRIMARIES,
     firstSeed: 3,
     steps: 16_000,
@@ -138,6 +148,7 @@ export const PRIMARY_MUTATIONS: readonly Mutation[] = [
   {
     name: 'replica-is-always-recent',
     sentence: 'A replica answers reads with a bound by itself, however long ago it heard its leader.',
+    checker: 'recent reads',
     focus: PRIMARIES,
     steps: 30_000,
     apply: () =>

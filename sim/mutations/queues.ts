@@ -7,7 +7,9 @@ import { StreamGroup } from '../../src/types/stream/stream-group.js';
 import { patchMethod } from '../patch.js';
 import type { Focus } from '../swarm.js';
 import { COLLECTIONS } from './collections.js';
+import { IDLE } from './focus.js';
 import type { Mutation } from './mutation.js';
+import { findLeader, runFor, wait } from './scenarios.js';
 
 /** Consumers block while slots migrate and are lost, nodes crash, and the network is partitioned. */
 export const QUEUES: Focus = {
@@ -18,12 +20,16 @@ export const QUEUES: Focus = {
   partitionMeanMs: 300,
 };
 
+const BUSY_QUEUES: Focus = { ...IDLE, queueClients: 10, thinkMeanMs: 10, limits: { ...COLLECTIONS.limits } };
+
 export const QUEUE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'ended-wait-goes-on',
     sentence: 'A command whose connection has ended stays in the wait queue, and takes an element later.',
-    focus: QUEUES,
-    firstSeed: 1,
+    checker: 'queues',
+    focus: BUSY_QUEUES,
+    nodes: 3,
+    scenario: runFor(500),
     apply: () =>
       patchMethod(
         Wait.prototype,
@@ -37,7 +43,10 @@ export const QUEUE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'ended-wait-drops-its-element',
     sentence: 'A command that is ended replies nil at once, although its pop is in flight.',
-    focus: QUEUES,
+    checker: 'queues',
+    focus: BUSY_QUEUES,
+    nodes: 3,
+    scenario: runFor(500),
     apply: () =>
       patchMethod(
         Wait.prototype,
@@ -52,21 +61,31 @@ export const QUEUE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'pushes-wake-no-client',
     sentence: 'The leader does not notice that a key with blocked clients has changed.',
-    focus: QUEUES,
-    firstSeed: 1,
+    checker: 'queues',
+    focus: { ...IDLE, queueClients: 4 },
+    nodes: 3,
+    scenario: runFor(300),
     apply: () => patchMethod(WaitQueueOwner.prototype, 'keyChanged', () => () => {}),
   },
   {
     name: 'waits-stay-with-former-leader',
     sentence: 'A blocked command does not join the wait queue of a new leader.',
-    focus: QUEUES,
-    firstSeed: 1,
+    checker: 'queues',
+    focus: { ...IDLE, queueClients: 4 },
+    nodes: 3,
+    scenario: async (cluster, until) => {
+      await wait(until, 300);
+      cluster.kill(findLeader(cluster, 'queue-sleepers'), 'keep');
+    },
     apply: () => patchMethod(Wait.prototype, 'follow', () => () => {}),
   },
   {
     name: 'group-forgets-what-it-delivered',
     sentence: 'A consumer group does not store its last delivered id.',
-    focus: QUEUES,
+    checker: 'queues',
+    focus: BUSY_QUEUES,
+    nodes: 3,
+    scenario: runFor(500),
     apply: () =>
       patchMethod(
         StreamGroup.prototype,
@@ -81,7 +100,10 @@ export const QUEUE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'popped-member-stays',
     sentence: 'A pop leaves the member in its sorted set.',
-    focus: QUEUES,
+    checker: 'queues',
+    focus: BUSY_QUEUES,
+    nodes: 3,
+    scenario: runFor(500),
     apply: () => patchMethod(SortedSet.prototype, 'remove', () => () => true),
   },
 ];

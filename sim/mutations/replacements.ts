@@ -1,8 +1,12 @@
 /** Planted bugs that have an effect when nodes are replaced and return with the same ids, and the faults that find them. */
 import { MapState } from '../../src/cluster/map-state.js';
+import type { ClusterNode } from '../cluster-node.js';
 import { patchMethod } from '../patch.js';
+import type { Scenario } from '../scenario.js';
 import type { Focus } from '../swarm.js';
+import { IDLE } from './focus.js';
 import type { Mutation } from './mutation.js';
+import { reach } from './scenarios.js';
 
 /** One node after the other is replaced. Some are stopped meanwhile, and know only the former owner of an id. */
 export const REPLACEMENTS: Focus = {
@@ -44,21 +48,31 @@ function joinAsFormerMember(): () => void {
   );
 }
 
+const CALM_REPLACEMENTS: Focus = { ...IDLE, replaceNodesEveryMs: 50, counterClients: 2 };
+
+const untilReturnedNodeIsMember: Scenario = async ({ nodes }, until) => {
+  const isMemberAgain = ({ lives, server }: ClusterNode): boolean =>
+    lives > 1 && server?.status.groupStatus().some(({ local }) => local !== undefined) === true;
+  await reach(until, 'a member that has returned under its id', () => nodes.some(isMemberAgain));
+};
+
 export const REPLACEMENT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'joins-as-former-member',
     sentence: 'A node that joins takes part in its groups as the member that had its id before.',
-    focus: REPLACEMENTS,
-    firstSeed: 12,
-    steps: 30_000,
+    checker: 'lost disk',
+    focus: CALM_REPLACEMENTS,
+    nodes: 4,
+    scenario: untilReturnedNodeIsMember,
     apply: joinAsFormerMember,
   },
   {
     name: 'joins-with-used-turns',
     sentence: 'The same with Mencius: it skips instances that the former member has used.',
-    focus: { ...REPLACEMENTS, replication: 'mencius' },
-    firstSeed: 4,
-    steps: 30_000,
+    checker: 'lost disk',
+    focus: { ...CALM_REPLACEMENTS, replication: 'mencius' },
+    nodes: 4,
+    scenario: untilReturnedNodeIsMember,
     apply: joinAsFormerMember,
   },
 ];

@@ -65,6 +65,7 @@ export const REPLICA_MUTATIONS: readonly Mutation[] = [
   {
     name: 'new-replicas-answer-at-once',
     sentence: 'While replicas change, a quorum of the new ones is enough.',
+    checker: 'eventual',
     focus: CALM,
     steps: 30_000,
     firstSeed: 10,

@@ -9,7 +9,9 @@ import { SessionTable } from '../../src/store/sessions/sessions.js';
 import { patchMethod, undoAll } from '../patch.js';
 import type { Focus } from '../swarm.js';
 import { COLLECTIONS } from './collections.js';
+import { IDLE, withoutSlowFaults } from './focus.js';
 import type { Mutation } from './mutation.js';
+import { runFor } from './scenarios.js';
 
 /** Half of the writes are scripts, on keys that plain commands change too, while slots move and are lost and nodes crash. */
 export const SCRIPTS: Focus = {
@@ -39,19 +41,30 @@ export const SCRIPT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'guard-ignored',
     sentence: 'The effects of a script are applied although another entry has come before them.',
-    focus: { ...SCRIPTS, replication: 'mencius' },
+    checker: 'exactly once',
+    focus: withoutSlowFaults({ ...SCRIPTS, replication: 'mencius' }),
     apply: () => undoAll([keepProposing(), patchMethod(EntryGuard.prototype, 'admits', () => () => true)]),
   },
   {
     name: 'trial-skips-plain-writes',
     sentence: 'A script does not see the plain writes before it in its entry.',
-    focus: SCRIPTS,
+    checker: 'exactly once',
+    focus: withoutSlowFaults(SCRIPTS),
     apply: () => patchMethod(Trial.prototype, 'runPlain', () => () => true),
   },
   {
     name: 'repeat-runs-in-trial',
     sentence: 'A trial runs a repeated command, and the scripts that have seen it are applied.',
-    focus: { ...SCRIPTS, clientTimeoutMs: 30 },
+    checker: 'exactly once',
+    focus: {
+      ...IDLE,
+      scriptRate: 0.5,
+      counterClients: 10,
+      thinkMeanMs: 10,
+      network: { ...IDLE.network, duplicateRate: 0.3 },
+    },
+    nodes: 3,
+    scenario: runFor(500),
     apply: () =>
       undoAll([
         patchMethod(SessionTable.prototype, 'hasOutcome', () => () => false),
@@ -61,13 +74,17 @@ export const SCRIPT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'effects-hidden-from-watchers',
     sentence: 'The effects of a script carry no events.',
-    focus: WATCHED_SCRIPTS,
+    checker: 'watches',
+    focus: withoutSlowFaults(WATCHED_SCRIPTS),
     apply: () => patchMethod(OverlayEngine.prototype, 'noteChange', () => () => {}),
   },
   {
     name: 'effects-keep-removed-records',
     sentence: 'Applying effects writes records, but removes none.',
-    focus: SCRIPTS,
+    checker: 'tickets',
+    focus: { ...IDLE, scriptRate: 0.5, ticketClients: 8, thinkMeanMs: 10, limits: { ...COLLECTIONS.limits } },
+    nodes: 3,
+    scenario: runFor(500),
     apply: () =>
       patchMethod(
         BucketKeySpace.prototype,

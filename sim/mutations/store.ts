@@ -7,6 +7,7 @@ import { DamagedRecords } from '../../src/store/machine/damaged-records.js';
 import { SlotRepairs } from '../../src/store/slots/slot-repairs.js';
 import { patchMethod } from '../patch.js';
 import type { Focus } from '../swarm.js';
+import { withoutSlowFaults } from './focus.js';
 import type { Mutation } from './mutation.js';
 
 /** Written data soon exists only on disk, where it is damaged. */
@@ -96,6 +97,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     name: 'lost-store-ends-membership',
     sentence:
       'A member that has joined its group later and lost its store waits for a leader to admit it again.',
+    checker: 'liveness',
     focus: LOST_MAJORITY,
     steps: 40_000,
     apply: () => patchMethod(LogGroups.prototype, 'hasLog', () => () => false),
@@ -104,6 +106,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
     name: 'damaged-record-is-absent',
     sentence:
       'A replica of an eventual bucket answers that it has no record where it cannot read the one it has.',
+    checker: 'eventual',
     focus: EVENTUAL_ALONE,
     firstSeed: 9,
     apply: () =>
@@ -120,6 +123,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'damaged-record-becomes-older',
     sentence: 'A damaged record is replaced by whatever another replica has, which may be older.',
+    checker: 'exactly once',
     focus: { ...QUICK_DAMAGE, eventualClients: 0, counterClients: 8, registerClients: 8, engine: 'lmdb' },
     firstSeed: 2,
     steps: 30_000,
@@ -140,7 +144,8 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'minority-is-right',
     sentence: 'A slot that differs between replicas is repaired from those that are fewer.',
-    focus: LOST_SLOTS,
+    checker: 'liveness',
+    focus: withoutSlowFaults(LOST_SLOTS),
     apply: () =>
       patchMethod(SlotMajorityChecker.prototype, 'findMajority', () => (holders) => {
         const [fewest] = [...holders].sort(([, left], [, right]) => left.length - right.length);
@@ -150,6 +155,7 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'late-slot-repeats-entries',
     sentence: 'A slot that was missing gets entries again that its new content already reflects.',
+    checker: 'exactly once',
     focus: LOST_SLOTS,
     steps: 30_000,
     apply: () =>

@@ -1,8 +1,11 @@
 /** Planted bugs in nodes whose logs are damaged (see `index.ts`). */
 import { SalvagedGroup } from '../../src/wal/salvaged-group.js';
 import { patchMethod } from '../patch.js';
+import type { Scenario } from '../scenario.js';
 import type { Focus } from '../swarm.js';
+import { IDLE } from './focus.js';
 import type { Mutation } from './mutation.js';
+import { pickThree, reach, wait } from './scenarios.js';
 
 /** Logs of one node or of all are damaged, but no record is damaged on all nodes. */
 export const ROTTEN_LOGS: Focus = {
@@ -19,13 +22,28 @@ export const ROTTEN_LOGS: Focus = {
   disk: { syncFailureRate: 0 },
 };
 
+/** Of the two nodes that have the latest entries, one stays down, and the other returns with a damaged log. */
+const damageOneOfTwoCopies: Scenario = async (cluster, until) => {
+  const [behind, damaged, intact] = pickThree(cluster);
+  await wait(until, 500);
+  cluster.kill(behind, 'keep');
+  await wait(until, 800);
+  cluster.kill(intact, 'keep');
+  cluster.rot(damaged, undefined);
+  for (const node of [behind, damaged]) cluster.start(node);
+  await wait(until, 2000);
+  cluster.start(intact);
+  await reach(until, 'a repaired log', () => damaged.state === 'running');
+};
+
 export const LOG_MUTATIONS: readonly Mutation[] = [
   {
     name: 'votes-before-repair',
     sentence: 'A node participates as if its log ended before the first damaged record.',
-    focus: { ...ROTTEN_LOGS, eventualClients: 0, registerClients: 8 },
-    firstSeed: 12,
-    steps: 30_000,
+    checker: 'log agreement',
+    focus: { ...IDLE, writeOnceClients: 4, checkpointIntervalMs: 10_000 },
+    nodes: 3,
+    scenario: damageOneOfTwoCopies,
     apply: () =>
       patchMethod(
         SalvagedGroup.prototype,
@@ -33,12 +51,16 @@ export const LOG_MUTATIONS: readonly Mutation[] = [
         (original) =>
           function (this: SalvagedGroup, stateIndex) {
             const summary = original.call(this, stateIndex);
-            let next = summary.baseIndex + 1;
-            const spans = summary.spans.filter(({ first, last }) => {
-              if (first !== next) return false;
-              next = last + 1;
-              return true;
-            });
+            const intact = new Set(
+              this.heldAfter(summary.baseIndex).flatMap(({ index, isReadable }) =>
+                isReadable ? [index] : [],
+              ),
+            );
+            let end = summary.baseIndex;
+            while (intact.has(end + 1)) end++;
+            const spans = summary.spans
+              .filter(({ first }) => first <= end)
+              .map((span) => ({ ...span, last: Math.min(span.last, end) }));
             return { ...summary, spans, isEndKnown: true };
           },
       ),

@@ -5,7 +5,9 @@ import { ChangeHistory } from '../../src/store/feed/change-history.js';
 import { StoredHistory } from '../../src/store/feed/stored-history.js';
 import { patchMethod } from '../patch.js';
 import type { Focus } from '../swarm.js';
+import { IDLE, withoutSlowFaults } from './focus.js';
 import type { Mutation } from './mutation.js';
+import { isolateEach } from './scenarios.js';
 
 export const WATCHED: Focus = {
   watchClients: 4,
@@ -49,12 +51,14 @@ export const WATCH_MUTATIONS: readonly Mutation[] = [
   {
     name: 'watch-resets-in-a-burst',
     sentence: 'A history drops changes beyond its limit although a watcher is about to read them.',
-    focus: NEVER_RESET,
+    checker: 'watch resets',
+    focus: withoutSlowFaults(NEVER_RESET),
     apply: () => patchMethod(ChangeHistory.prototype, 'retainAbove', () => () => {}),
   },
   {
     name: 'watch-loses-changes-at-failover',
     sentence: 'A member that lacks some changes after a position continues with those that it has.',
+    checker: 'watches',
     focus: { ...WATCHED, crashEveryMs: 300, leaderBias: 1 },
     firstSeed: 2,
     apply: () =>
@@ -71,6 +75,7 @@ export const WATCH_MUTATIONS: readonly Mutation[] = [
   {
     name: 'watch-ignores-gaps-in-stored-history',
     sentence: 'The history on disk goes on when the replica has got the state of another one.',
+    checker: 'watches',
     focus: {
       ...WATCHED,
       historyBytes: 2 ** 24,
@@ -86,13 +91,19 @@ export const WATCH_MUTATIONS: readonly Mutation[] = [
   {
     name: 'watch-ignores-moved-slots',
     sentence: 'The changes of a moved slot do not wait for those of its former group.',
-    focus: { ...WATCHED, moveSlotsEveryMs: 100 },
+    checker: 'watches',
+    focus: { ...IDLE, watchClients: 6, counterClients: 6, moveSlotsEveryMs: 100 },
+    nodes: 3,
+    scenario: isolateEach(800),
     apply: () => patchMethod(ChangeFeed.prototype, 'slotsImported', () => () => {}),
   },
   {
     name: 'watch-trusts-old-leaders',
     sentence: 'A member reports a watch as current without checking whether others are ahead.',
-    focus: { ...WATCHED, partitionEveryMs: 300, leaderBias: 1 },
+    checker: 'watches',
+    focus: { ...IDLE, watchClients: 6, counterClients: 6, clientTimeoutMs: 100 },
+    nodes: 3,
+    scenario: isolateEach(800),
     apply: () =>
       patchMethod(
         FeedSource.prototype,
@@ -106,6 +117,7 @@ export const WATCH_MUTATIONS: readonly Mutation[] = [
   {
     name: 'watch-ignores-terms',
     sentence: 'A position stays valid when a new primary lacks the end of the log.',
+    checker: 'watches',
     focus: { ...WATCHED, replication: 'primary', crashEveryMs: 300, partitionEveryMs: 500, leaderBias: 1 },
     firstSeed: 5,
     apply: () =>

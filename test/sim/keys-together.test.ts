@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import { runSimulation } from '../../sim/run.js';
 import type { Focus } from '../../sim/swarm.js';
 import { variants } from '../support/effort.js';
+import { runPast, SLOT_IMPORT } from './marks.js';
 import { TIMEOUT_MS } from './planted-bugs.js';
 
 const KEYS_TOGETHER: Focus = {
@@ -25,9 +26,14 @@ it.each(variants(['raft', 'mencius', 'primary'] as const))(
   'a %s bucket whose keys live together keeps its promises',
   async (replication) => {
     const focus = { ...KEYS_TOGETHER, replication };
-    const result = await runSimulation({ seed: '2', steps: 9000, nodes: 4, focus });
+    const result = await runSimulation({
+      seed: '2',
+      steps: 0,
+      nodes: 4,
+      focus,
+      scenario: runPast(SLOT_IMPORT, 500),
+    });
     expect(result.violation).toBeUndefined();
-    expect(result.faults.movedSlots).toBeGreaterThan(0);
   },
   TIMEOUT_MS,
 );

@@ -3,11 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { LOG_REPLICA_MUTATIONS, LOG_REPLICAS } from '../../sim/mutations/log-replicas.js';
 import { runSimulation } from '../../sim/run.js';
 import type { Focus } from '../../sim/swarm.js';
-import { variants } from '../support/effort.js';
-import { TIMEOUT_MS } from './planted-bugs.js';
-
-/** The second seed finds both bugs. */
-const MAX_SEEDS = 20;
+import { describeCatching, TIMEOUT_MS } from './planted-bugs.js';
 
 const run = (seed: string, focus: Focus) =>
   runSimulation({ seed, steps: 12_000, nodes: 3, focus: { ...focus, logNodes: 1 } });
@@ -23,19 +19,6 @@ describe('two data nodes and a log replica', () => {
     },
     TIMEOUT_MS,
   );
-
-  it.each(variants(LOG_REPLICA_MUTATIONS).map((mutation) => [mutation.name, mutation] as const))(
-    'do not when a bug is planted: %s',
-    async (_name, mutation) => {
-      const { focus } = mutation;
-      const restore = mutation.apply();
-      try {
-        for (let seed = 2; seed < 2 + MAX_SEEDS; seed++) if (!(await run(String(seed), focus)).ok) return;
-      } finally {
-        restore();
-      }
-      expect.fail(`not found within ${MAX_SEEDS} seeds`);
-    },
-    TIMEOUT_MS,
-  );
 });
+
+describeCatching(LOG_REPLICA_MUTATIONS);

@@ -1,10 +1,11 @@
 /**
- * Tests that the simulator finds planted bugs. A campaign seeks all of them. `npm run test:full` seeks those that short runs find
- * from the first seed on, and one of each list at least.
+ * Tests that the simulator finds planted bugs, each with the checker that it names. The run that has found one is repeated without
+ * it, and must pass. A campaign seeks all of them, and `npm run test:full` those that short runs find from the first seed on.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import type { Mutation } from '../../sim/mutations/mutation.js';
-import { runSimulation } from '../../sim/run.js';
+import { type RunOptions, runSimulation } from '../../sim/run.js';
 import { IS_CAMPAIGN } from '../support/effort.js';
 
 /** Most bugs show in short runs. */
@@ -12,40 +13,60 @@ const STEPS = 8000;
 /** Where they do not, runs are longer from some seed on. */
 const SHORT_RUNS = 6;
 const LONG_STEPS = 30_000;
-/** A shorter timeout than usual, since a planted bug can block progress. Without bugs the same runs are quicker. */
-export const DEADLINE_MS = 20_000;
+/** A shorter timeout than usual, since a planted bug can block progress. */
+const DEADLINE_MS = 20_000;
 export const TIMEOUT_MS = 600_000;
 /** Seeds within which a bug must be found; most are found by the first or second. */
 const MAX_SEEDS = 60;
 
-function soughtNow(mutations: readonly Mutation[]): readonly Mutation[] {
-  if (IS_CAMPAIGN) return mutations;
-  const quick = mutations.filter(({ firstSeed, steps }) => firstSeed === undefined && steps === undefined);
-  return quick.length > 0 ? quick : mutations.slice(0, 1);
+/** Several bugs are found by the same run, which need pass only once without them. */
+const passedControls: RunOptions[] = [];
+
+function isSought({ firstSeed, steps }: Mutation): boolean {
+  return IS_CAMPAIGN || (firstSeed === undefined && steps === undefined);
+}
+
+function toRunOptions(
+  { focus, scenario, nodes = 5, firstSeed = 1, steps = STEPS }: Mutation,
+  attempt: number,
+): RunOptions {
+  // A node that is refilled at a limited rate needs the usual time.
+  const timeout = focus.quorum?.repairBytesPerSecond === undefined ? { timeoutMs: DEADLINE_MS } : {};
+  const run = { seed: String(firstSeed + attempt), nodes, focus, scenario, ...timeout };
+  // A scenario takes as many steps as it needs.
+  if (scenario !== undefined) return { ...run, steps: 0 };
+  return { ...run, steps: attempt < SHORT_RUNS ? steps : Math.max(steps, LONG_STEPS) };
+}
+
+async function findCatchingRun(mutation: Mutation): Promise<RunOptions> {
+  const outcomes = new Set<string>();
+  const restore = mutation.apply();
+  try {
+    for (let attempt = 0; attempt < MAX_SEEDS; attempt++) {
+      const options = toRunOptions(mutation, attempt);
+      const { violation } = await runSimulation(options);
+      if (violation?.checker === mutation.checker) return options;
+      outcomes.add(violation?.checker ?? 'no violation');
+    }
+  } finally {
+    restore();
+  }
+  throw new Error(
+    `'${mutation.checker}' does not catch it within ${MAX_SEEDS} seeds: ${[...outcomes].join(', ')}`,
+  );
 }
 
 export function describeCatching(mutations: readonly Mutation[]): void {
   describe('the simulator catches', () => {
-    it.each(soughtNow(mutations).map((mutation) => [mutation.name, mutation.sentence, mutation] as const))(
-      '%s: %s',
-      async (_name, _sentence, mutation) => {
-        const { focus, firstSeed = 1, steps = STEPS } = mutation;
-        const restore = mutation.apply();
-        try {
-          for (let seed = firstSeed; seed < firstSeed + MAX_SEEDS; seed++) {
-            const result = await runSimulation({
-              seed: String(seed),
-              steps: seed < firstSeed + SHORT_RUNS ? steps : Math.max(steps, LONG_STEPS),
-              nodes: 5,
-              focus,
-              timeoutMs: DEADLINE_MS,
-            });
-            if (!result.ok) return;
-          }
-        } finally {
-          restore();
-        }
-        expect.fail(`not found within ${MAX_SEEDS} seeds`);
+    const sought = mutations.some(isSought) ? mutations.filter(isSought) : mutations.slice(0, 1);
+    it.each(sought.map((mutation) => [mutation.name, mutation.checker, mutation] as const))(
+      '%s by %s',
+      async (_name, _checker, mutation) => {
+        const options = await findCatchingRun(mutation);
+        if (passedControls.some((passed) => isDeepStrictEqual(passed, options))) return;
+        const { violation } = await runSimulation(options);
+        expect(violation, `seed ${options.seed} without the bug`).toBeUndefined();
+        passedControls.push(options);
       },
       TIMEOUT_MS,
     );

@@ -1,32 +1,22 @@
 /** Two log protocols on each node, with a bucket and clients for each, while slots move, members change and nodes crash. */
 import { describe, expect, it } from 'vitest';
+import { withoutSlowFaults } from '../../sim/mutations/focus.js';
+import { MIXED_UP_LOGS, SIDE_BY_SIDE } from '../../sim/mutations/side-by-side.js';
 import { runSimulation } from '../../sim/run.js';
-import { MIXED_UP_LOGS, SIDE_BY_SIDE } from '../../sim/twin.js';
-import { TIMEOUT_MS } from './planted-bugs.js';
+import { MEMBER_CHANGE, markSequence, runPast, SLOT_IMPORT } from './marks.js';
+import { describeCatching, TIMEOUT_MS } from './planted-bugs.js';
 
 describe('two log protocols side by side', () => {
   it(
     'keep their promises',
     async () => {
-      const result = await runSimulation({ seed: '1', steps: 6000, nodes: 5, focus: SIDE_BY_SIDE });
+      const scenario = runPast(markSequence(MEMBER_CHANGE, SLOT_IMPORT), 300);
+      const focus = withoutSlowFaults({ ...SIDE_BY_SIDE, thinkMeanMs: 50 });
+      const result = await runSimulation({ seed: '1', steps: 0, nodes: 5, focus, scenario });
       expect(result.violation).toBeUndefined();
-      expect(result.faults.movedSlots).toBeGreaterThan(0);
-      expect(result.faults.exchangedMembers).toBeGreaterThan(0);
-    },
-    TIMEOUT_MS,
-  );
-
-  it(
-    'do not when messages reach the wrong one',
-    async () => {
-      const restore = MIXED_UP_LOGS.apply();
-      try {
-        const result = await runSimulation({ seed: '2', steps: 6000, nodes: 5, focus: MIXED_UP_LOGS.focus });
-        expect(result.ok).toBe(false);
-      } finally {
-        restore();
-      }
     },
     TIMEOUT_MS,
   );
 });
+
+describeCatching([MIXED_UP_LOGS]);

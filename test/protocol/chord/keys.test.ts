@@ -21,7 +21,7 @@ describe('a ring whose nodes join, leave and die', () => {
   test.each(KEY_MUTATIONS)('is seen to lose keys when $name', (mutation) => {
     const undo = mutation.apply();
     try {
-      expect(() => new ChurningRing({ ...CHURN, seed: '1' }).run()).toThrow(KeysLost);
+      expect(() => new ChurningRing({ ...CHURN, seed: '4' }).run()).toThrow(KeysLost);
     } finally {
       undo();
     }

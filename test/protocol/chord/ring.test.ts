@@ -32,9 +32,11 @@ describe('a small ring whose nodes join, leave and die', () => {
 
   test.each(RING_MUTATIONS)('is seen to break when $name', (mutation) => {
     const { seed, virtualNodes = 1 } = mutation;
+    const run = (): number => tryRing({ seed, successors: 3, changes: 60, virtualNodes });
+    expect(run).not.toThrow();
     const undo = mutation.apply();
     try {
-      expect(() => tryRing({ seed, successors: 3, changes: 60, virtualNodes })).toThrow(RingBroken);
+      expect(run).toThrow(RingBroken);
     } finally {
       undo();
     }

@@ -1,0 +1,99 @@
+/** Scripted faults that several planted bugs need. */
+import { SimulationViolation } from '../checkers/violation.js';
+import type { SimulatedCluster } from '../cluster.js';
+import type { ClusterNode } from '../cluster-node.js';
+import type { CrashMode } from '../env/inode.js';
+import type { RunUntil, Scenario } from '../scenario.js';
+
+const REACH_WITHIN_MS = 30_000;
+
+export async function wait(until: RunUntil, forMs: number): Promise<void> {
+  await until(() => false, forMs);
+}
+
+/** Fails the run unless it comes to this state, so that a scenario cannot pass without having tested anything. */
+export async function reach(until: RunUntil, state: string, isReached: () => boolean): Promise<void> {
+  if (!(await until(isReached, REACH_WITHIN_MS)))
+    throw new SimulationViolation('scenario', `not reached: ${state}`);
+}
+
+/** Returns the node that leads a key of the bucket `default`, as the first running node knows it. */
+export function findLeader(cluster: SimulatedCluster, key: string): ClusterNode {
+  const first = cluster.running()[0]!;
+  const { data } = first.server!;
+  const { leader } = data.locate(cluster.slotOfKey(key), data.bucketByName('default'));
+  return cluster.nodes.find(({ id }) => id === leader) ?? first;
+}
+
+export function pickThree({ nodes: [first, second, third] }: SimulatedCluster) {
+  if (first === undefined || second === undefined || third === undefined)
+    throw new SimulationViolation('scenario', 'this planted bug needs three nodes');
+  return [first, second, third] as const;
+}
+
+export function isolate({ nodes, fabric }: SimulatedCluster, victim: ClusterNode): void {
+  for (const { index } of nodes) {
+    fabric.block(victim.index, index);
+    fabric.block(index, victim.index);
+  }
+}
+
+/** All nodes end at once. They start again when the cluster is healed. */
+export function restartAll(mode: CrashMode, afterMs: number): Scenario {
+  return async (cluster, until) => {
+    await wait(until, afterMs);
+    for (const node of cluster.nodes) cluster.kill(node, mode);
+  };
+}
+
+/** One node after the other is down for a while. */
+export function restartEach(downMs: number, upMs: number): Scenario {
+  return async (cluster, until) => {
+    for (const node of cluster.nodes) {
+      await wait(until, upMs);
+      cluster.kill(node, 'keep');
+      await wait(until, downMs);
+      cluster.start(node);
+    }
+  };
+}
+
+/** One node after the other is cut off for a while, and its clients stay with it. */
+export function isolateEach(forMs: number): Scenario {
+  return async (cluster, until) => {
+    for (const node of cluster.nodes) {
+      await wait(until, forMs / 4);
+      isolate(cluster, node);
+      await wait(until, forMs);
+      cluster.fabric.healAll();
+    }
+  };
+}
+
+/** Only the faults of the focus occur, for this long. */
+export function runFor(forMs: number): Scenario {
+  return (_cluster, until) => wait(until, forMs);
+}
+
+/** Of three nodes, the first misses writes, and returns when the second has died. The third has all writes. */
+export function returnBehind(downMs: number): Scenario {
+  return async (cluster, until) => {
+    const [behind, dying] = pickThree(cluster);
+    await wait(until, 300);
+    cluster.kill(behind, 'keep');
+    await wait(until, downMs);
+    cluster.kill(dying, 'keep');
+    cluster.start(behind);
+  };
+}
+
+/** Of three nodes, the first misses writes, and is already campaigning when one of the others starts again. */
+export function campaignBehind(downMs: number): Scenario {
+  return async (cluster, until) => {
+    await returnBehind(downMs)(cluster, until);
+    const [, , complete] = pickThree(cluster);
+    cluster.kill(complete, 'keep');
+    await wait(until, downMs);
+    cluster.start(complete);
+  };
+}

@@ -1,0 +1,62 @@
+/** The import of a slot on a node whose replica of the source group is created at different moments. */
+import { expect, test, vi } from 'vitest';
+import { MESSAGE } from '../../../src/peers/frame.js';
+import { SlotImporter } from '../../../src/replication/log/migration/slot-importer.js';
+import type { LocalSourceReplica } from '../../../src/replication/log/migration/types.js';
+import type { SlotReplica } from '../../../src/replication/log/transfer/slot-replica.js';
+import { createStateMachine } from '../../../src/store/machine/state-machine.js';
+import { SlotHolders } from '../../../src/store/slots/slot-holders.js';
+import { SLOT_STATE } from '../../../src/store/slots/slot-table.js';
+import { TestEngines } from '../../support/fakes/reference-engine.js';
+
+const SLOT = 7;
+const SOURCE = 1;
+const TARGET = 2;
+const ORDER = {
+  freeze: { from: SOURCE, index: 0, term: 0 },
+  slots: [{ slot: SLOT, move: 5, isFrozen: false }],
+};
+
+function createNode() {
+  const shared = { engines: new TestEngines(), holders: new SlotHolders() };
+  const sendMessage = vi.fn();
+  let source: LocalSourceReplica | undefined;
+  const host = {
+    env: { clock: { monotonicMs: () => 0 }, random: { integer: () => 0 } },
+    peers: { connected: () => true, sendMessage },
+    driver: { schedule: () => {} },
+    checkpointer: { request: () => {} },
+    slots: {
+      map: () => ({ groups: [{ id: SOURCE, members: ['n2'] }] }),
+      getLogNumber: (group: number) => group,
+      findLocalReplica: () => source,
+      toNode: () => {},
+    },
+  };
+  const machine = createStateMachine({ group: TARGET, slots: [], ...shared });
+  return {
+    importer: new SlotImporter({ group: TARGET, isReady: true, machine, host } as unknown as SlotReplica),
+    countRequests: () => sendMessage.mock.calls.filter(([, kind]) => kind === MESSAGE.slotRequest).length,
+    createSource: () => {
+      const machine = createStateMachine({ group: SOURCE, slots: [{ first: SLOT, last: SLOT }], ...shared });
+      source = { machine, isReady: true, hasApplied: () => false };
+      return machine.slotTable;
+    },
+  };
+}
+
+test('a slot that the source holds on this node is not fetched', () => {
+  const { importer, createSource, countRequests } = createNode();
+  expect(createSource().getState(SLOT)).toBe(SLOT_STATE.owned);
+  importer.ordered('n3', ORDER);
+  expect(countRequests()).toBe(0);
+});
+
+test('a fetch continues when the log of the source begins on this node meanwhile', () => {
+  const { importer, createSource, countRequests } = createNode();
+  importer.ordered('n3', ORDER);
+  expect(countRequests()).toBe(1);
+  expect(createSource().getState(SLOT)).toBe(SLOT_STATE.takenOver);
+  importer.tick(1500);
+  expect(countRequests()).toBe(2);
+});

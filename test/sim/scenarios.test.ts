@@ -1,0 +1,77 @@
+/** Scripted runs in which the nodes do what is documented, and which the checkers must therefore accept. */
+import { expect, it, onTestFinished } from 'vitest';
+import { IDLE } from '../../sim/mutations/focus.js';
+import { findLeader, isolate, reach, restartAll, wait } from '../../sim/mutations/scenarios.js';
+import { observeTime } from '../../sim/observe.js';
+import { sendProbe } from '../../sim/probes.js';
+import { runSimulation } from '../../sim/run.js';
+import type { Scenario } from '../../sim/scenario.js';
+import type { Focus } from '../../sim/swarm.js';
+import { LostEntries } from '../../src/recovery/log-repair/lost-entries.js';
+import { markCall } from './marks.js';
+import { TIMEOUT_MS } from './planted-bugs.js';
+
+async function play(focus: Focus, scenario: Scenario) {
+  return runSimulation({ seed: '1', steps: 0, nodes: 3, focus: { ...IDLE, ...focus }, scenario });
+}
+
+it(
+  'all nodes crash before any client has used the cluster',
+  async () => {
+    const { violation, faults } = await play({ eventualClients: 4 }, restartAll('lose', 0));
+    expect(violation).toBeUndefined();
+    expect(faults.starts).toBe(6);
+  },
+  TIMEOUT_MS,
+);
+
+it(
+  'two nodes go by the wrong clock of one of them while the third is away',
+  async () => {
+    let hasTakenLaterClock = false;
+    onTestFinished(
+      observeTime(() => {
+        hasTakenLaterClock = true;
+      }),
+    );
+    const focus = { eventualClients: 2, expiryClients: 1, thinkMeanMs: 200 };
+    const { violation } = await play(focus, async (cluster, until) => {
+      await restartAll('keep', 0)(cluster, until);
+      cluster.nodes[0]!.machine.clock.aheadMs = 30_000;
+      for (const node of cluster.nodes.slice(0, 2)) cluster.start(node);
+      await reach(until, 'the later clock', () => hasTakenLaterClock);
+      await wait(until, 2000);
+    });
+    expect(violation).toBeUndefined();
+  },
+  TIMEOUT_MS,
+);
+
+it(
+  'entries are damaged that only the primary has',
+  async () => {
+    const isReplaced = markCall(LostEntries.prototype, 'replace')();
+    const { violation } = await play(
+      { topology: 'static', checkpointIntervalMs: 10_000 },
+      async (cluster, until) => {
+        const primary = findLeader(cluster, 'key');
+        const write = async (): Promise<void> => {
+          sendProbe(cluster, { node: primary, bucket: 'default', key: 'key' }, 'set', () => {});
+          await wait(until, 15);
+        };
+        await write();
+        await wait(until, 300);
+        isolate(cluster, primary);
+        // One entry in three is damaged.
+        for (let i = 0; i < 9; i++) await write();
+        for (const node of cluster.nodes) cluster.kill(node, 'keep');
+        cluster.rot(primary, undefined);
+        cluster.fabric.healAll();
+        for (const node of cluster.nodes) cluster.start(node);
+        await reach(until, 'a replaced entry', () => isReplaced(cluster) && primary.state === 'running');
+      },
+    );
+    expect(violation).toBeUndefined();
+  },
+  TIMEOUT_MS,
+);
