@@ -242,3 +242,12 @@ test('the slow log and the usage of buckets need their rights', async () => {
   await expectProblem(await get('/v1/cluster/slowlog'), 403, 'NOT_PERMITTED');
   expect(await readUsage()).toEqual({ name: 'default' });
 });
+
+test('the slow log hides the arguments that its reader may not read', async () => {
+  await run(['CONFIG', 'SET', 'slowlog-log-slower-than', 0]);
+  await run(['SET', 'k', 'secret']);
+  await logInWith('+slowlog', '+get', '~other:*');
+  const readLog = async (): Promise<string> => (await get('/v1/cluster/slowlog')).text();
+  await expect.poll(readLog).toContain('set (redacted)');
+  expect(await readLog()).not.toContain('secret');
+});

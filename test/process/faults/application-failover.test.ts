@@ -1,0 +1,55 @@
+/** BullMQ on ioredis, node-redis and redis-py lose their own node, through Sentinel and through `deploy/haproxy`. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { ROOT } from '../../../bench/support/checkout.js';
+import { FailoverDrill, SERVER_FAULTS } from '../../support/failover/drill.js';
+import { DEADLINE_MS, Site } from '../../support/failover/site.js';
+import { QUOIN_STORE } from '../../support/failover/stores.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools(
+  'curl',
+  'haproxy',
+  'iproute2',
+  'namespaces',
+  'nftables',
+  'npm-registry',
+  'python3-redis',
+  'redis-cli',
+  'util-linux',
+);
+
+const timeout = 3 * DEADLINE_MS;
+
+let site: Site;
+let drill: FailoverDrill;
+
+beforeAll(async () => {
+  site = await Site.open();
+  drill = new FailoverDrill(site, QUOIN_STORE);
+  await drill.start();
+}, timeout);
+
+afterAll(() => site.close());
+
+test('the clients have the options that the manual gives', () => {
+  const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
+  const programs = read('test/packages/failover.mjs') + read('test/packages/failover.py');
+  const examples = [...read('docs/start/failover.md').matchAll(/```(?:js|python)\n(.*?)```/gs)];
+  expect(examples).toHaveLength(4);
+  for (const [, example] of examples) expect(programs).toContain(example);
+});
+
+test.each(SERVER_FAULTS)(
+  'all clients go on at another node when theirs is %s',
+  { timeout },
+  async (fault) => {
+    const stuck = [...(await drill.run(fault))].filter(([, gapMs]) => gapMs === Infinity);
+    expect(stuck, site.listComplaints().join('\n')).toEqual([]);
+  },
+);
+
+test('no acknowledged job is lost', { timeout }, async () => {
+  expect(await drill.listLostJobs()).toEqual([]);
+});
