@@ -58,7 +58,10 @@ export async function startApplications(site: Site, routes: readonly string[]): 
   const records = routes.flatMap((route) => LIBRARIES.map((library) => new ClientRecord(library, route)));
   // Each library has a process of its own, so that the work of one to reconnect does not delay the others.
   for (const library of LIBRARIES) {
-    const program = library === 'redis-py' ? ['/usr/bin/python3', join(PACKAGES_FOLDER, 'failover.py')] : [process.execPath, join(PACKAGES_FOLDER, 'failover.mjs'), library];
+    const program =
+      library === 'redis-py'
+        ? ['/usr/bin/python3', join(PACKAGES_FOLDER, 'failover.py')]
+        : [process.execPath, join(PACKAGES_FOLDER, 'failover.mjs'), library];
     const running = await site.start(APPLICATION_HOST, ...program, ...routes);
     running.onLine((line) => {
       const event = JSON.parse(line) as ClientEvent;

@@ -123,6 +123,7 @@ export class FailoverDrill {
   #gatherClients(): Promise<string> {
     return waitFor('all clients use the master', DEADLINE_MS, async () => {
       const master = await this.#awaitReady();
+      if (/^quoin,.*,DOWN/m.test(await this.#callProxy('show stat'))) return undefined;
       const others = listOthers(master);
       await this.#setProxyState(others, 'drain');
       for (const host of others) await this.#site.call(host, this.#store.dataPort, 'CLIENT KILL TYPE normal');
@@ -139,10 +140,14 @@ export class FailoverDrill {
   }
 
   async #setProxyState(hosts: readonly string[], state: 'drain' | 'ready'): Promise<void> {
-    if (this.#proxySocket === undefined) return;
+    await this.#callProxy(hosts.map((host) => `set server quoin/n${host.at(-1)} state ${state}`).join(';'));
+  }
+
+  async #callProxy(command: string): Promise<string> {
+    if (this.#proxySocket === undefined) return '';
     const socket = connect(this.#proxySocket);
-    socket.write(`${hosts.map((host) => `set server quoin/n${host.at(-1)} state ${state}`).join(';')}\n`);
-    await text(socket);
+    socket.write(`${command}\n`);
+    return text(socket);
   }
 
   /** Returns the master if all Sentinels agree on it. */
