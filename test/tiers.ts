@@ -54,6 +54,7 @@ const HEAVY_FILES = [
   'test/process/cluster/hosts.test.ts',
   'test/process/data/large-values.test.ts',
   'test/process/data/redis-packages.test.ts',
+  'test/process/faults/application-failover.test.ts',
   'test/process/operating/restart-command.test.ts',
   'test/process/releases/update.test.ts',
 ];

@@ -115,7 +115,7 @@ export class RespServer {
     const { state } = this;
     for (const client of state.sessions.values()) if (isStranded(client, state)) client.link.destroy();
     // The clients repeat their requests elsewhere. Sent after the partition, these would overwrite later writes or pop an element
-    // for nobody.
+    // that no client receives.
     state.node.data.expireRequests(
       ({ client, bucket }) =>
         client instanceof ClientConnection &&
