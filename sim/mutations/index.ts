@@ -40,6 +40,7 @@ import { patchHidden, patchMethod, undoAll } from '../patch.js';
 import type { Focus } from '../swarm.js';
 import { MEMBER_MUTATIONS } from './chord-members.js';
 import { COLLECTION_MUTATIONS } from './collections.js';
+import { DEFAULT_BUCKET_MUTATIONS } from './default-bucket.js';
 import { EVENTUAL_MUTATIONS } from './eventual.js';
 import { EXCUSE_MUTATIONS } from './excuses.js';
 import { IDLE, withoutSlowFaults } from './focus.js';
@@ -680,6 +681,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...LOCK_MUTATIONS,
   ...LEVEL_MUTATIONS,
   ...COLLECTION_MUTATIONS,
+  ...DEFAULT_BUCKET_MUTATIONS,
   ...QUEUE_MUTATIONS,
   ...SCRIPT_MUTATIONS,
   ...CHUNK_MUTATIONS,

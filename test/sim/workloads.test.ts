@@ -1,6 +1,7 @@
 /** Each workload on Redis connections, and that of `maxMemory`, passes on a sound cluster and notices a defect of its subject. */
 import { describe, expect, it } from 'vitest';
 import { SeededRandom } from '../../sim/env/random.js';
+import { IDLE } from '../../sim/mutations/focus.js';
 import { patchMethod } from '../../sim/patch.js';
 import { runSimulation } from '../../sim/run.js';
 import type { Focus } from '../../sim/swarm.js';
@@ -8,11 +9,15 @@ import { drawLength, listThresholds } from '../../sim/workloads/sized-items.js';
 import { RestoreRun } from '../../src/cli/backup/restore-run.js';
 import { registeredCommand } from '../../src/commands/registry.js';
 import { RetentionEnforcer } from '../../src/store/expiry/retention.js';
-import { IDLE } from './idle-focus.js';
 import { TIMEOUT_MS } from './planted-bugs.js';
 
 function run(focus: Focus, nodes = 3) {
-  return runSimulation({ seed: '1', steps: 4000, nodes, focus: { ...IDLE, ...focus } });
+  return runSimulation({
+    seed: '1',
+    steps: 4000,
+    nodes,
+    focus: { ...IDLE, keysTogether: true, thinkMeanMs: 20, ...focus },
+  });
 }
 
 /** Changes the last argument of a command on all replicas alike, so that only a client can notice. */
