@@ -1,5 +1,5 @@
 /**
- * Draws the settings that every run starts from. A plain run then draws its features and faults anew (`plain.ts`), and an aimed run
+ * Draws the settings that every run starts from. A plain run then draws its features and faults again (`plain.ts`), and an aimed run
  * applies its focus (`focus.ts`).
  *
  * The seeds of planted bugs depend on the order of these draws, so a new feature or fault is off here.
