@@ -138,10 +138,11 @@ export async function readKey(
   try {
     const response = await fetchFromNode(toKeyPath(bucket, key), { signal });
     const { headers } = response;
-    const expiresAt = headers.get('quoin-expires-at');
+    // The absolute expiry is on the node's clock, which may differ from the browser's.
+    const ttlSeconds = headers.get('quoin-ttl');
     const common = {
       version: (headers.get('etag') ?? '').replace(/^W\/|"/g, ''),
-      expiresAtMs: expiresAt === null ? undefined : Number(expiresAt),
+      expiresAtMs: ttlSeconds === null ? undefined : Date.now() + 1000 * Number(ttlSeconds),
     };
     const announcedBytes = Number(headers.get('content-length') ?? 0);
     if (!isWhole && announcedBytes > LONG_VALUE_BYTES) {

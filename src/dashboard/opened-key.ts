@@ -127,7 +127,9 @@ export class OpenedKey {
     const { value: bytes } = draft.bytes;
     if (bytes === undefined) return;
     const write = async (): Promise<void> => {
-      const kept = stored && keepTtl(stored.expiresAtMs ?? this.metadata.value?.expiresAtMs ?? undefined);
+      // The node tells the time that is left now, in milliseconds. The value's header serves users who may not ask for that.
+      const [current] = await fetchKeyMetadata(this.bucket, [this.name], this.#ending.signal);
+      const kept = stored && keepTtl(current?.expiresAtMs ?? stored.expiresAtMs);
       await writeKey(this.bucket, this.name, bytes, stored, this.ttl.value.trim() || kept);
       this.ttl.value = '';
     };

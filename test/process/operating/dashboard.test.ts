@@ -68,6 +68,21 @@ test('a key is found, written and deleted, and its text stays text', async () =>
   await page.getByText('Saved.').waitFor();
   await page.getByText('expires in').waitFor();
   expect(await command(['get', key])).toBe('new\nvalue\n');
+  // The key keeps its hour although the browser's clock is a day ahead.
+  await page.evaluate(
+    '{ const now = Date.now; Date.now = () => now() + 86_400_000; window.restoreClock = () => { Date.now = now; }; undefined }',
+  );
+  await value.fill('newer');
+  await Promise.all([
+    page.waitForResponse((response) => response.request().method() === 'PUT'),
+    page.getByRole('button', { name: 'Save' }).click(),
+  ]);
+  const saved = await fetch(`${urlOf('n1')}v1/kv/default/${encodeURIComponent(key)}`);
+  expect([await saved.text(), Math.round(Number(saved.headers.get('quoin-ttl')) / 3600)]).toEqual([
+    'newer',
+    1,
+  ]);
+  await page.evaluate('restoreClock()');
   await page.getByRole('button', { name: 'Delete' }).click();
   await page.getByRole('button', { name: 'Delete permanently' }).click();
   await page.getByText('Deleted.').waitFor();
