@@ -19,7 +19,6 @@ const OUTPUT = join(ROOT, 'dist');
 /** What is imported or run by its path. */
 const ENTRIES = [
   'src/index.ts',
-  'src/client/index.ts',
   'src/cli/main.ts',
   'src/embed/worker.ts',
   'src/testing/index.ts',
@@ -86,42 +85,68 @@ await build({
   ],
 });
 
-/** The client for browsers and edge runtimes, which have none of Node.js's modules: a file by itself that imports nothing. */
-const PORTABLE_CLIENT = 'dist/src/client/portable.js';
-await build({
-  absWorkingDir: ROOT,
-  entryPoints: ['src/client/index.ts'],
-  outfile: PORTABLE_CLIENT,
-  bundle: true,
-  platform: 'neutral',
-  format: 'esm',
-  target: 'es2022',
-  logLevel: 'warning',
-});
+/** Applications bundle the client, so each of its builds is one file without `import.meta` or `createRequire`. */
+const CLIENTS = [
+  { outfile: 'dist/src/client/index.js', format: 'esm', platform: 'node', inject: SHARED.inject },
+  // These two import nothing, because browsers and edge runtimes have none of Node.js's modules.
+  { outfile: 'dist/src/client/portable.js', format: 'esm', platform: 'neutral' },
+  { outfile: 'dist/src/client/index.cjs', format: 'cjs', platform: 'neutral' },
+];
+for (const client of CLIENTS)
+  await build({
+    absWorkingDir: ROOT,
+    entryPoints: ['src/client/index.ts'],
+    bundle: true,
+    target: 'es2022',
+    logLevel: 'warning',
+    ...client,
+  });
 
-/** `quoin/testing` for jest, which loads CommonJS only unless it is configured otherwise. The nodes' thread still runs the ES modules. */
+/** Jest loads only CommonJS unless it is configured otherwise. The nodes' threads still run the ES modules. */
 await build({
   ...SHARED,
-  entryPoints: ['src/testing/index.ts'],
-  outfile: 'dist/src/testing/index.cjs',
+  entryPoints: ['src/index.ts', 'src/testing/index.ts'],
+  outdir: OUTPUT,
+  outbase: ROOT,
+  outExtension: { '.js': '.cjs' },
   format: 'cjs',
   define: { 'import.meta.url': 'urlOfThisFile' },
   banner: { js: "'use strict'; const urlOfThisFile = require('node:url').pathToFileURL(__filename).href;" },
   sourcemap: false,
 });
 
+/** Copies the declarations that the entries reach to `.d.cts` files, from which TypeScript learns that they can be required. */
+function writeCommonJsDeclarations() {
+  const modules = new Set(
+    ['index', 'client/index', 'testing/index'].map((name) => join(OUTPUT, 'src', name)),
+  );
+  for (const module of modules) {
+    const text = readFileSync(`${module}.d.ts`, 'utf8').replace(
+      /(?<=(?:from |import[ (])['"])(\.[^'"]*)\.js(?=['"])/g,
+      (_, path) => {
+        modules.add(join(dirname(module), path));
+        return `${path}.cjs`;
+      },
+    );
+    writeFileSync(`${module}.d.cts`, text);
+  }
+}
+
 const dashboard = await buildDashboard(ROOT);
 
 /** Removes what earlier builds have left. */
 function removeStaleFiles() {
   const written = new Set(
-    [...Object.keys(metafile.outputs), KEY_COMMANDS, `${KEY_COMMANDS}.map`, PORTABLE_CLIENT].map((path) =>
-      join(ROOT, path),
-    ),
+    [
+      ...Object.keys(metafile.outputs),
+      KEY_COMMANDS,
+      `${KEY_COMMANDS}.map`,
+      ...CLIENTS.map(({ outfile }) => outfile),
+    ].map((path) => join(ROOT, path)),
   );
   for (const entry of readdirSync(OUTPUT, { recursive: true, withFileTypes: true })) {
     const path = join(entry.parentPath, entry.name);
-    if (entry.isFile() && /\.js(\.map)?$/.test(entry.name) && !written.has(path)) rmSync(path);
+    if (entry.isFile() && /\.(js(\.map)?|d\.cts)$/.test(entry.name) && !written.has(path)) rmSync(path);
   }
 }
 
@@ -145,6 +170,7 @@ function licenceOf(folder) {
 }
 
 removeStaleFiles();
+writeCommonJsDeclarations();
 writeFileSync(
   join(OUTPUT, 'THIRD-PARTY-LICENSES.txt'),
   `${bundledPackages()
