@@ -1,13 +1,13 @@
 /**
  * Quoin inside an application.
  *
- * ```ts import { startCluster } from 'quoin';
+ * ```ts
+ * import { open } from 'quoin';
  *
- * const cluster = await startCluster({ nodes: 3 });
- * const users = cluster.bucket('default');
+ * await using store = await open('./data');
+ * const users = store.bucket('default');
  * await users.set('ada', '{"name":"Ada"}');
  * console.log(await users.getText('ada'));
- * await cluster.stop();
  * ```
  */
 /// <reference types="node" preserve="true" />
@@ -51,7 +51,9 @@ export type {
   ScheduledJob,
 } from './client/locks/options.js';
 export type { HandleOptions, NearCacheOptions } from './client/near-cache/options.js';
+export type { Store } from './client/store.js';
 export type * from './client/transactions/types.js';
 export { EmbeddedCluster, type StartClusterOptions, startCluster } from './embed/cluster.js';
 export { EmbeddedNode } from './embed/embedded-node.js';
+export { type OpenOptions, open } from './embed/open.js';
 export { type StartNodeOptions, startNode } from './embed/start.js';

@@ -9,14 +9,15 @@
  * client.close();
  * ```
  */
+
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { checkBucketName } from './bucket/arguments.js';
 import type { Bucket } from './bucket/bucket.js';
 import { BucketHandle } from './bucket/bucket-handle.js';
 import { Computations } from './bucket/computations.js';
-import { type BucketCreator, requestBucket } from './bucket/create-bucket.js';
-import { ClientChannels, type Messaging } from './channels/channels.js';
+import { requestBucket } from './bucket/create-bucket.js';
+import { ClientChannels } from './channels/channels.js';
 import { ClusterChannelConnector } from './channels/connector.js';
 import { isRedisAddress } from './discovery/node-selector.js';
 import { readNodeUrls, type TypedNode } from './discovery/node-urls.js';
@@ -24,6 +25,7 @@ import { KnownOptions } from './known-options.js';
 import { NearCaches } from './near-cache/near-caches.js';
 import type { HandleOptions } from './near-cache/options.js';
 import { builtinModule } from './platform.js';
+import type { Store } from './store.js';
 import { CallDispatcher, MAX_INFLIGHT } from './transport/call-dispatcher.js';
 import { ANONYMOUS_LOGIN, type Login } from './transport/login.js';
 import { NetworkTransport } from './transport/network-transport.js';
@@ -60,7 +62,7 @@ export interface ConnectOptions {
   readonly session?: boolean;
 }
 
-const OPTIONS = new KnownOptions<ConnectOptions>('connect', {
+export const CONNECT_OPTION_NAMES = {
   nodes: true,
   username: true,
   password: true,
@@ -69,11 +71,12 @@ const OPTIONS = new KnownOptions<ConnectOptions>('connect', {
   attemptTimeoutMs: true,
   maxInflight: true,
   session: true,
-});
+} as const;
+const OPTIONS = new KnownOptions<ConnectOptions>('connect', CONNECT_OPTION_NAMES);
 const TLS_OPTIONS = new KnownOptions<TlsOptions>('connect: tls', { ca: true, cert: true, key: true });
 
 /** A connection to a cluster. It keeps no process alive; `close` ends it at once. */
-export interface Client extends Messaging, BucketCreator {
+export interface Client extends Store {
   /**
    * A handle on a bucket (default: the one in the path of a Redis address, else `default`). A missing bucket is reported only by
    * the first call. Throws WRONG_ARGUMENTS for an invalid bucket name or options.
@@ -165,7 +168,12 @@ export function connect(options: ConnectOptions): Client {
   const nearCaches = new NearCaches();
   const computations = new Computations();
   const openBucket = (name: string) => new BucketHandle(new NetworkTransport(name, caller), computations);
+  const close = (): void => {
+    channels.close();
+    caller.close();
+  };
   return {
+    url: nodes.find(isRedisAddress)?.url,
     bucket: (name = defaultBucket, handling) =>
       nearCaches.getHandle(openBucket(checkBucketName(name)), handling),
     createBucket: async (policy, { signal } = {}) => {
@@ -174,9 +182,7 @@ export function connect(options: ConnectOptions): Client {
     },
     publish: (channel, message, publishing) => channels.publish(channel, message, publishing),
     subscribe: (channel, subscribing) => channels.subscribe(channel, subscribing),
-    close: () => {
-      channels.close();
-      caller.close();
-    },
+    close,
+    [Symbol.asyncDispose]: async () => close(),
   };
 }

@@ -38,5 +38,7 @@ export type {
   ScheduledJob,
 } from './locks/options.js';
 export type { HandleOptions, NearCacheOptions } from './near-cache/options.js';
+export { type OpenUrlOptions as OpenOptions, openUrl as open } from './open-url.js';
+export type { Store } from './store.js';
 export type * from './transactions/types.js';
 export type { TlsOptions } from './transport/tls.js';

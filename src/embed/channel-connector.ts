@@ -2,7 +2,9 @@
  * Opens the pub/sub connection for the handles of embedded nodes: to the first running node, with the credentials that each node
  * stores in its directory.
  */
+
 import { readFileSync } from 'node:fs';
+import type { Socket } from 'node:net';
 import { LOCAL_ADMINISTRATOR, readLocalAccess } from '../api/auth/local-login.js';
 import { QuoinError } from '../base/errors.js';
 import { splitAddress } from '../base/network/address.js';
@@ -14,6 +16,7 @@ import type { NodeConfiguration } from '../config/types.js';
 interface LocalNode {
   readonly running: boolean;
   readonly dataDir: string;
+  connectToThread(): Socket | undefined;
 }
 
 /** The timeout for connecting, and for each reply. */
@@ -33,13 +36,16 @@ export class EmbeddedChannelConnector implements ChannelConnector {
     const node = this.#nodes.find(({ running }) => running);
     if (node === undefined) throw new QuoinError('CLOSED', 'no node runs');
     const { address, isEncrypted, password } = readLocalAccess(node.dataDir);
-    const client = await RespClient.connect({
+    const options = {
       ...splitAddress(address),
       tls: isEncrypted ? this.#tls() : undefined,
       timeoutMs: TIMEOUT_MS,
       holdsProcess: false,
       listener,
-    });
+    };
+    const stream = node.connectToThread();
+    const client =
+      stream === undefined ? await RespClient.connect(options) : RespClient.attach(stream, options);
     try {
       await authenticateConnection(client, { username: LOCAL_ADMINISTRATOR, password });
       await client.command('CLIENT', 'ERRORS', 'CODES');

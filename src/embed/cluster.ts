@@ -3,6 +3,7 @@
  *
  * Invariant: a start that fails leaves nothing behind: no thread, no temporary directory.
  */
+
 import { tmpdir } from 'node:os';
 import { REDIS_DATABASES } from '../base/databases.js';
 import { QuoinError } from '../base/errors.js';
@@ -12,11 +13,13 @@ import { checkBucketName } from '../client/bucket/arguments.js';
 import type { Bucket, Bytes, CallOptions } from '../client/bucket/bucket.js';
 import { BucketHandle } from '../client/bucket/bucket-handle.js';
 import { Computations } from '../client/bucket/computations.js';
-import type { BucketCreator, BucketOptions } from '../client/bucket/create-bucket.js';
-import { ClientChannels, type Messaging } from '../client/channels/channels.js';
+import type { BucketOptions } from '../client/bucket/create-bucket.js';
+import { ClientChannels } from '../client/channels/channels.js';
 import type { SubscribeOptions, Subscription } from '../client/channels/subscription.js';
 import { NearCaches } from '../client/near-cache/near-caches.js';
 import type { HandleOptions } from '../client/near-cache/options.js';
+import type { Store } from '../client/store.js';
+import { SYSTEM_CLOCK } from '../client/timers.js';
 import { findNearestWord } from '../config/index.js';
 import type { NodeConfiguration } from '../config/types.js';
 import { EmbeddedChannelConnector } from './channel-connector.js';
@@ -74,12 +77,13 @@ export interface StartClusterOptions {
 }
 
 /** Several nodes in one process. */
-export class EmbeddedCluster implements Messaging, BucketCreator {
+export class EmbeddedCluster implements Store {
   readonly nodes: readonly EmbeddedNode[];
   readonly #temporary: TemporaryDirectory | undefined;
   readonly #computations = new Computations();
   readonly #nearCaches = new NearCaches();
   readonly #channels: ClientChannels;
+  readonly #closing = new AbortController();
 
   /** Applications call `startCluster`. */
   constructor(
@@ -95,6 +99,11 @@ export class EmbeddedCluster implements Messaging, BucketCreator {
     );
   }
 
+  /** The address of the first running node, for Redis clients. */
+  get url(): string | undefined {
+    return this.nodes.find(({ running }) => running)?.url;
+  }
+
   /** A handle on a bucket, through the first running node. Throws WRONG_ARGUMENTS for an invalid name or options. */
   bucket(name = 'default', options?: HandleOptions): Bucket {
     const caller: CallSender = (bucket, command, args, quorum) => {
@@ -102,7 +111,10 @@ export class EmbeddedCluster implements Messaging, BucketCreator {
       if (node === undefined) return Promise.reject(new QuoinError('CLOSED', 'no node of the cluster runs'));
       return node.call(bucket, command, args, quorum);
     };
-    const bucket = new BucketHandle(new WorkerTransport(checkBucketName(name), caller), this.#computations);
+    const bucket = new BucketHandle(
+      new WorkerTransport(checkBucketName(name), caller, SYSTEM_CLOCK, this.#closing.signal),
+      this.#computations,
+    );
     return this.#nearCaches.getHandle(bucket, options);
   }
 
@@ -121,8 +133,18 @@ export class EmbeddedCluster implements Messaging, BucketCreator {
     return this.#channels.subscribe(channel, options);
   }
 
+  /** The same as `stop`. */
+  close(): Promise<void> {
+    return this.stop();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
   /** Stops all nodes and removes a temporary directory. */
   async stop(): Promise<void> {
+    this.#closing.abort();
     this.#channels.close();
     await Promise.all(this.nodes.map((node) => node.stop()));
     await this.#temporary?.remove();

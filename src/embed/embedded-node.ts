@@ -12,23 +12,27 @@
  * - `stop` always resolves: a thread that does not end in time is terminated.
  */
 
+import type { Socket } from 'node:net';
+import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { NodeAddresses } from '../api/serve.js';
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { type Logger, SILENT_LOGGER } from '../base/logger.js';
+import { formatAddress, isWildcardHost, splitAddress } from '../base/network/address.js';
 import { unexpectedError } from '../base/unexpected-error.js';
 import { checkBucketName } from '../client/bucket/arguments.js';
 import type { Bucket, Bytes, CallOptions } from '../client/bucket/bucket.js';
 import { BucketHandle } from '../client/bucket/bucket-handle.js';
 import { Computations } from '../client/bucket/computations.js';
-import { type BucketCreator, type BucketOptions, toPolicyJson } from '../client/bucket/create-bucket.js';
-import { ClientChannels, type Messaging } from '../client/channels/channels.js';
+import { type BucketOptions, toPolicyJson } from '../client/bucket/create-bucket.js';
+import { ClientChannels } from '../client/channels/channels.js';
 import type { SubscribeOptions, Subscription } from '../client/channels/subscription.js';
 import { warn } from '../client/known-options.js';
 import { NearCaches } from '../client/near-cache/near-caches.js';
 import type { HandleOptions } from '../client/near-cache/options.js';
 import { unlessAborted } from '../client/signals.js';
-import { defer } from '../client/timers.js';
+import type { Store } from '../client/store.js';
+import { defer, SYSTEM_CLOCK } from '../client/timers.js';
 import type { NodeConfiguration } from '../config/types.js';
 import { RealClock } from '../env/real/clock.js';
 import { freeLockOfDeadThread } from '../env/real/directory-lock.js';
@@ -47,6 +51,7 @@ import {
 import type { EmbeddedNodeRequest, FromWorker, ToWorker, WorkerStart } from './protocol.js';
 import { startWorker } from './start-worker.js';
 import type { TemporaryDirectory } from './temporary-directory.js';
+import { toThreadSocket } from './thread-socket.js';
 import { type CallSender, WorkerTransport } from './worker-transport.js';
 
 /** A node that is told to stop hands leadership over and closes its files, which takes far less time than this. */
@@ -56,7 +61,7 @@ const CLOCK = new RealClock();
 
 /** The subset of a worker thread's interface that is used here. Tests supply their own implementation. */
 export interface NodeThread {
-  postMessage(message: ToWorker, transfer?: readonly ArrayBuffer[]): void;
+  postMessage(message: ToWorker, transfer?: readonly (ArrayBuffer | MessagePort)[]): void;
   on(event: 'message', listener: (message: FromWorker) => void): unknown;
   on(event: 'error' | 'messageerror', listener: (error: Error) => void): unknown;
   on(event: 'exit', listener: () => void): unknown;
@@ -67,6 +72,7 @@ export interface EmbeddedNodeOptions {
   /** Gets the node's log lines of `log.level` and above. Default: they are dropped. */
   readonly logger?: Logger | undefined;
   readonly wantedBuckets?: WorkerStart['wantedBuckets'];
+  readonly opensPorts?: boolean;
   /** The data directory of an ephemeral node, which is removed when the node ends. */
   readonly temporary?: TemporaryDirectory;
   readonly startThread?: (start: WorkerStart) => NodeThread;
@@ -87,7 +93,7 @@ interface PendingCall {
 const toQuoinError = ({ code, message, remedy }: WorkerFailure): QuoinError =>
   new QuoinError(code, message, { remedy });
 
-export class EmbeddedNode implements Messaging, BucketCreator {
+export class EmbeddedNode implements Store {
   readonly id: string;
   readonly dataDir: string;
   /** Resolves when the node has ended: with undefined when that was requested, otherwise with the reason. Never rejects. */
@@ -96,6 +102,9 @@ export class EmbeddedNode implements Messaging, BucketCreator {
   readonly #logger: Logger;
   readonly #channels: ClientChannels;
   readonly #stopTimeoutMs: number;
+  readonly #opensPorts: boolean;
+  readonly #scheme: string;
+  readonly #closing = new AbortController();
   readonly #waiting = new Map<number, PendingCall>();
   readonly #calls = new CallWriter();
   readonly #computations = new Computations();
@@ -131,8 +140,15 @@ export class EmbeddedNode implements Messaging, BucketCreator {
     );
     this.#stopTimeoutMs = options.stopTimeoutMs ?? STOP_TIMEOUT_MS;
     const logLevel = options.logger === undefined ? 'silent' : configuration.log.level;
-    const { wantedBuckets, temporary } = options;
-    const thread = (options.startThread ?? startNodeThread)({ configuration, logLevel, wantedBuckets });
+    const { wantedBuckets, temporary, opensPorts = true } = options;
+    this.#opensPorts = opensPorts;
+    this.#scheme = configuration.security?.tls === undefined ? 'redis' : 'rediss';
+    const thread = (options.startThread ?? startNodeThread)({
+      configuration,
+      logLevel,
+      wantedBuckets,
+      opensPorts,
+    });
     this.#thread = thread;
     thread.on('message', (message) => this.#receive(message));
     thread.on('messageerror', (error) => this.#fail(toCrashError(error)));
@@ -153,6 +169,13 @@ export class EmbeddedNode implements Messaging, BucketCreator {
     if (this.#addresses === undefined)
       throw new QuoinError('STARTING', 'the node has no addresses before it has started');
     return this.#addresses;
+  }
+
+  /** The address at which Redis clients on this machine reach the node, once it has started. */
+  get url(): string | undefined {
+    if (!this.#opensPorts || this.#addresses === undefined) return undefined;
+    const { host, port } = splitAddress(this.#addresses.resp);
+    return `${this.#scheme}://${formatAddress(isWildcardHost(host) ? '127.0.0.1' : host, port)}`;
   }
 
   /** False once the node has ended or is stopping. */
@@ -208,7 +231,10 @@ export class EmbeddedNode implements Messaging, BucketCreator {
   /** A handle on a bucket. The first call shows whether the bucket exists. Throws WRONG_ARGUMENTS for an invalid name or options. */
   bucket(name = 'default', options?: HandleOptions): Bucket {
     const caller: CallSender = (bucket, command, args, quorum) => this.call(bucket, command, args, quorum);
-    const bucket = new BucketHandle(new WorkerTransport(checkBucketName(name), caller), this.#computations);
+    const bucket = new BucketHandle(
+      new WorkerTransport(checkBucketName(name), caller, SYSTEM_CLOCK, this.#closing.signal),
+      this.#computations,
+    );
     return this.#nearCaches.getHandle(bucket, options);
   }
 
@@ -225,6 +251,7 @@ export class EmbeddedNode implements Messaging, BucketCreator {
    * flight are rejected: with OUTCOME_UNKNOWN where a write may have happened.
    */
   async stop(): Promise<void> {
+    this.#closing.abort();
     this.#channels.close();
     if (!this.#exited && !this.#stopping) {
       this.#stopping = true;
@@ -235,6 +262,23 @@ export class EmbeddedNode implements Messaging, BucketCreator {
     const deadline = setTimeout(() => void this.#thread.terminate(), this.#stopTimeoutMs);
     await this.ended;
     clearTimeout(deadline);
+  }
+
+  /** The same as `stop`. */
+  close(): Promise<void> {
+    return this.stop();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
+  /** Opens a connection for publish and subscribe. Returns undefined if the node has a Redis port for that. */
+  connectToThread(): Socket | undefined {
+    if (this.#opensPorts) return undefined;
+    const { port1, port2 } = new MessageChannel();
+    this.#thread.postMessage({ kind: 'connect', port: port2 }, [port2]);
+    return toThreadSocket(port1);
   }
 
   /** Runs one internal command; bucket handles are based on this. */

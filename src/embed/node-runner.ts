@@ -9,6 +9,7 @@
  * | was decided before this run, or concerns an ephemeral node | joins again |
  * | was decided by an operator during this run | ends with NODE_REMOVED |
  */
+
 import { setTimeout as delay } from 'node:timers/promises';
 import { type ServedNode, serveNode } from '../api/serve.js';
 import { isEphemeralId } from '../base/ephemeral-ids.js';
@@ -23,6 +24,7 @@ import { CallHost } from './call-host.js';
 import { listTransferables, type WorkerFailure } from './packet.js';
 import type { EmbeddedNodeRequest, FromWorker, ToWorker, WorkerStart } from './protocol.js';
 import { isRemoval, prepareRejoin } from './rejoin.js';
+import { toThreadSocket } from './thread-socket.js';
 import { explainNotLeft, explainNotReady } from './wait-reasons.js';
 import { workerLogger } from './worker-logger.js';
 
@@ -52,6 +54,8 @@ export class NodeRunner {
   readonly #logger: Logger;
   readonly #configuration: NodeConfiguration;
   readonly #isEphemeral: boolean;
+  readonly #opensPorts: boolean;
+  #acceptResp: ServedNode['acceptResp'];
   readonly #stopRequested: Promise<undefined>;
   readonly #requests = new Map<number, AbortController>();
   /** Messages that wait for the node to start. */
@@ -66,6 +70,7 @@ export class NodeRunner {
   #node: Node | undefined;
   /** During a rejoin this is still the host of the stopped node, which rejects calls with a retriable error. */
   #host: CallHost | undefined;
+  #findExposure: ServedNode['findPasswordWarning'] | undefined;
   #isReady = false;
   /** Whether the node has been ready, and not leaving, in this run. */
   #wasMember = false;
@@ -76,8 +81,9 @@ export class NodeRunner {
     isLasting: false,
   };
 
-  constructor({ configuration, logLevel, wantedBuckets = [] }: WorkerStart, post: Post) {
+  constructor({ configuration, logLevel, wantedBuckets = [], opensPorts = true }: WorkerStart, post: Post) {
     this.#post = post;
+    this.#opensPorts = opensPorts;
     this.#logger = workerLogger(logLevel, (level, fields, message) =>
       post({ kind: 'log', level, fields, message }),
     );
@@ -110,6 +116,7 @@ export class NodeRunner {
     } else if (message.kind === 'calls' && this.#host !== undefined) this.#host.receive(message.packet);
     else if (message.kind === 'calls' || this.#node === undefined) this.#early.push(message);
     else if (message.kind === 'request') void this.#handleRequest(message.id, message.request, this.#node);
+    else if (message.kind === 'connect') this.#acceptResp?.(toThreadSocket(message.port));
     else this.#requests.get(message.id)?.abort();
   }
 
@@ -131,7 +138,12 @@ export class NodeRunner {
 
   async #serve(configuration: NodeConfiguration): Promise<void> {
     const createdBuckets = this.#wantedBuckets.map(({ name }) => name);
-    const served = await serveNode(configuration, this.#logger, { createdBuckets });
+    const served = await serveNode(configuration, this.#logger, {
+      createdBuckets,
+      opensPorts: this.#opensPorts,
+    });
+    this.#acceptResp = served.acceptResp;
+    this.#findExposure = served.findPasswordWarning;
     const { node, addresses } = served;
     const host = new CallHost(node, configuration.limits, (packet) =>
       this.#post({ kind: 'answers', packet }, listTransferables(packet)),
@@ -201,6 +213,8 @@ export class NodeRunner {
     if (reason !== undefined) return;
     this.#isReady = true;
     this.#wasMember = !node.status.lifecycle.isLeaving;
+    const exposure = this.#findExposure?.();
+    if (exposure !== undefined) this.#post({ kind: 'warning', message: exposure });
     this.#post({ kind: 'ready' });
   }
 

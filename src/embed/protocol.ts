@@ -3,6 +3,7 @@
  * other (see `packet.ts`), one of each per loop iteration, and a few messages about the node's state.
  */
 
+import type { MessagePort } from 'node:worker_threads';
 import type { NodeAddresses } from '../api/serve.js';
 import type { LogFields } from '../base/logger.js';
 import type { LogLevel, NodeConfiguration } from '../config/types.js';
@@ -15,6 +16,8 @@ export interface WorkerStart {
   readonly logLevel: LogLevel;
   /** The names of the buckets that the application has listed. The node creates the missing ones before it is ready. */
   readonly wantedBuckets?: readonly string[] | undefined;
+  /** If false, the node listens nowhere. Default: true. */
+  readonly opensPorts?: boolean;
 }
 
 /** A request about the cluster. The reply to `leave` comes when the removal is decided. */
@@ -26,6 +29,8 @@ export type ToWorker =
   | { readonly kind: 'calls'; readonly packet: Packet }
   | { readonly kind: 'request'; readonly id: number; readonly request: EmbeddedNodeRequest }
   | { readonly kind: 'cancel'; readonly id: number }
+  /** A Redis-protocol connection to a node without ports. */
+  | { readonly kind: 'connect'; readonly port: MessagePort }
   | { readonly kind: 'stop' };
 
 export type FromWorker =

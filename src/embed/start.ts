@@ -33,7 +33,7 @@ export function toNodeConfiguration(options: StartNodeOptions, origin: string): 
 }
 
 /** Replaces ports 0 by free ones before the start, because the other nodes and cluster clients need the numbers. */
-async function withPorts(configuration: NodeConfiguration): Promise<NodeConfiguration> {
+export async function withPorts(configuration: NodeConfiguration): Promise<NodeConfiguration> {
   const { listen } = configuration;
   const ports = await freePorts(Object.values(listen).filter((address) => address.endsWith(':0')).length);
   const bound = (address: string): string =>
@@ -45,7 +45,7 @@ async function withPorts(configuration: NodeConfiguration): Promise<NodeConfigur
 }
 
 /** An ephemeral node takes free ports unless it is given some, so that several can run on one machine. */
-const ANY_PORT = '127.0.0.1:0';
+export const ANY_PORT = '127.0.0.1:0';
 
 async function createEmbeddedNode(options: StartNodeOptions): Promise<EmbeddedNode> {
   const given = toNodeConfiguration(options, 'startNode');

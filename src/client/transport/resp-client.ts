@@ -177,6 +177,14 @@ export class RespClient {
     });
   }
 
+  /** Uses a stream that is already connected, such as one to another thread. */
+  static attach(stream: Socket, options: RespClientOptions): RespClient {
+    const client = new RespClient(stream, options);
+    const reader = new RespReader((value) => client.#take(value));
+    stream.on('data', (chunk: Buffer) => client.#read(reader, chunk));
+    return client;
+  }
+
   /** False once the connection has ended; nothing more will be sent. */
   get usable(): boolean {
     return this.#failure === undefined;

@@ -1,0 +1,57 @@
+/**
+ * The nodes that `open` has started, one for each directory. A hot reload runs an application's modules again, and perhaps this
+ * one, so the table is kept on `process`.
+ *
+ * Invariant: a node starts only after the previous one in its directory has ended.
+ */
+import { warn } from '../client/known-options.js';
+import type { EmbeddedNode } from './embedded-node.js';
+
+const TABLE = Symbol.for('quoin.shared-nodes');
+
+interface SharedNode {
+  readonly starting: Promise<EmbeddedNode>;
+  /** The options with which the node was started, as text. */
+  readonly settings: string;
+  references: number;
+}
+
+export interface NodeReference {
+  readonly node: EmbeddedNode;
+  /** Stops the node if this was its last reference. Call it once. */
+  release(): Promise<void>;
+}
+
+function getTable(): Map<string, SharedNode> {
+  const holder: object & { [TABLE]?: Map<string, SharedNode> } = process;
+  holder[TABLE] ??= new Map();
+  return holder[TABLE];
+}
+
+/** Returns the running node of a directory, which must be given by its real path, or starts one. */
+export async function referenceNode(
+  directory: string,
+  settings: string,
+  start: () => Promise<EmbeddedNode>,
+): Promise<NodeReference> {
+  const table = getTable();
+  const isNew = !table.has(directory);
+  const shared = table.get(directory) ?? { starting: start(), settings, references: 0 };
+  if (isNew) {
+    table.set(directory, shared);
+    const forget = (): unknown => table.delete(directory);
+    shared.starting.then((started) => started.ended.then(forget), forget).catch(forget);
+  }
+  shared.references++;
+  const node = await shared.starting;
+  if (!node.running && !isNew) {
+    await node.ended;
+    return await referenceNode(directory, settings, start);
+  }
+  if (shared.settings !== settings)
+    warn(`open: ${directory} is already open with other options; the new ones apply after a restart`);
+  const release = async (): Promise<void> => {
+    if (--shared.references === 0) await node.stop();
+  };
+  return { node, release };
+}
