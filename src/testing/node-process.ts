@@ -1,4 +1,5 @@
 /** One test node from its start to its kill: the real node, its Redis server and its host for embedded calls, over a test `Env`. */
+import { createHash } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
 import type { HttpServer } from '../api/http/server.js';
 import { RespServer } from '../api/resp/server.js';
@@ -8,9 +9,11 @@ import type { NodeConfiguration } from '../config/types.js';
 import { CallHost } from '../embed/call-host.js';
 import type { FromWorker } from '../embed/protocol.js';
 import { workerLogger } from '../embed/worker-logger.js';
+import type { Env } from '../env/env.js';
 import { RealRandom } from '../env/real/random.js';
 import { RealWatchdog } from '../env/real/watchdog.js';
 import { createNode } from '../node/create-node.js';
+import { openIdentity } from '../node/directory/identity.js';
 import type { Node } from '../node/node.js';
 import { ProcessClock } from './env/clock.js';
 import { type DiskImage, MemoryDisk } from './env/disk.js';
@@ -33,6 +36,13 @@ export interface ProcessStart {
   readonly onEnd: (reason: Error) => void;
 }
 
+/** The cluster's id follows from its nodes' identities. It must survive a reset, because `quoin/client` refuses another cluster. */
+function writeStableIdentity(env: Env, { node, listen, cluster }: NodeConfiguration): void {
+  const random = new RealRandom();
+  random.hex = (sizeBytes) => createHash('sha256').update(listen.resp).digest().toString('hex', 0, sizeBytes);
+  openIdentity({ ...env, random }, node.dataDir, node.id, cluster.name);
+}
+
 export class TestNodeProcess {
   readonly node: Node;
   readonly clock: ProcessClock;
@@ -45,14 +55,16 @@ export class TestNodeProcess {
   static async start(start: ProcessStart): Promise<TestNodeProcess> {
     const { configuration, post } = start;
     const clock = new ProcessClock(start.time);
+    const env = {
+      clock,
+      random: new RealRandom(),
+      disk: new MemoryDisk(start.disk, clock),
+      network: start.network.attach({ address: configuration.listen.grpc, clock }),
+      watchdog: WATCHDOG,
+    };
+    writeStableIdentity(env, configuration);
     const node = await createNode(configuration, {
-      env: {
-        clock,
-        random: new RealRandom(),
-        disk: new MemoryDisk(start.disk, clock),
-        network: start.network.attach({ address: configuration.listen.grpc, clock }),
-        watchdog: WATCHDOG,
-      },
+      env,
       logger: workerLogger(configuration.log.level, (level, fields, message) =>
         post({ kind: 'log', level, fields: { node: configuration.node.id, ...fields }, message }),
       ),

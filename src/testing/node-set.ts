@@ -1,5 +1,5 @@
 /**
- * The nodes of a test store between two resets, with their clock, network and disks. A reset replaces the whole set, so nothing
+ * The nodes of a test store between two resets, with their clock, network and disks. A reset replaces the whole set, so no data
  * of one test can reach the next.
  */
 import { setTimeout as delay, setImmediate as nextIteration } from 'node:timers/promises';

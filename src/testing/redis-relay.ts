@@ -2,12 +2,29 @@
  * A Redis client's connection to a test store. The node serves a stream in memory instead of the socket, so that the connection
  * outlives a reset: a client that had to reconnect would report errors, and repeat its blocked commands in the next test.
  */
+
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
+import type { ServerState } from '../api/resp/server-state.js';
 import type { ClientSession } from '../api/resp/session/session.js';
+import { ClientSubscriptions } from '../api/resp/session/subscriptions.js';
+import { PushReply } from '../keyspace/reply.js';
+import { SUBSCRIPTION_KINDS } from '../services/pubsub/subscriptions.js';
 import type { TestNodeProcess } from './node-process.js';
 
 const LINE_FEED = 10;
+
+/** Moves all subscriptions without a reply, so that the client notices nothing. */
+function moveSubscriptions(from: ClientSession, to: ClientSession, server: ServerState): void {
+  for (const kind of SUBSCRIPTION_KINDS) {
+    const ended = from.subscriptions?.unsubscribe(kind, []);
+    if (!(ended instanceof PushReply)) continue;
+    const names = ended.messages.map(([, name]) => name).filter((name) => Buffer.isBuffer(name));
+    to.subscriptions ??= new ClientSubscriptions(to, server);
+    void server.node.data.channels.events.follow(kind, names);
+    to.subscriptions.subscribe(kind, names);
+  }
+}
 
 export class RedisRelay {
   /** Undefined if the client connected to the port that leads to any node. */
@@ -55,6 +72,7 @@ export class RedisRelay {
       const { replyMode, showsErrorCodes } = before;
       const settings = { name, libraryName, libraryVersion, protocol, readConsistency, quorum };
       Object.assign(this.#session, settings, { bucket, replyMode, showsErrorCodes });
+      moveSubscriptions(before, this.#session, process.resp.state);
     }
     this.#isHeld = false;
     this.#socket.resume();
@@ -76,11 +94,11 @@ export class RedisRelay {
   }
 
   /**
-   * Returns whether the session can move to a new node. Subscriptions, tracked keys and open transactions end with the old node,
+   * Returns whether the session can move to a new node. Tracked keys and open transactions end with the old node,
    * so such a client must be disconnected to learn of that.
    */
-  #isPortable({ isSubscriber, tracking, transaction }: ClientSession): boolean {
-    const hasState = isSubscriber || tracking !== undefined || transaction !== undefined;
+  #isPortable({ tracking, transaction }: ClientSession): boolean {
+    const hasState = tracking !== undefined || transaction !== undefined;
     return !hasState && !this.#isMidRequest && this.drain();
   }
 

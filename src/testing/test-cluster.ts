@@ -88,6 +88,15 @@ export class RunningTestCluster implements TestCluster {
     await this.#thread.stop();
   }
 
+  /** The same as `stop`. */
+  close(): Promise<void> {
+    return this.stop();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
   leader(): Promise<string> {
     return this.#inOrder(async () => (await this.#thread.send({ kind: 'leader' })) as string);
   }

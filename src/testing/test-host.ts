@@ -1,4 +1,5 @@
 /** The nodes' side of a test store: owns the ports and the clients' connections, and executes the test's commands. */
+
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { setTimeout as delay, setImmediate as nextIteration } from 'node:timers/promises';
@@ -8,6 +9,7 @@ import { checkConfiguration, parseWantedBucket } from '../config/index.js';
 import type { NodeConfiguration } from '../config/types.js';
 import type { Packet } from '../embed/packet.js';
 import type { FromWorker } from '../embed/protocol.js';
+import { ClientMemory } from './client-memory.js';
 import { NodeSet } from './node-set.js';
 import type { TestCommand, TestCommandResult, TestPorts, TestStart } from './protocol.js';
 import { RedisRelay } from './redis-relay.js';
@@ -57,6 +59,7 @@ export class TestHost {
   readonly #start: TestStart;
   readonly #post: (node: string, message: FromWorker) => void;
   readonly #relays = new Set<RedisRelay>();
+  readonly #memory = new ClientMemory();
   #configurations: readonly NodeConfiguration[] = [];
   #nodes: NodeSet;
   /** The nodes for the next reset, which start while the test runs. */
@@ -65,6 +68,7 @@ export class TestHost {
   constructor(start: TestStart, post: (node: string, message: FromWorker) => void) {
     this.#start = start;
     this.#post = post;
+    this.#memory.install();
     this.#nodes = new NodeSet([], post);
   }
 
@@ -149,6 +153,7 @@ export class TestHost {
     const fresh = await (this.#spare ?? this.#startNodes());
     const drainAll = (): boolean => [...this.#relays].map((relay) => relay.drain()).every(Boolean);
     for (let check = 0; !drainAll() && check < MAX_DRAIN_CHECKS; check++) await delay(1);
+    await this.#memory.restore(fresh.find()!.node);
     const old = this.#nodes;
     this.#nodes = fresh;
     for (const relay of this.#relays) relay.attach(fresh.find(relay.nodeId));

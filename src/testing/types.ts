@@ -1,9 +1,9 @@
 /** The public types of `quoin/testing`. */
 import type { Logger } from '../base/logger.js';
 import type { Bucket } from '../client/bucket/bucket.js';
-import type { BucketCreator, BucketOptions } from '../client/bucket/create-bucket.js';
-import type { Messaging } from '../client/channels/channels.js';
+import type { BucketOptions } from '../client/bucket/create-bucket.js';
 import type { HandleOptions } from '../client/near-cache/options.js';
+import type { Store } from '../client/store.js';
 
 export interface TestStoreOptions {
   /** Buckets in addition to the built-in ones. They exist again, empty, after each reset. */
@@ -30,16 +30,18 @@ export interface TestClock {
   advance(durationMs: number): Promise<void>;
 }
 
-export interface TestStore extends Messaging, BucketCreator {
+export interface TestStore extends Store {
   /** `redis://127.0.0.1:PORT`, for Redis clients and `quoin/client`. It does not change until `stop`. */
   readonly url: string;
   readonly clock: TestClock;
   /** Returns a handle on a bucket, which stays valid through resets. */
   bucket(name?: string, options?: HandleOptions): Bucket;
-  /** Replaces the store by a new one. Watches, locks, jobs and blocked calls end; Redis clients stay connected. */
+  /** Replaces the store by a new one. Watches, locks, jobs and blocked calls end; clients keep their scripts and subscriptions. */
   reset(): Promise<void>;
   /** Ends the store and closes its connections. */
   stop(): Promise<void>;
+  /** The same as `stop`. */
+  close(): Promise<void>;
 }
 
 /** One node of a test cluster. Unlike the cluster's own, its `url` and handles do not fail over. */

@@ -1,4 +1,6 @@
 /** `createTestStore`, from the build: its nodes run on a thread, which needs JavaScript. */
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
@@ -143,9 +145,8 @@ describe('the clock of a test store', () => {
 });
 
 describe('a reset of a test store', () => {
-  it('removes keys, scripts, settings and the advance of the clock', async () => {
+  it('removes keys, settings and the advance of the clock', async () => {
     await Promise.all(['default', 'quorum', 'sessions'].map((name) => store.bucket(name).set('key', 'a')));
-    const sha = String(await redis.script('LOAD', 'return 1'));
     await (await store.createBucket({ name: 'created' })).set('key', 'a');
     await redis.config('SET', 'notify-keyspace-events', 'KEA');
     await store.clock.advance(30 * DAY_MS);
@@ -153,7 +154,6 @@ describe('a reset of a test store', () => {
     for (const name of ['default', 'quorum', 'sessions'])
       expect(await store.bucket(name).has('key')).toBe(false);
     await expect(store.bucket('created').get('key')).rejects.toMatchObject({ code: 'UNKNOWN_BUCKET' });
-    expect(await redis.script('EXISTS', sha)).toEqual([0]);
     expect(await redis.config('GET', 'notify-keyspace-events')).toEqual(['notify-keyspace-events', '']);
     const streamMs = Number((await redis.xadd('stream', '*', 'a', 'b'))?.split('-')[0]);
     for (const timeMs of [store.clock.now(), streamMs])
@@ -169,6 +169,45 @@ describe('a reset of a test store', () => {
     expect({ ...(await client.hGetAll('hash')) }).toEqual({ new: '2' });
     expect(await store.bucket('raft').has('hash')).toBe(true);
     await client.close();
+  });
+
+  it('keeps the scripts that clients call by hash, until they are flushed', async () => {
+    const sha = String(await redis.script('LOAD', 'return 1'));
+    await redis.multi().eval('return 2', 1, 'key').exec();
+    await store.reset();
+    await store.reset();
+    expect(await redis.evalsha(sha, 0)).toBe(1);
+    expect(await redis.evalsha(createHash('sha1').update('return 2').digest('hex'), 0)).toBe(2);
+    await redis.script('FLUSH');
+    await store.reset();
+    expect(await redis.script('EXISTS', sha)).toEqual([0]);
+  });
+
+  it('lets a reader of a stream go on after its last id', async () => {
+    const add = () => redis.eval("return redis.call('XADD', KEYS[1], '*', 'a', 'b')", 1, 'events');
+    await store.clock.advance(DAY_MS);
+    for (let round = 0; round < 2; round++) {
+      const last = String(await add());
+      await store.reset();
+      const id = await add();
+      expect(await redis.xread('STREAMS', 'events', last)).toEqual([['events', [[id, ['a', 'b']]]]]);
+    }
+  });
+
+  it('delivers the next message and change to clients from before', async () => {
+    const subscriber = new Redis(store.url);
+    await using client = connect({ nodes: [store.url] });
+    using messages = client.subscribe('alerts');
+    using changes = client.bucket().watch();
+    await Promise.all([subscriber.psubscribe('al*'), messages.ready(), changes.begun]);
+    await store.reset();
+    const received = once(subscriber, 'pmessage');
+    expect(await redis.publish('alerts', 'hello')).toBe(2);
+    expect(await received).toEqual(['al*', 'alerts', 'hello']);
+    expect((await messages.next()).value).toEqual({ type: 'message', message: Buffer.from('hello') });
+    subscriber.disconnect();
+    await bucket.set('key', 'a');
+    for await (const { key } of changes) if (key === 'key') break;
   });
 
   it('ends blocked calls, which take nothing from the next test', async () => {
@@ -236,6 +275,7 @@ describe('a test store', () => {
     expect(await bucket.getText('key')).toBe('a');
     await store.reset();
     expect(await remote.increment('key')).toBe(1);
+    expect(await client.publish('news', 'hello')).toBe(0);
     client.close();
   });
 
