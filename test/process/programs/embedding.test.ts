@@ -42,6 +42,11 @@ function programsIn(page: string, name: string): string[] {
     .map((code) => ts.transpileModule(code, { compilerOptions }).outputText);
 }
 
+/** Turns the program for several machines into one for a single node on loopback. */
+function toOneMachine(code: string): string {
+  return code.replaceAll(/join: \[.*?\]/g, 'join: []').replaceAll(/`\$\{host\}:\d+`/g, "'127.0.0.1:0'");
+}
+
 describe('the documentation', () => {
   test('shows programs in the README that run as they stand and come to their end', async () => {
     const results = [];
@@ -55,12 +60,12 @@ describe('the documentation', () => {
     ]);
   });
 
-  const guides = ['embedding', 'buckets', 'watches', 'near-caches', 'messages'];
+  const guides = ['open', 'embedding', 'buckets', 'transactions', 'watches', 'near-caches', 'messages'];
   test.each(guides)('shows programs in %s.md that run as they stand and come to their end', async (name) => {
     const codes = programsIn(`docs/develop/${name}.md`, 'quoin');
     expect(codes.length).toBeGreaterThan(0);
     for (const [index, code] of codes.entries()) {
-      const inDirectory = code.replaceAll(
+      const inDirectory = toOneMachine(code).replaceAll(
         /'\.\/[\w-]*data'/g,
         JSON.stringify(join(directory, String(index))),
       );
