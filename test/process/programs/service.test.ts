@@ -1,8 +1,11 @@
-/** `examples/service`, installed as a user has it: its own tests, and real instances through a deploy and an autoscaler's kills. */
+/** `examples/service` and `examples/bank`, installed as a user has them: their own tests, and real
+ * instances through a deploy and an autoscaler's kills. */
+
 import { cpSync, mkdirSync, symlinkSync } from 'node:fs';
+import { createConnection } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeAll, expect, test } from 'vitest';
 import { freeBasePort } from '../../../bench/support/ports.js';
 import type { RunningProcess } from '../../../bench/support/processes.js';
 import { installPackages, PACKAGES_FOLDER } from '../../../bench/support/redis-packages.js';
@@ -19,35 +22,38 @@ import { requireTools } from '../../support/tools.js';
 
 requireTools('npm-registry');
 
-const PACKAGES = ['@fastify', 'bullmq', 'fastify', 'ioredis'];
+const PACKAGES = ['@fastify/cookie', 'bullmq', 'fastify', 'ioredis'];
+const OWN_PACKAGES = ['@types', 'tsx', 'zod'];
+const TSX = ['--import', 'tsx'];
 const ORDER_EVERY_MS = 500;
 const POLL_MS = 250;
 
 interface Instance {
-  readonly id: string;
   readonly address: string;
-  readonly dashboard: string;
   readonly program: RunningProcess;
 }
 
 let directory: string;
 
 beforeAll(installPackages);
-beforeEach(() => {
+afterEach(cleanUp);
+
+function install(example: string): void {
   directory = newDirectory();
   const filter = (path: string): boolean => !/[/\\](node_modules|\.quoin)$/.test(path);
-  cpSync(join(ROOT, 'examples', 'service'), directory, { recursive: true, filter });
+  cpSync(join(ROOT, 'examples', example), directory, { recursive: true, filter });
   const modules = join(directory, 'node_modules');
-  mkdirSync(modules);
+  mkdirSync(join(modules, '@fastify'), { recursive: true });
+  symlinkSync(join(PACKAGES_FOLDER, 'node_modules/fastify-session-11.2'), join(modules, '@fastify/session'));
+  for (const name of OWN_PACKAGES) symlinkSync(join(ROOT, 'node_modules', name), join(modules, name));
   symlinkSync(ROOT, join(modules, 'quoin'));
   for (const name of PACKAGES) symlinkSync(join(PACKAGES_FOLDER, 'node_modules', name), join(modules, name));
-});
-afterEach(cleanUp);
+}
 
 async function startInstance(settings: Readonly<Record<string, string>>): Promise<Instance> {
   // A killed coordinator leaves its temporary directory behind.
   const environment = { ...settings, PORT: '0', TMPDIR: directory };
-  const program = await runNode(['server.js'], { directory, environment });
+  const program = await runNode([...TSX, 'server.ts'], { directory, environment });
   const line = await program.line((text) => text.startsWith('{"id"'), TIMEOUT_MS);
   return { ...(JSON.parse(line) as Omit<Instance, 'program'>), program };
 }
@@ -89,7 +95,7 @@ class Customer {
   }
 
   async untilServedBy(instance: Instance): Promise<void> {
-    await waitFor(`an order at ${instance.id}`, TIMEOUT_MS, () =>
+    await waitFor(`an order at ${instance.address}`, TIMEOUT_MS, () =>
       this.accepted.find(({ by }) => by === instance),
     );
   }
@@ -100,25 +106,58 @@ class Customer {
   }
 }
 
-test('the tests of the example pass', async () => {
-  const program = await runNode(['--test', '--test-reporter=tap', 'test.js'], { directory });
+test('the bank makes its transfers', async () => {
+  install('bank');
+  const program = await runNode([...TSX, 'main.ts'], { directory });
+  expect([await end(program), program.output()]).toEqual([
+    0,
+    'ada@example.com: 7500\nbob@example.com: 12500\n100 transfers\n',
+  ]);
+});
+
+test('the service starts with its defaults, and stops although a request is unfinished', async () => {
+  install('service');
+  const { address, program } = await startInstance({});
+  const socket = createConnection(Number(new URL(address).port), '127.0.0.1').on('error', () => undefined);
+  socket.write(
+    'POST /login HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\nContent-Length: 9\r\n\r\n',
+  );
+  expect((await send(`${address}/login`, 'POST', { user: 'ada' })).status).toBe(200);
+  program.kill('SIGTERM');
+  expect(await end(program), program.output()).toBe(0);
+  socket.destroy();
+});
+
+test.each(['service', 'bank'])('the %s compiles, and its tests pass', async (example) => {
+  install(example);
+  const compiler = await runNode([join(ROOT, 'node_modules/typescript-native/bin/tsc'), '--singleThreaded'], {
+    directory,
+  });
+  expect([await end(compiler), compiler.output()]).toEqual([0, '']);
+  const program = await runNode([...TSX, '--test-reporter=tap', 'test.ts'], { directory });
   expect([await end(program), program.output()]).toEqual([0, expect.stringContaining('# pass 3')]);
 });
 
 test('every order is shipped once while instances are deployed, added and killed', async ({
   onTestFinished,
 }) => {
-  const basePort = await freeBasePort([0, 1, 2]);
+  install('service');
+  const basePort = await freeBasePort([0, 1, 2, 3]);
   const QUOIN_JOIN = [0, 1, 2].map((index) => `127.0.0.1:${basePort + index}`).join();
   const startHolder = (index: number): Promise<Instance> =>
-    startInstance({ QUOIN_JOIN, QUOIN_ID: `n${index + 1}`, QUOIN_PORT: String(basePort + index) });
+    startInstance({
+      QUOIN_JOIN,
+      QUOIN_ID: `n${index + 1}`,
+      QUOIN_PORT: String(basePort + index),
+      DASHBOARD_PORT: String(index === 0 ? basePort + 3 : 0),
+    });
   const instances = await Promise.all([0, 1, 2].map(startHolder));
   // Without instances the customer stops, also after a failure.
   onTestFinished(() => void instances.splice(0));
   const read = async <Answer>(url: string, cookie?: string): Promise<Answer> =>
     (await (await send(url, 'GET', undefined, cookie)).json()) as Answer;
   const listMembers = async (): Promise<string[]> => {
-    const { nodes } = await read<{ nodes: { id: string }[] }>(`${instances[0]!.dashboard}/v1/nodes`);
+    const { nodes } = await read<{ nodes: { id: string }[] }>(`http://127.0.0.1:${basePort + 3}/v1/nodes`);
     return nodes.map(({ id }) => id);
   };
   const cookie = await waitFor('a login', TIMEOUT_MS, async () => {

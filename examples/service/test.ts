@@ -1,13 +1,14 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, beforeEach, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
+import type { FastifyInstance } from 'fastify';
 import { createTestStore } from 'quoin/testing';
 import { buckets, createApp } from './app.js';
 
 const store = await createTestStore({ buckets });
-const settings = { store, url: store.url, secret: 'a secret of the tests, and long enough' };
-let one;
-let other;
+const settings = { store, secret: 'a secret of the tests, and long enough' };
+let one: FastifyInstance;
+let other: FastifyInstance;
 
 beforeEach(async () => {
   await store.reset();
@@ -16,15 +17,15 @@ beforeEach(async () => {
 afterEach(() => Promise.all([one.close(), other.close()]));
 after(() => store.stop());
 
-async function logIn(user) {
+async function logIn(user: string) {
   const { cookies } = await one.inject({ method: 'POST', url: '/login', body: { user } });
   return { sessionId: cookies[0].value };
 }
 
-const order = (app, id, cookies) =>
+const order = (app: FastifyInstance, id: string, cookies: Record<string, string>) =>
   app.inject({ method: 'PUT', url: `/orders/${id}`, body: { item: 'tea' }, cookies });
 
-async function untilStatus(app, expected) {
+async function untilStatus(app: FastifyInstance, expected: object) {
   for (let attempt = 0; attempt < 2000; attempt++) {
     if ((await app.inject('/status')).body === JSON.stringify(expected)) return;
     await delay(50);

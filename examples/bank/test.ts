@@ -1,0 +1,36 @@
+import assert from 'node:assert/strict';
+import { after, beforeEach, test } from 'node:test';
+import { createTestStore } from 'quoin/testing';
+import { Bank } from './bank.js';
+
+const store = await createTestStore();
+const bank = new Bank(store);
+beforeEach(() => store.reset());
+after(() => store.close());
+
+async function countSuccesses(times: number, call: () => Promise<unknown>): Promise<number> {
+  const outcomes = await Promise.allSettled(Array.from({ length: times }, call));
+  return outcomes.filter(({ status }) => status === 'fulfilled').length;
+}
+
+test('an address gets one account', async () => {
+  assert.equal(await countSuccesses(10, () => bank.openAccount('ada@example.com', 0)), 1);
+});
+
+test('concurrent transfers never overdraw an account, and each is in the ledger', async () => {
+  const ada = await bank.openAccount('ada@example.com', 100);
+  const bob = await bank.openAccount('bob@example.com', 0);
+  assert.equal(await countSuccesses(30, () => bank.transfer(ada.id, bob.id, 10)), 10);
+  assert.equal((await bank.findByEmail(bob.email))?.cents, 100);
+  assert.equal(await bank.countTransfers(), 10);
+});
+
+test('a look-up succeeds while the address changes', async () => {
+  const { id } = await bank.openAccount('0@example.com', 0);
+  for (let round = 0; round < 20; round++) {
+    const changing = bank.changeEmail(id, `${round + 1}@example.com`);
+    while ((await bank.findByEmail(`${round}@example.com`)) !== undefined);
+    await changing;
+  }
+  assert.equal((await bank.findByEmail('20@example.com'))?.id, id);
+});

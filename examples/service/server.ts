@@ -1,0 +1,40 @@
+/** One instance of the shop, with a Quoin node inside. README.md lists the settings. */
+import { once } from 'node:events';
+import { open, type Store, startNode } from 'quoin';
+import { buckets, createApp } from './app.js';
+
+/** How long a stop waits for requests in progress. */
+const GRACE_MS = 2000;
+
+const { QUOIN_ID: id, QUOIN_JOIN: join, QUOIN_PORT: peerPort = 0, HOST: host = '127.0.0.1' } = process.env;
+const {
+  DATA_DIR: dataDir = `.quoin/${id ?? 'single'}`,
+  PORT: port = 3000,
+  DASHBOARD_PORT: httpPort = 0,
+} = process.env;
+const { SESSION_SECRET: secret = 'for trying out only, never in production' } = process.env;
+
+async function openStore(): Promise<Store> {
+  const listen = { resp: `${host}:0`, http: `${host}:${httpPort}`, grpc: `${host}:${peerPort}` };
+  const options = { listen, cluster: { join: join?.split(',') }, buckets };
+  if (id !== undefined || join === undefined) return await open(dataDir, { ...options, node: { id } });
+  // A fixed few instances of a cluster have an id and hold the data. All others only coordinate, and may be killed at any time.
+  const node = await startNode({ ...options, node: { roles: ['coordinator'] } });
+  await node.ready();
+  return node;
+}
+
+await using store = await openStore();
+const app = await createApp({ store, secret, logger: { level: 'warn' } });
+try {
+  const address = await app.listen({ host, port: Number(port) });
+  const signals = [once(process, 'SIGTERM'), once(process, 'SIGINT')];
+  console.log(JSON.stringify({ id: id ?? null, address, redis: store.url }));
+  await Promise.race(signals);
+} finally {
+  // Fastify closes only the connections that are idle now. The others would stay for their keep-alive time of 72 s.
+  setInterval(() => app.server.closeIdleConnections(), 20).unref();
+  setTimeout(() => app.server.closeAllConnections(), GRACE_MS).unref();
+  // The application finishes its requests and jobs while the store still answers.
+  await app.close();
+}
