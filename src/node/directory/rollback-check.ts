@@ -30,6 +30,7 @@ import type { PeerHub } from '../../peers/peer-hub.js';
 import type { LastEntry, NodeId, OtherLog } from '../../protocol/log-core.js';
 import type { MemberId } from '../../replication/log/leadership/member-ids.js';
 import { toGroupId } from '../../replication/log/log-protocol.js';
+import { hasReplacedIncarnation } from '../../topology/chord/ring-history.js';
 import { isKnownStart, type Starts } from './starts.js';
 
 /** How long a node waits for peers that neither respond nor refuse the connection, in election timeouts. */
@@ -210,8 +211,10 @@ export class RollbackCheck {
   #renewedSince({ knownIncarnation, map }: Hello): string | undefined {
     const { self } = this.#options;
     if (knownIncarnation === '' || knownIncarnation === self.incarnation || map === '') return undefined;
-    if (decodeMap(Buffer.from(map, 'utf8')).epoch <= (this.#options.known.current?.epoch ?? 0))
-      return undefined;
+    const { current } = this.#options.known;
+    if (decodeMap(Buffer.from(map, 'utf8')).epoch <= (current?.epoch ?? 0)) return undefined;
+    // The parts of a partitioned ring change their maps separately, so a map with a greater epoch may still name a former directory.
+    if (current?.history !== undefined && hasReplacedIncarnation(current, knownIncarnation)) return undefined;
     return 'this node has come back with another data directory since it ran in this one';
   }
 

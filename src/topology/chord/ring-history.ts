@@ -264,6 +264,13 @@ export function listOverruled(map: ClusterMap): readonly OverruledChange[] {
   return getHistory(map).overruled ?? [];
 }
 
+/** Returns whether a change that some nodes may not know yet has replaced this data directory of a node. */
+export function hasReplacedIncarnation(map: ClusterMap, incarnation: string): boolean {
+  return getHistory(map).changes.some(
+    ({ change }) => change.change === 'renew-node' && change.replaces === incarnation,
+  );
+}
+
 /** Versions of users that have not been folded yet. */
 export function listUnfoldedUserVersions(map: ClusterMap): readonly MadeVersion[] {
   return listUserVersions(getHistory(map).changes);

@@ -5,12 +5,14 @@
 import { describe, expect, test } from 'vitest';
 import { firstMap } from '../../../src/cluster/formation.js';
 import type { NodeDescription } from '../../../src/cluster/map.js';
+import { encodeMap } from '../../../src/cluster/map-codec.js';
 import { RollbackCheck } from '../../../src/node/directory/rollback-check.js';
 import { Starts } from '../../../src/node/directory/starts.js';
 import type { Node } from '../../../src/node/node.js';
 import type { Hello } from '../../../src/peers/hello.js';
 import type { OtherLog } from '../../../src/protocol/log-core.js';
 import { SeenRaftPromises } from '../../../src/replication/log/leadership/seen-promises.js';
+import { firstRingMap, withChange } from '../../../src/topology/chord/ring-history.js';
 import { manualEnv } from '../../support/fakes/manual-env.js';
 import {
   DEFAULT_BUCKET,
@@ -192,7 +194,7 @@ describe('what others say of a node', () => {
   }
 
   /** A node whose log of group 1 ends with this entry of term 3. */
-  function fixture(lastIndex: number, { copied = false, lostPower = false } = {}) {
+  function fixture(lastIndex: number, { copied = false, lostPower = false, map = MAP } = {}) {
     const { disk, random } = manualEnv('continuity');
     let boots = 1;
     Object.assign(disk, { bootId: () => String(boots) });
@@ -219,7 +221,7 @@ describe('what others say of a node', () => {
       self: MAP.nodes[0]!,
       starts,
       electionTimeoutMs: 100,
-      known: { current: MAP },
+      known: { current: map },
       logs: { replicas: () => [replica] },
       eventual: { highestVersion: 0, isFilling: false, observe: (version) => heard.push({ version }) },
       peers: { introduce: () => {} },
@@ -241,6 +243,22 @@ describe('what others say of a node', () => {
       ...changes,
     };
   }
+
+  test('does not stop a node of a ring whose new directory the other side of a partition has missed', () => {
+    const node = nodeOf('n1');
+    const before = firstRingMap({ ...MAP, nodes: [{ ...node, incarnation: 'former' }, nodeOf('n2')] });
+    const { map } = withChange(
+      before,
+      { id: 'renewal', change: { change: 'renew-node', node, replaces: 'former' } },
+      false,
+    );
+    const { continuity } = fixture(7, { map });
+    const forked = encodeMap({ ...before, epoch: map.epoch + 1 }).toString();
+    const receive = (knownIncarnation: string) =>
+      continuity.receive(hello({ map: forked, knownIncarnation }), true);
+    expect(receive('former')).toBeUndefined();
+    expect(receive('later')).toMatchObject({ code: 'LOST_DISK' });
+  });
 
   test('counts when it comes from the process that speaks for a peer, and from no other', () => {
     const { continuity, starts } = fixture(6);
