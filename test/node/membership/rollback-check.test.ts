@@ -249,7 +249,7 @@ describe('what others say of a node', () => {
     const before = firstRingMap({ ...MAP, nodes: [{ ...node, incarnation: 'former' }, nodeOf('n2')] });
     const { map } = withChange(
       before,
-      { id: 'renewal', change: { change: 'renew-node', node, replaces: 'former' } },
+      { id: 'renewal', by: 'n2', change: { change: 'renew-node', node, replaces: 'former' } },
       false,
     );
     const { continuity } = fixture(7, { map });
