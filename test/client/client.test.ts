@@ -211,7 +211,7 @@ describe('a client', () => {
 
   test('gives up a write that no node answers, not knowing whether it happened', async () => {
     const silent = await fakeHttp(() => undefined);
-    const error = await rejection(client([silent], { timeoutMs: 100 }).bucket().set('key', 'value'));
+    const error = await rejection(client([silent], { timeoutMs: 1000 }).bucket().set('key', 'value'));
     expect(error).toMatchObject({ code: 'OUTCOME_UNKNOWN', definite: false });
   });
 

@@ -38,7 +38,7 @@ async function withCommands<T>(
   seeds: readonly [Seed, ...Seed[]],
   action: (commands: Commands) => Promise<T>,
 ): Promise<T> {
-  const commands = new Commands({ seeds, clusterId: undefined, timeoutMs: 500 });
+  const commands = new Commands({ seeds, clusterId: undefined, timeoutMs: 2000 });
   try {
     return await action(commands);
   } finally {

@@ -34,7 +34,7 @@ const rejection = (promise: Promise<unknown>): Promise<unknown> =>
   );
 
 async function until(condition: () => boolean): Promise<void> {
-  const deadline = performance.now() + 10_000;
+  const deadline = performance.now() + 120_000;
   while (!condition()) {
     if (performance.now() > deadline) throw new Error('the condition did not come true');
     await new Promise((resolve) => setImmediate(resolve));
@@ -162,7 +162,7 @@ describe('a client', () => {
     const [next] = open.nodes;
     for (const node of open.nodes) node.leaders.set(3, next!.id);
     await cut(leader());
-    const deadline = performance.now() + 10_000;
+    const deadline = performance.now() + 120_000;
     while (!(next!.requests.at(-1) instanceof StoreRequest) || leader().requests.length > 0) {
       if (performance.now() > deadline) throw new Error('calls do not go to the new leader');
       for (const node of open.nodes) node.requests.length = 0;

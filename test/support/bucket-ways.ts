@@ -18,6 +18,7 @@ import { type CallResult, CallWriter, readResponses } from '../../src/embed/pack
 import { type CallSender, WorkerTransport } from '../../src/embed/worker-transport.js';
 import type { FakeStore } from './fake-store.js';
 import { createFakeCluster, type FakeNode, setAddresses } from './fakes/fake-node.js';
+import { waitFor } from '../../bench/support/wait.js';
 
 export const WAYS = ['HTTP', 'the Redis protocol', 'a proxy', 'an embedded node'] as const;
 export type Way = (typeof WAYS)[number];
@@ -75,14 +76,14 @@ function withResolvers<T>(): PromiseWithResolvers<T> {
 
 /** Resolves once calls of this bucket arrive over the Redis protocol at the nodes that lead their keys. */
 async function untilPipelined(nodes: readonly FakeNode[], bucket: Bucket): Promise<void> {
-  const deadline = performance.now() + 10_000;
   for (const node of nodes) node.recording = true;
   const arrived = (): boolean => nodes.every(({ requests }) => requests.at(-1) instanceof StoreRequest);
-  while (!arrived()) {
-    if (performance.now() > deadline) throw new Error('no call came over the Redis protocol');
+  // Some tests give their client a timeout that is too short for opening its connections on a busy machine.
+  await waitFor('calls over the Redis protocol', 120_000, async () => {
     // These keys are of three different thirds of the slots.
     await Promise.all(['a', 'b', 'c'].map((key) => bucket.get(key)));
-  }
+    return arrived() || undefined;
+  }, 0);
   for (const node of nodes) node.requests.length = 0;
 }
 

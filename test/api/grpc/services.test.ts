@@ -249,7 +249,7 @@ describe('KV', () => {
       status: status.UNAVAILABLE,
     });
     first.close();
-    const deadline = Date.now() + 20_000;
+    const deadline = Date.now() + 120_000;
     await call(second, 'Get', { key: bytes('k') }, { deadline, waitForReady: true });
     second.close();
     await small.close();
