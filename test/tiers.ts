@@ -15,38 +15,50 @@ const FULL_FOLDERS = ['test/process/', 'test/sim/'];
 const FULL_IMPORTS = /\/support\/(nodes\/nodes|effort)\.js/;
 
 const QUICK_FILES = [
-  'test/node/node.test.ts',
   'test/process/faults/client-failover.test.ts',
   'test/process/operating/restart.test.ts',
   'test/process/data/keys-together.test.ts',
   'test/process/data/watch.test.ts',
 ];
 
-/** In-process files that take too much processor time for the quick tier. */
+/** In-process files that take more than about four seconds of processor time. */
 const LONG_FILES = [
-  'test/replication/log/retention.test.ts',
-  'test/replication/log/transfer/snapshot.test.ts',
+  'test/api/auth/configured-users.test.ts',
+  'test/api/eventual-servers.test.ts',
+  'test/api/grpc/services.test.ts',
+  'test/api/http/data-routes.test.ts',
+  'test/api/resp/access.test.ts',
   'test/api/resp/connection.test.ts',
   'test/api/revoked-rights.test.ts',
-  'test/replication/quorum/eventual-retention.test.ts',
-  'test/engine/lmdb.test.ts',
-  'test/api/eventual-servers.test.ts',
-  'test/engine/engine-host.test.ts',
-  'test/engine/sequential-store.test.ts',
+  'test/base/linear-work.test.ts',
   'test/bench/compare.test.ts',
-  'test/api/resp/access.test.ts',
-  'test/node/migration/slot-migration.test.ts',
-  'test/node/membership/reconfiguration.test.ts',
-  'test/protocol/swim/scale.test.ts',
-  'test/node/side-by-side.test.ts',
-  'test/node/scripts.test.ts',
-  'test/node/large-collections.test.ts',
-  'test/services/watch-continuity.test.ts',
-  'test/services/rebalancing.test.ts',
-  'test/node/topologies/ring-splits.test.ts',
-  'test/node/membership/reused-ids.test.ts',
-  'test/node/membership/growing.test.ts',
+  'test/cli/users.test.ts',
+  'test/client/bucket-methods.test.ts',
+  'test/client/collections.test.ts',
+  'test/engine/engine-host.test.ts',
+  'test/engine/killed-writer.test.ts',
+  'test/engine/persistent-memory-engine.test.ts',
+  'test/engine/rebuild-stores.test.ts',
+  'test/levels/records.test.ts',
+  'test/levels/replay.test.ts',
+  'test/lua/hostile.test.ts',
+  'test/lua/level-1.test.ts',
+  'test/lua/timed-runs.test.ts',
   'test/protocol/anti-entropy/anti-entropy.test.ts',
+  'test/protocol/anti-entropy/removals.test.ts',
+  'test/protocol/mencius/core.test.ts',
+  'test/protocol/mencius/mutations.test.ts',
+  'test/protocol/swim/network.test.ts',
+  'test/protocol/swim/scale.test.ts',
+  'test/replication/log/lost-states.test.ts',
+  'test/replication/log/mencius.test.ts',
+  'test/replication/log/retention.test.ts',
+  'test/replication/quorum/eventual-retention.test.ts',
+  'test/store/retention.test.ts',
+  'test/store/slot-migration.test.ts',
+  'test/store/slot-stream.test.ts',
+  'test/store/state-machine.test.ts',
+  'test/types/large-collections.test.ts',
 ];
 
 /** Files that keep two processors busy and let no call fail or wait long while a node is down. Each gets the processors of three files. */
@@ -93,7 +105,7 @@ export function chooseProject(path: string, source: string): ProjectName {
 function rankStart(path: string, source: string): number {
   if (source.includes('/shared-cluster.js')) return 3;
   if (STARTS_EARLY.test(path)) return 0;
-  return LISTED_FILES.includes(path) ? 1 : 2;
+  return FULL_IMPORTS.test(source) || LISTED_FILES.includes(path) ? 1 : 2;
 }
 
 export const TEST_FILES = listFiles('test').map((path) => {

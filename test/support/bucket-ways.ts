@@ -2,6 +2,8 @@
  * The transports to a bucket, each over the same three fake nodes: HTTP only, the Redis protocol, a proxy, and an embedded node.
  * A handle's guarantees hold for all of them (`test/client/conformance.test.ts`).
  */
+
+import { waitFor } from '../../bench/support/wait.js';
 import { startHttpServer } from '../../src/api/http/index.js';
 import { startRespServer } from '../../src/api/resp/server.js';
 import { StoreRequest } from '../../src/api/resp/session/pending.js';
@@ -18,7 +20,6 @@ import { type CallResult, CallWriter, readResponses } from '../../src/embed/pack
 import { type CallSender, WorkerTransport } from '../../src/embed/worker-transport.js';
 import type { FakeStore } from './fake-store.js';
 import { createFakeCluster, type FakeNode, setAddresses } from './fakes/fake-node.js';
-import { waitFor } from '../../bench/support/wait.js';
 
 export const WAYS = ['HTTP', 'the Redis protocol', 'a proxy', 'an embedded node'] as const;
 export type Way = (typeof WAYS)[number];
@@ -79,11 +80,16 @@ async function untilPipelined(nodes: readonly FakeNode[], bucket: Bucket): Promi
   for (const node of nodes) node.recording = true;
   const arrived = (): boolean => nodes.every(({ requests }) => requests.at(-1) instanceof StoreRequest);
   // Some tests give their client a timeout that is too short for opening its connections on a busy machine.
-  await waitFor('calls over the Redis protocol', 120_000, async () => {
-    // These keys are of three different thirds of the slots.
-    await Promise.all(['a', 'b', 'c'].map((key) => bucket.get(key)));
-    return arrived() || undefined;
-  }, 0);
+  await waitFor(
+    'calls over the Redis protocol',
+    120_000,
+    async () => {
+      // These keys are of three different thirds of the slots.
+      await Promise.all(['a', 'b', 'c'].map((key) => bucket.get(key)));
+      return arrived() || undefined;
+    },
+    0,
+  );
   for (const node of nodes) node.requests.length = 0;
 }
 
