@@ -21,7 +21,7 @@ const QUICK_FILES = [
   'test/process/data/watch.test.ts',
 ];
 
-/** In-process files that take more than about four seconds of processor time. */
+/** In-process files that take more than about five seconds of processor time. */
 const LONG_FILES = [
   'test/api/auth/configured-users.test.ts',
   'test/api/eventual-servers.test.ts',

@@ -1,6 +1,9 @@
 import { execFileSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('protoc');
 
 test('the descriptors in the source are those of the .proto files', () => {
   expect(
