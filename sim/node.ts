@@ -87,6 +87,7 @@ function linearizableBucket({ swarm }: NodeStart, name: string): BucketSpecifica
     engine: swarm.engine,
     ttlMs: 0,
     keys: swarm.keysTogether ? 'together' : 'spread',
+    ...(swarm.awaitsReplica ? { primary: { acks: 1 } } : {}),
   };
 }
 

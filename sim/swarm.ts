@@ -47,6 +47,8 @@ export interface Swarm {
   /** Replication of the buckets whose reads see every acknowledged write. Writes to a bucket with a primary wait for one replica. */
   readonly replication: 'raft' | 'primary' | 'mencius';
   readonly engine: BucketEngine;
+  /** Sets `acks: 1` in a static store, where a shard of two otherwise makes the primaries acknowledge alone. */
+  readonly awaitsReplica: boolean;
   /** The keys of the bucket `default` live together. */
   readonly keysTogether: boolean;
   /** Replication of a second linearizable bucket, which has its own clients; '': there is none. */

@@ -53,6 +53,13 @@ const LOG_CLIENTS = [
   'multi-write scripts',
 ] as const;
 const DISK_LOSSES = ['wiped disk', 'flipped bits', 'outdated disks', 'damaged logs'] as const;
+/** These lose a write that only its primary has. */
+export const PRIMARY_LOSSES = [
+  ...DISK_LOSSES,
+  'damaged stores',
+  'deferred sync',
+  'ordered failovers',
+] as const;
 const MAP_CHANGES = ['slot migrations', 'member changes', 'replica changes', 'replaced nodes'] as const;
 
 type Conflict = readonly [some: readonly SwitchName[], others: readonly SwitchName[], reason: string];

@@ -11,7 +11,14 @@ import { DEFAULT_ENGINE } from '../../src/engine/engines.js';
 import type { SeededRandom } from '../env/random.js';
 import type { Focus, Swarm } from '../swarm.js';
 import { drawSwarm, withClockDriftAllowance } from './base.js';
-import { findConflict, findExclusion, type Setup, type SwitchName, withNeeded } from './conflicts.js';
+import {
+  findConflict,
+  findExclusion,
+  PRIMARY_LOSSES,
+  type Setup,
+  type SwitchName,
+  withNeeded,
+} from './conflicts.js';
 import { FAULTS } from './faults.js';
 import { FEATURES } from './features.js';
 import type { Switch } from './switch.js';
@@ -51,7 +58,13 @@ function applySettings(swarm: Swarm, settings: readonly Focus[]): Swarm {
 
 /** Returns the settings that follow from the topology and the switches. */
 function deriveSettings({ topology }: Setup, switches: readonly SwitchName[]): Focus {
-  if (topology === 'static') return { topology, replication: 'primary', keysTogether: false };
+  if (topology === 'static')
+    return {
+      topology,
+      replication: 'primary',
+      keysTogether: false,
+      awaitsReplica: PRIMARY_LOSSES.some((name) => switches.includes(name)),
+    };
   if (topology === 'chord')
     return {
       topology,
