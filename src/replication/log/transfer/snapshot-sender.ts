@@ -21,7 +21,7 @@ import {
 
 const RESEND_MS = 1000;
 const GIVE_UP_MS = 15_000;
-/** A member that asks for a snapshot after a silence of this length has forgotten this one. */
+/** A member that is silent for this long may have restarted, and forgotten this snapshot. */
 const UNHEARD_MS = 2000;
 
 /** The replica whose state is sent. */
@@ -86,6 +86,11 @@ export class SnapshotSender {
       this.#lastSentMs = nowMs;
       this.#lastHeardMs = nowMs;
       return;
+    }
+    if (this.isUnheard(nowMs)) {
+      // A member that has restarted with its old state does not ask for a snapshot, so it must get the metadata again.
+      this.#isAcknowledged = false;
+      this.#fetched = undefined;
     }
     if (nowMs - this.#lastHeardMs > GIVE_UP_MS) this.state = 'failed';
     else if (this.#isAcknowledged) this.#end();

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../../sim/env/random.js';
 import { changeLimits } from '../../../../sim/limits.js';
-import { encode } from '../../../../src/base/encoding/codec.js';
+import { decode, encode } from '../../../../src/base/encoding/codec.js';
 import { SLOT_COUNT } from '../../../../src/base/slots.js';
 import { MESSAGE } from '../../../../src/peers/frame.js';
 import { decodeSlotChunk } from '../../../../src/replication/log/transfer/slot-transfer-codec.js';
@@ -286,6 +286,24 @@ describe('a follower that is behind the log', () => {
     expect(read.outcomes).toEqual([{ refused: 'not-leader' }, { refused: 'not-leader' }]);
     world.filter = () => true;
     world.agree();
+  });
+
+  test('gets the same snapshot again after a restart with its old state, before the leader gives up', () => {
+    const world = new ReplicaWorld({ seed: 'old state' });
+    const follower = laggard(world);
+    const snapshotIds = new Set<number>();
+    let isAcknowledged = false;
+    world.seen = ({ kind, body }) => {
+      if (kind === MESSAGE.snapshot) snapshotIds.add(decode(SNAPSHOT_MESSAGE, body).snapshotId);
+      isAcknowledged ||= kind === MESSAGE.snapshotAcknowledgement;
+    };
+    follower.start();
+    world.until('the metadata is acknowledged', () => isAcknowledged);
+    follower.crash();
+    follower.start();
+    expect(follower.replica.stateMissing).toBe(false);
+    world.agree();
+    expect(snapshotIds.size).toBe(1);
   });
 
   test('survives a crash at any point of it', () => {
