@@ -557,7 +557,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'compacts-beyond-checkpoint',
     sentence: 'The log is dropped as far as it was applied, not only as far as a checkpoint is durable.',
-    checker: 'start',
+    checker: 'availability',
     focus: SNAPSHOTS,
     firstSeed: 9,
     steps: 30_000,

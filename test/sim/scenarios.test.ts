@@ -1,4 +1,4 @@
-/** Scripted runs in which the nodes do what is documented, and which the checkers must therefore accept. */
+/** Scripted runs of faults that seeds have found, in the nodes or in the checkers. */
 import { expect, it, onTestFinished } from 'vitest';
 import { IDLE } from '../../sim/mutations/focus.js';
 import { findLeader, isolate, reach, restartAll, wait } from '../../sim/mutations/scenarios.js';
@@ -67,6 +67,9 @@ it(
         for (const node of cluster.nodes) cluster.kill(node, 'keep');
         cluster.rot(primary, undefined);
         cluster.fabric.healAll();
+        // The replicas must not elect one of themselves, which would drop the replaced entries.
+        const replicas = cluster.nodes.filter((node) => node !== primary);
+        for (const from of replicas) for (const to of replicas) cluster.fabric.block(from.index, to.index);
         for (const node of cluster.nodes) cluster.start(node);
         await reach(until, 'a replaced entry', () => isReplaced(cluster) && primary.state === 'running');
       },

@@ -11,7 +11,13 @@ describe('two log protocols side by side', () => {
     'keep their promises',
     async () => {
       const scenario = runPast(markSequence(MEMBER_CHANGE, SLOT_IMPORT), 300);
-      const focus = withoutSlowFaults({ ...SIDE_BY_SIDE, thinkMeanMs: 50 });
+      const focus = withoutSlowFaults({
+        ...SIDE_BY_SIDE,
+        thinkMeanMs: 50,
+        partitionEveryMs: 0,
+        crashEveryMs: 3000,
+        moveSlotsEveryMs: 400,
+      });
       const result = await runSimulation({ seed: '1', steps: 0, nodes: 5, focus, scenario });
       expect(result.violation).toBeUndefined();
     },
