@@ -1,117 +1,54 @@
 /**
- * Takes the pictures of `docs/images` that show the dashboard: `npm run build && npx tsx scripts/dashboard-pictures.ts`. The page
- * is the real one, in a real browser; it shows an example cluster and needs no node. With `--review FOLDER` it takes more of them
- * there, for a look at all states.
+ * Takes the manual's pictures of the dashboard, of a real cluster under load: `npm run build && npx tsx scripts/dashboard-pictures.ts`.
+ * It needs a quiet machine for two minutes. The captions name the load and the machine.
  */
-import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { BrowserContextOptions, Page, Route } from 'playwright-core';
-import { ROOT } from '../bench/support/checkout.js';
-import { answerAboutData } from '../test/support/fakes/example-data.js';
-import {
-  type ExampleOptions,
-  exampleOverview,
-  exampleRates,
-} from '../test/support/fakes/example-overview.js';
+import { setTimeout as delay } from 'node:timers/promises';
+import { QUOIN, ROOT } from '../bench/support/checkout.js';
+import { startProcess } from '../bench/support/processes.js';
+import { parsePort, QuoinCluster } from '../bench/support/quoin-cluster.js';
+import { installPackages, PACKAGES_FOLDER } from '../bench/support/redis-packages.js';
 import { launchBrowser } from '../test/support/processes/browser.js';
 
-const PAGE = readFileSync(join(ROOT, 'dist/src/dashboard/page.html'));
-/** Only the browser knows this address: all requests are answered here. */
-const ADDRESS = 'http://10.0.0.1:8001/';
-const DESKTOP = { width: 1200, height: 800 };
-const PHONE = { width: 390, height: 844 };
-const QUEUE = '#/keys/default?prefix=bull:mail:';
+const LOAD = ['--rate', '2000', '--read-ratio', '0.8', '--duration', '3m'];
+const LOAD_MS = 90_000;
+const ADD_JOBS = `
+  import { Queue } from 'bullmq';
+  const queue = new Queue('mail', { connection: { host: '127.0.0.1', port: Number(process.argv[1]) } });
+  for (let order = 1; order <= 6; order++) await queue.add('receipt', { order }, { attempts: 3, delay: order > 4 ? 60_000 : 0 });
+  await queue.close();`;
 
-interface Picture extends Partial<ExampleOptions> {
-  readonly name: string;
-  readonly fragment?: string;
-  readonly isDark?: boolean;
-  readonly size?: { readonly width: number; readonly height: number };
-  /** What the node answers instead. */
-  readonly status?: number;
-  readonly act?: (page: Page) => Promise<unknown>;
-}
-
-const openKey =
-  (name: string) =>
-  async (page: Page): Promise<void> => {
-    await page.getByRole('button', { name, exact: true }).click();
-    await page.locator('.editor :is(table, textarea)').first().waitFor();
-  };
-
-const PICTURES: readonly Picture[] = [
-  { name: 'dashboard' },
-  { name: 'dashboard-keys', fragment: QUEUE, act: openKey('1042'), isDark: true },
-];
-
-const REVIEWED: readonly Picture[] = [
-  { name: 'dark', isDark: true },
-  { name: 'phone', size: PHONE },
-  { name: 'phone-dark-down', size: PHONE, isDark: true, down: ['n3'] },
-  { name: 'phone-nodes', size: PHONE, fragment: '#/nodes' },
-  { name: 'phone-keys', size: PHONE, fragment: QUEUE },
-  { name: 'phone-key', size: PHONE, fragment: QUEUE, act: openKey('1042') },
-  { name: 'moving', movingSlots: 420 },
-  { name: 'two-down', down: ['n2', 'n3'] },
-  { name: 'nodes', fragment: '#/nodes', down: ['n4'] },
-  { name: 'buckets', fragment: '#/buckets' },
-  { name: 'keys', fragment: QUEUE },
-  { name: 'key', fragment: QUEUE, act: openKey('1042') },
-  { name: 'console', fragment: '#/console' },
-  { name: 'slow-log', fragment: '#/slowlog' },
-  { name: 'many', nodes: 128, down: ['n40', 'n41'] },
-  { name: 'many-nodes', nodes: 128, down: ['n40'], fragment: '#/nodes' },
-  { name: 'many-phone', nodes: 128, size: PHONE },
-  { name: 'login', status: 401 },
-  { name: 'refused', status: 503 },
-  { name: 'not-reachable', act: stopAnswering },
-];
-
-async function stopAnswering(page: Page): Promise<void> {
-  await page.route('**/v1/**', (route) => route.abort());
-  await page.getByText('does not answer', { exact: false }).first().waitFor();
-}
-
-async function answer(route: Route, picture: Picture): Promise<void> {
-  const { pathname } = new URL(route.request().url());
-  const options = { nodes: 5, ...picture };
-  const json = (value: object): Promise<void> => route.fulfill({ json: value });
-  if (pathname === '/') await route.fulfill({ contentType: 'text/html', body: PAGE });
-  else if (picture.status !== undefined)
-    await route.fulfill({ status: picture.status, json: { detail: 'the node is starting' } });
-  else if (pathname === '/v1/cluster/status') await json(exampleOverview(options));
-  else if (pathname === '/v1/cluster/rates') await json(exampleRates(options, Date.now()));
-  else await json(answerAboutData(route.request().url(), route.request().postDataJSON()));
-}
-
-async function take(folder: string, pictures: readonly Picture[]): Promise<void> {
-  mkdirSync(folder, { recursive: true });
+async function takePictures(cluster: QuoinCluster): Promise<void> {
+  const { resp, http } = cluster.node('n1');
+  const jobs = await startProcess(
+    process.execPath,
+    ['--input-type=module', '-e', ADD_JOBS, String(parsePort(resp))],
+    { directory: PACKAGES_FOLDER },
+  );
+  if ((await jobs.exited) !== 0) throw new Error(jobs.output());
   const browser = await launchBrowser();
   try {
-    for (const picture of pictures) {
-      const { name, fragment = '', isDark = false, size = DESKTOP, act } = picture;
-      const options: BrowserContextOptions = {
-        viewport: size,
-        colorScheme: isDark ? 'dark' : 'light',
-        locale: 'en-GB',
-        timezoneId: 'UTC',
-      };
-      const context = await browser.newContext(options);
-      const page = await context.newPage();
-      await page.route('**/*', (route) => answer(route, picture));
-      await page.goto(ADDRESS + fragment);
-      await page.locator('main .card, main .notice').first().waitFor();
-      await act?.(page);
-      // Charts are drawn in the next frame.
-      await page.evaluate(() => new Promise((resolve) => setTimeout(resolve, 300)));
-      await page.screenshot({ path: join(folder, `${name}.png`) });
-      await context.close();
-    }
+    const page = await browser.newPage({
+      viewport: { width: 1200, height: 800 },
+      locale: 'en-GB',
+      timezoneId: 'UTC',
+      colorScheme: 'dark',
+    });
+    await page.goto(`http://${http}/#/keys/default?prefix=bull:mail:`);
+    await page.getByRole('button', { name: '3', exact: true }).click();
+    await page.locator('.editor table').first().waitFor();
+    await page.screenshot({ path: join(ROOT, 'docs/images/dashboard-keys.png') });
+
+    await page.emulateMedia({ colorScheme: 'light' });
+    await page.goto(`http://${http}/`);
+    const load = await startProcess(process.execPath, [QUOIN, 'bench', '--url', `redis://${resp}`, ...LOAD]);
+    await delay(LOAD_MS);
+    await page.screenshot({ path: join(ROOT, 'docs/images/dashboard.png') }).finally(() => load.stop());
   } finally {
     await browser.close();
   }
 }
 
-const [flag, folder] = process.argv.slice(2);
-if (flag === '--review' && folder !== undefined) await take(folder, [...PICTURES, ...REVIEWED]);
-else await take(join(ROOT, 'docs', 'images'), PICTURES);
+await installPackages();
+const cluster = await QuoinCluster.start();
+await takePictures(cluster).finally(() => cluster.stop());

@@ -24,7 +24,9 @@ function formatTimes(modules: readonly TestModule[]): string {
 
 function formatMissingTools(modules: readonly TestModule[]): string {
   // An error loses its class on the way from the worker, but keeps its fields.
-  const errors = modules.flatMap((module) => module.errors()).filter(({ name }) => name === MissingToolsError.name);
+  const errors = modules
+    .flatMap((module) => module.errors())
+    .filter(({ name }) => name === MissingToolsError.name);
   if (errors.length === 0) return '';
   const tools = new Set(errors.flatMap((error) => error.tools as readonly ToolName[]));
   const { message } = new MissingToolsError([...tools].sort());
