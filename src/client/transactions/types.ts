@@ -50,7 +50,7 @@ export interface JsonTransaction<Input, Output = Input> {
 }
 
 /** The handle that `Bucket.transaction` passes to its callback. */
-export interface Transaction extends JsonTransaction<Bytes, Buffer> {}
+export type Transaction = JsonTransaction<Bytes, Buffer>;
 
 /** The writes of a `HashHandle`. */
 export interface TransactionHash<Input = Bytes> {

@@ -35,6 +35,7 @@ function createNode() {
   };
   const machine = createStateMachine({ group: TARGET, slots: [], ...shared });
   return {
+    // eslint-disable-next-line no-restricted-syntax -- The importer uses only this small part of a replica and its host.
     importer: new SlotImporter({ group: TARGET, isReady: true, machine, host } as unknown as SlotReplica),
     countRequests: () => sendMessage.mock.calls.filter(([, kind]) => kind === MESSAGE.slotRequest).length,
     createSource: () => {
