@@ -57,7 +57,7 @@ const EQUIVALENTS: readonly (readonly [ours: string, theirs: string])[] = [
 
 /** Rights that every user has, and rights to what the Redis protocol does not offer. */
 const WITHOUT_EQUIVALENT =
-  /^(client\|(errors|node|quorum)|quoin\.(backup|supervisor|(bucket|cluster)(\|.*)?))$/;
+  /^(client\|(errors|node|quorum)|sentinel(\|.*)?|quoin\.(backup|supervisor|(bucket|cluster)(\|.*)?))$/;
 
 interface Comparison {
   readonly ours: Example;
