@@ -28,7 +28,7 @@ describe('the checks of a group with Mencius catch', () => {
     (_name, _sentence, mutation) => {
       const undo = mutation.apply();
       try {
-        expect(violation({ damages: mutation.focus?.rotEveryMs !== undefined })).not.toBe('');
+        expect(violation({ damages: (mutation.focus?.rotEveryMs ?? 0) > 0 })).not.toBe('');
       } finally {
         undo();
       }
