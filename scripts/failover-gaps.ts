@@ -54,11 +54,9 @@ function printRows(store: FailoverStore, measurements: readonly Measurement[]): 
 const rounds = Number(parseArgs({ options: { rounds: { type: 'string', default: '3' } } }).values.rounds);
 if (!Number.isInteger(rounds) || rounds < 1) throw new Error('--rounds takes a positive integer');
 
-// A round of Redis takes minutes and little processor time, so its rounds run side by side.
-const [quoin, ...redis] = await Promise.all([
-  measure(QUOIN_STORE, rounds),
-  ...Array.from({ length: rounds }, () => measure(REDIS_STORE, 1)),
-]);
+const quoin = await measure(QUOIN_STORE, rounds);
+// A round of Redis takes minutes, most of which are its timeouts, so its rounds run side by side.
+const redis = await Promise.all(Array.from({ length: rounds }, () => measure(REDIS_STORE, 1)));
 console.log(
   `| set-up | client | ${SERVER_FAULTS.join(' | ')} |\n|---|---|${'---|'.repeat(SERVER_FAULTS.length)}`,
 );
