@@ -158,8 +158,8 @@ module.exports = {
   ],
   options: {
     doNotFollow: { path: 'node_modules' },
-    // Programs in test/packages and two examples have packages of their own.
-    exclude: { path: '^(dist|test/packages|examples/(bank|service))/' },
+    // Programs in test/packages, the toolchain's fixture and two examples have packages of their own.
+    exclude: { path: '^(dist|test/packages|test/process/fixtures/toolchain|examples/(bank|service))/' },
     tsPreCompilationDeps: true,
     tsConfig: { fileName: 'tsconfig.json' },
     enhancedResolveOptions: {
