@@ -14,9 +14,9 @@ export interface Destination {
   readonly hasTransactions: boolean;
   /** False for eventual buckets, which hold only strings. */
   readonly hasCollections: boolean;
-  /** False for nodes of Quoin 0.4 and earlier, which do not report the versions of all keys. */
+  /** Nodes of Quoin 0.4 and earlier do not report the versions of all keys. */
   readonly hasVersions: boolean;
-  /** Undefined if the user may not run INFO. */
+  /** The value is undefined if the user may not run INFO. */
   readonly settings: ListedBucket | undefined;
 }
 

@@ -44,7 +44,7 @@ export class CopyResult {
 export interface PreparedCopy {
   /** The databases that have keys to import. */
   readonly databases: ReadonlyMap<number, KeySummary>;
-  /** False if the keys are read from the running source while they are written. */
+  /** The flag is false if the keys are read from the running source while they are written. */
   readonly isSnapshot: boolean;
   /** Reads the names of a database's keys again, page by page. */
   listKeys(database: number): AsyncIterable<readonly Buffer[]>;

@@ -30,7 +30,7 @@ export interface BatchWrite {
 interface BatchKey {
   readonly key: Buffer;
   readonly fieldExpiryMs: number;
-  /** False if the last command leaves the key without a TTL, which saves reading it. */
+  /** The flag is false if the last command leaves the key without a TTL, which saves reading it. */
   readonly mayExpire: boolean;
 }
 

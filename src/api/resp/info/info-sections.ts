@@ -18,7 +18,7 @@ type Row = readonly [string, string | number];
 
 /** The parts of INFO that depend on its caller. */
 interface InfoView {
-  /** Undefined for a script. */
+  /** The rights are undefined when a script calls INFO. */
   readonly rights: Rights | undefined;
   /** Whether the node presents itself as part of a Redis Cluster. */
   readonly isCluster: boolean;
