@@ -138,6 +138,11 @@ export class KnownMap {
     if (!this.#disk.exists(this.#firstPath)) this.#write(this.#firstPath, map);
   }
 
+  /** Replaces both stored maps by the first one of a new cluster. */
+  replaceStored(map: ClusterMap): void {
+    for (const path of [this.#newestPath, this.#firstPath]) this.#write(path, map);
+  }
+
   /** Stores the current map durably. */
   storeNewest(): void {
     if (this.#map !== undefined) this.#write(this.#newestPath, this.#map);

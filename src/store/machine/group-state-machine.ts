@@ -62,6 +62,8 @@ export interface GroupStateMachine {
   readonly scripts: Scripts;
   /** Identifies the current state. */
   readonly lastChange: LastChange;
+  /** Raises the version and the log time to at least these, because records have come from a group that may be ahead in either. */
+  raise(nextVersion: number, logTimeMs: number): void;
   /** Slots that are neither read nor written here until they are repaired. */
   readonly missingSlots: ReadonlySet<number>;
   /**

@@ -247,7 +247,7 @@ class StateMachine implements GroupStateMachine {
       declareMissing: (slots) => this.declareMissing(slots),
       nextVersion: () => this.#runner.version,
       logTimeMs: () => this.#runner.logTimeMs,
-      raise: (nextVersion, logTimeMs) => this.#raise(nextVersion, logTimeMs),
+      raise: (nextVersion, logTimeMs) => this.raise(nextVersion, logTimeMs),
     });
     this.#late = new LateSlots({
       missing: this.#missing,
@@ -461,8 +461,7 @@ class StateMachine implements GroupStateMachine {
     this.#runner.logTimeMs = timeMs;
   }
 
-  /** Raises the version and the log time after slots have arrived from a group that was ahead in either. */
-  #raise(nextVersion: number, logTimeMs: number): void {
+  raise(nextVersion: number, logTimeMs: number): void {
     this.#advanceTime(logTimeMs);
     this.#runner.version = this.#versions.raise(this.#runner.version, nextVersion);
   }
