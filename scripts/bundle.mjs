@@ -85,6 +85,10 @@ await build({
   ],
 });
 
+/** The pulse thread shares no chunks, so that it loads only what it needs. */
+const PULSE_WORKER = 'dist/src/env/real/pulse-worker.js';
+await build({ ...SHARED, entryPoints: ['src/env/real/pulse-worker.ts'], outfile: PULSE_WORKER, sourcemap: false });
+
 /** Applications bundle the client, so each of its builds is one file without `import.meta` or `createRequire`. */
 const CLIENTS = [
   { outfile: 'dist/src/client/index.js', format: 'esm', platform: 'node', inject: SHARED.inject },
@@ -139,6 +143,7 @@ function removeStaleFiles() {
   const written = new Set(
     [
       ...Object.keys(metafile.outputs),
+      PULSE_WORKER,
       KEY_COMMANDS,
       `${KEY_COMMANDS}.map`,
       ...CLIENTS.map(({ outfile }) => outfile),

@@ -1,5 +1,6 @@
 /** The `Env` of one simulated node: its machine (disk and clock, which outlive the process) and one incarnation of its process. */
-import type { Env } from '../../src/env/env.js';
+import type { Env, PulseEvents, PulseThread } from '../../src/env/env.js';
+import { PulseSender } from '../../src/env/pulse-sender.js';
 import { addressOfNode } from './addresses.js';
 import { MachineClock, SimulatedClock } from './clock.js';
 import { type DiskFaults, SimulatedDisk } from './disk.js';
@@ -75,17 +76,36 @@ export class SimulatedMachine {
         random: random.fork('env'),
         disk: this.disk.view(process),
         network: this.#fabric.view(process),
+        startPulseThread: (events) => this.#startPulseThread(process, random.fork('pulses'), events),
       },
     };
+  }
+
+  #startPulseThread(process: SimulatedProcess, random: SeededRandom, events: PulseEvents): PulseThread {
+    const thread = new SimulatedProcess(this.node);
+    thread.alive = process.alive;
+    process.pulseThread = thread;
+    const clock = new SimulatedClock(this.#scheduler, this.clock, thread, random);
+    const sender = new PulseSender(clock, this.#fabric.view(thread), (address, isOpen) =>
+      this.#scheduler.schedule(0, process, () => {
+        if (thread.alive) events.onLink(address, isOpen);
+      }),
+    );
+    return { order: (order) => clock.soon(() => sender.order(order)), close: () => this.#end(thread) };
+  }
+
+  #end(process: SimulatedProcess): void {
+    process.alive = false;
+    this.#fabric.processKilled(process);
+    if (process.pulseThread !== undefined) this.#end(process.pulseThread);
   }
 
   /** Ends the process at once. With 'keep' only the process dies. Otherwise the machine loses power. */
   kill(mode: CrashMode): void {
     const process = this.#process;
     if (process === undefined) return;
-    process.alive = false;
     this.#process = undefined;
-    this.#fabric.processKilled(process);
+    this.#end(process);
     this.disk.crash(mode);
   }
 }

@@ -18,9 +18,17 @@ export class SimulatedProcess {
   alive = true;
   /** No event of this process runs before this time. */
   busyUntilMs = 0;
+  /** The pulse thread has events of its own, which continue while the event loop is busy. */
+  pulseThread: SimulatedProcess | undefined;
 
   constructor(node: number) {
     this.node = node;
+  }
+
+  /** Stops all threads, as SIGSTOP does. */
+  pauseUntil(timeMs: number): void {
+    this.busyUntilMs = Math.max(this.busyUntilMs, timeMs);
+    this.pulseThread?.pauseUntil(timeMs);
   }
 }
 

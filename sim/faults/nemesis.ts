@@ -342,7 +342,7 @@ export class Nemesis {
     this.counters.pauses++;
     const pauseMs = random.exponential(this.#swarm.pauseMeanMs);
     const busyMs = Math.max(nowMs, process.busyUntilMs);
-    process.busyUntilMs = Math.max(process.busyUntilMs, nowMs + pauseMs);
+    process.pauseUntil(nowMs + pauseMs);
     if (this.#swarm.suspendsMachines) {
       this.counters.suspensions++;
       victim.machine.clock.suspend(process.busyUntilMs - busyMs);

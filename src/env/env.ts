@@ -193,6 +193,28 @@ export interface Network {
   dial(address: string, events: LinkEvents): Link;
 }
 
+/** What a pulse thread does until its next order. */
+export interface PulseOrder {
+  /** The thread opens links to these addresses, and closes all others. */
+  readonly addresses: readonly string[];
+  readonly frame: Uint8Array;
+  /** How long the frame is repeated on each link. With 0 the links are only opened. */
+  readonly durationMs: number;
+}
+
+/** No event comes after `onFailure` or `PulseThread.close`. */
+export interface PulseEvents {
+  /** A link has opened, has closed, or could not be opened. */
+  onLink(address: string, isOpen: boolean): void;
+  onFailure(error: Error): void;
+}
+
+/** A thread that sends frames while the event loop is blocked. It stops with its process, and does not keep that alive. */
+export interface PulseThread {
+  order(order: PulseOrder): void;
+  close(): void;
+}
+
 /** All parts of the outside world that a node may use. */
 export interface Env {
   readonly clock: Clock;
@@ -200,4 +222,6 @@ export interface Env {
   readonly disk: Disk;
   readonly network: Network;
   readonly watchdog: Watchdog;
+  /** Throws if the thread cannot start. It is absent where all nodes share one event loop, and so cannot miss each other. */
+  readonly startPulseThread?: (events: PulseEvents) => PulseThread;
 }

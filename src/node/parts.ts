@@ -349,6 +349,7 @@ export class NodeParts {
     ];
     this.#ticked = [
       this.peers,
+      this.busy,
       ...replicating,
       loadMeter,
       this.membership,

@@ -255,6 +255,13 @@ export class PeerListener implements PeerHandlers {
     this.#lifecycle.fail(secondProcess(`${by} refuses node '${this.#options.self.id}': ${reason}`));
   }
 
+  onPulseFailure({ message }: Error): void {
+    this.#options.logger.warn(
+      { error: message },
+      'the pulse thread does not run: if this node stops during long work, it is replaced later than usual',
+    );
+  }
+
   #guard(work: () => void): void {
     try {
       work();

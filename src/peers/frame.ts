@@ -127,6 +127,8 @@ export const MESSAGE = {
   leaderGossip: 61,
   /** Asks a node that is not a neighbour for a frame, whose header shows the epoch of its map. */
   epochRequest: 62,
+  /** The sender's process lives, although its event loop may be blocked. It is alone in its frame, on a link of its own. */
+  pulse: 63,
 } as const;
 
 export type MessageKind = (typeof MESSAGE)[keyof typeof MESSAGE];
@@ -136,6 +138,7 @@ export const MESSAGE_LEVELS: Readonly<Partial<Record<MessageKind, number>>> = {
   [MESSAGE.busy]: 2,
   [MESSAGE.leaderGossip]: 2,
   [MESSAGE.epochRequest]: 2,
+  [MESSAGE.pulse]: 3,
 };
 
 const KNOWN_KINDS: ReadonlySet<number> = new Set(Object.values(MESSAGE));

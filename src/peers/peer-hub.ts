@@ -39,6 +39,7 @@ import { KeptLinks } from './kept-links.js';
 import { ChunkAssembler, PeerOutbox } from './outbox.js';
 import { OUTCOMES, Peer } from './peer.js';
 import { ProcessArbiter, RESPONSE_TIMEOUT_MS, type Rival } from './process-arbiter.js';
+import { Pulses } from './pulses.js';
 import { Relays } from './relays.js';
 
 /** Outcomes of a dial that mean that no node can be reached there. */
@@ -100,6 +101,8 @@ export interface PeerHandlers {
   onOtherVersion?(address: string, frameVersion: number): void;
   /** A peer rejects this process, because an earlier process with the same id and data is running. */
   onRefused?(by: NodeId, reason: string): void;
+  /** The pulse thread could not start, or has failed. */
+  onPulseFailure?(error: Error): void;
 }
 
 interface PeerEntry {
@@ -138,6 +141,7 @@ export class PeerHub {
   newestEpoch = 0;
   /** Counts the events that may change what `connected` returns. */
   connectionChanges = 0;
+  readonly pulses: Pulses;
   readonly #env: Env;
   readonly #handlers: PeerHandlers;
   readonly #self: NodeId;
@@ -174,6 +178,17 @@ export class PeerHub {
         if (UNREACHABLE.has(reason)) this.#handlers.onUnreachable?.(address);
       },
       tryDecodeHeader,
+    });
+    this.pulses = new Pulses({
+      env,
+      header: () => this.#header,
+      listAddresses: () =>
+        new Map(
+          this.#linkedPeers
+            .filter((peer) => peer.outbox.connected && !this.#relays.hasDetour(peer.id))
+            .map(({ id, address }) => [id, address]),
+        ),
+      onFailure: (error) => handlers.onPulseFailure?.(error),
     });
     this.#relays = new Relays({
       self,
@@ -456,6 +471,7 @@ export class PeerHub {
     this.#closed = true;
     this.setPeers([]);
     this.#introductions.stop();
+    this.pulses.close();
     for (const link of this.#accepted) link.close();
     await this.#listener?.close();
   }
@@ -597,6 +613,12 @@ export class PeerHub {
         this.framesRefused++;
         this.#handlers.onImpostor?.(header.from, link.remoteAddress);
         this.#endSource(source);
+        return;
+      }
+      if (frame[reader.position] === MESSAGE.pulse) {
+        // A pulse proves nothing about the peer's event loop or its main link, so it does not count as contact.
+        if (header.boot === this.#peers.get(header.from)?.arbiter.boot)
+          this.#handlers.onMessage(header.from, MESSAGE.pulse, 0, Buffer.alloc(0));
         return;
       }
       const belongs = this.#belongs(header, source);

@@ -152,6 +152,10 @@ export class Relays {
     this.#linkStates.delete(id);
   }
 
+  hasDetour(id: NodeId): boolean {
+    return this.#linkStates.get(id)?.detour !== undefined;
+  }
+
   /** Ends the detour to a peer whose link has opened or is no longer needed. Returns whether there was a detour. */
   endDetour(id: NodeId): boolean {
     const state = this.#linkStates.get(id);

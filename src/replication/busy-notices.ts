@@ -7,9 +7,12 @@
  * Messages cannot be sent while the work blocks the event loop, especially with TLS. So the node sends a notice, waits until its
  * peers have acknowledged it, works during one iteration of the event loop, and then says that it is done.
  *
+ * From level 3 on a notice promises pulses (`peers/pulses.ts`), and holds only while they arrive. So a node that loses power or its
+ * network during the work is replaced almost as soon as an idle one. A peer that pulses cannot reach waits for the announced time.
+ *
  * Invariant: a notice only delays timeouts, by a bounded time. No safety property depends on it.
  */
-import { type Codec, decode, encode, variants, varint } from '../base/encoding/codec.js';
+import { type Codec, decode, encode, flag, fromLevel, variants, varint } from '../base/encoding/codec.js';
 import type { Clock, Timer } from '../env/env.js';
 import { MESSAGE, type MessageKind } from '../peers/frame.js';
 import type { PeerHub } from '../peers/peer-hub.js';
@@ -23,15 +26,31 @@ const ACKNOWLEDGEMENT_MS = 50;
 const MIN_RECOVERY_MS = 1000;
 /** A late acknowledgement may still be unread when the next notice is sent, so one that is missing proves nothing. */
 const MAX_UNANSWERED = 3;
+/** A notice that promises pulses lapses after this time without one. */
+const PULSE_TIMEOUT_MS = 1000;
+/** During a task of this length, peers that are cut off from this node may elect other leaders. */
+const LONG_TASK_MS = 500;
+
+interface BusyPeriod {
+  readonly sinceMs: number;
+  readonly untilMs: number;
+  /** When the node last showed that it lives, or undefined if it has promised no pulses. */
+  pulsedAtMs: number | undefined;
+}
 
 type Notice =
-  | { readonly kind: 'busy'; readonly id: number; readonly durationMs: number }
+  | {
+      readonly kind: 'busy';
+      readonly id: number;
+      readonly durationMs: number;
+      readonly hasPulses: boolean | undefined;
+    }
   | { readonly kind: 'acknowledged'; readonly id: number }
   | { readonly kind: 'done' };
 
 /** @level 2 */
 const NOTICE: Codec<Notice> = variants('kind', {
-  busy: [1, { id: varint, durationMs: varint }],
+  busy: [1, { id: varint, durationMs: varint, hasPulses: fromLevel(3, flag) }],
   acknowledged: [2, { id: varint }],
   done: [3, {}],
 });
@@ -39,15 +58,15 @@ const NOTICE: Codec<Notice> = variants('kind', {
 export interface BusyNoticesHost {
   readonly self: NodeId;
   readonly clock: Clock;
-  readonly peers: Pick<PeerHub, 'linkedIds' | 'beginMessage' | 'endMessage'>;
+  readonly peers: Pick<PeerHub, 'linkedIds' | 'beginMessage' | 'endMessage' | 'pulses'>;
   readonly driver: Pick<Driver, 'addParticipant' | 'markDirty' | 'schedule'>;
 }
 
 export class BusyNotices implements MessageReceiver, IterationParticipant {
-  readonly messageKinds: readonly MessageKind[] = [MESSAGE.busy];
+  readonly messageKinds: readonly MessageKind[] = [MESSAGE.busy, MESSAGE.pulse];
   readonly #host: BusyNoticesHost;
-  readonly #busy = new Map<NodeId, { readonly sinceMs: number; readonly untilMs: number }>();
-  #state: 'idle' | 'sent' | 'acknowledged' | 'ready' | 'working' = 'idle';
+  readonly #busy = new Map<NodeId, BusyPeriod>();
+  #state: 'idle' | 'preparing' | 'sent' | 'acknowledged' | 'ready' | 'working' = 'idle';
   #id = 0;
   #announcedMs = 0;
   readonly #awaitedPeers = new Set<NodeId>();
@@ -59,6 +78,10 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
   #notifiedPeers: NodeId[] = [];
   #timer: Timer | undefined;
   readonly #waiting = new Set<Driven>();
+  #tickedAtMs = 0;
+  /** The sockets have been read since this time. Pulses are judged by it, so that a stall of this node does not count against a peer. */
+  #polledAtMs = 0;
+  #longTaskCount = 0;
 
   constructor(host: BusyNoticesHost) {
     this.#host = host;
@@ -70,7 +93,7 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
    * iteration and must call again. One notice covers one task.
    */
   announce(replica: Driven, durationMs: number): boolean {
-    if (this.#state === 'idle') this.#sendNotice(Math.ceil(durationMs));
+    if (this.#state === 'idle') this.#prepare(Math.ceil(durationMs));
     if (this.#state !== 'ready' || durationMs > this.#announcedMs) {
       this.#waiting.add(replica);
       return false;
@@ -79,12 +102,31 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
     return true;
   }
 
+  #prepare(durationMs: number): void {
+    const { peers, clock } = this.#host;
+    this.#state = 'preparing';
+    let hasWaited = false;
+    peers.pulses.prepare(
+      (peer) => this.isBusy(peer, clock.monotonicMs()),
+      () => {
+        this.#sendNotice(durationMs);
+        // All peers have gone meanwhile, so no acknowledgement will schedule the work.
+        if (hasWaited && this.#state === 'ready') this.#acknowledged();
+      },
+    );
+    hasWaited = true;
+  }
+
   #sendNotice(durationMs: number): void {
     const { self, peers, clock } = this.#host;
     this.#announcedMs = durationMs;
-    this.#noteBusy(self, durationMs);
+    this.#noteBusy(self, durationMs, false);
+    // The recovery may take as long as the work.
+    peers.pulses.start(2 * (durationMs + MIN_RECOVERY_MS));
     const notice = { kind: 'busy', id: ++this.#id, durationMs } as const;
-    for (const peer of peers.linkedIds()) if (this.#send(peer, notice)) this.#awaitedPeers.add(peer);
+    for (const peer of peers.linkedIds())
+      if (this.#send(peer, { ...notice, hasPulses: peers.pulses.reaches(peer) }))
+        this.#awaitedPeers.add(peer);
     const nowMs = clock.monotonicMs();
     this.#notifiedPeers = [...this.#awaitedPeers].filter((peer) => {
       const { count = 0, sinceMs = nowMs } = this.#unanswered.get(peer) ?? {};
@@ -100,7 +142,7 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
     const { peers, driver } = this.#host;
     const writer = peers.beginMessage(to, MESSAGE.busy, 0);
     if (writer === undefined) return false;
-    writer.raw(encode(NOTICE, notice));
+    writer.raw(encode(NOTICE, notice, writer.level));
     driver.schedule();
     // A notice must not wait behind a large entry.
     return peers.endMessage(to, false);
@@ -125,41 +167,67 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
   endIteration(): void {
     if (this.#state !== 'ready' && this.#state !== 'working') return;
     const { self, peers } = this.#host;
+    this.#longTaskCount = this.longTaskCount;
     this.#state = 'idle';
-    this.#noteDone(self);
+    peers.pulses.stopAfter(this.#noteDone(self));
     this.#excuseNotifiedPeers();
     for (const peer of peers.linkedIds()) this.#send(peer, { kind: 'done' });
     this.#wake();
   }
 
-  receive(from: NodeId, _kind: MessageKind, _group: number, body: Buffer): void {
+  /** The number of tasks, including the running one, during which this node may have been deposed without noticing. */
+  get longTaskCount(): number {
+    const { self, clock } = this.#host;
+    const isLong =
+      this.#state === 'working' && clock.monotonicMs() - this.#busy.get(self)!.sinceMs >= LONG_TASK_MS;
+    return this.#longTaskCount + (isLong ? 1 : 0);
+  }
+
+  tick(nowMs: number): void {
+    this.#polledAtMs = this.#tickedAtMs;
+    this.#tickedAtMs = nowMs;
+  }
+
+  receive(from: NodeId, kind: MessageKind, _group: number, body: Buffer): void {
+    const period = this.#busy.get(from);
+    if (period?.pulsedAtMs !== undefined) period.pulsedAtMs = this.#host.clock.monotonicMs();
+    if (kind === MESSAGE.pulse) return;
     const notice = decode(NOTICE, body);
     this.#unanswered.delete(from);
     if (!this.#notifiedPeers.includes(from)) this.#notifiedPeers.push(from);
     if (notice.kind === 'done') this.#noteDone(from);
     else if (notice.kind === 'busy') {
-      this.#noteBusy(from, notice.durationMs);
+      this.#noteBusy(from, notice.durationMs, notice.hasPulses === true);
       this.#send(from, { kind: 'acknowledged', id: notice.id });
     } else if (notice.id === this.#id && this.#awaitedPeers.delete(from) && this.#awaitedPeers.size === 0)
       this.#acknowledged();
   }
 
-  #noteBusy(node: NodeId, durationMs: number): void {
+  #noteBusy(node: NodeId, durationMs: number, hasPulses: boolean): void {
     const sinceMs = this.#host.clock.monotonicMs();
-    this.#busy.set(node, { sinceMs, untilMs: sinceMs + durationMs + MIN_RECOVERY_MS });
+    this.#busy.set(node, {
+      sinceMs,
+      untilMs: sinceMs + durationMs + MIN_RECOVERY_MS,
+      pulsedAtMs: hasPulses ? sinceMs : undefined,
+    });
   }
 
-  #noteDone(node: NodeId): void {
+  /** Returns how long the node still counts as busy. */
+  #noteDone(node: NodeId): number {
     const nowMs = this.#host.clock.monotonicMs();
-    const { sinceMs = nowMs, untilMs = nowMs } = this.#busy.get(node) ?? {};
+    const { sinceMs = nowMs, untilMs = nowMs, pulsedAtMs } = this.#busy.get(node) ?? {};
     // A notice that has run out, or was lost, says nothing about how long the work took.
     const workedMs = nowMs < untilMs ? nowMs - sinceMs : 0;
-    this.#busy.set(node, { sinceMs: nowMs, untilMs: nowMs + Math.max(MIN_RECOVERY_MS, workedMs) });
+    const recoveryMs = Math.max(MIN_RECOVERY_MS, workedMs);
+    this.#busy.set(node, { sinceMs: nowMs, untilMs: nowMs + recoveryMs, pulsedAtMs });
+    return recoveryMs;
   }
 
   /** Returns whether a node, which may be this one, is working or has only just finished. */
   isBusy(node: NodeId, nowMs: number): boolean {
-    return (this.#busy.get(node)?.untilMs ?? 0) > nowMs;
+    const period = this.#busy.get(node);
+    if (period === undefined || period.untilMs <= nowMs) return false;
+    return period.pulsedAtMs === undefined || this.#polledAtMs - period.pulsedAtMs < PULSE_TIMEOUT_MS;
   }
 
   #excuseNotifiedPeers(): void {

@@ -93,7 +93,13 @@ async function buildInto(folder: string): Promise<void> {
   const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as Record<string, object>;
   await build({
     absWorkingDir: ROOT,
-    entryPoints: ['src/index.ts', 'src/client/index.ts', 'src/cli/main.ts', 'src/embed/worker.ts'],
+    entryPoints: [
+      'src/index.ts',
+      'src/client/index.ts',
+      'src/cli/main.ts',
+      'src/embed/worker.ts',
+      'src/env/real/pulse-worker.ts',
+    ],
     outdir: join(folder, 'dist'),
     outbase: ROOT,
     chunkNames: 'src/chunks/[name]-[hash]',

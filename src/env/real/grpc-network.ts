@@ -10,31 +10,22 @@
 import { createServer, type Server, type Socket } from 'node:net';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { type HostAndPort, splitAddress } from '../../base/network/address.js';
 import type { PeerSecurity } from '../../base/network/connection-security.js';
 import { isBeyond } from '../../base/network/descriptors.js';
 import { closeAll, formatTakenHost, listenOnHost } from '../../base/network/listening.js';
 import { SharedReads } from '../../base/network/shared-reads.js';
 import type { Link, LinkEvents, Listener, Network } from '../env.js';
 import type { AddServices, GrpcClientServer } from './grpc-clients.js';
+import { DIAL_TIMEOUT_MS, dialLink, parseHostAndPort } from './grpc-dial.js';
 import { type FrameStream, GrpcLink } from './grpc-link.js';
 import { GrpcStream, type GrpcStreamEvents } from './grpc-stream.js';
 import { CLIENT_OPENING } from './http2-wire.js';
 import { descriptorBounds } from './open-files.js';
 
-/** Time after which a link that is not open is given up, and an accepted connection that has not identified itself is closed. */
-const DIAL_TIMEOUT_MS = 5_000;
 /** The first byte of an encrypted connection, and of no other. */
 const TLS_HANDSHAKE = 0x16;
 /** How long the connections of a closed listener may take to send their remaining data. */
 const LINGER_MS = 1_000;
-
-function parseHostAndPort(address: string): HostAndPort {
-  const { host, port } = splitAddress(address);
-  if (host === '' || !Number.isInteger(port) || port < 0 || port > 65535)
-    throw new QuoinError('CONFIG_INVALID', `'${address}' is not an address host:port`);
-  return { host, port };
-}
 
 function listenError(address: string, error: NodeJS.ErrnoException): QuoinError {
   if (error.code === 'EADDRINUSE')
@@ -46,10 +37,6 @@ function listenError(address: string, error: NodeJS.ErrnoException): QuoinError 
       },
     );
   return new QuoinError('CONFIG_INVALID', `cannot listen on ${address}: ${error.message}`, { cause: error });
-}
-
-function isAuthorizedFor(security: PeerSecurity | undefined, socket: Socket, node: string): boolean {
-  return security?.speaksFor(socket, node) ?? true;
 }
 
 class GrpcListener implements Listener {
@@ -169,8 +156,10 @@ class GrpcListener implements Listener {
       onFrame: (frame) => events.onFrame(frame),
       onEnd: (reason) => events.onEnd(reason),
     });
-    const events = this.#acceptStream(`${socket.remoteAddress}:${socket.remotePort}`, stream, (node) =>
-      isAuthorizedFor(this.#security, socket, node),
+    const events = this.#acceptStream(
+      `${socket.remoteAddress}:${socket.remotePort}`,
+      stream,
+      (node) => this.#security?.speaksFor(socket, node) ?? true,
     );
     return stream;
   }
@@ -265,24 +254,6 @@ export class GrpcNetwork implements Network {
   }
 
   dial(address: string, events: LinkEvents): Link {
-    const security = this.#security;
-    const tls = security?.dialOptions(address);
-    const socket = this.#reads.connect(parseHostAndPort(address), (bytes) => stream.read(bytes), tls);
-    if (tls !== undefined) socket.on('error', (error) => security?.dialFailed(address, error));
-    const stream = new GrpcStream(socket, true, {
-      onOpen: () => {
-        clearTimeout(timer);
-        link.opened();
-      },
-      onFrame: (frame) => link.received(frame),
-      onEnd: (reason) => {
-        clearTimeout(timer);
-        link.ended(reason);
-      },
-    });
-    const timer = setTimeout(() => stream.abort('unreachable'), DIAL_TIMEOUT_MS);
-    const link = new GrpcLink(address, stream, (node) => isAuthorizedFor(security, socket, node));
-    link.attach(events);
-    return link;
+    return dialLink(this.#reads, this.#security, address, events);
   }
 }

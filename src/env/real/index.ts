@@ -4,6 +4,7 @@ import type { Env } from '../env.js';
 import { RealClock } from './clock.js';
 import { RealDisk } from './disk.js';
 import { type ClientServices, GrpcNetwork } from './grpc-network.js';
+import { startPulseThread } from './pulse-thread.js';
 import { RealRandom } from './random.js';
 import { RealWatchdog } from './watchdog.js';
 
@@ -18,5 +19,6 @@ export function realEnv(
     disk: new RealDisk(),
     network: new GrpcNetwork(offer, security),
     watchdog: new RealWatchdog(),
+    startPulseThread: (events) => startPulseThread(security, events),
   };
 }

@@ -3,7 +3,8 @@
  * log has to stop, so clients never get the last descriptors.
  */
 import { spawnSync } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
+import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
+import { devNull } from 'node:os';
 
 /** Open descriptors of a node without clients, for systems that do not show the number. */
 const USUALLY_OPEN = 64;
@@ -53,4 +54,18 @@ export function countFreeClientDescriptors(): number {
     // This system does not show the open descriptors.
   }
   return Math.max(1, descriptorBounds().clients - open);
+}
+
+/** Returns whether this many descriptors can be opened now. The application around an embedded node may have taken them all. */
+export function hasFreeDescriptors(count: number): boolean {
+  const opened: number[] = [];
+  try {
+    while (opened.length < count) opened.push(openSync(devNull, 'r'));
+    return true;
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    return code !== 'EMFILE' && code !== 'ENFILE';
+  } finally {
+    for (const descriptor of opened) closeSync(descriptor);
+  }
 }

@@ -1,4 +1,5 @@
 /** Real nodes with TLS between them: no script causes a leader change or a crash, and a killed leader loses no popped element. */
+import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { TestAuthority } from '../../support/certificates.js';
 import { Fleet, portOf } from '../../support/processes/fleet.js';
@@ -83,3 +84,20 @@ test.each([
     await startNodes([leader]);
   },
 );
+
+test('a leader whose machine stops during a script is replaced before the announced minute has passed', async () => {
+  await fleet.untilPreferredLeaders();
+  const { client, leader } = await connectToFollower();
+  const port = portOf(fleet.node(leader).resp);
+  const [caller, probe] = [await RespClient.open(port), await RespClient.open(port)];
+  const fill = "for i = 1, 6000 do redis.call('set', KEYS[1] .. i, i) end";
+  // On a busy machine, the first announced work may begin before the pulse thread has started.
+  await caller.call('EVAL', fill, 1, 'filled');
+  const isAnswered = (): Promise<boolean> =>
+    Promise.race([probe.call('PING').then(Boolean, () => false), delay(3000, false)]);
+  caller.call('EVAL', `${fill} while true do end`, 1, 'endless').catch(() => {});
+  await expect.poll(isAnswered, { timeout: 40_000 }).toBe(false);
+  fleet.process(leader).signal('SIGSTOP');
+  onTestFinished(() => fleet.kill(leader));
+  await expect.poll(() => client.call('INCR', 'after'), { timeout: 45_000 }).toBeTypeOf('number');
+});
