@@ -2,6 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import type { SimulatedDisk } from '../../sim/env/disk.js';
+import { LIMITS } from '../../src/base/limits.js';
 import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import type { Node } from '../../src/node/node.js';
 import { EVENTUAL_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
@@ -94,5 +95,28 @@ describe('a cluster of three', () => {
     // Only the second and the third are left.
     await world.pass(30_000);
     expect(await world.run(second!, ['GET', 'key'], { ...options, quorum: { r: 1 } })).toBe('x');
+  });
+});
+
+describe('a node with an empty directory', () => {
+  test('joins although its disk has filled up since its start', async () => {
+    const world = new NodeWorld('full while joining', 2);
+    const join = [world.machines[0]!.address];
+    const first = await world.start(0, { join });
+    const second = await world.start(1, { join });
+    const { disk } = world.machines[1]!;
+    disk.freeBytes = 0;
+    await world.until('it has joined', () => second.status.state().phase !== 'starting');
+    await world.pass(3000);
+    expect(world.failures).toEqual(new Map());
+    disk.empty();
+    await world.until('both are ready', () => first.status.ready() && second.status.ready());
+    expect(await world.run(second, ['SET', 'a', 'x'])).toBe('+OK');
+  });
+
+  test('does not start without space for its reserve', async () => {
+    const world = new NodeWorld('no space for a reserve', 1);
+    world.machines[0]!.disk.freeBytes = LIMITS.smallDiskReserveBytes - 1;
+    await expect(world.start(0)).rejects.toMatchObject({ code: 'DISK_FULL' });
   });
 });

@@ -84,6 +84,11 @@ export class DiskSpaceMonitor {
     return this.#retryingDisk;
   }
 
+  /** Creates the reserve for small files. Throws DISK_FULL if there is no space for it. */
+  requireSmallReserve(): void {
+    this.#smallReserve.makeOrThrow(LIMITS.smallDiskReserveBytes);
+  }
+
   /** Sets the node whose data fills the disk. */
   serve(user: DiskSpaceUser): void {
     this.#user = user;

@@ -40,6 +40,11 @@ export class Reserve {
     });
   }
 
+  makeOrThrow(sizeBytes: number): void {
+    if (!this.#exists) this.#disk.replace(this.#path, incompressible(sizeBytes));
+    this.#exists = true;
+  }
+
   /**
    * Recreates the file before other processes can take the space. It may be smaller than before, because the write for which it
    * was removed may have used some of the space.
@@ -47,8 +52,7 @@ export class Reserve {
   makeNow(sizeBytes: number): void {
     for (let leftBytes = sizeBytes; !this.#exists && leftBytes >= sizeBytes / 8; leftBytes *= 3 / 4) {
       try {
-        this.#disk.replace(this.#path, incompressible(Math.floor(leftBytes)));
-        this.#exists = true;
+        this.makeOrThrow(Math.floor(leftBytes));
       } catch {
         // A smaller file may fit. Otherwise the file is created when there is space again.
       }
