@@ -45,6 +45,7 @@ const SECTIONS: Readonly<Record<string, Readonly<Record<string, LoadCommand>>>> 
     archive: async () => (await import('./commands/archive.js')).addArchiveCommand,
     restore: async () => (await import('./commands/restore.js')).addRestoreCommand,
     verify: async () => (await import('./commands/verify.js')).addVerifyCommand,
+    recover: async () => (await import('./commands/recover.js')).addRecoverCommand,
   },
   'From and to Redis:': {
     import: async () => (await import('./commands/import.js')).addImportCommand,

@@ -22,6 +22,7 @@ import { openLog } from '../wal/write-ahead-log.js';
 import { takeCopy } from './directory/copied-directory.js';
 import { emptyDirectory } from './directory/empty-directory.js';
 import { type Identity, openIdentity, openLevel, requireReadable } from './directory/identity.js';
+import { checkNoRecovery } from './directory/new-cluster/marker.js';
 import { Starts } from './directory/starts.js';
 import type { NodeDependencies } from './lifecycle.js';
 import { loadMemoryBuckets } from './memory-loading.js';
@@ -104,6 +105,7 @@ async function openNode(
     lock.release();
   };
   try {
+    checkNoRecovery(dependencies.env.disk, directory);
     await dependencies.beforeWriting?.();
     const copied =
       dependencies.acceptsCopy === true ? takeCopy(dependencies.env, configuration.node) : undefined;
@@ -152,6 +154,8 @@ async function openNode(
       configuration.cluster.name,
       ownRelease,
     );
+    // A new node stores its first map when it is admitted, and cannot wait for space then.
+    if (!env.disk.exists(`${directory}/${FIRST_MAP_FILE}`)) diskSpaceMonitor.requireSmallReserve();
     const level = openLevel(env.disk, directory, identity, ownRelease, dependencies.logger);
     const self = describe(configuration, identity, ownRelease);
     const open = (): WriteAheadLog =>

@@ -7,7 +7,6 @@ import type { NodeConfiguration, NodeSelection } from '../../config/index.js';
 import { toPeerAddress } from '../../embed/rejoin.js';
 import type { NodeServer } from '../../node/types.js';
 import { isRepairable } from '../../recovery/damaged-store.js';
-import { isCommandLocation } from '../../store/machine/skipped-commands.js';
 import { formatFailure } from '../failure.js';
 import { type CliContext, printJson, printLine } from '../io.js';
 import { createLogger } from '../logger.js';
@@ -19,6 +18,7 @@ import {
   parseProcessCount,
 } from '../start/process-configuration.js';
 import { runWithRejoin } from '../start/rejoin.js';
+import { parseSkippedCommands } from '../start/skipped-commands.js';
 import { superviseNode } from '../start/supervise-node.js';
 import { superviseProcesses } from '../start/supervise-processes.js';
 import { withListeners } from '../up/listeners.js';
@@ -74,16 +74,6 @@ function parseJoinAddresses({ join }: StartOptions): readonly string[] | undefin
       `--join ${wrong}: must be host:port, where a node of the cluster listens for its peers`,
     );
   return addresses;
-}
-
-function parseSkippedCommands({ skipCommand }: StartOptions): ReadonlySet<string> | undefined {
-  const wrong = skipCommand?.find((position) => !isCommandLocation(position));
-  if (wrong !== undefined)
-    throw new QuoinError(
-      'USAGE',
-      `--skip-command ${wrong}: must be log:index:position, as in the error that names the command`,
-    );
-  return skipCommand && new Set(skipCommand);
 }
 
 /** Translates options into keys of the configuration. `--set` takes precedence for the same key. */
@@ -200,7 +190,7 @@ export function addStartCommand(program: Command, context: CliContext): void {
     .option('--json', 'print the ready line as JSON')
     .addHelpText('after', EXAMPLES)
     .action(async (options: StartOptions) => {
-      const skippedCommands = parseSkippedCommands(options);
+      const skippedCommands = parseSkippedCommands(options.skipCommand);
       const count = parseProcessCount(options.processes ?? '1');
       const { configuration: configured, warnings } = loadConfiguration(
         await resolveConfigFile(options),

@@ -24,7 +24,7 @@ import { isEphemeralId } from '../../base/ephemeral-ids.js';
 import { QuoinError } from '../../base/errors.js';
 import type { KnownMap } from '../../cluster/known-map.js';
 import { type ClusterMap, type NodeDescription, toMemberId } from '../../cluster/map.js';
-import { decodeMap } from '../../cluster/map-codec.js';
+import { decodeMap, parseClusterId } from '../../cluster/map-codec.js';
 import type { Hello, PeerHistory, SeenPromise } from '../../peers/hello.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
 import type { LastEntry, NodeId, OtherLog } from '../../protocol/log-core.js';
@@ -186,6 +186,10 @@ export class RollbackCheck {
     const hold = this.#hold;
     // Copies of this cluster that run elsewhere have another history, which must not affect this node.
     if (hold === undefined ? !isParticipating : !hold.queried.has(node.grpc)) return undefined;
+    // After `quoin recover`, former members still remember what this node had promised in the old cluster.
+    const { current } = this.#options.known;
+    if (!isParticipating && hello.map !== '' && parseClusterId(hello.map) !== current?.clusterId)
+      return undefined;
     const loss = this.#renewedSince(hello) ?? (buildObservations && this.#loss(buildObservations));
     if (loss !== undefined) return new QuoinError('LOST_DISK', `${node.id} says: ${loss}`);
     if (buildObservations !== undefined) this.#compare(node.id, buildObservations);

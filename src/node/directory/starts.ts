@@ -98,6 +98,16 @@ export class Starts {
     });
   }
 
+  /**
+   * Forgets the other nodes, and all doubts that only they could settle. The number jumps, so that a mirror of the old cluster counts
+   * as outdated even if it had seen later starts.
+   */
+  beginNewCluster(): void {
+    const number = this.#stored.number + REMEMBERED_STARTS;
+    this.#stored = { number, ids: '', marks: this.#marks(), seen: {} };
+    this.#store({});
+  }
+
   get isCopy(): boolean {
     return this.#isCopy;
   }

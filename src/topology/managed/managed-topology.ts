@@ -7,7 +7,7 @@ import { DecodeError } from '../../base/encoding/bytes.js';
 import { QuoinError } from '../../base/errors.js';
 import { getLevel } from '../../base/levels.js';
 import type { ClusterMap } from '../../cluster/map.js';
-import { decodeMap, encodeMap } from '../../cluster/map-codec.js';
+import { decodeMap, encodeMap, parseClusterId } from '../../cluster/map-codec.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { EntryRejection, FoundingVote, Hello } from '../../peers/hello.js';
 import type { NodeId } from '../../protocol/log-core.js';
@@ -35,6 +35,8 @@ import { Renewals } from './renewals.js';
 import { Replacement } from './replacement.js';
 import { StoredVote } from './vote-file.js';
 
+const MAX_LOGGED_OUTSIDERS = 100;
+
 export class ManagedTopology implements Topology {
   readonly messageKinds: readonly MessageKind[] = [
     MESSAGE.mapRequest,
@@ -60,6 +62,8 @@ export class ManagedTopology implements Topology {
   readonly #mapFetcher: MapFetcher;
   /** Groups whose completed change of members is being reported to the map. */
   readonly #settling = new Set<number>();
+  /** The incarnations of the nodes of other clusters that were logged. */
+  readonly #outsiders = new Set<string>();
   /** The number of nodes needed to change the map, as text for messages. */
   readonly #deciders: string;
 
@@ -200,6 +204,7 @@ export class ManagedTopology implements Topology {
     // Respond to a node that asks to join, so that it learns that this is another cluster.
     if (hello.clusterName !== this.#host.cluster.name)
       return hello.map === '' && !hello.join.includes(hello.node.grpc);
+    this.#logOutsider(hello, this.#host.known.current);
     const mapWithoutSelf = this.#departure.mapWithoutSelf(hello);
     if (mapWithoutSelf !== undefined) {
       this.#host.onMap(mapWithoutSelf);
@@ -208,6 +213,17 @@ export class ManagedTopology implements Topology {
     this.#renewals.consider(hello);
     this.#admissions.consider(hello);
     return true;
+  }
+
+  #logOutsider({ node, map }: Hello, { clusterId }: ClusterMap): void {
+    // The search for the id avoids parsing the map in each hello of a member.
+    if (map === '' || map.includes(clusterId)) return;
+    if (this.#outsiders.has(node.incarnation) || this.#outsiders.size >= MAX_LOGGED_OUTSIDERS) return;
+    this.#outsiders.add(node.incarnation);
+    this.#host.logger.warn(
+      { peer: node.id, address: node.grpc, clusterId: parseClusterId(map) },
+      'a node of another cluster with this name is ignored; after `quoin recover`, stop the former members, and add them again with empty data directories',
+    );
   }
 
   get foundingVote(): FoundingVote | undefined {

@@ -161,6 +161,16 @@ export class StaticTopology implements Topology {
   }
 
   check(map: ClusterMap): Promise<ClusterMap> {
+    if (map.groups.some(({ id }) => id === 0))
+      return Promise.reject(
+        new QuoinError(
+          'WRONG_CLUSTER',
+          `${this.#host.directory} belongs to a managed cluster, not to a sharded store`,
+          {
+            remedy: 'Start the node with a configuration without shards.',
+          },
+        ),
+      );
     return Promise.resolve().then(() => mapWithFile(map, this.#file));
   }
 

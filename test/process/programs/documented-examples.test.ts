@@ -26,6 +26,7 @@ describe.each([
   { page: 'docs/develop/consistency.md', isInPart: true },
   { page: 'docs/develop/eventual-buckets.md' },
   { page: 'docs/develop/watches.md', isInPart: true },
+  { page: 'docs/operate/disaster-recovery.md', isInPart: true },
   { page: 'docs/operate/operating.md' },
   // The other examples are for several machines.
   {

@@ -136,7 +136,7 @@ async function bucketsOf(fleet: Fleet): Promise<[number, string][]> {
 async function expectUser(fleet: Fleet): Promise<void> {
   const authorization = `Basic ${Buffer.from('app:secret-0.2').toString('base64')}`;
   const statuses = ['early:1', 'late:1'].map(async (key) => {
-    const url = `http://${fleet.nodes[1]!.http}/v1/kv/default/${key}`;
+    const url = `http://${fleet.nodes.at(-1)!.http}/v1/kv/default/${key}`;
     return (await fetch(url, { headers: { authorization } })).status;
   });
   expect(await Promise.all(statuses)).toEqual([200, 403]);
@@ -169,6 +169,21 @@ test('a cluster of version 0.1', async () => {
 test('a managed cluster of version 0.2, each replication on each engine', async () => {
   await openTwice({ cluster: { name: 'managed' } }, copyOf('managed'), async (reader, fleet) => {
     await reader.expectContent(content.managed, 'newer');
+    await expectUser(fleet);
+  });
+});
+
+test('one node of that cluster, after `quoin recover`', async () => {
+  const recover = (directory: string): void => {
+    copyOf('managed')(directory);
+    execFileSync(process.execPath, [QUOIN, 'recover', join(directory, 'n1'), '--yes']);
+  };
+  // The last acknowledged write may have been on the other two nodes alone.
+  const written = Object.fromEntries(
+    Object.entries(content.managed.written).map(([name, count]) => [name, count - 1]),
+  );
+  await openTwice({ nodes: 1, cluster: { name: 'managed' } }, recover, async (reader, fleet) => {
+    await reader.expectContent({ ...content.managed, written }, 'newer');
     await expectUser(fleet);
   });
 });

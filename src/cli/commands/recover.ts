@@ -1,0 +1,149 @@
+/** `quoin recover DIR`: makes a new cluster of a stopped node's directory, after a majority of the nodes was lost. */
+import { existsSync } from 'node:fs';
+import type { Command } from 'commander';
+import { QuoinError } from '../../base/errors.js';
+import { openStores } from '../../engine/disk/open-stores.js';
+import { dataFilePath } from '../../engine/lmdb/data-file.js';
+import { findDamage, readNote } from '../../engine/lmdb/find-damage.js';
+import { rebuildStores } from '../../engine/repair/rebuild-stores.js';
+import type { Env } from '../../env/env.js';
+import { realEnv } from '../../env/real/index.js';
+import { requireReadable } from '../../node/directory/identity.js';
+import { ClusterRecovery } from '../../node/directory/new-cluster/recovery.js';
+import type { RecoveredBucket, RecoveryReport } from '../../node/directory/new-cluster/report.js';
+import { DAMAGED_STORE_FILE } from '../../recovery/damaged-store.js';
+import { canPrompt, promptToConfirm } from '../confirmation.js';
+import { type CliContext, type CliIo, printJson, printLine, quoteForShell } from '../io.js';
+import { parseSkippedCommands } from '../start/skipped-commands.js';
+import { formatTable } from '../table.js';
+
+interface RecoverOptions {
+  readonly yes?: boolean;
+  readonly dryRun?: boolean;
+  readonly skipCommand?: readonly string[];
+  readonly json?: boolean;
+}
+
+const HELP = `
+Use it when a majority of the nodes is gone for good. Writes that had not reached this node are lost, and the other
+members can never join the new cluster. Copy the directory first. An interrupted recovery continues when it is run again.
+
+Examples:
+  $ quoin recover /var/lib/quoin --dry-run
+  $ quoin recover /var/lib/quoin
+  $ quoin recover .quoin/n1 --yes --json`;
+
+function checkDirectory(directory: string): void {
+  if (!existsSync(`${directory}/node.json`))
+    throw new QuoinError('FOREIGN_DIRECTORY', `${directory} is not the data directory of a node`, {
+      remedy: 'Name the directory that has node.json: node.dataDir, or .quoin/n1 in a local cluster.',
+    });
+  if (!existsSync(dataFilePath(`${directory}/store`)))
+    throw new QuoinError('FOREIGN_DIRECTORY', `${directory} has no store`, {
+      remedy:
+        'If the node has a mirror (storage.mirrorDir), start it once, which restores its data directory. Then stop it, and recover that directory.',
+    });
+}
+
+function inspect(env: Env, directory: string, options: RecoverOptions): ClusterRecovery {
+  const { disk, clock } = env;
+  const skippedCommands = parseSkippedCommands(options.skipCommand);
+  const store = { disk, clock, directory: `${directory}/store` };
+  const isDamaged =
+    existsSync(`${directory}/${DAMAGED_STORE_FILE}`) || findDamage(disk, store.directory).length > 0;
+  return new ClusterRecovery({
+    env,
+    directory,
+    readNote: (name) => readNote(disk, store.directory, name),
+    openDiskStore: () => openStores(store),
+    rebuildDiskStore: isDamaged ? () => rebuildStores(store) : undefined,
+    skippedCommands,
+  });
+}
+
+function describeCopy({ slots, incompleteSlots }: RecoveredBucket): string {
+  if (incompleteSlots === 0) return 'all slots';
+  return incompleteSlots === slots
+    ? 'INCOMPLETE: no slot'
+    : `INCOMPLETE: ${slots - incompleteSlots} of ${slots} slots`;
+}
+
+function printReport(
+  io: CliIo,
+  { node, formerMembers, wasShard, lastEntryAt, buckets, warnings }: RecoveryReport,
+): void {
+  const lines = [
+    formatTable(
+      ['bucket', 'replication', `on ${node}`],
+      buckets.map((bucket) => [bucket.name, bucket.replication, describeCopy(bucket)]),
+    ),
+  ];
+  if (buckets.some(({ incompleteSlots }) => incompleteSlots > 0))
+    lines.push('In an incomplete bucket, the keys of all other slots will be missing or outdated.');
+  if (lastEntryAt !== null) lines.push(`The newest log entry is from ${lastEntryAt}.`);
+  lines.push(
+    `Acknowledged writes that had not reached ${node} will be missing. Writes that got no reply may take effect.`,
+    ...warnings,
+  );
+  if (wasShard)
+    lines.push(`${node} leaves its sharded store, and becomes a managed cluster with the keys of its shard.`);
+  if (formerMembers.length > 0)
+    lines.push(
+      `${formerMembers.join(', ')} can never join the new cluster with the old data, and must stay stopped.`,
+    );
+  printLine(io.stdout, lines.join('\n'));
+}
+
+function describeNextStep(directory: string, { node, clusterName, wasShard }: RecoveryReport): string {
+  if (!wasShard) return `Start ${node} as before, then add nodes with empty data directories.`;
+  const settings = [`node.id=${node}`, `node.dataDir=${directory}`, `cluster.name=${clusterName}`];
+  return `Start it with: quoin start --set ${settings.map(quoteForShell).join(' ')}`;
+}
+
+async function recover(io: CliIo, env: Env, directory: string, options: RecoverOptions): Promise<void> {
+  const { yes = false, dryRun = false, json = false } = options;
+  const recovery = inspect(env, directory, options);
+  const { report } = recovery;
+  if (!json) printReport(io, report);
+  if (!dryRun && !yes && !canPrompt(io, json))
+    throw new QuoinError(
+      'USAGE',
+      'nothing was changed: without a terminal, and with --json, confirm with --yes',
+    );
+  const isConfirmed =
+    !dryRun && (yes || (await promptToConfirm(`Make ${report.node} the only member of a new cluster?`)));
+  const clusterId = isConfirmed ? await recovery.run() : null;
+  if (json) printJson(io, { recovered: isConfirmed, directory, clusterId, ...report });
+  else if (isConfirmed)
+    printLine(io.stdout, `${directory} is a new cluster of one node. ${describeNextStep(directory, report)}`);
+  else printLine(io.stdout, 'nothing was changed');
+}
+
+export function addRecoverCommand(program: Command, { io }: CliContext): void {
+  program
+    .command('recover')
+    .description("make a new cluster of a stopped node's data; for when a majority is gone for good")
+    .argument('<dir>', 'data directory of the surviving node (node.dataDir)')
+    .option('--yes', 'skip the confirmation; required without a terminal, and with --json')
+    .option('--dry-run', 'only print what the directory holds and what may be missing')
+    .option(
+      '--skip-command <position...>',
+      'do not apply a logged command that fails; the error names its position',
+    )
+    .option('--json', 'print a JSON object')
+    .addHelpText('after', HELP)
+    .action(async (directory: string, options: RecoverOptions) => {
+      const env = realEnv();
+      checkDirectory(directory);
+      requireReadable(env.disk, directory);
+      const lock = env.disk.lock(directory);
+      // The timers of the stores do not keep the process alive.
+      const keepAlive = setInterval(() => {}, 60_000);
+      try {
+        await recover(io, env, directory, options);
+      } finally {
+        clearInterval(keepAlive);
+        lock.release();
+      }
+    });
+}

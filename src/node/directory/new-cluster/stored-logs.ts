@@ -1,0 +1,107 @@
+/** Reads the checkpoint notes and logs of a stopped node, without changing them. A damaged log is read up to its first gap. */
+import { getLogFounders } from '../../../cluster/logs.js';
+import {
+  type ClusterMap,
+  type GroupDescription,
+  type NodeDescription,
+  toMemberId,
+} from '../../../cluster/map.js';
+import { LOST_NOTES_NOTE } from '../../../engine/engine-host.js';
+import { isConfigurationPayload } from '../../../protocol/configuration-codec.js';
+import { withoutDoubt } from '../../../protocol/doubtful-entry.js';
+import type { LastEntry, LogEntry } from '../../../protocol/log-core.js';
+import { termAt } from '../../../protocol/raft/log-summary.js';
+import { decodeGroupNote, type GroupNote, groupNoteName } from '../../../replication/group-note.js';
+import { type LogProtocol, toLogNumber } from '../../../replication/log/log-protocol.js';
+import { JOURNAL_LOG } from '../../../replication/quorum/journal.js';
+import type { RebuiltGroup } from '../../../wal/rebuild.js';
+import type { Salvage } from '../../../wal/salvage.js';
+
+const NO_DATA = Buffer.alloc(0);
+
+export type ReadNote = (name: string) => Buffer | undefined;
+
+export class StoredLogs {
+  readonly #salvage: Salvage;
+  readonly #readNote: ReadNote;
+
+  constructor(salvage: Salvage, readNote: ReadNote) {
+    this.#salvage = salvage;
+    this.#readNote = readNote;
+  }
+
+  readNote(logNumber: number): GroupNote | undefined {
+    const stored = this.#readNote(groupNoteName(logNumber));
+    return stored && decodeGroupNote(logNumber, stored);
+  }
+
+  /**
+   * Returns the state from which a log continues, or undefined if the node has none. A founder without a checkpoint continues
+   * from the empty state, which has no metadata.
+   */
+  findStart(
+    map: ClusterMap,
+    self: NodeDescription,
+    protocol: LogProtocol,
+    group: GroupDescription,
+  ): GroupNote | undefined {
+    const logNumber = toLogNumber(protocol, group.id);
+    const note = this.readNote(logNumber);
+    if (note !== undefined) return note;
+    const canReplay =
+      getLogFounders(map, protocol.replication, group).includes(toMemberId(self)) &&
+      (this.#salvage.groups.get(logNumber)?.markIndex ?? 0) === 0 &&
+      this.#readNote(LOST_NOTES_NOTE) === undefined;
+    return canReplay
+      ? { appliedIndex: 0, appliedTerm: 0, stateMissing: false, metadata: NO_DATA }
+      : undefined;
+  }
+
+  /** Yields the entries that follow `base`, whether they were committed or not. */
+  *readEntries(logNumber: number, base: LastEntry): Generator<LogEntry, void> {
+    const group = this.#salvage.groups.get(logNumber);
+    if (group === undefined) return;
+    const summary = group.summarize(base.index);
+    // The state came with a snapshot, and the node stopped before it reset its log.
+    if ((termAt(summary, base.index) ?? base.term) !== base.term) return;
+    const held = group.heldAfter(base.index);
+    let next = base.index + 1;
+    for (const { first, last, term } of summary.spans)
+      for (; first <= next && next <= last; next++) {
+        const found = held[next - base.index - 1];
+        if (found?.index !== next || found.term !== term || !found.isReadable) return;
+        yield* this.#salvage.read(logNumber, [found]);
+      }
+  }
+
+  /** Whether the journal has dropped records of eventual buckets that the store lacks. */
+  get lacksRecords(): boolean {
+    return this.#journalIndex < (this.#salvage.groups.get(JOURNAL_LOG)?.markIndex ?? 0);
+  }
+
+  get #journalIndex(): number {
+    return this.readNote(JOURNAL_LOG)?.appliedIndex ?? 0;
+  }
+
+  /** Returns the journal since the last checkpoint. Its records merge by version, so those after a gap are kept too. */
+  readJournal(): RebuiltGroup {
+    const index = this.#journalIndex;
+    const held = this.#salvage.groups.get(JOURNAL_LOG)?.heldAfter(index) ?? [];
+    const entries = this.#salvage.read(
+      JOURNAL_LOG,
+      held.filter(({ isReadable }) => isReadable),
+    );
+    return {
+      number: JOURNAL_LOG,
+      base: { index, term: Math.sign(index) },
+      hardState: { term: 0, votedFor: '' },
+      entries: entries.map((entry, position) => ({ ...entry, index: index + 1 + position })),
+    };
+  }
+}
+
+/** Returns what a state machine applies of an entry. That is nothing for a change of members. */
+export function extractStatePayload(entry: LogEntry): Buffer {
+  const payload = withoutDoubt(entry.payload);
+  return isConfigurationPayload(payload) ? NO_DATA : payload;
+}
