@@ -187,9 +187,8 @@ export class RollbackCheck {
     // Copies of this cluster that run elsewhere have another history, which must not affect this node.
     if (hold === undefined ? !isParticipating : !hold.queried.has(node.grpc)) return undefined;
     // After `quoin recover`, former members still remember what this node had promised in the old cluster.
-    const { current } = this.#options.known;
-    if (!isParticipating && hello.map !== '' && parseClusterId(hello.map) !== current?.clusterId)
-      return undefined;
+    const clusterId = isParticipating ? undefined : parseClusterId(hello.map);
+    if (clusterId !== undefined && clusterId !== this.#options.known.current?.clusterId) return undefined;
     const loss = this.#renewedSince(hello) ?? (buildObservations && this.#loss(buildObservations));
     if (loss !== undefined) return new QuoinError('LOST_DISK', `${node.id} says: ${loss}`);
     if (buildObservations !== undefined) this.#compare(node.id, buildObservations);
