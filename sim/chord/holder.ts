@@ -43,6 +43,7 @@ export class KeyHolder {
     for (const bucket of map.buckets) if (bucket.quorum !== undefined) this.store.openBucket(bucket);
     this.sets = new ReplicaSets(id);
     this.#replicaHandoff = new ReplicaTransition({
+      clock: { monotonicMs: () => 0 },
       self: id,
       store: this.store,
       journal: { appendRenewal: () => undefined, writeBackSoon: () => undefined },

@@ -7,9 +7,11 @@
  * latest at the end of this group's run of slots; the next group continues from there.
  */
 import { forLongText } from '../base/encoding/long-text-pattern.js';
+import { getLevel } from '../base/levels.js';
+import { LIMITS } from '../base/limits.js';
 import { KEY_HASH_END } from '../base/slots.js';
 import { clampToSafe, parseInteger } from '../keyspace/arguments.js';
-import type { KeySpace } from '../keyspace/key-space.js';
+import type { ExecutionContext } from './definition.js';
 
 const CURSOR = forLongText(/^[+-]?\d+$/);
 
@@ -34,30 +36,47 @@ export function formatCursor(keyHash: number): Buffer {
   return Buffer.from(keyHash >= KEY_HASH_END ? '0' : String(keyHash / 4), 'latin1');
 }
 
+/** Returns how many dead records a command may skip. The bound changes replies, which the log can hold, so it needs level 3. */
+export function getMaxDeadKeys(context: ExecutionContext): number {
+  return getLevel(context) >= 3 ? LIMITS.maxScanKeys : Number.POSITIVE_INFINITY;
+}
+
 /**
- * Visits live keys from a key hash on until `budget` of them have been visited, the visitor returns false, or the run of slots
- * ends. Returns the key hash to continue with.
+ * Visits live keys from a key hash on until `budget` of them have been visited, the visitor returns false, too many dead keys
+ * have been skipped, or the run of slots ends. Returns the key hash to continue with.
  */
 export function scanFromCursor(
-  keyspace: KeySpace,
+  context: ExecutionContext,
   fromKeyHash: number,
   budget: number,
   visitor: (key: Buffer, version: number) => boolean,
 ): number {
   if (fromKeyHash >= KEY_HASH_END) return KEY_HASH_END;
+  const { keyspace } = context;
   const end = keyspace.findRunEnd?.(fromKeyHash) ?? KEY_HASH_END;
   let next = end;
   let left = budget;
   let lastKeyHash = -1;
-  keyspace.scan(fromKeyHash, end, (keyHash, key, version) => {
-    if (left <= 0 && keyHash !== lastKeyHash) {
-      next = keyHash;
-      return false;
-    }
-    lastKeyHash = keyHash;
-    left--;
-    if (!visitor(key, version)) left = 0;
-    return true;
-  });
+  let deadLeft = getMaxDeadKeys(context);
+  const skipDead = (keyHash: number): boolean => {
+    if (deadLeft-- <= 0 && keyHash !== lastKeyHash) next = keyHash;
+    else if (left > 0) lastKeyHash = keyHash;
+    return next === end;
+  };
+  keyspace.scan(
+    fromKeyHash,
+    end,
+    (keyHash, key, version) => {
+      if (left <= 0 && keyHash !== lastKeyHash) {
+        next = keyHash;
+        return false;
+      }
+      lastKeyHash = keyHash;
+      left--;
+      if (!visitor(key, version)) left = 0;
+      return true;
+    },
+    skipDead,
+  );
   return next;
 }

@@ -15,6 +15,9 @@ export interface KeyUse {
 /** Called for each key of a scan, without its value. Returns false to stop. */
 export type KeyVisitor = (keyHash: number, key: Buffer, version: number, expiresAtMs?: number) => boolean;
 
+/** Called for each record that a scan skips: one that is expired, idle for too long, or a tombstone. Returns false to stop. */
+export type DeadKeyVisitor = (keyHash: number) => boolean;
+
 /** One bucket's keys from a command's point of view: expired keys are absent. The state machine assigns versions. */
 export interface KeySpace extends Undoable {
   /** The live record of a string, or undefined. Throws `Refusal` when the key has a collection. */
@@ -34,7 +37,7 @@ export interface KeySpace extends Undoable {
   /** Absolute expiry for a key that is written without one: now + the bucket's TTL, or 0. */
   defaultExpiryMs(): number;
   /** Visits live keys from a key hash on, in key hash order, until the visitor returns false. Only slots of this group are included. */
-  scan(fromKeyHash: number, toKeyHash: number, visitor: KeyVisitor): void;
+  scan(fromKeyHash: number, toKeyHash: number, visitor: KeyVisitor, onDead?: DeadKeyVisitor): void;
   /**
    * Visits the keys of a range in byte order, or in reverse with `isReverse`. An expired key is visited with version 0. Returns
    * false if the order is not available on this node; the caller must then discard what was visited. Absent: the order is never

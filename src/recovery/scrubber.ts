@@ -11,6 +11,7 @@
 import { QuoinError } from '../base/errors.js';
 import { isElementsBucket } from '../base/key-mapping.js';
 import { SLOT_COUNT, slotToFirstKeyHash } from '../base/slots.js';
+import { TimeBudget } from '../base/time-budget.js';
 import { parseBucketId } from '../engine/disk/table-names.js';
 import type { EngineHost, HostedTable } from '../engine/engine-host.js';
 import { isTruncatedKey } from '../engine/legacy/truncated-keys.js';
@@ -20,10 +21,8 @@ import { isMarked } from '../types/collections/stored-value.js';
 
 /** Maximum fraction of the event loop's time that the scrubber uses. */
 const SHARE = 0.02;
-/** Amount that is read without a pause. */
+/** The largest batch. A batch also ends when its time is used up. */
 const BATCH_BYTES = 256 * 1024;
-/** Collections that are checked without a pause. */
-const BATCH_COLLECTIONS = 64;
 const BUSY_PAUSE_MS = 20;
 const NOTHING: RangeDigest = { digest: 0, count: 0 };
 /** Fraction of the interval after which the first round begins. */
@@ -48,6 +47,7 @@ export interface ScrubberOptions {
 
 export class Scrubber {
   readonly #options: ScrubberOptions;
+  readonly #budget: TimeBudget;
   #nextRoundMs: number;
   #nextStepMs = 0;
   /** Names of the tables that remain in this round. The last one is being read. */
@@ -66,6 +66,7 @@ export class Scrubber {
 
   constructor(options: ScrubberOptions) {
     this.#options = options;
+    this.#budget = new TimeBudget(options.clock, SHARE);
     this.#nextRoundMs = options.clock.monotonicMs() + options.intervalMs * FIRST_ROUND_SHARE;
   }
 
@@ -77,7 +78,7 @@ export class Scrubber {
 
   /** Reads one batch when it is due. Call it regularly. */
   tick(nowMs: number): void {
-    const { clock, engines, intervalMs, collections } = this.#options;
+    const { engines, intervalMs, collections } = this.#options;
     if (intervalMs === 0 || nowMs < this.#nextStepMs) return;
     if (this.#tables.length === 0) {
       if (nowMs < this.#nextRoundMs) return;
@@ -88,12 +89,14 @@ export class Scrubber {
       this.#nextStepMs = nowMs + BUSY_PAUSE_MS;
       return;
     }
-    const beganMs = clock.monotonicMs();
-    if (this.#unchecked.length === 0) this.#step();
-    for (const { bucketId, key } of this.#unchecked.splice(0, BATCH_COLLECTIONS))
-      collections.check(bucketId, key);
-    const tookMs = clock.monotonicMs() - beganMs;
-    this.#nextStepMs = beganMs + tookMs / SHARE;
+    this.#budget.run(() => {
+      if (this.#unchecked.length === 0) this.#step();
+      while (this.#unchecked.length > 0 && !collections.isBusy && this.#budget.hasTime()) {
+        const { bucketId, key } = this.#unchecked.pop()!;
+        collections.check(bucketId, key);
+      }
+    });
+    this.#nextStepMs = this.#budget.nextDueMs;
   }
 
   #step(): void {
@@ -141,7 +144,7 @@ export class Scrubber {
       slotToFirstKeyHash(this.#slot + 1),
       (keyHash, key, { value }) => {
         // Keys with the same key hash are read together, because the next batch resumes at a hash.
-        if (left <= 0 && keyHash !== lastKeyHash) {
+        if (lastKeyHash !== -1 && keyHash !== lastKeyHash && (left <= 0 || !this.#budget.hasTime())) {
           this.#keyHash = keyHash;
           isWhole = false;
           return false;

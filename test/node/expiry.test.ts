@@ -1,9 +1,11 @@
 /** The removal of expired keys and deleted collections follows its backlog, not the number of keys or buckets. */
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { changeLimits } from '../../sim/limits.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import type { Node } from '../../src/node/node.js';
+import { ExpiryMaintenance } from '../../src/replication/log/replica/expiry-maintenance.js';
 import { ElementSpace } from '../../src/store/buckets/element-space.js';
-import { DEFAULT_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
 import type { Word } from '../support/nodes/test-machine.js';
 
 async function startCluster(nodeCount: number, bucketCount = 1) {
@@ -68,3 +70,46 @@ test('keys expire after their slot has migrated, and under the next leader', asy
   await world.pass(8000);
   expect(await world.run(node, ['DBSIZE'])).toBe(0);
 });
+
+test.each([
+  { ...DEFAULT_BUCKET, keys: 'together' as const },
+  { ...EVENTUAL_BUCKET, name: 'default', quorum: { n: 1, r: 1, w: 1 } },
+])(
+  'commands skip a bounded number of dead keys in a $replication bucket, and SCAN misses no live one',
+  async (bucket) => {
+    const world = new NodeWorld('dead keys', 1);
+    const [node] = (await world.startAll({ buckets: [bucket] })) as [Node];
+    onTestFinished(changeLimits({ maxScanKeys: 50 }));
+    onTestFinished(() => void vi.restoreAllMocks());
+    vi.spyOn(ExpiryMaintenance.prototype, 'tick').mockReturnValue();
+    for (let number = 0; number < 1000; number++) world.submit(node, ['SET', `{a}${number}`, 'v', 'PX', 100]);
+    await world.pass(500);
+    for (const key of ['{a}x', '{a}y']) await world.run(node, ['SET', key, 'v']);
+    // An eventual bucket counts the live keys of a slot once after some have expired.
+    await world.run(node, ['DBSIZE']);
+    let visited = 0;
+    const scanVersions = Reflect.get(MemoryEngine.prototype, 'scanVersions');
+    vi.spyOn(MemoryEngine.prototype, 'scanVersions').mockImplementation(function (
+      this: MemoryEngine,
+      from,
+      to,
+      visit,
+    ) {
+      scanVersions.call(this, from, to, (...record) => ++visited > 0 && visit(...record));
+    });
+    const run = async (...words: Word[]): Promise<unknown> => {
+      visited = 0;
+      const reply = await world.run(node, words);
+      expect(visited, words.join(' ')).toBeGreaterThan(0);
+      expect(visited, words.join(' ')).toBeLessThan(120);
+      return reply;
+    };
+    await run('RANDOMKEY');
+    await run('quoin.count-keys');
+    await run('quoin.list', 0, '', 10);
+    const pages: [string, string[]][] = [];
+    while (pages.at(-1)?.[0] !== '0')
+      pages.push((await run('SCAN', pages.at(-1)?.[0] ?? 0)) as [string, string[]]);
+    expect(pages.flatMap(([, keys]) => keys).sort()).toEqual(['{a}x', '{a}y']);
+  },
+);

@@ -109,3 +109,16 @@ test('a slot that takes several portions is compared as a whole, unless it chang
   }
   expect(world.found).toEqual([`1/${slot}/true`]);
 });
+
+test('a batch on a slow disk ends by time, and the next one continues behind it', () => {
+  const world = new Scrubbed();
+  const engine = new CheckedEngine(() => {
+    world.nowMs += 10;
+    world.reads++;
+  });
+  world.tables.set('0', { engine, disk: undefined });
+  for (let i = 0; i < 10; i++) engine.write(`{a}${i}`, 'v');
+  while (world.scrubber.rounds === 0) world.pass(20);
+  // Each batch is scanned a second time for its digest.
+  expect([world.reads / 2, world.scrubber.scrubbedBytes, world.found]).toEqual([10, 50, []]);
+});

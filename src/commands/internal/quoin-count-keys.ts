@@ -6,6 +6,7 @@
  */
 import { KEY_HASH_END } from '../../base/slots.js';
 import { isArrayReply, type Reply } from '../../keyspace/reply.js';
+import { getMaxDeadKeys } from '../cursor.js';
 import { defineCommand } from '../definition.js';
 import { EVERY_GROUP, firstError } from '../shapes.js';
 
@@ -44,20 +45,28 @@ export const quoinCountKeys = defineCommand({
   summary: 'Counts the keys of the bucket, and estimates how many of them expire.',
   inEventualBuckets: 'scan',
   merge: (replies) => firstError(replies) ?? mergeCounts(replies),
-  execute({ keyspace, nowMs }) {
+  execute(context) {
+    const { keyspace, nowMs } = context;
     const keys = keyspace.keyCount();
     if (keys === 0) return [0, 0, 0];
     let [sampled, expiring, totalTtlMs] = [0, 0, 0];
-    keyspace.scan(0, KEY_HASH_END, (_keyHash, _key, _version, expiresAtMs = 0) => {
-      if (expiresAtMs !== 0) {
-        expiring++;
-        totalTtlMs += expiresAtMs - nowMs;
-      }
-      return ++sampled < SAMPLE_KEYS;
-    });
+    let deadLeft = getMaxDeadKeys(context);
+    keyspace.scan(
+      0,
+      KEY_HASH_END,
+      (_keyHash, _key, _version, expiresAtMs = 0) => {
+        if (expiresAtMs !== 0) {
+          expiring++;
+          totalTtlMs += expiresAtMs - nowMs;
+        }
+        return ++sampled < SAMPLE_KEYS;
+      },
+      () => --deadLeft > 0,
+    );
     // After a complete scan, the keys that it has not visited have expired and are still counted.
+    const isComplete = sampled < SAMPLE_KEYS && deadLeft > 0;
     const expires =
-      sampled < SAMPLE_KEYS ? expiring + keys - sampled : Math.round((keys * expiring) / sampled);
+      isComplete || sampled === 0 ? expiring + keys - sampled : Math.round((keys * expiring) / sampled);
     return [keys, expires, Math.floor(totalTtlMs / Math.max(1, expiring))];
   },
 });

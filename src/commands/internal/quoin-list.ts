@@ -39,7 +39,7 @@ export const quoinList = defineCommand({
     const limit = parseCount(args[2])!;
     const keys: Buffer[] = [];
     let sizeBytes = 0;
-    const next = scanFromCursor(context.keyspace, parseCursor(args[0]!)!, LIMITS.maxScanKeys, (key) => {
+    const next = scanFromCursor(context, parseCursor(args[0]!)!, LIMITS.maxScanKeys, (key) => {
       if (key.length >= prefix.length && key.compare(prefix, 0, prefix.length, 0, prefix.length) === 0) {
         keys.push(key);
         sizeBytes += key.length;

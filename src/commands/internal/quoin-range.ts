@@ -6,7 +6,7 @@ import type { KeySpace } from '../../keyspace/key-space.js';
 import { ErrorReply } from '../../keyspace/reply.js';
 import { readDisplayValue } from '../../types/large-strings/chunked-string.js';
 import { parseCursor, scanFromCursor } from '../cursor.js';
-import { defineCommand } from '../definition.js';
+import { defineCommand, type ExecutionContext } from '../definition.js';
 import { AT_CURSOR } from '../shapes.js';
 import { RangePage } from './range-page.js';
 import {
@@ -44,9 +44,9 @@ function readInOrder(keyspace: KeySpace, query: RangeQuery): FoundKeys | undefin
 }
 
 /** Scans a few thousand keys in hash order, and collects those in the range. */
-function search(keyspace: KeySpace, query: RangeQuery): FoundKeys {
+function search(context: ExecutionContext, query: RangeQuery): FoundKeys {
   const page = createPage(query);
-  const keyHash = scanFromCursor(keyspace, query.keyHash, LIMITS.maxScanKeys, (key, version) => {
+  const keyHash = scanFromCursor(context, query.keyHash, LIMITS.maxScanKeys, (key, version) => {
     if (isInRange(query.range, key)) page.add(toEntry(key, version));
     return true;
   });
@@ -87,10 +87,11 @@ export const quoinRange = defineCommand({
   cursorKeyHash(args) {
     return parseCursor(args[0]!) ?? 0;
   },
-  execute({ keyspace }, args) {
+  execute(context, args) {
+    const { keyspace } = context;
     const query = parseRangeQuery(args);
     if (query instanceof ErrorReply) return query;
-    const found = readInOrder(keyspace, query) ?? search(keyspace, query);
+    const found = readInOrder(keyspace, query) ?? search(context, query);
     const { keyHash, page } = found;
     if (query.withValues) return rangeReply({ keyHash, ...readValues(keyspace, found) });
     return rangeReply({ keyHash, next: page.next, entries: page.entries() });

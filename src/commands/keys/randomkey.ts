@@ -15,7 +15,8 @@ import {
 } from '../../base/slots.js';
 import type { KeySpace } from '../../keyspace/key-space.js';
 import { SeededRandom } from '../../types/picks.js';
-import { defineCommand } from '../definition.js';
+import { getMaxDeadKeys } from '../cursor.js';
+import { defineCommand, type ExecutionContext } from '../definition.js';
 import { EVERY_GROUP, firstError } from '../shapes.js';
 
 /**
@@ -28,11 +29,19 @@ const SAMPLE_KEYS = 32;
 const mergeRandom = new SeededRandom(0);
 
 /** Returns up to `limit` keys of a range of key hashes, beginning at `start` and wrapping around. */
-function sampleKeys(keyspace: KeySpace, from: number, start: number, to: number, limit: number): Buffer[] {
+function sampleKeys(
+  context: ExecutionContext,
+  from: number,
+  start: number,
+  to: number,
+  limit: number,
+): Buffer[] {
   const keys: Buffer[] = [];
   const take = (_keyHash: number, key: Buffer): boolean => keys.push(Buffer.from(key)) < limit;
-  keyspace.scan(start, to, take);
-  if (keys.length < limit) keyspace.scan(from, start, take);
+  let deadLeft = getMaxDeadKeys(context);
+  const skipDead = (): boolean => --deadLeft > 0;
+  context.keyspace.scan(start, to, take, skipDead);
+  if (keys.length < limit) context.keyspace.scan(from, start, take, skipDead);
   return keys;
 }
 
@@ -47,12 +56,12 @@ function chooseSlot(keyspace: KeySpace, random: SeededRandom): number {
   return chosen;
 }
 
-function chooseKey(keyspace: KeySpace, random: SeededRandom): Buffer | null {
-  const from = slotToFirstKeyHash(chooseSlot(keyspace, random));
+function chooseKey(context: ExecutionContext, random: SeededRandom): Buffer | null {
+  const from = slotToFirstKeyHash(chooseSlot(context.keyspace, random));
   const start = from + random.below(KEY_HASHES_PER_SLOT);
-  let keys = sampleKeys(keyspace, from, start, from + KEY_HASHES_PER_SLOT, SAMPLE_KEYS);
+  let keys = sampleKeys(context, from, start, from + KEY_HASHES_PER_SLOT, SAMPLE_KEYS);
   // The count of a slot includes keys that have expired.
-  if (keys.length === 0) keys = sampleKeys(keyspace, 0, start, KEY_HASH_END, SAMPLE_KEYS);
+  if (keys.length === 0) keys = sampleKeys(context, 0, start, KEY_HASH_END, SAMPLE_KEYS);
   return keys[random.below(keys.length)] ?? null;
 }
 
@@ -76,8 +85,8 @@ export const randomkey = defineCommand({
   },
   execute(context) {
     const randomBits = mix32((context.seed ?? 0) ^ mix32(context.nowMs % 2 ** 32));
-    if (getLevel(context) >= 2) return chooseKey(context.keyspace, new SeededRandom(randomBits));
+    if (getLevel(context) >= 2) return chooseKey(context, new SeededRandom(randomBits));
     const start = Math.floor((randomBits / 2 ** 32) * KEY_HASH_END);
-    return sampleKeys(context.keyspace, 0, start, KEY_HASH_END, 1)[0] ?? null;
+    return sampleKeys(context, 0, start, KEY_HASH_END, 1)[0] ?? null;
   },
 });

@@ -81,7 +81,7 @@ export const scan = defineCommand({
     if (options instanceof ErrorReply) return options;
     const pattern = options.pattern === undefined ? undefined : new GlobPattern(options.pattern);
     const keys: Buffer[] = [];
-    const next = scanFromCursor(context.keyspace, options.keyHash, options.count, (key) => {
+    const next = scanFromCursor(context, options.keyHash, options.count, (key) => {
       if (pattern === undefined || pattern.matches(key)) keys.push(key);
       return true;
     });

@@ -272,6 +272,7 @@ export class AntiEntropy {
       outbox: this.#outbox,
       responder: this.#responder,
       budget: this.#budget,
+      hasTime: this.#options.hasTime,
       salt: Math.floor(random() * 2 ** 32),
       nextId: this.#nextRequestId,
     });

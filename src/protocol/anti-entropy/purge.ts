@@ -157,6 +157,7 @@ export class PurgeDriver {
       if (!this.#contents.deadInSlot(bucketId, slot)) continue;
       walks++;
       if (this.#contents.deadBefore(bucketId, slot, throughMs)) slots.push(slot);
+      if (this.#options.hasTime?.() === false) break;
     }
     const sweep = this.#sweeps[0];
     if (slots.length > 0 && sweep !== undefined) this.#sendQuery(sweep, slots, throughMs, nowMs);

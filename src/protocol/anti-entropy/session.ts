@@ -88,6 +88,7 @@ export interface SessionOptions {
   /** Merges the received records. */
   readonly responder: RepairResponder;
   readonly budget: ByteBudget;
+  readonly hasTime?: (() => boolean) | undefined;
   readonly salt: number;
   /** Returns the id for the next request. */
   readonly nextId: () => number;
@@ -308,7 +309,8 @@ export class RepairSession {
       !this.#abandoned &&
       this.#pending.size < WINDOW &&
       this.#options.budget.bytes > 0 &&
-      this.#hasWork()
+      this.#hasWork() &&
+      this.#options.hasTime?.() !== false
     ) {
       if (this.#pushes.length > 0 || this.#notes.length > 0) this.#sendPush(nowMs);
       else if (this.#wants.length > 0) this.#sendWant(nowMs);

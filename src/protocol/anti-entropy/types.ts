@@ -125,6 +125,8 @@ export interface AntiEntropyOptions {
   /** Access to the removal state of the same records. Absent where no bucket evicts. */
   readonly removals?: RemovalContents;
   readonly random: () => number;
+  /** Returns false when further scans must wait for a later tick. If it is absent, only counts and bytes limit them. */
+  readonly hasTime?: () => boolean;
   /** Time between two comparisons of one pair of replicas, and between two searches for records to purge. */
   readonly intervalMs: number;
   /** The rate limit for the sessions that this node starts, counting both sent and received bytes. */

@@ -13,6 +13,7 @@ import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { NodeLevel } from '../../base/node-level.js';
 import { computeSlot, keyHashToSlot, slotToFirstKeyHash } from '../../base/slots.js';
+import { TimeBudget } from '../../base/time-budget.js';
 import { hasWideOrdinals } from '../../cluster/cluster-size.js';
 import { type ClusterMap, getOrdinals } from '../../cluster/map.js';
 import type { FilledReport } from '../../cluster/map-change.js';
@@ -61,6 +62,8 @@ import type { EventualStatistics } from './statistics.js';
 
 /** A comparison of replicas ends when the other side has been silent for this long. */
 const REPAIR_RESPONSE_TIMEOUT_MS = 5000;
+/** The share of the event loop's time for comparisons, purges and hints. */
+const REPAIR_SHARE = 0.5;
 /** Another replica is asked when a response takes longer than this quantile of the recent ones, and longer than the minimum below. */
 const SPECULATION_QUANTILE = 0.99;
 const MIN_SPECULATION_MS = 2;
@@ -221,6 +224,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     for (const bucket of map.buckets) if (bucket.quorum !== undefined) store.openBucket(bucket);
     store.followJoined(map.joined ?? []);
     const transition = new ReplicaTransition({
+      clock: env.clock,
       self,
       store,
       journal,
@@ -259,7 +263,9 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
       maxUnackedBytes: LIMITS.maxUncommittedBytes,
       hasFreeSpace: (peer) => diskSpace.hasFreeSpace(peer),
     });
+    const repairTime = new TimeBudget(env.clock, REPAIR_SHARE);
     const antiEntropy = new AntiEntropy({
+      hasTime: repairTime.hasTime,
       self,
       contents: store.contents,
       removals: store.contents,
@@ -273,6 +279,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
       refill: transition.refill,
     });
     const retention = new EventualRetention({
+      clock: env.clock,
       bounded: store.bounded,
       peers,
       findReplicas: (bucketId, slot) =>
@@ -287,6 +294,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
       journal,
       core,
       antiEntropy,
+      repairTime,
       handoff,
       retention,
       takeRemovals: () => store.takeRemovals(),

@@ -14,6 +14,8 @@
 import { ByteWriter } from '../../base/encoding/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import { computeSlot } from '../../base/slots.js';
+import { TimeBudget } from '../../base/time-budget.js';
+import type { Clock } from '../../env/env.js';
 import { MESSAGE } from '../../peers/frame.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
 import type { NodeId, ReplicaSet } from '../../protocol/quorum/types.js';
@@ -32,9 +34,13 @@ import {
 /** Above this size no further notifications are added to a message, so that it fits into a frame even with the largest key. */
 const MAX_MESSAGE_BYTES = LIMITS.maxFrameBytes / 2;
 
+/** The share of the event loop's time for the removal of idle keys. */
+const SHARE = 0.25;
+
 const NO_NODES: readonly NodeId[] = [];
 
 export interface EventualRetentionOptions {
+  readonly clock: Pick<Clock, 'monotonicMs'>;
   /** The limit enforcers of the buckets that have limits, by bucket id. The set changes with the cluster map. */
   readonly bounded: ReadonlyMap<number, BucketBounds>;
   readonly peers: Pick<PeerHub, 'sendMessage'>;
@@ -44,12 +50,16 @@ export interface EventualRetentionOptions {
 
 export class EventualRetention {
   readonly #options: EventualRetentionOptions;
+  readonly #budget: TimeBudget;
+  /** The buckets that the current round of ticks has not reached yet. */
+  #unvisited: number[] = [];
   readonly #writers = new Map<NodeId, ByteWriter>();
   /** The bucket whose notifications are being handled. */
   #bucketId = 0;
 
   constructor(options: EventualRetentionOptions) {
     this.#options = options;
+    this.#budget = new TimeBudget(options.clock, SHARE);
   }
 
   /** Sets the time of all following reads and merges. */
@@ -66,7 +76,10 @@ export class EventualRetention {
   }
 
   tick(): void {
-    for (const bounds of this.#options.bounded.values()) bounds.tick();
+    const { bounded } = this.#options;
+    if (this.#unvisited.length === 0) this.#unvisited = [...bounded.keys()];
+    while (this.#unvisited.length > 0 && this.#budget.hasTime())
+      this.#budget.run(() => bounded.get(this.#unvisited.pop()!)?.tick());
   }
 
   /** Collects the notifications at the end of a loop iteration, before frames are sent. Returns true when there is more to do. */

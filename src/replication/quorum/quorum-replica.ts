@@ -20,6 +20,7 @@ import { ByteReader, DecodeError } from '../../base/encoding/bytes.js';
 import { isEphemeralId } from '../../base/ephemeral-ids.js';
 import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import type { TimeBudget } from '../../base/time-budget.js';
 import type { Env, Timer } from '../../env/env.js';
 import { MESSAGE } from '../../peers/frame.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
@@ -58,6 +59,8 @@ export interface QuorumReplicaOptions {
   readonly journal: Journal;
   readonly core: QuorumCoreContract;
   readonly antiEntropy: AntiEntropy;
+  /** The time for comparisons, purges and hints. */
+  readonly repairTime: TimeBudget;
   readonly handoff: HintedHandoff;
   readonly retention: EventualRetention;
   /** Returns the journal entry about records that were removed without a tombstone, or undefined if there is none. */
@@ -86,6 +89,7 @@ export class QuorumReplica implements Driven {
   readonly #journal: Journal;
   readonly #core: QuorumCoreContract;
   readonly #antiEntropy: AntiEntropy;
+  readonly #repairTime: TimeBudget;
   readonly #handoff: HintedHandoff;
   readonly #retention: EventualRetention;
   readonly #takeRemovals: () => Buffer | undefined;
@@ -120,6 +124,7 @@ export class QuorumReplica implements Driven {
     this.#journal = options.journal;
     this.#core = options.core;
     this.#antiEntropy = options.antiEntropy;
+    this.#repairTime = options.repairTime;
     this.#handoff = options.handoff;
     this.#retention = options.retention;
     this.#takeRemovals = options.takeRemovals;
@@ -215,7 +220,7 @@ export class QuorumReplica implements Driven {
     const nowMs = this.#env.clock.monotonicMs();
     const timeMs = this.#time.at(nowMs);
     this.#retention.noteTime(nowMs, timeMs);
-    this.#antiEntropy.step(from, body, nowMs, timeMs, isBehind);
+    this.#repairTime.run(() => this.#antiEntropy.step(from, body, nowMs, timeMs, isBehind));
     this.#demandIteration();
   }
 
@@ -250,8 +255,11 @@ export class QuorumReplica implements Driven {
     this.#retention.noteTime(nowMs, timeMs);
     this.#retention.tick();
     this.#core.tick(nowMs, timeMs);
-    if (!this.#isFull()) this.#antiEntropy.tick(nowMs, timeMs);
-    this.#handoff.tick(nowMs, timeMs);
+    const mayHandOver = this.#repairTime.hasTime();
+    this.#repairTime.run(() => {
+      if (!this.#isFull()) this.#antiEntropy.tick(nowMs, timeMs);
+      if (mayHandOver) this.#handoff.tick(nowMs, timeMs);
+    });
     this.#demandIteration();
   }
 

@@ -23,9 +23,11 @@ import {
   varint,
 } from '../../base/encoding/codec.js';
 import { SLOT_COUNT } from '../../base/slots.js';
+import { TimeBudget } from '../../base/time-budget.js';
 import type { ClusterMap } from '../../cluster/map.js';
 import type { FilledReport } from '../../cluster/map-change.js';
 import { isAwaited, type ReplicaRegion } from '../../cluster/replica-changes.js';
+import type { Clock } from '../../env/env.js';
 import { Refill } from '../../protocol/anti-entropy/refill.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { QuorumStore } from '../../store/eventual/quorum-store.js';
@@ -35,10 +37,13 @@ import type { ReplicaSets, RoleTest } from './replica-sets.js';
 
 /** Number of slots that are checked in one tick for records that this node need not keep. */
 const SLOTS_PER_TICK = 512;
+/** The share of the event loop's time for dropping such records. */
+const SHARE = 0.25;
 /** A report that group 0 has not accepted is repeated after this time. */
 const REPORT_AGAIN_MS = 1000;
 
 export interface ReplicaTransitionOptions {
+  readonly clock: Pick<Clock, 'monotonicMs'>;
   readonly self: NodeId;
   readonly store: QuorumStore;
   readonly journal: Pick<Journal, 'appendRenewal' | 'writeBackSoon'>;
@@ -76,6 +81,7 @@ export const renewal: Codec<Renewal> = record({
 
 export class ReplicaTransition {
   readonly refill: Refill;
+  readonly #budget: TimeBudget;
   readonly #options: ReplicaTransitionOptions;
   #map: ClusterMap | undefined;
   /** The latest report, once its records are in a checkpoint; undefined while it waits for one. */
@@ -90,6 +96,7 @@ export class ReplicaTransition {
 
   constructor(options: ReplicaTransitionOptions) {
     this.#options = options;
+    this.#budget = new TimeBudget(options.clock, SHARE);
     this.refill = new Refill({
       self: options.self,
       filled: (lacking) => {
@@ -169,7 +176,7 @@ export class ReplicaTransition {
 
   tick(nowMs: number): void {
     this.#reportFilled(nowMs);
-    this.#dropOthers();
+    this.#budget.run(() => this.#dropOthers());
   }
 
   /**
@@ -196,7 +203,7 @@ export class ReplicaTransition {
   #dropOthers(): void {
     const { store, sets, isBehind, handOver } = this.#options;
     if (this.#map?.replicas === undefined || isBehind()) return;
-    for (let scanned = 0; scanned < SLOTS_PER_TICK; scanned++) {
+    for (let scanned = 0; scanned < SLOTS_PER_TICK && this.#budget.hasTime(); scanned++) {
       const slot = this.#position;
       this.#position = (slot + 1) % SLOT_COUNT;
       this.#cleanSlots++;

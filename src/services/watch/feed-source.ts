@@ -8,14 +8,19 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import type { NodeLevel } from '../../base/node-level.js';
+import { KEY_HASH_END } from '../../base/slots.js';
+import { TimeBudget } from '../../base/time-budget.js';
+import type { Clock } from '../../env/env.js';
 import type { KeyChangeRecord } from '../../keyspace/change.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { DataReplica } from '../../replication/log/replica/data-replica.js';
 import type { ReplicatedLogs } from '../../replication/log/replicated-logs.js';
 import { OMITTED_VALUES_LEVEL } from '../../store/feed/change-codec.js';
 import type { FeedPosition } from '../../store/feed/change-feed.js';
+import { sizeOfChange } from '../../store/feed/change-history.js';
 import { HistoryBudget } from '../../store/feed/history-budget.js';
 import type { FindValue } from '../../store/feed/large-values.js';
+import type { SnapshotRecords } from '../../store/feed/snapshot-records.js';
 import type { FeedRequest, FeedResponse } from './feed-codec.js';
 
 /** How long history is kept. A watcher that was disconnected for less than this can resume from its position. */
@@ -23,6 +28,11 @@ const KEPT_MS = 300_000;
 const AGE_EVERY_MS = 1000;
 /** After this time a waiting reader is told that the log has advanced. With a recent position it can resume at a new member. */
 const PROGRESS_MS = 200;
+/** When reads take more than this share of the event loop's time, responses get shorter. No reader waits, so none times out. */
+const SHARE = 0.5;
+/** The fractions of a full response that a reader gets even then. */
+const MIN_CHANGES_FRACTION = 1 / 8;
+const MIN_SNAPSHOT_FRACTION = 1 / 64;
 
 export function toRejection(number: number, outcome: 'gone' | 'refused'): FeedResponse {
   const position = { term: 0, version: 0 };
@@ -84,12 +94,14 @@ export class FeedSource {
   readonly #waiting = new Map<string, Waiting>();
   readonly #level: NodeLevel;
   readonly #budget: HistoryBudget;
+  readonly #time: TimeBudget;
   readonly #prepared = new WeakSet<DataReplica>();
   /** The value of `replicasCreated` when replicas were last prepared. */
   #preparedCount = 0;
   #nextAgingMs = 0;
 
-  constructor(logs: ReplicatedLogs, level: NodeLevel) {
+  constructor(logs: ReplicatedLogs, level: NodeLevel, clock: Pick<Clock, 'monotonicMs'>) {
+    this.#time = new TimeBudget(clock, SHARE);
     this.#logs = logs;
     this.#level = level;
     this.#budget = new HistoryBudget(() =>
@@ -151,16 +163,23 @@ export class FeedSource {
     return replica?.isMember === true && replica.isReady ? replica : undefined;
   }
 
-  #read(logNumber: number, { number, bucketId, after, recordsFrom }: FeedRequest): FeedResponse {
+  #read(logNumber: number, request: FeedRequest): FeedResponse {
+    return this.#time.run(() => this.#buildResponse(logNumber, request));
+  }
+
+  #buildResponse(logNumber: number, { number, bucketId, after, recordsFrom }: FeedRequest): FeedResponse {
     const replica = this.#replica(logNumber);
     if (replica === undefined) return toRejection(number, 'refused');
     const { machine } = replica;
     const { feed } = machine;
     noteAppliedTerm(replica);
+    const maxBytes = Math.ceil(
+      LIMITS.maxChangesReadBytes * (this.#time.hasTime() ? 1 : MIN_CHANGES_FRACTION),
+    );
     const read =
       after === undefined
         ? feed.end()
-        : feed.read(bucketId, after, LIMITS.maxChangesReadBytes, {
+        : feed.read(bucketId, after, maxBytes, {
             findValue: createValueFinder(replica, bucketId),
             takesOmittedValues: this.#level.inUse >= OMITTED_VALUES_LEVEL,
           });
@@ -178,10 +197,26 @@ export class FeedSource {
       outcome: 'read',
       isComplete,
       ownsSlots: machine.slotTable.slots.ranges.length > 0,
-      snapshot: mayReadRecords
-        ? machine.snapshotRecords(bucketId, recordsFrom, LIMITS.maxChangesReadBytes)
-        : undefined,
+      snapshot: mayReadRecords ? this.#readSnapshot(replica, bucketId, recordsFrom) : undefined,
     };
+  }
+
+  #readSnapshot(
+    { machine }: DataReplica,
+    bucketId: number,
+    fromKeyHash: number,
+  ): SnapshotRecords | undefined {
+    const records: KeyChangeRecord[] = [];
+    const partBytes = LIMITS.maxChangesReadBytes * MIN_SNAPSHOT_FRACTION;
+    let [nextKeyHash, sizeBytes] = [fromKeyHash, 0];
+    do {
+      const part = machine.snapshotRecords(bucketId, nextKeyHash, partBytes);
+      if (part === undefined) break;
+      records.push(...part.records);
+      for (const record of part.records) sizeBytes += sizeOfChange(record);
+      nextKeyHash = part.nextKeyHash;
+    } while (nextKeyHash < KEY_HASH_END && sizeBytes < LIMITS.maxChangesReadBytes && this.#time.hasTime());
+    return nextKeyHash === fromKeyHash ? undefined : { records, nextKeyHash };
   }
 
   /** Responds to the held requests for which there are changes. Called at the end of a loop iteration. */

@@ -155,7 +155,7 @@ export class Watches implements MessageReceiver, IterationParticipant {
   constructor(host: WatchesHost) {
     this.host = host;
     this.#lastRequestId = deriveRequestIdBase(host.peers.boot);
-    this.#source = new FeedSource(host.logs, host.level);
+    this.#source = new FeedSource(host.logs, host.level, host.clock);
     host.driver.addParticipant(this);
   }
 

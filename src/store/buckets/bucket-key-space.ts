@@ -25,7 +25,7 @@ import type { Engine } from '../../engine/types.js';
 import type { ChangeType, KeyChangeRecord } from '../../keyspace/change.js';
 import type { CollectionId } from '../../keyspace/element-keys.js';
 import type { Elements } from '../../keyspace/elements.js';
-import type { KeySpace, KeyUse, KeyVisitor } from '../../keyspace/key-space.js';
+import type { DeadKeyVisitor, KeySpace, KeyUse, KeyVisitor } from '../../keyspace/key-space.js';
 import type { BucketDescription, MovedRecord } from '../../keyspace/types.js';
 import type { UndoList } from '../../keyspace/undo-list.js';
 import { decodeMetadata, encodeString, isMarked } from '../../types/collections/stored-value.js';
@@ -438,7 +438,7 @@ export class BucketKeySpace implements KeySpace {
     return this.bucket.ttlMs === 0 ? 0 : this.nowMs + this.bucket.ttlMs;
   }
 
-  scan(fromKeyHash: number, toKeyHash: number, visitor: KeyVisitor): void {
+  scan(fromKeyHash: number, toKeyHash: number, visitor: KeyVisitor, onDead?: DeadKeyVisitor): void {
     let shouldContinue = true;
     this.#slots.forEachPart(fromKeyHash, toKeyHash, (start, end) => {
       let reached = end;
@@ -446,13 +446,11 @@ export class BucketKeySpace implements KeySpace {
         this.undo?.spend(BYTES_OF_RECORD);
         if (this.isExpired({ expiresAtMs })) {
           if (expiresAtMs > this.#logTimeMs) this.clockBehind = true;
-          return true;
-        }
-        if (this.#use.hidesIdle && this.enforcer?.isIdle(keyHash, key) === true) {
+          shouldContinue = onDead?.(keyHash) ?? true;
+        } else if (this.#use.hidesIdle && this.enforcer?.isIdle(keyHash, key) === true) {
           this.idleKeysFound.push({ key, version });
-          return true;
-        }
-        shouldContinue = visitor(keyHash, key, version, expiresAtMs);
+          shouldContinue = onDead?.(keyHash) ?? true;
+        } else shouldContinue = visitor(keyHash, key, version, expiresAtMs);
         if (!shouldContinue) reached = keyHash;
         return shouldContinue;
       });

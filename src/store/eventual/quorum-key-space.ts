@@ -7,7 +7,7 @@
 import { invariant } from '../../base/errors.js';
 import { computeKeyHash, KEY_HASH_END, keyHashToSlot } from '../../base/slots.js';
 import type { EngineRecord } from '../../engine/record.js';
-import type { KeySpace, KeyVisitor } from '../../keyspace/key-space.js';
+import type { DeadKeyVisitor, KeySpace, KeyVisitor } from '../../keyspace/key-space.js';
 import { encodeString } from '../../types/collections/stored-value.js';
 import type { SlotSet } from '../slots/slot-ranges.js';
 import type { StoredBucket } from './stored-bucket.js';
@@ -79,15 +79,16 @@ export class QuorumKeySpace extends ReadOnlyKeySpace {
     return this.#bucket?.peek(key, this.#nowMs);
   }
 
-  scan(fromKeyHash: number, toKeyHash: number, visitor: KeyVisitor): void {
+  scan(fromKeyHash: number, toKeyHash: number, visitor: KeyVisitor, onDead?: DeadKeyVisitor): void {
     const bucket = this.#bucket;
     if (bucket === undefined) return;
     let shouldContinue = true;
     this.#slots.forEachPart(fromKeyHash, toKeyHash, (start, end) => {
       let reached = end;
       bucket.engine.scanVersions(start, end, (keyHash, key, version, expiresAtMs) => {
-        if (!bucket.isVisible(keyHash, key, expiresAtMs, this.#nowMs)) return true;
-        shouldContinue = visitor(keyHash, key, version, expiresAtMs);
+        shouldContinue = bucket.isVisible(keyHash, key, expiresAtMs, this.#nowMs)
+          ? visitor(keyHash, key, version, expiresAtMs)
+          : (onDead?.(keyHash) ?? true);
         if (!shouldContinue) reached = keyHash;
         return shouldContinue;
       });

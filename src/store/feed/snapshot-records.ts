@@ -32,18 +32,20 @@ export function readSnapshotRecords(options: SnapshotRecordsOptions): SnapshotRe
   const { keyspace, fromKeyHash, maxBytes, isReadable } = options;
   const records: KeyChangeRecord[] = [];
   let leftBytes = maxBytes;
+  let deadCount = 0;
   let slot = keyHashToSlot(fromKeyHash);
   if (!isReadable(slot)) return undefined;
   for (; slot < SLOT_COUNT && isReadable(slot); slot++) {
     if (keyspace === undefined || keyspace.keyCountInSlot(slot) === 0) continue;
     const end = slotToFirstKeyHash(slot + 1);
     for (let keyHash = Math.max(fromKeyHash, slotToFirstKeyHash(slot)); keyHash < end; ) {
-      if (leftBytes <= 0) return { records, nextKeyHash: keyHash };
+      if (leftBytes <= 0 || deadCount >= KEYS_AT_ONCE) return { records, nextKeyHash: keyHash };
       const some = readBatch(keyspace, keyHash, end, leftBytes);
       // A record is damaged here, so the read stops before it. Another replica can serve it.
       if (some === undefined) return records.length === 0 ? undefined : { records, nextKeyHash: keyHash };
       for (const record of some.records) leftBytes -= sizeOfChange(record);
       records.push(...some.records);
+      deadCount += some.deadCount;
       keyHash = some.nextKeyHash;
     }
   }
@@ -59,22 +61,27 @@ function readBatch(
   fromKeyHash: number,
   endKeyHash: number,
   maxBytes: number,
-): SnapshotRecords | undefined {
+): (SnapshotRecords & { readonly deadCount: number }) | undefined {
   const keys: { readonly keyHash: number; readonly key: Buffer }[] = [];
   const records: KeyChangeRecord[] = [];
   let leftBytes = maxBytes;
   let nextKeyHash = endKeyHash;
+  let [lastKeyHash, deadCount] = [-1, 0];
+  const visit = (keyHash: number, liveKey?: Buffer): boolean => {
+    if (keys.length + deadCount >= KEYS_AT_ONCE && keyHash !== lastKeyHash) {
+      nextKeyHash = keyHash;
+      return false;
+    }
+    lastKeyHash = keyHash;
+    if (liveKey === undefined) deadCount++;
+    else keys.push({ keyHash, key: Buffer.from(liveKey) });
+    return true;
+  };
   try {
-    keyspace.scan(fromKeyHash, endKeyHash, (keyHash, key) => {
-      if (keys.length >= KEYS_AT_ONCE && keyHash !== keys.at(-1)!.keyHash) {
-        nextKeyHash = keyHash;
-        return false;
-      }
-      keys.push({ keyHash, key: Buffer.from(key) });
-      return true;
-    });
+    keyspace.scan(fromKeyHash, endKeyHash, visit, visit);
     for (const { keyHash, key } of keys) {
-      if (leftBytes <= 0 && keyHash !== records.at(-1)!.keyHash) return { records, nextKeyHash: keyHash };
+      if (leftBytes <= 0 && keyHash !== records.at(-1)!.keyHash)
+        return { records, nextKeyHash: keyHash, deadCount };
       const current = keyspace.find(key);
       if (current === undefined) continue;
       const { version, expiresAtMs } = current;
@@ -95,5 +102,5 @@ function readBatch(
     if (error instanceof RecordDamaged) return undefined;
     throw error;
   }
-  return { records, nextKeyHash };
+  return { records, nextKeyHash, deadCount };
 }

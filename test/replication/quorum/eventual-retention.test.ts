@@ -56,6 +56,7 @@ class Replicas {
       store.openBucket(bucketWith(policy));
       const others = names.filter((other) => other !== name);
       const retention = new EventualRetention({
+        clock: { monotonicMs: () => 0 },
         bounded: store.bounded,
         peers: {
           sendMessage: (to, _kind, _group, body) => {

@@ -1,6 +1,7 @@
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { ByteWriter, DecodeError } from '../../../src/base/encoding/bytes.js';
 import { LIMITS } from '../../../src/base/limits.js';
+import { TimeBudget } from '../../../src/base/time-budget.js';
 import { MemoryEngine } from '../../../src/engine/memory/memory-engine.js';
 import { AntiEntropy } from '../../../src/protocol/anti-entropy/anti-entropy.js';
 import { encodeQuorumMessage, MutationEncoder } from '../../../src/protocol/quorum/codec.js';
@@ -90,7 +91,9 @@ class Fixture {
         bytesPerSecond: 1e6,
         responseTimeoutMs: 2000,
       }),
+      repairTime: new TimeBudget({ monotonicMs: () => 0 }, 1),
       retention: new EventualRetention({
+        clock: { monotonicMs: () => 0 },
         bounded: machine.store.bounded,
         peers,
         findReplicas: () => undefined,
