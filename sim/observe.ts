@@ -128,7 +128,7 @@ export function observeMigrations(checkers: Checkers, onPrimaryStep: (node: stri
       const slotImport = `slot ${slot} at index ${index} in term ${term} of log ${replica.logNumber}`;
       checkers.slotImports.imported(getReplicaNode(replica), slotImport, contents.getFingerprint(slot));
     }
-    if (replica.leading && replica.mayDiverge && MIGRATION_STEPS.includes(kind))
+    if (replica.leading && replica.policy.mayDiverge && MIGRATION_STEPS.includes(kind))
       onPrimaryStep(getReplicaNode(replica));
     return undefined;
   });

@@ -84,7 +84,7 @@ export class LostSlots {
     const replica = victim.state === 'running' ? this.#holderOn(victim, slot) : undefined;
     if (replica === undefined) return;
     this.#cluster.within(victim.id, () => {
-      if (!replica.repairSlots([slot])) return;
+      if (!replica.slots.repair([slot])) return;
       replica.machine.clearSlot(slot);
       this.#cluster.faults.record('damage', victim.id);
       this.lost++;

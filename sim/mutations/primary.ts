@@ -3,6 +3,7 @@ import type { LogEntry } from '../../src/protocol/log-core.js';
 import { PrimaryCore } from '../../src/protocol/primary/core.js';
 import { PrimaryState } from '../../src/protocol/primary/state.js';
 import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
+import { LocalReads } from '../../src/replication/log/replica/local-reads.js';
 import { ReplyGate } from '../../src/replication/log/replica/reply-gate.js';
 import { readSlotImport } from '../../src/store/slots/slot-entries.js';
 import { patchHidden, patchMethod } from '../patch.js';
@@ -153,10 +154,10 @@ export const PRIMARY_MUTATIONS: readonly Mutation[] = [
     steps: 30_000,
     apply: () =>
       patchMethod(
-        DataReplica.prototype,
+        LocalReads.prototype,
         'readRecent',
         () =>
-          function (this: DataReplica, request) {
+          function (this: LocalReads, request) {
             this.readStale(request);
           },
       ),

@@ -56,14 +56,15 @@ export class DamageMonitor {
       slotsWrong: 0,
       slotsUndecided: 0,
     };
-    for (const { recordRepair, slotFetcher, slotComparison, machine } of logs.allData()) {
+    for (const { slots, machine } of logs.allData()) {
+      const { recordRepair, fetcher, comparison } = slots;
       sum.recordsRepaired += recordRepair.repairedRecords;
       sum.damagedParts += recordRepair.damagedParts;
       sum.lostParts += recordRepair.lostParts;
-      sum.slotsRepaired += slotFetcher.repairedSlots;
+      sum.slotsRepaired += fetcher.repairedSlots;
       sum.slotsMissing += machine.missingSlots.size;
-      sum.slotsWrong += slotComparison.wrongSlots;
-      sum.slotsUndecided += slotComparison.undecidedSlots;
+      sum.slotsWrong += comparison.wrongSlots;
+      sum.slotsUndecided += comparison.undecidedSlots;
     }
     return sum;
   }

@@ -34,13 +34,13 @@ import type { MemberId, MemberIds } from './leadership/member-ids.js';
 import { type MemberStep, nextMemberStep } from './leadership/member-steps.js';
 import { type LogProtocol, toGroupId, toLogNumber } from './log-protocol.js';
 import { MigrationOrder } from './migration/migration-order.js';
-import { SLOT_MIGRATION_KINDS } from './migration/slot-migrator.js';
 import type { SlotMigratorHost } from './migration/types.js';
 import { DataReplica } from './replica/data-replica.js';
 import { LogReplica } from './replica/log-replica.js';
 import { recoverGroup } from './replica/recovery.js';
 import type { Replica } from './replica/replica.js';
 import type { ReplicaHost, ReplicaStart } from './replica/replica-host.js';
+import { SLOT_MESSAGE_KINDS } from './replica/replica-slots.js';
 import { STATE_REPORT, StateReports } from './replica/state-reports.js';
 import { ForwardGate } from './routing/forward-gate.js';
 import { decodeForwardedReply, RemoteRequest, type RemoteRequestHost } from './routing/forwarding.js';
@@ -49,7 +49,6 @@ import { ReplicaReads } from './routing/replica-reads.js';
 import { RouteSessions } from './routing/route-session.js';
 import { respondToLogRequest } from './transfer/log-exchange.js';
 import { ReplicaSource } from './transfer/replica-source.js';
-import { SLOT_TRANSFER_KINDS } from './transfer/slot-transfer-codec.js';
 
 /** How often a leader checks whether its group has the members that the map names. */
 const RECONCILE_INTERVAL_MS = 200;
@@ -137,14 +136,15 @@ export class LogGroups implements ReplicationRuntime {
       slots: {
         throttle: host.throttle,
         rounds: host.rounds,
-        order: new MigrationOrder(protocol.replication, (replication, group) =>
-          logs.findReadyReplica(replication, group),
+        order: new MigrationOrder(
+          protocol.replication,
+          (replication, group) => logs.findReadyReplica(replication, group)?.slots.view,
         ),
         map: () => this.#map,
         getLogNumber: (group) => this.getLogNumber(group),
-        findLocalReplica: (group) => this.data(group),
+        findLocalReplica: (group) => this.data(group)?.slots.view,
         slotsChanged: () => {
-          for (const replica of this.allData()) replica.followSlots();
+          for (const replica of this.allData()) replica.slots.follow();
         },
         toLeader: (group, kind, body) => {
           const leader = this.routes.get(group)?.leader;
@@ -397,7 +397,7 @@ export class LogGroups implements ReplicationRuntime {
   #send(to: NodeId, group: number, kind: MessageKind, body: Buffer): void {
     const { env, peers, self, driver } = this.host;
     const logNumber = this.getLogNumber(group);
-    if (to === self) env.clock.defer(() => this.data(group)?.receiveSlots(self, kind, body));
+    if (to === self) env.clock.defer(() => this.data(group)?.slots.receive(self, kind, body));
     else if (body.length > LIMITS.maxFrameBytes) peers.sendLarge(to, kind, logNumber, [body]);
     else peers.sendMessage(to, kind, logNumber, body);
     driver.schedule();
@@ -412,14 +412,10 @@ export class LogGroups implements ReplicationRuntime {
     else if (kind === MESSAGE.forwardReplies) this.#receiveReply(from, group, body);
     else if (kind === MESSAGE.replicaReads) this.replicaReads.serve(from, group, body);
     else if (kind === MESSAGE.replicaReplies) this.replicaReads.handleReply(body);
-    else if (SLOT_MIGRATION_KINDS.includes(kind)) this.data(group)?.receiveSlots(from, kind, body);
-    else if (SLOT_TRANSFER_KINDS.includes(kind)) this.data(group)?.receiveSlotTransfer(from, kind, body);
-    else if (kind === MESSAGE.slotDigests) this.data(group)?.receiveSlotDigests(from, body);
+    else if (SLOT_MESSAGE_KINDS.has(kind)) this.data(group)?.slots.receive(from, kind, body);
     else if (kind === MESSAGE.stateDurable) this.#receiveStateReport(from, group, body);
     else if (kind === MESSAGE.logRequest)
       this.#send(from, group, MESSAGE.logReply, respondToLogRequest(this.#source, group, body));
-    else if (kind === MESSAGE.recordsRequest || kind === MESSAGE.recordsReply)
-      this.data(group)?.receiveRecords(from, kind, body);
     else if (kind === MESSAGE.membersRequest) replica?.memberLookup.handleRequest(from, body);
     else if (kind === MESSAGE.membersReply) replica?.memberLookup.handleResponse(from, body);
     else if (kind === MESSAGE.snapshot) replica?.receiveSnapshot(from, body);
@@ -430,7 +426,7 @@ export class LogGroups implements ReplicationRuntime {
   #receiveStateReport(from: NodeId, group: number, body: Buffer): void {
     const { durableIndex, completeIndex = 0 } = decode(STATE_REPORT, body);
     this.replicas.get(group)?.keptLog.reported(from, durableIndex);
-    this.data(group)?.slotCopies.reported(from, completeIndex);
+    this.data(group)?.slots.copies.reported(from, completeIndex);
   }
 
   /** Handles a request that a peer forwards. */

@@ -1,5 +1,5 @@
 /**
- * The contract of a protocol that the replicas of a group can use: how its core is created, and how its messages are encoded. All
+ * The contract of a protocol that the replicas of a group can use: its core, its policy, and the encoding of its messages. All
  * other parts of a replica (batches, expiry, snapshots, sessions) are the same for every protocol.
  */
 import type { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
@@ -8,6 +8,7 @@ import type { SeenPromise } from '../../peers/hello.js';
 import type { HardState, LogCore, LogMessage } from '../../protocol/log-core.js';
 import type { LogCoreOptions } from '../../protocol/log-core-options.js';
 import type { MemberId } from './leadership/member-ids.js';
+import type { PolicyOptions, ReplicaPolicy } from './policy/replica-policy.js';
 
 /**
  * Records which data other members have shown to be durable. A restarted member is informed, and so finds out what it has lost
@@ -33,6 +34,7 @@ export interface LogProtocol {
   /** Logs are numbered by protocol and group (`toLogNumber`). Numbers are only ever added. */
   readonly number: number;
   createCore(options: LogCoreOptions): LogCore;
+  createPolicy(core: LogCore, options: PolicyOptions): ReplicaPolicy;
   createSeenPromises(): SeenPromises;
   encode(writer: ByteWriter, message: LogMessage): void;
   decode(reader: ByteReader): LogMessage;

@@ -226,7 +226,7 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
   repairSlot(bucketId: number, slot: number): void {
     for (const replica of this.allData())
       if (replica.machine.buckets.has(toOwnerBucketId(bucketId)) && replica.machine.slotTable.isHeld(slot))
-        replica.repairSlots([slot]);
+        replica.slots.repair([slot]);
   }
 
   /** Removes the engines of dropped buckets that no group on this node still has open. */

@@ -88,14 +88,14 @@ export class BackupSource {
     { run, pauseMs }: { readonly run: string; readonly pauseMs: number | undefined },
     done: (aheadMs: number | undefined) => void,
   ): void {
-    if (pauseMs === undefined) replica.cut(run, done);
-    else replica.cutOpenly(pauseMs, done);
+    if (pauseMs === undefined) replica.cuts.cut(run, done);
+    else replica.cuts.cutOpenly(pauseMs, done);
   }
 
   #hold(run: string, group: number, forMs: number): Buffer {
     if (this.#activeCopies.size >= MAX_COPIES)
       throw new QuoinError('OVERLOADED', 'too many backups are being made at the same time');
-    if (!this.#replica(group).holdWrites(run, forMs))
+    if (!this.#replica(group).cuts.holdWrites(run, forMs))
       throw new QuoinError('NOT_LEADER', `group ${toGroupId(group)} cannot hold its writes now`);
     return Buffer.alloc(0);
   }
@@ -145,7 +145,7 @@ export class BackupSource {
   }
 
   #end(run: string, group: number): Buffer {
-    this.#parts.logs.data(group)?.releaseWrites(run);
+    this.#parts.logs.data(group)?.cuts.releaseWrites(run);
     this.#forget(toCopyKey(run, group));
     return Buffer.alloc(0);
   }

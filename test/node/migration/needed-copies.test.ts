@@ -3,7 +3,10 @@ import { expect, onTestFinished, test } from 'vitest';
 import { patchHidden } from '../../../sim/patch.js';
 import { computeSlot } from '../../../src/base/slots.js';
 import type { Node } from '../../../src/node/node.js';
+import { SLOT_MIGRATION_KINDS } from '../../../src/replication/log/migration/slot-migrator.js';
 import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
+import { SlotView } from '../../../src/replication/log/replica/slot-view.js';
+import { SLOT_TRANSFER_KINDS } from '../../../src/replication/log/transfer/slot-transfer-codec.js';
 import { readSlotImport } from '../../../src/store/slots/slot-entries.js';
 import { NodeWorld } from '../../support/nodes/nodes.js';
 import { bytes } from '../../support/nodes/test-machine.js';
@@ -20,6 +23,13 @@ function skipCalls(method: string, isSkipped: (replica: DataReplica, args: unkno
     patchHidden(DataReplica.prototype, method, (replica, args, next) =>
       isSkipped(replica as DataReplica, args) ? undefined : next(args),
     ),
+  );
+}
+
+/** Drops the messages of these kinds about a replica's slots while `isDropped` is true. */
+function dropMessages({ slots }: DataReplica, kinds: readonly unknown[], isDropped: () => boolean): void {
+  patchHidden(slots, 'receive', (_, args, next) =>
+    kinds.includes(args[1]) && isDropped() ? undefined : next(args),
   );
 }
 
@@ -44,13 +54,14 @@ test('a replica that has missed the end of a migration leaves the slot to its ne
   const { world, first, getReplica, planMove } = await startCluster('ended migration');
   const behind = getReplica('n4', 2);
   const { incomingSlots } = behind.machine;
-  skipCalls('receiveSlotTransfer', (replica) => replica === behind);
+  dropMessages(behind, SLOT_TRANSFER_KINDS, () => true);
   let isCutOff = false;
-  for (const method of ['receive', 'receiveSlots'])
-    skipCalls(method, (replica) => {
-      isCutOff ||= incomingSlots.has(SLOT);
-      return isCutOff && replica === behind;
-    });
+  const checkCutOff = (): boolean => {
+    isCutOff ||= incomingSlots.has(SLOT);
+    return isCutOff;
+  };
+  skipCalls('receive', (replica) => checkCutOff() && replica === behind);
+  dropMessages(behind, SLOT_MIGRATION_KINDS, checkCutOff);
   for (const group of [2, 3]) {
     await planMove(group);
     await world.until('the slot has arrived', () => first.status.map()!.slotOwners[SLOT] === group);
@@ -63,7 +74,13 @@ test('a replica that has missed the end of a migration leaves the slot to its ne
 
 test('a node that leaves the target before the import keeps the frozen slot for the source', async () => {
   const { world, first, getReplica, planMove } = await startCluster('leaves the target');
-  skipCalls('proposeSlots', (_, [payload]) => readSlotImport(payload as Buffer) !== undefined);
+  onTestFinished(
+    patchHidden(
+      SlotView.prototype,
+      'proposeSlots',
+      (_, args, next) => readSlotImport(args[0] as Buffer) === undefined && next(args),
+    ),
+  );
   skipCalls('changeMembers', ({ group }) => group === 1);
   const [source, target] = [getReplica('n3', 1), getReplica('n3', 2)];
   await planMove(2);
@@ -81,7 +98,7 @@ test('the copy of a member that is behind in the log does not count for the impo
   const [behind, lacking] = [getReplica('n3', 2), getReplica('n4', 2)];
   let isFaulty = true;
   skipCalls('receive', (replica) => isFaulty && replica === behind);
-  skipCalls('receiveSlotTransfer', (replica) => isFaulty && replica === lacking);
+  dropMessages(lacking, SLOT_TRANSFER_KINDS, () => isFaulty);
   expect(await world.run(first, ['SET', KEY_OF_TARGET, 'missed'])).toBe('+OK');
   await planMove(2);
   await world.until('the member has the slot', () => behind.machine.incomingSlots.has(SLOT));

@@ -8,8 +8,11 @@ import type { Node } from '../../../src/node/node.js';
 import { MESSAGE } from '../../../src/peers/frame.js';
 import type { LogEntry } from '../../../src/protocol/log-core.js';
 import { SlotImporter } from '../../../src/replication/log/migration/slot-importer.js';
+import { SLOT_MIGRATION_KINDS } from '../../../src/replication/log/migration/slot-migrator.js';
 import { SlotWitnesses } from '../../../src/replication/log/migration/slot-witnesses.js';
 import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
+import { ReplicaSlots } from '../../../src/replication/log/replica/replica-slots.js';
+import { SlotView } from '../../../src/replication/log/replica/slot-view.js';
 import {
   isSlotEntry,
   readSlotEntry,
@@ -49,7 +52,7 @@ function onStep(
       next([entry]);
       const replica = receiver as DataReplica;
       const { payload } = entry as LogEntry;
-      if (isDone || !replica.mayDiverge || !isSlotEntry(payload)) return;
+      if (isDone || !replica.policy.mayDiverge || !isSlotEntry(payload)) return;
       if (readSlotEntry(payload).kind !== kind || !isMeant(replica)) return;
       isDone = true;
       act(replica);
@@ -60,10 +63,15 @@ function onStep(
 /** Calls `act` once, before a primary proposes an import. */
 function onImportProposed(act: (replica: DataReplica) => void): void {
   let isDone = false;
+  const replicas = new Map<object, DataReplica>();
   undos.push(
-    patchHidden(DataReplica.prototype, 'proposeSlots', (receiver, [payload], next) => {
-      const replica = receiver as DataReplica;
-      if (!isDone && replica.mayDiverge && readSlotImport(payload as Buffer) !== undefined) {
+    patchHidden(DataReplica.prototype, 'tick', (replica, args, next) => {
+      if (replica instanceof DataReplica) replicas.set(replica.slots.view, replica);
+      return next(args);
+    }),
+    patchHidden(SlotView.prototype, 'proposeSlots', (view, [payload], next) => {
+      const replica = replicas.get(view);
+      if (!isDone && replica?.policy.mayDiverge && readSlotImport(payload as Buffer) !== undefined) {
         isDone = true;
         act(replica);
       }
@@ -127,11 +135,16 @@ describe('an elected primary', () => {
       let mayFreeze = true;
       undos.push(
         patchMethod(
-          DataReplica.prototype,
-          'receiveSlots',
+          ReplicaSlots.prototype,
+          'receive',
           (original) =>
-            function (this: DataReplica, from, kind, body) {
-              if (mayFreeze || this.logNumber !== deposed?.logNumber) original.call(this, from, kind, body);
+            function (this: ReplicaSlots, from, kind, body) {
+              if (
+                mayFreeze ||
+                this.view.logNumber !== deposed?.logNumber ||
+                !SLOT_MIGRATION_KINDS.includes(kind)
+              )
+                original.call(this, from, kind, body);
             },
         ),
       );
@@ -143,7 +156,7 @@ describe('an elected primary', () => {
           mayFreeze = false;
           heal = isolate(replica);
           // These entries take the indexes that the next primary gives to the write and to its own freeze.
-          for (let count = 0; count < 20; count++) replica.proposeSlots(Buffer.alloc(0));
+          for (let count = 0; count < 20; count++) replica.slots.view.proposeSlots(Buffer.alloc(0));
         },
       );
       await world.settled(nodes[2]!.admin.slots.plan([{ first: SLOT, last: SLOT, group: 2 }]));
@@ -241,11 +254,11 @@ describe('an elected primary', () => {
     undos.push(
       patchHidden(DataReplica.prototype, 'tick', (receiver, args, next) => {
         const replica = receiver as DataReplica;
-        if (replica.mayDiverge && replica.group === 2) replicas.set(replica.host.self, replica);
+        if (replica.policy.mayDiverge && replica.group === 2) replicas.set(replica.host.self, replica);
         return next(args);
       }),
-      patchHidden(DataReplica.prototype, 'receiveSlotTransfer', (receiver, args, next) =>
-        isLacking && receiver === replicas.get('n4') && args[1] === MESSAGE.slotChunk
+      patchHidden(ReplicaSlots.prototype, 'receive', (receiver, args, next) =>
+        isLacking && receiver === replicas.get('n4')?.slots && args[1] === MESSAGE.slotChunk
           ? undefined
           : next(args),
       ),
@@ -262,7 +275,7 @@ describe('an elected primary', () => {
     await world.pass(3000);
 
     const depose = async (node: Node): Promise<() => void> => {
-      await world.until(`${node.id} leads`, () => replicas.get(node.id)!.leadsSlots);
+      await world.until(`${node.id} leads`, () => replicas.get(node.id)!.slots.view.leadsSlots);
       expect(await world.run(node, ['GET', key], { bucket })).toBe('kept');
       const heal = isolate(replicas.get(node.id)!);
       expect(await world.run(node, ['INCR', `{${key}}count`], { bucket })).toBeDefined();

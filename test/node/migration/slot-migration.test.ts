@@ -7,7 +7,9 @@ import { computeSlot } from '../../../src/base/slots.js';
 import type { Node } from '../../../src/node/node.js';
 import type { LogEntry } from '../../../src/protocol/log-core.js';
 import { SlotImporter } from '../../../src/replication/log/migration/slot-importer.js';
+import { SLOT_MIGRATION_KINDS } from '../../../src/replication/log/migration/slot-migrator.js';
 import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
+import { ReplicaSlots } from '../../../src/replication/log/replica/replica-slots.js';
 import { isSlotEntry } from '../../../src/store/slots/slot-entries.js';
 import { MapReplica } from '../../../src/topology/managed/map-replica.js';
 import { NodeWorld } from '../../support/nodes/nodes.js';
@@ -178,12 +180,13 @@ function nodeOf(replica: object): string {
 function watchSteps(step: (node: string) => void): () => void {
   return undoAll([
     patchMethod(
-      DataReplica.prototype,
-      'receiveSlots',
+      ReplicaSlots.prototype,
+      'receive',
       (original) =>
-        function (this: DataReplica, from, kind, body) {
+        function (this: ReplicaSlots, from, kind, body) {
           original.call(this, from, kind, body);
-          if (this.leading) step(nodeOf(this));
+          const { leader, host } = this.view;
+          if (leader === host.self && SLOT_MIGRATION_KINDS.includes(kind)) step(leader);
         },
     ),
     patchHidden(DataReplica.prototype, 'applyEntry', (replica, [entry], next) => {
@@ -336,7 +339,7 @@ test('a member that was away while slots moved fetches them without reporting da
       function (this: DataReplica, nowMs) {
         if (this.host.self === back.id && this.group === target.id) {
           stop();
-          this.repairSlots([slot]);
+          this.slots.repair([slot]);
         }
         original.call(this, nowMs);
       },

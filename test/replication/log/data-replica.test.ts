@@ -308,7 +308,7 @@ describe('a replica that follows', () => {
     for (let round = 0; round < 20; round++) {
       world.run('SET', 'k', round);
       const read = world.request(['GET', 'k']);
-      followerOf(world).replica.enqueueFollowerRead(read);
+      followerOf(world).replica.reads.enqueueFollowerRead(read);
       world.until('it is answered', () => read.outcomes.length > 0);
       expect(read.outcome).toBe(String(round));
     }
@@ -324,11 +324,11 @@ describe('a replica that follows', () => {
       [['GET', 'none'], null],
     ] as [Word[], unknown][]) {
       const read = world.request(words);
-      replica.readStale(read);
+      replica.reads.readStale(read);
       expect(read.outcome).toBe(expected);
     }
     const unknown = world.request(['GET', 'k'], { bucketId: 9 });
-    replica.readStale(unknown);
+    replica.reads.readStale(unknown);
     expect(unknown.outcome).toEqual({ refused: 'not-leader' });
   });
 
@@ -338,7 +338,7 @@ describe('a replica that follows', () => {
     const follower = followerOf(world);
     follower.buckets.set(5, bucketOf(5));
     const read = world.request(['GET', 'k'], { bucketId: 5 });
-    follower.replica.enqueueFollowerRead(read);
+    follower.replica.reads.enqueueFollowerRead(read);
     world.until('it is given back', () => read.outcomes.length > 0);
     expect(read.outcome).toEqual({ refused: 'behind' });
   });
@@ -484,7 +484,7 @@ describe('a follower with an entry to sync', () => {
     const world = new ReplicaWorld({ seed: 'read', members: 2 });
     const { follower } = startSlowSync(world);
     const read = world.request(['GET', 'k']);
-    follower.replica.enqueueFollowerRead(read);
+    follower.replica.reads.enqueueFollowerRead(read);
     world.pass(10);
     expect(follower.life.driver.isSyncing).toBe(true);
     expect(read.outcome).toBe('first');

@@ -53,6 +53,7 @@ test('a leader gives its place to the preferred member when no large entries are
       diskSpace: UNLIMITED_DISK_SPACE,
     },
     core,
+    policy: life.replica.policy,
     isReserve: () => false,
     isSendingTo: () => false,
   });

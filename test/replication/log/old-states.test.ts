@@ -63,7 +63,7 @@ function stopBefore(world: ReplicaWorld, hasEntry: (member: Member) => boolean):
 function lose({ life, replica }: Member, keys: readonly string[]): void {
   const engine = life.engines.open(bucketOf(0));
   for (const key of keys) engine.put(computeKeyHash(bytes(key)), bytes(key), bytes('damaged'), 1, 0);
-  replica.repairSlots(keys.map((key) => computeSlot(bytes(key))));
+  replica.slots.repair(keys.map((key) => computeSlot(bytes(key))));
 }
 
 const areWhole = (world: ReplicaWorld): boolean =>

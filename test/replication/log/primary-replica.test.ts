@@ -182,7 +182,7 @@ test.each([PRIMARY, RAFT])(
     const [replica] = othersThan(world, primary);
     const read = (maxStalenessMs: number): TestRequest => {
       const request = world.request(['GET', 'k']);
-      replica!.replica.readRecent(request, maxStalenessMs);
+      replica!.replica.reads.readRecent(request, maxStalenessMs);
       return request;
     };
     const first = read(1000);

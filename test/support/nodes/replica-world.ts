@@ -135,8 +135,8 @@ class Life {
           else if (kind === MESSAGE.snapshot) this.replica.receiveSnapshot(from, body);
           else if (kind === MESSAGE.snapshotAcknowledgement)
             this.replica.receiveSnapshotAcknowledgement(from, body);
-          else if (SLOT_TRANSFER_KINDS.includes(kind)) this.replica.receiveSlotTransfer(from, kind, body);
-          else if (kind === MESSAGE.slotDigests) this.replica.receiveSlotDigests(from, body);
+          else if (SLOT_TRANSFER_KINDS.includes(kind)) this.replica.slots.receive(from, kind, body);
+          else if (kind === MESSAGE.slotDigests) this.replica.slots.receive(from, kind, body);
           else if (kind === MESSAGE.snapshotRequest) this.replica.snapshotRequested(from, body);
           else if (kind === MESSAGE.membersRequest) this.replica.memberLookup.handleRequest(from, body);
           else if (kind === MESSAGE.membersReply) this.replica.memberLookup.handleResponse(from, body);

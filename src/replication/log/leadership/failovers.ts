@@ -221,10 +221,10 @@ export class Failovers implements MessageReceiver {
 
   /** Writes are held until the successor has all entries. */
   #handOver(replica: DataReplica, to: NodeId): void {
-    replica.holdWrites(HOLD_NAME, CHANGE_MS);
+    replica.cuts.holdWrites(HOLD_NAME, CHANGE_MS);
     void this.#host.conditions
       .until(() => !replica.leading || replica.appoint(to), CHANGE_MS)
-      .then(() => replica.releaseWrites(HOLD_NAME));
+      .then(() => replica.cuts.releaseWrites(HOLD_NAME));
   }
 }
 

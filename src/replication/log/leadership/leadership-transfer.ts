@@ -1,5 +1,6 @@
 /** Decides when a leader transfers leadership, and to which member (Ongaro's thesis, 3.10). */
 import type { LogCore, NodeId } from '../../../protocol/log-core.js';
+import type { ReplicaPolicy } from '../policy/replica-policy.js';
 import type { ReplicaHost } from '../replica/replica-host.js';
 import type { MemberId } from './member-ids.js';
 
@@ -14,7 +15,8 @@ const MOST_UNCOMMITTED_BYTES = 4 * 1024 * 1024;
 /** The view of a replica that leadership transfer uses. */
 export interface LeadingReplica {
   readonly host: Pick<ReplicaHost, 'self' | 'env' | 'memberIds' | 'peers' | 'diskSpace'>;
-  readonly core: Pick<LogCore, 'status' | 'transferLeadership' | 'primary' | 'uncommittedBytes'>;
+  readonly core: Pick<LogCore, 'status' | 'transferLeadership' | 'uncommittedBytes'>;
+  readonly policy: Pick<ReplicaPolicy, 'forceHandOver'>;
   /** Returns whether the member only keeps the log. */
   isReserve(member: MemberId): boolean;
   /** Returns whether a member is still receiving its state. */
@@ -80,8 +82,6 @@ export class LeadershipTransfer {
       (member) => member !== self && !this.#replica.isReserve(member),
     );
     const successor = others[host.env.random.integer(Math.max(1, others.length))];
-    if (successor === undefined) return;
-    if (core.primary === undefined) core.transferLeadership(successor, nowMs);
-    else core.primary.appoint(successor, nowMs);
+    if (successor !== undefined) this.#replica.policy.forceHandOver(successor, nowMs);
   }
 }

@@ -9,7 +9,7 @@ import type { ReplicaHost, ReplicaStart } from './replica-host.js';
 /** Largest ratio by which one clock may run faster than another. Leases are shortened by it. */
 const MAX_CLOCK_DRIFT = 0.1;
 /** Group 0 decides the cluster map. Nodes store the map and act on it, so none of its entries may be lost. */
-export const MAP_GROUP = 0;
+const MAP_GROUP = 0;
 
 function foundingConfiguration(founders: readonly MemberId[]): Configuration {
   return { voters: founders, outgoing: [], learners: [] };

@@ -7,9 +7,9 @@ import { quoinExec } from '../../../commands/internal/scripts/quoin-exec.js';
 import { parseTransaction } from '../../../commands/internal/transaction.js';
 import { commandById } from '../../../commands/registry.js';
 import { ErrorReply } from '../../../keyspace/reply.js';
+import type { LogCore } from '../../../protocol/log-core.js';
 import { LARGE_WRITE_BYTES, needsDiskSpace } from '../../disk-space-status.js';
 import type { PendingRequest } from './pending.js';
-import type { Replica } from './replica.js';
 import type { ReplicaHost } from './replica-host.js';
 
 /** A transaction needs space only if one of its commands does, so reads and deletions go on when disks are full. */
@@ -22,14 +22,11 @@ function mayGrow(definition: CommandDefinition, args: readonly Buffer[]): boolea
 
 export class GroupDiskSpace {
   readonly #host: Pick<ReplicaHost, 'diskSpace' | 'memberIds' | 'self'>;
-  readonly #replica: Pick<Replica<never>, 'status'>;
+  readonly #core: Pick<LogCore, 'status'>;
 
-  constructor(
-    host: Pick<ReplicaHost, 'diskSpace' | 'memberIds' | 'self'>,
-    replica: Pick<Replica<never>, 'status'>,
-  ) {
+  constructor(host: Pick<ReplicaHost, 'diskSpace' | 'memberIds' | 'self'>, core: Pick<LogCore, 'status'>) {
     this.#host = host;
-    this.#replica = replica;
+    this.#core = core;
   }
 
   takes({ definition, args }: Pick<PendingRequest, 'definition' | 'args'>): boolean {
@@ -48,7 +45,7 @@ export class GroupDiskSpace {
    */
   #hasMajority(): boolean {
     const { diskSpace, memberIds, self } = this.#host;
-    const { configuration, activePeers } = this.#replica.status();
+    const { configuration, activePeers } = this.#core.status();
     return [configuration.voters, configuration.outgoing].every((voters) => {
       let full = 0;
       let ready = 0;

@@ -1,6 +1,7 @@
 /**
  * A replica: the log of one group on this node, for any protocol. It passes the effects of the core to the log, the peers and the
- * state machine. The subclasses define the meaning of entries (`DataReplica`, `MapReplica`).
+ * state machine. The subclasses define the meaning of entries (`DataReplica`, `MapReplica`), and the policy has all that depends
+ * on the protocol (`../policy/replica-policy.ts`).
  *
  * Invariants:
  * - entries are applied in order, each once, and only while the group's state is complete (`stateMissing` false);
@@ -13,8 +14,6 @@
 
 import { ByteReader } from '../../../base/encoding/bytes.js';
 import { invariant } from '../../../base/errors.js';
-import { LIMITS } from '../../../base/limits.js';
-import { MESSAGE } from '../../../peers/frame.js';
 import { isConfigurationPayload } from '../../../protocol/configuration-codec.js';
 import type {
   ChangeOutcome,
@@ -33,21 +32,25 @@ import type { GroupLog } from '../../../wal/types.js';
 import type { Checkpointed } from '../../checkpointer.js';
 import type { Driven } from '../../driver.js';
 import type { GroupNote } from '../../group-note.js';
-import { LeadershipTransfer, type LeadingReplica } from '../leadership/leadership-transfer.js';
+import { LeadershipTransfer } from '../leadership/leadership-transfer.js';
 import type { MemberId } from '../leadership/member-ids.js';
 import { MemberLookup, type MemberLookupReplica } from '../leadership/member-lookup.js';
-import { type LogProtocol, type SeenPromises, toLogNumber } from '../log-protocol.js';
+import { type SeenPromises, toLogNumber } from '../log-protocol.js';
+import type { ReplicaPolicy } from '../policy/replica-policy.js';
 import type { SnapshotMetadata } from '../transfer/snapshot-codec.js';
 import type { StateRemainder } from '../transfer/snapshot-receiver.js';
 import { type SnapshotReplica, SnapshotTransfers } from '../transfer/snapshot-transfers.js';
 import { CatchUpTracker } from './catch-up.js';
-import { buildCoreOptions, MAP_GROUP } from './core-options.js';
+import { buildCoreOptions } from './core-options.js';
 import { DurableIndexTracker } from './durable-index-tracker.js';
 import { HeldMessages } from './held-messages.js';
 import { KeptLog } from './kept-log.js';
+import { sendLogMessage } from './log-messages.js';
+import { findCompactableIndex } from './log-retention.js';
 import { type Barrier, PendingReads, type ReadServer } from './pending-reads.js';
 import type { ReplicaHost, ReplicaStart } from './replica-host.js';
 import { noteWithoutMembership, ReplicaState, type StatefulReplica } from './replica-state.js';
+import { SnapshotAdmission } from './snapshot-admission.js';
 
 const NO_DATA = Buffer.alloc(0);
 /** The longest time for which entries are applied without a pause, because heartbeats, other groups and sockets have to wait. */
@@ -60,37 +63,29 @@ interface Unsynced {
 }
 
 export abstract class Replica<Read>
-  implements
-    Driven,
-    Checkpointed,
-    StatefulReplica,
-    SnapshotReplica,
-    LeadingReplica,
-    MemberLookupReplica,
-    ReadServer<Read>
+  implements Driven, Checkpointed, StatefulReplica, SnapshotReplica, MemberLookupReplica, ReadServer<Read>
 {
   readonly group: number;
   readonly logNumber: number;
   /** The members in the cluster map, in order of preference for leading. `status` has the current ones. */
   members: readonly NodeId[];
-  /** Whether only operators appoint the primary. */
-  protected readonly hasManualFailover: boolean;
   /** The member id that this node has in the group, or would have. */
   readonly member: MemberId;
   readonly host: ReplicaHost;
   readonly core: LogCore;
   readonly groupLog: GroupLog;
-  readonly #protocol: LogProtocol;
+  readonly policy: ReplicaPolicy;
   readonly #state: ReplicaState;
   readonly #durableIndexTracker: DurableIndexTracker;
   readonly #snapshots: SnapshotTransfers;
+  readonly #snapshotAdmission: SnapshotAdmission;
   /** The votes and acknowledgements that this node has seen from the other members. */
   readonly seenPromises: SeenPromises;
   /** The part of the log that other members need. */
   readonly keptLog: KeptLog;
   /** Waiting syncs, the oldest first. */
   readonly #unsynced: Unsynced[] = [];
-  readonly #leadershipTransfer: LeadershipTransfer;
+  protected readonly leadershipTransfer: LeadershipTransfer;
   /** Finds out who belongs to the group, when that was lost with the state. */
   readonly memberLookup: MemberLookup;
   readonly #heldMessages: HeldMessages;
@@ -100,10 +95,6 @@ export abstract class Replica<Read>
   /** Whether the group continues without this node, which is removing its data of the group. */
   #isRetired = false;
   #leading = false;
-  /** The last index of the log when this node started to lead. */
-  #inheritedIndex = 0;
-  /** The applied index at which the state was last too old to be sent to a member. */
-  #tooOldIndex = -1;
   #term = 0;
   #leader: NodeId | undefined;
   #failed = false;
@@ -112,9 +103,7 @@ export abstract class Replica<Read>
     this.host = host;
     this.group = start.group;
     this.members = start.members;
-    this.hasManualFailover = start.hasManualFailover === true;
     this.member = host.memberIds.getMemberId(host.self);
-    this.#protocol = host.protocol;
     this.logNumber = toLogNumber(host.protocol, start.group);
     this.keptLog = new KeptLog(host);
     this.seenPromises = host.protocol.createSeenPromises();
@@ -123,6 +112,7 @@ export abstract class Replica<Read>
     this.#state = new ReplicaState(this, start);
     const options = buildCoreOptions(host, start, this.groupLog);
     this.core = host.protocol.createCore(options);
+    this.policy = host.protocol.createPolicy(this.core, start);
     this.core.setStateMissing(start.stateMissing);
     this.#durableIndexTracker = new DurableIndexTracker({
       log: host.log,
@@ -138,7 +128,22 @@ export abstract class Replica<Read>
     this.#reads = new PendingReads(host.env.clock, this);
     this.memberLookup = new MemberLookup(this);
     this.#catchUp = new CatchUpTracker(host.env.clock);
-    this.#leadershipTransfer = new LeadershipTransfer(this);
+    const { core, policy } = this;
+    this.leadershipTransfer = new LeadershipTransfer({
+      host,
+      core,
+      policy,
+      isReserve: options.isReserve,
+      isSendingTo: (node) => this.isSendingTo(node),
+    });
+    this.#snapshotAdmission = new SnapshotAdmission({
+      core,
+      policy,
+      state: this.#state,
+      memberIds: host.memberIds,
+      isComplete: () => this.isComplete,
+      hasAllDataFor: (node) => this.hasAllDataFor(node),
+    });
     this.#snapshots = new SnapshotTransfers(this);
   }
 
@@ -193,12 +198,12 @@ export abstract class Replica<Read>
 
   /** Whether this member proposes requests. */
   get accepts(): boolean {
-    return !this.#failed && (this.core.shared?.accepts ?? this.#leading);
+    return !this.#failed && this.policy.accepts(this.#leading);
   }
 
   /** Whether all members propose requests, and not only the leader. */
   get acceptsAlways(): boolean {
-    return !this.#failed && this.core.shared?.accepts === true;
+    return !this.#failed && this.policy.accepts(false);
   }
 
   get term(): number {
@@ -231,7 +236,7 @@ export abstract class Replica<Read>
   beat(nowMs: number): void {
     if (this.#failed) return;
     this.guard(() => this.core.tick(nowMs));
-    if (this.core.hasEffects()) this.host.driver.markDirty(this);
+    if (this.core.hasEffects()) this.markDirty();
   }
 
   tick(nowMs: number): void {
@@ -248,14 +253,13 @@ export abstract class Replica<Read>
       if (this.stateMissing) this.#seekState(nowMs);
       else if (this.#leading) {
         if (!this.host.diskSpace.hasFreeSpace(this.host.self))
-          this.#leadershipTransfer.toMemberWithSpace(nowMs);
-        // Primaries do not hand over to the preferred member.
-        else if (this.core.primary === undefined) this.#leadershipTransfer.toPreferred(this.members, nowMs);
+          this.leadershipTransfer.toMemberWithSpace(nowMs);
+        else if (this.policy.prefersFirstMember) this.leadershipTransfer.toPreferred(this.members, nowMs);
         this.#settle(nowMs);
         this.lead(nowMs);
       }
     });
-    if (this.core.hasEffects()) this.host.driver.markDirty(this);
+    if (this.core.hasEffects()) this.markDirty();
   }
 
   /** Checks whether this member is up to date. */
@@ -286,22 +290,22 @@ export abstract class Replica<Read>
     this.guard(() => {
       outcome = this.core.changeMembers(change, this.host.env.clock.monotonicMs());
     });
-    this.host.driver.markDirty(this);
+    this.markDirty();
     return outcome;
   }
 
   /** Has the core confirm who the members are, because they are about to change or have changed. */
   confirmMembers(): void {
-    const { shared } = this.core;
-    if (this.#failed || shared === undefined) return;
-    this.guard(() => shared.confirmMembers(this.host.env.clock.monotonicMs()));
-    this.host.driver.markDirty(this);
+    if (this.#failed) return;
+    this.guard(() => {
+      if (this.policy.confirmMembers(this.host.env.clock.monotonicMs())) this.markDirty();
+    });
   }
 
   /** Hands leadership over to a member with all entries, because this node is leaving. */
   handOver(nowMs: number): void {
     if (this.#failed || !this.#leading) return;
-    if (this.#leadershipTransfer.toBest(nowMs)) this.host.driver.markDirty(this);
+    if (this.leadershipTransfer.toBest(nowMs)) this.markDirty();
   }
 
   /** Makes this node the next primary, as ordered by an operator. Returns false when that is not possible yet. */
@@ -310,23 +314,15 @@ export abstract class Replica<Read>
     let isAppointed = false;
     this.guard(() => {
       const nowMs = this.host.env.clock.monotonicMs();
-      isAppointed = this.core.primary?.appoint(this.host.memberIds.getMemberId(node), nowMs) ?? false;
+      isAppointed = this.policy.appoint(this.host.memberIds.getMemberId(node), nowMs);
     });
-    this.host.driver.markDirty(this);
+    this.markDirty();
     return isAppointed;
   }
 
   /** Whether leadership passes to another member when this node stops. */
   get mayHandOver(): boolean {
-    return this.members.length > 1 && (this.core.primary === undefined || !this.hasManualFailover);
-  }
-
-  /**
-   * Hands over because this node leads but lacks part of the state. If operators appoint the primaries it continues to lead, and
-   * the missing part is copied in the meantime.
-   */
-  protected handOverToAny(nowMs: number): void {
-    if (!this.hasManualFailover) this.#leadershipTransfer.toAny(nowMs);
+    return this.members.length > 1 && this.policy.handsOverOnStop;
   }
 
   /** The part of the state that is not in its metadata (`encodeMetadata`). Undefined if the metadata is the whole state. */
@@ -355,7 +351,7 @@ export abstract class Replica<Read>
     if (this.#failed) return;
     if (!this.#state.isRecorded()) return;
     // Unreadable bytes are an error of the link, not of the replica.
-    const message = this.#protocol.decode(new ByteReader(body));
+    const message = this.host.protocol.decode(new ByteReader(body));
     this.seenPromises.note(this.host.memberIds.getMemberId(from), message);
     if (!this.#heldMessages.takes(from, message, body.length)) this.#take(from, message);
   }
@@ -381,15 +377,20 @@ export abstract class Replica<Read>
 
   protected step(from: MemberId, message: LogMessage): void {
     // A replica without its state could lead but answer nothing, and a leader receives no snapshot.
-    if ((this.#state.isPaused || !this.hasNoBetterSource) && this.#protocol.handsOver(message)) return;
+    if ((this.#state.isPaused || !this.hasNoBetterSource) && this.host.protocol.handsOver(message)) return;
     // The leader considers a learner that acknowledges all entries to have caught up, which is wrong without the state. The
     // learner must not vote either: it may have belonged to the group before, and its earlier acknowledgements are forgotten
     // until the state arrives.
-    if (this.stateMissing && this.#hasForgotten && !this.#protocol.isHeartbeat(message)) return;
+    if (
+      this.stateMissing &&
+      this.policy.hasForgotten(this.hasPromised) &&
+      !this.host.protocol.isHeartbeat(message)
+    )
+      return;
     this.core.step(from, message, this.host.env.clock.monotonicMs());
     if (this.core.losses?.isContradicted === true && !this.#state.isDropping) this.#state.drop();
     // A heartbeat usually changes nothing, and its response can wait.
-    if (this.core.hasEffects()) this.host.driver.markDirty(this);
+    if (this.core.hasEffects()) this.markDirty();
   }
 
   /** The end of the log, which other members ask for after a power failure. */
@@ -404,12 +405,6 @@ export abstract class Replica<Read>
    */
   get hasPromised(): boolean {
     return !this.#state.isPaused || this.groupLog.lastIndex() > 0;
-  }
-
-  /** Whether this member, which has no state, may have acknowledged entries that it no longer knows. */
-  get #hasForgotten(): boolean {
-    // A voter's log contains them, unless it was given up together with the state (`ToleratedLosses.isLogVoid`).
-    return !this.core.isVoter || (this.core.primary !== undefined && !this.hasPromised);
   }
 
   /** Whether a power failure may lose acknowledged entries. */
@@ -439,12 +434,7 @@ export abstract class Replica<Read>
     this.guard(() =>
       this.core.peerConnectionLost(this.host.memberIds.getMemberId(node), this.host.env.clock.monotonicMs()),
     );
-    this.host.driver.markDirty(this);
-  }
-
-  /** Whether the member only keeps the log. */
-  isReserve(member: MemberId): boolean {
-    return this.group !== MAP_GROUP && this.host.memberIds.isLogMember(member);
+    this.markDirty();
   }
 
   isSendingTo(node: NodeId): boolean {
@@ -461,12 +451,12 @@ export abstract class Replica<Read>
   }
 
   #reportReflected(): void {
-    this.core.primary?.setReflectedIndex(this.stateMissing ? 0 : this.reflectedIndex);
+    this.policy.setReflectedIndex(this.stateMissing ? 0 : this.reflectedIndex);
   }
 
   snapshotFinished(peer: NodeId, index: number | undefined): void {
     this.core.snapshotFinished(this.host.memberIds.getMemberId(peer), index);
-    this.host.driver.markDirty(this);
+    this.markDirty();
   }
 
   isSettled(index: number): boolean {
@@ -481,57 +471,22 @@ export abstract class Replica<Read>
     if (!this.#failed) this.guard(() => this.#snapshots.receiveAcknowledgement(from, body));
   }
 
-  /**
-   * Returns whether the member may receive the current state. A learner receives no state from before the change that admitted
-   * it, because the state must reflect everything that it may have acknowledged as an earlier member. Nor does it receive an
-   * incomplete state, because another member leaves once it votes, possibly the last one with the missing part. The change may
-   * depend on a voter, so a voter receives whatever exists.
-   */
-  #mayGetState(member: MemberId): boolean {
-    const { matchIndexes, configuration, configurationIndex } = this.core.status();
-    if (!matchIndexes.has(member)) return false;
-    if (this.#lacksInherited) {
-      this.#tooOldIndex = this.appliedIndex;
-      return false;
-    }
-    const node = this.host.memberIds.getNodeId(member);
-    if (node !== undefined && !this.host.memberIds.isLogMember(member) && !this.hasAllDataFor(node))
-      return false;
-    return (
-      !configuration.learners.includes(member) || (this.isComplete && this.appliedIndex >= configurationIndex)
-    );
-  }
-
-  /** Whether the state reflects all entries that were in the log when this node started to lead. */
-  get #hasAppliedInherited(): boolean {
-    return this.appliedIndex >= this.#inheritedIndex;
-  }
-
-  /**
-   * Whether the state lacks entries that this leader inherited. A member that discarded its log may have been the only other one
-   * with them.
-   */
-  get #lacksInherited(): boolean {
-    return this.core.primary !== undefined && !this.#hasAppliedInherited;
-  }
-
   /** Whether a member waits for the state, and gets it only when this leader has applied more entries. */
-  protected get isStateAwaited(): boolean {
-    return this.#leading && this.#tooOldIndex === this.appliedIndex;
+  get isStateAwaited(): boolean {
+    return this.#leading && this.#snapshotAdmission.isTooOld;
   }
 
   /** Handles a member's request for the complete state. */
   snapshotRequested(from: NodeId, body: Buffer): void {
     const member = this.host.memberIds.getMemberId(from);
-    if (this.#failed || !this.#leading || !this.#mayGetState(member)) return;
+    if (this.#failed || !this.#leading || !this.#snapshotAdmission.admits(member)) return;
     this.guard(() => {
       if (this.#snapshots.requested(from, body, this.#term)) return;
       // A member does not accept a state as of an entry that it has already applied.
-      if (this.applyBacklog || this.core.primary?.waitsForMajority === true)
-        this.#tooOldIndex = this.appliedIndex;
+      if (this.applyBacklog || this.policy.waitsForMajority) this.#snapshotAdmission.noteTooOld();
       if (!this.applyBacklog) this.moveOn();
     });
-    this.host.driver.markDirty(this);
+    this.markDirty();
   }
 
   /** Adds an entry without an effect, if members may lack parts of a state that is otherwise up to date. */
@@ -561,29 +516,17 @@ export abstract class Replica<Read>
     const durableBefore = this.durableIndex;
     if (!this.#state.checkpointed(note)) return 0;
     this.#durableIndexTracker.reaches(this.durableIndex);
-    const { retainedLogEntries, retainedForMissingEntries } = LIMITS;
-    const retainedEntries = this.host.diskSpace.isLowHere ? 0 : retainedLogEntries;
-    const isAlone = this.#isAlone;
-    const retainedBytes = isAlone ? LIMITS.retainedLogBytesAlone : LIMITS.retainedLogBytes;
+    const { logNumber, durableIndex, isComplete } = this;
+    const { configuration } = this.core.status();
+    const { voters, outgoing, learners } = configuration;
+    const isAlone = [...voters, ...outgoing, ...learners].every((member) => member === this.member);
     return Math.min(
-      // The missing slots would be absent from a snapshot, which would remove them from members that still have them. So these
-      // members must be able to catch up from the log.
-      this.isComplete
-        ? this.host.log.startOfLast(this.logNumber, this.durableIndex, retainedEntries, retainedBytes)
-        : this.durableIndex - retainedForMissingEntries,
-      // If the last checkpoint is unreadable, no other node has the entries since the one before.
-      isAlone && retainedEntries > 0 ? durableBefore : Number.MAX_SAFE_INTEGER,
+      findCompactableIndex(this.host, { logNumber, durableIndex, durableBefore, isComplete, isAlone }),
       this.#snapshots.compactableIndex,
       this.#durableIndexTracker.index,
-      this.core.shared?.droppableIndex ?? Number.MAX_SAFE_INTEGER,
-      this.keptLog.compactableIndex(this.members, this.core.status().configuration),
+      this.policy.compactableIndex,
+      this.keptLog.compactableIndex(this.members, configuration),
     );
-  }
-
-  /** Whether the group has no other member. */
-  get #isAlone(): boolean {
-    const { voters, outgoing, learners } = this.core.status().configuration;
-    return [...voters, ...outgoing, ...learners].every((member) => member === this.member);
   }
 
   gather(nowMs: number): void {
@@ -598,7 +541,7 @@ export abstract class Replica<Read>
   /** Executes the effects of the core (see `LogEffects`), except those that must wait for the sync. */
   #execute(awaiting: Driven[]): void {
     const effects = this.core.takeEffects();
-    for (const outgoing of effects.messages) this.#send(outgoing);
+    for (const outgoing of effects.messages) sendLogMessage(this.host, this.logNumber, outgoing);
     const { entries, hardState, messagesAfterPersist } = effects;
     if (hardState !== undefined) this.host.log.saveHardState(this.logNumber, hardState);
     if (entries.length > 0) {
@@ -623,11 +566,12 @@ export abstract class Replica<Read>
     if (effects.committed.length > 0) this.#state.committed.add(effects.committed, this.appliedIndex);
     for (const member of effects.snapshotsNeeded) {
       const node = this.host.memberIds.getNodeId(member);
-      if (node === undefined || !this.#mayGetState(member)) this.core.snapshotFinished(member, undefined);
+      if (node === undefined || !this.#snapshotAdmission.admits(member))
+        this.core.snapshotFinished(member, undefined);
       else this.#snapshots.send(node, this.#term);
     }
     // A long backlog of committed entries is applied in portions.
-    if (this.core.hasEffects()) this.host.driver.markDirty(this);
+    if (this.core.hasEffects()) this.markDirty();
   }
 
   applyCommitted(): void {
@@ -654,7 +598,7 @@ export abstract class Replica<Read>
         this.#durableIndexTracker.applied(entry);
         isInTime = clock.monotonicMs() < untilMs;
       }
-      if (state.committed.refill(state.appliedIndex) || !isInTime) this.host.driver.markDirty(this);
+      if (state.committed.refill(state.appliedIndex) || !isInTime) this.markDirty();
       if (state.appliedIndex > appliedBefore) this.core.applied(state.appliedIndex);
     });
   }
@@ -665,7 +609,7 @@ export abstract class Replica<Read>
    */
   #replacesReflected({ index, term }: LogEntry): boolean {
     const { appliedIndex } = this;
-    if (this.core.primary === undefined || index <= appliedIndex || index > this.reflectedIndex) return false;
+    if (!this.policy.mayDiverge || index <= appliedIndex || index > this.reflectedIndex) return false;
     return term !== this.getTerm(appliedIndex) && !(this.#leading && term === this.#term);
   }
 
@@ -677,7 +621,7 @@ export abstract class Replica<Read>
   #serveReads(): boolean {
     if (this.#reads.isNoneReady || this.#state.isPaused) return true;
     const areServed = this.#reads.serve(this.appliedIndex);
-    if (!areServed) this.host.driver.markDirty(this);
+    if (!areServed) this.markDirty();
     return areServed;
   }
 
@@ -698,7 +642,7 @@ export abstract class Replica<Read>
     const { lastIndex, lastTerm, messages } = unsynced;
     this.guard(() => this.core.persisted(lastIndex, lastTerm));
     if (this.#failed) return;
-    for (const outgoing of messages) this.#send(outgoing);
+    for (const outgoing of messages) sendLogMessage(this.host, this.logNumber, outgoing);
   }
 
   /** Answers `reads` (through `serveRead`) once no other leader can have committed a newer entry, or rejects them (`refuseRead`). */
@@ -709,7 +653,7 @@ export abstract class Replica<Read>
   /** Informs the barrier once this replica has applied everything that was acknowledged before this call. */
   awaitUpToDate(barrier: Barrier): void {
     this.core.requestRead(this.#reads.add([], barrier), this.host.env.clock.monotonicMs());
-    this.host.driver.markDirty(this);
+    this.markDirty();
   }
 
   /** Proposes the commands that were collected in this loop iteration, and registers its reads. */
@@ -743,6 +687,11 @@ export abstract class Replica<Read>
     return false;
   }
 
+  /** Has the driver run this replica in its next loop iteration. */
+  markDirty(): void {
+    this.host.driver.markDirty(this);
+  }
+
   /** Runs `work`. A broken invariant or an undecodable entry stops this replica, so that it cannot damage the data. */
   guard(work: () => void): void {
     try {
@@ -763,7 +712,7 @@ export abstract class Replica<Read>
   #seekState(nowMs: number): void {
     if (this.#state.isDropping) return;
     if (this.#leading) {
-      this.#leadershipTransfer.toAny(nowMs);
+      this.leadershipTransfer.toAny(nowMs);
       return;
     }
     if (this.#leader !== undefined) this.#snapshots.seek(this.#leader, nowMs);
@@ -773,33 +722,17 @@ export abstract class Replica<Read>
     else this.memberLookup.tick(nowMs);
   }
 
-  #send({ to: member, message }: OutgoingMessage): void {
-    const { peers, memberIds } = this.host;
-    const to = memberIds.getNodeId(member);
-    if (to === undefined) return;
-    const large = this.#protocol.encodeLarge(message);
-    if (large !== undefined) {
-      peers.sendLarge(to, MESSAGE.raft, this.logNumber, large);
-      return;
-    }
-    const kind = this.#protocol.isHeartbeat(message) ? MESSAGE.heartbeat : MESSAGE.raft;
-    const writer = peers.beginMessage(to, kind, this.logNumber);
-    if (writer === undefined) return;
-    this.#protocol.encode(writer, message);
-    peers.endMessage(to, this.#protocol.isOrdered(message));
-  }
-
   #noteLeadership(): void {
     const { role, term, leader } = this.core.status();
     const leading = role === 'leader';
     const hasLeadershipEnded = this.#leading && (!leading || term !== this.#term);
     // In Mencius followers send snapshots too, and a member ignores those of an earlier term.
     if (hasLeadershipEnded || term !== this.#term) this.#snapshots.abandon();
-    // In protocols where all members propose, others may lead without affecting this member's proposals.
-    if (hasLeadershipEnded && this.core.shared === undefined) this.refusePending();
+    if (hasLeadershipEnded && !this.policy.keepsProposals) this.refusePending();
     if (leading && (!this.#leading || term !== this.#term)) {
-      this.#inheritedIndex = this.groupLog.lastIndex();
-      this.beginLeading(this.#inheritedIndex);
+      const lastIndex = this.groupLog.lastIndex();
+      this.#snapshotAdmission.beginLeading(lastIndex);
+      this.beginLeading(lastIndex);
     }
     this.#leading = leading;
     this.#term = term;

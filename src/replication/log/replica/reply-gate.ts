@@ -13,6 +13,7 @@ import type { Reply } from '../../../keyspace/reply.js';
 import type { LogStatus, NodeId, PrimaryLog } from '../../../protocol/log-core.js';
 import { countWitnesses } from '../../../protocol/primary/state.js';
 import type { PendingRequest } from './pending.js';
+import type { Replies } from './replies.js';
 
 export interface ReplyGateOptions {
   readonly log: Pick<PrimaryLog, 'storedIndex'>;
@@ -33,7 +34,7 @@ interface HeldReply {
   readonly reply: Reply;
 }
 
-export class ReplyGate {
+export class ReplyGate implements Replies {
   readonly #options: ReplyGateOptions;
   /** Held replies, keyed by the number of replicas for which they wait. */
   readonly #held = new Map<number, HeldReply[]>();

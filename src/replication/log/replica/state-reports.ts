@@ -32,7 +32,7 @@ interface StateHolder {
   readonly failed: boolean;
   readonly stateMissing: boolean;
   readonly durableIndex: number;
-  readonly slotCopies: Pick<SlotCopies, 'needsReports' | 'completeIndex'>;
+  readonly slots: { readonly copies: Pick<SlotCopies, 'needsReports' | 'completeIndex'> };
   status(): LogStatus;
 }
 
@@ -52,12 +52,12 @@ export class StateReports {
 
   #report(replica: StateHolder): void {
     const { peers, memberIds, level } = this.#host;
-    const { logNumber, stateMissing, slotCopies } = replica;
+    const { logNumber, stateMissing, slots } = replica;
     const { configuration } = replica.status();
-    if (!hasLogReplica(configuration, memberIds) && !slotCopies.needsReports) return;
+    if (!hasLogReplica(configuration, memberIds) && !slots.copies.needsReports) return;
     const report = {
       durableIndex: stateMissing ? 0 : replica.durableIndex,
-      completeIndex: slotCopies.completeIndex,
+      completeIndex: slots.copies.completeIndex,
     };
     const body = encode(STATE_REPORT, report, level.inUse);
     for (const member of configuration.voters) {

@@ -593,9 +593,9 @@ export class LogRoute {
       routed.triedLocally = true;
       if (replica !== undefined) {
         routed.sentTo = self;
-        if (request.consistency === 'stale') replica.readStale(routed);
-        else if (request.consistency === 'follower') replica.enqueueFollowerRead(routed);
-        else replica.readRecent(routed, request.consistency.maxStalenessMs);
+        if (request.consistency === 'stale') replica.reads.readStale(routed);
+        else if (request.consistency === 'follower') replica.reads.enqueueFollowerRead(routed);
+        else replica.reads.readRecent(routed, request.consistency.maxStalenessMs);
         return;
       }
     }

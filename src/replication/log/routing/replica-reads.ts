@@ -178,8 +178,8 @@ export class ReplicaReads {
     );
     const replica = this.#groups.member(group);
     if (replica === undefined || request.throughLog) request.refuse('not-leader');
-    else if (maxStalenessMs === Number.POSITIVE_INFINITY) replica.readStale(request);
-    else replica.readRecent(request, maxStalenessMs);
+    else if (maxStalenessMs === Number.POSITIVE_INFINITY) replica.reads.readStale(request);
+    else replica.reads.readRecent(request, maxStalenessMs);
     this.#host.driver.schedule();
   }
 

@@ -26,10 +26,10 @@ describe('members that compare their slots', () => {
       const world = filled(`majority-${isLeader}`, 3);
       const wrong = world.members.find((member) => (member === world.leader()) === isLeader)!;
       spoil(wrong, WRONG);
-      world.until('it is whole again', () => wrong.replica.slotFetcher.repairedSlots === 1);
+      world.until('it is whole again', () => wrong.replica.slots.fetcher.repairedSlots === 1);
       world.agree();
       expect(world.findings).toEqual([`wrong: ${SLOT}`]);
-      expect(wrong.replica.slotComparison.wrongSlots).toBe(1);
+      expect(wrong.replica.slots.comparison.wrongSlots).toBe(1);
       for (const key of KEYS) expect(world.run('GET', key)).toBe(`value of ${key}`);
     }
   });
@@ -53,7 +53,7 @@ describe('members that compare their slots', () => {
         replica.machine.installRecord(bucketId, key, value, version, 0);
       expect(readRecords()).toHaveLength(201);
       world.run('QUOIN.RECOUNT', 'set');
-      world.until('it is whole again', () => replica.slotFetcher.repairedSlots === 1);
+      world.until('it is whole again', () => replica.slots.fetcher.repairedSlots === 1);
       world.agree();
       expect(readRecords()).toEqual(sound);
       expect([world.run('SCARD', 'set'), world.run('SISMEMBER', 'set', 150)]).toEqual([100, 0]);
@@ -66,7 +66,7 @@ describe('members that compare their slots', () => {
     spoil(one, WRONG, 'one');
     spoil(other, WRONG, 'other');
     world.until('both are whole again', () =>
-      [one, other].every(({ replica }) => replica.slotFetcher.repairedSlots === 1),
+      [one, other].every(({ replica }) => replica.slots.fetcher.repairedSlots === 1),
     );
     world.agree();
     expect(world.run('GET', WRONG)).toBe(`value of ${WRONG}`);

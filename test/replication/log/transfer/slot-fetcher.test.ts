@@ -27,7 +27,7 @@ function filled(seed: string): ReplicaWorld {
 function lose({ life, replica }: Member, keys: readonly string[]): void {
   const engine = life.engines.open(bucketOf(0));
   for (const key of keys) engine.put(computeKeyHash(bytes(key)), bytes(key), bytes('damaged'), 1, 0);
-  expect(replica.repairSlots(keys.map((key) => computeSlot(bytes(key))))).toBe(true);
+  expect(replica.slots.repair(keys.map((key) => computeSlot(bytes(key))))).toBe(true);
 }
 
 const areWhole = (world: ReplicaWorld): boolean =>
@@ -46,7 +46,7 @@ describe('members that lack slots', () => {
     world.until('all slots are whole', () => areWhole(world));
     expect(world.running.some(({ replica }) => replica.leading)).toBe(false);
     world.until('that is durable', () =>
-      world.running.every(({ replica }) => replica.slotFetcher.repairedSlots === 10),
+      world.running.every(({ replica }) => replica.slots.fetcher.repairedSlots === 10),
     );
     world.filter = () => true;
     world.agree();
@@ -154,7 +154,7 @@ describe('members that lack slots', () => {
     world.filter = () => true;
     world.until('all slots are whole', () => areWhole(world));
     world.agree();
-    expect(whole.replica.slotFetcher.repairedSlots).toBe(0);
+    expect(whole.replica.slots.fetcher.repairedSlots).toBe(0);
   });
 
   test('put together what each of them can read, and lose what none can', () => {
@@ -181,7 +181,7 @@ describe('members that lack slots', () => {
   test('do not give up what they have when there is no other member', () => {
     const world = new ReplicaWorld({ seed: 'alone', members: 1 });
     world.run('SET', 'k', 'v');
-    expect(world.leader().replica.repairSlots([computeSlot(bytes('k'))])).toBe(false);
+    expect(world.leader().replica.slots.repair([computeSlot(bytes('k'))])).toBe(false);
     expect(world.run('GET', 'k')).toBe('v');
   });
 });

@@ -281,8 +281,8 @@ describe('a follower that is behind the log', () => {
     follower.start();
     expect(follower.replica.stateMissing).toBe(true);
     const read = world.request(['GET', 'before']);
-    follower.replica.readStale(read);
-    follower.replica.enqueueFollowerRead(read);
+    follower.replica.reads.readStale(read);
+    follower.replica.reads.enqueueFollowerRead(read);
     expect(read.outcomes).toEqual([{ refused: 'not-leader' }, { refused: 'not-leader' }]);
     world.filter = () => true;
     world.agree();
@@ -341,7 +341,7 @@ describe('a receiver', () => {
     const before = follower.digests();
     const [first, second] = chunks as [SeenMessage, SeenMessage];
     const give = (from: string, { body }: SeenMessage): void =>
-      follower.replica.receiveSlotTransfer(from, MESSAGE.slotChunk, body);
+      follower.replica.slots.receive(from, MESSAGE.slotChunk, body);
     give(first.from, second);
     give(world.members.find(({ id }) => id !== first.from && id !== follower.id)!.id, first);
     expect(follower.digests()).toEqual(before);

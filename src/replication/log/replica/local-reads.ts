@@ -1,0 +1,162 @@
+/**
+ * The reads that a replica answers from its own state, without an entry: linearizable ones after a barrier (Raft thesis 6.4),
+ * recent ones and stale ones.
+ *
+ * Invariants:
+ * - only a complete state is read;
+ * - expiry follows the time in the log. If a linearizable read meets a key that has expired by now (`log-time.ts`) but not as of
+ *   the last entry, the read itself goes through the log.
+ */
+
+import { quoinEvalRo } from '../../../commands/internal/scripts/quoin-eval-ro.js';
+import type { Clock } from '../../../env/env.js';
+import { ErrorReply, type Reply } from '../../../keyspace/reply.js';
+import { CLOCK_BEHIND, type GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import { EFFECTS_LEVEL } from '../../../store/scripts/trial/runs-script.js';
+import { readWithScript } from '../scripts/script-reads.js';
+import type { ClientTimes } from './client-times.js';
+import type { LogTime } from './log-time.js';
+import type { LongWork } from './long-entries.js';
+import { isMoved } from './moved-slots.js';
+import { type PendingRequest, TranslatedRequest } from './pending.js';
+import type { ReplicaView } from './replica-view.js';
+import type { Replies } from './replies.js';
+import type { WritePath } from './write-path.js';
+
+type ReadReplica = Pick<
+  ReplicaView,
+  'host' | 'machine' | 'isReady' | 'appliedIndex' | 'leading' | 'accepts' | 'markDirty'
+>;
+
+interface ReadParts {
+  readonly time: Pick<LogTime, 'at'>;
+  readonly clientTimes: Pick<ClientTimes, 'translate'>;
+  readonly longWork: Pick<LongWork, 'isShort' | 'deferRead'>;
+  readonly replies: Pick<Replies, 'respondToRead' | 'respondAsFollower'>;
+  readonly writes: Pick<WritePath, 'buckets' | 'noteAccess' | 'addRead'>;
+}
+
+export class LocalReads {
+  readonly #replica: ReadReplica;
+  readonly #machine: GroupStateMachine;
+  readonly #clock: Clock;
+  readonly #parts: ReadParts;
+  /** The reads of this loop iteration, which share one barrier. */
+  #buffered: PendingRequest[] = [];
+  /** The state at `index` contains every write that was acknowledged before the recorded time. */
+  #confirmed = { index: 0, atMs: Number.NEGATIVE_INFINITY, atWallMs: 0 };
+
+  constructor(replica: ReadReplica, parts: ReadParts) {
+    this.#replica = replica;
+    this.#machine = replica.machine;
+    this.#clock = replica.host.env.clock;
+    this.#parts = parts;
+  }
+
+  get bufferedCount(): number {
+    return this.#buffered.length;
+  }
+
+  /** Adds a linearizable read whose times are already those of the log. */
+  buffer(request: PendingRequest): void {
+    this.#buffered.push(request);
+  }
+
+  takeBuffered(): PendingRequest[] {
+    const reads = this.#buffered;
+    this.#buffered = [];
+    return reads;
+  }
+
+  /** Serves a linearizable read from this replica, whether it leads or not. */
+  enqueueFollowerRead(request: PendingRequest): void {
+    if (!this.#replica.isReady) {
+      request.refuse('not-leader');
+      return;
+    }
+    this.#buffered.push(this.#parts.clientTimes.translate(request));
+    this.#replica.markDirty();
+  }
+
+  /**
+   * Answers from this replica's state if it shows everything that was acknowledged `maxStalenessMs` ago. Only this node's clock
+   * matters, because a state that has reached the leader's commit index is at least as recent as the request for that index.
+   */
+  readRecent(original: PendingRequest, maxStalenessMs: number): void {
+    const clock = this.#clock;
+    const [nowMs, wallMs] = [clock.monotonicMs(), clock.wallMs()];
+    const { index, atMs, atWallMs } = this.#confirmed;
+    // Monotonic time may stop while the machine is suspended.
+    const isRecent = Math.max(nowMs - atMs, Math.abs(wallMs - atWallMs)) <= maxStalenessMs;
+    const isReady = this.#replica.isReady && this.#machine.buckets.has(original.bucketId);
+    // A replaced state may be older than the confirmed one.
+    if (isReady && isRecent && this.#replica.appliedIndex >= index) {
+      this.serve(this.#parts.clientTimes.translate(original));
+      return;
+    }
+    const { definition, args } = original;
+    const restore = (reply: Reply): Reply => {
+      if (nowMs > this.#confirmed.atMs)
+        this.#confirmed = { index: this.#replica.appliedIndex, atMs: nowMs, atWallMs: wallMs };
+      return reply;
+    };
+    this.enqueueFollowerRead(new TranslatedRequest(original, { definition, args, restore }));
+  }
+
+  /** Answers from the current state of this replica, regardless of its age. */
+  readStale(original: PendingRequest): void {
+    if (!this.#replica.isReady || !this.#machine.buckets.has(original.bucketId)) {
+      original.refuse('not-leader');
+      return;
+    }
+    const request = this.#parts.clientTimes.translate(original);
+    if (this.#parts.longWork.isShort(request)) this.#serveStale(request);
+    else this.#parts.longWork.deferRead(request, () => this.#serveStale(request));
+  }
+
+  #serveStale(request: PendingRequest): void {
+    const reply = this.#read(request, this.#machine.logTimeMs);
+    if (reply === CLOCK_BEHIND || isMoved(this.#machine, request, reply)) request.refuse('not-leader');
+    else request.respond(reply);
+  }
+
+  /** Returns `CLOCK_BEHIND` when the read has to go through the log. */
+  #read(request: PendingRequest, nowMs: number): Reply | typeof CLOCK_BEHIND {
+    const { definition, bucketId, args } = request;
+    if (definition !== quoinEvalRo || this.#replica.host.level.inUse < EFFECTS_LEVEL)
+      return this.#machine.read(definition, bucketId, args, nowMs);
+    return readWithScript(this.#machine, this.#replica.host.scriptWatch, request, nowMs);
+  }
+
+  /** Answers a read whose barrier has passed. */
+  serve(request: PendingRequest): void {
+    if (this.#parts.longWork.isShort(request)) this.#serveCurrent(request);
+    else this.#parts.longWork.deferRead(request, () => this.#serveCurrent(request));
+  }
+
+  #serveCurrent(request: PendingRequest): void {
+    if (request.done === true) return;
+    const { bucketId } = request;
+    if (!this.#machine.buckets.has(bucketId)) {
+      if (this.#parts.writes.buckets.isDropped(bucketId))
+        request.respond(ErrorReply.of('UNKNOWN_BUCKET', 'the bucket was dropped'));
+      else request.refuse('behind');
+      return;
+    }
+    this.#parts.writes.noteAccess();
+    const nowMs = this.#parts.time.at(this.#clock.monotonicMs());
+    const reply = this.#read(request, nowMs);
+    if (reply !== CLOCK_BEHIND) {
+      if (isMoved(this.#machine, request, reply)) request.refuse('moved');
+      else if (this.#replica.leading) this.#parts.replies.respondToRead(request, reply);
+      else this.#parts.replies.respondAsFollower(request, reply, this.#replica.appliedIndex);
+      return;
+    }
+    if (!this.#replica.accepts) {
+      request.refuse('not-leader');
+      return;
+    }
+    this.#parts.writes.addRead(request);
+    this.#replica.markDirty();
+  }
+}

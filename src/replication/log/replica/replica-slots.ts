@@ -1,0 +1,212 @@
+/**
+ * Owns the components that migrate, fetch, send, compare and repair the slots of one replica, and passes messages, entries and
+ * ticks on to them. They know the replica only through a `SlotView`.
+ */
+
+import { decode } from '../../../base/encoding/codec.js';
+import type { Clock } from '../../../env/env.js';
+import { MESSAGE, type MessageKind } from '../../../peers/frame.js';
+import type { LogEntry, NodeId } from '../../../protocol/log-core.js';
+import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import { isComparison, readSlotEntry, readSlotImport } from '../../../store/slots/slot-entries.js';
+import { SlotCopies } from '../migration/slot-copies.js';
+import { SLOT_FETCH_ORDER } from '../migration/slot-import-codec.js';
+import { SlotImporter } from '../migration/slot-importer.js';
+import { SLOT_MIGRATION_KINDS, SlotMigrator } from '../migration/slot-migrator.js';
+import type { SlotWitnesses } from '../migration/slot-witnesses.js';
+import { RecordRepair } from '../transfer/record-repair.js';
+import { SlotComparison } from '../transfer/slot-comparison.js';
+import { SlotFetcher } from '../transfer/slot-fetcher.js';
+import { SlotServer } from '../transfer/slot-server.js';
+import { SLOT_TRANSFER_KINDS } from '../transfer/slot-transfer-codec.js';
+import type { ControlEntries } from './control-entries.js';
+import type { ReplicaView } from './replica-view.js';
+import { SlotView } from './slot-view.js';
+
+/** The kinds of messages that `ReplicaSlots.receive` handles. */
+export const SLOT_MESSAGE_KINDS: ReadonlySet<MessageKind> = new Set([
+  ...SLOT_MIGRATION_KINDS,
+  ...SLOT_TRANSFER_KINDS,
+  MESSAGE.slotDigests,
+  MESSAGE.recordsRequest,
+  MESSAGE.recordsReply,
+]);
+
+export class ReplicaSlots {
+  readonly view: SlotView;
+  readonly fetcher: SlotFetcher;
+  readonly comparison: SlotComparison;
+  readonly recordRepair: RecordRepair;
+  readonly copies: SlotCopies;
+  readonly #replica: ReplicaView;
+  readonly #machine: GroupStateMachine;
+  readonly #clock: Clock;
+  readonly #entries: ControlEntries;
+  readonly #witnesses: SlotWitnesses;
+  readonly #migrator: SlotMigrator;
+  readonly #importer: SlotImporter;
+  readonly #server: SlotServer;
+  /** Whether an entry about a migration has been applied, and the migration has not been continued since. */
+  #haveChanged = false;
+
+  constructor(replica: ReplicaView, entries: ControlEntries) {
+    this.#replica = replica;
+    this.#machine = replica.machine;
+    this.#clock = replica.host.env.clock;
+    this.#entries = entries;
+    this.#witnesses = replica.policy.createSlotWitnesses(this.#clock);
+    const view = new SlotView(replica, this.#witnesses, entries);
+    this.view = view;
+    this.copies = new SlotCopies(view, replica.policy.revocableLog);
+    this.#migrator = new SlotMigrator(view, this.#witnesses);
+    this.#importer = new SlotImporter(view);
+    this.#server = new SlotServer(view);
+    this.fetcher = new SlotFetcher(view);
+    this.comparison = new SlotComparison(view, this.fetcher);
+    this.recordRepair = new RecordRepair(view, this.fetcher);
+  }
+
+  get isComplete(): boolean {
+    return this.#machine.missingSlots.size === 0;
+  }
+
+  /** Whether no other member has more of the state. */
+  get hasNoBetterSource(): boolean {
+    return this.isComplete || this.fetcher.hasNoBetterSource;
+  }
+
+  /** The number of slots that are expected from other nodes. */
+  get awaitedCount(): number {
+    return this.#importer.awaitedCount + (this.hasNoBetterSource ? 0 : this.#machine.missingSlots.size);
+  }
+
+  get isBusy(): boolean {
+    return this.fetcher.isBusy || this.#importer.isBusy || this.#server.isBusy;
+  }
+
+  hasAllDataFor(node: NodeId): boolean {
+    return this.fetcher.hasAllDataFor(node) && this.recordRepair.hasNothingFor(node);
+  }
+
+  /**
+   * Requests copies from other members of slots that are unreadable or have wrong content here. Until they arrive, requests for
+   * them are served elsewhere, or wait. Returns false when this replica is the only one.
+   */
+  repair(slots: Iterable<number>): boolean {
+    return this.fetcher.repair(slots);
+  }
+
+  receive(from: NodeId, kind: MessageKind, body: Buffer): void {
+    const replica = this.#replica;
+    if (replica.failed) return;
+    if (kind === MESSAGE.incomingSlots)
+      replica.guard(() => this.#importer.ordered(from, decode(SLOT_FETCH_ORDER, body)));
+    else if (SLOT_TRANSFER_KINDS.includes(kind)) replica.guard(() => this.#receiveTransfer(from, kind, body));
+    else if (kind === MESSAGE.slotDigests) this.comparison.receive(from, body, replica.leading);
+    else if (kind === MESSAGE.recordsRequest || kind === MESSAGE.recordsReply)
+      replica.guard(() => this.recordRepair.receive(from, kind, body));
+    // Messages of a migration that arrive too early are ignored, because they are repeated.
+    else if (replica.isReady && this.view.leadsSlots)
+      this.#migrator.receive(from, kind, body, this.#clock.monotonicMs());
+  }
+
+  #receiveTransfer(from: NodeId, kind: MessageKind, body: Buffer): void {
+    if (kind === MESSAGE.slotRequest) this.#server.handleRequest(from, body);
+    else if (kind === MESSAGE.slotChunk) {
+      this.fetcher.onChunk(from, body);
+      this.#importer.onChunk(from, body);
+    } else {
+      this.#server.acknowledged(from, body);
+      this.fetcher.onKeepalive(from, body);
+      this.#importer.onKeepalive(from, body);
+    }
+  }
+
+  /** Returns whether an entry about slots may be applied now. */
+  mayApply(entry: LogEntry): boolean {
+    const slotImport = readSlotImport(entry.payload);
+    if (slotImport === undefined) return true;
+    // If the group lost an applied import, this node would drop its copy of the slots, which the source group shares. But a
+    // member that waits for the state may be needed for the majority, and then the import cannot wait for that majority.
+    if (!this.#witnesses.survivesElections(entry.index) && !this.#replica.isStateAwaited) return false;
+    this.#importer.prepareSlotImport(slotImport);
+    return !this.#replica.policy.slotRules.importWaitsForData || !this.#importer.mustWaitFor(slotImport);
+  }
+
+  /** Called before any entry is applied. */
+  beforeEntry({ index, payload }: LogEntry): void {
+    this.copies.note(index, readSlotImport(payload) !== undefined);
+  }
+
+  /** Called when the state machine has applied an entry about slots. */
+  afterSlotEntry(entry: LogEntry): void {
+    if (isComparison(entry.payload))
+      this.comparison.applied(
+        entry.index,
+        readSlotEntry(entry.payload).slots.map(({ slot }) => slot),
+      );
+    else {
+      this.#witnesses.note(entry.index);
+      this.#haveChanged = true;
+    }
+  }
+
+  /** Called when the entries of one loop iteration have been applied. */
+  afterEntries(): void {
+    if (this.#haveChanged) this.#slotsChanged();
+    this.#replica.guard(() => this.fetcher.applied());
+  }
+
+  /** A leader continues to move slots only when the next leader is certain to know what has happened to them. */
+  #slotsChanged(): void {
+    if (this.#replica.leading && !this.#witnesses.isSettled) return;
+    this.#haveChanged = false;
+    this.#replica.guard(() => this.#migrator.applied(this.#replica.leading));
+    // Members learn with the next entry that this one is committed, and requests are waiting for them.
+    if (this.#replica.leading && (this.#machine.slotTable.hasLeaving || this.view.mayDiverge))
+      this.#entries.proposeTick();
+    this.#replica.host.slots.slotsChanged();
+  }
+
+  /** Called when a replica of this node has applied an entry about slots, which may be migrating to this group. */
+  follow(): void {
+    if (this.#replica.isReady) this.#replica.guard(() => this.#importer.tick(this.#clock.monotonicMs()));
+  }
+
+  beginLeading(lastIndex: number): void {
+    this.#witnesses.beginLeading(lastIndex);
+  }
+
+  onStateDiscarded(): void {
+    this.#server.endAll();
+    this.#witnesses.onStateDiscarded();
+    this.copies.onStateDiscarded();
+  }
+
+  /** A member that waits for the state may be needed for the majority, so the primary does not wait for that majority then. */
+  protectCopies(): void {
+    const { policy, leading, isStateAwaited } = this.#replica;
+    policy.requireMajority(leading && !isStateAwaited && this.copies.areIncomplete);
+  }
+
+  /** Returns whether this leader lacks slots, and another member should lead. */
+  shouldHandOver(nowMs: number): boolean {
+    return this.fetcher.shouldHandOver(nowMs) && this.#replica.policy.slotRules.handsOverWhenIncomplete;
+  }
+
+  lead(nowMs: number): void {
+    if (this.view.leadsSlots) this.#migrator.lead(nowMs);
+    this.comparison.lead(nowMs);
+  }
+
+  tick(nowMs: number): void {
+    if (this.#importer.awaitedCount > 0) this.#replica.markDirty();
+    if (!this.#replica.leading) this.#migrator.reset();
+    this.#replica.guard(() => {
+      this.recordRepair.tick(nowMs);
+      this.fetcher.tick(nowMs);
+      this.#server.tick(nowMs);
+      this.#importer.tick(nowMs);
+    });
+  }
+}

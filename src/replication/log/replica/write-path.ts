@@ -1,0 +1,219 @@
+/**
+ * The way of a command through a replica's log: its admission, its batch (`command-batches.ts`), and its reply once the entry is
+ * applied. The leader's own commands, which open buckets and remove keys, take the same way.
+ *
+ * Invariant: the leader decides which keys are removed from a bucket with limits before the writes that need the space, and this
+ * decision is in the log (`retention-maintenance.ts`).
+ */
+
+import { invariant } from '../../../base/errors.js';
+import { getKeyMapping, toOwnerBucketId } from '../../../base/key-mapping.js';
+import { findFirstKey } from '../../../commands/command-keys.js';
+import type { CommandDefinition } from '../../../commands/definition.js';
+import { TRIAL_OUTDATED } from '../../../commands/internal/scripts/quoin-effects.js';
+import { registeredCommand } from '../../../commands/registry.js';
+import type { Clock } from '../../../env/env.js';
+import type { LogEntry } from '../../../protocol/log-core.js';
+import { expiryArguments } from '../../../store/machine/batch.js';
+import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import { SLOT_MISSING } from '../../../store/machine/state-machine.js';
+import { SOURCE_FORGOTTEN } from '../../../store/scripts/scripts.js';
+import { type BatchingReplica, CommandBatches } from './command-batches.js';
+import { ExpiryMaintenance } from './expiry-maintenance.js';
+import { GroupDiskSpace } from './group-disk-space.js';
+import { LogBuckets } from './log-buckets.js';
+import type { LogTime } from './log-time.js';
+import type { LongWork } from './long-entries.js';
+import { isMoved } from './moved-slots.js';
+import type { PendingRequest, Rejection } from './pending.js';
+import type { ReplicaView } from './replica-view.js';
+import type { Replies } from './replies.js';
+import { type KeyAtVersion, RetentionMaintenance } from './retention-maintenance.js';
+import type { WriteHold } from './write-hold.js';
+
+const DENY = registeredCommand('quoin.deny');
+
+type WritingReplica = Pick<ReplicaView, 'host' | 'core' | 'accepts' | 'term'> & BatchingReplica;
+
+interface WriteParts {
+  readonly time: LogTime;
+  readonly hold: WriteHold;
+  readonly longWork: Pick<LongWork, 'checkSize'>;
+  readonly replies: Pick<Replies, 'lacksReplicas' | 'applied' | 'respond'>;
+  /** Proposes a full batch at once, after the reads that were collected before it. */
+  flush(): void;
+}
+
+export class WritePath {
+  readonly batches: CommandBatches;
+  readonly buckets: LogBuckets;
+  readonly #replica: WritingReplica;
+  readonly #machine: GroupStateMachine;
+  readonly #clock: Clock;
+  readonly #parts: WriteParts;
+  readonly #diskSpace: GroupDiskSpace;
+  readonly #expiry: ExpiryMaintenance;
+  readonly #maintenance: RetentionMaintenance;
+  /** The term in which this node was last seen to lead, and since when. */
+  #ledTerm = -1;
+  #leadsSinceMs = -1;
+
+  constructor(replica: WritingReplica, parts: WriteParts) {
+    const { host, machine, core } = replica;
+    this.#replica = replica;
+    this.#machine = machine;
+    this.#clock = host.env.clock;
+    this.#parts = parts;
+    this.buckets = new LogBuckets({ host, machine, addControl: this.#addControl.bind(this) });
+    const remover = { machine, addRemovals: this.#addRemovals.bind(this) };
+    this.#maintenance = new RetentionMaintenance(remover);
+    this.#expiry = new ExpiryMaintenance(remover, this.#clock);
+    this.batches = new CommandBatches(replica, {
+      time: parts.time,
+      level: host.level,
+      hold: parts.hold,
+      maintenance: this.#maintenance,
+      buckets: this.buckets,
+    });
+    this.#diskSpace = new GroupDiskSpace(host, core);
+  }
+
+  /** Returns why the group cannot take a request for an open bucket now. */
+  check(request: PendingRequest): Rejection | undefined {
+    if (this.#machine.isSlotMissing(request)) return 'moved';
+    if (!this.#diskSpace.takes(request)) return 'no-room';
+    if (request.definition.isWrite && this.#parts.replies.lacksReplicas(request.bucketId))
+      return 'no-replicas';
+    return undefined;
+  }
+
+  /** Adds a request to the next entry, unless it is too large or its bucket has no space for it. */
+  add(request: PendingRequest): void {
+    const tooLarge = this.#parts.longWork.checkSize(request);
+    if (tooLarge !== undefined) {
+      request.respond(tooLarge);
+      return;
+    }
+    if (this.#maintenance.isNeeded || this.#machine.isFull(request.bucketId)) {
+      const admission = this.#maintenance.admit(
+        request,
+        this.#noteUseTime(),
+        this.batches.isEvaluated(request.definition, request.args),
+      );
+      if (admission === 'overloaded') {
+        request.refuse('overloaded');
+        return;
+      }
+      if (admission === 'denied') {
+        const key = findFirstKey(request.definition, request.args);
+        this.#addToLog(request, DENY, key === undefined ? [] : [key]);
+        return;
+      }
+    }
+    this.#addToLog(request, request.definition, request.args);
+  }
+
+  /** Adds a read that has met expired or idle keys, which only an entry may remove. */
+  addRead(request: PendingRequest): void {
+    this.#maintenance.removeIdle(request.bucketId, this.#machine.idleKeysFound);
+    this.#addToLog(request, request.definition, request.args);
+  }
+
+  #addToLog(request: PendingRequest, definition: CommandDefinition, args: readonly Buffer[]): void {
+    this.batches.add(request, definition, args);
+    if (this.batches.isFull) this.#parts.flush();
+  }
+
+  /** Adds a command of the leader itself to the next entry. */
+  #addControl(bucketId: number, definition: CommandDefinition, args: readonly Buffer[]): void {
+    this.batches.addControl(bucketId, definition, args);
+    if (this.batches.isFull) this.#parts.flush();
+  }
+
+  /** `definition`: a command that removes keys when they still have their versions. */
+  #addRemovals(bucketId: number, definition: CommandDefinition, keys: readonly KeyAtVersion[]): void {
+    const bucket = this.#machine.buckets.get(toOwnerBucketId(bucketId));
+    if (bucket === undefined) return;
+    const placement = getKeyMapping({ ...bucket, id: bucketId });
+    this.#addControl(bucketId, definition, expiryArguments(keys, placement));
+  }
+
+  /** Applies an entry with commands, and answers them if this member proposed it. */
+  apply(entry: LogEntry): void {
+    const batch = this.batches.of(entry);
+    this.noteAccess();
+    const beganMs = this.#clock.monotonicMs();
+    const replies = this.#machine.apply(entry.index, entry.payload, batch !== undefined);
+    const tookMs = this.#clock.monotonicMs() - beganMs;
+    this.compact();
+    if (batch === undefined) return;
+    this.batches.applied(batch, replies, tookMs);
+    batch.cut?.(true);
+    const { requests } = batch;
+    invariant(replies.length === requests.length, `entry ${entry.index} answers each of its commands`);
+    this.#parts.replies.applied(entry.index, batch.bucketIds);
+    for (let i = 0; i < requests.length; i++) {
+      const request = requests[i];
+      if (request === undefined || replies[i] === TRIAL_OUTDATED) continue;
+      if (isMoved(this.#machine, request, replies[i]!))
+        request.refuse(replies[i] === SLOT_MISSING && request.definition.isWrite ? 'missing' : 'moved');
+      else if (replies[i] === SOURCE_FORGOTTEN) this.#requeue(request);
+      else this.#parts.replies.respond(request, replies[i]!, entry.index);
+    }
+    this.buckets.applied();
+  }
+
+  /** Queues a script again whose source was forgotten, so that the next entry carries the source. */
+  #requeue(request: PendingRequest): void {
+    if (this.#replica.accepts) this.add(request);
+    else request.refuse('not-leader');
+  }
+
+  /** Releases the memory that the bookkeeping for evictions no longer uses. */
+  compact(): void {
+    if (this.#maintenance.isNeeded) this.#maintenance.compact();
+  }
+
+  /** Forgets all that waits for the log. Returns a function that rejects the requests. */
+  clear(): () => void {
+    const refuseAll = this.batches.clear();
+    this.buckets.forget();
+    this.#maintenance.forget();
+    return refuseAll;
+  }
+
+  /** The time at which the leader has to look for keys to remove. */
+  get nextDueMs(): number {
+    const hasMaintenance = this.#replica.leading && (this.#machine.mayExpire || this.#maintenance.isNeeded);
+    return hasMaintenance ? this.#expiry.nextDueMs : Number.POSITIVE_INFINITY;
+  }
+
+  /** Adds the leader's own commands. */
+  lead(nowMs: number): void {
+    this.buckets.followMap();
+    if (this.#maintenance.isNeeded) this.#maintenance.tick(this.#noteUseTime());
+    this.#expiry.tick(nowMs, this.#parts.time.at(nowMs));
+  }
+
+  /** Called before commands run, because buckets with limits record when each key was used. */
+  noteAccess(): void {
+    if (this.#maintenance.isNeeded) this.#noteUseTime();
+  }
+
+  /**
+   * Tells the state machine the time to record for key accesses. Returns for how long this node has led, or -1 when it does not
+   * lead.
+   */
+  #noteUseTime(): number {
+    const nowMs = this.#clock.monotonicMs();
+    if (!this.#replica.leading) {
+      this.#ledTerm = -1;
+      this.#leadsSinceMs = -1;
+    } else if (this.#ledTerm !== this.#replica.term) {
+      this.#ledTerm = this.#replica.term;
+      this.#leadsSinceMs = nowMs;
+    }
+    this.#machine.noteUseTime(nowMs, this.#leadsSinceMs);
+    return this.#leadsSinceMs < 0 ? -1 : nowMs - this.#leadsSinceMs;
+  }
+}
