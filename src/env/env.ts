@@ -37,8 +37,11 @@ export interface Clock {
   soon(callback: () => void): void;
 }
 
-/** `hung`: the work has used up its time. `paused`: the time has passed while the process was stopped or starved. */
-export type WatchdogOutcome = 'done' | 'hung' | 'paused';
+/**
+ * `hung`: the work has used up its time. `paused`: the time has passed while the process was stopped or starved. `not-run`: the
+ * process has too few file descriptors to watch the work.
+ */
+export type WatchdogOutcome = 'done' | 'hung' | 'paused' | 'not-run';
 
 /** Bounds work that blocks the event loop. */
 export interface Watchdog {

@@ -31,7 +31,7 @@ interface ReceivingParts {
   readonly watches: MessageReceiver;
   readonly reports: MessageReceiver;
   readonly waits: MessageReceiver;
-  readonly busy: MessageReceiver;
+  readonly busy: MessageReceiver & { readonly abandoned: MessageReceiver };
   readonly leaderGossip: MessageReceiver;
   readonly clusterLevel: { readonly releases: MessageReceiver };
   readonly leaders: Leaders;
@@ -55,6 +55,7 @@ export class PeerMessages {
       parts.clusterLevel.releases,
       parts.waits,
       parts.busy,
+      parts.busy.abandoned,
       parts.leaderGossip,
     ])
       for (const kind of receiver.messageKinds) this.#receivers.set(kind, receiver);

@@ -129,6 +129,8 @@ export const MESSAGE = {
   epochRequest: 62,
   /** The sender's process lives, although its event loop may be blocked. It is alone in its frame, on a link of its own. */
   pulse: 63,
+  /** No client waits any more for a request that the sender has forwarded. */
+  abandoned: 64,
 } as const;
 
 export type MessageKind = (typeof MESSAGE)[keyof typeof MESSAGE];
@@ -139,6 +141,7 @@ export const MESSAGE_LEVELS: Readonly<Partial<Record<MessageKind, number>>> = {
   [MESSAGE.leaderGossip]: 2,
   [MESSAGE.epochRequest]: 2,
   [MESSAGE.pulse]: 3,
+  [MESSAGE.abandoned]: 3,
 };
 
 const KNOWN_KINDS: ReadonlySet<number> = new Set(Object.values(MESSAGE));

@@ -17,6 +17,7 @@ import type { Clock, Timer } from '../env/env.js';
 import { MESSAGE, type MessageKind } from '../peers/frame.js';
 import type { PeerHub } from '../peers/peer-hub.js';
 import type { NodeId } from '../protocol/log-core.js';
+import { AbandonedRequests } from './abandoned-requests.js';
 import type { Driven, Driver, IterationParticipant } from './driver.js';
 import type { MessageReceiver } from './runtime.js';
 
@@ -58,12 +59,14 @@ const NOTICE: Codec<Notice> = variants('kind', {
 export interface BusyNoticesHost {
   readonly self: NodeId;
   readonly clock: Clock;
-  readonly peers: Pick<PeerHub, 'linkedIds' | 'beginMessage' | 'endMessage' | 'pulses'>;
+  readonly peers: Pick<PeerHub, 'linkedIds' | 'beginMessage' | 'endMessage' | 'sendMessage' | 'pulses'>;
   readonly driver: Pick<Driver, 'addParticipant' | 'markDirty' | 'schedule'>;
 }
 
 export class BusyNotices implements MessageReceiver, IterationParticipant {
   readonly messageKinds: readonly MessageKind[] = [MESSAGE.busy, MESSAGE.pulse];
+  /** The requests that are no longer worth a notice. */
+  readonly abandoned: AbandonedRequests;
   readonly #host: BusyNoticesHost;
   readonly #busy = new Map<NodeId, BusyPeriod>();
   #state: 'idle' | 'preparing' | 'sent' | 'acknowledged' | 'ready' | 'working' = 'idle';
@@ -85,6 +88,7 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
 
   constructor(host: BusyNoticesHost) {
     this.#host = host;
+    this.abandoned = new AbandonedRequests(host.self, host.peers);
     host.driver.addParticipant(this);
   }
 

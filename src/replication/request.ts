@@ -27,6 +27,11 @@ export interface QuorumChoice {
   readonly w?: number | undefined;
 }
 
+export interface RequestClient {
+  /** Whether the client has closed its side of the connection. It may still read replies, as `nc` does. */
+  readonly hasLeft?: boolean;
+}
+
 /** One command in progress. It has plain fields and no closures, so that each operation needs only one object. */
 export interface Request {
   readonly definition: CommandDefinition;
@@ -47,7 +52,7 @@ export interface Request {
    * Identifies the client, whose requests must not overtake its earlier large ones (`node/routing`). If absent, only
    * writes to the same key keep their order relative to large ones.
    */
-  readonly client?: object | undefined;
+  readonly client?: RequestClient | undefined;
   /** The client's own session. Without one, the node's session is used, which makes the node's own retries exactly-once. */
   readonly session: RequestId | undefined;
   /** Number of replicas that must answer or have the write, instead of the bucket's own. Only for buckets with quorum replication. */

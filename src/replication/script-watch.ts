@@ -1,12 +1,14 @@
 /**
  * Bounds the time for which scripts block this node. A script checks its deadline itself. A watchdog interrupts a script that
  * fails to check because of a bug in the runtime. Such a script is then rejected for a while, so that a client's retries do not
- * stall the node again.
+ * stall the node again. A script that keeps reaching its time limit is restricted to quick runs, which other callers may still need.
  */
 import { LIMITS } from '../base/limits.js';
 import type { Logger } from '../base/logger.js';
 import type { Env, Watchdog, WatchdogOutcome } from '../env/env.js';
+import { ErrorReply } from '../keyspace/reply.js';
 import type { TimeLimit } from '../lua/meter.js';
+import { scriptEnded } from '../store/scripts/trial/trial-state.js';
 
 /**
  * A script that outgrows its tier is stopped, and run again in a higher one. A `quick` script has `QUICK_SCRIPT_MS`. A `slow` one has
@@ -19,8 +21,47 @@ export const QUICK_SCRIPT_MS = 50;
 /** The watchdog leaves this much time for the operation during which the deadline passes. */
 const WATCHDOG_MARGIN_MS = 2000;
 const BLOCKED_MS = 60_000;
+/** A script is restricted when it reaches its time limit for the second time within this period. */
+const TIMEOUT_REMEMBERED_MS = 5 * BLOCKED_MS;
+const LOGGED_FROM_MS = 500;
 /** A large value counts as one more record for each multiple of this size. */
 const BYTES_PER_RECORD = 4096;
+
+export const NO_DESCRIPTORS = ErrorReply.of(
+  'OVERLOADED',
+  'the script was not run, because the process has too many open files',
+);
+const BLOCKED = scriptEnded('it has stalled this node within the last minute');
+const RESTRICTED = ErrorReply.of(
+  'SCRIPT_LIMIT',
+  `the script was ended because it runs too long; it has changed nothing. It has reached its time limit repeatedly, and gets only ${QUICK_SCRIPT_MS} ms for a minute`,
+);
+
+/** A set of scripts that forgets each after a fixed time. */
+class RecentScripts {
+  readonly #clock: Env['clock'];
+  readonly #keptMs: number;
+  /** When each script is forgotten, by its SHA-1, the oldest first. */
+  readonly #untilMs = new Map<string, number>();
+
+  constructor(clock: Env['clock'], keptMs: number) {
+    this.#clock = clock;
+    this.#keptMs = keptMs;
+  }
+
+  add(hash: string): void {
+    this.#untilMs.delete(hash);
+    this.#untilMs.set(hash, this.#clock.monotonicMs() + this.#keptMs);
+  }
+
+  has(hash: string): boolean {
+    for (const [oldest, untilMs] of this.#untilMs) {
+      if (untilMs > this.#clock.monotonicMs()) break;
+      this.#untilMs.delete(oldest);
+    }
+    return this.#untilMs.has(hash);
+  }
+}
 
 export class Deadline implements TimeLimit {
   /** Whether `isExpired` has returned true since the last `restart`. */
@@ -52,6 +93,10 @@ export class Deadline implements TimeLimit {
     return nowMs - this.#createdMs;
   }
 
+  get elapsedMs(): number {
+    return this.#watchdog.nowMs() - this.#createdMs;
+  }
+
   countRecord(valueBytes: number): void {
     this.#recordCount += 1 + Math.floor(valueBytes / BYTES_PER_RECORD);
     if (this.#recordCount <= this.#maxRecords) return;
@@ -69,12 +114,16 @@ export class ScriptWatch {
   readonly #env: Pick<Env, 'clock' | 'watchdog'>;
   readonly #logger: Logger;
   readonly #limitsMs: Readonly<Record<ScriptTier, number>>;
-  /** When the block of each script ends, by its SHA-1, the oldest first. */
-  readonly #blockedUntilMs = new Map<string, number>();
+  readonly #blocked: RecentScripts;
+  readonly #restricted: RecentScripts;
+  readonly #timedOut: RecentScripts;
 
   constructor(env: Pick<Env, 'clock' | 'watchdog'>, logger: Logger, timeoutMs: number) {
     this.#env = env;
     this.#logger = logger;
+    this.#blocked = new RecentScripts(env.clock, BLOCKED_MS);
+    this.#restricted = new RecentScripts(env.clock, BLOCKED_MS);
+    this.#timedOut = new RecentScripts(env.clock, TIMEOUT_REMEMBERED_MS);
     this.#limitsMs = {
       quick: Math.min(QUICK_SCRIPT_MS, timeoutMs),
       slow: timeoutMs,
@@ -92,7 +141,7 @@ export class ScriptWatch {
     return new Deadline(this.#env.watchdog, this.#limitsMs[tier], maxRecords);
   }
 
-  /** Unless the outcome is `done`, the work was interrupted at any point, and its `finally` blocks have not run. */
+  /** If the outcome is `hung` or `paused`, the work was interrupted at any point, and its `finally` blocks have not run. */
   run({ limitMs }: Deadline, work: () => void): WatchdogOutcome {
     return this.#env.watchdog.run(limitMs + WATCHDOG_MARGIN_MS, work);
   }
@@ -102,15 +151,33 @@ export class ScriptWatch {
       { script: hash },
       'a script did not stop at its time limit; it is rejected for a minute',
     );
-    this.#blockedUntilMs.delete(hash);
-    this.#blockedUntilMs.set(hash, this.#env.clock.monotonicMs() + BLOCKED_MS);
+    this.#blocked.add(hash);
   }
 
-  isBlocked(hash: string): boolean {
-    for (const [oldest, untilMs] of this.#blockedUntilMs) {
-      if (untilMs > this.#env.clock.monotonicMs()) break;
-      this.#blockedUntilMs.delete(oldest);
+  /** Returns the error for a script that must not run in this tier now. */
+  checkScript(hash: string, tier: ScriptTier): ErrorReply | undefined {
+    if (this.#blocked.has(hash)) return BLOCKED;
+    return tier !== 'quick' && this.#restricted.has(hash) ? RESTRICTED : undefined;
+  }
+
+  /** Logs an announced run if it was slow, and counts it against the script if it reached the time limit. */
+  noteRun(
+    hash: string,
+    bucket: string | undefined,
+    { elapsedMs, hasExpired, hasTooManyRecords }: Deadline,
+  ): void {
+    const fields = { script: hash, bucket, durationMs: Math.round(elapsedMs) };
+    if (!hasExpired || hasTooManyRecords) {
+      if (elapsedMs >= LOGGED_FROM_MS) this.#logger.warn(fields, 'a slow script has blocked this node');
+      return;
     }
-    return this.#blockedUntilMs.has(hash);
+    if (this.#timedOut.has(hash)) {
+      this.#restricted.add(hash);
+      this.#logger.warn(
+        fields,
+        'a script was ended at its time limit again; its slow runs are rejected for a minute',
+      );
+    } else this.#logger.warn(fields, 'a script was ended at its time limit');
+    this.#timedOut.add(hash);
   }
 }

@@ -113,3 +113,15 @@ test.each([
     expect(pages.flatMap(([, keys]) => keys).sort()).toEqual(['{a}x', '{a}y']);
   },
 );
+
+test('the removal of deleted collections keeps up with a writer that outruns its usual rounds', async () => {
+  const { world, node } = await startCluster(1);
+  const members = Array.from({ length: 20 }, (_, member) => String(member).padEnd(200));
+  const remove = vi.spyOn(ElementSpace.prototype, 'removeExpired');
+  for (let number = 1; number <= 2000; number++) {
+    world.submit(node, ['SADD', number, ...members]);
+    world.submit(node, ['DEL', number]);
+    if (number % 125 === 0) await world.pass(20);
+  }
+  expect(remove.mock.calls.length).toBeGreaterThan(1400);
+});

@@ -1,8 +1,11 @@
 /** Announced work on whole nodes: peers wait for a node that lives, and replace one that has stopped. */
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { SimulatedWatchdog } from '../../sim/env/watchdog.js';
+import { SILENT_LOGGER } from '../../src/base/logger.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import { PulseSender } from '../../src/env/pulse-sender.js';
 import { DEFAULT_BUCKET, NodeWorld, type StartOptions } from '../support/nodes/nodes.js';
+import { plain } from '../support/nodes/test-machine.js';
 import { evalWords } from '../support/nodes/trial-machine.js';
 
 /** In the simulator this takes about four seconds. */
@@ -73,4 +76,78 @@ test.each([
   const replies = await beginWork();
   await world.pass(5000);
   expect([replies, listTerms(), process.pulseThread !== undefined]).toEqual([[1], terms, hasThread]);
+});
+
+test('a primary with acks 0 that was cut off during long work acknowledges nothing afterwards', async () => {
+  const { world, number, others, leader, beginWork } = await startCluster({
+    replication: 'primary',
+    primary: { acks: 0 },
+  });
+  const replies = await beginWork();
+  world.separate([number], others);
+  await world.pass(4300);
+  expect(await world.run(leader, ['SET', 'k', 1])).toMatch(/may have happened/);
+  expect(replies).not.toContain(1);
+});
+
+test('a primary with acks 0 waits for no replica once a majority has confirmed it after long work', async () => {
+  const { world, number, others, leader } = await startCluster({
+    replication: 'primary',
+    primary: { acks: 0 },
+  });
+  expect(await world.run(leader, evalWords(SLOW, 'runs'))).toBe(1);
+  await world.run(leader, ['SET', 'k', 1]);
+  world.separate([number], others);
+  expect(await world.run(leader, ['SET', 'k', 2])).toBe('+OK');
+});
+
+test('a script that keeps reaching its limit is logged, and gets only quick runs for a minute', async () => {
+  const warn = vi.fn();
+  const logger = { ...SILENT_LOGGER, warn, child: () => logger };
+  const { world, follower } = await startCluster({}, { logger });
+  const run = (count: number) =>
+    world.run(follower, evalWords("for i = 1, ARGV[1] do redis.call('ping') end return 1", 'k', count));
+  const beganMs = world.scheduler.nowMs;
+  for (let attempt = 0; attempt < 8; attempt++) expect(await run(1e9)).toMatch(/runs too long/);
+  expect(world.scheduler.nowMs - beganMs).toBeLessThan(12_000);
+  expect([await run(1), await run(1100)]).toEqual([1, expect.stringContaining('repeatedly')]);
+  await world.pass(60_000);
+  expect(await run(1100)).toBe(1);
+  const fields = {
+    script: expect.stringMatching(/^\w{40}$/),
+    bucket: 'default',
+    durationMs: expect.any(Number),
+  };
+  expect(warn.mock.calls.filter(([, message]) => /script/.test(message))).toEqual(
+    [/limit$/, /limit again/, /slow script/].map((message) => [fields, expect.stringMatching(message)]),
+  );
+});
+
+test.each(['leader', 'follower'] as const)(
+  'slow scripts of a client that has left the %s are dropped at their deadline',
+  async (at) => {
+    const { world, [at]: node } = await startCluster();
+    const client = { hasLeft: true };
+    const replies = Array.from({ length: 8 }, () => world.submit(node, evalWords(SLOW, 'runs'), { client }));
+    world.submit(node, evalWords("return redis.call('incr', KEYS[1])", 'quick'), { client });
+    expect(await world.run(node, evalWords(SLOW, 'awaited'), { client: { hasLeft: false } })).toBe(1);
+    expect(await world.run(node, ['MGET', 'runs', 'quick'])).toEqual(['3', '1']);
+    expect(plain(replies.at(-1)![0]!)).toMatch(/no answer in time/);
+  },
+);
+
+test('without descriptors for the watchdog, scripts fail and the writes around them go on', async () => {
+  const { world, follower } = await startCluster();
+  const run = vi.spyOn(SimulatedWatchdog.prototype, 'run').mockReturnValue('not-run');
+  const script = evalWords("return redis.call('incr', KEYS[1])", 'n');
+  const client = {};
+  const replies = [script, ['INCR', 'n'], script, ['INCR', 'n']].map((words) =>
+    world.submit(follower, words, { client }),
+  );
+  const failed = expect.stringContaining('too many open files');
+  expect(await world.run(follower, ['quoin.eval-ro', ...script.slice(1)])).toEqual(failed);
+  await world.pass(100);
+  expect(plain(replies.flat())).toEqual([failed, 1, failed, 2]);
+  run.mockRestore();
+  expect(await world.run(follower, script)).toBe(3);
 });

@@ -56,15 +56,16 @@ export function countFreeClientDescriptors(): number {
   return Math.max(1, descriptorBounds().clients - open);
 }
 
-/** Returns whether this many descriptors can be opened now. The application around an embedded node may have taken them all. */
-export function hasFreeDescriptors(count: number): boolean {
+/** Returns the lowest free descriptor, or undefined unless `count` of them are free. An embedding application may have taken all. */
+export function probeDescriptors(count: number): number | undefined {
   const opened: number[] = [];
   try {
     while (opened.length < count) opened.push(openSync(devNull, 'r'));
-    return true;
+    return opened[0];
   } catch (error) {
+    // Other errors, such as a sandbox without that device, say nothing about descriptors.
     const { code } = error as NodeJS.ErrnoException;
-    return code !== 'EMFILE' && code !== 'ENFILE';
+    return code === 'EMFILE' || code === 'ENFILE' ? undefined : 0;
   } finally {
     for (const descriptor of opened) closeSync(descriptor);
   }

@@ -4,7 +4,7 @@ import { Worker } from 'node:worker_threads';
 import type { PeerSecurity } from '../../base/network/connection-security.js';
 import { sourceUrl } from '../../base/source-folder.js';
 import type { PulseEvents, PulseOrder, PulseThread } from '../env.js';
-import { hasFreeDescriptors } from './open-files.js';
+import { probeDescriptors } from './open-files.js';
 
 /** The thread and its links must not take the last descriptors, which the log needs. */
 const MIN_FREE_DESCRIPTORS = 32;
@@ -15,7 +15,7 @@ export interface PulseWorkerOrder extends PulseOrder {
 }
 
 export function startPulseThread(security: PeerSecurity | undefined, events: PulseEvents): PulseThread {
-  if (!hasFreeDescriptors(MIN_FREE_DESCRIPTORS)) throw new Error('too many files are open');
+  if (probeDescriptors(MIN_FREE_DESCRIPTORS) === undefined) throw new Error('too many files are open');
   // Without flags and variables, the thread loads none of the modules that an application preloads.
   const worker = new Worker(sourceUrl('env/real/pulse-worker.js'), {
     name: 'quoin pulse',

@@ -16,7 +16,7 @@ export interface LocalGroups {
     readonly clientClock: Pick<ClientClock, 'behindClusterMs'>;
     readonly peers: PeerHub;
     readonly driver: Pick<Driver, 'schedule'>;
-    readonly busy: Pick<BusyNotices, 'isBusy'>;
+    readonly busy: Pick<BusyNotices, 'isBusy' | 'abandoned'>;
     readonly level: Pick<NodeLevel, 'inUse'>;
     readonly known: Pick<KnownMap, 'bucketsById'>;
   };

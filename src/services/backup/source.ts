@@ -9,6 +9,7 @@
  */
 import { type Codec, encode, record, rest, varint } from '../../base/encoding/codec.js';
 import { QuoinError } from '../../base/errors.js';
+import { TimeBudget } from '../../base/time-budget.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import { toGroupId } from '../../replication/log/log-protocol.js';
 import type { DataReplica } from '../../replication/log/replica/data-replica.js';
@@ -18,8 +19,8 @@ import type { BackupCall, BackupParts } from './types.js';
 const COPY_IDLE_TIMEOUT_MS = 60_000;
 /** Maximum number of concurrent copies on one node, because each slows down writes. */
 const MAX_COPIES = 64;
-/** After each read there is a pause for clients, which is longer than the read by this factor. */
-const PAUSE_FACTOR = 25;
+/** While there are clients, each stream of reads takes this share of the event loop's time. */
+const SHARE = 1 / 26;
 /** Above this request rate, clients would notice backup reads that are not throttled. */
 const BUSY_REQUESTS_PER_SECOND = 50;
 
@@ -172,10 +173,11 @@ export class BackupSource {
   async #throttled(read: () => Buffer): Promise<Buffer> {
     const { clock } = this.#parts.env;
     const startMs = clock.monotonicMs();
-    const response = read();
-    const tookMs = clock.monotonicMs() - startMs;
+    const budget = new TimeBudget(clock, SHARE);
+    const response = budget.run(read);
+    const pauseMs = budget.nextDueMs - clock.monotonicMs();
     await new Promise<void>((resolve) => {
-      if (tookMs > 0 && this.#isBusy(startMs)) clock.setTimer(tookMs * PAUSE_FACTOR, resolve);
+      if (pauseMs > 0 && this.#isBusy(startMs)) clock.setTimer(pauseMs, resolve);
       // Without this, a backup of local groups is one chain of promises, during which no heartbeat is sent and no client is read.
       else clock.defer(resolve);
     });

@@ -325,6 +325,7 @@ export class BucketKeySpace implements KeySpace {
       return;
     }
     const keyHash = this.getKeyHash(key);
+    this.expiry.noteWrite();
     if (expiresAtMs !== 0) this.expiry.add(keyHash, expiresAtMs);
     this.changedAt = this.version;
     this.#feed.listener?.keyChanged(keyHash);

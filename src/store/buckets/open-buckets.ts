@@ -378,6 +378,7 @@ export class OpenBuckets {
     });
     if (enforcer === undefined) return;
     keyspace.enforcer = enforcer;
+    enforcer.expiry = keyspace.expiry;
     if (this.#open.has(toElementsBucketId(bucket.id))) enforcer.elements = keyspace.openElements();
     if (this.#useTimeMs > 0) enforcer.access.timeMs = this.#useTimeMs;
     this.#enforcers.set(bucket.id, enforcer);

@@ -4,7 +4,7 @@
  *
  * Invariants:
  * - a record that expires is covered by a bound of the tree, or is among the reported ones;
- * - no record is reported while the removal of earlier ones is in flight, unless that takes longer than `RETRY_MS`.
+ * - `find` reports no record while the removal of earlier ones is in flight, unless that takes longer than `RETRY_MS`.
  */
 import { KEY_HASHES_PER_SLOT, keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../../base/slots.js';
 import type { Engine } from '../../engine/types.js';
@@ -21,6 +21,9 @@ const RANGE_COST = 8;
 const REMOVAL_COST = 4;
 /** Keys enter the log, so their size counts too. */
 const KEY_BYTES_PER_COST = 64;
+/** During a backlog each written record adds twice the work of a removal to the next round, so that no writer outruns the search. */
+const WORK_PER_WRITE = 2 * (1 + REMOVAL_COST);
+const MAX_EXTRA_WORK = 128 * 1024;
 
 interface ExpiredRecord {
   readonly keyHash: number;
@@ -35,6 +38,13 @@ export interface ExpiringRecords {
   countRemovedWith(key: Buffer): number;
 }
 
+type Missing = Pick<MissingSlots, 'nextFrom'>;
+const NONE_MISSING: Missing = { nextFrom: () => undefined };
+
+function hasMissingSlot(missing: Missing, fromKeyHash: number, toKeyHash: number): boolean {
+  return (missing.nextFrom(keyHashToSlot(fromKeyHash)) ?? SLOT_COUNT) <= keyHashToSlot(toKeyHash - 1);
+}
+
 export class ExpirySearch {
   readonly #records: ExpiringRecords;
   readonly #slots: SlotSet;
@@ -42,6 +52,9 @@ export class ExpirySearch {
   #reported: ExpiredRecord[] = [];
   #awaitsRemovalUntilMs = 0;
   #workLeft = 0;
+  #extraWork = 0;
+  /** Whether the last round has used up its work. */
+  hasBacklog = false;
 
   constructor(records: ExpiringRecords, slots: SlotSet) {
     this.#records = records;
@@ -53,9 +66,9 @@ export class ExpirySearch {
     return this.#reported.length > 0 ? 0 : this.#tree.boundMs;
   }
 
-  /** Whether the last round has used up its work. */
-  get hasBacklog(): boolean {
-    return this.#workLeft <= 0;
+  /** Called for each record that is written. */
+  noteWrite(): void {
+    if (this.hasBacklog && this.#extraWork < MAX_EXTRA_WORK) this.#extraWork += WORK_PER_WRITE;
   }
 
   /** Called for each record that is written with an expiry time. */
@@ -74,27 +87,38 @@ export class ExpirySearch {
   }
 
   /** Returns records that have expired at `nowMs`. Finding and removing them costs about as much as scanning `work` records. */
-  find(work: number, nowMs: number, missing: Pick<MissingSlots, 'nextFrom'>): readonly ExpiredRecord[] {
+  find(work: number, nowMs: number, missing: Missing): readonly ExpiredRecord[] {
     if (nowMs < this.#awaitsRemovalUntilMs) return [];
-    const hasMissingSlot = (fromKeyHash: number, toKeyHash: number): boolean =>
-      (missing.nextFrom(keyHashToSlot(fromKeyHash)) ?? SLOT_COUNT) <= keyHashToSlot(toKeyHash - 1);
     // A removal marker stays until its last elements are gone, and any removal can be lost with its leader.
     for (const { keyHash, key, version } of this.#reported)
-      if (hasMissingSlot(keyHash, keyHash + 1) || this.#records.engine.getVersion(keyHash, key) === version)
+      if (
+        hasMissingSlot(missing, keyHash, keyHash + 1) ||
+        this.#records.engine.getVersion(keyHash, key) === version
+      )
         this.add(keyHash, nowMs);
     this.#reported = [];
-    for (
-      this.#workLeft = work;
-      this.#workLeft > 0 && this.#tree.boundMs <= nowMs;
-      this.#workLeft -= RANGE_COST
-    )
+    const found = this.findMore(work + this.#extraWork, nowMs, missing);
+    this.#extraWork = 0;
+    this.hasBacklog = this.#workLeft <= 0;
+    if (found.length > 0) this.#awaitsRemovalUntilMs = nowMs + RETRY_MS;
+    return found;
+  }
+
+  /** Returns whether `findMore` may find anything. */
+  hasMore(nowMs: number): boolean {
+    return this.#tree.boundMs <= nowMs;
+  }
+
+  /** Continues the search without waiting for the removals in flight, some of whose records it may return again. */
+  findMore(work: number, nowMs: number, missing = NONE_MISSING): readonly ExpiredRecord[] {
+    const first = this.#reported.length;
+    for (this.#workLeft = work; this.#workLeft > 0 && this.hasMore(nowMs); this.#workLeft -= RANGE_COST)
       this.#tree.scanEarliest((from, to) => {
-        if (!hasMissingSlot(from, to)) return this.#scan(from, to, nowMs);
+        if (!hasMissingSlot(missing, from, to)) return this.#scan(from, to, nowMs);
         // A missing slot may be unreadable, and must not delay its neighbours.
         return to - from > KEY_HASHES_PER_SLOT ? undefined : nowMs + RETRY_MS;
       });
-    if (this.#reported.length > 0) this.#awaitsRemovalUntilMs = nowMs + RETRY_MS;
-    return this.#reported;
+    return this.#reported.slice(first);
   }
 
   /** Reports the expired records of a range, and returns the earliest expiry of the others, or undefined if the range is too large. */

@@ -29,6 +29,7 @@ import {
   type Engine,
 } from '../../engine/types.js';
 import type { RetentionPolicy } from '../../keyspace/types.js';
+import type { ExpirySearch } from './expiry-search.js';
 
 const NOTHING = Buffer.alloc(0);
 /** The eviction threshold: removal keeps used memory below this fraction of the bound. */
@@ -116,6 +117,8 @@ export class RetentionEnforcer {
   readonly #remove: RemoveKey;
   /** Undefined if the bucket has no collections. */
   elements: ElementMemory | undefined;
+  /** The search for the bucket's expired keys. Eventual buckets have none. */
+  expiry: ExpirySearch | undefined;
   /** Unused bytes that compaction cannot free, as last observed. */
   #fixedFreeBytes = 0;
 

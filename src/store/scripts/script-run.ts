@@ -79,6 +79,8 @@ export class ScriptRun implements ScriptHost {
   /** The size limits of keys and values. Scripts at level 1 have none. */
   readonly #limits: SizeLimits | undefined;
   #executedCount = 0;
+  /** Whether the script has called a command that may need more space. */
+  mayGrow = false;
   readonly messages: PublishedMessage[] = [];
   /** The latest command that the script has called, if it is of a higher level than the script's entry. */
   tooEarly: CommandDefinition | undefined;
@@ -219,6 +221,7 @@ export class ScriptRun implements ScriptHost {
 
   #execute(definition: CommandDefinition, args: readonly Buffer[]): Reply {
     this.#context.keyspace.commandId = definition.id;
+    this.mayGrow ||= definition.flags.includes('denyoom');
     // Without a new seed, each RANDOMKEY or SRANDMEMBER of the script would make the same choice.
     if (this.#level >= 2) this.#context.seed = deriveSeed(this.#context.seed ?? 0, this.#executedCount++);
     try {

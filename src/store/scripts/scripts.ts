@@ -74,6 +74,8 @@ export class Scripts implements ScriptRunner {
   timeLimit: TimeLimit | undefined;
   /** The node that has this state machine. Only timed runs and single read-only scripts see it. */
   node: ScriptNode | undefined;
+  /** Set by each script that calls a command that may need more space. */
+  mayGrow = false;
   readonly #sources: ScriptSources;
   /** The remaining budget of the running transaction's scripts. It is undefined outside of a transaction, and in a timed run. */
   #transactionBudget: Budget | undefined;
@@ -181,6 +183,7 @@ export class Scripts implements ScriptRunner {
         const isTooEarly = tooEarly !== undefined && reply instanceof ErrorReply;
         return withMessages(isTooEarly ? levelTooLow(tooEarly, level) : reply, run.messages);
       } finally {
+        this.mayGrow ||= run.mayGrow;
         left = engine.budgetLeft;
         if (isReading)
           left = { steps: before.steps, work: left.work - WORK_PER_STEP * (MAX_STEPS - left.steps) };

@@ -4,6 +4,7 @@ import { quoinEval } from '../../../src/commands/internal/scripts/quoin-eval.js'
 import { encodeCall } from '../../../src/commands/internal/scripts/script-call.js';
 import { computeScriptHash } from '../../../src/commands/internal/scripts/sources.js';
 import type { LogEntry } from '../../../src/protocol/log-core.js';
+import { AbandonedRequests } from '../../../src/replication/abandoned-requests.js';
 import { CommandBatches } from '../../../src/replication/log/replica/command-batches.js';
 import { WriteHold } from '../../../src/replication/log/replica/write-hold.js';
 import { FULL_ENTRY_MS } from '../../../src/replication/log/scripts/script-costs.js';
@@ -32,7 +33,7 @@ class Fixture {
         env: ENV,
         log: { admitLargeEntry: NOTHING },
         driver: { markDirty: NOTHING },
-        busy: { announce: () => true },
+        busy: { abandoned: new AbandonedRequests('n1', { sendMessage: () => false }), announce: () => true },
         scriptWatch: new ScriptWatch(ENV, SILENT_LOGGER, 1),
       },
       ...{ gather: NOTHING, collect: NOTHING, applyCommitted: NOTHING, synced: NOTHING },
@@ -42,6 +43,7 @@ class Fixture {
       level: { inUse: 1 },
       hold: new WriteHold(),
       maintenance: { take: () => undefined, settle: NOTHING, admitEffects: () => 'admitted' },
+      diskSpace: { takes: () => true },
       buckets: { forget: NOTHING },
     },
   );

@@ -2,6 +2,7 @@
 import type { Clock } from '../../../src/env/env.js';
 import type { BucketDescription } from '../../../src/keyspace/types.js';
 import type { PeerHub } from '../../../src/peers/peer-hub.js';
+import { AbandonedRequests } from '../../../src/replication/abandoned-requests.js';
 import type { RouteGroups } from '../../../src/replication/log/routing/log-route.js';
 import type { ReadGroups } from '../../../src/replication/log/routing/replica-reads.js';
 import { bucketOf } from '../nodes/test-machine.js';
@@ -24,7 +25,7 @@ export function routeGroups(
       clientClock: { behindClusterMs: () => 0 },
       peers,
       driver: { schedule: () => {} },
-      busy: { isBusy: () => false },
+      busy: { isBusy: () => false, abandoned: new AbandonedRequests('', { sendMessage: () => false }) },
       level: { inUse: 1 },
       known: { bucketsById: buckets },
     },

@@ -127,6 +127,10 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
     return this.#socket.writableLength + this.#replies.bufferedBytes;
   }
 
+  get hasLeft(): boolean {
+    return this.#inputEnded || this.#closed;
+  }
+
   get inflight(): number {
     return this.#replies.length;
   }

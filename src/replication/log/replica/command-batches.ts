@@ -30,6 +30,7 @@ import type { Driver } from '../../driver.js';
 import type { TrialCommand } from '../scripts/entry-trial.js';
 import { FULL_ENTRY_MS, ScriptCosts } from '../scripts/script-costs.js';
 import { ScriptQueue, type ScriptReplica } from '../scripts/script-queue.js';
+import type { GroupDiskSpace } from './group-disk-space.js';
 import type { LogBuckets } from './log-buckets.js';
 import type { LogTime } from './log-time.js';
 import type { PendingRequest, Rejection } from './pending.js';
@@ -77,6 +78,7 @@ export interface BatchParts {
   readonly hold: WriteHold;
   readonly maintenance: Pick<RetentionMaintenance, 'take' | 'settle' | 'admitEffects'>;
   readonly buckets: Pick<LogBuckets, 'forget'>;
+  readonly diskSpace: Pick<GroupDiskSpace, 'takes'>;
 }
 
 export class CommandBatches {
@@ -104,7 +106,7 @@ export class CommandBatches {
   constructor(replica: BatchingReplica, parts: BatchParts) {
     this.#replica = replica;
     this.#parts = parts;
-    this.#queue = new ScriptQueue(replica, parts.maintenance);
+    this.#queue = new ScriptQueue(replica, parts.maintenance, parts.diskSpace);
   }
 
   /** Returns whether the leader runs a command in a trial, and logs its effects. */

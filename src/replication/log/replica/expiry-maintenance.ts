@@ -4,9 +4,10 @@
  * While there is a backlog, each tick has a round. A busy node ticks late and then does more in each round, so that removals keep
  * up with its writers.
  */
-import { registeredCommand } from '../../../commands/registry.js';
+import { TimeBudget } from '../../../base/time-budget.js';
 import type { Clock } from '../../../env/env.js';
-import type { KeyAtVersion, RemovingReplica } from './retention-maintenance.js';
+import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import type { KeyAtVersion, RetentionMaintenance } from './retention-maintenance.js';
 
 /** Without a backlog, the keys that expire within this time share an entry. */
 const INTERVAL_MS = 100;
@@ -18,17 +19,21 @@ const WORK_PER_LATE_MS = 256;
 /** The search takes at most this share of the event loop's time. */
 const SHARE = 0.25;
 
-const EXPIRE = registeredCommand('quoin.expire');
-
 export class ExpiryMaintenance {
-  readonly #replica: RemovingReplica;
-  readonly #clock: Pick<Clock, 'monotonicMs'>;
+  readonly #machine: GroupStateMachine;
+  readonly #retention: RetentionMaintenance;
+  readonly #budget: TimeBudget;
   #hasBacklog = false;
   nextDueMs = 0;
 
-  constructor(replica: RemovingReplica, clock: Pick<Clock, 'monotonicMs'>) {
-    this.#replica = replica;
-    this.#clock = clock;
+  constructor(
+    machine: GroupStateMachine,
+    retention: RetentionMaintenance,
+    clock: Pick<Clock, 'monotonicMs'>,
+  ) {
+    this.#machine = machine;
+    this.#retention = retention;
+    this.#budget = new TimeBudget(clock, SHARE);
   }
 
   /** Continues the search when it is due. */
@@ -37,14 +42,14 @@ export class ExpiryMaintenance {
     const lateMs = this.#hasBacklog ? nowMs - this.nextDueMs : 0;
     const work = Math.min(MIN_WORK + lateMs * WORK_PER_LATE_MS, MAX_WORK);
     const found = new Map<number, KeyAtVersion[]>();
-    const beganMs = this.#clock.monotonicMs();
-    this.#hasBacklog = this.#replica.machine.findExpired(work, logTimeMs, (bucketId, key, version) => {
-      const keys = found.get(bucketId);
-      if (keys === undefined) found.set(bucketId, [{ key, version }]);
-      else keys.push({ key, version });
-    });
-    const tookMs = this.#clock.monotonicMs() - beganMs;
-    this.nextDueMs = nowMs + Math.max(tookMs / SHARE, this.#hasBacklog ? 0 : INTERVAL_MS);
-    for (const [bucketId, keys] of found) this.#replica.addRemovals(bucketId, EXPIRE, keys);
+    this.#hasBacklog = this.#budget.run(() =>
+      this.#machine.findExpired(work, logTimeMs, (bucketId, key, version) => {
+        const keys = found.get(bucketId);
+        if (keys === undefined) found.set(bucketId, [{ key, version }]);
+        else keys.push({ key, version });
+      }),
+    );
+    this.nextDueMs = Math.max(this.#budget.nextDueMs, nowMs + (this.#hasBacklog ? 0 : INTERVAL_MS));
+    for (const [bucketId, keys] of found) this.#retention.removeExpired(bucketId, keys);
   }
 }

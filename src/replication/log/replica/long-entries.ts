@@ -11,6 +11,7 @@ import { ErrorReply } from '../../../keyspace/reply.js';
 import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
 import { needsEstimate } from '../../../store/machine/work-estimate.js';
 import { isGuarded } from '../../../store/scripts/trial/entry-guard.js';
+import { DROPPED_READ } from '../../abandoned-requests.js';
 import type { BusyNotices } from '../../busy-notices.js';
 import type { Driven, Driver } from '../../driver.js';
 import type { PendingRequest } from './pending.js';
@@ -28,7 +29,7 @@ export interface AnnouncingReplica extends Driven {
   readonly machine: Pick<GroupStateMachine, 'beginEstimate' | 'hasOutcome'>;
   readonly isReady: boolean;
   readonly host: {
-    readonly busy: Pick<BusyNotices, 'announce'>;
+    readonly busy: Pick<BusyNotices, 'announce' | 'abandoned'>;
     readonly level: Pick<NodeLevel, 'inUse'>;
     readonly driver: Pick<Driver, 'markDirty'>;
   };
@@ -123,7 +124,11 @@ export class LongWork {
     }
     // Rounding up lets the notice also cover most reads that arrive while it is acknowledged.
     if (!this.#announce(2 ** Math.ceil(Math.log2(elementCount)))) return;
-    for (; count > 0; count--) this.#reads.shift()?.serve();
+    for (; count > 0 && this.hasReads; count--) {
+      const { request, serve } = this.#reads.shift()!;
+      if (this.#replica.host.busy.abandoned.has(request.requestId)) request.respond(DROPPED_READ);
+      else serve();
+    }
     if (this.#reads.length > 0) this.#replica.host.driver.markDirty(this.#replica);
   }
 

@@ -5,6 +5,8 @@
  *
  * Invariants:
  * - a write is answered when as many replicas as its bucket requires have it, and never earlier;
+ * - after long work, during which this node may have been deposed, an elected primary answers writes only once replicas have them,
+ *   until they have one that was appended after the work;
  * - a read is answered when the next leader is certain to have the data that it returns;
  * - requests that are still waiting when leadership ends are rejected, because the next leader may lack their entries.
  */
@@ -45,6 +47,8 @@ export class ReplyGate implements Replies {
   /** Element n is the time since which at most n replicas have been reachable, or undefined if more are reachable now. */
   #fewerSinceMs: (number | undefined)[] = [];
   #nowMs = 0;
+  /** Replicas that store this entry show that this node still leads. It is 0 when they have done so. */
+  #unconfirmedIndex = 0;
 
   constructor(options: ReplyGateOptions) {
     this.#options = options;
@@ -53,6 +57,7 @@ export class ReplyGate implements Replies {
   /** Called when this node starts to lead, with a log that ends at this index. */
   begin(lastIndex: number): void {
     this.#inheritedIndex = lastIndex;
+    this.#unconfirmedIndex = 0;
     this.#fewerSinceMs = [];
     this.#changed.clear();
   }
@@ -91,8 +96,22 @@ export class ReplyGate implements Replies {
       request,
       reply,
       index,
-      request.definition.isWrite ? awaited : Math.min(awaited, this.#options.replicasToRead),
+      request.definition.isWrite
+        ? Math.max(awaited, this.#mayBeDeposed() ? 1 : 0)
+        : Math.min(awaited, this.#options.replicasToRead),
     );
+  }
+
+  noteLongWork(lastIndex: number): void {
+    // An appointed primary leads without a majority.
+    if (this.#options.replicasToRead > 0) this.#unconfirmedIndex = lastIndex + 1;
+  }
+
+  #mayBeDeposed(): boolean {
+    const { log } = this.#options;
+    if (this.#unconfirmedIndex > 0 && log.storedIndex(1) >= this.#unconfirmedIndex)
+      this.#unconfirmedIndex = 0;
+    return this.#unconfirmedIndex > 0;
   }
 
   /** Answers a read of the current state, as soon as enough replicas have that state. */

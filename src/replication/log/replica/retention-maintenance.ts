@@ -13,6 +13,8 @@
  * The elements of removed collections do not count as used, but they take memory until they are deleted. A write that needs this
  * memory is preceded by their deletion, so they cannot pile up faster than they are deleted.
  *
+ * A bucket without eviction removes its expired keys before it denies a write.
+ *
  * An engine has a limit of its own, independent of the bucket's. Close to it writes are denied before they enter the log.
  *
  * If a command uses a key that was idle for too long, the removal of that key precedes the command in the log, so idle time is
@@ -28,6 +30,7 @@
 import { toElementsBucketId } from '../../../base/key-mapping.js';
 import { keyCount, keyIndex, resolveKeyShape } from '../../../commands/command-keys.js';
 import type { CommandDefinition } from '../../../commands/definition.js';
+import { quoinWithChunks } from '../../../commands/internal/chunks.js';
 import { parseTransaction } from '../../../commands/internal/transaction.js';
 import { commandById, registeredCommand } from '../../../commands/registry.js';
 import { ErrorReply } from '../../../keyspace/reply.js';
@@ -78,6 +81,7 @@ export interface RemovingReplica {
    * match.
    */
   addRemovals(bucketId: number, definition: CommandDefinition, keys: readonly KeyAtVersion[]): void;
+  getLogTimeMs(): number;
 }
 
 const EVICT = registeredCommand('quoin.evict');
@@ -98,6 +102,10 @@ const LEAST_SHARE = 1 / 8;
 const GARBAGE_PER_GROWTH = 16;
 /** Number of records that are moved after each entry and in each tick when memory is unused. */
 const COMPACT_RECORDS = 1024;
+/** The work of one search for expired keys before a write, in scanned records. It covers a whole range, so little is found twice. */
+const RECLAIM_WORK = 1024;
+/** Between two ticks, this many searches may find nothing. They do while a new leader has not scanned the bucket yet. */
+const MAX_EMPTY_SEARCHES = 32;
 
 /** Returns by how much commands may increase a bucket, from the size of their arguments, as if every key were new. */
 function growthByArguments({ access }: RetentionEnforcer, commands: readonly TriedCommand[]): number {
@@ -118,6 +126,7 @@ export class RetentionMaintenance {
   readonly #machine: GroupStateMachine;
   readonly #inFlight = new Map<number, InFlightChanges>();
   #buffered: BatchPart[] = [];
+  #emptySearches = 0;
 
   constructor(replica: RemovingReplica) {
     this.#replica = replica;
@@ -165,7 +174,9 @@ export class RetentionMaintenance {
     isEvaluated: boolean,
   ): Admission {
     const mayGrow = commands.some(({ definition }) => definition.flags.includes('denyoom'));
-    if (mayGrow && this.#machine.isFull(bucketId)) return 'denied';
+    // The trial of a script shows whether it grows.
+    const isScript = isEvaluated && commands[0]!.definition !== quoinWithChunks;
+    if (mayGrow && !isScript && this.#machine.isFull(bucketId)) return 'denied';
     const retention = this.#machine.retention.get(bucketId);
     if (retention === undefined) return 'admitted';
     for (const { definition, args } of commands) {
@@ -191,6 +202,7 @@ export class RetentionMaintenance {
   /** Frees space for the effects of a script, which add this many bytes to each bucket. */
   admitEffects(growthBytes: ReadonlyMap<number, number>): Admission {
     for (const [bucketId, bytes] of growthBytes) {
+      if (this.#machine.isFull(bucketId)) return 'denied';
       const retention = this.#machine.retention.get(bucketId);
       if (retention === undefined || retention.policy.maxMemoryBytes === 0 || bytes <= 0) continue;
       const admission = this.#reserve(bucketId, retention, bytes, NO_KEYS);
@@ -258,7 +270,7 @@ export class RetentionMaintenance {
     const inFlight = this.#of(bucketId);
     const { maxMemoryBytes } = retention.policy;
     const pending = () => inFlight.growthBytes - inFlight.removedBytes;
-    if (!retention.evicts) return retention.exceedsWith(pending() + growthBytes) ? 'denied' : 'admitted';
+    if (!retention.evicts) return this.#reclaim(bucketId, retention, growthBytes);
     const excess = retention.excessBytes();
     const ours = excess * (excess > 0 ? retention.share : Math.max(LEAST_SHARE, retention.share));
     let needed = ours + pending() + growthBytes;
@@ -297,7 +309,45 @@ export class RetentionMaintenance {
     return inFlight.removed.size + kept.size >= retention.keyCount ? 'denied' : 'overloaded';
   }
 
+  /** Puts removals of expired keys into the log until there is space for `growthBytes` more. */
+  #reclaim(bucketId: number, retention: RetentionEnforcer, growthBytes: number): Admission {
+    const inFlight = this.#of(bucketId);
+    // A missing slot may be unreadable, and only the background search can avoid it.
+    const expiry = this.#machine.missingSlots.size === 0 ? retention.expiry : undefined;
+    while (retention.exceedsWith(inFlight.growthBytes - inFlight.removedBytes + growthBytes)) {
+      const nowMs = this.#replica.getLogTimeMs();
+      if (expiry?.hasMore(nowMs) !== true || this.#emptySearches >= MAX_EMPTY_SEARCHES) return 'denied';
+      const removedBefore = inFlight.removedBytes;
+      const keys = expiry
+        .findMore(RECLAIM_WORK, nowMs)
+        .filter(({ key }) => !inFlight.removed.has(key.toString('latin1')));
+      if (keys.length > 0) this.removeExpired(bucketId, keys);
+      if (inFlight.removedBytes <= removedBefore) this.#emptySearches++;
+    }
+    return 'admitted';
+  }
+
+  /** Puts the removal of expired keys into the log. In a bucket without eviction, later writes may use their memory at once. */
+  removeExpired(bucketId: number, keys: readonly KeyAtVersion[]): void {
+    const retention = this.#machine.retention.get(bucketId);
+    if (retention !== undefined && retention.policy.maxMemoryBytes > 0 && !retention.evicts) {
+      let bytes = 0;
+      for (const { key } of this.#noteRemoved(bucketId, keys))
+        bytes += retention.getKeyBytes(key, key.length + (retention.getRecord(key)?.value.length ?? 0));
+      this.#noteFreed(bucketId, bytes);
+    }
+    this.#replica.addRemovals(bucketId, EXPIRE, keys);
+  }
+
   #remove(bucketId: number, keys: readonly KeyAtVersion[], bytes: number): void {
+    const fresh = this.#noteRemoved(bucketId, keys);
+    if (fresh.length === 0) return;
+    this.#noteFreed(bucketId, bytes);
+    this.#replica.addRemovals(bucketId, EVICT, fresh);
+  }
+
+  /** Records that these keys are about to be removed, and returns those for which that is new. */
+  #noteRemoved(bucketId: number, keys: readonly KeyAtVersion[]): KeyAtVersion[] {
     const inFlight = this.#of(bucketId);
     const part = this.#getBatchPart(bucketId);
     const fresh: KeyAtVersion[] = [];
@@ -308,10 +358,12 @@ export class RetentionMaintenance {
       part.removed.push(name);
       fresh.push(item);
     }
-    if (fresh.length === 0) return;
-    inFlight.removedBytes += bytes;
-    part.removedBytes += bytes;
-    this.#replica.addRemovals(bucketId, EVICT, fresh);
+    return fresh;
+  }
+
+  #noteFreed(bucketId: number, bytes: number): void {
+    this.#of(bucketId).removedBytes += bytes;
+    this.#getBatchPart(bucketId).removedBytes += bytes;
   }
 
   /**
@@ -319,6 +371,7 @@ export class RetentionMaintenance {
    * because before that it did not see which keys were read.
    */
   tick(leadsForMs: number): void {
+    this.#emptySearches = 0;
     for (const [bucketId, retention] of this.#machine.retention) {
       if (retention.evicts) this.#freeSpace(bucketId, retention, 0);
       if (!retention.isIdleFor(leadsForMs)) continue;

@@ -10,6 +10,7 @@ import { invariant } from '../../../base/errors.js';
 import { getKeyMapping, toOwnerBucketId } from '../../../base/key-mapping.js';
 import { findFirstKey } from '../../../commands/command-keys.js';
 import type { CommandDefinition } from '../../../commands/definition.js';
+import { quoinWithChunks } from '../../../commands/internal/chunks.js';
 import { TRIAL_OUTDATED } from '../../../commands/internal/scripts/quoin-effects.js';
 import { registeredCommand } from '../../../commands/registry.js';
 import type { Clock } from '../../../env/env.js';
@@ -39,7 +40,7 @@ interface WriteParts {
   readonly time: LogTime;
   readonly hold: WriteHold;
   readonly longWork: Pick<LongWork, 'checkSize'>;
-  readonly replies: Pick<Replies, 'lacksReplicas' | 'applied' | 'respond'>;
+  readonly replies: Pick<Replies, 'lacksReplicas' | 'noteLongWork' | 'applied' | 'respond'>;
   /** Proposes a full batch at once, after the reads that were collected before it. */
   flush(): void;
 }
@@ -57,6 +58,7 @@ export class WritePath {
   /** The term in which this node was last seen to lead, and since when. */
   #ledTerm = -1;
   #leadsSinceMs = -1;
+  #longTaskCount = 0;
 
   constructor(replica: WritingReplica, parts: WriteParts) {
     const { host, machine, core } = replica;
@@ -65,26 +67,36 @@ export class WritePath {
     this.#clock = host.env.clock;
     this.#parts = parts;
     this.buckets = new LogBuckets({ host, machine, addControl: this.#addControl.bind(this) });
-    const remover = { machine, addRemovals: this.#addRemovals.bind(this) };
+    const remover = {
+      machine,
+      addRemovals: this.#addRemovals.bind(this),
+      getLogTimeMs: () => parts.time.at(this.#clock.monotonicMs()),
+    };
     this.#maintenance = new RetentionMaintenance(remover);
-    this.#expiry = new ExpiryMaintenance(remover, this.#clock);
+    this.#expiry = new ExpiryMaintenance(machine, this.#maintenance, this.#clock);
+    this.#diskSpace = new GroupDiskSpace(host, core);
     this.batches = new CommandBatches(replica, {
       time: parts.time,
       level: host.level,
       hold: parts.hold,
       maintenance: this.#maintenance,
       buckets: this.buckets,
+      diskSpace: this.#diskSpace,
     });
-    this.#diskSpace = new GroupDiskSpace(host, core);
   }
 
   /** Returns why the group cannot take a request for an open bucket now. */
   check(request: PendingRequest): Rejection | undefined {
     if (this.#machine.isSlotMissing(request)) return 'moved';
-    if (!this.#diskSpace.takes(request)) return 'no-room';
+    if (!this.#diskSpace.takes(request) && !this.#mayOnlyDelete(request)) return 'no-room';
     if (request.definition.isWrite && this.#parts.replies.lacksReplicas(request.bucketId))
       return 'no-replicas';
     return undefined;
+  }
+
+  /** Only the trial of a script shows whether it needs space. */
+  #mayOnlyDelete({ definition, args }: PendingRequest): boolean {
+    return definition !== quoinWithChunks && this.batches.isEvaluated(definition, args);
   }
 
   /** Adds a request to the next entry, unless it is too large or its bucket has no space for it. */
@@ -146,6 +158,7 @@ export class WritePath {
     const replies = this.#machine.apply(entry.index, entry.payload, batch !== undefined);
     const tookMs = this.#clock.monotonicMs() - beganMs;
     this.compact();
+    this.#noteLongWork();
     if (batch === undefined) return;
     this.batches.applied(batch, replies, tookMs);
     batch.cut?.(true);
@@ -161,6 +174,13 @@ export class WritePath {
       else this.#parts.replies.respond(request, replies[i]!, entry.index);
     }
     this.buckets.applied();
+  }
+
+  #noteLongWork(): void {
+    const { host, core } = this.#replica;
+    const { longTaskCount } = host.busy;
+    if (longTaskCount !== this.#longTaskCount) this.#parts.replies.noteLongWork(core.status().lastIndex);
+    this.#longTaskCount = longTaskCount;
   }
 
   /** Queues a script again whose source was forgotten, so that the next entry carries the source. */

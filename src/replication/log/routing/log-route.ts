@@ -25,6 +25,7 @@ import { MESSAGE } from '../../../peers/frame.js';
 import type { NodeId } from '../../../protocol/log-core.js';
 import { isBounded } from '../../../store/expiry/retention.js';
 import { SLOT_MOVED } from '../../../store/machine/state-machine.js';
+import { needsEstimate } from '../../../store/machine/work-estimate.js';
 import { EFFECTS_LEVEL, mayRunScript } from '../../../store/scripts/trial/runs-script.js';
 import type { Request } from '../../request.js';
 import type { LocalGroups } from '../local-groups.js';
@@ -98,6 +99,8 @@ class RoutedRequest implements PendingRequest, RequestId {
   /** The peer that got the latest attempt, also after its link has broken. */
   lastSentTo: NodeId | undefined;
   sentAtMs = 0;
+  /** The node that was told that no client waits for the request. */
+  abandonedAt: NodeId | undefined;
   /** For a large request that the leader rejected: it is not sent to the same leader again before this time. */
   retryAtMs = 0;
   /** An earlier attempt may have taken effect, although no reply arrived. */
@@ -373,6 +376,7 @@ export class LogRoute {
     const { busy, self } = this.#host;
     if (busy.isBusy(this.#leader ?? self, nowMs) || busy.isBusy(self, nowMs)) this.#postpone(nowMs);
     this.#tickedAtMs = nowMs;
+    this.#reportAbandoned(nowMs);
     while (this.#head < this.#window.length) {
       const routed = this.#window[this.#head]!;
       if (!routed.done && this.#computeDeadline(routed, nowMs) > nowMs) break;
@@ -388,6 +392,26 @@ export class LogRoute {
       if (this.#host.peers.queuedBytes(routed.sentTo) === 0) this.#unsend(routed);
     }
     this.#redispatch();
+  }
+
+  /** Reports possibly long requests that are past their deadline. For a client that has left, a busy leader does not extend it. */
+  #reportAbandoned(nowMs: number): void {
+    for (let i = this.#head; i < this.#window.length && this.#window[i]!.deadlineMs <= nowMs; i++) {
+      const routed = this.#window[i]!;
+      const { request, sentTo, definition, args } = routed;
+      // A client with its own session may be retrying the request at another node.
+      if (
+        routed.done ||
+        sentTo === undefined ||
+        sentTo === routed.abandonedAt ||
+        request.session !== undefined
+      )
+        continue;
+      if (request.client?.hasLeft !== true && this.#computeDeadline(routed, nowMs) > nowMs) continue;
+      routed.abandonedAt = sentTo;
+      if (needsEstimate(definition) || mayRunScript(definition, args))
+        this.#host.busy.abandoned.report(sentTo, routed);
+    }
   }
 
   /** Extends deadlines and resend timers by the time since the last tick. */

@@ -17,7 +17,13 @@ import type { GroupStateMachine } from '../../../store/machine/group-state-machi
 import type { Evaluation, Trial } from '../../../store/scripts/trial/trial.js';
 import { scriptEnded } from '../../../store/scripts/trial/trial-state.js';
 import { sizeOfArguments } from '../../request.js';
-import { type Deadline, QUICK_SCRIPT_MS, type ScriptTier, type ScriptWatch } from '../../script-watch.js';
+import {
+  type Deadline,
+  NO_DESCRIPTORS,
+  QUICK_SCRIPT_MS,
+  type ScriptTier,
+  type ScriptWatch,
+} from '../../script-watch.js';
 import type { PendingRequest, Rejection } from '../replica/pending.js';
 import type { BatchMaintenance } from '../replica/retention-maintenance.js';
 
@@ -75,7 +81,7 @@ export class EntryTrial {
     this.#trial = machine.beginTrial(timeMs, {
       timeLimit: this.#deadline,
       countRecord: (valueBytes) => this.#deadline.countRecord(valueBytes),
-      isBlocked: (hash) => watch.isBlocked(hash),
+      checkScript: (hash) => watch.checkScript(hash, tier),
     });
   }
 
@@ -89,10 +95,20 @@ export class EntryTrial {
     const outcome = this.#watch.run(this.#deadline, () => {
       while (this.count < scriptsEnd && this.#tryNext(commands[this.count]!));
     });
-    if (outcome !== 'done') this.#interrupted(commands[this.count], outcome === 'hung');
+    if (outcome === 'not-run') for (const queued of commands.slice(0, scriptsEnd)) this.#skip(queued);
+    else if (outcome !== 'done') this.#interrupted(commands[this.count], outcome === 'hung');
     this.#trial.finish();
+    const hash = this.#trial.lastScript;
+    if (this.#isAnnounced && hash !== undefined)
+      this.#watch.noteRun(hash, this.#machine.buckets.get(commands[0]!.bucketId)?.name, this.#deadline);
     // The commands after the last script need no trial, because no script depends on them.
     if (this.count === scriptsEnd) this.logged.push(...commands.slice(scriptsEnd).map(asLogged));
+  }
+
+  /** Fails a script without running it. The error is logged, so that a retry of the request gets the same outcome. */
+  #skip(queued: QueuedLogCommand): void {
+    if (queued.hasScript) this.#logEffects(queued, this.#trial.fail(queued, NO_DESCRIPTORS));
+    else this.#log(asLogged(queued));
   }
 
   /** Returns whether further commands can be tried. */

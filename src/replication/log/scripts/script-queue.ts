@@ -14,12 +14,15 @@ import { quoinWithChunks } from '../../../commands/internal/chunks.js';
 import { ErrorReply } from '../../../keyspace/reply.js';
 import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
 import { mayRunScript } from '../../../store/scripts/trial/runs-script.js';
+import { DROPPED_READ, DROPPED_WRITE } from '../../abandoned-requests.js';
 import type { BusyNotices } from '../../busy-notices.js';
+import { LARGE_WRITE_BYTES } from '../../disk-space-status.js';
 import type { Driven } from '../../driver.js';
 import { sizeOfArguments } from '../../request.js';
 import type { ScriptWatch } from '../../script-watch.js';
+import type { GroupDiskSpace } from '../replica/group-disk-space.js';
 import type { PendingRequest } from '../replica/pending.js';
-import type { RetentionMaintenance } from '../replica/retention-maintenance.js';
+import type { Admission, RetentionMaintenance } from '../replica/retention-maintenance.js';
 import {
   asLogged,
   EntryTrial,
@@ -36,7 +39,10 @@ export interface ScriptReplica extends Driven {
   readonly leading: boolean;
   /** Whether a trial would see the same state that its entry will be applied to, as far as this member can know. */
   readonly isLogApplied: boolean;
-  readonly host: { readonly busy: Pick<BusyNotices, 'announce'>; readonly scriptWatch: ScriptWatch };
+  readonly host: {
+    readonly busy: Pick<BusyNotices, 'announce' | 'abandoned'>;
+    readonly scriptWatch: ScriptWatch;
+  };
 }
 
 type Maintenance = Pick<RetentionMaintenance, 'take' | 'settle' | 'admitEffects'>;
@@ -52,11 +58,15 @@ export class ScriptQueue {
   sizeBytes = 0;
   readonly #replica: ScriptReplica;
   readonly #maintenance: Maintenance;
+  readonly #diskSpace: Pick<GroupDiskSpace, 'takes'>;
+  /** A rejected script wastes the trials behind it, so entries start small again after one. */
+  #maxCount = Number.POSITIVE_INFINITY;
   #commands: QueuedLogCommand[] = [];
   /** While effects are admitted, this collects the evictions that make space for them. They go first in the next entry. */
   #evictions: QueuedLogCommand[] | undefined;
 
-  constructor(replica: ScriptReplica, maintenance: Maintenance) {
+  constructor(replica: ScriptReplica, maintenance: Maintenance, diskSpace: Pick<GroupDiskSpace, 'takes'>) {
+    this.#diskSpace = diskSpace;
     this.#replica = replica;
     this.#maintenance = maintenance;
   }
@@ -118,10 +128,16 @@ export class ScriptQueue {
       for (const queued of this.remove()) this.#reject({ queued, reason: 'not-leader' });
       return nothing;
     }
-    const { tier } = commands[0]!;
+    const { tier, request, definition } = commands[0]!;
+    // A quick script runs like any write that has been read, because clients may send it and close the connection.
+    if (tier !== 'quick' && request !== undefined && host.busy.abandoned.has(request.requestId)) {
+      this.#reject({ queued: this.remove(1)[0]!, reason: definition.isWrite ? DROPPED_WRITE : DROPPED_READ });
+      return nothing;
+    }
     if (!this.#replica.isLogApplied) return nothing;
     if (tier !== 'quick' && !host.busy.announce(this.#replica, host.scriptWatch.longestRunMs(tier)))
       return nothing;
+    this.#maxCount *= 2;
     const trial = new EntryTrial(machine, host.scriptWatch, timeMs, tier);
     trial.run(commands);
     this.remove(trial.count);
@@ -136,7 +152,7 @@ export class ScriptQueue {
     let [count, sizeBytes] = [0, 0];
     for (const command of this.#commands) {
       const isAlone = command.tier !== 'quick';
-      if (count > 0 && isAlone) break;
+      if ((count > 0 && isAlone) || count >= this.#maxCount) break;
       count++;
       sizeBytes += command.sizeBytes;
       if (isAlone || sizeBytes >= LIMITS.maxEntryBytes || count === LIMITS.maxCommandsPerEntry - 1) break;
@@ -144,29 +160,36 @@ export class ScriptQueue {
     return this.#commands.slice(0, count);
   }
 
-  /** Cuts the entry off at the first script whose effects do not fit into their bucket: later ones have seen these effects. */
+  /** Cuts the entry off at the first script whose effects do not fit into their bucket or onto the disks: later ones have seen these effects. */
   #admit(logged: readonly TrialCommand[], rejected: RejectedCommand[]): readonly TrialCommand[] {
-    if (!logged.some(({ evaluation }) => (evaluation?.growthBytes.size ?? 0) > 0)) return logged;
     const evictions: QueuedLogCommand[] = [];
     const admitted: TrialCommand[] = [];
     this.#evictions = evictions;
     for (const [position, command] of logged.entries()) {
-      const { queued, evaluation, args } = command;
-      const admission =
-        evaluation === undefined ? 'admitted' : this.#maintenance.admitEffects(evaluation.growthBytes);
-      queued.maintenance = [...(queued.maintenance ?? []), ...(this.#maintenance.take() ?? [])];
+      const { queued, args } = command;
+      const admission = this.#admitEffects(command);
+      const reserved = this.#maintenance.take();
+      if (reserved !== undefined) queued.maintenance = [...(queued.maintenance ?? []), ...reserved];
       if (admission === 'admitted') {
         admitted.push(command);
         continue;
       }
       if (admission === 'denied') admitted.push({ queued, definition: quoinDeny, args: [args[0]!] });
-      else rejected.push({ queued, reason: 'overloaded' });
+      else rejected.push({ queued, reason: admission });
+      this.#maxCount = 1;
       this.putBack(logged.slice(position + 1).map((later) => later.queued));
       break;
     }
     this.#evictions = undefined;
     this.putBack(evictions);
     return admitted;
+  }
+
+  #admitEffects({ queued, evaluation, args }: TrialCommand): Admission | 'no-room' {
+    if (evaluation === undefined) return 'admitted';
+    const needsSpace = evaluation.growthBytes.size > 0 || sizeOfArguments(args) >= LARGE_WRITE_BYTES;
+    if (needsSpace && !this.#diskSpace.takes(queued)) return 'no-room';
+    return this.#maintenance.admitEffects(evaluation.growthBytes);
   }
 
   #reject({ queued: { request, maintenance }, reason }: RejectedCommand): void {

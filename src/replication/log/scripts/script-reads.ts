@@ -5,7 +5,7 @@ import { getCallHash } from '../../../commands/internal/scripts/script-call.js';
 import type { Reply } from '../../../keyspace/reply.js';
 import { CLOCK_BEHIND, type GroupStateMachine } from '../../../store/machine/group-state-machine.js';
 import { scriptEnded } from '../../../store/scripts/trial/trial-state.js';
-import type { ScriptWatch } from '../../script-watch.js';
+import { NO_DESCRIPTORS, type ScriptWatch } from '../../script-watch.js';
 
 /** Returns `CLOCK_BEHIND` when the script has to go through the log. */
 export function readWithScript(
@@ -15,7 +15,8 @@ export function readWithScript(
   nowMs: number,
 ): Reply | typeof CLOCK_BEHIND {
   const hash = getCallHash(args);
-  if (watch.isBlocked(hash)) return scriptEnded('it has stalled this node within the last minute');
+  const error = watch.checkScript(hash, 'quick');
+  if (error !== undefined) return error;
   const deadline = watch.createDeadline('quick');
   let reply: Reply | typeof CLOCK_BEHIND = CLOCK_BEHIND;
   machine.scripts.timeLimit = deadline;
@@ -23,6 +24,7 @@ export function readWithScript(
     const outcome = watch.run(deadline, () => {
       reply = machine.read(definition, bucketId, args, nowMs);
     });
+    if (outcome === 'not-run') return NO_DESCRIPTORS;
     if (outcome !== 'done') machine.abandonRead(bucketId);
     if (outcome !== 'hung') return deadline.hasExpired ? CLOCK_BEHIND : reply;
     watch.block(hash);

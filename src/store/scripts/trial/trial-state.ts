@@ -2,6 +2,8 @@
 import { isElementsBucket, type KeyMapping, toOwnerBucketId } from '../../../base/key-mapping.js';
 import type { ExecutionContext } from '../../../commands/definition.js';
 import type { UsedScript } from '../../../commands/internal/scripts/quoin-effects.js';
+import { quoinEval } from '../../../commands/internal/scripts/quoin-eval.js';
+import { quoinExec } from '../../../commands/internal/scripts/quoin-exec.js';
 import { getCallHash, getCallSource } from '../../../commands/internal/scripts/script-call.js';
 import { ScriptSources } from '../../../commands/internal/scripts/sources.js';
 import { RecordDamaged } from '../../../engine/repair/damage.js';
@@ -84,21 +86,25 @@ export function scriptEnded(reason: string): ErrorReply {
   return ErrorReply.of('SCRIPT_LIMIT', `the script was ended because ${reason}; it has changed nothing`);
 }
 
+/** Returns the error for a script, given by its SHA-1, that must not run. */
+export type CheckScript = (hash: string) => ErrorReply | undefined;
+
 export class TrialScripts extends Scripts {
   /** The SHA-1 of the script that the running command started most recently. */
   running: string | undefined;
   readonly #sources: TrialSources;
-  readonly #isBlocked: (hash: string) => boolean;
+  readonly #checkScript: CheckScript;
 
-  constructor(sources: TrialSources, isBlocked: (hash: string) => boolean) {
+  constructor(sources: TrialSources, checkScript: CheckScript) {
     super(sources);
     this.#sources = sources;
-    this.#isBlocked = isBlocked;
+    this.#checkScript = checkScript;
   }
 
   override run(context: ExecutionContext, args: readonly Buffer[], isReading: boolean): Reply {
     this.running = getCallHash(args);
-    if (this.#isBlocked(this.running)) return scriptEnded('it has stalled this node within the last minute');
+    const error = this.#checkScript(this.running);
+    if (error !== undefined) return error;
     // `follow` cannot see the sources in a transaction that came in chunks, and later calls may carry only their hashes.
     const source = isReading ? undefined : getCallSource(args);
     if (source !== undefined && this.#sources.find(this.running, context.keyspace.version) === undefined)
@@ -109,6 +115,16 @@ export class TrialScripts extends Scripts {
 
 /** A trial has no undo, so a damaged record ends the whole command instead of one part of it. */
 export class TrialRunner extends GroupCommandRunner {
+  /** Set by each command outside a script that may need more space. */
+  mayGrow = false;
+
+  override run(...call: Parameters<GroupCommandRunner['run']>): Reply {
+    const [, definition] = call;
+    this.mayGrow ||=
+      definition !== quoinEval && definition !== quoinExec && definition.flags.includes('denyoom');
+    return super.run(...call);
+  }
+
   override replyToThrown(error: unknown): ErrorReply {
     if (error instanceof RecordDamaged) throw error;
     return super.replyToThrown(error);

@@ -17,19 +17,22 @@ import { encodeUsedScript } from '../../../commands/internal/scripts/quoin-effec
 import { quoinExec } from '../../../commands/internal/scripts/quoin-exec.js';
 import type { ScriptSources } from '../../../commands/internal/scripts/sources.js';
 import { RecordDamaged } from '../../../engine/repair/damage.js';
+import { isChunkKey, isRemovalMarkerKey } from '../../../keyspace/element-keys.js';
 import { ErrorReply, type Reply } from '../../../keyspace/reply.js';
 import { encodeReply } from '../../../keyspace/reply-codec.js';
 import { isLongerThan } from '../../../keyspace/reply-parts.js';
 import { ScriptEnded, type TimeLimit } from '../../../lua/meter.js';
 import type { OpenBuckets, OpenBucketsHost } from '../../buckets/open-buckets.js';
+import { MIN_RECORD_BYTES } from '../../expiry/retention.js';
 import { NO_KEY_HASH } from '../../machine/key-prefetcher.js';
 import { RecordCopies } from '../../machine/record-copies.js';
 import { type RemovedVersions, TrialRemovals } from '../../slots/removed-versions.js';
 import type { ScriptNode } from '../script-node.js';
 import { wasEnded } from '../scripts.js';
-import { type BucketEffects, encodeEffects } from './effects.js';
+import { type BucketEffects, type Effect, encodeEffects } from './effects.js';
 import { OverlayEngine, type OverlayHost } from './overlay-engine.js';
 import {
+  type CheckScript,
   scriptEnded,
   TrialBuckets,
   TrialFeed,
@@ -42,6 +45,8 @@ import {
 const BYTES_PER_CHECK = 256 * 1024;
 const ACCESS_BYTES = 1024;
 const TOO_MANY_EFFECTS = `it writes more than ${LIMITS.maxEffectsBytes / 2 ** 20} MB`;
+/** A removal marker stands for more than 16 elements (`element-space.ts`), which stop counting as used memory. */
+const MIN_MARKED_BYTES = 16 * MIN_RECORD_BYTES;
 const NO_BYTES = Buffer.alloc(0);
 const NO_EFFECTS = encodeEffects([], []);
 const NO_COPIES = new RecordCopies();
@@ -62,15 +67,14 @@ export interface TrialBase extends Pick<OpenBucketsHost, 'group' | 'slots' | 'is
 export interface TrialLimits {
   readonly timeLimit: TimeLimit;
   readonly countRecord: OverlayHost['countRecord'];
-  /** Returns whether the script with this SHA-1 must not run. */
-  readonly isBlocked: (hash: string) => boolean;
+  readonly checkScript: CheckScript;
 }
 
 /** A command with scripts, as `quoin.effects`. */
 export interface Evaluation {
   readonly args: readonly Buffer[];
   readonly reply: Reply;
-  /** The memory that the effects add to buckets with a memory bound, by bucket. */
+  /** The memory that the effects add to each bucket; 0 without a memory bound. It is empty if the command only reads and deletes. */
   readonly growthBytes: ReadonlyMap<number, number>;
   /** False when the command was ended. It then has no effects, and the trial is over. */
   readonly isComplete: boolean;
@@ -88,13 +92,13 @@ export class Trial implements OverlayHost {
   #bytesUntilCheck = BYTES_PER_CHECK;
   #effectBytes = 0;
 
-  constructor(base: TrialBase, { timeLimit, countRecord, isBlocked }: TrialLimits) {
+  constructor(base: TrialBase, { timeLimit, countRecord, checkScript }: TrialLimits) {
     this.countRecord = countRecord;
     this.#base = base;
     this.#timeLimit = timeLimit;
     this.#removals = new TrialRemovals(base.removed);
     this.#sources = new TrialSources(base.sources);
-    this.#scripts = new TrialScripts(this.#sources, isBlocked);
+    this.#scripts = new TrialScripts(this.#sources, checkScript);
     this.#scripts.timeLimit = timeLimit;
     this.#scripts.node = base.node;
     const runner = new TrialRunner({ bucketOpened: () => {}, isAlone: () => false, noteRemoval: () => {} });
@@ -144,6 +148,8 @@ export class Trial implements OverlayHost {
     this.#sources.used = [];
     this.#scripts.running = undefined;
     this.#effectBytes = 0;
+    this.#scripts.mayGrow = false;
+    runner.mayGrow = false;
     runner.version = this.#base.firstVersion + position;
     runner.slot = this.#base.findSlot(command);
     this.#scripts.follow(definition, args, runner.version);
@@ -182,10 +188,14 @@ export class Trial implements OverlayHost {
     const buckets: BucketEffects[] = [];
     for (const [bucketId, overlay] of this.#overlays) {
       const ownerId = toOwnerBucketId(bucketId);
-      if (this.#base.buckets.enforcers.has(ownerId))
-        growthBytes.set(ownerId, (growthBytes.get(ownerId) ?? 0) + overlay.measureGrowth());
+      const isBounded = this.#base.buckets.enforcers.has(ownerId);
+      let bytes = isBounded ? overlay.measureGrowth() : 0;
       const effects = overlay.takeEffects();
       if (effects.length === 0) continue;
+      if (isBounded && isElementsBucket(bucketId))
+        bytes -= MIN_MARKED_BYTES * effects.filter(isNewMarker).length;
+      if (this.#scripts.mayGrow || this.#runner.mayGrow)
+        growthBytes.set(ownerId, (growthBytes.get(ownerId) ?? 0) + bytes);
       if (isElementsBucket(bucketId)) buckets.unshift({ bucketId, effects });
       else buckets.push({ bucketId, effects });
     }
@@ -217,6 +227,10 @@ export class Trial implements OverlayHost {
   finish(): void {
     for (const overlay of this.#overlays.values()) overlay.touchUsedKeys();
   }
+}
+
+function isNewMarker({ key, record }: Effect): boolean {
+  return record !== undefined && isRemovalMarkerKey(key) && !isChunkKey(key);
 }
 
 /** Returns whether a trial can run the command. An overlay does not support commands on whole buckets. */

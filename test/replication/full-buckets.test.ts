@@ -1,0 +1,63 @@
+/** A bucket or a disk that is full rejects only writes that need space which no dead key can give. */
+import { expect, onTestFinished, test, vi } from 'vitest';
+import type { Node } from '../../src/node/node.js';
+import { ClusterDiskSpace } from '../../src/recovery/disk-space/cluster-disk-space.js';
+import { DEFAULT_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { plain, type Word } from '../support/nodes/test-machine.js';
+import { evalWords } from '../support/nodes/trial-machine.js';
+
+const VALUE = 'v'.repeat(200);
+const MEMBERS = Array.from({ length: 20 }, (_, number) => String(number).padEnd(200));
+
+async function startNode() {
+  const world = new NodeWorld('full buckets', 1);
+  const retention = { maxIdleMs: 0, maxMemoryBytes: 2 ** 20, eviction: 'noeviction' } as const;
+  const [node] = (await world.startAll({
+    buckets: [{ ...DEFAULT_BUCKET, keys: 'together', retention }],
+  })) as [Node];
+  const run = (words: Word[]) => world.run(node, words);
+  await run(['SET', 'ready', 1]);
+  /** Sends more than fits, and returns the number of writes before the first that fails. */
+  const fill = async (prefix: string, ...options: Word[]): Promise<number> => {
+    const replies = Array.from({ length: 5000 }, (_, key) =>
+      world.submit(node, ['SET', prefix + key, VALUE, ...options]),
+    );
+    await world.until('all are answered', () => replies.at(-1)!.length > 0);
+    return replies.flat().findIndex((reply) => plain(reply) !== '+OK');
+  };
+  return { world, run, fill };
+}
+
+test('a bucket without eviction takes writes as soon as its keys have expired, and no more than fit', async () => {
+  const { world, fill } = await startNode();
+  const count = await fill('a', 'PX', 1000);
+  expect(count).toBeGreaterThan(3000);
+  await world.pass(1005);
+  const countAfter = await fill('b');
+  expect(countAfter).toBeGreaterThan(0.8 * count);
+  expect(countAfter).toBeLessThan(1.1 * count);
+});
+
+test('a full bucket runs scripts that delete collections', async () => {
+  const { run, fill } = await startNode();
+  for (const key of ['a', 'b']) await run(['SADD', key, ...MEMBERS]);
+  await run(['RPUSH', 'list', ...Array<Word>(300).fill('x'), ...MEMBERS]);
+  await fill('k');
+  const grow = evalWords("return redis.call('set', KEYS[1], 1)", 'new');
+  expect(await run(grow)).toMatch(/^-OOM/);
+  expect(await run(evalWords("return redis.call('del', KEYS[1])", 'a'))).toBe(1);
+  expect(await run(evalWords("redis.call('del', KEYS[1]) return redis.call('incr', 'removed')", 'b'))).toBe(
+    1,
+  );
+  expect(await run(evalWords("return redis.call('ltrim', KEYS[1], 300, -1)", 'list'))).toBe('+OK');
+});
+
+test('a node with a full disk runs scripts that only delete', async () => {
+  const { run } = await startNode();
+  onTestFinished(() => void vi.restoreAllMocks());
+  vi.spyOn(ClusterDiskSpace.prototype, 'isLowAnywhere', 'get').mockReturnValue(true);
+  vi.spyOn(ClusterDiskSpace.prototype, 'hasFreeSpace').mockReturnValue(false);
+  expect(await run(evalWords("return redis.call('set', KEYS[1], 1)", 'new'))).toMatch(/disks .* are full/);
+  expect(await run(evalWords("return redis.call('del', KEYS[1])", 'ready'))).toBe(1);
+  expect(await run(['DBSIZE'])).toBe(0);
+});
