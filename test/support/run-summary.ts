@@ -1,8 +1,11 @@
-/** Ends a test run with the times of its files, so that a test that becomes slow is noticed, and with the tools that were missing. */
-import type { Reporter, TestModule } from 'vitest/node';
+/** Ends a test run with the times of its files, so that a test that becomes slow is noticed, and then with what has failed. */
+import { basename } from 'node:path';
+import type { Reporter, SerializedError, TestModule } from 'vitest/node';
 import { MissingToolsError, type ToolName } from './tools.js';
 
 const FILES_SHOWN = process.env.CI === undefined ? 10 : Number.POSITIVE_INFINITY;
+
+const MESSAGE_LENGTH = 1000;
 
 const formatSeconds = (seconds: number | undefined): string =>
   (seconds === undefined ? '-' : `${seconds.toFixed(1)} s`).padStart(10);
@@ -33,8 +36,30 @@ function formatMissingTools(modules: readonly TestModule[]): string {
   return `${errors.length} of ${modules.length} files did not run: ${message}\n\n`;
 }
 
+const formatFailure = (where: string, { message, stacks }: SerializedError): string => {
+  const frame = stacks?.[0] === undefined ? '' : ` (${basename(stacks[0].file)}:${stacks[0].line})`;
+  return `FAILED ${where}${frame}\n  ${message.slice(0, MESSAGE_LENGTH)}\n`;
+};
+
+/** The failures come last, because the viewers of long logs show their end. */
+function formatFailures(modules: readonly TestModule[], unhandled: readonly SerializedError[]): string {
+  const failures = modules.flatMap((module) => {
+    const file = module.relativeModuleId;
+    const hooks = [module, ...module.children.allSuites()].flatMap((suite) => suite.errors());
+    return [
+      ...hooks.map((error) => formatFailure(file, error)),
+      ...[...module.children.allTests('failed')].flatMap((test) =>
+        (test.result().errors ?? []).map((error) => formatFailure(`${file} > ${test.fullName}`, error)),
+      ),
+    ];
+  });
+  return [...failures, ...unhandled.map((error) => formatFailure('outside of a test', error))].join('');
+}
+
 export class RunSummary implements Reporter {
-  onTestRunEnd(modules: readonly TestModule[]): void {
-    process.stdout.write(formatTimes(modules) + formatMissingTools(modules));
+  onTestRunEnd(modules: readonly TestModule[], unhandled: readonly SerializedError[]): void {
+    process.stdout.write(
+      formatTimes(modules) + formatFailures(modules, unhandled) + formatMissingTools(modules),
+    );
   }
 }
