@@ -329,7 +329,7 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
     const clean = this.phase === 'serving';
     this.phase = 'stopping';
     this.#reason = 'stopping';
-    const { logs, runtimes, driver, checkpointer, histories, peers } = this.parts;
+    const { logs, runtimes, driver, checkpointer, histories, spools, peers } = this.parts;
     const { diskSpaceMonitor, mirror, log, engines, releaseDirectory } = this.#resources;
     if (clean) await logs.handOver(this.#configuration.cluster.electionTimeoutMs);
     this.#tickScheduler.stop();
@@ -342,6 +342,7 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
     await mirror?.stop();
     await log.close();
     await histories.close();
+    spools.close();
     await engines.close();
     releaseDirectory();
   }

@@ -39,6 +39,7 @@ import { MigrationRounds } from '../replication/log/migration/migration-rounds.j
 import { MigrationThrottle } from '../replication/log/migration/migration-throttle.js';
 import type { LogTiming } from '../replication/log/replica/replica-host.js';
 import { ReplicatedLogs } from '../replication/log/replicated-logs.js';
+import { SpoolDirectory } from '../replication/log/transfer/spool-directory.js';
 import { EventualBuckets } from '../replication/quorum/eventual-buckets.js';
 import type { ReplicationRuntime } from '../replication/runtime.js';
 import { ScriptWatch } from '../replication/script-watch.js';
@@ -107,6 +108,7 @@ export class NodeParts {
   readonly engines: EngineHost;
   readonly loads: SlotLoads;
   readonly histories: StoredHistories;
+  readonly spools: SpoolDirectory;
   readonly known: KnownMap;
   readonly level: NodeLevel;
   readonly conditions: ConditionWaiter;
@@ -208,6 +210,14 @@ export class NodeParts {
       peers: this.peers,
       watch: diskSpaceMonitor,
     });
+    this.spools = new SpoolDirectory({
+      env,
+      logger,
+      level,
+      engines,
+      diskSpace: this.diskSpace,
+      directory: `${this.directory}/spool`,
+    });
     this.time = new ClusterTime(self.id, this.peers.boot, clock.wallMs(), clock.monotonicMs());
     this.#heartbeats = new HeartbeatSchedule(cluster.heartbeatIntervalMs, this.time);
     this.driver = new Driver(clock, log, this.peers, (error) => lifecycle.fail(error));
@@ -283,6 +293,7 @@ export class NodeParts {
         ...replicated,
         disk,
         histories: this.histories,
+        spools: this.spools,
         busy: this.busy,
         scriptWatch: new ScriptWatch(env, logger, configuration.limits.scriptTimeoutMs),
         recentReplies: new RecentReplies(),

@@ -223,9 +223,16 @@ export interface PrimaryLog {
   readonly settledIndex: number;
   /**
    * Tells the core that parts of the state reflect entries up to this index, which came with a snapshot. This member does not
-   * campaign while its log is shorter, because as the primary it would give these indexes to other entries.
+   * campaign while its log is shorter, because as the primary it would give these indexes to other entries. Those that the log
+   * has count as committed, so a primary that lacks them contradicts this member instead of replacing them.
    */
   setReflectedIndex(index: number): void;
+  /** Appends the entries of a snapshot that the log lacks, after `LogCore.restore` and while the core is restoring. */
+  restoreEntries(entries: readonly LogEntry[]): void;
+  /** Whether the whole log is durable. */
+  readonly isPersisted: boolean;
+  /** Lets a member that has kept its contradicted state and log take part again, as it would after a restart. */
+  clearContradiction(): void;
   /** While this is set, the primary commits only settled entries. Its state then stays valid when it is deposed. */
   waitsForMajority: boolean;
 }
@@ -282,6 +289,11 @@ export interface LogCore {
    * again.
    */
   snapshotFinished(peer: NodeId, index: number | undefined): void;
+  /**
+   * Tells the core that the caller has decided for a snapshot, and cannot go back. Until the log continues from it, the member only
+   * answers heartbeats. If absent, nothing that the member does meanwhile conflicts with a snapshot.
+   */
+  setRestoring?(isRestoring: boolean): void;
   planRestore(index: number, term: number): RestorePlan;
   /** The state was replaced by a snapshot as of `index`, and the log dealt with as `planRestore` said. */
   restore(index: number, term: number, configuration: Configuration): void;

@@ -413,7 +413,7 @@ describe('the note of a group', () => {
 
   test('of a newer version says so', () => {
     const newer = encodeGroupNote(NOTE);
-    newer[0] = 4;
+    newer[0] = 5;
     expect(() => decodeGroupNote(3, newer)).toThrow(expect.objectContaining({ code: 'LOG_TOO_NEW' }));
   });
 });

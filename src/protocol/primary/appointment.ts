@@ -80,7 +80,7 @@ export class Appointment {
     const seat = state.configurations.latest.voters.indexOf(state.id);
     // This member may have fewer entries than it has acknowledged (`Doubt`). That does not matter here: the log was compared with
     // all reachable members before the appointment.
-    if (seat < 0 || state.diskHangs || state.isContradicted) return false;
+    if (seat < 0 || state.diskHangs || state.isContradicted || state.isRestoring) return false;
     const generation = Math.floor(state.term / EPOCHS_OF_GENERATION) + 1;
     this.#roles.becomeFollower(generation * EPOCHS_OF_GENERATION + seat * EPOCHS_OF_MEMBER, undefined);
     this.#range = toEpochRange(state.term);

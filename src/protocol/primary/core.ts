@@ -9,9 +9,10 @@
  * has one of them (`countWitnesses`): so the next primary has every write that was acknowledged.
  *
  * The successor may lack entries that only the former primary had committed. When that one returns, its log contradicts the
- * others' at a point that its state already reflects: it drops both (`ToleratedLosses`).
+ * others' at a point that its state already reflects: a snapshot replaces both (`ToleratedLosses`).
  */
-import type { NodeId, PrimaryLog } from '../log-core.js';
+import { invariant } from '../../base/errors.js';
+import type { Configuration, LogEntry, NodeId, PrimaryLog, RestorePlan } from '../log-core.js';
 import type { LogCoreOptions } from '../log-core-options.js';
 import { RaftCore, type RaftParts } from '../raft/core.js';
 import type { RaftMessage } from '../raft/types.js';
@@ -67,7 +68,44 @@ export class PrimaryCore extends RaftCore implements PrimaryLog {
   }
 
   setReflectedIndex(index: number): void {
-    this.state.reflectedIndex = index;
+    const { state } = this;
+    state.reflectedIndex = index;
+    const committed = Math.min(index, state.log.lastIndex);
+    if (state.role !== 'leader' && committed > state.commitIndex) state.commitTo(committed);
+  }
+
+  /** A decided snapshot also replaces a longer log, which has diverged from the primary's. */
+  override planRestore(index: number, term: number): RestorePlan {
+    if (!this.state.isRestoring) return super.planRestore(index, term);
+    return this.state.log.term(index) === term ? 'keep-log' : 'reset-log';
+  }
+
+  override restore(index: number, term: number, configuration: Configuration): void {
+    const { state } = this;
+    if (state.isRestoring && state.log.firstIndex() === index + 1) {
+      this.clearContradiction();
+      state.rewind(0);
+    }
+    super.restore(index, term, configuration);
+    // The sender has been deposed meanwhile, and its successor may lack the snapshot's entries.
+    if (state.isRestoring && term !== state.term) state.verifiedIndex = 0;
+  }
+
+  restoreEntries(entries: readonly LogEntry[]): void {
+    const { state } = this;
+    invariant(state.isRestoring, 'entries are restored while other members can change the log');
+    const fresh = entries.findIndex(({ index }) => index > state.log.lastIndex);
+    if (fresh >= 0) state.replaceLog(entries, fresh);
+    this.setReflectedIndex(entries.at(-1)?.index ?? 0);
+  }
+
+  get isPersisted(): boolean {
+    return this.state.persistedIndex === this.state.log.lastIndex;
+  }
+
+  clearContradiction(): void {
+    this.state.isContradicted = false;
+    this.state.isLogVoid = false;
   }
 
   override get isLogVoid(): boolean {

@@ -94,6 +94,7 @@ export class RaftCore implements LogCore {
   /** Handles one message. Late, repeated and reordered ones are harmless. */
   step(from: NodeId, message: RaftMessage, nowMs: number): void {
     if (!this.state.peers.has(from) && !this.#isHeardFromOutside(from, message)) return;
+    if (this.state.isRestoring && message.kind !== 'heartbeat') return;
     this.#advanceTime(nowMs);
     if (message.term > this.state.term) {
       if (!this.#admitNewerTerm(from, message)) return;
@@ -411,6 +412,14 @@ export class RaftCore implements LogCore {
     this.#replication.snapshotFinished(peer, index);
   }
 
+  setRestoring(isRestoring: boolean): void {
+    const { state } = this;
+    invariant(state.role !== 'leader', 'a leader restores a snapshot');
+    state.isRestoring = isRestoring;
+    // A campaign that has begun must not succeed.
+    if (state.role !== 'follower') this.roles.becomeFollower(state.term, undefined);
+  }
+
   /** Called before the log is changed for a complete snapshot: decides how to treat the log. */
   planRestore(index: number, term: number): RestorePlan {
     const state = this.state;
@@ -443,7 +452,7 @@ export class RaftCore implements LogCore {
       state.restoreConfiguration({ index, configuration });
       if (!state.isVoter && state.role !== 'follower') this.roles.becomeFollower(state.term, undefined);
     }
-    this.#follower.acknowledge();
+    if (!state.isRestoring) this.#follower.acknowledge();
   }
 
   get nextElectionMs(): number {

@@ -51,6 +51,7 @@ export class Election {
   /** Starts a campaign if the election deadline has passed and this member may lead. */
   tick(): void {
     const state = this.#state;
+    if (state.isRestoring) return;
     if (state.selfIsQuorum && state.mayCampaign) this.campaign(false);
     else if (state.nowMs < state.electionDeadlineMs) return;
     else if (!state.mayCampaign) this.#missLeader();

@@ -62,6 +62,8 @@ export class RaftState {
   diskHangs = false;
   /** The caller has lost its state, or is receiving another one. */
   isStateMissing = false;
+  /** The caller has decided for a snapshot from which the log does not continue yet (`LogCore.setRestoring`). */
+  isRestoring = false;
   /** A leader lacks entries that are committed here: the state based on them must be removed (`LogCoreOptions.mayForget`). */
   isContradicted = false;
   /** When a voter without a leader campaigns. */
@@ -237,10 +239,14 @@ export class RaftState {
       'a state is removed although no leader contradicts it',
     );
     // Configurations are synced before they are acknowledged, and so is everything before them: the known ones remain.
-    const base = this.log.firstIndex() - 1;
-    this.#commitIndex = base;
-    this.appliedIndex = base;
-    this.handedIndex = base;
+    this.rewind(this.log.firstIndex() - 1);
+  }
+
+  /** Forgets which entries after `index` were committed, because the state that reflects them is gone. */
+  rewind(index: number): void {
+    this.#commitIndex = index;
+    this.appliedIndex = index;
+    this.handedIndex = index;
     this.verifiedIndex = 0;
     this.isContradicted = false;
   }

@@ -187,7 +187,7 @@ class LogRepair implements LogSource {
         const salvaged = this.#salvaged(logNumber);
         const stored = note(groupNoteName(logNumber));
         const state = stored && decodeGroupNote(group, stored);
-        const isStateThere = state !== undefined && !state.stateMissing;
+        const isStateThere = state !== undefined && (!state.stateMissing || state.spool !== undefined);
         const reflected: LastEntry = isStateThere
           ? { index: state.appliedIndex, term: state.appliedTerm }
           : { index: salvaged.markIndex, term: salvaged.markTerm };

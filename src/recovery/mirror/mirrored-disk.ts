@@ -78,7 +78,7 @@ export class MirroredDisk implements Disk {
     const { primary } = this.directories;
     if (path !== primary && !path.startsWith(`${primary}/`)) return undefined;
     const rest = path.slice(primary.length);
-    if (['/store', '/history', '/LOCK'].some((own) => rest.startsWith(own))) return undefined;
+    if (['/store', '/history', '/spool', '/LOCK'].some((own) => rest.startsWith(own))) return undefined;
     return `${this.directories[side]}${rest}`;
   }
 

@@ -7,6 +7,7 @@ import type { ClusterTime } from '../../protocol/time/cluster-time.js';
 import type { ScriptWatch } from '../script-watch.js';
 import type { SlotMigratorHost } from './migration/types.js';
 import type { ReplicaHost } from './replica/replica-host.js';
+import type { SpoolDirectory } from './transfer/spool-directory.js';
 
 /** Receives the results, for the node's log file. */
 export interface DivergenceListener {
@@ -20,6 +21,7 @@ export interface DivergenceListener {
 
 export interface DataReplicaHost extends ReplicaHost {
   readonly slots: SlotMigratorHost;
+  readonly spools: SpoolDirectory;
   readonly time: ClusterTime;
   readonly level: NodeLevel;
   readonly scriptWatch: ScriptWatch;

@@ -418,9 +418,7 @@ export class LogGroups implements ReplicationRuntime {
       this.#send(from, group, MESSAGE.logReply, respondToLogRequest(this.#source, group, body));
     else if (kind === MESSAGE.membersRequest) replica?.memberLookup.handleRequest(from, body);
     else if (kind === MESSAGE.membersReply) replica?.memberLookup.handleResponse(from, body);
-    else if (kind === MESSAGE.snapshot) replica?.receiveSnapshot(from, body);
-    else if (kind === MESSAGE.snapshotAcknowledgement) replica?.receiveSnapshotAcknowledgement(from, body);
-    else replica?.snapshotRequested(from, body);
+    else replica?.receiveSnapshot(from, kind, body);
   }
 
   #receiveStateReport(from: NodeId, group: number, body: Buffer): void {

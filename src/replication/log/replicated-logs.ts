@@ -2,6 +2,7 @@
  * All replicated logs of a node. Every protocol has its own log in each group (`log-groups.ts`), and tasks that concern the whole
  * node are done here for all of them. The rest of the node identifies a log by its number (`toLogNumber`).
  */
+
 import { toOwnerBucketId } from '../../base/key-mapping.js';
 import { getFirstReplication, getMapReplication, loggedReplications } from '../../cluster/logs.js';
 import { type ClusterMap, type GroupDescription, getVoters, isNeeded } from '../../cluster/map.js';
@@ -21,6 +22,7 @@ import { SLOT_MIGRATION_KINDS } from './migration/slot-migrator.js';
 import { RAFT } from './raft-protocol.js';
 import type { DataReplica } from './replica/data-replica.js';
 import type { Replica } from './replica/replica.js';
+import { SNAPSHOT_KINDS } from './transfer/snapshot-codec.js';
 
 /** How often a leaving node checks whether other nodes have taken over its leadership. */
 const HAND_OVER_POLL_MS = 20;
@@ -33,9 +35,7 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
     MESSAGE.forwardReplies,
     MESSAGE.replicaReads,
     MESSAGE.replicaReplies,
-    MESSAGE.snapshot,
-    MESSAGE.snapshotAcknowledgement,
-    MESSAGE.snapshotRequest,
+    ...SNAPSHOT_KINDS,
     ...SLOT_MIGRATION_KINDS,
     MESSAGE.slotRequest,
     MESSAGE.slotChunk,

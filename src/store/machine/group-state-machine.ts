@@ -6,6 +6,7 @@
  * - a (session, sequence) is executed at most once, however often it is in the log; a repeat gets the first reply;
  * - versions within a group grow (`log-versions.ts`).
  */
+
 import type { ByteReader } from '../../base/encoding/bytes.js';
 import type { BucketCommand, CommandDefinition } from '../../commands/definition.js';
 import type { Reply } from '../../keyspace/reply.js';
@@ -27,6 +28,7 @@ import type { SlotSummary } from '../slots/slot-summary.js';
 import type { SlotTable } from '../slots/slot-table.js';
 import type { DamagedRecords } from './damaged-records.js';
 import type { GroupCopy } from './record-copies.js';
+import type { SnapshotSlot } from './state-metadata.js';
 import type { WorkEstimate } from './work-estimate.js';
 
 /**
@@ -146,6 +148,8 @@ export interface GroupStateMachine {
    * are kept until it is known whether they are equal. Returns the fingerprints of the kept records.
    */
   replaceState(metadata: Buffer): Fingerprints;
+  /** Returns the slots that this replica would hold after `replaceState`, and changes nothing. */
+  listSnapshotSlots(metadata: Buffer): SnapshotSlot[];
   /** Removes the records of a slot that will be replaced. */
   clearSlot(slot: number): void;
   /**

@@ -79,7 +79,13 @@ import { LogVersions, nextFirstVersion } from './log-versions.js';
 import { GroupCopy, RecordCopies } from './record-copies.js';
 import { ReflectedSlots } from './reflected-slots.js';
 import { COMMAND_SKIPPED, describeFailure, formatCommandLocation } from './skipped-commands.js';
-import { encodeStateMetadata, restoreStateMetadata, type StateMetadataParts } from './state-metadata.js';
+import {
+  encodeStateMetadata,
+  readSnapshotSlots,
+  restoreStateMetadata,
+  type SnapshotSlot,
+  type StateMetadataParts,
+} from './state-metadata.js';
 import { WorkEstimate } from './work-estimate.js';
 
 export interface StateMachineOptions {
@@ -737,6 +743,13 @@ class StateMachine implements GroupStateMachine {
       sources: this.#sources,
       sessions: this.#sessions,
     };
+  }
+
+  listSnapshotSlots(metadata: Buffer): SnapshotSlot[] {
+    const slots = readSnapshotSlots(metadata, (level) =>
+      this.#nodeLevel.reach({ name: 'a snapshot', level }),
+    );
+    return slots.filter(({ slot, arrival }) => this.slotTable.mayClaim(slot, arrival));
   }
 
   replaceState(metadata: Buffer): Fingerprints {

@@ -14,9 +14,10 @@ import type { IncomingSlots } from '../slots/incoming-slots.js';
 import type { LateSlots } from '../slots/late-slots.js';
 import type { MissingSlots } from '../slots/missing-slots.js';
 import type { RemovedVersions } from '../slots/removed-versions.js';
-import type { SlotTable } from '../slots/slot-table.js';
+import { SlotHolders } from '../slots/slot-holders.js';
+import { type MigratingSlot, SlotTable } from '../slots/slot-table.js';
 import type { GroupCommandRunner } from './command-runner.js';
-import type { LogVersions } from './log-versions.js';
+import { LogVersions } from './log-versions.js';
 import type { ReflectedSlots } from './reflected-slots.js';
 
 const METADATA_FORMAT = 8;
@@ -81,18 +82,42 @@ export function encodeStateMetadata(parts: StateMetadataParts, level: number): B
   return writer.take();
 }
 
+function readFormat(reader: ByteReader, reachLevel: (level: number) => void): number {
+  const first = reader.u8();
+  const level = decodeLevelMarker(first);
+  reachLevel(level ?? FIRST_LEVEL);
+  const format = level === undefined ? first : reader.u8();
+  if (format < FIRST_METADATA_FORMAT || format > METADATA_FORMAT)
+    throw new DecodeError(`head format ${format} is not known`);
+  return format;
+}
+
+/** A slot that a snapshot owns or has frozen. `move` is its latest migration, and `arrival` the one that brought it. */
+export interface SnapshotSlot extends MigratingSlot {
+  readonly arrival: number;
+}
+
+/** Reads the slots of a peer's metadata, without claiming them on this node. */
+export function readSnapshotSlots(bytes: Buffer, reachLevel: (level: number) => void): SnapshotSlot[] {
+  const reader = new ByteReader(bytes);
+  if (readFormat(reader, reachLevel) < TIMED_METADATA_FORMAT)
+    throw new DecodeError('a snapshot has a format that no peer sends');
+  reader.varint();
+  new LogVersions().read(reader);
+  const table = new SlotTable([], new SlotHolders());
+  table.read(reader, false);
+  return table
+    .heldSlots()
+    .map((slot) => ({ slot, arrival: table.getArrival(slot), move: table.getLatestMigration(slot) }));
+}
+
 export function restoreStateMetadata(
   parts: StateMetadataParts,
   bytes: Buffer,
   options: MetadataRestoreOptions,
 ): void {
   const reader = new ByteReader(bytes);
-  const first = reader.u8();
-  const level = decodeLevelMarker(first);
-  options.reachLevel(level ?? FIRST_LEVEL);
-  const format = level === undefined ? first : reader.u8();
-  if (format < FIRST_METADATA_FORMAT || format > METADATA_FORMAT)
-    throw new DecodeError(`head format ${format} is not known`);
+  const format = readFormat(reader, (level) => options.reachLevel(level));
   parts.removed.clear();
   parts.runner.version = format === FIRST_METADATA_FORMAT ? 0 : reader.varint();
   if (format >= TIMED_METADATA_FORMAT) parts.versions.read(reader);

@@ -43,6 +43,10 @@ export class SlotHolders {
     return true;
   }
 
+  mayClaim(slot: number, move: number, holder: SlotHolder): boolean {
+    return (this.#holders[slot] ?? holder) === holder || move > this.#moves[slot]!;
+  }
+
   /**
    * Holds a slot for a group that will own it through this migration. While the content is incomplete, any group that owns the
    * slot can take it over. Once it is complete, it counts as newer than that of any earlier owner.

@@ -117,6 +117,11 @@ export class SlotTable implements SlotHolder {
     this.#states[slot] = isLate ? late : state;
   }
 
+  /** Returns whether this group would hold a slot that has come with this migration. */
+  mayClaim(slot: number, arrival: number): boolean {
+    return this.#holders.mayClaim(slot, arrival, this);
+  }
+
   #changed(): void {
     const owned = new Uint8Array(SLOT_COUNT);
     this.#leavingCount = 0;

@@ -11,7 +11,6 @@ import type { RecoverGroup } from '../../replication/log/log-groups.js';
 import type { Rejection } from '../../replication/log/replica/pending.js';
 import { Replica } from '../../replication/log/replica/replica.js';
 import type { ReplicaHost, ReplicaStart } from '../../replication/log/replica/replica-host.js';
-import type { Fingerprints } from '../../store/slots/fingerprints.js';
 
 export interface PendingChange {
   readonly requestId: string;
@@ -86,10 +85,9 @@ export class MapReplica extends Replica<never> implements MapDecider {
   }
 
   /** The snapshot metadata is the whole state, so there are no slots to fetch. */
-  override replaceState(metadata: Buffer): Fingerprints {
+  override replaceState(metadata: Buffer): void {
     this.#state.restore(metadata);
     this.#onMap(this.#state.map);
-    return new Map();
   }
 
   /**

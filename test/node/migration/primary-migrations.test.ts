@@ -298,6 +298,9 @@ describe('an elected primary', () => {
       storedIndex: () => 7,
       settledIndex: 0,
       setReflectedIndex() {},
+      restoreEntries() {},
+      clearContradiction() {},
+      isPersisted: true,
       waitsForMajority: false,
     };
     const witnesses = new SlotWitnesses({ primary }, false, { monotonicMs: () => 0 });

@@ -132,8 +132,8 @@ test('a replica that is far behind gets a snapshot', () => {
  * Gives a member a snapshot whose slots reflect a write that no other log has, and then stops the primary. With `isThirdBehind`
  * the log of the third member ends before the base of the snapshot.
  */
-function loseReflectedWrite(isThirdBehind: boolean) {
-  const world = worldOf('reflected', { checkpointIntervalMs: 100 });
+function loseReflectedWrite(isThirdBehind: boolean, level = 2) {
+  const world = worldOf('reflected', { level, checkpointIntervalMs: 100 });
   const primary = world.leader();
   const receiver = othersThan(world, primary)[0]!;
   receiver.crash();
@@ -157,13 +157,20 @@ function loseReflectedWrite(isThirdBehind: boolean) {
   return { world, primary };
 }
 
-test('a replica drops a snapshot that reflects an entry which the next primary lacks', () => {
+test('at level 2 a replica drops a snapshot that reflects an entry which the next primary lacks', () => {
   const { world } = loseReflectedWrite(false);
   expect(world.run('GET', 'k')).toBe('99');
   world.agree();
 });
 
-test('a replica does not lead while its log lacks an entry that its snapshot reflects', () => {
+test('a snapshot brings the entries that it reflects, so its receiver leads and carries out new writes', () => {
+  const { world } = loseReflectedWrite(true, 3);
+  expect(world.run('GET', 'k')).toBe('late');
+  expect(world.run('APPEND', 'k', 'r')).toBe(5);
+  world.agree();
+});
+
+test('at level 2 a replica does not lead while its log lacks an entry that its snapshot reflects', () => {
   const { world, primary } = loseReflectedWrite(true);
   world.pass(5000);
   expect(world.running.some(({ replica }) => replica.leading)).toBe(false);

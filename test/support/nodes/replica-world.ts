@@ -12,6 +12,7 @@ import { SeededRandom } from '../../../sim/env/random.js';
 import { Scheduler } from '../../../sim/env/scheduler.js';
 import { Trace } from '../../../sim/trace.js';
 import { invariant } from '../../../src/base/errors.js';
+import { THIS_RELEASE } from '../../../src/base/levels.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { NodeLevel } from '../../../src/base/node-level.js';
@@ -38,7 +39,11 @@ import { RAFT } from '../../../src/replication/log/raft-protocol.js';
 import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
 import type { PendingRequest, Rejection } from '../../../src/replication/log/replica/pending.js';
 import { recoverGroup } from '../../../src/replication/log/replica/recovery.js';
+import { respondToLogRequest } from '../../../src/replication/log/transfer/log-exchange.js';
+import { ReplicaSource } from '../../../src/replication/log/transfer/replica-source.js';
 import { SLOT_TRANSFER_KINDS } from '../../../src/replication/log/transfer/slot-transfer-codec.js';
+import { SNAPSHOT_KINDS } from '../../../src/replication/log/transfer/snapshot-codec.js';
+import { SpoolDirectory } from '../../../src/replication/log/transfer/spool-directory.js';
 import { ScriptWatch } from '../../../src/replication/script-watch.js';
 import { createStateMachine } from '../../../src/store/machine/state-machine.js';
 import type { WriteAheadLog } from '../../../src/wal/types.js';
@@ -49,6 +54,7 @@ import { handlersOf, helloOf } from '../fakes/hub.js';
 import { bucketOf, bytes, command, plain, type Word } from './test-machine.js';
 
 const GROUP = 1;
+const SPOOLS = '/data/spool';
 const TICK_MS = 20;
 
 /** A test's request, whose result is in `outcome`. */
@@ -132,12 +138,10 @@ class Life {
           world.seen(message);
           if (!world.filter(message)) return;
           if (kind === MESSAGE.raft || kind === MESSAGE.heartbeat) this.replica.receive(from, body);
-          else if (kind === MESSAGE.snapshot) this.replica.receiveSnapshot(from, body);
-          else if (kind === MESSAGE.snapshotAcknowledgement)
-            this.replica.receiveSnapshotAcknowledgement(from, body);
+          else if (SNAPSHOT_KINDS.has(kind)) this.replica.receiveSnapshot(from, kind, body);
           else if (SLOT_TRANSFER_KINDS.includes(kind)) this.replica.slots.receive(from, kind, body);
           else if (kind === MESSAGE.slotDigests) this.replica.slots.receive(from, kind, body);
-          else if (kind === MESSAGE.snapshotRequest) this.replica.snapshotRequested(from, body);
+          else if (kind === MESSAGE.logRequest) this.#sendEntries(from, body);
           else if (kind === MESSAGE.membersRequest) this.replica.memberLookup.handleRequest(from, body);
           else if (kind === MESSAGE.membersReply) this.replica.memberLookup.handleResponse(from, body);
         },
@@ -178,11 +182,23 @@ class Life {
       restoreMetadata: (head) => machine.restoreMetadata(head),
       restoreInterrupted: (head) => machine.restoreMetadata(head),
     });
+    const level = new NodeLevel(THIS_RELEASE, world.level);
+    const diskSpace = { ...UNLIMITED_DISK_SPACE, hasSpaceFor: () => member.hasDiskSpace };
+    const { engines } = this;
+    const spools = new SpoolDirectory({
+      env,
+      logger: SILENT_LOGGER,
+      level,
+      engines,
+      diskSpace,
+      directory: SPOOLS,
+    });
     this.replica = new DataReplica(
       {
         env,
         time: lonelyTime(env.clock),
-        level: new NodeLevel(),
+        level,
+        spools,
         busy: new BusyNotices({ self: member.id, clock: env.clock, peers: this.hub, driver: this.driver }),
         scriptWatch: new ScriptWatch(env, SILENT_LOGGER, LIMITS.scriptTimeoutMs),
         compareIntervalMs: world.compareIntervalMs,
@@ -227,7 +243,7 @@ class Life {
         },
         isInDoubt: false,
         disk: { hangs: false },
-        diskSpace: UNLIMITED_DISK_SPACE,
+        diskSpace,
         onLeadership: () => {},
         onRecordLost: () => {},
         onFatal: (_group, error) => world.failures.push(error),
@@ -239,6 +255,12 @@ class Life {
     this.hub.setCluster('test', 1);
     this.hub.setPeers(world.members.map(({ id, machine: { address } }) => ({ id, grpc: address })));
     this.#tick();
+  }
+
+  #sendEntries(to: string, request: Buffer): void {
+    const response = respondToLogRequest(new ReplicaSource(() => this.replica), GROUP, request);
+    this.hub.sendLarge(to, MESSAGE.logReply, this.replica.logNumber, [response]);
+    this.driver.schedule();
   }
 
   #tick(): void {
@@ -261,6 +283,7 @@ export class Member {
   /** The number of checkpoints that its processes have made durable. */
   commits = 0;
   mayApply = true;
+  hasDiskSpace = true;
   readonly #world: ReplicaWorld;
   #life: Life | undefined;
 
@@ -301,6 +324,10 @@ export class Member {
     this.contents.notes.clear();
   }
 
+  get spoolPaths(): string[] {
+    return this.machine.disk.list(SPOOLS).map((name) => `${SPOOLS}/${name}`);
+  }
+
   /** Digests of all slots that hold anything. */
   digests(): Map<number, number> {
     const digests = new Map<number, number>();
@@ -322,6 +349,8 @@ export interface WorldOptions {
   readonly compareIntervalMs?: number;
   /** What the group's log is replicated by. Default: Raft. */
   readonly protocol?: LogProtocol;
+  /** The level in use. Default: that of a new cluster. */
+  readonly level?: number;
 }
 
 export class ReplicaWorld {
@@ -332,6 +361,7 @@ export class ReplicaWorld {
   readonly memberIds = new MemberIds();
   readonly checkpointIntervalMs: number;
   readonly protocol: LogProtocol;
+  readonly level: number;
   readonly compareIntervalMs: number;
   /** What comparisons of slots have found. */
   readonly findings: string[] = [];
@@ -358,6 +388,7 @@ export class ReplicaWorld {
     const count = options.members ?? 3;
     this.firstMembers = options.firstMembers ?? count;
     this.checkpointIntervalMs = options.checkpointIntervalMs ?? 1000;
+    this.level = options.level ?? THIS_RELEASE.highestLevel;
     this.protocol = options.protocol ?? RAFT;
     this.compareIntervalMs = options.compareIntervalMs ?? 0;
     this.commitLatencyMs = options.commitLatencyMs ?? 1;

@@ -205,18 +205,22 @@ export class Failovers implements MessageReceiver {
   #execute(from: NodeId, log: number, message: FailoverMessage): void {
     const { kind } = message;
     const replica = this.#host.logs.data(log);
+    const end = replica?.state.copyEnd;
     if (kind === 'log-end') this.#ends.get(log)?.set(from, { term: message.term, index: message.index });
     else if (kind === 'no-state') this.#ends.get(log)?.set(from, undefined);
     else if (replica === undefined || replica.failed) return;
     else if (kind === 'log-end-wanted')
-      this.#send(
-        from,
-        log,
-        replica.stateMissing ? { kind: 'no-state' } : { kind: 'log-end', ...replica.logEnd },
-      );
-    else if (replica.stateMissing) return;
-    else if (kind === 'lead') replica.appoint(this.#host.self);
+      this.#send(from, log, end === undefined ? { kind: 'no-state' } : { kind: 'log-end', ...end });
+    else if (end === undefined) return;
+    else if (kind === 'lead') this.#lead(replica);
     else this.#handOver(replica, message.to);
+  }
+
+  /** A member that installs a snapshot can lead once the snapshot's entries are in its log. */
+  #lead(replica: DataReplica): void {
+    const { self, conditions } = this.#host;
+    if (replica.appoint(self) || !replica.state.isInstalling) return;
+    void conditions.until(() => !replica.state.hasCopy || replica.appoint(self), CHANGE_MS);
   }
 
   /** Writes are held until the successor has all entries. */

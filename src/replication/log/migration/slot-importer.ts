@@ -61,7 +61,6 @@ interface IncomingSlot extends MigratingSlot {
 }
 
 export class SlotImporter implements SlotTarget {
-  readonly keepsOldContent = false;
   readonly #replica: SlotReplica;
   readonly #incoming = new Map<number, IncomingSlot>();
   /** The slots that are being fetched, by the number of their transfer. */

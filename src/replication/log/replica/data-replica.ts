@@ -10,11 +10,10 @@
 import { replicasAwaited } from '../../../keyspace/replication-kinds/primary.js';
 import type { LogEntry, NodeId } from '../../../protocol/log-core.js';
 import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
-import type { Fingerprints } from '../../../store/slots/fingerprints.js';
 import { isCut, isSlotEntry } from '../../../store/slots/slot-entries.js';
 import type { GroupNote } from '../../group-note.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
-import type { SlotFetcher } from '../transfer/slot-fetcher.js';
+import type { SnapshotTarget } from '../transfer/snapshot-download.js';
 import { ClientTimes } from './client-times.js';
 import { ControlEntries } from './control-entries.js';
 import { Cuts } from './cuts.js';
@@ -259,8 +258,9 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
     return this.machine.reflectedThrough(0);
   }
 
-  override get stateRemainder(): SlotFetcher {
-    return this.slots.fetcher;
+  protected override get snapshotTarget(): SnapshotTarget {
+    const { logNumber, host, machine, slots, policy } = this;
+    return { logNumber, host, machine, fetcher: slots.fetcher, mayDiverge: policy.mayDiverge };
   }
 
   override onStateDiscarded(): void {
@@ -269,6 +269,7 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
   }
 
   protected override leave(): void {
+    this.slots.fetcher.stopTransfer();
     this.machine.release();
   }
 
@@ -282,8 +283,8 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
     return note;
   }
 
-  override replaceState(metadata: Buffer): Fingerprints {
-    return this.machine.replaceState(metadata);
+  override replaceState(metadata: Buffer): void {
+    this.machine.replaceState(metadata);
   }
 
   protected override resetState(): void {

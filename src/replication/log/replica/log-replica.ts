@@ -8,7 +8,6 @@
  * - it leads only when no data node can, because it alone has the longest log, and hands over as soon as a data node has caught
  *   up.
  */
-import type { Fingerprints } from '../../../store/slots/fingerprints.js';
 import { Replica } from './replica.js';
 import type { ReplicaHost, ReplicaStart } from './replica-host.js';
 
@@ -32,9 +31,7 @@ export class LogReplica extends Replica<never> {
     return NOTHING;
   }
 
-  override replaceState(): Fingerprints {
-    return new Map();
-  }
+  override replaceState(): void {}
 
   protected override proposeBuffered(): void {}
   protected override applyEntry(): void {}

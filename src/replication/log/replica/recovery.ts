@@ -46,6 +46,8 @@ export function recoverGroup(options: RecoverOptions): ReplicaStart {
     const configuration = isNewcomer ? { index: 0, configuration: EMPTY_CONFIGURATION } : undefined;
     return { group, founders, members, configuration, appliedIndex: 0, stateMissing: isNewcomer, isNewcomer };
   }
+  const decided = recoverDecided(options, note);
+  if (decided !== undefined) return decided;
   const { appliedIndex, appliedTerm, snapshotIndex = appliedIndex } = note;
   // A repaired log may begin after the end of the state. The members are known all the same if they have not changed.
   const areMembersKnown =
@@ -104,6 +106,32 @@ export function recoverGroup(options: RecoverOptions): ReplicaStart {
     appliedIndex,
     snapshotIndex,
     stateMissing: false,
+    isNewcomer: false,
+  };
+}
+
+/** Returns the start of a replica that stopped before it had installed a decided spool, if its log can continue from that. */
+function recoverDecided(options: RecoverOptions, note: GroupNote): ReplicaStart | undefined {
+  const { log, logNumber, group, founders, members } = options;
+  const { spool, appliedIndex, appliedTerm, configuration } = note;
+  if (spool === undefined || configuration === undefined) return undefined;
+  const groupLog = log.group(logNumber);
+  const { compactedIndex, compactedTerm } = groupLog.recovered;
+  // A log that has diverged may begin after the snapshot, but in an earlier term.
+  const isOldLog =
+    appliedIndex > compactedIndex ? groupLog.term(appliedIndex) !== appliedTerm : compactedTerm < appliedTerm;
+  if (isOldLog) log.resetTo(logNumber, appliedIndex, appliedTerm);
+  else if (appliedIndex < compactedIndex) return undefined;
+  options.restoreMetadata(note.metadata);
+  return {
+    group,
+    founders,
+    members,
+    configuration: { index: appliedIndex, configuration },
+    appliedIndex,
+    snapshotIndex: appliedIndex,
+    stateMissing: true,
+    spool,
     isNewcomer: false,
   };
 }

@@ -1,4 +1,5 @@
 /** The parameters with which replicas are created. */
+
 import type { Env } from '../../../env/env.js';
 import type { PeerHub } from '../../../peers/peer-hub.js';
 import type { HeartbeatSchedule } from '../../../protocol/heartbeat-schedule.js';
@@ -9,6 +10,7 @@ import type { Checkpointer } from '../../checkpointer.js';
 import type { DiskSpaceStatus } from '../../disk-space-status.js';
 import type { DiskWatch } from '../../disk-watch.js';
 import type { Driver } from '../../driver.js';
+import type { DecidedSpool } from '../../group-note.js';
 import type { MemberId, MemberIds } from '../leadership/member-ids.js';
 import type { LogProtocol } from '../log-protocol.js';
 
@@ -66,6 +68,8 @@ export interface ReplicaStart {
   readonly appliedIndex: number;
   /** The state was being replaced when the node stopped. The leader must send a complete one before anything is applied. */
   readonly stateMissing: boolean;
+  /** The spool that completes a missing state without a peer. */
+  readonly spool?: DecidedSpool | undefined;
   /** The last entry of an older, complete state that is kept until the new one arrives. The log does not continue from it. */
   readonly oldState?: LastEntry | undefined;
   /** See `LogCoreOptions.snapshotIndex`. */

@@ -154,7 +154,10 @@ export class ReplicaSlots {
   /** Called when the entries of one loop iteration have been applied. */
   afterEntries(): void {
     if (this.#haveChanged) this.#slotsChanged();
-    this.#replica.guard(() => this.fetcher.applied());
+    this.#replica.guard(() => {
+      if (this.fetcher.staging.advance()) this.#replica.markDirty();
+      this.fetcher.applied();
+    });
   }
 
   /** A leader continues to move slots only when the next leader is certain to know what has happened to them. */
@@ -200,7 +203,7 @@ export class ReplicaSlots {
   }
 
   tick(nowMs: number): void {
-    if (this.#importer.awaitedCount > 0) this.#replica.markDirty();
+    if (this.#importer.awaitedCount > 0 || this.fetcher.staging.isInstalling) this.#replica.markDirty();
     if (!this.#replica.leading) this.#migrator.reset();
     this.#replica.guard(() => {
       this.recordRepair.tick(nowMs);

@@ -14,6 +14,7 @@
 
 import { ByteReader } from '../../../base/encoding/bytes.js';
 import { invariant } from '../../../base/errors.js';
+import { MESSAGE, type MessageKind } from '../../../peers/frame.js';
 import { isConfigurationPayload } from '../../../protocol/configuration-codec.js';
 import type {
   ChangeOutcome,
@@ -27,7 +28,6 @@ import type {
   OtherLog,
   OutgoingMessage,
 } from '../../../protocol/log-core.js';
-import type { Fingerprints } from '../../../store/slots/fingerprints.js';
 import type { GroupLog } from '../../../wal/types.js';
 import type { Checkpointed } from '../../checkpointer.js';
 import type { Driven } from '../../driver.js';
@@ -37,9 +37,9 @@ import type { MemberId } from '../leadership/member-ids.js';
 import { MemberLookup, type MemberLookupReplica } from '../leadership/member-lookup.js';
 import { type SeenPromises, toLogNumber } from '../log-protocol.js';
 import type { ReplicaPolicy } from '../policy/replica-policy.js';
-import type { SnapshotMetadata } from '../transfer/snapshot-codec.js';
-import type { StateRemainder } from '../transfer/snapshot-receiver.js';
-import { type SnapshotReplica, SnapshotTransfers } from '../transfer/snapshot-transfers.js';
+import { OutgoingSnapshots } from '../transfer/outgoing-snapshots.js';
+import type { SnapshotTarget } from '../transfer/snapshot-download.js';
+import { SnapshotReceiver } from '../transfer/snapshot-receiver.js';
 import { CatchUpTracker } from './catch-up.js';
 import { buildCoreOptions } from './core-options.js';
 import { DurableIndexTracker } from './durable-index-tracker.js';
@@ -50,7 +50,6 @@ import { findCompactableIndex } from './log-retention.js';
 import { type Barrier, PendingReads, type ReadServer } from './pending-reads.js';
 import type { ReplicaHost, ReplicaStart } from './replica-host.js';
 import { noteWithoutMembership, ReplicaState, type StatefulReplica } from './replica-state.js';
-import { SnapshotAdmission } from './snapshot-admission.js';
 
 const NO_DATA = Buffer.alloc(0);
 /** The longest time for which entries are applied without a pause, because heartbeats, other groups and sockets have to wait. */
@@ -63,7 +62,7 @@ interface Unsynced {
 }
 
 export abstract class Replica<Read>
-  implements Driven, Checkpointed, StatefulReplica, SnapshotReplica, MemberLookupReplica, ReadServer<Read>
+  implements Driven, Checkpointed, StatefulReplica, MemberLookupReplica, ReadServer<Read>
 {
   readonly group: number;
   readonly logNumber: number;
@@ -75,10 +74,10 @@ export abstract class Replica<Read>
   readonly core: LogCore;
   readonly groupLog: GroupLog;
   readonly policy: ReplicaPolicy;
-  readonly #state: ReplicaState;
+  readonly state: ReplicaState;
   readonly #durableIndexTracker: DurableIndexTracker;
-  readonly #snapshots: SnapshotTransfers;
-  readonly #snapshotAdmission: SnapshotAdmission;
+  readonly #outgoing: OutgoingSnapshots;
+  readonly #receiver: SnapshotReceiver;
   /** The votes and acknowledgements that this node has seen from the other members. */
   readonly seenPromises: SeenPromises;
   /** The part of the log that other members need. */
@@ -109,11 +108,12 @@ export abstract class Replica<Read>
     this.seenPromises = host.protocol.createSeenPromises();
     this.groupLog = host.log.group(this.logNumber);
     this.groupLog.readIndex = () => this.#readIndex();
-    this.#state = new ReplicaState(this, start);
+    this.state = new ReplicaState(this, start);
     const options = buildCoreOptions(host, start, this.groupLog);
     this.core = host.protocol.createCore(options);
     this.policy = host.protocol.createPolicy(this.core, start);
     this.core.setStateMissing(start.stateMissing);
+    if (start.spool !== undefined) this.core.setRestoring?.(true);
     this.#durableIndexTracker = new DurableIndexTracker({
       log: host.log,
       baseIndex: this.groupLog.firstIndex() - 1,
@@ -128,23 +128,34 @@ export abstract class Replica<Read>
     this.#reads = new PendingReads(host.env.clock, this);
     this.memberLookup = new MemberLookup(this);
     this.#catchUp = new CatchUpTracker(host.env.clock);
-    const { core, policy } = this;
+    const { core, policy, state, logNumber, groupLog } = this;
     this.leadershipTransfer = new LeadershipTransfer({
       host,
       core,
       policy,
       isReserve: options.isReserve,
-      isSendingTo: (node) => this.isSendingTo(node),
+      isSendingTo: (node) => this.#outgoing.isSendingTo(node),
     });
-    this.#snapshotAdmission = new SnapshotAdmission({
-      core,
+    const shared = { logNumber, host, core, state, wake: () => this.markDirty() };
+    this.#outgoing = new OutgoingSnapshots({
+      ...shared,
+      groupLog,
       policy,
-      state: this.#state,
-      memberIds: host.memberIds,
+      isReserve: options.isReserve,
+      isSettled: (index) => this.#durableIndexTracker.reaches(index),
       isComplete: () => this.isComplete,
+      isWithheld: () => this.isStateWithheld,
       hasAllDataFor: (node) => this.hasAllDataFor(node),
+      encodeMetadata: () => this.encodeMetadata(),
+      moveOn: () => this.moveOn(),
     });
-    this.#snapshots = new SnapshotTransfers(this);
+    this.#receiver = new SnapshotReceiver({
+      ...shared,
+      findTarget: () => this.snapshotTarget,
+      replaceState: (metadata) => this.replaceState(metadata),
+      listOtherMembers: (configuration) => this.otherMembers(configuration),
+      listMapMembers: () => this.members,
+    });
   }
 
   /** Returns the index up to which entries have been applied here and have reached all members that keep up. */
@@ -159,21 +170,21 @@ export abstract class Replica<Read>
 
   /** Index up to which the state is durable in the engines. */
   get durableIndex(): number {
-    return this.#state.durableIndex;
+    return this.state.durableIndex;
   }
 
   /** Whether the state is being replaced, or was when the node stopped. Nothing can be read or applied in the meantime. */
   get stateMissing(): boolean {
-    return this.#state.isMissing;
+    return this.state.isMissing;
   }
 
   get hasOldState(): boolean {
-    return this.#state.isOld && !this.#failed;
+    return this.state.isOld && !this.#failed;
   }
 
   /** Whether there are records of an earlier state, or of the one that is arriving, while the state is missing. */
   get hasFormerRecords(): boolean {
-    return this.#state.hasFormerRecords && !this.#failed;
+    return this.state.hasFormerRecords && !this.#failed;
   }
 
   /**
@@ -185,7 +196,7 @@ export abstract class Replica<Read>
   }
 
   get appliedIndex(): number {
-    return this.#state.appliedIndex;
+    return this.state.appliedIndex;
   }
 
   get leading(): boolean {
@@ -220,8 +231,10 @@ export abstract class Replica<Read>
    * none.
    */
   get shortfall(): string | undefined {
-    if (this.stateMissing) return 'waits for all keys';
-    return this.#catchUp.isCaughtUp ? undefined : 'waits for the latest writes';
+    if (this.stateMissing) return this.#receiver.waitReason ?? 'waits for all keys';
+    return this.#catchUp.isCaughtUp
+      ? undefined
+      : (this.#receiver.waitReason ?? 'waits for the latest writes');
   }
 
   get failed(): boolean {
@@ -243,10 +256,13 @@ export abstract class Replica<Read>
     if (this.#failed) return;
     this.guard(() => {
       this.core.setDiskHangs(this.host.disk.hangs);
-      this.core.setStateMissing(this.#state.isPaused);
+      this.#receiver.followContradiction();
+      this.state.followPrimary();
+      this.core.setStateMissing(this.#yieldsToOthers);
       this.#reportReflected();
       this.core.tick(nowMs);
-      this.#snapshots.tick(nowMs);
+      this.#receiver.advance();
+      this.#outgoing.tick(nowMs);
       if (this.#leader !== undefined && !(this.#leading && this.stateMissing))
         this.memberLookup.noteLeader(nowMs);
       this.#keepUp(nowMs);
@@ -260,6 +276,12 @@ export abstract class Replica<Read>
       }
     });
     if (this.core.hasEffects()) this.markDirty();
+  }
+
+  /** A suspended member may campaign when its leader is gone, because the new term resumes its state. */
+  get #yieldsToOthers(): boolean {
+    const mayResume = this.state.isSuspended && this.#leader === undefined && !this.policy.keepsProposals;
+    return this.state.isPaused && !mayResume;
   }
 
   /** Checks whether this member is up to date. */
@@ -314,10 +336,16 @@ export abstract class Replica<Read>
     let isAppointed = false;
     this.guard(() => {
       const nowMs = this.host.env.clock.monotonicMs();
+      if (node === this.host.self) this.#resumeState();
       isAppointed = this.policy.appoint(this.host.memberIds.getMemberId(node), nowMs);
     });
     this.markDirty();
     return isAppointed;
+  }
+
+  #resumeState(): void {
+    this.#receiver.cancel();
+    this.state.endDivergence();
   }
 
   /** Whether leadership passes to another member when this node stops. */
@@ -326,7 +354,7 @@ export abstract class Replica<Read>
   }
 
   /** The part of the state that is not in its metadata (`encodeMetadata`). Undefined if the metadata is the whole state. */
-  get stateRemainder(): StateRemainder | undefined {
+  protected get snapshotTarget(): SnapshotTarget | undefined {
     return undefined;
   }
 
@@ -349,7 +377,7 @@ export abstract class Replica<Read>
 
   receive(from: NodeId, body: Buffer): void {
     if (this.#failed) return;
-    if (!this.#state.isRecorded()) return;
+    if (!this.state.isRecorded()) return;
     // Unreadable bytes are an error of the link, not of the replica.
     const message = this.host.protocol.decode(new ByteReader(body));
     this.seenPromises.note(this.host.memberIds.getMemberId(from), message);
@@ -377,7 +405,11 @@ export abstract class Replica<Read>
 
   protected step(from: MemberId, message: LogMessage): void {
     // A replica without its state could lead but answer nothing, and a leader receives no snapshot.
-    if ((this.#state.isPaused || !this.hasNoBetterSource) && this.host.protocol.handsOver(message)) return;
+    // An appointed primary has already resigned, so its successor must take over if it has a copy.
+    if (this.host.protocol.handsOver(message)) {
+      if (this.state.hasCopy && !this.policy.handsOverOnStop) this.#resumeState();
+      else if (this.state.isPaused || !this.hasNoBetterSource) return;
+    }
     // The leader considers a learner that acknowledges all entries to have caught up, which is wrong without the state. The
     // learner must not vote either: it may have belonged to the group before, and its earlier acknowledgements are forgotten
     // until the state arrives.
@@ -387,8 +419,9 @@ export abstract class Replica<Read>
       !this.host.protocol.isHeartbeat(message)
     )
       return;
+    this.#reportReflected();
     this.core.step(from, message, this.host.env.clock.monotonicMs());
-    if (this.core.losses?.isContradicted === true && !this.#state.isDropping) this.#state.drop();
+    this.#receiver.followContradiction();
     // A heartbeat usually changes nothing, and its response can wait.
     if (this.core.hasEffects()) this.markDirty();
   }
@@ -404,7 +437,7 @@ export abstract class Replica<Read>
    * Until then it neither votes nor acknowledges entries.
    */
   get hasPromised(): boolean {
-    return !this.#state.isPaused || this.groupLog.lastIndex() > 0;
+    return !this.state.isPaused || this.groupLog.lastIndex() > 0;
   }
 
   /** Whether a power failure may lose acknowledged entries. */
@@ -437,56 +470,30 @@ export abstract class Replica<Read>
     this.markDirty();
   }
 
-  isSendingTo(node: NodeId): boolean {
-    return this.#snapshots.isSendingTo(node);
-  }
-
-  beginSnapshot(): void {
-    this.#state.replace();
-  }
-
-  installSnapshot(snapshot: SnapshotMetadata, done: (ok: boolean) => void): void {
-    this.#state.install(snapshot, done);
-    this.#reportReflected();
-  }
-
   #reportReflected(): void {
-    this.policy.setReflectedIndex(this.stateMissing ? 0 : this.reflectedIndex);
+    const { hasCopy, spool } = this.state;
+    this.policy.setReflectedIndex(hasCopy && spool === undefined ? this.reflectedIndex : 0);
   }
 
-  snapshotFinished(peer: NodeId, index: number | undefined): void {
-    this.core.snapshotFinished(this.host.memberIds.getMemberId(peer), index);
-    this.markDirty();
+  /** Handles a message of one of the `SNAPSHOT_KINDS`. */
+  receiveSnapshot(from: NodeId, kind: MessageKind, body: Buffer): void {
+    if (this.#failed) return;
+    this.guard(() => {
+      if (kind === MESSAGE.snapshot) this.#receiver.receive(from, body);
+      else if (kind === MESSAGE.logReply) this.#receiver.receiveEntries(from, body);
+      else if (kind === MESSAGE.snapshotAcknowledgement) this.#outgoing.acknowledged(from, body);
+      else if (this.#leading) this.#outgoing.requested(from, body, this.#term);
+    });
   }
 
-  isSettled(index: number): boolean {
-    return this.#durableIndexTracker.reaches(index);
-  }
-
-  receiveSnapshot(from: NodeId, body: Buffer): void {
-    if (!this.#failed && !this.#state.isDropping) this.guard(() => this.#snapshots.receive(from, body));
-  }
-
-  receiveSnapshotAcknowledgement(from: NodeId, body: Buffer): void {
-    if (!this.#failed) this.guard(() => this.#snapshots.receiveAcknowledgement(from, body));
+  /** Asks the leader for its state, because this one is missing or cannot follow the log. */
+  requestSnapshot(nowMs: number): void {
+    if (this.#leader !== undefined && !this.#leading) this.#receiver.request(this.#leader, nowMs);
   }
 
   /** Whether a member waits for the state, and gets it only when this leader has applied more entries. */
   get isStateAwaited(): boolean {
-    return this.#leading && this.#snapshotAdmission.isTooOld;
-  }
-
-  /** Handles a member's request for the complete state. */
-  snapshotRequested(from: NodeId, body: Buffer): void {
-    const member = this.host.memberIds.getMemberId(from);
-    if (this.#failed || !this.#leading || !this.#snapshotAdmission.admits(member)) return;
-    this.guard(() => {
-      if (this.#snapshots.requested(from, body, this.#term)) return;
-      // A member does not accept a state as of an entry that it has already applied.
-      if (this.applyBacklog || this.policy.waitsForMajority) this.#snapshotAdmission.noteTooOld();
-      if (!this.applyBacklog) this.moveOn();
-    });
-    this.markDirty();
+    return this.#leading && this.#outgoing.admission.isTooOld;
   }
 
   /** Adds an entry without an effect, if members may lack parts of a state that is otherwise up to date. */
@@ -497,7 +504,8 @@ export abstract class Replica<Read>
     if (this.#isRetired || this.#failed) return;
     this.#isRetired = true;
     this.guard(() => {
-      this.#snapshots.abandon();
+      this.#outgoing.abandon();
+      this.#receiver.retire();
       this.refusePending();
       this.onStateDiscarded();
       this.resetState();
@@ -509,12 +517,12 @@ export abstract class Replica<Read>
 
   note(): GroupNote {
     const metadata = this.encodeMetadata();
-    return this.#isRetired ? noteWithoutMembership(metadata) : this.#state.note(metadata);
+    return this.#isRetired ? noteWithoutMembership(metadata) : this.state.note(metadata);
   }
 
   checkpointed(note: GroupNote): number {
     const durableBefore = this.durableIndex;
-    if (!this.#state.checkpointed(note)) return 0;
+    if (!this.state.checkpointed(note)) return 0;
     this.#durableIndexTracker.reaches(this.durableIndex);
     const { logNumber, durableIndex, isComplete } = this;
     const { configuration } = this.core.status();
@@ -522,7 +530,7 @@ export abstract class Replica<Read>
     const isAlone = [...voters, ...outgoing, ...learners].every((member) => member === this.member);
     return Math.min(
       findCompactableIndex(this.host, { logNumber, durableIndex, durableBefore, isComplete, isAlone }),
-      this.#snapshots.compactableIndex,
+      this.#outgoing.compactableIndex,
       this.#durableIndexTracker.index,
       this.policy.compactableIndex,
       this.keptLog.compactableIndex(this.members, configuration),
@@ -563,25 +571,21 @@ export abstract class Replica<Read>
     // Only members are trusted to know their leader.
     if (effects.leadershipChanged || this.#isMember !== wasMember) this.#noteLeadership();
     for (const { id, index } of effects.readsReady) this.#reads.settle(id, index);
-    if (effects.committed.length > 0) this.#state.committed.add(effects.committed, this.appliedIndex);
-    for (const member of effects.snapshotsNeeded) {
-      const node = this.host.memberIds.getNodeId(member);
-      if (node === undefined || !this.#snapshotAdmission.admits(member))
-        this.core.snapshotFinished(member, undefined);
-      else this.#snapshots.send(node, this.#term);
-    }
+    if (effects.committed.length > 0) this.state.committed.add(effects.committed, this.appliedIndex);
+    for (const member of effects.snapshotsNeeded) this.#outgoing.needed(member, this.#term);
     // A long backlog of committed entries is applied in portions.
     if (this.core.hasEffects()) this.markDirty();
   }
 
   applyCommitted(): void {
     if (this.#failed) return;
-    const state = this.#state;
+    const { state } = this;
     const appliedBefore = state.appliedIndex;
     const { clock } = this.host.env;
     const untilMs = clock.monotonicMs() + APPLYING_MS_PER_ITERATION;
     let isInTime = true;
     this.guard(() => {
+      this.#receiver.advance();
       while (isInTime && this.#serveReads() && !state.isPaused && this.host.checkpointer.mayApplyNext()) {
         const entry = state.committed.next;
         if (entry !== undefined && this.#replacesReflected(entry)) state.discard();
@@ -598,7 +602,7 @@ export abstract class Replica<Read>
         this.#durableIndexTracker.applied(entry);
         isInTime = clock.monotonicMs() < untilMs;
       }
-      if (state.committed.refill(state.appliedIndex) || !isInTime) this.markDirty();
+      if ((!state.isPaused && state.committed.refill(state.appliedIndex)) || !isInTime) this.markDirty();
       if (state.appliedIndex > appliedBefore) this.core.applied(state.appliedIndex);
     });
   }
@@ -606,6 +610,7 @@ export abstract class Replica<Read>
   /**
    * Returns whether the state reflects another entry at this index. The slots of a snapshot may be ahead of its base, with entries
    * of the sender's term that a later primary lacks. A member that had to lead without them has no better state to turn to.
+   * From level 3 on a snapshot brings these entries along, so the core notices the contradiction first.
    */
   #replacesReflected({ index, term }: LogEntry): boolean {
     const { appliedIndex } = this;
@@ -619,7 +624,7 @@ export abstract class Replica<Read>
   }
 
   #serveReads(): boolean {
-    if (this.#reads.isNoneReady || this.#state.isPaused) return true;
+    if (this.#reads.isNoneReady || this.state.isPaused) return true;
     const areServed = this.#reads.serve(this.appliedIndex);
     if (!areServed) this.markDirty();
     return areServed;
@@ -632,7 +637,7 @@ export abstract class Replica<Read>
 
   /** Whether committed entries wait to be applied. */
   get applyBacklog(): boolean {
-    return this.#state.hasBacklog;
+    return this.state.hasBacklog;
   }
 
   synced(): void {
@@ -677,9 +682,9 @@ export abstract class Replica<Read>
   abstract encodeMetadata(): Buffer;
   /**
    * Replaces the state's metadata with that of another replica. Keeps the records of slots that both have, because they may be
-   * the same, and returns their fingerprints.
+   * the same.
    */
-  abstract replaceState(metadata: Buffer): Fingerprints;
+  abstract replaceState(metadata: Buffer): void;
   /** Drops the whole state. */
   protected resetState(): void {}
   /** Whether the state must not be sent to other members right now. */
@@ -710,14 +715,14 @@ export abstract class Replica<Read>
 
   /** Requests the missing state from the leader. A leader without a state hands over to a member that may have it. */
   #seekState(nowMs: number): void {
-    if (this.#state.isDropping) return;
+    if (this.state.isDropping || this.state.spool !== undefined) return;
     if (this.#leading) {
       this.leadershipTransfer.toAny(nowMs);
       return;
     }
-    if (this.#leader !== undefined) this.#snapshots.seek(this.#leader, nowMs);
+    this.requestSnapshot(nowMs);
     // A leader has no newer state to send if it cannot commit without this member, which must then learn that it votes.
-    const awaitsSnapshot = this.#snapshots.isReceiving || !this.memberLookup.hasLostMembers;
+    const awaitsSnapshot = this.#receiver.isActive || !this.memberLookup.hasLostMembers;
     if (this.#leader !== undefined && awaitsSnapshot) this.memberLookup.postpone();
     else this.memberLookup.tick(nowMs);
   }
@@ -727,11 +732,11 @@ export abstract class Replica<Read>
     const leading = role === 'leader';
     const hasLeadershipEnded = this.#leading && (!leading || term !== this.#term);
     // In Mencius followers send snapshots too, and a member ignores those of an earlier term.
-    if (hasLeadershipEnded || term !== this.#term) this.#snapshots.abandon();
+    if (hasLeadershipEnded || term !== this.#term) this.#outgoing.abandon();
     if (hasLeadershipEnded && !this.policy.keepsProposals) this.refusePending();
     if (leading && (!this.#leading || term !== this.#term)) {
       const lastIndex = this.groupLog.lastIndex();
-      this.#snapshotAdmission.beginLeading(lastIndex);
+      this.#outgoing.admission.beginLeading(lastIndex);
       this.beginLeading(lastIndex);
     }
     this.#leading = leading;

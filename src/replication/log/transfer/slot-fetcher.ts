@@ -3,7 +3,7 @@
  *
  * - a slot is *missing*: it cannot be read here, is wrong, or migrated to the group while this replica was behind. The log goes on
  *   meanwhile, and the slot catches up from it;
- * - this replica gets a new *state* (`snapshot-receiver.ts`), because it is new or too far behind the log. The log here waits
+ * - this replica gets a *snapshot* (`snapshot-download.ts`), because it is new or too far behind the log. The log here waits
  *   until all slots are there.
  *
  * It does not matter who leads, or whether there is a leader. Members can fetch different slots from each other at the same time.
@@ -20,12 +20,11 @@
  * - a slot counts as repaired when a checkpoint has made it durable. After a restart before that it is missing again;
  * - only slots that were damaged on this node count as repaired, because the count tells operators to replace the disk.
  */
-import { ByteReader } from '../../../base/encoding/bytes.js';
 import { decode, encode } from '../../../base/encoding/codec.js';
 import { LIMITS } from '../../../base/limits.js';
 import { MESSAGE } from '../../../peers/frame.js';
 import type { NodeId } from '../../../protocol/log-core.js';
-import type { Fingerprints } from '../../../store/slots/fingerprints.js';
+import { RepairStaging } from './repair-staging.js';
 import { SlotReceiver, type SlotTarget } from './slot-receiver.js';
 import type { SlotReplica } from './slot-replica.js';
 import { type SlotSalvagePart, SlotSalvager } from './slot-salvager.js';
@@ -37,8 +36,7 @@ import {
   type SlotChunk,
   type WantedSlot,
 } from './slot-transfer-codec.js';
-import type { SnapshotMetadata } from './snapshot-codec.js';
-import type { StateRemainder } from './snapshot-receiver.js';
+import type { SnapshotSlots } from './snapshot-slots.js';
 
 /** The first delay before the next round of requests, when no member could help. It grows with each round. */
 const RETRY_MS = 50;
@@ -53,24 +51,12 @@ const LEADS_WITHOUT_MS = 500;
 /** The maximum number of slots in one request for salvaged records. */
 const MAX_SALVAGE_SLOTS = 256;
 
-/** A new state whose slots are being fetched. */
-interface StateFetch {
-  /** The leader that sent the snapshot metadata, and the members with data according to it. */
-  readonly from: NodeId;
-  readonly members: readonly NodeId[];
-  readonly baseIndex: number;
-  /** Slots still to be fetched, with the fingerprint of the old content here, or 0 if that content is of no use. */
-  readonly left: Map<number, number>;
-  /** The newest entry that any fetched slot reflects. */
-  reflectsIndex: number;
-}
-
-export class SlotFetcher implements SlotTarget, StateRemainder {
-  readonly keepsOldContent = true;
+export class SlotFetcher implements SlotTarget {
   readonly #replica: SlotReplica;
   /** For each slot, the only members that are known to have the right content. Any member may have a slot that is not listed. */
   readonly #sources = new Map<number, readonly NodeId[]>();
-  #state: StateFetch | undefined;
+  #snapshot: SnapshotSlots | undefined;
+  readonly staging: RepairStaging;
   readonly #summaries: SlotSummaries;
   #transfer: SlotReceiver | undefined;
   /** Position of the member to ask next. */
@@ -93,6 +79,13 @@ export class SlotFetcher implements SlotTarget, StateRemainder {
   constructor(replica: SlotReplica) {
     this.#replica = replica;
     this.#summaries = new SlotSummaries(replica.machine);
+    const { logNumber, host, machine } = replica;
+    this.staging = new RepairStaging({
+      logNumber,
+      host,
+      machine,
+      onOverwrite: (slot) => this.#summaries.delete(slot),
+    });
     this.#salvager = new SlotSalvager(replica.machine, replica.host);
   }
 
@@ -117,68 +110,57 @@ export class SlotFetcher implements SlotTarget, StateRemainder {
     return this.#sources.get(slot)?.includes(node) ?? true;
   }
 
-  // Slots of a new state
-
-  beginState(from: NodeId, { baseIndex, configuration }: SnapshotMetadata, held: Fingerprints): void {
-    const { machine } = this.#replica;
-    const left = new Map<number, number>();
-    for (const slot of machine.slotTable.heldSlots()) left.set(slot, held.get(slot) ?? 0);
-    const members = [...new Set([...this.#replica.otherMembers(configuration), from])];
-    this.#state = { from, members, baseIndex, left, reflectsIndex: baseIndex };
-    this.#transfer = undefined;
-    this.#summaries.clear();
+  /** Fetches the slots of this snapshot in place of missing slots. Without one it returns to those. */
+  fetchSnapshot(slots: SnapshotSlots | undefined): void {
+    this.#snapshot = slots;
+    this.stopTransfer();
+    if (slots === undefined) return;
     this.#refusedBy.clear();
-    this.#refusedSlots = left.size;
+    this.#refusedSlots = slots.wanted.size;
     this.#rejections = 0;
     this.#nextRequestMs = 0;
     this.tick(this.#replica.host.env.clock.monotonicMs());
   }
 
-  get stateProgress(): StateRemainder['stateProgress'] {
-    const state = this.#state;
-    if (state === undefined) return undefined;
-    const lackedSlots = state.left.size;
-    const isAllThereIs = this.#refusedBy.has(state.from) && this.hasNoBetterSource;
-    return lackedSlots === 0 || isAllThereIs
-      ? { reflectsIndex: state.reflectsIndex, lackedSlots }
-      : undefined;
+  /** Whether every slot of the snapshot is here that a connected member can send. */
+  get hasFetchedSnapshot(): boolean {
+    const snapshot = this.#snapshot;
+    if (snapshot === undefined) return false;
+    return snapshot.wanted.size === 0 || (this.#refusedBy.has(snapshot.from) && this.hasNoBetterSource);
   }
 
-  /** Ends the fetch of a new state. Slots that could not be fetched count as missing from now on. */
-  endState(): void {
-    const left = [...(this.#state?.left.keys() ?? [])];
-    this.#state = undefined;
+  /** Drops the transfer in progress, and content that is not installed yet. */
+  stopTransfer(): void {
     this.#transfer = undefined;
-    this.#replica.machine.declareMissing(left);
-    this.#replica.machine.slotRepairs.causes.markUndamaged(left);
+    this.#summaries.clear();
+    this.staging.clear();
   }
 
   // Requests
 
   get #wantedSlots(): WantedSlot[] {
+    if (this.#snapshot !== undefined) return [...this.#snapshot.wanted.values()];
     const { slotTable, missingSlots, slotRepairs } = this.#replica.machine;
-    const absent = [...missingSlots].filter((slot) => !slotRepairs.lateSlots.has(slot));
-    const wanted = this.#state?.left ?? new Map<number, number>(absent.map((slot) => [slot, 0] as const));
-    return [...wanted].flatMap(([slot, fingerprint]) => {
-      const sections = this.#summaries.getSections(slot);
+    return [...missingSlots].flatMap((slot) => {
+      const sections = slotRepairs.lateSlots.has(slot) ? undefined : this.#summaries.getSections(slot);
       return sections === undefined
         ? []
-        : [{ slot, move: slotTable.getArrival(slot), fingerprint, sections }];
+        : [{ slot, move: slotTable.getArrival(slot), fingerprint: 0, sections }];
     });
   }
 
   get #wantedCount(): number {
     const { missingSlots, slotRepairs } = this.#replica.machine;
-    return this.#state?.left.size ?? missingSlots.size - slotRepairs.lateSlots.size;
+    return this.#snapshot?.wanted.size ?? missingSlots.size - slotRepairs.lateSlots.size;
   }
 
   /** The members to ask, in this order. */
   get #members(): NodeId[] {
     const { leader, mayDiverge } = this.#replica;
-    const state = this.#state;
-    if (state !== undefined && mayDiverge) return [state.from];
-    const last = state?.from ?? leader;
-    return [...(state?.members ?? this.#replica.otherMembers())].sort(
+    const snapshot = this.#snapshot;
+    if (snapshot !== undefined && mayDiverge) return [snapshot.from];
+    const last = snapshot?.from ?? leader;
+    return [...(snapshot?.members ?? this.#replica.otherMembers())].sort(
       (one, other) => Number(one === last) - Number(other === last),
     );
   }
@@ -189,10 +171,9 @@ export class SlotFetcher implements SlotTarget, StateRemainder {
     if (size > this.#refusedSlots) this.#refusedBy.clear();
     this.#refusedSlots = size;
     if (!this.#wantsSalvage) this.#salvager.clear();
-    if (this.#state === undefined) {
+    if (this.#snapshot === undefined) {
       if (machine.missingSlots.size === 0 || !isReady) {
-        this.#transfer = undefined;
-        this.#summaries.clear();
+        this.stopTransfer();
         return;
       }
       // This is done even while no member is connected: one that connects later may have the state as of now, and nothing newer.
@@ -200,7 +181,7 @@ export class SlotFetcher implements SlotTarget, StateRemainder {
     }
     this.#transfer?.tick(nowMs);
     this.#summaries.advance();
-    this.#catchUp();
+    if (this.#snapshot === undefined) this.#catchUp();
     this.#poll(nowMs);
   }
 
@@ -212,7 +193,9 @@ export class SlotFetcher implements SlotTarget, StateRemainder {
       this.#transfer = undefined;
       this.#timeoutMs = Math.min(2 * this.#timeoutMs, LONGEST_TIMEOUT_MS);
     }
-    if (this.#transfer === undefined && this.#wantedCount > 0 && nowMs >= this.#nextRequestMs)
+    if (this.#transfer !== undefined) return;
+    this.staging.dropIncomplete();
+    if (!this.staging.isInstalling && this.#wantedCount > 0 && nowMs >= this.#nextRequestMs)
       this.#requestSlots(nowMs);
   }
 
@@ -255,9 +238,9 @@ export class SlotFetcher implements SlotTarget, StateRemainder {
       if (this.#summaries.areComplete) this.#refusedBy.add(node);
       return;
     }
-    const transfer = new SlotReceiver(logNumber, host, node, this);
+    const transfer = new SlotReceiver(logNumber, host, node, this.#snapshot ?? this);
     const { transferId } = transfer;
-    const since = this.#state?.baseIndex ?? machine.awaitMissing(appliedIndex);
+    const since = this.#snapshot?.baseIndex ?? machine.awaitMissing(appliedIndex);
     const lastChange = machine.slotRepairs.neededChange ?? machine.lastChange;
     const request = encode(SLOT_REQUEST, {
       ...{ transferId, since, lastChange, wantsSalvage, slots },
@@ -298,7 +281,12 @@ export class SlotFetcher implements SlotTarget, StateRemainder {
 
   /** Whether this fetcher needs frequent ticks now. */
   get isBusy(): boolean {
-    return this.#transfer !== undefined || !this.#summaries.isEmpty || this.#salvager.isSurveying;
+    return (
+      this.#transfer !== undefined ||
+      this.staging.isInstalling ||
+      !this.#summaries.isEmpty ||
+      this.#salvager.isSurveying
+    );
   }
 
   /**
@@ -323,7 +311,9 @@ export class SlotFetcher implements SlotTarget, StateRemainder {
 
   get #wantsSalvage(): boolean {
     return (
-      this.#replica.leadsSlots && this.#replica.otherMembers().every((node) => this.#refusedBy.has(node))
+      this.#snapshot === undefined &&
+      this.#replica.leadsSlots &&
+      this.#replica.otherMembers().every((node) => this.#refusedBy.has(node))
     );
   }
 
@@ -334,47 +324,23 @@ export class SlotFetcher implements SlotTarget, StateRemainder {
 
   // Content from other members
 
-  mayInstall({ index }: SlotChunk): boolean {
+  mayInstall({ index, reader }: SlotChunk): boolean {
     const { isReady, appliedIndex } = this.#replica;
-    return this.#state !== undefined || (isReady && index <= appliedIndex);
+    return isReady && index <= appliedIndex && this.staging.mayAdd(reader.remainingBytes);
   }
 
-  beforeInstall({ buckets, index, term }: SlotChunk): boolean {
-    const { machine } = this.#replica;
-    if (this.#state !== undefined) {
-      for (const bucket of buckets) machine.installBucket(bucket);
-      return true;
-    }
+  beforeInstall({ index, term }: SlotChunk): boolean {
     // The log here has applied at least as much as the sender's, so a bucket that is not open here has been dropped.
     const ownTerm = this.#replica.getTerm(index);
     return term === 0 || ownTerm === 0 || term === ownTerm;
   }
 
-  #isWanted(slot: number): boolean {
-    return this.#state?.left.has(slot) ?? this.#replica.machine.missingSlots.has(slot);
-  }
-
   installPart(slot: number, part: Buffer): void {
-    if (!this.#isWanted(slot)) return;
-    // The old content is overwritten, and is of no use for comparison any more.
-    this.#state?.left.set(slot, 0);
-    this.#summaries.delete(slot);
-    this.#replica.machine.installSlotPart(slot, new ByteReader(part));
+    this.staging.add(slot, part);
   }
 
   onSlotInstalled(slot: number, reflects: number, history: Buffer): void {
-    if (!this.#isWanted(slot)) return;
-    this.#summaries.delete(slot);
-    const { machine } = this.#replica;
-    const state = this.#state;
-    if (state !== undefined) {
-      machine.installSlotHistory(slot, history);
-      machine.setSlotReflects(slot, reflects);
-      state.reflectsIndex = Math.max(state.reflectsIndex, reflects);
-      state.left.delete(slot);
-      return;
-    }
-    machine.slotRepairs.complete(slot, reflects, history);
+    this.staging.complete(slot, reflects, history);
   }
 
   onChunkInstalled(): void {
@@ -396,10 +362,8 @@ export class SlotFetcher implements SlotTarget, StateRemainder {
     this.#makeDurable();
   }
 
-  slotLeft(slot: number): void {
-    // Only a new state needs this: for a missing slot, the local log will record that it has left.
-    if (this.#state?.left.delete(slot) === true) this.#replica.machine.leaveSlot(slot);
-  }
+  /** The log here will record that the slot has left. */
+  slotLeft(): void {}
 
   installSalvage(from: NodeId, chunk: SlotChunk, parts: readonly SlotSalvagePart[]): void {
     if (this.#wantsSalvage) this.#salvager.add(from, chunk, parts, this.#replica.otherMembers());

@@ -4,13 +4,9 @@
  *
  * Invariants:
  * - chunks are installed in order, each when the target allows it. At most one window of chunks waits;
- * - a slot replaces the content here only when all of its parts have arrived. The transfer may break off, and the old content may
- *   be all that is left of the slot in the group. A slot above `LIMITS.maxBufferedSlotBytes` is an exception, and is installed
- *   part by part;
  * - the sender waits for the disk here: the amount of data that is not written back yet is bounded.
  */
 import type { ByteReader } from '../../../base/encoding/bytes.js';
-import { LIMITS } from '../../../base/limits.js';
 import { MESSAGE } from '../../../peers/frame.js';
 import type { NodeId } from '../../../protocol/log-core.js';
 import { readSalvagePart } from '../../../store/slots/salvaged-records.js';
@@ -23,8 +19,6 @@ const KEEPALIVE_MS = 500;
 
 /** The replica that receives the slots. It ignores slots that it does not need any more. */
 export interface SlotTarget {
-  /** Whether the old content is kept until all parts of a slot have arrived. */
-  readonly keepsOldContent: boolean;
   /** Returns whether the chunk can be installed now. */
   mayInstall(chunk: SlotChunk): boolean;
   /** Called before a chunk is installed. Returns false if the sender's log has diverged from this one. */
@@ -39,12 +33,6 @@ export interface SlotTarget {
   installSalvage(from: NodeId, chunk: SlotChunk, parts: readonly SlotSalvagePart[]): void;
 }
 
-interface BufferedSlot {
-  readonly slot: number;
-  parts: Buffer[];
-  sizeBytes: number;
-}
-
 export class SlotReceiver {
   readonly #logNumber: number;
   readonly #host: ReplicaHost;
@@ -56,7 +44,6 @@ export class SlotReceiver {
   #next = 0;
   /** The sender has been told that the chunks before this one are installed. It sends up to one window beyond that. */
   #acknowledged = 0;
-  #buffered: BufferedSlot | undefined;
   #nextKeepaliveMs = 0;
   lastHeardMs: number;
   /** Slots of which the sender has sent content. */
@@ -136,22 +123,10 @@ export class SlotReceiver {
       this.#target.slotLeft(slot);
       return;
     }
-    if (content !== CONTENT.same) this.#gather(slot, reader.raw(reader.u32()), content);
+    if (content !== CONTENT.same) this.#target.installPart(slot, reader.raw(reader.u32()));
     this.hasNearlyAll = content !== CONTENT.part;
     if (content === CONTENT.same || content === CONTENT.lastPart)
       this.#target.onSlotInstalled(slot, reader.varint(), reader.bytes());
-  }
-
-  #gather(slot: number, part: Buffer, content: number): void {
-    if (this.#buffered?.slot !== slot) this.#buffered = { slot, parts: [], sizeBytes: 0 };
-    const buffered = this.#buffered;
-    buffered.parts.push(part);
-    buffered.sizeBytes += part.length;
-    const isSmall = this.#target.keepsOldContent && buffered.sizeBytes <= LIMITS.maxBufferedSlotBytes;
-    if (content === CONTENT.part && isSmall) return;
-    for (const one of buffered.parts) this.#target.installPart(slot, one);
-    buffered.parts = [];
-    if (content === CONTENT.lastPart) this.#buffered = undefined;
   }
 
   /** Sends an acknowledgement. For backpressure, it does not advance while the local disk is behind. */

@@ -1,10 +1,20 @@
 /**
- * The messages of a snapshot: a member replaces its state by a newer one. The leader sends the snapshot metadata , the
+ * The messages of a snapshot: a member replaces its state by a newer one. The leader sends the snapshot metadata, the
  * member fetches the slots from any members (`slot-fetcher.ts`), and then the leader confirms that the log can continue.
  */
+
 import { buffer, type Codec, mapped, record, u8, variants, varint } from '../../../base/encoding/codec.js';
+import { MESSAGE, type MessageKind } from '../../../peers/frame.js';
 import { decodeConfiguration, encodeConfiguration } from '../../../protocol/configuration-codec.js';
 import type { Configuration } from '../../../protocol/log-core.js';
+
+/** The kinds of messages that `Replica.receiveSnapshot` handles. */
+export const SNAPSHOT_KINDS: ReadonlySet<MessageKind> = new Set([
+  MESSAGE.snapshot,
+  MESSAGE.snapshotAcknowledgement,
+  MESSAGE.snapshotRequest,
+  MESSAGE.logReply,
+]);
 
 /** The state of the group as of one entry, without its slots. */
 export interface SnapshotMetadata {
@@ -57,14 +67,17 @@ export const PHASE = {
   durable: 2,
 } as const;
 
-/** A member's progress report to the leader. */
-export interface SnapshotAcknowledgement {
-  readonly snapshotId: number;
-  readonly phase: number;
+export interface SnapshotProgress {
   /** The newest entry that any slot reflects, when all are fetched. */
   readonly reflectsIndex: number;
   /** Number of slots that no member could send. */
   readonly lackedSlots: number;
+}
+
+/** A member's progress report to the leader. */
+export interface SnapshotAcknowledgement extends SnapshotProgress {
+  readonly snapshotId: number;
+  readonly phase: number;
 }
 
 export const SNAPSHOT_ACKNOWLEDGEMENT: Codec<SnapshotAcknowledgement> = record({

@@ -8,7 +8,7 @@
 import { encode } from '../../../base/encoding/codec.js';
 import { LIMITS } from '../../../base/limits.js';
 import { MESSAGE } from '../../../peers/frame.js';
-import type { LogCore, NodeId } from '../../../protocol/log-core.js';
+import type { NodeId } from '../../../protocol/log-core.js';
 import type { ReplicaHost } from '../replica/replica-host.js';
 import { OutboxMark } from './outbox-mark.js';
 import {
@@ -28,7 +28,6 @@ const UNHEARD_MS = 2000;
 export interface SendingReplica {
   readonly logNumber: number;
   readonly host: ReplicaHost;
-  readonly core: Pick<LogCore, 'configurationAt'>;
   /** Returns whether the log up to this index is safe from a power failure. */
   isSettled(index: number): boolean;
   /**

@@ -67,8 +67,8 @@ describe('a follower that is behind the log', () => {
     expect(world.failures).toEqual([]);
   });
 
-  test('gets only the records of slots that differ, and keeps what it has got when the leader goes half-way', () => {
-    const world = new ReplicaWorld({ seed: 'differing' });
+  test('at level 2 gets only the records of slots that differ, and keeps what it has got when the leader goes half-way', () => {
+    const world = new ReplicaWorld({ seed: 'differing', level: 2 });
     const value = 'v'.repeat(VALUE_BYTES);
     for (let i = 0; i < 60; i++) world.run('SET', `old-${i}`, value);
     const follower = laggard(world, 40);
@@ -124,7 +124,7 @@ describe('a follower that is behind the log', () => {
     follower.crash();
     follower.start();
     expect(follower.replica.appliedIndex).toBeGreaterThanOrEqual(durableIndex);
-    expect(follower.replica.stateMissing).toBe(false);
+    expect(follower.replica.state.hasCopy).toBe(true);
     world.agree();
   });
 
@@ -269,8 +269,8 @@ describe('a follower that is behind the log', () => {
     world.agree();
   });
 
-  test('knows after a crash half-way that its state is of no use, and gets it again', () => {
-    const world = new ReplicaWorld({ seed: 'half-way', checkpointIntervalMs: 100 });
+  test('at level 2 knows after a crash half-way that its state is of no use, and gets it again', () => {
+    const world = new ReplicaWorld({ seed: 'half-way', level: 2, checkpointIntervalMs: 100 });
     const follower = laggard(world);
     let chunks = 0;
     world.filter = (message) => !isChunk(message) || ++chunks < 4;
@@ -368,7 +368,7 @@ describe('a receiver', () => {
     follower.crash();
     follower.start();
     world.agree();
-    follower.replica.receiveSnapshot(leader.id, head!);
+    follower.replica.receiveSnapshot(leader.id, MESSAGE.snapshot, head!);
     expect(follower.replica.stateMissing).toBe(false);
   });
 
@@ -386,7 +386,7 @@ describe('a receiver', () => {
     expect(follower.life.log.group(1).firstIndex()).toBeGreaterThan(2);
     const { term } = leader.replica;
     for (const body of oldSnapshot(term, leader.replica.machine.encodeMetadata()))
-      follower.replica.receiveSnapshot(leader.id, body);
+      follower.replica.receiveSnapshot(leader.id, MESSAGE.snapshot, body);
     // The checkpoint that would make it durable, and no later one.
     const { commits } = follower;
     world.until('a checkpoint is durable', () => follower.commits > commits);
