@@ -8,12 +8,12 @@
 import { type Codec, decode, encode, record, rest, varint } from '../../base/encoding/codec.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { deriveRequestIdBase } from '../../base/request-ids.js';
 import type { KnownMap } from '../../cluster/known-map.js';
 import type { Clock } from '../../env/env.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { Membership } from '../../peers/membership.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
+import { PeerPolls } from '../../peers/peer-polls.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { ConditionWaiter } from '../../replication/condition-waiter.js';
 import type { Driver } from '../../replication/driver.js';
@@ -44,45 +44,32 @@ export class Reports implements MessageReceiver {
   /** Writers for requests with exactly this text. They take precedence over `write`. */
   readonly writers = new Map<string, () => string>();
   readonly #host: ReportsHost;
-  /** The responses to each pending request, by node. */
-  readonly #open = new Map<number, Map<NodeId, string>>();
-  #lastId: number;
+  readonly #polls: PeerPolls<string>;
 
   constructor(host: ReportsHost) {
     this.#host = host;
-    this.#lastId = deriveRequestIdBase(host.peers.boot);
+    this.#polls = new PeerPolls(host, RETRY_MS);
   }
 
   /** Queries all other reachable nodes. Resolves to the responses that arrive in time. Rejects with OVERLOADED. */
   async queryAll(about: string): Promise<ReadonlyMap<NodeId, string>> {
-    const { clock, self, known, membership, conditions } = this.#host;
-    if (this.#open.size >= LIMITS.maxReportRequests)
+    const { self, known, membership } = this.#host;
+    if (this.#polls.size >= LIMITS.maxReportRequests)
       throw new QuoinError('OVERLOADED', 'too many requests wait for the reports of other nodes');
-    const id = ++this.#lastId;
     const responses = new Map<NodeId, string>();
-    const request = encode(message, { id, json: Buffer.from(about) });
+    const json = Buffer.from(about);
     const nodes = (known.current?.nodes ?? []).map((node) => node.id).filter((node) => node !== self);
-    let nextRequestMs = clock.monotonicMs();
-    const isOver = (): boolean => {
-      const silent = nodes.filter((node) => !responses.has(node) && membership.reachable(node));
-      if (silent.length > 0 && clock.monotonicMs() >= nextRequestMs) {
-        nextRequestMs = clock.monotonicMs() + RETRY_MS;
-        for (const node of silent) this.#send(node, MESSAGE.reportRequest, request);
-      }
-      return silent.length === 0;
-    };
-    this.#open.set(id, responses);
-    try {
-      await conditions.until(isOver, RESPONSE_TIMEOUT_MS);
-      return responses;
-    } finally {
-      this.#open.delete(id);
-    }
+    await this.#polls.run(RESPONSE_TIMEOUT_MS, {
+      responses,
+      listRecipients: () => nodes.filter((node) => !responses.has(node) && membership.reachable(node)),
+      send: (node, id) => this.#send(node, MESSAGE.reportRequest, encode(message, { id, json })),
+    });
+    return responses;
   }
 
   receive(from: NodeId, kind: MessageKind, _group: number, body: Buffer): void {
     const { id, json } = decode(message, body);
-    if (kind === MESSAGE.reportReply) this.#open.get(id)?.set(from, json.toString());
+    if (kind === MESSAGE.reportReply) this.#polls.receive(id, from, json.toString());
     else {
       const about = json.toString();
       const report = this.writers.get(about)?.() ?? this.write?.(about);

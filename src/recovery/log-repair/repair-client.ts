@@ -2,16 +2,15 @@
  * Communicates with other nodes on behalf of a node whose log has lost records. It asks them for their records, and gives them
  * its own, because they may have lost some too. It does not take part in anything else, and sends no vote and no acknowledgement.
  */
-import { DecodeError } from '../../base/encoding/bytes.js';
 import { decode, encode } from '../../base/encoding/codec.js';
 import { LIMITS } from '../../base/limits.js';
-import { deriveRequestIdBase } from '../../base/request-ids.js';
 import type { ClusterMap, NodeDescription } from '../../cluster/map.js';
 import { encodeMap } from '../../cluster/map-codec.js';
 import type { Env, Timer } from '../../env/env.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { Hello } from '../../peers/hello.js';
 import { PeerHub } from '../../peers/peer-hub.js';
+import { createProcessIds, PeerRequests } from '../../peers/peer-requests.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { TermSpan } from '../../protocol/raft/log-summary.js';
 import {
@@ -42,7 +41,8 @@ export interface RepairClientOptions {
 
 interface PendingRequest {
   readonly node: NodeId;
-  readonly timer: Timer;
+  readonly group: number;
+  readonly span: TermSpan | undefined;
   readonly respond: (given: LogReply | undefined) => void;
 }
 
@@ -51,8 +51,7 @@ export class RepairClient {
   readonly #hub: PeerHub;
   /** The encoded map. */
   readonly #mapText: string;
-  readonly #requests = new Map<number, PendingRequest>();
-  #nextId: number;
+  readonly #requests: PeerRequests<PendingRequest>;
   #ticking: Timer | undefined;
 
   constructor(options: RepairClientOptions) {
@@ -70,7 +69,17 @@ export class RepairClient {
       onPeerUp: () => {},
       onPeerDead: () => {},
     });
-    this.#nextId = deriveRequestIdBase(this.#hub.boot);
+    this.#requests = new PeerRequests({
+      clock: env.clock,
+      timers: env.clock,
+      nextId: createProcessIds(this.#hub.boot),
+      send: (id, { node, group, span }) => {
+        this.#send(node, MESSAGE.logRequest, group, encode(logRequest, { id, span }));
+        // A request that was not sent waits for its deadline too, which paces the caller's retries.
+        return true;
+      },
+      onFailure: ({ respond }) => respond(undefined),
+    });
   }
 
   async open(address: string): Promise<void> {
@@ -83,16 +92,8 @@ export class RepairClient {
 
   /** Requests a summary of a group's log (`RaftLogSummary`), or entries, from one node. Resolves to undefined when it does not respond. */
   request(node: NodeId, group: number, span?: TermSpan): Promise<LogReply | undefined> {
-    const id = this.#nextId++;
-    return new Promise((resolve) => {
-      const respond = (given: LogReply | undefined): void => {
-        this.#requests.get(id)?.timer.cancel();
-        this.#requests.delete(id);
-        resolve(given);
-      };
-      const timer = this.#options.env.clock.setTimer(RESPONSE_TIMEOUT_MS, () => respond(undefined));
-      this.#requests.set(id, { node, timer, respond });
-      this.#send(node, MESSAGE.logRequest, group, encode(logRequest, { id, span }));
+    return new Promise((respond) => {
+      this.#requests.start({ node, group, span, respond }, RESPONSE_TIMEOUT_MS, node);
     });
   }
 
@@ -102,7 +103,7 @@ export class RepairClient {
 
   async close(): Promise<void> {
     this.#ticking?.cancel();
-    for (const { respond } of [...this.#requests.values()]) respond(undefined);
+    this.#requests.stop();
     await this.#hub.close();
   }
 
@@ -125,10 +126,7 @@ export class RepairClient {
     }
     if (kind !== MESSAGE.logReply) return;
     const given = decode(logReply, body);
-    const request = this.#requests.get(given.id);
-    if (request === undefined) return;
-    if (request.node !== from) throw new DecodeError('another node was asked');
-    request.respond(given);
+    this.#requests.take(given.id, from)?.respond(given);
   }
 
   #hello(wantsResponse: boolean): Hello {

@@ -18,6 +18,7 @@ import { encodeInParts, readReply, writeReply } from '../../keyspace/reply-codec
 import { ANSWER_TOO_LARGE, isLongerThan } from '../../keyspace/reply-parts.js';
 import { MESSAGE } from '../../peers/frame.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
+import { countIdsFrom, PeerRequests } from '../../peers/peer-requests.js';
 import type { NodeId } from '../../protocol/log-core.js';
 
 export interface RemoteQuery {
@@ -31,7 +32,7 @@ export interface RemoteQuery {
 interface PendingQuery {
   readonly to: NodeId;
   readonly remoteQuery: RemoteQuery;
-  readonly deadlineMs: number;
+  readonly group: number;
 }
 
 /** The wire format of a query. The response consists of its id and a reply (`reply-codec.ts`). */
@@ -68,35 +69,37 @@ export interface RemoteQueriesHost {
 
 export class RemoteQueries {
   readonly #host: RemoteQueriesHost;
-  readonly #inFlight = new Map<number, PendingQuery>();
-  /** Starts at a random number, so that a reply to an earlier process of this node cannot be mistaken for one to this process. */
-  #nextId: number;
+  readonly #requests: PeerRequests<PendingQuery>;
 
   constructor(host: RemoteQueriesHost) {
     this.#host = host;
-    this.#nextId = host.env.random.integer(2 ** 32);
+    this.#requests = new PeerRequests({
+      clock: host.env.clock,
+      nextId: countIdsFrom(host.env.random.integer(2 ** 32)),
+      send: (id, pending) => this.#write(id, pending),
+      onFailure: ({ remoteQuery }, failure) =>
+        remoteQuery.onReply(
+          failure === 'stopped' ? ErrorReply.of('SHUTTING_DOWN', 'the node is stopping') : undefined,
+        ),
+    });
   }
 
   send(to: NodeId, group: number, remoteQuery: RemoteQuery): void {
-    if (this.#inFlight.size >= LIMITS.maxInflightRequestsPerGroup) {
+    if (this.#requests.size >= LIMITS.maxInflightRequestsPerGroup) {
       remoteQuery.onReply(ErrorReply.of('OVERLOADED', 'too many requests are in progress'));
       return;
     }
+    this.#requests.start({ to, group, remoteQuery }, this.#host.timeoutMs, to);
+  }
+
+  #write(id: number, { to, group, remoteQuery }: PendingQuery): boolean {
     const writer = this.#host.peers.beginMessage(to, MESSAGE.query, group);
-    if (writer === undefined) {
-      remoteQuery.onReply(undefined);
-      return;
-    }
-    const id = this.#nextId++;
+    if (writer === undefined) return false;
     const { bucketId, definition, args } = remoteQuery;
     query.write(writer, { id, bucketId, commandId: definition.id, args });
-    if (!this.#host.peers.endMessage(to)) {
-      remoteQuery.onReply(undefined);
-      return;
-    }
-    const deadlineMs = this.#host.env.clock.monotonicMs() + this.#host.timeoutMs;
-    this.#inFlight.set(id, { to, remoteQuery, deadlineMs });
+    if (!this.#host.peers.endMessage(to)) return false;
     this.#host.scheduleFlush();
+    return true;
   }
 
   /** Handles a peer's query. */
@@ -142,37 +145,23 @@ export class RemoteQueries {
   receiveReply(from: NodeId, body: Buffer): void {
     const reader = new ByteReader(body);
     const id = reader.varint();
-    const inFlight = this.#inFlight.get(id);
-    if (inFlight === undefined || inFlight.to !== from) return;
+    if (this.#requests.find(id, from) === undefined) return;
     const reply = readReply(reader);
     reader.end();
-    this.#inFlight.delete(id);
-    inFlight.remoteQuery.onReply(reply);
+    this.#requests.take(id)?.remoteQuery.onReply(reply);
   }
 
   /** Called when queries to this peer may be lost. */
   peerReset(peer: NodeId): void {
-    for (const [id, { to, remoteQuery }] of this.#inFlight) {
-      if (to !== peer) continue;
-      this.#inFlight.delete(id);
-      remoteQuery.onReply(undefined);
-    }
+    this.#requests.peerReset(peer);
   }
 
   tick(nowMs: number): void {
-    for (const [id, { remoteQuery, deadlineMs }] of this.#inFlight) {
-      // Queries are in the order in which they were sent, and all have the same timeout.
-      if (deadlineMs > nowMs) break;
-      this.#inFlight.delete(id);
-      remoteQuery.onReply(undefined);
-    }
+    this.#requests.tick(nowMs);
   }
 
   /** Fails all queries in flight. No new ones may follow. */
   stop(): void {
-    const inFlight = [...this.#inFlight.values()];
-    this.#inFlight.clear();
-    for (const { remoteQuery } of inFlight)
-      remoteQuery.onReply(ErrorReply.of('SHUTTING_DOWN', 'the node is stopping'));
+    this.#requests.stop();
   }
 }

@@ -9,69 +9,84 @@
 import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
 import { asError, QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { Timer } from '../../env/env.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
+import { countIdsFrom, PeerRequests, type RequestFailure } from '../../peers/peer-requests.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { BackupSource } from './source.js';
 import type { BackupCall, BackupParts } from './types.js';
 
 interface PendingCall {
   readonly to: NodeId;
-  readonly settle: (response: Buffer | Error) => void;
-  readonly timer: Timer;
+  readonly request: BackupCall;
+  readonly timeoutMs: number;
+  resolve(response: Buffer): void;
+  reject(error: Error): void;
+}
+
+function toError({ to, timeoutMs }: PendingCall, failure: RequestFailure): QuoinError {
+  switch (failure) {
+    case 'unsent':
+      return new QuoinError('UNREACHABLE', `node ${to} cannot be reached`);
+    case 'timeout':
+      return new QuoinError('UNREACHABLE', `node ${to} did not answer within ${timeoutMs} ms`);
+    case 'reset':
+      return new QuoinError('UNREACHABLE', `the link to node ${to} has ended`);
+    case 'stopped':
+      return new QuoinError('SHUTTING_DOWN', 'the node is stopping');
+  }
 }
 
 export class BackupCalls {
   readonly #parts: Pick<BackupParts, 'env' | 'self' | 'peers' | 'driver'>;
   /** Serves the requests of other nodes, and those of this node itself. */
   readonly #source: BackupSource;
-  readonly #pending = new Map<number, PendingCall>();
-  /** Starts at a random number, so that a response to an earlier process of this node cannot be mistaken for one to this process. */
-  #nextId: number;
+  readonly #requests: PeerRequests<PendingCall>;
 
   constructor(parts: Pick<BackupParts, 'env' | 'self' | 'peers' | 'driver'>, source: BackupSource) {
     this.#parts = parts;
     this.#source = source;
-    this.#nextId = parts.env.random.integer(2 ** 32);
+    const { clock, random } = parts.env;
+    this.#requests = new PeerRequests({
+      clock,
+      timers: clock,
+      nextId: countIdsFrom(random.integer(2 ** 32)),
+      send: (id, call) => this.#send(id, call),
+      onFailure: (call, failure) => call.reject(toError(call, failure)),
+    });
   }
 
   send(to: NodeId, request: BackupCall, timeoutMs: number): Promise<Buffer> {
-    const { env, self, peers } = this.#parts;
     return new Promise((resolve, reject) => {
-      const id = this.#nextId++;
-      const settle = (response: Buffer | Error): void => {
-        const pending = this.#pending.get(id);
-        if (pending === undefined) return;
-        pending.timer.cancel();
-        this.#pending.delete(id);
-        if (response instanceof Error) reject(response);
-        else resolve(response);
-      };
-      const timer = env.clock.setTimer(timeoutMs, () =>
-        settle(new QuoinError('UNREACHABLE', `node ${to} did not answer within ${timeoutMs} ms`)),
-      );
-      this.#pending.set(id, { to, settle, timer });
-      if (to === self) {
-        this.#source.handle(self, request).then(settle, (error: unknown) => settle(asError(error)));
-        return;
-      }
-      const writer = new ByteWriter(256);
-      writer.varint(id);
-      writer.raw(Buffer.from(JSON.stringify(request), 'utf8'));
-      if (peers.sendMessage(to, MESSAGE.backup, 0, writer.take())) this.#parts.driver.schedule();
-      else settle(new QuoinError('UNREACHABLE', `node ${to} cannot be reached`));
+      this.#requests.start({ to, request, timeoutMs, resolve, reject }, timeoutMs, to);
     });
+  }
+
+  #send(id: number, { to, request }: PendingCall): boolean {
+    const { self, peers, driver } = this.#parts;
+    if (to === self) {
+      this.#source.handle(self, request).then(
+        (response) => this.#requests.take(id)?.resolve(response),
+        (error: unknown) => this.#requests.take(id)?.reject(asError(error)),
+      );
+      return true;
+    }
+    const writer = new ByteWriter(256);
+    writer.varint(id);
+    writer.raw(Buffer.from(JSON.stringify(request), 'utf8'));
+    const isSent = peers.sendMessage(to, MESSAGE.backup, 0, writer.take());
+    if (isSent) driver.schedule();
+    return isSent;
   }
 
   receive(from: NodeId, kind: MessageKind, body: Buffer): void {
     const reader = new ByteReader(body);
     const id = reader.varint();
     if (kind === MESSAGE.backupReply) {
-      const pending = this.#pending.get(id);
-      if (pending?.to !== from) return;
       const isSuccess = reader.u8() === 1;
       const response = reader.raw(reader.remainingBytes);
-      pending.settle(isSuccess ? response : new QuoinError('BACKUP_FAILED', response.toString('utf8')));
+      const call = this.#requests.take(id, from);
+      if (isSuccess) call?.resolve(response);
+      else call?.reject(new QuoinError('BACKUP_FAILED', response.toString('utf8')));
       return;
     }
     const request = JSON.parse(reader.raw(reader.remainingBytes).toString('utf8')) as BackupCall;
@@ -97,13 +112,11 @@ export class BackupCalls {
 
   /** Fails the pending requests to this peer, because they may have been lost. */
   peerReset(peer: NodeId): void {
-    for (const { to, settle } of [...this.#pending.values()])
-      if (to === peer) settle(new QuoinError('UNREACHABLE', `the link to node ${peer} has ended`));
+    this.#requests.peerReset(peer);
   }
 
   /** Fails everything in flight. */
   stop(): void {
-    for (const { settle } of [...this.#pending.values()])
-      settle(new QuoinError('SHUTTING_DOWN', 'the node is stopping'));
+    this.#requests.stop();
   }
 }

@@ -4,12 +4,12 @@
  */
 import { type Codec, decode, encode, f64, record, text, varint } from '../../base/encoding/codec.js';
 import type { Release } from '../../base/levels.js';
-import { deriveRequestIdBase } from '../../base/request-ids.js';
 import type { KnownMap } from '../../cluster/known-map.js';
 import type { NodeDescription } from '../../cluster/map.js';
 import type { Clock } from '../../env/env.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
+import { PeerPolls } from '../../peers/peer-polls.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { ConditionWaiter } from '../../replication/condition-waiter.js';
 import type { Driver } from '../../replication/driver.js';
@@ -51,15 +51,13 @@ export class PeerReleases implements MessageReceiver {
   readonly #parts: PeerReleasesParts;
   readonly #own: { readonly report: ReleaseReport };
   readonly #heard = new Map<NodeId, Release>();
-  /** The responses to the latest request. */
-  #responses = new Map<NodeId, ReleaseReport>();
-  #lastId: number;
+  readonly #polls: PeerPolls<ReleaseReport>;
   #pendingQuery: Promise<ReadonlyMap<NodeId, ReleaseReport>> | undefined;
 
   constructor(parts: PeerReleasesParts, own: { readonly report: ReleaseReport }) {
     this.#parts = parts;
     this.#own = own;
-    this.#lastId = deriveRequestIdBase(parts.peers.boot);
+    this.#polls = new PeerPolls(parts, RETRY_MS);
   }
 
   /** Returns the release that a node last reported, or undefined if it has not been heard from since this node started. */
@@ -80,19 +78,14 @@ export class PeerReleases implements MessageReceiver {
   }
 
   async #query(): Promise<ReadonlyMap<NodeId, ReleaseReport>> {
-    const { clock, self, known, conditions } = this.#parts;
+    const { self, known } = this.#parts;
     const responses = new Map([[self, this.#own.report]]);
-    this.#responses = responses;
-    const request = encode(REQUEST, { id: ++this.#lastId });
-    let nextPollMs = clock.monotonicMs();
-    await conditions.until(() => {
-      const silent = known.current?.nodes.filter(({ id }) => !responses.has(id)) ?? [];
-      if (clock.monotonicMs() >= nextPollMs) {
-        nextPollMs = clock.monotonicMs() + RETRY_MS;
-        for (const { id } of silent) this.#send(id, MESSAGE.releaseRequest, request);
-      }
-      return silent.length === 0;
-    }, RESPONSE_TIMEOUT_MS);
+    await this.#polls.run(RESPONSE_TIMEOUT_MS, {
+      responses,
+      listRecipients: () =>
+        (known.current?.nodes ?? []).map(({ id }) => id).filter((node) => !responses.has(node)),
+      send: (node, id) => this.#send(node, MESSAGE.releaseRequest, encode(REQUEST, { id })),
+    });
     return responses;
   }
 
@@ -107,7 +100,7 @@ export class PeerReleases implements MessageReceiver {
     }
     const { id, ...report } = decode(RESPONSE, body);
     this.#heard.set(from, report);
-    if (id === this.#lastId) this.#responses.set(from, report);
+    this.#polls.receive(id, from, report);
   }
 
   #send(to: NodeId, kind: MessageKind, body: Buffer): void {

@@ -12,14 +12,13 @@
  * - the number of pending requests is bounded, and so are the messages queued for a slow node.
  */
 import { decode, encode } from '../../base/encoding/codec.js';
-import { QuoinError } from '../../base/errors.js';
+import { invariant, QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { deriveRequestIdBase } from '../../base/request-ids.js';
-import type { Timer } from '../../env/env.js';
 import { getReplication } from '../../keyspace/replication-kinds/index.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { Membership } from '../../peers/membership.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
+import { createProcessIds, PeerRequests } from '../../peers/peer-requests.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { ClusterTime } from '../../protocol/time/cluster-time.js';
 import type { Driver } from '../../replication/driver.js';
@@ -46,7 +45,8 @@ export interface ChannelsHost extends KeyspaceEventsHost {
 
 /** A request that still awaits responses from other nodes. */
 interface PendingRequest {
-  readonly deadlineMs: number;
+  /** The request until it is sent. Its payload is not kept while the responses are awaited. */
+  unsent: ChannelRequest | undefined;
   readonly silent: Set<NodeId>;
   readonly responses: ChannelResponse[];
   readonly resolve: (responses: readonly ChannelResponse[]) => void;
@@ -60,18 +60,24 @@ export class Channels implements MessageReceiver {
   /** Messages must pass this barrier, as must the results of blocked commands and watches. */
   readonly mapBarrier: MapBarrier;
   readonly #host: ChannelsHost;
-  /** Pending requests by id, oldest first. */
-  readonly #open = new Map<number, PendingRequest>();
-  #lastId: number;
+  readonly #requests: PeerRequests<PendingRequest>;
   /** Bytes of the messages that wait at the barrier. */
   #heldBytes = 0;
-  #deadline: Timer | undefined;
   /** Nodes that have missed a response deadline and have sent nothing since. */
   readonly #late = new Set<NodeId>();
 
   constructor(host: ChannelsHost) {
     this.#host = host;
-    this.#lastId = deriveRequestIdBase(host.peers.boot);
+    this.#requests = new PeerRequests({
+      clock: host.clock,
+      timers: host.clock,
+      nextId: createProcessIds(host.peers.boot),
+      send: (id, pending) => this.#sendToAll(id, pending),
+      onFailure: ({ silent, responses, resolve }, failure) => {
+        if (failure === 'timeout') for (const node of silent) this.#late.add(node);
+        resolve(responses);
+      },
+    });
     this.mapBarrier = new MapBarrier(host);
     this.events = new KeyspaceEvents(host, this.subscriptions, this.mapBarrier);
   }
@@ -175,15 +181,14 @@ export class Channels implements MessageReceiver {
 
   /** Stops waiting for responses from a node whose link has closed. */
   peerDown(node: NodeId): void {
-    for (const [id, request] of this.#open) this.#settle(id, request, node);
+    this.#requests.fail('reset', ({ silent }) => silent.delete(node) && silent.size === 0);
   }
 
   /** Completes all pending requests with the responses received so far. */
   stop(): void {
     this.events.stop();
     this.mapBarrier.abandon();
-    this.#deadline?.cancel();
-    for (const [id, request] of this.#open) this.#close(id, request);
+    this.#requests.stop();
   }
 
   #buildResponse(
@@ -203,29 +208,30 @@ export class Channels implements MessageReceiver {
 
   /** Sends the request to all other nodes before it returns. Resolves to the responses that arrive in time. Throws OVERLOADED. */
   #broadcast(request: ChannelRequest): Promise<readonly ChannelResponse[]> {
-    const { self, known, membership, clock, driver } = this.#host;
+    const { self, known, membership } = this.#host;
     const others = (known.current?.nodes ?? []).filter(({ id }) => id !== self && membership.reachable(id));
     if (others.length === 0) return Promise.resolve([]);
-    if (this.#open.size >= LIMITS.maxChannelRequests)
+    if (this.#requests.size >= LIMITS.maxChannelRequests)
       throw new QuoinError(
         'OVERLOADED',
         'too many channel messages are waiting for responses from other nodes',
       );
-    const id = ++this.#lastId;
-    const body = encode(numberedRequest, { id, request });
-    const recipients = others.filter((node) => this.#send(node.id, MESSAGE.channelRequest, body));
-    driver.schedule();
-    const silent = new Set(recipients.map((node) => node.id).filter((node) => !this.#late.has(node)));
-    if (silent.size === 0) return Promise.resolve([]);
+    const silent = new Set(others.map(({ id }) => id));
     return new Promise((resolve) => {
-      this.#open.set(id, {
-        deadlineMs: clock.monotonicMs() + RESPONSE_TIMEOUT_MS,
-        silent,
-        responses: [],
-        resolve,
-      });
-      this.#deadline ??= clock.setTimer(RESPONSE_TIMEOUT_MS, () => this.#endLate());
+      this.#requests.start({ unsent: request, silent, responses: [], resolve }, RESPONSE_TIMEOUT_MS);
     });
+  }
+
+  /** Returns whether any response is awaited. */
+  #sendToAll(id: number, pending: PendingRequest): boolean {
+    const { unsent: request, silent } = pending;
+    invariant(request !== undefined, 'a channel message is sent at most once');
+    pending.unsent = undefined;
+    const body = encode(numberedRequest, { id, request });
+    for (const node of silent)
+      if (!this.#send(node, MESSAGE.channelRequest, body) || this.#late.has(node)) silent.delete(node);
+    this.#host.driver.schedule();
+    return silent.size > 0;
   }
 
   /** Returns false if the message cannot be sent, or too much is already queued for the node. */
@@ -237,32 +243,9 @@ export class Channels implements MessageReceiver {
   }
 
   #take(from: NodeId, response: ChannelResponse): void {
-    const request = this.#open.get(response.id);
-    if (request?.silent.has(from) !== true) return;
+    const request = this.#requests.find(response.id);
+    if (request?.silent.delete(from) !== true) return;
     request.responses.push(response);
-    this.#settle(response.id, request, from);
-  }
-
-  /** Stops waiting for a node that has responded, or never will. */
-  #settle(id: number, request: PendingRequest, node: NodeId): void {
-    if (request.silent.delete(node) && request.silent.size === 0) this.#close(id, request);
-  }
-
-  #close(id: number, { responses, resolve }: PendingRequest): void {
-    this.#open.delete(id);
-    resolve(responses);
-  }
-
-  #endLate(): void {
-    this.#deadline = undefined;
-    const nowMs = this.#host.clock.monotonicMs();
-    for (const [id, request] of this.#open) {
-      if (request.deadlineMs > nowMs) {
-        this.#deadline = this.#host.clock.setTimer(request.deadlineMs - nowMs, () => this.#endLate());
-        return;
-      }
-      for (const node of request.silent) this.#late.add(node);
-      this.#close(id, request);
-    }
+    if (request.silent.size === 0) this.#requests.take(response.id)?.resolve(request.responses);
   }
 }

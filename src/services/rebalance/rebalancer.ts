@@ -13,6 +13,7 @@ import type { Clock } from '../../env/env.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { Membership } from '../../peers/membership.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
+import { PeerPolls } from '../../peers/peer-polls.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { ConditionWaiter } from '../../replication/condition-waiter.js';
 import type { Driver } from '../../replication/driver.js';
@@ -57,13 +58,11 @@ export interface RebalancerHost {
 }
 
 interface ReportCollection {
-  readonly request: number;
   /** Reports by node. */
   readonly reports: Map<NodeId, SlotReport>;
   /** The groups that own slots. */
   readonly groups: readonly number[];
   readonly nodes: readonly NodeId[];
-  nextRequestMs: number;
 }
 
 /** Returns the groups whose leader has not responded. */
@@ -84,14 +83,14 @@ export class Rebalancer implements MessageReceiver {
   readonly messageKinds: readonly MessageKind[] = [MESSAGE.slotReportRequest, MESSAGE.slotReport];
   readonly #host: RebalancerHost;
   readonly #meter = new ProgressMeter();
-  readonly #collections = new Map<number, ReportCollection>();
+  readonly #polls: PeerPolls<SlotReport>;
   /** The last known leader of each log. */
   readonly #leaders = new Map<number, NodeId>();
-  #requests = 0;
   #map: ClusterMap | undefined;
 
   constructor(host: RebalancerHost) {
     this.#host = host;
+    this.#polls = new PeerPolls(host, RETRY_MS);
     host.leaders.onChange((logNumber, leader) => this.#followLeader(logNumber, leader));
   }
 
@@ -150,20 +149,19 @@ export class Rebalancer implements MessageReceiver {
     timeoutMs: number,
   ): Promise<ReportCollection> {
     const collection: ReportCollection = {
-      request: ++this.#requests,
       reports: new Map(),
       groups: [...new Set(map.slotOwners)],
       nodes: map.nodes.map(({ id }) => id),
-      nextRequestMs: 0,
     };
-    this.#collections.set(collection.request, collection);
-    try {
-      this.#sendRequests(collection, this.#host.clock.monotonicMs());
-      await this.#host.conditions.until(() => isComplete(collection), timeoutMs);
-      return collection;
-    } finally {
-      this.#collections.delete(collection.request);
-    }
+    await this.#polls.run(timeoutMs, {
+      responses: collection.reports,
+      // Another node may be the leader by now.
+      listRecipients: () =>
+        hasAllLeaders(collection) ? this.#findSilentNodes(collection) : collection.nodes,
+      send: (node, id) => this.#requestReport(node, id),
+      isComplete: () => isComplete(collection),
+    });
+    return collection;
   }
 
   /** Returns the nodes that are reachable but have not responded. */
@@ -171,20 +169,11 @@ export class Rebalancer implements MessageReceiver {
     return nodes.filter((node) => !reports.has(node) && this.#host.membership.reachable(node));
   }
 
-  #sendRequests(collection: ReportCollection, nowMs: number): void {
-    collection.nextRequestMs = nowMs + RETRY_MS;
-    const { peers, self } = this.#host;
-    // Another node may be the leader by now.
-    const recipients =
-      findLeaderlessGroups(collection).length > 0 ? collection.nodes : this.#findSilentNodes(collection);
-    for (const node of recipients) {
-      if (node === self) {
-        this.#take(self, this.#measure(collection.request));
-        continue;
-      }
-      peers.sendMessage(node, MESSAGE.slotReportRequest, 0, encode(varint, collection.request));
-    }
-    this.#host.driver.schedule();
+  #requestReport(node: NodeId, id: number): void {
+    const { peers, self, driver } = this.#host;
+    if (node === self) this.#take(self, this.#measure(id));
+    else peers.sendMessage(node, MESSAGE.slotReportRequest, 0, encode(varint, id));
+    driver.schedule();
   }
 
   #measure(request: number): SlotReport {
@@ -211,7 +200,7 @@ export class Rebalancer implements MessageReceiver {
   }
 
   #take(from: NodeId, report: SlotReport): void {
-    this.#collections.get(report.request)?.reports.set(from, report);
+    this.#polls.receive(report.request, from, report);
   }
 
   receive(from: NodeId, kind: MessageKind, _group: number, body: Buffer): void {
@@ -244,8 +233,6 @@ export class Rebalancer implements MessageReceiver {
 
   tick(nowMs: number): void {
     this.#host.loads.tick(nowMs);
-    for (const collection of this.#collections.values())
-      if (nowMs >= collection.nextRequestMs) this.#sendRequests(collection, nowMs);
     const map = this.#host.known.current;
     if (map === undefined || map === this.#map) return;
     const before = this.#map?.slotOwners;

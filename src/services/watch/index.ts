@@ -6,7 +6,6 @@ import { decode, encode } from '../../base/encoding/codec.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { NodeLevel } from '../../base/node-level.js';
-import { deriveRequestIdBase } from '../../base/request-ids.js';
 import { keyHashToSlot } from '../../base/slots.js';
 import type { KnownMap } from '../../cluster/known-map.js';
 import type { Clock } from '../../env/env.js';
@@ -14,6 +13,7 @@ import { getReplication } from '../../keyspace/replication-kinds/index.js';
 import type { BucketDescription } from '../../keyspace/types.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
+import { createProcessIds, PeerRequests } from '../../peers/peer-requests.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { Driver, IterationParticipant } from '../../replication/driver.js';
 import type { ReplicatedLogs } from '../../replication/log/replicated-logs.js';
@@ -50,7 +50,7 @@ export interface WatchesHost {
 
 interface PendingRequest {
   readonly onResponse: (response: FeedResponse) => void;
-  readonly untilMs: number;
+  readonly send: (number: number) => boolean;
 }
 
 /** Throws NOT_SUPPORTED for an eventual bucket. */
@@ -148,13 +148,19 @@ export class Watches implements MessageReceiver, IterationParticipant {
   readonly #source: FeedSource;
   /** By bucket id. */
   readonly #buckets = new Map<number, { readonly bucket: WatchedBucket; readonly groups: BucketGroups }>();
-  readonly #pending = new Map<number, PendingRequest>();
-  #lastRequestId: number;
+  readonly #requests: PeerRequests<PendingRequest>;
+  readonly #nextId: () => number;
   #nextKeepMs = 0;
 
   constructor(host: WatchesHost) {
     this.host = host;
-    this.#lastRequestId = deriveRequestIdBase(host.peers.boot);
+    this.#nextId = createProcessIds(host.peers.boot);
+    // Failures are not reported, because a follower that gets no response asks another member.
+    this.#requests = new PeerRequests({
+      clock: host.clock,
+      nextId: this.#nextId,
+      send: (number, { send }) => send(number),
+    });
     this.#source = new FeedSource(host.logs, host.level, host.clock);
     host.driver.addParticipant(this);
   }
@@ -188,29 +194,28 @@ export class Watches implements MessageReceiver, IterationParticipant {
     onResponse?: (response: FeedResponse) => void,
   ): number {
     const { self, clock, peers, driver } = this.host;
-    const number = onResponse === undefined ? 0 : ++this.#lastRequestId;
-    const nowMs = clock.monotonicMs();
     if (node === self) {
-      this.#source.handleRequest(self, logNumber, { ...request, number }, nowMs, (response) =>
+      const number = onResponse === undefined ? 0 : this.#nextId();
+      this.#source.handleRequest(self, logNumber, { ...request, number }, clock.monotonicMs(), (response) =>
         clock.defer(() => onResponse?.(response)),
       );
       return number;
     }
-    this.#pending.delete(request.replaces);
-    if (onResponse !== undefined)
-      this.#pending.set(number, { onResponse, untilMs: nowMs + request.waitMs + RESPONSE_TTL_MS });
-    peers.sendMessage(node, MESSAGE.changesRequest, logNumber, encode(feedRequest, { ...request, number }));
+    const send = (number: number): boolean =>
+      peers.sendMessage(node, MESSAGE.changesRequest, logNumber, encode(feedRequest, { ...request, number }));
+    this.#requests.take(request.replaces);
     driver.schedule();
-    return number;
+    if (onResponse !== undefined)
+      return this.#requests.start({ send, onResponse }, request.waitMs + RESPONSE_TTL_MS, node);
+    send(0);
+    return 0;
   }
 
   receive(from: NodeId, kind: MessageKind, logNumber: number, body: Buffer): void {
     const { clock, peers, driver, level } = this.host;
     if (kind === MESSAGE.changesReply) {
       const response = decodeFeedResponse(body);
-      const pending = this.#pending.get(response.number);
-      this.#pending.delete(response.number);
-      pending?.onResponse(response);
+      this.#requests.take(response.number, from)?.onResponse(response);
       return;
     }
     this.#source.handleRequest(
@@ -251,7 +256,7 @@ export class Watches implements MessageReceiver, IterationParticipant {
 
   tick(nowMs: number): void {
     this.#source.tick(nowMs);
-    for (const [number, { untilMs }] of this.#pending) if (nowMs >= untilMs) this.#pending.delete(number);
+    this.#requests.tick(nowMs);
     const isKeepDue = nowMs >= this.#nextKeepMs;
     if (isKeepDue) this.#nextKeepMs = nowMs + KEEP_EVERY_MS;
     for (const [id, { bucket, groups }] of this.#buckets) {

@@ -24,16 +24,14 @@ import type { Env } from '../../env/env.js';
 import type { BucketDescription } from '../../keyspace/types.js';
 import { MESSAGE } from '../../peers/frame.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
+import { PeerRequests, type RequestFailure } from '../../peers/peer-requests.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { MapDecider } from './map-replica.js';
 
 const REPEAT_MS = 200;
 
 interface WaitingChange {
-  readonly requestId: string;
   readonly change: MapChange;
-  readonly deadlineMs: number;
-  nextSendMs: number;
   /** True once a node may have made the change. */
   sent: boolean;
   readonly settle: (response: MapResponse | QuoinError) => void;
@@ -58,14 +56,32 @@ export interface AdministrationHost {
   mapLeader(): NodeId | undefined;
 }
 
+function toError({ sent }: WaitingChange, failure: RequestFailure): QuoinError {
+  if (failure === 'stopped')
+    return new QuoinError(sent ? 'OUTCOME_UNKNOWN' : 'SHUTTING_DOWN', 'the node is stopping');
+  return sent
+    ? new QuoinError('OUTCOME_UNKNOWN', 'the change of the cluster map was not confirmed in time')
+    : new QuoinError(
+        'NO_LEADER',
+        'no member of the group that decides the cluster map could be reached in time',
+      );
+}
+
 export class Administration {
   readonly #host: AdministrationHost;
   /** Changes the map when this node leads group 0. Undefined if the node is not a member of that group. */
   decider: MapDecider | undefined;
-  readonly #waiting = new Map<string, WaitingChange>();
+  readonly #requests: PeerRequests<WaitingChange, string>;
 
   constructor(host: AdministrationHost) {
     this.#host = host;
+    this.#requests = new PeerRequests({
+      clock: host.env.clock,
+      resendMs: REPEAT_MS,
+      nextId: () => host.env.random.hex(12),
+      send: (requestId, waiting) => this.#send(requestId, waiting),
+      onFailure: (waiting, failure) => waiting.settle(toError(waiting, failure)),
+    });
   }
 
   /** Submits a change of a bucket. */
@@ -140,19 +156,14 @@ export class Administration {
 
   #submit<Result>(change: MapChange, unwrap: (response: MapResponse) => Result): Promise<Result> {
     return new Promise((resolve, reject) => {
-      if (this.#waiting.size >= LIMITS.maxBuckets) {
+      if (this.#requests.size >= LIMITS.maxBuckets) {
         reject(new QuoinError('OVERLOADED', 'too many changes of the cluster map are in flight'));
         return;
       }
-      const nowMs = this.#host.env.clock.monotonicMs();
       const waiting: WaitingChange = {
-        requestId: this.#host.env.random.hex(12),
         change,
-        deadlineMs: nowMs + LIMITS.requestTimeoutMs,
-        nextSendMs: nowMs,
         sent: false,
         settle: (response) => {
-          if (!this.#waiting.delete(waiting.requestId)) return;
           if (response instanceof QuoinError) reject(response);
           else {
             try {
@@ -163,35 +174,16 @@ export class Administration {
           }
         },
       };
-      this.#waiting.set(waiting.requestId, waiting);
-      this.tick(nowMs);
+      this.#requests.start(waiting, LIMITS.requestTimeoutMs);
     });
   }
 
   tick(nowMs: number): void {
-    for (const waiting of this.#waiting.values()) {
-      if (nowMs >= waiting.deadlineMs) {
-        waiting.settle(
-          waiting.sent
-            ? new QuoinError('OUTCOME_UNKNOWN', 'the change of the cluster map was not confirmed in time')
-            : new QuoinError(
-                'NO_LEADER',
-                'no member of the group that decides the cluster map could be reached in time',
-              ),
-        );
-      } else if (nowMs >= waiting.nextSendMs) {
-        waiting.nextSendMs = nowMs + REPEAT_MS;
-        this.#send(waiting);
-      }
-    }
+    this.#requests.tick(nowMs);
   }
 
   stop(): void {
-    for (const waiting of this.#waiting.values()) {
-      waiting.settle(
-        new QuoinError(waiting.sent ? 'OUTCOME_UNKNOWN' : 'SHUTTING_DOWN', 'the node is stopping'),
-      );
-    }
+    this.#requests.stop();
   }
 
   /** Handles a peer's request for a change, as the leader of group 0. */
@@ -216,22 +208,28 @@ export class Administration {
 
   receiveReply(body: Buffer): void {
     const { requestId, answer: response } = JSON.parse(body.toString('utf8')) as AdministrationReply;
-    this.#waiting.get(requestId)?.settle(response);
+    this.#requests.take(requestId)?.settle(response);
   }
 
-  #send(waiting: WaitingChange): void {
-    const { requestId, change, settle } = waiting;
+  #send(requestId: string, waiting: WaitingChange): boolean {
+    const { change } = waiting;
     const leader = this.#host.mapLeader();
-    if (leader === undefined) return;
+    if (leader === undefined) return false;
     if (leader === this.#host.self.id) {
       waiting.sent = true;
-      this.decider?.propose({ requestId, change, respond: settle, refuse: () => {} });
-      return;
+      this.decider?.propose({
+        requestId,
+        change,
+        respond: (response) => this.#requests.take(requestId)?.settle(response),
+        refuse: () => {},
+      });
+      return true;
     }
     const message: AdministrationMessage = { requestId, change };
     const body = Buffer.from(JSON.stringify(message), 'utf8');
-    if (!this.#host.peers.sendMessage(leader, MESSAGE.administration, 0, body)) return;
+    if (!this.#host.peers.sendMessage(leader, MESSAGE.administration, 0, body)) return false;
     waiting.sent = true;
     this.#host.peers.flush();
+    return true;
   }
 }

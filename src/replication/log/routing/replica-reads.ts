@@ -11,9 +11,11 @@
  *   request = maxStalenessMs f64 (infinite: any state will do) | a forwarded request (`forwarding.ts`)
  */
 import { ByteReader } from '../../../base/encoding/bytes.js';
+import { invariant } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { GroupDescription } from '../../../cluster/map.js';
 import { MESSAGE } from '../../../peers/frame.js';
+import { countIdsFrom, PeerRequests } from '../../../peers/peer-requests.js';
 import type { NodeId } from '../../../protocol/log-core.js';
 import { isBounded } from '../../../store/expiry/retention.js';
 import type { Request, Route } from '../../request.js';
@@ -53,7 +55,6 @@ interface RemoteRead {
 interface SentRead extends RemoteRead {
   /** Members that were asked. The last one currently has the read. */
   readonly members: readonly NodeId[];
-  untilMs: number;
 }
 
 /** Returns undefined when only the leader may answer the read. */
@@ -72,14 +73,23 @@ export class ReplicaReads {
   /** Members by group. */
   #readers = new Map<number, Readers>();
   readonly #unreachable = new Set<NodeId>();
-  /** Reads by number, in the order in which they were sent. */
-  readonly #inFlight = new Map<number, SentRead>();
-  #nextNumber = 1;
+  readonly #inFlight: PeerRequests<SentRead>;
 
   constructor(groups: ReadGroups) {
     const { host } = groups;
     this.#groups = groups;
     this.#host = host;
+    this.#inFlight = new PeerRequests({
+      clock: host.env.clock,
+      // Replies name the process that they are meant for (`forwarding.ts`).
+      nextId: countIdsFrom(1),
+      send: (number, read) => this.#write(number, read),
+      onFailure: (read, failure) => {
+        if (failure === 'reset') this.#sendOn(read);
+        // The caller of `#send` takes care of a read that was not sent.
+        else if (failure !== 'unsent') this.#giveToLeader(read);
+      },
+    });
     this.#remoteHost = {
       peers: host.peers,
       replyKind: MESSAGE.replicaReplies,
@@ -102,13 +112,23 @@ export class ReplicaReads {
 
   /** Returns false if no member other than those in `inFlight` can take the read now. */
   #send({ group, request, maxStalenessMs }: RemoteRead, inFlight: readonly NodeId[]): boolean {
-    const host = this.#host;
     if (this.#inFlight.size >= LIMITS.maxReplicaReads) return false;
     const member = this.#pickNextMember(group, inFlight);
     if (member === undefined) return false;
+    const read = { group, request, maxStalenessMs, members: [...inFlight, member] };
+    const number = this.#inFlight.start(read, MEMBER_TIMEOUT_MS, member);
+    return this.#inFlight.find(number) !== undefined;
+  }
+
+  #write(number: number, { group, request, maxStalenessMs, members }: SentRead): boolean {
+    invariant(
+      !request.definition.isWrite && !request.ordered,
+      'only reads without an order bypass the route',
+    );
+    const host = this.#host;
+    const member = members.at(-1)!;
     const writer = host.peers.beginMessage(member, MESSAGE.replicaReads, this.#groups.getLogNumber(group));
     if (writer === undefined) return false;
-    const number = this.#nextNumber++;
     writer.f64(maxStalenessMs);
     encodeForwardedRequest(writer, {
       sequence: number,
@@ -123,8 +143,6 @@ export class ReplicaReads {
       args: request.args,
     });
     if (!host.peers.endMessage(member, false)) return false;
-    const untilMs = host.env.clock.monotonicMs() + MEMBER_TIMEOUT_MS;
-    this.#inFlight.set(number, { group, request, maxStalenessMs, members: [...inFlight, member], untilMs });
     this.#groups.requestsForwarded++;
     host.driver.schedule();
     return true;
@@ -144,14 +162,16 @@ export class ReplicaReads {
   handleReply(body: Buffer): void {
     const response = decodeForwardedReply(body, this.#host.peers.boot);
     if (response === undefined) return;
-    const read = this.#inFlight.get(response.sequence);
-    if (read === undefined) return;
     if (response.backlogBytes !== undefined) {
       // A large reply is being transferred. If the leader were asked too, it would be sent twice.
-      read.untilMs += Math.floor(response.backlogBytes / LIMITS.slowestBytesPerMs);
+      this.#inFlight.extendDeadline(
+        response.sequence,
+        Math.floor(response.backlogBytes / LIMITS.slowestBytesPerMs),
+      );
       return;
     }
-    this.#inFlight.delete(response.sequence);
+    const read = this.#inFlight.take(response.sequence);
+    if (read === undefined) return;
     if (response.rejection === undefined) read.request.completion.complete(response.reply);
     else this.#sendOn(read);
   }
@@ -184,7 +204,7 @@ export class ReplicaReads {
   }
 
   tick(nowMs: number): void {
-    for (const read of this.#take(({ untilMs }) => untilMs <= nowMs)) this.#giveToLeader(read);
+    this.#inFlight.tick(nowMs);
   }
 
   setReachable(node: NodeId, isReachable: boolean): void {
@@ -197,7 +217,7 @@ export class ReplicaReads {
 
   /** Called when messages to this node may be lost. */
   lost(node: NodeId): void {
-    for (const read of this.#take(({ members }) => members.at(-1) === node)) this.#sendOn(read);
+    this.#inFlight.peerReset(node);
   }
 
   /** Updates the members, because groups may have changed or disappeared. */
@@ -212,22 +232,11 @@ export class ReplicaReads {
     );
     const isLeft = ({ group, members }: SentRead): boolean =>
       this.#readers.get(group)?.members.includes(members.at(-1)!) !== true;
-    for (const read of this.#take(isLeft)) this.#sendOn(read);
+    this.#inFlight.fail('reset', isLeft);
   }
 
   /** Passes all unanswered reads to the leaders. */
   stop(): void {
-    for (const read of this.#take(() => true)) this.#giveToLeader(read);
-  }
-
-  /** Removes these reads. The caller answers them or sends them on. */
-  #take(isTaken: (read: SentRead) => boolean): SentRead[] {
-    const taken: SentRead[] = [];
-    for (const [number, read] of this.#inFlight) {
-      if (!isTaken(read)) continue;
-      this.#inFlight.delete(number);
-      taken.push(read);
-    }
-    return taken;
+    this.#inFlight.stop();
   }
 }
