@@ -16,6 +16,7 @@
  *   Requests move when a later term has a leader.
  */
 import { type Codec, decode, listOf, record, varint } from '../../../base/encoding/codec.js';
+import { invariant } from '../../../base/errors.js';
 import type { Logger } from '../../../base/logger.js';
 import type { Clock } from '../../../env/env.js';
 import { MESSAGE } from '../../../peers/frame.js';
@@ -137,6 +138,10 @@ export class Leaders {
   }
 
   #index(logNumber: number, before: NodeId | undefined, leader: NodeId | undefined): void {
+    invariant(
+      before === undefined || this.#ledBy.get(before)?.has(logNumber) === true,
+      'each known leader is indexed with its log',
+    );
     if (before !== undefined) this.#ledBy.get(before)?.delete(logNumber);
     if (leader === undefined) return;
     const led = this.#ledBy.get(leader);

@@ -9,6 +9,8 @@
  * - a member that is being replaced leaves when its successor has caught up, so that the group loses no replica if the new node
  *   never arrives.
  */
+
+import { invariant } from '../../../base/errors.js';
 import type { GroupMembers, LogStatus } from '../../../protocol/log-core.js';
 
 /** `settled`: the group has the wanted members. `wait`: a change is in flight, or a learner has not caught up. */
@@ -41,6 +43,10 @@ export function nextMemberStep(
       leaving.find((member) => member !== leader && !activePeers.has(member)) ??
       leaving.find((member) => member !== leader) ??
       leaving[0];
+    invariant(
+      replaced !== leader || leaving.every((member) => member === leader) || leaving.some(isGone),
+      'the leader leaves last',
+    );
     return {
       voters: [...voters.filter((member) => member !== replaced), ready],
       learners: joining.filter((member) => member !== ready),

@@ -10,6 +10,8 @@
  * - a replica that is up to date remains so during a short delay, so load alone changes nothing;
  * - no barriers are requested while the group is idle.
  */
+
+import { invariant } from '../../../base/errors.js';
 import type { Clock } from '../../../env/env.js';
 import type { Barrier } from './pending-reads.js';
 
@@ -78,6 +80,7 @@ export class CatchUpTracker implements Barrier {
 
   /** Records the request of a barrier. */
   noteRequested(appliedIndex: number): this {
+    invariant(!this.#isRequesting, 'one barrier is requested at a time');
     this.#isRequesting = true;
     this.#requestedIndex = appliedIndex;
     this.#requestedAtMs = this.#clock.monotonicMs();

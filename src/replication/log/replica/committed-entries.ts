@@ -1,4 +1,6 @@
 /** Committed entries that wait to be applied. A long backlog stays in the log, so that it does not use memory. */
+
+import { invariant } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { LogEntry, LogReader } from '../../../protocol/log-core.js';
 
@@ -35,6 +37,7 @@ export class CommittedEntries {
 
   /** Marks the next entry as applied. */
   take(): void {
+    invariant(this.#next < this.#entries.length, 'only an entry in memory is applied');
     this.#next++;
   }
 

@@ -6,6 +6,8 @@
  * - messages of one sender that must arrive in order do so;
  * - the size of the waiting messages is limited. Further ones are dropped, which the protocols tolerate.
  */
+
+import { invariant } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { LogMessage, NodeId } from '../../../protocol/log-core.js';
 import type { WriteAheadLog } from '../../../wal/types.js';
@@ -60,6 +62,7 @@ export class HeldMessages {
   /** Passes on the first message of a sender, and all following ones up to the next large one. */
   #admit(from: NodeId): void {
     const held = this.#held.get(from) ?? [];
+    invariant(held.length > 0 && isLarge(held[0]!.sizeBytes), 'messages are held only behind a large one');
     do {
       const { message, sizeBytes } = held.shift()!;
       this.#heldBytes -= sizeBytes + MESSAGE_BYTES;

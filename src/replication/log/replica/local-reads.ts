@@ -8,6 +8,7 @@
  *   the last entry, the read itself goes through the log.
  */
 
+import { invariant } from '../../../base/errors.js';
 import { quoinEvalRo } from '../../../commands/internal/scripts/quoin-eval-ro.js';
 import type { Clock } from '../../../env/env.js';
 import { ErrorReply, type Reply } from '../../../keyspace/reply.js';
@@ -59,6 +60,7 @@ export class LocalReads {
 
   /** Adds a linearizable read whose times are already those of the log. */
   buffer(request: PendingRequest): void {
+    invariant(!request.throughLog, 'a request with an order does not bypass the log');
     this.#buffered.push(request);
   }
 
@@ -122,6 +124,7 @@ export class LocalReads {
 
   /** Returns `CLOCK_BEHIND` when the read has to go through the log. */
   #read(request: PendingRequest, nowMs: number): Reply | typeof CLOCK_BEHIND {
+    invariant(this.#replica.isReady, 'only a complete state is read');
     const { definition, bucketId, args } = request;
     if (definition !== quoinEvalRo || this.#replica.host.level.inUse < EFFECTS_LEVEL)
       return this.#machine.read(definition, bucketId, args, nowMs);

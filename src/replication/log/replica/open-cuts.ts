@@ -8,6 +8,8 @@
  *
  * Invariant: replies are sent in the order in which they were produced.
  */
+
+import { invariant } from '../../../base/errors.js';
 import type { Clock } from '../../../env/env.js';
 import type { Reply } from '../../../keyspace/reply.js';
 import type { LogEntry, ProposeOutcome } from '../../../protocol/log-core.js';
@@ -61,6 +63,7 @@ export class OpenCuts {
   }
 
   respond(request: PendingRequest, reply: Reply): void {
+    invariant(this.#untilMs !== 0 || this.#held.length === 0, 'no reply overtakes a held one');
     if (this.#untilMs === 0) request.respond(reply);
     else this.#held.push({ request, reply });
   }

@@ -7,6 +7,8 @@
  * Invariant: among the requests of one process to one log, none is accepted while one with a lower sequence number still has to
  * be retried.
  */
+
+import { invariant } from '../../../base/errors.js';
 import type { NodeId } from '../../../protocol/log-core.js';
 
 /** Sequence numbers that were rejected and have not been retried, in ascending order from `head` on. */
@@ -33,6 +35,7 @@ export class ForwardGate {
     const rejected = peer?.boot === boot ? peer.logs.get(logNumber) : undefined;
     if (peer === undefined || rejected === undefined) return true;
     const { sequences } = rejected;
+    invariant(rejected.head < sequences.length, 'a log is listed only while a request has to be retried');
     while (rejected.head < sequences.length && sequences[rejected.head]! < acknowledgedBelow) rejected.head++;
     const lowest = sequences[rejected.head];
     if (lowest !== undefined && lowest < sequence) return false;

@@ -9,6 +9,7 @@
  *   differences.
  */
 import { ByteReader, ByteWriter } from '../../../base/encoding/bytes.js';
+import { invariant } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { MESSAGE } from '../../../peers/frame.js';
 import type { NodeId } from '../../../protocol/log-core.js';
@@ -120,6 +121,10 @@ export class SlotComparison {
     const { wrong, undecided } = this.#checker.check(voters, round.reports);
     const isComplete = voters.every((node) => node !== undefined && round.reports.has(node));
     if (wrong.size > 0) {
+      invariant(
+        [...wrong.values()].flat().every((node) => node !== host.self && voters.includes(node)),
+        'a wrong slot is fetched only from other voters',
+      );
       // Each slot is repaired once, even if more reports arrive.
       const own = new Map(round.reports.get(host.self));
       for (const slot of wrong.keys()) own.set(slot, UNKNOWN_CONTENT);
