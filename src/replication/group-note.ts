@@ -19,6 +19,7 @@ export interface DecidedSpool {
   readonly lastIndex: number;
 }
 
+/** @level 3 */
 const DECIDED_SPOOL: Codec<DecidedSpool> = record({
   name: text,
   entriesPosition: varint,
@@ -49,8 +50,9 @@ export interface GroupNote {
 /** Version 1 ends with the state metadata, version 2 with the configuration, and version 3 with the snapshot index. */
 const FIRST_NOTE_VERSION = 1;
 const SECOND_NOTE_VERSION = 2;
-const THIRD_NOTE_VERSION = 3;
-const NOTE_VERSION = 4;
+const NOTE_VERSION = 3;
+/** This version is written only while there is a spool. @level 3 */
+const SPOOL_NOTE_VERSION = 4;
 
 export const groupNoteName = (group: number): string => `group/${group}`;
 
@@ -58,7 +60,7 @@ export const groupNoteName = (group: number): string => `group/${group}`;
 function chooseVersion({ configuration, snapshotIndex, spool }: GroupNote): number {
   if (configuration === undefined) return FIRST_NOTE_VERSION;
   if (snapshotIndex === undefined) return SECOND_NOTE_VERSION;
-  return spool === undefined ? THIRD_NOTE_VERSION : NOTE_VERSION;
+  return spool === undefined ? NOTE_VERSION : SPOOL_NOTE_VERSION;
 }
 
 export function encodeGroupNote(note: GroupNote): Buffer {
@@ -81,10 +83,10 @@ export function decodeGroupNote(group: number, bytes: Buffer): GroupNote {
   try {
     const reader = new ByteReader(bytes);
     const version = reader.u8();
-    if (version < FIRST_NOTE_VERSION || version > NOTE_VERSION) {
+    if (version < FIRST_NOTE_VERSION || version > SPOOL_NOTE_VERSION) {
       throw new QuoinError(
         'LOG_TOO_NEW',
-        `the note of group ${group} has version ${version}, this program knows ${NOTE_VERSION}`,
+        `the note of group ${group} has version ${version}, this program knows ${SPOOL_NOTE_VERSION}`,
       );
     }
     const appliedIndex = reader.varint();
@@ -92,8 +94,8 @@ export function decodeGroupNote(group: number, bytes: Buffer): GroupNote {
     const stateMissing = reader.u8() === 1;
     const metadata = reader.bytes();
     const configuration = version === FIRST_NOTE_VERSION ? undefined : decodeConfiguration(reader.bytes());
-    const snapshotIndex = version < THIRD_NOTE_VERSION ? undefined : reader.varint();
-    const spool = version < NOTE_VERSION ? undefined : DECIDED_SPOOL.read(reader);
+    const snapshotIndex = version < NOTE_VERSION ? undefined : reader.varint();
+    const spool = version < SPOOL_NOTE_VERSION ? undefined : DECIDED_SPOOL.read(reader);
     reader.end();
     return { appliedIndex, appliedTerm, stateMissing, metadata, configuration, snapshotIndex, spool };
   } catch (error) {

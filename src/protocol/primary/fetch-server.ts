@@ -62,6 +62,12 @@ export class FetchServer extends Replication {
     super.handleAppendResponse(from, message);
   }
 
+  /** The pending request is from before the snapshot, and would cause another one. */
+  override snapshotFinished(peer: NodeId, index: number | undefined): void {
+    if (index !== undefined) this.#open.delete(peer);
+    super.snapshotFinished(peer, index);
+  }
+
   protected override replicateTo(progress: Progress): void {
     if (progress.mode === 'snapshot') return;
     const { state } = this;

@@ -125,6 +125,9 @@ test('a replica that is far behind gets a snapshot', () => {
   away.start();
   world.agree();
   world.until('its log goes on from there', () => away.replica.groupLog.firstIndex() > 50);
+  world.filter = ({ kind }) => kind !== MESSAGE.snapshot;
+  world.run('SET', 'k', 'after');
+  world.agree();
   expect(world.failures).toEqual([]);
 });
 

@@ -21,6 +21,7 @@ export type SlotChange =
   /** The slot has migrated to another group since the snapshot's base. */
   | { readonly kind: 'left'; readonly slot: number };
 
+/** @level 3 */
 export const SLOT_CHANGES: Codec<readonly SlotChange[]> = listOf(
   variants<SlotChange, 'kind'>('kind', {
     bucket: [1, { bucket: { minBytes: 1, write: writeBucket, read: readBucket } }],
@@ -30,6 +31,7 @@ export const SLOT_CHANGES: Codec<readonly SlotChange[]> = listOf(
   }),
 );
 
+/** @level 3 */
 export const LOG_ENTRIES: Codec<readonly LogEntry[]> = listOf(
   record<LogEntry>({ index: varint, term: varint, payload: buffer }),
 );
