@@ -1,4 +1,5 @@
 /** A slot migrates twice, while one node's replica of the first target applies nothing and hears of no later migration. */
+import { SlotConfirmations } from '../../src/replication/log/migration/slot-confirmations.js';
 import { SlotImporter } from '../../src/replication/log/migration/slot-importer.js';
 import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
 import { IncomingSlots } from '../../src/store/slots/incoming-slots.js';
@@ -30,6 +31,11 @@ export const migratePastLaggingReplica: Scenario = async (cluster, until) => {
       const lags =
         replica instanceof DataReplica && replica.group === first && getReplicaNode(replica) === id;
       return !lags && next(args);
+    }),
+    // The second migration would wait for the node, unless it were leaving the group or the cluster were at level 2.
+    patchHidden(SlotConfirmations.prototype, 'receive', (_, [from, ...report], next) => {
+      next([id, ...report]);
+      return next([from, ...report]);
     }),
     patchMethod(
       SlotImporter.prototype,

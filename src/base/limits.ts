@@ -51,6 +51,8 @@ export const LIMITS = {
    * active slots of the map from it, so another value needs a new level.
    */
   maxMigratingSlots: 64,
+  /** Empty slots that migrate from one group in addition to these. */
+  maxEmptyMigratingSlots: 2048,
   /** Slots of eventual buckets whose replicas change at a time; further slots wait to move until fewer are changing. */
   maxChangingSlots: 1024,
   /**

@@ -14,13 +14,16 @@ import type { ClusterMap, SlotMigration } from './map.js';
 /** One batch is in flight while the members of the target copy the next one. */
 const ACTIVE_BATCHES = 2;
 
-function decodeActive({ activeSlots }: ClusterMap): Uint8Array {
-  const active = new Uint8Array(SLOT_COUNT).fill(activeSlots === undefined ? 1 : 0);
-  for (const [first, last] of activeSlots ?? []) active.fill(1, first, last + 1);
-  return active;
+export const EMPTY_SLOTS_LEVEL = 3;
+
+/** Returns a flag for each slot. */
+export function decodeSlots(ranges: ClusterMap['activeSlots'] = []): Uint8Array {
+  const flags = new Uint8Array(SLOT_COUNT);
+  for (const [first, last] of ranges) flags.fill(1, first, last + 1);
+  return flags;
 }
 
-function encodeActive(active: Uint8Array): [first: number, last: number][] {
+export function encodeSlots(active: Uint8Array): [first: number, last: number][] {
   const ranges: [number, number][] = [];
   for (let slot = active.indexOf(1); slot >= 0; slot = active.indexOf(1, slot + 1)) {
     const range = ranges.at(-1);
@@ -30,18 +33,23 @@ function encodeActive(active: Uint8Array): [first: number, last: number][] {
   return ranges;
 }
 
-/** Returns the next migration of each slot that has one. A second migration starts at a group that lacks the slot so far. */
-function findNextMoves({ moves = [], slotOwners }: ClusterMap): Map<number, SlotMigration> {
+/** Returns the next migration of each slot that has one and is not kept. A second migration starts at a group that lacks the slot so far. */
+export function findNextMoves({
+  moves = [],
+  keptMoves = [],
+  slotOwners,
+}: ClusterMap): Map<number, SlotMigration> {
   const next = new Map<number, SlotMigration>();
   for (const move of moves)
     for (let slot = move.first; slot <= move.last; slot++)
       if (slotOwners[slot] === move.from) next.set(slot, move);
+  for (const { first, last } of keptMoves) for (let slot = first; slot <= last; slot++) next.delete(slot);
   return next;
 }
 
 /** Returns the migration of each active slot. */
 export function findActiveMoves(map: ClusterMap): Map<number, SlotMigration> {
-  const active = decodeActive(map);
+  const active = decodeSlots(map.activeSlots ?? [[0, SLOT_COUNT - 1]]);
   const moves = findNextMoves(map);
   for (const slot of moves.keys()) if (active[slot] === 0) moves.delete(slot);
   return moves;
@@ -57,24 +65,33 @@ export function findStartedMoves(map: ClusterMap): Map<number, SlotMigration> {
 
 /** Completes the map after a change: keeps the slots active that are still migrating, and activates queued ones up to the limit. */
 export function withActiveSlots(before: ClusterMap, after: ClusterMap): ClusterMap {
-  if (getLevel(after) < 2 || after.moves === before.moves) return after;
-  const { activeSlots: _, ...rest } = after;
+  if (getLevel(after) < 2 || (after.moves === before.moves && after.keptMoves === before.keptMoves))
+    return after;
+  const { activeSlots: _, emptySlots, ...rest } = after;
   if (after.moves === undefined) return rest;
   const previous = findActiveMoves(before);
   const active = new Uint8Array(SLOT_COUNT);
+  const wasEmpty = decodeSlots(emptySlots);
+  const empty = new Uint8Array(SLOT_COUNT);
   const counts = new Map<number, number>();
   const activate = (slot: number, target: number): void => {
     active[slot] = 1;
-    counts.set(target, (counts.get(target) ?? 0) + 1);
+    if (empty[slot] === 0) counts.set(target, (counts.get(target) ?? 0) + 1);
   };
   // A batch has a single source, so the queued slots are activated source by source.
   const queued = new Map<number, [slot: number, target: number][]>();
   for (const [slot, { from, to, movement }] of findNextMoves(after)) {
-    if (previous.get(slot)?.movement === movement) activate(slot, to);
-    else if (queued.get(from)?.push([slot, to]) === undefined) queued.set(from, [[slot, to]]);
+    if (previous.get(slot)?.movement === movement) {
+      empty[slot] = wasEmpty[slot]!;
+      activate(slot, to);
+    } else if (queued.get(from)?.push([slot, to]) === undefined) queued.set(from, [[slot, to]]);
   }
   const limit = ACTIVE_BATCHES * LIMITS.maxMigratingSlots;
   for (const slots of queued.values())
     for (const [slot, target] of slots) if ((counts.get(target) ?? 0) < limit) activate(slot, target);
-  return { ...rest, activeSlots: encodeActive(active) };
+  return {
+    ...rest,
+    activeSlots: encodeSlots(active),
+    ...(empty.includes(1) && { emptySlots: encodeSlots(empty) }),
+  };
 }

@@ -3,7 +3,7 @@
  * and everything that still holds data stays in the map.
  *
  * Invariants:
- * - a group that owns slots is in the map, and so are all nodes that may belong to a group;
+ * - a group that owns or keeps slots is in the map, and so are all nodes that may belong to a group;
  * - the founders of a group never change: only they begin without a state.
  */
 import { getLevel } from '../base/levels.js';
@@ -224,6 +224,7 @@ export function withSubstitute(group: GroupDescription, id: NodeId, by: NodeId):
 export function pruneMap(map: ClusterMap): Partial<ClusterMap> {
   const owners = new Set(ownedRanges(map.slotOwners).map(({ group }) => group));
   const awaiting = new Set(map.moves?.map(({ to }) => to));
+  for (const { from } of map.keptMoves ?? []) owners.add(from);
   const staying = new Set(map.nodes.filter(storesData).map(({ id }) => id));
   const groups = map.groups.filter(
     ({ id, members }) => id === 0 || owners.has(id) || awaiting.has(id) || staying.has(members[0]!),

@@ -77,6 +77,20 @@ export type MapChange =
       readonly slots: readonly ArrivedSlots[];
       readonly replications?: readonly string[];
     }
+  | {
+      /** All members of the target have these slots on disk. @level 3 */
+      readonly change: 'slots-confirmed';
+      /** @level 3 */
+      readonly slots: readonly ArrivedSlots[];
+    }
+  | {
+      /** The source has found these planned slots empty, or those that it has marked grown. @level 3 */
+      readonly change: 'mark-empty-slots';
+      /** @level 3 */
+      readonly empty: readonly ArrivedSlots[];
+      /** @level 3 */
+      readonly grown: readonly ArrivedSlots[];
+    }
   /**
    * Sets a user, or removes users. `user.revision` is the revision on which the change is based. The change is rejected if it
    * would leave no user who may change users.
@@ -92,6 +106,9 @@ export type MapChange =
   /** Raises the level to one that all nodes support. A level below the current one changes nothing. */
   | { readonly change: 'raise-level'; readonly level: number }
   | ({ readonly change: 'replicas-filled'; readonly id: NodeId } & FilledReport);
+
+/** What groups report about their migrations besides the arrival. */
+export type SlotReport = Extract<MapChange, { readonly change: 'slots-confirmed' | 'mark-empty-slots' }>;
 
 export type MapResponse =
   | { readonly ok: true; readonly bucket: BucketDescription }

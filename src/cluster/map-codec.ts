@@ -51,6 +51,8 @@ const FIELDS: Readonly<Record<keyof EncodedMap, true>> = {
   moves: true,
   movesPausedSince: true,
   activeSlots: true,
+  emptySlots: true,
+  keptMoves: true,
   foundingSlots: true,
   buckets: true,
   joined: true,

@@ -22,7 +22,7 @@ import {
 } from './node-changes.js';
 import { replicasFilled, withReplicaChanges } from './replica-changes.js';
 import { ResponseCache } from './response-cache.js';
-import { pauseSlots, planSlots, slotsMoved } from './slot-changes.js';
+import { confirmSlots, markEmptySlots, pauseSlots, planSlots, slotsMoved } from './slot-changes.js';
 import { changeUsers, removeUsers, setUser } from './user-changes.js';
 
 interface ProposedChange {
@@ -129,6 +129,10 @@ function applyChange(map: ClusterMap, change: MapChange): ChangeResult {
       return pauseSlots(map, change.paused);
     case 'slots-moved':
       return slotsMoved(map, change.slots, change.replications);
+    case 'slots-confirmed':
+      return confirmSlots(map, change.slots);
+    case 'mark-empty-slots':
+      return markEmptySlots(map, change.empty, change.grown);
     case 'change-users':
       return changeUsers(map, change);
     case 'set-user':

@@ -103,6 +103,12 @@ export interface SlotMigration {
   readonly movement: number;
 }
 
+/** A migration that has arrived, and whose source still keeps the slots (`kept-moves.ts`). */
+export interface KeptMigration extends SlotMigration {
+  /** The number of logs that each group had at the arrival. Later logs have begun with the new owner. @level 3 */
+  readonly logCount: number;
+}
+
 /** Slots whose keys move from some replicas to others, in eventual buckets. */
 export interface ChangingSlots {
   /** Both ends inclusive, ascending. */
@@ -171,6 +177,10 @@ export interface ClusterMap {
   readonly movesPausedSince?: number | undefined;
   /** The slots whose next migration may begin, as inclusive ranges (`active-slots.ts`). Absent: all. @level 2 */
   readonly activeSlots?: readonly (readonly [first: number, last: number])[];
+  /** The active slots that were empty, and migrate in one batch. Absent: none. @level 3 */
+  readonly emptySlots?: readonly (readonly [first: number, last: number])[] | undefined;
+  /** The migrations that some members of their targets have not confirmed yet. Absent: none. @level 3 */
+  readonly keptMoves?: readonly KeptMigration[] | undefined;
   /** The owners before any slot moved, with which the logs of their groups begin. Absent: no slot has moved. */
   readonly foundingSlots?: readonly OwnedSlots[];
   readonly buckets: readonly BucketDescription[];

@@ -9,12 +9,20 @@
  * - `movement` numbers grow: a slot's next migration has a greater number than all earlier ones;
  * - of the migrations of one slot, the first begins at its owner, and every other one where the previous one ends.
  */
+import { getLevel } from '../base/levels.js';
 import { SLOT_COUNT } from '../base/slots.js';
 import { raft } from '../keyspace/replication-kinds/raft.js';
-import { findStartedMoves } from './active-slots.js';
+import {
+  decodeSlots,
+  EMPTY_SLOTS_LEVEL,
+  encodeSlots,
+  findNextMoves,
+  findStartedMoves,
+} from './active-slots.js';
 import { pruneMap, storesData } from './arrangement.js';
+import { KEPT_MOVES_LEVEL } from './kept-moves.js';
 import { loggedReplications } from './logs.js';
-import type { ClusterMap, OwnedSlots, SlotMigration } from './map.js';
+import type { ClusterMap, KeptMigration, OwnedSlots, SlotMigration } from './map.js';
 import { type ArrivedSlots, type ChangeResult, refused } from './map-change.js';
 import { ownedRanges } from './map-codec.js';
 
@@ -23,6 +31,9 @@ interface Leg {
   readonly to: number;
   readonly movement: number;
 }
+
+/** Responses are remembered for retries and reports are frequent, so theirs lists no migrations. */
+const NOTED = { ok: true, moves: [] } as const;
 
 function isRange({ first, last }: { readonly first: number; readonly last: number }): boolean {
   return (
@@ -129,9 +140,11 @@ export function slotsMoved(
   if (!arrived.every(isRange)) return refused('WRONG_ARGUMENTS', 'the slots are not valid');
   // The groups have since begun further logs, in which the slots have not moved yet.
   if (loggedReplications(map).some((replication) => !replications.includes(replication)))
-    return { answer: { ok: true, moves: [] } };
+    return { answer: NOTED };
   const legs = groupLegsBySlot(moves);
   const slotOwners = map.slotOwners.slice();
+  const kept = groupKeptBySlot(map);
+  const logCount = loggedReplications(map).length;
   let hasChanged = false;
   for (const { first, last, movement } of arrived)
     for (let slot = first; slot <= last; slot++) {
@@ -140,11 +153,10 @@ export function slotsMoved(
       if (done?.movement !== movement) continue;
       slotOwners[slot] = done.to;
       legs.set(slot, left);
+      if (getLevel(map) >= KEPT_MOVES_LEVEL) kept.set(slot, { first: slot, last: slot, ...done, logCount });
       hasChanged = true;
     }
-  // Responses are remembered for retries and these reports are frequent, so the response lists no migrations.
-  const response = { ok: true, moves: [] } as const;
-  if (!hasChanged) return { answer: response };
+  if (!hasChanged) return { answer: NOTED };
   const planned = toMigrations(legs);
   const { moves: _, ...rest } = map;
   const changed: ClusterMap = {
@@ -152,9 +164,70 @@ export function slotsMoved(
     slotOwners,
     foundingSlots: map.foundingSlots ?? ownedRanges(map.slotOwners),
     ...(planned.length === 0 ? {} : { moves: planned }),
+    ...(kept.size > 0 && { keptMoves: toKeptMigrations(kept) }),
   };
   // A group or node that has given its last slot away may no longer be needed.
-  return { answer: response, changed: { moves: undefined, ...pruneMap(changed) } };
+  return { answer: NOTED, changed: { moves: undefined, ...pruneMap(changed) } };
+}
+
+function groupKeptBySlot({ keptMoves = [] }: ClusterMap): Map<number, KeptMigration> {
+  const kept = new Map<number, KeptMigration>();
+  for (const move of keptMoves) for (let slot = move.first; slot <= move.last; slot++) kept.set(slot, move);
+  return kept;
+}
+
+function toKeptMigrations(kept: ReadonlyMap<number, KeptMigration>): KeptMigration[] {
+  const moves: KeptMigration[] = [];
+  for (const [slot, move] of [...kept].sort(([left], [right]) => left - right)) {
+    const run = moves.at(-1);
+    const continues =
+      run?.last === slot - 1 &&
+      (['from', 'to', 'movement', 'logCount'] as const).every((field) => run[field] === move[field]);
+    if (continues) moves[moves.length - 1] = { ...run, last: slot };
+    else moves.push({ ...move, first: slot, last: slot });
+  }
+  return moves;
+}
+
+/** Selects the reported slots whose migration is still the one in `moves`. */
+function selectCurrent(reported: readonly ArrivedSlots[], moves: ReadonlyMap<number, Leg>): number[] {
+  const slots: number[] = [];
+  for (const { first, last, movement } of reported.filter(isRange))
+    for (let slot = first; slot <= last; slot++) if (moves.get(slot)?.movement === movement) slots.push(slot);
+  return slots;
+}
+
+/** Lets the sources forget these slots. */
+export function confirmSlots(map: ClusterMap, confirmed: readonly ArrivedSlots[]): ChangeResult {
+  const kept = groupKeptBySlot(map);
+  const slots = selectCurrent(confirmed, kept);
+  if (slots.length === 0) return { answer: NOTED };
+  for (const slot of slots) kept.delete(slot);
+  return {
+    answer: NOTED,
+    changed: pruneMap({ ...map, keptMoves: kept.size === 0 ? undefined : toKeptMigrations(kept) }),
+  };
+}
+
+/** Activates empty slots beyond the usual limit. A slot that has grown stays active, since its migration may have begun. */
+export function markEmptySlots(
+  map: ClusterMap,
+  empty: readonly ArrivedSlots[],
+  grown: readonly ArrivedSlots[],
+): ChangeResult {
+  if (getLevel(map) < EMPTY_SLOTS_LEVEL || map.activeSlots === undefined) return { answer: NOTED };
+  const next = findNextMoves(map);
+  const [active, marks] = [decodeSlots(map.activeSlots), decodeSlots(map.emptySlots)];
+  const added = selectCurrent(empty, next).filter((slot) => marks[slot] === 0);
+  const removed = selectCurrent(grown, next).filter((slot) => marks[slot] === 1);
+  if (added.length + removed.length === 0) return { answer: NOTED };
+  for (const slot of added) {
+    active[slot] = 1;
+    marks[slot] = 1;
+  }
+  for (const slot of removed) marks[slot] = 0;
+  const emptySlots = marks.includes(1) ? encodeSlots(marks) : undefined;
+  return { answer: NOTED, changed: { activeSlots: encodeSlots(active), emptySlots } };
 }
 
 /** Number of slots that are moving to another group, or will be. */

@@ -371,6 +371,7 @@ export class NodeParts {
       this.topology,
       this.clusterLevel,
       this.failovers,
+      this.logs,
       this.rebalancer,
       new PeriodicBalance({ ...this, everyMs: cluster.rebalanceEveryMs }, this.rebalancer),
       this.leaders,

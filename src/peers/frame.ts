@@ -131,6 +131,8 @@ export const MESSAGE = {
   pulse: 63,
   /** No client waits any more for a request that the sender has forwarded. */
   abandoned: 64,
+  /** A member tells its group's leader which imported slots it has on disk. */
+  slotsDurable: 65,
 } as const;
 
 export type MessageKind = (typeof MESSAGE)[keyof typeof MESSAGE];
@@ -141,6 +143,7 @@ export const MESSAGE_LEVELS: Readonly<Partial<Record<MessageKind, number>>> = {
   [MESSAGE.leaderGossip]: 2,
   [MESSAGE.epochRequest]: 2,
   [MESSAGE.pulse]: 3,
+  [MESSAGE.slotsDurable]: 3,
   [MESSAGE.abandoned]: 3,
 };
 

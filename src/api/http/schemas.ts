@@ -286,6 +286,7 @@ export const SCHEMAS: Readonly<Record<string, Schema>> = {
   MoveProgress: objectSchema({
     movingSlots: COUNT_SCHEMA,
     movedSlots: COUNT_SCHEMA,
+    'keptSlots?': COUNT_SCHEMA,
     secondsLeft: { type: ['number', 'null'] },
     paused: BOOLEAN_SCHEMA,
   }),

@@ -4,6 +4,8 @@ import type { JsonObject } from '../../base/encoding/json-values.js';
 export interface MigrationStatus {
   readonly movingSlots: number;
   readonly movedSlots: number;
+  /** Moved slots that their former groups still keep, if there are any. */
+  readonly keptSlots?: number;
   readonly secondsLeft: number | null;
   readonly paused: boolean;
 }
@@ -11,6 +13,7 @@ export interface MigrationStatus {
 export function parseMigrationStatus({
   movingSlots,
   movedSlots,
+  keptSlots,
   secondsLeft,
   paused,
 }: JsonObject): MigrationStatus {
@@ -18,6 +21,7 @@ export function parseMigrationStatus({
     movingSlots: Number(movingSlots ?? 0),
     movedSlots: Number(movedSlots ?? 0),
     secondsLeft: typeof secondsLeft === 'number' ? secondsLeft : null,
+    ...(typeof keptSlots === 'number' && { keptSlots }),
     paused: paused === true,
   };
 }

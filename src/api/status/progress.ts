@@ -90,6 +90,10 @@ export function listPendingChanges(status: ClusterStatus): string[] {
   const { moves } = status;
   const idle = moves.paused ? ['moving slots is paused'] : [];
   const moving = moves.movingSlots === 0 ? idle : [describeMoving(moves)];
+  if (moves.keptSlots !== undefined)
+    moving.push(
+      `${counted(moves.keptSlots, 'moved slot')} kept at the source until all members of the target are up and have the keys`,
+    );
   const changes = status.nodes.flatMap(({ id, leaving, returning }) => {
     if (leaving) return [`${id} is leaving and still holds ${describeHoldings(computeHoldings(status, id))}`];
     const awaited = status.groups.filter(({ joining }) => joining.includes(id)).length;

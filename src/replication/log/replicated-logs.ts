@@ -6,6 +6,7 @@
 import { toOwnerBucketId } from '../../base/key-mapping.js';
 import { getFirstReplication, getMapReplication, loggedReplications } from '../../cluster/logs.js';
 import { type ClusterMap, type GroupDescription, getVoters, isNeeded } from '../../cluster/map.js';
+import type { SlotReport } from '../../cluster/map-change.js';
 import type { ReplicationName } from '../../keyspace/replication-kinds/index.js';
 import type { BucketDescription } from '../../keyspace/types.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
@@ -18,6 +19,8 @@ import { type GroupStatus, getLocalStatus, type LogView } from './group-status.j
 import { MemberIds } from './leadership/member-ids.js';
 import { LogGroups, type LogsHost } from './log-groups.js';
 import { type LogProtocol, toGroupId, toLogNumber, toProtocolNumber } from './log-protocol.js';
+import { EmptySlots } from './migration/empty-slots.js';
+import { SlotConfirmations } from './migration/slot-confirmations.js';
 import { SLOT_MIGRATION_KINDS } from './migration/slot-migrator.js';
 import { RAFT } from './raft-protocol.js';
 import type { DataReplica } from './replica/data-replica.js';
@@ -41,6 +44,7 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
     MESSAGE.slotChunk,
     MESSAGE.slotProgress,
     MESSAGE.stateDurable,
+    MESSAGE.slotsDurable,
     MESSAGE.slotDigests,
     MESSAGE.logRequest,
     MESSAGE.recordsRequest,
@@ -54,6 +58,8 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
   readonly memberIds = new MemberIds();
   readonly #host: LogsHost;
   readonly #byProtocol: ReadonlyMap<number, LogGroups>;
+  readonly #confirmations: SlotConfirmations;
+  readonly #emptySlots: EmptySlots;
 
   constructor(host: LogsHost, protocols: readonly LogProtocol[]) {
     this.#host = host;
@@ -61,11 +67,52 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
       protocols.map((protocol) => [protocol.number, new LogGroups(host, this, protocol)]),
     );
     this.runtimes = [...this.#byProtocol.values()];
+    const map = (): ClusterMap | undefined => host.known.current;
+    this.#confirmations = new SlotConfirmations({
+      map,
+      memberIds: this.memberIds,
+      checkpointer: host.checkpointer,
+      findReplica: (replication, group) => this.findReadyReplica(replication, group)?.slots.view,
+      toLeader: (group, body) => this.#sendDurableSlots(group, body),
+      confirm: (slots) => this.#report({ change: 'slots-confirmed', slots }),
+    });
+    this.#emptySlots = new EmptySlots({
+      map,
+      leads: (group) =>
+        this.#findServingNode(this.getLogNumber(group)) === host.self &&
+        this.data(this.getLogNumber(group)) !== undefined,
+      measureSlots: () => host.engines.slotBytes(() => true),
+      report: (report) => this.#report(report),
+    });
     host.checkpointer.include(this);
     // From then on requests go to the new leader.
     host.leaders.onChange((logNumber, leader, term) =>
       this.#findLogGroups(logNumber)?.routes.get(toGroupId(logNumber))?.noteLeader(leader, term),
     );
+  }
+
+  /** Does the work of migrations that concerns all logs of a group together. */
+  tick(nowMs: number): void {
+    this.#confirmations.tick(nowMs);
+    this.#emptySlots.tick(nowMs);
+  }
+
+  #sendDurableSlots(group: number, body: Buffer): void {
+    const { self, leaders, peers, driver } = this.#host;
+    const logNumber = this.getLogNumber(group);
+    const leader = leaders.of(logNumber);
+    if (leader === self) this.#confirmations.receive(self, group, body);
+    else if (leader !== undefined) peers.sendLarge(leader, MESSAGE.slotsDurable, logNumber, [body]);
+    driver.schedule();
+  }
+
+  /** A report is repeated until the map has it. */
+  async #report(report: SlotReport): Promise<void> {
+    try {
+      await this.#host.topology.slots.report?.(report);
+    } catch (error) {
+      this.#host.logger.debug({ error: String(error) }, 'the cluster map has not noted a report about slots');
+    }
   }
 
   #logsFor(replication: string | undefined): LogGroups | undefined {
@@ -181,7 +228,8 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
   }
 
   receive(from: NodeId, kind: MessageKind, logNumber: number, body: Buffer): void {
-    this.#findLogGroups(logNumber)?.receive(from, kind, toGroupId(logNumber), body);
+    if (kind === MESSAGE.slotsDurable) this.#confirmations.receive(from, toGroupId(logNumber), body);
+    else this.#findLogGroups(logNumber)?.receive(from, kind, toGroupId(logNumber), body);
   }
 
   data(logNumber: number): DataReplica | undefined {

@@ -1,4 +1,5 @@
 /** Measures how many slots have moved, and estimates the time for the others, from the cluster maps that this node sees. */
+import { countKeptSlots } from '../../cluster/kept-moves.js';
 import type { ClusterMap } from '../../cluster/map.js';
 import { countMigratingSlots } from '../../cluster/slot-changes.js';
 import type { MoveProgress } from './types.js';
@@ -6,6 +7,7 @@ import type { MoveProgress } from './types.js';
 export class ProgressMeter {
   #moving = 0;
   #moved = 0;
+  #kept = 0;
   #latestMovement = 0;
   #isPaused = false;
   /** Time during which slots moved, up to `#followedAtMs`. */
@@ -27,6 +29,7 @@ export class ProgressMeter {
       if (latest <= this.#latestMovement) this.#moved += Math.max(0, this.#moving - moving);
     }
     this.#moving = moving;
+    this.#kept = countKeptSlots(map);
     this.#latestMovement = Math.max(latest, this.#latestMovement);
     this.#isPaused = map.movesPausedSince !== undefined;
     this.#followedAtMs = nowMs;
@@ -37,6 +40,7 @@ export class ProgressMeter {
     return {
       movingSlots: this.#moving,
       movedSlots: this.#moved,
+      keptSlots: this.#kept,
       secondsLeft: isKnown ? Math.ceil((this.#activeMs * this.#moving) / this.#moved / 1000) : undefined,
       paused: this.#isPaused,
     };

@@ -24,6 +24,8 @@ export interface MoveProgress {
   readonly movingSlots: number;
   /** Number of slots that this node has seen move since the last time that no migration was pending. */
   readonly movedSlots: number;
+  /** Number of moved slots that their former groups keep, until all members of the new ones have them. */
+  readonly keptSlots: number;
   /** An estimate. Undefined if moves are paused, nothing has moved yet, or nothing has to move. */
   readonly secondsLeft: number | undefined;
   readonly paused: boolean;

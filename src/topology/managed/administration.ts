@@ -13,6 +13,7 @@ import {
   type FilledReport,
   type MapChange,
   type MapResponse,
+  type SlotReport,
   unwrapBucket,
   unwrapGroup,
   unwrapLevel,
@@ -129,6 +130,10 @@ export class Administration {
 
   async slotsMoved(slots: readonly ArrivedSlots[], replications: readonly string[]): Promise<void> {
     await this.#submit({ change: 'slots-moved', slots, replications }, unwrapMoves);
+  }
+
+  async reportSlots(report: SlotReport): Promise<void> {
+    await this.#submit(report, unwrapMoves);
   }
 
   raiseLevel(level: number): Promise<number> {

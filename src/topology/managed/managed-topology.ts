@@ -95,6 +95,7 @@ export class ManagedTopology implements Topology {
       plan: async (owners, epoch) => this.#administrationWhenServing().planSlots(owners, epoch),
       pause: async (paused) => this.#administrationWhenServing().pauseSlots(paused),
       moved: (slots, replications) => this.#administration.slotsMoved(slots, replications),
+      report: (report) => this.#administration.reportSlots(report),
     };
     this.nodes = {
       remove: async (id, givesUp = false) => {

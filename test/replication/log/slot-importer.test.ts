@@ -23,21 +23,21 @@ function createNode() {
   let source: LocalSourceReplica | undefined;
   const host = {
     env: { clock: { monotonicMs: () => 0 }, random: { integer: () => 0 } },
-    peers: { connected: () => true, sendMessage },
+    peers: { connected: () => true },
     driver: { schedule: () => {} },
     checkpointer: { request: () => {} },
     slots: {
       map: () => ({ groups: [{ id: SOURCE, members: ['n2'] }] }),
       getLogNumber: (group: number) => group,
       findLocalReplica: () => source,
-      toNode: () => {},
+      toNode: sendMessage,
     },
   };
   const machine = createStateMachine({ group: TARGET, slots: [], ...shared });
   return {
     // eslint-disable-next-line no-restricted-syntax -- The importer uses only this small part of a replica and its host.
     importer: new SlotImporter({ group: TARGET, isReady: true, machine, host } as unknown as SlotReplica),
-    countRequests: () => sendMessage.mock.calls.filter(([, kind]) => kind === MESSAGE.slotRequest).length,
+    countRequests: () => sendMessage.mock.calls.filter(([, , kind]) => kind === MESSAGE.slotRequest).length,
     createSource: () => {
       const machine = createStateMachine({ group: SOURCE, slots: [{ first: SLOT, last: SLOT }], ...shared });
       source = { machine, isReady: true, hasApplied: () => false };

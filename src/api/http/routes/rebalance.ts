@@ -7,8 +7,20 @@ import { BOOLEAN_SCHEMA, enumSchema, objectSchema, schemaRef } from '../schemas.
 
 type Json = Readonly<Record<string, unknown>>;
 
-export function progressJson({ movingSlots, movedSlots, secondsLeft, paused }: MoveProgress): Json {
-  return { movingSlots, movedSlots, secondsLeft: secondsLeft ?? null, paused };
+export function progressJson({
+  movingSlots,
+  movedSlots,
+  keptSlots,
+  secondsLeft,
+  paused,
+}: MoveProgress): Json {
+  return {
+    movingSlots,
+    movedSlots,
+    secondsLeft: secondsLeft ?? null,
+    paused,
+    ...(keptSlots > 0 && { keptSlots }),
+  };
 }
 
 function planJson({ moves, movedSlotCount, ...plan }: RebalancePlan, dryRun: boolean): Json {

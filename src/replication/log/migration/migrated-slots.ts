@@ -1,5 +1,5 @@
 /**
- * Protects slots that have migrated to another group, in stores where operators appoint the primaries. There a primary continues
+ * Protects slots that have migrated to another group, in a sharded store, which has no group 0. An appointed primary continues
  * alone while its replicas are away. If it is then lost, the next primary may not know which slots have arrived or left since.
  *
  * The source group asks the target group which slots it can forget. The target responds with the slots that all its members have
@@ -9,7 +9,10 @@
  * - the source group keeps a frozen slot until all members of the target group have it;
  * - a lost slot is sent again by the group that had it last, and by no earlier one.
  */
+
 import { ByteReader, ByteWriter } from '../../../base/encoding/bytes.js';
+import { getLevel } from '../../../base/levels.js';
+import { KEPT_MOVES_LEVEL } from '../../../cluster/kept-moves.js';
 import { type ClusterMap, getShardCounts, hasManualFailover } from '../../../cluster/map.js';
 import { MESSAGE } from '../../../peers/frame.js';
 import { listShardMoves, type ShardMove } from '../../../placement/modulo.js';
@@ -46,6 +49,12 @@ function findLatestMigration(
 export function mayLoseFreeze(map: ClusterMap | undefined, group: number): boolean {
   const source = map?.groups.find(({ id }) => id === group);
   return source !== undefined && hasManualFailover(source);
+}
+
+/** Returns whether the group forgets slots only when their target has confirmed them to it. */
+export function asksTarget(map: ClusterMap, group: number): boolean {
+  const isShard = map.groups.find(({ id }) => id === group)?.name !== undefined;
+  return mayLoseFreeze(map, group) || (isShard && getLevel(map) >= KEPT_MOVES_LEVEL);
 }
 
 export class MigratedSlots {

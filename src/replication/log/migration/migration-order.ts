@@ -6,7 +6,7 @@
  * Invariants:
  * - once one log has handed a slot over, all later logs do so unconditionally, because requests for the slot wait until the last
  *   log has it;
- * - a slot has arrived only when no log can lose its import, because the source deletes its copy then.
+ * - a slot has arrived only when no log can lose its import, because the source may delete its copy then.
  */
 import { loggedReplications } from '../../../cluster/logs.js';
 import type { ClusterMap } from '../../../cluster/map.js';
@@ -22,7 +22,7 @@ interface SiblingReplica {
 }
 
 /** Returns this node's replica of a group for a replication kind, if that replica has a state. */
-type FindReplica = (replication: string, group: number) => SiblingReplica | undefined;
+export type FindReplica = (replication: string, group: number) => SiblingReplica | undefined;
 
 export class MigrationOrder {
   readonly #replication: ReplicationName;

@@ -4,11 +4,8 @@
  *
  * If this node also has a replica of the source group, the records are here already: when that replica has frozen the slot, it
  * leaves them to this one. Otherwise this replica fetches them from any member of the source group, one transfer for each slot.
- * The transfer continues while the slot is served, and ends when it is frozen.
- *
- * A member applies the import of a slot even if it has not received the slot yet, and then fetches it from its own group. Where
- * operators appoint the leader, the only member that has the slot may be lost before that. So there a member fetches the slots
- * first, and its log waits (`mustWaitFor`).
+ * The transfer continues while the slot is served, and ends when it is frozen. Slots that are frozen before their transfers begin
+ * share one.
  *
  * Invariants:
  * - a freeze counts only if the leader of the source group has confirmed its index and term: in some protocols an applied entry
@@ -17,8 +14,11 @@
  * - a report says what a checkpoint has made durable. So after a restart of all members most of them still have the slots that
  *   the group imports.
  */
+
 import { ByteReader } from '../../../base/encoding/bytes.js';
 import { decode, encode } from '../../../base/encoding/codec.js';
+import { invariant } from '../../../base/errors.js';
+import { EMPTY_SLOTS_LEVEL } from '../../../cluster/active-slots.js';
 import { MESSAGE } from '../../../peers/frame.js';
 import type { NodeId } from '../../../protocol/log-core.js';
 import type { FetchedImport, Freeze } from '../../../store/slots/slot-entries.js';
@@ -44,9 +44,6 @@ const SILENCE_MS = 4000;
 /** How long slots are collected so that one checkpoint makes them all durable. */
 const BATCH_DELAY_MS = 200;
 
-/** The log stops waiting for slots when none of their data has arrived for this long. */
-const GIVE_UP_MS = 10_000;
-
 const NO_CHANGE = { version: 0, timeMs: 0 };
 
 interface IncomingSlot extends MigratingSlot {
@@ -58,19 +55,31 @@ interface IncomingSlot extends MigratingSlot {
   /** Position of the member to ask next. */
   nextMemberIndex: number;
   nextRequestMs: number;
+  /** The members of the source that have said that they do not have the slot. */
+  goneAt: readonly NodeId[];
+}
+
+interface ImportTransfer {
+  /** The slots that still expect their content from this transfer. */
+  readonly slots: Set<IncomingSlot>;
+  readonly isShared: boolean;
 }
 
 export class SlotImporter implements SlotTarget {
   readonly #replica: SlotReplica;
   readonly #incoming = new Map<number, IncomingSlot>();
   /** The slots that are being fetched, by the number of their transfer. */
-  readonly #fetched = new Map<number, IncomingSlot>();
+  readonly #fetched = new Map<number, ImportTransfer>();
+  /** The transfer whose chunk is being installed. */
+  #receiving: SlotReceiver | undefined;
   /** Slots that have made progress since the last checkpoint began. */
   readonly #reached = new Map<IncomingSlot, number>();
   /** The number of slots that should make progress before the next checkpoint, as of the last tick. */
   #openCount = 0;
-  /** The slots of the entry for which the log waits, and when the last part of any of them came. */
-  #awaited: { readonly slots: ReadonlySet<number>; heardAtMs: number } | undefined;
+  /** The slots for which the log waits (`import-wait.ts`). */
+  #awaited: ReadonlySet<number> = new Set();
+  /** When the last part of an awaited slot came. */
+  awaitedDataAtMs = 0;
   #leader: NodeId | undefined;
   #isWriting = false;
   #batchingSinceMs: number | undefined;
@@ -89,12 +98,11 @@ export class SlotImporter implements SlotTarget {
     this.#leader = leader;
     const wanted = new Map(slots.map((ordered) => [ordered.slot, ordered]));
     for (const incoming of this.#incoming.values())
-      if (
-        wanted.get(incoming.slot)?.move !== incoming.move &&
-        this.#awaited?.slots.has(incoming.slot) !== true
-      )
+      if (wanted.get(incoming.slot)?.move !== incoming.move && !this.#awaited.has(incoming.slot))
         this.#forget(incoming);
-    for (const ordered of slots) this.#add(ordered, ordered.isFrozen ? freeze : { ...freeze, index: 0 });
+    for (const ordered of slots)
+      if (!this.#awaited.has(ordered.slot))
+        this.#add(ordered, ordered.isFrozen ? freeze : { ...freeze, index: 0 });
     this.tick(this.#nowMs);
     this.#report();
   }
@@ -106,7 +114,11 @@ export class SlotImporter implements SlotTarget {
   }
 
   #endTransfer(incoming: IncomingSlot): void {
-    if (incoming.transfer !== undefined) this.#fetched.delete(incoming.transfer.transferId);
+    if (incoming.transfer === undefined) return;
+    const { transferId } = incoming.transfer;
+    const slots = this.#fetched.get(transferId)?.slots;
+    slots?.delete(incoming);
+    if (slots?.size === 0) this.#fetched.delete(transferId);
     incoming.transfer = undefined;
   }
 
@@ -119,6 +131,7 @@ export class SlotImporter implements SlotTarget {
         transfer: undefined,
         nextMemberIndex: slot,
         nextRequestMs: 0,
+        goneAt: [],
       };
       this.#incoming.set(slot, { slot, move, freeze, ...begun });
     } else if (freeze.index > 0) {
@@ -155,30 +168,45 @@ export class SlotImporter implements SlotTarget {
     }
   }
 
-  /**
-   * Returns whether this replica must fetch slots before it applies the entry that imports them. The source group keeps them
-   * until every member here has them. If no member of that group can be reached, the slots have to come from this group after
-   * all.
-   */
-  mustWaitFor({ slots, freeze }: FetchedImport): boolean {
+  /** Fetches the slots that this replica lacks for an import entry. Returns whether there are any. */
+  awaitImport({ slots, freeze }: FetchedImport): boolean {
     const { slotTable, incomingSlots } = this.#replica.machine;
     const lacking = slots.filter(
-      (moved) => slotTable.mayImport(moved) && !incomingSlots.hasFrozen(moved.slot, moved.move),
+      (moved) =>
+        slotTable.mayImport(moved) &&
+        !incomingSlots.hasFrozen(moved.slot, moved.move) &&
+        !incomingSlots.isSuperseded(moved),
     );
-    const nowMs = this.#nowMs;
-    const heardAtMs = this.#awaited?.heardAtMs ?? nowMs;
-    if (lacking.length === 0 || nowMs - heardAtMs >= GIVE_UP_MS) {
-      this.#awaited = undefined;
-      return false;
-    }
-    this.#awaited = { slots: new Set(lacking.map(({ slot }) => slot)), heardAtMs };
+    this.#awaited = new Set(lacking.map(({ slot }) => slot));
     for (const moved of lacking) this.#add(moved, freeze);
-    return true;
+    return lacking.length > 0;
+  }
+
+  endAwait(): void {
+    this.#awaited = new Set();
   }
 
   /** The number of slots for which the log waits. */
   get awaitedCount(): number {
-    return this.#awaited?.slots.size ?? 0;
+    return this.#awaited.size;
+  }
+
+  /** Whether every member of the source is known to lack the slots for which the log waits. */
+  get hasSourceLostAwaited(): boolean {
+    const { self } = this.#replica.host;
+    return [...this.#awaited].every((slot) => {
+      const incoming = this.#incoming.get(slot);
+      invariant(incoming !== undefined, 'an awaited slot is being fetched');
+      const isGone = (node: NodeId): boolean => node === self || incoming.goneAt.includes(node);
+      return this.#findLocalSource(incoming) === undefined && this.#listSources(incoming).every(isGone);
+    });
+  }
+
+  /** A member that leaves the source may have a frozen slot that its successor has not got. */
+  #listSources({ freeze }: IncomingSlot): NodeId[] {
+    const { slots, memberIds } = this.#replica.host;
+    const { members = [], departing = [] } = slots.map()?.groups.find(({ id }) => id === freeze.from) ?? {};
+    return [...members, ...departing.filter((node) => !memberIds.isLogNode(node))];
   }
 
   get #nowMs(): number {
@@ -201,16 +229,19 @@ export class SlotImporter implements SlotTarget {
   tick(nowMs: number): void {
     if (!this.#replica.isReady) return;
     this.#openCount = 0;
+    const due: IncomingSlot[] = [];
     for (const incoming of this.#incoming.values()) {
-      this.#advance(incoming, nowMs);
+      if (this.#advance(incoming, nowMs)) due.push(incoming);
       this.#note(incoming);
       const target = incoming.freeze.index > 0 ? PROGRESS.all : PROGRESS.nearlyAll;
       if (incoming.progress < target) this.#openCount++;
     }
+    for (const slots of this.#groupRequests(due)) this.#requestSlots(slots, nowMs);
     this.#makeDurable(nowMs);
   }
 
-  #advance(incoming: IncomingSlot, nowMs: number): void {
+  /** Returns whether a request for the slot is due. */
+  #advance(incoming: IncomingSlot, nowMs: number): boolean {
     const source = this.#findLocalSource(incoming);
     const { slotTable, incomingSlots } = this.#replica.machine;
     // Once a slot is imported, whatever this replica still lacks of it comes from its own group.
@@ -218,10 +249,10 @@ export class SlotImporter implements SlotTarget {
     const isOver =
       isImported || incomingSlots.isSuperseded(incoming) || this.#getProgress(incoming) === PROGRESS.all;
     if (isOver || source !== undefined) this.#endTransfer(incoming);
-    if (isOver) return;
+    if (isOver) return false;
     if (source !== undefined) {
       this.#importLocally(incoming, incoming.freeze);
-      return;
+      return false;
     }
     const { transfer } = incoming;
     if (transfer !== undefined) {
@@ -231,35 +262,62 @@ export class SlotImporter implements SlotTarget {
         incoming.nextRequestMs = nowMs + RETRY_MS;
       }
     }
-    if (nowMs >= incoming.nextRequestMs) this.#requestSlot(incoming, nowMs);
+    // A shared transfer waits for no freeze, so its request need not be repeated.
+    return nowMs >= incoming.nextRequestMs && !this.#sharesTransfer(incoming);
   }
 
-  #requestSlot(incoming: IncomingSlot, nowMs: number): void {
+  #sharesTransfer({ transfer }: IncomingSlot): boolean {
+    return transfer !== undefined && this.#fetched.get(transfer.transferId)?.isShared === true;
+  }
+
+  /** Groups the slots that one freeze has frozen for good. Senders below level 3 expect a single slot. */
+  #groupRequests(due: readonly IncomingSlot[]): Iterable<readonly IncomingSlot[]> {
+    const requests = new Map<string | number, IncomingSlot[]>();
+    for (const incoming of due) {
+      const { slot, freeze, transfer } = incoming;
+      const mayShare =
+        transfer === undefined &&
+        freeze.index > 0 &&
+        !this.#mayLose(freeze) &&
+        this.#replica.host.level.inUse >= EMPTY_SLOTS_LEVEL;
+      const key = mayShare ? `${freeze.from}/${freeze.index}` : slot;
+      if (requests.get(key)?.push(incoming) === undefined) requests.set(key, [incoming]);
+    }
+    return requests.values();
+  }
+
+  #requestSlots(slots: readonly IncomingSlot[], nowMs: number): void {
+    const incoming = slots[0]!;
     const { from, index, term } = incoming.freeze;
     const { group, host, machine } = this.#replica;
     const node = host.slots;
     const isRepeated = incoming.transfer !== undefined;
-    if (incoming.transfer === undefined) {
-      const members = node.map()?.groups.find(({ id }) => id === from)?.members ?? [];
-      const connected = members.filter((member) => host.peers.connected(member));
+    let { transfer } = incoming;
+    if (transfer === undefined) {
+      const connected = this.#listSources(incoming).filter((member) => host.peers.connected(member));
       const member = connected[incoming.nextMemberIndex++ % Math.max(1, connected.length)];
       if (member === undefined) return;
-      machine.incomingSlots.begin(incoming);
-      incoming.transfer = new SlotReceiver(node.getLogNumber(from), host, member, this);
-      this.#fetched.set(incoming.transfer.transferId, incoming);
+      transfer = new SlotReceiver(node.getLogNumber(from), host, member, this);
+      this.#fetched.set(transfer.transferId, { slots: new Set(slots), isShared: slots.length > 1 });
+      for (const each of slots) {
+        invariant(
+          !machine.incomingSlots.hasFrozen(each.slot, each.move),
+          'a whole slot is not fetched again',
+        );
+        machine.incomingSlots.begin(each);
+        each.transfer = transfer;
+      }
     }
     incoming.nextRequestMs = nowMs + REPEAT_MS;
-    const { transfer, slot, move } = incoming;
     const request = encode(SLOT_REQUEST, {
       transferId: transfer.transferId,
       since: index,
       lastChange: NO_CHANGE,
       wantsSalvage: false,
-      slots: [{ slot, move, fingerprint: 0, sections: [] }],
+      slots: slots.map(({ slot, move }) => ({ slot, move, fingerprint: 0, sections: [] })),
       movement: { logNumber: node.getLogNumber(group), term, isRepeated },
     });
-    host.peers.sendMessage(transfer.from, MESSAGE.slotRequest, node.getLogNumber(from), request);
-    host.driver.schedule();
+    node.toNode(transfer.from, from, MESSAGE.slotRequest, request);
   }
 
   /** How much of the slot is here now, durable or not. */
@@ -272,7 +330,7 @@ export class SlotImporter implements SlotTarget {
     const source = this.#findLocalSource(incoming);
     const hasNearlyAll =
       source === undefined
-        ? transfer?.hasNearlyAll === true
+        ? transfer?.hasNearlyAll === true && !this.#sharesTransfer(incoming)
         : source.isReady && source.machine.slotTable.isHeld(slot) && !source.machine.missingSlots.has(slot);
     return hasNearlyAll ? PROGRESS.nearlyAll : PROGRESS.little;
   }
@@ -325,17 +383,19 @@ export class SlotImporter implements SlotTarget {
   onChunk(from: NodeId, body: Buffer): void {
     if (this.#fetched.size === 0) return;
     const chunk = decodeSlotChunk(body);
-    const incoming = this.#fetched.get(chunk.transferId);
-    if (incoming?.transfer?.from !== from) return;
-    incoming.transfer.receive(chunk);
-    this.#note(incoming);
+    const slots = this.#fetched.get(chunk.transferId)?.slots ?? [];
+    const [first] = slots;
+    if (first?.transfer?.from !== from) return;
+    this.#receiving = first.transfer;
+    first.transfer.receive(chunk);
+    for (const incoming of slots) this.#note(incoming);
     this.#makeDurable(this.#nowMs);
   }
 
   /** Handles the sender's keepalive, which says that the transfer is still in progress. */
   onKeepalive(from: NodeId, body: Buffer): void {
-    const transfer = this.#fetched.get(decode(SLOT_PROGRESS, body).transferId)?.transfer;
-    if (transfer?.from === from) transfer.lastHeardMs = this.#nowMs;
+    const [first] = this.#fetched.get(decode(SLOT_PROGRESS, body).transferId)?.slots ?? [];
+    if (first?.transfer?.from === from) first.transfer.lastHeardMs = this.#nowMs;
   }
 
   mayInstall(): boolean {
@@ -347,20 +407,32 @@ export class SlotImporter implements SlotTarget {
     return true;
   }
 
+  /** A shared transfer also brings slots that have left it. */
+  #findReceiving(slot: number): IncomingSlot | undefined {
+    const incoming = this.#incoming.get(slot);
+    return incoming?.transfer === this.#receiving ? incoming : undefined;
+  }
+
   installPart(slot: number, part: Buffer): void {
     const { machine } = this.#replica;
-    if (this.#awaited?.slots.has(slot) === true) this.#awaited.heardAtMs = this.#nowMs;
+    if (this.#findReceiving(slot) === undefined) return;
+    if (this.#awaited.has(slot)) this.awaitedDataAtMs = this.#nowMs;
     if (machine.incomingSlots.has(slot)) machine.installSlotPart(slot, new ByteReader(part));
   }
 
   onSlotInstalled(slot: number): void {
-    const incoming = this.#incoming.get(slot);
+    const incoming = this.#findReceiving(slot);
     if (incoming === undefined) return;
     const { freeze } = incoming;
     this.#replica.machine.incomingSlots.complete(incoming, this.#mayLose(freeze) ? freeze.term : 0);
   }
 
-  slotLeft(): void {}
+  slotLeft(slot: number): void {
+    const incoming = this.#findReceiving(slot);
+    if (incoming?.transfer !== undefined)
+      incoming.goneAt = [...new Set([...incoming.goneAt, incoming.transfer.from])];
+  }
+
   onChunkInstalled(): void {}
   installSalvage(): void {}
 }

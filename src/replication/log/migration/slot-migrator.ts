@@ -1,13 +1,14 @@
 /**
  * Migrates slots as the cluster map plans it. This part runs on the leader of each group. It imports the slots that this group is
- * to have, and hands over the slots that other groups request.
+ * to have, and hands over the slots that other groups request (`slot-exporter.ts`).
  *
  * The steps of a migration:
  * - the target's members fetch the slots (`slot-importer.ts`), while the source keeps serving them;
- * - when most members have nearly all data, the source freezes the slots in its log, and rejects requests for them from then on;
+ * - when the members have nearly all data, the source freezes the slots in its log, and rejects requests for them from then on;
  * - the source sends the slots' metadata, and the target's members fetch the rest;
  * - when most members have everything on disk, the target imports the slots in its log;
- * - the target reports to group 0, the map names the new owner, and the source forgets the slots in its log.
+ * - the target reports to group 0, and the map names the new owner;
+ * - when all members have the slots (`slot-confirmations.ts`), the source forgets them in its log.
  *
  * No records are in the logs. So a slot can be of any size, and only recent changes are left to fetch while requests wait.
  *
@@ -15,36 +16,35 @@
  * any time. So a new leader can continue, and steps can be repeated without harm.
  *
  * Invariants:
- * - a group imports a slot only when its leader and most members with data have all of it on disk, and keep up with the
- *   log. A member that lacks it then fetches it from its own group;
+ * - a group imports a slot only when its leader and most members with data have all of it on disk. The log of a member
+ *   that lacks it waits (`import-wait.ts`);
  * - a leader sends and reports only what the next leader is certain to know (`isSettled`);
  * - while migrations are paused, no group requests slots, and no slot is frozen. Slots that are already frozen still arrive,
  *   because requests wait for them.
- *
- * Where operators appoint the leaders, slots are forgotten later (`migrated-slots.ts`).
  */
-import { ByteReader, ByteWriter, DecodeError } from '../../../base/encoding/bytes.js';
+import { ByteWriter, DecodeError } from '../../../base/encoding/bytes.js';
 import { decode, encode } from '../../../base/encoding/codec.js';
+import { invariant } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
-import { findActiveMoves } from '../../../cluster/active-slots.js';
+import { decodeSlots, findActiveMoves } from '../../../cluster/active-slots.js';
+import { KEPT_MOVES_LEVEL } from '../../../cluster/kept-moves.js';
 import { loggedReplications } from '../../../cluster/logs.js';
-import type { ClusterMap, SlotMigration } from '../../../cluster/map.js';
-import type { ArrivedSlots } from '../../../cluster/map-change.js';
+import type { ClusterMap } from '../../../cluster/map.js';
 import { MESSAGE, type MessageKind } from '../../../peers/frame.js';
 import type { NodeId } from '../../../protocol/log-core.js';
 import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
 import {
   encodeDrop,
-  encodeForget,
-  encodeFreeze,
   type Freeze,
-  readMigratingSlots,
   readSlotImport,
   writeMigratingSlots,
 } from '../../../store/slots/slot-entries.js';
 import type { MigratingSlot } from '../../../store/slots/slot-table.js';
+import type { MemberId } from '../leadership/member-ids.js';
 import type { SlotReplica } from '../transfer/slot-replica.js';
 import { type IncomingSlot, MigratedSlots, mayLoseFreeze } from './migrated-slots.js';
+import { toRanges } from './migration-ranges.js';
+import { OFFER_MS, SlotExporter } from './slot-exporter.js';
 import {
   PROGRESS,
   SLOT_FETCH_ORDER,
@@ -75,14 +75,12 @@ interface Offer {
 
 /** Time after which a request, a proposal or a report is repeated. */
 const REPEAT_MS = 300;
-/** Time after which frozen slots are offered without a request: the plan may have changed, or migrations may be paused. */
-const OFFER_MS = 1000;
-/** Interval at which a leader looks for slots that an earlier leader has migrated away. */
-const CHECK_INTERVAL_MS = 1000;
 /** Pause between two batches. It gives requests to all groups a moment in which every slot is where the map says. */
 const PAUSE_MS = 60;
 /** The longest time for which ready slots wait for the others of their batch, which may be large. */
 const WAIT_MS = 500;
+/** The longest time for which a freeze waits for connected members beyond the needed ones. */
+const MEMBERS_WAIT_MS = 5000;
 
 export class SlotMigrator {
   readonly #replica: SlotReplica;
@@ -94,15 +92,11 @@ export class SlotMigrator {
   /** Slots that should come here according to the map and have not been reported as arrived, or were lost here. */
   #incoming: readonly IncomingSlot[] = [];
   #nextStepMs = 0;
-  /** The target leader that gets a response once these slots are frozen. */
-  #freezeRequest:
-    | { readonly node: NodeId; readonly group: number; readonly slots: readonly MigratingSlot[] }
-    | undefined;
-  #nextForgetMs = 0;
-  #nextOfferMs = 0;
-  #nextCheckMs = 0;
+  /** A flag for each slot that is frozen without being copied first (`empty-slots.ts`). */
+  #empty = decodeSlots();
   #nextArrivalMs = 0;
-  readonly #migrated: MigratedSlots | undefined;
+  readonly #migrated: MigratedSlots;
+  readonly #exporter: SlotExporter;
   /** The slots that members are fetching now. */
   #order: SlotFetchOrder | undefined;
   #offer: Offer | undefined;
@@ -115,7 +109,9 @@ export class SlotMigrator {
   /** Imported slots that the source group keeps until all members here have them. */
   #unconfirmed: readonly MigratingSlot[] = [];
   /** What members have reported of each slot. */
-  readonly #reports = new Map<NodeId, ReadonlyMap<number, SlotImportProgress>>();
+  readonly #reports = new Map<MemberId, ReadonlyMap<number, SlotImportProgress>>();
+  /** Members that were not ready for the last freeze. The next one does not wait for them. */
+  #lateMembers: readonly NodeId[] = [];
   /** When the first of the ordered slots was ready. */
   #readySinceMs: number | undefined;
   /** Until this time a request or a proposal counts as in flight. */
@@ -130,15 +126,14 @@ export class SlotMigrator {
     this.#group = group;
     this.#machine = machine;
     this.#host = host.slots;
-    if (witnesses.hasManualFailover)
-      this.#migrated = new MigratedSlots({
-        group,
-        table: machine.slotTable,
-        host: host.slots,
-        isHeldByAll: (moved) =>
-          witnesses.isHeldByAll &&
-          this.#members.every((node) => this.#hasReported(node, moved, PROGRESS.all)),
-      });
+    this.#migrated = new MigratedSlots({
+      group,
+      table: machine.slotTable,
+      host: host.slots,
+      isHeldByAll: (moved) =>
+        witnesses.isHeldByAll && this.#members.every((node) => this.#hasReported(node, moved, PROGRESS.all)),
+    });
+    this.#exporter = new SlotExporter(replica, witnesses, this.#migrated);
   }
 
   /** The members with data, this one included. */
@@ -159,16 +154,7 @@ export class SlotMigrator {
       this.#step(map, nowMs);
     if (this.#incoming.length > 0) this.#advance(map, nowMs);
     this.#endArrival(nowMs);
-    if (this.#migrated !== undefined && nowMs >= this.#nextCheckMs) {
-      this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
-      const overlooked = this.#migrated.overlooked(map);
-      if (overlooked.length > 0) this.#propose(encodeFreeze(overlooked));
-    }
-    if (!this.#machine.slotTable.hasLeaving) this.#nextOfferMs = nowMs + OFFER_MS;
-    else {
-      if (nowMs >= this.#nextForgetMs) this.#forget(map, nowMs);
-      if (nowMs >= this.#nextOfferMs) this.#offerAgain(map, nowMs);
-    }
+    this.#exporter.lead(map, nowMs);
   }
 
   /** Called while this node does not lead. */
@@ -191,28 +177,17 @@ export class SlotMigrator {
   }
 
   receive(from: NodeId, kind: MessageKind, body: Buffer, nowMs: number): void {
-    if (kind === MESSAGE.slotsRequest) this.#receiveFreezeRequest(from, body);
+    if (kind === MESSAGE.slotsRequest) this.#exporter.receiveFreezeRequest(from, body);
     else if (kind === MESSAGE.slotsReply) this.#receiveOffer(body, nowMs);
     else if (kind === MESSAGE.slotsHeld) this.#receiveReport(from, body, nowMs);
     else if (kind === MESSAGE.keptSlotsRequest) this.#receiveConfirmationRequest(from, body, nowMs);
-    else this.#propose(encodeForget(readMigratingSlots(new ByteReader(body))));
+    else this.#exporter.receiveConfirmation(body);
   }
 
   /** Called when an entry about slots has been applied. */
   applied(isLeading: boolean): void {
-    const freezeRequest = this.#freezeRequest;
-    if (!isLeading) {
-      this.#freezeRequest = undefined;
-      return;
-    }
-    const { slotTable } = this.#machine;
-    // Entries about other slots may be applied before the one that freezes these.
-    if (freezeRequest?.slots.every(({ slot, move }) => slotTable.getLatestMigration(slot) >= move) === true) {
-      this.#freezeRequest = undefined;
-      this.#sendOffer(freezeRequest.slots, (body) =>
-        this.#host.toNode(freezeRequest.node, freezeRequest.group, MESSAGE.slotsReply, body),
-      );
-    }
+    this.#exporter.applied(isLeading);
+    if (!isLeading) return;
     this.#nextArrivalMs = 0;
     // Arrived slots are reported at once.
     if (!this.#incoming.some((slot) => this.#hasArrived(slot))) return;
@@ -220,17 +195,16 @@ export class SlotMigrator {
     this.#busyUntilMs = 0;
   }
 
-  // Target side
-
   #follow(map: ClusterMap, nowMs: number): void {
-    const hadSome = this.#incoming.length > 0;
+    const haveSomeArrived = this.#incoming.some(({ slot }) => map.slotOwners[slot] === this.#group);
     this.#map = map;
+    this.#empty = decodeSlots(map.emptySlots);
     const moves = map.moves?.filter(({ to }) => to === this.#group) ?? [];
     const active = moves.length === 0 ? [] : [...findActiveMoves({ ...map, moves })];
     this.#incoming = active.map(([slot, { movement, from }]) => ({ slot, move: movement, from }));
     this.#busyUntilMs = 0;
     this.#nextStepMs = nowMs;
-    if (hadSome && this.#host.order.isFirst(map)) this.#pauseUntilMs = nowMs + PAUSE_MS;
+    if (haveSomeArrived && this.#host.order.isFirst(map)) this.#pauseUntilMs = nowMs + PAUSE_MS;
   }
 
   #hasArrived({ slot, move }: MigratingSlot): boolean {
@@ -280,7 +254,10 @@ export class SlotMigrator {
     const slots = [
       ...(offer?.slots ?? []).map(({ slot, move }) => ({ slot, move, isFrozen: true })),
       ...next
-        .filter((incoming) => incoming.from === from && !offered.has(incoming.slot))
+        .filter(
+          (incoming) =>
+            incoming.from === from && !offered.has(incoming.slot) && this.#empty[incoming.slot] === 0,
+        )
         .slice(0, LIMITS.maxMigratingSlots)
         .map(({ slot, move }) => ({ slot, move, isFrozen: false })),
       // Their freeze is the one in the entry that imported them, not that of the offer.
@@ -302,20 +279,45 @@ export class SlotMigrator {
     }
     const isPausing = nowMs < this.#pauseUntilMs || this.#incoming.some((slot) => this.#hasArrived(slot));
     if (isPausing || !this.#mayBegin(map, nowMs)) return;
-    const open = order.slots.filter((slot) => this.#machine.slotTable.mayImport(slot));
-    const eligible = this.#host.order
-      .selectEligible(map, this.#group, open)
-      .slice(0, LIMITS.maxMigratingSlots);
-    const ready = eligible.filter((slot) => this.#isHeld(slot, PROGRESS.nearlyAll));
+    const ready = this.#selectReady(map, order, nowMs);
     if (ready.length === 0) return;
-    this.#readySinceMs ??= nowMs;
-    if (ready.length < eligible.length && nowMs - this.#readySinceMs < WAIT_MS) return;
-    this.#readySinceMs = undefined;
     this.#busyUntilMs = nowMs + REPEAT_MS;
     this.#requestFreeze(order.freeze.from, ready);
   }
 
+  /** Selects the slots that should be frozen now. */
+  #selectReady(map: ClusterMap, order: SlotFetchOrder, nowMs: number): readonly MigratingSlot[] {
+    const selectEligible = (slots: readonly MigratingSlot[]): readonly MigratingSlot[] =>
+      this.#host.order.selectEligible(
+        map,
+        this.#group,
+        slots.filter((slot) => this.#machine.slotTable.mayImport(slot)),
+      );
+    const empty = selectEligible(
+      this.#incoming.filter(({ slot, from }) => from === order.freeze.from && this.#empty[slot] === 1),
+    );
+    if (empty.length > 0) return empty;
+    const eligible = selectEligible(order.slots).slice(0, LIMITS.maxMigratingSlots);
+    const members = this.#members;
+    const ready = eligible.filter((slot) => this.#areHeld([slot], members, PROGRESS.nearlyAll));
+    if (ready.length === 0) return [];
+    this.#readySinceMs ??= nowMs;
+    const waitedMs = nowMs - this.#readySinceMs;
+    if (ready.length < eligible.length && waitedMs < WAIT_MS) return [];
+    // The log of a member that is late would wait at the import. In later logs requests are waiting already.
+    const late = members.filter(
+      (node) => !ready.every((moved) => this.#hasReported(node, moved, PROGRESS.nearlyAll)),
+    );
+    const isAwaited = (node: NodeId): boolean =>
+      this.#replica.host.peers.connected(node) && !this.#lateMembers.includes(node);
+    if (this.#host.order.isFirst(map) && late.some(isAwaited) && waitedMs < MEMBERS_WAIT_MS) return [];
+    this.#lateMembers = late;
+    this.#readySinceMs = undefined;
+    return ready;
+  }
+
   #requestFreeze(source: number, slots: readonly MigratingSlot[]): void {
+    invariant(slots.length > 0, 'a freeze is requested for at least one slot');
     const writer = new ByteWriter(256);
     writer.varint(this.#group);
     writeMigratingSlots(writer, slots);
@@ -324,9 +326,11 @@ export class SlotMigrator {
 
   /** Proposes the import once enough members have the offered slots. */
   #proposeImport(map: ClusterMap, { entry, slots, freeze }: Offer, nowMs: number): void {
-    const isReady = (moved: MigratingSlot): boolean =>
-      this.#isHeld(moved, PROGRESS.all) && !this.#machine.incomingSlots.isOutdated(moved.slot, freeze.term);
-    this.#heldAtIndex = slots.every(isReady) ? (this.#heldAtIndex ?? this.#replica.appliedIndex) : undefined;
+    const { incomingSlots } = this.#machine;
+    const areReady =
+      this.#areHeld(slots, this.#members) &&
+      !slots.some(({ slot }) => incomingSlots.isOutdated(slot, freeze.term));
+    this.#heldAtIndex = areReady ? (this.#heldAtIndex ?? this.#replica.appliedIndex) : undefined;
     if (this.#heldAtIndex !== undefined) {
       if (!this.#doHoldersKeepUp(slots, this.#heldAtIndex) || !this.#propose(entry)) return;
       this.#offer = undefined;
@@ -343,26 +347,33 @@ export class SlotMigrator {
 
   /**
    * Returns whether enough of the members with these slots have the log up to this index. One that is far behind would need a
-   * snapshot, and lose its copy if the next leader lacked the slots. Where operators appoint the leader, the source keeps its copy
-   * instead.
+   * snapshot, and lose its copy if the next leader lacked the slots. From level 3 on, and where operators appoint the leader,
+   * the source keeps its copy instead.
    */
   #doHoldersKeepUp(slots: readonly MigratingSlot[], index: number): boolean {
-    if (this.#witnesses.hasManualFailover) return true;
-    const current = [...this.#reports.keys()].filter((node) => this.#replica.hasLogUpTo(node, index));
-    return slots.every((moved) => this.#isHeld(moved, PROGRESS.all, current));
+    if (this.#witnesses.hasManualFailover || this.#replica.host.level.inUse >= KEPT_MOVES_LEVEL) return true;
+    return this.#areHeld(
+      slots,
+      this.#members.filter((node) => this.#replica.hasLogUpTo(node, index)),
+    );
   }
 
-  #isHeld(moved: MigratingSlot, least: number, among = [...this.#reports.keys()]): boolean {
-    return this.#replica.keepsSafe(new Set(among.filter((node) => this.#hasReported(node, moved, least))));
+  /** Returns whether enough of these members have all of these slots. */
+  #areHeld(slots: readonly MigratingSlot[], among: readonly NodeId[], least: number = PROGRESS.all): boolean {
+    const holders = among.filter((node) => slots.every((moved) => this.#hasReported(node, moved, least)));
+    return this.#replica.keepsSafe(new Set(holders));
   }
 
   #hasReported(node: NodeId, { slot, move }: MigratingSlot, least: number): boolean {
-    const report = this.#reports.get(node)?.get(slot);
+    const report = this.#reports.get(this.#replica.host.memberIds.getMemberId(node))?.get(slot);
     return report?.move === move && report.progress >= least;
   }
 
   #receiveReport(from: NodeId, body: Buffer, nowMs: number): void {
-    this.#reports.set(from, new Map(decode(SLOT_REPORT, body).map((report) => [report.slot, report])));
+    this.#reports.set(
+      this.#replica.host.memberIds.getMemberId(from),
+      new Map(decode(SLOT_REPORT, body).map((report) => [report.slot, report])),
+    );
     if (this.#map !== undefined) this.#advance(this.#map, nowMs);
   }
 
@@ -389,7 +400,7 @@ export class SlotMigrator {
 
   /** Handles the source group's request to confirm that these slots are safe here. */
   #receiveConfirmationRequest(from: NodeId, body: Buffer, nowMs: number): void {
-    if (this.#migrated === undefined || this.#map === undefined) return;
+    if (this.#map === undefined) return;
     const known = new Set(this.#incoming.map(({ slot }) => slot));
     const { lost: all, unconfirmed } = this.#migrated.handleConfirmationRequest(this.#map, from, body);
     this.#unconfirmed = unconfirmed;
@@ -398,80 +409,4 @@ export class SlotMigrator {
     this.#incoming = [...this.#incoming, ...lost];
     this.#nextStepMs = Math.min(this.#nextStepMs, nowMs);
   }
-
-  // Source side
-
-  /** Handles a target leader's request to freeze slots, which it sends once its members have nearly all of their data. */
-  #receiveFreezeRequest(from: NodeId, body: Buffer): void {
-    const reader = new ByteReader(body);
-    const group = reader.varint();
-    const wanted = readMigratingSlots(reader);
-    const { slotTable } = this.#machine;
-    const leaving = wanted.filter((moved) => slotTable.isLeaving(moved));
-    if (leaving.length > 0) {
-      this.#sendOffer(leaving, (offer) => this.#host.toNode(from, group, MESSAGE.slotsReply, offer));
-      return;
-    }
-    if (!this.#maySend()) return;
-    const slots = wanted.filter(
-      ({ slot, move }) => slotTable.slots.owns(slot) && slotTable.getLatestMigration(slot) < move,
-    );
-    if (slots.length > 0 && this.#propose(encodeFreeze(slots)))
-      this.#freezeRequest = { node: from, group, slots };
-  }
-
-  /** Returns whether slots that are not frozen yet may be handed over. */
-  #maySend(): boolean {
-    const map = this.#host.map();
-    return map !== undefined && (!this.#host.order.isFirst(map) || map.movesPausedSince === undefined);
-  }
-
-  #sendOffer(slots: readonly MigratingSlot[], send: (body: Buffer) => void): void {
-    if (!this.#witnesses.isSettled) return;
-    const frozen = slots.filter((moved) => this.#machine.slotTable.isLeaving(moved));
-    if (frozen.length === 0) return;
-    const { appliedIndex: index } = this.#replica;
-    const freeze = { from: this.#group, index, term: this.#replica.getTerm(index) };
-    send(this.#machine.migrationApplier.encodeImportFetched(frozen, freeze));
-  }
-
-  /** Offers frozen slots again to their target group according to the map. */
-  #offerAgain(map: ClusterMap, nowMs: number): void {
-    const leaving = this.#machine.slotTable.leaving();
-    this.#nextOfferMs = nowMs + OFFER_MS;
-    const getTargetGroup = (moved: MigratingSlot): number | undefined => findMigration(map, moved)?.to;
-    const to = leaving.map(getTargetGroup).find((group) => group !== undefined);
-    if (to === undefined) return;
-    this.#sendOffer(
-      leaving.filter((moved) => getTargetGroup(moved) === to).slice(0, LIMITS.maxMigratingSlots),
-      (body) => this.#host.toLeader(to, MESSAGE.slotsReply, body),
-    );
-  }
-
-  /** Forgets the slots that have arrived at their new owner according to the map. */
-  #forget(map: ClusterMap, nowMs: number): void {
-    const arrived = this.#machine.slotTable
-      .leaving()
-      .filter((moved) => map.epoch >= moved.move && findMigration(map, moved) === undefined);
-    if (arrived.length === 0) return;
-    this.#nextForgetMs = nowMs + REPEAT_MS;
-    const forgotten =
-      this.#migrated === undefined ? arrived : this.#migrated.requestConfirmation(map, arrived);
-    if (forgotten.length > 0) this.#propose(encodeForget(forgotten));
-  }
-}
-
-/** Finds a migration in the map. Returns undefined if it has ended. */
-function findMigration({ moves }: ClusterMap, { slot, move }: MigratingSlot): SlotMigration | undefined {
-  return moves?.find(({ first, last, movement }) => movement === move && slot >= first && slot <= last);
-}
-
-function toRanges(slots: readonly MigratingSlot[]): ArrivedSlots[] {
-  const ranges: { first: number; last: number; movement: number }[] = [];
-  for (const { slot, move } of slots) {
-    const last = ranges.at(-1);
-    if (last !== undefined && last.last === slot - 1 && last.movement === move) last.last = slot;
-    else ranges.push({ first: slot, last: slot, movement: move });
-  }
-  return ranges;
 }

@@ -10,7 +10,7 @@ interface VoterCounts {
 export interface SlotRules {
   /** Whether a leader that lacks slots hands over. Otherwise it continues to lead while they are copied. */
   readonly handsOverWhenIncomplete: boolean;
-  /** Whether a member applies an import only when it has the slots. */
+  /** Whether a member applies an import only when it has the slots, even below level 3. */
   readonly importWaitsForData: boolean;
   /** Returns how many members must hold a slot whose records are not in the log. */
   countNeededHolders(voters: VoterCounts): number;

@@ -245,6 +245,10 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
     return this.slots.hasNoBetterSource;
   }
 
+  override get isStalled(): boolean {
+    return this.slots.importWait.isStalled;
+  }
+
   override hasAllDataFor(node: NodeId): boolean {
     return this.slots.hasAllDataFor(node);
   }

@@ -26,7 +26,7 @@ import type { WritePath } from './write-path.js';
 
 type ReadReplica = Pick<
   ReplicaView,
-  'host' | 'machine' | 'isReady' | 'appliedIndex' | 'leading' | 'accepts' | 'markDirty'
+  'host' | 'machine' | 'isReady' | 'isStalled' | 'appliedIndex' | 'leading' | 'accepts' | 'markDirty'
 >;
 
 interface ReadParts {
@@ -72,7 +72,7 @@ export class LocalReads {
 
   /** Serves a linearizable read from this replica, whether it leads or not. */
   enqueueFollowerRead(request: PendingRequest): void {
-    if (!this.#replica.isReady) {
+    if (!this.#replica.isReady || this.#replica.isStalled) {
       request.refuse('not-leader');
       return;
     }

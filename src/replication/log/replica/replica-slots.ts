@@ -9,6 +9,7 @@ import { MESSAGE, type MessageKind } from '../../../peers/frame.js';
 import type { LogEntry, NodeId } from '../../../protocol/log-core.js';
 import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
 import { isComparison, readSlotEntry, readSlotImport } from '../../../store/slots/slot-entries.js';
+import { ImportWait } from '../migration/import-wait.js';
 import { SlotCopies } from '../migration/slot-copies.js';
 import { SLOT_FETCH_ORDER } from '../migration/slot-import-codec.js';
 import { SlotImporter } from '../migration/slot-importer.js';
@@ -45,6 +46,7 @@ export class ReplicaSlots {
   readonly #witnesses: SlotWitnesses;
   readonly #migrator: SlotMigrator;
   readonly #importer: SlotImporter;
+  readonly importWait: ImportWait;
   readonly #server: SlotServer;
   /** Whether an entry about a migration has been applied, and the migration has not been continued since. */
   #haveChanged = false;
@@ -60,6 +62,7 @@ export class ReplicaSlots {
     this.copies = new SlotCopies(view, replica.policy.revocableLog);
     this.#migrator = new SlotMigrator(view, this.#witnesses);
     this.#importer = new SlotImporter(view);
+    this.importWait = new ImportWait(view, this.#importer, replica.policy.slotRules.importWaitsForData);
     this.#server = new SlotServer(view);
     this.fetcher = new SlotFetcher(view);
     this.comparison = new SlotComparison(view, this.fetcher);
@@ -72,12 +75,15 @@ export class ReplicaSlots {
 
   /** Whether no other member has more of the state. */
   get hasNoBetterSource(): boolean {
-    return this.isComplete || this.fetcher.hasNoBetterSource;
+    return this.awaitedCount === 0;
   }
 
   /** The number of slots that are expected from other nodes. */
   get awaitedCount(): number {
-    return this.#importer.awaitedCount + (this.hasNoBetterSource ? 0 : this.#machine.missingSlots.size);
+    return (
+      this.#importer.awaitedCount +
+      (this.isComplete || this.fetcher.hasNoBetterSource ? 0 : this.#machine.missingSlots.size)
+    );
   }
 
   get isBusy(): boolean {
@@ -130,7 +136,7 @@ export class ReplicaSlots {
     // member that waits for the state may be needed for the majority, and then the import cannot wait for that majority.
     if (!this.#witnesses.survivesElections(entry.index) && !this.#replica.isStateAwaited) return false;
     this.#importer.prepareSlotImport(slotImport);
-    return !this.#replica.policy.slotRules.importWaitsForData || !this.#importer.mustWaitFor(slotImport);
+    return !this.importWait.holds(entry.index, slotImport);
   }
 
   /** Called before any entry is applied. */
@@ -173,6 +179,7 @@ export class ReplicaSlots {
 
   /** Called when a replica of this node has applied an entry about slots, which may be migrating to this group. */
   follow(): void {
+    if (this.#importer.awaitedCount > 0) this.#replica.markDirty();
     if (this.#replica.isReady) this.#replica.guard(() => this.#importer.tick(this.#clock.monotonicMs()));
   }
 
@@ -182,6 +189,7 @@ export class ReplicaSlots {
 
   onStateDiscarded(): void {
     this.#server.endAll();
+    this.importWait.end();
     this.#witnesses.onStateDiscarded();
     this.copies.onStateDiscarded();
   }
@@ -194,7 +202,10 @@ export class ReplicaSlots {
 
   /** Returns whether this leader lacks slots, and another member should lead. */
   shouldHandOver(nowMs: number): boolean {
-    return this.fetcher.shouldHandOver(nowMs) && this.#replica.policy.slotRules.handsOverWhenIncomplete;
+    return (
+      (this.fetcher.shouldHandOver(nowMs) || this.importWait.isStalled) &&
+      this.#replica.policy.slotRules.handsOverWhenIncomplete
+    );
   }
 
   lead(nowMs: number): void {
@@ -210,6 +221,7 @@ export class ReplicaSlots {
       this.fetcher.tick(nowMs);
       this.#server.tick(nowMs);
       this.#importer.tick(nowMs);
+      if (this.importWait.needsSnapshot) this.#replica.requestSnapshot(nowMs);
     });
   }
 }

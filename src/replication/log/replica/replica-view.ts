@@ -24,6 +24,8 @@ export interface ReplicaView {
   readonly term: number;
   readonly accepts: boolean;
   readonly isStateAwaited: boolean;
+  readonly isStalled: boolean;
+  requestSnapshot(nowMs: number): void;
   getTerm(index: number): number;
   otherMembers(configuration?: Configuration): readonly NodeId[];
   markDirty(): void;

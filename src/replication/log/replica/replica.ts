@@ -281,7 +281,12 @@ export abstract class Replica<Read>
   /** A suspended member may campaign when its leader is gone, because the new term resumes its state. */
   get #yieldsToOthers(): boolean {
     const mayResume = this.state.isSuspended && this.#leader === undefined && !this.policy.keepsProposals;
-    return this.state.isPaused && !mayResume;
+    return (this.state.isPaused && !mayResume) || this.isStalled;
+  }
+
+  /** Whether the log has been waiting for data that is not in its entries. */
+  get isStalled(): boolean {
+    return false;
   }
 
   /** Checks whether this member is up to date. */

@@ -1,7 +1,7 @@
 /**
  * Fetches the slots that this replica needs from the other members of its group. There are two reasons:
  *
- * - a slot is *missing*: it cannot be read here, is wrong, or migrated to the group while this replica was behind. The log goes on
+ * - a slot is *missing*: it cannot be read here, is wrong, or no member could send it. The log goes on
  *   meanwhile, and the slot catches up from it;
  * - this replica gets a *snapshot* (`snapshot-download.ts`), because it is new or too far behind the log. The log here waits
  *   until all slots are there.
@@ -362,8 +362,16 @@ export class SlotFetcher implements SlotTarget {
     this.#makeDurable();
   }
 
-  /** The log here will record that the slot has left. */
-  slotLeft(): void {}
+  /**
+   * The log here will record that the slot has left. A frozen slot may be kept for long, so its useless records are given up as soon as
+   * the target has imported it.
+   */
+  slotLeft(slot: number): void {
+    const { machine } = this.#replica;
+    const move = machine.slotTable.getLatestMigration(slot);
+    if (machine.missingSlots.has(slot) && machine.slotTable.isLeaving({ slot, move }))
+      machine.leaveSlot(slot);
+  }
 
   installSalvage(from: NodeId, chunk: SlotChunk, parts: readonly SlotSalvagePart[]): void {
     if (this.#wantsSalvage) this.#salvager.add(from, chunk, parts, this.#replica.otherMembers());

@@ -108,7 +108,7 @@ export class SlotSender {
   get #mayEnd(): boolean {
     const { movement, since, slots } = this.#request;
     if (movement === undefined) return true;
-    const [wanted] = slots;
+    const wanted = slots[Math.min(this.#nextSlot, slots.length - 1)];
     if (since === 0 || wanted === undefined || !this.#replica.hasApplied(since, movement.term)) return false;
     return this.#replica.machine.slotTable.isFrozenOnNode(wanted.slot, wanted.move);
   }

@@ -1,0 +1,23 @@
+/**
+ * From level 3 on, the source of a migration keeps its frozen slots until every member of the target has them on disk. The map lists
+ * these migrations as *kept* from their arrival until the target confirms them.
+ *
+ * Invariants:
+ * - the source of a kept migration stays in the map (`pruneMap`);
+ * - a kept slot does not migrate again (`active-slots.ts`), because that could overwrite the frozen copy.
+ */
+import type { NodeId } from '../protocol/log-core.js';
+import { storesData } from './arrangement.js';
+import type { ClusterMap } from './map.js';
+
+export const KEPT_MOVES_LEVEL = 3;
+
+/** Returns the members that must have the slots. Removing a dead node ends the wait for it, even in a group that is being dissolved. */
+export function listConfirmingMembers({ groups, nodes }: ClusterMap, group: number): NodeId[] {
+  const members = groups.find(({ id }) => id === group)?.members ?? [];
+  return nodes.filter((node) => storesData(node) && members.includes(node.id)).map(({ id }) => id);
+}
+
+export function countKeptSlots({ keptMoves = [] }: ClusterMap): number {
+  return keptMoves.reduce((sum, { first, last }) => sum + last - first + 1, 0);
+}
