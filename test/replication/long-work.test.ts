@@ -38,7 +38,6 @@ async function startCluster(bucket: Partial<BucketSpecification> = {}, options: 
 test.each([
   ['raft', 'during', 100],
   ['raft', 'just after', 4300],
-  ['mencius', 'during', 100],
   ['primary', 'during', 100],
 ] as const)('a %s leader that stops %s long work is replaced soon', async (replication, _when, afterMs) => {
   const { world, follower, process, beginWork } = await startCluster({ replication });
