@@ -11,6 +11,7 @@
  *   (`script-costs.ts`).
  */
 
+import { invariant } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { NodeLevel } from '../../../base/node-level.js';
 import type { CommandDefinition } from '../../../commands/definition.js';
@@ -178,6 +179,7 @@ export class CommandBatches {
   }
 
   #proposeCollected(nowMs: number): void {
+    invariant(this.#requests.length === this.#builder.commandCount, 'each collected command has its request');
     const requests = this.#requests;
     const bucketIds = this.#bucketIds;
     const hasScripts = this.#scriptsMs > 0;
@@ -199,6 +201,7 @@ export class CommandBatches {
   }
 
   #proposeQueued(nowMs: number): void {
+    invariant(!this.#isTrialOpen, 'one trial is open at a time');
     const { time, level } = this.#parts;
     const timeMs = time.nextTimestamp(nowMs);
     // Requests that arrive from the callbacks of rejected ones must not overtake this entry.
@@ -247,6 +250,11 @@ export class CommandBatches {
 
   /** Returns the reason when the batch was not accepted. */
   #enter({ payload, ...batch }: DelayedBatch, nowMs: number): Rejection | undefined {
+    invariant(
+      this.#delayed.length === 0 || this.#delayed[0]!.payload === payload,
+      'no batch overtakes a delayed one',
+    );
+    invariant(!this.#parts.hold.isHolding(nowMs), 'no batch is proposed between a hold and its cut');
     if (payload.length > LIMITS.maxEntryBytes && !this.#tryAdmit()) return 'overloaded';
     const outcome = this.#replica.core.propose(payload, nowMs);
     if (!outcome.accepted) return outcome.reason === 'overloaded' ? 'overloaded' : 'not-leader';
@@ -336,6 +344,10 @@ export class CommandBatches {
     tookMs: number,
   ): void {
     if (maintenance !== undefined) this.#parts.maintenance.settle(maintenance);
+    invariant(
+      this.#proposed[this.#nextProposed]?.requests === requests,
+      'batches are applied in the order of their proposal',
+    );
     if (hasScripts) this.#costs.note(requests, tookMs);
     if (tried !== undefined) this.#closeTrial(tried, replies);
     if (++this.#nextProposed < this.#proposed.length) return;

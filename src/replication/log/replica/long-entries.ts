@@ -4,6 +4,8 @@
  *
  * Invariant: no entry is applied while a read waits for its notice, so the read never sees the later writes of its pipeline.
  */
+
+import { invariant } from '../../../base/errors.js';
 import { decodeLevelMarker } from '../../../base/levels.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { NodeLevel } from '../../../base/node-level.js';
@@ -84,6 +86,7 @@ export class LongWork {
    * entry run only on the replica that `isResponding`.
    */
   mayApply(payload: Buffer, isResponding: boolean): boolean {
+    invariant(!this.hasReads, 'no entry is applied while a read waits for its notice');
     if (decodeLevelMarker(payload[0] ?? 0) === undefined) return true;
     const elementCount = this.#replica.machine.beginEstimate().countEntry(payload, isResponding);
     const effectsBytes = payload.length >= LONG_EFFECTS_BYTES && isGuarded(payload) ? payload.length : 0;

@@ -11,6 +11,7 @@
  * - requests that are still waiting when leadership ends are rejected, because the next leader may lack their entries.
  */
 
+import { invariant } from '../../../base/errors.js';
 import type { Reply } from '../../../keyspace/reply.js';
 import type { LogStatus, NodeId, PrimaryLog } from '../../../protocol/log-core.js';
 import { countWitnesses } from '../../../protocol/primary/state.js';
@@ -56,6 +57,7 @@ export class ReplyGate implements Replies {
 
   /** Called when this node starts to lead, with a log that ends at this index. */
   begin(lastIndex: number): void {
+    invariant(this.#held.size === 0, 'no reply is held from an earlier leadership');
     this.#inheritedIndex = lastIndex;
     this.#unconfirmedIndex = 0;
     this.#fewerSinceMs = [];

@@ -14,6 +14,7 @@
  */
 
 import { PartsWriter } from '../../../base/encoding/parts-writer.js';
+import { invariant } from '../../../base/errors.js';
 import { getKeyMapping } from '../../../base/key-mapping.js';
 import { LIMITS } from '../../../base/limits.js';
 import { keyHashToSlot, SLOT_COUNT } from '../../../base/slots.js';
@@ -254,6 +255,10 @@ export class LogRoute {
   #submit(request: Request, nowMs: number, deadlineMs: number, mayHaveHappened: boolean): void {
     const routed = new RoutedRequest(this, request, this.#nextSequence++, this.#session, deadlineMs);
     routed.mayHaveHappened = mayHaveHappened;
+    invariant(
+      this.inflight === 0 || this.#window[this.#head]!.sequence + this.inflight === routed.sequence,
+      'the window has consecutive sequence numbers',
+    );
     this.#window.push(routed);
     this.#windowBytes += routed.sizeBytes;
     routed.transferMs = this.#transferMs;
@@ -289,6 +294,10 @@ export class LogRoute {
     const { session, sequence, requestId, outcomeUnknown, deadlineMs, postponedMs } = routed;
     // The target group takes over the source group's session table, so the same `acknowledgedBelow` applies to it.
     const acknowledgedBelow = this.#window[this.#head]!.sequence;
+    invariant(
+      !routed.isHandedOver && acknowledgedBelow <= sequence,
+      'an open request changes its route once',
+    );
     routed.isHandedOver = true;
     routed.sentTo = this.#host.self;
     route.#submit(
@@ -479,6 +488,7 @@ export class LogRoute {
     let head = this.#head;
     while (head < window.length && window[head]!.done) this.#windowBytes -= window[head++]!.sizeBytes;
     if (head === window.length) {
+      invariant(this.#windowBytes === 0, 'an empty window has no bytes');
       window.length = 0;
       head = 0;
     } else if (head > 4096 && head * 2 > window.length) {
@@ -610,8 +620,14 @@ export class LogRoute {
   #dispatch(routed: RoutedRequest, nowMs: number): void {
     const { self } = this.#host;
     const { request } = routed;
+    invariant(
+      !routed.done && !routed.isHeld && routed.sentTo === undefined,
+      'only a waiting request is sent',
+    );
+    invariant(routed.silentLeaders < MAX_SILENT_LEADERS, 'a script does not reach a third leader');
     routed.sentAtMs = nowMs;
     routed.acknowledgedBelow = this.#window[this.#head]!.sequence;
+    invariant(routed.acknowledgedBelow <= routed.sequence, 'an acknowledged request is never sent again');
     if (request.consistency !== 'linearizable' && !routed.triedLocally && !routed.throughLog) {
       const replica = this.#groups.member(this.#group);
       routed.triedLocally = true;
