@@ -1,4 +1,5 @@
 /** `quoin recover` on simulated machines: the directory of one survivor becomes a new cluster. */
+
 import { expect, onTestFinished, test } from 'vitest';
 import { SimulatedDiskStore } from '../../sim/env/disk-store.js';
 import { patchHidden } from '../../sim/patch.js';
@@ -10,6 +11,7 @@ import type { Env } from '../../src/env/env.js';
 import { ClusterRecovery } from '../../src/node/directory/new-cluster/recovery.js';
 import type { RecoveryReport } from '../../src/node/directory/new-cluster/report.js';
 import type { Node } from '../../src/node/node.js';
+import { SpoolReplay } from '../../src/replication/log/transfer/spool-replay.js';
 import {
   DEFAULT_BUCKET,
   EVENTUAL_BUCKET,
@@ -233,6 +235,39 @@ test('keeps a slot at each stage of its migration', async () => {
     expect(await world.run(await startReady(world, 0), ['INCR', 'a'])).toBe(counts[position]! + 1);
     world.crash(0);
   }
+});
+
+test('installs a snapshot that the node had only spooled, and reports one that is lost', async () => {
+  const world = new NodeWorld('snapshot', 3);
+  const buckets: BucketSpecification[] = [
+    DEFAULT_BUCKET,
+    { ...DEFAULT_BUCKET, name: 'primary', replication: 'primary' },
+  ];
+  const [, second] = await world.startAll({ buckets: [...buckets, EVENTUAL_BUCKET] });
+  await write(world, second!, '1', buckets);
+  world.crash(0);
+  // Nodes with little space retain no entries for a member that is away.
+  for (const { disk } of world.machines.slice(1)) disk.freeBytes = 2 ** 29;
+  await write(world, second!, '12', buckets);
+  await world.pass(4000);
+  const stalled = new Set<object>();
+  onTestFinished(
+    patchHidden(SpoolReplay.prototype, 'advance', (replay) => {
+      stalled.add(replay);
+      return 'slots';
+    }),
+  );
+  await world.start(0);
+  await world.until('all logs have decided for a snapshot', () => stalled.size === 6);
+  await world.pass(2000);
+  crashAll(world);
+  const image = world.image(0);
+  expect(
+    listIncomplete(await recover(world, ({ disk }) => disk.removeDirectory('/data/spool'))),
+  ).toHaveLength(2);
+  world.putBack(0, image);
+  expect(listIncomplete(await recover(world))).toEqual([]);
+  await expectAll(world, await startReady(world, 0), '12', buckets);
 });
 
 test('reports the slots that only other nodes had, and serves them empty', async () => {

@@ -6,6 +6,7 @@
  * - an import is applied after the source's freeze, if this node has that entry;
  * - no slot is forgotten: the source's copy may be the last one.
  */
+import { decode } from '../../../base/encoding/codec.js';
 import type { NodeLevel } from '../../../base/node-level.js';
 import { SLOT_COUNT } from '../../../base/slots.js';
 import { getFoundingSlots } from '../../../cluster/logs.js';
@@ -14,6 +15,7 @@ import type { LogEngineProvider } from '../../../keyspace/types.js';
 import type { LogEntry } from '../../../protocol/log-core.js';
 import { encodeGroupNote, type GroupNote, groupNoteName } from '../../../replication/group-note.js';
 import { type LogProtocol, toLogNumber } from '../../../replication/log/log-protocol.js';
+import { installSlotChange, SLOT_CHANGES } from '../../../replication/log/transfer/snapshot-records.js';
 import { BatchCursor } from '../../../store/machine/batch.js';
 import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
 import { createStateMachine } from '../../../store/machine/state-machine.js';
@@ -60,7 +62,7 @@ export class LogReplay {
       const note = group.id === 0 ? undefined : logs.findStart(map, self, protocol, group);
       if (note === undefined) continue;
       const logNumber = toLogNumber(protocol, group.id);
-      const isUsable = !note.stateMissing;
+      const isUsable = !note.stateMissing || note.spool !== undefined;
       const machine = createStateMachine({
         group: group.id,
         logNumber,
@@ -74,20 +76,43 @@ export class LogReplay {
       this.machines.push(machine);
       if (!isUsable) continue;
       this.lastEntryMs = Math.max(this.lastEntryMs, machine.logTimeMs);
-      const entries = logs.readEntries(logNumber, { index: note.appliedIndex, term: note.appliedTerm });
+      const entries = logs.readEntries(logNumber, note);
       this.#logs.push({ logNumber, machine, entries, note, next: undefined });
     }
   }
 
   /** Replays the logs. Yields wherever a checkpoint with `encodeNotes` may be taken. */
   *run(): Generator<void, void> {
-    for (const log of this.#logs) this.#readNext(log);
+    for (const log of this.#logs) {
+      yield* this.#installSpool(log);
+      this.#readNext(log);
+    }
     for (let log = this.#chooseLog(); log?.next !== undefined; log = this.#chooseLog()) {
       this.#apply(log.machine, log.next);
       log.note = { ...log.note, appliedIndex: log.next.index, appliedTerm: log.next.term };
       this.#readNext(log);
       yield;
     }
+  }
+
+  /** Completes the state from a snapshot that the node had received whole, but not installed yet. */
+  *#installSpool(log: ReplayedLog): Generator<void, void> {
+    const { machine, note } = log;
+    if (!note.stateMissing || note.spool === undefined) return;
+    const { logs, engines } = this.#options;
+    const awaited = new Set(machine.slotTable.heldSlots());
+    const records = logs.readSpool(note.spool.name, 0, note.spool.entriesPosition);
+    let step = records.next();
+    for (; step.done !== true; step = records.next()) {
+      for (const change of decode(SLOT_CHANGES, step.value)) {
+        if (engines !== undefined || change.kind !== 'part') installSlotChange(machine, change);
+        if (change.kind === 'end') awaited.delete(change.slot);
+      }
+      yield;
+    }
+    if (!step.value) machine.declareMissing(awaited);
+    // The note keeps naming the spool, whose entries an interrupted replay still needs.
+    log.note = { ...note, stateMissing: false };
   }
 
   #readNext(log: ReplayedLog): void {

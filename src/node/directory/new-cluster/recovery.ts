@@ -110,9 +110,14 @@ export class ClusterRecovery {
     throw new QuoinError('DIRECTORY_DAMAGED', `${path} cannot be read`, { remedy: MARKER_REMEDY });
   }
 
+  #openLogs(readNote: ReadNote): StoredLogs {
+    const { env, directory } = this.#options;
+    return new StoredLogs(this.#salvage, readNote, { disk: env.disk, directory: `${directory}/spool` });
+  }
+
   #inspect(): RecoveryReport {
     const self = this.#self;
-    const logs = new StoredLogs(this.#salvage, this.#options.readNote);
+    const logs = this.#openLogs(this.#options.readNote);
     const map = this.#replayMap(logs);
     const replays = this.#openReplays({ logs, nodeLevel: new NodeLevel() });
     for (const replay of replays) for (const steps = replay.run(); steps.next().done !== true; );
@@ -167,10 +172,7 @@ export class ClusterRecovery {
     const state = new MapState(first);
     if (note.metadata.length > 0) state.restore(note.metadata);
     if (state.map.clusterId === this.#clusterId) return state.map;
-    for (const entry of logs.readEntries(toLogNumber(protocol, 0), {
-      index: note.appliedIndex,
-      term: note.appliedTerm,
-    })) {
+    for (const entry of logs.readEntries(toLogNumber(protocol, 0), note)) {
       const payload = extractStatePayload(entry);
       if (payload.length > 0) state.apply(payload);
     }
@@ -195,7 +197,7 @@ export class ClusterRecovery {
     const engines = new EngineHost({ openDiskStore, clock: env.clock });
     try {
       await engines.recover();
-      const logs = new StoredLogs(this.#salvage, (name) => engines.note(name));
+      const logs = this.#openLogs((name) => engines.note(name));
       const map = this.#replayMap(logs);
       this.#rewriteFiles(
         map.clusterId === this.#clusterId ? map : await this.#commit(map, logs, engines),

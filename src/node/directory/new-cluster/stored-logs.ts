@@ -1,4 +1,5 @@
 /** Reads the checkpoint notes and logs of a stopped node, without changing them. A damaged log is read up to its first gap. */
+import { decode } from '../../../base/encoding/codec.js';
 import { getLogFounders } from '../../../cluster/logs.js';
 import {
   type ClusterMap,
@@ -13,6 +14,8 @@ import type { LastEntry, LogEntry } from '../../../protocol/log-core.js';
 import { termAt } from '../../../protocol/raft/log-summary.js';
 import { decodeGroupNote, type GroupNote, groupNoteName } from '../../../replication/group-note.js';
 import { type LogProtocol, toLogNumber } from '../../../replication/log/log-protocol.js';
+import { LOG_ENTRIES } from '../../../replication/log/transfer/snapshot-records.js';
+import { Spool, type SpoolOptions } from '../../../replication/log/transfer/spool.js';
 import { JOURNAL_LOG } from '../../../replication/quorum/journal.js';
 import type { RebuiltGroup } from '../../../wal/rebuild.js';
 import type { Salvage } from '../../../wal/salvage.js';
@@ -24,8 +27,10 @@ export type ReadNote = (name: string) => Buffer | undefined;
 export class StoredLogs {
   readonly #salvage: Salvage;
   readonly #readNote: ReadNote;
+  readonly #spools: Pick<SpoolOptions, 'disk' | 'directory'>;
 
-  constructor(salvage: Salvage, readNote: ReadNote) {
+  constructor(salvage: Salvage, readNote: ReadNote, spools: Pick<SpoolOptions, 'disk' | 'directory'>) {
+    this.#spools = spools;
     this.#salvage = salvage;
     this.#readNote = readNote;
   }
@@ -57,8 +62,41 @@ export class StoredLogs {
       : undefined;
   }
 
-  /** Yields the entries that follow `base`, whether they were committed or not. */
-  *readEntries(logNumber: number, base: LastEntry): Generator<LogEntry, void> {
+  /** Yields the records of a spool between two positions. Returns false if it is damaged. */
+  *readSpool(name: string, from: number, to: number): Generator<Buffer, boolean> {
+    for (let position = from; position < to; ) {
+      const spool = new Spool({
+        ...this.#spools,
+        name,
+        isNew: false,
+        onFailure: () => {},
+        onClose: () => {},
+      });
+      const records: Buffer[] = [];
+      position = spool.readStep(position, to, (payload) => records.push(payload));
+      spool.close();
+      yield* records;
+      if (spool.failure !== undefined) return false;
+    }
+    return true;
+  }
+
+  /** Yields the entries that follow a note's state, whether they were committed or not. Its spool may have the first ones. */
+  *readEntries(
+    logNumber: number,
+    { appliedIndex, appliedTerm, spool }: GroupNote,
+  ): Generator<LogEntry, void> {
+    let last: LastEntry = { index: appliedIndex, term: appliedTerm };
+    for (const payload of spool ? this.readSpool(spool.name, spool.entriesPosition, spool.sizeBytes) : [])
+      for (const entry of decode(LOG_ENTRIES, payload)) {
+        if (entry.index <= last.index) continue;
+        last = entry;
+        yield entry;
+      }
+    yield* this.#readLog(logNumber, last);
+  }
+
+  *#readLog(logNumber: number, base: LastEntry): Generator<LogEntry, void> {
     const group = this.#salvage.groups.get(logNumber);
     if (group === undefined) return;
     const summary = group.summarize(base.index);
