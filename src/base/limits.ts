@@ -417,6 +417,8 @@ export const LIMITS = {
   retainedLogEntries: 2000,
   /** Bytes kept behind a checkpoint: under load an entry has thousands of commands. */
   retainedLogBytes: 64 * MIB,
+  /** Growth of the node's log after which such entries are dropped: all groups share its segments, and these go only in order. */
+  retainedLogAgeBytes: 256 * MIB,
   /** Bytes kept behind a checkpoint in a group of one member. */
   retainedLogBytesAlone: 4 * MIB,
   /**

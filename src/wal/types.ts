@@ -63,6 +63,11 @@ export interface WriteAheadLog {
    * payload.
    */
   startOfLast(group: number, index: number, maxEntries: number, maxBytes: number): number;
+  /**
+   * Returns the last entry that keeps a segment alive although much has been written since, or 0. A group that is small enough to be
+   * copied forward has none.
+   */
+  findLastStale(group: number): number;
   /** Entries up to and including `index` are unlikely to be read again, so they need not stay in memory. */
   uncache(group: number, index: number): void;
   /** Removes all data of a group that has left this node. */

@@ -276,6 +276,15 @@ class SegmentedLog implements WriteAheadLog {
     return this.#state(group).table.startOfLast(index, maxEntries, maxBytes);
   }
 
+  findLastStale(group: number): number {
+    const { table } = this.#state(group);
+    if (table.retainedBytes <= this.#relocationBytes) return 0;
+    const firstFresh = this.#batchSegment - LIMITS.retainedLogAgeBytes / this.#segmentBytes;
+    let index = table.base;
+    while (index < table.last && table.segment(index + 1) < firstFresh) index++;
+    return index === table.base ? 0 : index;
+  }
+
   uncache(group: number, index: number): void {
     const { table, neededAfter } = this.#state(group);
     table.evict(table.cachedBytes, this.#written, { lastIndex: Math.min(index, table.last), neededAfter });

@@ -21,11 +21,13 @@ export function findCompactableIndex(
   const { retainedLogEntries, retainedForMissingEntries } = LIMITS;
   const retainedEntries = host.diskSpace.isLowHere ? 0 : retainedLogEntries;
   const retainedBytes = isAlone ? LIMITS.retainedLogBytesAlone : LIMITS.retainedLogBytes;
+  // A group that has become quiet would otherwise keep all segments that the busy ones write after its entries.
+  const staleIndex = Math.min(durableIndex, host.log.findLastStale(logNumber));
   return Math.min(
     // The missing slots would be absent from a snapshot, which would remove them from members that still have them. So these
     // members must be able to catch up from the log.
     isComplete
-      ? host.log.startOfLast(logNumber, durableIndex, retainedEntries, retainedBytes)
+      ? Math.max(staleIndex, host.log.startOfLast(logNumber, durableIndex, retainedEntries, retainedBytes))
       : durableIndex - retainedForMissingEntries,
     // If the last checkpoint is unreadable, no other node has the entries since the one before.
     isAlone && retainedEntries > 0 ? durableBefore : Number.MAX_SAFE_INTEGER,

@@ -1,0 +1,26 @@
+/** The groups of a node share the segments of its log. */
+import { expect, onTestFinished, test } from 'vitest';
+import { LIMITS } from '../../../src/base/limits.js';
+import { DEFAULT_BUCKET, NodeWorld } from '../../support/nodes/nodes.js';
+
+const SEGMENT_BYTES = 2 ** 16;
+
+test('the entries that a quiet log retains do not keep the segments of a busy one', async () => {
+  const shipped = { ...LIMITS };
+  onTestFinished(() => void Object.assign(LIMITS, shipped));
+  Object.assign(LIMITS, {
+    logSegmentBytes: SEGMENT_BYTES,
+    logFillBytes: 4096,
+    retainedLogBytesAlone: SEGMENT_BYTES,
+    retainedLogAgeBytes: 4 * SEGMENT_BYTES,
+  });
+  const world = new NodeWorld('quiet log', 1);
+  const [node] = await world.startAll({
+    buckets: [DEFAULT_BUCKET, { ...DEFAULT_BUCKET, name: 'quiet', replication: 'primary' }],
+  });
+  const set = ['SET', 'key', 'x'.repeat(SEGMENT_BYTES / 2)];
+  expect(await world.run(node!, set, { bucket: 'quiet' })).toBe('+OK');
+  for (let count = 0; count < 60; count++) expect(await world.run(node!, set)).toBe('+OK');
+  await world.pass(4000);
+  expect(world.machines[0]!.disk.list('/data/log').length).toBeLessThan(6);
+});
