@@ -29,6 +29,8 @@ export class PrimaryCore extends RaftCore implements PrimaryLog {
 
   /** Absent where members elect their primary. */
   readonly #appointment: Appointment | undefined;
+  /** The term in which the last snapshot was decided. */
+  #restoringTerm = 0;
 
   constructor(options: LogCoreOptions) {
     super({ ...options, mayForget: true }, PARTS);
@@ -74,6 +76,11 @@ export class PrimaryCore extends RaftCore implements PrimaryLog {
     if (state.role !== 'leader' && committed > state.commitIndex) state.commitTo(committed);
   }
 
+  override setRestoring(isRestoring: boolean): void {
+    this.#restoringTerm = this.state.term;
+    super.setRestoring(isRestoring);
+  }
+
   /** A decided snapshot also replaces a longer log, which has diverged from the primary's. */
   override planRestore(index: number, term: number): RestorePlan {
     if (!this.state.isRestoring) return super.planRestore(index, term);
@@ -88,7 +95,7 @@ export class PrimaryCore extends RaftCore implements PrimaryLog {
     }
     super.restore(index, term, configuration);
     // The sender has been deposed meanwhile, and its successor may lack the snapshot's entries.
-    if (state.isRestoring && term !== state.term) state.verifiedIndex = 0;
+    if (state.isRestoring && state.term !== this.#restoringTerm) state.verifiedIndex = 0;
   }
 
   restoreEntries(entries: readonly LogEntry[]): void {

@@ -418,6 +418,7 @@ export class RaftCore implements LogCore {
     state.isRestoring = isRestoring;
     // A campaign that has begun must not succeed.
     if (state.role !== 'follower') this.roles.becomeFollower(state.term, undefined);
+    if (!isRestoring) this.#follower.acknowledge();
   }
 
   /** Called before the log is changed for a complete snapshot: decides how to treat the log. */

@@ -1,11 +1,12 @@
 /** A shard of two nodes loses its primary for good at each step of the other node's snapshot. */
+import { THIS_RELEASE } from '../../../src/base/levels.js';
 import { expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import { patchHidden } from '../../../sim/patch.js';
 import type { Node } from '../../../src/node/node.js';
 import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
 import type { ReplicaState } from '../../../src/replication/log/replica/replica-state.js';
-import { NodeWorld } from '../../support/nodes/nodes.js';
+import { NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
 import { BUCKETS, expectAll, shardsOn, write } from '../../support/nodes/shards.js';
 
 const OPTIONS = { shards: shardsOn([0, 1]), buckets: BUCKETS, checkpointIntervalMs: 100 };
@@ -17,7 +18,7 @@ const STEPS: Readonly<Record<string, (state: ReplicaState) => boolean>> = {
   replayed: ({ spoolToReplay }) => spoolToReplay !== undefined,
 };
 
-async function startShard() {
+async function startShard(options: StartOptions = OPTIONS) {
   onTestFinished(changeLimits({ retainedLogEntries: 0 }));
   const states = new Map<string, ReplicaState>();
   onTestFinished(
@@ -27,7 +28,7 @@ async function startShard() {
     }),
   );
   const world = new NodeWorld('shard snapshots', 2);
-  await world.startAll(OPTIONS);
+  await world.startAll(options);
   await write(world, world.nodes.get(0)!, 0, SHARED_KEYS);
   await world.pass(500);
   return { world, states };
@@ -90,3 +91,17 @@ test.each(CASES)(
     expect(await world.run(node, ['DBSIZE'])).toBe(0);
   },
 );
+
+test('at level 2 a replica that is appointed during the checkpoint of its snapshot leads with that state', async () => {
+  const options = { ...OPTIONS, release: { ...THIS_RELEASE, highestLevel: 2 } };
+  const { world, states } = await startShard(options);
+  world.crash(1);
+  await write(world, world.nodes.get(0)!, SHARED_KEYS, 2 * SHARED_KEYS);
+  await world.pass(500);
+  world.commitLatencyMs = 2000;
+  const node = await world.start(1, options);
+  await world.until('the checkpoint begins', () => states.get(node.id)!.isInstalling);
+  world.crash(0);
+  await appoint(world, node);
+  await expectAll(world, node, 2 * SHARED_KEYS);
+});

@@ -222,7 +222,9 @@ export class ReplicaState {
     const { baseIndex: index, baseTerm: term } = snapshot;
     this.#isMissing = spool !== undefined;
     this.#spool = spool;
-    if (spool !== undefined) core.setRestoring?.(true);
+    // A primary can be appointed with any log, and would then lead with a state that is ahead of it.
+    const isRestoring = spool !== undefined || core.primary !== undefined;
+    if (isRestoring) core.setRestoring?.(true);
     this.#installing = snapshot;
     this.appliedIndex = index;
     host.checkpointer.request(() => {
@@ -231,7 +233,7 @@ export class ReplicaState {
         this.#installing = undefined;
         const plan = core.planRestore(index, term);
         if (plan === 'ignore') {
-          invariant(spool === undefined, 'the log continues from a decided spool');
+          invariant(!isRestoring, 'the log of a restoring member continues from its snapshot');
           // This log begins after the snapshot, or this node leads by now. So the state still has to arrive.
           this.#isMissing = true;
           done(false);
@@ -244,7 +246,10 @@ export class ReplicaState {
         }
         core.restore(index, term, snapshot.configuration);
         this.durableIndex = index;
-        if (spool === undefined) done(true);
+        if (spool === undefined) {
+if (isRestoring) core.setRestoring?.(false);
+done(true);
+}
         host.driver.markDirty(replica);
       });
     });
