@@ -3,7 +3,7 @@ import type { LogEntry } from '../../src/protocol/log-core.js';
 import { PrimaryCore } from '../../src/protocol/primary/core.js';
 import { PrimaryState } from '../../src/protocol/primary/state.js';
 import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
-import { LocalReads } from '../../src/replication/log/replica/local-reads.js';
+import { LocalReads } from '../../src/replication/log/replica/reads/local-reads.js';
 import { ReplyGate } from '../../src/replication/log/replica/reply-gate.js';
 import { readSlotImport } from '../../src/store/slots/slot-entries.js';
 import { patchHidden, patchMethod } from '../patch.js';

@@ -15,7 +15,7 @@ import type { NodeId } from '../protocol/log-core.js';
 const MIN_TIMER_MS = 20;
 
 /** `unsent`: the peer has certainly not seen the request. After the other failures it may have. */
-export type RequestFailure = 'unsent' | 'timeout' | 'reset' | 'stopped';
+export type PeerRequestFailure = 'unsent' | 'timeout' | 'reset' | 'stopped';
 
 export interface PeerRequestsOptions<Request, Id> {
   readonly clock: Pick<Clock, 'monotonicMs'>;
@@ -26,7 +26,7 @@ export interface PeerRequestsOptions<Request, Id> {
   nextId(): Id;
   /** Returns false if nothing was sent, which fails a request that is not sent again. */
   send(id: Id, request: Request): boolean;
-  onFailure?(request: Request, failure: RequestFailure): void;
+  onFailure?(request: Request, failure: PeerRequestFailure): void;
 }
 
 interface OpenRequest<Request> {
@@ -97,7 +97,7 @@ export class PeerRequests<Request, Id = number> {
   }
 
   /** Fails the chosen requests, the oldest first. */
-  fail(failure: RequestFailure, isChosen: (request: Request) => boolean): void {
+  fail(failure: PeerRequestFailure, isChosen: (request: Request) => boolean): void {
     this.#fail(failure, ({ request }) => isChosen(request));
   }
 
@@ -129,7 +129,7 @@ export class PeerRequests<Request, Id = number> {
     this.#wakeAt(dueMs);
   }
 
-  #fail(failure: RequestFailure, isChosen: (open: OpenRequest<Request>) => boolean): void {
+  #fail(failure: PeerRequestFailure, isChosen: (open: OpenRequest<Request>) => boolean): void {
     const failed: Request[] = [];
     for (const [id, open] of this.#open) {
       if (!isChosen(open)) continue;

@@ -3,7 +3,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import type { Node } from '../../src/node/node.js';
-import { ExpiryMaintenance } from '../../src/replication/log/replica/expiry-maintenance.js';
+import { ExpiryMaintenance } from '../../src/replication/log/replica/writes/expiry-maintenance.js';
 import { ElementSpace } from '../../src/store/buckets/element-space.js';
 import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
 import type { Word } from '../support/nodes/test-machine.js';

@@ -5,7 +5,7 @@
 import type { Logger } from '../../base/logger.js';
 import type { BucketDescription } from '../../keyspace/types.js';
 import { toGroupId } from '../../replication/log/log-protocol.js';
-import { encodeOpenBucketsEntry } from '../../replication/log/replica/log-buckets.js';
+import { encodeOpenBucketsEntry } from '../../replication/log/replica/writes/log-buckets.js';
 import type { SalvagedGroup } from '../../wal/salvaged-group.js';
 
 const NOTHING = Buffer.alloc(0);

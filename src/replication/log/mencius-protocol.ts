@@ -8,13 +8,13 @@ import { MenciusCore } from '../../protocol/mencius/core.js';
 import { toDamagedLogState } from '../../protocol/mencius/durable-state.js';
 import type { MenciusMessage } from '../../protocol/mencius/types.js';
 import type { LogProtocol } from './log-protocol.js';
-import { MenciusPolicy } from './policy/mencius-policy.js';
+import { MenciusReplicaPolicy } from './policy/mencius-policy.js';
 
 export const MENCIUS: LogProtocol = {
   replication: 'mencius',
   number: 2,
   createCore: (options) => new MenciusCore(options),
-  createPolicy: (core, options) => new MenciusPolicy(core, options),
+  createPolicy: (core, options) => new MenciusReplicaPolicy(core, options),
   createSeenPromises: () => ({ of: () => undefined, note: () => {} }),
   encode(writer, message: MenciusMessage) {
     encodeMenciusMessage(writer, message);

@@ -1,7 +1,7 @@
 /** The protocol for a log that one primary keeps and followers copy. It uses Raft's messages, and one more. */
 import { PrimaryCore } from '../../protocol/primary/core.js';
 import type { LogProtocol } from './log-protocol.js';
-import { PrimaryPolicy } from './policy/primary-policy.js';
+import { PrimaryReplicaPolicy } from './policy/primary-policy.js';
 import { RAFT } from './raft-protocol.js';
 
 export const PRIMARY: LogProtocol = {
@@ -9,6 +9,6 @@ export const PRIMARY: LogProtocol = {
   replication: 'primary',
   number: 1,
   createCore: (options) => new PrimaryCore(options),
-  createPolicy: (core, options) => new PrimaryPolicy(core, options),
+  createPolicy: (core, options) => new PrimaryReplicaPolicy(core, options),
   commitsAlone: true,
 };

@@ -6,13 +6,13 @@ import { RaftCore } from '../../protocol/raft/core.js';
 import type { RaftMessage } from '../../protocol/raft/types.js';
 import { SeenRaftPromises } from './leadership/seen-promises.js';
 import type { LogProtocol } from './log-protocol.js';
-import { RaftPolicy } from './policy/raft-policy.js';
+import { RaftReplicaPolicy } from './policy/raft-policy.js';
 
 export const RAFT: LogProtocol = {
   replication: 'raft',
   number: 0,
   createCore: (options) => new RaftCore(options),
-  createPolicy: (core, options) => new RaftPolicy(core, options),
+  createPolicy: (core, options) => new RaftReplicaPolicy(core, options),
   createSeenPromises: () => new SeenRaftPromises(),
   encode(writer, message: RaftMessage) {
     encodeRaftMessage(writer, message);

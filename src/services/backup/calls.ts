@@ -10,7 +10,7 @@ import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
 import { asError, QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
-import { countIdsFrom, PeerRequests, type RequestFailure } from '../../peers/peer-requests.js';
+import { countIdsFrom, type PeerRequestFailure, PeerRequests } from '../../peers/peer-requests.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { BackupSource } from './source.js';
 import type { BackupCall, BackupParts } from './types.js';
@@ -23,7 +23,7 @@ interface PendingCall {
   reject(error: Error): void;
 }
 
-function toError({ to, timeoutMs }: PendingCall, failure: RequestFailure): QuoinError {
+function toError({ to, timeoutMs }: PendingCall, failure: PeerRequestFailure): QuoinError {
   switch (failure) {
     case 'unsent':
       return new QuoinError('UNREACHABLE', `node ${to} cannot be reached`);

@@ -1,7 +1,7 @@
 /**
  * Keeps one bucket within its bounds on one node: how long a key may be unused, how much memory the bucket may take, and which
  * keys are removed when it is full. Linearizable buckets remove the chosen keys through the log
- * (`src/replication/log/replica/retention-maintenance.ts`); in eventual buckets the enforcer removes them itself.
+ * (`src/replication/log/replica/writes/retention-maintenance.ts`); in eventual buckets the enforcer removes them itself.
  *
  * All memory that the engine has allocated for records, index and statistics counts against `maxMemoryBytes`, including unused
  * parts of slabs. The ledger, which holds records that are not written back yet, does not count and has a bound of its own.

@@ -25,7 +25,7 @@ import type { Env } from '../../env/env.js';
 import type { BucketDescription } from '../../keyspace/types.js';
 import { MESSAGE } from '../../peers/frame.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
-import { PeerRequests, type RequestFailure } from '../../peers/peer-requests.js';
+import { type PeerRequestFailure, PeerRequests } from '../../peers/peer-requests.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { MapDecider } from './map-replica.js';
 
@@ -57,7 +57,7 @@ export interface AdministrationHost {
   mapLeader(): NodeId | undefined;
 }
 
-function toError({ sent }: WaitingChange, failure: RequestFailure): QuoinError {
+function toError({ sent }: WaitingChange, failure: PeerRequestFailure): QuoinError {
   if (failure === 'stopped')
     return new QuoinError(sent ? 'OUTCOME_UNKNOWN' : 'SHUTTING_DOWN', 'the node is stopping');
   return sent

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { ClusterTime } from '../../../src/protocol/time/cluster-time.js';
-import { LogTime } from '../../../src/replication/log/replica/log-time.js';
+import { LogTime } from '../../../src/replication/log/replica/time/log-time.js';
 
 const START_MS = 1_750_000_000_000;
 const HOUR_MS = 3_600_000;

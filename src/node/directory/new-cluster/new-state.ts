@@ -17,7 +17,7 @@ import type { LastEntry } from '../../../protocol/log-core.js';
 import { encodeGroupNote, groupNoteName } from '../../../replication/group-note.js';
 import { toLogNumber } from '../../../replication/log/log-protocol.js';
 import { LOG_PROTOCOLS, listGroupLogs } from '../../../replication/log/protocols.js';
-import { encodeOpenBucketsEntry } from '../../../replication/log/replica/log-buckets.js';
+import { encodeOpenBucketsEntry } from '../../../replication/log/replica/writes/log-buckets.js';
 import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
 import { nextFirstVersion } from '../../../store/machine/log-versions.js';
 import { createStateMachine } from '../../../store/machine/state-machine.js';

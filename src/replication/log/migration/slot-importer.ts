@@ -35,6 +35,8 @@ import { mayLoseFreeze } from './migrated-slots.js';
 import { PROGRESS, SLOT_REPORT, type SlotFetchOrder } from './slot-import-codec.js';
 import type { LocalSourceReplica } from './types.js';
 
+type ImporterReplica = Pick<SlotReplica, 'group' | 'host' | 'machine' | 'isReady' | 'areMigrationsCommitted'>;
+
 /** Pause before another member is asked for a slot. */
 const RETRY_MS = 100;
 /** The interval at which a request is repeated, so that the sender keeps the transfer alive. */
@@ -66,7 +68,7 @@ interface ImportTransfer {
 }
 
 export class SlotImporter implements SlotTarget {
-  readonly #replica: SlotReplica;
+  readonly #replica: ImporterReplica;
   readonly #incoming = new Map<number, IncomingSlot>();
   /** The slots that are being fetched, by the number of their transfer. */
   readonly #fetched = new Map<number, ImportTransfer>();
@@ -84,7 +86,7 @@ export class SlotImporter implements SlotTarget {
   #isWriting = false;
   #batchingSinceMs: number | undefined;
 
-  constructor(replica: SlotReplica) {
+  constructor(replica: ImporterReplica) {
     this.#replica = replica;
   }
 

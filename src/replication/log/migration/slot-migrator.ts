@@ -55,6 +55,20 @@ import {
 import type { SlotWitnesses } from './slot-witnesses.js';
 import type { SlotMigratorHost } from './types.js';
 
+type MigratorReplica = Pick<
+  SlotReplica,
+  | 'group'
+  | 'host'
+  | 'machine'
+  | 'appliedIndex'
+  | 'isReady'
+  | 'getTerm'
+  | 'otherMembers'
+  | 'keepsSafe'
+  | 'hasLogUpTo'
+  | 'proposeSlots'
+>;
+
 /** Kinds of messages about moving slots, between the leaders of two groups or between a leader and its members. */
 export const SLOT_MIGRATION_KINDS: readonly MessageKind[] = [
   MESSAGE.slotsRequest,
@@ -83,7 +97,7 @@ const WAIT_MS = 500;
 const MEMBERS_WAIT_MS = 5000;
 
 export class SlotMigrator {
-  readonly #replica: SlotReplica;
+  readonly #replica: MigratorReplica;
   readonly #witnesses: SlotWitnesses;
   readonly #group: number;
   readonly #machine: GroupStateMachine;
@@ -119,7 +133,7 @@ export class SlotMigrator {
   /** No slot is frozen before this time. */
   #pauseUntilMs = 0;
 
-  constructor(replica: SlotReplica, witnesses: SlotWitnesses) {
+  constructor(replica: MigratorReplica, witnesses: SlotWitnesses) {
     this.#replica = replica;
     this.#witnesses = witnesses;
     const { group, machine, host } = replica;

@@ -3,10 +3,10 @@
 import { invariant } from '../../../base/errors.js';
 import type { LogCore, SharedLog } from '../../../protocol/log-core.js';
 import { isGuarded } from '../../../store/scripts/trial/entry-guard.js';
-import { RaftPolicy } from './raft-policy.js';
+import { RaftReplicaPolicy } from './raft-policy.js';
 import type { PolicyOptions } from './replica-policy.js';
 
-export class MenciusPolicy extends RaftPolicy {
+export class MenciusReplicaPolicy extends RaftReplicaPolicy {
   override readonly keepsProposals = true;
   readonly #log: SharedLog;
 

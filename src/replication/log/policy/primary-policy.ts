@@ -5,10 +5,10 @@ import type { LogCore, PrimaryLog } from '../../../protocol/log-core.js';
 import type { MemberId } from '../leadership/member-ids.js';
 import type { Replies } from '../replica/replies.js';
 import { ReplyGate } from '../replica/reply-gate.js';
-import { RaftPolicy } from './raft-policy.js';
+import { RaftReplicaPolicy } from './raft-policy.js';
 import type { PolicyOptions, ReplySources } from './replica-policy.js';
 
-export class PrimaryPolicy extends RaftPolicy {
+export class PrimaryReplicaPolicy extends RaftReplicaPolicy {
   override readonly mayDiverge = true;
   override readonly prefersFirstMember = false;
   override readonly handsOverOnStop: boolean;

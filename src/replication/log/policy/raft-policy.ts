@@ -8,7 +8,7 @@ import { DirectReplies, type Replies } from '../replica/replies.js';
 import type { PolicyOptions, ReplicaPolicy, ReplySources } from './replica-policy.js';
 import { chooseSlotRules, type SlotRules } from './slot-rules.js';
 
-export class RaftPolicy implements ReplicaPolicy {
+export class RaftReplicaPolicy implements ReplicaPolicy {
   readonly mayDiverge: boolean = false;
   readonly prefersFirstMember: boolean = true;
   readonly handsOverOnStop: boolean = true;

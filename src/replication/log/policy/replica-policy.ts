@@ -1,6 +1,6 @@
 /**
  * Everything in which a replica treats one log protocol differently from another. A replica asks its policy, and never which
- * protocol runs. `RaftPolicy` is the plain case, and the other policies override what their protocols change.
+ * protocol runs. `RaftReplicaPolicy` is the plain case, and the other policies override what their protocols change.
  */
 
 import type { Clock } from '../../../env/env.js';

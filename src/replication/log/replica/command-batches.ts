@@ -31,12 +31,12 @@ import type { Driver } from '../../driver.js';
 import type { TrialCommand } from '../scripts/entry-trial.js';
 import { FULL_ENTRY_MS, ScriptCosts } from '../scripts/script-costs.js';
 import { ScriptQueue, type ScriptReplica } from '../scripts/script-queue.js';
-import type { GroupDiskSpace } from './group-disk-space.js';
-import type { LogBuckets } from './log-buckets.js';
-import type { LogTime } from './log-time.js';
 import type { PendingRequest, Rejection } from './pending.js';
-import type { BatchMaintenance, RetentionMaintenance } from './retention-maintenance.js';
+import type { LogTime } from './time/log-time.js';
 import type { WriteHold } from './write-hold.js';
+import type { GroupDiskSpace } from './writes/group-disk-space.js';
+import type { LogBuckets } from './writes/log-buckets.js';
+import type { BatchMaintenance, RetentionMaintenance } from './writes/retention-maintenance.js';
 
 /** The commands for one entry. */
 interface BufferedBatch {

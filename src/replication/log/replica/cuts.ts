@@ -3,11 +3,11 @@
 import type { Clock } from '../../../env/env.js';
 import type { LogEntry } from '../../../protocol/log-core.js';
 import { encodeTick } from '../../../store/machine/batch.js';
-import type { ClientTimes } from './client-times.js';
 import type { CommandBatches } from './command-batches.js';
-import type { LogTime } from './log-time.js';
 import type { OpenCuts } from './open-cuts.js';
 import type { ReplicaView } from './replica-view.js';
+import type { ClientTimes } from './time/client-times.js';
+import type { LogTime } from './time/log-time.js';
 import type { WriteHold } from './write-hold.js';
 
 type CutReplica = Pick<ReplicaView, 'core' | 'leading' | 'failed' | 'isReady' | 'markDirty'>;

@@ -14,21 +14,21 @@ import { isCut, isSlotEntry } from '../../../store/slots/slot-entries.js';
 import type { GroupNote } from '../../group-note.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
 import type { SnapshotTarget } from '../transfer/snapshot-download.js';
-import { ClientTimes } from './client-times.js';
-import { ControlEntries } from './control-entries.js';
 import { Cuts } from './cuts.js';
-import { LocalReads } from './local-reads.js';
-import { LogTime } from './log-time.js';
 import { LongWork } from './long-entries.js';
 import { OpenCuts } from './open-cuts.js';
 import type { PendingRequest } from './pending.js';
+import { LocalReads } from './reads/local-reads.js';
 import { Replica } from './replica.js';
 import type { ReplicaStart } from './replica-host.js';
 import { ReplicaSlots } from './replica-slots.js';
 import type { ReplicaView } from './replica-view.js';
 import type { Replies } from './replies.js';
+import { ClientTimes } from './time/client-times.js';
+import { LogTime } from './time/log-time.js';
 import { WriteHold } from './write-hold.js';
-import { WritePath } from './write-path.js';
+import { ControlEntries } from './writes/control-entries.js';
+import { WritePath } from './writes/write-path.js';
 
 /** In protocols where all members propose, they leave proposing to the leader for this long after a script. */
 const VIA_LEADER_MS = 10_000;

@@ -20,9 +20,9 @@ import { SlotComparison } from '../transfer/slot-comparison.js';
 import { SlotFetcher } from '../transfer/slot-fetcher.js';
 import { SlotServer } from '../transfer/slot-server.js';
 import { SLOT_TRANSFER_KINDS } from '../transfer/slot-transfer-codec.js';
-import type { ControlEntries } from './control-entries.js';
 import type { ReplicaView } from './replica-view.js';
 import { SlotView } from './slot-view.js';
+import type { ControlEntries } from './writes/control-entries.js';
 
 /** The kinds of messages that `ReplicaSlots.receive` handles. */
 export const SLOT_MESSAGE_KINDS: ReadonlySet<MessageKind> = new Set([

@@ -40,14 +40,14 @@ import type { ReplicaPolicy } from '../policy/replica-policy.js';
 import { OutgoingSnapshots } from '../transfer/outgoing-snapshots.js';
 import type { SnapshotTarget } from '../transfer/snapshot-download.js';
 import { SnapshotReceiver } from '../transfer/snapshot-receiver.js';
-import { CatchUpTracker } from './catch-up.js';
 import { buildCoreOptions } from './core-options.js';
 import { DurableIndexTracker } from './durable-index-tracker.js';
 import { HeldMessages } from './held-messages.js';
 import { KeptLog } from './kept-log.js';
 import { sendLogMessage } from './log-messages.js';
 import { findCompactableIndex } from './log-retention.js';
-import { type Barrier, PendingReads, type ReadServer } from './pending-reads.js';
+import { CatchUpTracker } from './reads/catch-up.js';
+import { type Barrier, PendingReads, type ReadServer } from './reads/pending-reads.js';
 import type { ReplicaHost, ReplicaStart } from './replica-host.js';
 import { noteWithoutMembership, ReplicaState, type StatefulReplica } from './replica-state.js';
 

@@ -7,8 +7,8 @@ import type { GroupStateMachine } from '../../../store/machine/group-state-machi
 import type { DataReplicaHost } from '../data-replica-host.js';
 import type { SlotWitnesses } from '../migration/slot-witnesses.js';
 import type { SlotReplica } from '../transfer/slot-replica.js';
-import type { ControlEntries } from './control-entries.js';
 import type { ReplicaView } from './replica-view.js';
+import type { ControlEntries } from './writes/control-entries.js';
 
 export class SlotView implements SlotReplica {
   readonly group: number;

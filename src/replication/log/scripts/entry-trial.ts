@@ -25,7 +25,7 @@ import {
   type ScriptWatch,
 } from '../../script-watch.js';
 import type { PendingRequest, Rejection } from '../replica/pending.js';
-import type { BatchMaintenance } from '../replica/retention-maintenance.js';
+import type { BatchMaintenance } from '../replica/writes/retention-maintenance.js';
 
 /** No further command is tried after this time, because heartbeats and other groups wait. */
 const TRIAL_MS = QUICK_SCRIPT_MS / 2;

@@ -20,9 +20,9 @@ import { LARGE_WRITE_BYTES } from '../../disk-space-status.js';
 import type { Driven } from '../../driver.js';
 import { sizeOfArguments } from '../../request.js';
 import type { ScriptWatch } from '../../script-watch.js';
-import type { GroupDiskSpace } from '../replica/group-disk-space.js';
 import type { PendingRequest } from '../replica/pending.js';
-import type { Admission, RetentionMaintenance } from '../replica/retention-maintenance.js';
+import type { GroupDiskSpace } from '../replica/writes/group-disk-space.js';
+import type { Admission, RetentionMaintenance } from '../replica/writes/retention-maintenance.js';
 import {
   asLogged,
   EntryTrial,

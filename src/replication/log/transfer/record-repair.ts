@@ -17,6 +17,18 @@ import type { DamageStatistics } from '../../damage-statistics.js';
 import type { SlotFetcher } from './slot-fetcher.js';
 import type { SlotReplica } from './slot-replica.js';
 
+type RepairReplica = Pick<
+  SlotReplica,
+  | 'logNumber'
+  | 'host'
+  | 'machine'
+  | 'appliedIndex'
+  | 'isReady'
+  | 'hasFormerRecords'
+  | 'readPayload'
+  | 'otherMembers'
+>;
+
 /** How often the store is checked for damage. */
 const CHECK_INTERVAL_MS = 40;
 /** While members cannot help, they are asked again after this time, which doubles with each attempt. */
@@ -26,7 +38,7 @@ const LONGEST_RETRY_MS = 2000;
 const ROUNDS_BEFORE_SLOT_COPY = 3;
 
 export class RecordRepair implements DamageStatistics {
-  readonly #replica: SlotReplica;
+  readonly #replica: RepairReplica;
   readonly #fetcher: SlotFetcher;
   #nextMemberIndex = 0;
   #rounds = 0;
@@ -41,7 +53,7 @@ export class RecordRepair implements DamageStatistics {
   lostParts = 0;
 
   /** `fetcher` copies the whole slot of a record that cannot be repaired individually. */
-  constructor(replica: SlotReplica, fetcher: SlotFetcher) {
+  constructor(replica: RepairReplica, fetcher: SlotFetcher) {
     this.#replica = replica;
     this.#fetcher = fetcher;
   }

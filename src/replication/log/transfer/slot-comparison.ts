@@ -24,6 +24,11 @@ import type { SlotFetcher } from './slot-fetcher.js';
 import { SlotMajorityChecker } from './slot-majority-checker.js';
 import type { SlotReplica } from './slot-replica.js';
 
+type ComparisonReplica = Pick<
+  SlotReplica,
+  'group' | 'logNumber' | 'host' | 'machine' | 'votersWithData' | 'otherMembers' | 'proposeSlots'
+>;
+
 /** The fraction of the interval after which the next comparison runs following a start, or when voters did not answer. */
 const SOON = 1 / 24;
 /** Number of slots whose keys are compared one by one. */
@@ -44,7 +49,7 @@ interface KeyVersion {
 }
 
 export class SlotComparison {
-  readonly #replica: SlotReplica;
+  readonly #replica: ComparisonReplica;
   readonly #fetcher: SlotFetcher;
   readonly #checker: SlotMajorityChecker;
   #round: Round | undefined;
@@ -58,7 +63,7 @@ export class SlotComparison {
   undecidedSlots = 0;
 
   /** `fetcher` refetches the slots that are wrong here. */
-  constructor(replica: SlotReplica, fetcher: SlotFetcher) {
+  constructor(replica: ComparisonReplica, fetcher: SlotFetcher) {
     this.#replica = replica;
     this.#fetcher = fetcher;
     const { self, env, compareIntervalMs } = replica.host;

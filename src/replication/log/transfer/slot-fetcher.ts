@@ -38,6 +38,21 @@ import {
 } from './slot-transfer-codec.js';
 import type { SnapshotSlots } from './snapshot-slots.js';
 
+type FetcherReplica = Pick<
+  SlotReplica,
+  | 'logNumber'
+  | 'host'
+  | 'machine'
+  | 'appliedIndex'
+  | 'isReady'
+  | 'leader'
+  | 'leadsSlots'
+  | 'mayDiverge'
+  | 'getTerm'
+  | 'readPayload'
+  | 'otherMembers'
+>;
+
 /** The first delay before the next round of requests, when no member could help. It grows with each round. */
 const RETRY_MS = 50;
 const LONGEST_RETRY_MS = 2000;
@@ -52,7 +67,7 @@ const LEADS_WITHOUT_MS = 500;
 const MAX_SALVAGE_SLOTS = 256;
 
 export class SlotFetcher implements SlotTarget {
-  readonly #replica: SlotReplica;
+  readonly #replica: FetcherReplica;
   /** For each slot, the only members that are known to have the right content. Any member may have a slot that is not listed. */
   readonly #sources = new Map<number, readonly NodeId[]>();
   #snapshot: SnapshotSlots | undefined;
@@ -76,7 +91,7 @@ export class SlotFetcher implements SlotTarget {
   /** Slots that were damaged, and are repaired and durable. */
   repairedSlots = 0;
 
-  constructor(replica: SlotReplica) {
+  constructor(replica: FetcherReplica) {
     this.#replica = replica;
     this.#summaries = new SlotSummaries(replica.machine);
     const { logNumber, host, machine } = replica;

@@ -24,6 +24,11 @@ import { OutboxMark } from './outbox-mark.js';
 import type { SlotReplica } from './slot-replica.js';
 import { CONTENT, SLOT_PROGRESS, type SlotRequest, type WantedSlot } from './slot-transfer-codec.js';
 
+type SenderReplica = Pick<
+  SlotReplica,
+  'logNumber' | 'host' | 'machine' | 'appliedIndex' | 'hasApplied' | 'getTerm'
+>;
+
 const WINDOW_CHUNKS = 4;
 /**
  * Reading an empty slot takes time but adds almost no bytes. Without this limit one request reads all slots of a group at once, the
@@ -49,7 +54,7 @@ interface SlotState {
 const NO_HISTORY = Buffer.alloc(0);
 
 export class SlotSender {
-  readonly #replica: SlotReplica;
+  readonly #replica: SenderReplica;
   readonly peer: NodeId;
   #request: SlotRequest;
   /** Set if the state is an old one that no entry up to this one has changed. */
@@ -67,7 +72,7 @@ export class SlotSender {
   #lastHeardMs: number;
   #lastSentMs: number;
 
-  constructor(replica: SlotReplica, peer: NodeId, request: SlotRequest, asOf: number | undefined) {
+  constructor(replica: SenderReplica, peer: NodeId, request: SlotRequest, asOf: number | undefined) {
     this.#replica = replica;
     this.peer = peer;
     this.#request = request;

@@ -15,14 +15,19 @@ import type { SlotReplica } from './slot-replica.js';
 import { SlotSender } from './slot-sender.js';
 import { SLOT_PROGRESS, SLOT_REQUEST, type SlotRequest } from './slot-transfer-codec.js';
 
+type ServerReplica = Pick<
+  SlotReplica,
+  'logNumber' | 'host' | 'machine' | 'appliedIndex' | 'isReady' | 'hasOldState' | 'hasApplied' | 'getTerm'
+>;
+
 export class SlotServer {
-  readonly #replica: SlotReplica;
+  readonly #replica: ServerReplica;
   /** The active transfers, keyed by receiver and transfer id. */
   readonly #senders = new Map<string, SlotSender>();
   /** The name of the latest transfer for each purpose. */
   readonly #latest = new Map<string, string>();
 
-  constructor(replica: SlotReplica) {
+  constructor(replica: ServerReplica) {
     this.#replica = replica;
   }
 

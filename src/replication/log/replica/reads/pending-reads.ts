@@ -2,7 +2,7 @@
  * Reads of one group. They first wait until it is certain that no newer entry was committed elsewhere when they arrived, and then
  * until all entries committed by then are applied.
  */
-import type { Clock } from '../../../env/env.js';
+import type { Clock } from '../../../../env/env.js';
 
 /** The longest time for which reads are answered without a pause, because heartbeats, other groups and sockets have to wait. */
 const READING_MS_PER_ITERATION = 5;

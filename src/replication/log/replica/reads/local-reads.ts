@@ -8,21 +8,21 @@
  *   the last entry, the read itself goes through the log.
  */
 
-import { invariant } from '../../../base/errors.js';
-import { quoinEvalRo } from '../../../commands/internal/scripts/quoin-eval-ro.js';
-import type { Clock } from '../../../env/env.js';
-import { ErrorReply, type Reply } from '../../../keyspace/reply.js';
-import { CLOCK_BEHIND, type GroupStateMachine } from '../../../store/machine/group-state-machine.js';
-import { EFFECTS_LEVEL } from '../../../store/scripts/trial/runs-script.js';
-import { readWithScript } from '../scripts/script-reads.js';
-import type { ClientTimes } from './client-times.js';
-import type { LogTime } from './log-time.js';
-import type { LongWork } from './long-entries.js';
-import { isMoved } from './moved-slots.js';
-import { type PendingRequest, TranslatedRequest } from './pending.js';
-import type { ReplicaView } from './replica-view.js';
-import type { Replies } from './replies.js';
-import type { WritePath } from './write-path.js';
+import { invariant } from '../../../../base/errors.js';
+import { quoinEvalRo } from '../../../../commands/internal/scripts/quoin-eval-ro.js';
+import type { Clock } from '../../../../env/env.js';
+import { ErrorReply, type Reply } from '../../../../keyspace/reply.js';
+import { CLOCK_BEHIND, type GroupStateMachine } from '../../../../store/machine/group-state-machine.js';
+import { EFFECTS_LEVEL } from '../../../../store/scripts/trial/runs-script.js';
+import { readWithScript } from '../../scripts/script-reads.js';
+import type { LongWork } from '../long-entries.js';
+import { isMoved } from '../moved-slots.js';
+import { type PendingRequest, TranslatedRequest } from '../pending.js';
+import type { ReplicaView } from '../replica-view.js';
+import type { Replies } from '../replies.js';
+import type { ClientTimes } from '../time/client-times.js';
+import type { LogTime } from '../time/log-time.js';
+import type { WritePath } from '../writes/write-path.js';
 
 type ReadReplica = Pick<
   ReplicaView,

@@ -4,9 +4,9 @@
  * While there is a backlog, each tick has a round. A busy node ticks late and then does more in each round, so that removals keep
  * up with its writers.
  */
-import { TimeBudget } from '../../../base/time-budget.js';
-import type { Clock } from '../../../env/env.js';
-import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import { TimeBudget } from '../../../../base/time-budget.js';
+import type { Clock } from '../../../../env/env.js';
+import type { GroupStateMachine } from '../../../../store/machine/group-state-machine.js';
 import type { KeyAtVersion, RetentionMaintenance } from './retention-maintenance.js';
 
 /** Without a backlog, the keys that expire within this time share an entry. */

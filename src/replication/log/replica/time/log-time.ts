@@ -5,8 +5,8 @@
  *
  * Invariant: it does not depend on a wall clock without the agreement of other nodes, except in a log without a timestamp.
  */
-import type { ClusterTime } from '../../../protocol/time/cluster-time.js';
-import { RecentMaximum } from '../../../protocol/time/recent-maximum.js';
+import type { ClusterTime } from '../../../../protocol/time/cluster-time.js';
+import { RecentMaximum } from '../../../../protocol/time/recent-maximum.js';
 
 /** How long a leader waits for its peers' time before it timestamps entries without it. */
 const AGREED_WITHIN_MS = 1000;

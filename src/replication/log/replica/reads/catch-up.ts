@@ -11,8 +11,8 @@
  * - no barriers are requested while the group is idle.
  */
 
-import { invariant } from '../../../base/errors.js';
-import type { Clock } from '../../../env/env.js';
+import { invariant } from '../../../../base/errors.js';
+import type { Clock } from '../../../../env/env.js';
 import type { Barrier } from './pending-reads.js';
 
 /**

@@ -27,17 +27,17 @@
  * Differences from Redis: writes to a full bucket count at their full size until they are applied, even if they overwrite a
  * value. If removals cannot keep up for the moment, a write is rejected as overloaded instead of waiting.
  */
-import { toElementsBucketId } from '../../../base/key-mapping.js';
-import { keyCount, keyIndex, resolveKeyShape } from '../../../commands/command-keys.js';
-import type { CommandDefinition } from '../../../commands/definition.js';
-import { quoinWithChunks } from '../../../commands/internal/chunks.js';
-import { parseTransaction } from '../../../commands/internal/transaction.js';
-import { commandById, registeredCommand } from '../../../commands/registry.js';
-import { ErrorReply } from '../../../keyspace/reply.js';
-import { MIN_RECORD_BYTES, type RetentionEnforcer } from '../../../store/expiry/retention.js';
-import { TrialWrites, type TriedCommand } from '../../../store/expiry/trial-writes.js';
-import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
-import type { PendingRequest } from './pending.js';
+import { toElementsBucketId } from '../../../../base/key-mapping.js';
+import { keyCount, keyIndex, resolveKeyShape } from '../../../../commands/command-keys.js';
+import type { CommandDefinition } from '../../../../commands/definition.js';
+import { quoinWithChunks } from '../../../../commands/internal/chunks.js';
+import { parseTransaction } from '../../../../commands/internal/transaction.js';
+import { commandById, registeredCommand } from '../../../../commands/registry.js';
+import { ErrorReply } from '../../../../keyspace/reply.js';
+import { MIN_RECORD_BYTES, type RetentionEnforcer } from '../../../../store/expiry/retention.js';
+import { TrialWrites, type TriedCommand } from '../../../../store/expiry/trial-writes.js';
+import type { GroupStateMachine } from '../../../../store/machine/group-state-machine.js';
+import type { PendingRequest } from '../pending.js';
 
 const NO_BYTES = Buffer.alloc(0);
 const NO_KEYS: ReadonlySet<string> = new Set();

@@ -3,14 +3,14 @@
  * application of entries never depends on the map.
  */
 
-import type { CommandDefinition } from '../../../commands/definition.js';
-import { registeredCommand } from '../../../commands/registry.js';
-import { encodeBucket } from '../../../keyspace/bucket-codec.js';
-import { type BucketDescription, FIRST_BUILT_IN_ID } from '../../../keyspace/types.js';
-import { isBounded } from '../../../store/expiry/retention.js';
-import { BatchBuilder } from '../../../store/machine/batch.js';
-import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
-import type { DataReplicaHost } from '../data-replica-host.js';
+import type { CommandDefinition } from '../../../../commands/definition.js';
+import { registeredCommand } from '../../../../commands/registry.js';
+import { encodeBucket } from '../../../../keyspace/bucket-codec.js';
+import { type BucketDescription, FIRST_BUILT_IN_ID } from '../../../../keyspace/types.js';
+import { isBounded } from '../../../../store/expiry/retention.js';
+import { BatchBuilder } from '../../../../store/machine/batch.js';
+import type { GroupStateMachine } from '../../../../store/machine/group-state-machine.js';
+import type { DataReplicaHost } from '../../data-replica-host.js';
 
 /** The replica whose log opens the buckets. */
 export interface ControlledReplica {

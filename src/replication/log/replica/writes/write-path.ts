@@ -6,31 +6,31 @@
  * decision is in the log (`retention-maintenance.ts`).
  */
 
-import { invariant } from '../../../base/errors.js';
-import { getKeyMapping, toOwnerBucketId } from '../../../base/key-mapping.js';
-import { findFirstKey } from '../../../commands/command-keys.js';
-import type { CommandDefinition } from '../../../commands/definition.js';
-import { quoinWithChunks } from '../../../commands/internal/chunks.js';
-import { TRIAL_OUTDATED } from '../../../commands/internal/scripts/quoin-effects.js';
-import { registeredCommand } from '../../../commands/registry.js';
-import type { Clock } from '../../../env/env.js';
-import type { LogEntry } from '../../../protocol/log-core.js';
-import { expiryArguments } from '../../../store/machine/batch.js';
-import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
-import { SLOT_MISSING } from '../../../store/machine/state-machine.js';
-import { SOURCE_FORGOTTEN } from '../../../store/scripts/scripts.js';
-import { type BatchingReplica, CommandBatches } from './command-batches.js';
+import { invariant } from '../../../../base/errors.js';
+import { getKeyMapping, toOwnerBucketId } from '../../../../base/key-mapping.js';
+import { findFirstKey } from '../../../../commands/command-keys.js';
+import type { CommandDefinition } from '../../../../commands/definition.js';
+import { quoinWithChunks } from '../../../../commands/internal/chunks.js';
+import { TRIAL_OUTDATED } from '../../../../commands/internal/scripts/quoin-effects.js';
+import { registeredCommand } from '../../../../commands/registry.js';
+import type { Clock } from '../../../../env/env.js';
+import type { LogEntry } from '../../../../protocol/log-core.js';
+import { expiryArguments } from '../../../../store/machine/batch.js';
+import type { GroupStateMachine } from '../../../../store/machine/group-state-machine.js';
+import { SLOT_MISSING } from '../../../../store/machine/state-machine.js';
+import { SOURCE_FORGOTTEN } from '../../../../store/scripts/scripts.js';
+import { type BatchingReplica, CommandBatches } from '../command-batches.js';
+import type { LongWork } from '../long-entries.js';
+import { isMoved } from '../moved-slots.js';
+import type { PendingRequest, Rejection } from '../pending.js';
+import type { ReplicaView } from '../replica-view.js';
+import type { Replies } from '../replies.js';
+import type { LogTime } from '../time/log-time.js';
+import type { WriteHold } from '../write-hold.js';
 import { ExpiryMaintenance } from './expiry-maintenance.js';
 import { GroupDiskSpace } from './group-disk-space.js';
 import { LogBuckets } from './log-buckets.js';
-import type { LogTime } from './log-time.js';
-import type { LongWork } from './long-entries.js';
-import { isMoved } from './moved-slots.js';
-import type { PendingRequest, Rejection } from './pending.js';
-import type { ReplicaView } from './replica-view.js';
-import type { Replies } from './replies.js';
 import { type KeyAtVersion, RetentionMaintenance } from './retention-maintenance.js';
-import type { WriteHold } from './write-hold.js';
 
 const DENY = registeredCommand('quoin.deny');
 

@@ -1,9 +1,9 @@
 /** Converts between the clocks of clients and the time of one log (`log-time.ts`). */
 
-import type { Clock } from '../../../env/env.js';
-import { ClockDifference, concernsTimes, translateTimes } from '../../../store/expiry/times-of-day.js';
+import type { Clock } from '../../../../env/env.js';
+import { ClockDifference, concernsTimes, translateTimes } from '../../../../store/expiry/times-of-day.js';
+import { type PendingRequest, TranslatedRequest } from '../pending.js';
 import type { LogTime } from './log-time.js';
-import { type PendingRequest, TranslatedRequest } from './pending.js';
 
 export class ClientTimes {
   readonly #time: Pick<LogTime, 'aheadOfClusterMs'>;

@@ -2,15 +2,15 @@
  * Decides whether a group's leader accepts writes that make stored data grow. A majority of its members must have disk space for
  * them.
  */
-import type { CommandDefinition } from '../../../commands/definition.js';
-import { quoinExec } from '../../../commands/internal/scripts/quoin-exec.js';
-import { parseTransaction } from '../../../commands/internal/transaction.js';
-import { commandById } from '../../../commands/registry.js';
-import { ErrorReply } from '../../../keyspace/reply.js';
-import type { LogCore } from '../../../protocol/log-core.js';
-import { LARGE_WRITE_BYTES, needsDiskSpace } from '../../disk-space-status.js';
-import type { PendingRequest } from './pending.js';
-import type { ReplicaHost } from './replica-host.js';
+import type { CommandDefinition } from '../../../../commands/definition.js';
+import { quoinExec } from '../../../../commands/internal/scripts/quoin-exec.js';
+import { parseTransaction } from '../../../../commands/internal/transaction.js';
+import { commandById } from '../../../../commands/registry.js';
+import { ErrorReply } from '../../../../keyspace/reply.js';
+import type { LogCore } from '../../../../protocol/log-core.js';
+import { LARGE_WRITE_BYTES, needsDiskSpace } from '../../../disk-space-status.js';
+import type { PendingRequest } from '../pending.js';
+import type { ReplicaHost } from '../replica-host.js';
 
 /** A transaction needs space only if one of its commands does, so reads and deletions go on when disks are full. */
 function mayGrow(definition: CommandDefinition, args: readonly Buffer[]): boolean {

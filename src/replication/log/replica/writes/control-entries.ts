@@ -1,11 +1,11 @@
 /** Proposes the entries that contain no commands: those about slots, and ticks that advance the log or raise its level. */
 
-import type { Clock } from '../../../env/env.js';
-import { encodeTick } from '../../../store/machine/batch.js';
-import { isSlotEntry } from '../../../store/slots/slot-entries.js';
-import type { LogTime } from './log-time.js';
-import type { ReplicaView } from './replica-view.js';
-import type { WriteHold } from './write-hold.js';
+import type { Clock } from '../../../../env/env.js';
+import { encodeTick } from '../../../../store/machine/batch.js';
+import { isSlotEntry } from '../../../../store/slots/slot-entries.js';
+import type { ReplicaView } from '../replica-view.js';
+import type { LogTime } from '../time/log-time.js';
+import type { WriteHold } from '../write-hold.js';
 
 /** An entry that raises the level of an idle log is proposed again after this time, in case it was lost. */
 const RAISE_AGAIN_MS = 1000;
