@@ -108,7 +108,7 @@ export type MapChange =
   | ({ readonly change: 'replicas-filled'; readonly id: NodeId } & FilledReport);
 
 /** What groups report about their migrations besides the arrival. */
-export type SlotReport = Extract<MapChange, { readonly change: 'slots-confirmed' | 'mark-empty-slots' }>;
+export type MigrationReport = Extract<MapChange, { readonly change: 'slots-confirmed' | 'mark-empty-slots' }>;
 
 export type MapResponse =
   | { readonly ok: true; readonly bucket: BucketDescription }

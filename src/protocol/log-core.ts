@@ -223,7 +223,7 @@ export interface PrimaryLog {
   readonly settledIndex: number;
   /**
    * Tells the core that parts of the state reflect entries up to this index, which came with a snapshot. This member does not
-   * campaign while its log is shorter, because as the primary it would give these indexes to other entries. Those that the log
+   * campaign while its log is shorter, because as the primary it would give these indexes to other entries. Entries that the log
    * has count as committed, so a primary that lacks them contradicts this member instead of replacing them.
    */
   setReflectedIndex(index: number): void;

@@ -14,7 +14,7 @@ import type {
   OwnedSlots,
   SlotMigration,
 } from '../cluster/map.js';
-import type { ArrivedSlots, FilledReport, SlotReport } from '../cluster/map-change.js';
+import type { ArrivedSlots, FilledReport, MigrationReport } from '../cluster/map-change.js';
 import type { Env } from '../env/env.js';
 import type { BucketDescription } from '../keyspace/types.js';
 import type { EntryRejection, FoundingVote, Hello } from '../peers/hello.js';
@@ -105,7 +105,7 @@ export interface SlotAdministration {
   /** Reports that these slots have arrived at their new group, in the logs of these replications. */
   moved(slots: readonly ArrivedSlots[], replications: readonly string[]): Promise<void>;
   /** Only a topology whose map a group decides takes these reports. */
-  report?(report: SlotReport): Promise<void>;
+  report?(report: MigrationReport): Promise<void>;
 }
 
 /**

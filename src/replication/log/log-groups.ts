@@ -11,7 +11,7 @@ import type { Logger } from '../../base/logger.js';
 import type { KnownMap } from '../../cluster/known-map.js';
 import { getFoundingSlots, getLogFounders, getMapReplication, keepsLogsFor } from '../../cluster/logs.js';
 import { type ClusterMap, type GroupDescription, getVoters, hasManualFailover } from '../../cluster/map.js';
-import type { ArrivedSlots, SlotReport } from '../../cluster/map-change.js';
+import type { ArrivedSlots, MigrationReport } from '../../cluster/map-change.js';
 import type { EngineHost } from '../../engine/engine-host.js';
 import type { ReplicationName } from '../../keyspace/replication-kinds/index.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
@@ -68,7 +68,7 @@ export interface MapDecisions {
   readonly slots: {
     /** Reports that these slots have arrived in their new group, in the logs of these replication protocols. */
     moved(slots: readonly ArrivedSlots[], replications: readonly string[]): Promise<void>;
-    report?(report: SlotReport): Promise<void>;
+    report?(report: MigrationReport): Promise<void>;
   };
 }
 

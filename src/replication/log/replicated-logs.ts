@@ -6,7 +6,7 @@
 import { toOwnerBucketId } from '../../base/key-mapping.js';
 import { getFirstReplication, getMapReplication, loggedReplications } from '../../cluster/logs.js';
 import { type ClusterMap, type GroupDescription, getVoters, isNeeded } from '../../cluster/map.js';
-import type { SlotReport } from '../../cluster/map-change.js';
+import type { MigrationReport } from '../../cluster/map-change.js';
 import type { ReplicationName } from '../../keyspace/replication-kinds/index.js';
 import type { BucketDescription } from '../../keyspace/types.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
@@ -107,7 +107,7 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
   }
 
   /** A report is repeated until the map has it. */
-  async #report(report: SlotReport): Promise<void> {
+  async #report(report: MigrationReport): Promise<void> {
     try {
       await this.#host.topology.slots.report?.(report);
     } catch (error) {

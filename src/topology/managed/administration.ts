@@ -13,7 +13,7 @@ import {
   type FilledReport,
   type MapChange,
   type MapResponse,
-  type SlotReport,
+  type MigrationReport,
   unwrapBucket,
   unwrapGroup,
   unwrapLevel,
@@ -132,7 +132,7 @@ export class Administration {
     await this.#submit({ change: 'slots-moved', slots, replications }, unwrapMoves);
   }
 
-  async reportSlots(report: SlotReport): Promise<void> {
+  async reportSlots(report: MigrationReport): Promise<void> {
     await this.#submit(report, unwrapMoves);
   }
 

@@ -6,7 +6,7 @@ import { getLevel } from '../../../base/levels.js';
 import { LIMITS } from '../../../base/limits.js';
 import { decodeSlots, EMPTY_SLOTS_LEVEL, findNextMoves } from '../../../cluster/active-slots.js';
 import type { ClusterMap } from '../../../cluster/map.js';
-import type { SlotReport } from '../../../cluster/map-change.js';
+import type { MigrationReport } from '../../../cluster/map-change.js';
 import type { MigratingSlot } from '../../../store/slots/slot-table.js';
 import { toRanges } from './migration-ranges.js';
 
@@ -20,7 +20,7 @@ export interface EmptySlotsOptions {
   /** Returns the bytes in each slot on this node, over all buckets. */
   readonly measureSlots: () => Float64Array;
   /** Changes the map. The promise never rejects. */
-  readonly report: (report: SlotReport) => Promise<void>;
+  readonly report: (report: MigrationReport) => Promise<void>;
 }
 
 export class EmptySlots {

@@ -161,6 +161,7 @@ export class SlotMigrator {
 
   /** Called regularly on the leader. */
   lead(nowMs: number): void {
+    invariant(this.#replica.isReady, 'only a leader with a state continues migrations');
     const map = this.#host.map();
     if (map === undefined) return;
     if (map !== this.#map) this.#follow(map, nowMs);
@@ -347,6 +348,10 @@ export class SlotMigrator {
     this.#heldAtIndex = areReady ? (this.#heldAtIndex ?? this.#replica.appliedIndex) : undefined;
     if (this.#heldAtIndex !== undefined) {
       if (!this.#doHoldersKeepUp(slots, this.#heldAtIndex) || !this.#propose(entry)) return;
+      invariant(
+        slots.every((moved) => this.#hasReported(this.#replica.host.self, moved, PROGRESS.all)),
+        'a leader imports only slots that it has on disk',
+      );
       this.#offer = undefined;
       this.#heldAtIndex = undefined;
       this.#proposed = mayLoseFreeze(map, freeze.from) ? slots : [];

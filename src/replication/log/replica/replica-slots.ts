@@ -4,6 +4,7 @@
  */
 
 import { decode } from '../../../base/encoding/codec.js';
+import { invariant } from '../../../base/errors.js';
 import type { Clock } from '../../../env/env.js';
 import { MESSAGE, type MessageKind } from '../../../peers/frame.js';
 import type { LogEntry, NodeId } from '../../../protocol/log-core.js';
@@ -141,6 +142,7 @@ export class ReplicaSlots {
 
   /** Called before any entry is applied. */
   beforeEntry({ index, payload }: LogEntry): void {
+    invariant(this.#importer.awaitedCount === 0, 'no entry is applied while an import waits for its slots');
     this.copies.note(index, readSlotImport(payload) !== undefined);
   }
 

@@ -220,6 +220,10 @@ export class ReplicaState {
     const replica = this.#replica;
     const { host, core, logNumber } = replica;
     const { baseIndex: index, baseTerm: term } = snapshot;
+    invariant(
+      this.#isMissing && !this.isInstalling,
+      'a snapshot is decided once, for a state that was given up',
+    );
     this.#isMissing = spool !== undefined;
     this.#spool = spool;
     // A primary can be appointed with any log, and would then lead with a state that is ahead of it.
@@ -247,9 +251,9 @@ export class ReplicaState {
         core.restore(index, term, snapshot.configuration);
         this.durableIndex = index;
         if (spool === undefined) {
-if (isRestoring) core.setRestoring?.(false);
-done(true);
-}
+          if (isRestoring) core.setRestoring?.(false);
+          done(true);
+        }
         host.driver.markDirty(replica);
       });
     });
@@ -309,6 +313,11 @@ done(true);
         stateMissing: false,
         metadata,
       };
+    invariant(
+      this.#spool === undefined || this.#isMissing,
+      'a state that needs its spool is not recorded as whole',
+    );
+    invariant(!this.isSuspended || this.isWhole, 'a suspended state is recorded as whole');
     const installed = this.#installing;
     return {
       appliedIndex: this.appliedIndex,

@@ -528,6 +528,7 @@ export abstract class Replica<Read>
   checkpointed(note: GroupNote): number {
     const durableBefore = this.durableIndex;
     if (!this.state.checkpointed(note)) return 0;
+    invariant(this.durableIndex <= this.appliedIndex, 'a checkpoint reflects only applied entries');
     this.#durableIndexTracker.reaches(this.durableIndex);
     const { logNumber, durableIndex, isComplete } = this;
     const { configuration } = this.core.status();

@@ -20,7 +20,9 @@
  * - a slot counts as repaired when a checkpoint has made it durable. After a restart before that it is missing again;
  * - only slots that were damaged on this node count as repaired, because the count tells operators to replace the disk.
  */
+
 import { decode, encode } from '../../../base/encoding/codec.js';
+import { invariant } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { MESSAGE } from '../../../peers/frame.js';
 import type { NodeId } from '../../../protocol/log-core.js';
@@ -130,6 +132,7 @@ export class SlotFetcher implements SlotTarget {
     this.#snapshot = slots;
     this.stopTransfer();
     if (slots === undefined) return;
+    invariant(!this.#replica.isReady, 'no entry is applied while a snapshot is fetched');
     this.#refusedBy.clear();
     this.#refusedSlots = slots.wanted.size;
     this.#rejections = 0;
@@ -253,6 +256,11 @@ export class SlotFetcher implements SlotTarget {
       if (this.#summaries.areComplete) this.#refusedBy.add(node);
       return;
     }
+    invariant(this.#transfer === undefined, 'one member is asked at a time');
+    invariant(
+      !this.#replica.mayDiverge || (this.#snapshot?.from ?? node) === node,
+      'the slots of a primary come from the sender of its snapshot',
+    );
     const transfer = new SlotReceiver(logNumber, host, node, this.#snapshot ?? this);
     const { transferId } = transfer;
     const since = this.#snapshot?.baseIndex ?? machine.awaitMissing(appliedIndex);
@@ -351,6 +359,7 @@ export class SlotFetcher implements SlotTarget {
   }
 
   installPart(slot: number, part: Buffer): void {
+    invariant(this.#snapshot === undefined, 'no repair changes the state on which a spool is based');
     this.staging.add(slot, part);
   }
 

@@ -6,7 +6,9 @@
  * - chunks are installed in order, each when the target allows it. At most one window of chunks waits;
  * - the sender waits for the disk here: the amount of data that is not written back yet is bounded.
  */
+
 import type { ByteReader } from '../../../base/encoding/bytes.js';
+import { invariant } from '../../../base/errors.js';
 import { MESSAGE } from '../../../peers/frame.js';
 import type { NodeId } from '../../../protocol/log-core.js';
 import { readSalvagePart } from '../../../store/slots/salvaged-records.js';
@@ -82,6 +84,7 @@ export class SlotReceiver {
     const before = this.#next;
     for (let chunk = this.#waiting[0]; chunk !== undefined; chunk = this.#waiting[0]) {
       if (!this.#target.mayInstall(chunk)) break;
+      invariant(chunk.number === this.#next, 'chunks are installed in order');
       this.#waiting.shift();
       this.#next++;
       this.isOver = chunk.isLast;

@@ -13,6 +13,7 @@
  */
 
 import { PartsWriter } from '../../../base/encoding/parts-writer.js';
+import { invariant } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { unlessDamaged } from '../../../engine/repair/damage.js';
 import { writeBucket } from '../../../keyspace/bucket-codec.js';
@@ -223,6 +224,7 @@ export class SlotSender {
     const { totalBytes: sizeBytes } = writer;
     const chunk = { number: this.#nextNumber++, parts: writer.takeParts(), sizeBytes };
     if (this.#request.movement !== undefined) this.#replica.host.slots.throttle.noteSent(sizeBytes);
+    invariant(this.#unacknowledged.length < WINDOW_CHUNKS, 'a chunk is sent only within the window');
     this.#unacknowledged.push(chunk);
     this.#unacknowledgedBytes += sizeBytes;
     this.#transmit(chunk);
@@ -264,6 +266,7 @@ export class SlotSender {
     }
     this.#open ??= { stream: machine.streamSlot(slot, sections), state: undefined };
     const { stream } = this.#open;
+    invariant(stream.slot === slot, 'one slot is sent to its end before the next begins');
     const contentAt = writer.lengthBytes;
     writer.u8(CONTENT.part);
     const lengthAt = writer.lengthBytes;
@@ -271,6 +274,10 @@ export class SlotSender {
     const partAt = writer.totalBytes;
     stream.write(writer, LIMITS.maxFrameBytes / 2, this.#mayEnd);
     writer.patchU32(lengthAt, writer.totalBytes - partAt);
+    invariant(
+      !stream.isFixed || this.#open.state !== undefined || this.#mayEnd,
+      'a migrating slot ends only after its freeze',
+    );
     if (stream.isFixed) this.#open.state ??= stateNow();
     const { state } = this.#open;
     if (!stream.isDone || state === undefined) {

@@ -183,6 +183,10 @@ export class SnapshotReceiver {
       this.cancel();
       return false;
     }
+    invariant(
+      state.isMissing && snapshot.term >= core.status().term,
+      'a snapshot is decided in its term, over a state that has not moved',
+    );
     state.replace();
     incoming.step = 'decided';
     incoming.download = undefined;

@@ -3,6 +3,7 @@
  *
  * Invariant: once a part of a slot has been passed on, no member is told that the slot's old content is here.
  */
+import { invariant } from '../../../base/errors.js';
 import type { NodeId } from '../../../protocol/log-core.js';
 import type { SlotTarget } from './slot-receiver.js';
 import type { SlotChunk, WantedSlot } from './slot-transfer-codec.js';
@@ -58,6 +59,7 @@ export class SnapshotSlots implements SlotTarget {
   }
 
   beforeInstall({ buckets, index }: SlotChunk): boolean {
+    invariant(this.#changes.length === 0, 'the changes of each chunk are stored before the next one');
     this.#chunkIndex = index;
     for (const bucket of buckets) {
       if (!this.#bucketIds.has(bucket.id)) this.#changes.push({ kind: 'bucket', bucket });
