@@ -76,7 +76,7 @@ export const LISTED_FILES = [...QUICK_FILES, ...LONG_FILES, ...HEAVY_FILES];
 
 /** Matches further files that start early because they take long. */
 const STARTS_EARLY =
-  /^test\/sim|\/(bullmq-large|churn|crash|damage|documented-examples|growing|large-slot|log-nodes|released-data|stop)\./;
+  /^test\/sim|\/(bullmq-large|churn|crash|damage|documented-examples|growing|large-slot|limits\/limits|log-nodes|released-data|stop)\./;
 
 export type ProjectName =
   | 'conventions'
