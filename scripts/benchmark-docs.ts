@@ -45,20 +45,19 @@ function renderSection({ heading, method, results, present }: Section, directory
   ].filter((paragraph) => paragraph !== '');
 }
 
-/** Returns the page; `directory` has the results. Their source stands once at the top if it is one run, and otherwise in each section. */
+/** Returns the page; `directory` has the results. The source of most sections stands once at the top, and any other in its section. */
 export function renderBenchmarks(directory = RESULTS_DIRECTORY): string {
-  const sources = listSources(
-    SECTIONS.flatMap(({ results }) => results),
-    directory,
+  const shown = SECTIONS.map((section) => ({
+    paragraphs: renderSection(section, directory),
+    source: listSources(section.results, directory).join('\n\n'),
+  })).filter(({ paragraphs }) => paragraphs.length > 0);
+  const common = shown.find(
+    (one) => 2 * shown.filter(({ source }) => source === one.source).length > shown.length,
+  )?.source;
+  const sections = shown.flatMap(({ paragraphs, source }) =>
+    source === common ? paragraphs : [...paragraphs, source],
   );
-  const isOneRun = sources.length === 1;
-  const sections = SECTIONS.flatMap((section) => {
-    const paragraphs = renderSection(section, directory);
-    return isOneRun || paragraphs.length === 0
-      ? paragraphs
-      : [...paragraphs, ...listSources(section.results, directory)];
-  });
-  return `${['# Benchmarks', INTRODUCTION.join('\n'), ...(isOneRun ? sources : []), ...sections].join('\n\n')}\n`;
+  return `${['# Benchmarks', INTRODUCTION.join('\n'), ...(common === undefined ? [] : [common]), ...sections].join('\n\n')}\n`;
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {

@@ -2,6 +2,7 @@
  * The sections of `docs/benchmarks.md`, in the order of the page. Each states its method and what follows from its figures, one
  * sentence a line. A conclusion is computed from the figures or is true whatever they are, so that a new run cannot make it false.
  */
+
 import { THROUGHPUT_MEASURES } from '../bench/compare/measures.js';
 import type { Part } from '../bench/compare/part.js';
 import { failover, limits, near, repair, tls } from '../bench/compare/parts.js';
@@ -23,6 +24,8 @@ import { optimizations, ROUND_TRIP_MS } from '../bench/optimizations/optimizatio
 import { describeWriteGrowth } from '../bench/scale-out/figures.js';
 import { scaleOut } from '../bench/scale-out/scale-out.js';
 import type { TlsRates } from '../bench/security/tls-rates.js';
+import { soak } from '../bench/soak/soak.js';
+import { OPERATIONS_PER_CONNECTION, SESSION_TTL_SECONDS, STREAM_ENTRIES } from '../bench/soak/workload.js';
 import { strings } from '../bench/strings/strings.js';
 import type { Plot } from '../bench/support/plot.js';
 import { SLOW_CORE_SHARE } from '../bench/support/slow-nodes.js';
@@ -327,6 +330,17 @@ export const SECTIONS: readonly Section[] = [
     ],
     conclude: () => [
       'Read repair corrects only the keys that are read. Hinted handoff and anti-entropy also reach the keys that are never read.',
+    ],
+  }),
+  describePart(soak, {
+    heading: 'A long run',
+    method: [
+      `Three nodes with the defaults of \`quoin up\` serve job queues, sessions that expire after ${SESSION_TTL_SECONDS} s, a stream of ${STREAM_ENTRIES.toLocaleString('en-US')} entries, and three watchers.`,
+      `An operation is a job (four commands), a session (two) or a stream entry, and one in ${OPERATIONS_PER_CONNECTION} opens a connection of its own.`,
+      'Operations start on a fixed schedule, from which their latency counts. A sample has the peaks of memory and disk in its interval.',
+    ],
+    conclude: () => [
+      'The live data keeps its size. Caches and the log fill up first, so compare the last two thirds.',
     ],
   }),
   describePart(limits, {

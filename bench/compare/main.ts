@@ -47,7 +47,7 @@ class Comparison implements Run {
   /** Returns the exit code: 1 when something that was asked for could not be measured. */
   async run(): Promise<number> {
     await this.attempt('throughput', async () => {
-      this.#keep(await measureThroughput(this));
+      this.keep(await measureThroughput(this));
     });
     const parts: readonly Part[] = PARTS;
     for (const part of parts)
@@ -61,7 +61,7 @@ class Comparison implements Run {
           const missing = describeMissing(part.packages?.(this.options) ?? []);
           if (missing !== undefined) throw new Error(missing);
           this.say(`${part.name} ...`);
-          this.#keep({ [part.name]: await part.measure(this) });
+          this.keep({ [part.name]: await part.measure(this) });
         });
     const results = createResults(this.#args, this.#figures, [...this.#missing, ...this.#skipped]);
     const { format } = this.options;
@@ -83,12 +83,11 @@ class Comparison implements Run {
     }
   };
 
-  /** Stores figures at once, so that none is lost when a later part is interrupted. */
-  #keep(figures: Readonly<Record<string, unknown>>): void {
+  readonly keep = (figures: Readonly<Record<string, unknown>>): void => {
     Object.assign(this.#figures, figures);
     const { results } = this.options;
     if (results !== undefined) storeResults(createResults(this.#args, figures, []), results);
-  }
+  };
 }
 
 /** Returns the Debian packages for a run with these arguments. `--help` and wrong arguments need none. */

@@ -1,6 +1,8 @@
 /** The command-line options of `npm run bench`. */
+
 import { existsSync } from 'node:fs';
 import { parseArgs } from 'node:util';
+import { parseDurationMs } from '../../src/config/units.js';
 import { ENGINES } from '../../src/engine/engines.js';
 import type { SyncMode } from '../../src/wal/types.js';
 import { EVALUATION } from '../evaluation/evaluation.js';
@@ -23,7 +25,7 @@ const MEASURE_SETS: Readonly<Record<string, readonly string[]>> = {
   // The manual shows these in `docs/benchmarks.md`.
   manual: [
     ...['set', 'get', 'limits', 'strings', 'types', 'sizes', 'valkey', 'footprint', 'scale-out'],
-    ...['disk', 'latency', 'shards', 'optimizations', 'repair', 'failover', 'near', 'tls'],
+    ...['disk', 'latency', 'shards', 'optimizations', 'repair', 'failover', 'near', 'tls', 'soak'],
   ],
 };
 
@@ -46,7 +48,8 @@ docs/benchmarks.md is written: see bench/README.md.
                       ten seconds, unless --quick or without a warm-up
   --warm-up N         requests of each kind before any are counted (default: as many as are counted; 0: none);
                       in scale-out for each node (default 60000)
-  --seconds N         duration of each load of strings, types, sizes and valkey (default 10)
+  --seconds N         duration of each load of strings, types, sizes and valkey, and of the trial in soak (default 10)
+  --duration TIME     duration of the steady load of soak, such as 90s or 2h (default 30m)
   --checkpoint-interval N
                       seconds between Quoin's checkpoints in types and sizes (default: as long as a load)
   --only LIST         of: ${MEASURE_NAMES.join(',')};
@@ -78,6 +81,13 @@ function parseSizes(option: string, text: string | boolean | undefined): number[
   return numbers;
 }
 
+function parseSoakMs(text: string): number {
+  const durationMs = parseDurationMs(text) ?? 0;
+  if (durationMs < 3000)
+    throw new UsageError(`--duration must be 3s or more, with a unit as in 30m, not '${text}'`);
+  return durationMs;
+}
+
 function measures(text: string | boolean | undefined): ReadonlySet<string> {
   if (typeof text !== 'string') return new Set(MEASURE_NAMES);
   const names = text.split(',').flatMap((name) => MEASURE_SETS[name] ?? [name]);
@@ -99,6 +109,7 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
         'warm-up': { type: 'string' },
         seconds: { type: 'string' },
         'checkpoint-interval': { type: 'string' },
+        duration: { type: 'string' },
         only: { type: 'string' },
         systems: { type: 'string' },
         keys: { type: 'string' },
@@ -184,6 +195,7 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
     movingKeys: quick ? 20_000 : 1_000_000,
     engineKeys: quick ? 5000 : 100_000,
     typeElements: quick ? 10_000 : 1_000_000,
+    soakMs: parseSoakMs(text('duration') ?? (quick ? '6s' : '30m')),
     growth: {
       sizes: parseSizes('keys', values.keys) ?? (quick ? [1000, 20_000] : [100_000, 1_000_000, 10_000_000]),
       fillLimitMs: 200_000,

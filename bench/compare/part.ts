@@ -9,6 +9,8 @@ export interface Run {
   readonly options: CompareOptions;
   /** Prints a progress line. */
   readonly say: (line: string) => void;
+  /** Stores figures by the name of their part at once, so that none is lost when the run is interrupted. */
+  readonly keep?: (figures: Readonly<Record<string, unknown>>) => void;
   /** Runs one step. A failure is reported at the end and does not stop the other steps. */
   readonly attempt: (what: string, work: () => Promise<void>) => Promise<void>;
 }

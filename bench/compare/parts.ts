@@ -1,4 +1,5 @@
 /** The parts of the benchmarks beside the rates of `throughput.ts`, in the order in which they run. */
+
 import { clientRatesTable, measureClientRates } from '../client/client-rates.js';
 import { grpcRatesTable, measureGrpcRates } from '../client/grpc-rates.js';
 import { measureNearRates, nearRatesTable } from '../client/near-rates.js';
@@ -20,6 +21,7 @@ import { measureScale, type ScaleFigures, scaleTable } from '../scale/scale.js';
 import { scaleOut } from '../scale-out/scale-out.js';
 import { measureTlsRates, tlsRatesTable } from '../security/tls-rates.js';
 import { measureUserRates, userRatesTable } from '../security/user-rates.js';
+import { soak } from '../soak/soak.js';
 import { strings } from '../strings/strings.js';
 import { sizes } from '../types/sizes.js';
 import { types } from '../types/types.js';
@@ -168,4 +170,5 @@ export const PARTS = [
     tables: userRatesTable,
   }),
   tls,
+  soak,
 ] as const satisfies readonly Part[];

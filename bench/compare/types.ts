@@ -52,6 +52,8 @@ export interface CompareOptions {
   readonly engineKeys: number;
   /** Elements of each large collection of the measures `sizes` and `footprint`. */
   readonly typeElements: number;
+  /** Duration of the steady load of `soak`. */
+  readonly soakMs: number;
   readonly growth: GrowthOptions;
   readonly scale: ScaleOptions;
   readonly scaleOut: ScaleOutOptions;

@@ -22,6 +22,7 @@ export interface Plot {
 const [WIDTH, HEIGHT, LEFT, RIGHT, TOP, BOTTOM] = [720, 360, 60, 200, 40, 50];
 const COLOURS = ['#c2410c', '#2563eb', '#a16207', '#0f766e', '#7e22ce'];
 const STEPS_Y = 5;
+const MAX_LABELS_X = 15;
 
 /** Rounds up to one significant digit. */
 function roundedUp(value: number): number {
@@ -47,9 +48,10 @@ export function plot({ title, x, ticks, lines }: Plot): string {
     const down = scaleY(value).toFixed(1);
     return `<path d="M${LEFT} ${down}H${WIDTH - RIGHT}" stroke="#8888" />${text(LEFT - 8, scaleY(value) + 4, value, 'text-anchor="end"')}`;
   });
-  const marks = xs.map((at) =>
-    text(scaleX(at), HEIGHT - BOTTOM + 20, ticks?.[at] ?? at, 'text-anchor="middle"'),
-  );
+  const labelEvery = ticks === undefined ? Math.ceil(xs.length / MAX_LABELS_X) : 1;
+  const marks = xs
+    .filter((_, index) => (index + 1) % labelEvery === 0)
+    .map((at) => text(scaleX(at), HEIGHT - BOTTOM + 20, ticks?.[at] ?? at, 'text-anchor="middle"'));
   const barWidth = (WIDTH - LEFT - RIGHT) / xs.length / (lines.length + 1);
   const whisker = (middle: number, [, value, margin = 0]: Point): string =>
     margin > 0

@@ -261,11 +261,28 @@ describe('results', () => {
     expect(page).toBe(renderBenchmarks());
   });
 
+  test('of a long run are shown by thirds, with three plots', () => {
+    const sample = { operationsPerSecond: 500, p99Ms: 9, errors: 0, keys: 1, events: 1, diskMb: [5, 6] };
+    const samples = [1, 2, 3].map((minutes) => ({
+      ...sample,
+      seconds: 60 * minutes,
+      memoryMb: [150, 100 * minutes],
+    }));
+    const directory = mkdtempSync(join(tmpdir(), 'quoin-results-'));
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    storeResults({ ...results, figures: { soak: { highestRate: 1000, samples } } }, directory);
+    const page = renderBenchmarks(directory);
+    expect(page).toContain('| memory of the largest node, MB | 150 | 200 | 300 |');
+    expect(page.match(/images\/bench-soak/g)).toHaveLength(3);
+    expect(parseCompareOptions([])?.soakMs).toBe(1_800_000);
+    expect(() => parseCompareOptions(['--duration', '30'])).toThrow('with a unit');
+  });
+
   test('on that page are those that `--only manual` measures', () => {
     const shown = SECTIONS.flatMap(({ results }) => results).filter(
       (name) => storedResult(name) !== undefined,
     );
-    expect(parseCompareOptions(['--only', 'manual'])?.only).toEqual(new Set(shown));
+    expect(parseCompareOptions(['--only', 'manual'])?.only).toEqual(new Set([...shown, 'soak']));
   });
 
   test('are shown with a title of its own for each table and plot, and without glued lines', () => {
@@ -316,7 +333,7 @@ describe('results', () => {
 
     storeResults({ ...results, machine: 'another', figures: { types: figures.types } }, directory);
     const machines = renderBenchmarks(directory).match(/(?<=`\non ).*/g);
-    expect(machines).toEqual(['a machine.', 'another.', 'a machine.', 'a machine.', 'a machine.']);
+    expect(machines).toEqual(['a machine.', 'another.']);
   });
 
   test('are stored part by part, and a later run replaces its own parts alone', () => {
@@ -406,7 +423,7 @@ describe('Debian packages', () => {
   const ETCD = 'etcd-server golang-etcd-server-dev golang-go';
   const ALL = `${ETCD} nats-server ${REDIS}`;
   const MEASURES_BY_PACKAGES = {
-    '': 'limits scale-out disk latency shards optimizations repair slow-replica near grpc memory simulator ring-load scale',
+    '': 'limits scale-out disk latency shards optimizations repair slow-replica near grpc memory simulator ring-load scale soak',
     [TOOLS]: 'set-plain get-plain set-plain-pipelined engines users tls sizes valkey',
     [REDIS]: 'set-pipelined get-pipelined script-hot script-spread types footprint client moving',
     'redis-server': 'growth',
