@@ -1,6 +1,7 @@
 /**
  * Copies payloads out of oversized buffers. Entries from another node are views of the frame in which they came, which may hold
- * much other data: a cache of small entries would keep all of it in memory without counting it.
+ * much other data, and small ones of this node are views of Node.js's pool. A cache of small entries would keep all of it
+ * in memory without counting it.
  *
  * Invariant: the returned entries hold on to little more than twice their payload. Entries that fill most of their buffers, as in
  * a busy group's frames, are not copied.
@@ -20,8 +21,7 @@ export function compactPayloads(entries: readonly LogEntry[]): readonly LogEntry
     const { buffer } = payload;
     if (buffer === previous) continue;
     previous = buffer;
-    // Node.js's pool for small buffers is not counted, because other live buffers keep it in memory anyway.
-    if (buffer.byteLength !== Buffer.poolSize) heldBytes += buffer.byteLength;
+    heldBytes += buffer.byteLength;
   }
   if (heldBytes <= 2 * payloadBytes + SPARE_BYTES) return entries;
   const own = Buffer.allocUnsafeSlow(payloadBytes);

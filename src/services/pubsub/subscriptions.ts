@@ -4,7 +4,9 @@
  *
  * Invariant: the memory used by subscriptions is bounded (`LIMITS.maxSubscriptionBytes`).
  */
+
 import { LIMITS } from '../../base/limits.js';
+import { copyUnpooled } from '../../base/memory/retained-bytes.js';
 import { GlobPattern } from '../../keyspace/glob.js';
 
 /** The index of each kind is its number in messages between nodes. */
@@ -63,7 +65,7 @@ export class Subscriptions {
     let topic = topics.get(key);
     if (topic === undefined) {
       // Copy the name, since it may be a view into a large socket buffer.
-      const own = Buffer.from(name);
+      const own = copyUnpooled(name);
       const glob = kind === 'pattern' ? new GlobPattern(own) : undefined;
       topic = { name: own, glob, subscribers: new Set() };
       topics.set(key, topic);

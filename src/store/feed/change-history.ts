@@ -8,7 +8,9 @@
  * - the history has every change whose version is above `since`;
  * - versions ascend. All changes of one command or transaction have the same version, and are dropped together.
  */
+
 import { LIMITS } from '../../base/limits.js';
+import { QueuePool } from '../../base/memory/retained-bytes.js';
 import type { KeyChangeRecord } from '../../keyspace/change.js';
 
 export interface HistoryPart {
@@ -62,6 +64,7 @@ export class ChangeHistory {
   usedAtMs: number | undefined;
   /** The limit for the changes, and separately for their large values. */
   #maxBytes: number = LIMITS.maxChangeHistoryBytes;
+  readonly #pool = new QueuePool();
   #changeBytes = 0;
   #valueBytes = 0;
   #changes: KeyChangeRecord[] = [];
@@ -87,7 +90,11 @@ export class ChangeHistory {
   }
 
   add(change: KeyChangeRecord): void {
-    this.#changes.push(change);
+    this.#changes.push({
+      ...change,
+      key: this.#pool.detach(change.key),
+      value: this.#pool.detach(change.value),
+    });
     const valueBytes = hasLargeValue(change) ? change.value.length : 0;
     this.#valueBytes += valueBytes;
     this.#changeBytes += sizeOfChange(change) - valueBytes;

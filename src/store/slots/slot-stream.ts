@@ -16,9 +16,11 @@
  * - memory is bounded. The stream holds noted keys, and at the end about as many values as commands write while one part is being
  *   sent.
  */
+
 import type { ByteReader } from '../../base/encoding/bytes.js';
 import type { PartsWriter } from '../../base/encoding/parts-writer.js';
 import { LIMITS } from '../../base/limits.js';
+import { copyUnpooled } from '../../base/memory/retained-bytes.js';
 import { slotToFirstKeyHash } from '../../base/slots.js';
 import type { EngineRecord } from '../../engine/record.js';
 import { RecordDamaged } from '../../engine/repair/damage.js';
@@ -328,7 +330,7 @@ export class SlotStream implements RecordWatcher {
     if (engine.getVersion(keyHash, key) > 0) reading.keyCount--;
     const name = toChangeName(bucketId, key);
     if (this.#changes.has(name)) return;
-    this.#changes.set(name, { bucketId, keyHash, key: Buffer.from(key), sizeBytes: 0 });
+    this.#changes.set(name, { bucketId, keyHash, key: copyUnpooled(key), sizeBytes: 0 });
     this.#notedBytes += key.length + CHANGE_BYTES;
     if (this.#notedBytes > LIMITS.maxTrackedChangeBytes) this.#restart();
   }

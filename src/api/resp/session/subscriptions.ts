@@ -7,6 +7,7 @@
 import { findRight } from '../../../access/commands.js';
 import type { Rights } from '../../../access/rights.js';
 import { LIMITS } from '../../../base/limits.js';
+import { copyUnpooled } from '../../../base/memory/retained-bytes.js';
 import { ONE_KEY } from '../../../commands/shapes.js';
 import { ErrorReply, PushReply, type Reply } from '../../../keyspace/reply.js';
 import type { Channels } from '../../../services/pubsub/channels.js';
@@ -99,7 +100,7 @@ export class ClientSubscriptions implements Subscriber {
     const messages = names.map((name) => {
       subscriptions.add(kind, name, this);
       // A copy, since the name may be part of a large chunk of the socket.
-      this.#names[kind].set(name.toString('latin1'), Buffer.from(name));
+      this.#names[kind].set(name.toString('latin1'), copyUnpooled(name));
       return [MESSAGE_TYPES[kind].subscribed, name, this.#shownCount(kind)];
     });
     return new PushReply(messages);

@@ -7,10 +7,12 @@
  * - the table is a function of the log: each entry changes it in the same way on every replica, whatever happens to its commands;
  * - a command of an earlier entry that is applied late finds the sources that were known at its version (`slots/late-slots.ts`).
  */
+
 import { createHash } from 'node:crypto';
 import type { ByteReader, ByteWriter } from '../../../base/encoding/bytes.js';
 import { buffer, type Codec, listOf, record, varint } from '../../../base/encoding/codec.js';
 import { LIMITS } from '../../../base/limits.js';
+import { copyUnpooled } from '../../../base/memory/retained-bytes.js';
 
 interface KnownSource {
   /** The version of the command that added the source. */
@@ -70,7 +72,7 @@ export class ScriptSources {
       this.#known.set(hash, known);
     } else if (source !== undefined) {
       // Copy the source, so that it does not keep the whole log entry in memory.
-      this.#known.set(hash, { version, source: Buffer.from(source) });
+      this.#known.set(hash, { version, source: copyUnpooled(source) });
       this.#sizeBytes += source.length;
       this.#evictOldest(version);
     }
@@ -123,7 +125,7 @@ export class ScriptSources {
   read(reader: ByteReader): void {
     this.clear();
     for (const { version, source } of SOURCES.read(reader)) {
-      this.#known.set(computeScriptHash(source), { version, source: Buffer.from(source) });
+      this.#known.set(computeScriptHash(source), { version, source: copyUnpooled(source) });
       this.#sizeBytes += source.length;
     }
   }
