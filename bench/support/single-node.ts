@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { stringify } from 'yaml';
-import { buildNodeEnvironment, NODE_FLAGS } from '../../src/cli/up/node-process.js';
+import { buildNodeEnvironment, buildNodeFlags } from '../../src/cli/up/node-process.js';
 import { RespClient } from '../../src/client/transport/resp-client.js';
 import { QUOIN } from './checkout.js';
 import { type RunningProcess, startProcess } from './processes.js';
@@ -37,7 +37,7 @@ export function startSingleNode(options: SingleNodeOptions): Promise<RunningProc
     }),
   );
   const environment = buildNodeEnvironment() as Record<string, string>;
-  return startProcess(process.execPath, [...NODE_FLAGS, ...flags, QUOIN, 'start', '--config', path], {
+  return startProcess(process.execPath, [...buildNodeFlags(), ...flags, QUOIN, 'start', '--config', path], {
     environment,
   });
 }

@@ -6,6 +6,9 @@
 import type { Socket } from 'node:net';
 import { asError, QuoinError } from '../base/errors.js';
 import { type Logger, SILENT_LOGGER } from '../base/logger.js';
+import { divideMemoryBudget } from '../base/memory/budget.js';
+import { MEMORY_GUARD } from '../base/memory/guard.js';
+import { OLD_SPACE_BYTES } from '../base/memory/heap.js';
 import type { ClusterMap } from '../cluster/map.js';
 import type { NodeConfiguration } from '../config/types.js';
 import { checkEngine, openStores } from '../engine/disk/open-stores.js';
@@ -13,6 +16,7 @@ import { rebuildStores } from '../engine/repair/rebuild-stores.js';
 import type { Network } from '../env/env.js';
 import type { ClientServices } from '../env/real/grpc-network.js';
 import { realEnv } from '../env/real/index.js';
+import { computeDefaultBudget, createMemoryProbe } from '../env/real/memory.js';
 import { countFreeClientDescriptors, descriptorBounds } from '../env/real/open-files.js';
 import { collectWhenQuiet } from '../env/real/quiet-collection.js';
 import { isDiskFull } from '../env/system-errors.js';
@@ -111,6 +115,16 @@ function onceMapIsKnown(node: Node, report: (users: ClusterMap['users']) => void
   });
 }
 
+/** Enforces the memory budget until the returned function is called. */
+function guardMemory({ status }: Node, budgetBytes: number): () => void {
+  status.lifecycle.watchTicks(() => MEMORY_GUARD.refresh());
+  const detach = MEMORY_GUARD.attach(createMemoryProbe(budgetBytes, () => status.counters().memoryBytes));
+  return () => {
+    detach();
+    divideMemoryBudget();
+  };
+}
+
 /** Waits while the disk has no space for the files that a start must write, as a running node does. */
 async function createNodeWhenSpaceIsFree(
   configuration: NodeConfiguration,
@@ -158,6 +172,8 @@ export async function serveNode(
   // The node's gRPC port opens before the node exists.
   const created: { node?: Node; access?: AccessControl } = {};
   const limits = capToOpenFileLimit(configuration.limits, logger);
+  const memoryBytes = limits.memoryBytes ?? computeDefaultBudget();
+  divideMemoryBudget(memoryBytes, OLD_SPACE_BYTES);
   const auditTarget = configuration.security?.audit;
   const audit = auditTarget === undefined ? undefined : new AuditLog(auditTarget, logger);
   const security = createNodeTls(configuration, logger);
@@ -235,6 +251,7 @@ export async function serveNode(
     ...(security?.warnings() ?? []),
   ];
   const stopCollecting = collectWhenQuiet(() => node.status.counters().memoryBytes);
+  const stopGuarding = guardMemory(node, memoryBytes);
   const servers: { close(): Promise<void> }[] = [];
   const early = waiting?.take() ?? [];
   const close = async (): Promise<void> => {
@@ -244,7 +261,7 @@ export async function serveNode(
     try {
       await Promise.all([...servers.map((server) => server.close()), env.network.drainClients()]);
     } finally {
-      await node.stop();
+      await node.stop().finally(stopGuarding);
     }
   };
   try {

@@ -1,6 +1,8 @@
 /**
  * Every bound in one place, each with its reason. Nothing in Quoin is unbounded: queues, frames, pending requests, log,
  * sessions. Relations between limits are asserted at load, at the end of the file.
+ *
+ * The sizes are those of a node with ample memory. `memory/budget.ts` names the ones that shrink with `limits.memory`.
  */
 import { invariant } from './errors.js';
 
@@ -8,6 +10,8 @@ const KIB = 1024;
 const MIB = 1024 * KIB;
 
 export const LIMITS = {
+  /** The smallest `limits.memory`. An idle node takes more than a third of it. */
+  minMemoryBytes: 256 * MIB,
   /** Longest key. */
   maxKeyBytes: 64 * KIB,
   /** Source of one script: compiling it takes time once, on every replica. */
@@ -17,6 +21,8 @@ export const LIMITS = {
   maxKnownScripts: 1024,
   /** Memory that a script may hold at one time: several copies of the largest value, or tables with millions of entries. */
   maxScriptMemoryBytes: 1024 * MIB,
+  /** The same for a script of level 1. Every replica runs it, so the limit is not a share of the memory budget. */
+  maxCountedScriptMemoryBytes: 1024 * MIB,
   /** One string in a script that runs under a timeout: twice the largest value, and half of what V8 allows. */
   maxScriptStringBytes: 256 * MIB,
   /** The reply of a script. Each element counts 32 bytes in addition to its own size. */
@@ -174,6 +180,8 @@ export const LIMITS = {
   maxConnections: 10_000,
   /** Long arguments of partly received requests, over all connections; past it a request that needs more fails with OVERLOADED. */
   maxHalfReadBytes: 512 * MIB,
+  /** Arguments of the pending requests of one connection before the node stops reading from it. */
+  maxConnectionInputBytes: 160 * MIB,
   /** Unsent replies of one connection before the node stops reading from it. */
   maxConnectionOutputBytes: 64 * MIB,
   /** Responses to reads that are buffered for one connection; past it a read fails with OVERLOADED. */
@@ -224,6 +232,8 @@ export const LIMITS = {
   maxCombinedBytes: 256 * MIB,
   /** Elements that one command or transaction reads or writes, from level 2 on. Its node does nothing else meanwhile, and holds them all in memory. */
   maxCommandElements: 5_000_000,
+  /** The same for a write or a transaction, as a share of the leader's memory: once it is logged, no replica can stop it. */
+  maxLoggedElements: 5_000_000,
   /** Elements of a collection that one COPY copies at level 1: it takes about a second, on every replica. */
   maxCopiedElements: 65_536,
   /**
@@ -253,6 +263,8 @@ export const LIMITS = {
    * keys.
    */
   maxCachedOrderBytes: 16 * MIB,
+  /** The block cache of RocksDB. */
+  rocksDbCacheBytes: 64 * MIB,
   /** Applied writes are checkpointed when the log has grown by this much, which keeps the replay after a crash short. */
   checkpointLogBytes: 256 * MIB,
   /**

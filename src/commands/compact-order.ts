@@ -11,7 +11,7 @@ import type { SortedSet } from '../types/sorted-set.js';
 import type { ExecutionContext } from './definition.js';
 
 const ORDER_LEVEL = 3;
-const MAX_INTEGERS = 512;
+export const MAX_ORDERED_INTEGERS = 512;
 const MAX_SCORED_MEMBERS = 128;
 const MAX_SCORED_MEMBER_BYTES = 64;
 
@@ -35,7 +35,7 @@ function listIfAll(
 
 /** Sorts the members of a set by value if they are few, and all integers. */
 export function orderSetMembers(context: ExecutionContext, members: Buffer[]): Buffer[] {
-  if (getLevel(context) < ORDER_LEVEL || members.length > MAX_INTEGERS || !members.every(isInteger))
+  if (getLevel(context) < ORDER_LEVEL || members.length > MAX_ORDERED_INTEGERS || !members.every(isInteger))
     return members;
   return members
     .map((member) => ({ member, value: parseInteger(member)! }))
@@ -45,7 +45,7 @@ export function orderSetMembers(context: ExecutionContext, members: Buffer[]): B
 
 /** Returns the members by value, or undefined unless this is a small set of integers. */
 export function listCompactSet(context: ExecutionContext, set: MemberSet): Buffer[] | undefined {
-  if (getLevel(context) < ORDER_LEVEL || set.size > MAX_INTEGERS) return undefined;
+  if (getLevel(context) < ORDER_LEVEL || set.size > MAX_ORDERED_INTEGERS) return undefined;
   const members = listIfAll(set.members, set.size, isInteger);
   return members && orderSetMembers(context, members);
 }

@@ -9,6 +9,7 @@
 import { invariant } from '../base/errors.js';
 import type { KeySpace } from '../keyspace/key-space.js';
 import type { ErrorReply, Reply } from '../keyspace/reply.js';
+import type { ReplyDestination } from '../keyspace/reply-builder.js';
 import type { BucketDescription } from '../keyspace/types.js';
 import type { CollectionSizes } from '../types/collections/collection-sizes.js';
 import type { EncodingLimits } from '../types/collections/encoding-limits.js';
@@ -51,7 +52,7 @@ export interface ScriptRunner {
   shareBudget<Result>(run: () => Result): Result;
 }
 
-export interface ExecutionContext {
+export interface ExecutionContext extends ReplyDestination {
   readonly keyspace: KeySpace;
   /** The group's time: the leader's clock as recorded in the log (writes), or the leader's current clock (reads). */
   readonly nowMs: number;

@@ -190,6 +190,7 @@ function slackFrom(slack: NonNullable<ConfigurationDocument['slack']>): SlackCon
 }
 
 function limitsFrom({
+  memory,
   idleTimeout,
   scriptTimeout,
   maxConnectionsPerAddress,
@@ -199,6 +200,7 @@ function limitsFrom({
   return {
     ...limits,
     scriptTimeoutMs: scriptTimeout,
+    ...(memory === undefined ? {} : { memoryBytes: memory }),
     ...(maxConnectionsPerAddress === undefined ? {} : { maxConnectionsPerAddress }),
     ...(maxConnectionsPerUser === undefined ? {} : { maxConnectionsPerUser }),
     ...(idleTimeout === 0 ? {} : { idleTimeoutMs: idleTimeout }),

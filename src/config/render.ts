@@ -96,6 +96,7 @@ export function toConfigurationDocument(configuration: NodeConfiguration): Secti
     },
     buckets: buckets.filter((bucket) => !followsFromShards(bucket)).map(bucketSection),
     limits: {
+      ...(limits.memoryBytes === undefined ? {} : { memory: formatSize(limits.memoryBytes) }),
       maxKeyBytes: formatSize(limits.maxKeyBytes),
       maxValueBytes: formatSize(limits.maxValueBytes),
       maxConnections: limits.maxConnections,

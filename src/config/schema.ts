@@ -417,6 +417,7 @@ export const configurationSchema = z.strictObject({
     .prefault({}),
   limits: z
     .strictObject({
+      memory: size({ minBytes: LIMITS.minMemoryBytes, maxBytes: 2 ** 46 }).optional(),
       maxKeyBytes: size({ minBytes: 1, maxBytes: LIMITS.maxKeyBytes }).default(LIMITS.maxKeyBytes),
       maxValueBytes: size({ minBytes: 1, maxBytes: LIMITS.maxValueBytes }).default(LIMITS.maxValueBytes),
       maxConnections: integer(1, 1_000_000).default(LIMITS.maxConnections),

@@ -146,6 +146,8 @@ export interface NodeConfiguration {
   /** Created when the cluster forms. */
   readonly buckets: readonly BucketSpecification[];
   readonly limits: {
+    /** The node's memory budget. If absent, it follows from the memory of the container or machine. */
+    readonly memoryBytes?: number;
     readonly maxKeyBytes: number;
     readonly maxValueBytes: number;
     readonly maxConnections: number;

@@ -17,12 +17,15 @@ const SIZE_UNITS: Readonly<Record<string, number>> = {
   b: 1,
   k: 1024,
   kb: 1024,
+  ki: 1024,
   kib: 1024,
   m: 1024 ** 2,
   mb: 1024 ** 2,
+  mi: 1024 ** 2,
   mib: 1024 ** 2,
   g: 1024 ** 3,
   gb: 1024 ** 3,
+  gi: 1024 ** 3,
   gib: 1024 ** 3,
 };
 

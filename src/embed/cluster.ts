@@ -34,6 +34,7 @@ import {
 import { EmbeddedNode } from './embedded-node.js';
 import { addressesFrom, freeAddresses } from './ports.js';
 import { type StartNodeOptions, toNodeConfiguration } from './start.js';
+import { startNodeWorker } from './start-worker.js';
 import { TemporaryDirectory } from './temporary-directory.js';
 import { type CallSender, WorkerTransport } from './worker-transport.js';
 
@@ -270,8 +271,15 @@ async function startOnce(options: StartClusterOptions, layout: ClusterLayout): P
   const cluster = new EmbeddedCluster(nodes, temporary, first?.security);
   try {
     const wantedBuckets = options.buckets?.map(({ name }) => name);
-    for (const configuration of configurations(directory))
-      nodes.push(new EmbeddedNode(configuration, { logger, wantedBuckets }));
+    const members = configurations(directory);
+    for (const configuration of members)
+      nodes.push(
+        new EmbeddedNode(configuration, {
+          logger,
+          wantedBuckets,
+          startThread: (start) => startNodeWorker(start, members.length),
+        }),
+      );
     await Promise.all(nodes.map((node) => node.ready(readyTimeoutMs)));
     return cluster;
   } catch (error) {

@@ -49,7 +49,7 @@ import {
   type WorkerFailure,
 } from './packet.js';
 import type { EmbeddedNodeRequest, FromWorker, ToWorker, WorkerStart } from './protocol.js';
-import { startWorker } from './start-worker.js';
+import { startNodeWorker } from './start-worker.js';
 import type { TemporaryDirectory } from './temporary-directory.js';
 import { toThreadSocket } from './thread-socket.js';
 import { type CallSender, WorkerTransport } from './worker-transport.js';
@@ -78,9 +78,6 @@ export interface EmbeddedNodeOptions {
   readonly startThread?: (start: WorkerStart) => NodeThread;
   readonly stopTimeoutMs?: number;
 }
-
-const startNodeThread = (start: WorkerStart): NodeThread =>
-  startWorker('embed/worker.js', `quoin ${start.configuration.node.id}`, start);
 
 interface PendingCall {
   readonly resolve: (result: CallResult) => void;
@@ -143,7 +140,7 @@ export class EmbeddedNode implements Store {
     const { wantedBuckets, temporary, opensPorts = true } = options;
     this.#opensPorts = opensPorts;
     this.#scheme = configuration.security?.tls === undefined ? 'redis' : 'rediss';
-    const thread = (options.startThread ?? startNodeThread)({
+    const thread: NodeThread = (options.startThread ?? startNodeWorker)({
       configuration,
       logLevel,
       wantedBuckets,

@@ -80,6 +80,7 @@ export interface NodeSettings {
     readonly hosts?: readonly string[] | undefined;
   };
   readonly limits?: {
+    readonly memory?: string | number | undefined;
     readonly maxKeyBytes?: string | number | undefined;
     readonly maxValueBytes?: string | number | undefined;
     readonly maxConnections?: number | undefined;

@@ -16,6 +16,7 @@
  * Counts and lengths are varints; text is UTF-8. Invariant: tags are append-only. Bytes from a client in simple strings and
  * errors are only kept if they are valid UTF-8.
  */
+
 import { ByteReader, ByteWriter, DecodeError } from '../base/encoding/bytes.js';
 import { ERRORS, type ErrorCode, invariant } from '../base/errors.js';
 import {
@@ -23,19 +24,29 @@ import {
   DoubleReply,
   ErrorReply,
   FormattedReply,
+  hasPairs,
   isArrayReply,
   MapReply,
   NestedMapReply,
   NULL_ARRAY,
   NullArray,
   OK,
+  PackedReply,
   PairsReply,
   type Reply,
+  type ReplyShape,
   SetReply,
   SimpleString,
   VerbatimReply,
 } from './reply.js';
 import { LONG_STRING_BYTES, ReplyParts } from './reply-parts.js';
+import {
+  estimateReplyBytes,
+  hasPackedPart,
+  isWorthPacking,
+  MIN_PACKED_VALUES,
+  REPLY_MEMBER_BYTES,
+} from './reply-size.js';
 
 const TAG = {
   null: 0,
@@ -62,6 +73,10 @@ const TAG = {
   /** @level 2 */
   bigNumber: 20,
 } as const;
+
+const SHAPE_BY_TAG: ReadonlyMap<number, ReplyShape> = new Map(
+  (['array', 'set', 'map', 'nestedMap', 'pairs'] as const).map((shape) => [TAG[shape], shape]),
+);
 
 /** Deeper replies are rejected, so that no input can exhaust the stack. A script's reply has up to 101 levels, and more inside EXEC. */
 const MAX_DEPTH = 128;
@@ -110,10 +125,19 @@ export function writeReply(writer: ByteWriter, reply: Reply, parts?: ReplyParts)
     writer.u8(TAG.bigNumber);
     writer.string(reply.digits);
   } else if (reply instanceof NullArray) writer.u8(TAG.nullArray);
+  else if (reply instanceof PackedReply) writePacked(writer, reply, parts);
   else {
     invariant(isArrayReply(reply), 'a command of the store returns a push');
     writeMembers(writer, TAG.array, reply, parts);
   }
+}
+
+function writePacked(writer: ByteWriter, reply: PackedReply, parts: ReplyParts | undefined): void {
+  writer.u8(TAG[reply.shape]);
+  writer.varint(reply.count);
+  for (const chunk of reply.chunks)
+    if (parts === undefined || chunk.length < LONG_STRING_BYTES) writer.raw(chunk);
+    else parts.appendEncoded(writer, chunk);
 }
 
 function writePairs(
@@ -169,7 +193,8 @@ export function encodeInParts(
   maxBytes: number,
   mayRepeat: boolean,
 ): readonly Buffer[] | undefined {
-  const parts = new ReplyParts(maxBytes, mayRepeat);
+  // The receiver would also number the long strings inside a packed part.
+  const parts = new ReplyParts(maxBytes, mayRepeat && !hasPackedPart(reply));
   writeReply(writer, reply, parts);
   return parts.end(writer);
 }
@@ -249,6 +274,55 @@ function readMembers(reader: ByteReader, depth: number, long: Buffer[]): Reply[]
   return members;
 }
 
+interface ScannedSize {
+  valueCount: number;
+  estimatedBytes: number;
+}
+
+/** Skips a reply and adds its size, without an object for each string. Returns false at the tag `again`. */
+function scanReply(reader: ByteReader, size: ScannedSize, depth: number): boolean {
+  if (depth > MAX_DEPTH) throw new DecodeError('a reply is nested too deeply');
+  const tag = reader.u8();
+  size.valueCount++;
+  if (tag === TAG.bytes) {
+    const length = reader.varint();
+    reader.skip(length);
+    size.estimatedBytes += length;
+    return true;
+  }
+  if (tag === TAG.again) return false;
+  const shape = SHAPE_BY_TAG.get(tag);
+  if (shape === undefined) {
+    reader.rewind(reader.position - 1);
+    size.estimatedBytes += estimateReplyBytes(readReply(reader));
+    return true;
+  }
+  const count = readCount(reader);
+  // A pair has no tag, but counts as an array of two.
+  const pairCount = hasPairs(shape) ? count : 0;
+  size.valueCount += pairCount;
+  size.estimatedBytes += (count + 2 * pairCount) * REPLY_MEMBER_BYTES;
+  for (let left = count + pairCount; left > 0; left--) if (!scanReply(reader, size, depth + 1)) return false;
+  return true;
+}
+
+/** Like `readReply`, but a reply with many small values is only checked, and becomes a packed view of the input. */
+export function readCompactReply(reader: ByteReader): Reply {
+  if (reader.remainingBytes < MIN_PACKED_VALUES) return readReply(reader);
+  const start = reader.position;
+  const shape = SHAPE_BY_TAG.get(reader.u8());
+  reader.rewind(start);
+  if (shape === undefined) return readReply(reader);
+  const size = { valueCount: 0, estimatedBytes: 0 };
+  const staysPacked = scanReply(reader, size, 0) && isWorthPacking(size.valueCount, size.estimatedBytes);
+  const end = reader.position;
+  reader.rewind(start);
+  if (!staysPacked) return readReply(reader);
+  reader.skip(1);
+  const count = reader.varint();
+  return new PackedReply(shape, [reader.raw(end - reader.position)], { count, ...size });
+}
+
 function readCount(reader: ByteReader): number {
   const count = reader.varint();
   if (count > reader.remainingBytes) throw new DecodeError('a count is larger than the remaining data');
@@ -266,9 +340,9 @@ export function encodeReply(reply: Reply): Buffer {
   return writer.take();
 }
 
-export function decodeReply(bytes: Buffer): Reply {
+export function decodeReply(bytes: Buffer, read: (reader: ByteReader) => Reply = readReply): Reply {
   const reader = new ByteReader(bytes);
-  const reply = readReply(reader);
+  const reply = read(reader);
   reader.end();
   return reply;
 }

@@ -5,7 +5,7 @@
  */
 import type { ByteWriter } from '../base/encoding/bytes.js';
 import { LIMITS } from '../base/limits.js';
-import { ErrorReply, isArrayReply, MapReply, PairsReply, type Reply, SetReply } from './reply.js';
+import { ErrorReply, getReplyMembers, PackedReply, type Reply } from './reply.js';
 
 /** Strings of at least this length are numbered, so that they can be referred to. Part of the format: see `reply-codec.ts`. */
 export const LONG_STRING_BYTES = 4096;
@@ -56,7 +56,12 @@ export class ReplyParts {
       lengthBytes: bytes.length,
       number: this.#strings++,
     });
-    this.#take(writer.take());
+    this.appendEncoded(writer, bytes);
+  }
+
+  /** Like `append`, for bytes that get no number. */
+  appendEncoded(writer: ByteWriter, bytes: Buffer): void {
+    if (writer.lengthBytes > 0) this.#take(writer.take());
     this.#take(bytes);
   }
 
@@ -73,23 +78,17 @@ export class ReplyParts {
   }
 }
 
-/** Returns whether the strings of a reply total more than `sizeBytes`. */
+/** Returns whether the strings of a reply total more than `sizeBytes`. A packed part counts with its tags and lengths. */
 export function isLongerThan(reply: Reply, sizeBytes: number): boolean {
   return Buffer.isBuffer(reply) ? reply.length > sizeBytes : stringBytes(reply, sizeBytes) > sizeBytes;
-}
-
-function listMembers(reply: Reply): readonly Reply[] {
-  if (isArrayReply(reply)) return reply;
-  if (reply instanceof SetReply) return reply.members;
-  if (reply instanceof MapReply) return reply.entries.flat();
-  return reply instanceof PairsReply ? reply.pairs.flat() : [];
 }
 
 /** Stops counting at `enoughBytes`. */
 function stringBytes(reply: Reply, enoughBytes: number): number {
   if (Buffer.isBuffer(reply)) return reply.length;
+  if (reply instanceof PackedReply) return reply.chunks.reduce((sum, { length }) => sum + length, 0);
   let sumBytes = 0;
-  for (const member of listMembers(reply)) {
+  for (const member of getReplyMembers(reply) ?? []) {
     sumBytes += stringBytes(member, enoughBytes - sumBytes);
     if (sumBytes > enoughBytes) break;
   }

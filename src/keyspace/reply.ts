@@ -105,6 +105,41 @@ export class NullArray {
   readonly kind = 'null-array';
 }
 
+export type ReplyShape = 'array' | 'set' | 'map' | 'nestedMap' | 'pairs';
+
+/**
+ * An aggregate whose members are encoded as in `reply-codec.ts`, without the tag `again`. Each chunk holds whole members. Only a
+ * request with `takesPackedReply` gets one.
+ */
+export class PackedReply {
+  readonly shape: ReplyShape;
+  readonly chunks: readonly Buffer[];
+  /** The number of members. A pair counts once. */
+  readonly count: number;
+  /** What `reply-size.ts` computes for the unpacked reply. */
+  readonly valueCount: number;
+  readonly estimatedBytes: number;
+  constructor(shape: ReplyShape, chunks: readonly Buffer[], size: Omit<PackedReply, 'shape' | 'chunks'>) {
+    this.shape = shape;
+    this.chunks = chunks;
+    this.count = size.count;
+    this.valueCount = size.valueCount;
+    this.estimatedBytes = size.estimatedBytes;
+  }
+}
+
+/** Replaces a reply for which this node has no memory. It keeps that reply's size, by which sessions decide what to remember. */
+export class DroppedReply extends ErrorReply {
+  readonly estimatedBytes: number;
+  constructor(estimatedBytes: number) {
+    super(
+      'ANSWER_TOO_LARGE',
+      'ERR the command was carried out, but the node has too little memory for its reply (limits.memory)',
+    );
+    this.estimatedBytes = estimatedBytes;
+  }
+}
+
 /**
  * `null` is the null bulk string; numbers are integers (safe ones); booleans are 1 and 0 in RESP2; bigint is for 64-bit integers
  * beyond 2^53.
@@ -126,6 +161,7 @@ export type Reply =
   | BigNumberReply
   | PushReply
   | NullArray
+  | PackedReply
   | readonly Reply[];
 
 export const OK = new SimpleString('OK');
@@ -135,4 +171,38 @@ export const NULL_ARRAY = new NullArray();
 /** Like `Array.isArray`, but keeps the members' type. */
 export function isArrayReply(reply: Reply): reply is readonly Reply[] {
   return Array.isArray(reply);
+}
+
+/** Returns whether each member of this shape is an array of two replies. */
+export function hasPairs(shape: ReplyShape): boolean {
+  return shape !== 'array' && shape !== 'set';
+}
+
+/** Returns the members of an aggregate that is not packed, or undefined for any other reply. */
+export function getReplyMembers(reply: Reply): readonly Reply[] | undefined {
+  if (isArrayReply(reply)) return reply;
+  if (typeof reply !== 'object' || reply === OK || Buffer.isBuffer(reply)) return undefined;
+  if (reply instanceof SetReply) return reply.members;
+  if (reply instanceof MapReply) return reply.entries;
+  return reply instanceof PairsReply ? reply.pairs : undefined;
+}
+
+/** The inverse of `createAggregate`. */
+export function splitAggregate(
+  reply: Reply,
+): { readonly shape: ReplyShape; readonly members: readonly Reply[] } | undefined {
+  const members = getReplyMembers(reply);
+  if (members === undefined) return undefined;
+  if (reply instanceof MapReply)
+    return { shape: reply instanceof NestedMapReply ? 'nestedMap' : 'map', members };
+  if (reply instanceof PairsReply) return { shape: 'pairs', members };
+  return { shape: reply instanceof SetReply ? 'set' : 'array', members };
+}
+
+export function createAggregate(shape: ReplyShape, members: readonly Reply[]): Reply {
+  if (shape === 'array') return members;
+  if (shape === 'set') return new SetReply(members);
+  const pairs = members as PairsReply['pairs'];
+  if (shape === 'pairs') return new PairsReply(pairs);
+  return shape === 'map' ? new MapReply(pairs) : new NestedMapReply(pairs);
 }

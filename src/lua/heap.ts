@@ -2,12 +2,10 @@
  * Measures the memory that a script holds, so that it is ended before the node's heap is full. V8 has no accounting for a part of
  * the heap; but nothing else runs while a script does, so the growth of the heap is the script's.
  */
-import { getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
-import { LIMITS } from '../base/limits.js';
 
-/** The share of the heap that may be in use while a script runs. The rest is the young generation and V8's working space. */
-const USABLE_SHARE = 0.7;
+import { getHeapStatistics } from 'node:v8';
+import { collectGarbage, USABLE_HEAP_BYTES } from '../base/memory/heap.js';
+
 /** A script that holds less is not the cause of a full heap. */
 const ALWAYS_ALLOWED_BYTES = 16 * 1024 * 1024;
 /**
@@ -15,17 +13,6 @@ const ALWAYS_ALLOWED_BYTES = 16 * 1024 * 1024;
  * collection at every check.
  */
 const SHARE_AFTER_COLLECTION = 0.9;
-
-let collect: (() => unknown) | undefined;
-
-function collectGarbage(): void {
-  collect ??= globalThis.gc;
-  if (collect === undefined) {
-    setFlagsFromString('--expose-gc');
-    collect = runInNewContext('gc') as () => void;
-  }
-  collect();
-}
 
 export class HeapGuard {
   /** The memory in use at the script's first check. Most scripts end before that check, and never query V8. */
@@ -36,13 +23,13 @@ export class HeapGuard {
   }
 
   /** Returns whether the script may continue, and allocate `bytes` more. */
-  hasCapacity(bytes: number): boolean {
-    if (this.#fits(bytes, 1)) return true;
+  hasCapacity(bytes: number, maxHeldBytes: number): boolean {
+    if (this.#fits(bytes, maxHeldBytes, 1)) return true;
     collectGarbage();
-    return this.#fits(bytes, SHARE_AFTER_COLLECTION);
+    return this.#fits(bytes, maxHeldBytes, SHARE_AFTER_COLLECTION);
   }
 
-  #fits(bytes: number, share: number): boolean {
+  #fits(bytes: number, maxHeldBytes: number, share: number): boolean {
     const statistics = getHeapStatistics();
     // Buffers and the long strings that are made from them live outside of the heap.
     const usedBytes = statistics.used_heap_size + statistics.external_memory;
@@ -50,8 +37,7 @@ export class HeapGuard {
     const heldBytes = usedBytes - this.#baselineBytes;
     if (heldBytes + bytes <= ALWAYS_ALLOWED_BYTES) return true;
     return (
-      heldBytes <= share * LIMITS.maxScriptMemoryBytes &&
-      statistics.used_heap_size + bytes <= share * USABLE_SHARE * statistics.heap_size_limit
+      heldBytes <= share * maxHeldBytes && statistics.used_heap_size + bytes <= share * USABLE_HEAP_BYTES
     );
   }
 }

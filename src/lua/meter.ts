@@ -86,7 +86,8 @@ export class Meter {
   check(bytes = 0): void {
     if (this.#timeLimit === undefined) this.end();
     this.checkTime();
-    if (!this.#heap.hasCapacity(Math.min(bytes, LIMITS.maxScriptStringBytes))) this.end(TOO_MUCH_MEMORY);
+    if (!this.#heap.hasCapacity(Math.min(bytes, LIMITS.maxScriptStringBytes), LIMITS.maxScriptMemoryBytes))
+      this.end(TOO_MUCH_MEMORY);
     this.steps = STEPS_PER_CHECK;
   }
 
@@ -128,7 +129,7 @@ export class Meter {
     if (this.#work >= this.#workAtNextCheck) return;
     this.#workAtNextCheck = this.#work - WORK_PER_CHECK;
     // This is the one measured limit of a counted run. The alternative is that the node runs out of memory.
-    if (!this.#heap.hasCapacity(bytes)) this.end();
+    if (!this.#heap.hasCapacity(bytes, LIMITS.maxCountedScriptMemoryBytes)) this.end();
   }
 
   /** Accounts for bytes that native code copies, compares or searches. */

@@ -1,6 +1,8 @@
 /** A request to a bucket, as the servers for clients pass it to the group that answers it. */
+
 import type { CommandDefinition } from '../commands/definition.js';
 import type { Reply } from '../keyspace/reply.js';
+import { admitUnpacked } from '../keyspace/reply-admission.js';
 import type { BucketDescription, RequestId } from '../keyspace/types.js';
 
 /** Receives the reply to a request. */
@@ -57,10 +59,20 @@ export interface Request {
   readonly session: RequestId | undefined;
   /** Number of replicas that must answer or have the write, instead of the bucket's own. Only for buckets with quorum replication. */
   readonly quorum?: QuorumChoice | undefined;
+  /** Whether the completion understands `PackedReply`, at any depth. */
+  readonly takesPackedReply?: boolean | undefined;
   /** For a part of a command on all groups, the slots that the group must own, as returned by `tagOfSlots`. */
   readonly slotsTag?: number | undefined;
   /** Restricts a command on many keys (scopes `cursor` and `all-groups`) to the keys of these groups. */
   readonly groups?: ReadonlySet<number> | undefined;
+}
+
+/** Completes a request with the reply of a state machine, in a form that it understands. */
+export function completeRequest({ definition, completion, takesPackedReply }: Request, reply: Reply): void {
+  // The router reads the replies that it merges.
+  const staysPacked =
+    takesPackedReply === true && definition.scope === 'keys' && definition.split === undefined;
+  completion.complete(staysPacked ? reply : admitUnpacked(reply, definition.isWrite));
 }
 
 /** The overhead that is counted for each argument, so that a request with very many short ones counts as large. */

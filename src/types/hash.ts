@@ -80,7 +80,7 @@ export class Hash {
 
   /** All live fields with their records. */
   *entries(): Generator<[field: Buffer, record: EngineRecord]> {
-    for (const name of this.fields.names()) {
+    for (const name of this.fields.iterateNames()) {
       const record = this.fields.get(name);
       if (record !== undefined && this.#isLive(record)) yield [decodeMember(name), record];
     }
@@ -88,9 +88,12 @@ export class Hash {
 
   /** Returns the names of the live fields. */
   names(): Buffer[] {
-    return this.#mayExpire
-      ? Array.from(this.entries(), ([field]) => field)
-      : this.fields.names().map(decodeMember);
+    return [...this.iterateNames()];
+  }
+
+  *iterateNames(): Generator<Buffer> {
+    if (this.#mayExpire) for (const [field] of this.entries()) yield field;
+    else for (const name of this.fields.iterateNames()) yield decodeMember(name);
   }
 
   /** Runs work that adds up to `count` fields. */

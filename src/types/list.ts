@@ -152,10 +152,13 @@ export class List {
 
   /** Up to `count` elements from this rank on. */
   range(rank: number, count: number): Buffer[] {
+    return [...this.iterateRange(rank, count)];
+  }
+
+  *iterateRange(rank: number, count: number): Generator<Buffer> {
     const first = count > 0 && rank < this.length ? this.#elements.nameAt(rank) : undefined;
-    return first === undefined
-      ? []
-      : this.#elements.names(count, { from: first }).map((name) => this.#readValue(name));
+    if (first === undefined) return;
+    for (const name of this.#elements.iterateNames(count, { from: first })) yield this.#readValue(name);
   }
 
   all(): Buffer[] {

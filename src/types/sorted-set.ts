@@ -201,18 +201,26 @@ export class SortedSet {
   }
 
   /** Returns up to `limit` members of a span, the last one first if `isReverse`. */
-  members({ first, end }: Span, isReverse = false, limit = Number.POSITIVE_INFINITY): SortedSetMember[] {
+  members(span: Span, isReverse = false, limit = Number.POSITIVE_INFINITY): SortedSetMember[] {
+    return [...this.iterateMembers(span, isReverse, limit)];
+  }
+
+  *iterateMembers(
+    { first, end }: Span,
+    isReverse: boolean,
+    limit = Number.POSITIVE_INFINITY,
+  ): Generator<SortedSetMember> {
     const count = Math.min(limit, end - first);
-    if (count <= 0) return [];
+    if (count <= 0) return;
     const range = isReverse
       ? { to: end >= this.size ? undefined : this.#order.nameAt(end), isReverse }
       : { from: this.#order.nameAt(first)! };
-    return this.#order.names(count, range).map((name) => {
+    for (const name of this.#order.iterateNames(count, range)) {
       const member = name.subarray(SCORE_BYTES);
       const score = this.getScore(member);
       if (score === undefined) throw ELEMENTS_LOST;
-      return { member, score };
-    });
+      yield { member, score };
+    }
   }
 
   all(): SortedSetMember[] {

@@ -4,11 +4,13 @@
  *
  * A refused body is still read to its end and dropped, so that the client sees the answer and can keep the connection.
  */
+
 import type { IncomingMessage } from 'node:http';
 import { allocateWithHeadroom, offerHeadroom } from '../../base/encoding/headroom.js';
 import type { ErrorCode } from '../../base/errors.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { MEMORY_GUARD, MEMORY_SHORT_MESSAGE } from '../../base/memory/guard.js';
 import { sendContinue } from './listener.js';
 
 /**
@@ -29,16 +31,20 @@ class BodyBuffer {
     this.#announcedBytes = announcedBytes;
   }
 
-  add(chunk: Buffer): void {
+  /** Returns false if the node has no memory for the body. */
+  add(chunk: Buffer): boolean {
     if (this.#whole === undefined) this.#chunks.push(chunk);
     else chunk.copy(this.#whole, this.#sizeBytes);
     this.#sizeBytes += chunk.length;
-    if (this.#whole !== undefined || this.#sizeBytes < PREALLOCATE_AFTER_BYTES || !(this.#announcedBytes > 0))
-      return;
+    if (this.#whole !== undefined || this.#sizeBytes <= LIMITS.maxSmallRequestBytes) return true;
+    if (this.#sizeBytes < PREALLOCATE_AFTER_BYTES || !(this.#announcedBytes > 0))
+      return MEMORY_GUARD.mayKeep(chunk.length, this.#sizeBytes);
+    if (!MEMORY_GUARD.admits({ bufferBytes: this.#announcedBytes })) return false;
     this.#whole = allocateWithHeadroom(this.#announcedBytes);
     let at = 0;
     for (const buffered of this.#chunks) at += buffered.copy(this.#whole, at);
     this.#chunks = [];
+    return true;
   }
 
   take(): Buffer {
@@ -87,7 +93,7 @@ export class BodyReader {
         if (sizeBytes > maxBytes) settle(tooLarge());
         else if (this.#bufferedBytes > LIMITS.maxHttpBodyBytes)
           settle(new QuoinError('OVERLOADED', 'too many request bodies are being received'));
-        else body.add(chunk);
+        else if (!body.add(chunk)) settle(new QuoinError('OVERLOADED', MEMORY_SHORT_MESSAGE));
       });
       stream.on('end', () => settle(undefined));
       const cut = (): void =>

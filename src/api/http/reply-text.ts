@@ -1,15 +1,14 @@
 /** Formats a reply of the Redis protocol for people, in the layout of `redis-cli`. The text has a bounded size, whatever the reply holds. */
+
 import { visibleLines } from '../../base/visible-text.js';
+import { readPackedMembers } from '../../keyspace/packed-replies.js';
 import {
   DoubleReply,
   ErrorReply,
-  isArrayReply,
-  MapReply,
-  NestedMapReply,
-  PairsReply,
+  PackedReply,
   type Reply,
-  SetReply,
   SimpleString,
+  splitAggregate,
   VerbatimReply,
 } from '../../keyspace/reply.js';
 import { formatScore } from '../../types/scores.js';
@@ -19,13 +18,17 @@ const MAX_LINES = 1000;
 const MAX_CHARACTERS = 64 * 1024;
 const MAX_STRING_BYTES = 8 * 1024;
 
-/** Returns the items of a reply that is an array in RESP2, and undefined for any other reply. */
-function toItems(reply: Reply): readonly Reply[] | undefined {
-  if (isArrayReply(reply)) return reply;
-  if (reply instanceof SetReply) return reply.members;
-  if (reply instanceof NestedMapReply) return reply.entries;
-  if (reply instanceof MapReply) return reply.entries.flat();
-  return reply instanceof PairsReply ? reply.pairs.flat() : undefined;
+/** For a reply that is an array in RESP2, returns its length and more of its first items than can be shown. */
+function toItems(reply: Reply): { readonly first: readonly Reply[]; readonly length: number } | undefined {
+  const aggregate = reply instanceof PackedReply ? reply : splitAggregate(reply);
+  if (aggregate === undefined) return undefined;
+  const isPacked = aggregate instanceof PackedReply;
+  const count = isPacked ? aggregate.count : aggregate.members.length;
+  const first: Reply[] = [];
+  for (const member of isPacked ? readPackedMembers(aggregate) : aggregate.members)
+    if (first.push(member) > MAX_LINES) break;
+  const isFlattened = aggregate.shape === 'map' || aggregate.shape === 'pairs';
+  return isFlattened ? { first: first.flat(), length: 2 * count } : { first, length: count };
 }
 
 function formatText(text: string): string {
@@ -59,7 +62,7 @@ export function formatReply(whole: Reply): string {
     }
     const indent = ' '.repeat(label.length);
     const width = String(Math.min(items.length, MAX_LINES)).length;
-    for (const [index, item] of items.entries()) {
+    for (const [index, item] of items.first.entries()) {
       const start = index === 0 ? label : indent;
       if (lines.length >= MAX_LINES || characters >= MAX_CHARACTERS) {
         lines.push(`${start}… (${items.length - index} more)`);

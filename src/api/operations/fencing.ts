@@ -2,9 +2,11 @@
  * Writes with a fencing token: the store applies them only while the token holds its lock (`src/commands/internal/locks.ts`). The check and
  * the write are one command in the log.
  */
+
 import { getKeyMapping } from '../../base/key-mapping.js';
 import { quoinExec } from '../../commands/internal/scripts/quoin-exec.js';
 import { encodeTransaction } from '../../commands/internal/transaction.js';
+import { unpackOutermost } from '../../keyspace/packed-replies.js';
 import { ErrorReply, isArrayReply, type Reply } from '../../keyspace/reply.js';
 import type { BucketDescription } from '../../keyspace/types.js';
 import type { NodeServer } from '../../node/types.js';
@@ -29,7 +31,8 @@ export function encodeFencedCommand(
 
 /** Extracts the fenced command's reply from the reply of `quoin.exec`. */
 export function unwrapFencedReply(reply: Reply): Reply {
-  return isArrayReply(reply) ? (reply[0] ?? null) : reply;
+  const replies = unpackOutermost(reply);
+  return isArrayReply(replies) ? (replies[0] ?? null) : replies;
 }
 
 class FencedCompletion implements Completion {

@@ -43,6 +43,7 @@ export interface SubmitOptions {
   readonly quorum?: QuorumChoice | undefined;
   /** Fencing token: the command runs only while the token holds its lock. */
   readonly fencingToken?: number | undefined;
+  readonly takesPackedReply?: boolean;
 }
 
 /** Throws `QuoinError` if the arguments are invalid. */
@@ -56,7 +57,7 @@ export function startCommand(
   node: NodeServer,
   bucket: BucketDescription,
   { definition, args }: PreparedCommand,
-  { consistency = 'linearizable', session, quorum, fencingToken }: SubmitOptions,
+  { consistency = 'linearizable', session, quorum, fencingToken, takesPackedReply }: SubmitOptions,
   completion: Completion,
 ): void {
   submitFenced(node, fencingToken, {
@@ -68,6 +69,7 @@ export function startCommand(
     ordered: false,
     session,
     quorum,
+    takesPackedReply,
   });
 }
 

@@ -9,18 +9,23 @@
  *
  * Invariants:
  * - requests are submitted in the order in which they were added;
- * - no write is submitted while a read of one of its keys is pending, unless that read is logged.
+ * - no write is submitted while a read of one of its keys is pending, unless that read is logged;
+ * - if a read fails for lack of memory, so do the writes that wait for it: they may destroy what the client has not seen.
  *
  * The connection bounds the number and the size of its requests, and with them the queue.
  */
+
 import { getKeyMapping } from '../../base/key-mapping.js';
 import { LIMITS } from '../../base/limits.js';
+import { MEMORY_GUARD } from '../../base/memory/guard.js';
 import { computeCommandSlot, findFirstKey } from '../../commands/command-keys.js';
 import { quoinEvalRo } from '../../commands/internal/scripts/quoin-eval-ro.js';
 import { quoinExec } from '../../commands/internal/scripts/quoin-exec.js';
 import { encodeTransaction } from '../../commands/internal/transaction.js';
+import { unpackOutermost } from '../../keyspace/packed-replies.js';
 import { getReplication } from '../../keyspace/replication-kinds/index.js';
 import { ErrorReply, isArrayReply, type Reply } from '../../keyspace/reply.js';
+import { isRejectedForMemory } from '../../keyspace/reply-admission.js';
 import { estimateReplyBytes } from '../../keyspace/reply-size.js';
 import { type Request, sizeOfArguments } from '../../replication/request.js';
 import { RequestKeys } from './request-keys.js';
@@ -31,6 +36,10 @@ const LOGGED_READS_LEVEL = 3;
 const MIN_RUN_LENGTH = 6;
 
 const REPLY_LOST = ErrorReply.of('TIMEOUT', 'no answer in time');
+const READ_REJECTED = ErrorReply.of(
+  'OVERLOADED',
+  'the write was not carried out, because the node had no memory for the read before it',
+);
 
 export interface PipelineHost {
   readonly level: { readonly inUse: number };
@@ -43,6 +52,8 @@ export class Pipeline {
   readonly #queuedWrites = new RequestKeys();
   /** The reads that are submitted and not logged. */
   readonly #pendingReads = new RequestKeys();
+  /** The reads that have failed for lack of memory, and the last request that was queued by then. */
+  #rejected: { readonly reads: RequestKeys; readonly last: Request } | undefined;
   #loggedReadCount = 0;
   /** Whether the last read before a write had a reply that sessions remember. A larger one may not survive its leader. */
   #areRepliesSmall = false;
@@ -80,6 +91,10 @@ export class Pipeline {
   readCompleted(read: Request, reply: Reply): void {
     this.#pendingReads.delete(read);
     if (!this.#queuedWrites.isEmpty) this.#noteReply(reply);
+    if (!this.hasQueued || !isRejectedForMemory(reply)) return;
+    this.#areRepliesSmall = false;
+    this.#rejected = { reads: this.#rejected?.reads ?? new RequestKeys(), last: this.#queue.at(-1)! };
+    this.#rejected.reads.add(read);
   }
 
   /** Submits the queued requests, up to the first write that must wait. */
@@ -92,8 +107,10 @@ export class Pipeline {
       else if (this.#mustWait(request)) break;
       else {
         this.#queuedWrites.delete(request);
-        this.#host.submit(request);
+        if (this.#rejected?.reads.overlaps(request) === true) request.completion.complete(READ_REJECTED);
+        else this.#host.submit(request);
       }
+      if (request === this.#rejected?.last) this.#rejected = undefined;
       submitted++;
     }
     this.#queue.splice(0, submitted);
@@ -112,6 +129,8 @@ export class Pipeline {
 
   #mayLog({ definition, bucket, args, consistency, ordered }: Request): boolean {
     if (!this.#areRepliesSmall || this.#host.level.inUse < LOGGED_READS_LEVEL) return false;
+    // The write behind a logged read could not be held back if the reply had to be dropped.
+    if (MEMORY_GUARD.isShort) return false;
     if (!getReplication(bucket).linearizable || (consistency !== 'linearizable' && !ordered)) return false;
     if (definition.scope !== 'keys' || definition === quoinEvalRo) return false;
     if (definition.estimateElements !== undefined && this.#queue.length < MIN_RUN_LENGTH) return false;
@@ -123,7 +142,8 @@ export class Pipeline {
 
   #submitLogged(read: Request): void {
     const { definition, bucket, args, client } = read;
-    const complete = (outcome: Reply): void => {
+    const complete = (packed: Reply): void => {
+      const outcome = unpackOutermost(packed);
       const reply = isArrayReply(outcome) ? (outcome[0] ?? null) : outcome;
       this.#loggedReadCount--;
       this.#noteReply(reply);
@@ -146,6 +166,7 @@ export class Pipeline {
       ordered: true,
       client,
       session: undefined,
+      takesPackedReply: read.takesPackedReply === true && definition.split === undefined,
     });
   }
 

@@ -218,6 +218,11 @@ export class ByteReader {
     return this.#buffer.subarray(at, at + size);
   }
 
+  /** Goes back to an earlier `position`. */
+  rewind(position: number): void {
+    this.#position = position;
+  }
+
   /** Skips the next `size` bytes. */
   skip(size: number): void {
     this.#advance(size);

@@ -203,6 +203,7 @@ export function addStartCommand(program: Command, context: CliContext): void {
         : configured;
       if (options.join !== undefined) checkJoin(configuration);
       const logger = createLogger(configuration, io.stderr, isChild);
+      const { memoryBytes } = configured.limits;
       if (!isChild) checkNoProcessLeftOut(configured, count);
       if (!isChild && options.processes !== undefined) {
         checkProcessSettings(configured, count);
@@ -210,14 +211,20 @@ export function addStartCommand(program: Command, context: CliContext): void {
           { length: count },
           (_, index) => deriveProcessConfiguration(configured, index + 1, count).node,
         );
-        context.exitCode = await superviseProcesses({ io, logger, nodes, args: process.argv.slice(2) });
+        context.exitCode = await superviseProcesses({
+          io,
+          logger,
+          nodes,
+          memoryBytes,
+          args: process.argv.slice(2),
+        });
         return;
       }
       if (!isChild && options.restart === true) {
         const args = process.argv.slice(2).filter((arg) => arg !== '--restart');
         const { dataDir: dataDirectory } = configuration.node;
         const warn = (message: string): void => logger.warn({}, message);
-        context.exitCode = await superviseNode({ io, dataDirectory, args, warn });
+        context.exitCode = await superviseNode({ io, dataDirectory, args, memoryBytes, warn });
         return;
       }
       for (const warning of warnings) logger.warn({}, warning);

@@ -1,18 +1,26 @@
 /** `quoin start --restart`: runs a node in a child process, and restarts it after a crash in native code. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import type { CliIo } from '../io.js';
-import { buildNodeEnvironment, NODE_FLAGS } from '../up/node-process.js';
+import { buildNodeEnvironment, buildNodeFlags } from '../up/node-process.js';
 import { CRASH_SIGNALS, CrashCounter, MAX_CRASHES } from './crash-counter.js';
 
 export interface SuperviseOptions {
   readonly io: Pick<CliIo, 'onStop' | 'onHangUp'>;
   readonly dataDirectory: string;
   readonly args: readonly string[];
+  /** The value of `limits.memory`, if it is set. */
+  readonly memoryBytes?: number | undefined;
   readonly warn: (message: string) => void;
 }
 
 /** Resolves with the exit code of the last process. */
-export async function superviseNode({ io, dataDirectory, args, warn }: SuperviseOptions): Promise<number> {
+export async function superviseNode({
+  io,
+  dataDirectory,
+  args,
+  memoryBytes,
+  warn,
+}: SuperviseOptions): Promise<number> {
   let child: ChildProcess | undefined;
   let isStopped = false;
   const forget = io.onStop(() => {
@@ -23,7 +31,7 @@ export async function superviseNode({ io, dataDirectory, args, warn }: Supervise
   try {
     for (const crashes = new CrashCounter(dataDirectory); ; ) {
       crashes.noteStart();
-      child = spawnNode(args);
+      child = spawnNode(args, memoryBytes);
       const { code, signal } = await waitForExit(child);
       if (isStopped || !CRASH_SIGNALS.has(signal)) return code ?? 1;
       if (!crashes.noteExit(signal)) {
@@ -44,9 +52,9 @@ export async function superviseNode({ io, dataDirectory, args, warn }: Supervise
  * Spawns the node with the runtime flags that it cannot set itself, followed by those that this process was started with. The
  * child stops when its IPC channel closes, so it does not outlive this process.
  */
-function spawnNode(args: readonly string[]): ChildProcess {
+function spawnNode(args: readonly string[], memoryBytes: number | undefined): ChildProcess {
   const script = process.argv[1] ?? '';
-  return spawn(process.execPath, [...NODE_FLAGS, ...process.execArgv, script, ...args], {
+  return spawn(process.execPath, [...buildNodeFlags(memoryBytes), ...process.execArgv, script, ...args], {
     stdio: ['inherit', 'inherit', 'inherit', 'ipc'],
     env: buildNodeEnvironment(),
   });

@@ -6,8 +6,7 @@
  * - Any other node that dies is started again, because stopping the rest would turn the loss of a node into that of a machine.
  * - A node that ends with exit code 0 was removed or shut down, and stays stopped.
  */
-import { availableParallelism, totalmem } from 'node:os';
-import { getHeapStatistics } from 'node:v8';
+import { availableParallelism } from 'node:os';
 import type { Logger } from '../../base/logger.js';
 import type { NodeConfiguration } from '../../config/index.js';
 import type { CliIo } from '../io.js';
@@ -15,16 +14,13 @@ import { describeExit, SpawnedNode } from '../up/node-process.js';
 import { NodeProcessPool } from '../up/node-process-pool.js';
 import { CrashCounter } from './crash-counter.js';
 
-const MIB = 1024 * 1024;
-/** A busy node needs this much for requests in flight and scripts. The limit reserves no memory. */
-const MIN_HEAP_BYTES = 1024 * MIB;
-const HEAP_FLAG = /--max[-_]old[-_]space[-_]size/;
-
 export interface ProcessesOptions {
-  readonly io: Pick<CliIo, 'onStop' | 'onHangUp' | 'environment'>;
+  readonly io: Pick<CliIo, 'onStop' | 'onHangUp'>;
   readonly logger: Logger;
   /** The nodes, in the order of their process numbers. */
   readonly nodes: readonly NodeConfiguration['node'][];
+  /** The value of `limits.memory`, if it is set. */
+  readonly memoryBytes?: number | undefined;
   /** The arguments of this command. */
   readonly args: readonly string[];
 }
@@ -36,21 +32,18 @@ interface SupervisedNode {
   hasServed: boolean;
 }
 
-/** V8 sizes its heap as if it had the machine to itself. This divides half of the memory, unless the operator has set a size. */
-function computeHeapFlags(count: number, environment: CliIo['environment']): readonly string[] {
-  if ([...process.execArgv, environment.NODE_OPTIONS ?? ''].some((text) => HEAP_FLAG.test(text))) return [];
-  const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
-  const heapBytes = Math.max(MIN_HEAP_BYTES, memoryBytes / 2 / count);
-  if (heapBytes >= getHeapStatistics().heap_size_limit) return [];
-  return [`--max-old-space-size=${Math.floor(heapBytes / MIB)}`];
-}
-
 /** Resolves with the exit code when all nodes have ended: 1 if one has failed and was not started again, else 0. */
-export async function superviseProcesses({ io, logger, nodes, args }: ProcessesOptions): Promise<number> {
+export async function superviseProcesses({
+  io,
+  logger,
+  nodes,
+  args,
+  memoryBytes,
+}: ProcessesOptions): Promise<number> {
   const cores = availableParallelism();
   if (nodes.length > cores)
     logger.warn({ processes: nodes.length, cores }, 'there are more processes than processor cores');
-  const flags = computeHeapFlags(nodes.length, io.environment);
+  const memory = { configuredBytes: memoryBytes, nodeCount: nodes.length };
   let running = nodes.length;
   let finish = (): void => undefined;
   const finished = new Promise<void>((resolve) => {
@@ -58,7 +51,7 @@ export async function superviseProcesses({ io, logger, nodes, args }: ProcessesO
   });
 
   const launch = (node: SupervisedNode): SpawnedNode => {
-    const child = new SpawnedNode([...args, `--process-number=${node.number}`], 'inherit', flags);
+    const child = new SpawnedNode([...args, `--process-number=${node.number}`], 'inherit', memory);
     node.crashes.noteStart();
     child.onMessage(() => {
       node.hasServed = true;

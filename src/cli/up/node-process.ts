@@ -2,11 +2,16 @@
  * A node that runs as a child process. It has its own process group, so that Ctrl-C reaches only the parent, which then
  * stops the nodes in order. A channel tells the node when the parent is gone, so that no node keeps running without it.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync, renameSync, statSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { ERRORS, type ErrorCode } from '../../base/errors.js';
+import { computeHeapSizes } from '../../base/memory/budget.js';
+import { findHeapFlagMb, OLD_SPACE_BYTES } from '../../base/memory/heap.js';
 import { sourceUrl } from '../../base/source-folder.js';
+import { computeDefaultBudget, readLocalNodeCount } from '../../env/real/memory.js';
+import { loadConfiguration } from '../start/configuration.js';
 import type { NodeLayout } from './layout.js';
 
 /** A log larger than this is renamed when its node starts. One earlier log is kept. */
@@ -30,11 +35,43 @@ export function entryPath(): string {
  *
  * V8 marks the whole heap as soon as the free space of the old generation is smaller than the young generation. After each
  * collection it leaves some 40 MB to the small old generation of a node, so with a large young generation it would never stop
- * marking, which took a fifth of all CPU time under writes. The second flag prevents this below 256 MB.
+ * marking, which took a fifth of all CPU time under writes. The second flag prevents this.
  *
  * The third flag lets a node return memory when it is idle (`env/real/quiet-collection.ts`).
+ *
+ * The sizes follow from the node's memory budget, unless this process was started with sizes of its own.
  */
-export const NODE_FLAGS = ['--max-semi-space-size=64', '--initial-old-space-size=256', '--expose-gc'];
+export function buildNodeFlags(budgetBytes = computeDefaultBudget()): string[] {
+  const sizes = computeHeapSizes(budgetBytes);
+  const semiSpaceMb = findHeapFlagMb('max-semi-space-size') ?? sizes.semiSpaceMb;
+  const isHeapLowered =
+    findHeapFlagMb('max-old-space-size') === undefined && sizes.oldSpaceMb * 2 ** 20 < OLD_SPACE_BYTES;
+  return [
+    `--max-semi-space-size=${semiSpaceMb}`,
+    `--initial-old-space-size=${findHeapFlagMb('initial-old-space-size') ?? Math.min(256, 8 * semiSpaceMb)}`,
+    '--expose-gc',
+    ...(isHeapLowered ? [`--max-old-space-size=${sizes.oldSpaceMb}`] : []),
+  ];
+}
+
+export interface NodeMemory {
+  /** The value of `limits.memory`, if it is set. */
+  readonly configuredBytes: number | undefined;
+  /** The number of nodes that this process runs. By default they divide its memory. */
+  readonly nodeCount: number;
+}
+
+function readConfiguredMemory(
+  { configurationPath }: NodeLayout,
+  overrides: readonly string[],
+): number | undefined {
+  try {
+    return loadConfiguration(configurationPath, overrides).configuration.limits.memoryBytes;
+  } catch {
+    // The node itself reports what is wrong with its configuration.
+    return undefined;
+  }
+}
 
 /**
  * Keys and values are outside the JavaScript heap, in memory of the C library, where almost every access misses the TLB with 4
@@ -70,23 +107,21 @@ export class SpawnedNode {
   readonly #child: ChildProcess;
   #exit: NodeExit | undefined;
 
-  /** `output` is a file that the node's output is appended to, or `inherit`. `flags` are further options for Node.js. */
+  /** `output` is a file that the node's output is appended to, or `inherit`. */
   constructor(
     args: readonly string[],
     output: { readonly path: string } | 'inherit',
-    flags: readonly string[] = [],
+    { configuredBytes, nodeCount }: NodeMemory,
   ) {
+    const localNodes = nodeCount * readLocalNodeCount();
+    const flags = buildNodeFlags(configuredBytes ?? computeDefaultBudget(localNodes));
     const log = output === 'inherit' ? output : openLogFile(output.path);
     try {
-      this.#child = spawn(
-        process.execPath,
-        [...process.execArgv, ...NODE_FLAGS, ...flags, entryPath(), ...args],
-        {
-          detached: true,
-          env: buildNodeEnvironment(),
-          stdio: ['ignore', log, log, 'ipc'],
-        },
-      );
+      this.#child = spawn(process.execPath, [...process.execArgv, ...flags, entryPath(), ...args], {
+        detached: true,
+        env: { ...buildNodeEnvironment(), QUOIN_LOCAL_NODES: String(localNodes) },
+        stdio: ['ignore', log, log, 'ipc'],
+      });
     } finally {
       if (log !== 'inherit') closeSync(log);
     }
@@ -126,9 +161,13 @@ export class NodeProcess extends SpawnedNode {
   readonly layout: NodeLayout;
 
   /** `overrides` are `key=value` texts for the node's configuration. */
-  constructor(layout: NodeLayout, overrides: readonly string[] = []) {
+  constructor(layout: NodeLayout, overrides: readonly string[] = [], nodeCount = 1) {
     const settings = overrides.length > 0 ? ['--set', ...overrides] : [];
-    super(['start', '--config', layout.configurationPath, ...settings], { path: layout.logPath });
+    super(
+      ['start', '--config', layout.configurationPath, ...settings],
+      { path: layout.logPath },
+      { configuredBytes: readConfiguredMemory(layout, overrides), nodeCount },
+    );
     this.layout = layout;
   }
 

@@ -76,7 +76,7 @@ class LocalCluster {
     this.#options = options;
     this.#io = io;
     this.#processes = new NodeProcessPool(
-      (node) => new NodeProcess(node, options.set),
+      (node) => new NodeProcess(node, options.set, this.#nodes.length),
       (child, backoffMs) => this.#onDeath(child, backoffMs),
     );
   }

@@ -1,6 +1,6 @@
 /** HGETALL key */
 
-import { MapReply } from '../../keyspace/reply.js';
+import { ReplyBuilder } from '../../keyspace/reply-builder.js';
 import { Hash } from '../../types/hash.js';
 import { defineCommand } from '../definition.js';
 import { ONE_KEY } from '../shapes.js';
@@ -17,8 +17,9 @@ export const hgetall = defineCommand({
   syntax: 'key',
   complexity: 'O(N) for N fields',
   estimateElements: (sizes, args) => sizes.count(args[0]!),
-  execute: ({ keyspace }, args) =>
-    new MapReply(
-      Array.from(Hash.find(keyspace, args[0]!)?.entries() ?? [], ([field, { value }]) => [field, value]),
+  execute: (context, args) =>
+    new ReplyBuilder(context, 'map').build(
+      Hash.find(context.keyspace, args[0]!)?.entries(),
+      ([field, { value }]) => [field, value],
     ),
 });

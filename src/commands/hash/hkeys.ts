@@ -1,4 +1,5 @@
 /** HKEYS key */
+import { ReplyBuilder } from '../../keyspace/reply-builder.js';
 import { Hash } from '../../types/hash.js';
 import { defineCommand } from '../definition.js';
 import { ONE_KEY } from '../shapes.js';
@@ -15,5 +16,6 @@ export const hkeys = defineCommand({
   syntax: 'key',
   complexity: 'O(N) for N fields',
   estimateElements: (sizes, args) => sizes.count(args[0]!),
-  execute: ({ keyspace }, args) => Hash.find(keyspace, args[0]!)?.names() ?? [],
+  execute: (context, args) =>
+    new ReplyBuilder(context).build(Hash.find(context.keyspace, args[0]!)?.iterateNames(), (field) => field),
 });

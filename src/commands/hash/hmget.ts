@@ -1,4 +1,5 @@
 /** HMGET key field [field ...] */
+import { ReplyBuilder } from '../../keyspace/reply-builder.js';
 import { Hash } from '../../types/hash.js';
 import { defineCommand } from '../definition.js';
 import { ONE_KEY } from '../shapes.js';
@@ -14,8 +15,12 @@ export const hmget = defineCommand({
   summary: 'Returns the values of several fields.',
   syntax: 'key field...',
   complexity: 'O(N) for N fields',
-  execute({ keyspace }, args) {
+  execute(context, args) {
+    const { keyspace } = context;
     const hash = Hash.find(keyspace, args[0]!);
-    return args.slice(1).map((field) => hash?.get(field)?.value ?? null);
+    return new ReplyBuilder(context, 'array', false).build(
+      args.slice(1),
+      (field) => hash?.get(field)?.value ?? null,
+    );
   },
 });

@@ -1,4 +1,5 @@
 /** HVALS key */
+import { ReplyBuilder } from '../../keyspace/reply-builder.js';
 import { Hash } from '../../types/hash.js';
 import { defineCommand } from '../definition.js';
 import { ONE_KEY } from '../shapes.js';
@@ -15,6 +16,9 @@ export const hvals = defineCommand({
   syntax: 'key',
   complexity: 'O(N) for N fields',
   estimateElements: (sizes, args) => sizes.count(args[0]!),
-  execute: ({ keyspace }, args) =>
-    Array.from(Hash.find(keyspace, args[0]!)?.entries() ?? [], ([, { value }]) => value),
+  execute: (context, args) =>
+    new ReplyBuilder(context).build(
+      Hash.find(context.keyspace, args[0]!)?.entries(),
+      ([, { value }]) => value,
+    ),
 });

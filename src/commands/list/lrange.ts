@@ -1,7 +1,9 @@
 /** LRANGE key start stop, LTRIM key start stop */
+
 import { FIRST_LEVEL } from '../../base/levels.js';
 import { clampToSafe, NOT_AN_INTEGER, parseInteger } from '../../keyspace/arguments.js';
 import { type ErrorReply, OK } from '../../keyspace/reply.js';
+import { ReplyBuilder } from '../../keyspace/reply-builder.js';
 import { List } from '../../types/list.js';
 import { defineCommand } from '../definition.js';
 import { ONE_KEY } from '../shapes.js';
@@ -31,13 +33,14 @@ export const lrange = defineCommand({
   complexity: 'O(log N+M) for N elements, M of which are returned',
   validate: check,
   estimateElements: (sizes, args) => sizes.countRanks(args[0]!, args[1]!, args[2]!),
-  execute({ keyspace }, args) {
+  execute(context, args) {
+    const { keyspace } = context;
     const error = check(args);
     if (error !== undefined) return error;
     const list = List.find(keyspace, args[0]!);
     if (list === undefined) return [];
     const { first, end } = resolveRanks(list, args);
-    return list.range(first, end - first);
+    return new ReplyBuilder(context).build(list.iterateRange(first, end - first), (value) => value);
   },
 });
 

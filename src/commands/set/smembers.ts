@@ -1,8 +1,10 @@
 /** SMEMBERS key */
 
 import { SetReply } from '../../keyspace/reply.js';
+import { ReplyBuilder } from '../../keyspace/reply-builder.js';
 import { MemberSet } from '../../types/member-set.js';
-import { orderSetMembers } from '../compact-order.js';
+import { decodeMember } from '../../types/members.js';
+import { MAX_ORDERED_INTEGERS, orderSetMembers } from '../compact-order.js';
 import { defineCommand } from '../definition.js';
 import { ONE_KEY } from '../shapes.js';
 
@@ -18,6 +20,10 @@ export const smembers = defineCommand({
   syntax: 'key',
   complexity: 'O(N) for N members',
   estimateElements: (sizes, args) => sizes.count(args[0]!),
-  execute: (context, args) =>
-    new SetReply(orderSetMembers(context, MemberSet.find(context.keyspace, args[0]!)?.all() ?? [])),
+  execute(context, args) {
+    const set = MemberSet.find(context.keyspace, args[0]!);
+    if (set === undefined || set.size <= MAX_ORDERED_INTEGERS)
+      return new SetReply(orderSetMembers(context, set?.all() ?? []));
+    return new ReplyBuilder(context, 'set').build(set.members.iterateNames(), decodeMember);
+  },
 });

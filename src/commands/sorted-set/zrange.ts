@@ -7,7 +7,8 @@ import {
   parseInteger,
   SYNTAX_ERROR,
 } from '../../keyspace/arguments.js';
-import { DoubleReply, ErrorReply, PairsReply, type Reply } from '../../keyspace/reply.js';
+import { DoubleReply, ErrorReply, type Reply } from '../../keyspace/reply.js';
+import { ReplyBuilder, type ReplyDestination } from '../../keyspace/reply-builder.js';
 import type { CollectionSizes } from '../../types/collections/collection-sizes.js';
 import { SortedSet, type SortedSetMember } from '../../types/sorted-set.js';
 import { type CommandDefinition, defineCommand } from '../definition.js';
@@ -78,12 +79,12 @@ function parse(args: readonly Buffer[], form: Form): Request | ErrorReply {
   return { kind, findSpan, isReverse, offset, limit, withScores };
 }
 
-function selectMembers(set: SortedSet | undefined, request: Request): SortedSetMember[] {
+function selectMembers(set: SortedSet | undefined, request: Request): Iterable<SortedSetMember> {
   const { findSpan, isReverse, offset, limit } = request;
   if (set === undefined || offset < 0) return [];
   const { first, end } = findSpan(set);
   const span = isReverse ? { first, end: end - offset } : { first: first + offset, end };
-  return set.members(span, isReverse, limit < 0 ? undefined : limit);
+  return set.iterateMembers(span, isReverse, limit < 0 ? undefined : limit);
 }
 
 function estimateRange(sizes: CollectionSizes, args: readonly Buffer[], form: Form): number {
@@ -98,9 +99,16 @@ function estimateRange(sizes: CollectionSizes, args: readonly Buffer[], form: Fo
   return estimateSpan(sizes, args[0]!, findRest, limit < 0 ? undefined : limit);
 }
 
-export function membersReply(members: readonly SortedSetMember[], withScores: boolean): Reply {
-  if (!withScores) return members.map(({ member }) => member);
-  return new PairsReply(members.map(({ member, score }) => [member, new DoubleReply(score)]));
+export function membersReply(
+  members: Iterable<SortedSetMember>,
+  withScores: boolean,
+  destination: ReplyDestination = {},
+): Reply {
+  if (!withScores) return new ReplyBuilder(destination).build(members, ({ member }) => member);
+  return new ReplyBuilder(destination, 'pairs').build(members, ({ member, score }) => [
+    member,
+    new DoubleReply(score),
+  ]);
 }
 
 type Details = Pick<CommandDefinition, 'name' | 'id' | 'since' | 'summary' | 'syntax'>;
@@ -118,10 +126,15 @@ function defineRange(form: Form, details: Details): CommandDefinition {
       return request instanceof ErrorReply ? request : undefined;
     },
     estimateElements: (sizes, args) => estimateRange(sizes, args, form),
-    execute({ keyspace }, args) {
+    execute(context, args) {
+      const { keyspace } = context;
       const request = parse(args, form);
       if (request instanceof ErrorReply) return request;
-      return membersReply(selectMembers(SortedSet.find(keyspace, args[0]!), request), request.withScores);
+      return membersReply(
+        selectMembers(SortedSet.find(keyspace, args[0]!), request),
+        request.withScores,
+        context,
+      );
     },
   });
 }
@@ -214,6 +227,8 @@ export const zrangestore = defineCommand({
   execute({ keyspace }, args) {
     const request = parse(args.slice(1), STORES);
     if (request instanceof ErrorReply) return request;
-    return SortedSet.store(keyspace, args[0]!, selectMembers(SortedSet.find(keyspace, args[1]!), request));
+    return SortedSet.store(keyspace, args[0]!, [
+      ...selectMembers(SortedSet.find(keyspace, args[1]!), request),
+    ]);
   },
 });

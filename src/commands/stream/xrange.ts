@@ -8,6 +8,7 @@ import {
   SYNTAX_ERROR,
 } from '../../keyspace/arguments.js';
 import { ErrorReply, NULL_ARRAY } from '../../keyspace/reply.js';
+import { ReplyBuilder } from '../../keyspace/reply-builder.js';
 import { Stream } from '../../types/stream/stream.js';
 import { parseEnd, parseStart, type StreamId } from '../../types/stream/stream-id.js';
 import { type CommandDefinition, defineCommand } from '../definition.js';
@@ -71,13 +72,17 @@ function defineRange(
         ? 0
         : estimateRange(sizes, args[0]!, range.start, range.end, range.count);
     },
-    execute({ keyspace }, args) {
+    execute(context, args) {
+      const { keyspace } = context;
       const range = parse(args, isReverse);
       if (range instanceof ErrorReply) return range;
       const stream = Stream.find(keyspace, args[0]!);
       if (stream === undefined) return [];
       if (range.count === 0) return NULL_ARRAY;
-      return stream.range(range.start, range.end, range.count, isReverse).map(entryReply);
+      return new ReplyBuilder(context).build(
+        stream.iterateRange(range.start, range.end, range.count, isReverse),
+        entryReply,
+      );
     },
   });
 }

@@ -1,6 +1,7 @@
 /** XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]. `execute` never waits. */
 
-import { ErrorReply, NestedMapReply, NULL_ARRAY, type Reply } from '../../keyspace/reply.js';
+import { ErrorReply, isArrayReply, NestedMapReply, NULL_ARRAY, type Reply } from '../../keyspace/reply.js';
+import { ReplyBuilder } from '../../keyspace/reply-builder.js';
 import { Stream } from '../../types/stream/stream.js';
 import { MAX_ID } from '../../types/stream/stream-id.js';
 import { defineCommand } from '../definition.js';
@@ -25,7 +26,8 @@ export const xread = defineCommand({
   validate: (args) => toValidationError(parseReadRequest(args, false)),
   getBlockingRequest: getBlockingRead,
   estimateElements: (sizes, args) => estimateRead(sizes, parseReadRequest(args, false)),
-  execute({ keyspace }, args) {
+  execute(context, args) {
+    const { keyspace } = context;
     const request = parseReadRequest(args, false);
     if (request instanceof ErrorReply) return request;
     const found: [Reply, Reply][] = [];
@@ -33,8 +35,11 @@ export const xread = defineCommand({
       const stream = Stream.find(keyspace, key);
       const id = request.ids[n];
       if (stream === undefined || typeof id !== 'bigint') continue;
-      const entries = stream.range(id + 1n, MAX_ID, request.count);
-      if (entries.length > 0) found.push([key, entries.map(entryReply)]);
+      const entries = new ReplyBuilder(context).build(
+        stream.iterateRange(id + 1n, MAX_ID, request.count),
+        entryReply,
+      );
+      if (!isArrayReply(entries) || entries.length > 0) found.push([key, entries]);
     }
     return found.length === 0 ? NULL_ARRAY : new NestedMapReply(found);
   },

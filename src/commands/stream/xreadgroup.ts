@@ -7,6 +7,7 @@
 
 import { getLevel } from '../../base/levels.js';
 import { ErrorReply, NestedMapReply, NULL_ARRAY, type Reply } from '../../keyspace/reply.js';
+import { ReplyBuilder } from '../../keyspace/reply-builder.js';
 import { checkNameLengths } from '../../types/collections/collection.js';
 import { Stream } from '../../types/stream/stream.js';
 import type { StreamGroup } from '../../types/stream/stream-group.js';
@@ -26,18 +27,21 @@ function deliverNew(
   group: StreamGroup,
   request: ReadRequest,
   context: ExecutionContext,
-): Reply[] | undefined {
+): Reply | undefined {
   const { nowMs } = context;
-  const entries = stream.range(group.lastId + 1n, MAX_ID, request.count);
-  if (entries.length === 0) return undefined;
+  const ids = stream.ids(group.lastId + 1n, MAX_ID, request.count);
+  if (ids.length === 0) return undefined;
+  const reply = new ReplyBuilder(context).build(ids, (id) =>
+    entryReply({ id, fields: stream.readFields(id)! }),
+  );
   const owner = touchConsumer(context, stream, group, request.group!.consumer).number;
   const progress = new GroupProgress(stream, getLevel(context));
-  for (const { id } of entries) {
+  for (const id of ids) {
     progress.advance(group, id);
     if (!request.skipsPending) group.putPending({ id, owner, deliveredAtMs: nowMs, deliveries: 1n });
   }
   group.save();
-  return entries.map(entryReply);
+  return reply;
 }
 
 /** Redelivers the consumer's pending entries after an id. An entry that is no longer in the stream comes without fields. */
@@ -47,10 +51,11 @@ function deliverAgain(
   request: ReadRequest,
   context: ExecutionContext,
   after: StreamId,
-): Reply[] {
+): Reply {
   const { nowMs } = context;
   const consumer = touchConsumer(context, stream, group, request.group!.consumer, { isActive: false });
-  return group.pendingRange(after + 1n, MAX_ID, request.count, { consumer }).map((pending) => {
+  const pendingEntries = group.pendingRange(after + 1n, MAX_ID, request.count, { consumer });
+  return new ReplyBuilder(context).build(pendingEntries, (pending) => {
     const fields = stream.readFields(pending.id);
     if (fields !== undefined)
       group.putPending({ ...pending, deliveredAtMs: nowMs, deliveries: pending.deliveries + 1n });

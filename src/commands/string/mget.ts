@@ -1,6 +1,6 @@
 /** MGET key [key ...] */
 
-import type { Reply } from '../../keyspace/reply.js';
+import { ReplyBuilder } from '../../keyspace/reply-builder.js';
 import { getStoredType } from '../../types/collections/stored-value.js';
 import { readString } from '../../types/large-strings/chunked-string.js';
 import { defineCommand } from '../definition.js';
@@ -20,13 +20,13 @@ export const mget = defineCommand({
   inEventualBuckets: 'read',
   split: { merge: mergeConcatenation },
   execute(context, args) {
-    const values: Reply[] = [];
+    const values = new ReplyBuilder(context, 'array', false);
     for (const key of args) {
       const record = context.keyspace.find(key);
       // As in Redis, the reply for a collection is null.
       const isString = record !== undefined && getStoredType(record.value) === 'string';
-      values.push(isString ? readString(context.keyspace, key, record) : null);
+      values.add(isString ? readString(context.keyspace, key, record) : null);
     }
-    return values;
+    return values.finish();
   },
 });

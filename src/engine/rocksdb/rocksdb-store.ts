@@ -8,8 +8,10 @@
  * between them; the system is asked to write RocksDB's log out in the background; and finally only the number is written with a
  * sync. RocksDB's log keeps the order of writes: when the number is there, everything before it is.
  */
+
 import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
 import { invariant } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
 import { KEY_HASH_END } from '../../base/slots.js';
 import type { Clock, Disk } from '../../env/env.js';
 import { diskKey, encodeKeyHash, encodeRecord } from '../disk/record-codec.js';
@@ -44,7 +46,9 @@ const MAX_READ_BYTES = 1 << 20;
  */
 const OPTIONS = {
   createIfMissing: true,
-  cacheSize: 64 * 1024 * 1024,
+  get cacheSize(): number {
+    return LIMITS.rocksDbCacheBytes;
+  },
   walCompression: false,
   optimize: 'point-lookup',
   filterPolicy: 'bloomfilter:10:false',

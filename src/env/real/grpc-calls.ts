@@ -11,11 +11,13 @@
  * The library does not expose the HTTP/2 stream of a call, so it is read from a private field. Without that field there is
  * neither bound nor window: a test notices that.
  */
+
 import { constants, type Http2Session, type ServerHttp2Stream } from 'node:http2';
 import { Duplex } from 'node:stream';
 import { Metadata, ServerInterceptingCall, type ServerInterceptor, status } from '@grpc/grpc-js';
 import type { ErrorCode } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { MEMORY_GUARD } from '../../base/memory/guard.js';
 
 const STREAM_WINDOW_BYTES = 1024 * 1024;
 const CONNECTION_WINDOW_BYTES = 4 * STREAM_WINDOW_BYTES;
@@ -80,7 +82,10 @@ export function watchCalls(limitBytes: number = LIMITS.maxGrpcReceivedBytes): Op
       if (isOver) return;
       partBytes += chunk.length;
       totalBytes += chunk.length;
-      if (totalBytes <= limitBytes) return;
+      // The messages of peers are never rejected for lack of memory.
+      const hasMemory =
+        partBytes <= LIMITS.maxPeerMessageBytes || MEMORY_GUARD.mayKeep(chunk.length, partBytes);
+      if (totalBytes <= limitBytes && hasMemory) return;
       call.sendStatus(
         rejection(status.RESOURCE_EXHAUSTED, 'OVERLOADED', 'too many large messages arrive at one time'),
       );

@@ -15,6 +15,7 @@ import type { NodeLevel } from '../../base/node-level.js';
 import { computeSlot } from '../../base/slots.js';
 import type { CommandDefinition } from '../../commands/definition.js';
 import { ErrorReply, type Reply } from '../../keyspace/reply.js';
+import { admitReply } from '../../keyspace/reply-admission.js';
 import type { QuorumPolicy } from '../../keyspace/types.js';
 import type { Membership } from '../../peers/membership.js';
 import type { NodeId } from '../../protocol/log-core.js';
@@ -114,7 +115,7 @@ class RoutedRead implements QuorumRead {
     const { definition, args, completion } = this.#request;
     const reply = replyToRead(definition, args, record, this.#parts.buckets.timeMs, this.#parts.level.inUse);
     this.#parts.loads.noteRead(computeSlot(this.key), reply);
-    completion.complete(reply);
+    completion.complete(admitReply(reply, false));
   }
 
   failed(reason: QuorumFailure): void {

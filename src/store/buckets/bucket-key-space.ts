@@ -38,6 +38,7 @@ import type { RecordCopies } from '../machine/record-copies.js';
 import type { Effect } from '../scripts/trial/effects.js';
 import type { RemovalNotes } from '../slots/removed-versions.js';
 import type { SlotSet } from '../slots/slot-ranges.js';
+import { ReadMeter } from './read-meter.js';
 
 const NO_BYTES: Buffer = Buffer.alloc(0);
 
@@ -96,6 +97,8 @@ export class BucketKeySpace implements KeySpace {
   readonly engine: Engine;
   readonly keyMapping: KeyMapping;
   readonly expiry: ExpirySearch;
+  /** A bucket shares it with the key space of its elements. */
+  readonly readMeter: ReadMeter;
   readonly #parts: KeySpaceParts;
   readonly #slots: SlotSet;
   readonly #isReflected: (slot: number) => boolean;
@@ -128,7 +131,8 @@ export class BucketKeySpace implements KeySpace {
   #lastKeyHash: number;
   readonly #emptyKeyHash: number;
 
-  constructor(bucket: BucketDescription, parts: KeySpaceParts) {
+  constructor(bucket: BucketDescription, parts: KeySpaceParts, readMeter = new ReadMeter()) {
+    this.readMeter = readMeter;
     this.#parts = parts;
     this.#copies = parts.copies;
     this.#feed = parts.feed;
@@ -215,6 +219,7 @@ export class BucketKeySpace implements KeySpace {
     const record = this.engine.get(keyHash, key);
     if (record === undefined) return undefined;
     this.undo?.spend(record.value.length);
+    this.readMeter.noteRecord(record.value.length);
     if (!this.isExpired(record)) {
       if (this.enforcer === undefined || !this.#isIdle(this.enforcer, keyHash, key, record)) return record;
       return undefined;
@@ -445,6 +450,7 @@ export class BucketKeySpace implements KeySpace {
       let reached = end;
       this.engine.scanVersions(start, end, (keyHash, key, version, expiresAtMs) => {
         this.undo?.spend(BYTES_OF_RECORD);
+        this.readMeter.noteRecord(key.length);
         if (this.isExpired({ expiresAtMs })) {
           if (expiresAtMs > this.#logTimeMs) this.clockBehind = true;
           shouldContinue = onDead?.(keyHash) ?? true;

@@ -58,7 +58,7 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
   readonly listIndex: ListIndex | undefined;
 
   constructor(bucket: BucketDescription, owner: BucketKeySpace, parts: KeySpaceParts) {
-    super(bucket, parts);
+    super(bucket, parts, owner.readMeter);
     this.#owner = owner;
     this.listIndex = parts.isTrial === true ? new ListIndex() : undefined;
     this.garbage = Garbage.open(this.engine);
@@ -79,6 +79,7 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
   read(key: Buffer): EngineRecord | undefined {
     const record = this.engine.get(this.keyMapping.computeKeyHash(key), key);
     this.undo?.spend(key.length + (record?.value.length ?? 0));
+    this.readMeter.noteRecord(record?.value.length ?? 0);
     return record;
   }
 
@@ -135,7 +136,9 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
   }
 
   keyAt(slot: number, rank: number): Buffer | undefined {
-    return this.#getRanks(slot).keyAt(rank);
+    const key = this.#getRanks(slot).keyAt(rank);
+    this.readMeter.noteRecord(key?.length ?? 0);
+    return key;
   }
 
   walkKeys(
@@ -147,6 +150,7 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
   ): void {
     this.#getRanks(slot).walk({ from, to }, isReverse, (key) => {
       this.undo?.spend(key.length);
+      this.readMeter.noteRecord(key.length);
       return visitor(key);
     });
   }

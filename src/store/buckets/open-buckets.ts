@@ -145,7 +145,16 @@ export class OpenBuckets {
 
   createContext(keyspace: ExecutionContext['keyspace'], bucketId: number): CommandContext {
     const { control, scripts } = this.#host;
-    return { keyspace, bucketId, control, scripts, nowMs: 0, seed: 0, level: FIRST_LEVEL };
+    return {
+      keyspace,
+      bucketId,
+      control,
+      scripts,
+      nowMs: 0,
+      seed: 0,
+      level: FIRST_LEVEL,
+      repliesToClient: true,
+    };
   }
 
   /** Opens a bucket with the keys in its engine, or changes its description. */

@@ -1,11 +1,12 @@
 /**
  * Converts wall-clock times in commands and replies (EXPIREAT, SET ... PXAT, PEXPIRETIME). Clients refer to the wall clock of the
  * node that they talk to, but keys expire by a clock that wall-clock changes do not affect (`protocol/time`,
- * `replication/log/replica/log-time.ts`). The node that executes a command converts its times to that clock once, and converts the times
+ * `replication/log/replica/time/log-time.ts`). The node that executes a command converts its times to that clock once, and converts the times
  * in the reply back. Nothing is changed while both clocks agree.
  *
  * Redis's rules for the arguments still apply: invalid arguments are not converted, and times in the past stay in the past.
  */
+
 import type { CommandDefinition, TranslatedCommand } from '../../commands/definition.js';
 import { quoinExec } from '../../commands/internal/scripts/quoin-exec.js';
 import {
@@ -14,6 +15,7 @@ import {
   type TransactionCommand,
 } from '../../commands/internal/transaction.js';
 import { commandById } from '../../commands/registry.js';
+import { unpackOutermost, unpackReply } from '../../keyspace/packed-replies.js';
 import { ErrorReply, isArrayReply } from '../../keyspace/reply.js';
 
 /** Clocks with a smaller difference count as equal: then times are returned as they were given. */
@@ -70,9 +72,10 @@ function translateTransaction(args: readonly Buffer[], aheadMs: number): Transla
   return {
     definition: quoinExec,
     args: encodeTransaction(args[0]!, transaction.watched, commands, transaction.fencingToken),
-    restore: (reply) =>
-      isArrayReply(reply)
-        ? reply.map((part, position) => translations[position]?.restore?.(part) ?? part)
-        : reply,
+    restore: (reply) => {
+      const replies = unpackOutermost(reply);
+      if (!isArrayReply(replies)) return replies;
+      return replies.map((part, position) => translations[position]?.restore?.(unpackReply(part)) ?? part);
+    },
   };
 }

@@ -149,7 +149,8 @@ export class GroupCommandRunner {
     open.context.seed = this.level >= 2 ? deriveSeed(this.version, position) : this.version;
     open.context.level = this.level;
     try {
-      const isWhole = reading || definition.internal || !open.keyspace.hasDamage;
+      if (reading) return open.keyspace.readMeter.run(definition, open.context, args);
+      const isWhole = definition.internal || !open.keyspace.hasDamage;
       if (isWhole) return definition.execute(open.context, args);
       // The command may hit a damaged record after it has changed others, so its writes must be undoable.
       return allOrNothing(open.keyspace, FREE, () => definition.execute(open.context, args));

@@ -435,7 +435,9 @@ class StateMachine implements GroupStateMachine {
   }
 
   abandonRead(bucketId: number): void {
-    this.#buckets.get(bucketId)?.keyspace.keepUndo(undefined);
+    const keyspace = this.#buckets.get(bucketId)?.keyspace;
+    keyspace?.keepUndo(undefined);
+    keyspace?.readMeter.stop();
     this.scripts.resetEngine();
   }
 
@@ -654,7 +656,7 @@ class StateMachine implements GroupStateMachine {
     context.level = this.#nodeLevel.inUse;
     let reply: Reply;
     try {
-      reply = definition.execute(context, args);
+      reply = keyspace.readMeter.run(definition, context, args);
     } catch (error) {
       return this.#readable(() => this.#runner.replyToThrown(error));
     }

@@ -4,7 +4,9 @@
  *
  *   reply = [mark, reply of the script, (kind, channel, payload)*]; without messages the reply alone
  */
-import { isArrayReply, type Reply, SimpleString } from '../../keyspace/reply.js';
+
+import { readPackedMembers } from '../../keyspace/packed-replies.js';
+import { isArrayReply, PackedReply, type Reply, SimpleString } from '../../keyspace/reply.js';
 
 export interface PublishedMessage {
   readonly channel: Buffer;
@@ -22,14 +24,19 @@ export function withMessages(reply: Reply, messages: readonly PublishedMessage[]
   return [new SimpleString(MARK), reply, ...fields];
 }
 
+function listMembers(reply: Reply): Iterable<Reply> {
+  if (reply instanceof PackedReply) return readPackedMembers(reply);
+  return isArrayReply(reply) ? reply : [];
+}
+
 /** Separates the reply of a script from its messages. */
 export function splitMessages(reply: Reply): {
   readonly reply: Reply;
   readonly messages: readonly PublishedMessage[];
 } {
-  const isMarked = isArrayReply(reply) && reply[0] instanceof SimpleString && reply[0].text === MARK;
-  if (!isMarked) return { reply, messages: [] };
-  const [, own = null, ...fields] = reply;
+  const [first] = listMembers(reply);
+  if (!(first instanceof SimpleString) || first.text !== MARK) return { reply, messages: [] };
+  const [, own = null, ...fields] = listMembers(reply);
   const messages: PublishedMessage[] = [];
   for (let i = 0; i < fields.length; i += FIELDS_PER_MESSAGE) {
     const [kind, channel, payload] = fields.slice(i, i + FIELDS_PER_MESSAGE);

@@ -6,7 +6,10 @@
  * them.
  * All groups of a node share them, because a retry follows its slot to another group.
  */
+
 import { LIMITS } from '../../base/limits.js';
+import { MEMORY_GUARD } from '../../base/memory/guard.js';
+import { packReply } from '../../keyspace/packed-replies.js';
 import type { Reply } from '../../keyspace/reply.js';
 
 interface RecentReply {
@@ -23,10 +26,13 @@ export class RecentReplies {
 
   add(sessionKey: string, sequence: number, reply: Reply, sizeBytes: number): void {
     this.delete(sessionKey, sequence);
-    this.#replies.set(sessionKey + sequence, { reply, sizeBytes, expiresAtMs: undefined });
+    this.#replies.set(sessionKey + sequence, { reply: packReply(reply), sizeBytes, expiresAtMs: undefined });
     this.#sizeBytes += sizeBytes;
     for (const name of this.#replies.keys()) {
-      if (this.#sizeBytes <= LIMITS.maxRecentReplyBytes) break;
+      // A small budget has a share below the largest value, which must still survive its leader.
+      const isOnlyValue =
+        this.#replies.size === 1 && sizeBytes <= LIMITS.maxRequestBytes && !MEMORY_GUARD.isShort;
+      if (this.#sizeBytes <= LIMITS.maxRecentReplyBytes || isOnlyValue) break;
       this.#delete(name);
     }
   }

@@ -14,9 +14,11 @@
  * Deviation from the thesis: sessions are not registered but begin with their first command. So a session that was idle for
  * `LIMITS.sessionIdleMs`, or evicted because of `LIMITS.maxSessionsPerGroup` others, starts as a new one.
  */
+
 import { type ByteReader, type ByteWriter, DecodeError } from '../../base/encoding/bytes.js';
 import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { detachReply, packReply } from '../../keyspace/packed-replies.js';
 import type { Reply } from '../../keyspace/reply.js';
 import { readReply, writeReply } from '../../keyspace/reply-codec.js';
 import { estimateReplyBytes } from '../../keyspace/reply-size.js';
@@ -37,6 +39,7 @@ const ENTRY_BYTES = 16;
 const GRANTED_WINDOW = LIMITS.maxSessionWindow;
 /** Number of searches for idle sessions within the idle time. */
 const SWEEPS_PER_IDLE_TIME = 8;
+const DETACH_INTERVAL_MS = 2000;
 /** When there are too many sessions this share of them is removed at once, so that eviction runs rarely. */
 const EVICTED_PART = 1 / 8;
 
@@ -56,6 +59,9 @@ export class Session {
   #end: number;
   #replies: (RememberedOutcome | undefined)[];
   #slots: Uint16Array;
+  /** The value of `#end` at the last call of `detachOldReplies`, and at the one before. */
+  #oldBelow = 0;
+  #detachedBelow = 0;
 
   constructor(key: string, floor: number, lastUsedMs: number, account: Account) {
     this.key = key;
@@ -177,6 +183,17 @@ export class Session {
     this.acknowledge(this.#end);
   }
 
+  /** Copies the replies that were already here at the previous call. Most are acknowledged sooner, and never copied. */
+  detachOldReplies(): void {
+    for (let sequence = Math.max(this.#floor, this.#detachedBelow); sequence < this.#oldBelow; sequence++) {
+      const at = sequence & (this.#replies.length - 1);
+      const outcome = this.#replies[at];
+      if (outcome !== undefined) this.#replies[at] = copyOutcome(outcome);
+    }
+    this.#detachedBelow = this.#oldBelow;
+    this.#oldBelow = this.#end;
+  }
+
   /** Visits the remembered outcomes, in the order of the sequences. */
   forEach(visitor: (sequence: number, slot: number, outcome: RememberedOutcome) => void): void {
     for (let sequence = this.#floor; sequence < this.#end; sequence++) {
@@ -256,6 +273,8 @@ export class SessionTable {
 
   /** Removes idle sessions when log time has entered a new sweep period. */
   advance(previousMs: number, nowMs: number): void {
+    if (Math.floor(previousMs / DETACH_INTERVAL_MS) !== Math.floor(nowMs / DETACH_INTERVAL_MS))
+      for (const session of this.#sessions.values()) session.detachOldReplies();
     const period = LIMITS.sessionIdleMs / SWEEPS_PER_IDLE_TIME;
     if (Math.floor(previousMs / period) === Math.floor(nowMs / period)) return;
     for (const session of this.#sessions.values())
@@ -421,15 +440,9 @@ function readSlotPart(
   }
 }
 
-/** Copies a decoded reply, which is a view: a remembered reply must not keep the whole input alive. */
+/** Copies the views in a reply: a remembered reply must not keep a whole input or pool alive. */
 function copyOutcome(outcome: RememberedOutcome): RememberedOutcome {
-  if (Buffer.isBuffer(outcome)) return Buffer.from(outcome);
-  if (Array.isArray(outcome))
-    return outcome.map((member: Reply) => {
-      const copy = copyOutcome(member);
-      return copy === APPLIED ? null : copy;
-    });
-  return outcome;
+  return outcome === APPLIED ? outcome : detachReply(packReply(outcome));
 }
 
 function writeSession(writer: ByteWriter, session: Session): void {

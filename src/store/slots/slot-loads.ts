@@ -5,8 +5,9 @@
  *
  * Counting costs one or two additions for each request and allocates nothing. Rates are computed on demand.
  */
+
 import { SLOT_COUNT } from '../../base/slots.js';
-import { isArrayReply, type Reply } from '../../keyspace/reply.js';
+import { isArrayReply, PackedReply, type Reply } from '../../keyspace/reply.js';
 
 export interface SlotLoad {
   readonly requestsPerSecond: number;
@@ -47,6 +48,8 @@ export class SlotLoads {
     const at = slot * STRIDE;
     this.#counts[at]!++;
     if (Buffer.isBuffer(reply)) this.#counts[at + 1]! += reply.length;
+    else if (reply instanceof PackedReply)
+      for (const { length } of reply.chunks) this.#counts[at + 1]! += length;
     else if (reply !== undefined && isArrayReply(reply))
       for (const part of reply) if (Buffer.isBuffer(part)) this.#counts[at + 1]! += part.length;
   }

@@ -12,6 +12,9 @@ import type { InlineRecords } from './inline-records.js';
 
 /** The maximum length of the sort prefix, such as a score, that a type may put in front of a member. */
 const ORDER_BYTES = 16;
+/** `iterateNames` holds this many names at a time. */
+const PAGE_NAMES = 1024;
+const ZERO_BYTE = Buffer.of(0);
 const NOTHING = Buffer.alloc(0);
 /** The key prefix of an inline record is only its section number. */
 const INLINE_PREFIXES = Array.from({ length: 255 }, (_, section) => Buffer.of(section));
@@ -159,6 +162,25 @@ export class Section {
     const names: Buffer[] = [];
     if (limit > 0) this.walk((name) => names.push(name) < limit, options);
     return names;
+  }
+
+  /** Like `names`, in memory that does not grow with their number. The section must not change meanwhile. */
+  iterateNames(limit = Number.POSITIVE_INFINITY, options: WalkOptions = {}): Iterable<Buffer> {
+    // A script of level 1 is charged for each step, in an order that must stay.
+    const isWhole = limit <= PAGE_NAMES || this.isInline || this.#owner.elements.isMetered;
+    return isWhole ? this.names(limit, options) : this.#iteratePages(limit, options);
+  }
+
+  *#iteratePages(limit: number, options: WalkOptions): Generator<Buffer> {
+    let rest = options;
+    for (let left = limit; left > 0; left -= PAGE_NAMES) {
+      const page = this.names(Math.min(left, PAGE_NAMES), rest);
+      yield* page;
+      const last = page[PAGE_NAMES - 1];
+      if (last === undefined) return;
+      rest =
+        rest.isReverse === true ? { ...rest, to: last } : { ...rest, from: concatBytes(last, ZERO_BYTE) };
+    }
   }
 }
 

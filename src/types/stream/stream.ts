@@ -129,15 +129,33 @@ export class Stream {
 
   /** Up to `limit` ids from `start` through `end`. */
   ids(start: StreamId, end: StreamId, limit: number, isReverse = false): StreamId[] {
+    return Array.from(this.#iterateNames(start, end, limit, isReverse), decodeStreamId);
+  }
+
+  #iterateNames(start: StreamId, end: StreamId, limit: number, isReverse: boolean): Iterable<Buffer> {
     const first = start > this.#trimmedId ? start : this.#trimmedId + 1n;
     if (first > end) return [];
-    return this.#entries
-      .names(limit, { from: encodeStreamId(first), to: bytesAfterId(end), isReverse })
-      .map(decodeStreamId);
+    return this.#entries.iterateNames(limit, {
+      from: encodeStreamId(first),
+      to: bytesAfterId(end),
+      isReverse,
+    });
   }
 
   range(start: StreamId, end: StreamId, limit: number, isReverse = false): StoredStreamEntry[] {
-    return this.ids(start, end, limit, isReverse).map((id) => ({ id, fields: this.readFields(id)! }));
+    return [...this.iterateRange(start, end, limit, isReverse)];
+  }
+
+  *iterateRange(
+    start: StreamId,
+    end: StreamId,
+    limit: number,
+    isReverse = false,
+  ): Generator<StoredStreamEntry> {
+    for (const name of this.#iterateNames(start, end, limit, isReverse)) {
+      const id = decodeStreamId(name);
+      yield { id, fields: this.readFields(id)! };
+    }
   }
 
   /** The id of the first entry, or 0 if the stream is empty. */

@@ -1,4 +1,5 @@
 /** A state machine under test: entries are built as a leader would, and indexes and sequences count by themselves. */
+
 import { ByteReader } from '../../../src/base/encoding/bytes.js';
 import { PartsWriter } from '../../../src/base/encoding/parts-writer.js';
 import { invariant } from '../../../src/base/errors.js';
@@ -10,6 +11,7 @@ import type { CommandDefinition } from '../../../src/commands/definition.js';
 import { commandByName } from '../../../src/commands/registry.js';
 import type { Engine } from '../../../src/engine/types.js';
 import { encodeBucket } from '../../../src/keyspace/bucket-codec.js';
+import { unpackReply } from '../../../src/keyspace/packed-replies.js';
 import type { Reply } from '../../../src/keyspace/reply.js';
 import type { BucketDescription, MovedRecord } from '../../../src/keyspace/types.js';
 import { BatchBuilder } from '../../../src/store/machine/batch.js';
@@ -85,7 +87,7 @@ export class TestMachine {
 
   apply(payload: Buffer): Reply[] {
     this.log.push(payload);
-    return this.machine.apply(++this.index, payload, true);
+    return this.machine.apply(++this.index, payload, true).map(unpackReply);
   }
 
   /** Carries out a command as a client would see it: checked, then read or written. */
@@ -110,11 +112,11 @@ export class TestMachine {
 
   read(definition: CommandDefinition, args: readonly Buffer[]): Reply {
     const reply = this.machine.read(definition, this.bucketId, args, this.nowMs);
-    if (reply !== CLOCK_BEHIND) return reply;
+    if (reply !== CLOCK_BEHIND) return unpackReply(reply);
     this.apply(this.builder.take(this.nowMs));
     const again = this.machine.read(definition, this.bucketId, args, this.nowMs);
     invariant(again !== CLOCK_BEHIND, 'a tick brings the log up to the clock');
-    return again;
+    return unpackReply(again);
   }
 
   /** Digests of all slots that hold anything. */

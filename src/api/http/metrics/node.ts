@@ -1,4 +1,5 @@
 /** Metrics of the node itself: its requests, log, links, disk and cluster membership. */
+import { MEMORY_GUARD } from '../../../base/memory/guard.js';
 import { countMigratingSlots } from '../../../cluster/slot-changes.js';
 import type { NodeCounters } from '../../../node/types.js';
 import type { MoveProgress } from '../../../services/rebalance/types.js';
@@ -142,6 +143,18 @@ export const NODE_METRICS: readonly Metric[] = [
     ({ lostParts }) => lostParts,
   ),
   nodeMetric('gauge', 'quoin_memory_bytes', 'Memory held by the engines', ({ memoryBytes }) => memoryBytes),
+  nodeMetric(
+    'gauge',
+    'quoin_memory_limit_bytes',
+    'The memory budget of the node',
+    () => MEMORY_GUARD.budgetBytes,
+  ),
+  nodeMetric(
+    'counter',
+    'quoin_memory_rejections_total',
+    'Requests rejected and replies dropped for lack of memory',
+    () => MEMORY_GUARD.rejectionCount,
+  ),
   nodeMetric('gauge', 'quoin_data_bytes', 'Bytes of keys and values', ({ dataBytes }) => dataBytes),
   nodeMetric(
     'gauge',

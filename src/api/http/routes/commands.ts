@@ -3,9 +3,11 @@
  * `["HSET", "user:1", "name", "Ada"]`.
  */
 
-import { type PlainReply, replyToJson } from '../../../base/encoding/plain-reply.js';
+import { replyToJson } from '../../../base/encoding/plain-reply.js';
 import { QuoinError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
+import { unpackReply } from '../../../keyspace/packed-replies.js';
+import { isLongerThan } from '../../../keyspace/reply-parts.js';
 import { checkCommandRights } from '../../auth/access-control.js';
 import { EACH_OPERATION } from '../../auth/requirements.js';
 import { RightsGuard } from '../../auth/rights-guard.js';
@@ -22,6 +24,7 @@ import { getCaller } from '../guard.js';
 import { jsonList } from '../json.js';
 import { FENCING_TOKEN_QUERY, parseFencingTokenQuery } from '../key-options.js';
 import { parseJsonBytes } from '../operation.js';
+import { streamReplyAsJson } from '../reply-json.js';
 import { createAbortSignal, type HttpRoute, json, jsonResponse, type RouteContext } from '../route.js';
 import {
   arraySchema,
@@ -34,6 +37,7 @@ import {
 import { parseWaitParameter } from './watch.js';
 
 const ARGV_BODY = json(arraySchema({ anyOf: [schemaRef('Bytes'), { type: 'number' }] }));
+const MAX_UNSTREAMED_BYTES = 64 * 1024;
 const DEFAULT_WAIT_MS = 10_000;
 
 function parseArgv(body: Buffer | undefined): Buffer[] {
@@ -42,13 +46,6 @@ function parseArgv(body: Buffer | undefined): Buffer[] {
   return items.map((item, index) =>
     parseJsonBytes(typeof item === 'number' ? String(item) : item, `[${index}]`),
   );
-}
-
-function countReplyBytes(reply: PlainReply): number {
-  if (reply === null || typeof reply === 'number') return 0;
-  return Buffer.isBuffer(reply)
-    ? reply.length
-    : reply.reduce<number>((sum, item) => sum + countReplyBytes(item), 0);
 }
 
 function parseOptions({ gateway, path, query, request }: RouteContext) {
@@ -82,15 +79,21 @@ export const runCommand: HttpRoute = {
     const { bucket, token: fencingToken, session } = parseOptions(call);
     const target = { bucket, fencingToken, limits: gateway };
     const command = authorizeCollectionCall(gateway.access, getCaller(request), parseArgv(body), target);
-    const reply = toPlainReply(await executeCommand(gateway, bucket, command, { fencingToken, session }));
+    const reply = await executeCommand(gateway, bucket, command, {
+      fencingToken,
+      session,
+      takesPackedReply: true,
+    });
     // Only reads are limited: a write has already been applied, so its reply is sent whatever its size.
-    if (!command.definition.isWrite && countReplyBytes(reply) > LIMITS.maxPostedReplyBytes)
+    if (!command.definition.isWrite && isLongerThan(reply, LIMITS.maxPostedReplyBytes))
       throw new QuoinError(
         'REQUEST_TOO_LARGE',
         `the reply has more than ${LIMITS.maxPostedReplyBytes} bytes`,
         { remedy: 'Request fewer elements at a time.' },
       );
-    return { reply: replyToJson(reply) };
+    if (!isLongerThan(reply, MAX_UNSTREAMED_BYTES))
+      return { reply: replyToJson(toPlainReply(unpackReply(reply))) };
+    return call.reply.type('application/json; charset=utf-8').send(streamReplyAsJson(reply));
   },
 };
 

@@ -2,9 +2,11 @@
  * The sections of INFO: figures of this node under Redis's names, which clients and monitoring expect, and as `quoin_*` where
  * Redis has no name.
  */
+
 import { arch, platform, release } from 'node:os';
 import { findRight } from '../../../access/commands.js';
 import type { Rights } from '../../../access/rights.js';
+import { MEMORY_GUARD } from '../../../base/memory/guard.js';
 import { splitAddress } from '../../../base/network/address.js';
 import { ONE_KEY } from '../../../commands/shapes.js';
 import { preparedScripts } from '../../../store/scripts/scripts.js';
@@ -100,6 +102,8 @@ function memory(server: ServerState): InfoSection {
       ['used_memory_peak', peak],
       ['used_memory_peak_human', formatBytes(peak)],
       ['used_memory_dataset', dataBytes],
+      ['quoin_memory_limit', MEMORY_GUARD.budgetBytes],
+      ['quoin_memory_rejections', MEMORY_GUARD.rejectionCount],
       ['quoin_engine_bytes', memoryBytes],
       ['quoin_heap_used', heapUsed],
       ['quoin_heap_total', heapTotal],

@@ -21,7 +21,6 @@
  */
 
 import type { Socket } from 'node:net';
-import { LIMITS } from '../../../base/limits.js';
 import { formatAddress } from '../../../base/network/address.js';
 import { findFirstKey } from '../../../commands/command-keys.js';
 import { levelTooLow } from '../../../commands/command-levels.js';
@@ -364,7 +363,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
       this.#finish();
     } else if (this.#replies.ready) {
       // The rest is written after `drain` if the socket is full, otherwise in the next loop iteration.
-      if (socket.writableLength < LIMITS.maxConnectionOutputBytes) this.#loop.willFlush(this);
+      if (this.#replies.mayWrite(socket.writableLength)) this.#loop.willFlush(this);
     } else if (this.#isWaiting && !this.#awaitsReply) {
       this.#readRequests();
     } else if (this.#inputEnded) {

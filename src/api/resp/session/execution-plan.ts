@@ -13,6 +13,7 @@ import { quoinRemoveAll } from '../../../commands/internal/buckets/quoin-remove-
 import type { WatchedKey } from '../../../commands/internal/transaction.js';
 import { flushdb } from '../../../commands/keys/flushdb.js';
 import { EMPTY } from '../../../keyspace/arguments.js';
+import { unpackOutermost } from '../../../keyspace/packed-replies.js';
 import { ErrorReply, isArrayReply, type Reply } from '../../../keyspace/reply.js';
 import {
   ConnectionCommandEntry,
@@ -92,7 +93,8 @@ export class ExecutionPlan implements ReplyTransform {
   }
 
   /** Combines the replies of the store and of the other commands in the order of the queue. */
-  transform(reply: Reply): Reply | Promise<Reply> {
+  transform(outcome: Reply): Reply | Promise<Reply> {
+    const reply = unpackOutermost(outcome);
     if (!isArrayReply(reply)) return reply;
     const replies: (Reply | Promise<Reply>)[] = [];
     let next = 0;

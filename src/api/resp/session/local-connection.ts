@@ -39,6 +39,11 @@ export interface LocalRequest {
 class ReplyReceiver extends ReplyWriter {
   onReply: (reply: Reply) => void = () => undefined;
 
+  override writeInSteps(reply: Reply): Iterable<void> {
+    this.onReply(reply);
+    return [];
+  }
+
   override write(reply: Reply): void {
     this.onReply(reply);
   }

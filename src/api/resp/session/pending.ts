@@ -45,6 +45,8 @@ export class PendingReply implements Completion {
   next: PendingReply | undefined = undefined;
   done = false;
   reply: Reply = null;
+  /** The size with which the reply counts in its queue. */
+  replyBytes = 0;
   protocol: ProtocolVersion;
   /** Whether the reply is suppressed (CLIENT REPLY). */
   silent: boolean;
@@ -91,6 +93,7 @@ export class StoreRequest extends PendingReply implements Request {
   readonly session: RequestId | undefined;
   readonly quorum: QuorumChoice | undefined;
   readonly groups: ReadonlySet<number> | undefined;
+  readonly takesPackedReply = true;
   readonly #transform: ReplyTransform | undefined;
 
   constructor(

@@ -5,17 +5,18 @@
  * size of a reply is unknown before it arrives, so the size of recent large replies is assumed for requests in flight; otherwise a
  * client could ask for a large value thousands of times. A new connection starts with few requests in flight, as TCP starts with
  * few segments. If a client changes from small values to large ones with many requests in flight, reads whose replies exceed the
- * limit get OVERLOADED.
+ * limit get OVERLOADED. While the node is short of memory, a connection is back at its first window.
  */
+
 import { LIMITS } from '../../../base/limits.js';
+import { MEMORY_GUARD } from '../../../base/memory/guard.js';
 import { ErrorReply, isArrayReply, PushReply, type Reply } from '../../../keyspace/reply.js';
+import { estimateReplyBytes } from '../../../keyspace/reply-size.js';
 import { MonitorLine } from '../info/monitors.js';
 import type { ServerState } from '../server-state.js';
-import type { ReplyWriter } from '../wire/writer.js';
+import { REPLY_STEP_BYTES, type ReplyWriter } from '../wire/writer.js';
 import { type PendingReply, StoreRequest } from './pending.js';
 
-/** Approximate overhead of an item in a reply. */
-const ITEM_BYTES = 16;
 /** Approximate memory that a line for a monitor takes in the queue, besides its text. */
 const LINE_BYTES = 128;
 /** Each smaller reply reduces the expected size by this fraction. */
@@ -32,11 +33,8 @@ const BUFFER_FULL = ErrorReply.of(
 function replyBytes(reply: Reply): number {
   if (Buffer.isBuffer(reply)) return reply.length;
   if (reply instanceof PushReply)
-    return reply.messages.reduce((sum, message) => sum + replyBytes(message), 0);
-  if (!isArrayReply(reply)) return reply instanceof MonitorLine ? reply.text.length + LINE_BYTES : 0;
-  let size = 0;
-  for (const item of reply) size += Buffer.isBuffer(item) ? item.length + ITEM_BYTES : ITEM_BYTES;
-  return size;
+    return reply.messages.reduce((sum, message) => sum + estimateReplyBytes(message), 0);
+  return estimateReplyBytes(reply) + (reply instanceof MonitorLine ? LINE_BYTES : 0);
 }
 
 /** Adds codes to errors (CLIENT ERRORS CODES), except to redirections, which clients parse to the end. */
@@ -57,6 +55,8 @@ export class ReplyQueue {
   #bufferedBytes = 0;
   #expectedReplyBytes = 0;
   #window = FIRST_WINDOW;
+  /** The remaining steps of the first reply, if it is long and partly written. */
+  #steps: Iterator<void> | undefined;
 
   /** Number of requests whose reply has not been written. */
   get length(): number {
@@ -80,13 +80,19 @@ export class ReplyQueue {
 
   /** Returns whether another request may be read. `unsentBytes` is the size of the socket's write buffer. */
   hasCapacity(unsentBytes: number): boolean {
-    if (this.#length === 0) return unsentBytes < LIMITS.maxConnectionOutputBytes;
+    const { isShort } = MEMORY_GUARD;
+    const maxOutputBytes = isShort ? REPLY_STEP_BYTES : LIMITS.maxConnectionOutputBytes;
+    if (this.#length === 0) return unsentBytes < maxOutputBytes;
     return (
-      this.#length < this.#window &&
-      this.#requestBytes < LIMITS.maxRequestBytes &&
-      unsentBytes + this.#bufferedBytes + this.#length * this.#expectedReplyBytes <
-        LIMITS.maxConnectionOutputBytes
+      this.#length < (isShort ? FIRST_WINDOW : this.#window) &&
+      this.#requestBytes < LIMITS.maxConnectionInputBytes &&
+      unsentBytes + this.#bufferedBytes + this.#length * this.#expectedReplyBytes < maxOutputBytes
     );
+  }
+
+  /** Returns whether the socket takes more replies before it has drained. */
+  mayWrite(unsentBytes: number): boolean {
+    return unsentBytes < (this.#steps === undefined ? LIMITS.maxConnectionOutputBytes : REPLY_STEP_BYTES);
   }
 
   append(pending: PendingReply): void {
@@ -107,12 +113,19 @@ export class ReplyQueue {
   hold(pending: PendingReply): boolean {
     let size = replyBytes(pending.reply);
     const isTooMuch = this.#bufferedBytes + size > LIMITS.maxConnectionHeldBytes && this.#bufferedBytes > 0;
-    if (isTooMuch && !pending.isWrite && !(pending.reply instanceof PushReply)) {
+    // A write behind the read may already have destroyed what it has read.
+    if (
+      isTooMuch &&
+      !pending.isWrite &&
+      pending.owner.pendingWrites === 0 &&
+      !(pending.reply instanceof PushReply)
+    ) {
       pending.reply = BUFFER_FULL;
       size = 0;
     }
     if (this.#window < LIMITS.maxConnectionInflight)
       this.#window = Math.min(this.#window * 2, LIMITS.maxConnectionInflight);
+    pending.replyBytes = size;
     this.#bufferedBytes += size;
     const faded = this.#expectedReplyBytes - Math.ceil(this.#expectedReplyBytes / FADE);
     this.#expectedReplyBytes = size > faded ? size : faded;
@@ -124,13 +137,15 @@ export class ReplyQueue {
     let pending = this.#head;
     let last: PendingReply | undefined;
     while (pending?.done === true) {
-      const { reply, owner } = pending;
-      if (!pending.silent)
-        writer.write(owner.session.showsErrorCodes ? withErrorCodes(reply) : reply, pending.protocol);
-      this.#bufferedBytes -= replyBytes(pending.reply);
+      if (this.#steps === undefined) {
+        server.account(pending, nowMs);
+        if (!pending.silent) this.#beginReply(writer, pending);
+      }
+      if (this.#steps?.next().done === false) break;
+      this.#steps = undefined;
+      this.#bufferedBytes -= pending.replyBytes;
       this.#length--;
       this.#requestBytes -= pending.sizeBytes;
-      server.account(pending, nowMs);
       last = pending;
       pending = pending.next;
       if (last.closes || writer.pendingBytes > LIMITS.maxConnectionOutputBytes) break;
@@ -140,8 +155,15 @@ export class ReplyQueue {
     return last;
   }
 
+  #beginReply(writer: ReplyWriter, pending: PendingReply): void {
+    const reply = pending.owner.session.showsErrorCodes ? withErrorCodes(pending.reply) : pending.reply;
+    if (pending.replyBytes <= REPLY_STEP_BYTES) writer.write(reply, pending.protocol);
+    else this.#steps = writer.writeInSteps(reply, pending.protocol)[Symbol.iterator]();
+  }
+
   /** Drops all requests, after the client has disconnected. */
   clear(): void {
+    this.#steps = undefined;
     this.#head = undefined;
     this.#tail = undefined;
     this.#length = 0;

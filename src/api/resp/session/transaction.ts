@@ -3,11 +3,15 @@
  *
  * Invariants: after a refused command EXEC is refused too (EXECABORT); queued commands are bounded in number and bytes.
  */
+
 import { getKeyMapping } from '../../../base/key-mapping.js';
 import { LIMITS } from '../../../base/limits.js';
+import { MEMORY_GUARD } from '../../../base/memory/guard.js';
+import { copyUnpooled } from '../../../base/memory/retained-bytes.js';
 import { computeCommandSlot, NO_KEYS, SEVERAL_SLOTS } from '../../../commands/command-keys.js';
 import type { WatchedKey } from '../../../commands/internal/transaction.js';
 import { ErrorReply, type Reply } from '../../../keyspace/reply.js';
+import { MEMORY_SHORT } from '../../../keyspace/reply-admission.js';
 import type { BucketDescription } from '../../../keyspace/types.js';
 import type { CommandEntry } from '../commands/command-entry.js';
 import { CROSS_SLOT } from '../wire/messages.js';
@@ -73,6 +77,8 @@ export class ClientTransaction {
         `a transaction holds at most ${LIMITS.maxTransactionCommands} commands and ${LIMITS.maxRequestBytes} bytes`,
       );
     }
+    if (this.#sizeBytes > LIMITS.maxSmallRequestBytes && !MEMORY_GUARD.mayKeep(sizeBytes, 0))
+      return MEMORY_SHORT;
     this.#sizeBytes += sizeBytes;
     this.queued.push({ entry, args });
     return undefined;
@@ -99,7 +105,11 @@ export class WatchList {
 
   add(bucket: BucketDescription, watched: Omit<WatchedKey, 'bucketId'>): void {
     const { id } = bucket;
-    this.#keys.set(`${id}:${watched.key.toString('latin1')}`, { bucketId: id, ...watched });
+    this.#keys.set(`${id}:${watched.key.toString('latin1')}`, {
+      bucketId: id,
+      ...watched,
+      key: copyUnpooled(watched.key),
+    });
     this.#slot = commonSlot(this.#slot, getKeyMapping(bucket).computeSlot(watched.key));
   }
 

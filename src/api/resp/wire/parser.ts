@@ -16,7 +16,9 @@
 
 import { allocateWithHeadroom, offerHeadroom } from '../../../base/encoding/headroom.js';
 import { LIMITS } from '../../../base/limits.js';
+import { MEMORY_GUARD } from '../../../base/memory/guard.js';
 import { ErrorReply } from '../../../keyspace/reply.js';
+import { MEMORY_SHORT } from '../../../keyspace/reply-admission.js';
 import { splitInline } from './inline.js';
 import { type InputBudget, SMALL_BYTES } from './input-budget.js';
 
@@ -49,6 +51,7 @@ const DOLLAR = 0x24;
 const ASTERISK = 0x2a;
 const ZERO = 0x30;
 
+const TOO_MANY_LARGE = ErrorReply.of('OVERLOADED', 'too many large requests are being read');
 const EMPTY = Buffer.alloc(0);
 
 /** An empty inline request, which is ignored. */
@@ -219,6 +222,11 @@ export class RequestParser {
         return true;
       }
       const firstBytes = Math.min(length, FIRST_ASSEMBLY_BYTES);
+      if (
+        this.requestBytes >= SMALL_BYTES &&
+        !MEMORY_GUARD.mayKeep(Math.max(firstBytes, SMALL_BYTES), this.requestBytes - length)
+      )
+        return this.#dropArg(length, MEMORY_SHORT);
       if (!this.#reserve(firstBytes)) return this.#dropArg(length);
       this.#assembly = Buffer.allocUnsafe(firstBytes);
       this.#assembledBytes = 0;
@@ -234,6 +242,8 @@ export class RequestParser {
       this.#assemblyBudgetBytes = budgetBytes;
     }
     if (needed > this.#assembly.length) {
+      if (!MEMORY_GUARD.admits({ bufferBytes: length }))
+        return this.#dropArg(length - this.#assembledBytes, MEMORY_SHORT);
       const whole = allocateWithHeadroom(length);
       this.#assembly.copy(whole, 0, 0, this.#assembledBytes);
       this.#assembly = whole;
@@ -265,8 +275,8 @@ export class RequestParser {
   }
 
   /** Rejects the request because the budget is exhausted, and skips the rest of the argument. */
-  #dropArg(restBytes: number): boolean {
-    this.#rejection = ErrorReply.of('OVERLOADED', 'too many large requests are being read');
+  #dropArg(restBytes: number, rejection = TOO_MANY_LARGE): boolean {
+    this.#rejection = rejection;
     this.#discardRequest();
     this.#skipBytes = restBytes + 2;
     this.#bulkLength = -1;

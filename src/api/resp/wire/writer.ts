@@ -7,26 +7,28 @@
  *
  * RESP2 lacks maps, sets, doubles, booleans and verbatim strings; they are converted as in Redis.
  */
+
 import type { Socket } from 'node:net';
+import { readPackedMembers } from '../../../keyspace/packed-replies.js';
 import {
   BigNumberReply,
   DoubleReply,
   ErrorReply,
   FormattedReply,
-  isArrayReply,
-  MapReply,
-  NestedMapReply,
   NullArray,
-  PairsReply,
+  PackedReply,
   PushReply,
   type Reply,
-  SetReply,
+  type ReplyShape,
   SimpleString,
+  splitAggregate,
   VerbatimReply,
 } from '../../../keyspace/reply.js';
 
 export type ProtocolVersion = 2 | 3;
 
+/** A longer reply is encoded as its client reads it. The size is above a socket's high-water mark, so `drain` follows. */
+export const REPLY_STEP_BYTES = 256 * 1024;
 const BUFFER_BYTES = 64 * 1024;
 /** Strings from this size on are sent without copying. For shorter ones a copy is cheaper than another segment. */
 const LARGE_BYTES = 16 * 1024;
@@ -68,6 +70,13 @@ function formatDouble(value: number): string {
   if (value === Number.POSITIVE_INFINITY) return 'inf';
   if (value === Number.NEGATIVE_INFINITY) return '-inf';
   return Object.is(value, -0) ? '-0' : String(value);
+}
+
+function* flattenPairs(pairs: Iterable<Reply>): Generator<Reply> {
+  for (const pair of pairs as Iterable<readonly [Reply, Reply]>) {
+    yield pair[0];
+    yield pair[1];
+  }
 }
 
 export class ReplyWriter {
@@ -173,6 +182,7 @@ export class ReplyWriter {
     else if (typeof reply === 'number') this.#line(TYPE.integer, reply);
     else if (reply instanceof SimpleString) this.#simple(reply.text);
     else if (reply instanceof ErrorReply) this.#text(TYPE.error, reply.text);
+    else if (Array.isArray(reply)) this.#writeAggregate(reply, protocol);
     else this.#writeRare(reply, protocol);
   }
 
@@ -184,25 +194,6 @@ export class ReplyWriter {
       else this.#line(TYPE.integer, reply ? 1 : 0);
     } else if (reply instanceof NullArray) {
       this.#null(protocol, NULL_ARRAY_LINE);
-    } else if (reply instanceof NestedMapReply && protocol === 2) {
-      this.write(reply.entries, protocol);
-    } else if (reply instanceof MapReply) {
-      const size = reply.entries.length;
-      if (protocol === 3) this.#line(TYPE.map, size);
-      else this.#line(TYPE.array, size * 2);
-      for (const [key, value] of reply.entries) {
-        this.write(key, protocol);
-        this.write(value, protocol);
-      }
-    } else if (reply instanceof PairsReply) {
-      this.#line(TYPE.array, protocol === 3 ? reply.pairs.length : reply.pairs.length * 2);
-      for (const pair of reply.pairs) {
-        if (protocol === 3) this.#line(TYPE.array, 2);
-        for (const item of pair) this.write(item, protocol);
-      }
-    } else if (reply instanceof SetReply) {
-      this.#line(protocol === 3 ? TYPE.set : TYPE.array, reply.members.length);
-      for (const member of reply.members) this.write(member, protocol);
     } else if (reply instanceof DoubleReply) {
       const text = formatDouble(reply.value);
       if (protocol === 3) this.#text(TYPE.double, text);
@@ -221,10 +212,43 @@ export class ReplyWriter {
         this.#line(protocol === 3 ? TYPE.push : TYPE.array, message.length);
         for (const item of message) this.write(item, protocol);
       }
-    } else if (isArrayReply(reply)) {
-      this.#line(TYPE.array, reply.length);
-      for (const item of reply) this.write(item, protocol);
+    } else this.#writeAggregate(reply, protocol);
+  }
+
+  #writeAggregate(reply: Reply, protocol: ProtocolVersion): void {
+    for (const item of this.#openAggregate(reply, protocol) ?? []) this.write(item, protocol);
+  }
+
+  /** Like `write`, but pauses whenever `REPLY_STEP_BYTES` are pending. The writer may serve other connections meanwhile. */
+  *writeInSteps(reply: Reply, protocol: ProtocolVersion): Iterable<void> {
+    const items = this.#openAggregate(reply, protocol);
+    if (items === undefined) this.write(reply, protocol);
+    for (const item of items ?? []) {
+      if (this.pendingBytes >= REPLY_STEP_BYTES) yield;
+      if (Buffer.isBuffer(item)) this.#bulk(item, TYPE.bulk);
+      else yield* this.writeInSteps(item, protocol);
     }
+  }
+
+  /** Writes the header of an aggregate, and returns the replies that follow it. Returns undefined for any other reply. */
+  #openAggregate(reply: Reply, protocol: ProtocolVersion): Iterable<Reply> | undefined {
+    if (reply instanceof PackedReply)
+      return this.#open(reply.shape, reply.count, readPackedMembers(reply), protocol);
+    const aggregate = splitAggregate(reply);
+    return aggregate && this.#open(aggregate.shape, aggregate.members.length, aggregate.members, protocol);
+  }
+
+  #open(
+    shape: ReplyShape,
+    count: number,
+    members: Iterable<Reply>,
+    protocol: ProtocolVersion,
+  ): Iterable<Reply> {
+    const isFlattened = shape === 'map' || shape === (protocol === 3 ? 'nestedMap' : 'pairs');
+    if (protocol === 2) this.#line(TYPE.array, isFlattened ? 2 * count : count);
+    else if (isFlattened) this.#line(TYPE.map, count);
+    else this.#line(shape === 'set' ? TYPE.set : TYPE.array, count);
+    return isFlattened ? flattenPairs(members) : members;
   }
 
   #null(protocol: ProtocolVersion, lowered: Buffer): void {

@@ -11,7 +11,7 @@
  */
 import { DecodeError } from '../../../base/encoding/bytes.js';
 import { ErrorReply, OK, type Reply } from '../../../keyspace/reply.js';
-import { decodeReply } from '../../../keyspace/reply-codec.js';
+import { decodeReply, readCompactReply } from '../../../keyspace/reply-codec.js';
 import { type CommandDefinition, defineCommand } from '../../definition.js';
 import { EVERY_GROUP, ONE_KEY } from '../../shapes.js';
 
@@ -61,7 +61,7 @@ function decodeLoggedReply(bytes: Buffer): Reply {
   if (bytes.length === 0) return REPLY_NOT_LOGGED;
   try {
     // The session keeps the reply, and must not keep the whole entry with it.
-    return decodeReply(Buffer.from(bytes));
+    return decodeReply(Buffer.from(bytes), readCompactReply);
   } catch (error) {
     // A script controls how deeply its reply is nested, so a reply that cannot be decoded must not crash the replica.
     if (error instanceof DecodeError) return ErrorReply.of('WRONG_ARGUMENTS', 'reached lua stack limit');

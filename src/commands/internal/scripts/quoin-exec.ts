@@ -6,11 +6,18 @@
  * Redis would have executed. Watched keys are compared by version. A key that was absent must have stayed absent throughout.
  *
  * A transaction that begins with `quoin.atomic` is undone by any error, which then is its reply.
+ *
+ * Every command runs, however little memory the node has: even a read removes expired keys. Only replies are dropped, and only
+ * once they are too large together for a session to remember, so the state does not depend on it.
  */
 
 import { getLevel } from '../../../base/levels.js';
+import { LIMITS } from '../../../base/limits.js';
+import { MEMORY_GUARD } from '../../../base/memory/guard.js';
 import { quoteArg } from '../../../keyspace/arguments.js';
-import { ErrorReply, NULL_ARRAY, type Reply } from '../../../keyspace/reply.js';
+import { packReply } from '../../../keyspace/packed-replies.js';
+import { DroppedReply, ErrorReply, NULL_ARRAY, type Reply } from '../../../keyspace/reply.js';
+import { estimateReplyBytes } from '../../../keyspace/reply-size.js';
 import { allOrNothing, FREE } from '../../../keyspace/undo-list.js';
 import { CommandRejection } from '../../../types/collections/command-rejection.js';
 import { defineCommand, type GroupControl } from '../../definition.js';
@@ -21,9 +28,32 @@ import { type DecodedTransaction, parseTransaction } from '../transaction.js';
 import { quoinEval } from './quoin-eval.js';
 import { quoinEvalRo } from './quoin-eval-ro.js';
 
+/** Dropping a reply of this size would free next to nothing. */
+const ALWAYS_KEPT_BYTES = 256;
+
+/** Runs the commands, and keeps each reply in its smallest form, as long as there is memory for it. */
+function collectReplies(
+  commands: DecodedTransaction['commands'],
+  run: (command: DecodedTransaction['commands'][number], position: number) => Reply,
+): Reply[] {
+  let totalBytes = 0;
+  return commands.map((command, position) => {
+    const reply = run(command, position);
+    const sizeBytes = estimateReplyBytes(reply);
+    totalBytes += sizeBytes;
+    if (
+      totalBytes <= LIMITS.maxRememberedReplyBytes ||
+      sizeBytes <= ALWAYS_KEPT_BYTES ||
+      reply instanceof ErrorReply
+    )
+      return reply;
+    return MEMORY_GUARD.mayKeep(sizeBytes, sizeBytes, true) ? packReply(reply) : new DroppedReply(sizeBytes);
+  });
+}
+
 /** Throws `CommandRejection` when a script exceeds its limits. */
 function runAll(control: GroupControl, commands: DecodedTransaction['commands']): Reply[] {
-  return commands.map(({ bucketId, commandId, args }, position) => {
+  return collectReplies(commands, ({ bucketId, commandId, args }, position) => {
     const reply = control.execute(bucketId, commandId, args, position);
     if (reply instanceof ErrorReply && reply.code === 'SCRIPT_LIMIT') throw new CommandRejection(reply);
     return reply;
@@ -32,8 +62,9 @@ function runAll(control: GroupControl, commands: DecodedTransaction['commands'])
 
 /** Throws `CommandRejection` at the first error. A conditional write that is skipped does not count as one. */
 function runUntilError(control: GroupControl, commands: DecodedTransaction['commands']): Reply[] {
-  return commands.map(({ bucketId, commandId, args }, position) => {
+  return collectReplies(commands, ({ bucketId, commandId, args }, position) => {
     const reply = control.execute(bucketId, commandId, args, position);
+    if (reply instanceof DroppedReply) return reply;
     if (!(reply instanceof ErrorReply) || reply.code === 'CONDITION_FAILED') return reply;
     const subject = args[0] === undefined ? '' : ` (key '${quoteArg(args[0])}')`;
     throw new CommandRejection(new ErrorReply(reply.code, `${reply.text}${subject}`));

@@ -43,10 +43,11 @@ interface LongRead {
   readonly serve: () => void;
 }
 
-function tooManyElements(elementCount: number): ErrorReply {
+function tooManyElements(elementCount: number, limit: number = LIMITS.maxCommandElements): ErrorReply {
+  const cause = limit < LIMITS.maxCommandElements ? " with this node's heap and limits.memory" : '';
   return ErrorReply.of(
     'REQUEST_TOO_LARGE',
-    `the request would process about ${elementCount} elements, and the limit is ${LIMITS.maxCommandElements}; use ranges, counts or a scan`,
+    `the request would process about ${elementCount} elements, and the limit is ${limit}${cause}; use ranges, counts or a scan`,
   );
 }
 
@@ -75,10 +76,14 @@ export class LongWork {
   /** Returns the error for a request that is too large for the log. */
   checkSize(request: PendingRequest): ErrorReply | undefined {
     const elementCount = this.#estimate(request);
-    if (elementCount <= LIMITS.maxCommandElements) return undefined;
+    const limit = Math.min(
+      LIMITS.maxCommandElements,
+      request.definition.isWrite ? LIMITS.maxLoggedElements : Number.POSITIVE_INFINITY,
+    );
+    if (elementCount <= limit) return undefined;
     // A retry of a write that has already happened gets the original reply, even if that write has enlarged its own input.
     const isRepeated = request.definition.isWrite && this.#replica.machine.hasOutcome(request.requestId);
-    return isRepeated ? undefined : tooManyElements(elementCount);
+    return isRepeated ? undefined : tooManyElements(elementCount, limit);
   }
 
   /**

@@ -16,7 +16,7 @@ import { LIMITS } from '../../../base/limits.js';
 import type { CommandDefinition } from '../../../commands/definition.js';
 import { commandById } from '../../../commands/registry.js';
 import type { Reply } from '../../../keyspace/reply.js';
-import { encodeInParts, readReply, writeReply } from '../../../keyspace/reply-codec.js';
+import { encodeInParts, readCompactReply, writeReply } from '../../../keyspace/reply-codec.js';
 import { ANSWER_TOO_LARGE, isLongerThan } from '../../../keyspace/reply-parts.js';
 import type { RequestId } from '../../../keyspace/types.js';
 import type { MessageKind } from '../../../peers/frame.js';
@@ -277,7 +277,7 @@ export function decodeForwardedReply(body: Buffer, boot: string): ForwardedReply
   if (reader.u32() !== toBootTag(boot)) return undefined;
   const sequence = reader.varint();
   const status = reader.u8();
-  if (status === 0) return { sequence, rejection: undefined, reply: readReply(reader) };
+  if (status === 0) return { sequence, rejection: undefined, reply: readCompactReply(reader) };
   if (status === STATUS_WAITS)
     return { sequence, rejection: undefined, reply: null, backlogBytes: reader.varint() };
   const rejection = REJECTION_BY_STATUS[status];

@@ -21,6 +21,7 @@ import { keyHashToSlot, SLOT_COUNT } from '../../../base/slots.js';
 import { computeCommandSlot } from '../../../commands/command-keys.js';
 import type { CommandDefinition } from '../../../commands/definition.js';
 import { ErrorReply, type Reply } from '../../../keyspace/reply.js';
+import { admitReply } from '../../../keyspace/reply-admission.js';
 import type { RequestId } from '../../../keyspace/types.js';
 import { MESSAGE } from '../../../peers/frame.js';
 import type { NodeId } from '../../../protocol/log-core.js';
@@ -28,7 +29,7 @@ import { isBounded } from '../../../store/expiry/retention.js';
 import { SLOT_MOVED } from '../../../store/machine/state-machine.js';
 import { needsEstimate } from '../../../store/machine/work-estimate.js';
 import { EFFECTS_LEVEL, mayRunScript } from '../../../store/scripts/trial/runs-script.js';
-import type { Request } from '../../request.js';
+import { completeRequest, type Request } from '../../request.js';
 import type { LocalGroups } from '../local-groups.js';
 import { toGroupId } from '../log-protocol.js';
 import type { PendingRequest, Rejection } from '../replica/pending.js';
@@ -174,7 +175,7 @@ class RoutedRequest implements PendingRequest, RequestId {
     if (this.done) return;
     this.done = true;
     this.#route.completed();
-    this.request.completion.complete(reply);
+    completeRequest(this.request, reply);
   }
 
   refuse(rejection: Rejection): void {
@@ -369,7 +370,7 @@ export class LogRoute {
   replied(from: NodeId, sequence: number, rejection: Rejection | undefined, reply: Reply): void {
     const routed = this.#find(sequence);
     if (routed === undefined || routed.done) return;
-    if (rejection === undefined) routed.respond(reply);
+    if (rejection === undefined) routed.respond(admitReply(reply, routed.definition.isWrite));
     // A former leader rejects requests that may already be on their way to the next one.
     else if (routed.sentTo === from || !routed.isLarge) routed.refuse(rejection);
   }

@@ -10,15 +10,17 @@
  *
  *   request = maxStalenessMs f64 (infinite: any state will do) | a forwarded request (`forwarding.ts`)
  */
+
 import { ByteReader } from '../../../base/encoding/bytes.js';
 import { invariant } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { GroupDescription } from '../../../cluster/map.js';
+import { admitReply } from '../../../keyspace/reply-admission.js';
 import { MESSAGE } from '../../../peers/frame.js';
 import { countIdsFrom, PeerRequests } from '../../../peers/peer-requests.js';
 import type { NodeId } from '../../../protocol/log-core.js';
 import { isBounded } from '../../../store/expiry/retention.js';
-import type { Request, Route } from '../../request.js';
+import { completeRequest, type Request, type Route } from '../../request.js';
 import type { LocalGroups } from '../local-groups.js';
 import { ForwardGate } from './forward-gate.js';
 import {
@@ -172,7 +174,7 @@ export class ReplicaReads {
     }
     const read = this.#inFlight.take(response.sequence);
     if (read === undefined) return;
-    if (response.rejection === undefined) read.request.completion.complete(response.reply);
+    if (response.rejection === undefined) completeRequest(read.request, admitReply(response.reply, false));
     else this.#sendOn(read);
   }
 

@@ -11,6 +11,7 @@
 import { asError } from '../../../base/errors.js';
 import { isElementsBucket, toOwnerBucketId } from '../../../base/key-mapping.js';
 import { LIMITS } from '../../../base/limits.js';
+import { MEASURING_STEP_BYTES, MEMORY_GUARD } from '../../../base/memory/guard.js';
 import { findFirstKey } from '../../../commands/command-keys.js';
 import type { BucketCommand } from '../../../commands/definition.js';
 import { encodeUsedScript } from '../../../commands/internal/scripts/quoin-effects.js';
@@ -18,10 +19,12 @@ import { quoinExec } from '../../../commands/internal/scripts/quoin-exec.js';
 import type { ScriptSources } from '../../../commands/internal/scripts/sources.js';
 import { RecordDamaged } from '../../../engine/repair/damage.js';
 import { isChunkKey, isRemovalMarkerKey } from '../../../keyspace/element-keys.js';
+import { packReply } from '../../../keyspace/packed-replies.js';
 import { ErrorReply, type Reply } from '../../../keyspace/reply.js';
+import { admitReply } from '../../../keyspace/reply-admission.js';
 import { encodeReply } from '../../../keyspace/reply-codec.js';
 import { isLongerThan } from '../../../keyspace/reply-parts.js';
-import { ScriptEnded, type TimeLimit } from '../../../lua/meter.js';
+import { ScriptEnded, type TimeLimit, TOO_MUCH_MEMORY } from '../../../lua/meter.js';
 import type { OpenBuckets, OpenBucketsHost } from '../../buckets/open-buckets.js';
 import { MIN_RECORD_BYTES } from '../../expiry/retention.js';
 import { NO_KEY_HASH } from '../../machine/key-prefetcher.js';
@@ -91,6 +94,7 @@ export class Trial implements OverlayHost {
   readonly #runner: TrialRunner;
   #bytesUntilCheck = BYTES_PER_CHECK;
   #effectBytes = 0;
+  #accessedBytes = 0;
 
   constructor(base: TrialBase, { timeLimit, countRecord, checkScript }: TrialLimits) {
     this.countRecord = countRecord;
@@ -130,9 +134,14 @@ export class Trial implements OverlayHost {
 
   meter(bytes: number): void {
     this.#bytesUntilCheck -= ACCESS_BYTES + bytes;
+    this.#accessedBytes += ACCESS_BYTES + bytes;
     if (this.#bytesUntilCheck > 0) return;
+    const addedBytes = BYTES_PER_CHECK - this.#bytesUntilCheck;
     this.#bytesUntilCheck = BYTES_PER_CHECK;
     if (this.#timeLimit.isExpired()) throw new ScriptEnded('it runs too long');
+    // A single command can fill the memory without a step of Lua. Small scripts are not the cause of a shortage.
+    if (this.#accessedBytes > MEASURING_STEP_BYTES && !MEMORY_GUARD.mayKeep(addedBytes, this.#accessedBytes))
+      throw new ScriptEnded(TOO_MUCH_MEMORY);
   }
 
   noteEffectBytes(bytes: number): void {
@@ -148,6 +157,7 @@ export class Trial implements OverlayHost {
     this.#sources.used = [];
     this.#scripts.running = undefined;
     this.#effectBytes = 0;
+    this.#accessedBytes = 0;
     this.#scripts.mayGrow = false;
     runner.mayGrow = false;
     runner.version = this.#base.firstVersion + position;
@@ -205,7 +215,12 @@ export class Trial implements OverlayHost {
       throw new ScriptEnded(`${TOO_MANY_EFFECTS}, with its reply`);
     const effects = encodeEffects(this.#removals.take(), buckets);
     const args = this.#toArguments(command, effects, isLogged ? encodeReply(reply) : NO_BYTES);
-    return { args, reply, growthBytes, isComplete: true };
+    return {
+      args,
+      reply: isLogged ? reply : admitReply(packReply(reply), true),
+      growthBytes,
+      isComplete: true,
+    };
   }
 
   /** Returns the result of a command that has no effects, and fails with this reply. */

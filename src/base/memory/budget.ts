@@ -1,0 +1,76 @@
+/**
+ * Divides a node's memory budget (`limits.memory`). Caches and queues get fixed shares, and requests in flight use what is free
+ * (`guard.ts`). Like the heap, the shares belong to a thread: nodes that run on one thread have the same.
+ *
+ * Invariant: no share decides the effects of a logged command, a remembered reply, or what a node accepts from its peers. So
+ * replicas with different budgets stay equal.
+ */
+import { LIMITS, type LimitName } from '../limits.js';
+
+const MIB = 1024 * 1024;
+const GIB = 1024 * MIB;
+
+/** For each share, the budget from which it has its size in `LIMITS`. Below that it shrinks in proportion. */
+const FULL_SIZE_BUDGETS = {
+  maxCachedOrderBytes: GIB / 2,
+  maxChangeHistoryBytes: GIB,
+  readLogCacheBytes: GIB,
+  maxLedgerBytes: 2 * GIB,
+  logCacheBytes: 2 * GIB,
+  rocksDbCacheBytes: 2 * GIB,
+  maxCommittedBytesPerIteration: 2 * GIB,
+  maxUnsyncedJournalBytes: 2 * GIB,
+  maxWaitingCommandBytes: 2 * GIB,
+  neededLogCacheBytes: 4 * GIB,
+  maxInflightAppendBytes: 4 * GIB,
+  maxSlotWindowBytes: 4 * GIB,
+  maxExcessHistoryBytes: 4 * GIB,
+  maxRecentReplyBytes: 4 * GIB,
+  maxConnectionInputBytes: 4 * GIB,
+  maxConnectionOutputBytes: 4 * GIB,
+  maxTrackedKeyBytes: 4 * GIB,
+  maxSubscriptionBytes: 4 * GIB,
+  maxScriptMemoryBytes: 4 * GIB,
+  maxLoggedElements: 4 * GIB,
+} satisfies Partial<Record<LimitName, number>>;
+
+type ShareName = keyof typeof FULL_SIZE_BUDGETS;
+
+const FULL_SIZES = { ...LIMITS };
+/** These consist of objects, so for them a budget counts only up to a multiple of the heap. */
+const HEAP_SHARES: readonly ShareName[] = [
+  'maxChangeHistoryBytes',
+  'maxExcessHistoryBytes',
+  'maxWaitingCommandBytes',
+  'maxTrackedKeyBytes',
+  'maxSubscriptionBytes',
+  'maxLoggedElements',
+];
+const BUDGET_PER_HEAP_BYTE = 2;
+
+/** Sets the shares of this thread, before its node is created. Without arguments they get their full sizes. */
+export function divideMemoryBudget(
+  budgetBytes = Number.POSITIVE_INFINITY,
+  heapBytes = Number.POSITIVE_INFINITY,
+): void {
+  const heapBudgetBytes = Math.min(budgetBytes, BUDGET_PER_HEAP_BYTE * heapBytes);
+  for (const name of Object.keys(FULL_SIZE_BUDGETS) as ShareName[]) {
+    const dividedBytes = HEAP_SHARES.includes(name) ? heapBudgetBytes : budgetBytes;
+    const fraction = Math.min(1, dividedBytes / FULL_SIZE_BUDGETS[name]);
+    Reflect.set(LIMITS, name, Math.floor(FULL_SIZES[name] * fraction));
+  }
+}
+
+export interface HeapSizes {
+  readonly oldSpaceMb: number;
+  readonly semiSpaceMb: number;
+}
+
+/** Returns the limits of the heap for a budget. V8 wants a power of two for a semi-space. */
+export function computeHeapSizes(budgetBytes: number): HeapSizes {
+  const budgetMb = budgetBytes / MIB;
+  return {
+    oldSpaceMb: Math.floor(0.75 * budgetMb),
+    semiSpaceMb: budgetMb >= 2048 ? 64 : 2 ** Math.floor(Math.log2(budgetMb / 64)),
+  };
+}

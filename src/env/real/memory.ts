@@ -1,0 +1,57 @@
+/** The memory of the real machine: the default of `limits.memory`, and the measurements of the guard (`base/memory/guard.ts`). */
+import { totalmem } from 'node:os';
+import { getHeapStatistics } from 'node:v8';
+import { LIMITS } from '../../base/limits.js';
+import type { MemoryProbe, MemoryUse } from '../../base/memory/guard.js';
+import { collectGarbage, USABLE_HEAP_BYTES } from '../../base/memory/heap.js';
+
+const MIB = 1024 * 1024;
+/** The application needs the rest. */
+const EMBEDDED_SHARE = 1 / 4;
+const MAX_EMBEDDED_BYTES = 1024 * MIB;
+
+/** Node.js reads the limit of cgroup v1 or v2. Without one it reports nothing, 0 or a huge number, depending on its version. */
+function readMachineBytes(): number {
+  return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
+}
+
+function toBudget(bytes: number): number {
+  return Math.max(LIMITS.minMemoryBytes, Math.floor(bytes / MIB) * MIB);
+}
+
+/** Returns among how many nodes the memory is divided. A program that starts several sets the variable for them. */
+export function readLocalNodeCount(): number {
+  return Math.max(1, Number(process.env.QUOIN_LOCAL_NODES) || 1);
+}
+
+/** Returns the default budget of a node with a process of its own. */
+export function computeDefaultBudget(nodeCount = readLocalNodeCount()): number {
+  return toBudget(readMachineBytes() / nodeCount);
+}
+
+/** Returns the default budget of each of an application's nodes. */
+export function computeEmbeddedBudget(nodeCount = 1): number {
+  return toBudget(Math.min(MAX_EMBEDDED_BYTES, (EMBEDDED_SHARE * readMachineBytes()) / nodeCount));
+}
+
+export function createMemoryProbe(budgetBytes: number, countEngineBytes: () => number): MemoryProbe {
+  let bufferBytes = 0;
+  const measure = (): MemoryUse => {
+    try {
+      // V8's own figure for external memory would include views of files that LMDB has mapped.
+      bufferBytes = process.memoryUsage().arrayBuffers;
+    } catch {
+      // The call opens a file. While the process is out of descriptors, the last figure stands.
+    }
+    const heapBytes = getHeapStatistics().used_heap_size;
+    return { heapBytes, totalBytes: heapBytes + bufferBytes };
+  };
+  return {
+    budgetBytes,
+    usableHeapBytes: USABLE_HEAP_BYTES,
+    measure,
+    countEngineBytes,
+    collectGarbage,
+    monotonicMs: () => performance.now(),
+  };
+}

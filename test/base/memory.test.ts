@@ -1,0 +1,77 @@
+/** The memory budget: its default, its shares, its guard, and the copies that keep no pool alive. */
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { LIMITS } from '../../src/base/limits.js';
+import { computeHeapSizes, divideMemoryBudget } from '../../src/base/memory/budget.js';
+import { MemoryGuard } from '../../src/base/memory/guard.js';
+import { parseConfiguration } from '../../src/config/index.js';
+import { computeDefaultBudget, computeEmbeddedBudget } from '../../src/env/real/memory.js';
+import { ChangeHistory } from '../../src/store/feed/change-history.js';
+import { FakeMemory } from '../support/fakes/fake-memory.js';
+
+const MIB = 2 ** 20;
+
+describe('limits.memory', () => {
+  const parse = (size: string) =>
+    parseConfiguration(`limits: { memory: ${size} }`, 'test').limits.memoryBytes;
+
+  test('is a size as Quoin, Docker or Kubernetes write it', () => {
+    for (const size of ['512mb', '512m', '512Mi', '0.5GB']) expect(parse(size)).toBe(512 * MIB);
+    expect(() => parse('512')).toThrow(/limits.memory.*256mb/);
+  });
+
+  test("divides the container's limit by default, and leaves most of it to an application", () => {
+    const limit = vi.spyOn(process, 'constrainedMemory').mockReturnValue(1536 * MIB);
+    onTestFinished(() => limit.mockRestore());
+    expect([1, 3, 100].map((count) => computeDefaultBudget(count) / MIB)).toEqual([1536, 512, 256]);
+    expect(computeEmbeddedBudget()).toBe(384 * MIB);
+  });
+
+  test('shrinks caches and the heap only on a small node', () => {
+    onTestFinished(() => divideMemoryBudget());
+    divideMemoryBudget();
+    const full = { ...LIMITS };
+    divideMemoryBudget(512 * MIB);
+    expect(LIMITS.maxLedgerBytes).toBe(32 * MIB);
+    expect(computeHeapSizes(512 * MIB)).toEqual({ oldSpaceMb: 384, semiSpaceMb: 8 });
+    divideMemoryBudget(4096 * MIB, 2048 * MIB);
+    expect(LIMITS).toEqual(full);
+    expect(computeHeapSizes(4096 * MIB).semiSpaceMb).toBe(64);
+  });
+});
+
+describe('the guard', () => {
+  function createGuard(liveBytes: number) {
+    const [guard, memory] = [new MemoryGuard(), new FakeMemory(liveBytes)];
+    guard.attach(memory);
+    return { guard, memory };
+  }
+
+  test('counts neither garbage nor the data of engines', () => {
+    const { guard, memory } = createGuard(50 * MIB);
+    memory.engineBytes = memory.garbageBytes = 1000 * MIB;
+    expect(guard.admits({ bufferBytes: LIMITS.maxValueBytes })).toBe(true);
+    expect(guard.admits({ bufferBytes: 2 * LIMITS.maxValueBytes })).toBe(false);
+    expect(guard.isShort).toBe(false);
+  });
+
+  test('rejects without a collection for each request, keeps a reserve, and recovers', () => {
+    const { guard, memory } = createGuard(300 * MIB);
+    for (let i = 0; i < 100; i++) expect(guard.mayKeep(MIB)).toBe(false);
+    expect([memory.collections, guard.rejectionCount, guard.isShort]).toEqual([1, 100, true]);
+    expect(guard.admits({ usesReserve: true })).toBe(true);
+    Object.assign(memory, { liveBytes: 0, garbageBytes: 300 * MIB, nowMs: 1000 });
+    guard.refresh();
+    expect(guard.isShort).toBe(false);
+  });
+});
+
+test('a history of small changes keeps little more than their bytes alive', () => {
+  const history = new ChangeHistory(0);
+  for (let version = 1; version <= 1000; version++) {
+    const key = Buffer.alloc(8192, version).subarray(0, 10);
+    history.add({ type: 'put', keyHash: 0, key, value: key, version, expiresAtMs: 0, commandId: 0 });
+  }
+  const { changes } = history.between(0, 1000, MIB);
+  expect(changes.filter(({ value, version }) => value.equals(Buffer.alloc(10, version)))).toHaveLength(1000);
+  expect(new Set(changes.flatMap(({ key, value }) => [key.buffer, value.buffer])).size).toBe(2);
+});

@@ -1,0 +1,34 @@
+/** Memory whose use the test decides. */
+import type { MemoryProbe, MemoryUse } from '../../../src/base/memory/guard.js';
+
+export class FakeMemory implements MemoryProbe {
+  readonly budgetBytes = 512 * 2 ** 20;
+  readonly usableHeapBytes = 256 * 2 ** 20;
+  liveBytes: number;
+  garbageBytes = 0;
+  engineBytes = 0;
+  collections = 0;
+  nowMs = 0;
+
+  constructor(liveBytes = 0) {
+    this.liveBytes = liveBytes;
+  }
+
+  measure(): MemoryUse {
+    return { heapBytes: 0, totalBytes: this.liveBytes + this.garbageBytes + this.engineBytes };
+  }
+
+  countEngineBytes(): number {
+    return this.engineBytes;
+  }
+
+  collectGarbage(): void {
+    this.garbageBytes = 0;
+    this.collections++;
+    this.nowMs += 10;
+  }
+
+  monotonicMs(): number {
+    return this.nowMs;
+  }
+}
