@@ -14,8 +14,8 @@ import { DataReplica } from '../src/replication/log/replica/data-replica.js';
 import { Replica } from '../src/replication/log/replica/replica.js';
 import { FirstContact } from '../src/replication/quorum/first-contact.js';
 import { QuorumReplica } from '../src/replication/quorum/quorum-replica.js';
+import { LocalSlots } from '../src/store/slots/local-slots.js';
 import { isSlotEntry, readSlotEntry, SLOT_ENTRY } from '../src/store/slots/slot-entries.js';
-import { SlotHolders } from '../src/store/slots/slot-holders.js';
 import type { Checkers } from './checkers/checkers.js';
 import { SimulationViolation } from './checkers/violation.js';
 import { patchHidden, patchMethod, undoAll } from './patch.js';
@@ -140,16 +140,16 @@ export function observeMigrations(checkers: Checkers, onPrimaryStep: (node: stri
  */
 export function observeFetches(): () => void {
   return patchMethod(
-    SlotHolders.prototype,
-    'keep',
+    LocalSlots.prototype,
+    'transition',
     (original) =>
-      function (this: SlotHolders, slot, move, holder, isWhole) {
-        if (this.isHeldAfter(slot, move))
+      function (this: LocalSlots, event, slot, group, after, move) {
+        if (event === 'fetch' && this.getMove(slot) > move)
           throw new SimulationViolation(
             'slot ownership',
             `slot ${slot} is fetched for the ended migration ${move}`,
           );
-        original.call(this, slot, move, holder, isWhole);
+        original.call(this, event, slot, group, after, move);
       },
   );
 }

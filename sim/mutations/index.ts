@@ -30,6 +30,7 @@ import type { GroupStateMachine } from '../../src/store/machine/group-state-mach
 import { createStateMachine } from '../../src/store/machine/state-machine.js';
 import { RecentReplies } from '../../src/store/sessions/recent-replies.js';
 import { Session, SessionTable } from '../../src/store/sessions/sessions.js';
+import { HeldSlots } from '../../src/store/slots/held-slots.js';
 import { IncomingSlots } from '../../src/store/slots/incoming-slots.js';
 import { readSlotPart } from '../../src/store/slots/slot-stream.js';
 import { SlotTable } from '../../src/store/slots/slot-table.js';
@@ -511,7 +512,15 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
     sentence: 'Entries that a snapshot of a slot already reflects are applied to it once more.',
     checker: 'replica digests',
     focus: withoutSlowFaults(SNAPSHOTS),
-    apply: () => patchMethod(stateMachinePrototype(), 'setSlotReflects', () => () => {}),
+    apply: () =>
+      patchMethod(
+        HeldSlots.prototype,
+        'install',
+        (original) =>
+          function (this: HeldSlots, slot) {
+            original.call(this, slot, 0);
+          },
+      ),
   },
   {
     name: 'moved-slots-written-by-both',
@@ -519,7 +528,15 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
       'A replica that is behind goes on writing slots which another group of its node has got meanwhile.',
     checker: 'exactly once',
     focus: withoutSlowFaults({ ...MOVING_SLOTS, crashEveryMs: 0, partitionEveryMs: 0 }),
-    apply: () => patchMethod(SlotTable.prototype, 'onTakenOver', () => () => {}),
+    apply: () =>
+      patchMethod(
+        SlotTable.prototype,
+        'isOwnedHere',
+        (original) =>
+          function (this: SlotTable, slot) {
+            return this.slots.owns(slot) || original.call(this, slot);
+          },
+      ),
   },
   {
     name: 'moved-slots-lack-changes',
@@ -529,10 +546,11 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
     apply: () =>
       patchMethod(
         IncomingSlots.prototype,
-        'hasFrozen',
-        () =>
-          function (this: IncomingSlots, slot) {
-            return this.has(slot);
+        'begin',
+        (original) =>
+          function (this: IncomingSlots, moved) {
+            original.call(this, moved);
+            this.complete(moved);
           },
       ),
   },

@@ -4,9 +4,9 @@ import { computeSlot } from '../../src/base/slots.js';
 import { SOURCES } from '../../src/commands/internal/scripts/sources.js';
 import { SLOT_MOVED } from '../../src/store/machine/state-machine.js';
 import { SessionTable } from '../../src/store/sessions/sessions.js';
+import { LocalSlots } from '../../src/store/slots/local-slots.js';
 import { MigrationApplier } from '../../src/store/slots/migration-applier.js';
 import { encodeForget, encodeFreeze, FREEZE, readSlotEntry } from '../../src/store/slots/slot-entries.js';
-import { SlotHolders } from '../../src/store/slots/slot-holders.js';
 import { SlotTable } from '../../src/store/slots/slot-table.js';
 import { bytes, plain, START_MS, TestMachine } from '../support/nodes/test-machine.js';
 import { encodeAdopt } from './earlier-entries.js';
@@ -65,12 +65,12 @@ describe('a slot that moves', () => {
 });
 
 test('slots that a replica gives up are held by the next one of the group on the same node', () => {
-  const holders = new SlotHolders();
+  const localSlots = new LocalSlots();
   const slots = [{ first: 0, last: 9 }];
-  const left = new SlotTable(slots, holders);
-  expect(new SlotTable(slots, holders).isOwnedHere(3)).toBe(false);
-  left.release();
-  expect(new SlotTable(slots, holders).isOwnedHere(3)).toBe(true);
+  const left = new SlotTable(slots, localSlots);
+  expect(new SlotTable(slots, localSlots).isOwnedHere(3)).toBe(false);
+  left.held.release();
+  expect(new SlotTable(slots, localSlots).isOwnedHere(3)).toBe(true);
 });
 
 function withoutNextVersion(payload: Buffer): Buffer {
@@ -91,7 +91,15 @@ describe('slots that move between groups which share engines', () => {
   test.each<readonly [string, () => () => void]>([
     [
       'a replica that is behind writes what is another group’s',
-      () => patchMethod(SlotTable.prototype, 'onTakenOver', () => () => {}),
+      () =>
+        patchMethod(
+          SlotTable.prototype,
+          'isOwnedHere',
+          (original) =>
+            function (this: SlotTable, slot) {
+              return this.slots.owns(slot) || original.call(this, slot);
+            },
+        ),
     ],
     [
       'what sessions know does not move',

@@ -18,13 +18,13 @@ import { BatchBuilder } from '../../src/store/machine/batch.js';
 import type { GroupStateMachine } from '../../src/store/machine/group-state-machine.js';
 import { createStateMachine, SLOT_MOVED } from '../../src/store/machine/state-machine.js';
 import type { Fingerprints } from '../../src/store/slots/fingerprints.js';
+import { LocalSlots } from '../../src/store/slots/local-slots.js';
 import {
   beginSlotEntry,
   encodeForget,
   encodeFreeze,
   SLOT_ENTRY,
 } from '../../src/store/slots/slot-entries.js';
-import { SlotHolders } from '../../src/store/slots/slot-holders.js';
 import type { SlotStream } from '../../src/store/slots/slot-stream.js';
 import type { MigratingSlot } from '../../src/store/slots/slot-table.js';
 import { TestEngines } from '../support/fakes/reference-engine.js';
@@ -102,7 +102,7 @@ interface Checkpoint {
 
 class SharedNode {
   engines = new TestEngines();
-  holders = new SlotHolders();
+  localSlots = new LocalSlots();
   readonly replicas = new Map<number, Replica>();
   checkpoint: Checkpoint | undefined;
   readonly #groups: readonly number[];
@@ -120,7 +120,7 @@ class SharedNode {
         group,
         slots: [{ first, last: Math.min(SLOT_COUNT, first + GROUP_SLOTS) - 1 }],
         engines: this.engines,
-        holders: this.holders,
+        localSlots: this.localSlots,
       });
       this.replicas.set(group, {
         group,
@@ -160,7 +160,7 @@ class SharedNode {
 
   restart(random: SeededRandom): void {
     this.engines = new TestEngines();
-    this.holders = new SlotHolders();
+    this.localSlots = new LocalSlots();
     for (const [id, records] of this.checkpoint?.engines ?? []) {
       const engine = this.engines.open(bucketOf(id));
       for (const record of records) engine.put(...record);

@@ -22,7 +22,7 @@ import type { RecordCopies } from '../../store/machine/record-copies.js';
 import { createStateMachine } from '../../store/machine/state-machine.js';
 import type { ScriptNode } from '../../store/scripts/script-node.js';
 import type { RecentReplies } from '../../store/sessions/recent-replies.js';
-import { SlotHolders } from '../../store/slots/slot-holders.js';
+import { LocalSlots } from '../../store/slots/local-slots.js';
 import type { SlotLoads } from '../../store/slots/slot-loads.js';
 import type { Checkpointer } from '../checkpointer.js';
 import type { ClientClock } from '../client-clock.js';
@@ -119,7 +119,7 @@ export class LogGroups implements ReplicationRuntime {
   /** Number of replicas that were created since the start. */
   replicasCreated = 0;
   readonly #logs: SharedLogState;
-  readonly #holders = new SlotHolders();
+  readonly #localSlots = new LocalSlots();
   readonly #remoteRequests: RemoteRequestHost;
   #map: ClusterMap | undefined;
   #nextReconcileMs = 0;
@@ -489,7 +489,7 @@ export class LogGroups implements ReplicationRuntime {
       logNumber: this.getLogNumber(group),
       slots,
       engines: this.host.engines,
-      holders: this.#holders,
+      localSlots: this.#localSlots,
       loads: this.host.loads,
       copies: this.#logs.copies,
       histories: this.host.histories,

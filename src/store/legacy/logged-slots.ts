@@ -9,7 +9,6 @@
 import { type ByteReader, DecodeError } from '../../base/encoding/bytes.js';
 import type { MovedRecord } from '../../keyspace/types.js';
 import type { OpenBuckets } from '../buckets/open-buckets.js';
-import type { MissingSlots } from '../slots/missing-slots.js';
 import { SLOT_ENTRY } from '../slots/slot-entries.js';
 import { readSlotRecords } from '../slots/slot-records.js';
 import type { MigratingSlot, SlotTable } from '../slots/slot-table.js';
@@ -25,7 +24,6 @@ function onlyOne(slots: readonly MigratingSlot[]): MigratingSlot {
 export interface LoggedSlotsHost {
   readonly table: SlotTable;
   readonly buckets: OpenBuckets;
-  readonly missing: Pick<MissingSlots, 'delete'>;
   readonly arrivals: SlotArrivals;
   /** Imports the source group's state other than the content of its slots. */
   importGroupState(imported: readonly MigratingSlot[], reader: ByteReader): void;
@@ -53,12 +51,12 @@ export class LoggedSlots {
   }
 
   #importSlots(slots: readonly MigratingSlot[], reader: ByteReader): void {
-    const { table, buckets, arrivals, missing } = this.#host;
+    const { table, buckets, arrivals } = this.#host;
     const imported = slots.filter((candidate) => table.mayImport(candidate));
     if (imported.length === 0) return;
     this.#host.importGroupState(imported, reader);
     arrivals.forget(imported);
-    table.importSlots(imported);
+    table.importLogged(imported);
     const taken = new Set(imported);
     const contents = new Map<number, readonly MovedRecord[]>();
     for (const candidate of slots) {
@@ -70,19 +68,16 @@ export class LoggedSlots {
       if (table.isHeld(slot)) contents.set(slot, records);
     }
     reader.end();
-    // The old content of a missing slot may be unreadable.
-    for (const slot of contents.keys()) if (missing.delete(slot)) buckets.clearSlot(slot);
     buckets.replaceSlots(contents);
   }
 
   /** Imports a slot whose records are staged. */
   #importStaged(moved: MigratingSlot, reader: ByteReader): void {
-    const { arrivals, buckets, missing } = this.#host;
+    const { arrivals } = this.#host;
     if (!arrivals.isStaged(moved, readStagedParts(reader))) return;
     this.#host.importGroupState([moved], reader);
     this.#host.importHistory(moved.slot, reader.bytes());
     reader.end();
-    if (missing.delete(moved.slot)) buckets.clearSlot(moved.slot);
     arrivals.importSlot(moved);
   }
 }

@@ -2,7 +2,7 @@
  * The key-value state machine of one replica group on one node: entries of the group's log in, state and replies out.
  *
  * State: the group's slots (`store/slots/slot-table.ts`), log time, the buckets opened in this log with their keys (`open-buckets.ts`),
- * the sessions (`sessions.ts`), and for each slot that came with a snapshot the index it already reflects (`reflected-slots.ts`).
+ * and the sessions (`sessions.ts`). The node's table says what this replica has of each slot (`store/slots/local-slots.ts`).
  *
  * Invariants:
  * - `apply` depends on state and entry alone: no clock, no randomness, no cluster map;
@@ -56,17 +56,19 @@ import { Trial, type TrialLimits } from '../scripts/trial/trial.js';
 import type { RecentReplies } from '../sessions/recent-replies.js';
 import { APPLIED, NO_SLOT, type Session, SessionTable } from '../sessions/sessions.js';
 import type { Fingerprints } from '../slots/fingerprints.js';
+import type { HeldSlots } from '../slots/held-slots.js';
 import { IncomingSlots } from '../slots/incoming-slots.js';
 import { LateSlots } from '../slots/late-slots.js';
+import { LocalSlots } from '../slots/local-slots.js';
 import { MigrationApplier } from '../slots/migration-applier.js';
 import { type LastChange, MissingSlots } from '../slots/missing-slots.js';
 import { RemovedVersions } from '../slots/removed-versions.js';
 import { SlotContents } from '../slots/slot-contents.js';
 import { isSlotEntry } from '../slots/slot-entries.js';
-import { SlotHolders } from '../slots/slot-holders.js';
 import type { SlotLoads } from '../slots/slot-loads.js';
 import type { SlotRange } from '../slots/slot-ranges.js';
 import { SlotRepairs } from '../slots/slot-repairs.js';
+import { EMPTY_COPY } from '../slots/slot-states.js';
 import { readSlotPart, SlotStream } from '../slots/slot-stream.js';
 import { SlotSummary } from '../slots/slot-summary.js';
 import { SlotTable } from '../slots/slot-table.js';
@@ -77,7 +79,6 @@ import { CLOCK_BEHIND, type GroupStateMachine } from './group-state-machine.js';
 import { KeyPrefetcher, NO_KEY_HASH } from './key-prefetcher.js';
 import { LogVersions, nextFirstVersion } from './log-versions.js';
 import { GroupCopy, RecordCopies } from './record-copies.js';
-import { ReflectedSlots } from './reflected-slots.js';
 import { COMMAND_SKIPPED, describeFailure, formatCommandLocation } from './skipped-commands.js';
 import {
   encodeStateMetadata,
@@ -96,7 +97,7 @@ export interface StateMachineOptions {
   readonly slots: readonly SlotRange[];
   readonly engines: LogEngineProvider;
   /** Shared by all groups of a node, as the engines are. Absent if there is no other group. */
-  readonly holders?: SlotHolders;
+  readonly localSlots?: LocalSlots;
   /** Counts how much slots are used. */
   readonly loads?: SlotLoads | undefined;
   /** Shared by all groups of a node. */
@@ -163,7 +164,8 @@ class StateMachine implements GroupStateMachine {
   readonly #guard = new EntryGuard();
   readonly #loads: SlotLoads | undefined;
   readonly #removed: RemovedVersions = new RemovedVersions(() => this.#runner.version);
-  readonly #missing = new MissingSlots();
+  readonly #held: HeldSlots;
+  readonly #missing: MissingSlots;
   readonly #sources = new ScriptSources(() => !this.#missing.isEmpty);
   readonly scripts = new Scripts(this.#sources);
   /** Holds the current version and the log time. */
@@ -176,8 +178,6 @@ class StateMachine implements GroupStateMachine {
   readonly #late: LateSlots;
   #leadsSinceMs = -1;
   idleKeysFound: BucketKeySpace['idleKeysFound'] = [];
-  /** For each slot that came with a snapshot, the log index that it already reflects. */
-  readonly #reflected = new ReflectedSlots();
   readonly #copies: RecordCopies;
   readonly #keyPrefetcher = new KeyPrefetcher((bucketId) => this.#buckets.get(bucketId)?.keyspace);
   /** The entry that is being applied, and the version of its first command. */
@@ -200,17 +200,12 @@ class StateMachine implements GroupStateMachine {
     this.#nodeLevel = options.nodeLevel ?? new NodeLevel();
     this.#copies = options.copies ?? new RecordCopies();
     this.feed = new ChangeFeed(() => this.#runner.version, histories && { histories, logNumber });
-    const holders = options.holders ?? new SlotHolders();
-    this.incomingSlots = new IncomingSlots(holders);
-    this.slotTable = new SlotTable(
-      options.slots,
-      holders,
-      (slot) => {
-        // The content may be unreadable.
-        if (this.#missing.delete(slot)) this.#buckets.clearSlot(slot);
-      },
-      (slot) => !this.#missing.has(slot),
+    this.slotTable = new SlotTable(options.slots, options.localSlots ?? new LocalSlots(), (slot) =>
+      this.#buckets.clearSlot(slot),
     );
+    this.#held = this.slotTable.held;
+    this.#missing = new MissingSlots(this.#held);
+    this.incomingSlots = new IncomingSlots(this.#held);
     this.#buckets = new OpenBuckets({
       group: options.group,
       slots: this.slotTable.slots,
@@ -232,7 +227,6 @@ class StateMachine implements GroupStateMachine {
       table: this.slotTable,
       buckets: this.#buckets,
       missing: this.#missing,
-      reflected: this.#reflected,
     });
     this.slotArrivals = new SlotArrivals({
       table: this.slotTable,
@@ -243,14 +237,11 @@ class StateMachine implements GroupStateMachine {
     this.migrationApplier = new MigrationApplier({
       feed: this.feed,
       arrivals: this.slotArrivals,
-      incoming: this.incomingSlots,
       table: this.slotTable,
       buckets: this.#buckets,
       sessions: this.#sessions,
       sources: this.#sources,
       removed: this.#removed,
-      missing: this.#missing,
-      declareMissing: (slots) => this.declareMissing(slots),
       nextVersion: () => this.#runner.version,
       logTimeMs: () => this.#runner.logTimeMs,
       raise: (nextVersion, logTimeMs) => this.raise(nextVersion, logTimeMs),
@@ -282,14 +273,12 @@ class StateMachine implements GroupStateMachine {
 
   /** Returns whether the entry with this index must leave a slot alone. */
   #isReflected(slot: number, index: number): boolean {
-    return (
-      !this.slotTable.isOwnedHere(slot) || this.#missing.hides(slot) || this.#reflected.reflects(slot, index)
-    );
+    return !this.slotTable.isOwnedHere(slot) || this.#missing.hides(slot) || this.#held.reflects(slot, index);
   }
 
   /** Returns whether the slot's content here differs from that as of the last applied entry, because it is missing or ahead. */
   #isUnsettled(slot: number): boolean {
-    return this.#missing.has(slot) || this.#reflected.reflects(slot, this.#index + 1);
+    return this.#missing.has(slot) || this.#held.reflects(slot, this.#index + 1);
   }
 
   get slots(): ReadonlySet<number> {
@@ -324,19 +313,17 @@ class StateMachine implements GroupStateMachine {
     invariant(index > this.#index, 'entries are applied in order');
     this.#index = index;
     this.#isCollectingReplies = collectReplies;
-    if (!this.#reflected.isEmpty && this.#reflected.areAllBefore(index)) {
-      this.#reflected.clear();
-      this.#sessions.clearSnapshotOutcomes();
-    }
+    if (this.#held.reach(index)) this.#sessions.clearSnapshotOutcomes();
     if (isSlotEntry(payload)) {
       this.#runner.version = this.#versions.assignFirstCountedVersion(index, this.#runner.version);
       const movesBefore = [...this.#missing.slots].map(
         (slot) => [slot, this.slotTable.getLatestMigration(slot)] as const,
       );
       this.migrationApplier.apply(payload);
+      // Commands on a frozen slot are rejected, so content from before its migration cannot catch up.
       for (const [slot, move] of movesBefore)
-        if (this.slotTable.getLatestMigration(slot) !== move || !this.slotTable.isHeld(slot))
-          this.#onMissingSlotMigrated(slot);
+        if (this.#missing.has(slot) && this.slotTable.getLatestMigration(slot) !== move)
+          this.#missing.resetSince(slot);
       return replies;
     }
     const cursor = new BatchCursor(payload);
@@ -526,7 +513,7 @@ class StateMachine implements GroupStateMachine {
       this.#guard.noteRejected(definition, args, rejection);
       return rejection;
     }
-    if ((!isOwnedHere || this.#reflected.reflects(slot, this.#index)) && !isMaintenance(definition)) {
+    if ((!isOwnedHere || this.#held.reflects(slot, this.#index)) && !isMaintenance(definition)) {
       this.feed.missed();
       const known =
         session === undefined ? undefined : this.#sessions.snapshotOutcomes(session.key, sequence);
@@ -594,11 +581,9 @@ class StateMachine implements GroupStateMachine {
 
   declareMissing(slots: Iterable<number>, isCurrent = false): void {
     for (const slot of slots) {
-      if (!this.slotTable.isHeld(slot)) continue;
       // A slot that came with a snapshot may be ahead of the log.
-      const isUpToDate = isCurrent && !this.#reflected.reflects(slot, this.#index + 1);
+      const isUpToDate = isCurrent && !this.#held.reflects(slot, this.#index + 1);
       this.#missing.add(slot, isUpToDate ? this.#runner.version : undefined);
-      this.#reflected.delete(slot);
     }
   }
 
@@ -616,15 +601,6 @@ class StateMachine implements GroupStateMachine {
   isSlotMissing({ bucketId, definition, args }: BucketCommand): boolean {
     if (this.#missing.isEmpty) return false;
     return this.#touchesMissingSlot(definition, this.#findSlot(bucketId, definition, args, NO_KEY_HASH));
-  }
-
-  /**
-   * Handles the migration of a missing slot. A slot that has left is no longer missing. While a slot is leaving, commands on it
-   * are rejected, so older content cannot catch up.
-   */
-  #onMissingSlotMigrated(slot: number): void {
-    if (this.slotTable.isHeld(slot)) this.#missing.resetSince(slot);
-    else this.#missing.delete(slot);
   }
 
   // Reading
@@ -737,7 +713,6 @@ class StateMachine implements GroupStateMachine {
       slotTable: this.slotTable,
       removed: this.#removed,
       buckets: this.#buckets,
-      reflected: this.#reflected,
       missing: this.#missing,
       late: this.#late,
       slotArrivals: this.slotArrivals,
@@ -781,9 +756,9 @@ class StateMachine implements GroupStateMachine {
     if (this.#acceptsSlot(slot)) this.#buckets.clearSlot(slot);
   }
 
-  /** Returns whether records of the slot are installed here, because the group holds it or is importing it. */
+  /** Returns whether records of the slot are installed here, because the group holds it or is still fetching it. */
   #acceptsSlot(slot: number): boolean {
-    return this.slotTable.isHeld(slot) || this.incomingSlots.has(slot);
+    return this.#held.has(slot) || this.#held.getCopy(slot).state === 'fetching';
   }
 
   streamSlot(slot: number, heldSections: readonly number[] = []): SlotStream {
@@ -819,7 +794,7 @@ class StateMachine implements GroupStateMachine {
 
   installSlotPart(slot: number, reader: ByteReader): void {
     const isHeld = this.#acceptsSlot(slot);
-    this.#missing.replace(slot);
+    this.#held.overwrite(slot);
     readSlotPart(reader, {
       clear: () => this.clearSlot(slot),
       clearSection: (fromKeyHash, toKeyHash) => {
@@ -856,16 +831,17 @@ class StateMachine implements GroupStateMachine {
   }
 
   getReflectedIndex(slot: number, appliedIndex: number): number {
-    return this.#reflected.getReflectedIndex(slot, appliedIndex);
+    return Math.max(appliedIndex, this.#held.getReflectedIndex(slot));
   }
 
   reflectedThrough(appliedIndex: number): number {
-    return this.#reflected.through(appliedIndex);
+    return Math.max(appliedIndex, this.#held.reflectedThrough);
   }
 
   leaveSlot(slot: number): void {
+    if (!this.#held.has(slot)) return;
     this.clearSlot(slot);
-    this.slotTable.leave(slot);
+    this.#held.transition('release', slot, EMPTY_COPY);
   }
 
   installSlotHistory(slot: number, bytes: Buffer): void {
@@ -876,17 +852,15 @@ class StateMachine implements GroupStateMachine {
 
   setSlotReflects(slot: number, index: number): void {
     // A slot that is not held was left out; its content arrives through the log if the slot comes back.
-    if (this.slotTable.isHeld(slot)) this.#reflected.set(slot, index);
-    this.#missing.delete(slot);
+    if (this.slotTable.isHeld(slot)) this.#held.install(slot, index);
   }
 
   reset(): void {
-    this.#reflected.clear();
-    this.#missing.clear();
+    this.#held.resetStates();
     this.#late.end();
     for (const { slot } of this.slotTable.leaving())
       if (this.slotTable.isHeld(slot)) this.#buckets.clearSlot(slot);
-    for (const slot of this.incomingSlots.slots) this.#buckets.clearSlot(slot);
+    for (const slot of this.#held.incoming) this.#buckets.clearSlot(slot);
     this.incomingSlots.release();
     this.#buckets.dropAll();
     this.slotArrivals.clear();
@@ -906,7 +880,7 @@ class StateMachine implements GroupStateMachine {
   release(): void {
     this.feed.release();
     this.#buckets.release();
-    this.slotTable.release();
+    this.#held.release();
     this.incomingSlots.release();
   }
 }

@@ -10,15 +10,15 @@ import { readBucket, writeBucket } from '../../keyspace/bucket-codec.js';
 import type { OpenBuckets } from '../buckets/open-buckets.js';
 import type { SlotArrivals } from '../legacy/slot-arrivals.js';
 import type { SessionTable } from '../sessions/sessions.js';
+import type { HeldSlots } from '../slots/held-slots.js';
 import type { IncomingSlots } from '../slots/incoming-slots.js';
 import type { LateSlots } from '../slots/late-slots.js';
 import type { MissingSlots } from '../slots/missing-slots.js';
 import type { RemovedVersions } from '../slots/removed-versions.js';
-import { SlotHolders } from '../slots/slot-holders.js';
-import { type MigratingSlot, SlotTable } from '../slots/slot-table.js';
+import type { MigratingSlot, SlotTable } from '../slots/slot-table.js';
+import { readSlotRuns, SLOT_STATE } from '../slots/slot-table-codec.js';
 import type { GroupCommandRunner } from './command-runner.js';
 import { LogVersions } from './log-versions.js';
-import type { ReflectedSlots } from './reflected-slots.js';
 
 const METADATA_FORMAT = 8;
 /** As format 8, without scripts: earlier versions of Quoin can read it as long as no script has run. */
@@ -41,7 +41,6 @@ export interface StateMetadataParts {
   readonly slotTable: SlotTable;
   readonly removed: RemovedVersions;
   readonly buckets: OpenBuckets;
-  readonly reflected: ReflectedSlots;
   readonly missing: MissingSlots;
   readonly late: LateSlots;
   readonly slotArrivals: SlotArrivals;
@@ -71,7 +70,7 @@ export function encodeStateMetadata(parts: StateMetadataParts, level: number): B
   const buckets = [...parts.buckets.descriptions.values()].sort((left, right) => left.id - right.id);
   writer.varint(buckets.length);
   for (const bucket of buckets) writeBucket(writer, bucket);
-  parts.reflected.write(writer);
+  writeReflected(writer, parts.slotTable.held);
   parts.missing.write(writer);
   writer.u8(parts.slotArrivals.current === undefined ? 0 : 1);
   parts.slotArrivals.write(writer);
@@ -80,6 +79,15 @@ export function encodeStateMetadata(parts: StateMetadataParts, level: number): B
   parts.sessions.write(writer);
   parts.sessions.writeSnapshotOutcomes(writer);
   return writer.take();
+}
+
+function writeReflected(writer: ByteWriter, held: HeldSlots): void {
+  const slots = held.listReflecting();
+  writer.varint(slots.length);
+  for (const slot of slots) {
+    writer.u16(slot);
+    writer.varint(held.getReflectedIndex(slot));
+  }
 }
 
 function readFormat(reader: ByteReader, reachLevel: (level: number) => void): number {
@@ -104,11 +112,11 @@ export function readSnapshotSlots(bytes: Buffer, reachLevel: (level: number) => 
     throw new DecodeError('a snapshot has a format that no peer sends');
   reader.varint();
   new LogVersions().read(reader);
-  const table = new SlotTable([], new SlotHolders());
-  table.read(reader, false);
-  return table
-    .heldSlots()
-    .map((slot) => ({ slot, arrival: table.getArrival(slot), move: table.getLatestMigration(slot) }));
+  const slots: SnapshotSlot[] = [];
+  for (const { first, last, state, arrival, move } of readSlotRuns(reader))
+    if (state !== SLOT_STATE.absent)
+      for (let slot = first; slot <= last; slot++) slots.push({ slot, arrival, move });
+  return slots;
 }
 
 export function restoreStateMetadata(
@@ -129,8 +137,8 @@ export function restoreStateMetadata(
   parts.buckets.forgetAll();
   for (let left = reader.varint(); left > 0; left--) parts.buckets.open(readBucket(reader));
   options.onBucketsOpened();
-  parts.reflected.read(reader);
-  parts.missing.clear();
+  for (let left = reader.varint(); left > 0; left--)
+    parts.slotTable.held.install(reader.u16(), reader.varint());
   parts.late.end();
   parts.slotArrivals.clear();
   if (format >= MISSING_METADATA_FORMAT) parts.missing.read(reader);

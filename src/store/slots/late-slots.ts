@@ -61,10 +61,6 @@ export interface LateSlotsHost {
 
 export class LateSlots implements LateCommands {
   readonly #host: LateSlotsHost;
-  /** The last entry that each late slot reflects. */
-  readonly #late = new Map<number, number>();
-  /** The version of the first command that a slot lacks, if it reflects part of the next entry. */
-  readonly #firstMissed = new Map<number, number>();
   /** The command that is being replayed. */
   #current = { index: 0, version: 0 };
   #notes: EntryNote[] = [];
@@ -94,8 +90,8 @@ export class LateSlots implements LateCommands {
 
   end(): void {
     this.#isNoting = false;
-    this.#late.clear();
-    this.#firstMissed.clear();
+    const { missing } = this.#host;
+    for (const slot of missing.behind.keys()) missing.abandon(slot);
     this.#notes = [];
     this.#refused.clear();
     this.#bucketNotes = [];
@@ -120,27 +116,17 @@ export class LateSlots implements LateCommands {
     if (this.#isNoting) this.#refused.add(version);
   }
 
-  /** Adds a slot whose content has arrived, and reflects the log up to this entry. */
-  add(slot: number, index: number): void {
-    this.#late.set(slot, index);
-    this.#firstMissed.delete(slot);
-  }
-
   /** Adds a slot whose content has arrived, and reflects all commands before the one with this version. */
   addBefore(slot: number, version: number): void {
     const later = this.#findNotePosition((note) => note.version > version);
     const next = this.#notes[Math.max(0, later - 1)];
-    this.add(slot, next === undefined ? Number.POSITIVE_INFINITY : next.index - 1);
-    this.#firstMissed.set(slot, version);
+    this.#host.missing.refill(slot, next === undefined ? Number.POSITIVE_INFINITY : next.index - 1, version);
   }
 
   isMissedBy(slot: number): boolean {
     const { index, version } = this.#current;
-    return (this.#late.get(slot) ?? index) < index && version >= (this.#firstMissed.get(slot) ?? 0);
-  }
-
-  get slots(): ReadonlyMap<number, number> {
-    return this.#late;
+    const copy = this.#host.missing.behind.get(slot);
+    return copy !== undefined && copy.index < index && version >= (copy.firstMissed ?? 0);
   }
 
   /**
@@ -149,39 +135,36 @@ export class LateSlots implements LateCommands {
    */
   catchUp(readPayload: PayloadReader, maxBytes: number): number[] {
     const { missing, buckets } = this.#host;
-    for (const [slot, index] of this.#late) {
+    for (const [slot, { index, firstMissed }] of missing.behind) {
       const since = missing.getSince(slot);
       // The slot may have moved meanwhile, or its content may have become too old.
-      if (since === undefined || (since > index && !this.#firstMissed.has(slot))) this.#late.delete(slot);
+      if (since === undefined || (since > index && firstMissed === undefined)) missing.abandon(slot);
     }
-    if (this.#late.size === 0) return [];
+    if (missing.behind.size === 0) return [];
     for (const bucket of this.#bucketsBefore) buckets.describeFor(bucket);
     this.#followedNotes = 0;
     const isOver = this.#replay(readPayload, maxBytes);
     for (const bucket of buckets.descriptions.values()) buckets.describeFor(bucket);
-    if (!isOver) return [];
-    const slots = [...this.#late.keys()];
-    this.#late.clear();
-    return slots;
+    return isOver ? [...missing.behind.keys()] : [];
   }
 
   /** Replays up to `maxBytes` of the log. Returns whether the late slots now reflect everything that has been applied. */
   #replay(readPayload: PayloadReader, maxBytes: number): boolean {
     const { missing } = this.#host;
     let first = Number.POSITIVE_INFINITY;
-    for (const index of this.#late.values()) first = Math.min(first, index);
+    for (const { index } of missing.behind.values()) first = Math.min(first, index);
     let leftBytes = maxBytes;
     for (let at = this.#findNotePosition(({ index }) => index > first); at < this.#notes.length; at++) {
       if (leftBytes <= 0) return false;
       const note = this.#notes[at]!;
       const payload = readPayload(note.index);
       if (payload === undefined) {
-        this.#abandon([...this.#late.keys()]);
+        this.#abandon([...missing.behind.keys()]);
         return true;
       }
       leftBytes -= payload.length;
       missing.catchUp(this, () => this.#replayEntry(note, payload));
-      for (const [slot, index] of this.#late) if (index < note.index) this.#late.set(slot, note.index);
+      for (const copy of missing.behind.values()) copy.index = Math.max(copy.index, note.index);
     }
     return true;
   }
@@ -198,7 +181,7 @@ export class LateSlots implements LateCommands {
   }
 
   #replayEntry({ index, version: firstVersion, timeMs }: EntryNote, payload: Buffer): void {
-    const { buckets, sessions } = this.#host;
+    const { buckets, sessions, missing } = this.#host;
     const cursor = new BatchCursor(payload);
     for (let version = firstVersion; cursor.next(); version++) {
       const { bucketId, args } = cursor;
@@ -211,7 +194,7 @@ export class LateSlots implements LateCommands {
       this.#followBuckets(version);
       const command = { version, timeMs, level: cursor.level, slot, bucketId, definition, args };
       const reply = unlessDamaged(() => this.#host.execute(command));
-      if (reply === undefined) this.#abandon(slot === NO_SLOT ? [...this.#late.keys()] : [slot]);
+      if (reply === undefined) this.#abandon(slot === NO_SLOT ? [...missing.behind.keys()] : [slot]);
       else if (slot !== NO_SLOT && cursor.hasSession)
         sessions.amend(cursor.sessionKey, cursor.sequence, slot, reply);
     }
@@ -220,9 +203,9 @@ export class LateSlots implements LateCommands {
   /** Abandons the catch-up of these slots, which need newer content and must be fetched again. */
   #abandon(slots: Iterable<number>): void {
     for (const slot of slots) {
-      this.#host.missing.replace(slot);
+      this.#host.missing.setAge(slot, undefined);
       this.#host.missing.resetSince(slot);
-      this.#late.delete(slot);
+      this.#host.missing.abandon(slot);
     }
   }
 

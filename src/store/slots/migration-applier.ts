@@ -24,8 +24,6 @@ import type { ChangeFeed } from '../feed/change-feed.js';
 import { LoggedSlots } from '../legacy/logged-slots.js';
 import type { SlotArrivals } from '../legacy/slot-arrivals.js';
 import type { SessionTable } from '../sessions/sessions.js';
-import type { IncomingSlots } from './incoming-slots.js';
-import type { MissingSlots } from './missing-slots.js';
 import type { RemovedVersions } from './removed-versions.js';
 import { beginSlotEntry, FREEZE, type Freeze, readSlotEntry, SLOT_ENTRY } from './slot-entries.js';
 import type { MigratingSlot, SlotTable } from './slot-table.js';
@@ -37,11 +35,7 @@ export interface MigrationApplierHost {
   readonly sessions: SessionTable;
   readonly sources: ScriptSources;
   readonly removed: RemovedVersions;
-  readonly missing: Pick<MissingSlots, 'delete' | 'markUndamaged'>;
-  readonly incoming: Pick<IncomingSlots, 'hasFrozen'>;
   readonly arrivals: SlotArrivals;
-  /** Called for imported slots whose records are not here. */
-  declareMissing(slots: Iterable<number>): void;
   /** The lowest version that a later write can get. */
   nextVersion(): number;
   logTimeMs(): number;
@@ -76,13 +70,9 @@ export class MigrationApplier {
   }
 
   #forget(slots: readonly MigratingSlot[]): void {
-    const { table, buckets, sessions, removed } = this.#host;
-    const forgotten = new Set<number>();
-    table.forget(slots, (slot, wasHeld) => {
-      forgotten.add(slot);
-      removed.forgetKeys(slot);
-      if (wasHeld) buckets.clearSlot(slot);
-    });
+    const { table, sessions, removed } = this.#host;
+    const forgotten = table.forget(slots);
+    for (const slot of forgotten) removed.forgetKeys(slot);
     sessions.forgetSlots(forgotten);
   }
 
@@ -91,12 +81,12 @@ export class MigrationApplier {
    * group.
    */
   #importFetched(slots: readonly MigratingSlot[], reader: ByteReader): void {
-    const { table, buckets, arrivals, missing, incoming } = this.#host;
+    const { table, buckets, arrivals } = this.#host;
     const imported = slots.filter((candidate) => table.mayImport(candidate));
     if (imported.length === 0) return;
     const { from: source } = FREEZE.read(reader);
     this.#host.sources.importSources(reader, this.#host.nextVersion());
-    const here = new Set(imported.filter(({ slot, move }) => incoming.hasFrozen(slot, move)));
+    const here = imported.filter(({ slot, move }) => table.held.hasFetched(slot, move));
     this.#importGroupState(imported, reader, source);
     arrivals.forget(imported);
     table.importSlots(imported);
@@ -106,12 +96,8 @@ export class MigrationApplier {
       if (taken.has(candidate)) this.#importHistory(candidate.slot, history);
     }
     reader.end();
-    for (const { slot } of here) missing.delete(slot);
-    buckets.join([...here].map(({ slot }) => slot).filter((slot) => table.isHeld(slot)));
+    buckets.join(here.map(({ slot }) => slot));
     for (const { slot } of imported) buckets.searchExpired(slot);
-    const absent = imported.filter((moved) => !here.has(moved)).map(({ slot }) => slot);
-    this.#host.declareMissing(absent);
-    missing.markUndamaged(absent);
   }
 
   #importHistory(slot: number, history: Buffer): void {

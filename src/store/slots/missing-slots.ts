@@ -1,5 +1,6 @@
 /**
- * Keeps track of slots whose content is absent, unreadable or wrong at this replica. `slot-repairs.ts` repairs them.
+ * The transitions of slots whose content is absent, unreadable or wrong at this replica. `slot-repairs.ts` repairs them. A slot
+ * that is `behind` still counts as missing.
  *
  * Invariants:
  * - a missing slot is neither read nor changed by entries;
@@ -7,7 +8,16 @@
  *   index or a later one.
  */
 import type { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
+import { invariant } from '../../base/errors.js';
 import { NO_SLOT } from '../sessions/sessions.js';
+import type { HeldSlots } from './held-slots.js';
+import {
+  type BehindCopy,
+  CURRENT_COPY,
+  isUnderRepair,
+  type RecordsAge,
+  type RepairProgress,
+} from './slot-states.js';
 
 /**
  * The version and time of the last change of a state. Two replicas of a group where both are equal hold the same state, even if
@@ -16,16 +26,6 @@ import { NO_SLOT } from '../sessions/sessions.js';
 export interface LastChange {
   readonly version: number;
   readonly timeMs: number;
-}
-
-/**
- * How current a replica's records of a missing slot are, in command versions. The records are correct except for damaged ones:
- * all commands before `from` have been applied, none from `to` on, and no command between them changes the slot. `to` is Infinity
- * while no command has been skipped.
- */
-export interface RecordsAge {
-  readonly from: number;
-  readonly to: number;
 }
 
 export function isSameChange(one: LastChange, other: LastChange): boolean {
@@ -39,30 +39,34 @@ export interface LateCommands {
 }
 
 export class MissingSlots {
-  readonly #slots = new Set<number>();
-  /** The slots that are missing for another reason than damage on this node. */
-  readonly #undamaged = new Set<number>();
-  /** A slot has no entry here if its local records are unusable. */
-  readonly #ages = new Map<number, RecordsAge>();
-  /**
-   * For each slot, the log index from which the log can bring it up to date. A slot has no entry here if `begin` has not been
-   * called since it went missing.
-   */
-  readonly #since = new Map<number, number>();
+  readonly #held: HeldSlots;
+  readonly slots: ReadonlySet<number>;
   #lastChange: LastChange | undefined;
   /** Set while an earlier command is replayed only on the slots that are catching up. */
   #late: LateCommands | undefined;
 
-  get isEmpty(): boolean {
-    return this.#slots.size === 0;
+  constructor(held: HeldSlots) {
+    this.#held = held;
+    this.slots = held.underRepair;
   }
 
-  get slots(): ReadonlySet<number> {
-    return this.#slots;
+  #findRepair(slot: number): RepairProgress | undefined {
+    const copy = this.#held.getCopy(slot);
+    return isUnderRepair(copy) ? copy.repair : undefined;
+  }
+
+  #getRepair(slot: number): RepairProgress {
+    const repair = this.#findRepair(slot);
+    invariant(repair !== undefined, 'only a missing slot is repaired');
+    return repair;
+  }
+
+  get isEmpty(): boolean {
+    return this.slots.size === 0;
   }
 
   has(slot: number): boolean {
-    return this.#slots.size > 0 && this.#slots.has(slot);
+    return this.slots.size > 0 && this.slots.has(slot);
   }
 
   /** Returns whether the current command must skip this slot. */
@@ -83,7 +87,7 @@ export class MissingSlots {
   /** The first missing slot from this one on. */
   nextFrom(slot: number): number | undefined {
     let next: number | undefined;
-    for (const missing of this.#slots)
+    for (const missing of this.slots)
       if (missing >= slot && (next === undefined || missing < next)) next = missing;
     return next;
   }
@@ -93,7 +97,7 @@ export class MissingSlots {
    * again when it is found.
    */
   write(writer: ByteWriter): void {
-    const slots = [...this.#slots].filter((slot) => !this.isCurrent(slot));
+    const slots = [...this.slots].filter((slot) => !this.isCurrent(slot));
     writer.varint(slots.length);
     for (const slot of slots.sort((left, right) => left - right)) writer.u16(slot);
   }
@@ -101,91 +105,96 @@ export class MissingSlots {
   /** The encoded slots do not say why they are missing, and may come from another replica, so they do not count as damaged. */
   read(reader: ByteReader): void {
     for (let left = reader.varint(); left > 0; left--) this.add(reader.u16());
-    this.markUndamaged(this.#slots);
+    this.markUndamaged(this.slots);
   }
 
   /** Notes that these slots are missing only because this replica has not received them. */
   markUndamaged(slots: Iterable<number>): void {
-    for (const slot of slots) if (this.#slots.has(slot)) this.#undamaged.add(slot);
+    for (const slot of slots) if (this.has(slot)) this.#getRepair(slot).isDamaged = false;
   }
 
   /** Records that damaged records have been found in the slot, whatever the reason why it went missing. */
   markDamaged(slot: number): void {
-    this.#undamaged.delete(slot);
+    if (this.has(slot)) this.#getRepair(slot).isDamaged = true;
   }
 
   /** Returns whether the slot is missing because its records on this node were damaged or wrong. */
   isDamaged(slot: number): boolean {
-    return this.#slots.has(slot) && !this.#undamaged.has(slot);
+    return this.#findRepair(slot)?.isDamaged === true;
   }
 
-  /** Marks a slot as missing. Its local records reflect all commands before `nextVersion`; without that version they are unusable. */
+  /** Marks a held slot as missing. Its records reflect all commands before `nextVersion`; without that version they are unusable. */
   add(slot: number, nextVersion?: number): void {
-    if (this.#slots.has(slot)) return;
-    this.#slots.add(slot);
-    if (nextVersion !== undefined) this.#ages.set(slot, { from: nextVersion, to: Number.POSITIVE_INFINITY });
+    if (!this.#held.has(slot) || this.has(slot)) return;
+    const age = nextVersion === undefined ? undefined : { from: nextVersion, to: Number.POSITIVE_INFINITY };
+    this.#held.transition('lose', slot, { state: 'missing', repair: { isDamaged: true, age } });
   }
 
   getAge(slot: number): RecordsAge | undefined {
-    return this.#ages.get(slot);
+    return this.#findRepair(slot)?.age;
   }
 
-  /** Sets the age of the slot's records after they were replaced. */
-  setAge(slot: number, age: RecordsAge): void {
-    this.#ages.set(slot, age);
+  /** Sets the age of the slot's records after they were replaced. Without one they are unusable. */
+  setAge(slot: number, age: RecordsAge | undefined): void {
+    this.#getRepair(slot).age = age;
   }
 
   /** Returns whether the local records are up to date, except for damaged ones. */
   isCurrent(slot: number): boolean {
-    return this.#ages.get(slot)?.to === Number.POSITIVE_INFINITY;
+    return this.getAge(slot)?.to === Number.POSITIVE_INFINITY;
   }
 
   /** Records that the command with this version is not applied to the slot. `NO_SLOT` stands for all missing slots. */
   skip(slot: number, version: number): void {
-    if (slot === NO_SLOT) for (const each of this.#ages.keys()) this.skip(each, version);
-    else if (this.isCurrent(slot)) this.#ages.set(slot, { ...this.#ages.get(slot)!, to: version });
+    if (slot === NO_SLOT) for (const each of this.slots) this.skip(each, version);
+    else if (this.isCurrent(slot)) this.setAge(slot, { ...this.getAge(slot)!, to: version });
   }
 
-  /** Marks the slot's records as unusable while its content is being replaced. */
-  replace(slot: number): void {
-    this.#ages.delete(slot);
+  /** The slots whose content is in place, and that still have to catch up from the log. */
+  get behind(): ReadonlyMap<number, BehindCopy> {
+    return this.#held.behind;
   }
 
-  delete(slot: number): boolean {
-    this.#ages.delete(slot);
-    this.#since.delete(slot);
-    this.#undamaged.delete(slot);
-    return this.#slots.delete(slot);
+  /** Records that the slot's content is in place as of the entry `index`, and of all commands before `firstMissed`. */
+  refill(slot: number, index: number, firstMissed?: number): void {
+    const repair = this.#getRepair(slot);
+    invariant(repair.since !== undefined, 'a slot catches up only from entries that have been noted');
+    this.#held.transition('refill', slot, { state: 'behind', repair, index, firstMissed });
   }
 
-  clear(): void {
-    this.#slots.clear();
-    this.#undamaged.clear();
-    this.#ages.clear();
-    this.#since.clear();
+  /** Ends the catch-up of a slot, which must be fetched again. */
+  abandon(slot: number): void {
+    this.#held.transition('abandon', slot, { state: 'missing', repair: this.#getRepair(slot) });
+  }
+
+  markRepaired(slot: number): void {
+    if (this.has(slot)) this.#held.transition('repair', slot, CURRENT_COPY);
   }
 
   /** Slots that went missing since the last call can catch up from this entry on. */
   begin(appliedIndex: number, lastChange: LastChange): void {
-    if (this.#since.size === this.#slots.size) return;
-    for (const slot of this.#slots) if (!this.#since.has(slot)) this.#since.set(slot, appliedIndex);
-    this.#lastChange = lastChange;
+    for (const slot of this.slots) {
+      const repair = this.#getRepair(slot);
+      if (repair.since !== undefined) continue;
+      repair.since = appliedIndex;
+      this.#lastChange = lastChange;
+    }
   }
 
   /** Called when the log can no longer bring older content up to date. The slot then needs content as of the next `begin` or later. */
   resetSince(slot: number): void {
-    this.#since.delete(slot);
-    if (!this.isCurrent(slot)) this.#ages.delete(slot);
+    this.#getRepair(slot).since = undefined;
+    if (!this.isCurrent(slot)) this.setAge(slot, undefined);
   }
 
   getSince(slot: number): number | undefined {
-    return this.#since.get(slot);
+    return this.#findRepair(slot)?.since;
   }
 
   /** Content as of this entry can be brought up to date for every missing slot. */
   get since(): number {
     let latest = 0;
-    for (const since of this.#since.values()) latest = Math.max(latest, since);
+    for (const slot of this.slots) latest = Math.max(latest, this.getSince(slot) ?? 0);
     return latest;
   }
 
@@ -194,6 +203,6 @@ export class MissingSlots {
    * says.
    */
   get lastChange(): LastChange | undefined {
-    return this.#slots.size === 0 ? undefined : this.#lastChange;
+    return this.slots.size === 0 ? undefined : this.#lastChange;
   }
 }

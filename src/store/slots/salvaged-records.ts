@@ -18,8 +18,8 @@ import type { Engine } from '../../engine/types.js';
 import type { MovedRecord } from '../../keyspace/types.js';
 import type { BucketKeySpace } from '../buckets/bucket-key-space.js';
 import type { OpenBuckets } from '../buckets/open-buckets.js';
-import type { RecordsAge } from './missing-slots.js';
 import { readSlotRecords, type SlotRecordVisitor, writeSlotRecords } from './slot-records.js';
+import type { RecordsAge } from './slot-states.js';
 import { SlotSurvey } from './slot-survey.js';
 
 const FLAG = { first: 1, last: 2, hasAge: 4 } as const;

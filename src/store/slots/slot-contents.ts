@@ -4,7 +4,6 @@
  */
 import { slotToFirstKeyHash } from '../../base/slots.js';
 import type { OpenBuckets } from '../buckets/open-buckets.js';
-import type { ReflectedSlots } from '../machine/reflected-slots.js';
 import { digestInBucket, type Fingerprints, toSlotFingerprint, UNKNOWN_CONTENT } from './fingerprints.js';
 import type { MissingSlots } from './missing-slots.js';
 import type { SlotTable } from './slot-table.js';
@@ -13,7 +12,6 @@ export interface SlotContentsParts {
   readonly table: SlotTable;
   readonly buckets: OpenBuckets;
   readonly missing: MissingSlots;
-  readonly reflected: ReflectedSlots;
 }
 
 export class SlotContents {
@@ -25,13 +23,13 @@ export class SlotContents {
 
   /** Fingerprints of all slots that are not empty. Comparable between replicas that have applied the same entry last. */
   fingerprints(appliedIndex: number): Fingerprints {
-    const { table, missing, reflected } = this.#parts;
+    const { table, missing } = this.#parts;
     const fingerprints = new Map<number, number>();
     table.slots.forEachSlot((slot) => {
       const isKnown =
         table.isOwnedHere(slot) &&
         !missing.has(slot) &&
-        !reflected.reflects(slot, appliedIndex + 1) &&
+        !table.held.reflects(slot, appliedIndex + 1) &&
         !this.#isCounting(slot);
       const fingerprint = isKnown ? this.getFingerprint(slot) : UNKNOWN_CONTENT;
       if (fingerprint !== 0) fingerprints.set(slot, fingerprint);

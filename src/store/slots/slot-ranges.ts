@@ -26,7 +26,7 @@ export class SlotSet {
 
   constructor(ranges: readonly SlotRange[]) {
     for (const range of ranges) this.#owned.fill(1, range.first, range.last + 1);
-    this.#ranges = listSlotRanges(Uint16Array.from(this.#owned), 1);
+    this.#ranges = listSlotRanges(new Uint16Array(this.#owned), 1);
   }
 
   /** Sorted, disjoint and not adjacent. */
@@ -37,7 +37,7 @@ export class SlotSet {
   /** Replaces the slots. `owned` has a 1 for each slot in the set. */
   replace(owned: Uint8Array): void {
     this.#owned.set(owned);
-    this.#ranges = listSlotRanges(Uint16Array.from(owned), 1);
+    this.#ranges = listSlotRanges(new Uint16Array(owned), 1);
     this.#members = undefined;
   }
 

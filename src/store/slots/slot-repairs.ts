@@ -19,7 +19,7 @@ import type { GroupCommandRunner } from '../machine/command-runner.js';
 import type { DamagedRecord } from '../machine/damaged-records.js';
 import type { SessionTable } from '../sessions/sessions.js';
 import type { LateSlots, PayloadReader } from './late-slots.js';
-import type { LastChange, MissingSlots, RecordsAge } from './missing-slots.js';
+import type { LastChange, MissingSlots } from './missing-slots.js';
 import type { RemovedVersions } from './removed-versions.js';
 import {
   fillGaps,
@@ -28,6 +28,7 @@ import {
   type SalvagePart,
   type SalvageSource,
 } from './salvaged-records.js';
+import type { RecordsAge } from './slot-states.js';
 import { SlotSurvey } from './slot-survey.js';
 
 /**
@@ -70,7 +71,7 @@ export class SlotRepairs implements SalvageSource {
     const reader = new ByteReader(history);
     removed.replaceSlot(reader, slot);
     sessions.amendSlot(reader);
-    this.#host.late.add(slot, index);
+    this.#host.missing.refill(slot, index);
     return true;
   }
 
@@ -85,8 +86,8 @@ export class SlotRepairs implements SalvageSource {
   }
 
   /** Missing slots whose content is in place, and that still have to catch up from the log. */
-  get lateSlots(): Pick<ReadonlyMap<number, number>, 'has' | 'size'> {
-    return this.#host.late.slots;
+  get lateSlots(): Pick<ReadonlySet<number>, 'has' | 'size'> {
+    return this.#host.missing.behind;
   }
 
   /** Records whether a slot is missing because of damage, or because this replica has not received it. */
@@ -104,7 +105,7 @@ export class SlotRepairs implements SalvageSource {
 
   #markRepaired(slots: readonly number[]): void {
     const { missing, late } = this.#host;
-    for (const slot of slots) missing.delete(slot);
+    for (const slot of slots) missing.markRepaired(slot);
     if (missing.isEmpty) late.end();
   }
 

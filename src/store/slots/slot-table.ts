@@ -1,64 +1,40 @@
 /**
- * Tracks the state (`SLOT_STATE`) of each slot in a group's log, and whether this node's engines hold the slot for the group.
+ * What a group's log has decided about each slot. Every replica of the group has the same table.
  *
- * An *import* entry adds a slot to the group, and a *freeze* entry starts its migration to another group. From the freeze on,
- * the group rejects commands on the slot, and keeps the content for the target group until a *forget* entry.
+ *   absent -import-> owned -freeze-> frozen -forget-> absent
+ *                    owned <-later import- frozen
+ *
+ * From the freeze on, the group rejects commands on the slot, and keeps the content for the target group. Whether this node has
+ * that content is in the node's own table (`local-slots.ts`), to which this one passes its changes on.
  *
  * Invariants:
- * - the log alone determines which slots the group owns;
+ * - the log alone determines the states and the migration numbers;
  * - each migration takes effect once, even if its entry is repeated, and has no effect after a later migration;
- * - after another group has taken over the slot on this node (`slot-holders.ts`), the content does not belong to this group until
- *   the slot is imported again.
+ * - the group holds no slot that is absent, and holds each other one only through the migration that brought it.
  */
-import { type ByteReader, ByteWriter, DecodeError } from '../../base/encoding/bytes.js';
+import type { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
+import { invariant } from '../../base/errors.js';
 import { mix32, SLOT_COUNT } from '../../base/slots.js';
 import { NO_SLOT } from '../sessions/sessions.js';
-import type { SlotHolder, SlotHolders } from './slot-holders.js';
+import { HeldSlots } from './held-slots.js';
+import type { LocalSlots } from './local-slots.js';
 import { type SlotRange, SlotSet } from './slot-ranges.js';
+import { CURRENT_COPY, EMPTY_COPY } from './slot-states.js';
+import {
+  encodeSlotRuns,
+  type LoggedState,
+  readSlotRuns,
+  SLOT_STATE,
+  type SlotRun,
+} from './slot-table-codec.js';
 
-/** These numbers are in checkpoints and snapshots, and must not change. */
-export const SLOT_STATE = {
-  /** The slot does not belong to the group. */
-  absent: 0,
-  /** The group owns the slot, and this node's engines hold it. */
-  owned: 1,
-  /** The slot is migrating to another group, and this node's engines still hold it. */
-  frozen: 2,
-  /**
-   * The group owns the slot according to its log here. But the log is behind: a later owner already holds the slot on this node.
-   */
-  takenOver: 3,
-  /** The slot is migrating to another group, and a later owner already holds it on this node. */
-  gone: 4,
-  /** The slot is being imported: the group has received all of it (`../legacy/slot-arrivals.ts`), and this node's engines hold it. */
-  arriving: 5,
-  /** Like `arriving`, but a later owner already holds the slot on this node. */
-  arrivingLate: 6,
-} as const;
-
-export type SlotState = (typeof SLOT_STATE)[keyof typeof SLOT_STATE];
-
-/** The state that a held slot gets when a later owner takes it over on this node. */
-const LATE: ReadonlyMap<SlotState, SlotState> = new Map([
-  [SLOT_STATE.owned, SLOT_STATE.takenOver],
-  [SLOT_STATE.frozen, SLOT_STATE.gone],
-  [SLOT_STATE.arriving, SLOT_STATE.arrivingLate],
-]);
-
-/** The state that a slot had before a later owner took it over. */
-const BEFORE_TAKEOVER: ReadonlyMap<number, SlotState> = new Map(
-  [...LATE].map(([held, late]) => [late, held]),
-);
-
-const LAST_SLOT_STATE = SLOT_STATE.arrivingLate;
-
-export class SlotTable implements SlotHolder {
+export class SlotTable {
+  /** What this node has of the group's slots. */
+  readonly held: HeldSlots;
   /** The slots that the group owns according to its log, whether this node's engines hold them or not. */
   readonly slots: SlotSet;
   readonly #initial: readonly SlotRange[];
-  readonly #holders: SlotHolders;
-  /** Includes `NO_SLOT` for commands without a key, which every group owns. */
-  readonly #states = new Uint8Array(NO_SLOT + 1);
+  readonly #states = new Uint8Array(SLOT_COUNT);
   /** The number of the migration that brought each slot to the group. */
   readonly #arrivals = new Float64Array(SLOT_COUNT);
   /** The number of each slot's latest migration in the log, to or from this group. */
@@ -66,60 +42,58 @@ export class SlotTable implements SlotHolder {
   #tag: number | undefined;
   /** The cached encoding of the table, or undefined if the table has changed since. */
   #written: Buffer | undefined;
-  /** Number of slots that are frozen or gone. */
   #leavingCount = 0;
   #hasImported = false;
-  readonly #takeoverListener: (slot: number) => void;
-  readonly #isWhole: (slot: number) => boolean;
-  #isStarting = true;
 
-  /**
-   * `takeoverListener` is called before another group of this node writes its own content of the slot. `isWhole` returns whether this
-   * node has all of a held slot.
-   */
+  /** `clearRecords` removes the records of a slot from the group's buckets. */
   constructor(
     initial: readonly SlotRange[],
-    holders: SlotHolders,
-    takeoverListener: (slot: number) => void = () => {},
-    isWhole: (slot: number) => boolean = () => true,
+    node: LocalSlots,
+    clearRecords: (slot: number) => void = () => {},
   ) {
-    this.#takeoverListener = takeoverListener;
-    this.#isWhole = isWhole;
     this.#initial = initial;
-    this.#holders = holders;
+    this.held = new HeldSlots(node, {
+      clearRecords,
+      isLeaving: (slot, move) => this.isLeaving({ slot, move }),
+      onHeldChanged: () => {
+        this.#written = undefined;
+      },
+    });
     this.slots = new SlotSet(initial);
-    this.restart();
-    this.#isStarting = false;
+    // The group's checkpoint is not restored yet, and may say that a slot which another group is fetching has left.
+    this.#start((slot) => node.getCopy(slot).state === 'empty');
   }
 
   /** Resets the table to the state before the first entry of the log. */
   restart(): void {
-    this.release();
-    this.#states.fill(SLOT_STATE.absent);
-    this.#states[NO_SLOT] = SLOT_STATE.owned;
-    this.#arrivals.fill(0);
-    this.#moves.fill(0);
-    for (const { first, last } of this.#initial)
-      for (let slot = first; slot <= last; slot++) this.#set(slot, SLOT_STATE.owned);
+    this.#clear();
+    this.#start(() => true);
+  }
+
+  #start(shouldLoad: (slot: number) => boolean): void {
+    for (const { first, last } of this.#initial) {
+      this.#states.fill(SLOT_STATE.owned, first, last + 1);
+      for (let slot = first; slot <= last; slot++) if (shouldLoad(slot)) this.#load(slot);
+    }
     this.#changed();
   }
 
-  /** Gives up all slots on this node. */
-  release(): void {
-    for (let slot = 0; slot < SLOT_COUNT; slot++) this.#holders.release(slot, this);
+  #clear(): void {
+    this.held.release();
+    this.#states.fill(SLOT_STATE.absent);
+    this.#arrivals.fill(0);
+    this.#moves.fill(0);
   }
 
-  /** Sets the slot's state. Claims the slot on this node if the state says that the engines hold it. */
-  #set(slot: number, state: SlotState): void {
-    const late = LATE.get(state);
-    const isLate =
-      late !== undefined && !this.#holders.claim(slot, this.#arrivals[slot]!, this, this.#isStarting);
-    this.#states[slot] = isLate ? late : state;
+  /** Takes the node's copy of a slot, unless that has come with a later migration. */
+  #load(slot: number): void {
+    const arrival = this.getArrival(slot);
+    if (this.mayClaim(slot, arrival)) this.held.transition('load', slot, CURRENT_COPY, arrival);
   }
 
   /** Returns whether this group would hold a slot that has come with this migration. */
   mayClaim(slot: number, arrival: number): boolean {
-    return this.#holders.mayClaim(slot, arrival, this);
+    return this.held.node.mayClaim(slot, arrival, this.held);
   }
 
   #changed(): void {
@@ -127,8 +101,8 @@ export class SlotTable implements SlotHolder {
     this.#leavingCount = 0;
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       const state = this.#states[slot];
-      if (state === SLOT_STATE.owned || state === SLOT_STATE.takenOver) owned[slot] = 1;
-      else if (state === SLOT_STATE.frozen || state === SLOT_STATE.gone) this.#leavingCount++;
+      if (state === SLOT_STATE.owned) owned[slot] = 1;
+      else if (state === SLOT_STATE.frozen) this.#leavingCount++;
     }
     this.#hasImported = this.#arrivals.some((arrival) => arrival > 0);
     this.slots.replace(owned);
@@ -136,46 +110,23 @@ export class SlotTable implements SlotHolder {
     this.#written = undefined;
   }
 
-  onTakenOver(slot: number): void {
-    const state = this.getState(slot);
-    this.#states[slot] = LATE.get(state) ?? state;
-    this.#written = undefined;
-    this.#takeoverListener(slot);
-  }
-
-  /** Gives up a slot that could not be fetched with a snapshot, because another group already has it. */
-  leave(slot: number): void {
-    this.onTakenOver(slot);
-    this.#holders.release(slot, this);
-  }
-
-  /** Holds a frozen slot again, which the target group's replica on this node has given up unchanged. */
-  takeBack(slot: number): void {
-    this.#set(slot, SLOT_STATE.frozen);
-    this.#written = undefined;
-  }
-
-  /** `slot` may also be `NO_SLOT`, which is always owned. */
+  /** Returns whether the group owns the slot and holds the node's copy. Every group owns `NO_SLOT`, for commands without a key. */
   isOwnedHere(slot: number): boolean {
-    return this.#states[slot] === SLOT_STATE.owned;
-  }
-
-  getState(slot: number): SlotState {
-    return this.#states[slot] as SlotState;
+    return slot === NO_SLOT || (this.#states[slot] === SLOT_STATE.owned && this.held.has(slot));
   }
 
   /** Returns whether the engines hold the slot for this group. */
   isHeld(slot: number): boolean {
-    return LATE.has(this.getState(slot));
+    return this.held.has(slot);
   }
 
   hasFrozen(slot: number, move: number): boolean {
-    return this.#states[slot] === SLOT_STATE.frozen && this.#moves[slot] === move && this.#isWhole(slot);
+    return this.isHeld(slot) && this.isFrozenOnNode(slot, move);
   }
 
   /** Returns whether any group on this node holds all of the slot, as the source group froze it for this migration. */
   isFrozenOnNode(slot: number, move: number): boolean {
-    return this.#holders.hasFrozen(slot, move);
+    return this.held.node.hasFrozen(slot, move);
   }
 
   /** Returns whether the group has given the slot away in this migration or a later one, and does not hold it on this node. */
@@ -185,8 +136,7 @@ export class SlotTable implements SlotHolder {
 
   /** Returns whether the group has given the slot away in exactly this migration, and has not forgotten it yet. */
   isLeaving({ slot, move }: MigratingSlot): boolean {
-    const state = this.#states[slot];
-    return (state === SLOT_STATE.frozen || state === SLOT_STATE.gone) && this.#moves[slot] === move;
+    return this.#states[slot] === SLOT_STATE.frozen && this.#moves[slot] === move;
   }
 
   ownedHere(): number[] {
@@ -223,9 +173,7 @@ export class SlotTable implements SlotHolder {
     if (this.#leavingCount === 0) return [];
     const leaving: { slot: number; move: number }[] = [];
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const state = this.#states[slot];
-      if (state === SLOT_STATE.frozen || state === SLOT_STATE.gone)
-        leaving.push({ slot, move: this.#moves[slot]! });
+      if (this.#states[slot] === SLOT_STATE.frozen) leaving.push({ slot, move: this.#moves[slot]! });
     }
     return leaving;
   }
@@ -240,11 +188,8 @@ export class SlotTable implements SlotHolder {
 
   freeze(slots: readonly MigratingSlot[]): void {
     for (const { slot, move } of slots) {
-      const state = this.#states[slot];
-      if (move <= this.#moves[slot]!) continue;
-      if (state === SLOT_STATE.owned) this.#states[slot] = SLOT_STATE.frozen;
-      else if (state === SLOT_STATE.takenOver) this.#states[slot] = SLOT_STATE.gone;
-      else continue;
+      if (move <= this.#moves[slot]! || this.#states[slot] !== SLOT_STATE.owned) continue;
+      this.#states[slot] = SLOT_STATE.frozen;
       this.#moves[slot] = move;
     }
     this.#changed();
@@ -252,16 +197,40 @@ export class SlotTable implements SlotHolder {
 
   /** Returns whether an import entry for this migration would have an effect. */
   mayImport({ slot, move }: MigratingSlot): boolean {
-    const isArriving = this.#states[slot]! >= SLOT_STATE.arriving;
+    const isArriving = this.#states[slot] === SLOT_STATE.arriving;
     return move > this.#moves[slot]! && !this.slots.owns(slot) && !isArriving;
   }
 
-  /** Imports slots for which `mayImport` is true. */
+  /** Imports slots for which `mayImport` is true. Those that this replica has not fetched are missing. */
   importSlots(slots: readonly MigratingSlot[]): void {
+    this.#own(slots);
     for (const { slot, move } of slots) {
+      if (this.held.hasFetched(slot, move)) this.held.transition('import', slot, CURRENT_COPY);
+      else if (this.mayClaim(slot, move))
+        this.held.transition(
+          'importWithoutData',
+          slot,
+          { state: 'missing', repair: { isDamaged: false } },
+          move,
+        );
+    }
+  }
+
+  /** Imports slots whose records are in the entry (`../legacy/logged-slots.ts`). */
+  importLogged(slots: readonly MigratingSlot[]): void {
+    this.#own(slots);
+    for (const { slot } of slots) this.#load(slot);
+  }
+
+  #own(slots: readonly MigratingSlot[]): void {
+    invariant(
+      slots.every((moved) => this.mayImport(moved)),
+      'a migration takes effect once',
+    );
+    for (const { slot, move } of slots) {
+      this.#states[slot] = SLOT_STATE.owned;
       this.#arrivals[slot] = move;
       this.#moves[slot] = move;
-      this.#set(slot, SLOT_STATE.owned);
     }
     this.#changed();
   }
@@ -269,30 +238,28 @@ export class SlotTable implements SlotHolder {
   /** Marks a slot whose records are all in the group's log, but not yet in the tables that commands read. */
   beginArrival({ slot, move }: MigratingSlot): void {
     this.#arrivals[slot] = move;
-    this.#set(slot, SLOT_STATE.arriving);
+    this.#states[slot] = SLOT_STATE.arriving;
+    this.#load(slot);
     this.#changed();
   }
 
   endArrival({ slot, move }: MigratingSlot): void {
     this.#moves[slot] = move;
-    this.#states[slot] = this.isHeld(slot) ? SLOT_STATE.owned : SLOT_STATE.takenOver;
+    this.#states[slot] = SLOT_STATE.owned;
     this.#changed();
   }
 
-  /**
-   * Forgets slots that were given away in exactly these migrations. `drop` is called for each one, with whether the engines held
-   * it until now.
-   */
-  forget(slots: readonly MigratingSlot[], drop: (slot: number, wasHeld: boolean) => void): void {
-    for (const { slot, move } of slots) {
-      const state = this.#states[slot];
-      if (move !== this.#moves[slot]) continue;
-      if (state !== SLOT_STATE.frozen && state !== SLOT_STATE.gone) continue;
-      drop(slot, state === SLOT_STATE.frozen);
-      this.#holders.release(slot, this);
+  /** Forgets the slots that were given away in exactly these migrations, and returns them. Only their holder removes records. */
+  forget(slots: readonly MigratingSlot[]): Set<number> {
+    const forgotten = new Set(slots.filter((moved) => this.isLeaving(moved)).map(({ slot }) => slot));
+    for (const slot of forgotten) {
       this.#states[slot] = SLOT_STATE.absent;
+      if (!this.isHeld(slot)) continue;
+      this.held.transition('forget', slot, EMPTY_COPY, this.getArrival(slot));
+      this.held.clearRecords(slot);
     }
     this.#changed();
+    return forgotten;
   }
 
   // Checkpoints and snapshots
@@ -303,41 +270,39 @@ export class SlotTable implements SlotHolder {
    */
   isHeldSince(slot: number, arrival: number): boolean {
     if (this.#arrivals[slot] !== arrival) return false;
-    const isGone = this.#states[slot] === SLOT_STATE.gone;
-    return isGone ? this.isFrozenOnNode(slot, this.#moves[slot]!) : this.isHeld(slot);
+    if (this.isHeld(slot)) return true;
+    return this.#states[slot] === SLOT_STATE.frozen && this.isFrozenOnNode(slot, this.#moves[slot]!);
   }
 
   write(writer: ByteWriter): void {
-    this.#written ??= this.#encode();
+    this.#written ??= encodeSlotRuns(this.#listRuns());
     writer.raw(this.#written);
   }
 
-  #encode(): Buffer {
-    const writer = new ByteWriter(64);
-    writer.u32(0);
-    let count = 0;
-    for (let first = 0; first < SLOT_COUNT; ) {
-      let end = first + 1;
-      while (end < SLOT_COUNT && this.#isSame(first, end)) end++;
-      if (this.#states[first] !== SLOT_STATE.absent || this.#moves[first]! > 0) {
-        count++;
-        writer.u16(first);
-        writer.u16(end - 1);
-        writer.u8(this.#states[first]!);
-        writer.varint(this.#arrivals[first]!);
-        writer.varint(this.#moves[first]!);
-      }
-      first = end;
+  #listRuns(): SlotRun[] {
+    const runs: SlotRun[] = [];
+    for (let first = 0, last = 0; last < SLOT_COUNT; last++) {
+      const state = this.#states[last] as LoggedState;
+      const arrival = this.getArrival(last);
+      const isHeld = this.isHeld(last);
+      invariant(
+        !isHeld || (state !== SLOT_STATE.absent && this.held.node.getMove(last) === arrival),
+        'a group holds a slot through the migration that its log names',
+      );
+      if (last + 1 < SLOT_COUNT && this.#isSame(last, last + 1)) continue;
+      const move = this.getLatestMigration(last);
+      if (state !== SLOT_STATE.absent || move > 0) runs.push({ first, last, state, isHeld, arrival, move });
+      first = last + 1;
     }
-    writer.patchU32(0, count);
-    return writer.take();
+    return runs;
   }
 
   #isSame(left: number, right: number): boolean {
     return (
       this.#states[left] === this.#states[right] &&
       this.#arrivals[left] === this.#arrivals[right] &&
-      this.#moves[left] === this.#moves[right]
+      this.#moves[left] === this.#moves[right] &&
+      this.isHeld(left) === this.isHeld(right)
     );
   }
 
@@ -346,25 +311,14 @@ export class SlotTable implements SlotHolder {
    * nothing about this one, whose copy of a frozen slot may be needed.
    */
   read(reader: ByteReader, isOwn: boolean): void {
-    this.release();
-    this.#states.fill(SLOT_STATE.absent);
-    this.#states[NO_SLOT] = SLOT_STATE.owned;
-    this.#arrivals.fill(0);
-    this.#moves.fill(0);
-    for (let left = reader.u32(); left > 0; left--) {
-      const first = reader.u16();
-      const last = reader.u16();
-      const state = reader.u8();
-      const arrival = reader.varint();
-      const move = reader.varint();
-      if (first > last || last >= SLOT_COUNT || state > LAST_SLOT_STATE)
-        throw new DecodeError('the slots of a group cannot be read');
-      const stateHere = (isOwn ? undefined : BEFORE_TAKEOVER.get(state)) ?? (state as SlotState);
-      for (let slot = first; slot <= last; slot++) {
-        this.#arrivals[slot] = arrival;
-        this.#moves[slot] = move;
-        this.#set(slot, stateHere);
-      }
+    const runs = readSlotRuns(reader);
+    this.#clear();
+    for (const { first, last, state, isHeld, arrival, move } of runs) {
+      this.#states.fill(state, first, last + 1);
+      this.#arrivals.fill(arrival, first, last + 1);
+      this.#moves.fill(move, first, last + 1);
+      if (isOwn ? isHeld : state !== SLOT_STATE.absent)
+        for (let slot = first; slot <= last; slot++) this.#load(slot);
     }
     this.#changed();
   }

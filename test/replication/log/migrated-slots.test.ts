@@ -4,7 +4,7 @@ import type { ClusterMap } from '../../../src/cluster/map.js';
 import { MESSAGE } from '../../../src/peers/frame.js';
 import { computeShard } from '../../../src/placement/modulo.js';
 import { MigratedSlots } from '../../../src/replication/log/migration/migrated-slots.js';
-import { SlotHolders } from '../../../src/store/slots/slot-holders.js';
+import { LocalSlots } from '../../../src/store/slots/local-slots.js';
 import { SlotTable } from '../../../src/store/slots/slot-table.js';
 
 /** Its group is 1 of one group, 2 of two and 4 of four. */
@@ -34,7 +34,7 @@ class Fixture {
   isHeldByAll = true;
 
   constructor(group: number) {
-    this.table = new SlotTable(group === 1 ? [{ first: 0, last: SLOT_COUNT - 1 }] : [], new SlotHolders());
+    this.table = new SlotTable(group === 1 ? [{ first: 0, last: SLOT_COUNT - 1 }] : [], new LocalSlots());
     this.given = new MigratedSlots({
       group,
       table: this.table,

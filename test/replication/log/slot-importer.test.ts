@@ -5,8 +5,7 @@ import { SlotImporter } from '../../../src/replication/log/migration/slot-import
 import type { LocalSourceReplica } from '../../../src/replication/log/migration/types.js';
 import type { SlotReplica } from '../../../src/replication/log/transfer/slot-replica.js';
 import { createStateMachine } from '../../../src/store/machine/state-machine.js';
-import { SlotHolders } from '../../../src/store/slots/slot-holders.js';
-import { SLOT_STATE } from '../../../src/store/slots/slot-table.js';
+import { LocalSlots } from '../../../src/store/slots/local-slots.js';
 import { TestEngines } from '../../support/fakes/reference-engine.js';
 
 const SLOT = 7;
@@ -18,7 +17,7 @@ const ORDER = {
 };
 
 function createNode() {
-  const shared = { engines: new TestEngines(), holders: new SlotHolders() };
+  const shared = { engines: new TestEngines(), localSlots: new LocalSlots() };
   const sendMessage = vi.fn();
   let source: LocalSourceReplica | undefined;
   const host = {
@@ -48,7 +47,7 @@ function createNode() {
 
 test('a slot that the source holds on this node is not fetched', () => {
   const { importer, createSource, countRequests } = createNode();
-  expect(createSource().getState(SLOT)).toBe(SLOT_STATE.owned);
+  expect(createSource().isOwnedHere(SLOT)).toBe(true);
   importer.ordered('n3', ORDER);
   expect(countRequests()).toBe(0);
 });
@@ -57,7 +56,7 @@ test('a fetch continues when the log of the source begins on this node meanwhile
   const { importer, createSource, countRequests } = createNode();
   importer.ordered('n3', ORDER);
   expect(countRequests()).toBe(1);
-  expect(createSource().getState(SLOT)).toBe(SLOT_STATE.takenOver);
+  expect(createSource().isOwnedHere(SLOT)).toBe(false);
   importer.tick(1500);
   expect(countRequests()).toBe(2);
 });

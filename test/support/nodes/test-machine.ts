@@ -17,7 +17,7 @@ import type { BucketDescription, MovedRecord } from '../../../src/keyspace/types
 import { BatchBuilder } from '../../../src/store/machine/batch.js';
 import { CLOCK_BEHIND, type GroupStateMachine } from '../../../src/store/machine/group-state-machine.js';
 import { createStateMachine } from '../../../src/store/machine/state-machine.js';
-import { SlotHolders } from '../../../src/store/slots/slot-holders.js';
+import { LocalSlots } from '../../../src/store/slots/local-slots.js';
 import type { SlotRange } from '../../../src/store/slots/slot-ranges.js';
 import { readSlotPart } from '../../../src/store/slots/slot-stream.js';
 import { TestEngines } from '../fakes/reference-engine.js';
@@ -45,7 +45,7 @@ export function command(name: string): CommandDefinition {
 export class TestMachine {
   readonly engines: TestEngines;
   readonly machine: GroupStateMachine;
-  readonly #holders: SlotHolders;
+  readonly #localSlots: LocalSlots;
   readonly builder = new BatchBuilder();
   /** The entries that were applied. */
   readonly log: Buffer[] = [];
@@ -67,10 +67,10 @@ export class TestMachine {
     } = {},
   ) {
     this.engines = options.beside?.engines ?? new TestEngines(options.engine);
-    this.#holders = options.beside === undefined ? new SlotHolders() : options.beside.#holders;
+    this.#localSlots = options.beside === undefined ? new LocalSlots() : options.beside.#localSlots;
     this.machine = createStateMachine({
       group: (options.beside?.machine.group ?? 0) + 1,
-      holders: this.#holders,
+      localSlots: this.#localSlots,
       slots: options.slots ?? ALL_SLOTS,
       engines: this.engines,
       nodeLevel: options.nodeLevel ?? new NodeLevel(),

@@ -19,8 +19,8 @@ import { installSlotChange, SLOT_CHANGES } from '../../../replication/log/transf
 import { BatchCursor } from '../../../store/machine/batch.js';
 import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
 import { createStateMachine } from '../../../store/machine/state-machine.js';
+import { LocalSlots } from '../../../store/slots/local-slots.js';
 import { isSlotEntry, readSlotEntry, readSlotImport, SLOT_ENTRY } from '../../../store/slots/slot-entries.js';
-import { SlotHolders } from '../../../store/slots/slot-holders.js';
 import type { MigratingSlot } from '../../../store/slots/slot-table.js';
 import { createScratchEngines } from './scratch-engines.js';
 import { extractStatePayload, type StoredLogs } from './stored-logs.js';
@@ -57,7 +57,7 @@ export class LogReplay {
     const { map, self, logs, nodeLevel, skippedCommands, engines = createScratchEngines() } = options;
     this.protocol = protocol;
     this.#options = options;
-    const holders = new SlotHolders();
+    const localSlots = new LocalSlots();
     for (const group of map.groups) {
       const note = group.id === 0 ? undefined : logs.findStart(map, self, protocol, group);
       if (note === undefined) continue;
@@ -69,7 +69,7 @@ export class LogReplay {
         slots: getFoundingSlots(map, protocol.replication, group.id),
         nodeLevel,
         skippedCommands,
-        ...(isUsable ? { engines, holders } : { engines: createScratchEngines() }),
+        ...(isUsable ? { engines, localSlots } : { engines: createScratchEngines() }),
       });
       machine.isAlone = true;
       if (note.metadata.length > 0) machine.restoreMetadata(note.metadata);
