@@ -70,6 +70,16 @@ describe('the copy of a slot', () => {
     expect(getState(member)).toBe('current');
   });
 
+  test('reflects what its sender has applied, even if the sender of the metadata was further ahead', () => {
+    const [leader, sender, member] = [createOwner(), createOwner(), createOwner()];
+    leader.machine.setSlotReflects(SLOT, leader.index + 1);
+    member.machine.replaceState(leader.machine.encodeMetadata());
+    sendRecords(sender, member);
+    member.machine.setSlotReflects(SLOT, sender.index);
+    member.run('SET', 'k', 'new');
+    expect(String(member.run('GET', 'k'))).toBe('new');
+  });
+
   test('is not changed by a late transfer once it is fetched', () => {
     const { target } = createNode();
     target.machine.incomingSlots.takeOver(MOVE);

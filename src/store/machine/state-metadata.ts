@@ -82,7 +82,7 @@ export function encodeStateMetadata(parts: StateMetadataParts, level: number): B
 }
 
 function writeReflected(writer: ByteWriter, held: HeldSlots): void {
-  const slots = held.listReflecting();
+  const slots = [...held.ahead].sort((left, right) => left - right);
   writer.varint(slots.length);
   for (const slot of slots) {
     writer.u16(slot);

@@ -48,6 +48,10 @@ export class HeldSlots implements SlotHolder {
     return this.#underRepair;
   }
 
+  get ahead(): ReadonlySet<number> {
+    return this.#ahead;
+  }
+
   get behind(): ReadonlyMap<number, BehindCopy> {
     return this.#behind;
   }
@@ -96,7 +100,7 @@ export class HeldSlots implements SlotHolder {
   /** Returns the last entry that the slot reflects through a snapshot, or 0. */
   getReflectedIndex(slot: number): number {
     const copy = this.getCopy(slot);
-    return copy.state === 'ahead' || copy.state === 'installing' ? copy.index : 0;
+    return copy.state === 'ahead' ? copy.index : 0;
   }
 
   /** Returns whether the slot already reflects the entry with this index. */
@@ -104,29 +108,18 @@ export class HeldSlots implements SlotHolder {
     return this.#ahead.size > 0 && index <= this.getReflectedIndex(slot);
   }
 
-  /** Returns the slots that have a reflected index, in ascending order. */
-  listReflecting(): number[] {
-    const installing = [...this.#installing].filter((slot) => this.getReflectedIndex(slot) > 0);
-    return [...this.#ahead, ...installing].sort((left, right) => left - right);
-  }
-
   /** Called before records from another replica replace some of the slot's. */
   overwrite(slot: number): void {
     const copy = this.getCopy(slot);
     if (isUnderRepair(copy)) copy.repair.age = undefined;
     else if (copy.state === 'current' || copy.state === 'ahead')
-      this.transition('overwrite', slot, { state: 'installing', index: this.getReflectedIndex(slot) });
+      this.transition('overwrite', slot, { state: 'installing' });
   }
 
-  /** Records that a slot of a snapshot is whole, as of this entry. */
+  /** Records that a slot of a snapshot is whole, as of this entry. Its sender may be behind the sender of the metadata. */
   install(slot: number, index: number): void {
     this.#reflectedThrough = Math.max(this.#reflectedThrough, index);
-    if (!this.has(slot)) return;
-    // The snapshot metadata may already have set a higher index, if the sender's slots were ahead of its log too.
-    this.transition('install', slot, {
-      state: 'ahead',
-      index: Math.max(index, this.getReflectedIndex(slot)),
-    });
+    if (this.has(slot)) this.transition('install', slot, { state: 'ahead', index });
   }
 
   /** Called before an entry is applied. Returns whether it is the first that no slot of the latest snapshot reflects. */

@@ -42,8 +42,8 @@ export type SlotCopy =
   | { readonly state: 'fetched'; readonly freezeTerm: number }
   /** The records are as of the holder's last applied entry. */
   | { readonly state: 'current' }
-  /** A snapshot has overwritten some of the records. Its metadata says that the slot reflects at least the entry `index`. */
-  | { readonly state: 'installing'; readonly index: number }
+  /** A snapshot has overwritten some of the records. */
+  | { readonly state: 'installing' }
   /** The records came with a snapshot, and entries up to `index` must not be applied to them again. */
   | { readonly state: 'ahead'; readonly index: number }
   /** The records are absent, unreadable or wrong. */
