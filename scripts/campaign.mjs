@@ -96,6 +96,7 @@ function nodeVersionStep(version) {
 const STEPS = {
   simulator: simulatorStep(8),
   updates: simulatorStep(2, '--updates'),
+  snapshots: simulatorStep(2, '--snapshots'),
   static: simulatorStep(1, '--topology', 'static'),
   chord: simulatorStep(1, '--topology', 'chord'),
   processes: { weight: 6, listRuns: (options) => listSearches(options, isProcessTest) },

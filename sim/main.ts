@@ -6,11 +6,12 @@
 import { setImmediate } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { isTopology } from '../src/topology/names.js';
+import { drawSnapshotRun, SNAPSHOT_STEPS } from './draws/snapshots.js';
 import { PairTable } from './draws/table.js';
 import { MUTATIONS, mutationByName } from './mutations/index.js';
 import { UPDATED } from './mutations/levels.js';
+import type { Mutation } from './mutations/mutation.js';
 import { type RunResult, runSimulation } from './run.js';
-import type { Scenario } from './scenario.js';
 import type { Focus, Swarm } from './swarm.js';
 
 const USAGE = `Usage: quoin sim [options]
@@ -25,6 +26,7 @@ Several seeds end with a table of how often each feature met each fault.
   --nodes N         nodes of the cluster (default 5)
   --topology NAME   managed (default); static: shards with primaries; chord: a ring with eventual buckets alone
   --updates         upgrade nodes to a newer release, and roll them back
+  --snapshots       short runs (${SNAPSHOT_STEPS} steps) with faults during snapshots and slot migrations; the seed draws the cluster
   --mutation NAME   plant a bug; 'list' names them
   --json            one JSON line per run
   --help            this text`;
@@ -43,6 +45,7 @@ interface Settings {
   readonly topology: Swarm['topology'];
   readonly mutation: string | undefined;
   readonly updates: boolean;
+  readonly snapshots: boolean;
   readonly json: boolean;
 }
 
@@ -70,6 +73,7 @@ function readSettings(args: string[]): Settings | 'help' {
         topology: { type: 'string' },
         mutation: { type: 'string' },
         updates: { type: 'boolean' },
+        snapshots: { type: 'boolean' },
         json: { type: 'boolean' },
         help: { type: 'boolean' },
       },
@@ -95,11 +99,15 @@ function readSettings(args: string[]): Settings | 'help' {
   const mutation = text('mutation');
   if (mutation !== undefined && mutation !== 'list' && mutationByName(mutation) === undefined)
     throw new UsageError(`no mutation ${mutation}; --mutation list names them`);
+  const snapshots = values.snapshots === true;
+  if (snapshots && (values.nodes ?? values.topology ?? values.updates) !== undefined)
+    throw new UsageError('--snapshots draws the cluster, so it takes no --nodes, --topology or --updates');
   return {
+    snapshots,
     seed,
     seeds,
     minutes,
-    steps: count('steps', text('steps'), DEFAULT_STEPS, 1_000, 1_000_000_000),
+    steps: count('steps', text('steps'), snapshots ? SNAPSHOT_STEPS : DEFAULT_STEPS, 1_000, 1_000_000_000),
     nodes: count(
       'nodes',
       text('nodes'),
@@ -117,10 +125,18 @@ function readSettings(args: string[]): Settings | 'help' {
 /** Returns the command that repeats a run exactly. */
 export function replayCommand(
   seed: string,
-  { steps, nodes, topology, mutation, updates }: Omit<Settings, 'seed' | 'seeds' | 'minutes' | 'json'>,
+  {
+    steps,
+    nodes,
+    topology,
+    mutation,
+    updates,
+    snapshots,
+  }: Omit<Settings, 'seed' | 'seeds' | 'minutes' | 'json'>,
 ): string {
   const chosen = topology === 'managed' ? '' : ` --topology ${topology}`;
   const planted = mutation === undefined ? '' : ` --mutation ${mutation}`;
+  if (snapshots) return `quoin sim --seed ${seed} --steps ${steps} --snapshots${planted}`;
   return `quoin sim --seed ${seed} --steps ${steps} --nodes ${nodes}${chosen}${updates ? ' --updates' : ''}${planted}`;
 }
 
@@ -144,7 +160,7 @@ export async function runSimCommand(args: string[]): Promise<number> {
   const planted = settings.mutation === undefined ? undefined : mutationByName(settings.mutation);
   const restore = planted?.apply() ?? (() => {});
   try {
-    return await runSeeds(settings, aimFocus(settings, planted?.focus ?? {}), planted?.scenario);
+    return await runSeeds(settings, planted);
   } finally {
     restore();
   }
@@ -156,15 +172,21 @@ function aimFocus({ topology, updates }: Settings, focus: Focus): Focus {
   return { ...(updates ? UPDATED : {}), ...focus, ...(topology === 'managed' ? {} : { topology }) };
 }
 
-async function runSeeds(settings: Settings, focus: Focus, scenario: Scenario | undefined): Promise<number> {
-  const { steps, nodes, topology, updates, json } = settings;
+async function runSeeds(settings: Settings, planted: Mutation | undefined): Promise<number> {
+  const { steps, nodes, topology, updates, snapshots, json } = settings;
+  const focus = aimFocus(settings, planted?.focus ?? {});
+  const reached = new Map(['migrations', 'snapshots', 'spools', 'transferFaults'].map((name) => [name, 0]));
   const deadlineMs = performance.now() + settings.minutes * 60_000;
   const table = new PairTable(settings);
   const replays: string[] = [];
   let runs = 0;
   do {
     const seed = settings.seeds === 1 ? settings.seed : String(BigInt(settings.seed) + BigInt(runs));
-    const result = await runSimulation({ seed, steps, nodes, topology, updates, focus, scenario });
+    const setup = snapshots
+      ? drawSnapshotRun(seed)
+      : { nodes, topology, updates, focus, scenario: planted?.scenario };
+    const result = await runSimulation({ seed, steps, ...setup, soughtChecker: planted?.checker });
+    for (const [name, sum] of reached) reached.set(name, sum + (result.faults[name] ?? 0));
     const replay = replayCommand(seed, settings);
     print(json ? jsonLine(result, replay) : textLines(result, replay));
     table.add(result.switches, result.faults);
@@ -173,7 +195,8 @@ async function runSeeds(settings: Settings, focus: Focus, scenario: Scenario | u
     await setImmediate();
   } while (++runs < settings.seeds && performance.now() < deadlineMs);
   if (settings.seeds > 1 && !json) {
-    if (Object.keys(focus).length === 0) print(`\n${table.format()}`);
+    if (snapshots) print(`\nreached: ${[...reached].map((pair) => pair.join('=')).join(' ')}`);
+    else if (Object.keys(focus).length === 0) print(`\n${table.format()}`);
     print(`${runs - replays.length} of ${runs} seeds held`);
     for (const replay of replays) print(`  replay: ${replay}`);
   }

@@ -17,6 +17,7 @@ import { hasManualFailover } from '../src/cluster/map.js';
 import { canSpareNode } from './absence.js';
 import { Availability } from './checkers/availability.js';
 import { Checkers } from './checkers/checkers.js';
+import { CopyCheckers } from './checkers/copy-checkers.js';
 import { FaultMonitor } from './checkers/fault-monitor.js';
 import { TimeRules } from './checkers/time-rules.js';
 import { SimulationViolation } from './checkers/violation.js';
@@ -51,6 +52,10 @@ export interface RunOptions extends Partial<Setup> {
   /** Settings that are not drawn from the seed. They make the run an aimed one, which ignores `topology` and `updates`. */
   readonly focus?: Focus;
   readonly scenario?: Scenario | undefined;
+  /** The checker that must catch a planted bug. The checkers of copies stand back for it, because they would often be first. */
+  readonly soughtChecker?: string | undefined;
+  /** Whether faults continue beyond their share of the steps, until a snapshot and a migration have occurred. */
+  readonly awaitsTransfers?: boolean;
   /** Limit of virtual time for each expected event after faults have ended. */
   readonly timeoutMs?: number;
 }
@@ -78,6 +83,7 @@ const SAFETY_SHARE = 0.75;
 /** The fraction that the first migrations may use, and the mean pause of a client meanwhile. */
 const HEAD_START_SHARE = 0.4;
 const HEAD_START_THINK_MS = 40;
+const TRANSFERS_WITHIN_MS = 10_000;
 const FORM_WITHIN_MS = 60_000;
 /** After healing, every group must accept a write at every node within this number of election time-outs plus this additional time. */
 const LIVENESS_ELECTION_TIMEOUTS = 20;
@@ -109,6 +115,7 @@ class Run {
   readonly #checkers = new Checkers(this.#scheduler);
   readonly #cluster: SimulatedCluster;
   readonly #faultMonitor: FaultMonitor;
+  readonly #copyCheckers: CopyCheckers;
   readonly #availability: Availability;
   readonly #timeRules: TimeRules;
   readonly #workloads: Workloads;
@@ -136,6 +143,7 @@ class Run {
       checkers: this.#checkers,
     });
     this.#faultMonitor = new FaultMonitor(this.#cluster);
+    this.#copyCheckers = new CopyCheckers(this.#cluster, swarm, options.soughtChecker);
     this.#availability = new Availability(this.#cluster, swarm);
     this.#timeRules = new TimeRules(this.#cluster, swarm);
     this.#workloads = new Workloads(this.#cluster, swarm, this.#random, this.#timeRules);
@@ -181,6 +189,7 @@ class Run {
       observeMigrations(this.#checkers, (node) => this.#injectors.nemesis.primaryMigrates(node)),
       observeFetches(),
       this.#injectors.observe(),
+      this.#copyCheckers.observe(),
       registerTwin(),
     ]);
     let steps = 0;
@@ -217,15 +226,16 @@ class Run {
       this.#faultMonitor.tick();
       this.#availability.tick();
       if (this.#cluster.violation !== undefined) throw this.#cluster.violation;
+      for (const change of this.#copyCheckers.tick()) this.#injectors.transfers.changed(change);
     }
     return true;
   }
 
   /** Healing may outlast the steps by many virtual seconds, in which busy clients would multiply the cost of the run. */
   #windDown(): void {
-    const isPlain = this.#switches.length > 0;
-    this.#workloads.slowDown(isPlain ? PLAIN_SLOW_THINK_MS : SLOW_THINK_MS);
-    if (isPlain) this.#injectors.slotMoves.stop();
+    const isCostly = this.#switches.length > 0 || this.#swarm.transferFaultRate > 0;
+    this.#workloads.slowDown(isCostly ? PLAIN_SLOW_THINK_MS : SLOW_THINK_MS);
+    if (isCostly) this.#injectors.slotMoves.stop();
   }
 
   async #form(): Promise<void> {
@@ -250,11 +260,21 @@ class Run {
     const { scenario } = this.#options;
     if (scenario === undefined) await this.#until(() => this.#scheduler.steps >= share);
     else await scenario(this.#cluster, (condition, withinMs) => this.#until(condition, withinMs));
+    if (this.#options.awaitsTransfers === true) await this.#awaitTransfers();
     this.#injectors.stop();
     this.#isHealing = true;
     await this.#availability.holdFaults((condition, withinMs) => this.#until(condition, withinMs));
     this.#injectors.ringMembers.beginHealing();
     this.#injectors.updates.complete();
+  }
+
+  async #awaitTransfers(): Promise<void> {
+    const { transfers, slotMoves } = this.#injectors;
+    await this.#until(
+      () =>
+        transfers.counters.snapshots > 0 && (this.#swarm.moveSlotsEveryMs === 0 || slotMoves.migrations > 0),
+      TRANSFERS_WITHIN_MS,
+    );
   }
 
   /**

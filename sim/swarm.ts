@@ -158,6 +158,12 @@ export interface Swarm {
   readonly migrationIsolationRate: number;
   /** Probability that a slot leaves a node and returns to it while one of its replicas is cut off. */
   readonly missedMigrationRate: number;
+  /** Probability of a fault when a replica enters a stage of a snapshot, or freezes or imports slots. */
+  readonly transferFaultRate: number;
+  /** One such fault may replace the leader's disk by an empty one. No other fault may destroy data then. */
+  readonly losesDiskInTransfer: boolean;
+  /** Probability that the slots which a node fetches at such a moment take seconds to arrive. */
+  readonly slowTransferRate: number;
   /** Engines lose slots of Raft groups. */
   readonly loseSlotsEveryMs: number;
   /** Disk stores are damaged. */

@@ -131,6 +131,7 @@ const CONFLICTS: readonly Conflict[] = [
     [
       ...DISK_LOSSES,
       'crashes',
+      'faults in transfers',
       'absences',
       'power losses',
       'blackouts',
@@ -212,6 +213,7 @@ const EXCLUSIONS: readonly Exclusion[] = [
       'most stores lost',
       'lost slots',
       'ordered failovers',
+      'faults in transfers',
       'lasting fault',
     ],
     'a ring has only eventual buckets, and no groups with logs or leaders',

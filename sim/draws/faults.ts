@@ -70,6 +70,7 @@ export const FAULTS = {
     counters: ['migrations'],
   },
   'missed migrations': fault(0.4, 'missedMigrationRate', [0.02, 0.2], 'missedMigrations'),
+  'faults in transfers': fault(0.3, 'transferFaultRate', [0.05, 0.3], 'transferFaults'),
   'member changes': fault(0.18, 'exchangeEveryMs', [200, 2000], 'exchangedMembers'),
   'replica changes': fault(0.03, 'replicaChangesEveryMs', [300, 2000], 'replicaChanges'),
   'replaced nodes': fault(0.07, 'replaceNodesEveryMs', [100, 2000], 'returnedNodes'),

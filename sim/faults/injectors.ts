@@ -14,6 +14,7 @@ import { Nemesis } from './nemesis.js';
 import { Replacements } from './replacements.js';
 import { ReplicaChangesOperator } from './replica-changes.js';
 import { SlotMigrationOperator } from './slot-migrations.js';
+import { TransferFaults } from './transfer-faults.js';
 import { Updates } from './updates.js';
 
 export class FaultInjectors {
@@ -25,11 +26,13 @@ export class FaultInjectors {
   readonly replicaChanges: ReplicaChangesOperator;
   readonly ringMembers: RingMembers;
   readonly replacements: Replacements;
+  readonly transfers: TransferFaults;
   readonly updates: Updates;
   readonly failovers: FailoverOperator;
 
   constructor(cluster: SimulatedCluster, swarm: Swarm, random: SeededRandom, workloads: Workloads) {
     this.nemesis = new Nemesis(cluster, swarm, random.fork('nemesis'));
+    this.transfers = new TransferFaults(cluster, swarm, random.fork('transfer faults'), this.nemesis);
     this.replicaChanges = new ReplicaChangesOperator(
       cluster,
       random.fork('replica changes'),
@@ -59,11 +62,13 @@ export class FaultInjectors {
       this.lostSlots.observe(),
       this.replicaChanges.observe(),
       this.updates.observe(),
+      this.transfers.slow.observe(),
     ]);
   }
 
   start(): void {
     this.nemesis.start();
+    this.transfers.start();
     this.memberChanges.start();
     this.slotMoves.start();
     this.lostSlots.start();
@@ -78,6 +83,7 @@ export class FaultInjectors {
   /** Starts no further faults. Migrations, updates and changes of a ring are ended separately, later. */
   stop(): void {
     this.nemesis.stop();
+    this.transfers.stop();
     this.slotMoves.missed.stop();
     this.lostSlots.stop();
     this.damagedStores.stop();
@@ -90,6 +96,7 @@ export class FaultInjectors {
   get counters(): Record<string, number> {
     return {
       ...this.nemesis.counters,
+      ...this.transfers.counters,
       exchangedMembers: this.memberChanges.exchanged,
       movedSlots: this.slotMoves.movedSlots,
       migrations: this.slotMoves.migrations,

@@ -168,13 +168,20 @@ export class Nemesis {
     const all = random.chance(this.#swarm.massCrashRate);
     const victims = all ? nodes.filter(() => random.chance(MASS_CRASH_SHARE)) : [this.#victim(random)];
     if (all) this.counters.massCrashes++;
-    for (const node of victims) {
-      if (node.state === 'down') continue;
-      this.counters.crashes++;
-      this.#cluster.kill(node, this.#crashMode(random));
-      if (random.chance(this.#swarm.bitFlipRate)) this.#cluster.flipBit(node);
-      this.#cluster.startLater(node, random.exponential(this.#swarm.downMeanMs));
-    }
+    for (const node of victims) this.crashNode(node, random);
+  }
+
+  crashNode(node: ClusterNode, random: SeededRandom): void {
+    if (node.state === 'down') return;
+    this.counters.crashes++;
+    this.#cluster.kill(node, this.#crashMode(random));
+    if (random.chance(this.#swarm.bitFlipRate)) this.#cluster.flipBit(node);
+    this.#cluster.startLater(node, random.exponential(this.#swarm.downMeanMs));
+  }
+
+  wipeNode(node: ClusterNode): void {
+    this.counters.wipedDisks++;
+    this.#cluster.wipe(node);
   }
 
   #blackout(random: SeededRandom): void {
@@ -248,8 +255,7 @@ export class Nemesis {
         this.#cluster.later(REPAIR_POLL_MS, () => wipe(node));
         return;
       }
-      this.counters.wipedDisks++;
-      this.#cluster.wipe(node);
+      this.wipeNode(node);
       if (wipeAgainMeanMs > 0) this.#cluster.later(random.exponential(wipeAgainMeanMs), () => wipe(node));
     };
     this.#cluster.later(random.float() * wipeWithinMs, () => wipe(random.pick(nodes)));

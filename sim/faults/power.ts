@@ -44,6 +44,10 @@ export class Power {
     for (const node of this.#nodes) this.#weak.add(node);
   }
 
+  get hasHadBlackout(): boolean {
+    return this.#blackoutsMs.length > 0;
+  }
+
   /** Returns whether a blackout may have lost a write that was acknowledged at this time. */
   mayHaveLost(acknowledgedMs: number): boolean {
     const { sync, disk } = this.#swarm;

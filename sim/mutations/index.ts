@@ -41,6 +41,7 @@ import { patchHidden, patchMethod, undoAll } from '../patch.js';
 import type { Focus } from '../swarm.js';
 import { MEMBER_MUTATIONS } from './chord-members.js';
 import { COLLECTION_MUTATIONS } from './collections.js';
+import { COPY_MUTATIONS } from './copies.js';
 import { DEFAULT_BUCKET_MUTATIONS } from './default-bucket.js';
 import { EVENTUAL_MUTATIONS } from './eventual.js';
 import { EXCUSE_MUTATIONS } from './excuses.js';
@@ -693,6 +694,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...FULL_DISK_MUTATIONS,
   ...STORE_MUTATIONS,
   ...PRIMARY_MUTATIONS,
+  ...COPY_MUTATIONS,
   ...REPLACEMENT_MUTATIONS,
   ...WATCH_MUTATIONS,
   ...EXCUSE_MUTATIONS,

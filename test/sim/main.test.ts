@@ -58,6 +58,11 @@ describe('quoin sim', () => {
     expect(out).toMatch(/possible pairs met\n1 of 1 seeds held\n$/);
   });
 
+  it('counts the snapshots that the seeds of --snapshots reach', async () => {
+    expect(await runSimCommand(['--snapshots', '--seeds', '2'])).toBe(0);
+    expect(out).toMatch(/^reached: migrations=\d+ snapshots=[1-9]\d* spools=[1-9]/m);
+  });
+
   it.each(['chord', 'static'])('runs the topology %s', async (topology) => {
     expect(await runSimCommand(['--topology', topology, '--seed', '2', '--steps', '2000'])).toBe(0);
     expect(out).toContain(`topology=${topology}`);
@@ -71,6 +76,7 @@ describe('quoin sim', () => {
     [['--nodes', '0'], '--nodes must be an integer'],
     [['--mutation', 'none-such'], 'no mutation none-such'],
     [['--seed', 'x', '--seeds', '2'], '--seeds counts up'],
+    [['--snapshots', '--nodes', '3'], '--snapshots draws the cluster'],
     [['--frobnicate'], 'frobnicate'],
   ])('exits 2 on wrong usage: %j', async (args, message) => {
     expect(await runSimCommand(args)).toBe(2);

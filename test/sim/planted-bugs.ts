@@ -44,7 +44,7 @@ async function findCatchingRun(mutation: Mutation): Promise<RunOptions> {
   try {
     for (let attempt = 0; attempt < MAX_SEEDS; attempt++) {
       const options = toRunOptions(mutation, attempt);
-      const { violation } = await runSimulation(options);
+      const { violation } = await runSimulation({ ...options, soughtChecker: mutation.checker });
       if (violation?.checker === mutation.checker) return options;
       outcomes.add(violation?.checker ?? 'no violation');
     }

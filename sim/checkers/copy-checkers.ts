@@ -1,0 +1,81 @@
+/** Passes what replicas do to `RecoverableWrites` and `WholeCopies`, whose guarantees hold from level 3 on. */
+import type { LogEntry } from '../../src/protocol/log-core.js';
+import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
+import type { PendingRequest } from '../../src/replication/log/replica/pending.js';
+import { DirectReplies } from '../../src/replication/log/replica/replies.js';
+import { ReplyGate } from '../../src/replication/log/replica/reply-gate.js';
+import { isSlotEntry, readSlotEntry, SLOT_ENTRY } from '../../src/store/slots/slot-entries.js';
+import type { SimulatedCluster } from '../cluster.js';
+import { type HiddenMethod, patchHidden, undoAll } from '../patch.js';
+import { type CopyChange, ReplicaMonitor } from '../replica-monitor.js';
+import type { Swarm } from '../swarm.js';
+import { DiskLosses } from './disk-losses.js';
+import { RecoverableWrites } from './recoverable-writes.js';
+import { WholeCopies } from './whole-copies.js';
+
+export class CopyCheckers {
+  readonly #monitor: ReplicaMonitor;
+  readonly #losses: DiskLosses;
+  readonly #writes: RecoverableWrites;
+  readonly #copies: WholeCopies | undefined;
+  readonly #isEnabled: boolean;
+  readonly #hasFixedMembers: boolean;
+
+  constructor(cluster: SimulatedCluster, swarm: Swarm, soughtChecker: string | undefined) {
+    this.#monitor = new ReplicaMonitor(cluster.nodes);
+    this.#losses = new DiskLosses(cluster, this.#monitor);
+    this.#writes = new RecoverableWrites(cluster, this.#monitor, this.#losses);
+    this.#copies =
+      soughtChecker === 'recoverable writes' ? undefined : new WholeCopies(this.#monitor, this.#losses);
+    const isWanted =
+      soughtChecker === undefined || ['recoverable writes', 'whole copies'].includes(soughtChecker);
+    // Runs with updates begin below level 3, and changes of replicas reassign slots without their logs.
+    this.#isEnabled = isWanted && swarm.updateEveryMs + swarm.replicaChangesEveryMs === 0;
+    this.#hasFixedMembers = swarm.exchangeEveryMs + swarm.replaceNodesEveryMs === 0;
+  }
+
+  /** Starts observing, and returns a function that stops it. */
+  observe(): () => void {
+    if (!this.#isEnabled) return this.#monitor.observe();
+    let applying: readonly [DataReplica, LogEntry] | undefined;
+    const respond: HiddenMethod = (_replies, args, next) => {
+      if (applying !== undefined) this.#writes.applied(...applying, args[0] as PendingRequest);
+      return next(args);
+    };
+    return undoAll([
+      this.#monitor.observe(),
+      patchHidden(DirectReplies.prototype, 'respond', respond),
+      patchHidden(ReplyGate.prototype, 'respond', respond),
+      patchHidden(DataReplica.prototype, 'applyEntry', (replica, args, next) => {
+        applying = [replica as DataReplica, args[0] as LogEntry];
+        next(args);
+        this.#applied(...applying);
+        applying = undefined;
+      }),
+    ]);
+  }
+
+  #applied(replica: DataReplica, { payload }: LogEntry): void {
+    if (!isSlotEntry(payload)) return;
+    const { kind, slots } = readSlotEntry(payload);
+    if (kind !== SLOT_ENTRY.importFetched && kind !== SLOT_ENTRY.forget) return;
+    for (const moved of slots) {
+      this.#writes.migrated(replica, moved.slot);
+      if (kind === SLOT_ENTRY.importFetched) this.#copies?.imported(replica, moved);
+      else if (this.#hasFixedMembers) this.#copies?.forgot(replica, moved);
+    }
+  }
+
+  /** Called after each step. Returns the changes of that step. */
+  tick(): readonly CopyChange[] {
+    this.#losses.update();
+    const changes = this.#monitor.takeChanges();
+    if (!this.#isEnabled) return changes;
+    for (const change of changes) {
+      this.#copies?.changed(change);
+      this.#writes.logChanged(change.replica.logNumber);
+    }
+    this.#writes.check();
+    return changes;
+  }
+}

@@ -1,0 +1,64 @@
+/** Planted bugs that give up a copy too early. The random faults of `--snapshots` find them, without a scenario. */
+import { SlotExporter } from '../../src/replication/log/migration/slot-exporter.js';
+import { ReplicaState } from '../../src/replication/log/replica/replica-state.js';
+import { SnapshotEntries } from '../../src/replication/log/transfer/snapshot-entries.js';
+import { SpoolDirectory } from '../../src/replication/log/transfer/spool-directory.js';
+import { SHARD_WITH_SNAPSHOTS, WITH_SNAPSHOTS } from '../draws/snapshots.js';
+import { patchGetter, patchMethod, undoAll } from '../patch.js';
+import type { Mutation } from './mutation.js';
+
+const SHARD = { nodes: 2, focus: SHARD_WITH_SNAPSHOTS };
+const RAFT_GROUPS = { nodes: 4, focus: WITH_SNAPSHOTS };
+
+const overwriteInPlace = () => patchGetter(SpoolDirectory.prototype, 'isEnabled', () => false);
+const forgetAtOnce = () =>
+  patchMethod(
+    SlotExporter.prototype,
+    'lead',
+    (original) =>
+      function (this: SlotExporter, map, nowMs) {
+        original.call(this, { ...map, keptMoves: [] }, nowMs);
+      },
+  );
+
+export const COPY_MUTATIONS: readonly Mutation[] = [
+  {
+    name: 'snapshot-overwrites-second-copy',
+    sentence: 'A snapshot overwrites the replica of a shard of two, which is then lost with its primary.',
+    checker: 'recoverable writes',
+    ...SHARD,
+    apply: overwriteInPlace,
+  },
+  {
+    name: 'snapshot-lacks-reflected-entries',
+    sentence: 'The slots of a snapshot are ahead of its log, so an appointed primary drops writes.',
+    checker: 'whole copies',
+    ...SHARD,
+    apply: () =>
+      undoAll([
+        patchGetter(SnapshotEntries.prototype, 'areComplete', () => true),
+        patchMethod(
+          ReplicaState.prototype,
+          'install',
+          (original) =>
+            function (this: ReplicaState, snapshot, spool, done) {
+              original.call(this, snapshot, spool && { ...spool, lastIndex: snapshot.baseIndex }, done);
+            },
+        ),
+      ]),
+  },
+  {
+    name: 'snapshot-is-not-spooled',
+    sentence: 'A member gives up its state as soon as a snapshot begins.',
+    checker: 'whole copies',
+    ...RAFT_GROUPS,
+    apply: overwriteInPlace,
+  },
+  {
+    name: 'source-forgets-early',
+    sentence: 'The source forgets a slot that a member of the target still lacks.',
+    checker: 'whole copies',
+    ...RAFT_GROUPS,
+    apply: forgetAtOnce,
+  },
+];
