@@ -129,9 +129,13 @@ test('keeps all kinds of bucket, ignores former members, and grows to three node
 test('restarts although a former member remembers what the node promised in the old cluster', async () => {
   const world = new NodeWorld('former witness', 3);
   const join = world.machines.slice(0, 2).map(({ address }) => address);
-  const former = await world.start(1, { join });
+  await world.start(1, { join });
   await startReady(world, 0, { join });
-  for (let count = 0; count < 30; count++) await world.settled(former.admin.slots.pause(count % 2 === 0));
+  // The old terms rise above those that the new cluster will reach.
+  for (let count = 0; count < 5; count++) {
+    world.crash(0);
+    await startReady(world, 0, { join });
+  }
   world.crash(0);
   await recover(world);
   await world.settled((await startReady(world, 0, { join })).admin.slots.pause(true));
@@ -228,6 +232,9 @@ test('keeps a slot at each stage of its migration', async () => {
     if (first.status.map()!.slotOwners[slot] === 1) afterMove++;
   }
   crashAll(world);
+  // If no checkpoint has ended meanwhile, the freeze and the import are both in the logs.
+  images.push({ disk: world.image(0).disk, contents: images[0]!.contents });
+  counts.push(count);
   expect(images.length).toBeGreaterThan(4);
   for (const [position, image] of images.entries()) {
     world.putBack(0, image);

@@ -11,7 +11,7 @@ import { IS_CAMPAIGN } from '../../support/effort.js';
 import { Fleet, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { BEFORE_LOGIN, NEARLY_FULL, PROBES, type ProbedNode, SETTINGS } from './probes.js';
 
-/** A campaign also reads millions of elements in one transaction. */
+/** A campaign stores a million members with one command. */
 const HEAP_MB = IS_CAMPAIGN ? 1024 : 512;
 
 let fleet: Fleet;

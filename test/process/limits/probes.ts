@@ -121,16 +121,14 @@ export const PROBES: ByLimit<Probe> = {
     verify: async (node, limit) => expect(Number(await node.send(['GET', 'counter']))).toBe(limit),
   },
   maxCommandElements: {
-    attempt(node, size) {
-      // The intersection counts as all members twice. Outside of a campaign it ends at its first member.
-      const intersection = ['SINTERCARD', '2', 'members', 'members', 'LIMIT', IS_CAMPAIGN ? '0' : '1'];
-      const each = 2 * MEMBERS;
-      return node.send(
-        ['MULTI'],
-        ...times(Math.floor(size / each), () => intersection),
-        ['EXISTS', ...times((size % each) + 3, () => 'set')],
-        ['EXEC'],
-      );
+    async attempt(node, size) {
+      // An intersection counts its smallest set once for each key. One more than the limit is a multiple of 141.
+      const members = size % 141 === 0 ? 141 : 5000;
+      const key = `set of ${members}`;
+      await node.send(['SADD', key, ...times(members, (index) => `m${index}`)]);
+      const keys = times(size / members, () => key);
+      // Outside of a campaign it ends at its first member.
+      await node.send(['SINTERCARD', `${keys.length}`, ...keys, 'LIMIT', IS_CAMPAIGN ? '0' : '1']);
     },
     error: /about 5000001 elements/,
   },
