@@ -526,18 +526,30 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'moved-slots-written-by-both',
     sentence:
-      'A replica that is behind goes on writing slots which another group of its node has got meanwhile.',
+      'A replica goes on writing and clearing slots which another group of its node has got meanwhile.',
     checker: 'exactly once',
     focus: withoutSlowFaults({ ...MOVING_SLOTS, crashEveryMs: 0, partitionEveryMs: 0 }),
     apply: () =>
-      patchMethod(
-        SlotTable.prototype,
-        'isOwnedHere',
-        (original) =>
-          function (this: SlotTable, slot) {
-            return this.slots.owns(slot) || original.call(this, slot);
-          },
-      ),
+      undoAll([
+        patchMethod(
+          SlotTable.prototype,
+          'isOwnedHere',
+          (original) =>
+            function (this: SlotTable, slot) {
+              return this.slots.owns(slot) || original.call(this, slot);
+            },
+        ),
+        patchMethod(
+          SlotTable.prototype,
+          'forget',
+          (original) =>
+            function (this: SlotTable, slots) {
+              const forgotten = original.call(this, slots);
+              for (const slot of forgotten) this.held.clearRecords(slot);
+              return forgotten;
+            },
+        ),
+      ]),
   },
   {
     name: 'moved-slots-lack-changes',
