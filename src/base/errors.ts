@@ -74,7 +74,7 @@ export const ERRORS = {
     definite: false,
     retriable: false,
     remedy:
-      "Request fewer keys at a time, or send the request to the leader of the keys' slot. The request's writes have been applied.",
+      "Request fewer keys at a time, raise limits.memory, or send the request to the leader of the keys' slot. The request's writes have been applied.",
   },
   NO_SCRIPT: {
     resp: 'NOSCRIPT',

@@ -1,5 +1,7 @@
 /** The memory budget: its default, its shares, its guard, and the copies that keep no pool alive. */
+
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { RequestParser } from '../../src/api/resp/wire/parser.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { computeHeapSizes, divideMemoryBudget } from '../../src/base/memory/budget.js';
 import { MemoryGuard } from '../../src/base/memory/guard.js';
@@ -74,4 +76,13 @@ test('a history of small changes keeps little more than their bytes alive', () =
   const { changes } = history.between(0, 1000, MIB);
   expect(changes.filter(({ value, version }) => value.equals(Buffer.alloc(10, version)))).toHaveLength(1000);
   expect(new Set(changes.flatMap(({ key, value }) => [key.buffer, value.buffer])).size).toBe(2);
+});
+
+test('an idle connection does not keep its last request', () => {
+  const parser = new RequestParser();
+  parser.feed(Buffer.from('SET key value\r\n'));
+  parser.next();
+  const { args } = parser;
+  parser.next();
+  expect([args.length, parser.args.length, parser.nameBytes.length]).toEqual([2, 0, 0]);
 });

@@ -37,10 +37,17 @@ export function needsEstimate(definition: CommandDefinition): boolean {
 export class WorkEstimate {
   readonly #openBucket: (bucketId: number) => BucketKeySpace | undefined;
   #sizes: Map<number, CollectionSizes> | undefined;
+  #readElements = 0;
+  #largestRead = 0;
 
   /** `openBucket` prepares a bucket for reads that do not count as uses. */
   constructor(openBucket: (bucketId: number) => BucketKeySpace | undefined) {
     this.#openBucket = openBucket;
+  }
+
+  /** How many of the counted elements need no memory at the peak, because the reads of a transaction run one after the other. */
+  get transientElements(): number {
+    return this.#readElements - this.#largestRead;
   }
 
   countCommand(bucketId: number, definition: CommandDefinition, args: readonly Buffer[]): number {
@@ -57,7 +64,12 @@ export class WorkEstimate {
     let count = 0;
     for (const queued of transaction.commands) {
       const nested = commandById(queued.commandId);
-      if (nested !== undefined) count += this.#countSingle(queued.bucketId, nested, queued.args);
+      if (nested === undefined) continue;
+      const elementCount = this.#countSingle(queued.bucketId, nested, queued.args);
+      count += elementCount;
+      if (nested.isWrite) continue;
+      this.#readElements += elementCount;
+      this.#largestRead = Math.max(this.#largestRead, elementCount);
     }
     return count;
   }

@@ -1,7 +1,7 @@
 /** Nodes with a small memory budget answer large reads, through the leader and through a follower, or reject them and live on. */
 import { once } from 'node:events';
 import { createConnection } from 'node:net';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
 import { Fleet, type FleetNode, portOf, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { connectRealClient, type RealClient } from '../../support/processes/real-clients.js';
@@ -73,4 +73,13 @@ describe.each(['leader', 'follower'])('through the %s', (role) => {
     const read = () => client.call('LRANGE', 'list', '0', '-1').catch(() => undefined);
     expect(await waitFor('the memory to be free', TIMEOUT_MS, read)).toHaveLength(ELEMENTS);
   });
+});
+
+test('a transaction that would hold too many elements is rejected before it is logged', async () => {
+  const client = await connectRealClient('ioredis', portOf(fleet.nodes[0]!.resp));
+  onTestFinished(() => client.close());
+  await client.call('MULTI');
+  for (let n = 0; n < 200; n++) await client.call('COPY', 'list', `copy${n}`);
+  await expect(client.call('EXEC')).rejects.toThrow(/limit is 312500 .*limits.memory/);
+  expect(await client.call('EXISTS', 'copy0')).toBe(0);
 });

@@ -407,8 +407,9 @@ export class RequestParser {
     return MALFORMED;
   }
 
-  /** Releases the chunk, so that an idle connection uses no memory. */
+  /** Releases the chunk and the last request, so that an idle connection uses no memory. */
   #needMoreInput(): ParseOutcome {
+    if (!this.#inRequest) this.#discardRequest();
     if (this.#position >= this.#end) {
       this.#chunk = EMPTY;
       this.#position = 0;

@@ -76,14 +76,22 @@ export class LongWork {
   /** Returns the error for a request that is too large for the log. */
   checkSize(request: PendingRequest): ErrorReply | undefined {
     const elementCount = this.#estimate(request);
-    const limit = Math.min(
-      LIMITS.maxCommandElements,
-      request.definition.isWrite ? LIMITS.maxLoggedElements : Number.POSITIVE_INFINITY,
-    );
-    if (elementCount <= limit) return undefined;
+    const error =
+      elementCount > LIMITS.maxCommandElements
+        ? tooManyElements(elementCount)
+        : this.#checkMemory(request, elementCount);
+    if (error === undefined) return undefined;
     // A retry of a write that has already happened gets the original reply, even if that write has enlarged its own input.
     const isRepeated = request.definition.isWrite && this.#replica.machine.hasOutcome(request.requestId);
-    return isRepeated ? undefined : tooManyElements(elementCount, limit);
+    return isRepeated ? undefined : error;
+  }
+
+  #checkMemory({ bucketId, definition, args }: PendingRequest, elementCount: number): ErrorReply | undefined {
+    const limit = LIMITS.maxLoggedElements;
+    if (elementCount <= limit || !definition.isWrite) return undefined;
+    const estimate = this.#replica.machine.beginEstimate();
+    const heldCount = estimate.countCommand(bucketId, definition, args) - estimate.transientElements;
+    return heldCount > limit ? tooManyElements(heldCount, limit) : undefined;
   }
 
   /**
