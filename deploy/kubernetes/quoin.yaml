@@ -113,6 +113,7 @@ spec:
           # The services stop sending new connections to a pod a moment after it was told to end.
           lifecycle: { preStop: { exec: { command: [sleep, '5'] } } }
           # One core for each node; docs/operate/production.md has the memory for a number of keys.
+          # The memory limit is the node's budget (docs/operate/memory.md). What the node leaves free caches its files.
           resources:
             requests: { cpu: '1', memory: 2Gi }
             limits: { memory: 2Gi }
