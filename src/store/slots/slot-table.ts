@@ -201,7 +201,7 @@ export class SlotTable {
     return move > this.#moves[slot]! && !this.slots.owns(slot) && !isArriving;
   }
 
-  /** Imports slots for which `mayImport` is true. Those that this replica has not fetched are missing. */
+  /** Imports slots for which `mayImport` is true. Slots that this replica has not fetched are missing. */
   importSlots(slots: readonly MigratingSlot[]): void {
     this.#own(slots);
     for (const { slot, move } of slots) {
