@@ -232,7 +232,7 @@ export const LIMITS = {
   maxCombinedBytes: 256 * MIB,
   /** Elements that one command or transaction reads or writes, from level 2 on. Its node does nothing else meanwhile, and holds them all in memory. */
   maxCommandElements: 5_000_000,
-  /** Those that a write or transaction holds at one time, as a share of the leader's memory: once it is logged, no replica can stop it. */
+  /** Elements that a write or transaction holds at one time, as a share of the leader's memory: once it is logged, no replica can stop it. */
   maxLoggedElements: 5_000_000,
   /** Elements of a collection that one COPY copies at level 1: it takes about a second, on every replica. */
   maxCopiedElements: 65_536,
