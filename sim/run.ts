@@ -17,7 +17,7 @@ import { hasManualFailover } from '../src/cluster/map.js';
 import { canSpareNode } from './absence.js';
 import { Availability } from './checkers/availability.js';
 import { Checkers } from './checkers/checkers.js';
-import { CopyCheckers } from './checkers/copy-checkers.js';
+import { CopyCheckers } from './checkers/copies/copy-checkers.js';
 import { FaultMonitor } from './checkers/fault-monitor.js';
 import { TimeRules } from './checkers/time-rules.js';
 import { SimulationViolation } from './checkers/violation.js';

@@ -62,6 +62,10 @@ export class Verification {
     return this.#swarm.topology === 'chord';
   }
 
+  get #areAllReady(): boolean {
+    return this.#cluster.nodes.every(({ server }) => server?.status.ready() === true);
+  }
+
   async run(): Promise<void> {
     this.#cluster.closing = true;
     await this.#require(
@@ -99,8 +103,9 @@ export class Verification {
       () => this.#injectors.slotMoves.areAllMigrated,
       () => `slots do not arrive: ${this.#injectors.slotMoves.describe()}`,
     );
+    // A replica that replays a spool already reports the snapshot's index, but is not ready.
     await this.#require(
-      () => areLogsApplied(this.#cluster),
+      () => areLogsApplied(this.#cluster) && this.#areAllReady,
       () => `replicas do not catch up: ${describeNodes(this.#cluster)}`,
     );
     this.#compareDigests();
@@ -130,10 +135,7 @@ export class Verification {
       node.retired = false;
       this.#cluster.startLater(node, 0);
     }
-    const serving = await this.#until(
-      () => nodes.every((node) => node.server?.status.ready() === true),
-      this.#timeoutMs,
-    );
+    const serving = await this.#until(() => this.#areAllReady, this.#timeoutMs);
     if (!serving)
       throw new SimulationViolation(
         'liveness',

@@ -1,4 +1,5 @@
 /** Planted bugs that give up a copy too early. The random faults of `--snapshots` find them, without a scenario. */
+import { ImportWait } from '../../src/replication/log/migration/import-wait.js';
 import { SlotExporter } from '../../src/replication/log/migration/slot-exporter.js';
 import { ReplicaState } from '../../src/replication/log/replica/replica-state.js';
 import { SnapshotEntries } from '../../src/replication/log/transfer/snapshot-entries.js';
@@ -11,6 +12,7 @@ const SHARD = { nodes: 2, focus: SHARD_WITH_SNAPSHOTS };
 const RAFT_GROUPS = { nodes: 4, focus: WITH_SNAPSHOTS };
 
 const overwriteInPlace = () => patchGetter(SpoolDirectory.prototype, 'isEnabled', () => false);
+const importAtOnce = () => patchMethod(ImportWait.prototype, 'holds', () => () => false);
 const forgetAtOnce = () =>
   patchMethod(
     SlotExporter.prototype,
@@ -46,6 +48,25 @@ export const COPY_MUTATIONS: readonly Mutation[] = [
             },
         ),
       ]),
+  },
+  {
+    name: 'migration-leaves-one-copy',
+    sentence:
+      'Neither imports, sources nor snapshots wait for a new copy, so a Raft slot is lost with one machine.',
+    checker: 'recoverable writes',
+    nodes: 4,
+    focus: {
+      ...WITH_SNAPSHOTS,
+      slowTransferRate: 1,
+      transferFaultRate: 0,
+      crashEveryMs: 1000,
+      downMeanMs: 500,
+      powerLossRate: 0,
+      checkpointIntervalMs: 150,
+      moveSlotsEveryMs: 100,
+      thinkMeanMs: 100,
+    },
+    apply: () => undoAll([overwriteInPlace(), importAtOnce(), forgetAtOnce()]),
   },
   {
     name: 'snapshot-is-not-spooled',

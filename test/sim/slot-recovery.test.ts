@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { isRecoverable, type StoredLog } from '../../sim/checkers/slot-recovery.js';
+import { isRecoverable, type StoredLog } from '../../sim/checkers/copies/slot-recovery.js';
 
 const IN_SOURCE = { logNumber: 1, arrival: 0, firstIndex: 5, lastIndex: 20, lastTerm: 2 };
 const IN_TARGET = { logNumber: 2, arrival: 7, firstIndex: 31, lastIndex: 40, lastTerm: 2 };

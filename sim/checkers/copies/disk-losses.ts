@@ -1,6 +1,6 @@
 /** Tells the checkers of copies which nodes may lack data through an injected fault. */
-import type { SimulatedCluster } from '../cluster.js';
-import type { ReplicaMonitor } from '../replica-monitor.js';
+import type { SimulatedCluster } from '../../cluster.js';
+import type { ReplicaMonitor } from '../../replica-monitor.js';
 
 export class DiskLosses {
   readonly #cluster: SimulatedCluster;

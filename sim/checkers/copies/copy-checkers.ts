@@ -1,14 +1,14 @@
 /** Passes what replicas do to `RecoverableWrites` and `WholeCopies`, whose guarantees hold from level 3 on. */
-import type { LogEntry } from '../../src/protocol/log-core.js';
-import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
-import type { PendingRequest } from '../../src/replication/log/replica/pending.js';
-import { DirectReplies } from '../../src/replication/log/replica/replies.js';
-import { ReplyGate } from '../../src/replication/log/replica/reply-gate.js';
-import { isSlotEntry, readSlotEntry, SLOT_ENTRY } from '../../src/store/slots/slot-entries.js';
-import type { SimulatedCluster } from '../cluster.js';
-import { type HiddenMethod, patchHidden, undoAll } from '../patch.js';
-import { type CopyChange, ReplicaMonitor } from '../replica-monitor.js';
-import type { Swarm } from '../swarm.js';
+import type { LogEntry } from '../../../src/protocol/log-core.js';
+import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
+import type { PendingRequest } from '../../../src/replication/log/replica/pending.js';
+import { DirectReplies } from '../../../src/replication/log/replica/replies.js';
+import { ReplyGate } from '../../../src/replication/log/replica/reply-gate.js';
+import { isSlotEntry, readSlotEntry, SLOT_ENTRY } from '../../../src/store/slots/slot-entries.js';
+import type { SimulatedCluster } from '../../cluster.js';
+import { type HiddenMethod, patchHidden, undoAll } from '../../patch.js';
+import { type CopyChange, ReplicaMonitor } from '../../replica-monitor.js';
+import type { Swarm } from '../../swarm.js';
 import { DiskLosses } from './disk-losses.js';
 import { RecoverableWrites } from './recoverable-writes.js';
 import { WholeCopies } from './whole-copies.js';

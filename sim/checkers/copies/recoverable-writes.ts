@@ -5,17 +5,17 @@
  * A slot is checked when a write to it is acknowledged, and when a replica of a group that has had it changes its copy or log.
  */
 
-import { getKeyMapping } from '../../src/base/key-mapping.js';
-import { findFirstKey } from '../../src/commands/command-keys.js';
-import { replicasAwaited } from '../../src/keyspace/replication-kinds/primary.js';
-import type { LogEntry } from '../../src/protocol/log-core.js';
-import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
-import type { PendingRequest } from '../../src/replication/log/replica/pending.js';
-import { patchMethod } from '../patch.js';
-import type { MonitoredReplica, ReplicaMonitor } from '../replica-monitor.js';
+import { getKeyMapping } from '../../../src/base/key-mapping.js';
+import { findFirstKey } from '../../../src/commands/command-keys.js';
+import { replicasAwaited } from '../../../src/keyspace/replication-kinds/primary.js';
+import type { LogEntry } from '../../../src/protocol/log-core.js';
+import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
+import type { PendingRequest } from '../../../src/replication/log/replica/pending.js';
+import { patchMethod } from '../../patch.js';
+import type { MonitoredReplica, ReplicaMonitor } from '../../replica-monitor.js';
+import { SimulationViolation } from '../violation.js';
 import type { DiskLosses } from './disk-losses.js';
 import { isRecoverable, type SlotCopy, type StoredLog, type WriteSpan } from './slot-recovery.js';
-import { SimulationViolation } from './violation.js';
 
 interface WrittenSlot {
   readonly replication: string;

@@ -6,11 +6,11 @@
  * - no member applies an import without the slot;
  * - a source forgets a slot only when every member of the target has imported it.
  */
-import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
-import type { MigratingSlot } from '../../src/store/slots/slot-table.js';
-import type { CopyChange, ReplicaMonitor } from '../replica-monitor.js';
+import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
+import type { MigratingSlot } from '../../../src/store/slots/slot-table.js';
+import type { CopyChange, ReplicaMonitor } from '../../replica-monitor.js';
+import { SimulationViolation } from '../violation.js';
 import type { DiskLosses } from './disk-losses.js';
-import { SimulationViolation } from './violation.js';
 
 function fail({ host, logNumber }: DataReplica, what: string): never {
   throw new SimulationViolation('whole copies', `${host.self} ${what} (log ${logNumber})`);
