@@ -5,6 +5,8 @@ import { RequestParser } from '../../src/api/resp/wire/parser.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { computeHeapSizes, divideMemoryBudget } from '../../src/base/memory/budget.js';
 import { MemoryGuard } from '../../src/base/memory/guard.js';
+import { collectGarbage } from '../../src/base/memory/heap.js';
+import { WeakSlot } from '../../src/base/memory/weak-slot.js';
 import { parseConfiguration } from '../../src/config/index.js';
 import { computeDefaultBudget, computeEmbeddedBudget } from '../../src/env/real/memory.js';
 import { ChangeHistory } from '../../src/store/feed/change-history.js';
@@ -85,4 +87,14 @@ test('an idle connection does not keep its last request', () => {
   const { args } = parser;
   parser.next();
   expect([args.length, parser.args.length, parser.nameBytes.length]).toEqual([2, 0, 0]);
+});
+
+test('a weak slot frees its earlier values within one task', () => {
+  const slot = new WeakSlot<Buffer>();
+  collectGarbage();
+  const beforeBytes = process.memoryUsage().arrayBuffers;
+  for (let n = 1; n <= 64; n++) slot.set(Buffer.allocUnsafeSlow(MIB + n));
+  collectGarbage();
+  expect(slot.get()?.length).toBe(MIB + 64);
+  expect(process.memoryUsage().arrayBuffers - beforeBytes).toBeLessThan(32 * MIB);
 });

@@ -10,10 +10,12 @@
  * the disk already shows are hidden by their equals in the frozen generation. Once that generation is written back it serves only
  * as a cache for single reads: a scan, which reads the disk anyway, skips it.
  */
+
 import { DecodeError } from '../../base/encoding/bytes.js';
 import { compareBytes, sliceBytes } from '../../base/encoding/short-bytes.js';
 import { QuoinError } from '../../base/errors.js';
 import { type KeyMapping, SPREAD } from '../../base/key-mapping.js';
+import { WeakSlot } from '../../base/memory/weak-slot.js';
 import { KEY_HASH_END, keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../../base/slots.js';
 import { recordChecksum, recordDigest } from '../checksum.js';
 import { isKeyIntact } from '../disk/record-codec.js';
@@ -46,7 +48,6 @@ const MAX_SUMMARIZED_BYTES = 256;
 interface LastRead {
   readonly keyHash: number;
   readonly key: Buffer;
-  readonly value: WeakRef<Buffer>;
   readonly version: number;
   readonly expiresAtMs: number;
 }
@@ -82,6 +83,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
   #isRecounted = false;
   /** Caches the last large value: one request may read it a thousand times, and the disk store would copy it each time. */
   #lastRead: LastRead | undefined;
+  readonly #lastReadValue = new WeakSlot<Buffer>();
   /** Caches the last lookup: a command looks a key up before writing it, and the write would otherwise read the disk again. */
   #lastLookup: Lookup | undefined;
   // Digest and bytes of the existing record of the key being written, as `put` or `#findExisting` found it.
@@ -171,13 +173,16 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
   #getFromDisk(keyHash: number, key: Buffer): EngineRecord | undefined {
     const last = this.#lastRead;
     if (last?.keyHash === keyHash && last.key.equals(key)) {
-      const value = last.value.deref();
+      const value = this.#lastReadValue.get();
       if (value !== undefined) return { value, version: last.version, expiresAtMs: last.expiresAtMs };
     }
     const record = this.#readRecord(keyHash, key);
     if (record === undefined || record.value.length < SHARED_VALUE_BYTES) return record;
     const { value, version, expiresAtMs } = record;
-    this.#lastRead = { keyHash, key: Buffer.from(key), value: new WeakRef(value), version, expiresAtMs };
+    // The watchdog can end a script between these lines, and no key may be left with the value of another.
+    this.#lastRead = undefined;
+    this.#lastReadValue.set(value);
+    this.#lastRead = { keyHash, key: Buffer.from(key), version, expiresAtMs };
     return record;
   }
 
