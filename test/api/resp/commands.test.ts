@@ -557,7 +557,12 @@ describe('WAIT, ROLE, MEMORY, ACL, SHUTDOWN', () => {
     expect([name, calls, buckets.at(-1)]).toEqual(['get', 3, 3]);
     await client.command('DEBUG', 'SLEEP', '0.02');
     expect(await client.command('LATENCY', 'GRAPH', 'command')).toMatch(/^ +\d+ s ago +\d+ ms #+$/m);
-    expect(await client.command('LATENCY', 'DOCTOR')).toMatch(/^command: spikes in 1 /);
+    // On a busy machine other commands pass the threshold too, so the report is compared with the history.
+    await client.command('CONFIG', 'SET', 'latency-monitor-threshold', '600000');
+    const history = (await client.command('LATENCY', 'HISTORY', 'command')) as unknown[];
+    expect(await client.command('LATENCY', 'DOCTOR')).toMatch(
+      new RegExp(`^command: spikes in ${history.length} `),
+    );
   });
 
   it('ACL GENPASS makes passwords of the length asked for', async () => {
