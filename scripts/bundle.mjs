@@ -87,7 +87,12 @@ await build({
 
 /** The pulse thread shares no chunks, so that it loads only what it needs. */
 const PULSE_WORKER = 'dist/src/env/real/pulse-worker.js';
-await build({ ...SHARED, entryPoints: ['src/env/real/pulse-worker.ts'], outfile: PULSE_WORKER, sourcemap: false });
+await build({
+  ...SHARED,
+  entryPoints: ['src/env/real/pulse-worker.ts'],
+  outfile: PULSE_WORKER,
+  sourcemap: false,
+});
 
 /** Applications bundle the client, so each of its builds is one file without `import.meta` or `createRequire`. */
 const CLIENTS = [

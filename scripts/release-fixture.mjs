@@ -18,9 +18,13 @@ const { name, version, type, license, dependencies } = JSON.parse(
   readFileSync(join(ROOT, 'package.json'), 'utf8'),
 );
 const FIXTURE = `test/process/fixtures/release-${version}.tar.br`;
-const ENTRIES = ['index.js', 'client/index.js', 'cli/main.js', 'embed/worker.js', 'env/real/pulse-worker.js'].map((path) =>
-  join('dist/src', path),
-);
+const ENTRIES = [
+  'index.js',
+  'client/index.js',
+  'cli/main.js',
+  'embed/worker.js',
+  'env/real/pulse-worker.js',
+].map((path) => join('dist/src', path));
 const AS_THEY_ARE = ['LICENSE', 'dist/THIRD-PARTY-LICENSES.txt'];
 /** Chunks that only `quoin sim` and `quoin bench` load. */
 const TOOLS = /\/chunks\/(sim|bench)-\w+\.js$/;

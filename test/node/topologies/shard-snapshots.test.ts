@@ -1,8 +1,9 @@
 /** A shard of two nodes loses its primary for good at each step of the other node's snapshot. */
-import { THIS_RELEASE } from '../../../src/base/levels.js';
+
 import { expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import { patchHidden } from '../../../sim/patch.js';
+import { THIS_RELEASE } from '../../../src/base/levels.js';
 import type { Node } from '../../../src/node/node.js';
 import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
 import type { ReplicaState } from '../../../src/replication/log/replica/replica-state.js';
