@@ -49,7 +49,7 @@ describe('the copy of a slot', () => {
     importSlot(source, target);
     source.apply(encodeForget([MOVE]));
     expect([source, target].map(getState)).toEqual(['empty', 'current']);
-    expect(String(target.run('GET', 'k'))).toBe('v');
+    expect(target.run('GET', 'k')).toEqual(Buffer.from('v'));
   });
 
   test('leaves no record when its holder forgets it', () => {
@@ -77,7 +77,7 @@ describe('the copy of a slot', () => {
     sendRecords(sender, member);
     member.machine.setSlotReflects(SLOT, sender.index);
     member.run('SET', 'k', 'new');
-    expect(String(member.run('GET', 'k'))).toBe('new');
+    expect(member.run('GET', 'k')).toEqual(Buffer.from('new'));
   });
 
   test('is not changed by a late transfer once it is fetched', () => {
